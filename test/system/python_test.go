@@ -58,6 +58,8 @@ func TestPythonClient(t *testing.T) {
 	t.Run("fake nodes", func(t *testing.T) { unittest(t, certificateForPython(t)) })
 	t.Run("tasks", func(t *testing.T) { unittest(t, nil, "-p", "on_cluster.py", "-k", ".Tasks.") })
 	t.Run("batches", func(t *testing.T) { unittest(t, nil, "-p", "on_cluster.py", "-k", ".Batches.") })
+	t.Run("whole batches", func(t *testing.T) { unittest(t, nil, "-p", "on_cluster.py", "-k", ".WholeBatches.") })
+	t.Run("asyncio", func(t *testing.T) { unittest(t, nil, "-p", "on_cluster.py", "-k", ".Asyncio.") })
 	t.Run("sandboxes", func(t *testing.T) { unittest(t, nil, "-p", "on_cluster.py", "-k", ".Sandboxes.") })
 	t.Run("lost leader", func(t *testing.T) {
 		leader := c.leaderNode(t)

@@ -38,11 +38,14 @@ from ._errors import (
     Unreachable,
     WaitTimeout,
 )
+from ._failures import FailureGroup
 from ._items import Input, Item
-from ._options import RegistryAuth, Retry, TaskOptions, Webhook
+from ._options import BatchOptions, RegistryAuth, Retry, RetryOptions, TaskOptions, Webhook
 from ._result import Result
 from ._sandbox import FileEntry, Process, Sandbox
+from ._table import read_table
 from ._task import Chunk, Task
+from ._template import PlannedItem
 
 __all__ = [
     "APIError",
@@ -53,6 +56,7 @@ __all__ = [
     "AsyncSandbox",
     "AsyncTask",
     "Batch",
+    "BatchOptions",
     "BatchStatus",
     "Chunk",
     "Client",
@@ -63,6 +67,7 @@ __all__ = [
     "ConfigError",
     "Conflict",
     "Error",
+    "FailureGroup",
     "FileEntry",
     "FilesIncomplete",
     "Forbidden",
@@ -74,11 +79,13 @@ __all__ = [
     "OutputIncomplete",
     "OutputLost",
     "OutputTruncated",
+    "PlannedItem",
     "Process",
     "RateLimited",
     "RegistryAuth",
     "Result",
     "Retry",
+    "RetryOptions",
     "Sandbox",
     "Task",
     "TaskFailed",
@@ -88,6 +95,7 @@ __all__ = [
     "Unreachable",
     "WaitTimeout",
     "Webhook",
+    "read_table",
 ]
 
 # Tracebacks should name the classes as programs import them.

@@ -92,6 +92,8 @@ class AsyncBatch:
     wait = awaitable(Batch.wait)
     results = iterable(Batch.results, AsyncResult)
     cancel = awaitable(Batch.cancel)
+    failures = awaitable(Batch.failures)
+    delete = awaitable(Batch.delete)
     retry = creator(Batch.retry, _async_batch, abandon)
 
 
@@ -198,6 +200,7 @@ class AsyncClient:
     close = awaitable(Client.close)
     submit = creator(Client.submit, AsyncTask, abandon)
     map = iterable(Client.map, AsyncResult)
+    dry_run = awaitable(Client.dry_run)
     submit_batch = creator(Client.submit_batch, AsyncBatch, abandon)
 
     async def run(

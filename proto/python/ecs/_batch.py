@@ -4,18 +4,31 @@ from __future__ import annotations
 
 import contextlib
 import dataclasses
+import io
 import os
 import pickle
 import tempfile
 import time
-from collections.abc import Generator, Iterator
-from typing import IO, Any
+import warnings
+from collections.abc import Generator, Iterator, Mapping
+from typing import IO, TYPE_CHECKING, Any
 
 from ._endpoint import Request
 from ._errors import Conflict, WaitTimeout
+from ._failures import FailureGroup, group
+from ._folders import Folders
+from ._options import LocalPath, RetryOptions, content, encode, members
+from ._owning import owning
+from ._pace import pace_members
 from ._pack import Archive
 from ._result import Result
 from ._transport import HOLD, Transport, deadline_in, key_header, pace, path
+
+if TYPE_CHECKING:
+    from typing_extensions import Unpack  # type checkers bring it with them
+
+MOST_BATCH_FILES = 32 << 20
+"""How many bytes of compressed files fit into the request for a batch or a retry."""
 
 STORE_WITHIN = 600.0
 """How many seconds the cluster may take to store the largest batch."""
@@ -37,6 +50,11 @@ class BatchStatus:
     cancelled: int
     record: dict[str, Any] = dataclasses.field(repr=False, compare=False)
 
+    @property
+    def halted(self) -> bool:
+        """Whether the batch has given up as its option `halt` says."""
+        return bool(self.record.get("halted"))
+
 
 class Batch:
     """A batch, which goes on without this program. `Client.submit_batch` and `Client.batch` return one."""
@@ -53,14 +71,15 @@ class Batch:
     def __repr__(self) -> str:
         return f"<ecs.Batch {self.id}>"
 
-    def _send_files(self, files: Archive) -> None:
-        """Send the files that the batch waits for."""
-        headers = {"Content-Type": "application/x-tar"}
+    def _upload(self, rest: str, query: dict[str, str], media_type: str, body: IO[bytes]) -> bool:
+        """Send files that the batch waits for. Return False if it has ended, in which case its results say why."""
         try:
-            self._transport.send(Request("PUT", self._path + "/files", {}, headers, files.file, timeout=90.0))
+            self._transport.send(Request("PUT", self._path + rest, query, {"Content-Type": media_type}, body, 90.0))
         except Conflict as error:
-            if error.code != "stale":  # otherwise the batch has ended, and its results say why
+            if error.code != "stale":
                 raise
+            return False
+        return True
 
     def status(self) -> BatchStatus:
         """Return the state and the counts."""
@@ -76,37 +95,69 @@ class Batch:
             raise
 
     def results(
-        self, *, ordered: bool = True, unsuccessful: bool = False, after: int = 0
+        self, *, ordered: bool = True, unsuccessful: bool = False, after: int = 0, retries: bool = False,
+        download: Mapping[str, LocalPath] | None = None,
     ) -> Generator[Result, None, None]:
         """Yield one result for each item: in the order of the inputs, or with `ordered=False` as they end.
 
         `unsuccessful` leaves out the items that have succeeded. `after` continues an unordered iteration
         after the result with that `position`. Leaving the loop early does not affect the batch.
+
+        With `retries`, an item that was retried has its newest successful result, or else its newest one.
+        `download` saves files as in `Client.map`.
         """
         if ordered and after:
             raise ValueError("after counts the results in the order of their ends, so it needs ordered=False")
-        results = self._as_they_end(unsuccessful, after)
-        return self._in_order(results) if ordered else results
+        folders = Folders(download)
+
+        def results() -> Generator[Result, None, None]:
+            yield from self._results(ordered, folders, after, unsuccessful=unsuccessful, retries=retries)
+            folders.check(self.id)
+
+        return results()
+
+    def failures(self, *, retries: bool = False) -> list[FailureGroup]:
+        """Wait for the end, and return the unsuccessful items in groups with the same cause, the largest first."""
+        return group(self.results(ordered=False, unsuccessful=True, retries=retries))
 
     def cancel(self) -> None:
         """Cancel all unfinished items. Running programs get their grace period, so the batch may finish later."""
         self._transport.call(Request("POST", self._path + "/cancel"))
 
-    def retry(self, *, idempotency_key: str | None = None) -> Batch:
-        """Submit the items that have failed or were cancelled as a new batch.
+    def delete(self) -> None:
+        """Delete a finished batch with all its results and files."""
+        self._transport.send(Request("DELETE", self._path, timeout=STORE_WITHIN))
 
+    def retry(
+        self, *, failed_only: bool = False, idempotency_key: str | None = None, **changes: Unpack[RetryOptions]
+    ) -> Batch:
+        """Submit the items that have failed, were cancelled or whose result is gone as a new batch.
+
+        `failed_only` leaves out all that have succeeded. What `changes` do not name stays as it was.
         Raises Conflict, with the code "nothing_to_retry", if this batch has not finished or has no such item.
         """
-        request = Request("POST", self._path + "/retry", headers=key_header(idempotency_key), timeout=STORE_WITHIN)
-        return Batch(self._transport, self._transport.submit(request)["id"])
+        headers, body = key_header(idempotency_key), _retry_body(failed_only, changes)
+        if body:
+            headers["Content-Type"] = "application/json"
+        record = self._transport.submit(Request("POST", self._path + "/retry", {}, headers, body, STORE_WITHIN))
+        batch = Batch(self._transport, record["id"])
+        with owning(batch, keep=idempotency_key is not None):
+            pass_on_warning(record)
+        return batch
 
-    def _as_they_end(self, unsuccessful: bool, after: int) -> Generator[Result, None, None]:
+    def _results(self, ordered: bool, folders: Folders, after: int = 0, **flags: bool) -> Generator[Result, None, None]:
+        results = self._as_they_end(folders, after, {name: "true" for name, on in flags.items() if on})
+        return self._in_order(results) if ordered else results
+
+    def _as_they_end(self, folders: Folders, after: int, flags: dict[str, str]) -> Generator[Result, None, None]:
         while True:
             began = time.monotonic()
-            query = {"after": str(after), **({"unsuccessful": "true"} if unsuccessful else {})}
+            query = {"after": str(after), **flags}
             page = self._transport.call(Request("GET", self._path + "/results", query), hold=HOLD)
             for record in page["results"] or ():
-                yield Result(self._transport, record, record.get("task"), self.id)._prefetch()
+                result = Result(self._transport, record, record.get("task"), self.id)._prefetch()
+                folders.save(result)
+                yield result
             if page["next"] >= page["counts"]["items"]:
                 return
             if page["next"] == after:
@@ -131,6 +182,26 @@ class Batch:
                     yield take(turn)
             for index in sorted(waiting.places):  # these have waited for results that were not asked for
                 yield take(index)
+
+
+def pass_on_warning(record: dict[str, Any]) -> None:
+    """Warn if the cluster has said that it can't keep all results of a new batch."""
+    if record.get("warning"):
+        warnings.warn(f"batch {record['id']}: {record['warning']}")
+
+
+def _retry_body(failed_only: bool, changes: RetryOptions) -> IO[bytes] | None:
+    """Return None without changes, because earlier releases take no body."""
+    body = members(changes, RetryOptions.__annotations__)
+    body.update(pace_members(changes.get("parallel"), changes.get("rate"), changes.get("halt")))
+    if failed_only:
+        body["failed_only"] = True
+    if changes.get("files"):
+        with contextlib.closing(Archive(changes["files"])) as files:
+            if not (tar := files.compressed(MOST_BATCH_FILES)):
+                raise ValueError("files: a retry can add at most 32 MiB after compression, so submit a new batch")
+            body.update(files_tar=content(tar), files_digest=files.digest)
+    return io.BytesIO(encode(body)) if body else None
 
 
 class _Waiting:

@@ -5,27 +5,29 @@ from __future__ import annotations
 import contextlib
 import logging
 import os
-import tempfile
-from collections.abc import Callable, Generator, Iterable, Sequence
+from collections.abc import Callable, Generator, Iterable, Mapping, Sequence
 from typing import TYPE_CHECKING, Any
 
-from ._batch import IN_MEMORY, STORE_WITHIN, Batch
+from ._batch import Batch
 from ._config import resolve
 from ._endpoint import Request
 from ._errors import Error, OutputIncomplete, advise
-from ._items import Input, write_batch
-from ._options import MOST_REQUEST_BYTES, Argument, Duration, LocalPath, TaskOptions, content, encode, task_request
+from ._folders import Folders
+from ._items import Input
+from ._options import (
+    MOST_REQUEST_BYTES, Argument, BatchOptions, Duration, LocalPath, TaskOptions, content, encode, task_request,
+)
 from ._owning import owning
 from ._pack import Archive
 from ._result import Result
 from ._sandbox import Sandbox
+from ._submission import Submission
 from ._task import Chunk, Task
+from ._template import PlannedItem
 from ._transport import Transport, key_header
 
 if TYPE_CHECKING:
     from typing_extensions import Unpack  # type checkers bring it with them
-
-_MOST_BATCH_FILES = 32 << 20
 
 
 class Client:
@@ -154,21 +156,28 @@ class Client:
         ordered: bool = True,
         parallel: int | None = None,
         placeholder: str = "{}",
+        download: Mapping[str, LocalPath] | None = None,
         idempotency_key: str | None = None,
-        **options: Unpack[TaskOptions],
+        **options: Unpack[BatchOptions],
     ) -> Generator[Result, None, None]:
         """Run a command once for each input, as one batch, and return an iterator over the results.
 
         An input is appended to the command, or put where `placeholder` stands unless that is empty. The
         results come in the order of the inputs, or with `ordered=False` as the items end. At most `parallel`
-        items are unfinished tasks at once.
+        items are unfinished tasks at once. If the inputs are dictionaries, {column} stands for a value. A local
+        path in `files` with such a place names a file for each item.
 
         The batch is submitted at once. If the loop over its results is left early, for example by `break` or
         Ctrl-C, the batch is cancelled, unless it has an `idempotency_key` with which it can be found again.
         It also goes on if the loop is left because the output or the files of a result are out of reach.
+
+        `download={"/out": "results/{}"}` saves that path of each item under its name before its result comes.
         """
-        record = self._submit_batch(image, command, inputs, placeholder, parallel, idempotency_key, options)
-        return self._results(record, ordered, keep=idempotency_key is not None)
+        folders = Folders(download)
+        with contextlib.closing(Submission(image, command, parallel, options, folders)) as submission:
+            items = submission.read(inputs, placeholder)
+            batch = submission.send(self._transport, idempotency_key) if items else None
+        return self._results(batch, items, ordered, folders, keep=idempotency_key is not None)
 
     def submit_batch(
         self,
@@ -179,13 +188,33 @@ class Client:
         parallel: int | None = None,
         placeholder: str = "{}",
         idempotency_key: str | None = None,
-        **options: Unpack[TaskOptions],
+        **options: Unpack[BatchOptions],
     ) -> Batch:
         """Submit a batch as `map` does, and return when the cluster has stored all of it."""
-        record = self._submit_batch(image, command, inputs, placeholder, parallel, idempotency_key, options)
-        if record is None:
-            raise ValueError("a batch needs at least one input")
-        return self.batch(record["id"])
+        with contextlib.closing(Submission(image, command, parallel, options, Folders(None))) as submission:
+            if not submission.read(inputs, placeholder):
+                raise ValueError("a batch needs at least one input")
+            return submission.send(self._transport, idempotency_key)
+
+    def dry_run(
+        self,
+        image: str,
+        command: Sequence[Argument],
+        inputs: Iterable[Input],
+        *,
+        ordered: bool = True,
+        parallel: int | None = None,
+        placeholder: str = "{}",
+        download: Mapping[str, LocalPath] | None = None,
+        idempotency_key: str | None = None,
+        **options: Unpack[BatchOptions],
+    ) -> list[PlannedItem]:
+        """Check the arguments of `map`, and return what it would run. This makes no request."""
+        items: list[PlannedItem] = []
+        with contextlib.closing(Submission(image, command, parallel, options, Folders(download))) as submission:
+            if submission.read(inputs, placeholder, items.append):
+                submission.check_files()
+        return items
 
     def batch(self, id: str) -> Batch:
         """Return the batch with an id. This makes no request."""
@@ -216,52 +245,22 @@ class Client:
         record = self._transport.submit(Request("POST", "/v2/tasks", headers=headers, body=body))
         return Task(self._transport, record["id"], files, headers["Idempotency-Key"]), record
 
-    def _submit_batch(
-        self, image: str, command: Sequence[Argument], inputs: Iterable[Input], placeholder: str, parallel: int | None,
-        key: str | None, options: TaskOptions,
-    ) -> dict[str, Any] | None:
-        """Return the batch as the cluster has accepted it, or None if there are no inputs."""
-        headers = {"Content-Type": "application/x-ndjson", **key_header(key)}
-        task = task_request(image, command, options)
-        head: dict[str, Any] = {"task": task}
-        if parallel is not None:
-            if parallel < 1:
-                raise ValueError("parallel must be at least 1")
-            head["parallel"] = parallel
-        if "webhook" in task:
-            head["webhook"] = task.pop("webhook")
-        files = Archive(options["files"]) if options.get("files") else None
-        if files:
-            task["files_digest"] = files.digest
-            if tar := files.compressed(_MOST_BATCH_FILES):
-                task["files_tar"] = content(tar)
-            else:
-                task["await_files"] = True  # a cluster without an object store refuses this, and names the remedy
-        with tempfile.SpooledTemporaryFile(IN_MEMORY) as body:
-            if write_batch(body, head, inputs, placeholder) == 0:
-                return None
-            record = self._transport.submit(Request("POST", "/v2/batches", {}, headers, body, STORE_WITHIN))
-        if files and "await_files" in task and record["state"] == "uploading":
-            batch = self.batch(record["id"])
-            batch._missing_files_key = headers["Idempotency-Key"]
-            with owning(batch, keep=key is not None):
-                batch._send_files(files)
-        return record
-
-    def _results(self, record: dict[str, Any] | None, ordered: bool, keep: bool) -> Generator[Result, None, None]:
+    def _results(
+        self, batch: Batch | None, items: int, ordered: bool, folders: Folders, keep: bool
+    ) -> Generator[Result, None, None]:
         """Yield the results of `map`, and cancel the batch if the loop over them is left early."""
-        if record is None:
+        if batch is None:
             return
-        batch, last, outage = self.batch(record["id"]), None, False
+        id, last, outage = batch.id, None, False
 
         def on_outage(error: Error) -> None:
             nonlocal outage
             outage = True
-            advise(error, f"this does not cancel the batch, and client.batch({batch.id!r}) finds it again")
+            advise(error, f"this does not cancel the batch, and client.batch({id!r}) finds it again")
 
-        with owning(batch, keep), contextlib.closing(batch.results(ordered=ordered)) as results:
+        with owning(batch, keep), contextlib.closing(batch._results(ordered, folders)) as results:
             for count, result in enumerate(results, 1):
-                if count == record["counts"]["items"]:
+                if count == items:
                     last = result
                     break
                 result._on_outage, outage = on_outage, False
@@ -273,6 +272,7 @@ class Client:
                     raise
         if last is not None:  # zip never asks for more after the last one, which is no reason to cancel
             yield last
+        folders.check(id)
 
 
 def _pass_output(task: Task, to: Callable[[Chunk], object]) -> OutputIncomplete | None:

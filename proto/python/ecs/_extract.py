@@ -134,7 +134,7 @@ class _Tree:
             return False
 
     def _add(self, member: tarfile.TarInfo, parts: list[str]) -> None:
-        _check_names(parts)
+        check_names(parts)
         if member.isdir():
             existed = os.path.isdir(os.path.join(self._root, *parts))
             local = self._directory(parts)
@@ -194,11 +194,12 @@ class _Tree:
                 raise ValueError("it is a link that leads out of the destination")
         if there[:len(self._top)] != self._top:
             raise ValueError("it is a link that leads out of the destination")
-        _check_names(there[len(self._top):])
+        check_names(there[len(self._top):])
         return posixpath.relpath("/" + "/".join(there), "/" + "/".join(here)).replace("/", os.sep)
 
 
-def _check_names(parts: list[str]) -> None:
+def check_names(parts: list[str]) -> None:
+    """Raise ValueError if an element of a path would not name an entry of its directory."""
     for part in parts:
         if part == ".." or os.name == "nt" and _SPECIAL_ON_WINDOWS.search(part):
             raise ValueError(f"the name {part!r} is not allowed")

@@ -1,81 +1,71 @@
-"""Turns a command and its inputs into the lines of a request for a batch."""
+"""The forms of an input, and how Python's values become its text."""
 
 from __future__ import annotations
 
 import dataclasses
-from collections.abc import Iterable, Mapping, Sequence
-from typing import IO, Any, Union
+import json
+import numbers
+import os
+import warnings
+from collections.abc import Iterable, Iterator, Mapping, Sequence
+from typing import Any, Union
 
-from . import _interrupt
-from ._options import content, encode, strings, variables
-
-_MOST_ITEMS = 1_000_000
-_MOST_BYTES = 1 << 30
+from ._options import Argument, Files
 
 
 @dataclasses.dataclass(frozen=True)
 class Item:
-    """An input with more than arguments. `env` is added to the batch's variables, and `stdin` replaces its input."""
+    """An input with more than arguments.
 
-    args: Sequence[str] = ()
+    `env` and `files` are added to those of the batch, and `stdin` replaces its input. `name` comes back with
+    the result, and is made from the arguments by default.
+    """
+
+    args: Sequence[Argument] = ()
     env: Mapping[str, str] = dataclasses.field(default_factory=dict)
     stdin: str | bytes | None = None
+    files: Files = dataclasses.field(default_factory=dict)
+    name: str | None = None
 
 
-Input = Union[str, Sequence[str], Item]
-"""One argument, a list of arguments, or an Item."""
+Input = Union[Argument, Sequence[Argument], Mapping[Any, object], Item]
+"""One argument, a list of arguments, a row of a table, or an Item."""
 
 
-def write_batch(to: IO[bytes], head: dict[str, Any], inputs: Iterable[Input], placeholder: str) -> int:
-    """Write the request whose first line is `head`, and return the number of its items.
-
-    The cluster can only append arguments, so each item gets the command from the first placeholder on as its own.
-    """
-    if isinstance(inputs, (str, bytes)):
-        raise TypeError(f"inputs: expected a list or another iterable of inputs, not {type(inputs).__name__}")
-    command = head["task"].get("command", [])
-    shared = next((i for i, word in enumerate(command) if placeholder and placeholder in word), len(command))
-    task = {**head["task"], "command": command[:shared]}
-    if shared == 0:
-        del task["command"]  # the cluster refuses an empty one
-    size = to.write(encode({**head, "task": task}) + b"\n")
-    count = 0
+def each_input(inputs: Iterable[Input]) -> Iterator[Input]:
+    """Yield the inputs. Those of an open file are its lines without their ends, except for the blank ones."""
+    if isinstance(inputs, (str, bytes, os.PathLike, numbers.Number)) or hasattr(inputs, "__anext__"):
+        raise TypeError(
+            f"inputs: expected a list or another iterable of inputs, not {type(inputs).__name__}: "
+            "for a file, pass open(path) or ecs.read_table(path)"
+        )
+    if hasattr(inputs, "columns") and hasattr(inputs, "to_dict"):
+        warnings.warn('the inputs are the columns of the data frame; for its rows, pass frame.to_dict("records")')
+    is_file, count, unstripped = hasattr(inputs, "readline"), 0, 0
     for count, value in enumerate(inputs, 1):
-        _interrupt.check()
-        try:
-            size += to.write(encode(_item(command[shared:], placeholder, value)) + b"\n")
-        except (TypeError, ValueError) as error:
-            kind = TypeError if isinstance(error, TypeError) else ValueError
-            raise kind(f"inputs[{count - 1}]: {error}") from None
-        if count > _MOST_ITEMS or size > _MOST_BYTES:
-            raise ValueError(f"a batch may have at most {_MOST_ITEMS} items and 1 GiB: split the inputs")
-    return count
+        if isinstance(value, str):
+            if is_file and not (value := value.removeprefix("\ufeff").rstrip("\r\n")).strip():
+                continue
+            unstripped += value.endswith("\n") and value.count("\n") == 1
+        yield value
+    if unstripped >= max(1, count - 1):  # the last line of a file may have no end
+        warnings.warn("the inputs end in line breaks, which the program gets too; to drop them, pass the open file")
 
 
-def _item(template: list[str], placeholder: str, value: Input) -> dict[str, object]:
-    if isinstance(value, str):
-        return {"args": _fill(template, placeholder, [value])}
-    if not isinstance(value, Item):
-        if isinstance(value, (bytes, Mapping)) or not isinstance(value, Iterable):
-            raise TypeError(f"expected a string, a list of strings or an ecs.Item, not {type(value).__name__}")
-        value = Item(value)
-    item: dict[str, object] = {"args": _fill(template, placeholder, strings(value.args))}
-    if value.env:
-        item["env"] = variables(value.env)
-    if value.stdin is not None:
-        item["stdin"] = content(value.stdin)
-    return item
+def row_of(value: Mapping[Any, object]) -> dict[str, object]:
+    """Return a row whose columns are named by text."""
+    if None in value:  # csv.DictReader puts them there
+        raise ValueError("the row has more cells than the header: quote the cells that have the separator in them")
+    return {str(column): cell for column, cell in value.items()}
 
 
-def _fill(template: list[str], placeholder: str, args: list[str]) -> list[str]:
-    if not template or not args:
-        return template + args
-    filled = []
-    for word in template:
-        if word == placeholder:
-            filled += args
-        elif placeholder in word and len(args) > 1:
-            raise ValueError(f"{len(args)} arguments can't be put into the one argument {word!r}")
-        else:
-            filled.append(word.replace(placeholder, args[0]))
-    return filled
+def cell_text(value: object) -> str:
+    """Return a cell as text. One that is missing, also as pandas marks it, is empty. Lists and the like become JSON."""
+    is_nan = isinstance(value, numbers.Number) and value != value
+    if value is None or is_nan or type(value).__name__ in ("NAType", "NaTType"):
+        return ""
+    if isinstance(value, (bytes, bytearray)):
+        raise TypeError("a cell has bytes: decode them, or send them with ecs.Item(files=...)")
+    if isinstance(value, (bool, list, tuple, dict)):
+        return json.dumps(value, ensure_ascii=False, separators=(",", ":"), default=str)
+    return os.fsdecode(value) if isinstance(value, os.PathLike) else str(value)

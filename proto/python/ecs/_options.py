@@ -8,7 +8,7 @@ import difflib
 import json
 import numbers
 import os
-from collections.abc import Callable, Iterable, Mapping, Sequence
+from collections.abc import Callable, Collection, Iterable, Mapping, Sequence
 from datetime import timedelta
 from typing import Any, Literal, TypedDict, Union
 
@@ -94,6 +94,40 @@ class TaskOptions(TypedDict, total=False):
     retention: Duration
     labels: Mapping[str, str]
     webhook: Webhook
+
+
+class BatchOptions(TaskOptions, total=False):
+    """The keyword options of `map`, `submit_batch` and `dry_run`.
+
+    `rate` is how many items may start per second, or a text such as "30/m". `halt` is after how many failures
+    no more items start, or a text such as "10%". With "now,fail=3", the running items are cancelled too.
+    """
+
+    rate: float | str
+    halt: int | str
+
+
+class RetryOptions(TypedDict, total=False):
+    """What `Batch.retry` can change. `files` are added to the earlier ones, and replace those with the same path."""
+
+    image: str
+    registry_auth: RegistryAuth
+    files: Files
+    cpu: float
+    cpu_limit: float
+    memory: Size
+    memory_reservation: Size
+    shm: Size
+    disk: Size
+    pids: int
+    timeout: Duration
+    queue_timeout: Duration
+    pull_timeout: Duration
+    total_timeout: Duration
+    grace: Duration
+    parallel: int
+    rate: float | str
+    halt: int | str
 
 
 def argument(value: object) -> str:
@@ -208,12 +242,22 @@ _PLACES = {
 }
 
 
-def task_request(image: str, command: Sequence[Argument], options: Mapping[str, object]) -> dict[str, Any]:
+def task_request(
+    image: str, command: Sequence[Argument], options: Mapping[str, object], known: type = TaskOptions
+) -> dict[str, Any]:
     """Return the request for a task, without its files. The cluster checks the values."""
-    request: dict[str, Any] = {"image": image}
-    for name, value in [("command", command), *sorted(options.items())]:
-        if name != "command" and name not in TaskOptions.__annotations__:
-            similar = difflib.get_close_matches(name, TaskOptions.__annotations__, 1)
+    request = {"image": image, **members({"command": command, **options}, ["command", *known.__annotations__])}
+    if not request.get("command"):
+        request.pop("command", None)  # the image's own command runs
+    return request
+
+
+def members(options: Mapping[str, object], known: Collection[str]) -> dict[str, Any]:
+    """Return the members of a request for all options except `files`."""
+    request: dict[str, Any] = {}
+    for name, value in sorted(options.items(), key=lambda option: (option[0] != "command", option[0])):
+        if name not in known:
+            similar = difflib.get_close_matches(name, known, 1)
             raise TypeError(f"there is no option {name!r}" + (f"; did you mean {similar[0]!r}?" if similar else ""))
         if value is None or name == "files":
             continue
@@ -226,6 +270,4 @@ def task_request(image: str, command: Sequence[Argument], options: Mapping[str, 
             request.setdefault(group, {})[member] = value
         else:
             request[name] = value
-    if not request.get("command"):
-        request.pop("command", None)  # the image's own command runs
     return request

@@ -12,8 +12,8 @@ import tarfile
 import tempfile
 import warnings
 import weakref
-from collections.abc import Iterator, Mapping
-from typing import IO, Any
+from collections.abc import Callable, Iterator, Mapping
+from typing import IO, Any, Union
 
 from . import _interrupt
 from ._options import Files, LocalPath
@@ -22,6 +22,9 @@ _MOST_BYTES = 4 << 30
 _MOST_ENTRIES = 1 << 20
 _MOST_PLAIN_FILES = 64
 _TIME_OF_BYTES = 946684800  # 2000-01-01; it is fixed, so that a repeated request is the same
+
+Entry = tuple[tarfile.TarInfo, Union[bytes, str]]
+"""A member of a tar, with its content or its local path."""
 
 
 class Archive:
@@ -33,26 +36,12 @@ class Archive:
     """
 
     def __init__(self, files: Files, with_root: bool = True) -> None:
-        if not isinstance(files, Mapping):
-            raise TypeError("files: expected a dictionary from paths in the container to local paths or bytes")
-        entries = [entry for path, source in files.items() for entry in _entries(path, source)]
-        entries = [entry for entry in entries if with_root or entry[0].name != "."]
-        if sum(info.size for info, _ in entries) > _MOST_BYTES or len(entries) > _MOST_ENTRIES:
-            raise ValueError(f"files: a task can get at most 4 GiB in {_MOST_ENTRIES} files and directories")
+        entries = [entry for entry in list_entries(files) if with_root or entry[0].name != "."]
         self.file: IO[bytes] = tempfile.TemporaryFile()
         self.close = weakref.finalize(self, self.file.close)
         digest = hashlib.sha256()
-        with tarfile.open(fileobj=self.file, mode="w", format=tarfile.PAX_FORMAT) as tar:
-            for info, source in entries:
-                digest.update(ascii((info.name, info.type, info.mode, info.linkname, info.size)).encode())
-                if not info.isreg():
-                    tar.addfile(info)
-                    continue
-                with io.BytesIO(source) if isinstance(source, bytes) else open(source, "rb") as data:
-                    tar.addfile(info, data)
-                    data.seek(0)
-                    while block := data.read(1 << 20):
-                        digest.update(block)
+        write_tar(self.file, entries, digest.update)
+        self.file.flush()  # or a forked child would write its copy of the buffer when it exits
         self.size = self.file.tell()
         self.digest = "sha256:" + digest.hexdigest()
         parents = {posixpath.dirname(info.name) or "." for info, _ in entries}
@@ -65,11 +54,49 @@ class Archive:
         self.file.seek(0)
         with gzip.GzipFile(fileobj=packed, mode="wb", compresslevel=6, mtime=0) as writer:
             while packed.tell() <= most and (block := self.file.read(1 << 20)):
+                _interrupt.check()
                 writer.write(block)
         return packed.getvalue() if packed.tell() <= most else None
 
 
-def _entries(path: str, source: bytes | LocalPath) -> Iterator[tuple[tarfile.TarInfo, bytes | str]]:
+def checked_files(files: Files) -> dict[str, bytes | LocalPath]:
+    """Return the option `files` with its local paths as strings, or raise TypeError."""
+    if not isinstance(files, Mapping) or not all(isinstance(v, (str, bytes, os.PathLike)) for v in files.values()):
+        raise TypeError("files: expected a dictionary from paths in the container to local paths or bytes")
+    return {path: source if isinstance(source, bytes) else os.fsdecode(source) for path, source in files.items()}
+
+
+def list_entries(files: Files) -> list[Entry]:
+    """Return all that the tar for a task contains, without reading a file."""
+    entries = [entry for path, source in checked_files(files).items() for entry in _entries(path, source)]
+    if sum(info.size for info, _ in entries) > _MOST_BYTES or len(entries) > _MOST_ENTRIES:
+        raise ValueError(f"files: a task can get at most 4 GiB in {_MOST_ENTRIES} files and directories")
+    return entries
+
+
+def write_tar(to: IO[bytes], entries: list[Entry], digest: Callable[[bytes], None] = lambda _: None) -> None:
+    """Append a tar to a file. `digest` gets all that identifies the entries, except for their times.
+
+    TarFile could not be interrupted within a file, and would pad the tar of every item to 10 KiB.
+    """
+    for info, source in entries:
+        digest(ascii((info.name, info.type, info.mode, info.linkname, info.size)).encode())
+        to.write(info.tobuf(tarfile.PAX_FORMAT))
+        if not info.isreg():
+            continue
+        with io.BytesIO(source) if isinstance(source, bytes) else open(source, "rb") as data:
+            left = info.size
+            while left:
+                _interrupt.check()
+                if not (block := data.read(min(left, 1 << 20))):
+                    raise OSError(f"{source!r} has become shorter while it was being read")
+                digest(block)
+                left -= to.write(block)
+        to.write(bytes(-info.size % tarfile.BLOCKSIZE))
+    to.write(bytes(2 * tarfile.BLOCKSIZE))
+
+
+def _entries(path: str, source: bytes | LocalPath) -> Iterator[Entry]:
     """Yield the entries for one member of `files`, each with its content or its local path."""
     if not isinstance(path, str) or not path.startswith("/"):
         raise ValueError(f"files: {path!r} is not an absolute path in the container, which the keys must be")
@@ -100,6 +127,7 @@ def _entries(path: str, source: bytes | LocalPath) -> Iterator[tuple[tarfile.Tar
 
 def _tree(name: str, local: str, status: os.stat_result) -> Iterator[tuple[tarfile.TarInfo, str]]:
     """Yield an entry and all below it. Links are sent as links, so that they can't bring in other local files."""
+    _interrupt.check()
     info = _info(name or ".", status)
     if stat.S_ISLNK(status.st_mode):
         info.type, info.linkname = tarfile.SYMTYPE, os.readlink(local).replace(os.sep, "/")

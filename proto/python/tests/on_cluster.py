@@ -1,5 +1,6 @@
 """Tests on a real cluster, which TestPythonClient in test/system starts and names in the environment."""
 
+import asyncio
 import base64
 import os
 import signal
@@ -7,6 +8,7 @@ import socket
 import subprocess
 import sys
 import tempfile
+import time
 import unittest
 import uuid
 from datetime import timedelta
@@ -181,9 +183,9 @@ class Batches(Case):
     def test_finding_a_batch_again_and_retrying_it(self):
         key, file = uuid.uuid4().hex, self.dir / "job"
 
-        def submit(time):
+        def submit(mtime):
             file.write_text('exit "$1"')
-            os.utime(file, (time, time))
+            os.utime(file, (mtime, mtime))
             return self.client.submit_batch(IMAGE, ["sh", "/j"], list("0304"), files={"/j": file}, idempotency_key=key)
 
         batch = self.client.batch(submit(1).id)
@@ -212,6 +214,98 @@ class Batches(Case):
             "for r in results: print(r.batch); [time.sleep(0.1) for _ in range(3000)]"
         )
         self.assertEqual(self.client.batch(id).wait(timeout=60).cancelled, 1)
+
+
+class WholeBatches(Case):
+    """These need an object store."""
+
+    def test_results_outlive_the_records_of_their_items(self):
+        subprocess.run(["ecsctl", "cluster", "set", "max_finished=100"], check=True, capture_output=True)
+        self.addCleanup(subprocess.run, ["ecsctl", "cluster", "unset", "max_finished"], capture_output=True)
+        key, command = uuid.uuid4().hex, sh('echo "$1" | tee /n')
+        results = self.client.map(IMAGE, command, range(130), outputs=["/n"], idempotency_key=key)
+        self.client.submit_batch(IMAGE, command, range(130), outputs=["/n"], idempotency_key=key).wait()
+        self.await_the_reaper()
+        for number in range(130):
+            result = next(results)
+            result.download("/n", self.dir / "n")
+            self.assertEqual((result.text, (self.dir / "n").read_text()), (f"{number}\n",) * 2)
+
+    def test_an_early_result_does_not_expire_before_its_batch(self):
+        results = self.client.map(IMAGE, sh('echo "$1" >/n; exec sleep "$1"'), [0, 600], outputs=["/n"], retention=1)
+        self.addCleanup(results.close)
+        early = next(results)
+        self.await_the_reaper()
+        self.assertEqual(early.read_file("/n"), b"0\n")
+
+    def await_the_reaper(self):
+        """Return when the cluster has deleted a task that has ended after all earlier ones."""
+        task = self.client.submit(IMAGE, ["true"], retention=1)
+        with self.assertRaises(ecs.NotFound):
+            while task.status():
+                time.sleep(0.2)
+
+    def test_each_item_gets_its_own_files_and_folder(self):
+        for name in "a b", "c":
+            (self.dir / name).write_text(name)
+        with mock.patch("ecs._item_files._UPLOAD_BYTES", 1):
+            results = list(self.client.map(
+                IMAGE, sh("ls /in; cat /in/* >/out/all"), [{"id": 7, "file": "a b"}, {"id": 8, "file": "c"}],
+                files={"/in/": self.dir / "{file}", "/in/shared": b"!"}, download={"/out": self.dir / "r/{id}"},
+                user="1000", create_outputs=True,
+            ))
+        self.assertEqual([result.check().text for result in results], ["a b\nshared\n", "c\nshared\n"])
+        self.assertEqual([(self.dir / f"r/{r.cells['id']}/all").read_text() for r in results], ["a b!", "c!"])
+
+    def test_the_files_of_items_count_for_an_idempotency_key(self):
+        key = uuid.uuid4().hex
+
+        def submit(data):
+            items = [ecs.Item(files={"/in": data}, name="with"), ecs.Item(name="without")]
+            return self.client.submit_batch(IMAGE, sh("wc -c </in"), items, idempotency_key=key)
+
+        batch = submit(bytes(300_000))
+        self.assertEqual(submit(bytes(300_000)).id, batch.id)
+        self.assertRaises(ecs.Conflict, submit, b"other")
+        got = [(result.name, result.exit_code, result.text) for result in batch.results()]
+        self.assertEqual(got, [("with", 0, "300000\n"), ("without", 1, "")])
+
+    def test_halting_mending_and_deleting(self):
+        script = b'[ $1 = 0 ] && echo old || cat "/no-$1"'
+        batch = self.client.submit_batch(
+            IMAGE, ["sh", "/j"], range(4), files={"/j": script}, parallel=1, halt=2, rate="600/m"
+        )
+        self.assertEqual([group.indexes for group in batch.failures()], [[1, 2], [3]])
+        self.assertEqual((batch.wait().halted, batch.status().record["rate"]), (True, 10))
+        again = batch.retry(image=IMAGE, files={"/j": b"echo new"}, memory="32MiB", timeout=50, failed_only=True)
+        self.assertEqual([result.text for result in batch.results(retries=True)], ["old\n"] + ["new\n"] * 3)
+        spec = again.wait().record["spec"]
+        self.assertEqual((spec["resources"]["memory"], spec["timeouts"]["run"]), ("32MiB", "50s"))
+        again.delete()
+        self.assertRaises(ecs.NotFound, again.status)
+
+
+class Asyncio(Case):
+    def test_ctrl_c_cancels_run(self):
+        command, label = sh("echo; exec sleep 300"), uuid.uuid4().hex
+        call = f"ecs.AsyncClient().run({IMAGE!r}, {command}, labels={{'run': {label!r}}}, on_output=print)"
+        self.interrupt(f"import asyncio; asyncio.run({call})")
+        id = subprocess.check_output(["ecsctl", "tasks", "ls", "-q", "--label", f"run={label}"], text=True).strip()
+        self.assertEqual(self.client.task(id).wait(timeout=60).outcome, "cancelled")
+
+    def test_a_sandbox_and_its_files(self):
+        async def main():
+            async with await ecs.AsyncClient(patience=120).sandbox(IMAGE, outputs=["/f"]) as box:
+                await box.write_file("/f", "a")
+                self.assertEqual([chunk.data async for chunk in (await box.start("cat /f")).follow()], [b"a"])
+                with self.assertRaises(asyncio.TimeoutError):
+                    await asyncio.wait_for(box.run("sleep 300"), 0.2)
+                for command in await box.commands():
+                    self.assertEqual((await command.wait(60)).exit_code, 137)
+            await (await box.task.wait(60)).download("/f", self.dir)
+
+        asyncio.run(main())
+        self.assertEqual((self.dir / "f").read_text(), "a")
 
 
 class Sandboxes(Case):

@@ -37,6 +37,28 @@ class Requests(Case):
             head, item = self.lines(command, [value], placeholder=placeholder)
             self.assertEqual((head["task"]["command"], item["args"]), (shared, own))
 
+    def test_retries_rates_and_halting(self):
+        for rate, halt, want in [
+            (5, 3, (5, {"failures": 3})),
+            ("30/m", "10%", (0.5, {"percent": 10})),
+            ("1/10s", "now,fail=1", (0.1, {"failures": 1, "now": True})),
+        ]:
+            head, _ = self.lines([], ["a"], retry=3, rate=rate, halt=halt)
+            self.assertEqual((head["rate"], head["halt"]), want)
+            self.assertEqual(head["task"], {"image": "image", "retry": {"program": 3}})
+        for name, value in ("rate", 0), ("rate", "fast"), ("halt", 0.1), ("halt", "101%"), ("halt", True):
+            self.assertRaisesRegex(ValueError, f"^{name}: expected", self.lines, [], ["a"], **{name: value})
+
+    def test_an_earlier_release_gets_no_names_and_no_body_for_a_retry(self):
+        node = self.node(problem(400, "invalid_task", errors=[{"pointer": "/items/0/name"}]), STORED, STORED)
+        self.client(node).submit_batch("image", ["-x={}"], ["a"]).retry()
+        self.assertEqual((node.seen[1].body.splitlines()[1], node.seen[2].body), (b'{"args":["-x=a"]}', b""))
+
+    def test_the_warning_of_the_cluster_is_passed_on(self):
+        client = self.client(self.node(*[answer({"id": "b1", "warning": "not whole"})] * 2))
+        self.assertWarnsRegex(UserWarning, "b1: not whole", client.submit_batch, "image", [], ["a"])
+        self.assertWarnsRegex(UserWarning, "b1: not whole", client.batch("b0").retry)
+
     def test_no_inputs_need_no_request(self):
         self.assertEqual(list(self.client(self.node()).map("image", ["true"], [])), [])
 
@@ -71,6 +93,15 @@ class Results(Case):
     def test_unsuccessful_ones_are_sorted_too(self):
         batch = self.client(self.node(page(4, 3, 1))).batch("b1")
         self.assertEqual([result.index for result in batch.results(unsuccessful=True)], [1, 3])
+
+    def test_failures_that_differ_only_in_their_inputs_are_one_group(self):
+        messages = {"4": "status 404", "1": "line 1: no 1", "20": "line 1: no 20", "5": "status 505"}
+        results = [
+            {"original_index": i, "args": [arg], "outcome": "exited", "exit_code": 1, "stderr": stream(text.encode())}
+            for i, (arg, text) in enumerate(messages.items())
+        ]
+        batch = self.client(self.node(answer({"results": results, "next": 4, "counts": {"items": 4}}))).batch("b")
+        self.assertEqual([(g.name, g.indexes) for g in batch.failures()], [("1", [1, 2]), ("4", [0]), ("5", [3])])
 
     def test_a_forgotten_one_has_no_output(self):
         [result] = self.client(self.node(page(4, 0, forgotten=True, stdout=None))).batch("b1").results()

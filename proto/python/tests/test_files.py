@@ -49,7 +49,7 @@ class Sending(Case):
         uploading = answer({"id": "b1", "state": "uploading"})
         node = self.node(uploading, CUT, answer({}), answer({"id": "b1", "state": "running"}))
         content = os.urandom(2000)
-        with mock.patch("ecs._client._MOST_BATCH_FILES", 1000):
+        with mock.patch("ecs._submission.MOST_BATCH_FILES", 1000):
             for _ in range(2):  # the second call finds them stored
                 self.client(node).submit_batch("image", [], ["a"], files={"/big": content}, idempotency_key="key")
         self.assertTrue(json.loads(node.seen[0].body.splitlines()[0])["task"]["await_files"])
@@ -59,7 +59,7 @@ class Sending(Case):
 
     def test_an_outage_during_the_upload_for_a_batch_says_how_to_send_the_files(self):
         node = self.node(answer({"id": "b1", "state": "uploading"}), problem(503, "not_ready", "60"))
-        with mock.patch("ecs._client._MOST_BATCH_FILES", 1000):
+        with mock.patch("ecs._submission.MOST_BATCH_FILES", 1000):
             with self.assertRaisesRegex(ecs.Unavailable, "batch b1 .* may still need its files"):
                 self.client(node).submit_batch("image", [], ["a"], files={"/big": os.urandom(2000)})
 

@@ -179,11 +179,15 @@ class Errors(Case):
             "with the option files": lambda: client.run("image", stdin=bytes(5 << 20)),
             "not an absolute path": lambda: client.run("image", files={"job.py": b""}),
             "inputs: expected a list": lambda: client.map("image", [], "abc"),
-            r"inputs\[1\]: expected a string": lambda: client.map("image", [], ["a", 2]),
+            r"inputs\[1\]: expected a string": lambda: client.map("image", [], ["a", None]),
             r"inputs\[0\]: .*surrogates": lambda: client.map("image", [], ["\udcff"]),
             "2 arguments can't": lambda: client.map("image", ["-x={}"], [["a", "b"]]),
             "at least one input": lambda: client.submit_batch("image", [], []),
             "idempotency key": lambda: client.run("image", idempotency_key="a\nb"),
+            "retry: expected a number or a dictionary": lambda: client.run("image", retry="3"),
+            "labels: expected a dictionary": lambda: client.run("image", labels=["a=b"]),
+            "stdin: .*read a file first": lambda: client.run("image", stdin=self.dir),
+            "timeout: expected seconds": lambda: client.run("image", timeout=(3, 10)),
             "not an id": lambda: client.task(".."),
         }.items():
             with self.subTest(message), self.assertRaisesRegex((TypeError, ValueError), message):

@@ -12,6 +12,9 @@ def right(client: ecs.Client, urls: list[str]) -> bytes:
     client.submit("image", **options).cancel(grace=0)
     for result in client.map("image", ["crawl"], urls, network="egress", webhook={"url": "u", "secret": "s"}):
         result.check()
+    client.map("image", ["head", "-n", 3], range(3), rate=0.5, halt="10%", retry=2)
+    client.map("image", ["wc", "/in"], Path().iterdir(), files={"/in": "{}"}, download={"/out": Path("results/{}")})
+    client.submit_batch("image", ["echo", "{a}"], ecs.read_table("a.csv")).retry(memory="1GiB", failed_only=True)
     client.submit_batch("image", [], [ecs.Item(stdin=b"1"), ["a", "b"], "c"]).retry().wait()
     return client.run("image", ["true"], cpu=0.5, env={"A": "b"}, on_output=lambda chunk: print(chunk.data)).stdout
 
@@ -27,7 +30,7 @@ def wrong(client: ecs.Client) -> None:
     client.find_sandbox("id").run("true", memory="1GiB")  # type: ignore[call-arg]
     client.run("image", memroy="1GiB")  # type: ignore[call-arg]
     client.run("image", network="host")  # type: ignore[arg-type]
-    client.map("image", ["echo"], [1, 2])  # type: ignore[list-item]
+    client.map("image", ["echo"], [None])  # type: ignore[list-item]
 
 
 async def with_asyncio(client: ecs.AsyncClient) -> bytes:

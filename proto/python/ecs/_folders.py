@@ -1,0 +1,137 @@
+"""Saves the files of a batch's items, named by the rules of ecsctl (cmd/ecsctl/batch/folder)."""
+
+from __future__ import annotations
+
+import os
+import posixpath
+import re
+import sys
+import tempfile
+import unicodedata
+import urllib.parse
+import warnings
+from collections.abc import Mapping
+
+from ._errors import FilesIncomplete, OutputLost
+from ._extract import check_names
+from ._options import LocalPath
+from ._pattern import Pattern, find_column, listed
+from ._result import Result
+
+_PLACE = re.compile(r"\{([^{}]*)\}")
+_URL = re.compile(r"[a-zA-Z][a-zA-Z0-9+.-]+://")
+_OTHER_NAMES = "name the results after something else, or leave out the braces to number them"
+
+
+class Folders:
+    """The argument `download` of one call. It keeps the files of each item apart from those of the others."""
+
+    def __init__(self, download: Mapping[str, LocalPath] | None) -> None:
+        if download is not None and not isinstance(download, Mapping):
+            raise TypeError('download: expected a dictionary such as {"/out": "results/{}"}')
+        self._folders = {path: _Folder(os.fspath(local)) for path, local in (download or {}).items()}
+        self.paths = list(self._folders)
+        self.columns = [name for folder in self._folders.values() for name in folder.below.names if name]
+        self._owners: dict[str, int] = {}  # the item to which each place belongs
+        self._inside: dict[str, set[int]] = {}  # up to two of the items that have places below each directory
+        self._problems: list[str] = []
+        self._warned = False
+
+    def places(self, index: int, name: str, cells: Mapping[str, str]) -> dict[str, str]:
+        """Return where each path of an item goes, and reserve these places. It may be called again for an item."""
+        places = {path: folder.place(index, name, cells) for path, folder in self._folders.items()}
+        if any(folder.below.names for folder in self._folders.values()):  # numbers can't collide
+            for place in places.values():
+                self._reserve(index, place)
+        return places
+
+    def create(self) -> None:
+        """Make the directories, or raise OSError if nothing can be written there."""
+        for folder in self._folders.values():
+            os.makedirs(folder.base, exist_ok=True)
+            tempfile.TemporaryFile(dir=folder.base).close()
+
+    def save(self, result: Result) -> None:
+        """Save the files of an item. Those that are missing do not keep the other items from being saved."""
+        places = self.places(result.index, result.name, result.cells)
+        if not self._warned and (taken := next(filter(os.path.lexists, places.values()), None)):
+            self._warned = True
+            warnings.warn(f"{taken!r} exists already, so files of an earlier run may be mixed with the new ones")
+        for path, place in places.items():
+            try:
+                result.download(path, place)
+            except (FilesIncomplete, OutputLost) as error:
+                if result.ok:  # nobody expects the files of a failed item to be complete
+                    if not self._problems:  # zip never reaches the end of the results
+                        warnings.warn(str(error))
+                    self._problems.append(str(error))
+
+    def check(self, batch: str) -> None:
+        """Raise FilesIncomplete if files of items that have succeeded were not saved."""
+        if self._problems:
+            more = f"; and {len(self._problems) - 1} more downloads are incomplete" if self._problems[1:] else ""
+            error = FilesIncomplete(self._problems[0] + more, self._problems)
+            error.batch = batch
+            raise error
+
+    def _reserve(self, index: int, place: str) -> None:
+        key = os.path.normpath(place)
+        if sys.platform != "linux":  # the usual file systems there ignore these differences
+            key = unicodedata.normalize("NFC", key).lower()
+        if (other := self._owners.setdefault(key, index)) != index:
+            raise ValueError(f"download: the items {other} and {index} have the same name, {place!r}: {_OTHER_NAMES}")
+        nested = set(self._inside.get(key, ()))
+        while key != (key := os.path.dirname(key)):
+            nested.add(self._owners.get(key, index))
+            if len(self._inside.setdefault(key, set())) < 2:
+                self._inside[key].add(index)
+        if nested := nested - {index}:
+            raise ValueError(
+                f"download: the results of the items {min(nested)} and {index} would lie inside each other "
+                f"at {place!r}: {_OTHER_NAMES}"
+            )
+
+
+class _Folder:
+    """A directory `base` that no item leaves, and the pattern of an item's path `below` it."""
+
+    def __init__(self, local: str) -> None:
+        elements, base = local.replace(os.sep, "/").split("/"), ""
+        # A directory may have braces in its own name.
+        while elements and "{}" not in elements[0] and (
+            not _PLACE.search(elements[0]) or os.path.lexists(base + elements[0])
+        ):
+            base += elements.pop(0) + "/"
+        parts = _PLACE.split("/".join(elements))
+        self.base, self.below = os.path.realpath(base if local else "."), Pattern(parts[::2], parts[1::2])
+
+    def place(self, index: int, name: str, cells: Mapping[str, str]) -> str:
+        """Return the path for an item. It ends with a separator if it has to be a directory."""
+        if not self.below.names:
+            below, is_directory = f"{index:06}", True
+        else:
+            below = self.below.fill({each: _as_path(_cell(each, cells) if each else name) for each in self.below.names})
+            if is_directory := self.below.texts[-1].endswith("/"):
+                below = below[:-1]
+        place = self.base
+        for element in below.split("/"):
+            if element in ("", ".") or "\0" in element or len(os.fsencode(element)) > 255 or len(below) > 1024:
+                raise ValueError(f"download: {name[:80]!r} gives no possible name for a file: {_OTHER_NAMES}")
+            check_names([element])
+            if os.path.islink(place := os.path.join(place, element)):  # an earlier task may have left it
+                raise ValueError(f"download: {place!r} is a link: remove it, or name another directory")
+        return place + os.sep if is_directory else place
+
+
+def _cell(name: str, cells: Mapping[str, str]) -> str:
+    if (column := find_column(name, cells)) is None:
+        kept = f"the batch has kept only {listed(cells)}" if cells else "write {} for the input"
+        raise ValueError(f"download: the item has no cell {{{name}}}: {kept}")
+    return cells[column]
+
+
+def _as_path(value: str) -> str:
+    """Drop a leading / or ../, as tar does. A URL becomes one name, or a site's pages would lie inside each other."""
+    if _URL.match(value):
+        return urllib.parse.quote_plus(value)
+    return posixpath.normpath("/" + os.path.splitdrive(value)[1].replace(os.sep, "/")).lstrip("/")

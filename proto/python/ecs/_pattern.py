@@ -1,0 +1,90 @@
+"""Fills an input or the cells of a row into a word, by the rules of ecsctl (cmd/ecsctl/batch/pattern)."""
+
+from __future__ import annotations
+
+import dataclasses
+import difflib
+import re
+import unicodedata
+from collections.abc import Collection, Mapping
+
+_BRACES = re.compile(r"(\$\{[^{}]*\}|\{\{[^{}]*\}\}|\{[^{}]*\})")
+_LIKE_A_NAME = re.compile(r"[^\W\d]\w*([ .-]\w+)*")
+_LIKE_AWK = re.compile(r"\s*(print|printf|next|exit|getline)\b")
+# These begin curl's %{http_code}, Ruby's #{x}, git's @{u} and ^{tree}, and \p{L} in a regular expression.
+_FOREIGN = ("%", "#", "@", "^", r"\p")
+
+
+@dataclasses.dataclass(frozen=True)
+class Pattern:
+    """A word with places for values. `names` has the column of each, or "" for the input. `texts` stand around them."""
+
+    texts: list[str]
+    names: list[str]
+
+    @property
+    def is_value(self) -> bool:
+        """Whether the word is one place and nothing else."""
+        return self.texts == ["", ""]
+
+    def fill(self, values: Mapping[str, str]) -> str:
+        """Return the word for an item. What is filled in is not searched again."""
+        return self.texts[0] + "".join([values[name] + text for name, text in zip(self.names, self.texts[1:])])
+
+
+def for_input(word: str, placeholder: str) -> Pattern:
+    """Return the pattern of a word in which a placeholder stands for the input. An empty one stands nowhere."""
+    texts = word.split(placeholder) if placeholder else [word]
+    return Pattern(texts, [""] * (len(texts) - 1))
+
+
+def for_cells(word: str, columns: Collection[str]) -> Pattern:
+    """Return the pattern of a word in which {name} stands for a cell, and {{name}} for the text {name}.
+
+    Other braces are text, because scripts are full of them. If they seem to mean a column, that is a ValueError.
+    """
+    parts = _BRACES.split(word)
+    texts, names = parts[:1], []
+    for found, after in zip(parts[1::2], parts[2::2]):
+        name = found.strip("{}")
+        known = find_column(name, columns) is not None
+        meant = known or _seems_a_column(name, texts[-1], columns) or found == word and name.isdecimal()
+        if found.startswith("{{") and (meant or _LIKE_A_NAME.fullmatch(name)):
+            texts[-1] += found[1:-1] + after
+        elif found.startswith("$") or not meant:
+            texts[-1] += found + after
+        elif known:
+            names.append(name)
+            texts.append(after)
+        else:
+            raise ValueError(
+                f"there is no column {found}: the columns are {listed(columns)}; "
+                f"if the braces are meant for the program, write {{{found}}}"
+            )
+    return Pattern(texts, names)
+
+
+def find_column(name: str, columns: Collection[str]) -> str | None:
+    """Return the column for a name. Letter case and white space count only if a column has exactly that name."""
+    if not name.strip():
+        return None
+    found = [name] if name in columns else [column for column in columns if _fold(column) == _fold(name)]
+    if len(found) > 1:
+        raise ValueError(f"{{{name}}} may mean each of the columns {listed(found)}: spell it as one of them")
+    return found[0] if found else None
+
+
+def listed(columns: Collection[str]) -> str:
+    """List columns for a message."""
+    return ", ".join(repr(column[:60]) for column in list(columns)[:40]) + (" and more" if len(columns) > 40 else "")
+
+
+def _fold(name: str) -> str:
+    # csv.DictReader leaves a byte-order mark in the first name.
+    return unicodedata.normalize("NFC", " ".join(name.lstrip("\ufeff").split())).lower()
+
+
+def _seems_a_column(name: str, before: str, columns: Collection[str]) -> bool:
+    # A script such as jq's {id:.id} or awk's {sum++} has the names of columns on purpose.
+    similar = name and not re.search("[$\"':;,=+]", name) and difflib.get_close_matches(name, columns, 1, 0.8)
+    return not _LIKE_AWK.match(name) and bool(similar or not before.endswith(_FOREIGN) and _LIKE_A_NAME.fullmatch(name))

@@ -1,0 +1,169 @@
+"""Checks all inputs of a batch, and then submits it with its files."""
+
+from __future__ import annotations
+
+import itertools
+import json
+import re
+import shutil
+import tempfile
+from collections.abc import Callable, Iterable, Sequence
+from typing import IO, Any
+
+from . import _interrupt
+from ._batch import IN_MEMORY, MOST_BATCH_FILES, STORE_WITHIN, Batch, pass_on_warning
+from ._endpoint import Request
+from ._errors import InvalidRequest
+from ._folders import Folders
+from ._item_files import ItemFiles
+from ._items import Input, each_input
+from ._options import MOST_REQUEST_BYTES, Argument, BatchOptions, Files, content, encode, task_request, variables
+from ._owning import owning
+from ._pace import pace_members
+from ._pack import Archive, list_entries
+from ._template import PlannedItem, Template
+from ._transport import Transport, key_header
+
+_MOST_ITEMS = 1_000_000
+_MOST_BYTES = 1 << 30
+_LONGEST_NAME = 4096  # a longer input is data, which should not be sent twice
+
+
+class Submission:
+    """A batch on its way to the cluster. It has to be closed."""
+
+    def __init__(
+        self, image: str, command: Sequence[Argument], parallel: int | None, options: BatchOptions, folders: Folders
+    ) -> None:
+        self._task = task_request(image, command, options, BatchOptions)
+        self._head = pace_members(parallel, self._task.pop("rate", None), self._task.pop("halt", None))
+        if "webhook" in self._task:
+            self._head["webhook"] = self._task.pop("webhook")
+        for path in folders.paths:
+            if not any(f"{path}/".startswith(kept.rstrip("/") + "/") for kept in self._task.setdefault("outputs", [])):
+                self._task["outputs"].append(path)
+        self._files: Files = options.get("files") or {}
+        self._folders = folders
+        self._lines: IO[bytes] = tempfile.SpooledTemporaryFile(IN_MEMORY)
+        self._item_files = ItemFiles()
+        self._count = 0
+
+    def close(self) -> None:
+        """Remove the temporary files."""
+        self._lines.close()
+        self._item_files.close()
+
+    def read(self, inputs: Iterable[Input], placeholder: str, each: Callable[[PlannedItem], None] | None = None) -> int:
+        """Make an item of each input, and return their number. An error names the input."""
+        values = each_input(inputs)
+        if not (first := list(itertools.islice(values, 1))):
+            return 0
+        template = Template(self._task, self._files, placeholder, first[0], self._folders.columns)
+        self._task, self._files = template.task, template.files
+        if (size := len(encode(self._task))) > MOST_REQUEST_BYTES:
+            raise ValueError(
+                f"the command and the options have {size} bytes, but may have at most 256 KiB: "
+                "send large input with the option files, not as stdin, arguments or variables"
+            )
+        for value in itertools.chain(first, values):
+            _interrupt.check()
+            item = self._add(template, value)
+            if self._count > _MOST_ITEMS or self._lines.tell() > _MOST_BYTES:
+                raise ValueError(f"a batch may have at most {_MOST_ITEMS} items and 1 GiB: split the inputs")
+            if each:
+                each(item)
+        return self._count
+
+    def check_files(self) -> None:
+        """Raise an error if one of the files for all items is missing."""
+        list_entries(self._files)
+
+    def send(self, transport: Transport, key: str | None) -> Batch:
+        """Return the batch when the cluster has all of it."""
+        headers = {"Content-Type": "application/x-ndjson", **key_header(key)}
+        large_files = self._announce_files()
+        self._folders.create()
+        try:
+            record = self._post(transport, headers, with_names=True)
+        except InvalidRequest as error:
+            # A cluster of an earlier release knows no names, and runs the same batch without them.
+            unknown = any(re.fullmatch(r"/items/\d+/name", fault.get("pointer", "")) for fault in error.errors)
+            if not unknown or self._folders.paths:
+                raise
+            record = self._post(transport, headers, with_names=False)
+        batch = Batch(transport, record["id"])
+        batch._missing_files_key = headers["Idempotency-Key"]
+        with owning(batch, keep=key is not None):
+            pass_on_warning(record)
+            if large_files and record["state"] == "uploading":
+                batch._upload("/files", {}, "application/x-tar", large_files.file)
+            if self._item_files.count and record["state"] != "finished":
+                self._item_files.send(batch, record.get("item_files_stored", 0), self._count)
+        batch._missing_files_key = None
+        return batch
+
+    def _add(self, template: Template, value: Input) -> PlannedItem:
+        index = self._count
+        try:
+            item = template.item(value)
+            line = _line(item, item.command[len(template.command):], needs_name=bool(self._folders.paths))
+            if self._folders.paths:
+                item.download = self._folders.places(index, item.name, item.cells)
+            if item.files:
+                self._item_files.add(index, item.files)
+        except OSError as error:
+            raise OSError(error.errno, f"inputs[{index}]: {error.strerror}", error.filename) from None
+        except (TypeError, ValueError) as error:
+            raise (TypeError if isinstance(error, TypeError) else ValueError)(f"inputs[{index}]: {error}") from None
+        self._lines.write(line)
+        self._count += 1
+        return item
+
+    def _announce_files(self) -> Archive | None:
+        """Describe the files in the request, and return those for all items if they do not fit into it."""
+        files = Archive(self._files) if self._files else None
+        if files:
+            self._task["files_digest"] = files.digest
+            if tar := files.compressed(MOST_BATCH_FILES):
+                self._task["files_tar"], files = content(tar), None
+            else:
+                self._task["await_files"] = True  # a cluster without an object store refuses this, and names the remedy
+        if self._item_files.count:
+            self._head["item_files"] = True
+            self._item_files.digest.update(self._task.get("files_digest", "").encode())
+            self._task["files_digest"] = "sha256:" + self._item_files.digest.hexdigest()
+        return files
+
+    def _post(self, transport: Transport, headers: dict[str, str], with_names: bool) -> dict[str, Any]:
+        with tempfile.SpooledTemporaryFile(IN_MEMORY) as body:
+            body.write(encode({"task": self._task, **self._head}) + b"\n")
+            self._lines.seek(0)
+            if with_names:
+                shutil.copyfileobj(self._lines, body)
+            else:
+                for line in self._lines:
+                    members = json.loads(line)
+                    members.pop("name", None)
+                    body.write(encode(members) + b"\n")
+            return transport.submit(Request("POST", "/v2/batches", {}, headers, body, STORE_WITHIN))
+
+
+def _line(item: PlannedItem, args: list[str], needs_name: bool) -> bytes:
+    members: dict[str, object] = {"args": args}
+    if item.env:
+        members["env"] = variables(item.env)
+    if item.stdin is not None:
+        members["stdin"] = content(item.stdin)
+    labelled = dict(members)
+    if item.cells:
+        labelled["cells"] = item.cells
+    if item.name and item.name != " ".join(args):  # readers take the arguments for a missing name
+        labelled["name"] = item.name[:_LONGEST_NAME]
+    if len(line := encode(labelled)) >= MOST_REQUEST_BYTES and not needs_name:
+        line = encode(members)
+    if len(line) >= MOST_REQUEST_BYTES:
+        raise ValueError(
+            f"the item has {len(line)} bytes in the request, but may have at most 256 KiB, or about 190 KiB of bytes: "
+            'send large data as a file, with ecs.Item(files={"/in": data})'
+        )
+    return line + b"\n"

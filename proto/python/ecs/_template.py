@@ -1,0 +1,141 @@
+"""Divides a command, its variables and its files into what all items share, and what each has of its own."""
+
+from __future__ import annotations
+
+import dataclasses
+import os
+import posixpath
+from collections.abc import Iterable, Mapping, Sequence
+from typing import Any
+
+from ._items import Input, Item, cell_text, row_of
+from ._options import Files, LocalPath, argument, strings
+from ._pack import checked_files
+from ._pattern import Pattern, find_column, for_cells, for_input, listed
+from ._scripts import warn_about_scripts
+
+
+@dataclasses.dataclass
+class PlannedItem:
+    """What an input would run as. `env`, `stdin` and `files` are only those that the item has of its own."""
+
+    name: str
+    command: list[str]
+    cells: Mapping[str, str]
+    env: Mapping[str, str]
+    stdin: str | bytes | None
+    files: Files
+    download: Mapping[str, str] = dataclasses.field(default_factory=dict)
+
+
+class Template:
+    """Makes an item of each input. `task` and `files` are what the items share.
+
+    The first input decides whether words have the placeholder or columns. `keep` names further columns to keep.
+    """
+
+    def __init__(self, task: dict[str, Any], files: Files, placeholder: str, first: Input, keep: Sequence[str]) -> None:
+        self._placeholder = placeholder
+        self._columns = [str(column) for column in first if column is not None] if isinstance(first, Mapping) else None
+        self._used: dict[str, None] = {}  # the columns, in the order of their first use
+
+        # The cluster can only append arguments, so each item gets the command from the first place on as its own.
+        words = [self._parse(word) for word in task.get("command", ())]
+        first_own = next((i for i, word in enumerate(words) if word.names), len(words))
+        self.command, self._words = [word.fill({}) for word in words[:first_own]], words[first_own:]
+        self.task = {**task, "command": self.command}
+        if not self.command:
+            del self.task["command"]  # the cluster refuses an empty one
+
+        self._env: dict[str, Pattern] = {}
+        if self._columns is not None and "env" in task:
+            self._divide_env(task["env"])
+        self.files: dict[str, bytes | LocalPath] = {}
+        self._files: list[tuple[Pattern, Pattern]] = []
+        self._divide_files(checked_files(files))
+
+        if self._columns is not None and not self._used:
+            raise ValueError(
+                "the inputs are dictionaries, but no {column} stands in the command, env or files: "
+                f"the columns are {listed(self._columns)}"
+            )
+        self._used.update(dict.fromkeys(keep))
+        warn_about_scripts([for_input(word, "") for word in task.get("entrypoint", ())] + words)
+
+    def item(self, value: Input) -> PlannedItem:
+        """Return the item for an input."""
+        if isinstance(value, Mapping) != (self._columns is not None):
+            raise TypeError("either all inputs must be dictionaries, or none")
+        if isinstance(value, Mapping):
+            return self._from_row(row_of(value))
+        if isinstance(value, Item):
+            return self._from_item(value)
+        if isinstance(value, Iterable) and not isinstance(value, (str, bytes, os.PathLike)):
+            return self._from_item(Item(strings(value)))
+        return self._from_item(Item([argument(value)]))
+
+    def _parse(self, word: str) -> Pattern:
+        pattern = for_input(word, self._placeholder) if self._columns is None else for_cells(word, self._columns)
+        self._used.update(dict.fromkeys(pattern.names))
+        return pattern
+
+    def _divide_env(self, env: list[str]) -> None:
+        values = {name: self._parse(value) for name, value in (variable.split("=", 1) for variable in env)}
+        self._env = {name: value for name, value in values.items() if value.names}
+        self.task["env"] = [f"{name}={value.fill({})}" for name, value in values.items() if not value.names]
+
+    def _divide_files(self, files: Files) -> None:
+        for path, source in files.items():
+            # A file may have braces in its own name.
+            if isinstance(source, bytes) or os.path.lexists(source):
+                self.files[path] = source
+            elif (local := self._parse(os.fspath(source))).names:
+                self._files.append((self._parse(path), local))
+            else:
+                self.files[path] = local.fill({})
+
+    def _from_row(self, row: dict[str, object]) -> PlannedItem:
+        cells = {}
+        for name in self._used:
+            if (column := find_column(name, row)) is None:
+                raise ValueError(f"there is no column {{{name}}}: the columns of this row are {listed(row)}")
+            cells[name] = cell_text(row[column])
+        command = self.command + [word.fill(cells) for word in self._words]
+        env = {name: value.fill(cells) for name, value in self._env.items()}
+        return PlannedItem(" ".join(cells.values()), command, cells, env, None, self._own_files(cells))
+
+    def _from_item(self, item: Item) -> PlannedItem:
+        args = strings(item.args)
+        text = " ".join(args)
+        if self._files and len(args) != 1:
+            raise ValueError(f"{self._placeholder} in files stands for one argument, but the input has {len(args)}")
+        own = [] if self._words or self._files else args
+        for word in self._words:
+            if word.is_value and args:
+                own += args
+            elif word.names and len(args) > 1:
+                spelt = word.fill({"": self._placeholder})
+                raise ValueError(f"{len(args)} arguments can't be put into the one argument {spelt!r}")
+            else:
+                own.append(word.fill({"": text if args else self._placeholder}))
+        files = {**self._own_files({"": text}), **checked_files(item.files)}
+        name = text if item.name is None else argument(item.name)
+        return PlannedItem(name, self.command + own, {}, item.env, item.stdin, files)
+
+    def _own_files(self, values: Mapping[str, str]) -> dict[str, bytes | LocalPath]:
+        files: dict[str, bytes | LocalPath] = {}
+        for path, local in self._files:
+            if not all(values[name] for name in local.names):  # "data/{}" would send the whole directory
+                raise ValueError("files: the value that should name a file is empty")
+            for pattern in path, local:
+                _check_below(pattern, values)
+            files[path.fill(values)] = local.fill(values)
+        return files
+
+
+def _check_below(pattern: Pattern, values: Mapping[str, str]) -> None:
+    """Refuse values that lead out of the directory with which a path begins."""
+    directory, slash, _ = pattern.texts[0].replace(os.sep, "/").rpartition("/")
+    below = pattern.fill(values)[len(directory):].replace(os.sep, "/").lstrip("/")
+    if pattern.names and slash and posixpath.normpath(below).partition("/")[0] == "..":
+        raise ValueError(f"files: {pattern.fill(values)!r} leads out of {directory}/")

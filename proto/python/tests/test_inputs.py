@@ -1,0 +1,154 @@
+"""What the inputs of a batch become: commands, files for each item, and places for downloads."""
+
+import csv
+import email
+import io
+import os
+import random
+import tarfile
+import tracemalloc
+import warnings
+from pathlib import Path
+from unittest import mock
+
+import ecs
+from fake import CUT, STORED, Case, answer, page, problem
+
+
+class Planned(Case):
+    def setUp(self):
+        super().setUp()
+        self.planner = self.client(self.node())
+
+    def plan(self, command, inputs, **options):
+        """Make a dry run in which warnings are errors."""
+        with warnings.catch_warnings():
+            warnings.simplefilter("error", UserWarning)
+            return self.planner.dry_run("image", command, inputs, **options)
+
+    def commands(self, command, inputs):
+        return [item.command for item in self.plan(command, inputs)]
+
+
+class Commands(Planned):
+    def test_numbers_and_paths(self):
+        self.assertEqual(self.commands([3], [0, Path("a"), (0.5, "b")]), [["3", "0"], ["3", "a"], ["3", "0.5", "b"]])
+
+    def test_the_lines_of_a_file_lose_their_ends(self):
+        self.assertEqual(self.commands([], io.StringIO("\ufeffa\r\n\n b \nc")), [["a"], [" b "], ["c"]])
+        self.assertRaisesRegex(UserWarning, "line breaks", self.plan, [], ["a\n", "b\n", "c"])
+
+    def test_columns(self):
+        rows = csv.DictReader(io.StringIO("\ufeffid,Full name,private\n007,{id},x\n"))
+        text = ["${HOME} ${id}", "{print $1}", '{"a": 1}', "%{http_code}", "x{2}", "{}"]
+        [item] = self.plan([*text, "{{id}}", "{id}-{full name}"], rows, env={"A": "{id}", "B": "b"})
+        self.assertEqual(item.command, [*text, "{id}", "007-{id}"])
+        self.assertEqual((item.env, item.cells), ({"A": "007"}, {"id": "007", "full name": "{id}"}))
+        rows = [{0: value} for value in (None, float("nan"), 1.5, True, [1, "ä"])]
+        self.assertEqual(self.commands(["{0}"], rows), [[""], [""], ["1.5"], ["true"], ['[1,"ä"]']])
+
+    def test_mistakes_name_the_input_and_the_remedy(self):
+        for command, inputs, message in [
+            (["{ulr}"], [{"url": "a"}], "no column {ulr}: the columns are 'url'"),
+            (["{a}"], [{"a": 1}, {"b": 2}], r"inputs\[1\]: there is no column {a}"),
+            (["{a}"], csv.DictReader(["a", "1,2"]), "more cells than the header"),
+            (["{}"], [{"a": 1}], "no {column} stands"),
+            (["{a}"], [{"a": 1}, "b"], "all inputs must be dictionaries"),
+            ([], Path("urls.txt"), r"open\(path\)"),
+            ([], ["a", ecs.Item(stdin=os.urandom(200_000))], r"inputs\[1\]: .*256 KiB.*Item\(files="),
+        ]:
+            self.assertRaisesRegex((TypeError, ValueError), message, self.plan, command, inputs)
+
+    def test_an_input_in_code_gets_a_warning(self):
+        for command in (
+            "python3 -c seen={}", "/usr/bin/python3.13 -u -cx={}", "timeout 5 bash -o pipefail -ec x={}",
+            "node --eval=f({})", "perl -e 1 -e f({})", "awk -F , /{}/", "jq -r .{}", "sh -c -- x={}",
+        ):
+            with self.subTest(command):
+                self.assertRaisesRegex(UserWarning, "runs any code", self.plan, command.split(), ["a"])
+        self.assertRaises(UserWarning, self.plan, ["echo {a}"], [{"a": 1}], entrypoint=["sh", "-c"])
+        for command in "sh -c {}", "sh -c f sh -c x{}", "python -u a.py -c x{}", "awk -v a={} 1 /{}", "wc -c /{}":
+            self.plan(command.split(), ["a"])
+
+    def test_random_words_are_filled_or_refused(self):
+        chance = random.Random(1)
+        for _ in range(1000):
+            word = "".join(chance.choices(["{", "}", "$", "a", "b", " ", "{a}"], k=6))
+            try:
+                [[_, filled]] = self.commands(["{a}", word], [{"a": "a"}])
+            except ValueError as error:
+                self.assertIn("there is no column", str(error))
+            else:
+                self.assertEqual(*[[c for c in text if c not in "{} "] for text in (word, filled)])
+
+
+class OwnFiles(Planned):
+    def uploads(self, node):
+        """Return the first index of each upload, and the contents of the files of its items."""
+        uploads = []
+        for seen in node.seen[1:]:
+            form = email.message_from_bytes(f"Content-Type: {seen.headers['Content-Type']}\n\n".encode() + seen.body)
+            tars = [tarfile.open(fileobj=io.BytesIO(part.get_payload(decode=True))) for part in form.get_payload()]
+            uploads.append((seen.query["first"], [[tar.extractfile(file).read() for file in tar] for tar in tars]))
+        return uploads
+
+    def test_they_are_sent_in_pieces_from_where_the_cluster_lacks_them(self):
+        items = [ecs.Item(files={"/in": data} if data else {}) for data in (b"0", b"1", None, b"3", None)]
+        node = self.node(answer({"id": "b1", "state": "running", "item_files_stored": 1}), CUT, *[answer({})] * 2)
+        with mock.patch("ecs._item_files._MOST_ITEMS_PER_UPLOAD", 2):
+            self.client(node).submit_batch("image", [], items)
+        self.assertEqual(self.uploads(node), [("1", [[b"1"], []])] * 2 + [("3", [[b"3"], []])])
+
+    def test_the_upload_ends_with_the_batch_and_takes_little_memory(self):
+        with open(self.dir / "big", "wb") as file:
+            file.truncate(20 << 20)
+        node = self.node(answer({"id": "b1", "state": "running"}), problem(409, "stale"))
+        tracemalloc.start()
+        self.addCleanup(tracemalloc.stop)
+        self.client(node).submit_batch("image", [], [self.dir / "big"] * 100, files={"/in": "{}"})
+        self.assertLess(tracemalloc.get_traced_memory()[1], 8 << 20)
+        self.assertEqual([int(seen.headers["Content-Length"]) >> 20 for seen in node.seen], [0, 20])
+
+    def test_they_are_checked_first(self):
+        (self.dir / "a").touch()
+        files = {"/in": self.dir / "{}"}
+        [item] = self.plan(["wc"], ["a"], files=files)
+        self.assertEqual((item.command, item.files), (["wc"], {"/in": str(self.dir / "a")}))
+        self.assertRaisesRegex(FileNotFoundError, r"inputs\[1\].*/b", self.plan, [], ["a", "b"], files=files)
+        self.assertRaisesRegex(ValueError, "leads out", self.plan, [], [f"../{self.dir.name}/a"], files=files)
+        self.assertRaisesRegex(ValueError, "is empty", self.plan, [], [""], files=files)
+        (self.dir / "{}").touch()
+        self.assertEqual(self.plan([], ["a"], files=files)[0].files, {})
+
+
+class Downloads(Planned):
+    def places(self, names, pattern="{}"):
+        items = self.plan([], names, download={"/out": f"{self.dir}/{pattern}"})
+        return [os.path.relpath(item.download["/out"], self.dir.resolve()) for item in items]
+
+    def test_names(self):
+        self.assertEqual(self.places(["/a/b", "../c", "http://h/p"]), ["a/b", "c", "http%3A%2F%2Fh%2Fp"])
+        self.assertEqual(self.places(["a", "a"], "r"), ["r/000000", "r/000001"])
+        (self.dir / "link").symlink_to(self.dir)
+        for names, message in {
+            "a b ./a": "0 and 2 have the same name", "a a/b": "inside each other", "a/b a": "inside each other",
+            "..": "no possible name", "x" * 256: "no possible name", "link/a": "is a link",
+        }.items():
+            self.assertRaisesRegex(ValueError, message, self.places, names.split())
+
+    def test_no_name_leaves_the_directory(self):
+        chance = random.Random(1)
+        for _ in range(500):
+            name = "".join(chance.choices(["/", ".", "..", "a", "\\"], k=chance.randrange(6)))
+            try:
+                [place] = self.places([name], chance.choice(["r/{}", "r/.{}.", "r/{}{}/"]))
+            except ValueError:
+                continue
+            self.assertTrue(place.startswith("r/"), (name, place))
+
+    def test_missing_files_are_an_error_at_the_end_and_earlier_ones_are_noticed(self):
+        (self.dir / "000001").mkdir()
+        results = self.client(self.node(STORED, page(4, 0, 1, 2, 3))).map("i", [], range(4), download={"/o": self.dir})
+        with self.assertWarnsRegex(UserWarning, "000001.* exists already"):
+            self.assertEqual([next(results).index for _ in range(4)], [0, 1, 2, 3])
+        self.assertRaisesRegex(ecs.FilesIncomplete, "3 more", next, results)

@@ -1,0 +1,98 @@
+"""Reading tables. Many cases are also those of cmd/ecsctl/batch/table."""
+
+import csv
+import io
+import random
+import warnings
+
+import ecs
+from fake import Case
+
+BODY = '007;1,50\n8;5" ü\n'
+
+
+class Tables(Case):
+    def read(self, content, **options):
+        (self.dir / "table").write_bytes(content if isinstance(content, bytes) else content.encode())
+        with warnings.catch_warnings(record=True) as notes:
+            warnings.simplefilter("always")
+            rows = ecs.read_table(self.dir / "table", **options)
+        self.notes = "\n".join(str(note.message) for note in notes)
+        return rows
+
+    def test_spellings_of_one_table(self):
+        for content, note in {
+            'id,size\n007,"1,50"\n8,"5"" ü"': "^$",
+            "id;size\n" + BODY: "^$",
+            'id;size;a, b, c, d\n007;1,50;1,2,3\n8;5" ü;1,2\n': "^$",
+            'sep=:\r\nid:size\r\n007:1,50\r\n8:5" ü\r\n': "^$",
+            'id , size\n007, "1,50"\n8  , 5" ü\n': "^$",
+            'id;size\n007;1,50;\n8;5" ü;\n': "^$",
+            ';id;size\n0;007;1,50\n1;8;5" ü\n': "^$",
+            "Sizes, in inches, 2024\nid;size\n" + BODY: "line 2 is the header",
+            "Sizes;\n;\nid;size\n" + BODY: "line 3 is the header",
+            '\ufeffid;size\n007;1,50\n\ufeffid;size\n8;5" ü\n': "line 3 repeats",
+            "id;size;note\n" + BODY: "line 2 has fewer cells",
+            '{"id":"007","size":"1,50"}\n\n{\n "size": "5\\" \\u00fc",\n "id": 8\n}': "^$",
+        }.items():
+            with self.subTest(content):
+                self.assertEqual([(r["id"], r["size"]) for r in self.read(content)], [("007", "1,50"), ("8", '5" ü')])
+                self.assertRegex(self.notes, note)
+
+    def test_cells_of_one_column(self):
+        for content, want in {
+            'a\n1,5\nx;y|z\n"q,\nr"\n': ["1,5", "x;y|z", "q,\nr"],
+            "a\n1,5\n2,5\n3,5\n": ["1,5", "2,5", "3,5"],
+            "a\t\n1\t\n": ["1"],
+            "A,a\n1, 2 \n": [" 2 "],
+            '{"a":1.50}{"a":1E3}{"a":null}{"a":[1.0, true]}': ["1.50", "1E3", "", "[1.0,true]"],
+        }.items():
+            with self.subTest(content):
+                self.assertEqual([row["a"] for row in self.read(content)], want)
+
+    def test_a_refusal_names_its_cause(self):
+        for content, message in [
+            (b"PK\x03\x04", "workbook"),
+            (b"a,b\n\xfc,1\n", "line 2 .*cp1252"),
+            ("a\0,\0", "utf-16"),
+            ('a,b\n"x\ny",1\n1,2,3\n', "line 4 has more cells"),
+            ("a,b\n1,5,\n2,x\n", "line 2 has more cells"),
+            ('a,b\n"1,2\n3,4\n', "line 2 .* quote"),
+            ("a,b,a\n1,2,3\n", "2 columns"),
+            ("a,b;c\n0,0;1\n", "with separator"),
+            ("id;4711\nby;Ann\n;\nid;size\n" + BODY, "line 4 .* header_line"),
+            ('{"a":1}\n\n{"a":1', "line 3 is not an object"),
+            ('// a comment\n{"a":1}', "line 1 is not an object"),
+            ('{"a":1,"a":2}', "two members"),
+        ]:
+            with self.subTest(content):
+                self.assertRaisesRegex(ValueError, message, self.read, content)
+        rows = self.read(b"x;y\na,b;c\n0,0;\xfc\n", separator=";", header_line=2, encoding="cp1252")
+        self.assertEqual(rows, [{"a,b": "0,0", "c": "ü"}])
+
+    def test_what_is_written_is_read(self):
+        for seed in range(500):
+            chance, file = random.Random(seed), io.StringIO()
+            names = ["id", "Straße", "net in €", "two\nlines"][:chance.randint(2, 4)]
+            rows = [
+                {name: "".join(chance.choices(',;\t|"\n 語', k=chance.randrange(3))) + "0" for name in names}
+                for _ in range(chance.randint(1, 6))
+            ]
+            writer = csv.writer(file, delimiter=chance.choice(",;\t|"))
+            if chance.randrange(2):
+                writer.writerow(["Report"] + [""] * chance.choice([0, len(names) - 1]))
+            for row in [names, *(row.values() for row in rows)]:
+                writer.writerows([[""] * len(names)] * (chance.randrange(4) == 0) + [row])
+            with self.subTest(file.getvalue()):
+                self.assertEqual(self.read(file.getvalue().encode(chance.choice(["utf-8-sig", "utf-16"]))), rows)
+
+    def test_random_text_gives_rows_of_text_or_names_the_file(self):
+        chance = random.Random(1)
+        for _ in range(1000):
+            content = "".join(chance.choices([*',;\t"\n\n\r ab1[]}', '{"a":', "sep="], k=chance.randrange(20)))
+            try:
+                rows = self.read(content, header_line=chance.choice([None, None, 2]))
+            except ValueError as error:
+                self.assertRegex(str(error), "table: .*(line|separator)")
+            else:
+                self.assertTrue(all(type(cell) is str for row in rows for cell in row.values()))
