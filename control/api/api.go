@@ -133,7 +133,7 @@ func New(cfg Config) *Handler {
 		&docs.Resource{Version: cfg.Version, Dashboard: session.Path},
 		&tasks.Resource{Env: env, Tasks: cfg.Tasks, Inputs: cfg.Inputs, Agents: cfg.Outputs, Output: output, Attachments: h.attachments, Keeper: cfg.Files, Discard: cfg.Discard},
 		&sandboxes.Resource{Env: env, Dialer: dialer, Attachments: h.attachments},
-		&batches.Resource{Env: env, Batches: cfg.Batches, Keeper: cfg.Files, Output: output},
+		&batches.Resource{Env: env, Batches: cfg.Batches, Keeper: cfg.Files, Tries: cfg.Webhooks.Tries, Output: output},
 		&webhooks.Resource{Env: env, Backend: cfg.Webhooks},
 		&overview.Resource{Env: env, Cluster: cfg.Cluster, History: cfg.History},
 		&usage.Resource{Env: env},

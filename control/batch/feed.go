@@ -129,14 +129,24 @@ func wanted(sn *state.Snapshot, b *state.Batch, planned state.Waiting) int {
 	if b.Queued > target/2 {
 		return 0 // fewer and larger commands cost less
 	}
-	if all := sn.Counts(); max(all.Pending, all.BackingOff) >= state.DefaultMaxPending ||
-		max(all.PendingBytes, all.BackingOffBytes) > state.DefaultMaxPendingBytes-largestItem {
+	if queueFull(sn) {
 		return 0 // the state might refuse the item, and the log would fill with commands that do nothing
 	}
-	// Half of each of the owner's limits stays free for its other tasks.
+	return min(target-b.Queued, b.Startable(), maxStarted, ownRoom(sn, b, planned))
+}
+
+// queueFull reports whether the cluster may have no room for another waiting task.
+func queueFull(sn *state.Snapshot) bool {
+	all := sn.Counts()
+	return max(all.Pending, all.BackingOff) >= state.DefaultMaxPending || max(all.PendingBytes, all.BackingOffBytes) > state.DefaultMaxPendingBytes-largestItem
+}
+
+// ownRoom returns how many more items of a batch its owner may have waiting. Half of each of the owner's limits stays
+// free for its other tasks.
+func ownRoom(sn *state.Snapshot, b *state.Batch, planned state.Waiting) int {
 	own := sn.WaitingOf(b.Template.Owner)
 	room := state.DefaultMaxPendingBytes/4 - own.Bytes - own.BackingOffBytes - planned.Bytes
-	n := min(target-b.Queued, b.Startable(), maxStarted, int(room/state.Size(b.Template)))
+	n := int(room / state.Size(b.Template))
 	if b.Quota > 0 {
 		n = min(n, (b.Quota+1)/2-own.Tasks-own.BackingOff-planned.Tasks)
 	}

@@ -154,8 +154,6 @@ func RenderBatch(b *state.Batch) api.Batch {
 		v.State, v.WaitingBecause = api.BatchUploading, "its files have not arrived yet"
 	case b.NextItemLacksFiles() && b.Started == 0:
 		v.State, v.WaitingBecause = api.BatchUploading, "the files of its items have not arrived yet"
-	case b.NextItemLacksFiles() && b.Running == 0:
-		v.WaitingBecause = "the files of its next item have not arrived yet"
 	}
 	v.ItemFiles, v.ItemFilesStored = b.ItemFilesOf != "", b.ItemFilesStored()
 	return v

@@ -1,6 +1,9 @@
 package api
 
-import "time"
+import (
+	"fmt"
+	"time"
+)
 
 // Limits on batches.
 const (
@@ -48,6 +51,20 @@ type BatchHalt struct {
 	Percent  float64 `json:"percent,omitzero"`  // the same as a share of all items, up to 100
 	// Now also cancels the items that are running. Otherwise they may finish.
 	Now bool `json:"now,omitempty"`
+}
+
+// String describes the rule for people.
+func (h BatchHalt) String() string {
+	failed, running := fmt.Sprintf("%d items have", h.Failures), "may finish"
+	if h.Percent > 0 {
+		failed = fmt.Sprintf("%g%% of the items have", h.Percent)
+	} else if h.Failures == 1 {
+		failed = "an item has"
+	}
+	if h.Now {
+		running = "are cancelled"
+	}
+	return "when " + failed + " failed; running items " + running
 }
 
 // BatchRetry is the optional body of POST /v2/batches/{id}/retry. Whatever is zero, also within
@@ -115,9 +132,12 @@ type Batch struct {
 	// RetryOf is the batch whose unsuccessful items this one repeats.
 	RetryOf string `json:"retry_of,omitempty"`
 	// WaitingBecause says why the next item waits, while none is running.
-	WaitingBecause string    `json:"waiting_because,omitempty"`
-	SubmittedAt    time.Time `json:"submitted_at"`
-	FinishedAt     time.Time `json:"finished_at,omitzero"`
+	WaitingBecause string `json:"waiting_because,omitempty"`
+	// LimitedBecause says why items wait while the batch makes progress. Only Client.Batch returns it, and Webhook.
+	LimitedBecause string        `json:"limited_because,omitempty"`
+	Webhook        *BatchWebhook `json:"webhook,omitempty"`
+	SubmittedAt    time.Time     `json:"submitted_at"`
+	FinishedAt     time.Time     `json:"finished_at,omitzero"`
 	// FilesStored means that the object store has the files that Spec.AwaitFiles announces.
 	FilesStored bool `json:"files_stored,omitempty"`
 	// Spec is what the items have in common.

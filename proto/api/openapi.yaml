@@ -1074,6 +1074,7 @@ paths:
       parameters:
         - {name: after, in: query, description: Only results after this position, schema: {type: integer, minimum: 0, default: 0}}
         - {name: limit, in: query, description: The most entries on one page., schema: {type: integer, minimum: 1, maximum: 1000, default: 1000}}
+        - {name: failed, in: query, description: 'Only results of items that failed, without those that were cancelled', schema: {type: boolean, default: false}}
         - {name: unsuccessful, in: query, description: Only results of items that failed or were cancelled, schema: {type: boolean, default: false}}
         - name: retries
           in: query
@@ -3106,10 +3107,23 @@ components:
         warning: {type: string, description: 'Says that the cluster cannot keep all results of the batch, and what to do about it. Only the answer to a submission or a retry has it.'}
         retry_of: {type: string, description: The batch whose unsuccessful items this one repeats}
         waiting_because: {type: string, description: 'Why the next item waits, while none is running'}
+        limited_because: {type: string, description: 'Why items wait while the batch makes progress, such as a full cluster, `parallel` or `rate`. Only `GET /v2/batches/{id}` returns it.'}
+        webhook: {$ref: '#/components/schemas/BatchWebhook'}
         submitted_at: {type: string, format: date-time, description: 'When the cluster accepted the batch'}
         finished_at: {type: string, format: date-time, description: 'When the last item got its result; absent until then'}
         files_stored: {type: boolean, description: 'The object store has the files that `await_files` announces'}
         spec: {$ref: '#/components/schemas/Spec'}
+
+    BatchWebhook:
+      type: object
+      additionalProperties: false
+      description: 'How far the webhook of a batch is. Only `GET /v2/batches/{id}` returns it.'
+      required: [state]
+      properties:
+        state: {enum: [not_due, calling, done], description: 'It is `not_due` until the batch has finished. It is `done` when the receiver has accepted a call, or the delivery has expired or was removed.'}
+        tries: {type: integer, description: How many calls have failed since the last change of leader}
+        last_error: {type: string, description: Why the last call failed}
+        next_try_at: {type: string, format: date-time, description: The earliest time of the next call}
 
     BatchCounts:
       type: object

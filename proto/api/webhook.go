@@ -51,6 +51,21 @@ type WebhookDelivery struct {
 	NextTryAt time.Time `json:"next_try_at,omitzero"` // the earliest time of the next one
 }
 
+// The states of a BatchWebhook.
+const (
+	WebhookNotDue  = "not_due" // the batch has not finished
+	WebhookCalling = "calling" // the receiver has not accepted a call yet
+	WebhookDone    = "done"    // the receiver has accepted a call, or the delivery has expired or was removed
+)
+
+// BatchWebhook says how far the webhook of a batch is. The fields after State are as in WebhookDelivery.
+type BatchWebhook struct {
+	State     string    `json:"state"`
+	Tries     int       `json:"tries,omitzero"`
+	LastError string    `json:"last_error,omitempty"`
+	NextTryAt time.Time `json:"next_try_at,omitzero"`
+}
+
 // WebhookList is one page of waiting deliveries, oldest first.
 type WebhookList struct {
 	Deliveries []WebhookDelivery `json:"deliveries"`

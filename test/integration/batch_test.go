@@ -28,14 +28,14 @@ func TestItemsGetWhatTheirBatchShares(t *testing.T) {
 	if _, failed := w.Write(make([]byte, 3<<20)); errors.Join(err, failed, w.Close()) != nil {
 		t.Fatal(err, failed)
 	}
-	task := api.TaskRequest{Image: harness.Busybox, Command: []string{"sh", "-c", `echo "$1" $(wc -c </large) $(cat /small -) $A $SECRET; exit $2`, "sh"},
+	task := api.TaskRequest{Image: harness.Busybox, Command: []string{"sh", "-c", `echo "$1" $(wc -c </large) $(cat /small -) $A $SECRET $ECS_ITEM_INDEX/$ECS_ITEM_COUNT; exit $2`, "sh"},
 		Env: []string{"A=shared"}, SecretEnv: []string{"SECRET=hidden"}, Stdin: &api.Content{Data: "input"},
 		Files: []api.File{{Path: "/small", Content: api.Content{Data: "file "}}}, FilesTar: new(api.NewContent(files.Bytes()))}
 	b, err := client.SubmitBatch(t.Context(), api.BatchRequest{Task: task}, []api.BatchItem{
 		{Args: []string{"$(id) ä", "0"}},
 		{Args: []string{"second", "3"}, Env: []string{"A=own"}, Stdin: &api.Content{Data: "other"}},
 	}, "")
-	want := []string{"$(id) ä 3145728 file input shared hidden", "second 3145728 file other own hidden"}
+	want := []string{"$(id) ä 3145728 file input shared hidden 0/2", "second 3145728 file other own hidden 1/2"}
 	for results := 2; results > 0; results-- {
 		if results == 1 {
 			b, err = client.RetryBatch(t.Context(), b.ID, "")

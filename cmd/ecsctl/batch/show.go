@@ -1,6 +1,7 @@
 package batch
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"io"
@@ -77,6 +78,10 @@ func batchTable(batches []api.Batch, withOwner bool, now time.Time) *cli.Table {
 
 func stateText(b *api.Batch) string {
 	switch {
+	case b.Halted && b.Finished():
+		return "halted"
+	case b.Halted && !b.Cancelled:
+		return "halting"
 	case !b.Cancelled:
 		return b.State
 	case b.Finished():
@@ -95,16 +100,29 @@ func showBatch(w io.Writer, b *api.Batch, now time.Time) error {
 	s.Line("Batch", b.ID)
 	s.Line("State", stateText(b))
 	s.Line("Items", fmt.Sprintf("%d: %d waiting, %d running, %d succeeded, %d failed, %d cancelled", n.Items, n.Waiting, n.Running, n.Succeeded, n.Failed, n.Cancelled))
-	s.Line("Waiting because", b.WaitingBecause)
+	s.Line("Waiting because", cmp.Or(b.WaitingBecause, b.LimitedBecause))
 	if n.Failed > 0 {
 		s.Line("Failed items", "see: ecsctl batch results --failed "+b.ID)
 	}
+	if b.ResultsGone > 0 {
+		s.Line("Results gone", fmt.Sprintf("%d; to run these items again: ecsctl batch retry %s", b.ResultsGone, b.ID))
+	}
 	s.Line("Retry of", b.RetryOf)
 	s.Line("Parallel", "at most "+items(b.Parallel))
+	if b.Rate > 0 {
+		s.Line("Rate", fmt.Sprintf("at most %.7g per second", b.Rate))
+	}
+	if b.Halt != nil {
+		s.Line("Halts", b.Halt.String())
+	}
+	s.Line("Webhook", webhookText(b.Webhook, now))
 	s.Line("Image", b.Spec.Image)
 	s.Line("Command", shellescape.QuoteCommand(b.Spec.Command))
 	if b.Spec.FilesTarBytes > 0 {
 		s.Line("Files", cli.BytesText(b.Spec.FilesTarBytes)+" as a tar")
+	}
+	if b.ItemFiles {
+		s.Line("Files of items", fmt.Sprintf("stored for %d of %s", b.ItemFilesStored, items(n.Items)))
 	}
 	s.Line("Outputs", strings.Join(b.Spec.Outputs, ", "))
 	s.Line("Submitted", cli.When(b.SubmittedAt, now))
@@ -113,6 +131,20 @@ func showBatch(w io.Writer, b *api.Batch, now time.Time) error {
 	s.Line("Correlation id", b.CID)
 	tasks.ShowSpec(s, b.Spec)
 	return s.Flush()
+}
+
+func webhookText(w *api.BatchWebhook, now time.Time) string {
+	switch {
+	case w == nil:
+		return ""
+	case w.State == api.WebhookNotDue:
+		return "will be called when the batch has finished"
+	case w.State == api.WebhookDone:
+		return "no call is left: it was accepted, removed, or given up after a day"
+	case w.Tries == 0:
+		return "is being called"
+	}
+	return fmt.Sprintf("call %d failed: %s; the next follows in %s", w.Tries, w.LastError, max(time.Second, w.NextTryAt.Sub(now).Round(time.Second)))
 }
 
 func cancelCommand(e *cli.Env) *cobra.Command {

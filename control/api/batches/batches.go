@@ -18,6 +18,7 @@ import (
 	"ecs/internal/access"
 	"ecs/internal/task"
 	"ecs/proto/api"
+	ecsv1 "ecs/proto/ecs/v1"
 )
 
 // Resource serves /v2/batches.
@@ -26,6 +27,8 @@ type Resource struct {
 	Batches *batch.Service
 	Keeper  *inputs.Keeper
 	Output  *stream.Reader
+	// Tries returns the failed calls of the webhooks of these batches, as far as they are known.
+	Tries func(ctx context.Context, ids []string) map[string]*ecsv1.DeliveryTries
 }
 
 // Routes returns the routes of the resource.
@@ -35,7 +38,7 @@ func (h *Resource) Routes() []route.Route {
 		{Method: "GET", Path: "/v2/batches", Role: access.Run, Handle: h.list, Query: "limit cursor owner"},
 		{Method: "GET", Path: "/v2/batches/:id", Role: access.Run, Handle: h.get, Query: "wait"},
 		{Method: "DELETE", Path: "/v2/batches/:id", Role: access.Run, Handle: h.remove},
-		{Method: "GET", Path: "/v2/batches/:id/results", Role: access.Run, Handle: h.results, Query: "after limit unsuccessful retries wait max_inline"},
+		{Method: "GET", Path: "/v2/batches/:id/results", Role: access.Run, Handle: h.results, Query: "after limit unsuccessful failed retries wait max_inline"},
 		{Method: "PUT", Path: "/v2/batches/:id/files", Role: access.Run, Handle: h.sendFiles, Body: route.Tar},
 		{Method: "PUT", Path: "/v2/batches/:id/item-files", Role: access.Run, Handle: h.sendItemFiles, Body: itemTars, Query: "first"},
 		{Method: "POST", Path: "/v2/batches/:id/cancel", Role: access.Run, Handle: h.cancel},
@@ -100,14 +103,8 @@ func (h *Resource) get(w http.ResponseWriter, r *route.Request) error {
 		return err
 	}
 	v := codec.RenderBatch(b)
-	if held := h.Batches.WhyHeld(b); held != "" {
-		v.WaitingBecause = held
-	} else if b.Running == 0 {
-		for t := range h.State.Snapshot().OpenItems(b) {
-			v.WaitingBecause, _ = h.State.WhyPending(r.Context(), t)
-			break
-		}
-	}
+	h.explain(r.Context(), b, &v)
+	v.Webhook = h.webhookOf(r.Context(), b)
 	return route.WriteJSON(w, http.StatusOK, v)
 }
 

@@ -133,7 +133,14 @@ func TestAFaultyBatchStartsNothing(t *testing.T) {
 		"empty":          {"", 400, "the body is empty"},
 		"no items":       {apitest.BatchHead, 400, "has no items"},
 		"a plain task":   {`{"image":"busybox:1"}` + "\n{}", 400, "the first line must be like"},
-		"indented":       {"{\n  \"task\": {}\n}", 400, "each line of a batch must be a whole JSON object"},
+		"indented":       {"{\n  \"task\": {}\n}", 400, "line 1 has only a part of an object, but a batch needs one JSON object on each line"},
+		"an array":       {"[\n  {}\n]", 400, "line 1 begins a JSON array, but a batch needs one JSON object on each line"},
+		"a short array":  {apitest.BatchHead + "[{},{}]", 400, "line 2 begins a JSON array"},
+		"a long array":   {apitest.BatchHead + "[" + strings.Repeat("{},", api.MaxBodyV2), 413, "line 2 begins a JSON array"},
+		"items inside":   {`{"task":{"image":"busybox:1"},"items":[{}]}`, 400, "one JSON object on each line"},
+		"no line breaks": {strings.ReplaceAll(apitest.BatchOf(2), "\n", ""), 400, "line 1 goes on after its object"},
+		"commas":         {apitest.BatchHead + "{},\n{}", 400, "line 2 goes on after its object"},
+		"a number cell":  {apitest.BatchHead + `{"cells":{"a":1}}`, 400, "/items/0/cells/a"},
 		"UTF-16":         {"\xff\xfe{\x00", 400, "UTF-16"},
 		"a late line":    {apitest.BatchOf(5000) + "\n" + `{"arg":["x"]}` + "\n" + strings.Repeat("{}\n", 1<<20), 400, `line 5003`},
 		"its pointer":    {apitest.BatchOf(2) + `{"env":["x"]}`, 400, `/items/2/env/0`},
@@ -286,6 +293,7 @@ func TestAPageOfLongArgumentsIsShortened(t *testing.T) {
 func FuzzBatchLines(f *testing.F) {
 	f.Add(apitest.BatchHead, `{"args":["a"],"env":["A=1"],"stdin":{"encoding":"base64","data":"AA=="}}`)
 	f.Add(`{"task":{"image":"a","tty":true},"parallel":3}`, `{"stdin":"x"}`)
+	f.Add(`{"task":{"image":"busybox"},"rate":0.5,"halt":{"percent":2.5,"now":true}}`, `{"name":"a","cells":{"b":"c"}}`)
 	f.Fuzz(func(t *testing.T, first, second string) {
 		head, err := codec.ParseBatchHead([]byte(first))
 		if err != nil {

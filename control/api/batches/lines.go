@@ -3,9 +3,11 @@ package batches
 import (
 	"bufio"
 	"bytes"
+	"encoding/json"
 	"errors"
 	"fmt"
 	"io"
+	"slices"
 
 	"ecs/control/api/route"
 	"ecs/control/batch"
@@ -52,6 +54,8 @@ func (l *batchLines) next() ([]byte, error) {
 		l.number++
 		line, err := l.in.ReadSlice('\n')
 		switch {
+		case errors.Is(err, bufio.ErrBufferFull) && beginsArray(line):
+			return nil, l.faulty(line, &task.Error{Code: task.CodeTooLarge}, "")
 		case errors.Is(err, bufio.ErrBufferFull):
 			return nil, route.Refusal(api.CodeTooLarge, fmt.Sprintf("line %d is too long: an item may have at most %s", l.number, api.Size(api.MaxBodyV2)))
 		case err != nil && !errors.Is(err, io.EOF):
@@ -65,17 +69,47 @@ func (l *batchLines) next() ([]byte, error) {
 }
 
 // faulty adds the current line number to a parse error, and puts prefix before the JSON pointers of its faults.
-func (l *batchLines) faulty(err error, prefix string) error {
+func (l *batchLines) faulty(line []byte, err error, prefix string) error {
 	e, ok := errors.AsType[*task.Error](err)
 	if !ok {
 		return err
 	}
-	e.Message = fmt.Sprintf("line %d: %s", l.number, e.Message)
-	if e.Code == task.CodeBadRequest {
-		e.Message += "; each line of a batch must be a whole JSON object"
+	switch what := wrongLayout(line, e); {
+	case what != "":
+		e.Message, e.Faults = fmt.Sprintf("line %d %s, but %s", l.number, what, layout), nil // the faults would only distract
+	case e.Code == task.CodeBadRequest:
+		e.Message = fmt.Sprintf("line %d: %s; each line of a batch must be a whole JSON object", l.number, e.Message)
+	default:
+		e.Message = fmt.Sprintf("line %d: %s", l.number, e.Message)
 	}
 	for i := range e.Faults {
 		e.Faults[i].Pointer = prefix + e.Faults[i].Pointer
 	}
 	return e
+}
+
+// layout is the remedy for a body that is JSON of another shape.
+const layout = `a batch needs one JSON object on each line: first {"task":{...}}, and then one like {"args":["a"]} for each item. ` +
+	`jq -c '.[]' makes such lines of an array, and jq -c . of formatted objects. Send them with curl --data-binary, because -d removes line breaks`
+
+func beginsArray(line []byte) bool { return bytes.HasPrefix(bytes.TrimSpace(line), []byte("[")) }
+
+// wrongLayout says what a refused line is if its author has misunderstood the layout of a batch, or returns "".
+func wrongLayout(line []byte, refusal *task.Error) string {
+	switch {
+	case beginsArray(line):
+		return "begins a JSON array"
+	case slices.ContainsFunc(refusal.Faults, func(f task.Fault) bool { return f.Pointer == "/items" }):
+		return `has the member "items"`
+	case refusal.Code != task.CodeBadRequest:
+		return ""
+	}
+	d := json.NewDecoder(bytes.NewReader(line))
+	switch err := d.Decode(new(struct{})); {
+	case errors.Is(err, io.ErrUnexpectedEOF):
+		return "has only a part of an object"
+	case err == nil && d.More():
+		return "goes on after its object"
+	}
+	return ""
 }

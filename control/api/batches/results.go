@@ -14,6 +14,7 @@ import (
 	"ecs/control/batch"
 	"ecs/control/codec"
 	"ecs/control/state"
+	"ecs/internal/task"
 	"ecs/proto/api"
 )
 
@@ -30,9 +31,15 @@ const (
 type resultsQuery struct {
 	after, limit int
 	unsuccessful bool
+	failed       bool
 	retries      bool
 	wait         time.Duration
 	inline       int64
+}
+
+// omits reports whether the request does not want the result of an item that has ended like this.
+func (q resultsQuery) omits(e state.End) bool {
+	return (q.unsuccessful || q.failed) && e.Succeeded() || q.failed && e.Outcome() == task.Cancelled
 }
 
 func resultsQueryOf(r *route.Request) (o resultsQuery, err error) {
@@ -42,6 +49,9 @@ func resultsQueryOf(r *route.Request) (o resultsQuery, err error) {
 		}
 	}
 	if o.limit, err = r.Limit(api.MaxBatchResults, api.MaxBatchResults); err != nil {
+		return o, err
+	}
+	if o.failed, err = r.Bool("failed"); err != nil {
 		return o, err
 	}
 	if o.unsuccessful, err = r.Bool("unsuccessful"); err != nil {
@@ -172,7 +182,7 @@ func (p *resultsPage) fill(ctx context.Context) error {
 		return err
 	}
 	for i, run := range runs {
-		if p.Next = ends[i]; p.query.unsuccessful && run.Succeeded() {
+		if p.Next = ends[i]; p.query.omits(run.Batch.Ends[run.End]) {
 			continue
 		}
 		if p.size > route.MaxPageBytes || len(p.Results) > 0 && time.Since(began) > resultsWithin {
@@ -189,7 +199,8 @@ func (p *resultsPage) fill(ctx context.Context) error {
 // candidates returns the indexes in Ends of the results that the page may have, and where the next page would then begin.
 func (p *resultsPage) candidates() (ends []int, next int) {
 	for next = p.query.after; next < len(p.batch.Ends); next++ {
-		if p.query.unsuccessful && p.batch.Ends[next].Succeeded() {
+		// A retry may have given an unsuccessful item any other outcome.
+		if e := p.batch.Ends[next]; p.query.omits(e) && (e.Succeeded() || len(p.retries) == 0) {
 			continue
 		}
 		if len(ends) == p.query.limit {

@@ -57,10 +57,10 @@ func (h *Resource) read(lines *batchLines, draft *batch.Draft) (*codec.BatchHead
 	}
 	head, err := codec.ParseBatchHead(line)
 	if err != nil {
-		return nil, lines.faulty(err, "")
+		return nil, lines.faulty(line, err, "")
 	}
 	if err := head.RefuseWithoutStore(); err != nil && !h.Keeper.HasStore() {
-		return nil, lines.faulty(err, "")
+		return nil, lines.faulty(line, err, "")
 	}
 	for {
 		switch line, err = lines.next(); {
@@ -73,7 +73,7 @@ func (h *Resource) read(lines *batchLines, draft *batch.Draft) (*codec.BatchHead
 		}
 		item, err := head.ParseItem(line)
 		if err != nil {
-			return nil, lines.faulty(err, fmt.Sprintf("/items/%d", draft.Items()))
+			return nil, lines.faulty(line, err, fmt.Sprintf("/items/%d", draft.Items()))
 		}
 		item.Original = draft.Items()
 		if err := draft.Add(item); err != nil {

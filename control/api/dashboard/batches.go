@@ -24,17 +24,23 @@ func (b batchRow) Badge() badge {
 	switch {
 	case b.Cancelled && !b.Finished():
 		return badge{"stopping", "warn"}
+	case b.Halted && !b.Finished():
+		return badge{"halting", "warn"}
+	case b.Halted:
+		return badge{"halted", "bad"}
 	case !b.Finished():
 		return badge{b.State, "live"}
 	case b.Counts.Failed > 0 && !b.Cancelled:
 		return badge{count(b.Counts.Failed) + " failed", "bad"}
 	case b.Unsuccessful() > 0:
 		return badge{"cancelled", "off"}
+	case b.ResultsGone > 0:
+		return badge{plural(b.ResultsGone, "result") + " gone", "warn"}
 	}
 	return badge{"succeeded", "good"}
 }
 
-// Unsuccessful returns how many items a retry would repeat.
+// Unsuccessful returns how many items have failed or were cancelled.
 func (b batchRow) Unsuccessful() int { return b.Counts.Failed + b.Counts.Cancelled }
 
 // Done returns how many items have ended.
@@ -55,6 +61,9 @@ type segment struct {
 func (b batchRow) Progress() (parts []segment) {
 	c, before := b.Counts, 0
 	tones := []string{"good", "bad", "off", "live"}
+	if b.ResultsGone > 0 {
+		tones[0] = "warn"
+	}
 	for i, n := range []int{c.Succeeded, c.Failed, c.Cancelled, c.Running} {
 		parts = append(parts, segment{percent(before, c.Items), percent(n, c.Items), tones[i]})
 		before += n
@@ -80,8 +89,9 @@ func batchesPage(t *request) error {
 
 type batchView struct {
 	batchRow
-	Own   bool // only its owner may retry a batch
-	Items *taskList
+	Own      bool // only its owner may retry a batch
+	Items    *taskList
+	Failures *failedItems // nil if no item has failed
 }
 
 func batchPage(t *request) (err error) {
@@ -92,6 +102,12 @@ func batchPage(t *request) (err error) {
 	v.Own = v.Owner == t.r.Caller.Owner
 	if v.Items, err = listTasks(t, url.Values{"batch": {v.ID}, "owner": {v.Owner}}); err != nil {
 		return err
+	}
+	nameItems(&v.Batch, v.Items.Tasks)
+	if v.Counts.Failed > 0 {
+		if v.Failures, err = listFailedItems(t, &v.Batch); err != nil {
+			return err
+		}
 	}
 	return t.renderLive("batch", page{Title: "Batch " + v.ID, Nav: "batches", Data: v})
 }

@@ -43,12 +43,13 @@ func commandOf(s api.Spec) string {
 // taskRow puts a task into words.
 type taskRow struct {
 	api.Task
-	Operates bool // the visitor may see nodes and other keys
+	Operates bool   // the visitor may see nodes and other keys
+	Input    string // replaces the command on the page of the task's batch
 }
 
 func (t *request) rows(tasks []api.Task) (rows []taskRow) {
 	for i := range tasks {
-		rows = append(rows, taskRow{tasks[i], t.operates()})
+		rows = append(rows, taskRow{Task: tasks[i], Operates: t.operates()})
 	}
 	return rows
 }

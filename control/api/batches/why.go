@@ -1,0 +1,55 @@
+package batches
+
+import (
+	"context"
+
+	"ecs/control/batch"
+	"ecs/control/state"
+	"ecs/internal/task"
+	"ecs/internal/task/wire"
+	"ecs/proto/api"
+)
+
+// explain adds to the description of a batch why its items wait. Clients print WaitingBecause unasked, so a batch that
+// makes progress gets LimitedBecause instead.
+func (h *Resource) explain(ctx context.Context, b *state.Batch, v *api.Batch) {
+	if held := h.Batches.WhyHeld(b); held != "" {
+		v.WaitingBecause = held
+	}
+	if v.WaitingBecause != "" || v.Counts.Waiting == 0 {
+		return
+	}
+	sn := h.State.Snapshot()
+	because, chosen := batch.WhyNotFed(sn, b)
+	if b.Queued > 0 || b.Running == 0 || because == "" {
+		for t := range sn.OpenItems(b) {
+			if t.State == task.Pending && (!t.BackingOff || b.Queued == 0) {
+				because, _ = h.State.WhyPending(ctx, t)
+				chosen = false
+				break
+			}
+		}
+	}
+	if b.Running > 0 || chosen {
+		v.LimitedBecause = because
+	} else {
+		v.WaitingBecause = because
+	}
+}
+
+// webhookOf returns the state of a batch's webhook, or nil if it has none.
+func (h *Resource) webhookOf(ctx context.Context, b *state.Batch) *api.BatchWebhook {
+	switch {
+	case len(b.Template.Webhook) == 0:
+		return nil
+	case !b.Finished():
+		return &api.BatchWebhook{State: api.WebhookNotDue}
+	}
+	for d := range h.State.Snapshot().DeliveriesOf(b.Template.Owner, state.DeliveryID{Index: state.AcceptedAt(b.Template)}) {
+		if d.Of == string(b.ID()) {
+			tries := h.Tries(ctx, []string{d.Of})[d.Of]
+			return &api.BatchWebhook{State: api.WebhookCalling, Tries: int(tries.GetCount()), LastError: tries.GetLastError(), NextTryAt: wire.ToTime(tries.GetNext())}
+		}
+	}
+	return &api.BatchWebhook{State: api.WebhookDone}
+}
