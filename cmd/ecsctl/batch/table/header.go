@@ -111,7 +111,8 @@ func checkUnambiguous(header candidate, rivals []candidate) error {
 		case len(r.cells) == 1 || slices.Equal(r.cells, header.cells):
 		case r.line == header.line:
 			return fmt.Errorf("both %q and %q may separate the columns in line %d: choose one with --separator", header.body.separator, r.body.separator, r.line)
-		case r.above == 0 || header.filled() == 1 || len(r.cells) > len(header.cells):
+		case r.above == 0 || header.filled() == 1 || len(r.cells) > len(header.cells),
+			r.line == header.line+1 && r.body.separator != header.body.separator:
 			return fmt.Errorf("both line %d and line %d may be the header: choose one with --header-line", header.line, r.line)
 		}
 	}

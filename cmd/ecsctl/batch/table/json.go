@@ -10,8 +10,8 @@ import (
 	"strings"
 )
 
-// beginsAsJSON matches the beginning of an object, or of an array of objects.
-var beginsAsJSON = regexp.MustCompile(`^\s*(\[\s*)?\{\s*["'}]`)
+// beginsAsJSON matches the beginning of an object, or of an array of objects, also below comments.
+var beginsAsJSON = regexp.MustCompile(`^(\s*(#|//).*\n)*\s*(\[\s*)?\{\s*["'}]`)
 
 // readJSON reads a row from each object. An object may have several lines, as jq prints it.
 func readJSON(content string, o Options) (*Table, error) {

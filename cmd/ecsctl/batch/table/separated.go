@@ -8,11 +8,24 @@ import (
 	"strings"
 )
 
-// These match rows that are probably no data, after their cells were joined with line breaks.
-var (
-	sumsRow  = regexp.MustCompile(`^(?i)\s*((grand )?totals?|sum|summe|gesamt):? *\n`)
-	unitsRow = regexp.MustCompile(`^(\s*(\([^\d\n]+\)|\[[^\d\n"]+\]|:?---+:?))+\s*$`)
-)
+// sumsRow matches a row of totals, after its cells were joined with line breaks.
+var sumsRow = regexp.MustCompile(`^(?i)\s*((grand )?totals?|sum|summe|gesamt):? *\n`)
+
+var isNumber = regexp.MustCompile(`^\s*-?\d[\d.,]*\s*$`)
+
+// belongsToHeader reports whether the first row is probably a rule or has units. Units are text above a
+// number of the second row, in a row without numbers.
+func belongsToHeader(first, second record) bool {
+	if all := strings.Join(first.cells, ""); strings.Contains(all, "---") && strings.Trim(all, "-+: ") == "" {
+		return true
+	}
+	for i := range min(len(first.cells), len(second.cells)) {
+		if !isBlank(first.cells[i]) && isNumber.MatchString(second.cells[i]) {
+			return !slices.ContainsFunc(first.cells, isNumber.MatchString)
+		}
+	}
+	return false
+}
 
 // separated reads the rows below the header of a CSV or TSV file.
 type separated struct {
@@ -73,8 +86,8 @@ func (t *separated) readRows(body scanner, most int) error {
 			if repeated = cmp.Or(repeated, r.line); len(t.Columns) > 1 { // a single word may well be data
 				continue
 			}
-		case len(t.Rows) == 0 && unitsRow.MatchString(strings.Join(r.cells, "\n")):
-			t.note("line %d looks like units or a rule below the header, but is an item like every row", r.line)
+		case len(t.Rows) == 1 && belongsToHeader(last, r):
+			t.note("line %d looks like units or a rule below the header, but is an item like every row", last.line)
 		}
 		if err := t.addRow(r, most); err != nil {
 			return err

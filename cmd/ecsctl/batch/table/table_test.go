@@ -69,6 +69,18 @@ func TestCellsOfOneColumn(t *testing.T) {
 	}
 }
 
+func TestARowThatSeemsNoDataStaysAndGetsANote(t *testing.T) {
+	for file, want := range map[string]string{
+		"a,b\n,kg\nx,1\n":     "line 2 looks like units",
+		"a|b\n---|---\nx|y\n": "line 2 looks like units or a rule",
+		"a,b\nx,1\nTotal,1\n": "line 3 looks like a row of totals",
+	} {
+		if got, err := Read([]byte(file), wanting("a")); err != nil || len(got.Rows) != 2 || !strings.Contains(strings.Join(got.Notes, "\n"), want) {
+			t.Errorf("%q: got %+v, %v, want %q", file, got, err, want)
+		}
+	}
+}
+
 func TestARefusalNamesItsCause(t *testing.T) {
 	for file, want := range map[string]string{
 		"PK\x03\x04\x14\x00":               "xlsx",
@@ -83,6 +95,7 @@ func TestARefusalNamesItsCause(t *testing.T) {
 		"a,b,a\n1,2,3\n":                   "columns 1 and 3",
 		"x,y\n1,a\n2,b\n":                  "--header-line",
 		"a\n" + strings.Repeat("1\n", 101): "line 102 is one too many",
+		"// note\n{\"a\":1}":               "line 1 is not an object",
 		`[{"a":1}]`:                        "jq -c",
 		"{\"a\":1}\n{\"b\":1}":             "line 2 lacks",
 		"{\"a\":1}\n\n{\"a\":1":            "line 3 is not an object",
@@ -102,6 +115,7 @@ func TestTheNamedFlagSettlesAnAmbiguousFile(t *testing.T) {
 	}{
 		{"a,b;a\n0,0;1\n", "--separator", ";", 0},
 		{"A,,\na,b,c\n1,2,3\n", "--header-line", "", 2},
+		{"A, May\na;b\n1;2\n", "--header-line", "", 2},
 		{"x,y\na,b\n1,2\n", "--header-line", "", 2},
 	} {
 		o := wanting("a")
