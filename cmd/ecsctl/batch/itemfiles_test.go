@@ -95,3 +95,21 @@ func TestAFailedUploadEndsTheCommandThatFollowsTheBatch(t *testing.T) {
 		mentions(t, i.Err.String(), want)
 	}
 }
+
+func TestABatchThatEndsBeforeItsFilesSaysWhatARetryCannotRun(t *testing.T) {
+	inDirectoryWith(t, "a", "", "b", "")
+	s := newService(t, 2, exited(0, 1, "", ""), api.BatchResult{Index: 1, Outcome: api.OutcomeCancelled})
+	halted := s.batch()
+	halted.ItemFiles, halted.ItemFilesStored = true, 1
+	s.intercept(t, func(w http.ResponseWriter, r *http.Request) bool {
+		if r.Method == http.MethodPut {
+			clitest.Problem(w, http.StatusConflict, api.CodeStale)
+			return true
+		}
+		return r.URL.Path == "/v2/batches/"+id && json.NewEncoder(w).Encode(halted) == nil
+	})
+	for _, flag := range []string{"--detach", "--detach=false"} {
+		_, stderr, _ := s.run("a\nb\n", "run", flag, "--file", "{}:/in", "i")
+		mentions(t, stderr, "only the first 1 of 2 items")
+	}
+}

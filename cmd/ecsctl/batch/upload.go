@@ -36,7 +36,15 @@ func (s *session) sendItemFiles(ctx context.Context, b *api.Batch, files *itemFi
 	if err != nil {
 		return s.notSent(ctx, b.ID, err)
 	}
+	s.warnOfUnsentFiles(ctx, b.ID)
 	return nil
+}
+
+// warnOfUnsentFiles says if a batch has ended before it had all files, because a retry has only those in the cluster.
+func (s *session) warnOfUnsentFiles(ctx context.Context, id string) {
+	if b, err := s.client.Batch(ctx, id, 0); err == nil && b.ItemFiles && b.ItemFilesStored < b.Counts.Items && (b.Cancelled || b.Halted || b.Finished()) {
+		s.screen.say("the batch has ended with the files of only the first %d of %s, so a retry can't run the others: give them to ecsctl batch run again", b.ItemFilesStored, items(b.Counts.Items))
+	}
 }
 
 // followAndSend is follow for a batch whose items wait for their files.
@@ -56,6 +64,7 @@ func (s *session) followAndSend(ctx context.Context, b *api.Batch, files *itemFi
 	}()
 	err := s.follow(ctx, b)
 	if s.printed == b.Counts.Items {
+		s.warnOfUnsentFiles(ctx, b.ID)
 		stop(errAllPrinted)
 	} else {
 		stop(errors.New("this command has ended early"))
