@@ -33,8 +33,9 @@ type batchRun struct {
 	Tasks   int      `json:"tasks"`
 	Seconds float64  `json:"seconds"`
 	CPU     cpuTimes `json:"cpu_ms_a_task"`
-	// LeaderMiB is how far the leader's resident memory rose at most.
-	LeaderMiB float64 `json:"leader_mib"`
+	// LeaderMiB is how far the leader's resident memory rose at most, and LeaderPeakMiB is what it reached.
+	LeaderMiB     float64 `json:"leader_mib"`
+	LeaderPeakMiB float64 `json:"leader_peak_mib,omitzero"`
 	// Tenths is the rate, in results per second, during each tenth of a batch.
 	Tenths []float64 `json:"tenths,omitempty"`
 }
@@ -128,54 +129,80 @@ func onNewPlane(ctx context.Context, o options, work func(*plane, *api.Client, *
 	if _, _, err := caller.closed(ctx, 64, o.warmup); err != nil {
 		return batchRun{}, err
 	}
-	leader := 0
-	for _, n := range p.status.Nodes {
-		if n.Leader {
-			leader = n.PID
-		}
-	}
-	meter := cpuMeter{status: p.status, agents: p.agents}
-	cpu, memory, began := meter.read(), residentMiB(leader), time.Now()
+	cost := p.startMeter()
 	tasks, err := work(p, client, caller)
 	if err != nil {
 		return batchRun{}, err
 	}
-	run := batchRun{Tasks: tasks, Seconds: time.Since(began).Seconds(), CPU: meter.since(cpu, tasks),
-		LeaderMiB: field(fmt.Sprintf("/proc/%d/status", leader), "VmHWM: %f kB")/1024 - memory}
+	run := cost(tasks)
 	after, err := devcluster.ReadStatus(ctx, p.status.Dir)
 	if err != nil {
 		return run, err
 	}
 	for _, n := range after.Nodes {
-		if n.Leader && n.PID != leader {
+		if n.Leader && n.PID != p.leaderPID() {
 			warn("the leader changed during a run of %d tasks, so its figures are those of the first leader", tasks)
 		}
 	}
 	return run, nil
 }
 
-// runBatch runs fakeTask as a batch, in which each item has the last argument, and reads all results.
-// It returns their rate in each tenth, which does not include the submission.
-func runBatch(ctx context.Context, client *api.Client, items int) (tenths []float64, err error) {
+// leaderPID returns the process of the node that was the leader at the start.
+func (p *plane) leaderPID() int {
+	for _, n := range p.status.Nodes {
+		if n.Leader {
+			return n.PID
+		}
+	}
+	return 0
+}
+
+// startMeter returns a function that says what some tasks have cost since this call.
+func (p *plane) startMeter() func(tasks int) batchRun {
+	meter := cpuMeter{status: p.status, agents: p.agents}
+	cpu, memory, began := meter.read(), residentMiB(p.leaderPID()), time.Now()
+	return func(tasks int) batchRun {
+		peak := field(fmt.Sprintf("/proc/%d/status", p.leaderPID()), "VmHWM: %f kB") / 1024
+		return batchRun{Tasks: tasks, Seconds: time.Since(began).Seconds(), CPU: meter.since(cpu, tasks), LeaderMiB: peak - memory, LeaderPeakMiB: peak}
+	}
+}
+
+// submitBatch submits fakeTask as a batch, in which each item has the last argument.
+func submitBatch(ctx context.Context, client *api.Client, items int) (*api.Batch, error) {
 	var request api.BatchRequest
 	if err := json.Unmarshal([]byte(fakeTask), &request.Task); err != nil {
 		return nil, err
 	}
 	item := api.BatchItem{Args: request.Task.Command[1:]}
 	request.Task.Command = request.Task.Command[:1]
-	batch, err := client.SubmitBatch(ctx, request, slices.Repeat([]api.BatchItem{item}, items), "")
+	return client.SubmitBatch(ctx, request, slices.Repeat([]api.BatchItem{item}, items), "")
+}
+
+// checkItem returns an error unless r is the whole result of fakeTask.
+func checkItem(r *api.BatchResult) error {
+	switch {
+	case r.Forgotten:
+		return errors.New("the results were read so slowly that the cluster has removed their records")
+	case !r.Succeeded() || r.Stdout.Data != "hi\n":
+		return fmt.Errorf("item %d: %s %s, output %+v", r.Index, r.Outcome, r.Reason, r.Stdout)
+	}
+	return nil
+}
+
+// runBatch submits a batch and reads all results. It returns their rate in each tenth, which does not
+// include the submission.
+func runBatch(ctx context.Context, client *api.Client, items int) (tenths []float64, err error) {
+	batch, err := submitBatch(ctx, client, items)
 	if err != nil {
 		return nil, err
 	}
 	read, tenth, began := 0, max(1, items/10), time.Now()
 	for r, err := range client.FollowBatch(ctx, batch.ID, api.ResultOptions{}) {
-		switch {
-		case err != nil:
+		if err == nil {
+			err = checkItem(r)
+		}
+		if err != nil {
 			return nil, err
-		case r.Forgotten:
-			return nil, errors.New("the results were read so slowly that the cluster has removed their records")
-		case !r.Succeeded() || r.Stdout.Data != "hi\n":
-			return nil, fmt.Errorf("item %d: %s %s, output %+v", r.Index, r.Outcome, r.Reason, r.Stdout)
 		}
 		if read++; read%tenth == 0 {
 			tenths, began = append(tenths, math.Round(float64(tenth)/time.Since(began).Seconds())), time.Now()

@@ -129,9 +129,12 @@ func startPlane(ctx context.Context, o options, port int) (*plane, error) {
 		return nil, err
 	}
 	p := &plane{stop: func() { _ = os.RemoveAll(dir) }} // what is left is in the system's directory for such files
-	p.status, err = devcluster.Up(ctx, devcluster.Options{Dir: filepath.Join(dir, "dev"), Agents: devcluster.NoAgents,
-		HTTPPort: port, Binaries: o.bin, Debug: true, CompareInterval: o.compareInterval})
-	if err != nil {
+	settings := devcluster.Options{Dir: filepath.Join(dir, "dev"), Agents: devcluster.NoAgents,
+		HTTPPort: port, Binaries: o.bin, Debug: true, CompareInterval: o.compareInterval}
+	if o.planeStore {
+		settings.ObjectStore = filepath.Join(dir, "objects")
+	}
+	if p.status, err = devcluster.Up(ctx, settings); err != nil {
 		p.stop()
 		return nil, err
 	}

@@ -53,7 +53,8 @@ type options struct {
 
 	sandboxes, detached int // idle containers of ECS and of Docker in the part density
 
-	batchItems []int // of each batch in the part batches
+	batchItems []int // of each batch in the parts batches and unread
+	planeStore bool  // startPlane gives its cluster an object store
 
 	objectStore  string     // for the part store; empty: a server of its own
 	resultSizes  []api.Size // of the files in that part
@@ -66,7 +67,7 @@ type options struct {
 }
 
 // parts are the parts in the order in which they run.
-var parts = []string{"single", "warmcost", "throughput", "operations", "idle", "swarm", "nomad", "direct", "sandbox", "density", "store", "itemfiles", "burst", "controlplane", "batches", "hashing", "overload", "needs", "unauthenticated"}
+var parts = []string{"single", "warmcost", "throughput", "operations", "idle", "swarm", "nomad", "direct", "sandbox", "density", "store", "itemfiles", "burst", "controlplane", "batches", "unread", "hashing", "overload", "needs", "unauthenticated"}
 
 func main() {
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
@@ -109,7 +110,7 @@ func parse(args []string) (options, error) {
 	f.StringVar(&o.burstCommand, "burst-command", "true", "shell `COMMAND` of those tasks")
 	f.IntVar(&o.sandboxes, "sandboxes", 0, "`NUMBER` of idle sandboxes in the part density; 1000 by default, and 100 with -quick")
 	f.IntVar(&o.detached, "detached", 0, "`NUMBER` of Docker's containers beside them; a fifth as many by default, because they start slowly")
-	sizes := f.String("batch-items", "", "`NUMBERS` of items in the part batches, of which the first is compared with single requests; 100000,1000000 by default, and 10000,100000 with -quick")
+	sizes := f.String("batch-items", "", "`NUMBERS` of items in the parts unread and batches, which compares the first with single requests; 100000,1000000 by default, and 10000,100000 with -quick")
 	f.StringVar(&o.objectStore, "object-store", "", "`URL` of the S3 server for the part store, such as s3://BUCKET?endpoint=http://127.0.0.1:8333; gofakes3 on disk by default")
 	results := f.String("result-sizes", "", "`SIZES` of the result file in the part store; 500MiB,5GiB by default, and 100MiB,500MiB with -quick")
 	f.IntVar(&o.resultRounds, "result-rounds", 3, "`NUMBER` of transfers of each size in each way")

@@ -31,6 +31,7 @@ type report struct {
 	Idle            []idle           `json:"idle,omitempty"`
 	ControlPlane    *controlPlane    `json:"control_plane,omitempty"`
 	Batches         *batches         `json:"batches,omitempty"`
+	Unread          []unreadBatch    `json:"unread,omitempty"`
 	Hashing         *hashing         `json:"hashing,omitempty"`
 	Overload        []overload       `json:"overload,omitempty"`
 	Needs           *needs           `json:"needs,omitempty"`
@@ -145,6 +146,8 @@ func (r *report) replace(part string, by *report) {
 		r.ControlPlane = by.ControlPlane
 	case "batches":
 		r.Batches = by.Batches
+	case "unread":
+		r.Unread = by.Unread
 	case "hashing":
 		r.Hashing = by.Hashing
 	case "overload":
@@ -199,6 +202,9 @@ func (r *report) text() string {
 	}
 	if r.Batches != nil {
 		r.Batches.print(w)
+	}
+	if r.Unread != nil {
+		printUnread(w, r.Unread)
 	}
 	if r.Hashing != nil {
 		r.Hashing.print(w)

@@ -35,6 +35,13 @@ func run(ctx context.Context, o options) error {
 		}
 		rep.Batches = found
 	}
+	if o.wants("unread") {
+		found, err := measureUnread(ctx, o)
+		if err != nil {
+			return fmt.Errorf("a detached batch: %w", err)
+		}
+		rep.Unread = found
+	}
 	if o.wants("hashing") {
 		found, err := measureHashing(ctx, o)
 		if err != nil {
