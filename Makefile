@@ -170,6 +170,11 @@ test-batch: ## run a batch of 100,000 items in a simulated cluster whose leader 
 	@test/scripts/setup/go.sh
 	TMPDIR=/dev/shm $(GO) test -count 1 -tags full -timeout 1h -run '^TestALargeBatchSurvivesKillsAndSparesAnotherKey$$' -v ./test/simulation -batch-items 100000
 
+.PHONY: test-million
+test-million: ## run a detached batch of a million items in a simulated cluster whose leader and store fail, and then check every output
+	@test/scripts/setup/go.sh
+	TMPDIR=/dev/shm GOMEMLIMIT=8GiB $(GO) test -count 1 -timeout 3h -run '^TestADetachedBatchKeepsEveryResult' -v ./test/simulation -detached-items 1000000
+
 .PHONY: test-dist
 test-dist: ## make and check the packages for amd64 and arm64; `make test-all` does so for this machine's only
 	@test/scripts/setup/go.sh

@@ -47,6 +47,7 @@ type cluster struct {
 	objects                     *s3.Server // nil: the cluster has no object store
 	snapshotEntries             int        // a few hundred, so that there are snapshots and truncated logs
 	direct                      bool       // agents start containers themselves, and give them a network
+	batches                     bool       // it runs batches, and keeps few records
 }
 
 // node is one process and, for an agent with containers, its fence.
@@ -72,7 +73,7 @@ type node struct {
 // finds it.
 func newCluster(dir, tag, bin string, snapshotEntries int, o options) (*cluster, error) {
 	credentials := clusterfiles.NewCredentials()
-	c := &cluster{direct: o.direct, dir: dir, name: tag, key: credentials.Key, secret: credentials.Secret, bin: bin,
+	c := &cluster{direct: o.direct, batches: o.batches, dir: dir, name: tag, key: credentials.Key, secret: credentials.Secret, bin: bin,
 		snapshotEntries: snapshotEntries, witness: filepath.Join(dir, "witness")}
 	var err error
 	if c.net, err = newNetwork(tag); err != nil {
@@ -170,6 +171,9 @@ func (n *node) write() error {
 		}
 		if n.c.objects != nil {
 			more["object_store"] = n.c.objects.URL
+		}
+		if n.c.batches {
+			more["max_finished"] = fewRecords
 		}
 	case n.name == unableAgent:
 		more["uploads"] = false

@@ -100,7 +100,13 @@ func (r *experiment) history(ctx context.Context, closeAll func() error) (*check
 	}
 	w.quiet.Store(true)
 	var work sync.WaitGroup
-	work.Go(func() { w.run(working, r.seed, r.containers) })
+	detached, done := &batchWork{c: r.c}, w.accepted
+	if r.batches {
+		done = detached.finishedItems
+		work.Go(func() { detached.run(ctx, working, r.seed) })
+	} else {
+		work.Go(func() { w.run(working, r.seed, r.containers) })
+	}
 	_, term := r.c.leader(ctx)
 	pauseFor(ctx, quietFor)
 	_, later := r.c.leader(ctx)
@@ -108,7 +114,7 @@ func (r *experiment) history(ctx context.Context, closeAll func() error) (*check
 	w.quiet.Store(false)
 	m := &nemesis{c: r.c, say: r.say, only: r.only}
 	if r.drill == "" {
-		m.run(ctx, r.seed, alone, r.enough(m, w))
+		m.run(ctx, r.seed, alone, r.enough(m, done))
 	} else {
 		h.Resumed = m.drill(ctx, drills[r.drill], r.rounds, w)
 	}
@@ -151,18 +157,22 @@ func (r *experiment) history(ctx context.Context, closeAll func() error) (*check
 		h.Store.Copied = copied
 		errs = append(errs, err, r.withoutAgents(ctx, h))
 	}
+	if r.batches {
+		read, err := detached.read(ctx)
+		h.Batches, errs = read, append(errs, err)
+	}
 	errs = append(errs, closeAll(), r.alarms(h))
 	return h, errors.Join(append(errs, r.hashes(h))...)
 }
 
 // enough returns a function that reports whether the faults may end: when their time is
 // over and there were enough of them and enough work, or when that takes too long.
-func (r *experiment) enough(m *nemesis, w *workload) (over func() bool) {
+func (r *experiment) enough(m *nemesis, tasks func() int) (over func() bool) {
 	began := time.Now()
 	return func() bool {
 		took := time.Since(began)
 		faults, kinds := m.effective()
-		return took >= r.most || took >= r.last && w.accepted() >= r.floor.Tasks && faults >= r.floor.Faults && kinds >= r.floor.Kinds && r.foundEnough(m.ended())
+		return took >= r.most || took >= r.last && tasks() >= r.floor.Tasks && faults >= r.floor.Faults && kinds >= r.floor.Kinds && r.foundEnough(m.ended())
 	}
 }
 
@@ -235,7 +245,9 @@ func everything(ctx context.Context, c *api.Client) (records []check.Record, ope
 			if !page.Tasks[i].Finished() {
 				open++
 			}
-			records = append(records, recordOf(&page.Tasks[i]))
+			if page.Tasks[i].Batch == "" { // items are checked by their results
+				records = append(records, recordOf(&page.Tasks[i]))
+			}
 		}
 		if page.Next == "" {
 			return records, open, nil
@@ -355,7 +367,10 @@ func (r *experiment) summary(h *check.History) {
 	for _, kind := range slices.Sorted(maps.Keys(kinds)) {
 		fmt.Printf("%12d  %s\n", kinds[kind], kind)
 	}
-	if h.Store != nil {
+	if h.Batches != nil {
+		items, whole := h.Batches.Count()
+		r.say("%d batches had %d items, of which %d still had a record; %d results were read whole without agents", len(h.Batches.All), items, h.Batches.Records, whole)
+	} else if h.Store != nil {
 		u := check.CountUploads(h)
 		r.say("of %d uploads, %d ended at once and the leader completed %d; %d were given up without a fault; %d streams and files read without agents",
 			u.All, u.AtOnce, u.Later, len(u.Unexplained), len(h.Store.Reads))

@@ -79,7 +79,8 @@ func (s store) damage(way damage.Way) maker {
 		}
 		b.note.Damages = true
 		if s.output {
-			b.note.Spoils, _, _ = strings.Cut(path.Base(name), "-")
+			parts := strings.Split(path.Base(name), "-")
+			b.note.Spoils = strings.Join(parts[:len(parts)-3], "-") // three numbers follow the id, which may have a hyphen too
 		}
 		bit := name + ": " + done
 		if running {
@@ -107,7 +108,7 @@ func (s store) damage(way damage.Way) maker {
 func (c *cluster) fetchNow(ctx context.Context, id string) (fetches []check.Fetch) {
 	for _, n := range c.controls() {
 		one, cancel := context.WithTimeout(ctx, second)
-		if t, err := n.client.Get(one, id); err == nil && t.Outcome == api.OutcomeExited {
+		if t, err := n.client.Get(one, id); err == nil && t.Outcome == api.OutcomeExited && t.Batch == "" {
 			f := fetch(one, n, recordOf(t), api.Stdout)
 			f.Early = true
 			fetches = append(fetches, f)

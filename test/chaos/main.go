@@ -43,6 +43,7 @@ type options struct {
 	containers bool
 	direct     bool
 	store      bool
+	batches    bool
 	mistake    string
 	keep       bool
 	again      bool
@@ -81,6 +82,7 @@ func run(args []string) int {
 	flags.BoolVar(&o.containers, "containers", true, "run a part of the tasks in real containers")
 	flags.BoolVar(&o.direct, "direct", false, "let the agents start those containers without the engine, and give them a network")
 	flags.BoolVar(&o.store, "store", true, "give the cluster an object store, which fails and hangs, and delete the disks of agents; never with -drill or -mistake")
+	flags.BoolVar(&o.batches, "batches", false, "run detached batches of processes instead of single tasks, with a small max_finished, and read their results only at the end")
 	flags.StringVar(&o.mistake, "mistake", "", "build the daemons with a deliberate `MISTAKE` that the checks must find: margin, once, key or token")
 	flags.BoolVar(&o.keep, "keep", false, "keep the directory of the run even if no check fails")
 	flags.BoolVar(&o.again, "again", false, "repeat the run with the next seed if only time limits or the minimum amount of work were missed")
@@ -133,6 +135,13 @@ func (o *options) settle() error {
 	kinds := slices.Concat(controlFaults, processFaults, containerFaults)
 	if o.store = o.store && o.drill == "" && o.mistake == ""; o.store {
 		kinds = append(slices.Concat(kinds, storeFaults), wipeFault)
+	}
+	if o.batches {
+		if !o.store || o.direct {
+			return errors.New("-batches needs the object store and runs no containers: leave out -store=false, -drill, -mistake and -direct")
+		}
+		o.containers = false
+		o.floor.Replaced, o.floor.Fetches, o.floor.Stored, o.floor.Copied = 0, 0, 0, 0 // these count single tasks
 	}
 	if o.only != "" {
 		o.floor.Copied = 0

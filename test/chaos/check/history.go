@@ -152,6 +152,8 @@ type History struct {
 	Fetches []Fetch
 	// Store is nil if the cluster had no object store.
 	Store *Store
+	// Batches is nil if the clients submitted single tasks.
+	Batches *Batches
 	// Live has the hash of each control node's state in memory, at the same log index.
 	// Hashes has the hash of the state that was rebuilt from its disk. Snapshots is the
 	// number of snapshots that it made or received.
@@ -234,6 +236,7 @@ func All(h *History, floor Floor) []Violation {
 	r.refused(h)
 	r.fetched(h)
 	r.stored(h, floor)
+	r.batches(h)
 	r.lives(h)
 	r.keys(h)
 	r.cancels(h)
@@ -267,7 +270,8 @@ func (r *report) enough(h *History, floor Floor) {
 	if spared := Spared(h); spared < floor.Spared {
 		r.add("floor", "%d programs ran through a loss, want %d", spared, floor.Spared)
 	}
-	accepted, kinds, bit := 0, make(map[string]bool), 0
+	accepted, _ := h.Batches.Count()
+	kinds, bit := make(map[string]bool), 0
 	for _, id := range acknowledged(h) {
 		if id != "" {
 			accepted++

@@ -30,7 +30,9 @@ func (r *report) liveness(h *History) {
 			r.add("L1", "task %s ended at %s, want by %s: the last fault was repaired at %s", t.ID, h.when(t.Finished), by, h.Healed)
 		}
 	}
-	r.writes(h)
+	if h.Batches == nil { // the clients of batches submit too seldom
+		r.writes(h)
+	}
 	for _, node := range sorted(h.Members) {
 		if got := h.Members[node]; got != h.Nodes {
 			r.add("L4", "gossip of %s knows %d nodes, want %d", node, got, h.Nodes)

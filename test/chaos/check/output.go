@@ -15,7 +15,7 @@ func (r *report) fetched(h *History) {
 	records := firstFinals(h)
 	for _, f := range h.Fetches {
 		t := records[f.Task]
-		r.content(h, "S10", t, f)
+		r.content(h.Tasks[f.Key], "S10", t, f)
 		if f.Err != "" && !f.Early && !OutputHit(h, t) && !wiped(h, t) {
 			r.add("S10", "%s of task %s through %s failed after %d bytes: %s", f.Stream, f.Task, f.Node, f.Size, f.Err)
 		}
@@ -23,13 +23,13 @@ func (r *report) fetched(h *History) {
 }
 
 // content checks that the bytes which have arrived are right, and complete unless there was an error.
-func (r *report) content(h *History, rule string, t Record, f Fetch) {
+func (r *report) content(wrote Task, rule string, t Record, f Fetch) {
 	var want []byte
 	switch f.Stream {
 	case Files:
-		want = h.Tasks[f.Key].File
+		want = wrote.File
 	case "stdout":
-		want = h.Tasks[f.Key].Stdout
+		want = wrote.Stdout
 		if t.Truncated {
 			want = want[:min(t.Kept, len(want))] // output judges whether it may be
 		}

@@ -50,7 +50,7 @@ func (r *report) stored(h *History, floor Floor) {
 		if f.Err != "" && t.Stored != NotStored {
 			r.add("S20", "%s of task %s through %s cannot be read without its agent: %s", f.Stream, f.Task, f.Node, f.Err)
 		}
-		r.content(h, "S20", t, f)
+		r.content(h.Tasks[f.Key], "S20", t, f)
 	}
 	for _, t := range Uncopied(h) {
 		r.add("L8", "task %s is still not stored, although its agent %s has kept its disk: %s", t.ID, t.agent(), t.NotStoredBecause)
