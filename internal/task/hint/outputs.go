@@ -21,7 +21,7 @@ func forOutputs(t *api.Task, text string) []Hint {
 	if t.Spec.CreateOutputs || t.Outputs == nil || len(t.Outputs.Missing) == 0 {
 		return nil
 	}
-	const flag, field = "--create-outputs, which creates it as a directory", `"create_outputs":true, which creates it as a directory`
+	const flag, field = "--create-outputs", `"create_outputs":true`
 	user := userOf(t)
 	for line := range strings.Lines(text) {
 		refused := user != "" && denied.MatchString(line)
@@ -37,9 +37,9 @@ func forOutputs(t *api.Task, text string) []Hint {
 			}
 			switch {
 			case refused && (strings.Contains(line, " "+name+" ") || slices.ContainsFunc(strings.Fields(line), leadsThere)):
-				return []Hint{{"the program ran as user " + user + ", who may not create " + output, flag, field}}
+				return []Hint{{"the program ran as user " + user + ", who may not create the directory " + output, flag, field}}
 			case strings.Contains(line, " "+name+"/"):
-				return []Hint{{"the output " + output + " did not exist", flag, field}}
+				return []Hint{{"the directory " + output + " did not exist", flag, field}}
 			}
 		}
 	}
