@@ -106,13 +106,16 @@ func (c crowding) holds(b *state.Batch) bool {
 	return c.full(b) || c.storeFails && b.Records.OnAgents > 0
 }
 
-// WhyHeld says why the object store keeps a batch from starting further items, or returns "".
+// WhyHeld says why the object store holds up a batch, or returns "".
 func (s *Service) WhyHeld(b *state.Batch) string {
-	switch c := s.crowding(s.log.Snapshot()); {
-	case b.Started == b.Items || b.StopAs != "" || !c.holds(b):
-		return ""
-	case c.storeFails:
+	c := s.crowding(s.log.Snapshot())
+	switch held := b.Started < b.Items && b.StopAs == "" && c.holds(b); {
+	case held && c.storeFails:
 		return "the object store fails, so further items wait until it has taken the earlier results"
+	case held:
+		return "further items wait until earlier results have moved to the object store"
+	case c.storeFails && b.Running > 0 && (b.Records.OnAgents > 0 || len(b.Template.Spec.Outputs) > 0):
+		return "the object store fails, so running items wait for it if their agent has no room for their results"
 	}
-	return "further items wait until earlier results have moved to the object store"
+	return ""
 }

@@ -22,7 +22,8 @@ const (
 	// moveEvery is the pause after the mover has found nothing to do.
 	moveEvery = 100 * time.Millisecond
 	// copiedWithin is how long the mover waits for a result that is only on an agent, while the store works. After that
-	// the record moves as it is, and the result can be read for as long as the agent has it.
+	// the record moves as it is if its owner has no room for more. The result is then never copied, and can be read for
+	// as long as the agent has it.
 	copiedWithin = 10 * time.Minute
 )
 
@@ -32,10 +33,10 @@ type mover struct {
 	awaited map[task.ID]awaitedCopy // by batch
 }
 
-// awaitedCopy is the item whose record should move next, but whose result is still on an agent.
+// awaitedCopy is the item that holds up the next bundle, because its result is still on an agent.
 type awaitedCopy struct {
 	item  task.ID
-	end   int // its index in Ends
+	first int // the index in Ends at which that bundle begins
 	since time.Time
 	ended int // how many items had ended by then
 }
@@ -69,7 +70,7 @@ func (m *mover) moveOne(ctx context.Context, sn *state.Snapshot) (moved bool, er
 		if b.Records.Count == 0 || b.Records.Weight() < leastBundle && !b.Finished() && !c.full(b) {
 			continue
 		}
-		first, records := m.next(sn, b)
+		first, records := m.next(sn, b, c.full(b))
 		if len(records) == 0 {
 			continue
 		}
@@ -90,36 +91,35 @@ func (m *mover) moveOne(ctx context.Context, sn *state.Snapshot) (moved bool, er
 }
 
 // next returns the records for a batch's next bundle, and the index in Ends of the first. Items without a record are nil.
-func (m *mover) next(sn *state.Snapshot, b *state.Batch) (first int, records []*task.Task) {
-	first = max(b.MovedEnd(), m.awaited[b.ID()].end)
+// full is the result of crowding.full.
+func (m *mover) next(sn *state.Snapshot, b *state.Batch, full bool) (first int, records []*task.Task) {
+	awaited := m.awaited[b.ID()]
+	givesUp := full && time.Since(awaited.since) >= copiedWithin
+	first = max(b.MovedEnd(), awaited.first)
 	for end, size := first, int64(0); end < len(b.Ends) && len(records) < bundleEntries && size < bundleBytes; end++ {
 		switch t := sn.Task(b.ItemID(b.Ends[end].Index())); {
 		case t == nil && len(records) == 0:
 			first++
 		case t == nil:
 			records = append(records, nil)
-		case m.waitsFor(sn, b, end, t):
-			if len(records) == 0 && m.awaited[b.ID()].item != t.ID {
-				m.awaited[b.ID()] = awaitedCopy{item: t.ID, end: end, since: time.Now(), ended: len(b.Ends)}
-			}
+		case !mayBeCopied(sn, t), givesUp && end < awaited.ended:
+			records, size = append(records, t), size+state.Size(t)
+		case len(records) >= leastBundle, givesUp && first < awaited.ended:
 			return first, records
 		default:
-			records, size = append(records, t), size+state.Size(t)
+			if awaited.item != t.ID {
+				m.awaited[b.ID()] = awaitedCopy{item: t.ID, first: first, since: time.Now(), ended: len(b.Ends)}
+			}
+			return first, nil
 		}
 	}
 	return first, records
 }
 
-// waitsFor reports whether a record must stay in the state, because objects.Copier finds it only there.
-func (m *mover) waitsFor(sn *state.Snapshot, b *state.Batch, end int, t *task.Task) bool {
-	if !state.AwaitsCopy(t) {
-		return false
-	}
-	if holder := sn.Node(t.Result.Holder()); holder == nil {
-		return false // any other agent may return with its spool
-	}
-	a := m.awaited[b.ID()]
-	return end >= a.ended || time.Since(a.since) < copiedWithin
+// mayBeCopied reports whether a record should stay in the state, because objects.Copier finds it only there. Any agent
+// that the state knows may return with its spool.
+func mayBeCopied(sn *state.Snapshot, t *task.Task) bool {
+	return state.AwaitsCopy(t) && sn.Node(t.Result.Holder()) != nil
 }
 
 // write stores records as a bundle, and returns the command that deletes them from the state.

@@ -170,14 +170,17 @@ func (c *Copier) copyStreams(ctx context.Context, at *setting, t *task.Task, log
 	if err := at.unchanged(); err != nil {
 		return err
 	}
-	_, err := c.state.Propose(ctx, cmd, "record that the object store has a result")
+	// A record that has moved to the store during the copy is not changed, and still refers to the agent.
+	if out, err := c.state.Propose(ctx, cmd, "record that the object store has a result"); err != nil || out.Existed {
+		return err
+	}
 	// The agent would keep its copy of an item for a week, and further items need the room.
-	if now := c.state.Snapshot().Task(t.ID); err == nil && t.Batch != "" && (now == nil || now.Result.OutputAddr == "") {
+	if now := c.state.Snapshot().Task(t.ID); t.Batch != "" && (now == nil || now.Result.OutputAddr == "") {
 		if err := c.agents.Discard(ctx, t); err != nil {
 			log.Debug("an agent keeps its copy of a stored result", "err", err)
 		}
 	}
-	return err
+	return nil
 }
 
 // holderIsThere reports whether the agent with a result is in the cluster. One that is not may return
