@@ -9,6 +9,7 @@ import contextvars
 import functools
 import inspect
 import threading
+import traceback
 import warnings
 from collections.abc import AsyncGenerator, Callable, Coroutine, Generator
 from typing import TYPE_CHECKING, Any, TypeVar
@@ -101,7 +102,8 @@ class Call:
             with contextlib.suppress(asyncio.CancelledError):
                 await self._inbox.get()
         timer.cancel()
-        error = outcome.exception()
+        if error := outcome.exception():
+            traceback.clear_frames(error.__traceback__)  # or temporary files would stay as long as the caller's error
         if error is None and undo:
             await finish(functools.partial(undo, outcome.result()))
         elif forced or isinstance(error, Error) and error.idempotency_key:

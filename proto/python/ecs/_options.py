@@ -20,6 +20,8 @@ Files = Mapping[str, Union[bytes, LocalPath]]
 
 MOST_REQUEST_BYTES = 256 << 10
 
+_JSON = json.JSONEncoder(ensure_ascii=False, allow_nan=False, separators=(",", ":"))
+
 
 class Webhook(TypedDict):
     """The URL that the cluster calls when a task or batch has finished, and the secret that signs the call."""
@@ -190,7 +192,7 @@ def duration(value: Duration) -> str:
 def encode(value: object) -> bytes:
     """Return JSON on one line. Text that is not valid Unicode is refused instead of being changed."""
     with contextlib.suppress(UnicodeEncodeError):  # it holds the whole request with its secrets, so it is not chained
-        return json.dumps(value, ensure_ascii=False, allow_nan=False, separators=(",", ":")).encode()
+        return _JSON.encode(value).encode()
     raise ValueError("an argument or option has surrogates, which stand for bytes that are not UTF-8 and can't be sent")
 
 

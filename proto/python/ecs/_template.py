@@ -64,6 +64,8 @@ class Template:
 
     def item(self, value: Input) -> PlannedItem:
         """Return the item for an input."""
+        if isinstance(value, str) and self._columns is None:  # the checks below would double the time for a million
+            return self._from_args([value])
         if isinstance(value, Mapping) != (self._columns is not None):
             raise TypeError("either all inputs must be dictionaries, or none")
         if isinstance(value, Mapping):
@@ -71,8 +73,8 @@ class Template:
         if isinstance(value, Item):
             return self._from_item(value)
         if isinstance(value, Iterable) and not isinstance(value, (str, bytes, os.PathLike)):
-            return self._from_item(Item(strings(value)))
-        return self._from_item(Item([argument(value)]))
+            return self._from_args(strings(value))
+        return self._from_args([argument(value)])
 
     def _parse(self, word: str) -> Pattern:
         pattern = for_input(word, self._placeholder) if self._columns is None else for_cells(word, self._columns)
@@ -105,7 +107,13 @@ class Template:
         return PlannedItem(" ".join(cells.values()), command, cells, env, None, self._own_files(cells))
 
     def _from_item(self, item: Item) -> PlannedItem:
-        args = strings(item.args)
+        planned = self._from_args(strings(item.args))
+        planned.env, planned.stdin, planned.files = item.env, item.stdin, {**planned.files, **checked_files(item.files)}
+        if item.name is not None:
+            planned.name = argument(item.name)
+        return planned
+
+    def _from_args(self, args: list[str]) -> PlannedItem:
         text = " ".join(args)
         if self._files and len(args) != 1:
             raise ValueError(f"{self._placeholder} in files stands for one argument, but the input has {len(args)}")
@@ -118,9 +126,7 @@ class Template:
                 raise ValueError(f"{len(args)} arguments can't be put into the one argument {spelt!r}")
             else:
                 own.append(word.fill({"": text if args else self._placeholder}))
-        files = {**self._own_files({"": text}), **checked_files(item.files)}
-        name = text if item.name is None else argument(item.name)
-        return PlannedItem(name, self.command + own, {}, item.env, item.stdin, files)
+        return PlannedItem(text, self.command + own, {}, {}, None, self._own_files({"": text}))
 
     def _own_files(self, values: Mapping[str, str]) -> dict[str, bytes | LocalPath]:
         files: dict[str, bytes | LocalPath] = {}

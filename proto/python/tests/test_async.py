@@ -3,6 +3,7 @@
 import asyncio
 import inspect
 import json
+import tempfile
 import threading
 from unittest import mock
 
@@ -112,6 +113,11 @@ class Cancelling(AsyncCase):
         self.assertEqual(self.cancel(lambda c: c.run("image"), ACCEPTED, Held(self)), "/v2/tasks/t1/cancel")
         self.assertEqual(self.cancel(lambda c: c.sandbox("image"), ACCEPTED, Held(self)), "/v2/tasks/t1/cancel")
         self.assertEqual(self.cancel(self.loop, STORED, page(1, 0), Held(self)), "/v2/batches/b1/cancel")
+
+    def test_temporary_files_are_closed(self):
+        with tempfile.TemporaryFile() as file, mock.patch("tempfile.TemporaryFile", lambda: file):
+            self.cancel(lambda c: c.run("image", files={"/empty": self.dir}), ACCEPTED, Held(self))
+            self.assertTrue(file.closed)
 
     def test_work_that_can_be_found_again_goes_on(self):
         for call in lambda c: c.run("image", idempotency_key="key"), lambda c: c.task("t1").wait():
