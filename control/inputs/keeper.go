@@ -11,6 +11,7 @@ import (
 	"io"
 	"log/slog"
 	"strings"
+	"sync"
 	"time"
 
 	"ecs/control/objects"
@@ -53,11 +54,16 @@ type Keeper struct {
 	log    Log
 	logger *slog.Logger
 	memory *shares.Pool
+	// parts are spare buffers for whole objects. The page faults of a new one cost more than filling it.
+	parts sync.Pool
 }
+
+type wholePart [objectstore.PartBytes]byte
 
 // NewKeeper returns a Keeper. store is nil if the cluster has none.
 func NewKeeper(store *objects.Store, log Log, logger *slog.Logger) *Keeper {
-	return &Keeper{store: store, log: log, logger: logger, memory: shares.NewPool(allMemory)}
+	return &Keeper{store: store, log: log, logger: logger, memory: shares.NewPool(allMemory),
+		parts: sync.Pool{New: func() any { return new(wholePart) }}}
 }
 
 // HasStore reports whether this node was given an object store.
@@ -165,11 +171,18 @@ func (u *Upload) grow() {
 		u.err = ErrBusy
 		return
 	}
-	u.part = append(make([]byte, 0, room), u.part...)
+	if room == objectstore.PartBytes {
+		u.part = append(u.keeper.parts.Get().(*wholePart)[:0], u.part...)
+	} else {
+		u.part = append(make([]byte, 0, room), u.part...)
+	}
 }
 
 func (u *Upload) free() {
 	u.keeper.memory.Release(u.of.Owner, int64(cap(u.part)))
+	if cap(u.part) == objectstore.PartBytes {
+		u.keeper.parts.Put((*wholePart)(u.part[:cap(u.part)]))
+	}
 	u.part = nil
 }
 
