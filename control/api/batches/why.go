@@ -2,6 +2,7 @@ package batches
 
 import (
 	"context"
+	"time"
 
 	"ecs/control/batch"
 	"ecs/control/state"
@@ -25,7 +26,8 @@ func (h *Resource) explain(ctx context.Context, b *state.Batch, v *api.Batch) {
 		for t := range sn.OpenItems(b) {
 			if t.State == task.Pending && (!t.BackingOff || b.Queued == 0) {
 				because, _ = h.State.WhyPending(ctx, t)
-				chosen = false
+				// With a rate, it is usual that nothing runs in the moment before the next item is placed.
+				chosen = b.Rate > 0 && time.Since(t.SubmittedAt) < time.Second
 				break
 			}
 		}

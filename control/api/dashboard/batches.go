@@ -103,9 +103,9 @@ func batchPage(t *request) (err error) {
 	if v.Items, err = listTasks(t, url.Values{"batch": {v.ID}, "owner": {v.Owner}}); err != nil {
 		return err
 	}
-	nameItems(&v.Batch, v.Items.Tasks)
+	arguments := nameItems(&v.Batch, v.Items.Tasks)
 	if v.Counts.Failed > 0 {
-		if v.Failures, err = listFailedItems(t, &v.Batch); err != nil {
+		if v.Failures, err = listFailedItems(t, &v.Batch, arguments); err != nil {
 			return err
 		}
 	}

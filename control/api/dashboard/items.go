@@ -33,7 +33,9 @@ type failedItem struct {
 	Why   string
 }
 
-func listFailedItems(t *request, b *api.Batch) (*failedItems, error) {
+// listFailedItems returns the page that the visitor has asked for. others are the arguments of some items, which show
+// what is special even about a single failed one.
+func listFailedItems(t *request, b *api.Batch, others []string) (*failedItems, error) {
 	v, after := new(failedItems), t.query("after").Get("after")
 	if after != "" {
 		v.Pager.First = t.with(t.r.URL.Query(), url.Values{"after": nil})
@@ -54,7 +56,7 @@ func listFailedItems(t *request, b *api.Batch) (*failedItems, error) {
 	for i, r := range page.Results {
 		inputs[i] = cmp.Or(terminal.Plain(r.Name), shell(r.Args))
 	}
-	for i, input := range distinct(inputs) {
+	for i, input := range distinct(slices.Concat(inputs, others))[:len(inputs)] {
 		r := page.Results[i]
 		row := taskRow{Task: api.Task{State: api.StateFinished, Spec: b.Spec, Outcome: r.Outcome, ExitCode: r.ExitCode,
 			Signal: r.Signal, Reason: r.Reason, Stdout: r.Stdout, Stderr: r.Stderr}}
@@ -63,8 +65,9 @@ func listFailedItems(t *request, b *api.Batch) (*failedItems, error) {
 	return v, nil
 }
 
-// nameItems makes the rows of a batch's tasks show their own arguments instead of the command that they share.
-func nameItems(b *api.Batch, rows []taskRow) {
+// nameItems makes the rows of a batch's tasks show their own arguments instead of the command that they share. It
+// returns these arguments in full.
+func nameItems(b *api.Batch, rows []taskRow) []string {
 	inputs := make([]string, len(rows))
 	for i, r := range rows {
 		inputs[i] = shell(r.Spec.Command[min(len(b.Spec.Command), len(r.Spec.Command)):])
@@ -72,6 +75,7 @@ func nameItems(b *api.Batch, rows []taskRow) {
 	for i, input := range distinct(inputs) {
 		rows[i].Input = input
 	}
+	return inputs
 }
 
 // distinct shortens texts for a list. If they all have the same long beginning, such as a script into which the inputs
@@ -91,7 +95,7 @@ func distinct(texts []string) []string {
 	}
 	shown := make([]string, len(texts))
 	for i, text := range texts {
-		if cut > kept {
+		if cut > 2*kept {
 			text = "…" + text[cut:]
 		}
 		shown[i] = brief(strings.TrimSpace(text))

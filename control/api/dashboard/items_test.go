@@ -44,3 +44,12 @@ func TestABatchWhoseResultsAreGoneIsNotGreen(t *testing.T) {
 	w.Shows(browser.Get("/ui/batches"), http.StatusOK, "1 result gone")
 	w.Shows(browser.Get("/ui/batches/"+b.ID), http.StatusOK, `class="why warn"`, `id="retry"`)
 }
+
+func TestASingleFailedInputIsFoundInALongScript(t *testing.T) {
+	w := apitest.BatchWorld(t)
+	item := `{"args":["` + strings.Repeat("a long script; ", 50)
+	b := w.Batch(w.Do(http.MethodPost, "/v2/batches", apitest.BatchHead+item+`bad.csv"]}`+"\n"+item+`good.csv"]}`))
+	w.Agent.Finish(w.Agent.Start(w.Item(b, 0).ID), apitest.Exited(1))
+	w.Apply(state.Forget{Tasks: []task.ID{w.Item(b, 0).ID}})
+	w.Shows(w.SignedIn("alice").Get("/ui/batches/"+b.ID), http.StatusOK, "bad.csv")
+}
