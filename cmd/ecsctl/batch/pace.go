@@ -24,7 +24,7 @@ func declarePace(flags *pflag.FlagSet) *pace {
 		p.rate, err = parseRate(text)
 		return err
 	})
-	flags.Func("halt", "start no more items once `N` items or N% of all items have failed; now,fail=N also cancels the running ones, and never turns it off", func(text string) (err error) {
+	flags.Func("halt", "start no more items once `N` items or N% of all items have failed; now,fail=N also cancels the running ones; \"never\" is no limit", func(text string) (err error) {
 		p.halt, err = parseHalt(text)
 		return err
 	})

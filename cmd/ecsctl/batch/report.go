@@ -73,6 +73,10 @@ func (r *report) conclude(ctx context.Context, b *api.Batch) error {
 		latest = b // the report is useful even so
 	}
 	a := adviceFor(ctx, r.client, latest, r.failed.listed())
+	if len(r.failed.all) == 1 && r.failed.count > 1 && b.Counts.Items == r.failed.count+r.cancelled && len(a.hints)+len(a.flags) == 0 &&
+		r.failed.all[0].task.Outcome == api.OutcomeExited {
+		a.hint("no item has succeeded, so check the command first; `ecsctl batch retry` takes a corrected --file or --image")
+	}
 	r.sayMissing()
 	r.sayFailures(b, a.hints)
 	if r.cancelled > 0 && latest.Halted {

@@ -105,6 +105,15 @@ func TestTheAdviceFitsTheCause(t *testing.T) {
 	}
 }
 
+func TestTheCommandIsSuspectedOnlyIfAllItemsFailAlike(t *testing.T) {
+	for code, want := range []bool{false, true, false} {
+		_, stderr, _ := newService(t, 3, exited(0, 1, "", ""), exited(1, 1, "", ""), exited(2, code, "", "")).run("", "results", id)
+		if strings.Contains(stderr, "check the command") != want {
+			t.Errorf("the last item exits with %d: got %s", code, stderr)
+		}
+	}
+}
+
 func TestOutputThatARetryWouldRepeatIsLeftOutOrMentioned(t *testing.T) {
 	cancelled := exited(1, 143, "half\n", "")
 	cancelled.Outcome = api.OutcomeCancelled

@@ -124,6 +124,9 @@ func (s *session) brokeOff(ctx context.Context, b *api.Batch, cause error) error
 	if errors.Is(cause, &api.Problem{Code: api.CodeNotFound}) {
 		return fmt.Errorf("the cluster no longer has batch %s: %w", b.ID, cause)
 	}
+	if s.how.retries && errors.Is(cause, &api.Problem{Code: api.CodeBadRequest}) {
+		return fmt.Errorf("the control node may be too old for --retries; upgrade it, or print each batch by itself: %w", cause)
+	}
 	if cli.IsWriteError(cause) && s.abandons {
 		s.cancel(ctx, b.ID) // nobody else would
 	}
