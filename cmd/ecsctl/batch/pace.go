@@ -9,17 +9,20 @@ import (
 
 	"github.com/spf13/pflag"
 
+	"ecs/cmd/ecsctl/cli"
 	"ecs/proto/api"
 )
 
 // pace is the flags that say how fast the items of a batch start, and when it gives up.
 type pace struct {
-	rate float64
-	halt *api.BatchHalt // nil means never
+	parallel int
+	rate     float64
+	halt     *api.BatchHalt // nil means never
 }
 
 func declarePace(flags *pflag.FlagSet) *pace {
 	p := new(pace)
+	flags.IntVar(&p.parallel, "parallel", 0, "run at most `N` items at once")
 	flags.Func("rate", "start at most `N` items per second, such as 5 or 0.5, or in another time, such as 30/m", func(text string) (err error) {
 		p.rate, err = parseRate(text)
 		return err
@@ -29,6 +32,13 @@ func declarePace(flags *pflag.FlagSet) *pace {
 		return err
 	})
 	return p
+}
+
+func (p *pace) check(flags *pflag.FlagSet) error {
+	if flags.Changed("parallel") && (p.parallel < 1 || p.parallel > api.MaxBatchParallel) {
+		return cli.Usagef("--parallel must be from 1 to %d", api.MaxBatchParallel)
+	}
+	return nil
 }
 
 var rateUnits = map[string]time.Duration{

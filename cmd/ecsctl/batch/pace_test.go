@@ -12,14 +12,14 @@ import (
 func TestRateAndHaltReachTheCluster(t *testing.T) {
 	for flags, want := range map[string]pace{
 		"--halt never":                         {},
-		"--rate 0.5 --halt 3":                  {0.5, &api.BatchHalt{Failures: 3}},
-		"--rate 30/m --halt 2.5%":              {0.5, &api.BatchHalt{Percent: 2.5}},
-		"--rate 1/10s --halt now,fail=1":       {0.1, &api.BatchHalt{Failures: 1, Now: true}},
-		"--rate 7200/hour --halt soon,fail=9%": {2, &api.BatchHalt{Percent: 9}},
+		"--rate 0.5 --halt 3":                  {rate: 0.5, halt: &api.BatchHalt{Failures: 3}},
+		"--rate 30/m --halt 2.5%":              {rate: 0.5, halt: &api.BatchHalt{Percent: 2.5}},
+		"--rate 1/10s --halt now,fail=1":       {rate: 0.1, halt: &api.BatchHalt{Failures: 1, Now: true}},
+		"--rate 7200/hour --halt soon,fail=9%": {rate: 2, halt: &api.BatchHalt{Percent: 9}},
 	} {
 		s := newService(t, 1)
 		_, stderr, status := s.run("a\n", strings.Fields("run -d "+flags+" busybox:1")...)
-		if got := (pace{s.head.Rate, s.head.Halt}); status != 0 || !reflect.DeepEqual(got, want) {
+		if got := (pace{rate: s.head.Rate, halt: s.head.Halt}); status != 0 || !reflect.DeepEqual(got, want) {
 			t.Errorf("%s: got %v and %+v with status %d: %s", flags, got.rate, got.halt, status, stderr)
 		}
 	}

@@ -21,7 +21,7 @@ files have arrived. Ctrl-C ends only this command; the batch continues.
 
 With --retries, an item that ecsctl batch retry has run again gets its newest successful
 result, or else its newest one. You may name the first batch or any of its retries.`,
-		Example: "  ecsctl batch results 01j8zk5m7q\n  ecsctl batch results --last --retries >all.txt\n  ecsctl batch results --last --failed --json\n  ecsctl batch results --output /out:./reports 01j8zk5m7q",
+		Example: "  ecsctl batch results 01j8zk5m7q\n  ecsctl batch results --last --retries\n  ecsctl batch results --last --failed --json\n  ecsctl batch results --output /out:./reports 01j8zk5m7q",
 	}
 	find, how := takesBatch(c), declarePrinting(c.Flags())
 	how.declareCopies(c.Flags())

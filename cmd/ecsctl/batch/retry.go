@@ -1,6 +1,7 @@
 package batch
 
 import (
+	"cmp"
 	"context"
 
 	"github.com/spf13/cobra"
@@ -28,13 +29,9 @@ of all items once, in the order of the input.`,
 	detach := c.Flags().BoolP("detach", "d", false, "print the new batch's id and exit")
 	key := c.Flags().String("key", "", "idempotency `KEY`: a repeated command with it continues the same new batch")
 	changes, pace := run.NewChanges(c.Flags()), declarePace(c.Flags())
-	parallel := c.Flags().Int("parallel", 0, "run at most `N` items at once")
 	failedOnly := c.Flags().Bool("failed-only", false, "leave out the items that succeeded, even if the cluster no longer has their results")
 	c.PreRunE = func(*cobra.Command, []string) error {
-		if c.Flags().Changed("parallel") && (*parallel < 1 || *parallel > api.MaxBatchParallel) {
-			return cli.Usagef("--parallel must be from 1 to %d", api.MaxBatchParallel)
-		}
-		return how.check(*detach)
+		return cmp.Or(pace.check(c.Flags()), how.check(*detach))
 	}
 	return cli.Call(e, c, func(ctx context.Context, client *api.Client, args []string) error {
 		old, err := find(ctx, client, args)
@@ -55,7 +52,7 @@ of all items once, in the order of the input.`,
 		if err != nil {
 			return err
 		}
-		request.Parallel, request.Rate, request.Halt, request.FailedOnly = *parallel, pace.rate, pace.halt, *failedOnly
+		request.Parallel, request.Rate, request.Halt, request.FailedOnly = pace.parallel, pace.rate, pace.halt, *failedOnly
 		if c.Flags().Changed("halt") && pace.halt == nil {
 			request.Halt = &api.BatchHalt{Percent: 100} // without a rule the earlier one would stay, and this one cancels nothing
 		}

@@ -53,11 +53,11 @@ The flags for limits, retries and time apply to each item, as in ecsctl run.`,
 	}
 	flags := c.Flags()
 	r := &runner{Env: e, template: run.NewTemplate(flags), how: declarePrinting(flags), pace: declarePace(flags), source: declareSource(flags)}
-	flags.IntVar(&r.parallel, "parallel", 0, "run at most `N` items at once (default: as many as the cluster has room for, up to 10000)")
+	flags.Lookup("parallel").Usage += " (default: as many as the cluster has room for, up to 10000)"
 	flags.BoolVar(&r.dryRun, "dry-run", false, "check the input and the files, and print each item's command instead of running it; needs no cluster")
 	c.PreRunE = func(*cobra.Command, []string) error {
-		if flags.Changed("parallel") && (r.parallel < 1 || r.parallel > api.MaxBatchParallel) {
-			return cli.Usagef("--parallel must be from 1 to %d", api.MaxBatchParallel)
+		if err := r.pace.check(flags); err != nil {
+			return err
 		}
 		if err := r.source.check(e.Stdin); err != nil {
 			return err
@@ -82,7 +82,6 @@ type runner struct {
 	how      *printing
 	pace     *pace
 	source   *source
-	parallel int
 	dryRun   bool
 }
 
@@ -96,7 +95,7 @@ func (r *runner) run(ctx context.Context, client *api.Client, args []string) err
 	if err != nil {
 		return err
 	}
-	request.Parallel, request.Rate, request.Halt = r.parallel, r.pace.rate, r.pace.halt
+	request.Parallel, request.Rate, request.Halt = r.pace.parallel, r.pace.rate, r.pace.halt
 	if len(p.records) == 0 {
 		return r.runNothing(args)
 	}
