@@ -97,3 +97,22 @@ func TestABatchSaysThatItsLastItemsWaitForTheStore(t *testing.T) {
 		b.rested()
 	})
 }
+
+func TestDeletingABatchFreesTheSpool(t *testing.T) {
+	o := fewRecords
+	o.SpoolSize = 1 << 20
+	simulation.Bubble(t, o, func(c *simulation.Cluster) {
+		run := func() batchRun {
+			b := startBatch(c, api.BatchRequest{Task: simulation.Script("spew")}, itemsWith(400_000, 1))
+			b.rested()
+			return b
+		}
+		oldest, deleted := run(), run()
+		if err := deleted.client.DeleteBatch(c.T.Context(), deleted.id); err != nil {
+			c.T.Fatal(err)
+		}
+		if run(); oldest.results()[0].OutputIncomplete {
+			t.Error("the output of the deleted batch has displaced an older one")
+		}
+	})
+}
