@@ -4,9 +4,12 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
+	"maps"
 	"os"
 	"path/filepath"
 	"runtime"
+	"slices"
+	"strings"
 
 	"go.yaml.in/yaml/v3"
 
@@ -26,6 +29,23 @@ type Context struct {
 	Dir string `yaml:"dir,omitempty"`
 	// Before is the context that was current when `ecsctl dev up` chose this one.
 	Before string `yaml:"before,omitempty"`
+	// Unknown has the other settings, which are mistakes or come from a later release.
+	Unknown map[string]any `yaml:",inline"`
+}
+
+// checkSpelling returns an error if a setting that the context lacks seems to be misspelt. Without its
+// endpoints, the context's key would go to the default address.
+func (c Context) checkSpelling() error {
+	for _, typed := range slices.Sorted(maps.Keys(c.Unknown)) {
+		lacks := map[string]bool{"endpoints": len(c.Endpoints) == 0, "key": c.Key == "", "secret": c.Secret == "", "credentials": c.Credentials == "", "ca_cert": c.CACert == ""}
+		if meant := text.Similar(strings.ToLower(typed), slices.Sorted(maps.Keys(lacks))); lacks[meant] {
+			return fmt.Errorf("it has the unknown setting %q; did you mean %q?", typed, meant)
+		}
+	}
+	if len(c.Unknown) > 0 && len(c.Endpoints) == 0 { // the name is left out, because it may be a misplaced secret
+		return errors.New("it has an unknown setting, but no address: write that as endpoints: [URL]")
+	}
+	return nil
 }
 
 // Contexts is the content of the user's file contexts.yaml.

@@ -113,6 +113,9 @@ func (t *Target) useContext() error {
 	if endpoint != "" && t.contextFlag == "" && !slices.Equal(splitEndpoints(endpoint), splitEndpoints(strings.Join(c.Endpoints, ","))) {
 		return nil
 	}
+	if err := c.checkSpelling(); err != nil {
+		return Usagef("context %s in %s: %w", name, contextsPath(t.vars), err)
+	}
 	if c.Credentials != "" {
 		text, err := os.ReadFile(c.Credentials)
 		if err != nil {
