@@ -32,6 +32,7 @@ type Archive struct {
 	targets []*Target
 	entries []entry
 	byName  map[string]int // the index of the last entry with each name
+	placed  map[string]int // with several targets, the index of the file or link that was copied to each absolute local path
 	room    int            // the bytes that further entries may take
 	memory  int64          // the bytes that the content of further files may take
 }

@@ -4,6 +4,7 @@ import (
 	"archive/tar"
 	"fmt"
 	"os"
+	"path/filepath"
 	"regexp"
 	"runtime"
 	"slices"
@@ -53,4 +54,35 @@ func (t *tree) claim(to string, e entry) error {
 		return fmt.Errorf("this file system takes it for the same file as %q", first)
 	}
 	return nil
+}
+
+// claimAmongTargets returns an error if an entry would replace a different file or link that another
+// target has copied from the same archive. Directories are merged.
+func (t *tree) claimAmongTargets(to string, e entry) error {
+	a := t.from.archive
+	if len(a.targets) < 2 {
+		return nil
+	}
+	local, err := filepath.Abs(filepath.Join(t.root.Name(), to))
+	if err != nil {
+		return err
+	}
+	if index, taken := a.placed[local]; taken && !t.repeats(to, a.entries[index], e) {
+		return fmt.Errorf("%q would replace the copy of %q: give each --output a local path of its own", e.Name, a.entries[index].Name)
+	}
+	if e.Typeflag != tar.TypeDir {
+		a.placed[local] = e.index
+	}
+	return nil
+}
+
+// repeats reports whether nothing is lost if an entry replaces the copy of an earlier one.
+func (t *tree) repeats(to string, earlier, e entry) bool {
+	switch {
+	case earlier.Name == e.Name:
+		return true
+	case earlier.Typeflag == tar.TypeSymlink:
+		return e.Typeflag == tar.TypeSymlink && e.Linkname == earlier.Linkname
+	}
+	return (e.Typeflag == tar.TypeReg || e.Typeflag == tar.TypeLink) && t.hasContent(to, e)
 }

@@ -38,7 +38,7 @@ const Unknown = -1
 // temporary names, so no file is replaced before the whole tar was checked. A stream can't wait for
 // that if the tar is large, but it gets its end only from CopyTo. The caller closes the archive.
 func Receive(ctx context.Context, source Source, targets ...*Target) (*Archive, error) {
-	a := &Archive{source: source, targets: targets, byName: make(map[string]int), room: maxIndex, memory: inMemory}
+	a := &Archive{source: source, targets: targets, byName: make(map[string]int), placed: make(map[string]int), room: maxIndex, memory: inMemory}
 	var whole []io.Writer
 	var early []*Target
 	streaming := false

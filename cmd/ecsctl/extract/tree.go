@@ -94,6 +94,9 @@ func (t *tree) entry(e entry) error {
 	if err := t.claim(to, e); err != nil {
 		return err
 	}
+	if err := t.claimAmongTargets(to, e); err != nil {
+		return err
+	}
 	switch e.Typeflag {
 	case tar.TypeDir:
 		return t.directory(to, e)
@@ -216,10 +219,12 @@ func (t *tree) file(to string, e entry) error {
 // compares the fractions too.
 func (t *tree) unchanged(to string, e entry) bool {
 	there, err := t.root.Lstat(to)
-	if err != nil || !there.Mode().IsRegular() || !onWindows && there.Mode() != fs.FileMode(e.Mode).Perm() ||
-		there.Size() != e.content.size || there.ModTime().Unix() != e.ModTime.Unix() {
-		return false
-	}
+	return err == nil && there.Mode().IsRegular() && (onWindows || there.Mode() == fs.FileMode(e.Mode).Perm()) &&
+		there.Size() == e.content.size && there.ModTime().Unix() == e.ModTime.Unix() && t.hasContent(to, e)
+}
+
+// hasContent reports whether a local file has the content of an entry.
+func (t *tree) hasContent(to string, e entry) bool {
 	file, err := t.root.Open(to)
 	if err != nil {
 		return false

@@ -179,3 +179,26 @@ func TestALinkOfOneRunDoesNotLeadTheNextAstray(t *testing.T) {
 	run(0, "/out:mine", dir("out/"), file("out/a", "theirs"))
 	wantTree(t, elsewhere, map[string]string{"a": "theirs"})
 }
+
+func TestOneOutputDoesNotReplaceAnother(t *testing.T) {
+	for _, c := range []struct {
+		first, second string
+		collides      bool
+	}{
+		{"/a/f:r/f", "/b/f:./r/f", true},
+		{"/a/f:r/", "/b/f:r/", true},
+		{"/a:r", "/b:r", true},
+		{"/a:r", "/a/f:r/f", false},
+		{"/a:r", "/equal:r", false},
+	} {
+		t.Chdir(t.TempDir())
+		i := invoke(leaving(t, dir("a/"), file("a/f", "1"), dir("b/"), file("b/f", "2"), dir("equal/"), file("equal/f", "1")))
+		status := i.Run([]string{"run", "--output", c.first, "--output", c.second, "busybox"})
+		if (status != 0) != c.collides || strings.Contains(i.Err.String(), `"/b/f" would replace the copy of "/a/f"`) != c.collides {
+			t.Errorf("%+v: got status %d, %s", c, status, i.Err)
+		}
+		if got, err := os.ReadFile("r/f"); string(got) != "1" {
+			t.Errorf("%+v: got %q, %v, want the first file", c, got, err)
+		}
+	}
+}
