@@ -9,6 +9,7 @@ import (
 	"iter"
 	"net/http"
 	"net/url"
+	"slices"
 	"strconv"
 	"time"
 )
@@ -23,12 +24,17 @@ func (c *Client) SubmitBatch(ctx context.Context, r BatchRequest, items []BatchI
 	if len(items) > MaxBatchItems {
 		return nil, fmt.Errorf("a batch may have at most %d items, not %d: split it", MaxBatchItems, len(items))
 	}
+	return c.SubmitBatchSeq(ctx, r, slices.Values(items), key)
+}
+
+// SubmitBatchSeq is like SubmitBatch, but keeps only the items' JSON in memory. It reads items once, before it sends anything.
+func (c *Client) SubmitBatchSeq(ctx context.Context, r BatchRequest, items iter.Seq[BatchItem], key string) (*Batch, error) {
 	var body bytes.Buffer
 	lines := json.NewEncoder(&body)
 	lines.SetEscapeHTML(false)
 	err := lines.Encode(r)
-	for i := 0; i < len(items) && err == nil; i++ {
-		err = lines.Encode(&items[i])
+	for item := range items {
+		err = cmp.Or(err, lines.Encode(&item))
 	}
 	if err != nil {
 		return nil, fmt.Errorf("encode batch: %w", err)

@@ -63,7 +63,7 @@ func (c *copier) checkResults(ctx context.Context, client *api.Client, b *api.Ba
 
 // places returns where the files of an item go. A retried item gets the places that it had in the first batch.
 func (c *copier) places(r *api.BatchResult) ([]string, error) {
-	values := pattern.Values{Line: r.Name, Cells: r.Cells}
+	values := pattern.NewValues(r.Name, r.Cells)
 	if r.OriginalIndex < len(c.records) {
 		values = c.records[r.OriginalIndex].Values
 	} else if r.Name == "" && len(r.Args) == 1 {

@@ -25,12 +25,13 @@ type preview struct {
 }
 
 // printPreviews prints a line for each item.
-func (p *plan) printPreviews(stdout io.Writer, t *api.TaskRequest, all []api.BatchItem, how *printing) (err error) {
+func (p *plan) printPreviews(stdout io.Writer, t *api.TaskRequest, how *printing) (err error) {
 	out := bufio.NewWriter(stdout)
 	asJSON := json.NewEncoder(out)
 	asJSON.SetEscapeHTML(false)
 	for i, r := range p.records {
-		v := preview{Index: i, Command: append([]string{}, slices.Concat(t.Entrypoint, t.Command, all[i].Args)...), Env: all[i].Env}
+		item := p.item(r)
+		v := preview{Index: i, Command: append([]string{}, slices.Concat(t.Entrypoint, t.Command, item.Args)...), Env: item.Env}
 		if p.files != nil {
 			for _, flag := range p.files.flags {
 				v.Files = append(v.Files, flag.fill(r.Values).String())

@@ -5,6 +5,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"iter"
 	"slices"
 	"strings"
 
@@ -146,30 +147,50 @@ func fill(words []pattern.Pattern, v pattern.Values) (filled []string) {
 // commonCommand returns the beginning of the command, which all items share.
 func (p *plan) commonCommand() []string { return fill(p.command[:p.common], pattern.Values{}) }
 
-// items returns an item for each record. It checks the sizes, which the cluster would do only after the upload.
-func (p *plan) items() ([]api.BatchItem, error) {
-	all := make([]api.BatchItem, len(p.records))
-	total := 0
-	for i, r := range p.records {
-		all[i] = api.BatchItem{Args: fill(p.command[p.common:], r.Values), Env: fill(p.env, r.Values)}
-		size := encodedSize(all[i])
-		switch total += size; {
-		case size > api.MaxBodyV2:
-			return nil, fmt.Errorf("%s: its arguments are longer than the 256 KiB that an item can have in JSON: send large data with --file", r)
-		case slices.ContainsFunc(all[i].Args, func(word string) bool { return len(word) > task.MaxArgBytes }):
-			return nil, fmt.Errorf("%s makes an argument longer than the 128 KiB that it can have: send large data with --file", r)
-		case total > api.MaxBatchBody:
-			return nil, fmt.Errorf("%s is beyond the 1 GiB that a batch can have: split the input, or move the first placeholder towards the end of the command, because each item repeats the words after it", r)
-		}
-		labelled := all[i]
-		if labelled.Cells = r.Cells; !slices.Equal(labelled.Args, []string{r.Line}) {
-			labelled.Name = r.Line
-		}
-		if hasLabel(labelled) && encodedSize(labelled) <= api.MaxBodyV2 { // an item runs without them too
-			all[i] = labelled
+// item returns the item for a record, without its name and cells.
+func (p *plan) item(r record) api.BatchItem {
+	return api.BatchItem{Args: fill(p.command[p.common:], r.Values), Env: fill(p.env, r.Values)}
+}
+
+// labelledItem is like item, but adds the name and the cells if they fit. An item runs without them too.
+func (p *plan) labelledItem(r record) api.BatchItem {
+	item := p.item(r)
+	if item.Cells = r.ByColumn(); !slices.Equal(item.Args, []string{r.Line}) {
+		item.Name = r.Line
+	}
+	if hasLabel(item) && encodedSize(item) > api.MaxBodyV2 {
+		return p.item(r)
+	}
+	return item
+}
+
+// items makes each item only when it is needed, because all of them would take much more memory than their records.
+func (p *plan) items(item func(record) api.BatchItem) iter.Seq[api.BatchItem] {
+	return func(yield func(api.BatchItem) bool) {
+		for _, r := range p.records {
+			if !yield(item(r)) {
+				return
+			}
 		}
 	}
-	return all, nil
+}
+
+// checkSizes checks the sizes of the items, which the cluster would do only after the upload.
+func (p *plan) checkSizes() error {
+	total := 0
+	for _, r := range p.records {
+		item := p.item(r)
+		size := encodedSize(item)
+		switch total += size; {
+		case size > api.MaxBodyV2:
+			return fmt.Errorf("%s: its arguments are longer than the 256 KiB that an item can have in JSON: send large data with --file", r)
+		case slices.ContainsFunc(item.Args, func(word string) bool { return len(word) > task.MaxArgBytes }):
+			return fmt.Errorf("%s makes an argument longer than the 128 KiB that it can have: send large data with --file", r)
+		case total > api.MaxBatchBody:
+			return fmt.Errorf("%s is beyond the 1 GiB that a batch can have: split the input, or move the first placeholder towards the end of the command, because each item repeats the words after it", r)
+		}
+	}
+	return nil
 }
 
 // encodedSize returns the size of an item's line in a request, or a little more.
@@ -181,13 +202,10 @@ func encodedSize(item api.BatchItem) int {
 func hasLabel(item api.BatchItem) bool { return item.Name != "" || len(item.Cells) > 0 }
 
 // submit submits the items. It leaves out their names and cells if the cluster takes them only that way.
-func (p *plan) submit(ctx context.Context, client *api.Client, request api.BatchRequest, all []api.BatchItem, key string) (*api.Batch, error) {
-	b, err := client.SubmitBatch(ctx, request, all, key)
-	if mayBeForLabels(err) && slices.ContainsFunc(all, hasLabel) {
-		for i := range all {
-			all[i].Name, all[i].Cells = "", nil
-		}
-		b, err = client.SubmitBatch(ctx, request, all, key)
+func (p *plan) submit(ctx context.Context, client *api.Client, request api.BatchRequest, key string) (*api.Batch, error) {
+	b, err := client.SubmitBatchSeq(ctx, request, p.items(p.labelledItem), key)
+	if mayBeForLabels(err) && slices.ContainsFunc(p.records, func(r record) bool { return hasLabel(p.labelledItem(r)) }) {
+		b, err = client.SubmitBatchSeq(ctx, request, p.items(p.item), key)
 	}
 	return b, p.explain(err)
 }

@@ -102,8 +102,7 @@ func (r *runner) run(ctx context.Context, client *api.Client, args []string) err
 	if warning := p.misplaced(&request.Task); warning != "" {
 		r.Say("warning: %s", cli.Printable(warning))
 	}
-	all, err := p.items()
-	if err != nil {
+	if err := p.checkSizes(); err != nil {
 		return err
 	}
 	if err := r.how.copier.checkInput(p.records); err != nil {
@@ -117,10 +116,10 @@ func (r *runner) run(ctx context.Context, client *api.Client, args []string) err
 	}
 	r.how.copier.warnOfEarlierResults(r.Console)
 	if r.dryRun {
-		return p.printPreviews(r.Stdout, &request.Task, all, r.how)
+		return p.printPreviews(r.Stdout, &request.Task, r.how)
 	}
 	return start(ctx, r.Env, client, r.how, r.template.Detach(), key, uploads{r.template.LaterFiles(), p.files}, func(ctx context.Context) (*api.Batch, error) {
-		return p.submit(ctx, client, request, all, key)
+		return p.submit(ctx, client, request, key)
 	})
 }
 

@@ -188,14 +188,13 @@ func (s *source) addRows(in *input, file string, from io.Reader) (warnings []str
 	warnings, padded := t.Notes, false
 	in.records = slices.Grow(in.records, len(t.Rows))
 	for _, row := range t.Rows {
-		cells := make([]string, len(t.Found))
 		for i, name := range t.Found {
-			if cells[i] = row.Cells[name]; !padded && isPadded(cells[i]) {
+			if !padded && isPadded(row.Cells[i]) {
 				padded, warnings = true, append(warnings, fmt.Sprintf("{%s} in line %d begins or ends with white space, which stays, as it does in all cells", name, row.Line))
 			}
 		}
-		label := cli.Shorten(strings.Join(strings.Fields(strings.Join(cells, " ")), " "), longestLabel)
-		in.records = append(in.records, record{pattern.Values{Line: label, Cells: row.Cells}, file, row.Line})
+		label := cli.Shorten(strings.Join(strings.Fields(strings.Join(row.Cells, " ")), " "), longestLabel)
+		in.records = append(in.records, record{pattern.Values{Line: label, Columns: t.Found, Cells: row.Cells}, file, row.Line})
 	}
 	return warnings, nil
 }

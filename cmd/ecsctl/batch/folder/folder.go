@@ -7,7 +7,6 @@ import (
 	"cmp"
 	"fmt"
 	"io/fs"
-	"maps"
 	"net/url"
 	"os"
 	"path"
@@ -90,19 +89,18 @@ const otherNames = "name the results after something else, or leave out the brac
 
 // choose returns the values that the folder needs, under its own spelling of their names.
 func (f folder) choose(v pattern.Values) (pattern.Values, error) {
-	columns := slices.Sorted(maps.Keys(v.Cells))
-	chosen := pattern.Values{Line: v.Line, Cells: make(map[string]string)}
-	for _, name := range f.names {
-		switch at := table.Match(columns, name); {
+	chosen := pattern.Values{Line: v.Line, Columns: f.names, Cells: make([]string, len(f.names))}
+	for i, name := range f.names {
+		switch at := table.Match(v.Columns, name); {
 		case name == "" && v.Line == "":
 			return v, fmt.Errorf("the item has no line that {} could stand for: %s", otherNames)
 		case name == "":
-		case len(columns) == 0:
+		case len(v.Columns) == 0:
 			return v, fmt.Errorf("{%s} stands for a cell of --table, but the item has none: write {} for its line, or create the directory first if that is its name", name)
 		case len(at) == 0:
-			return v, fmt.Errorf("the item has no cell {%s}: a batch keeps only the columns that its command line has named, which are %s", name, pattern.List(columns))
+			return v, fmt.Errorf("the item has no cell {%s}: a batch keeps only the columns that its command line has named, which are %s", name, pattern.List(v.Columns))
 		default:
-			chosen.Cells[name] = v.Cells[columns[at[0]]]
+			chosen.Cells[i] = v.Cells[at[0]]
 		}
 	}
 	return chosen, nil
@@ -111,7 +109,7 @@ func (f folder) choose(v pattern.Values) (pattern.Values, error) {
 // asPath turns a value into a relative path. Like tar, it drops a leading / or ../. A URL becomes
 // a single name, because the pages of a site would otherwise lie inside each other.
 func asPath(value string) string {
-	if isURL.MatchString(value) {
+	if strings.Contains(value, "://") && isURL.MatchString(value) {
 		return url.QueryEscape(value)
 	}
 	return path.Clean("/" + filepath.ToSlash(value[len(filepath.VolumeName(value)):]))[1:]

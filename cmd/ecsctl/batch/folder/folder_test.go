@@ -24,7 +24,7 @@ func TestPlacesOfAnItem(t *testing.T) {
 		{"{}", "-", "./-"},
 		{"r/n{ID}/x", "a", "r/n7/x"},
 	} {
-		got, err := NewSet(c[:1]).Places(3, pattern.Values{Line: c[1], Cells: map[string]string{"id": "7"}})
+		got, err := NewSet(c[:1]).Places(3, pattern.Values{Line: c[1], Columns: []string{"id"}, Cells: []string{"7"}})
 		if err != nil || got[0] != c[2] {
 			t.Errorf("%s for %s: got %q, %v, want %s", c[0], c[1], got, err, c[2])
 		}

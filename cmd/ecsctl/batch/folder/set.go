@@ -87,7 +87,7 @@ func (s *Set) Places(index int, v pattern.Values) (places []string, err error) {
 
 func (s *Set) reserve(index int, place string) error {
 	key := filepath.Clean(place)
-	if !filepath.IsAbs(key) {
+	if len(s.folders) > 1 && !filepath.IsAbs(key) { // two folders may spell one directory differently
 		key = filepath.Join(s.workdir, key)
 	}
 	if runtime.GOOS != "linux" { // the usual file systems there ignore these differences

@@ -4,6 +4,7 @@ package pattern
 
 import (
 	"fmt"
+	"maps"
 	"regexp"
 	"slices"
 	"strings"
@@ -14,8 +15,28 @@ import (
 
 // Values are what an item was made from.
 type Values struct {
-	Line  string            // for a row of a table, a label
-	Cells map[string]string // nil for a line
+	Line string // for a row of a table, a label
+	// Cells has a cell for each of Columns, and both are nil for a line. The rows of a table share Columns,
+	// because a map for each would take several times the memory.
+	Columns, Cells []string
+}
+
+// NewValues returns the values for a line and for cells by their columns.
+func NewValues(line string, cells map[string]string) Values {
+	v := Values{Line: line, Columns: slices.Sorted(maps.Keys(cells))}
+	for _, name := range v.Columns {
+		v.Cells = append(v.Cells, cells[name])
+	}
+	return v
+}
+
+// ByColumn returns the cells by their columns.
+func (v Values) ByColumn() map[string]string {
+	cells := make(map[string]string, len(v.Cells))
+	for i, name := range v.Columns {
+		cells[name] = v.Cells[i]
+	}
+	return cells
 }
 
 // Pattern is a word with places for values.
@@ -124,9 +145,11 @@ func (p Pattern) Fill(v Values) string {
 func (p Pattern) FillWith(v Values, convert func(string) string) string {
 	word := p.texts[0]
 	for i, name := range p.names {
-		value := v.Line
-		if name != "" {
-			value = v.Cells[name]
+		value := ""
+		if name == "" {
+			value = v.Line
+		} else if at := slices.Index(v.Columns, name); at >= 0 {
+			value = v.Cells[at]
 		}
 		word += convert(value) + p.texts[i+1]
 	}

@@ -8,7 +8,7 @@ import (
 
 var (
 	columns = []string{"id", "price", "HOME", "first name"}
-	row     = Values{Cells: map[string]string{"id": "7", "price": "{id}", "HOME": "h", "first name": "Ann"}}
+	row     = NewValues("", map[string]string{"id": "7", "price": "{id}", "HOME": "h", "first name": "Ann"})
 )
 
 func TestOnlyColumnsAreReplaced(t *testing.T) {
@@ -42,9 +42,9 @@ func TestAMistypedColumnListsTheColumns(t *testing.T) {
 func FuzzForCells(f *testing.F) {
 	f.Add("a{b}${c}{}{d{e}}")
 	f.Fuzz(func(t *testing.T, word string) {
-		v := Values{Line: "{}", Cells: make(map[string]string)}
+		v := Values{Line: "{}", Columns: Names(word)}
 		for _, name := range Names(word) {
-			v.Cells[name] = "{" + name + "}"
+			v.Cells = append(v.Cells, "{"+name+"}")
 		}
 		if p, err := ForCells(word, Names(word), nil); err != nil || !strings.Contains(word, "{{") && p.Fill(v) != word {
 			t.Fatalf("got %q, %v", p.Fill(v), err)

@@ -41,12 +41,13 @@ func readJSON(content string, o Options) (*Table, error) {
 	if len(t.Found) == 0 {
 		t.Rows = nil
 	}
-	for _, row := range t.Rows {
+	for i, row := range t.Rows {
 		for _, name := range t.Found {
-			if _, has := row.Cells[name]; !has {
+			if row.Cells[slices.Index(o.Wanted, name)] == absent {
 				return nil, fmt.Errorf("line %d lacks the member %q, which other lines have: add it, with null for an empty cell", row.Line, name)
 			}
 		}
+		t.Rows[i].Cells = slices.DeleteFunc(row.Cells, func(cell string) bool { return cell == absent })
 	}
 	return t, nil
 }
@@ -76,16 +77,23 @@ func members(text string) (names []string, values []json.RawMessage, length int,
 	return names, values, int(in.InputOffset()), nil
 }
 
+// absent stands for a member that an object lacks. No cell has this text.
+const absent = "\x00"
+
+// rowOf returns a row with a cell, or absent, for each wanted name.
 func rowOf(line int, names []string, values []json.RawMessage, wanted []string) (Row, error) {
-	row := Row{line, make(map[string]string)}
-	for _, name := range wanted {
+	row := Row{line, make([]string, len(wanted))}
+	for i, name := range wanted {
 		switch at := Match(names, name); {
 		case len(at) > 1:
 			return row, fmt.Errorf("line %d has two members with the name %q: rename one of them", line, name)
-		case len(at) == 1:
-			row.Cells[name] = cellOf(values[at[0]])
+		case len(at) == 0:
+			row.Cells[i] = absent
+			continue
+		default:
+			row.Cells[i] = cellOf(values[at[0]])
 		}
-		if strings.Contains(row.Cells[name], "\x00") {
+		if strings.Contains(row.Cells[i], "\x00") {
 			return row, fmt.Errorf("line %d has a NUL character in %q, which a cell can't have: remove it", line, name)
 		}
 	}

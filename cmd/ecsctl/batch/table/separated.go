@@ -126,12 +126,12 @@ func (t *separated) addRow(r record, most int) error {
 	if t.long > 0 && t.exact > 0 {
 		return fmt.Errorf(tooMany, t.long, width, t.header.line)
 	}
-	row := Row{r.line, make(map[string]string, len(t.Found))}
+	row := Row{r.line, make([]string, len(t.Found))}
 	for i, name := range t.Found {
 		if t.indexes[i] >= len(r.cells) {
 			return fmt.Errorf("line %d ends before the column %q: add separators for its empty cells, or remove the line", r.line, name)
 		}
-		row.Cells[name] = r.cells[t.indexes[i]]
+		row.Cells[i] = r.cells[t.indexes[i]]
 	}
 	return t.add(row, most)
 }

@@ -40,8 +40,8 @@ type Table struct {
 
 // Row is a row that is not empty.
 type Row struct {
-	Line  int               // where it begins, from 1
-	Cells map[string]string // by the names in Table.Found
+	Line  int      // where it begins, from 1
+	Cells []string // one for each name in Table.Found
 }
 
 // Read reads a table. Its content decides the format.

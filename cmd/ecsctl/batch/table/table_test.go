@@ -5,6 +5,7 @@ import (
 	"encoding/json"
 	"math/rand/v2"
 	"reflect"
+	"runtime"
 	"slices"
 	"strings"
 	"testing"
@@ -15,11 +16,7 @@ import (
 
 func cellsOf(t *Table) (rows [][]string) {
 	for _, row := range t.Rows {
-		var cells []string
-		for _, name := range t.Found {
-			cells = append(cells, row.Cells[name])
-		}
-		rows = append(rows, cells)
+		rows = append(rows, row.Cells)
 	}
 	return rows
 }
@@ -214,11 +211,31 @@ func FuzzRead(f *testing.F) {
 		}
 		last := 1
 		for _, row := range got.Rows {
-			cells := row.Cells["a"] + " " + row.Cells["b"]
+			cells := strings.Join(row.Cells, " ")
 			if row.Line < last || len(row.Cells) != len(got.Found) || !utf8.ValidString(cells) || strings.Contains(cells, "\x00") {
 				t.Fatalf("after line %d comes %+v, with the columns %q", last, row, got.Found)
 			}
 			last = row.Line
 		}
 	})
+}
+
+func TestARowTakesLittleMemory(t *testing.T) {
+	const rows, most = 50_000, 150
+	file := []byte("a,b\n" + strings.Repeat("1,2\n", rows))
+	inUse := func() int64 {
+		var m runtime.MemStats
+		runtime.GC()
+		runtime.ReadMemStats(&m)
+		return int64(m.HeapAlloc)
+	}
+	before := inUse()
+	got, err := Read(file, Options{Wanted: []string{"a", "b"}, MaxRows: rows})
+	if err != nil {
+		t.Fatal(err)
+	}
+	if each := (inUse() - before) / rows; each > most {
+		t.Errorf("got %d bytes for each row, want at most %d", each, most)
+	}
+	runtime.KeepAlive(got)
 }
