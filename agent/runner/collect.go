@@ -70,7 +70,7 @@ func (r *Runner) collectUntilStopped() (task.Outputs, error) {
 	defer cut(nil)
 	r.cancelCollect.Store(&cut)
 	if r.upload != nil {
-		return r.collectToStore(ctx)
+		return r.upload.collect(ctx)
 	}
 	return r.collectToSpool(ctx, r.spoolLimits())
 }

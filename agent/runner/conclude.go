@@ -49,7 +49,9 @@ func (r *Runner) conclude(exit runtime.Exit, err error) (result *task.Result, sp
 	r.entry.KeepFor(r.assigned.Spec.Retention)
 	result.Stdout, result.Stderr = r.entry.Finish()
 	describeLimit(result, r.assigned.Spec.Timeouts)
-	r.finishUpload(result)
+	if r.upload != nil && !r.life.abandoned() {
+		r.upload.finish(result)
+	}
 	if !release() || r.life.abandoned() {
 		r.life.abandon(lease.ErrLapsed)
 		r.log.Info("attempt abandoned", "why", context.Cause(r.life.attempt))
@@ -71,7 +73,7 @@ func (r *Runner) conclude(exit runtime.Exit, err error) (result *task.Result, sp
 	}
 	// The container can repeat this exit and output for a process that adopts it. Usually the
 	// leader answers before the result needs to be written to the journal.
-	repeatable = err == nil && exit.Repeatable && !spooled && !result.UsesStore()
+	repeatable = err == nil && exit.Repeatable && result.Outcome != task.Interrupted && !spooled && !result.UsesStore()
 	if !repeatable {
 		r.record.writeResult(result)
 	}

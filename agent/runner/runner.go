@@ -124,10 +124,9 @@ type Runner struct {
 	record        recorder
 	times         timeline
 	entry         *spool.Entry
-	upload        *upload.Attempt // nil if the cluster has no object store
-	incomplete    bool            // files were left out because the object store failed
-	securing      sync.WaitGroup  // calls of entry.Secure
-	endPreemption func()          // lets the pool start warm containers again, and removals proceed
+	upload        *storer        // nil if the cluster has no object store
+	securing      sync.WaitGroup // calls of entry.Secure
+	endPreemption func()         // lets the pool start warm containers again, and removals proceed
 }
 
 // New returns the runner of a new attempt. ctx outlives the attempt. When it ends, the runner
@@ -203,7 +202,7 @@ func (r *Runner) execute() (runtime.Exit, error) {
 	}
 	r.entry.ChargeTo(r.assigned.Owner)
 	r.record.base.Output = r.entry.Name()
-	r.beginUpload()
+	r.upload = newStorer(r)
 	defer r.awaitReader()()
 	err := begin()
 	close(r.settled)

@@ -3,6 +3,7 @@ package runner
 import (
 	"context"
 	"errors"
+	"sync/atomic"
 	"time"
 
 	"ecs/agent/files"
@@ -18,41 +19,68 @@ const lastUpload = 3 * time.Second
 // reasonIncomplete explains why a result is shorter than its task allows.
 const reasonIncomplete = "only a part of the output or the files was kept, because the object store did not accept them in time and the agent had no room for them"
 
-// beginUpload starts to upload the output, if the cluster has an object store.
-func (r *Runner) beginUpload() {
-	if place := r.assigned.Store; place.URL != "" {
-		ctx, _ := afterGrace(r.life.attempt, r.life.staying, lastUpload) // it ends with the attempt
-		r.upload = r.cfg.Uploads.Begin(ctx, place, r.entry, r.assigned.Spec.MaxOutput, r.log)
-	}
+// leastWait is how long an item waits at least for a store that fails; see storer.spares.
+const leastWait = 10 * time.Minute
+
+// storer brings the result of an attempt into the object store, and decides what happens if that fails.
+type storer struct {
+	*upload.Attempt
+	runner     *Runner
+	incomplete bool        // files were left out because the store failed
+	gaveUp     atomic.Bool // the attempt has waited in vain, and must run again
 }
 
-// collectToStore uploads the task's files. If that fails, or soon after cut has ended, it keeps as many
+// newStorer starts to upload the output. It returns nil if the cluster has no object store.
+func newStorer(r *Runner) *storer {
+	if r.assigned.Store.URL == "" {
+		return nil
+	}
+	ctx, _ := afterGrace(r.life.attempt, r.life.staying, lastUpload) // it ends with the attempt
+	return &storer{runner: r, Attempt: r.cfg.Uploads.Begin(ctx, r.assigned.Store, r.entry, r.assigned.Spec.MaxOutput, r.log)}
+}
+
+// spares reports whether the attempt waits for a store that fails, instead of losing a part of its result or
+// displacing other results in the spool. Items do, because a batch could fill any spool before it is read.
+func (s *storer) spares() bool {
+	r := s.runner
+	return r.assigned.ID.Task.IsItem() && s.Usable() && r.container.state == ended && r.life.work.Err() == nil && r.life.staying.Err() == nil
+}
+
+// waitsLonger reports whether such an attempt tries the store again. It keeps other tasks from its CPU and memory
+// meanwhile, so it waits only as long as it would take to run again, or leastWait. It then gives up, unless it may run only once.
+func (s *storer) waitsLonger() bool {
+	r := s.runner
+	if !s.gaveUp.Load() && time.Since(r.times.endedAt) < max(leastWait, r.times.Run) {
+		return true
+	}
+	s.gaveUp.Store(r.assigned.Spec.Delivery == task.AtLeastOnce)
+	return false
+}
+
+// collect uploads the task's files. If that fails, or soon after cut has ended, it keeps as many
 // as possible in the spool instead.
-func (r *Runner) collectToStore(cut context.Context) (task.Outputs, error) {
-	uploading, cancel := afterGrace(r.life.attempt, cut, lastUpload)
+func (s *storer) collect(cut context.Context) (task.Outputs, error) {
+	uploading, cancel := afterGrace(s.runner.life.attempt, cut, lastUpload)
 	defer cancel()
-	for {
-		waits := r.waitsForStore() && cut.Err() == nil
-		r.entry.SpareOthers(waits)
-		r.incomplete = false
-		kept, stalled, err := r.tryStore(cut, uploading)
-		if !waits || !stalled || r.life.abandoned() {
+	for spares := s.spares(); ; {
+		s.runner.entry.SpareOthers(spares)
+		s.incomplete = false
+		kept, stalled, err := s.try(cut, uploading)
+		if !spares || !stalled || s.runner.life.abandoned() {
+			return kept, err
+		}
+		if spares = s.spares() && cut.Err() == nil && s.waitsLonger(); s.gaveUp.Load() {
 			return kept, err
 		}
 	}
 }
 
-// waitsForStore reports whether the attempt rather waits for a store that fails than loses a part of its result, or
-// displaces other results in the spool. Items do, because a batch could fill any spool before it is read.
-func (r *Runner) waitsForStore() bool {
-	return r.assigned.ID.Task.IsItem() && r.upload.Usable() && r.life.work.Err() == nil && r.life.staying.Err() == nil
-}
-
-// tryStore is one try of collectToStore. stalled is true if files are missing because the store did not accept them in time.
-func (r *Runner) tryStore(cut, uploading context.Context) (kept task.Outputs, stalled bool, err error) {
+// try is one try of collect. stalled is true if files are missing because the store did not accept them in time.
+func (s *storer) try(cut, uploading context.Context) (kept task.Outputs, stalled bool, err error) {
+	r := s.runner
 	job := upload.Files{From: r.container.handle, Paths: r.assigned.Spec.Outputs, Silence: collectTimeout,
 		Bytes: r.assigned.Spec.OutputsLimit(), Room: r.cfg.Spool.TarRoom()}
-	stored, final, err := r.upload.Files(uploading, job)
+	stored, final, err := s.Files(uploading, job)
 	switch {
 	case err == nil || r.life.abandoned():
 		return stored, false, err
@@ -73,13 +101,13 @@ func (r *Runner) tryStore(cut, uploading context.Context) (kept task.Outputs, st
 	stalled = true
 	if !final && cut.Err() == nil {
 		job.Room = 0
-		stored, _, err := r.upload.Files(uploading, job)
+		stored, _, err := s.Files(uploading, job)
 		if err == nil {
 			return stored, false, nil
 		}
 		stalled = errors.Is(err, objectstore.ErrStalled) || uploading.Err() != nil
 	}
-	r.incomplete = true
+	s.incomplete = true
 	return kept, stalled, err
 }
 
@@ -91,16 +119,18 @@ func (r *Runner) collectLeast() (task.Outputs, error) {
 	return r.collectToSpool(ctx, r.spoolLimits())
 }
 
-// finishUpload waits until the store has the output of a result, and records that in the result. If the
-// result lacks something because the node leaves, it abandons the attempt so that the task runs again.
-func (r *Runner) finishUpload(result *task.Result) {
-	if r.upload == nil || r.life.abandoned() {
-		return
+// finish waits until the store has the output of a result, and records that in the result. If the result
+// lacks something because the node leaves, or because the attempt has given up, the task runs again.
+func (s *storer) finish(result *task.Result) {
+	r := s.runner
+	persist := func(fitsSpool bool) bool {
+		return s.spares() && (!fitsSpool || r.cfg.Spool.HalfFull()) && s.waitsLonger()
 	}
-	persist := func(fitsSpool bool) bool { return r.waitsForStore() && (!fitsSpool || r.cfg.Spool.HalfFull()) }
-	whole := r.upload.Finish(result, persist) && !r.incomplete
+	whole := s.Finish(result, persist) && !s.incomplete
 	r.times.addOutput()
 	switch {
+	case s.gaveUp.Load():
+		*result = task.Result{Outcome: task.Interrupted, Reason: "the object store did not accept its result in time, and its agent had no room for it"}
 	case whole:
 	case errors.Is(context.Cause(r.life.staying), errLeaving) && r.assigned.Spec.Delivery == task.AtLeastOnce:
 		r.life.abandon(errLeaving)

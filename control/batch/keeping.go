@@ -103,7 +103,12 @@ func (c crowding) full(b *state.Batch) bool {
 // holds reports whether a batch must start no further items. Their results would fill the memory of the
 // control nodes, or displace earlier ones on the agents.
 func (c crowding) holds(b *state.Batch) bool {
-	return c.full(b) || c.storeFails && b.Records.OnAgents > 0
+	return c.full(b) || c.storeFails && hasLargeResults(b)
+}
+
+// hasLargeResults reports whether the records of a batch's items are unlikely to hold their whole results.
+func hasLargeResults(b *state.Batch) bool {
+	return b.Records.OnAgents > 0 || len(b.Template.Spec.Outputs) > 0
 }
 
 // WhyHeld says why the object store holds up a batch, or returns "".
@@ -111,10 +116,10 @@ func (s *Service) WhyHeld(b *state.Batch) string {
 	c := s.crowding(s.log.Snapshot())
 	switch held := b.Started < b.Items && b.StopAs == "" && c.holds(b); {
 	case held && c.storeFails:
-		return "the object store fails, so further items wait until it has taken the earlier results"
+		return "the object store fails, so further items wait until it can take their results"
 	case held:
 		return "further items wait until earlier results have moved to the object store"
-	case c.storeFails && b.Running > 0 && (b.Records.OnAgents > 0 || len(b.Template.Spec.Outputs) > 0):
+	case c.storeFails && b.Running > 0 && hasLargeResults(b):
 		return "the object store fails, so running items wait for it if their agent has no room for their results"
 	}
 	return ""
