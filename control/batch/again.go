@@ -39,13 +39,11 @@ func (s *Service) markGone(ctx context.Context, b *state.Batch, gone []bool) err
 			continue
 		}
 		t, err := records.Get(ctx, b, end)
-		switch moved := b.MovedAt(end); {
+		switch {
 		case err != nil:
 			return err
 		case t == nil || t.Result.LostFiles():
 			gone[e.Index()] = true
-		case moved != nil && !moved.Incomplete && moved.Records == moved.Count:
-			end = moved.End() - 1 // the store has this bundle, and reading all of them could take minutes
 		case len(t.Result.OnlyOnAgent()) > 0:
 			holders.ask(t, func() error {
 				err := s.keeping.Agents.Probe(ctx, t)

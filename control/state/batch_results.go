@@ -19,8 +19,6 @@ type MovedResults struct {
 	KeptBytes int64 // the sum of their StoredBytes
 	// HasObjects is true if one of the items may have a folder of its own in the store.
 	HasObjects bool
-	// Incomplete is true if one of the results has a part that is not in the store.
-	Incomplete bool
 }
 
 // ItemRecords are the totals of the records of a batch's finished items.
@@ -65,7 +63,6 @@ func (cmd MoveResults) apply(c *change) Outcome {
 	for _, t := range records {
 		moved.KeptBytes += StoredBytes(t)
 		moved.HasObjects = moved.HasObjects || mayHaveObjects(t)
-		moved.Incomplete = moved.Incomplete || len(t.Result.OnlyOnAgent()) > 0 || t.Result.LostFiles()
 		c.removeRecord(t)
 	}
 	c.batches.change(cmd.Batch).addMoved(moved)
@@ -191,7 +188,7 @@ func (c *change) releaseResults(b *Batch) {
 }
 
 func fromMovedResults(m MovedResults) *ecsv1.MovedResults {
-	return &ecsv1.MovedResults{Bundle: fromBundle(m.Bundle), Records: uint32(m.Records), KeptBytes: m.KeptBytes, HasObjects: m.HasObjects, Incomplete: m.Incomplete}
+	return &ecsv1.MovedResults{Bundle: fromBundle(m.Bundle), Records: uint32(m.Records), KeptBytes: m.KeptBytes, HasObjects: m.HasObjects}
 }
 
 // readMoved adds a record of a snapshot to a batch that has all its ends.
@@ -200,6 +197,6 @@ func (b *Batch) readMoved(m *ecsv1.MovedResults) error {
 	if !b.canMove(bundle) {
 		return fmt.Errorf("batch %s has an impossible bundle of results", b.ID())
 	}
-	b.addMoved(MovedResults{Bundle: bundle, Records: int(m.GetRecords()), KeptBytes: m.GetKeptBytes(), HasObjects: m.GetHasObjects(), Incomplete: m.GetIncomplete()})
+	b.addMoved(MovedResults{Bundle: bundle, Records: int(m.GetRecords()), KeptBytes: m.GetKeptBytes(), HasObjects: m.GetHasObjects()})
 	return nil
 }

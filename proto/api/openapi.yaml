@@ -1054,7 +1054,7 @@ paths:
         '403': {$ref: '#/components/responses/NeedsRun'}
         '404': {$ref: '#/components/responses/NoBatch'}
         '408': {$ref: '#/components/responses/TooSlow'}
-        '409': {$ref: '#/components/responses/Problem', description: 'The batch has not finished, or a retry still needs its files (`not_finished`).'}
+        '409': {$ref: '#/components/responses/Problem', description: 'The batch has not finished, or a retry still needs its files (`not_finished`), or it links an earlier batch with a later retry (`stale`).'}
         '413': {$ref: '#/components/responses/TooLarge'}
         '415': {$ref: '#/components/responses/Encoded'}
         '429': {$ref: '#/components/responses/Limited'}

@@ -175,7 +175,13 @@ func TestAnOutageDoesNotLetABatchOverflowTheSpool(t *testing.T) {
 			withStore(t, o, func(c stored) {
 				c.store.Fail(storetest.Down)
 				b := startBatch(c.Cluster, filling(size.stdout), itemsWith(size.file, 80))
-				time.Sleep(25 * time.Minute)
+				time.Sleep(3 * time.Minute)
+				other, err := c.Client.As("other").SubmitBatch(c.T.Context(), api.BatchRequest{Task: simulation.Script("print")}, itemsWith(1, 1), "")
+				c.must(err)
+				time.Sleep(20 * time.Minute)
+				if sn := c.Leader().Snapshot(); sn.Batch(task.ID(other.ID)).Succeeded != 1 || b.inState().Records.OnAgents == 0 {
+					t.Error("the waiting items have kept another owner from the node, or none has run")
+				}
 				c.store.Fail(nil)
 				b.rested()
 				c.wantAllOf(b, size.stdout)
@@ -183,7 +189,7 @@ func TestAnOutageDoesNotLetABatchOverflowTheSpool(t *testing.T) {
 				c.store.Fail(storetest.Down)
 				b = startBatch(c.Cluster, filling(size.stdout), itemsWith(size.file, 80))
 				time.Sleep(2 * time.Minute)
-				_, err := b.client.CancelBatch(c.T.Context(), b.id)
+				_, err = b.client.CancelBatch(c.T.Context(), b.id)
 				c.must(err)
 				c.Until(2*time.Minute, "the cancelled items have stopped waiting", func() bool { return b.inState().Finished() })
 			})
@@ -220,14 +226,16 @@ func TestWithoutAStoreARetryBringsBackWhatIsGone(t *testing.T) {
 	})
 }
 
-func TestARetryReplacesTheResultsOfALostBundle(t *testing.T) {
+func TestARetryReplacesTheResultsInADamagedBundle(t *testing.T) {
 	withStore(t, fewRecords, func(c stored) {
-		r := api.BatchRequest{Task: simulation.Script("print")}
+		r := api.BatchRequest{Task: simulation.Script("eprint", strings.Repeat("x", 4000), ";", "print")}
 		r.Task.Retention = api.Duration(time.Minute)
 		b := startBatch(c.Cluster, r, itemsWith(0, 100))
 		b.rested()
-		c.must(c.store.Delete(c.T.Context(), c.objectsOf(b.id)[0]))
-		time.Sleep(40 * time.Second)
+		for _, name := range c.objectsOf(b.id) {
+			c.store.Change(name, func(data []byte) []byte { data[len(data)/2]++; return data })
+		}
+		time.Sleep(35 * time.Second)
 		again := b.retried()
 		again.rested() // the retention of the first batch ends meanwhile
 		replaced := 0

@@ -4,6 +4,7 @@ package batches
 import (
 	"context"
 	"errors"
+	"fmt"
 	"log/slog"
 	"net/http"
 	"slices"
@@ -169,6 +170,11 @@ func (h *Resource) remove(w http.ResponseWriter, r *route.Request) error {
 		return errNoSuchBatch
 	case !b.Finished():
 		return route.Refusal(api.CodeNotFinished, "only a finished batch can be deleted: wait for it, or cancel it first")
+	}
+	if sn := h.State.Snapshot(); sn.Batch(b.RetryOf) != nil {
+		if later := batch.RetriesOf(sn, b); len(later) > 0 {
+			return route.Refusal(api.CodeStale, fmt.Sprintf("the results of batch %s include those of its retry %s only through this batch: delete one of those two first", b.RetryOf, later[0].ID()))
+		}
 	}
 	r.Details = append(r.Details, slog.String("batch", string(b.ID())))
 	r.RemoveDeadline()

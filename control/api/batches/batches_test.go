@@ -97,6 +97,7 @@ func TestARetryHasTheUnsuccessfulItemsAndTheirFirstIndexes(t *testing.T) {
 	endItem(w, again, 0, 0)
 	w.Do(http.MethodPost, "/v2/batches/"+again.ID+"/cancel", "")
 	third := w.Batch(w.Do(http.MethodPost, "/v2/batches/"+again.ID+"/retry", ""))
+	w.Problem(w.Do(http.MethodDelete, "/v2/batches/"+again.ID, ""), http.StatusConflict, api.CodeStale)
 	endItem(w, third, 1, 0)
 	if r := results(w, third, "").Results[0]; r.Index != 1 || r.OriginalIndex != 4 || r.Stdout.Data != "4" {
 		t.Errorf("got %+v, want item 4 of the first batch", r)

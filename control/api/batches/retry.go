@@ -30,6 +30,7 @@ func (h *Resource) retry(w http.ResponseWriter, r *route.Request) error {
 	if err != nil {
 		return err
 	}
+	r.RemoveDeadline() // finding the results that are gone takes a look at each
 	return h.accept(w, r, work)
 }
 
