@@ -29,9 +29,13 @@ _ANSWER_WITHIN = 30.0  # seconds for which a cancelled call waits for the id of 
 
 
 class Call:
-    """A call of the blocking client, or the steps of one of its iterators."""
+    """A call of the blocking client, or the steps of one of its iterators.
 
-    def __init__(self) -> None:
+    Python does not exit before a call has ended whose `daemon` is false, even if its loop was closed.
+    """
+
+    def __init__(self, daemon: bool = True) -> None:
+        self._daemon = daemon
         self._scope = _interrupt.Scope()
         self._loop = asyncio.get_running_loop()
         # The thread sends what it wants to have done on the loop, and None at its end.
@@ -40,8 +44,8 @@ class Call:
     async def run(self, function: Callable[[], T], undo: Callable[[T], object] | None = None) -> T:
         """Return what `function` returns. `undo` gets that value instead if the caller has stopped waiting."""
         outcome: concurrent.futures.Future[T] = concurrent.futures.Future()
-        context = contextvars.copy_context()
-        thread = threading.Thread(target=context.run, args=(self._work, function, outcome), name="ecs", daemon=True)
+        work = functools.partial(contextvars.copy_context().run, self._work, function, outcome)
+        thread = threading.Thread(target=work, name="ecs", daemon=self._daemon)
         try:
             thread.start()
             while job := await self._inbox.get():
@@ -111,13 +115,13 @@ class Call:
 
 
 async def finish(function: Callable[[], T]) -> T:
-    """Run a function that cleans up to its end, also if the caller is cancelled."""
+    """Run a function that cleans up to its end, also if the caller is cancelled or the program exits."""
 
     def uninterrupted() -> T:
         with _interrupt.within(None):
             return function()
 
-    return await Call().run(uninterrupted)
+    return await Call(daemon=False).run(uninterrupted)
 
 
 async def iterate(start: Callable[[], Generator[T, None, None]], wrap: Callable[[T], U]) -> AsyncGenerator[U, None]:
@@ -132,12 +136,17 @@ async def iterate(start: Callable[[], Generator[T, None, None]], wrap: Callable[
     def step() -> U | None:
         return next(source, None)
 
+    reader = None
     try:
         while (value := await call.run(step)) is not None:
+            reader = asyncio.current_task()
             yield value
     finally:
         if inspect.getgeneratorstate(source) == inspect.GEN_SUSPENDED:
-            await finish(source.close)
+            if reader and reader.done():  # the loop may be closed before the thread ends, so Python waits for it
+                threading.Thread(target=source.close, name="ecs", daemon=False).start()
+            else:
+                await finish(source.close)
 
 
 def awaitable(method: Callable[Concatenate[Any, P], T]) -> Callable[Concatenate[Any, P], Coroutine[Any, Any, T]]:

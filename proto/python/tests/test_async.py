@@ -149,6 +149,22 @@ class Cancelling(AsyncCase):
         with mock.patch("ecs._bridge._ANSWER_WITHIN", 0), self.assertWarnsRegex(UserWarning, "may go on"):
             self.cancel(lambda c: c.run("image"), Held(self))
 
+    def test_python_waits_for_the_cancellation_after_sys_exit(self):
+        node = self.node(STORED, page(1, 0), answer({}))
+        ended = self.python(node, """
+            import asyncio, ecs, sys, threading
+            def late(work, abandon=ecs._owning.abandon):
+                threading.main_thread().join()
+                if not threading.current_thread().daemon:  # such a thread may be stopped at any time from now on
+                    abandon(work)
+            ecs._owning.abandon = late
+            async def main():
+                async for _ in ecs.AsyncClient().map("image", [], list("abcd")):
+                    sys.exit(3)
+            asyncio.run(main())
+        """)
+        self.assertEqual((ended.returncode, ended.stderr, node.seen[-1].path), (3, "", "/v2/batches/b1/cancel"))
+
     def test_the_end_of_the_program_cancels_a_batch_whose_loop_was_left(self):
         ctrl_c = "signal.raise_signal(signal.SIGINT); await asyncio.Event().wait()"
         for body, error in ("break", "^$"), ("raise KeyError", "KeyError\n$"), (ctrl_c, "KeyboardInterrupt\n$"):
