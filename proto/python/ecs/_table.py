@@ -19,8 +19,9 @@ from ._options import LocalPath
 _SEARCHED_ROWS = 100
 _MOST_DETAILS = 10
 _SEPARATOR_LINE = re.compile(r'(?i)"?sep=([^"\n])"?[,;\t ]*\n')  # tells Excel the separator
-_BEGINS_AS_JSON = re.compile(r"""\s*((//|#).*\n\s*)*(\[\s*)?\{\s*["'}]""")
+_BEGINS_AS_JSON = re.compile(r"""\s*((//|#).*\n\s*)*((\[\s*)?\{\s*["'}]|\[\s*["\[])""")
 _COLUMN_NAME = re.compile(r"\s*(([^\W\d]|#)[\w\s()%-]*)?")
+_VALUE = re.compile(r"^(?!(19|20)\d\d$)[\d\s.,:/+-]*\d\s*$|://")  # years often name columns
 _TOTALS = re.compile(r"(?i)\s*((grand )?totals?|sum|summe|gesamt):?\s*")
 _UNITS = re.compile(r"\s*(\(\D+\)|\[[^\d\"]+\]|:?---+:?|[$€£%])?\s*")
 _OTHER_FORMATS = {
@@ -81,6 +82,10 @@ class _Record:
     def is_like_a_header(self) -> bool:
         return all(_COLUMN_NAME.fullmatch(cell) for cell in self.cells)
 
+    @property
+    def has_values(self) -> bool:
+        return any(_VALUE.search(cell) for cell in self.cells)
+
 
 def _records(lines: list[str], first: int, separator: str, aligned: bool = False) -> Iterator[_Record]:
     """Yield the rows that are not empty, from the line `first` on."""
@@ -120,6 +125,7 @@ def _find_header(lines: list[str], separator: str | None, header_line: int | Non
     if not body or header_line not in (None, body[0].line):
         raise ValueError(f"line {header_line or 1} is empty: name the line with the columns' names with header_line")
     if not header_line:
+        _check_title(lines, body)
         _check_unambiguous(lines, body)
     return body[0]
 
@@ -129,12 +135,35 @@ def _fit(row: _Record, width: int) -> int:
     return 2 if len(row.cells) == width else int(row.filled <= width < len(row.cells))
 
 
+def _check_title(lines: list[str], body: list[_Record]) -> None:
+    """What seems a title may be the header: of one column with commas in its cells, or of columns without names."""
+    header = body[0]
+    first = next(_records(lines, 1, header.separator, header.separator != " "))
+    if first.line == header.line or not first.is_like_a_header:
+        return
+    is_set_off = _follows_a_gap(lines, header) or len(first.cells) == len(header.cells)
+    columns = zip(*([bool(re.search(r"\d", cell)) for cell in row.cells] for row in body))
+    names_numbers = any(not digits[0] and 2 * sum(digits) >= len(digits) for digits in columns)
+    if header.has_values or not is_set_off and not names_numbers:
+        raise _two_headers(first, header)
+
+
+def _follows_a_gap(lines: list[str], row: _Record) -> bool:
+    return not lines[row.line - 2].strip(" \n" + row.separator)
+
+
+def _two_headers(first: _Record, second: _Record) -> ValueError:
+    return ValueError(f"line {first.line} or line {second.line} may be the header: choose with header_line")
+
+
 def _check_unambiguous(lines: list[str], body: list[_Record]) -> None:
     """Details above a table can be as wide as it is. An empty row then comes before names that values follow."""
     for row, below in zip(body[1:_MOST_DETAILS], body[2:]):
-        if not lines[row.line - 2].strip(" \n" + row.separator):
-            if row.is_like_a_header and row.filled >= below.filled and not below.is_like_a_header:
-                raise ValueError(f"line {body[0].line} or line {row.line} may be the header: choose with header_line")
+        if _follows_a_gap(lines, row):
+            # Above a single column, a title has the same shape as the header.
+            below_one_cell = row is body[1] and len(body[0].cells) == 1 and not _follows_a_gap(lines, below)
+            if row.is_like_a_header and row.filled >= below.filled and (below_one_cell or not below.is_like_a_header):
+                raise _two_headers(body[0], row)
             return
 
 
@@ -146,9 +175,9 @@ def _without_title(rows: list[_Record]) -> list[_Record]:
     filled = max((row.filled for row in rows if len(row.cells) == width), default=1)
     for at, row in enumerate(rows):
         if len(row.cells) >= filled and 2 * row.filled > filled:
-            has_values = any(re.search(r"^[\d\s.,:/+-]*\d\s*$|://", cell) for cell in row.cells)
             is_set_off = at > 0 and (row.line > rows[at - 1].line + 1 or len(rows[at - 1].cells) == len(row.cells))
-            is_table = 2 * widths[width] > len(rows) - at and (is_set_off or not has_values and at <= widths[width])
+            has_names = not row.has_values and at <= widths[width]
+            is_table = 2 * widths[width] > len(rows) - at and (is_set_off or has_names)
             # pandas leaves the first column without a name, while a title begins there.
             return rows[at:] if is_table and (rows[0].cells[0] or len(rows[0].cells) > 2) else rows
     return rows

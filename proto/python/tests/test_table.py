@@ -50,6 +50,20 @@ class Tables(Case):
             with self.subTest(content):
                 self.assertEqual([row["a"] for row in self.read(content)], want)
 
+    def test_a_header_that_may_be_a_title_is_not_guessed(self):
+        for content, line, want in [
+            ("a\nSmith, John\nDoe, Jane\n", 1, ["Smith, John", "Doe, Jane"]),
+            ("a\nls | wc\nps | wc\n", 1, ["ls | wc", "ps | wc"]),
+            ("a\r\r\n1,5\r\r\n2,5\r\r\n", 1, ["1,5", "2,5"]),
+            ("a,\nhttp://x,a note\nhttp://y,\n", 1, ["http://x", "http://y"]),
+            (",,a\nx,y,1\nx,z,2\n", 1, ["1", "2"]),
+            ("Fruit\n\na\npear\napple\n", 3, ["pear", "apple"]),
+            ("Sales\na,2023,2024\nx,1,2\ny,3,4\n", 2, ["x", "y"]),
+        ]:
+            with self.subTest(content):
+                self.assertRaisesRegex(ValueError, f"line {line} .* header_line", self.read, content)
+                self.assertEqual([row["a"] for row in self.read(content, header_line=line)], want)
+
     def test_a_refusal_names_its_cause(self):
         for content, message in [
             (b"PK\x03\x04", "workbook"),
@@ -63,6 +77,7 @@ class Tables(Case):
             ("id;4711\nby;Ann\n;\nid;size\n" + BODY, "line 4 .* header_line"),
             ('{"a":1}\n\n{"a":1', "line 3 is not an object"),
             ('// a comment\n{"a":1}', "line 1 is not an object"),
+            ('["a","b"]\n["c","d"]', "line 1 is not an object"),
             ('{"a":1,"a":2}', "two members"),
         ]:
             with self.subTest(content):
