@@ -57,10 +57,18 @@ class Folders:
         if not self._warned and (taken := next(filter(os.path.lexists, places.values()), None)):
             self._warned = True
             warnings.warn(f"{taken!r} exists already, so files of an earlier run may be mixed with the new ones")
+        saved: dict[str, str] = {}
         for path, place in places.items():
             try:
+                if place in saved and os.path.isfile(place):
+                    raise FileExistsError(
+                        f"{path} was not saved, because it would replace {saved[place]} as {place!r}: "
+                        "end the local paths with /"
+                    )
                 result.download(path, place)
-            except (FilesIncomplete, OutputLost) as error:
+                saved[place] = path
+            # A task can leave a file where a directory is needed, which must not cancel the other items.
+            except (FilesIncomplete, OutputLost, FileExistsError, NotADirectoryError) as error:
                 if result.ok:  # nobody expects the files of a failed item to be complete
                     if not self._problems:  # zip never reaches the end of the results
                         warnings.warn(str(error))

@@ -257,6 +257,14 @@ class WholeBatches(Case):
         self.assertEqual([result.check().text for result in results], ["a b\nshared\n", "c\nshared\n"])
         self.assertEqual([(self.dir / f"r/{r.cells['id']}/all").read_text() for r in results], ["a b!", "c!"])
 
+    def test_a_file_in_the_way_is_kept_and_does_not_end_the_batch(self):
+        command = sh("echo b >/b; if [ $1 = file ]; then echo a >/a; else mkdir /a; fi")
+        for folder, second in (self.dir / "same", "{}"), (self.dir / "below", "{}/b"):
+            download = {"/a": folder / "{}", "/b": folder / second}
+            with self.assertWarns(UserWarning), self.assertRaises(ecs.FilesIncomplete):
+                list(self.client.map(IMAGE, command, ["file", "directory"], download=download, parallel=1))
+            self.assertEqual([(folder / name).read_text() for name in ("file", "directory/b")], ["a\n", "b\n"])
+
     def test_the_files_of_items_count_for_an_idempotency_key(self):
         key = uuid.uuid4().hex
 
