@@ -39,7 +39,7 @@ def each_input(inputs: Iterable[Input]) -> Iterator[Input]:
             f"inputs: expected a list or another iterable of inputs, not {type(inputs).__name__}: "
             "for a file, pass open(path) or ecs.read_table(path)"
         )
-    if hasattr(inputs, "columns") and hasattr(inputs, "to_dict"):
+    if _is_frame(inputs):
         warnings.warn('the inputs are the columns of the data frame; for its rows, pass frame.to_dict("records")')
     is_file, count, unstripped = hasattr(inputs, "readline"), 0, 0
     for count, value in enumerate(inputs, 1):
@@ -52,6 +52,17 @@ def each_input(inputs: Iterable[Input]) -> Iterator[Input]:
         warnings.warn("the inputs end in line breaks, which the program gets too; to drop them, pass the open file")
 
 
+def warn_about_fields(value: Any, command: Sequence[str]) -> None:
+    """Warn if a command names a field of a named tuple or of a row of pandas, which are only lists of arguments."""
+    for field in value.keys() if hasattr(value, "keys") else getattr(value, "_fields", ()):
+        if any(f"{{{field}}}" in word.replace("${", "") for word in command):
+            warnings.warn(
+                f"{{{field}}} stays as it is, because only dictionaries have columns; "
+                'pass frame.to_dict("records"), or row._asdict() for each named tuple'
+            )
+            return
+
+
 def row_of(value: Mapping[Any, object]) -> dict[str, object]:
     """Return a row whose columns are named by text."""
     if None in value:  # csv.DictReader puts them there
@@ -61,11 +72,30 @@ def row_of(value: Mapping[Any, object]) -> dict[str, object]:
 
 def cell_text(value: object) -> str:
     """Return a cell as text. One that is missing, also as pandas marks it, is empty. Lists and the like become JSON."""
-    is_nan = isinstance(value, numbers.Number) and value != value
-    if value is None or is_nan or type(value).__name__ in ("NAType", "NaTType"):
+    if (plain := _plain(value)) is None:
         return ""
+    if isinstance(plain, (bool, list, dict)):
+        return json.dumps(plain, ensure_ascii=False, separators=(",", ":"), default=str)
+    return os.fsdecode(value) if isinstance(value, os.PathLike) else str(value)
+
+
+def _plain(value: Any) -> object:
+    """Replace the types of numpy and pandas, because their text rounds numbers and leaves out parts of long arrays."""
+    if isinstance(value, str):
+        return value
+    if _is_frame(value):
+        value = value.to_dict("records")
+    elif hasattr(value, "tolist"):
+        value = value.tolist()
     if isinstance(value, (bytes, bytearray)):
         raise TypeError("a cell has bytes: decode them, or send them with ecs.Item(files=...)")
-    if isinstance(value, (bool, list, tuple, dict)):
-        return json.dumps(value, ensure_ascii=False, separators=(",", ":"), default=str)
-    return os.fsdecode(value) if isinstance(value, os.PathLike) else str(value)
+    if isinstance(value, (list, tuple)):
+        return [_plain(each) for each in value]
+    if isinstance(value, Mapping):
+        return {_plain(name): _plain(each) for name, each in value.items()}
+    is_nan = isinstance(value, numbers.Number) and value != value
+    return None if is_nan or type(value).__name__ in ("NAType", "NaTType") else value
+
+
+def _is_frame(value: object) -> bool:
+    return hasattr(value, "columns") and hasattr(value, "to_dict")

@@ -20,8 +20,6 @@ Files = Mapping[str, Union[bytes, LocalPath]]
 
 MOST_REQUEST_BYTES = 256 << 10
 
-_JSON = json.JSONEncoder(ensure_ascii=False, allow_nan=False, separators=(",", ":"))
-
 
 class Webhook(TypedDict):
     """The URL that the cluster calls when a task or batch has finished, and the secret that signs the call."""
@@ -139,6 +137,8 @@ def argument(value: object) -> str:
     if isinstance(value, os.PathLike):
         return os.fsdecode(value)
     if isinstance(value, numbers.Number) and not isinstance(value, bool):
+        if value != value:  # pandas has it for an empty cell, also in a column of text
+            raise ValueError("a value is NaN, which marks a missing one: leave it out, or convert it with str()")
         return str(value)
     remedy = "decode it" if isinstance(value, bytes) else "convert it with str()"
     raise TypeError(f"expected a string, a number or a path, not {type(value).__name__}: {remedy}")
@@ -146,7 +146,7 @@ def argument(value: object) -> str:
 
 def strings(values: Iterable[Argument]) -> list[str]:
     """Return a list of strings. A single string is refused, because it would become a list of its characters."""
-    if isinstance(values, (str, bytes, Mapping)) or not isinstance(values, Iterable):
+    if isinstance(values, (str, bytes, bytearray, memoryview, Mapping)) or not isinstance(values, Iterable):
         raise TypeError(f"expected a list of strings, not {type(values).__name__}")
     return [argument(value) for value in values]
 
@@ -189,6 +189,15 @@ def duration(value: Duration) -> str:
     return value if isinstance(value, str) else f"{value:.6f}".rstrip("0").rstrip(".") + "s"
 
 
+def _from_numpy(value: Any) -> object:
+    if not hasattr(value, "tolist"):
+        raise TypeError(f"an option has a value of the type {type(value).__name__}: convert it to a number or a string")
+    return value.tolist()
+
+
+_JSON = json.JSONEncoder(ensure_ascii=False, allow_nan=False, separators=(",", ":"), default=_from_numpy)
+
+
 def encode(value: object) -> bytes:
     """Return JSON on one line. Text that is not valid Unicode is refused instead of being changed."""
     with contextlib.suppress(UnicodeEncodeError):  # it holds the whole request with its secrets, so it is not chained
@@ -210,9 +219,9 @@ def _dictionary(value: Any) -> dict[str, object]:
 
 
 def _retry(value: Retry | int) -> dict[str, object]:
-    if isinstance(value, bool) or not isinstance(value, (int, Mapping)):
+    if isinstance(value, bool) or not isinstance(value, (numbers.Integral, Mapping)):
         raise TypeError(f'expected a number or a dictionary such as {{"program": 2}}, not {type(value).__name__}')
-    if isinstance(value, int):
+    if not isinstance(value, Mapping):
         return {"program": value}
     retry: dict[str, object] = dict(value)
     if "backoff" in value:

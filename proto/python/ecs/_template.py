@@ -8,7 +8,7 @@ import posixpath
 from collections.abc import Iterable, Mapping, Sequence
 from typing import Any
 
-from ._items import Input, Item, cell_text, row_of
+from ._items import Input, Item, cell_text, row_of, warn_about_fields
 from ._options import Files, LocalPath, argument, strings
 from ._pack import checked_files
 from ._pattern import Pattern, find_column, for_cells, for_input, listed
@@ -60,6 +60,8 @@ class Template:
                 f"the columns are {listed(self._columns)}"
             )
         self._used.update(dict.fromkeys(keep))
+        if self._columns is None:
+            warn_about_fields(first, [text for word in words for text in word.texts])
         warn_about_scripts([for_input(word, "") for word in task.get("entrypoint", ())] + words)
 
     def item(self, value: Input) -> PlannedItem:

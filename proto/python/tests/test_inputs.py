@@ -1,5 +1,7 @@
 """What the inputs of a batch become: commands, files for each item, and places for downloads."""
 
+import array
+import collections
 import csv
 import email
 import io
@@ -47,6 +49,33 @@ class Commands(Planned):
         rows = [{0: value} for value in (None, float("nan"), 1.5, True, [1, "ä"])]
         self.assertEqual(self.commands(["{0}"], rows), [[""], [""], ["1.5"], ["true"], ['[1,"ä"]']])
 
+    def test_arrays_arrive_whole(self):
+        values = array.array("d", [0.123456789012, float("nan")])  # it has tolist, as the types of numpy do
+        rows = [{"a": values}, {"a": {"b": [values]}}]
+        self.assertEqual(self.commands(["{a}"], rows), [["[0.123456789012,null]"], ['{"b":[[0.123456789012,null]]}']])
+        node = self.node(STORED)
+        self.client(node).submit_batch("image", [], ["a"], retry={"on_exit_codes": array.array("i", [3])})
+        self.assertIn(b'"on_exit_codes":[3]', node.seen[0].body)
+
+    def test_a_field_of_a_named_tuple_is_no_column(self):
+        rows = [collections.namedtuple("Row", "url")("a")]
+        self.assertRaisesRegex(UserWarning, "{url} stays as it is", self.plan, ["{url}"], rows)
+        self.assertEqual(self.commands(["${url}"], rows), [["${url}", "a"]])
+
+    def test_map_treats_inputs_as_a_dry_run_does(self):
+        node = self.node(*[STORED] * 4)
+        client = self.client(node)
+        with self.subTest("an open file"):
+            client.map("image", [], io.StringIO("a\n"))
+            self.assertIn(b'{"args":["a"]}', node.seen[0].body)
+        with self.subTest("a number of retries"):
+            client.map("image", [], ["a"], retry=3)
+            self.assertIn(b'"retry":{"program":3}', node.seen[1].body)
+        with self.subTest("code"), self.assertWarnsRegex(UserWarning, "runs any code"):
+            client.map("image", ["python3", "-c", "seen={}"], ["a"])
+        with self.subTest("a large input"), self.assertRaisesRegex(ValueError, r"inputs\[0\].*files="):
+            client.map("image", [], [ecs.Item(stdin=bytes(200_000))])
+
     def test_mistakes_name_the_input_and_the_remedy(self):
         for command, inputs, message in [
             (["{ulr}"], [{"url": "a"}], "no column {ulr}: the columns are 'url'"),
@@ -54,6 +83,8 @@ class Commands(Planned):
             (["{a}"], csv.DictReader(["a", "1,2"]), "more cells than the header"),
             (["{}"], [{"a": 1}], "no {column} stands"),
             (["{a}"], [{"a": 1}, "b"], "all inputs must be dictionaries"),
+            ([], ["a", float("nan")], r"inputs\[1\]: .*NaN"),
+            ([], [bytearray(b"ab")], "not bytearray"),
             ([], Path("urls.txt"), r"open\(path\)"),
             ([], ["a", ecs.Item(stdin=os.urandom(200_000))], r"inputs\[1\]: .*256 KiB.*Item\(files="),
         ]:
