@@ -124,6 +124,8 @@ func TestAMisplacedLineGetsAWarning(t *testing.T) {
 		`--entrypoint|sh|busybox:1|-c|echo {}`:    "a part of the script",
 		`busybox:1|sh|-c|echo "$1"`:               "does not get the line as $1",
 		`busybox:1|sh|-c|echo "$1"|{}`:            "does not get the line as $1",
+		`busybox:1|convert|{}|{.}.png`:            "{.} stays as it is",
+		`busybox:1|sh|-c|echo ${#}|sh`:            "",
 		`-e|URL={}|busybox:1|crawl`:               "stays as it is in a variable",
 		`busybox:1|sh|-c|echo "$1"|sh|{}`:         "",
 		`busybox:1|sh|-c|echo "$0"`:               "",

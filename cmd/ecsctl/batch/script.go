@@ -40,6 +40,9 @@ var interpreters = []*interpreter{
 // isScriptFile matches a program in a file. The flags after it are its own, and not the interpreter's.
 var isScriptFile = regexp.MustCompile(`^[\w/.][\w/.-]*\.(sh|py|[cm]?js|ts|pl|rb|php|R|jl|lua|ps1)$`)
 
+// ofParallel matches the placeholders of GNU parallel for the parts of a path, and for the number of a job.
+var ofParallel = regexp.MustCompile(`\{(\.|/|//|/\.|#)\}`)
+
 // scripts returns the indexes of the arguments that are code.
 func (in *interpreter) scripts(args []string) (indexes []int) {
 	for i := 0; i < len(args); i++ {
@@ -107,6 +110,9 @@ func (p *plan) misplaced(t *api.TaskRequest) string {
 	}
 	if (p.appends || !p.isTable && p.common == len(p.command)) && place != "" && strings.Contains(strings.Join(t.Env, "\n"), place) {
 		return place + " is replaced in the command, but stays as it is in a variable"
+	}
+	if found := ofParallel.FindString(strings.ReplaceAll(strings.Join(words, " "), "${", "")); found != "" {
+		return found + " stays as it is, unlike in GNU parallel: a script can take its argument apart, and has the item's number in ECS_ITEM_INDEX"
 	}
 	if p.isTable && slices.Contains(words, "{}") {
 		return "{} stays as it is, because a table has no lines: write {column} for a cell"

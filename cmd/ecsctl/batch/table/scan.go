@@ -65,6 +65,9 @@ func (s *scanner) cell() (string, error) {
 			s.rest, s.line = after[end:], s.line+strings.Count(inside, "\n")
 			return strings.ReplaceAll(inside, `""`, `"`), nil
 		}
+		if strings.HasSuffix(inside, `\`) {
+			return "", fmt.Errorf(`line %d writes a quote inside a cell as \", but CSV doubles it: export the table with " as the escape character, or as JSON Lines`, s.line)
+		}
 		// In a cell such as "Emma" by Austen, the quotes can only be a part of the text.
 		if !closed || s.endOfCell(inside) < len(inside) {
 			return "", fmt.Errorf("line %d has a cell that begins with a quote but does not end with one: put the whole cell in quotes, and double each quote inside it", s.line)

@@ -27,6 +27,18 @@ func belongsToHeader(first, second record) bool {
 	return false
 }
 
+// seemsSeveralRows reports whether the text of one row has several lines that are each as wide as the table. That
+// happens if a program writes no quotes around cells, and two cells have a stray one.
+func seemsSeveralRows(text, separator string, width int) bool {
+	lines := 0
+	for line := range strings.Lines(text) {
+		if lines++; strings.Count(line, separator) != width-1 {
+			return false
+		}
+	}
+	return lines > 1 && width > 1
+}
+
 // separated reads the rows below the header of a CSV or TSV file.
 type separated struct {
 	Table
@@ -74,8 +86,9 @@ func (t *separated) findColumns(wanted []string) error {
 
 func (t *separated) readRows(body scanner, most int) error {
 	var last record
-	repeated := 0
+	repeated, joined := 0, 0
 	for body.rest != "" {
+		rest := body.rest
 		r, err := body.next()
 		switch {
 		case err != nil:
@@ -92,7 +105,13 @@ func (t *separated) readRows(body scanner, most int) error {
 		if err := t.addRow(r, most); err != nil {
 			return err
 		}
+		if joined == 0 && seemsSeveralRows(rest[:len(rest)-len(body.rest)], body.separator, len(t.header.cells)) {
+			joined = r.line
+		}
 		last = r
+	}
+	if joined > 0 {
+		t.note("a quote in line %d makes one item of several lines that each look like a row: if it is a part of the text, put its cell in quotes and double it", joined)
 	}
 	switch {
 	case repeated > 0 && len(t.Columns) > 1:

@@ -68,9 +68,10 @@ func TestCellsOfOneColumn(t *testing.T) {
 
 func TestARowThatSeemsNoDataStaysAndGetsANote(t *testing.T) {
 	for file, want := range map[string]string{
-		"a,b\n,kg\nx,1\n":     "line 2 looks like units",
-		"a|b\n---|---\nx|y\n": "line 2 looks like units or a rule",
-		"a,b\nx,1\nTotal,1\n": "line 3 looks like a row of totals",
+		"a\tb\n1\t\"x\n2\t5\"\n3\ty\n": "a quote in line 2 makes one item",
+		"a,b\n,kg\nx,1\n":              "line 2 looks like units",
+		"a|b\n---|---\nx|y\n":          "line 2 looks like units or a rule",
+		"a,b\nx,1\nTotal,1\n":          "line 3 looks like a row of totals",
 	} {
 		if got, err := Read([]byte(file), wanting("a")); err != nil || len(got.Rows) != 2 || !strings.Contains(strings.Join(got.Notes, "\n"), want) {
 			t.Errorf("%q: got %+v, %v, want %q", file, got, err, want)
@@ -89,6 +90,7 @@ func TestARefusalNamesItsCause(t *testing.T) {
 		"b,a\n1\n":                         `line 2 ends before the column "a"`,
 		"a,b\n\"1,2\n3,4\n":                "line 2 has a cell that begins with a quote",
 		"a,b\n\"1,2\n\"3\",4\n":            "line 2 has a cell that begins with a quote",
+		"a,b\n" + `"x \"y\" z",1`:          "escape character",
 		"a,b,a\n1,2,3\n":                   "columns 1 and 3",
 		"x,y\n1,a\n2,b\n":                  "--header-line",
 		"a\n" + strings.Repeat("1\n", 101): "line 102 is one too many",
