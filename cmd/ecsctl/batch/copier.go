@@ -3,6 +3,8 @@ package batch
 import (
 	"context"
 	"fmt"
+	"maps"
+	"slices"
 	"strings"
 
 	"ecs/cmd/ecsctl/batch/folder"
@@ -87,8 +89,8 @@ func (c *copier) copy(ctx context.Context, client *api.Client, r *api.BatchResul
 		return err
 	}
 	earlier := folder.FilesAt(places)
-	err = c.outputs.CopyTo(ctx, client, task, places, show)
-	for _, name := range earlier.Untouched() {
+	err = c.outputs.CopyTo(ctx, client, task, places, func(local string) { delete(earlier, local) }, show)
+	for _, name := range slices.Sorted(maps.Keys(earlier)) {
 		if c.stale++; c.stale == 1 {
 			c.firstStale = name
 		}

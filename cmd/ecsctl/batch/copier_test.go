@@ -83,3 +83,24 @@ func TestARetryTellsOfStaleFiles(t *testing.T) {
 		t.Errorf("with --output: got %s", stderr)
 	}
 }
+
+func TestAFileThatIsCopiedAgainIsNotStale(t *testing.T) {
+	for _, output := range []string{"/out:./d", "/out/page:{}.txt"} {
+		inDirectoryWith(t)
+		s := leavingAPage(t, exited(0, 0, "", ""))
+		for range 2 {
+			if _, stderr, status := s.run("", "results", "--last", "--output", output); status != 0 || strings.Contains(stderr, "from an earlier run") {
+				t.Errorf("%s: got %q with status %d", output, stderr, status)
+			}
+		}
+	}
+}
+
+func TestAskingAgainIsNoRemedyForAnOutputThatWasNeverWritten(t *testing.T) {
+	r := exited(0, 0, "", "")
+	r.Outputs = &api.Outputs{Missing: []string{"/out"}}
+	_, stderr, status := newService(t, 1, r).run("", "results", "--last")
+	if mentions(t, stderr, "left nothing at /out", "a new `ecsctl batch run`"); status != 1 || strings.Contains(stderr, "to ask for") {
+		t.Errorf("got %q with status %d", stderr, status)
+	}
+}

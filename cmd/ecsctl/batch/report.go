@@ -18,6 +18,7 @@ type report struct {
 	failed     groups
 	incomplete groups // items that succeeded, but whose output or files are not all here
 	gone       int    // how many of those the cluster has forgotten
+	unwritten  int    // how many of those lack only paths at which their program left nothing
 	cancelled  int
 	withheld   int    // cancelled items whose stdout was left out
 	repeats    bool   // something was printed on stdout for an item that a retry would print again
@@ -43,6 +44,8 @@ func (r *report) add(it *item) {
 	case len(it.missing) > 0:
 		if r.incomplete.add(it); it.Forgotten {
 			r.gone++
+		} else if it.Outputs != nil && len(it.missing) == len(it.Outputs.Missing) {
+			r.unwritten++
 		}
 	}
 }
@@ -121,7 +124,10 @@ func (r *report) sayFailures(b *api.Batch, hints []string) {
 
 // sayRemedies names the commands that get what is lacking. latest is the present state of b, or of its last retry.
 func (r *report) sayRemedies(b, latest *api.Batch, a advice) {
-	if r.incomplete.count > r.gone {
+	if r.unwritten > 0 {
+		r.screen.say("a retry does not repeat an item that exited with 0 and left nothing: correct the program or the PATH of --output in a new `ecsctl batch run`")
+	}
+	if r.incomplete.count > r.gone+r.unwritten {
 		r.screen.say("to ask for the missing output and files again: %s", r.how.resultsCommand(b.ID, 0))
 	}
 	switch {

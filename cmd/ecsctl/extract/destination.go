@@ -11,8 +11,8 @@ import (
 )
 
 // createFiles is CopyTo for a target that is not a stream.
-func (s *Selection) createFiles(ctx context.Context, files *stage, contentOnly bool) error {
-	dest := files.dest
+func (s *Selection) createFiles(ctx context.Context, target *Target, contentOnly bool) error {
+	dest := target.To
 	dir, as := dest, s.name
 	info, err := os.Stat(dest)
 	exists := err == nil
@@ -44,7 +44,7 @@ func (s *Selection) createFiles(ctx context.Context, files *stage, contentOnly b
 		return err
 	}
 	defer root.Close()
-	t := &tree{root: root, from: s, stage: files, as: as, keepRoot: exists, real: map[string]bool{".": true}, files: map[string]string{}, claimed: map[string]string{}}
+	t := &tree{root: root, from: s, stage: target.stage, arrived: target.Arrived, as: as, keepRoot: exists, real: map[string]bool{".": true}, files: map[string]string{}, claimed: map[string]string{}}
 	return t.write(ctx)
 }
 

@@ -20,6 +20,8 @@ type Target struct {
 	// Tar, if it is set, replaces To. It gets a tar whose names begin with the last element of From, as
 	// docker cp writes it, or for "/" the original one. The symbolic links are as the program has left them.
 	Tar io.Writer
+	// Arrived, if it is set, gets the clean local path of each entry that was copied, or was the same already.
+	Arrived func(local string)
 
 	real     string // From without links, as far as they are known
 	receiver receiver
@@ -85,7 +87,7 @@ func (s *Selection) CopyTo(ctx context.Context, t *Target, contentOnly bool) err
 		return err
 	}
 	if t.stage != nil {
-		return s.createFiles(ctx, t.stage, contentOnly)
+		return s.createFiles(ctx, t, contentOnly)
 	}
 	if r, ok := t.receiver.(*repacker); ok {
 		if err := r.out.Close(); err != nil {

@@ -32,8 +32,9 @@ type tree struct {
 	root     *os.Root
 	from     *Selection
 	stage    *stage
-	as       string // the selection's name below root; empty: it is root itself
-	keepRoot bool   // root existed before this copy
+	arrived  func(local string) // may be nil
+	as       string             // the selection's name below root; empty: it is root itself
+	keepRoot bool               // root existed before this copy
 
 	real        map[string]bool   // directories below root that are known not to be links
 	files       map[string]string // where each regular file was written, by its first name in the tar
@@ -49,7 +50,10 @@ func (t *tree) write(ctx context.Context) error {
 		if ctx.Err() != nil {
 			break
 		}
-		t.note(e, t.entry(e))
+		err := t.entry(e)
+		if t.note(e, err); err == nil && t.arrived != nil {
+			t.arrived(filepath.Join(t.root.Name(), t.local(e.Name)))
+		}
 	}
 	t.removeLinksThatLeadOut()
 	if ctx.Err() != nil {

@@ -122,12 +122,12 @@ func (o *Outputs) CopiesFrom(kept string) bool {
 }
 
 // CopyTo copies the outputs of one of many finished tasks to places, which replace those of Locals. It
-// returns an error unless all outputs were kept and have arrived.
-func (o *Outputs) CopyTo(ctx context.Context, client *api.Client, task *api.Task, places []string, show progress.Display) error {
+// returns an error unless all outputs were kept and have arrived. It calls arrived with the clean path of each copy.
+func (o *Outputs) CopyTo(ctx context.Context, client *api.Client, task *api.Task, places []string, arrived func(local string), show progress.Display) error {
 	all := slices.Clone(o.requests)
 	for i, f := range all {
 		if f.copies() {
-			all[i].to, places = places[0], places[1:]
+			all[i].to, all[i].arrived, places = places[0], arrived, places[1:]
 		}
 	}
 	_, err := fetchFrom(ctx, client, task, all, show)

@@ -23,10 +23,11 @@ const toStdout = "-"
 
 // request says what to copy from a task, and where to.
 type request struct {
-	from        string    // an absolute and clean path; "/" means all outputs
-	to          string    // empty: only check that from exists
-	contentOnly bool      // a directory becomes the destination, instead of going into it
-	stdout      io.Writer // used if to is toStdout
+	from        string             // an absolute and clean path; "/" means all outputs
+	to          string             // empty: only check that from exists
+	contentOnly bool               // a directory becomes the destination, instead of going into it
+	stdout      io.Writer          // used if to is toStdout
+	arrived     func(local string) // see extract.Target
 }
 
 func (f request) copies() bool      { return f.to != "" }
@@ -78,7 +79,7 @@ func download(ctx context.Context, client *api.Client, task *api.Task, all []req
 		if !f.copies() {
 			continue
 		}
-		r.targets[i] = &extract.Target{From: f.from, To: f.to}
+		r.targets[i] = &extract.Target{From: f.from, To: f.to, Arrived: f.arrived}
 		if f.wantsStdout() {
 			r.targets[i].Tar = f.stdout
 		}

@@ -117,31 +117,16 @@ func (s *Set) reserve(index int, place string) error {
 	return nil
 }
 
-// Files are the regular files at some places at one moment, by their paths.
-type Files map[string]fs.FileInfo
-
-// FilesAt lists the files at places, as far as they can be read.
-func FilesAt(places []string) Files {
-	files := make(Files)
+// FilesAt returns the clean paths of the regular files at places, as far as they can be read.
+func FilesAt(places []string) map[string]bool {
+	files := make(map[string]bool)
 	for _, place := range places {
-		_ = filepath.Walk(place, func(name string, info fs.FileInfo, err error) error { // the function never fails
-			// Windows looks up the identity of a file only when it is first compared.
-			if err == nil && info.Mode().IsRegular() && os.SameFile(info, info) {
-				files[name] = info
+		_ = filepath.WalkDir(place, func(name string, entry fs.DirEntry, err error) error { // the function never fails
+			if err == nil && entry.Type().IsRegular() {
+				files[filepath.Clean(name)] = true
 			}
 			return nil
 		})
 	}
 	return files
-}
-
-// Untouched returns the paths of the files that nothing has replaced since, in order.
-func (f Files) Untouched() (paths []string) {
-	for name, before := range f {
-		if now, err := os.Lstat(name); err == nil && os.SameFile(before, now) {
-			paths = append(paths, name)
-		}
-	}
-	slices.Sort(paths)
-	return paths
 }
