@@ -29,18 +29,25 @@ func (c *Client) SubmitBatch(ctx context.Context, r BatchRequest, items []BatchI
 
 // SubmitBatchSeq is like SubmitBatch, but keeps only the items' JSON in memory. It reads items once, before it sends anything.
 func (c *Client) SubmitBatchSeq(ctx context.Context, r BatchRequest, items iter.Seq[BatchItem], key string) (*Batch, error) {
+	// One buffer that doubles as it grows would take up to four times the size of the body.
+	const pieceSize = 1 << 20
+	var pieces [][]byte
 	var body bytes.Buffer
 	lines := json.NewEncoder(&body)
 	lines.SetEscapeHTML(false)
 	err := lines.Encode(r)
 	for item := range items {
 		err = cmp.Or(err, lines.Encode(&item))
+		if body.Len() >= pieceSize {
+			pieces = append(pieces, bytes.Clone(body.Bytes()))
+			body.Reset()
+		}
 	}
 	if err != nil {
 		return nil, fmt.Errorf("encode batch: %w", err)
 	}
 	header := http.Header{HeaderIdempotencyKey: {cmp.Or(key, newKey())}, "Content-Type": {BatchType}}
-	return c.store(ctx, call{path: "/v2/batches", header: header, body: body.Bytes()})
+	return c.store(ctx, call{path: "/v2/batches", header: header, body: slices.Concat(append(pieces, body.Bytes())...)})
 }
 
 // store makes a call that creates a batch. One try may take longer than the client's patience, which

@@ -158,7 +158,12 @@ func (p *plan) labelledItem(r record) api.BatchItem {
 	if item.Cells = r.ByColumn(); !slices.Equal(item.Args, []string{r.Line}) {
 		item.Name = r.Line
 	}
-	if hasLabel(item) && encodedSize(item) > api.MaxBodyV2 {
+	// Encoding is slow, and only a large item needs it: JSON has at most six bytes for each byte or end of a text.
+	size := len(r.Line)
+	for _, text := range slices.Concat(item.Args, item.Env, r.Columns, r.Cells) {
+		size += len(text) + 1
+	}
+	if size > api.MaxBodyV2/8 && encodedSize(item) > api.MaxBodyV2 {
 		return p.item(r)
 	}
 	return item
