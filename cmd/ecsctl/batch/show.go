@@ -92,7 +92,15 @@ func stateText(b *api.Batch) string {
 
 func showCommand(e *cli.Env) *cobra.Command {
 	c := &cobra.Command{Use: "show ID", Short: "Show how far a batch is, and what its items have in common", Example: "  ecsctl batch show 01j8zk5m7q\n  ecsctl batch show --last --json"}
-	return cli.Show(e, c, takesBatch(c), func(b *api.Batch) error { return showBatch(e.Stdout, b, time.Now()) })
+	find := takesBatch(c)
+	inFull := func(ctx context.Context, client *api.Client, args []string) (*api.Batch, error) {
+		b, err := find(ctx, client, args)
+		if err != nil || slices.Contains(args, b.ID) {
+			return b, err
+		}
+		return client.Batch(ctx, b.ID, 0) // it comes from a list, which tells neither why items wait nor of the webhook
+	}
+	return cli.Show(e, c, inFull, func(b *api.Batch) error { return showBatch(e.Stdout, b, time.Now()) })
 }
 
 func showBatch(w io.Writer, b *api.Batch, now time.Time) error {

@@ -1,6 +1,8 @@
 package batch
 
 import (
+	"encoding/json"
+	"net/http"
 	"strings"
 	"testing"
 	"time"
@@ -23,4 +25,13 @@ func TestShowSaysWhatHoldsABatchBack(t *testing.T) {
 			t.Errorf("got %v and\n%s\nwant %q", err, &out, want)
 		}
 	}
+}
+
+func TestShowHasTheReasonForTheLastBatchToo(t *testing.T) {
+	s := newService(t, 1)
+	s.intercept(t, func(w http.ResponseWriter, r *http.Request) bool {
+		return r.URL.Path == "/v2/batches/"+id && json.NewEncoder(w).Encode(api.Batch{ID: id, WaitingBecause: "no node has room"}) == nil
+	})
+	stdout, _, _ := s.run("", "show", "--last")
+	mentions(t, stdout, "no node has room")
 }
