@@ -67,7 +67,7 @@ func (f *batchFiles) offer(ctx context.Context, item task.ID, shared io.Reader, 
 	}
 	queued := &queuedReader{ctx: ctx, from: shared, turns: f.turns}
 	if len(tars) > 1 {
-		queued.from = join(tars...)
+		queued.from = join(ctx, tars...)
 	}
 	defer queued.leave()
 	return send(queued)

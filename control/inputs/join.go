@@ -5,6 +5,7 @@ import (
 	"bufio"
 	"bytes"
 	"compress/gzip"
+	"context"
 	"errors"
 	"io"
 
@@ -20,8 +21,9 @@ const (
 
 // joined reads several tars as one, because an attempt takes only one. An entry replaces an earlier one with the same
 // path when it is unpacked. Each tar may be compressed with gzip, or have no bytes at all. The errors are those of the
-// store, or a *task.Error for a tar that is not valid.
+// store or of ctx, or a *task.Error for a tar that is not valid.
 type joined struct {
+	ctx     context.Context
 	rest    []io.Reader      // the tars that have not been begun
 	plain   io.LimitedReader // the current tar; the limit is for all of them together
 	in      *tar.Reader      // nil: between two tars
@@ -32,8 +34,8 @@ type joined struct {
 	err     error // what follows head
 }
 
-func join(tars ...io.Reader) io.Reader {
-	return &joined{rest: tars, plain: io.LimitedReader{N: task.MaxSentBytes}}
+func join(ctx context.Context, tars ...io.Reader) io.Reader {
+	return &joined{ctx: ctx, rest: tars, plain: io.LimitedReader{N: task.MaxSentBytes}}
 }
 
 // Read fills p if it can, because each piece becomes a message to an agent.
@@ -69,6 +71,8 @@ func (j *joined) Read(p []byte) (n int, err error) {
 // check ends the tar if a step has failed.
 func (j *joined) check(err error) {
 	switch {
+	case j.ctx.Err() != nil:
+		j.err = j.ctx.Err()
 	case errors.As(err, new(unreadable)):
 		j.err = err
 	case j.plain.N == 0:
@@ -86,9 +90,25 @@ func (j *joined) nextTar() error {
 	case err == io.EOF:
 		return nil
 	case string(start) == gzipStart:
-		j.plain.R, err = gzip.NewReader(from)
+		var unpacked io.Reader
+		unpacked, err = gzip.NewReader(from)
+		j.plain.R = stoppable{j.ctx, unpacked}
 	}
 	return err
+}
+
+// stoppable is a reader that fails once ctx has ended. A few compressed bytes can stand for gigabytes of headers,
+// which are skipped within a single step.
+type stoppable struct {
+	ctx  context.Context
+	from io.Reader
+}
+
+func (s stoppable) Read(p []byte) (int, error) {
+	if err := s.ctx.Err(); err != nil {
+		return 0, err
+	}
+	return s.from.Read(p)
 }
 
 func (j *joined) nextEntry() error {

@@ -4,6 +4,7 @@ import (
 	"archive/tar"
 	"bytes"
 	"compress/gzip"
+	"context"
 	"errors"
 	"fmt"
 	"io"
@@ -63,7 +64,7 @@ func TestJoinedTarsHaveAllEntriesInOrder(t *testing.T) {
 			forms := [][]byte{plain, packed, plain[:len(plain)-2*tarBlock], slices.Concat(plain, make([]byte, 9000))}
 			tars = append(tars, iotest.HalfReader(bytes.NewReader(forms[rng.IntN(len(forms))])))
 		}
-		if got := entriesOf(t, iotest.HalfReader(join(tars...))); !slices.Equal(got, want) {
+		if got := entriesOf(t, iotest.HalfReader(join(t.Context(), tars...))); !slices.Equal(got, want) {
 			t.Errorf("seed %d: got %q, want %q", seed, got, want)
 		}
 	}
@@ -74,11 +75,32 @@ func TestAFailureOfTheStoreIsNotBlamedOnTheTar(t *testing.T) {
 	for _, whole := range [][]byte{plain, packed} {
 		for n := range len(whole) {
 			broken := io.MultiReader(bytes.NewReader(whole[:n]), iotest.ErrReader(unreadable{io.ErrUnexpectedEOF}))
-			if _, err := io.Copy(io.Discard, join(broken)); err == nil || lasting(err) != "" {
+			if _, err := io.Copy(io.Discard, join(t.Context(), broken)); err == nil || lasting(err) != "" {
 				t.Fatalf("after %d of %d bytes: got %v, want the error of the store", n, len(whole), err)
 			}
 		}
 	}
+}
+
+func TestJoiningStopsInTheMiddleOfSkippedBytes(t *testing.T) {
+	var packed bytes.Buffer
+	zip, _ := gzip.NewWriterLevel(&packed, gzip.HuffmanOnly)
+	zip.Write(make([]byte, 1<<20))
+	zip.Close()
+	ctx, cancel := context.WithCancel(t.Context())
+	defer cancel()
+	from := io.MultiReader(io.LimitReader(&packed, int64(packed.Len()/2)), callOnRead(cancel), &packed)
+	if _, err := io.Copy(io.Discard, join(ctx, from)); !errors.Is(err, context.Canceled) || packed.Len() == 0 {
+		t.Errorf("got %v with %d bytes unread, want it to stop early", err, packed.Len())
+	}
+}
+
+// callOnRead is an empty reader that calls a function.
+type callOnRead func()
+
+func (f callOnRead) Read([]byte) (int, error) {
+	f()
+	return 0, io.EOF
 }
 
 func FuzzJoinedTarsAreValidOrRefused(f *testing.F) {
@@ -88,7 +110,7 @@ func FuzzJoinedTarsAreValidOrRefused(f *testing.F) {
 	f.Add(plain[:700], []byte(gzipStart))
 	f.Fuzz(func(t *testing.T, a, b []byte) {
 		const most = 1 << 20
-		switch got, err := io.ReadAll(io.LimitReader(join(bytes.NewReader(a), bytes.NewReader(b)), most)); {
+		switch got, err := io.ReadAll(io.LimitReader(join(t.Context(), bytes.NewReader(a), bytes.NewReader(b)), most)); {
 		case err != nil && lasting(err) == "":
 			t.Errorf("got %v, want a refusal", err)
 		case err == nil && len(got) < most && len(entriesOf(t, bytes.NewReader(got))) == 0:
