@@ -100,9 +100,27 @@ func (s *session) sync(sn *state.Snapshot, stopped map[task.AttemptID]time.Durat
 			}
 		}
 	}
-	maps.DeleteFunc(s.sent, func(attempt task.AttemptID, _ bool) bool { return !present[attempt] })
+	for attempt := range s.sent {
+		if present[attempt] {
+			continue
+		}
+		delete(s.sent, attempt)
+		if err := s.stopWaiting(sn.Task(attempt.Task), attempt); err != nil {
+			return nil, err
+		}
+	}
 	maps.DeleteFunc(stopped, func(attempt task.AttemptID, _ time.Duration) bool { return !present[attempt] })
 	return failed, nil
+}
+
+// stopWaiting stops an attempt that the leader may have ended because its files can't be sent. The agent would
+// otherwise wait another minute for them, while its place is given to one item after the other. t may be nil.
+func (s *session) stopWaiting(t *task.Task, attempt task.AttemptID) error {
+	if t == nil || !t.Spec.AwaitFiles || t.Result == nil || t.Result.Outcome != task.StartFailed {
+		return nil
+	}
+	return s.stream.Send(s.message(&ecsv1.ControlMessage{Kind: &ecsv1.ControlMessage_Stop{Stop: &ecsv1.StopAttempt{
+		Token: wire.FromAttemptID(attempt), Outcome: string(task.StartFailed), Reason: t.Result.Reason}}}))
 }
 
 // fail ends an attempt that was never sent to the agent.
