@@ -40,7 +40,7 @@ type Service struct {
 	logger   *slog.Logger
 	uploads  *shares.Pool
 	turns    atomic.Pointer[turns]          // nil unless Feed runs
-	skipped  *lru.Cache[pieceKey, []uint32] // see originalIndex
+	skipped  *lru.Cache[pieceKey, []uint32] // see OriginalIndex
 	keeping  Keeping
 }
 

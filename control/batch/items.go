@@ -7,7 +7,6 @@ import (
 	"fmt"
 	"io"
 	"sort"
-	"sync"
 
 	"google.golang.org/protobuf/proto"
 
@@ -78,21 +77,6 @@ func (r *Items) openPieceOf(index int) error {
 		return io.ErrUnexpectedEOF
 	}
 	return nil
-}
-
-// Originals returns a function that finds Item.Original for an index. It may be called concurrently.
-func (s *Service) Originals(b *state.Batch) func(index int) (int, error) {
-	if b.RetryOf == "" {
-		return func(index int) (int, error) { return index, nil }
-	}
-	var mu sync.Mutex
-	items := s.Items(b)
-	return func(index int) (int, error) {
-		mu.Lock()
-		defer mu.Unlock()
-		item, err := items.Get(index)
-		return item.Original, err
-	}
 }
 
 // OpenFiles returns the tars that the state has for a running batch. The first is that of the submitted batch,

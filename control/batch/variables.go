@@ -22,7 +22,7 @@ type pieceKey struct {
 // would take memory.
 func (s *Service) Variables(sn *state.Snapshot, b *state.Batch, item task.ID) ([]string, error) {
 	index, _ := b.IndexOf(item)
-	index, err := s.originalIndex(b, index)
+	index, err := s.OriginalIndex(b, index)
 	if err != nil {
 		return nil, err
 	}
@@ -44,8 +44,8 @@ func originalItems(sn *state.Snapshot, b *state.Batch) int {
 	return cmp.Or(b.OriginalItems, b.Items)
 }
 
-// originalIndex returns Item.Original, without opening a piece for each item.
-func (s *Service) originalIndex(b *state.Batch, index int) (int, error) {
+// OriginalIndex returns Item.Original, without opening a piece for each item.
+func (s *Service) OriginalIndex(b *state.Batch, index int) (int, error) {
 	if b.RetryOf == "" {
 		return index, nil
 	}

@@ -29,7 +29,7 @@ type batchFiles struct {
 	keeper   *Keeper
 	batch    *state.Batch
 	tars     [][]byte // from Batches.OpenFiles
-	original func(index int) (int, error)
+	original func(b *state.Batch, index int) (int, error)
 	turns    chan struct{} // a semaphore, held while the store is read or tars are joined
 }
 
@@ -51,7 +51,7 @@ func (f *batchFiles) offer(ctx context.Context, item task.ID, shared io.Reader, 
 	tars := []io.Reader{shared}
 	if holder := f.batch.ItemFilesOf; holder != "" {
 		index, _ := f.batch.IndexOf(item)
-		index, err := f.original(index)
+		index, err := f.original(f.batch, index)
 		if err != nil {
 			return unreadable{err}
 		}

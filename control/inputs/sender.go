@@ -30,7 +30,7 @@ type Agents interface {
 // Batches is the part of batch.Service that a Sender needs.
 type Batches interface {
 	OpenFiles(ctx context.Context, b *state.Batch) ([][]byte, error)
-	Originals(b *state.Batch) func(index int) (int, error)
+	OriginalIndex(b *state.Batch, index int) (int, error)
 	Cancel(ctx context.Context, id task.ID, reason string) error
 }
 
@@ -132,7 +132,7 @@ func (s *Sender) sourceOf(ctx context.Context, b *state.Batch) (*batchFiles, err
 		if tars == nil {
 			return nil, err
 		}
-		return &batchFiles{keeper: s.keeper, batch: b, tars: tars, original: s.batches.Originals(b), turns: make(chan struct{}, readsAtOnce)}, nil
+		return &batchFiles{keeper: s.keeper, batch: b, tars: tars, original: s.batches.OriginalIndex, turns: make(chan struct{}, readsAtOnce)}, nil
 	}
 	return nil, nil
 }

@@ -3,6 +3,7 @@ package intake
 import (
 	"archive/tar"
 	"bytes"
+	"cmp"
 	"fmt"
 	"slices"
 	"time"
@@ -38,7 +39,7 @@ func tarOf(files []task.File, changed time.Time) ([]byte, error) {
 	var packed bytes.Buffer
 	w := tar.NewWriter(&packed)
 	for _, f := range files {
-		err := w.WriteHeader(&tar.Header{Typeflag: tar.TypeReg, Name: "." + f.Path, Mode: int64(f.Mode), Size: int64(len(f.Content)), ModTime: changed.Truncate(time.Second)})
+		err := w.WriteHeader(&tar.Header{Typeflag: tar.TypeReg, Name: "." + f.Path, Mode: int64(cmp.Or(f.Mode, 0o644)), Size: int64(len(f.Content)), ModTime: changed.Truncate(time.Second)})
 		if err == nil {
 			_, err = w.Write(f.Content)
 		}
