@@ -84,6 +84,7 @@ func writeReplay(t *testing.T, name string) string {
 	addStoppedKey(m.w)
 	addStoredCeiling(m.w)
 	addSettings(m.w)
+	addBundles(m.w)
 	var log bytes.Buffer
 	for _, e := range m.w.log {
 		log.Write(binary.AppendUvarint(nil, uint64(len(e))))
@@ -102,6 +103,17 @@ func writeReplay(t *testing.T, name string) string {
 		t.Logf("wrote %s", path)
 	}
 	return name
+}
+
+// addBundles adds a batch whose files and results are in bundles.
+func addBundles(w *world) {
+	c := aBatch(80, 2, owned("bundler"))
+	c.Begin.ItemFilesOf = c.ID
+	w.all(c, state.NoteItemFiles{Batch: c.ID, Bundle: task.Bundle{Name: "files-a", Bytes: 100, Count: 2}},
+		state.StartItems{Batch: c.ID, Items: make([]state.StartedItem, 1)}, state.StopBatch{Batch: c.ID, Outcome: task.Cancelled})
+	if w.must(state.MoveResults{Batch: c.ID, Bundle: task.Bundle{Name: "results-a", Bytes: 100, Count: 2}, Records: 1}).Existed {
+		w.t.Fatal("the result has not moved")
+	}
 }
 
 // addMovedDeadlines moves the deadline of an idle task in each way, and stops it too early.

@@ -64,6 +64,7 @@ func TestEveryFieldOfABatchReachesTheAgentAndTheAnswer(t *testing.T) {
 		item := b.Template.Spec
 		item.Secrets = nil // they stay in the batch
 		compare(t, log.Snapshot().Task(b.ItemID(0)).Spec, item, "an item", "see taskOf in control/state/apply_batch.go")
+		want.Env, want.Retention = append(want.Env, "ECS_ITEM_INDEX=0", "ECS_ITEM_COUNT=1"), task.MaxRetention
 		checkAssignment(t, log, b.ItemID(0), want, head.Secrets)
 		checkAnswer(t, codec.RenderBatch(log.Snapshot().Batch(id)).Spec, sample)
 	}
@@ -104,7 +105,7 @@ func checkAssignment(t *testing.T, log *memLog, id task.ID, want task.Spec, secr
 	}
 	synctest.Test(t, func(t *testing.T) {
 		log.restart(t) // the store's channels have to belong to the bubble
-		server := dispatch.New(dispatch.Config{Log: log, Snapshot: log.Snapshot, OpenSecrets: openSecrets,
+		server := dispatch.New(dispatch.Config{Log: log, Snapshot: log.Snapshot, OpenSecrets: openSecrets, Batches: batch.New(nil, nil, nil, nil, batch.Keeping{}),
 			Peer:   func(context.Context) (pki.Identity, error) { return pki.Identity{Role: pki.RoleAgent, ID: "a1"}, nil },
 			Now:    func() time.Duration { return time.Hour },
 			Logger: slog.New(slog.DiscardHandler), Metrics: telemetry.Discard()})

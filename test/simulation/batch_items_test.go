@@ -95,7 +95,7 @@ func TestEveryItemGetsTheFilesAndItsOwnInput(t *testing.T) {
 			}
 		}
 		check(b.results(), 40)
-		again, err := b.client.RetryBatch(c.T.Context(), b.id, "")
+		again, err := b.client.RetryBatchWith(c.T.Context(), b.id, api.BatchRetry{FailedOnly: true}, "") // the agent has taken some results with it
 		if err != nil {
 			c.T.Fatal(err)
 		}

@@ -99,6 +99,19 @@ func (s *batchChecks) cancel(ctx context.Context) error {
 	return err
 }
 
+func (s *batchChecks) remove(ctx context.Context) error {
+	if err := s.call(ctx, http.StatusOK, nil, http.MethodGet, "?wait=60s"); err != nil {
+		return err
+	}
+	a, err := s.want(ctx, http.StatusNoContent, nil, http.MethodDelete, "/v2/batches/"+s.batch, "")
+	if a.status == http.StatusMethodNotAllowed {
+		return errEarlierRelease
+	} else if err != nil {
+		return err
+	}
+	return s.call(ctx, http.StatusNotFound, nil, http.MethodGet, "")
+}
+
 // sendFiles sends a script to a new batch that runs it.
 func (s *batchChecks) sendFiles(ctx context.Context) error {
 	tarball, err := scriptTar()

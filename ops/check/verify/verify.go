@@ -129,6 +129,7 @@ func checksOf(t Target) []Check {
 		Check{"cancelBatch", "cancel that batch", batches.cancel},
 		Check{"sendBatchFiles", "run a batch with files that were sent", batches.sendFiles},
 		Check{"sendItemFiles", "run a batch with files for each item", batches.sendItemFiles},
+		Check{"removeBatch", "delete a finished batch", batches.remove},
 		Check{"getOverview", "read the overview of the last hour", tasks.overview},
 		Check{"createDashboardLink", "refuse a link to the dashboard with an unknown parameter", tasks.noDashboardLink},
 		Check{"listWebhooks", "list the calls of webhooks that wait", tasks.webhooks},

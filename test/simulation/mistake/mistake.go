@@ -20,7 +20,7 @@ var mistakes = map[string][]edit{
 	// The leader places the next attempt as soon as the lease of the previous one has ended.
 	"margin": {{"internal/task/retry.go", "LeaseMargin = 2 * time.Second", "LeaseMargin = 0 * time.Second"}},
 	// An at-most-once task is retried although its attempt may have started.
-	"once": {{"control/state/ending.go", `t.StopAs != "" || t.Spec.Delivery == task.AtMostOnce {`, `t.StopAs != "" {`}},
+	"once": {{"control/state/ending.go", `t.StopAs != "" || t.Spec.Delivery == task.AtMostOnce ||`, `t.StopAs != "" ||`}},
 	// The log does not check idempotency keys, so two control nodes can both accept a new key.
 	"key": {{"control/state/apply_task.go", `if cmd.Task.Key != "" {`, `if false {`}},
 	// Reports are accepted with the ID of an earlier attempt, and from any node.
