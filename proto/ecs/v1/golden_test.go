@@ -270,6 +270,8 @@ func (f *filler) value(t *testing.T, field protoreflect.FieldDescriptor) protore
 		return protoreflect.ValueOfUint32(uint32(f.n))
 	case protoreflect.Uint64Kind, protoreflect.Fixed64Kind:
 		return protoreflect.ValueOfUint64(1<<63 + uint64(f.n))
+	case protoreflect.DoubleKind:
+		return protoreflect.ValueOfFloat64(float64(f.n) + 0.5)
 	case protoreflect.MessageKind:
 		return protoreflect.ValueOfMessage(f.message(t, field.Message(), nil))
 	}
