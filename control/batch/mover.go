@@ -19,6 +19,9 @@ const (
 	bundleBytes   = 8 << 20
 	// leastBundle is how many results of a running batch are worth a bundle. It limits the bundles that the state lists.
 	leastBundle = 64
+	// recentRecords is how many records stay in the state of a batch that is too large for it anyway. They serve the
+	// clients that follow the batch. More would only slow down garbage collections and snapshots.
+	recentRecords = 4 * bundleEntries
 	// moveEvery is the pause after the mover has found nothing to do.
 	moveEvery = 100 * time.Millisecond
 	// copiedWithin is how long the mover waits for a result that is only on an agent, while the store works. After that
@@ -61,13 +64,13 @@ func (s *Service) Move(ctx context.Context) error {
 // moveOne moves a bundle of the batch with the most records, or of the next one if that is not possible.
 func (m *mover) moveOne(ctx context.Context, sn *state.Snapshot) (moved bool, err error) {
 	c := m.crowding(sn)
-	if c.all <= c.moveAbove || c.storeFails {
+	if c.all <= min(c.moveAbove, recentRecords) || c.storeFails {
 		clear(m.awaited)
 		return false, nil
 	}
 	maps.DeleteFunc(m.awaited, func(id task.ID, _ awaitedCopy) bool { return sn.Batch(id) == nil })
 	for _, b := range slices.SortedStableFunc(sn.Batches(), func(a, b *state.Batch) int { return cmp.Compare(b.Records.Weight(), a.Records.Weight()) }) {
-		if b.Records.Count == 0 || b.Records.Weight() < leastBundle && !b.Finished() && !c.full(b) {
+		if !c.moves(b) {
 			continue
 		}
 		first, records := m.next(sn, b, c.full(b))
@@ -88,6 +91,14 @@ func (m *mover) moveOne(ctx context.Context, sn *state.Snapshot) (moved bool, er
 		}
 	}
 	return false, nil
+}
+
+// moves reports whether results of a batch should move now.
+func (c crowding) moves(b *state.Batch) bool {
+	if c.all <= c.moveAbove {
+		return b.Items > c.moveAbove && b.Records.Count > recentRecords
+	}
+	return b.Records.Count > 0 && (b.Records.Weight() >= leastBundle || b.Finished() || c.full(b))
 }
 
 // next returns the records for a batch's next bundle, and the index in Ends of the first. Items without a record are nil.
