@@ -112,8 +112,9 @@ func (i *input) Taken() (int64, bool, error) {
 // Close ends the stream. Taken then returns an error.
 func (i *input) Close() { i.cancel() }
 
-// filesPiece is how much of a tar one message to an agent carries.
-const filesPiece = 64 << 10
+// filesPiece is how much of a tar one message to an agent carries. For a message above 32 KiB,
+// gRPC takes a buffer of 1 MiB from its pool.
+const filesPiece = 32<<10 - 64
 
 // SendFiles sends a tar to the attempt that waits for it. It does not read the
 // tar before the attempt is ready, and then no faster than the agent stores it. Errors that a caller
