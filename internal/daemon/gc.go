@@ -41,7 +41,7 @@ func respectMemoryLimit() {
 	}
 }
 
-// RelaxCollector lets the heap of a busy process grow to at most floor bytes before garbage is collected, until
+// RelaxCollector lets the heap of a busy process grow to floor bytes before garbage is collected, until
 // ctx ends. With Go's default, a small heap would be collected many times per second. The default still
 // applies while the process is idle, or while its live data exceeds half of floor.
 func RelaxCollector(ctx context.Context, floor uint64) {
@@ -73,8 +73,7 @@ func percent(usual int, allocated, live, floor uint64) int {
 	if usual < 0 || allocated < busyAllocation {
 		return usual
 	}
-	// One collection per second costs little. With more room, a long job would need more memory than a short one.
-	p := int(100*min(floor, live+allocated)/max(live, 1)) - 100
+	p := int(100*floor/max(live, 1)) - 100
 	p -= p % percentStep
 	return max(usual, min(p, maxPercent))
 }

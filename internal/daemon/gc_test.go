@@ -13,7 +13,6 @@ func TestCollectorIsRelaxedWhileBusyAndSmall(t *testing.T) {
 		{"idle", 100, mib, 10 * mib, 100},
 		{"busy and small", 100, 100 * mib, 10 * mib, 800},
 		{"busy, some live", 100, 100 * mib, 20 * mib, 500},
-		{"slightly busy", 100, 40 * mib, 20 * mib, 200},
 		{"busy and large", 100, 100 * mib, 500 * mib, 100},
 		{"turned off", -1, 100 * mib, 10 * mib, -1},
 		{"set higher by the operator", 900, 100 * mib, 10 * mib, 900},
