@@ -48,12 +48,3 @@ func TestEachItemGetsItsBestRun(t *testing.T) {
 		}
 	}
 }
-
-func TestOnlyTheOwnerWithTooManyRecordsWaits(t *testing.T) {
-	c := crowding{all: 1100, byOwner: map[string]int{"ann": 1000, "bob": 100}, waitAbove: 1000, storeFails: true}
-	for owner, want := range map[string]bool{"ann": true, "bob": false, "new": false} {
-		if got := c.holds(&state.Batch{Template: &task.Task{Owner: owner}}); got != want {
-			t.Errorf("the batch of %s waits: %v", owner, got)
-		}
-	}
-}

@@ -75,6 +75,9 @@ func (s *session) sync(sn *state.Snapshot, stopped map[task.AttemptID]time.Durat
 	for t := range sn.On(s.node) {
 		attempt := t.Live().AttemptID(t.ID)
 		present[attempt] = true
+		if t.Spec.AwaitFiles {
+			s.supplied[attempt] = true
+		}
 		if !s.sent[attempt] {
 			if attempt.Epoch != s.epoch {
 				continue // it belongs to an older registration, and its loss is being committed
@@ -100,15 +103,16 @@ func (s *session) sync(sn *state.Snapshot, stopped map[task.AttemptID]time.Durat
 			}
 		}
 	}
-	for attempt := range s.sent {
+	for attempt := range s.supplied {
 		if present[attempt] {
 			continue
 		}
-		delete(s.sent, attempt)
+		delete(s.supplied, attempt)
 		if err := s.stopWaiting(sn.Task(attempt.Task), attempt); err != nil {
 			return nil, err
 		}
 	}
+	maps.DeleteFunc(s.sent, func(attempt task.AttemptID, _ bool) bool { return !present[attempt] })
 	maps.DeleteFunc(stopped, func(attempt task.AttemptID, _ time.Duration) bool { return !present[attempt] })
 	return failed, nil
 }
@@ -116,7 +120,7 @@ func (s *session) sync(sn *state.Snapshot, stopped map[task.AttemptID]time.Durat
 // stopWaiting stops an attempt that the leader may have ended because its files can't be sent. The agent would
 // otherwise wait another minute for them, while its place is given to one item after the other. t may be nil.
 func (s *session) stopWaiting(t *task.Task, attempt task.AttemptID) error {
-	if t == nil || !t.Spec.AwaitFiles || t.Result == nil || t.Result.Outcome != task.StartFailed {
+	if t == nil || t.Result == nil || t.Result.Outcome != task.StartFailed {
 		return nil
 	}
 	return s.stream.Send(s.message(&ecsv1.ControlMessage{Kind: &ecsv1.ControlMessage_Stop{Stop: &ecsv1.StopAttempt{

@@ -36,6 +36,7 @@ type session struct {
 	out         chan *ecsv1.ControlMessage
 	beats       chan heartbeat          // one slot, for the newest
 	sent        map[task.AttemptID]bool // attempts that the agent has; used only by write
+	supplied    map[task.AttemptID]bool // the attempts that wait for files; only sync uses it
 
 	// guarded by leadership.mu
 	images        map[string]bool
@@ -67,7 +68,7 @@ func (t *leadership) serve(stream rpc.Sessions_SessionServer, hello *ecsv1.Hello
 
 	s := &session{leadership: t, stream: stream, node: task.NodeID(hello.GetNode().GetId()), logVersion: version.KnownLog(hello.GetRules()), cancel: cancel,
 		out: make(chan *ecsv1.ControlMessage, 64), beats: make(chan heartbeat, 1),
-		sent: make(map[task.AttemptID]bool), unfit: hello.GetNode().GetUnfit(), done: make(chan struct{}),
+		supplied: make(map[task.AttemptID]bool), sent: make(map[task.AttemptID]bool), unfit: hello.GetNode().GetUnfit(), done: make(chan struct{}),
 		opened: time.Now(), copiesToDrop: make(map[task.AttemptID]bool), dropReady: make(chan struct{}, 1)}
 	welcome, err := s.open(ctx, hello)
 	if err != nil || welcome == nil {

@@ -12,8 +12,8 @@ import (
 )
 
 const (
-	// busyAllocation, in bytes per second, is far more than an idle daemon allocates.
-	busyAllocation = 16 << 20
+	// busyAllocation, in bytes per second, is more than a daemon allocates that is idle or only forwards files.
+	busyAllocation = 32 << 20
 	// maxPercent limits GOGC. The value changes in steps, so that it is not set again for
 	// every small change of the heap.
 	maxPercent  = 800
