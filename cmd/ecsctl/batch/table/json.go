@@ -21,7 +21,7 @@ func readJSON(content string, o Options) (*Table, error) {
 		line += strings.Count(rest[:len(rest)-len(object)], "\n")
 		names, values, length, err := members(object)
 		if err != nil {
-			return nil, fmt.Errorf("line %d is not an object of JSON Lines: %w", line, err)
+			return nil, fmt.Errorf("line %d is not an object of JSON Lines: %w", line, withUsualCause(object, err))
 		}
 		for _, name := range names {
 			if !known[name] {
@@ -75,6 +75,26 @@ func members(text string) (names []string, values []json.RawMessage, length int,
 		return nil, nil, 0, errors.New("its closing brace is missing")
 	}
 	return names, values, int(in.InputOffset()), nil
+}
+
+// These match what programs and people often write although JSON forbids it. They skip strings.
+var (
+	notANumber    = regexp.MustCompile(`^(?:[^"\n]|"(?:[^"\\]|\\.)*")*?[:,\[]\s*(-?Infinity|NaN)\b`)
+	trailingComma = regexp.MustCompile(`^(?:[^"\n]|"(?:[^"\\]|\\.)*")*?,\s*[}\]]`)
+)
+
+// withUsualCause replaces the decoder's error, which names only a character, if the line has a common mistake.
+func withUsualCause(object string, err error) error {
+	if _, ok := errors.AsType[*json.SyntaxError](err); !ok {
+		return err
+	}
+	if found := notANumber.FindStringSubmatch(object); found != nil {
+		return fmt.Errorf("it has the value %s, which JSON does not know: write null for an empty cell, or put it in quotes", found[1])
+	}
+	if trailingComma.MatchString(object) {
+		return errors.New("it has a comma before a closing brace or bracket: remove that comma")
+	}
+	return err
 }
 
 // absent stands for a member that an object lacks. No cell has this text.

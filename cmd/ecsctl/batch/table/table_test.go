@@ -98,6 +98,9 @@ func TestARefusalNamesItsCause(t *testing.T) {
 		`[{"a":1}]`:                        "jq -c",
 		"{\"a\":1}\n{\"b\":1}":             "line 2 lacks",
 		"{\"a\":1}\n\n{\"a\":1":            "line 3 is not an object",
+		`{"a":": NaN","b": -Infinity}`:     "the value -Infinity",
+		`{"a":[1, NaN]}`:                   "the value NaN",
+		`{"a":"\": NaN",}`:                 "a comma before a closing",
 		`{"a":1,"a":2}`:                    "two members",
 		`{"a":"\u0000"}`:                   "NUL",
 	} {
