@@ -37,6 +37,12 @@ func (c *change) makeRoomForBatch(b *Batch) error {
 	used := map[string]int64{owner: total}
 	needed := filesToCopy(c.batches.byID)
 	b.markSources(needed)
+	c.markRetried(b, needed)
+	for other := range c.batches.byID.Values(nil) {
+		if !other.Finished() {
+			c.markRetried(other, needed)
+		}
+	}
 	var finished []*Batch
 	for other := range c.batches.byID.Values(nil) {
 		used[other.Template.Owner] += other.bytes()
@@ -61,6 +67,9 @@ func (c *change) makeRoomForBatch(b *Batch) error {
 	free(func(of string) bool { return total > maxBatchBytes && used[of] > used[owner] })
 	free(func(of string) bool { return total > maxBatchBytes && of == owner })
 	switch {
+	case used[owner] > MaxOwnBatchBytes && c.logVersion >= LogVersionWholeBatches && needed[b.RetryOf]:
+		return &task.Error{Code: task.CodeNoRoom, Message: fmt.Sprintf("this retry, the batches that it repeats and the unfinished batches of %s would take more than %d MiB, which is its limit: "+
+			"wait for those to finish, or read the results, delete the batch and submit its failed items as a new one", access.OwnerText(owner), MaxOwnBatchBytes>>20)}
 	case used[owner] > MaxOwnBatchBytes:
 		return &task.Error{Code: task.CodeNoRoom, Message: fmt.Sprintf("the unfinished batches of %s would take more than %d MiB, which is its limit: wait for one to finish, or cancel one",
 			access.OwnerText(owner), MaxOwnBatchBytes>>20)}
@@ -71,4 +80,22 @@ func (c *change) makeRoomForBatch(b *Batch) error {
 		c.removeBatch(id)
 	}
 	return nil
+}
+
+// markRetried adds the batches that b repeats, directly or through other retries, to a set. They have the results
+// that b completes. If none of their items has succeeded, b replaces them wholly, and they are not added.
+func (c *change) markRetried(b *Batch, needed map[task.ID]bool) {
+	if c.logVersion < LogVersionWholeBatches {
+		return
+	}
+	var between []task.ID
+	// Each batch is older than its retries. The comparison also ends the loop if an ID was used again.
+	for of := c.batches.get(b.RetryOf); of != nil && of.Template.Seq < b.Template.Seq; b, of = of, c.batches.get(of.RetryOf) {
+		if between = append(between, of.ID()); of.Succeeded > 0 {
+			for _, id := range between {
+				needed[id] = true
+			}
+			between = nil
+		}
+	}
 }

@@ -238,6 +238,34 @@ func TestNewBatchesDisplaceOnlyFinishedOnesOfTheLargestOwners(t *testing.T) {
 	want(2, 4, 6, 8, 9, 11)
 }
 
+func TestARetryDoesNotDisplaceTheResultsThatItCompletes(t *testing.T) {
+	w := newWorld(t)
+	w.must(state.Register{Node: task.Node{ID: "n1", Capacity: task.Capacity{MilliCPU: 64_000, Memory: 64 << 30}}})
+	store := func(n int, mib int64, retryOf task.ID) error {
+		c := aBatch(n, 2)
+		c.Begin.PieceBytes, c.Begin.RetryOf = mib<<20, retryOf
+		return w.do(c).Err
+	}
+	cancel := func(n int) { w.must(state.StopBatch{Batch: batchID(n), Outcome: task.Cancelled}) }
+
+	// Nothing is lost with a batch in which no item has succeeded.
+	wantCode(t, store(1, 80, ""), "")
+	cancel(1)
+	wantCode(t, store(2, 80, batchID(1)), "")
+
+	w.must(state.StartItems{Batch: batchID(2), Items: make([]state.StartedItem, 1)})
+	item, epoch := w.sn().Batch(batchID(2)).ItemID(0), w.sn().Node("n1").Epoch
+	w.must(state.Place{Decisions: []state.Decision{{Task: item, Attempt: 1, Node: "n1", Epoch: epoch}}})
+	w.must(state.Finish{AttemptID: task.AttemptID{Task: item, Attempt: 1, Epoch: epoch}, Result: task.Result{Outcome: task.Exited, HasExit: true}})
+	cancel(2)
+	wantCode(t, store(3, 60, batchID(2)), task.CodeNoRoom)
+	wantCode(t, store(3, 30, batchID(2)), "")
+	wantCode(t, store(4, 30, ""), task.CodeNoRoom) // while the retry runs
+	cancel(3)
+	wantCode(t, store(4, 30, batchID(3)), task.CodeNoRoom)
+	wantCode(t, store(4, 30, ""), "")
+}
+
 func aPacedBatch() state.StoreBatch {
 	c := aBatch(1, 5)
 	c.Begin.Rate, c.Begin.Halt, c.Begin.OriginalItems = 0.5, state.Halt{Failures: 2, Percent: 2.5, Now: true}, 9
