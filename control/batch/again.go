@@ -8,6 +8,9 @@ import (
 	"ecs/internal/task"
 )
 
+var errCannotCheck = &task.Error{Code: task.CodeBusy, Message: "the object store fails at the moment, so the retry cannot find out whether " +
+	"results of successful items are gone: try again later, or leave those items out with --failed-only (failed_only in the API)"}
+
 // again returns the indexes of the items that a retry of a finished batch runs, in order. These are the items that
 // did not succeed and, without failedOnly, those whose result is gone. An item that may run at most once is never
 // repeated after it has succeeded.
@@ -40,6 +43,8 @@ func (s *Service) markGone(ctx context.Context, b *state.Batch, gone []bool) err
 		}
 		t, err := records.Get(ctx, b, end)
 		switch {
+		case errors.Is(err, errStoreFails):
+			return errCannotCheck
 		case err != nil:
 			return err
 		case t == nil || t.Result.LostFiles():

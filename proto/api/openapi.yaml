@@ -3104,7 +3104,7 @@ components:
         item_files: {type: boolean, description: Each item has files of its own}
         item_files_stored: {type: integer, description: 'For how many items, from the first on, the object store has these files'}
         results_gone: {type: integer, description: How many results the cluster has deleted although the batch still exists}
-        warning: {type: string, description: 'Says that the cluster cannot keep all results of the batch, and what to do about it. Only the answer to a submission or a retry has it.'}
+        warning: {type: string, description: 'Says that the cluster cannot keep all results of the batch, or that a retry repeats items which succeeded in an earlier one, and what to do about it. Only the answer to a submission or a retry has it.'}
         retry_of: {type: string, description: The batch whose unsuccessful items this one repeats}
         waiting_because: {type: string, description: 'Why the next item waits, while none is running'}
         limited_because: {type: string, description: 'Why items wait while the batch makes progress, such as a full cluster, `parallel` or `rate`. Only `GET /v2/batches/{id}` returns it.'}

@@ -164,6 +164,9 @@ func TestABatchWaitsWhileTheStoreCannotTakeItsRecords(t *testing.T) {
 		if _, err := b.client.BatchResults(c.T.Context(), b.id, api.ResultOptions{}); err == nil || !strings.Contains(err.Error(), "object store") {
 			t.Errorf("reading during an outage: got %v", err)
 		}
+		if _, err := b.client.RetryBatch(c.T.Context(), b.id, ""); err == nil || !strings.Contains(err.Error(), "--failed-only") {
+			t.Errorf("a retry during an outage: got %v", err)
+		}
 	})
 }
 
@@ -222,6 +225,28 @@ func TestWithoutAStoreARetryBringsBackWhatIsGone(t *testing.T) {
 		b.rested()
 		if _, err := b.client.RetryBatch(c.T.Context(), b.id, ""); !errors.Is(err, &api.Problem{Code: api.CodeNothingToRetry}) {
 			t.Errorf("a retry of items that may run at most once: got %v", err)
+		}
+	})
+}
+
+func TestASecondRetryOfOneBatchNamesTheRetryThatHasMendedItems(t *testing.T) {
+	simulation.Bubble(t, fewRecords, func(c *simulation.Cluster) {
+		b := startBatch(c, api.BatchRequest{Task: simulation.Script("sleep")}, []api.BatchItem{{Args: []string{"2s"}}})
+		_, err := b.client.CancelBatch(c.T.Context(), b.id)
+		if b.rested(); err != nil {
+			c.T.Fatal(err)
+		}
+		first, err := b.client.RetryBatch(c.T.Context(), b.id, "first")
+		if err != nil || first.Warning != "" {
+			c.T.Fatalf("got %+v, %v", first, err)
+		}
+		time.Sleep(time.Minute)
+		if second, err := b.client.RetryBatch(c.T.Context(), b.id, ""); err != nil || !strings.Contains(second.Warning, "retry batch "+first.ID) {
+			t.Errorf("the second retry: got %+v, %v", second, err)
+		}
+		time.Sleep(time.Minute)
+		if repeated, err := b.client.RetryBatch(c.T.Context(), b.id, "first"); err != nil || repeated.Warning != "" {
+			t.Errorf("the first request again: got %+v, %v", repeated, err)
 		}
 	})
 }
