@@ -130,7 +130,7 @@ func (s *storer) finish(result *task.Result) {
 	r.times.addOutput()
 	switch {
 	case s.gaveUp.Load():
-		*result = task.Result{Outcome: task.Interrupted, Reason: "the object store did not accept its result in time, and its agent had no room for it"}
+		*result = task.Result{Outcome: task.Interrupted, Reason: task.StoreFailedReason}
 	case whole:
 	case errors.Is(context.Cause(r.life.staying), errLeaving) && r.assigned.Spec.Delivery == task.AtLeastOnce:
 		r.life.abandon(errLeaving)

@@ -35,9 +35,18 @@ func (s *Service) KeepsAll() bool {
 	return s.keeping.Store.Enabled() && s.log.Snapshot().LogVersion() >= state.LogVersionWholeBatches
 }
 
-// Warning says that the cluster cannot keep all results of a new batch. It is empty if it can, as far as
-// that is known before the items have run.
+// Warning returns what the owner of a new batch should know about it, or "".
 func (s *Service) Warning(b *state.Batch) string {
+	repeats, loses := repeatsMended(s.log.Snapshot(), b), s.cannotKeep(b)
+	if repeats != "" && loses != "" {
+		return repeats + "; also, " + loses
+	}
+	return repeats + loses
+}
+
+// cannotKeep says that the cluster cannot keep all results of a new batch. It is empty if it can, as far as
+// that is known before the items have run.
+func (s *Service) cannotKeep(b *state.Batch) string {
 	if s.KeepsAll() {
 		return ""
 	}
@@ -69,6 +78,7 @@ func (s *Service) Warning(b *state.Batch) string {
 }
 
 // crowding says how much of the room for records the finished items of batches take. Large records count as several.
+// Those that cannot move do not count, because batches would wait for them for ever.
 type crowding struct {
 	all     int
 	byOwner map[string]int
@@ -86,7 +96,7 @@ func (s *Service) crowding(sn *state.Snapshot) crowding {
 	c := crowding{byOwner: make(map[string]int), moveAbove: most - most/10, storeFails: s.keeping.Problem() != nil}
 	c.waitAbove = c.moveAbove + max(most/10, leastHeadroom)
 	for b := range sn.Batches() {
-		if n := b.Records.Weight(); n > 0 {
+		if n := b.Movable().Weight(); n > 0 {
 			c.all += n
 			c.byOwner[b.Template.Owner] += n
 		}

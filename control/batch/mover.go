@@ -24,9 +24,9 @@ const (
 	recentRecords = 4 * bundleEntries
 	// moveEvery is the pause after the mover has found nothing to do.
 	moveEvery = 100 * time.Millisecond
-	// copiedWithin is how long the mover waits for a result that is only on an agent, while the store works. After that
-	// the record moves as it is if its owner has no room for more. The result is then never copied, and can be read for
-	// as long as the agent has it.
+	// copiedWithin is how long the mover waits for a result that is only on an agent, while the store works. If its
+	// owner then has no room for more, the later records move without this one. It stays in the state, where
+	// objects.Copier finds it when the agent is back.
 	copiedWithin = 10 * time.Minute
 )
 
@@ -69,7 +69,7 @@ func (m *mover) moveOne(ctx context.Context, sn *state.Snapshot) (moved bool, er
 		return false, nil
 	}
 	maps.DeleteFunc(m.awaited, func(id task.ID, _ awaitedCopy) bool { return sn.Batch(id) == nil })
-	for _, b := range slices.SortedStableFunc(sn.Batches(), func(a, b *state.Batch) int { return cmp.Compare(b.Records.Weight(), a.Records.Weight()) }) {
+	for _, b := range slices.SortedStableFunc(sn.Batches(), func(a, b *state.Batch) int { return cmp.Compare(b.Movable().Weight(), a.Movable().Weight()) }) {
 		if !c.moves(b) {
 			continue
 		}
@@ -95,10 +95,11 @@ func (m *mover) moveOne(ctx context.Context, sn *state.Snapshot) (moved bool, er
 
 // moves reports whether results of a batch should move now.
 func (c crowding) moves(b *state.Batch) bool {
+	records := b.Movable()
 	if c.all <= c.moveAbove {
-		return b.Items > c.moveAbove && b.Records.Count > recentRecords
+		return b.Items > c.moveAbove && records.Count > recentRecords
 	}
-	return b.Records.Count > 0 && (b.Records.Weight() >= leastBundle || b.Finished() || c.full(b))
+	return records.Count > 0 && (records.Weight() >= leastBundle || b.Finished() || c.full(b))
 }
 
 // next returns the records for a batch's next bundle, and the index in Ends of the first. Items without a record are nil.
@@ -124,16 +125,20 @@ func (m *mover) next(sn *state.Snapshot, b *state.Batch, full bool) (first int, 
 			return first, nil
 		}
 	}
+	if len(records) == 0 { // a cancelled batch may end with a million items that have no record, and one search is enough
+		m.awaited[b.ID()] = awaitedCopy{first: first}
+	}
 	return first, records
 }
 
-// mayBeCopied reports whether a record should stay in the state, because objects.Copier finds it only there. Any agent
-// that the state knows may return with its spool.
+// mayBeCopied reports whether it is worth waiting for the copy of a result. Any agent that the state knows
+// may return with its spool.
 func mayBeCopied(sn *state.Snapshot, t *task.Task) bool {
 	return state.AwaitsCopy(t) && sn.Node(t.Result.Holder()) != nil
 }
 
-// write stores records as a bundle, and returns the command that deletes them from the state.
+// write stores records as a bundle, and returns the command that deletes them from the state. It leaves out those whose
+// result is still on an agent, because a record in a bundle could not note the copy.
 func (m *mover) write(ctx context.Context, b *state.Batch, first int, records []*task.Task) (state.MoveResults, error) {
 	cmd := state.MoveResults{Batch: b.ID()}
 	w, err := m.keeping.Store.WriteRecords(ctx, b, first)
@@ -142,6 +147,9 @@ func (m *mover) write(ctx context.Context, b *state.Batch, first int, records []
 	}
 	defer w.Discard()
 	for _, t := range records {
+		if t != nil && state.AwaitsCopy(t) {
+			cmd.Staying, t = append(cmd.Staying, t.ID), nil
+		}
 		if err := w.Add(t); err != nil {
 			return cmd, err
 		}

@@ -31,12 +31,15 @@ func (s *Service) Records() *Records {
 // Get returns the record for an index of a batch's Ends. It returns nil if the item never became a task, or
 // if its record was deleted or lost. The error is that of ctx, or a *task.Error if the store fails.
 func (r *Records) Get(ctx context.Context, b *state.Batch, end int) (t *task.Task, err error) {
+	sn := r.service.log.Snapshot()
+	if t := sn.Task(b.ItemID(b.Ends[end].Index())); t != nil {
+		return t, nil
+	}
 	if !r.bundles[b.ID()].Has(end) {
-		sn := r.service.log.Snapshot()
 		now := sn.Batch(b.ID()) // more results may have moved since b
 		moved := now.MovedAt(end)
 		if moved == nil {
-			return sn.Task(b.ItemID(b.Ends[end].Index())), nil
+			return nil, nil
 		}
 		if len(r.bundles) == openBundles {
 			clear(r.bundles)

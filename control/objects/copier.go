@@ -170,7 +170,6 @@ func (c *Copier) copyStreams(ctx context.Context, at *setting, t *task.Task, log
 	if err := at.unchanged(); err != nil {
 		return err
 	}
-	// A record that has moved to the store during the copy is not changed, and still refers to the agent.
 	if out, err := c.state.Propose(ctx, cmd, "record that the object store has a result"); err != nil || out.Existed {
 		return err
 	}

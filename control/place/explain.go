@@ -37,7 +37,7 @@ func backoff(t *task.Task) string {
 		how = fmt.Sprintf("exited with code %d", last.ExitCode)
 	}
 	lost, failed := t.Failures()
-	lost -= t.Moved()
+	lost -= t.Moved() + t.StoreWaits()
 	of := fmt.Sprintf("%d of at most %s of the program", failed, retries(t.Spec.ProgramRetries))
 	if last.Outcome.Infrastructure() {
 		of = fmt.Sprintf("%d of at most %s after losses", lost, retries(t.Spec.InfrastructureRetries))

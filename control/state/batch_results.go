@@ -12,7 +12,7 @@ import (
 )
 
 // MovedResults is a bundle in the object store with the records of finished items. The numbers of its
-// entries are indexes of Batch.Ends. The entry of an item without a record is empty.
+// entries are indexes of Batch.Ends. An entry is empty if its item has no record, or if that has stayed in the state.
 type MovedResults struct {
 	task.Bundle
 	Records   int   // how many entries are not empty
@@ -43,6 +43,8 @@ type MoveResults struct {
 	Batch   task.ID
 	Bundle  task.Bundle
 	Records int
+	// Staying are items in the range of the bundle that it leaves out. Their records remain in the state.
+	Staying []task.ID
 }
 
 func (cmd MoveResults) apply(c *change) Outcome {
@@ -52,7 +54,7 @@ func (cmd MoveResults) apply(c *change) Outcome {
 	}
 	var records []*task.Task
 	for _, e := range b.Ends[cmd.Bundle.First:cmd.Bundle.End()] {
-		if t := c.task(b.ItemID(e.Index())); t != nil {
+		if t := c.task(b.ItemID(e.Index())); t != nil && !slices.Contains(cmd.Staying, t.ID) {
 			records = append(records, t)
 		}
 	}
@@ -87,6 +89,16 @@ func (b *Batch) MovedEnd() int {
 	return b.Moved[len(b.Moved)-1].End()
 }
 
+// Movable returns the totals of the records that may still move to the object store. Those that have stayed behind a
+// bundle cannot. It is an estimate if there are any.
+func (b *Batch) Movable() ItemRecords {
+	all, ahead := b.Records, len(b.Ends)-b.MovedEnd()
+	if all.Count > ahead {
+		return ItemRecords{Count: ahead, Bytes: all.Bytes / int64(all.Count) * int64(ahead)}
+	}
+	return ItemRecords{Count: all.Count, Bytes: all.Bytes}
+}
+
 // MovedAt returns the bundle for an index of Ends, or nil. b may be nil.
 func (b *Batch) MovedAt(end int) *MovedResults {
 	if b == nil {
@@ -115,8 +127,8 @@ func (b *Batch) EndOf(index int) (end int, ok bool) {
 	return 0, false
 }
 
-// MovedItem returns the batch of a task whose record has moved to the object store, and the task's
-// index in its Ends. For all other IDs the batch is nil.
+// MovedItem returns the batch of a task that lies in the range of a bundle, and the task's index in its Ends. For all
+// other IDs the batch is nil. The record may have stayed in the state, so callers look there first.
 func (sn *Snapshot) MovedItem(id task.ID) (b *Batch, end int) {
 	if b = sn.Batch(id[:min(len(id), BatchIDLength)]); !b.hasStarted(id) || len(b.Moved) == 0 {
 		return nil, 0

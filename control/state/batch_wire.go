@@ -30,7 +30,8 @@ func batchToWire(c Command, m *ecsv1.Command) {
 	case StopBatch:
 		m.Kind = &ecsv1.Command_StopBatch{StopBatch: &ecsv1.StopBatch{Batch: string(c.Batch), Outcome: string(c.Outcome), Reason: c.Reason}}
 	case MoveResults:
-		m.Kind = &ecsv1.Command_MoveResults{MoveResults: &ecsv1.MoveResults{Batch: string(c.Batch), Bundle: fromBundle(c.Bundle), Records: uint32(c.Records)}}
+		m.Kind = &ecsv1.Command_MoveResults{MoveResults: &ecsv1.MoveResults{Batch: string(c.Batch), Bundle: fromBundle(c.Bundle), Records: uint32(c.Records),
+			Staying: toStrings(c.Staying)}}
 	case ForgetBatches:
 		m.Kind = &ecsv1.Command_ForgetBatches{ForgetBatches: &ecsv1.ForgetBatches{Batches: toStrings(c.Batches)}}
 	}
@@ -56,7 +57,8 @@ func batchFromWire(m *ecsv1.Command) Command {
 	case *ecsv1.Command_StopBatch:
 		return StopBatch{Batch: task.ID(k.StopBatch.GetBatch()), Outcome: task.Outcome(k.StopBatch.GetOutcome()), Reason: k.StopBatch.GetReason()}
 	case *ecsv1.Command_MoveResults:
-		return MoveResults{Batch: task.ID(k.MoveResults.GetBatch()), Bundle: toBundle(k.MoveResults.GetBundle()), Records: int(k.MoveResults.GetRecords())}
+		return MoveResults{Batch: task.ID(k.MoveResults.GetBatch()), Bundle: toBundle(k.MoveResults.GetBundle()), Records: int(k.MoveResults.GetRecords()),
+			Staying: toIDs(k.MoveResults.GetStaying())}
 	case *ecsv1.Command_ForgetBatches:
 		return ForgetBatches{Batches: toIDs(k.ForgetBatches.GetBatches())}
 	}

@@ -37,7 +37,8 @@ func (c *change) loseAttempt(t *task.Task, reason string) *task.Task {
 // An at-most-once task is never retried: its attempt may have started even if no start
 // was reported. After the first lost attempt the task is queued at once, because its old
 // node is avoided. After further lost attempts, and after a failed program, it backs off.
-// Attempts that ended because their agent left the cluster don't count against the limits.
+// Attempts that ended because their agent left the cluster, or because the object store failed,
+// don't count against the limits.
 func (c *change) retry(t *task.Task, r *task.Result) bool {
 	if t.StopAs != "" || t.Spec.Delivery == task.AtMostOnce || c.inHaltedBatch(t) {
 		return false
@@ -45,6 +46,9 @@ func (c *change) retry(t *task.Task, r *task.Result) bool {
 	lost, failed := t.Failures()
 	if c.logVersion >= logVersionFreeMoves {
 		lost -= t.Moved()
+	}
+	if c.logVersion >= LogVersionWholeBatches {
+		lost -= t.StoreWaits()
 	}
 	switch {
 	case r.Outcome.Infrastructure():

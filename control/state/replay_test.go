@@ -105,8 +105,14 @@ func writeReplay(t *testing.T, name string) string {
 	return name
 }
 
-// addBundles adds a batch whose files and results are in bundles.
+// addBundles adds a batch whose record stays behind its bundle, and one whose files and results are in bundles.
 func addBundles(w *world) {
+	stays := aBatch(81, 1, owned("bundler"))
+	w.all(stays, state.StartItems{Batch: stays.ID, Items: make([]state.StartedItem, 1)}, state.StopBatch{Batch: stays.ID, Outcome: task.Cancelled})
+	item := w.sn().Batch(stays.ID).ItemID(0)
+	if w.must(state.MoveResults{Batch: stays.ID, Bundle: task.Bundle{Name: "results-b", Bytes: 8, Count: 1}, Staying: []task.ID{item}}).Existed || w.task(item) == nil {
+		w.t.Fatal("the record has not stayed behind its bundle")
+	}
 	c := aBatch(80, 2, owned("bundler"))
 	c.Begin.ItemFilesOf = c.ID
 	w.all(c, state.NoteItemFiles{Batch: c.ID, Bundle: task.Bundle{Name: "files-a", Bytes: 100, Count: 2}},

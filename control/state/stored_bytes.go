@@ -81,7 +81,8 @@ func withStoredReached(c *access.Ceilings, stored tree.Sorted[Stored], owner str
 
 // StoredTooMuch explains why the tasks of an owner at its ceiling on stored bytes do not start.
 func StoredTooMuch(owner string, stored, ceiling int64) string {
-	return keepsTooMuch(owner, stored, ceiling) + "; `ecsctl batch rm` deletes a whole batch"
+	return keepsTooMuch(owner, stored, ceiling) + "; the retention of a batch's results begins only when the batch ends, " +
+		"so read them and then use `ecsctl batch cancel` and `ecsctl batch rm`"
 }
 
 // keepsTooMuch is also stored as the reason of a batch's end, so another text needs another log version.

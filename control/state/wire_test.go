@@ -62,7 +62,7 @@ func everyCommand() []state.Command {
 		state.NoteLocalSettings{Node: "c1", Members: []string{"c1"}, Settings: state.LocalSettings{Name: "m1", Values: map[string]string{"a": "2"}, Problem: "p", RPCAddr: "m1:7448"}},
 		state.RevokeKey{ID: "k2", By: "k1", Stop: true},
 		state.Forget{Tasks: []task.ID{"t1"}, Early: true},
-		state.MoveResults{Batch: batchID(1), Bundle: task.Bundle{Name: "results-a", Bytes: 900, First: 2, Count: 4}, Records: 3},
+		state.MoveResults{Batch: batchID(1), Bundle: task.Bundle{Name: "results-a", Bytes: 900, First: 2, Count: 4}, Records: 3, Staying: []task.ID{"t1"}},
 		state.ConfirmGossipKey{Node: "n1", Version: 7},
 		state.UseLogVersion{LogVersion: version.Log, Version: "v3"},
 		state.AdvanceGossipKey{Version: 7, Step: state.RotationUse, Skipped: []string{"n1", "n2"}},

@@ -116,6 +116,22 @@ func (t *Task) Moved() int {
 	return n
 }
 
+// StoreFailedReason is the reason of an item's attempt that has waited in vain for the object store. It is part of stored
+// records, so it must never change.
+const StoreFailedReason = "the object store did not accept its result in time, and its agent had no room for it"
+
+// StoreWaits returns how many attempts have ended with StoreFailedReason. These cost no retries, so that an outage
+// of any length only delays a batch.
+func (t *Task) StoreWaits() int {
+	n := 0
+	for i := range t.Attempts {
+		if a := &t.Attempts[i]; a.Outcome == Interrupted && a.Reason == StoreFailedReason {
+			n++
+		}
+	}
+	return n
+}
+
 // RetryAt returns when a task that is backing off may be placed again.
 func (t *Task) RetryAt() time.Time {
 	if !t.BackingOff || len(t.Attempts) == 0 {

@@ -2,12 +2,14 @@ package simulation_test
 
 import (
 	"context"
+	"maps"
+	"slices"
 	"strings"
-	"sync"
 	"sync/atomic"
 	"testing"
 	"time"
 
+	"ecs/control/state"
 	"ecs/internal/objectstore/storetest"
 	"ecs/internal/wait"
 	"ecs/proto/api"
@@ -38,34 +40,93 @@ func TestARecordWaitsForItsCopyWhileTheStateHasRoom(t *testing.T) {
 	})
 }
 
-// The record of the first item moves while its output is being copied, so it still refers to the agent.
-func TestALateCopyNeitherStopsABatchNorLosesTheResult(t *testing.T) {
+// largeRecords is a batch whose items print as many bytes as their argument says. Each of its records counts as nine.
+func largeRecords() api.BatchRequest {
+	r := api.BatchRequest{Task: simulation.Script("spew")}
+	r.Task.Env = []string{"LARGE=" + strings.Repeat("x", 100_000)}
+	return r
+}
+
+// The leader has stopped waiting for the output of the first item. The store then accepts it while the bundle is written.
+func TestACopyDuringAMoveIsNotLost(t *testing.T) {
 	withStore(t, fewRecords, func(c stored) {
-		items := itemsWith(1, 130)
-		items[0].Args = []string{"20000"}
-		r := api.BatchRequest{Task: simulation.Script("spew"), Parallel: 1}
-		r.Task.Env = []string{"LARGE=" + strings.Repeat("x", 100_000)} // each record counts as nine
-		var copying atomic.Bool
-		var tried sync.Map
-		late := time.Now().Add(11 * time.Minute)
-		c.store.Fail(func(ctx context.Context, operation, name string) error {
-			output := strings.Contains(name, "/stdout-")
-			if _, again := tried.LoadOrStore(name, true); output && !again && time.Now().After(late) {
-				copying.Store(true)
+		r, items := largeRecords(), itemsWith(1, 130)
+		r.Parallel, items[0].Args = 1, []string{"20000"}
+		var writing atomic.Bool
+		leader := c.Leader()
+		copied := func() bool {
+			return !slices.ContainsFunc(slices.Collect(leader.Snapshot().Batches()), func(b *state.Batch) bool { return b.Records.OnAgents > 0 })
+		}
+		c.store.Fail(func(ctx context.Context, _, name string) (err error) {
+			accepts := func() bool { return true }
+			if strings.Contains(name, "/stdout-") {
+				accepts = writing.Load
+			} else if strings.Contains(name, "/results-") {
+				writing.Store(true)
+				defer writing.Store(false)
+				accepts = copied
 			}
-			if output || strings.Contains(name, "/results-") && !copying.Load() {
-				return storetest.Down(ctx, operation, name)
+			for err == nil && !accepts() {
+				err = wait.Sleep(ctx, 100*time.Millisecond)
 			}
-			return nil
+			return err
 		})
 		b := startBatch(c.Cluster, r, items)
-		c.Until(time.Hour, "the record has moved", func() bool { return len(b.inState().Moved) > 0 })
+		c.Until(time.Hour, "records have moved", func() bool { return len(b.inState().Moved) > 0 })
 		c.store.Fail(nil)
 		b.rested()
+		c.wantStdout(c.get(b.id+"-000000"), 20_000)
+	})
+}
+
+// One agent has so many results that their records alone would keep the batch from going on.
+func TestAnAbsentAgentNeitherStopsABatchNorKeepsItsResultsFromTheStore(t *testing.T) {
+	o := fewRecords
+	o.Agents = 2
+	withStore(t, o, func(c stored) {
+		away, other := c.Agents[0], c.Agents[1]
+		other.Crash()
 		time.Sleep(time.Minute)
-		first := c.get(b.id + "-000000")
-		if c.wantStdout(first, 20_000); isStored(first) {
-			t.Error("the record has not moved before the end of the copy")
+		c.store.Fail(storetest.Down)
+		r := largeRecords()
+		r.Task.Env = append(r.Task.Env, "LARGER="+strings.Repeat("x", 120_000))
+		b := startBatch(c.Cluster, r, itemsWith(20_000, 200))
+		time.Sleep(time.Minute)
+		away.Crash()
+		other.Restart()
+		time.Sleep(time.Minute)
+		c.store.Fail(nil)
+		if b.rested(); b.inState().Records.OnAgents == 0 {
+			c.T.Fatalf("no result waits on the absent agent: %+v", b.inState().Records)
+		}
+		away.Restart()
+		time.Sleep(10 * time.Minute)
+		for _, agent := range c.Agents {
+			agent.Crash()
+		}
+		for _, r := range b.results() {
+			if r.Forgotten || r.OutputIncomplete || r.Stdout.Bytes != int64(20_000+r.Index) {
+				c.T.Fatalf("the output of item %d is lost", r.Index)
+			}
+		}
+	})
+}
+
+func TestALongOutageFailsNoItem(t *testing.T) {
+	o := fewRecords
+	o.SpoolSize = 4 << 20
+	withStore(t, o, func(c stored) {
+		c.store.Fail(storetest.Down)
+		r := filling(1)
+		r.Task.Timeouts.Queue, r.Task.Retry = 0, api.Retry{Infrastructure: new(0)}
+		b := startBatch(c.Cluster, r, itemsWith(200_000, 16))
+		time.Sleep(25 * time.Minute)
+		c.store.Fail(nil)
+		if got := b.rested().Counts; got.Succeeded != got.Items {
+			t.Errorf("got %+v", got)
+		}
+		if !slices.ContainsFunc(slices.Collect(maps.Values(b.results())), func(r *api.BatchResult) bool { return len(c.get(r.Task).Attempts) > 2 }) {
+			t.Error("no item has waited in vain twice")
 		}
 	})
 }

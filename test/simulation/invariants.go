@@ -123,7 +123,7 @@ func (c *Cluster) Violations() []string {
 			continue
 		}
 		lost, failed := t.Failures()
-		moved := t.Moved()
+		moved := t.Moved() + t.StoreWaits()
 		if lost -= moved; len(t.Attempts) > 1+moved+t.Spec.InfrastructureRetries+t.Spec.ProgramRetries || lost > 1+t.Spec.InfrastructureRetries || failed > 1+t.Spec.ProgramRetries {
 			w.problem("S7: task %s had %d attempts, %d lost and %d ended otherwise; allowed were %d and %d again", id,
 				len(t.Attempts), lost, failed, t.Spec.InfrastructureRetries, t.Spec.ProgramRetries)

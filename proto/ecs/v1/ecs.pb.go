@@ -4159,6 +4159,7 @@ type MoveResults struct {
 	Batch         string                 `protobuf:"bytes,1,opt,name=batch,proto3" json:"batch,omitempty"`
 	Bundle        *Bundle                `protobuf:"bytes,2,opt,name=bundle,proto3" json:"bundle,omitempty"`
 	Records       uint32                 `protobuf:"varint,3,opt,name=records,proto3" json:"records,omitempty"`
+	Staying       []string               `protobuf:"bytes,4,rep,name=staying,proto3" json:"staying,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -4212,6 +4213,13 @@ func (x *MoveResults) GetRecords() uint32 {
 		return x.Records
 	}
 	return 0
+}
+
+func (x *MoveResults) GetStaying() []string {
+	if x != nil {
+		return x.Staying
+	}
+	return nil
 }
 
 type NoteItemFiles struct {
@@ -13079,11 +13087,12 @@ const file_ecs_v1_ecs_proto_rawDesc = "" +
 	"\n" +
 	"kept_bytes\x18\x03 \x01(\x03R\tkeptBytes\x12\x1f\n" +
 	"\vhas_objects\x18\x04 \x01(\bR\n" +
-	"hasObjects\"e\n" +
+	"hasObjects\"\x7f\n" +
 	"\vMoveResults\x12\x14\n" +
 	"\x05batch\x18\x01 \x01(\tR\x05batch\x12&\n" +
 	"\x06bundle\x18\x02 \x01(\v2\x0e.ecs.v1.BundleR\x06bundle\x12\x18\n" +
-	"\arecords\x18\x03 \x01(\rR\arecords\"M\n" +
+	"\arecords\x18\x03 \x01(\rR\arecords\x12\x18\n" +
+	"\astaying\x18\x04 \x03(\tR\astaying\"M\n" +
 	"\rNoteItemFiles\x12\x14\n" +
 	"\x05batch\x18\x01 \x01(\tR\x05batch\x12&\n" +
 	"\x06bundle\x18\x02 \x01(\v2\x0e.ecs.v1.BundleR\x06bundle\":\n" +
