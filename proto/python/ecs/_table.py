@@ -4,8 +4,6 @@ from __future__ import annotations
 
 import collections
 import contextlib
-import csv
-import dataclasses
 import itertools
 import json
 import os
@@ -15,12 +13,15 @@ from collections.abc import Iterator
 from pathlib import Path
 
 from ._options import LocalPath
+from ._scan import Record, records
 
 _SEARCHED_ROWS = 100
 _MOST_DETAILS = 10
 _SEPARATOR_LINE = re.compile(r'(?i)"?sep=([^"\n])"?[,;\t ]*\n')  # tells Excel the separator
 _BEGINS_AS_JSON = re.compile(r"""\s*((//|#).*\n\s*)*((\[\s*)?\{\s*["'}]|\[\s*["\[])""")
 _COLUMN_NAME = re.compile(r"\s*(([^\W\d]|#)[\w\s()%-]*)?")
+_SHORT_TEXT = re.compile(r"\S+|[^\s\d]+( [^\s\d]+){1,3}")  # such as file.name or "Full name:"
+_NUMBER = re.compile(r"\s*-?\d[\d.,]*\s*")
 _VALUE = re.compile(r"^(?!(19|20)\d\d$)[\d\s.,:/+-]*\d\s*$|://")  # years often name columns
 _TOTALS = re.compile(r"(?i)\s*((grand )?totals?|sum|summe|gesamt):?\s*")
 _UNITS = re.compile(r"\s*(\(\D+\)|\[[^\d\"]+\]|:?---+:?|[$€£%])?\s*")
@@ -68,59 +69,31 @@ def _decode(data: bytes, encoding: str | None) -> str:
     return re.sub("(?m)^\ufeff+", "", re.sub("\r\n?", "\n", text))
 
 
-@dataclasses.dataclass(frozen=True)
-class _Record:
-    line: int
-    cells: list[str]
-    separator: str
-
-    @property
-    def filled(self) -> int:
-        return sum(1 for cell in self.cells if cell.strip())
-
-    @property
-    def is_like_a_header(self) -> bool:
-        return all(_COLUMN_NAME.fullmatch(cell) for cell in self.cells)
-
-    @property
-    def has_values(self) -> bool:
-        return any(_VALUE.search(cell) for cell in self.cells)
+def _is_like_a_header(row: Record) -> bool:
+    return all(_COLUMN_NAME.fullmatch(cell) for cell in row.cells)
 
 
-def _records(lines: list[str], first: int, separator: str, aligned: bool = False) -> Iterator[_Record]:
-    """Yield the rows that are not empty, from the line `first` on."""
-    rest = itertools.islice(lines, first - 1, None)
-    reader, line = csv.reader(rest, delimiter=separator, strict=True, skipinitialspace=aligned), first
-    try:
-        for cells in reader:
-            if any(cell.strip() for cell in cells):
-                yield _Record(line, [cell.rstrip(" ") for cell in cells] if aligned else cells, separator)
-            line = first + reader.line_num
-    except csv.Error as error:
-        if "field limit" in str(error):
-            raise ValueError(f"line {line} has an open quote, or a cell beyond csv.field_size_limit()") from None
-        raise ValueError(
-            f"line {line} has a cell that begins with a quote but does not end with one: "
-            "put the whole cell in quotes, and double each quote inside it"
-        ) from None
+def _has_values(row: Record) -> bool:
+    return any(_VALUE.search(cell) for cell in row.cells)
 
 
-def _find_header(lines: list[str], separator: str | None, header_line: int | None) -> _Record:
+def _find_header(lines: list[str], separator: str | None, header_line: int | None) -> Record:
     """Return the header in the reading that has the most rows of its width."""
     readings = []
     for each in separator or ",;\t|":
-        rows: list[_Record] = []
+        rows: list[Record] = []
         with contextlib.suppress(ValueError):  # the separator is wrong, or the error comes again later
-            rows.extend(itertools.islice(_records(lines, header_line or 1, each, each != " "), _SEARCHED_ROWS))
+            rows.extend(itertools.islice(records(lines, header_line or 1, each, each != " "), _SEARCHED_ROWS))
         if rows and len((body := rows if header_line else _without_title(rows))[0].cells) > 1:
             width = len(body[0].cells)
-            readings.append((sum(_fit(row, width) for row in body), body))
-    readings.sort(key=lambda reading: -reading[0])
+            # With a wrong separator, the quotes around cells seem to be a part of their text.
+            readings.append(((sum(_fit(row, width) for row in body), -sum(row.strays for row in body)), body))
+    readings.sort(key=lambda reading: reading[0], reverse=True)
     if len(readings) > 1 and readings[0][0] == readings[1][0]:
         first, second = (body[0].separator for _, body in readings[:2])
         raise ValueError(f"both {first!r} and {second!r} may separate the columns: choose one with separator")
     # A table with one column has no separator, so it gets a character that stands in no text.
-    single = itertools.islice(_records(lines, header_line or 1, separator or "\uffff"), _MOST_DETAILS)
+    single = itertools.islice(records(lines, header_line or 1, separator or "\uffff"), _MOST_DETAILS)
     body = readings[0][1] if readings else list(single)
     if not body or header_line not in (None, body[0].line):
         raise ValueError(f"line {header_line or 1} is empty: name the line with the columns' names with header_line")
@@ -130,44 +103,45 @@ def _find_header(lines: list[str], separator: str | None, header_line: int | Non
     return body[0]
 
 
-def _fit(row: _Record, width: int) -> int:
+def _fit(row: Record, width: int) -> int:
     """A row that only has further empty cells fits too, but not as well."""
     return 2 if len(row.cells) == width else int(row.filled <= width < len(row.cells))
 
 
-def _check_title(lines: list[str], body: list[_Record]) -> None:
+def _check_title(lines: list[str], body: list[Record]) -> None:
     """What seems a title may be the header: of one column with commas in its cells, or of columns without names."""
     header = body[0]
-    first = next(_records(lines, 1, header.separator, header.separator != " "))
-    if first.line == header.line or not first.is_like_a_header:
+    first = next(records(lines, 1, header.separator, header.separator != " "))
+    may_be_a_name = len(first.cells) == 1 and _SHORT_TEXT.fullmatch(first.cells[0].strip())
+    if first.line == header.line or not (may_be_a_name or _is_like_a_header(first)):
         return
     is_set_off = _follows_a_gap(lines, header) or len(first.cells) == len(header.cells)
     columns = zip(*([bool(re.search(r"\d", cell)) for cell in row.cells] for row in body))
     names_numbers = any(not digits[0] and 2 * sum(digits) >= len(digits) for digits in columns)
-    if header.has_values or not is_set_off and not names_numbers:
+    if _has_values(header) or not is_set_off and not names_numbers:
         raise _two_headers(first, header)
 
 
-def _follows_a_gap(lines: list[str], row: _Record) -> bool:
+def _follows_a_gap(lines: list[str], row: Record) -> bool:
     return not lines[row.line - 2].strip(" \n" + row.separator)
 
 
-def _two_headers(first: _Record, second: _Record) -> ValueError:
+def _two_headers(first: Record, second: Record) -> ValueError:
     return ValueError(f"line {first.line} or line {second.line} may be the header: choose with header_line")
 
 
-def _check_unambiguous(lines: list[str], body: list[_Record]) -> None:
+def _check_unambiguous(lines: list[str], body: list[Record]) -> None:
     """Details above a table can be as wide as it is. An empty row then comes before names that values follow."""
     for row, below in zip(body[1:_MOST_DETAILS], body[2:]):
         if _follows_a_gap(lines, row):
             # Above a single column, a title has the same shape as the header.
             below_one_cell = row is body[1] and len(body[0].cells) == 1 and not _follows_a_gap(lines, below)
-            if row.is_like_a_header and row.filled >= below.filled and (below_one_cell or not below.is_like_a_header):
+            if _is_like_a_header(row) and row.filled >= below.filled and (below_one_cell or not _is_like_a_header(below)):
                 raise _two_headers(body[0], row)
             return
 
 
-def _without_title(rows: list[_Record]) -> list[_Record]:
+def _without_title(rows: list[Record]) -> list[Record]:
     """A title is narrower than the table. Unless a row of names follows it, it is the header of faulty rows."""
     widths = collections.Counter(len(row.cells) for row in rows)
     wide = [width for width in widths if width > 1 and widths[width] > 1]
@@ -176,27 +150,25 @@ def _without_title(rows: list[_Record]) -> list[_Record]:
     for at, row in enumerate(rows):
         if len(row.cells) >= filled and 2 * row.filled > filled:
             is_set_off = at > 0 and (row.line > rows[at - 1].line + 1 or len(rows[at - 1].cells) == len(row.cells))
-            has_names = not row.has_values and at <= widths[width]
+            has_names = not _has_values(row) and at <= widths[width]
             is_table = 2 * widths[width] > len(rows) - at and (is_set_off or has_names)
             # pandas leaves the first column without a name, while a title begins there.
             return rows[at:] if is_table and (rows[0].cells[0] or len(rows[0].cells) > 2) else rows
     return rows
 
 
-def _rows(lines: list[str], header: _Record, file: str) -> list[dict[str, str]]:
-    names = [cell.strip() for cell in header.cells]
-    for name, count in collections.Counter(filter(None, names)).items():
-        if count > 1:
-            raise ValueError(f"{count} columns in line {header.line} have the name {name!r}: rename them")
+def _rows(lines: list[str], header: Record, file: str) -> list[dict[str, str]]:
     notes: dict[str, int] = {}  # the first line to which each applies
+    spelt = [cell.strip() for cell in header.cells]
+    names = _numbered(spelt, header.line, notes)
     if "".join(lines[:header.line - 1]).strip():
         notes["is the header, and the lines above it are left out"] = header.line
     aligned = lines[header.line - 1].count(header.separator + " ") >= max(1, header.filled - 1)
     rows: list[dict[str, str]] = []
-    exact, long, record = 0, 0, header
-    for record in itertools.islice(_records(lines, header.line, header.separator, aligned), 1, None):
+    exact, long, above, record = 0, 0, header, header
+    for record in itertools.islice(records(lines, header.line, header.separator, aligned), 1, None):
         cells = record.cells
-        if len(names) > 1 and [cell.strip() for cell in cells] == names:
+        if len(names) > 1 and [cell.strip() for cell in cells] == spelt:
             notes.setdefault("repeats the header, and such rows are left out", record.line)
             continue
         # Some programs end every row with a separator. If only some rows have one more, their cells may have moved.
@@ -210,12 +182,46 @@ def _rows(lines: list[str], header: _Record, file: str) -> list[dict[str, str]]:
             notes.setdefault("has fewer cells than the header, so its row lacks some columns", record.line)
         if not rows and all(_UNITS.fullmatch(cell) for cell in cells):
             notes["looks like units or a rule below the header, but is a row like all others"] = record.line
+        if len(rows) == 1 and _names_numbers(above, record):
+            notes["looks like names or units, but is a row; if it is the header, pass header_line"] = above.line
+        if _seems_several_rows(lines[record.line - 1:record.last_line], header):
+            notes.setdefault(
+                "has a quote that makes one row of several lines that each look like a row: "
+                "if it is a part of the text, put its cell in quotes and double it", record.line
+            )
+        above = record
         rows.append({name: cell for name, cell in zip(names, cells) if name})
     if rows and _TOTALS.fullmatch(record.cells[0]):
         notes["looks like totals, but is a row like all others"] = record.line
     for note, line in notes.items():
         warnings.warn(f"{file}: line {line} {note}", stacklevel=3)
     return rows
+
+
+def _numbered(names: list[str], line: int, notes: dict[str, int]) -> list[str]:
+    """Tell columns with the same name apart. None of them keeps that name, so a command can't get the wrong one."""
+    unique = list(names)
+    for name, count in collections.Counter(filter(None, names)).items():
+        if count > 1:
+            for number in range(1, count + 1):
+                if f"{name}.{number}" in names:
+                    raise ValueError(f"{count} columns in line {line} have the name {name!r}: rename them")
+                unique[unique.index(name)] = f"{name}.{number}"
+            notes[f"has {count} columns with the name {name!r}, which become {name + '.1'!r} and so on"] = line
+    return unique
+
+
+def _names_numbers(first: Record, second: Record) -> bool:
+    """Report whether a row without digits has text above a number, and does not already count as units."""
+    if re.search(r"\d", "".join(first.cells)) or all(_UNITS.fullmatch(cell) for cell in first.cells):
+        return False
+    return any(text.strip() and _NUMBER.fullmatch(below) for text, below in zip(first.cells, second.cells))
+
+
+def _seems_several_rows(lines: list[str], header: Record) -> bool:
+    """This happens if a program writes no quotes around cells, and two cells have a stray one."""
+    separators = len(header.cells) - 1
+    return len(lines) > 1 and separators > 0 and all(line.count(header.separator) == separators for line in lines)
 
 
 class _Number(str):

@@ -45,10 +45,37 @@ class Tables(Case):
             "a\n1,5\n2,5\n3,5\n": ["1,5", "2,5", "3,5"],
             "a\t\n1\t\n": ["1"],
             "A,a\n1, 2 \n": [" 2 "],
+            'id\ta\n1\t"Weird Al" Yankovic, Jr\n2\t"Emma" by Austen, J\n': [
+                '"Weird Al" Yankovic, Jr', '"Emma" by Austen, J'
+            ],
+            'id,a\n1,"x" \n2, "y, z"\n': ["x", "y, z"],
+            '"a";"net, in €"\n"x";"1,50"\n': ["x"],
+            "id,a\n1," + "x" * 140_000: ["x" * 140_000],
             '{"a":1.50}{"a":1E3}{"a":null}{"a":[1.0, true]}': ["1.50", "1E3", "", "[1.0,true]"],
         }.items():
-            with self.subTest(content):
+            with self.subTest(content[:80]):
                 self.assertEqual([row["a"] for row in self.read(content)], want)
+
+    def test_a_doubtful_reading_gets_a_warning(self):
+        for content, note in {
+            'id\ttitle\n1\t"a\n2\tb\n3\t36"\n4\tc\n': "line 2 has a quote that makes one row of several lines",
+            'id\ttitle\n1\t"a\nb"\n': "^$",
+            "Sales, March 2024\nid,name\n1,a\n2,b\n": "line 2 looks like .* header_line",
+        }.items():
+            with self.subTest(content):
+                self.read(content)
+                self.assertRegex(self.notes, note)
+
+    def test_columns_with_one_name_are_numbered(self):
+        self.assertEqual(self.read("id,note,note\n1,a,b\n"), [{"id": "1", "note.1": "a", "note.2": "b"}])
+        self.assertRegex(self.notes, "line 1 has 2 columns with the name 'note'")
+
+    def test_the_name_of_a_single_column_may_have_punctuation(self):
+        for name in "file.name", "Full name:", "s3://path":
+            with self.subTest(name):
+                content = f"{name}\na,b.txt\nc,d.txt\ne,f.txt\n"
+                self.assertRaisesRegex(ValueError, "line 1 or line 2 .* header_line", self.read, content)
+                self.assertEqual(self.read(content, header_line=1)[0], {name: "a,b.txt"})
 
     def test_a_header_that_may_be_a_title_is_not_guessed(self):
         for content, line, want in [
@@ -72,7 +99,8 @@ class Tables(Case):
             ('a,b\n"x\ny",1\n1,2,3\n', "line 4 has more cells"),
             ("a,b\n1,5,\n2,x\n", "line 2 has more cells"),
             ('a,b\n"1,2\n3,4\n', "line 2 .* quote"),
-            ("a,b,a\n1,2,3\n", "2 columns"),
+            ('a,b\n1,"5\\" disk"\n', "line 2 .* doubles it"),
+            ("a,a.1,a\n1,2,3\n", "2 columns"),
             ("a,b;c\n0,0;1\n", "with separator"),
             ("id;4711\nby;Ann\n;\nid;size\n" + BODY, "line 4 .* header_line"),
             ('{"a":1}\n\n{"a":1', "line 3 is not an object"),
