@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import csv
 import dataclasses
 import json
 import numbers
@@ -42,7 +43,7 @@ def each_input(inputs: Iterable[Input]) -> Iterator[Input]:
     if _is_frame(inputs):
         warnings.warn('the inputs are the columns of the data frame; for its rows, pass frame.to_dict("records")')
     is_file, count, unstripped = hasattr(inputs, "readline"), 0, 0
-    for count, value in enumerate(inputs, 1):
+    for count, value in enumerate(_as_written(inputs) if isinstance(inputs, csv.DictReader) else inputs, 1):
         if isinstance(value, str):
             if is_file and not (value := value.removeprefix("\ufeff").rstrip("\r\n")).strip():
                 continue
@@ -50,6 +51,24 @@ def each_input(inputs: Iterable[Input]) -> Iterator[Input]:
         yield value
     if unstripped >= max(1, count - 1):  # the last line of a file may have no end
         warnings.warn("the inputs end in line breaks, which the program gets too; to drop them, pass the open file")
+
+
+def _as_written(rows: Iterable[Mapping[Any, object]]) -> Iterator[Input]:
+    """Drop the None with which csv.DictReader fills a short row, because it would pass for an empty cell."""
+    return ({column: cell for column, cell in row.items() if cell is not None} for row in rows)
+
+
+def all_columns(inputs: Iterable[Input]) -> list[str] | None:
+    """Return the columns of all rows, or None if finding them would use up the inputs."""
+    if isinstance(inputs, csv.DictReader):
+        return [str(column) for column in inputs.fieldnames or ()]
+    if not isinstance(inputs, (list, tuple)):
+        return None
+    columns: dict[object, object] = {}
+    for row in inputs:
+        if isinstance(row, Mapping):
+            columns.update(row)
+    return [str(column) for column in columns if column is not None]
 
 
 def warn_about_fields(value: Any, command: Sequence[str]) -> None:

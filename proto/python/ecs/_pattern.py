@@ -38,10 +38,11 @@ def for_input(word: str, placeholder: str) -> Pattern:
     return Pattern(texts, [""] * (len(texts) - 1))
 
 
-def for_cells(word: str, columns: Collection[str]) -> Pattern:
+def for_cells(word: str, columns: Collection[str], searched: str) -> Pattern:
     """Return the pattern of a word in which {name} stands for a cell, and {{name}} for the text {name}.
 
-    Other braces are text, because scripts are full of them. If they seem to mean a column, that is a ValueError.
+    Other braces are text, because scripts are full of them. If they seem to mean a column, that is a ValueError,
+    in which `searched` says where the columns are from.
     """
     parts = _BRACES.split(word)
     texts, names = parts[:1], []
@@ -58,7 +59,7 @@ def for_cells(word: str, columns: Collection[str]) -> Pattern:
             texts.append(after)
         else:
             raise ValueError(
-                f"there is no column {found}: the columns are {listed(columns)}; "
+                f"there is no column {found}{searched}: the columns are {listed(columns)}; "
                 f"if the braces are meant for the program, write {{{found}}}"
             )
     return Pattern(texts, names)

@@ -58,7 +58,7 @@ class Submission:
         values = each_input(inputs)
         if not (first := list(itertools.islice(values, 1))):
             return 0
-        template = Template(self._task, self._files, placeholder, first[0], self._folders.columns)
+        template = Template(self._task, self._files, placeholder, first[0], inputs, self._folders.columns)
         self._task, self._files = template.task, template.files
         if (size := len(encode(self._task))) > MOST_REQUEST_BYTES:
             raise ValueError(

@@ -8,7 +8,7 @@ import posixpath
 from collections.abc import Iterable, Mapping, Sequence
 from typing import Any
 
-from ._items import Input, Item, cell_text, row_of, warn_about_fields
+from ._items import Input, Item, all_columns, cell_text, row_of, warn_about_fields
 from ._options import Files, LocalPath, argument, strings
 from ._pack import checked_files
 from ._pattern import Pattern, find_column, for_cells, for_input, listed
@@ -34,9 +34,17 @@ class Template:
     The first input decides whether words have the placeholder or columns. `keep` names further columns to keep.
     """
 
-    def __init__(self, task: dict[str, Any], files: Files, placeholder: str, first: Input, keep: Sequence[str]) -> None:
+    def __init__(
+        self, task: dict[str, Any], files: Files, placeholder: str, first: Input, inputs: Iterable[Input],
+        keep: Sequence[str],
+    ) -> None:
         self._placeholder = placeholder
-        self._columns = [str(column) for column in first if column is not None] if isinstance(first, Mapping) else None
+        self._columns: list[str] | None = None
+        self._searched = ""  # says where a column was looked for, if not in all rows
+        if isinstance(first, Mapping):
+            self._columns = all_columns(inputs)
+            if self._columns is None:
+                self._columns, self._searched = all_columns([first]), " in the first row"
         self._used: dict[str, None] = {}  # the columns, in the order of their first use
 
         # The cluster can only append arguments, so each item gets the command from the first place on as its own.
@@ -79,7 +87,10 @@ class Template:
         return self._from_args([argument(value)])
 
     def _parse(self, word: str) -> Pattern:
-        pattern = for_input(word, self._placeholder) if self._columns is None else for_cells(word, self._columns)
+        if self._columns is None:
+            pattern = for_input(word, self._placeholder)
+        else:
+            pattern = for_cells(word, self._columns, self._searched)
         self._used.update(dict.fromkeys(pattern.names))
         return pattern
 
@@ -102,7 +113,9 @@ class Template:
         cells = {}
         for name in self._used:
             if (column := find_column(name, row)) is None:
-                raise ValueError(f"there is no column {{{name}}}: the columns of this row are {listed(row)}")
+                if find_column(name, self._columns or ()) is None:
+                    raise ValueError(f"there is no column {{{name}}}: the columns of this row are {listed(row)}")
+                raise ValueError(f"the row lacks {{{name}}}, and has only {listed(row)}: add the cell, even if empty")
             cells[name] = cell_text(row[column])
         command = self.command + [word.fill(cells) for word in self._words]
         env = {name: value.fill(cells) for name, value in self._env.items()}

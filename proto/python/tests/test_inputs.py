@@ -79,7 +79,11 @@ class Commands(Planned):
     def test_mistakes_name_the_input_and_the_remedy(self):
         for command, inputs, message in [
             (["{ulr}"], [{"url": "a"}], "no column {ulr}: the columns are 'url'"),
-            (["{a}"], [{"a": 1}, {"b": 2}], r"inputs\[1\]: there is no column {a}"),
+            (["{a}"], [{"a": 1}, {"b": 2}], r"inputs\[1\]: the row lacks {a}"),
+            (["{b}"], [{"a": 1}, {"a": 2, "b": 3}], r"inputs\[0\]: the row lacks {b}"),
+            (["{b}"], iter([{"a": 1}, {"a": 2, "b": 3}]), "no column {b} in the first row"),
+            (["{b}"], csv.DictReader(["a,b", "1,2", "3"]), r"inputs\[1\]: the row lacks {b}"),
+            (["{b}"], csv.DictReader(["a,b", "1", "2,3"]), r"inputs\[0\]: the row lacks {b}"),
             (["{a}"], csv.DictReader(["a", "1,2"]), "more cells than the header"),
             (["{}"], [{"a": 1}], "no {column} stands"),
             (["{a}"], [{"a": 1}, "b"], "all inputs must be dictionaries"),
@@ -88,7 +92,12 @@ class Commands(Planned):
             ([], Path("urls.txt"), r"open\(path\)"),
             ([], ["a", ecs.Item(stdin=os.urandom(200_000))], r"inputs\[1\]: .*256 KiB.*Item\(files="),
         ]:
-            self.assertRaisesRegex((TypeError, ValueError), message, self.plan, command, inputs)
+            with self.subTest(message):
+                self.assertRaisesRegex((TypeError, ValueError), message, self.plan, command, inputs)
+
+    def test_a_short_row_may_lack_what_is_not_used_or_has_a_default(self):
+        self.assertEqual(self.commands(["{a}"], csv.DictReader(["a,b", "1"])), [["1"]])
+        self.assertEqual(self.commands(["{b}"], csv.DictReader(["a,b", "1"], restval="")), [[""]])
 
     def test_an_input_in_code_gets_a_warning(self):
         for command in (
