@@ -12,6 +12,9 @@ from collections.abc import Iterable, Iterator, Mapping, Sequence
 from typing import Any, Union
 
 from ._options import Argument, Files
+from ._table import resembles_a_table
+
+_SAMPLED_LINES = 20
 
 
 @dataclasses.dataclass(frozen=True)
@@ -43,12 +46,20 @@ def each_input(inputs: Iterable[Input]) -> Iterator[Input]:
     if _is_frame(inputs):
         warnings.warn('the inputs are the columns of the data frame; for its rows, pass frame.to_dict("records")')
     is_file, count, unstripped = hasattr(inputs, "readline"), 0, 0
+    sample: list[str] = []
     for count, value in enumerate(_as_written(inputs) if isinstance(inputs, csv.DictReader) else inputs, 1):
         if isinstance(value, str):
             if is_file and not (value := value.removeprefix("\ufeff").rstrip("\r\n")).strip():
                 continue
+            if is_file and len(sample) < _SAMPLED_LINES:
+                sample.append(value + "\n")
             unstripped += value.endswith("\n") and value.count("\n") == 1
         yield value
+    if sample and (str(getattr(inputs, "name", "")).lower().endswith((".csv", ".tsv")) or resembles_a_table(sample)):
+        warnings.warn(
+            "the file looks like a table, but each whole line becomes an input; "
+            "with ecs.read_table(path), {column} stands for a cell of each row"
+        )
     if unstripped >= max(1, count - 1):  # the last line of a file may have no end
         warnings.warn("the inputs end in line breaks, which the program gets too; to drop them, pass the open file")
 

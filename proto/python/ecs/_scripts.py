@@ -1,4 +1,4 @@
-"""Notices commands in which an input becomes a part of a program's code."""
+"""Notices commands in which an input becomes a part of a program's code, or does not arrive where it is expected."""
 
 from __future__ import annotations
 
@@ -8,9 +8,12 @@ import warnings
 
 from ._pattern import Pattern
 
+_SHELL = r"(a|ba|da|z|k|mk)?sh"
+_OF_PARALLEL = re.compile(r"(?<!\$)\{(\.|/|//|/\.|#)\}")  # the parts of a path, and the number of a job
+
 # The names of interpreters, the flags that their code follows, and how that code can read an argument.
 _INTERPRETERS = [
-    (r"(a|ba|da|z|k|mk)?sh", r"-[a-zA-Z]*c[a-zA-Z]*", """["sh", "-c", '... "$1"', "sh", "{}"]"""),
+    (_SHELL, r"-[a-zA-Z]*c[a-zA-Z]*", """["sh", "-c", '... "$1"', "sh", "{}"]"""),
     (r"python|pypy", r"-[bBdEiIOPqsSuv]*c", "sys.argv[1]"),
     (r"node|nodejs|bun", r"-pe|-e|-p|--eval|--print", "process.argv[1]"),
     (r"deno", r"eval", "Deno.args[0]"),
@@ -31,9 +34,20 @@ _FILTERS = [
 ]
 
 
-def warn_about_scripts(words: list[Pattern]) -> None:
-    """Warn if a value is put into code. A value that is the whole code is meant to be run."""
-    texts = ["\0".join(word.texts) for word in words]
+def warn_about_braces(words: list[Pattern], is_table: bool) -> None:
+    """Warn about braces that look like a place for a value, but are only text."""
+    if found := _OF_PARALLEL.search(" ".join(text for word in words for text in word.texts)):
+        warnings.warn(
+            f"{found[0]} stays as it is, unlike in GNU parallel: pass dictionaries that have the parts of each input, "
+            "or read the item's number from ECS_ITEM_INDEX"
+        )
+    if is_table and any(word.texts == ["{}"] for word in words):
+        warnings.warn("{} stays as it is, because the inputs are dictionaries: write {column} for a cell")
+
+
+def warn_about_scripts(words: list[Pattern], appends: bool) -> None:
+    """Warn if a value is put into code, or becomes $0. A value that is the whole code is meant to be run."""
+    texts = ["\0".join(word.texts) for word in words] + ["\0"] * appends
     for at, text in enumerate(texts):  # the interpreter may follow a program such as env or timeout
         program, rest = posixpath.basename(text).rstrip("0123456789."), texts[at + 1:]
         found = [(_after(flag, rest), safe) for name, flag, safe in _INTERPRETERS if re.fullmatch(name, program)]
@@ -44,8 +58,19 @@ def warn_about_scripts(words: list[Pattern]) -> None:
                     f"each input becomes a part of the script, so {program} runs any code in it; "
                     f"pass the input separately, and use {safe}"
                 )
+            elif codes and re.fullmatch(_SHELL, program) and _loses_a_value(codes[0], rest):
+                warnings.warn(
+                    "the first argument after a shell's script is $0, so the script does not get the input as $1; "
+                    f"use {safe}"
+                )
             if codes:  # the rest are its arguments
                 return
+
+
+def _loses_a_value(script: str, args: list[str]) -> bool:
+    """Report whether a value follows a shell's script, which reads its arguments but not $0."""
+    follows = any(arg == script and "\0" in following for arg, following in zip(args, args[1:]))
+    return follows and bool(re.search(r"\$\{?[1-9@*]", script)) and not re.search(r"\$\{?0", script)
 
 
 def _after(flag: str, args: list[str]) -> list[str]:

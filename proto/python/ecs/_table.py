@@ -17,6 +17,7 @@ from ._scan import Record, records
 
 _SEARCHED_ROWS = 100
 _MOST_DETAILS = 10
+_USUAL_SEPARATORS = ",;\t|"
 _SEPARATOR_LINE = re.compile(r'(?i)"?sep=([^"\n])"?[,;\t ]*\n')  # tells Excel the separator
 _BEGINS_AS_JSON = re.compile(r"""\s*((//|#).*\n\s*)*((\[\s*)?\{\s*["'}]|\[\s*["\[])""")
 _COLUMN_NAME = re.compile(r"\s*(([^\W\d]|#)[\w\s()%-]*)?")
@@ -54,6 +55,19 @@ def read_table(
         raise ValueError(f"{os.fspath(path)}: {error}") from None
 
 
+def resembles_a_table(lines: list[str]) -> bool:
+    """Report whether the first lines of a file, with their ends, look like JSON Lines or a header with its rows."""
+    if _BEGINS_AS_JSON.match(text := "".join(lines)) or _SEPARATOR_LINE.match(text):
+        return True
+    for separator in _USUAL_SEPARATORS:
+        with contextlib.suppress(ValueError):
+            rows = _without_title(list(records(lines, 1, separator)))
+            alike = sum(len(row.cells) == len(rows[0].cells) for row in rows)
+            if alike > max(1, len(rows) / 2) and rows[0].filled > 1 and _is_like_a_header(rows[0]):
+                return True
+    return False
+
+
 def _decode(data: bytes, encoding: str | None) -> str:
     for beginning, kind in _OTHER_FORMATS.items():
         if data.startswith(beginning):
@@ -80,7 +94,7 @@ def _has_values(row: Record) -> bool:
 def _find_header(lines: list[str], separator: str | None, header_line: int | None) -> Record:
     """Return the header in the reading that has the most rows of its width."""
     readings = []
-    for each in separator or ",;\t|":
+    for each in separator or _USUAL_SEPARATORS:
         rows: list[Record] = []
         with contextlib.suppress(ValueError):  # the separator is wrong, or the error comes again later
             rows.extend(itertools.islice(records(lines, header_line or 1, each, each != " "), _SEARCHED_ROWS))

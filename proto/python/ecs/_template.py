@@ -5,6 +5,7 @@ from __future__ import annotations
 import dataclasses
 import os
 import posixpath
+import warnings
 from collections.abc import Iterable, Mapping, Sequence
 from typing import Any
 
@@ -12,7 +13,7 @@ from ._items import Input, Item, all_columns, cell_text, row_of, warn_about_fiel
 from ._options import Files, LocalPath, argument, strings
 from ._pack import checked_files
 from ._pattern import Pattern, find_column, for_cells, for_input, listed
-from ._scripts import warn_about_scripts
+from ._scripts import warn_about_braces, warn_about_scripts
 
 
 @dataclasses.dataclass
@@ -70,7 +71,14 @@ class Template:
         self._used.update(dict.fromkeys(keep))
         if self._columns is None:
             warn_about_fields(first, [text for word in words for text in word.texts])
-        warn_about_scripts([for_input(word, "") for word in task.get("entrypoint", ())] + words)
+            if placeholder and not self._words and any(placeholder in each for each in task.get("env", ())):
+                warnings.warn(
+                    f"{placeholder} stays as it is in a variable: pass dictionaries and write {{column}}, "
+                    "or use ecs.Item(env=...)"
+                )
+        words = [for_input(word, "") for word in task.get("entrypoint", ())] + words
+        warn_about_scripts(words, appends=not self._words and not self._files and self._columns is None)
+        warn_about_braces(words, is_table=self._columns is not None)
 
     def item(self, value: Input) -> PlannedItem:
         """Return the item for an input."""

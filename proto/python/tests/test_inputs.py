@@ -42,7 +42,7 @@ class Commands(Planned):
 
     def test_columns(self):
         rows = csv.DictReader(io.StringIO("\ufeffid,Full name,private\n007,{id},x\n"))
-        text = ["${HOME} ${id}", "{print $1}", '{"a": 1}', "%{http_code}", "x{2}", "{}"]
+        text = ["${HOME} ${id}", "{print $1}", '{"a": 1}', "%{http_code}", "x{2}", "a={}"]
         [item] = self.plan([*text, "{{id}}", "{id}-{full name}"], rows, env={"A": "{id}", "B": "b"})
         self.assertEqual(item.command, [*text, "{id}", "007-{id}"])
         self.assertEqual((item.env, item.cells), ({"A": "007"}, {"id": "007", "full name": "{id}"}))
@@ -109,6 +109,30 @@ class Commands(Planned):
         self.assertRaises(UserWarning, self.plan, ["echo {a}"], [{"a": 1}], entrypoint=["sh", "-c"])
         for command in "sh -c {}", "sh -c f sh -c x{}", "python -u a.py -c x{}", "awk -v a={} 1 /{}", "wc -c /{}":
             self.plan(command.split(), ["a"])
+
+    def test_an_input_that_would_not_arrive_gets_a_warning(self):
+        for command, value, options, message in [
+            (["sh", "-c", 'echo "$1"'], "a", {}, r"is \$0"),
+            (["env", "bash", "-ec", 'echo "$@"', "{}"], "a", {}, r"is \$0"),
+            (["{a}"], {"a": 1}, {"entrypoint": ["sh", "-c", "echo ${1}"]}, r"is \$0"),
+            (["env"], "a", {"env": {"X": "{}"}}, "stays as it is in a variable"),
+            (["echo", "{a}", "{}"], {"a": 1}, {}, "{} stays as it is"),
+            (["cp", "{}", "{.}.bak"], "a", {}, "{.} stays .* GNU parallel"),
+            (["echo", "{#}"], "a", {}, "{#} stays .* GNU parallel"),
+        ]:
+            with self.subTest(command):
+                self.assertRaisesRegex(UserWarning, message, self.plan, command, [value], **options)
+        for command in ["sh", "-c", "echo $1 ${#}", "sh"], ["sh", "-c", "echo $0 $1"], ["sh", "-c", "date"]:
+            self.plan(command, ["a"])
+        self.plan(["echo", "{}"], ["a"], env={"JSON": "{}"})
+
+    def test_an_open_table_gets_a_warning(self):
+        for name, text in ("a.CSV", "1\n"), ("a", "id;name\n" + "1;a\n" * 30), ("a", '{"id": 1}\n'):
+            (self.dir / name).write_text(text)
+            with self.subTest(text), open(self.dir / name) as file:
+                self.assertRaisesRegex(UserWarning, "read_table", self.plan, [], file)
+        for text in "http://a/1,2\nhttp://b/3,4\n", "a, b\nc\nd\n", "a,b\n", '"a\n':
+            self.plan([], io.StringIO(text))
 
     def test_random_words_are_filled_or_refused(self):
         chance = random.Random(1)
