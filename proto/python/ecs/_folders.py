@@ -29,6 +29,12 @@ class Folders:
     def __init__(self, download: Mapping[str, LocalPath] | None) -> None:
         if download is not None and not isinstance(download, Mapping):
             raise TypeError('download: expected a dictionary such as {"/out": "results/{}"}')
+        for path in download or ():
+            if found := _PLACE.search(path):
+                raise ValueError(
+                    f"download: the path in the container is the same for all items, so {found[0]} can't stand in "
+                    f"{path!r}: download its directory, or give the file one name in all items"
+                )
         self._folders = {path: _Folder(os.fspath(local)) for path, local in (download or {}).items()}
         self.paths = list(self._folders)
         self.columns = [name for folder in self._folders.values() for name in folder.below.names if name]

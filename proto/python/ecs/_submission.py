@@ -39,9 +39,10 @@ class Submission:
         self._head = pace_members(parallel, self._task.pop("rate", None), self._task.pop("halt", None))
         if "webhook" in self._task:
             self._head["webhook"] = self._task.pop("webhook")
-        for path in folders.paths:
-            if not any(f"{path}/".startswith(kept.rstrip("/") + "/") for kept in self._task.setdefault("outputs", [])):
-                self._task["outputs"].append(path)
+        for path in folders.paths:  # the cluster refuses outputs that lie inside each other
+            outputs = self._task.get("outputs", [])
+            if not any(_is_within(path, kept) for kept in outputs):
+                self._task["outputs"] = [kept for kept in outputs if not _is_within(kept, path)] + [path]
         self._files: Files = options.get("files") or {}
         self._folders = folders
         self._lines: IO[bytes] = tempfile.SpooledTemporaryFile(IN_MEMORY)
@@ -146,6 +147,10 @@ class Submission:
                     members.pop("name", None)
                     body.write(encode(members) + b"\n")
             return transport.submit(Request("POST", "/v2/batches", {}, headers, body, STORE_WITHIN))
+
+
+def _is_within(path: str, directory: str) -> bool:
+    return f"{path}/".startswith(directory.rstrip("/") + "/")
 
 
 def _line(item: PlannedItem, args: list[str], needs_name: bool) -> bytes:

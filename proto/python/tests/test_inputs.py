@@ -5,6 +5,7 @@ import collections
 import csv
 import email
 import io
+import json
 import os
 import random
 import tarfile
@@ -199,6 +200,20 @@ class Downloads(Planned):
             "..": "no possible name", "x" * 256: "no possible name", "link/a": "is a link",
         }.items():
             self.assertRaisesRegex(ValueError, message, self.places, names.split())
+
+    def test_the_path_in_the_container_is_the_same_for_all_items(self):
+        for path in "/out/{}.txt", "/out/{id}":
+            self.assertRaisesRegex(ValueError, "same for all items", self.plan, [], ["a"], download={path: "r/{}"})
+
+    def test_a_download_replaces_the_outputs_inside_it(self):
+        for outputs, paths, want in [
+            (["/out/a", "/outer"], ["/out/"], ["/outer", "/out/"]),
+            ([], ["/out/a", "/out"], ["/out"]),
+            (["/out"], ["/out/a"], ["/out"]),
+        ]:
+            node = self.node(STORED)
+            self.client(node).map("image", [], ["a"], outputs=outputs, download=dict.fromkeys(paths, self.dir))
+            self.assertEqual(json.loads(node.seen[0].body.splitlines()[0])["task"]["outputs"], want)
 
     def test_no_name_leaves_the_directory(self):
         chance = random.Random(1)
