@@ -47,9 +47,10 @@ class _Ending(abc.ABC):
         """The place of the item in the order in which those of its batch have ended, from 1."""
         self.args: list[str] = record.get("args", [])
         """The item's arguments. With a placeholder, they are the command from there on; `index` finds the input."""
-        self.name: str = record.get("name") or " ".join(self.args)
+        cells = record.get("cells") or {}  # the cluster drops an empty name, so a single empty cell stands for it
+        self.name: str = record.get("name") or ("" if list(cells.values()) == [""] else " ".join(self.args))
         """The input that the item was made from, as text."""
-        self.cells: dict[str, str] = record.get("cells") or {}
+        self.cells: dict[str, str] = {column: cell for column, cell in cells.items() if column}
         """If the input was a dictionary, the values of the columns that the call has used, as text."""
         self.record = record
         """All that the HTTP API has said about the task or item, except for the data of its streams."""

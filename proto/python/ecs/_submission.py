@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import itertools
 import json
+import os
 import re
 import shutil
 import tempfile
@@ -48,6 +49,7 @@ class Submission:
         self._lines: IO[bytes] = tempfile.SpooledTemporaryFile(IN_MEMORY)
         self._item_files = ItemFiles()
         self._count = 0
+        self._needed_bytes = 0  # of the lines, without the names and cells that the batch can do without
 
     def close(self) -> None:
         """Remove the temporary files."""
@@ -69,7 +71,7 @@ class Submission:
         for value in itertools.chain(first, values):
             _interrupt.check()
             item = self._add(template, value)
-            if self._count > _MOST_ITEMS or self._lines.tell() > _MOST_BYTES:
+            if self._count > _MOST_ITEMS or self._needed_bytes > _MOST_BYTES:
                 raise ValueError(f"a batch may have at most {_MOST_ITEMS} items and 1 GiB: split the inputs")
             if each:
                 each(item)
@@ -88,7 +90,7 @@ class Submission:
             record = self._post(transport, headers, with_names=True)
         except InvalidRequest as error:
             # A cluster of an earlier release knows no names, and runs the same batch without them.
-            unknown = any(re.fullmatch(r"/items/\d+/name", fault.get("pointer", "")) for fault in error.errors)
+            unknown = any(re.fullmatch(r"/items/\d+/(name|cells)", fault.get("pointer", "")) for fault in error.errors)
             if not unknown or self._folders.paths:
                 raise
             record = self._post(transport, headers, with_names=False)
@@ -107,7 +109,7 @@ class Submission:
         index = self._count
         try:
             item = template.item(value)
-            line = _line(item, item.command[len(template.command):], needs_name=bool(self._folders.paths))
+            needed, line = _lines(item, item.command[len(template.command):], needs_name=bool(self._folders.paths))
             if self._folders.paths:
                 item.download = self._folders.places(index, item.name, item.cells)
             if item.files:
@@ -116,7 +118,8 @@ class Submission:
             raise OSError(error.errno, f"inputs[{index}]: {error.strerror}", error.filename) from None
         except (TypeError, ValueError) as error:
             raise (TypeError if isinstance(error, TypeError) else ValueError)(f"inputs[{index}]: {error}") from None
-        self._lines.write(line)
+        self._lines.write(line if self._lines.tell() <= _MOST_BYTES else needed)
+        self._needed_bytes += len(needed)
         self._count += 1
         return item
 
@@ -138,13 +141,15 @@ class Submission:
     def _post(self, transport: Transport, headers: dict[str, str], with_names: bool) -> dict[str, Any]:
         with tempfile.SpooledTemporaryFile(IN_MEMORY) as body:
             body.write(encode({"task": self._task, **self._head}) + b"\n")
+            fits = body.tell() + self._lines.seek(0, os.SEEK_END) <= _MOST_BYTES
             self._lines.seek(0)
-            if with_names:
+            if with_names and (fits or self._folders.paths):
                 shutil.copyfileobj(self._lines, body)
             else:
                 for line in self._lines:
                     members = json.loads(line)
                     members.pop("name", None)
+                    members.pop("cells", None)
                     body.write(encode(members) + b"\n")
             return transport.submit(Request("POST", "/v2/batches", {}, headers, body, STORE_WITHIN))
 
@@ -153,22 +158,24 @@ def _is_within(path: str, directory: str) -> bool:
     return f"{path}/".startswith(directory.rstrip("/") + "/")
 
 
-def _line(item: PlannedItem, args: list[str], needs_name: bool) -> bytes:
+def _lines(item: PlannedItem, args: list[str], needs_name: bool) -> tuple[bytes, bytes]:
+    """Return the shortest line of the request that will do for an item, and that with its name and cells."""
     members: dict[str, object] = {"args": args}
     if item.env:
         members["env"] = variables(item.env)
     if item.stdin is not None:
         members["stdin"] = content(item.stdin)
-    labelled = dict(members)
-    if item.cells:
-        labelled["cells"] = item.cells
-    if item.name and item.name != " ".join(args):  # readers take the arguments for a missing name
-        labelled["name"] = item.name[:_LONGEST_NAME]
-    if len(line := encode(labelled)) >= MOST_REQUEST_BYTES and not needs_name:
-        line = encode(members)
-    if len(line) >= MOST_REQUEST_BYTES:
+    labels: dict[str, object] = {"cells": item.cells} if item.cells else {}
+    if item.name != " ".join(args):  # readers take the arguments for a missing name
+        if item.name:
+            labels["name"] = item.name[:_LONGEST_NAME]
+        elif not item.cells:  # the cluster drops an empty name, but returns an empty cell
+            labels["cells"] = {"": ""}
+    bare = encode(members) + b"\n"
+    labelled = bare[:-2] + b"," + encode(labels)[1:] + b"\n" if labels else bare
+    if len(needed := labelled if needs_name else bare) > MOST_REQUEST_BYTES:
         raise ValueError(
-            f"the item has {len(line)} bytes in the request, but may have at most 256 KiB, or about 190 KiB of bytes: "
-            'send large data as a file, with ecs.Item(files={"/in": data})'
+            f"the item has {len(needed)} bytes in the request, but may have at most 256 KiB, or about 190 KiB of "
+            'bytes: send large data as a file, with ecs.Item(files={"/in": data})'
         )
-    return line + b"\n"
+    return needed, labelled if len(labelled) <= MOST_REQUEST_BYTES else bare

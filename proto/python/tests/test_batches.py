@@ -54,6 +54,24 @@ class Requests(Case):
         self.client(node).submit_batch("image", ["-x={}"], ["a"]).retry()
         self.assertEqual((node.seen[1].body.splitlines()[1], node.seen[2].body), (b'{"args":["-x=a"]}', b""))
 
+    def test_names_are_left_out_if_only_they_break_the_limit(self):
+        inputs = ["a" * 100] * 10
+        for limit, members in (3000, ["args", "name"]), (2330, ["args"]), (1400, ["args"]):
+            with mock.patch("ecs._submission._MOST_BYTES", limit):
+                self.assertEqual([list(line) for line in self.lines(["--text={}"], inputs)[1:]], [members] * 10)
+        with mock.patch("ecs._submission._MOST_BYTES", 1400):
+            self.assertRaisesRegex(ValueError, "1 GiB", self.lines, ["--text={}"], inputs * 2)
+            dry_run, download = self.client(self.node()).dry_run, {"/out": self.dir}
+            self.assertRaisesRegex(ValueError, "1 GiB", dry_run, "image", ["--text={}"], inputs, download=download)
+
+    def test_an_empty_input_has_an_empty_name(self):
+        for command, value, name, cells in [
+            (["echo", "{}", "x"], "", "", {}), (["-t={a}"], {"a": ""}, "", {"a": ""}), (["echo"], ["", "x"], " x", {}),
+        ]:
+            _, item = self.lines(command, [value])
+            [result] = self.client(self.node(page(4, 0, **item))).batch("b1").results()
+            self.assertEqual((result.name, result.cells), (name, cells))
+
     def test_the_warning_of_the_cluster_is_passed_on(self):
         client = self.client(self.node(*[answer({"id": "b1", "warning": "not whole"})] * 2))
         self.assertWarnsRegex(UserWarning, "b1: not whole", client.submit_batch, "image", [], ["a"])
