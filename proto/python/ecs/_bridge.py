@@ -1,4 +1,7 @@
-"""Runs the blocking client for asyncio: each call gets a thread, which has ended when the call returns or raises."""
+"""Runs the blocking client for asyncio: each call gets a thread, which has ended when the call returns or raises.
+
+Only a thread that waits for the user's inputs can outlive its cancelled call. It ends when it gets the next one.
+"""
 
 from __future__ import annotations
 
@@ -57,7 +60,7 @@ class Call:
             await self._stop(thread, outcome, undo)
             raise
         finally:
-            if thread.is_alive():
+            if thread.is_alive() and not self._scope.in_foreign_code:
                 thread.join()
         return outcome.result()
 
@@ -93,6 +96,8 @@ class Call:
         """Interrupt the thread, and wait until it has cancelled its work, also if the caller is cancelled again."""
         self._scope.interrupt()
         if thread.ident is None:  # the system has refused to start it
+            return
+        if self._scope.in_foreign_code:  # it has submitted nothing, and now never will
             return
         forced = False
 

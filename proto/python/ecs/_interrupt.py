@@ -10,6 +10,9 @@ import socket
 import threading
 import time
 from collections.abc import Callable, Iterator
+from typing import TypeVar
+
+T = TypeVar("T")
 
 _current = threading.local()
 
@@ -23,6 +26,7 @@ class Scope:
 
     def __init__(self) -> None:
         self.creating = False
+        self.in_foreign_code = False  # which an interruption can't end, but after which the call does nothing more
         self.interrupted = threading.Event()
         self._lock = threading.Lock()
         self._asked = False
@@ -78,6 +82,22 @@ def check() -> None:
     """Raise Interrupted if the call is to end."""
     if (scope := current()) and scope.interrupted.is_set():
         raise Interrupted
+
+
+def foreign(values: Iterator[T]) -> Iterator[T]:
+    """Yield from an iterator of the user, which may block for ever. An interruption need not wait for it."""
+    scope = current() or Scope()
+    while True:
+        scope.in_foreign_code = True
+        try:
+            check()  # after the flag is set, so that an interruption either sees the flag or is seen here
+            value = next(values)
+        except StopIteration:
+            return
+        finally:
+            scope.in_foreign_code = False
+            check()
+        yield value
 
 
 def sleep(seconds: float) -> None:

@@ -38,7 +38,9 @@ Input = Union[Argument, Sequence[Argument], Mapping[Any, object], Item]
 
 def each_input(inputs: Iterable[Input]) -> Iterator[Input]:
     """Yield the inputs. Those of an open file are its lines without their ends, except for the blank ones."""
-    if isinstance(inputs, (str, bytes, os.PathLike, numbers.Number)) or hasattr(inputs, "__anext__"):
+    if hasattr(inputs, "__anext__") or hasattr(inputs, "__aiter__") and not hasattr(inputs, "__iter__"):
+        raise TypeError("inputs: a batch needs all of them before it starts, so pass [x async for x in inputs]")
+    if isinstance(inputs, (str, bytes, os.PathLike, numbers.Number)):
         raise TypeError(
             f"inputs: expected a list or another iterable of inputs, not {type(inputs).__name__}: "
             "for a file, pass open(path) or ecs.read_table(path)"

@@ -58,7 +58,7 @@ class Submission:
 
     def read(self, inputs: Iterable[Input], placeholder: str, each: Callable[[PlannedItem], None] | None = None) -> int:
         """Make an item of each input, and return their number. An error names the input."""
-        values = each_input(inputs)
+        values = _interrupt.foreign(each_input(inputs))
         if not (first := list(itertools.islice(values, 1))):
             return 0
         template = Template(self._task, self._files, placeholder, first[0], inputs, self._folders.columns)
@@ -69,7 +69,6 @@ class Submission:
                 "send large input with the option files, not as stdin, arguments or variables"
             )
         for value in itertools.chain(first, values):
-            _interrupt.check()
             item = self._add(template, value)
             if self._count > _MOST_ITEMS or self._needed_bytes > _MOST_BYTES:
                 raise ValueError(f"a batch may have at most {_MOST_ITEMS} items and 1 GiB: split the inputs")

@@ -2,6 +2,7 @@
 
 import asyncio
 import inspect
+import itertools
 import json
 import tempfile
 import threading
@@ -56,6 +57,13 @@ class Calls(AsyncCase):
         node = self.node(STORED, page(2, 1, 0), page(4, 3, 2))
         self.assertEqual((self.run_with(node, main), len(node.seen)), (list("0123"), 3))
 
+    def test_asynchronous_inputs_are_refused_with_the_remedy(self):
+        async def inputs():
+            yield "a"
+
+        with self.assertRaisesRegex(TypeError, r"\[x async for x in"):
+            self.run_with(self.node(), lambda client: client.submit_batch("image", [], inputs()))
+
     def test_an_attribute_makes_no_request(self):
         async def main(client):
             result = await client.task("t1").wait()
@@ -105,14 +113,34 @@ class Cancelling(AsyncCase):
         return self.run_with(node, main)
 
     @staticmethod
-    async def loop(client):
-        async for _ in client.map("image", [], list("abcd")):
+    async def loop(client, inputs=tuple("abcd")):
+        async for _ in client.map("image", [], inputs):
             pass
 
     def test_while_it_waits(self):
         self.assertEqual(self.cancel(lambda c: c.run("image"), ACCEPTED, Held(self)), "/v2/tasks/t1/cancel")
         self.assertEqual(self.cancel(lambda c: c.sandbox("image"), ACCEPTED, Held(self)), "/v2/tasks/t1/cancel")
         self.assertEqual(self.cancel(self.loop, STORED, page(1, 0), Held(self)), "/v2/batches/b1/cancel")
+
+    def test_while_the_inputs_block(self):
+        async def main(client):
+            task = asyncio.ensure_future(call(client, itertools.chain("a", iter(held, CUT))))
+            await asyncio.to_thread(held.asked.wait)
+            [thread] = [thread for thread in threading.enumerate() if thread.name == "ecs"]
+            task.cancel()
+            with self.assertRaises(asyncio.CancelledError):
+                await task
+            self.assertFalse(held.released.is_set())
+            held.released.set()
+            thread.join()
+
+        for call in lambda c, inputs: c.submit_batch("i", [], inputs), self.loop:
+            node, held = self.node(STORED), Held(self)
+            watchdog = threading.Timer(10, held.released.set)  # makes the test fail instead of hanging
+            watchdog.start()
+            self.addCleanup(watchdog.cancel)
+            self.run_with(node, main)
+            self.assertEqual(node.seen, [])
 
     def test_temporary_files_are_closed(self):
         with tempfile.TemporaryFile() as file, mock.patch("tempfile.TemporaryFile", lambda: file):
