@@ -58,7 +58,7 @@ def warn_about_scripts(words: list[Pattern], appends: bool) -> None:
                     f"each input becomes a part of the script, so {program} runs any code in it; "
                     f"pass the input separately, and use {safe}"
                 )
-            elif codes and re.fullmatch(_SHELL, program) and _loses_a_value(codes[0], rest):
+            elif codes and re.fullmatch(_SHELL, program) and _loses_a_value(codes[-1], rest):
                 warnings.warn(
                     "the first argument after a shell's script is $0, so the script does not get the input as $1; "
                     f"use {safe}"
