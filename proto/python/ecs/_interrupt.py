@@ -87,6 +87,7 @@ def check() -> None:
 def foreign(values: Iterator[T]) -> Iterator[T]:
     """Yield from an iterator of the user, which may block for ever. An interruption need not wait for it."""
     scope = current() or Scope()
+    before = scope.in_foreign_code  # the user's iterator may submit a batch of its own
     while True:
         scope.in_foreign_code = True
         try:
@@ -95,7 +96,7 @@ def foreign(values: Iterator[T]) -> Iterator[T]:
         except StopIteration:
             return
         finally:
-            scope.in_foreign_code = False
+            scope.in_foreign_code = before
             check()
         yield value
 
