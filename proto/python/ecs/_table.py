@@ -150,7 +150,8 @@ def _check_unambiguous(lines: list[str], body: list[Record]) -> None:
         if _follows_a_gap(lines, row):
             # Above a single column, a title has the same shape as the header.
             below_one_cell = row is body[1] and len(body[0].cells) == 1 and not _follows_a_gap(lines, below)
-            if _is_like_a_header(row) and row.filled >= below.filled and (below_one_cell or not _is_like_a_header(below)):
+            has_names = _is_like_a_header(row) and row.filled >= below.filled
+            if has_names and (below_one_cell or not _is_like_a_header(below)):
                 raise _two_headers(body[0], row)
             return
 
