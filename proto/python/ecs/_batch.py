@@ -5,6 +5,7 @@ from __future__ import annotations
 import contextlib
 import dataclasses
 import io
+import logging
 import os
 import pickle
 import tempfile
@@ -35,6 +36,8 @@ STORE_WITHIN = 600.0
 
 IN_MEMORY = 16 << 20
 """How many bytes of a request, or of results that wait for their turn, are kept before a temporary file is used."""
+
+_downloaded: set[str] = set()  # the batches whose files this program has saved with the argument `download`
 
 
 @dataclasses.dataclass(frozen=True)
@@ -67,6 +70,8 @@ class Batch:
         self._transport = transport
         self._path = path("batches", id)
         self._missing_files_key: str | None = None  # the idempotency key of a submission that still sends files
+        self._outdates_files = False  # whether it is a retry whose files should replace ones that were saved
+        self._halt_is_known = False
 
     def __repr__(self) -> str:
         return f"<ecs.Batch {self.id}>"
@@ -109,6 +114,11 @@ class Batch:
         if ordered and after:
             raise ValueError("after counts the results in the order of their ends, so it needs ordered=False")
         folders = Folders(download)
+        if self._outdates_files and not download and not unsuccessful and self.id not in _downloaded:
+            warnings.warn(
+                f"the files of the retry {self.id} are not saved, so the local ones are still those of the earlier "
+                "run; to replace them, use results(download=...)", stacklevel=2,
+            )
 
         def results() -> Generator[Result, None, None]:
             yield from self._results(ordered, folders, after, unsuccessful=unsuccessful, retries=retries)
@@ -117,7 +127,10 @@ class Batch:
         return results()
 
     def failures(self, *, retries: bool = False) -> list[FailureGroup]:
-        """Wait for the end, and return the unsuccessful items in groups with the same cause, the largest first."""
+        """Wait for the end, and return the unsuccessful items in groups with the same cause.
+
+        The largest group comes first, but those of cancelled items come last.
+        """
         return group(self.results(ordered=False, unsuccessful=True, retries=retries))
 
     def cancel(self) -> None:
@@ -141,15 +154,19 @@ class Batch:
             headers["Content-Type"] = "application/json"
         record = self._transport.submit(Request("POST", self._path + "/retry", {}, headers, body, STORE_WITHIN))
         batch = Batch(self._transport, record["id"])
+        batch._outdates_files = self._outdates_files or self.id in _downloaded
         with owning(batch, keep=idempotency_key is not None):
             pass_on_warning(record)
         return batch
 
     def _results(self, ordered: bool, folders: Folders, after: int = 0, **flags: bool) -> Generator[Result, None, None]:
+        if folders.paths:
+            _downloaded.add(self.id)
         results = self._as_they_end(folders, after, {name: "true" for name, on in flags.items() if on})
-        return self._in_order(results) if ordered else results
+        return self._in_order(results) if ordered else (result for result, _ in results)
 
-    def _as_they_end(self, folders: Folders, after: int, flags: dict[str, str]) -> Generator[Result, None, None]:
+    def _as_they_end(self, folders: Folders, after: int, flags: dict[str, str]) -> Iterator[tuple[Result, bool]]:
+        """Yield each result, and whether other items were unfinished when it was read."""
         while True:
             began = time.monotonic()
             query = {"after": str(after), **flags}
@@ -157,23 +174,37 @@ class Batch:
             for record in page["results"] or ():
                 result = Result(self._transport, record, record.get("task"), self.id)._prefetch()
                 folders.save(result)
-                yield result
+                self._notice_halt(result)
+                yield result, bool(page["counts"].get("waiting") or page["counts"].get("running"))
             if page["next"] >= page["counts"]["items"]:
                 return
             if page["next"] == after:
                 pace(began)
             after = page["next"]
 
-    def _in_order(self, results: Iterator[Result]) -> Generator[Result, None, None]:
+    def _notice_halt(self, result: Result) -> None:
+        if result.outcome == "cancelled" and "batch halted" in result.reason and not self._halt_is_known:
+            self._halt_is_known = True
+            warnings.warn(f"batch {self.id}: each remaining item is cancelled, because {result.reason}")
+
+    def _in_order(self, results: Iterator[tuple[Result, bool]]) -> Generator[Result, None, None]:
         """Sort results by their inputs. All others may have to wait for one slow item, so they wait in a file."""
-        turn = 0
+        turn, has_failed = 0, False
         with contextlib.closing(_Waiting()) as waiting:
 
             def take(index: int) -> Result:
                 record, fetched = pickle.loads(waiting.take(index))
                 return Result(self._transport, record, record.get("task"), self.id, fetched)
 
-            for result in results:
+            for result, is_unfinished in results:
+                if not has_failed and not result.ok and result.outcome != "cancelled":
+                    has_failed = True
+                    if is_unfinished and result.record["index"] != turn:
+                        # Unlike warnings.warn, this can't become an exception in a program that expects failures.
+                        logging.getLogger("ecs").warning(
+                            "batch %s: the first failure is that of item %d, %r: %s",
+                            self.id, result.index, result.name[:80], result.failure,
+                        )
                 if result.record["index"] != turn:
                     waiting.put(result.record["index"], pickle.dumps((result.record, result._fetched)))
                     continue
@@ -185,7 +216,7 @@ class Batch:
 
 
 def pass_on_warning(record: dict[str, Any]) -> None:
-    """Warn if the cluster has said that it can't keep all results of a new batch."""
+    """Pass on what the cluster has said about a new batch, for example that it can't keep all results."""
     if record.get("warning"):
         warnings.warn(f"batch {record['id']}: {record['warning']}")
 

@@ -22,9 +22,13 @@ class FailureGroup:
 
 
 def group(results: Iterable[Result]) -> list[FailureGroup]:
-    """Return the groups, the largest first. Messages may differ where each item has its own input."""
+    """Return the groups, the largest first, but those of cancelled items last.
+
+    The messages of a group may differ where each item has its own input.
+    """
     groups: dict[str, FailureGroup] = {}
     compared: list[_Symptom] = []
+    cancelled = set()
     for result in results:
         symptom = _Symptom(result)
         key = next((known for known in compared if known.explains(symptom)), symptom).message
@@ -33,9 +37,11 @@ def group(results: Iterable[Result]) -> list[FailureGroup]:
             if len(compared) < _MOST_COMPARED:
                 compared.append(symptom)
         groups[key].indexes.append(result.index)
+        if result.outcome == "cancelled":
+            cancelled.add(key)
     for each in groups.values():
         each.indexes.sort()
-    return sorted(groups.values(), key=lambda each: -len(each.indexes))
+    return [groups[key] for key in sorted(groups, key=lambda key: (key in cancelled, -len(groups[key].indexes)))]
 
 
 class _Symptom:

@@ -165,6 +165,10 @@ class Batches(Case):
         results = self.client.map(IMAGE, sh('printf "<%s>" "$@" $V; cat') + ["{}", "end"], inputs, env={"V": "all"})
         self.assertEqual([r.text for r in results], ["<a  b; $(c)><end><all>", "<ä><><end><all>", "<x><end><own>input"])
 
+    def test_an_empty_input_keeps_its_name(self):
+        results = self.client.map(IMAGE, ["echo", "{}", "x"], ["", "a"])
+        self.assertEqual([(result.name, result.cells) for result in results], [("", {}), ("a", {})])
+
     def test_an_input_can_be_the_whole_command(self):
         for command in [], ["{}"]:
             self.assertEqual([r.text for r in self.client.map(IMAGE, command, [["echo", "hi"]])], ["hi\n"])
@@ -283,7 +287,8 @@ class WholeBatches(Case):
         batch = self.client.submit_batch(
             IMAGE, ["sh", "/j"], range(4), files={"/j": script}, parallel=1, halt=2, rate="600/m"
         )
-        self.assertEqual([group.indexes for group in batch.failures()], [[1, 2], [3]])
+        with self.assertWarnsRegex(UserWarning, "halted after 2 of 4"):
+            self.assertEqual([group.indexes for group in batch.failures()], [[1, 2], [3]])
         self.assertEqual((batch.wait().halted, batch.status().record["rate"]), (True, 10))
         again = batch.retry(image=IMAGE, files={"/j": b"echo new"}, memory="32MiB", timeout=50, failed_only=True)
         self.assertEqual([result.text for result in batch.results(retries=True)], ["old\n"] + ["new\n"] * 3)

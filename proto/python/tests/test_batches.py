@@ -3,6 +3,7 @@
 import contextlib
 import json
 import tempfile
+import warnings
 from unittest import mock
 
 import ecs
@@ -156,3 +157,47 @@ class Results(Case):
         next(results)
         results.close()
         self.assertEqual(node.seen[-1].path, "/v2/batches/b1/cancel")
+
+
+class Failures(Case):
+    HALTED = {"outcome": "cancelled", "exit_code": None, "reason": "its batch halted after 1 of 4 items had failed"}
+
+    def early(self, *indexes, **members):
+        """Return a page of a batch whose first item is still running."""
+        body = json.loads(page(len(indexes), *indexes, **members)[2])
+        return answer({**body, "counts": {"items": 4, "running": 1}})
+
+    def test_the_first_one_is_shown_while_it_waits_for_its_turn(self):
+        def last_page():
+            shown.extend(logs.output)
+            return page(4, 3, 0)
+
+        node, shown = self.node(STORED, self.early(2, 1, exit_code=3, name="c"), last_page), []
+        with self.assertLogs("ecs") as logs:
+            self.assertEqual([result.index for result in self.client(node).map("i", [], range(4))], [0, 1, 2, 3])
+        self.assertEqual(shown, ["WARNING:ecs:batch b1: the first failure is that of item 2, 'c': exited with 3"])
+
+    def test_one_that_need_not_wait_is_not_shown(self):
+        for pages in [self.early(0, 2, exit_code=3), page(4, 1, 3)], [page(4, 3, 2, 1, 0, exit_code=3)]:
+            with mock.patch("logging.Logger.warning") as warning:
+                list(self.client(self.node(*pages)).batch("b1").results())
+            warning.assert_not_called()
+
+    def test_a_halted_batch_warns_once_and_lists_the_cancelled_items_last(self):
+        batch = self.client(self.node(*[page(1, 0, exit_code=1), page(4, 1, 2, 3, **self.HALTED)] * 2)).batch("b1")
+        with warnings.catch_warnings(record=True) as notes:
+            warnings.simplefilter("always", UserWarning)
+            list(batch.results())
+            self.assertEqual([group.indexes for group in batch.failures()], [[0], [1, 2, 3]])
+        self.assertEqual(["halted after 1 of 4" in str(note.message) for note in notes], [True])
+
+    def test_a_retry_says_that_it_leaves_downloaded_files_as_they_are(self):
+        failed, download = page(4, 0, exit_code=1), {"/out": self.dir}
+        client = self.client(self.node(answer({"id": "saved"}), failed, *[STORED, failed] * 3))
+        list(client.map("image", [], ["a"], download=download))
+        with self.assertWarnsRegex(UserWarning, "earlier run.*download="):
+            list(client.batch("saved").retry().results())
+        with warnings.catch_warnings():
+            warnings.simplefilter("error", UserWarning)
+            list(client.batch("saved").retry().results(download={"/out": self.dir / "new"}))
+            list(client.batch("other").retry().results())
