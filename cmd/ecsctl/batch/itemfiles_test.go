@@ -96,7 +96,7 @@ func TestAFailedUploadEndsTheCommandThatFollowsTheBatch(t *testing.T) {
 	}
 }
 
-func TestABatchThatEndsBeforeItsFilesSaysWhatARetryCannotRun(t *testing.T) {
+func TestABatchThatEndsBeforeItsFilesAdvisesNoRetry(t *testing.T) {
 	inDirectoryWith(t, "a", "", "b", "")
 	s := newService(t, 2, exited(0, 1, "", ""), api.BatchResult{Index: 1, Outcome: api.OutcomeCancelled})
 	halted := s.batch()
@@ -110,6 +110,8 @@ func TestABatchThatEndsBeforeItsFilesSaysWhatARetryCannotRun(t *testing.T) {
 	})
 	for _, flag := range []string{"--detach", "--detach=false"} {
 		_, stderr, _ := s.run("a\nb\n", "run", flag, "--file", "{}:/in", "i")
-		mentions(t, stderr, "only the first 1 of 2 items")
+		if mentions(t, stderr, "only the first 1 of 2 items"); strings.Contains(stderr, "to repeat the items") {
+			t.Errorf("%s: got the advice to retry: %s", flag, stderr)
+		}
 	}
 }

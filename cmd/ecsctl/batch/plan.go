@@ -41,6 +41,9 @@ func newPlan(ctx context.Context, e *cli.Env, from *source, template *run.Templa
 	if in.isTable && in.columns == nil { // an empty file has no columns with which the names could be compared
 		in.used = pattern.Names(words...)
 	}
+	if !in.isTable {
+		warnOfLiteralBraces(e, template.Files(), how.copier.folders.DropColumns())
+	}
 	err = p.divide(template, command)
 	if err == nil && in.columns != nil {
 		err = p.checkColumns(from.flags, how)

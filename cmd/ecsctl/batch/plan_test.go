@@ -64,6 +64,15 @@ func TestDryRunPrintsWhatEachItemWouldRun(t *testing.T) {
 	}
 }
 
+func TestBracesInANameWorkAsBeforeAndGetAWarning(t *testing.T) {
+	inDirectoryWith(t, "odd{}", "")
+	for flag, want := range map[string]string{"--file=odd{}:/in": "echo a\n", "--output=/out:run-{1}": "echo a # leaves 'run-{1}/000000/'\n"} {
+		if stdout, stderr, status := dryRun("a", flag, "i", "echo"); stdout != want || status != 0 || !strings.Contains(stderr, "warning: "+flag[:6]) {
+			t.Errorf("%s: got %q with status %d, want %q and a warning: %s", flag, stdout, status, want, stderr)
+		}
+	}
+}
+
 func TestARowSendsOnlyTheCellsThatAreNamed(t *testing.T) {
 	s := newService(t, 1)
 	_, stderr, _ := s.run("id;city;password\n07;New York;x\n", strings.Fields("run -d --table - -e A={id} -e B={id} -e B={{id}} i run {{x}} {city} -v")...)

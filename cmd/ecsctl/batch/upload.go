@@ -40,10 +40,15 @@ func (s *session) sendItemFiles(ctx context.Context, b *api.Batch, files *itemFi
 	return nil
 }
 
-// warnOfUnsentFiles says if a batch has ended before it had all files, because a retry has only those in the cluster.
+// lacksItemFiles reports whether a batch, which is no retry, has not got the files of all its items.
+func lacksItemFiles(b *api.Batch) bool {
+	return b.ItemFiles && b.RetryOf == "" && b.ItemFilesStored < b.Counts.Items
+}
+
+// warnOfUnsentFiles says if a batch has ended before it had all files, because it can't be retried then.
 func (s *session) warnOfUnsentFiles(ctx context.Context, id string) {
-	if b, err := s.client.Batch(ctx, id, 0); err == nil && b.ItemFiles && b.ItemFilesStored < b.Counts.Items && (b.Cancelled || b.Halted || b.Finished()) {
-		s.screen.say("the batch has ended with the files of only the first %d of %s, so a retry can't run the others: give them to ecsctl batch run again", b.ItemFilesStored, items(b.Counts.Items))
+	if b, err := s.client.Batch(ctx, id, 0); err == nil && lacksItemFiles(b) && (b.Cancelled || b.Halted || b.Finished()) {
+		s.screen.say("the batch has ended with the files of only the first %d of %s, so it can't be retried: give the items that have not succeeded to ecsctl batch run again", b.ItemFilesStored, items(b.Counts.Items))
 	}
 }
 

@@ -33,6 +33,7 @@ var (
 
 // folder is the LOCAL of one --output PATH:LOCAL.
 type folder struct {
+	local string          // as the user has written it
 	base  string          // the directory that no item leaves
 	below pattern.Pattern // an item's path in it, with slashes
 	names []string        // the columns in below, and "" for the line; none if the items are numbered
@@ -44,13 +45,13 @@ func parse(local string) folder {
 	for element := range strings.SplitAfterSeq(slashed, "/") {
 		// A directory may have braces in its own name, as those that Windows names after a GUID do.
 		if names := pattern.Names(element); slices.Contains(names, "") || len(names) > 0 && !exists(local[:at+len(element)]) {
-			f := folder{base: cmp.Or(local[:at], "."+string(filepath.Separator)), names: pattern.Names(slashed[at:])}
+			f := folder{local: local, base: cmp.Or(local[:at], "."+string(filepath.Separator)), names: pattern.Names(slashed[at:])}
 			f.below, _ = pattern.ForCells(slashed[at:], f.names, nil) // it knows all names
 			return f
 		}
 		at += len(element)
 	}
-	return folder{base: local}
+	return folder{local: local, base: local}
 }
 
 func exists(name string) bool {

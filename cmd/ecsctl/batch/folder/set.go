@@ -45,6 +45,17 @@ func (s *Set) Names() (names []string) {
 	return names
 }
 
+// DropColumns is for an input without columns. A folder such as run-{1} is then a directory of that name, with
+// numbered results. It returns these folders.
+func (s *Set) DropColumns() (literal []string) {
+	for i, f := range s.folders {
+		if len(f.names) > 0 && !slices.Contains(f.names, "") {
+			s.folders[i], literal = folder{local: f.local, base: f.local}, append(literal, f.local)
+		}
+	}
+	return literal
+}
+
 // Create makes the directories, and returns an error if nothing can be written there.
 func (s *Set) Create() error {
 	for _, f := range s.folders {
