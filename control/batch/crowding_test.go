@@ -19,7 +19,7 @@ func TestOnlyTheOwnerWithTooManyRecordsWaits(t *testing.T) {
 func TestOnlyABatchThatCannotFitMovesItsResultsEarly(t *testing.T) {
 	c := crowding{all: 10_000, moveAbove: 90_000, waitAbove: 100_000}
 	for items, want := range map[int]bool{90_000: false, 90_001: true} {
-		if got := c.moves(&state.Batch{Items: items, Ends: make([]state.End, c.all), Records: state.ItemRecords{Count: c.all}}); got != want {
+		if got := c.moves(&state.Batch{Items: items, Records: state.ItemRecords{Count: c.all}}); got != want {
 			t.Errorf("the results of %d items move: %v", items, got)
 		}
 	}

@@ -96,7 +96,7 @@ func (s *Service) crowding(sn *state.Snapshot) crowding {
 	c := crowding{byOwner: make(map[string]int), moveAbove: most - most/10, storeFails: s.keeping.Problem() != nil}
 	c.waitAbove = c.moveAbove + max(most/10, leastHeadroom)
 	for b := range sn.Batches() {
-		if n := b.Movable().Weight(); n > 0 {
+		if n := b.Records.Movable().Weight(); n > 0 {
 			c.all += n
 			c.byOwner[b.Template.Owner] += n
 		}
@@ -123,7 +123,8 @@ func hasLargeResults(b *state.Batch) bool {
 
 // WhyHeld says why the object store holds up a batch, or returns "".
 func (s *Service) WhyHeld(b *state.Batch) string {
-	c := s.crowding(s.log.Snapshot())
+	sn := s.log.Snapshot()
+	c := s.crowding(sn)
 	switch held := b.Started < b.Items && b.StopAs == "" && c.holds(b); {
 	case held && c.storeFails:
 		return "the object store fails, so further items wait until it can take their results"
@@ -131,6 +132,23 @@ func (s *Service) WhyHeld(b *state.Batch) string {
 		return "further items wait until earlier results have moved to the object store"
 	case c.storeFails && b.Running > 0 && hasLargeResults(b):
 		return "the object store fails, so running items wait for it if their agent has no room for their results"
+	case repeatsForStore(sn, b):
+		return "items run again, because the object store has not accepted their results in time"
 	}
 	return ""
+}
+
+// repeatsForStore reports whether an unfinished item has waited in vain for the store. Such items keep their places
+// in the queue, so it looks only at the oldest ones.
+func repeatsForStore(sn *state.Snapshot, b *state.Batch) bool {
+	seen := 0
+	for t := range sn.OpenItems(b) {
+		if t.StoreWaits() > 0 {
+			return true
+		}
+		if seen++; seen == minQueued {
+			break
+		}
+	}
+	return false
 }

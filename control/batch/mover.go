@@ -69,7 +69,9 @@ func (m *mover) moveOne(ctx context.Context, sn *state.Snapshot) (moved bool, er
 		return false, nil
 	}
 	maps.DeleteFunc(m.awaited, func(id task.ID, _ awaitedCopy) bool { return sn.Batch(id) == nil })
-	for _, b := range slices.SortedStableFunc(sn.Batches(), func(a, b *state.Batch) int { return cmp.Compare(b.Movable().Weight(), a.Movable().Weight()) }) {
+	for _, b := range slices.SortedStableFunc(sn.Batches(), func(a, b *state.Batch) int {
+		return cmp.Compare(b.Records.Movable().Weight(), a.Records.Movable().Weight())
+	}) {
 		if !c.moves(b) {
 			continue
 		}
@@ -95,7 +97,7 @@ func (m *mover) moveOne(ctx context.Context, sn *state.Snapshot) (moved bool, er
 
 // moves reports whether results of a batch should move now.
 func (c crowding) moves(b *state.Batch) bool {
-	records := b.Movable()
+	records := b.Records.Movable()
 	if c.all <= c.moveAbove {
 		return b.Items > c.moveAbove && records.Count > recentRecords
 	}
@@ -124,9 +126,6 @@ func (m *mover) next(sn *state.Snapshot, b *state.Batch, full bool) (first int, 
 			}
 			return first, nil
 		}
-	}
-	if len(records) == 0 { // a cancelled batch may end with a million items that have no record, and one search is enough
-		m.awaited[b.ID()] = awaitedCopy{first: first}
 	}
 	return first, records
 }

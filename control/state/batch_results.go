@@ -19,6 +19,9 @@ type MovedResults struct {
 	KeptBytes int64 // the sum of their StoredBytes
 	// HasObjects is true if one of the items may have a folder of its own in the store.
 	HasObjects bool
+	// Stayed is how many records in its range have stayed in the state, and StayedBytes is their Size at that time.
+	Stayed      int
+	StayedBytes int64
 }
 
 // ItemRecords are the totals of the records of a batch's finished items.
@@ -27,10 +30,22 @@ type ItemRecords struct {
 	Bytes    int64 // their Size
 	OnAgents int   // for how many of them AwaitsCopy is true
 	Moved    int   // how many the object store has
+
+	stayed      int // the sums of these fields of MovedResults
+	stayedBytes int64
 }
 
 // Weight returns as how many records those in the state count. Large ones count as several; see RecordBytes.
 func (r ItemRecords) Weight() int { return max(r.Count, int(r.Bytes/RecordBytes(1))) }
+
+// Movable returns the Count and Bytes of the records that may still move to the object store. Those that have stayed
+// behind a bundle cannot.
+func (r ItemRecords) Movable() ItemRecords {
+	if r.Count <= r.stayed {
+		return ItemRecords{}
+	}
+	return ItemRecords{Count: r.Count - r.stayed, Bytes: max(0, r.Bytes-r.stayedBytes)}
+}
 
 // AwaitsCopy reports whether a part of a finished task's result is only on an agent.
 func AwaitsCopy(t *task.Task) bool {
@@ -53,15 +68,19 @@ func (cmd MoveResults) apply(c *change) Outcome {
 		return Outcome{Existed: true}
 	}
 	var records []*task.Task
+	moved := MovedResults{Bundle: cmd.Bundle, Records: cmd.Records}
 	for _, e := range b.Ends[cmd.Bundle.First:cmd.Bundle.End()] {
-		if t := c.task(b.ItemID(e.Index())); t != nil && !slices.Contains(cmd.Staying, t.ID) {
+		switch t := c.task(b.ItemID(e.Index())); {
+		case t == nil:
+		case slices.Contains(cmd.Staying, t.ID):
+			moved.Stayed, moved.StayedBytes = moved.Stayed+1, moved.StayedBytes+Size(t)
+		default:
 			records = append(records, t)
 		}
 	}
 	if len(records) != cmd.Records {
 		return Outcome{Existed: true}
 	}
-	moved := MovedResults{Bundle: cmd.Bundle, Records: cmd.Records}
 	for _, t := range records {
 		moved.KeptBytes += StoredBytes(t)
 		moved.HasObjects = moved.HasObjects || mayHaveObjects(t)
@@ -79,6 +98,8 @@ func (b *Batch) canMove(to task.Bundle) bool {
 func (b *Batch) addMoved(m MovedResults) {
 	b.Moved = append(b.Moved, m)
 	b.Records.Moved += m.Records
+	b.Records.stayed += m.Stayed
+	b.Records.stayedBytes += m.StayedBytes
 }
 
 // MovedEnd returns the index in Ends at which the last bundle of results ends.
@@ -87,16 +108,6 @@ func (b *Batch) MovedEnd() int {
 		return 0
 	}
 	return b.Moved[len(b.Moved)-1].End()
-}
-
-// Movable returns the totals of the records that may still move to the object store. Those that have stayed behind a
-// bundle cannot. It is an estimate if there are any.
-func (b *Batch) Movable() ItemRecords {
-	all, ahead := b.Records, len(b.Ends)-b.MovedEnd()
-	if all.Count > ahead {
-		return ItemRecords{Count: ahead, Bytes: all.Bytes / int64(all.Count) * int64(ahead)}
-	}
-	return ItemRecords{Count: all.Count, Bytes: all.Bytes}
 }
 
 // MovedAt returns the bundle for an index of Ends, or nil. b may be nil.
@@ -200,7 +211,8 @@ func (c *change) releaseResults(b *Batch) {
 }
 
 func fromMovedResults(m MovedResults) *ecsv1.MovedResults {
-	return &ecsv1.MovedResults{Bundle: fromBundle(m.Bundle), Records: uint32(m.Records), KeptBytes: m.KeptBytes, HasObjects: m.HasObjects}
+	return &ecsv1.MovedResults{Bundle: fromBundle(m.Bundle), Records: uint32(m.Records), KeptBytes: m.KeptBytes, HasObjects: m.HasObjects,
+		Stayed: uint32(m.Stayed), StayedBytes: m.StayedBytes}
 }
 
 // readMoved adds a record of a snapshot to a batch that has all its ends.
@@ -209,6 +221,7 @@ func (b *Batch) readMoved(m *ecsv1.MovedResults) error {
 	if !b.canMove(bundle) {
 		return fmt.Errorf("batch %s has an impossible bundle of results", b.ID())
 	}
-	b.addMoved(MovedResults{Bundle: bundle, Records: int(m.GetRecords()), KeptBytes: m.GetKeptBytes(), HasObjects: m.GetHasObjects()})
+	b.addMoved(MovedResults{Bundle: bundle, Records: int(m.GetRecords()), KeptBytes: m.GetKeptBytes(), HasObjects: m.GetHasObjects(),
+		Stayed: int(m.GetStayed()), StayedBytes: m.GetStayedBytes()})
 	return nil
 }

@@ -120,8 +120,11 @@ func (t *Task) Moved() int {
 // records, so it must never change.
 const StoreFailedReason = "the object store did not accept its result in time, and its agent had no room for it"
 
-// StoreWaits returns how many attempts have ended with StoreFailedReason. These cost no retries, so that an outage
-// of any length only delays a batch.
+// maxStoreWaits covers an outage of at least a day, because each wait takes 10 minutes or more. Without a limit, an item
+// whose result the store never accepts would run for ever.
+const maxStoreWaits = 144
+
+// StoreWaits returns how many attempts have ended with StoreFailedReason, up to maxStoreWaits. These cost no retries.
 func (t *Task) StoreWaits() int {
 	n := 0
 	for i := range t.Attempts {
@@ -129,7 +132,7 @@ func (t *Task) StoreWaits() int {
 			n++
 		}
 	}
-	return n
+	return min(n, maxStoreWaits)
 }
 
 // RetryAt returns when a task that is backing off may be placed again.

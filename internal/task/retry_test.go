@@ -82,3 +82,13 @@ func TestWhatIsLostAgainAndAgainPauses(t *testing.T) {
 		}
 	}
 }
+
+func TestWaitsForTheStoreAreFreeOnlyForADay(t *testing.T) {
+	waits := Task{Attempts: []Attempt{{Outcome: Interrupted, Reason: "the engine has failed"}}}
+	for n := 1; n < 200; n++ {
+		waits.Attempts = append(waits.Attempts, Attempt{Outcome: Interrupted, Reason: StoreFailedReason})
+		if got := waits.StoreWaits(); got != min(n, 144) {
+			t.Fatalf("%d of %d waits are free", got, n)
+		}
+	}
+}

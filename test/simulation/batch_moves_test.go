@@ -79,8 +79,9 @@ func TestACopyDuringAMoveIsNotLost(t *testing.T) {
 	})
 }
 
-// One agent has so many results that their records alone would keep the batch from going on.
-func TestAnAbsentAgentNeitherStopsABatchNorKeepsItsResultsFromTheStore(t *testing.T) {
+// withAnAbsentAgent starts a batch during an outage of the store. When the store is back, the agent with the first results
+// is gone. Their records alone would fill the state.
+func withAnAbsentAgent(t *testing.T, items int, test func(c stored, b batchRun, away *simulation.Agent)) {
 	o := fewRecords
 	o.Agents = 2
 	withStore(t, o, func(c stored) {
@@ -90,17 +91,26 @@ func TestAnAbsentAgentNeitherStopsABatchNorKeepsItsResultsFromTheStore(t *testin
 		c.store.Fail(storetest.Down)
 		r := largeRecords()
 		r.Task.Env = append(r.Task.Env, "LARGER="+strings.Repeat("x", 120_000))
-		b := startBatch(c.Cluster, r, itemsWith(20_000, 200))
+		b := startBatch(c.Cluster, r, itemsWith(20_000, items))
 		time.Sleep(time.Minute)
 		away.Crash()
 		other.Restart()
 		time.Sleep(time.Minute)
 		c.store.Fail(nil)
+		test(c, b, away)
+	})
+}
+
+func TestAnAbsentAgentNeitherStopsABatchNorKeepsItsResultsFromTheStore(t *testing.T) {
+	withAnAbsentAgent(t, 120, func(c stored, b batchRun, away *simulation.Agent) {
 		if b.rested(); b.inState().Records.OnAgents == 0 {
 			c.T.Fatalf("no result waits on the absent agent: %+v", b.inState().Records)
 		}
 		away.Restart()
-		time.Sleep(10 * time.Minute)
+		c.Until(10*time.Minute, "its results are copied", func() bool { return b.inState().Records.OnAgents == 0 })
+		if _, err := b.client.Remove(c.T.Context(), b.id+"-000000"); err == nil || !strings.Contains(err.Error(), "batch rm") {
+			t.Errorf("deleting a record that has stayed: got %v", err)
+		}
 		for _, agent := range c.Agents {
 			agent.Crash()
 		}
@@ -109,6 +119,30 @@ func TestAnAbsentAgentNeitherStopsABatchNorKeepsItsResultsFromTheStore(t *testin
 				c.T.Fatalf("the output of item %d is lost", r.Index)
 			}
 		}
+	})
+}
+
+func TestTheRecordsThatStayOfACancelledBatchStopNoLaterOne(t *testing.T) {
+	withAnAbsentAgent(t, 5000, func(c stored, b batchRun, _ *simulation.Agent) {
+		_, err := b.client.CancelBatch(c.T.Context(), b.id)
+		c.must(err)
+		startBatch(c.Cluster, api.BatchRequest{Task: simulation.Script("spew")}, itemsWith(1, 3)).rested()
+	})
+}
+
+// The checks of the store succeed, so only the item's attempts show the fault.
+func TestABatchSaysThatTheStoreRefusesAResult(t *testing.T) {
+	o := fewRecords
+	o.SpoolSize = 1 << 20
+	withStore(t, o, func(c stored) {
+		c.failFor("-000000/", storetest.Down)
+		b := startBatch(c.Cluster, filling(1), itemsWith(600_000, 1))
+		time.Sleep(15 * time.Minute)
+		if got := b.shown().WaitingBecause; !strings.Contains(got, "has not accepted") {
+			t.Errorf("the batch waits because %q", got)
+		}
+		c.store.Fail(nil)
+		b.rested()
 	})
 }
 

@@ -197,13 +197,15 @@ func (h *Resource) remove(w http.ResponseWriter, r *route.Request) error {
 	if t.State != task.Finished {
 		return route.Refusal(api.CodeNotFinished, fmt.Sprintf("the task is %s, and only a finished one can be deleted: stop it first", t.State))
 	}
+	if b, _ := h.State.Snapshot().MovedItem(t.ID); b != nil { // also if this record has stayed in the state
+		return onlyWithItsBatch(t)
+	}
 	if err := h.Change(r.Context(), state.Forget{Tasks: []task.ID{t.ID}}, "delete task "+string(t.ID)); err != nil {
 		return err
 	}
-	// This is checked last, because the record of an item can move at any time.
+	// This is checked again, because the record of an item can move at any time.
 	if moved, _, err := h.State.WatchTask(r.Context(), t.ID); moved != nil {
-		return route.Refusal(api.CodeStale, fmt.Sprintf("the object store has this result together with others of its batch, so it can only be deleted "+
-			"with all of them: use `ecsctl batch rm %s`", t.Batch))
+		return onlyWithItsBatch(t)
 	} else if !errors.Is(err, codec.NoSuchTask()) {
 		return err
 	}
@@ -293,4 +295,10 @@ func (h *Resource) writeFinished(w http.ResponseWriter, r *route.Request, t *tas
 	w.WriteHeader(http.StatusOK)
 	_ = codec.WriteTask(w, &v, output[0], output[1]) // an error means that the client has disconnected
 	return nil
+}
+
+// onlyWithItsBatch refuses the deletion of an item whose part of the batch has moved to the object store.
+func onlyWithItsBatch(t *task.Task) error {
+	return route.Refusal(api.CodeStale, fmt.Sprintf("the object store has this result together with others of its batch, so it can only be deleted "+
+		"with all of them: use `ecsctl batch rm %s`", t.Batch))
 }

@@ -4092,6 +4092,8 @@ type MovedResults struct {
 	Records       uint32                 `protobuf:"varint,2,opt,name=records,proto3" json:"records,omitempty"`
 	KeptBytes     int64                  `protobuf:"varint,3,opt,name=kept_bytes,json=keptBytes,proto3" json:"kept_bytes,omitempty"`
 	HasObjects    bool                   `protobuf:"varint,4,opt,name=has_objects,json=hasObjects,proto3" json:"has_objects,omitempty"`
+	Stayed        uint32                 `protobuf:"varint,5,opt,name=stayed,proto3" json:"stayed,omitempty"`
+	StayedBytes   int64                  `protobuf:"varint,6,opt,name=stayed_bytes,json=stayedBytes,proto3" json:"stayed_bytes,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -4152,6 +4154,20 @@ func (x *MovedResults) GetHasObjects() bool {
 		return x.HasObjects
 	}
 	return false
+}
+
+func (x *MovedResults) GetStayed() uint32 {
+	if x != nil {
+		return x.Stayed
+	}
+	return 0
+}
+
+func (x *MovedResults) GetStayedBytes() int64 {
+	if x != nil {
+		return x.StayedBytes
+	}
+	return 0
 }
 
 type MoveResults struct {
@@ -13080,14 +13096,16 @@ const file_ecs_v1_ecs_proto_rawDesc = "" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x14\n" +
 	"\x05bytes\x18\x02 \x01(\x03R\x05bytes\x12\x14\n" +
 	"\x05first\x18\x03 \x01(\rR\x05first\x12\x14\n" +
-	"\x05count\x18\x04 \x01(\rR\x05count\"\x90\x01\n" +
+	"\x05count\x18\x04 \x01(\rR\x05count\"\xcb\x01\n" +
 	"\fMovedResults\x12&\n" +
 	"\x06bundle\x18\x01 \x01(\v2\x0e.ecs.v1.BundleR\x06bundle\x12\x18\n" +
 	"\arecords\x18\x02 \x01(\rR\arecords\x12\x1d\n" +
 	"\n" +
 	"kept_bytes\x18\x03 \x01(\x03R\tkeptBytes\x12\x1f\n" +
 	"\vhas_objects\x18\x04 \x01(\bR\n" +
-	"hasObjects\"\x7f\n" +
+	"hasObjects\x12\x16\n" +
+	"\x06stayed\x18\x05 \x01(\rR\x06stayed\x12!\n" +
+	"\fstayed_bytes\x18\x06 \x01(\x03R\vstayedBytes\"\x7f\n" +
 	"\vMoveResults\x12\x14\n" +
 	"\x05batch\x18\x01 \x01(\tR\x05batch\x12&\n" +
 	"\x06bundle\x18\x02 \x01(\v2\x0e.ecs.v1.BundleR\x06bundle\x12\x18\n" +
