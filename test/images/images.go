@@ -41,6 +41,14 @@ const (
 	Demo = "ecs-demo/busybox:1"
 )
 
+// Mix are ten images like Busybox, each with a layer of its own.
+var Mix = func() (names []string) {
+	for i := range 10 {
+		names = append(names, fmt.Sprint("ecs-test/mix:", i))
+	}
+	return names
+}()
+
 // contentLabel is the label with a hash of an image's content.
 const contentLabel = "ecs.test.content"
 
@@ -76,9 +84,23 @@ func EnsureDemo(ctx context.Context, c *client.Client) error {
 	return ensure(ctx, c, []spec{busybox(Demo)})
 }
 
+// EnsureMix does the same for the images of Mix.
+func EnsureMix(ctx context.Context, c *client.Client) error {
+	var specs []spec
+	for _, name := range Mix {
+		s := busybox(name)
+		s.files = func(ctx context.Context) ([]rootfs.Entry, error) {
+			files, err := busyboxFiles(ctx)
+			return append(files, rootfs.File("etc/image", 0o644, []byte(name))), err
+		}
+		specs = append(specs, s)
+	}
+	return ensure(ctx, c, specs)
+}
+
 // Remove removes the test images and the demo's image, if they exist.
 func Remove(ctx context.Context, c *client.Client) error {
-	for _, name := range []string{Prog, Entry, Busybox, Debian, Demo} {
+	for _, name := range append([]string{Prog, Entry, Busybox, Debian, Demo}, Mix...) {
 		_, err := c.ImageRemove(ctx, name, image.RemoveOptions{PruneChildren: true})
 		if err != nil && !errdefs.IsNotFound(err) {
 			return fmt.Errorf("remove image %s: %w", name, err)

@@ -30,6 +30,8 @@ type caller struct {
 	next      atomic.Uint64
 	// read decodes a response, and reports whether the program has printed "hi" and ended.
 	read func(*http.Response, []byte) (answer, bool)
+	// vary returns the next request for an address; nil: each endpoint has one request for all tasks.
+	vary func(addr string) []byte
 
 	mu struct {
 		sync.Mutex
@@ -53,9 +55,18 @@ type connection struct {
 // fakeTask is a task for the in-memory engine.
 const fakeTask = `{"image":"fake:1","command":["echo","hi"],"resources":{"memory":"64MiB"}}`
 
+const submitRoute = "/v2/tasks?wait=60s"
+
 func newCaller(endpoints []string, key, secret, body string) *caller {
 	c := &caller{read: readV2}
-	c.post(endpoints, "/v2/tasks?wait=60s", key+":"+secret, body)
+	c.post(endpoints, submitRoute, key+":"+secret, body)
+	return c
+}
+
+// newVaryingCaller returns a caller that calls body for each task.
+func newVaryingCaller(endpoints []string, key, secret string, body func() string) *caller {
+	c := newCaller(endpoints, key, secret, "")
+	c.vary = func(addr string) []byte { return postRequest(addr, submitRoute, key+":"+secret, body()) }
 	return c
 }
 
@@ -69,11 +80,14 @@ func newV1Caller(endpoints []string, key, secret, body string) *caller {
 func (c *caller) post(endpoints []string, route, credentials, body string) {
 	for _, e := range endpoints {
 		addr := strings.TrimPrefix(e, "http://")
-		c.endpoints = append(c.endpoints, &endpoint{addr: addr, idle: make(chan *connection, mostOpen),
-			request: fmt.Appendf(nil, "POST %s HTTP/1.1\r\nHost: %s\r\nAuthorization: Basic %s\r\n"+
-				"Content-Type: application/json\r\nContent-Length: %d\r\n\r\n%s",
-				route, addr, base64.StdEncoding.EncodeToString([]byte(credentials)), len(body), body)})
+		c.endpoints = append(c.endpoints, &endpoint{addr: addr, idle: make(chan *connection, mostOpen), request: postRequest(addr, route, credentials, body)})
 	}
+}
+
+func postRequest(addr, route, credentials, body string) []byte {
+	return fmt.Appendf(nil, "POST %s HTTP/1.1\r\nHost: %s\r\nAuthorization: Basic %s\r\n"+
+		"Content-Type: application/json\r\nContent-Length: %d\r\n\r\n%s",
+		route, addr, base64.StdEncoding.EncodeToString([]byte(credentials)), len(body), body)
 }
 
 // close closes the connections.
@@ -152,7 +166,11 @@ func (c *caller) one(ctx context.Context) error {
 // ask is like one and returns the answer.
 func (c *caller) ask(ctx context.Context) (answer, error) {
 	e := c.endpoints[c.next.Add(1)%uint64(len(c.endpoints))]
-	resp, text, err := e.send(ctx, e.request)
+	request := e.request
+	if c.vary != nil {
+		request = c.vary(e.addr)
+	}
+	resp, text, err := e.send(ctx, request)
 	if err != nil {
 		return answer{}, err
 	}

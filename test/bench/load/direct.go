@@ -15,12 +15,6 @@ import (
 	"ecs/test/images"
 )
 
-// directLevels are the concurrencies of the part direct. The targets apply to the first.
-var directLevels = []int{8, 32}
-
-// fasterBy is how many times as many tasks ECS and bubblewrap run as the engine, so that they run about as long.
-const fasterBy = 10
-
 // variant is a kind of task, with the ratios that ECS is meant to reach for it.
 type variant struct {
 	name       string
@@ -33,9 +27,9 @@ type variant struct {
 const mostWarmTime = 3
 
 var variants = []variant{
-	{name: "ECS without network", mostTime: 0.1, leastRate: 10},
-	{name: "ECS with egress", egress: true, mostTime: 0.15, leastRate: 6},
-	{name: "ECS by API v1", v1: true, egress: true, mostTime: 0.15, leastRate: 6},
+	{name: "ECS without network", mostTime: 0.1, leastRate: 12},
+	{name: "ECS with egress", egress: true, mostTime: 0.15, leastRate: 10},
+	{name: "ECS by API v1", v1: true, egress: true, mostTime: 0.15, leastRate: 10},
 }
 
 // These end the names of a variant's rows.
@@ -60,12 +54,11 @@ func (v variant) caller(c *cluster, endpoints ...string) *caller {
 	return busybox(c.Status, endpoints...)
 }
 
-// ratios are the results of a variant for which there are targets.
+// ratios are the times of a variant for which there are targets.
 type ratios struct {
 	Name             string  `json:"name"`
 	Runtime          string  `json:"runtime"` // that the agent has chosen
 	NewToRaw         float64 `json:"new_container_to_raw"`
-	RateToRaw        float64 `json:"per_second_to_raw"`
 	WarmToBubblewrap float64 `json:"image_ran_before_to_bubblewrap"`
 	Hits             float64 `json:"hits"`
 }
@@ -102,11 +95,8 @@ func measureDirect(ctx context.Context, o options, rep *report, engine *client.C
 		if err != nil {
 			return err
 		}
-		if rep.DirectThroughput, err = directRates(ctx, o, installed); err != nil {
-			return err
-		}
 		runtime, err := installed.runtime(ctx)
-		rep.DirectRatios = ratiosOf(runtime, rep.Direct, rep.DirectThroughput)
+		rep.DirectRatios = ratiosOf(runtime, rep.Direct)
 		return err
 	})
 }
@@ -129,33 +119,6 @@ func directTimes(ctx context.Context, o options, cold, installed *cluster) ([]ro
 		}
 	}
 	return oneAtATime(ctx, ways, o.warmups, o.rounds)
-}
-
-// directRates measures containers per second.
-func directRates(ctx context.Context, o options, c *cluster) ([]throughput, error) {
-	ways := []way{{name: bubblewrapName, do: bubblewrap, batches: fasterBy}, newRaw(c.engine).way(), newBridgedRaw(c.engine).way()}
-	for _, v := range variants {
-		calls := v.caller(c, c.Endpoints...)
-		defer calls.close()
-		ways = append(ways, c.sustained(ctx, v.name, calls))
-	}
-	return saturate(ctx, ways, directLevels, o.batch)
-}
-
-// sustained returns a way for measuring a rate. Its template exists before the clock starts, and the clock runs
-// until there are as many warm containers as before, so that the agent makes one container for each task.
-func (c *cluster) sustained(ctx context.Context, name string, calls *caller) way {
-	warm := 0
-	return way{name: name, do: calls.one, batches: fasterBy,
-		ready: func(ctx context.Context) (err error) {
-			calls.close() // the control nodes close connections that were idle while other ways ran
-			if _, err = together(ctx, way{do: calls.one}, directLevels[0], 2*directLevels[0]); err == nil {
-				warm, err = c.tidy(ctx, 0)
-			}
-			return err
-		},
-		wait: func() { c.removed(ctx, warm)() },
-	}
 }
 
 // withWarm adds to the answers of API v1 whether the task had a warm container, which only API v2 tells.
@@ -182,18 +145,14 @@ func (c *cluster) runtime(ctx context.Context) (string, error) {
 }
 
 // ratiosOf returns the ratios of all variants, in their order.
-func ratiosOf(runtime string, rows []row, rates []throughput) (all []ratios) {
+func ratiosOf(runtime string, rows []row) (all []ratios) {
 	times := func(name string) row {
 		return rows[slices.IndexFunc(rows, func(r row) bool { return r.Name == name })]
-	}
-	rate := func(name string) float64 {
-		return rates[slices.IndexFunc(rates, func(t throughput) bool { return t.Name == name && t.InFlight == directLevels[0] })].PerSec
 	}
 	for _, v := range variants {
 		warm := times(v.name + imageRanBefore)
 		all = append(all, ratios{Name: v.name, Runtime: runtime,
 			NewToRaw:         times(v.name+newContainer).P50 / times(v.raw()).P50,
-			RateToRaw:        rate(v.name) / rate(v.raw()),
 			WarmToBubblewrap: warm.P50 / times(bubblewrapName).P50, Hits: *warm.Hits})
 	}
 	return all
@@ -201,11 +160,10 @@ func ratiosOf(runtime string, rows []row, rates []throughput) (all []ratios) {
 
 func printRatios(w *strings.Builder, all []ratios) {
 	fmt.Fprintf(w, "a new installation, relative to the raw engine with the same kind of network and to bubblewrap\n\n")
-	t := newTable(w, "", "runtime", "new container to raw", "at most", fmt.Sprintf("a second to raw, %d in flight", directLevels[0]), "at least",
-		"image ran before to bubblewrap", "at most", "hits")
+	t := newTable(w, "", "runtime", "new container to raw", "at most", "image ran before to bubblewrap", "at most", "hits")
 	for i, r := range all {
-		t.row("%s\t%s\t%.3f\t%g\t%.1f\t%g\t%.2f\t%d\t%.0f %%", r.Name, r.Runtime, r.NewToRaw, variants[i].mostTime,
-			r.RateToRaw, variants[i].leastRate, r.WarmToBubblewrap, mostWarmTime, 100*r.Hits)
+		t.row("%s\t%s\t%.3f\t%g\t%.2f\t%d\t%.0f %%", r.Name, r.Runtime, r.NewToRaw, variants[i].mostTime,
+			r.WarmToBubblewrap, mostWarmTime, 100*r.Hits)
 	}
 	t.end()
 }

@@ -15,12 +15,19 @@ func TestEachVariantIsComparedWithTheSameKindOfNetwork(t *testing.T) {
 		rates = append(rates, throughput{Name: v.name, InFlight: 8, PerSec: 50})
 	}
 	want := []ratios{
-		{variants[0].name, "docker", 0.2, 5, 2, hits},
-		{variants[1].name, "docker", 0.1, 10, 2, hits},
-		{variants[2].name, "docker", 0.1, 10, 2, hits},
+		{variants[0].name, "docker", 0.2, 2, hits},
+		{variants[1].name, "docker", 0.1, 2, hits},
+		{variants[2].name, "docker", 0.1, 2, hits},
 	}
-	if got := ratiosOf("docker", rows, rates); !slices.Equal(got, want) {
+	if got := ratiosOf("docker", rows); !slices.Equal(got, want) {
 		t.Errorf("got %v, want %v", got, want)
+	}
+	var toRaw []float64
+	for _, r := range rateRatiosOf(append(rates, throughput{Name: mixName, InFlight: 8, PerSec: 40})) {
+		toRaw = append(toRaw, r.ratio)
+	}
+	if want := []float64{5, 10, 10, 0.8}; !slices.Equal(toRaw, want) {
+		t.Errorf("got the rates %v, want %v", toRaw, want)
 	}
 	setAgainstRaw(rows)
 	if none, egress := rows[3].P50ToRaw, rows[5].P50ToRaw; none != 0.2 || egress != 0.1 {

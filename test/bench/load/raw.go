@@ -102,20 +102,20 @@ func (r *raw) remove(ctx context.Context, id string) {
 // dockerRun runs the docker client, which also waits until the container is removed. It
 // uses the default network.
 func dockerRun(ctx context.Context) error {
-	return saysHi(ctx, "docker", "run", "--rm", images.Busybox, "echo", "hi")
+	return saysHi(exec.CommandContext(ctx, "docker", "run", "--rm", images.Busybox, "echo", "hi"))
 }
 
 // bubblewrap runs the program of images.Busybox in new namespaces of all kinds. It makes no cgroup, overlay or
 // system call filter, so no container can start faster.
 func bubblewrap(ctx context.Context) error {
 	const program = "/bin/busybox"
-	return saysHi(ctx, "bwrap", "--unshare-all", "--ro-bind", program, program, "--proc", "/proc", "--dev", "/dev", program, "echo", "hi")
+	return saysHi(exec.CommandContext(ctx, "bwrap", "--unshare-all", "--ro-bind", program, program, "--proc", "/proc", "--dev", "/dev", program, "echo", "hi"))
 }
 
-func saysHi(ctx context.Context, program string, args ...string) error {
-	out, err := exec.CommandContext(ctx, program, args...).Output()
+func saysHi(cmd *exec.Cmd) error {
+	out, err := cmd.Output()
 	if err != nil || string(out) != "hi\n" {
-		return fmt.Errorf("%s printed %q: %w", program, out, err)
+		return fmt.Errorf("%s printed %q: %w", cmd.Args[0], out, err)
 	}
 	return nil
 }

@@ -43,6 +43,7 @@ type report struct {
 	Direct           []row         `json:"direct,omitempty"`
 	DirectThroughput []throughput  `json:"direct_throughput,omitempty"`
 	DirectRatios     []ratios      `json:"direct_ratios,omitempty"`
+	Mixed            []row         `json:"mixed,omitempty"`
 	Sandboxes        *sandboxes    `json:"sandboxes,omitempty"`
 	Density          []density     `json:"density,omitempty"`
 	Store            *storeResults `json:"store,omitempty"`
@@ -131,7 +132,11 @@ func (r *report) replace(part string, by *report) {
 	case "idle":
 		r.Idle = by.Idle
 	case "direct":
-		r.Direct, r.DirectThroughput, r.DirectRatios = by.Direct, by.DirectThroughput, by.DirectRatios
+		r.Direct, r.DirectRatios = by.Direct, by.DirectRatios
+	case "mixed":
+		r.Mixed = by.Mixed
+	case "rates":
+		r.DirectThroughput = by.DirectThroughput
 	case "sandbox":
 		r.Sandboxes = by.Sandboxes
 	case "density":
@@ -176,8 +181,13 @@ func (r *report) text() string {
 	}
 	if len(r.Direct) > 0 {
 		printRows(w, r.Direct)
-		printThroughput(w, r.DirectThroughput)
 		printRatios(w, r.DirectRatios)
+	}
+	if len(r.Mixed) > 0 {
+		printMixed(w, r.Mixed)
+	}
+	if len(r.DirectThroughput) > 0 {
+		printRates(w, r.DirectThroughput)
 	}
 	if r.Sandboxes != nil {
 		r.Sandboxes.print(w)

@@ -73,7 +73,7 @@ func run(ctx context.Context, o options) error {
 		}
 		rep.Unauthenticated = found
 	}
-	if slices.ContainsFunc([]string{"single", "warmcost", "throughput", "operations", "idle", "swarm", "nomad", "direct", "sandbox", "density", "store", "itemfiles", "burst"}, o.wants) {
+	if slices.ContainsFunc([]string{"single", "warmcost", "throughput", "operations", "idle", "swarm", "nomad", "direct", "mixed", "rates", "sandbox", "density", "store", "itemfiles", "burst"}, o.wants) {
 		if err := withEngine(ctx, o, rep); err != nil {
 			return err
 		}
@@ -142,6 +142,16 @@ func withEngine(ctx context.Context, o options, rep *report) error {
 	if o.wants("store") {
 		if rep.Store, err = measureStore(ctx, o, engine); err != nil {
 			return fmt.Errorf("the object store: %w", err)
+		}
+	}
+	if o.wants("mixed") {
+		if rep.Mixed, err = measureMixed(ctx, o, engine); err != nil {
+			return fmt.Errorf("mixed work: %w", err)
+		}
+	}
+	if o.wants("rates") {
+		if rep.DirectThroughput, err = measureRates(ctx, o, engine); err != nil {
+			return fmt.Errorf("containers per second: %w", err)
 		}
 	}
 	if o.wants("direct") {

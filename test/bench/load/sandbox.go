@@ -216,7 +216,7 @@ func dockerDetach(ctx context.Context, network string) (string, error) {
 }
 
 func dockerExec(ctx context.Context, id string) error {
-	return saysHi(ctx, "docker", append([]string{"exec", id}, sayHi...)...)
+	return saysHi(exec.CommandContext(ctx, "docker", append([]string{"exec", id}, sayHi...)...))
 }
 
 func (d *detached) removeLast(ctx context.Context) error {

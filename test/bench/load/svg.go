@@ -91,7 +91,7 @@ func (r *report) charts() []chart {
 	}
 	return []chart{
 		{"direct", "A new installation: median time for one task (less is better)", timeBars(r.Direct)},
-		{"direct", fmt.Sprintf("A new installation: containers per second, %d in flight (more is better)", directLevels[0]), rates},
+		{"rates", fmt.Sprintf("A new installation: containers per second, %d in flight (more is better)", directLevels[0]), rates},
 		{"sandbox", "A new installation: median time for a command in a sandbox (less is better)", commands},
 		{"controlplane", "The control nodes alone: tasks per second (more is better)", control},
 	}

@@ -58,7 +58,7 @@ func TestPlotIsWellFormedAndShowsANewInstallation(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if strings.Count(string(text), ">sandbox: another<") != 1 || strings.Count(string(text), ">direct, controlplane: a &amp; b<") != 1 {
+	if strings.Count(string(text), ">sandbox: another<") != 1 || strings.Count(string(text), ">direct, rates, controlplane: a &amp; b<") != 1 {
 		t.Errorf("want each machine named once:\n%s", text)
 	}
 	bars := 0
