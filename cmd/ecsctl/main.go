@@ -39,7 +39,7 @@ var ecsctl = cli.Program{
 	{Title: "Setting up a cluster", Commands: []cli.Command{
 		dev.Command, dep.Command, cluster.Join, cluster.Leave, ca.Command, keys.Creds,
 	}},
-	{Commands: []cli.Command{about.Version, about.Manual}},
+	{Commands: []cli.Command{about.Version, about.Manual}}, // Manual describes only the commands before it
 }
 
 func main() { ecsctl.Main() }

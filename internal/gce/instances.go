@@ -9,11 +9,11 @@ import (
 	"maps"
 	"net/http"
 	"net/url"
-	"regexp"
 	"slices"
 	"strings"
 	"time"
 
+	"ecs/internal/lazy"
 	"ecs/internal/wait"
 )
 
@@ -25,10 +25,10 @@ const (
 )
 
 // clusterName matches the names of clusters that are also valid values of a label.
-var clusterName = regexp.MustCompile(`^[a-z]([a-z0-9-]{0,61}[a-z0-9])?$`)
+var clusterName = lazy.Regexp(`^[a-z]([a-z0-9-]{0,61}[a-z0-9])?$`)
 
 // ValidCluster reports whether a label can hold the name of a cluster.
-func ValidCluster(name string) bool { return clusterName.MatchString(name) }
+func ValidCluster(name string) bool { return clusterName().MatchString(name) }
 
 // Control is an instance that runs a control node.
 type Control struct {

@@ -6,6 +6,7 @@ import (
 	"regexp"
 	"slices"
 	"strings"
+	"sync"
 )
 
 // Constraint is a condition on one label of a node.
@@ -33,7 +34,8 @@ const (
 )
 
 var (
-	labelText = regexp.MustCompile(`^[\pL\pN]([\pL\pN._/:+-]*[\pL\pN])?$`)
+	// Classes of Unicode take long to compile, and ecsctl starts for each command.
+	labelText = sync.OnceValue(func() *regexp.Regexp { return regexp.MustCompile(`^[\pL\pN]([\pL\pN._/:+-]*[\pL\pN])?$`) })
 	// The forms of Kubernetes' label selectors, which include those of Swarm's constraints.
 	compared = regexp.MustCompile(`^([^\s=!]+)\s*(==?|!=)\s*(.*)$`)
 	listed   = regexp.MustCompile(`(?i)^(\S+)\s+(in|not\s*in)\s*\((.*)\)$`)
@@ -52,7 +54,7 @@ func ParseConstraint(text string) (Constraint, error) {
 	} else {
 		c.Label, c.Not = strings.CutPrefix(text, "!")
 	}
-	if !labelText.MatchString(c.Label) {
+	if !labelText().MatchString(c.Label) {
 		return Constraint{}, errConstraintForm
 	}
 	if c.Label != LabelName && c.Label != LabelZone && c.Label != LabelTeam {
@@ -95,7 +97,7 @@ func checkLabelName(name string) error {
 }
 
 func checkLabelText(what, text string) error {
-	if len(text) > maxLabelText || !labelText.MatchString(text) {
+	if len(text) > maxLabelText || !labelText().MatchString(text) {
 		return fmt.Errorf("has the invalid %s %.70q: use up to %d letters, digits and . _ - / : + and begin and end with a letter or digit", what, text, maxLabelText)
 	}
 	return nil

@@ -4,8 +4,9 @@ import (
 	"log/slog"
 	"net/http"
 	"net/url"
-	"regexp"
 	"strings"
+
+	"ecs/internal/lazy"
 )
 
 // hidden replaces removed text.
@@ -43,17 +44,17 @@ func redact(_ []string, a slog.Attr) slog.Attr {
 
 // The patterns of secrets in text. A match never crosses the limits of a JSON string.
 var (
-	schemes  = regexp.MustCompile(`(?i)\b(basic|bearer)\s+[A-Za-z0-9+/=._~-]{6,}`)
-	userinfo = regexp.MustCompile(`(://)[^/\s"@:]*:[^/\s"@]*@`)
-	tokens   = regexp.MustCompile(`\becsjoin1\.[A-Za-z0-9_-]+`)
-	named    = regexp.MustCompile(`(?i)\b(password|passwd|secret|token)=[^\s"&\\]+`)
+	schemes  = lazy.Regexp(`(?i)\b(basic|bearer)\s+[A-Za-z0-9+/=._~-]{6,}`)
+	userinfo = lazy.Regexp(`(://)[^/\s"@:]*:[^/\s"@]*@`)
+	tokens   = lazy.Regexp(`\becsjoin1\.[A-Za-z0-9_-]+`)
+	named    = lazy.Regexp(`(?i)\b(password|passwd|secret|token)=[^\s"&\\]+`)
 )
 
 // Redacted returns a log line without anything that looks like an authorization, the user
 // and password of a URL, a join token, or a named secret.
 func Redacted(line []byte) []byte {
-	line = schemes.ReplaceAll(line, []byte("$1 "+hidden))
-	line = userinfo.ReplaceAll(line, []byte("$1"+hidden+"@"))
-	line = tokens.ReplaceAll(line, []byte(hidden))
-	return named.ReplaceAll(line, []byte("$1="+hidden))
+	line = schemes().ReplaceAll(line, []byte("$1 "+hidden))
+	line = userinfo().ReplaceAll(line, []byte("$1"+hidden+"@"))
+	line = tokens().ReplaceAll(line, []byte(hidden))
+	return named().ReplaceAll(line, []byte("$1="+hidden))
 }

@@ -9,18 +9,18 @@ import (
 	"os"
 	"path"
 	"path/filepath"
-	"regexp"
 	"slices"
 	"strings"
 	"time"
 
 	"ecs/internal/atomicfile"
+	"ecs/internal/lazy"
 )
 
 // stamp is the format of the time in the names of backups. Names in it sort by time.
 const stamp = "20060102T150405Z"
 
-var name = regexp.MustCompile(`^ecs-[0-9a-zA-Z._-]+-([0-9]{8}T[0-9]{6}Z)\.backup$`)
+var name = lazy.Regexp(`^ecs-[0-9a-zA-Z._-]+-([0-9]{8}T[0-9]{6}Z)\.backup$`)
 
 // save calls write to create a backup of a cluster in dir, which must exist. It then removes all
 // but the newest keep backups of that cluster. If write fails, dir is unchanged.
@@ -60,7 +60,7 @@ func list(dir, prefix string) ([]string, error) {
 	}
 	var all []string
 	for _, e := range entries {
-		if e.Type().IsRegular() && strings.HasPrefix(e.Name(), prefix) && name.MatchString(e.Name()) &&
+		if e.Type().IsRegular() && strings.HasPrefix(e.Name(), prefix) && name().MatchString(e.Name()) &&
 			len(e.Name()) == len(prefix)+len(stamp)+len(".backup") {
 			all = append(all, e.Name())
 		}
@@ -77,14 +77,14 @@ func latest(dir string) (string, error) {
 	}
 	names := make([]string, 0, len(entries))
 	for _, e := range entries {
-		if name.MatchString(e.Name()) {
+		if name().MatchString(e.Name()) {
 			names = append(names, e.Name())
 		}
 	}
 	if len(names) == 0 {
 		return "", fmt.Errorf("there is no backup in %s: make one with `ecsctl cluster backup`", dir)
 	}
-	when := func(n string) string { return name.FindStringSubmatch(n)[1] }
+	when := func(n string) string { return name().FindStringSubmatch(n)[1] }
 	return filepath.Join(dir, slices.MaxFunc(names, func(a, b string) int { return cmp.Compare(when(a), when(b)) })), nil
 }
 

@@ -4,11 +4,12 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"regexp"
 	"slices"
 	"strings"
 
 	"google.golang.org/api/compute/v1"
+
+	"ecs/internal/lazy"
 )
 
 // catalog looks up the machine types and images that Google offers in the deployment's region.
@@ -36,7 +37,7 @@ func (c *catalog) offer(ctx context.Context, machineType string) (*offer, error)
 	if err != nil {
 		return nil, err
 	}
-	o := &offer{name: machineType, region: slices.DeleteFunc(zones, func(zone string) bool { return !zonePattern.MatchString(zone) })}
+	o := &offer{name: machineType, region: slices.DeleteFunc(zones, func(zone string) bool { return !zonePattern().MatchString(zone) })}
 	for _, zone := range o.region {
 		var t *compute.MachineType
 		err := c.project.request(ctx, fmt.Sprintf("look for machine type %s in %s", machineType, zone), func() (err error) {
@@ -88,12 +89,12 @@ func (o *offer) complete(d *Deployment) {
 
 // imagePath matches the end of the URL of an image or of a family: the project, which may be
 // left out, whether it is a family, and the name.
-var imagePath = regexp.MustCompile(`(?:^|projects/([^/]+)/)global/images/(family/)?([^/]+)$`)
+var imagePath = lazy.Regexp(`(?:^|projects/([^/]+)/)global/images/(family/)?([^/]+)$`)
 
 // checkImage returns an error if the image does not exist, or can't run on the machine type,
 // which may be nil. An image can be usable for somebody who may not look at it.
 func (c *catalog) checkImage(ctx context.Context, t *compute.MachineType) error {
-	parts := imagePath.FindStringSubmatch(c.d.Image)
+	parts := imagePath().FindStringSubmatch(c.d.Image)
 	if parts == nil {
 		return nil
 	}

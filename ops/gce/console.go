@@ -3,15 +3,16 @@ package gce
 import (
 	"context"
 	"fmt"
-	"regexp"
 	"slices"
 	"strings"
 
 	"google.golang.org/api/compute/v1"
+
+	"ecs/internal/lazy"
 )
 
 // terminalCodes matches the colors and carriage returns that the boot loader and systemd print.
-var terminalCodes = regexp.MustCompile("\x1b\\[[0-9;?=!]*[A-Za-z]|\r")
+var terminalCodes = lazy.Regexp("\x1b\\[[0-9;?=!]*[A-Za-z]|\r")
 
 // Console returns the last MB that a machine of the cluster has printed on its serial port,
 // without colors. The text can have other control characters.
@@ -39,7 +40,7 @@ func (m *Manager) Console(ctx context.Context, machine string) (string, error) {
 	if err != nil {
 		return "", err
 	}
-	return terminalCodes.ReplaceAllString(output.Contents, ""), nil
+	return terminalCodes().ReplaceAllString(output.Contents, ""), nil
 }
 
 // namesOf lists the first instances for a message.

@@ -6,11 +6,11 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
-	"regexp"
 	"slices"
 	"strings"
 
 	"ecs/internal/gce"
+	"ecs/internal/lazy"
 )
 
 // Deployment describes a cluster on Google Compute Engine: the content of a
@@ -125,22 +125,22 @@ func (d *Deployment) complete() error {
 
 var (
 	// https://cloud.google.com/compute/docs/instances/arm-on-compute
-	armMachines = regexp.MustCompile(`^(t2a|c4a|n4a)-`)
+	armMachines = lazy.Regexp(`^(t2a|c4a|n4a)-`)
 	// The fourth generation of machines has no persistent disks:
 	// https://cloud.google.com/compute/docs/disks/hyperdisks
-	hyperdiskMachines = regexp.MustCompile(`^[a-z]4[a-z]?-`)
+	hyperdiskMachines = lazy.Regexp(`^[a-z]4[a-z]?-`)
 )
 
 // architecture returns that of the machines, as Debian names it.
 func (d *Deployment) architecture() string {
-	if armMachines.MatchString(d.MachineType) {
+	if armMachines().MatchString(d.MachineType) {
 		return "arm64"
 	}
 	return "amd64"
 }
 
 func diskType(machineType string) string {
-	if hyperdiskMachines.MatchString(machineType) {
+	if hyperdiskMachines().MatchString(machineType) {
 		return "hyperdisk-balanced"
 	}
 	return "pd-balanced"
@@ -155,25 +155,25 @@ func setDefault[T comparable](value *T, otherwise T) {
 
 var (
 	// The patterns are those of the Compute API's description (compute/v1).
-	namePattern    = regexp.MustCompile(`^[a-z]([-a-z0-9]*[a-z0-9])?$`)
-	projectPattern = regexp.MustCompile(`^([-a-z0-9.]+:)?[a-z][-a-z0-9]{4,28}[a-z0-9]$`)
-	zonePattern    = regexp.MustCompile(`^[a-z]+-[a-z]+[0-9]+-[a-z]$`)
-	regionPattern  = regexp.MustCompile(`^[a-z]+-[a-z]+[0-9]+$`)
-	machinePattern = regexp.MustCompile(`^[a-z][-a-z0-9]*$`)
+	namePattern    = lazy.Regexp(`^[a-z]([-a-z0-9]*[a-z0-9])?$`)
+	projectPattern = lazy.Regexp(`^([-a-z0-9.]+:)?[a-z][-a-z0-9]{4,28}[a-z0-9]$`)
+	zonePattern    = lazy.Regexp(`^[a-z]+-[a-z]+[0-9]+-[a-z]$`)
+	regionPattern  = lazy.Regexp(`^[a-z]+-[a-z]+[0-9]+$`)
+	machinePattern = lazy.Regexp(`^[a-z][-a-z0-9]*$`)
 )
 
 func (d *Deployment) checkNames() error {
 	var faults []error
-	if !namePattern.MatchString(d.Name) || len(d.Name) > maxName {
+	if !namePattern().MatchString(d.Name) || len(d.Name) > maxName {
 		faults = append(faults, fmt.Errorf("name %q: want at most %d lower-case letters, digits and dashes, beginning with a letter", d.Name, maxName))
 	}
 	switch {
 	case d.Project == "":
 		faults = append(faults, errors.New("project is missing: add the id of your Google Cloud project, which `gcloud projects list` shows"))
-	case !projectPattern.MatchString(d.Project):
+	case !projectPattern().MatchString(d.Project):
 		faults = append(faults, fmt.Errorf("project %q: want the project's id, such as my-project-123456, not its name or number; `gcloud projects list` shows it", d.Project))
 	}
-	if !machinePattern.MatchString(d.MachineType) {
+	if !machinePattern().MatchString(d.MachineType) {
 		faults = append(faults, fmt.Errorf("machine_type %q: want a name such as %s; `gcloud compute machine-types list` shows them", d.MachineType, defaultMachineType))
 	}
 	if !slices.Contains([]string{"", runtimeAuto, runtimeDocker}, d.Runtime) {
@@ -186,9 +186,9 @@ func (d *Deployment) checkPlace() error {
 	if d.Region == "" {
 		return errors.New("region is missing: add one such as europe-west1; `gcloud compute regions list` shows them")
 	}
-	if !regionPattern.MatchString(d.Region) {
+	if !regionPattern().MatchString(d.Region) {
 		hint := ""
-		if zonePattern.MatchString(d.Region) {
+		if zonePattern().MatchString(d.Region) {
 			hint = fmt.Sprintf("; that is a zone, and its region is %s", regionOf(d.Region))
 		}
 		return fmt.Errorf("region %q: want a name such as europe-west1%s", d.Region, hint)
@@ -196,7 +196,7 @@ func (d *Deployment) checkPlace() error {
 	var faults []error
 	for i, zone := range d.Zones {
 		switch {
-		case !zonePattern.MatchString(zone):
+		case !zonePattern().MatchString(zone):
 			faults = append(faults, fmt.Errorf("zones: %q: want a name such as %s-b", zone, d.Region))
 		case regionOf(zone) != d.Region:
 			faults = append(faults, fmt.Errorf("zones: %s is not in the region %s: all machines of a cluster are in one region", zone, d.Region))

@@ -5,13 +5,14 @@ import (
 	"errors"
 	"fmt"
 	"net/http"
-	"regexp"
 	"slices"
 	"strings"
 
 	"cloud.google.com/go/auth"
 	"google.golang.org/api/compute/v1"
 	"google.golang.org/api/googleapi"
+
+	"ecs/internal/lazy"
 )
 
 // Fault is a refusal of a Google API: of which resource, why, and what helps.
@@ -41,11 +42,11 @@ func (f *Fault) has(codes ...string) bool {
 }
 
 // policyRefusal matches the messages with which an organization's policy refuses a request.
-var policyRefusal = regexp.MustCompile(`(?i)constraints/|org(anization)? ?polic(y|ies)|permitted customer`)
+var policyRefusal = lazy.Regexp(`(?i)constraints/|org(anization)? ?polic(y|ies)|permitted customer`)
 
 // byPolicy reports whether the organization forbids the request. Only the message tells that
 // apart from a concurrent change, which has the same status and reason.
-func (f *Fault) byPolicy() bool { return policyRefusal.MatchString(f.Reason) }
+func (f *Fault) byPolicy() bool { return policyRefusal().MatchString(f.Reason) }
 
 // remedyOf returns the remedy of a Fault, and "" for other errors.
 func remedyOf(err error) string {

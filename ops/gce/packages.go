@@ -7,9 +7,10 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
-	"regexp"
 	"slices"
 	"strings"
+
+	"ecs/internal/lazy"
 )
 
 // packageNames are the packages that the instances install.
@@ -23,7 +24,7 @@ type Packages struct {
 }
 
 // unsafe are characters that a version may have and the name of an object should not.
-var unsafe = regexp.MustCompile(`[^A-Za-z0-9.-]+`)
+var unsafe = lazy.Regexp(`[^A-Za-z0-9.-]+`)
 
 // FindPackages finds the packages that `make dist` has made in dir. It wants all of one
 // version, for one architecture or more.
@@ -62,7 +63,7 @@ func FindPackages(dir string) (*Packages, error) {
 		fmt.Fprintf(sum, "%s %d\n", name, len(content))
 		sum.Write(content)
 	}
-	p.folder = unsafe.ReplaceAllString(p.Version, "-") + "-" + hex.EncodeToString(sum.Sum(nil)[:4])
+	p.folder = unsafe().ReplaceAllString(p.Version, "-") + "-" + hex.EncodeToString(sum.Sum(nil)[:4])
 	return p, nil
 }
 

@@ -7,12 +7,14 @@ import (
 	"regexp"
 	"slices"
 	"strings"
+
+	"ecs/internal/lazy"
 )
 
 var (
 	// Google's messages name the permission: Required 'compute.networks.create' permission
 	// for 'projects/...'. Those of other services: Permission 'iam.serviceAccounts.create' denied.
-	permission = regexp.MustCompile(`\b([a-z]+\.[a-zA-Z]+\.[a-zA-Z]+)\b`)
+	permission = lazy.Regexp(`\b([a-z]+\.[a-zA-Z]+\.[a-zA-Z]+)\b`)
 	// roles pairs the prefix of a permission with a role that grants it. The first match counts.
 	roles = [][2]string{
 		{"iam.serviceAccounts.actAs", "roles/iam.serviceAccountUser"},
@@ -22,8 +24,8 @@ var (
 		{"resourcemanager.", "roles/resourcemanager.projectIamAdmin"},
 	}
 	// disabledIn finds the project in the message "API has not been used in project 123 before".
-	disabledIn  = regexp.MustCompile(`in project ([-a-z0-9.:]+) before`)
-	quotaMetric = regexp.MustCompile(`Quota '(\w+)'`)
+	disabledIn  = lazy.Regexp(`in project ([-a-z0-9.:]+) before`)
+	quotaMetric = lazy.Regexp(`Quota '(\w+)'`)
 )
 
 // remedy returns what a person can do, or "".
@@ -50,7 +52,7 @@ func (p *project) remedy(f *Fault) string {
 		return "Sign in again: " + signIn + ". If GOOGLE_APPLICATION_CREDENTIALS is set, replace the file that it names instead"
 	case f.status == http.StatusForbidden:
 		for _, role := range roles {
-			if slices.ContainsFunc(permission.FindAllString(f.Reason, -1), func(name string) bool { return strings.HasPrefix(name, role[0]) }) {
+			if slices.ContainsFunc(permission().FindAllString(f.Reason, -1), func(name string) bool { return strings.HasPrefix(name, role[0]) }) {
 				return p.howToGrant(role[1])
 			}
 		}
@@ -60,8 +62,8 @@ func (p *project) remedy(f *Fault) string {
 }
 
 // submatch returns the text of a pattern's first group, or "".
-func submatch(pattern *regexp.Regexp, text string) string {
-	if parts := pattern.FindStringSubmatch(text); parts != nil {
+func submatch(pattern func() *regexp.Regexp, text string) string {
+	if parts := pattern().FindStringSubmatch(text); parts != nil {
 		return parts[1]
 	}
 	return ""

@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"ecs/cmd/ecsctl/batch/pattern"
+	"ecs/internal/lazy"
 	"ecs/proto/api"
 )
 
@@ -15,33 +16,33 @@ import (
 type interpreter struct {
 	names string // separated by spaces, and without a version
 	// flag matches the flag that comes before the code. Without one, the code is the first argument that is no flag.
-	flag *regexp.Regexp
+	flag func() *regexp.Regexp
 	safe string // the arguments that pass the value %s as data
 }
 
-var shell = &interpreter{"sh ash bash dash zsh ksh mksh", regexp.MustCompile(`^-[a-z]*c[a-z]*$`), `-c '... "$1"' sh %s`}
+var shell = &interpreter{"sh ash bash dash zsh ksh mksh", lazy.Regexp(`^-[a-z]*c[a-z]*$`), `-c '... "$1"' sh %s`}
 
 var interpreters = []*interpreter{
 	shell,
-	{"fish csh tcsh", regexp.MustCompile(`^(-[a-z]*c|--command)$`), `-c '... "$argv[1]"' %s`},
-	{"python pypy", regexp.MustCompile(`^-[a-zA-Z]*c$`), `-c 'import sys; ... sys.argv[1]' %s`},
-	{"node nodejs bun", regexp.MustCompile(`^(-e|-p|-pe|--eval|--print)$`), `-e '... process.argv[1]' -- %s`},
-	{"deno", regexp.MustCompile(`^eval$`), `eval '... Deno.args[0]' %s`},
-	{"perl", regexp.MustCompile(`^-[a-z0-9]*[eE]$`), `-e '... $ARGV[0]' -- %s`},
-	{"ruby", regexp.MustCompile(`^-[a-z]*e$`), `-e '... ARGV[0]' -- %s`},
-	{"php", regexp.MustCompile(`^-r$`), `-r '... $argv[1]' -- %s`},
-	{"R Rscript", regexp.MustCompile(`^-e$`), `-e '... tail(commandArgs(), 1)' --args %s`},
-	{"julia", regexp.MustCompile(`^(-e|-E|--eval)$`), `-e '... ARGS[1]' -- %s`},
-	{"lua luajit", regexp.MustCompile(`^-e$`), `script.lua %s`},
-	{"pwsh powershell", regexp.MustCompile(`^(?i)-(c|command)$`), `-File script.ps1 %s`},
+	{"fish csh tcsh", lazy.Regexp(`^(-[a-z]*c|--command)$`), `-c '... "$argv[1]"' %s`},
+	{"python pypy", lazy.Regexp(`^-[a-zA-Z]*c$`), `-c 'import sys; ... sys.argv[1]' %s`},
+	{"node nodejs bun", lazy.Regexp(`^(-e|-p|-pe|--eval|--print)$`), `-e '... process.argv[1]' -- %s`},
+	{"deno", lazy.Regexp(`^eval$`), `eval '... Deno.args[0]' %s`},
+	{"perl", lazy.Regexp(`^-[a-z0-9]*[eE]$`), `-e '... $ARGV[0]' -- %s`},
+	{"ruby", lazy.Regexp(`^-[a-z]*e$`), `-e '... ARGV[0]' -- %s`},
+	{"php", lazy.Regexp(`^-r$`), `-r '... $argv[1]' -- %s`},
+	{"R Rscript", lazy.Regexp(`^-e$`), `-e '... tail(commandArgs(), 1)' --args %s`},
+	{"julia", lazy.Regexp(`^(-e|-E|--eval)$`), `-e '... ARGS[1]' -- %s`},
+	{"lua luajit", lazy.Regexp(`^-e$`), `script.lua %s`},
+	{"pwsh powershell", lazy.Regexp(`^(?i)-(c|command)$`), `-File script.ps1 %s`},
 	{"awk gawk mawk nawk", nil, `-v value=%s '... value'`},
 }
 
 // isScriptFile matches a program in a file. The flags after it are its own, and not the interpreter's.
-var isScriptFile = regexp.MustCompile(`^[\w/.][\w/.-]*\.(sh|py|[cm]?js|ts|pl|rb|php|R|jl|lua|ps1)$`)
+var isScriptFile = lazy.Regexp(`^[\w/.][\w/.-]*\.(sh|py|[cm]?js|ts|pl|rb|php|R|jl|lua|ps1)$`)
 
 // ofParallel matches the placeholders of GNU parallel for the parts of a path, and for the number of a job.
-var ofParallel = regexp.MustCompile(`\{(\.|/|//|/\.|#)\}`)
+var ofParallel = lazy.Regexp(`\{(\.|/|//|/\.|#)\}`)
 
 // scripts returns the indexes of the arguments that are code.
 func (in *interpreter) scripts(args []string) (indexes []int) {
@@ -49,14 +50,14 @@ func (in *interpreter) scripts(args []string) (indexes []int) {
 		word := args[i]
 		flag, _, joined := strings.Cut(word, "=")
 		switch {
-		case in.flag == nil && word == "-f", word == "-m", isScriptFile.MatchString(word):
+		case in.flag == nil && word == "-f", word == "-m", isScriptFile().MatchString(word):
 			return indexes
 		case in.flag == nil && (word == "-v" || word == "-F"):
 			i++
 		case in.flag == nil && !strings.HasPrefix(word, "-"):
 			return []int{i}
 		case in.flag == nil:
-		case !in.flag.MatchString(flag):
+		case !in.flag().MatchString(flag):
 			if indexes != nil { // the arguments for the code begin here
 				return indexes
 			}
@@ -111,7 +112,7 @@ func (p *plan) misplaced(t *api.TaskRequest) string {
 	if (p.appends || !p.isTable && p.common == len(p.command)) && place != "" && strings.Contains(strings.Join(t.Env, "\n"), place) {
 		return place + " is replaced in the command, but stays as it is in a variable"
 	}
-	if found := ofParallel.FindString(strings.ReplaceAll(strings.Join(words, " "), "${", "")); found != "" {
+	if found := ofParallel().FindString(strings.ReplaceAll(strings.Join(words, " "), "${", "")); found != "" {
 		return found + " stays as it is, unlike in GNU parallel: a script can take its argument apart, and has the item's number in ECS_ITEM_INDEX"
 	}
 	if p.isTable && slices.Contains(words, "{}") {

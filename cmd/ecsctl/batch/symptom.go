@@ -2,10 +2,11 @@ package batch
 
 import (
 	"maps"
-	"regexp"
 	"slices"
 	"strconv"
 	"strings"
+
+	"ecs/internal/lazy"
 )
 
 // maxInputs is how many cells, and how many arguments, of an item are looked for in its messages.
@@ -20,7 +21,7 @@ type symptom struct {
 }
 
 // incidental matches times of day and memory addresses, which differ between two runs of the same item.
-var incidental = regexp.MustCompile(`\d\d:\d\d:\d\d([.,]\d+)?|0x[0-9a-f]{9,}`)
+var incidental = lazy.Regexp(`\d\d:\d\d:\d\d([.,]\d+)?|0x[0-9a-f]{9,}`)
 
 func symptomOf(it *item) symptom {
 	inputs := append([]string{it.Name, it.Task, strconv.Itoa(it.OriginalIndex)}, atMost(it.Args, maxInputs)...)
@@ -28,10 +29,10 @@ func symptomOf(it *item) symptom {
 		inputs = append(inputs, it.Cells[column])
 	}
 	for i, input := range inputs {
-		inputs[i] = incidental.ReplaceAllString(input[:min(len(input), endBytes)], "")
+		inputs[i] = incidental().ReplaceAllString(input[:min(len(input), endBytes)], "")
 	}
 	message := strings.Join(slices.Concat([]string{it.Reason}, it.lastWords(), atMost(it.missing, maxLines)), "\n")
-	return symptom{ending(it.BatchResult), incidental.ReplaceAllString(message, ""), inputs}
+	return symptom{ending(it.BatchResult), incidental().ReplaceAllString(message, ""), inputs}
 }
 
 // equals reports whether two items have ended alike, with messages that differ only where each has its own input.

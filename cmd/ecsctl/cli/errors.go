@@ -4,10 +4,11 @@ import (
 	"errors"
 	"fmt"
 	"net/url"
-	"regexp"
 	"strings"
 
 	"github.com/spf13/pflag"
+
+	"ecs/internal/lazy"
 )
 
 // Exit statuses of all commands.
@@ -51,7 +52,7 @@ func (e *ExitError) Error() string {
 func (e *ExitError) Unwrap() error { return e.Err }
 
 // joinToken matches a join token, which a user may have passed instead of an id or an address.
-var joinToken = regexp.MustCompile(`ecsjoin1[\w.-]{8,}`)
+var joinToken = lazy.Regexp(`ecsjoin1[\w.-]{8,}`)
 
 // message returns the text of a command's error. Messages end up in the logs of CI systems, so it
 // hides credentials and the values of variables, even if they were typed in the wrong place.
@@ -72,7 +73,7 @@ func message(err error) string {
 		// A flag whose value was left out takes the next argument, such as --env=TOKEN=value.
 		text = strings.Replace(text, invalid.Error(), fmt.Sprintf("invalid argument %q for the flag --%s", WithoutValue(invalid.GetValue()), invalid.GetFlag().Name), 1)
 	}
-	return joinToken.ReplaceAllString(text, "ecsjoin1...")
+	return joinToken().ReplaceAllString(text, "ecsjoin1...")
 }
 
 // WithoutValue cuts an argument after its first = or space.

@@ -52,7 +52,7 @@ func (p Program) Run(e *Env, args []string) (status int, fatal syscall.Signal) {
 	e.shareTerminal(stdout, stderr)
 	e.Stdout, e.Stderr = stdout, stderr
 	defer func() { e.Stdout, e.Stderr = stdout.to, stderr.to }()
-	root := p.Root(e)
+	root := p.rootFor(e, args)
 	root.SetArgs(args)
 	root.SetOut(stdout)
 	root.SetErr(stderr)
@@ -98,7 +98,11 @@ func report(e *Env, err error, interrupted, readerGone bool) int {
 }
 
 // Root builds the command ecsctl with all commands below it.
-func (p Program) Root(e *Env) *cobra.Command {
+func (p Program) Root(e *Env) *cobra.Command { return p.rootFor(e, nil) }
+
+// rootFor leaves out what args cannot reach, because building it would delay every command: if the
+// first argument names a command, the later commands and the completions are not needed.
+func (p Program) rootFor(e *Env, args []string) *cobra.Command {
 	root := &cobra.Command{
 		Use:           "ecsctl",
 		Short:         "Run commands in new containers in a cluster, and manage the cluster",
@@ -114,6 +118,7 @@ func (p Program) Root(e *Env) *cobra.Command {
 		return Usagef("%w (see: %s --help)", err, c.CommandPath())
 	})
 	e.Target.declare(root.PersistentFlags())
+	defer warnOfRepeatedFiles(e.Console, root)
 	for _, section := range p {
 		if section.Title != "" {
 			root.AddGroup(&cobra.Group{ID: section.Title, Title: section.Title + ":"})
@@ -122,9 +127,11 @@ func (p Program) Root(e *Env) *cobra.Command {
 			c := build(e)
 			c.GroupID = section.Title
 			root.AddCommand(c)
+			if len(args) > 0 && args[0] == c.Name() {
+				return root
+			}
 		}
 	}
-	warnOfRepeatedFiles(e.Console, root)
 	addCompletions(e, root)
 	return root
 }

@@ -2,17 +2,17 @@ package envfile
 
 import (
 	"errors"
-	"regexp"
 	"strings"
 
 	"ecs/cmd/ecsctl/cli"
+	"ecs/internal/lazy"
 	"ecs/internal/task"
 )
 
 var (
-	shellName = regexp.MustCompile(`^[A-Za-z_][A-Za-z0-9_]*`)
+	shellName = lazy.Regexp(`^[A-Za-z_][A-Za-z0-9_]*`)
 	// braced matches what follows the $ of ${NAME}, ${NAME-default} and ${NAME:-default}.
-	braced = regexp.MustCompile(`^\{([A-Za-z_][A-Za-z0-9_]*)(?:(:?-)([^}$'"\\~\x60\n]*))?\}`)
+	braced = lazy.Regexp(`^\{([A-Za-z_][A-Za-z0-9_]*)(?:(:?-)([^}$'"\\~\x60\n]*))?\}`)
 
 	errExportName = errors.New("want export NAME=value, with a name of letters, digits and _ and no spaces around the =; put a value with spaces in quotes")
 	errOpenQuote  = errors.New("a quote is not closed")
@@ -38,7 +38,7 @@ func (x *export) read() (vars []string, err error) {
 		if ended, err := x.end(); ended {
 			return vars, err
 		}
-		name := shellName.FindString(x.text)
+		name := shellName().FindString(x.text)
 		x.text = x.text[len(name):]
 		switch {
 		case name != "" && x.skip("="):
@@ -152,10 +152,10 @@ func (x *export) doubleQuoted() error {
 // reference reads what follows a $.
 func (x *export) reference() error {
 	value := "$"
-	if name := shellName.FindString(x.text); name != "" {
+	if name := shellName().FindString(x.text); name != "" {
 		x.skip(name)
 		value, _ = x.lookup(name)
-	} else if m := braced.FindStringSubmatch(x.text); m != nil {
+	} else if m := braced().FindStringSubmatch(x.text); m != nil {
 		x.skip(m[0])
 		var set bool
 		if value, set = x.lookup(m[1]); !set || value == "" && m[2] == ":-" {
@@ -164,7 +164,7 @@ func (x *export) reference() error {
 	} else if x.text != "" && x.before("{([0123456789@*#?$!-") {
 		return errShellOnly
 	}
-	if strings.HasPrefix(x.text, "\\\n") && shellName.MatchString(x.text[2:]) { // the name would go on there
+	if strings.HasPrefix(x.text, "\\\n") && shellName().MatchString(x.text[2:]) { // the name would go on there
 		return errShellOnly
 	}
 	if x.value.WriteString(value); x.value.Len() > task.MaxArgBytes { // each line can double it

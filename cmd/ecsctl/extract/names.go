@@ -5,12 +5,13 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
-	"regexp"
 	"runtime"
 	"slices"
 	"strings"
 
 	"golang.org/x/text/unicode/norm"
+
+	"ecs/internal/lazy"
 )
 
 const onWindows = runtime.GOOS == "windows"
@@ -18,12 +19,12 @@ const onWindows = runtime.GOOS == "windows"
 // specialOnWindows matches the names that Windows refuses or gives another meaning: a backslash
 // separates directories, a colon names a drive or a hidden stream of a file, a dot or space at the
 // end is dropped, and names such as NUL and COM1.txt are devices.
-var specialOnWindows = regexp.MustCompile(`(?i)[\x00-\x1f\\:<>"|?*]|[. ]$|^(con|prn|aux|nul|conin\$|conout\$|(com|lpt)[0-9¹²³]) *(\.|$)`)
+var specialOnWindows = lazy.Regexp(`(?i)[\x00-\x1f\\:<>"|?*]|[. ]$|^(con|prn|aux|nul|conin\$|conout\$|(com|lpt)[0-9¹²³]) *(\.|$)`)
 
 // possibleOnWindows reports whether a path from a container means the same on Windows.
 func possibleOnWindows(p string) bool {
 	return !slices.ContainsFunc(strings.Split(p, "/"), func(name string) bool {
-		return name != "." && name != ".." && specialOnWindows.MatchString(name)
+		return name != "." && name != ".." && specialOnWindows().MatchString(name)
 	})
 }
 

@@ -8,9 +8,9 @@ import (
 	"io"
 	"iter"
 	"math"
-	"regexp"
 	"time"
 
+	"ecs/internal/lazy"
 	"ecs/proto/api/attach"
 
 	"ecs/cmd/ecsctl/cli"
@@ -174,7 +174,7 @@ type streamWriter struct {
 func (w streamWriter) Write(p []byte) (int, error) { return len(p), w.Printer.Write(w.stream, p) }
 
 // queries matches the escape sequences that a terminal answers.
-var queries = regexp.MustCompile(`\x1b\[[0-9;?>=]*[nc]`)
+var queries = lazy.Regexp(`\x1b\[[0-9;?>=]*[nc]`)
 
 // SkipToPrompt skips the output that a task's terminal has shown already. If it were shown again,
 // this terminal would answer its escape sequences, and the program would read the answers as
@@ -186,7 +186,7 @@ func (p *Printer) SkipToPrompt(ctx context.Context, task *api.Task) (start attac
 	last := &lastLines{n: 1}
 	err = p.written(ctx, last, task, api.Stdout, soFar)
 	if line, _ := last.text(); last.midLine && len(line) < tailBytes {
-		prompt = queries.ReplaceAll(line, nil)
+		prompt = queries().ReplaceAll(line, nil)
 	}
 	start.Stdout = last.at
 	p.attempt, p.shown[api.Stdout] = start.Attempt, start.Stdout

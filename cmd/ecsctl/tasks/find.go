@@ -4,13 +4,13 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"regexp"
 	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
 
 	"ecs/cmd/ecsctl/cli"
+	"ecs/internal/lazy"
 	"ecs/proto/api"
 )
 
@@ -19,10 +19,10 @@ const NameLabel = "name"
 
 var (
 	// likeID matches what may stand for a task in the path of a request.
-	likeID = regexp.MustCompile(`^[0-9A-Za-z]+(-[0-9]+)?$`)
+	likeID = lazy.Regexp(`^[0-9A-Za-z]+(-[0-9]+)?$`)
 	// idBeginning matches the beginnings of a task's id. That is a ULID, or for an item of a batch the
 	// beginning of a ULID, a dash and the item's index.
-	idBeginning = regexp.MustCompile(`^[0-7][0-9a-hjkmnp-tv-z]{0,25}(-[0-9]*)?$`)
+	idBeginning = lazy.Regexp(`^[0-7][0-9a-hjkmnp-tv-z]{0,25}(-[0-9]*)?$`)
 )
 
 // Finder returns the ids of the tasks that the arguments of a command stand for.
@@ -104,13 +104,13 @@ func Find(ctx context.Context, client *api.Client, ref string) (string, error) {
 	if ref == "" {
 		return "", cli.Usagef("a task's id is empty")
 	}
-	if likeID.MatchString(ref) {
+	if likeID().MatchString(ref) {
 		if _, err := client.Get(ctx, ref); !errors.Is(err, &api.Problem{Code: api.CodeNotFound}) {
 			return ref, err
 		}
 	}
 	found, err := taskQuery{ListOptions: api.ListOptions{Labels: []string{NameLabel + "=" + ref}, Limit: 1}}.list(ctx, client)
-	if beginning := strings.ToLower(ref); err == nil && len(found.Tasks) == 0 && idBeginning.MatchString(beginning) {
+	if beginning := strings.ToLower(ref); err == nil && len(found.Tasks) == 0 && idBeginning().MatchString(beginning) {
 		found, err = taskQuery{
 			ListOptions: api.ListOptions{Limit: 2},
 			keep:        func(t *api.Task) bool { return strings.HasPrefix(t.ID, beginning) },

@@ -6,7 +6,6 @@ import (
 	"encoding/json"
 	"fmt"
 	"io"
-	"regexp"
 	"strings"
 	"text/tabwriter"
 	"text/template"
@@ -14,6 +13,7 @@ import (
 	"unicode/utf16"
 
 	"ecs/cmd/ecsctl/cli"
+	"ecs/internal/lazy"
 	"ecs/proto/api"
 )
 
@@ -21,14 +21,14 @@ const formatUsage = "print each task in `FORMAT`: json, a Go template such as '{
 
 var (
 	// escapes matches \t and \n. It also matches whole actions, so that escapes inside them are left alone.
-	escapes = regexp.MustCompile(`(?s)\{\{.*?\}\}|\\[tn]`)
+	escapes = lazy.Regexp(`(?s)\{\{.*?\}\}|\\[tn]`)
 	// columnName matches the field or label that an action ends with.
-	columnName = regexp.MustCompile(`\.Label +"([^"]*)"|\.(\w+)[^.]*$`)
+	columnName = lazy.Regexp(`\.Label +"([^"]*)"|\.(\w+)[^.]*$`)
 	// fieldName matches the name of a field or label.
-	fieldName = regexp.MustCompile(`\.([\pL\p{Nd}_]+)`)
+	fieldName = lazy.Regexp(`\.([\pL\p{Nd}_]+)`)
 	// stateMember and stateJSON match the uses of .State as the object of docker inspect.
-	stateMember = regexp.MustCompile(`\.State\.|(with|range|=) *\$?\.State\b`)
-	stateJSON   = regexp.MustCompile(`json +\$?\.State\b|\.State *\| *json`)
+	stateMember = lazy.Regexp(`\.State\.|(with|range|=) *\$?\.State\b`)
+	stateJSON   = lazy.Regexp(`json +\$?\.State\b|\.State *\| *json`)
 )
 
 // taskFormat prints tasks as --format says.
@@ -52,7 +52,7 @@ func parseFormat(text string, inspect bool) (*taskFormat, error) {
 	if table {
 		text = strings.TrimLeft(text, " ")
 	}
-	text = escapes.ReplaceAllStringFunc(text, func(found string) string {
+	text = escapes().ReplaceAllStringFunc(text, func(found string) string {
 		return cmp.Or(map[string]string{`\t`: "\t", `\n`: "\n"}[found], found)
 	})
 	row, err := template.New("format").Option("missingkey=zero").Funcs(template.FuncMap{
@@ -66,13 +66,13 @@ func parseFormat(text string, inspect bool) (*taskFormat, error) {
 		return nil, err
 	}
 	f := &taskFormat{row: row, check: check.Option("missingkey=error")}
-	f.view.stateObject = stateMember.MatchString(text) || inspect && stateJSON.MatchString(text)
-	for _, m := range fieldName.FindAllStringSubmatch(text, -1) {
+	f.view.stateObject = stateMember().MatchString(text) || inspect && stateJSON().MatchString(text)
+	for _, m := range fieldName().FindAllStringSubmatch(text, -1) {
 		f.view.names = append(f.view.names, m[1])
 	}
 	if table {
-		f.header = escapes.ReplaceAllStringFunc(text, func(action string) string {
-			if m := columnName.FindStringSubmatch(action); m != nil {
+		f.header = escapes().ReplaceAllStringFunc(text, func(action string) string {
+			if m := columnName().FindStringSubmatch(action); m != nil {
 				return strings.ToUpper(m[1] + m[2])
 			}
 			return ""

@@ -8,12 +8,13 @@ import (
 	"maps"
 	"net/url"
 	"path"
-	"regexp"
 	"slices"
 	"strconv"
 	"strings"
 	"unicode"
 	"unicode/utf8"
+
+	"ecs/internal/lazy"
 )
 
 // The kinds of store, as the schemes of their URLs.
@@ -36,10 +37,10 @@ type Location struct {
 }
 
 var (
-	bucketName = regexp.MustCompile(`^[a-z0-9][a-z0-9._-]{1,220}[a-z0-9]$`)
-	regionName = regexp.MustCompile(`^[A-Za-z0-9_-]{1,64}$`)
-	hostName   = regexp.MustCompile(`^([A-Za-z0-9_]([A-Za-z0-9._-]*[A-Za-z0-9.])?|\[[0-9A-Fa-f:.]+\])(:[0-9]+)?$`)
-	secretName = regexp.MustCompile(`(?i)key|secret|token|password|credential|signature`)
+	bucketName = lazy.Regexp(`^[a-z0-9][a-z0-9._-]{1,220}[a-z0-9]$`)
+	regionName = lazy.Regexp(`^[A-Za-z0-9_-]{1,64}$`)
+	hostName   = lazy.Regexp(`^([A-Za-z0-9_]([A-Za-z0-9._-]*[A-Za-z0-9.])?|\[[0-9A-Fa-f:.]+\])(:[0-9]+)?$`)
+	secretName = lazy.Regexp(`(?i)key|secret|token|password|credential|signature`)
 
 	errForm        = errors.New("want gs://BUCKET/PREFIX, s3://BUCKET/PREFIX or file:///DIRECTORY, where the prefix is optional")
 	errCredentials = errors.New("the URL must not contain credentials, because it is logged and shown to callers. " +
@@ -102,7 +103,7 @@ func (l *Location) setBucket(u *url.URL) error {
 		return fmt.Errorf("the bucket is missing: want %s://BUCKET or %[1]s://BUCKET/PREFIX", l.Scheme)
 	case strings.Contains(l.Bucket, ":"), strings.HasSuffix(l.Bucket, ".amazonaws.com"), strings.HasSuffix(l.Bucket, ".googleapis.com"):
 		return fmt.Errorf("want the name of a bucket after %s://, not that of a server. Name a server of your own as in %[1]s://BUCKET?endpoint=http://HOST:PORT", l.Scheme)
-	case !bucketName.MatchString(l.Bucket) || strings.Contains(l.Bucket, "..") || l.Scheme == S3 && len(l.Bucket) > 63:
+	case !bucketName().MatchString(l.Bucket) || strings.Contains(l.Bucket, "..") || l.Scheme == S3 && len(l.Bucket) > 63:
 		return errors.New("the name of a bucket has 3 to 63 lower-case letters, digits, dots, hyphens and underscores, and begins and ends with a letter or digit")
 	case len(l.Path) > maxPrefix:
 		return fmt.Errorf("the prefix may have at most %d bytes", maxPrefix)
@@ -121,7 +122,7 @@ func (l *Location) setOptions(query string) error {
 	}
 	for _, name := range slices.Sorted(maps.Keys(options)) {
 		switch value := options.Get(name); {
-		case secretName.MatchString(name):
+		case secretName().MatchString(name):
 			err = errCredentials
 		case len(options[name]) > 1:
 			err = fmt.Errorf("the option %.20q is given twice", name)
@@ -147,7 +148,7 @@ func parseEndpoint(text string) (string, error) {
 		return "", errors.New("the endpoint must not contain a question mark. Separate options with &")
 	}
 	u, err := url.Parse(text)
-	if err != nil || u.Scheme != "http" && u.Scheme != "https" || !hostName.MatchString(u.Host) {
+	if err != nil || u.Scheme != "http" && u.Scheme != "https" || !hostName().MatchString(u.Host) {
 		return "", errors.New("the endpoint must be like https://HOST or http://HOST:PORT")
 	}
 	if port, err := strconv.ParseUint(cmp.Or(u.Port(), "80"), 10, 16); err != nil || port == 0 {
@@ -161,7 +162,7 @@ func parseEndpoint(text string) (string, error) {
 }
 
 func parseRegion(text string) (string, error) {
-	if !regionName.MatchString(text) {
+	if !regionName().MatchString(text) {
 		return "", errors.New("the region must be a name such as eu-west-1. Separate options with &")
 	}
 	return text, nil

@@ -5,6 +5,7 @@ import (
 	"slices"
 	"strings"
 
+	"ecs/internal/lazy"
 	"ecs/internal/task"
 	"ecs/proto/api"
 )
@@ -12,25 +13,25 @@ import (
 // needs maps the error messages of operations that the kernel has refused to the capabilities that they
 // need. The first pattern that matches is used.
 var needs = []struct {
-	operation *regexp.Regexp
+	operation func() *regexp.Regexp
 	caps      []string // nil: tasks can't have it
 }{
-	{regexp.MustCompile(`mknod`), []string{"MKNOD"}},
-	{regexp.MustCompile(`\b(u?mount|unshare|nsenter|iptables|nft|netlink|modprobe|insmod|(set)?hostname|sysctl|swapon|date)\b|/(proc|sys|dev)/`), nil},
-	{regexp.MustCompile(`^(tar|cp|install|rsync): .*owner`), []string{"CHOWN", "FOWNER"}}, // these change modes next
-	{regexp.MustCompile(`chown|chgrp|owner|changing group`), []string{"CHOWN"}},
-	{regexp.MustCompile(`set(e|re|res)?[ug]id|setgroups|initgroups|(set|change) (user|uid|group|gid)`), []string{"SETGID", "SETUID"}},
-	{regexp.MustCompile(`\b(ping|icmp|raw|sock_raw)\b`), []string{"NET_RAW"}},
-	{regexp.MustCompile(`\b(bind|listen)`), []string{"NET_BIND_SERVICE"}},
-	{regexp.MustCompile(`chroot|root directory`), []string{"SYS_CHROOT"}},
-	{regexp.MustCompile(`\b(kill|signal)`), []string{"KILL"}},
-	{regexp.MustCompile(`setcap|capabilit`), []string{"SETFCAP"}},
-	{regexp.MustCompile(`chmod|utime|setting times|preserving|(permissions of|change mode|changing mode)`), []string{"FOWNER"}},
-	{regexp.MustCompile(`permission denied|eacces`), []string{"DAC_OVERRIDE"}}, // another user's file
+	{lazy.Regexp(`mknod`), []string{"MKNOD"}},
+	{lazy.Regexp(`\b(u?mount|unshare|nsenter|iptables|nft|netlink|modprobe|insmod|(set)?hostname|sysctl|swapon|date)\b|/(proc|sys|dev)/`), nil},
+	{lazy.Regexp(`^(tar|cp|install|rsync): .*owner`), []string{"CHOWN", "FOWNER"}}, // these change modes next
+	{lazy.Regexp(`chown|chgrp|owner|changing group`), []string{"CHOWN"}},
+	{lazy.Regexp(`set(e|re|res)?[ug]id|setgroups|initgroups|(set|change) (user|uid|group|gid)`), []string{"SETGID", "SETUID"}},
+	{lazy.Regexp(`\b(ping|icmp|raw|sock_raw)\b`), []string{"NET_RAW"}},
+	{lazy.Regexp(`\b(bind|listen)`), []string{"NET_BIND_SERVICE"}},
+	{lazy.Regexp(`chroot|root directory`), []string{"SYS_CHROOT"}},
+	{lazy.Regexp(`\b(kill|signal)`), []string{"KILL"}},
+	{lazy.Regexp(`setcap|capabilit`), []string{"SETFCAP"}},
+	{lazy.Regexp(`chmod|utime|setting times|preserving|(permissions of|change mode|changing mode)`), []string{"FOWNER"}},
+	{lazy.Regexp(`permission denied|eacces`), []string{"DAC_OVERRIDE"}}, // another user's file
 }
 
 // usersTools matches tools that don't say which operation was refused.
-var usersTools = regexp.MustCompile(`(?m)^(su|runuser|useradd|usermod|groupadd|adduser|chpasswd|passwd): .*fail`)
+var usersTools = lazy.Regexp(`(?m)^(su|runuser|useradd|usermod|groupadd|adduser|chpasswd|passwd): .*fail`)
 
 // forRoot returns a hint for a program of root that lacks capabilities.
 func forRoot(t *api.Task, text string) []Hint {
@@ -58,17 +59,17 @@ func forRoot(t *api.Task, text string) []Hint {
 // missing returns the capabilities that the refused operations need, sorted. unclear is true if stderr
 // also has refusals that no pattern explains.
 func missing(text string) (caps []string, unclear bool) {
-	unclear = usersTools.MatchString(text)
+	unclear = usersTools().MatchString(text)
 	var before string // of a traceback, whose last line does not name the operation
 	for line := range strings.Lines(text) {
-		if !denied.MatchString(line) {
+		if !denied().MatchString(line) {
 			before = line
 			continue
 		}
 		found := false
 		for _, context := range []string{line, before + line} {
 			for _, n := range needs {
-				if n.operation.MatchString(context) {
+				if n.operation().MatchString(context) {
 					caps, found = append(caps, n.caps...), true
 					break
 				}

@@ -5,10 +5,10 @@ package hint
 import (
 	"cmp"
 	"fmt"
-	"regexp"
 	"slices"
 	"strings"
 
+	"ecs/internal/lazy"
 	"ecs/internal/task"
 	"ecs/proto/api"
 )
@@ -89,15 +89,15 @@ func lacks(t *api.Task, exitCode int, stderr []byte) (all []Lack) {
 		}
 	}
 	text := strings.ToLower(string(stderr[max(0, len(stderr)-maxText):]))
-	if wantsPID1.MatchString(text) {
+	if wantsPID1().MatchString(text) {
 		const instead = "to run the service itself, without an init"
 		add(FirstProcess, Hint{"the program must be the container's first process (PID 1), which always is an init of ECS", instead, instead})
 		return all
 	}
-	if t.Spec.Network == "none" && noNetwork.MatchString(text) {
+	if t.Spec.Network == "none" && noNetwork().MatchString(text) {
 		add(Network, Hint{"the program may need a network, which tasks do not have by default", "--network egress", `"network":"egress"`})
 	}
-	if t.Usage != nil && t.Usage.PidsRefused > 0 || noProcess.MatchString(text) {
+	if t.Usage != nil && t.Usage.PidsRefused > 0 || noProcess().MatchString(text) {
 		add(Processes, Hint{fmt.Sprintf("the program may have reached its limit of %d processes and threads, which can be up to 4096", t.Spec.Resources.Pids),
 			"a higher --pids-limit", "a higher resources.pids"})
 	}
@@ -115,12 +115,12 @@ func lacks(t *api.Task, exitCode int, stderr []byte) (all []Lack) {
 
 var (
 	// noNetwork matches what programs and libraries say without a network.
-	noNetwork = regexp.MustCompile(`bad address|network is unreachable|network unreachable|failure in name resolution|failure resolving|could not resolve|` +
+	noNetwork = lazy.Regexp(`bad address|network is unreachable|network unreachable|failure in name resolution|failure resolving|could not resolve|` +
 		`name or service not known|no such host|unable to resolve|try again later|getaddrinfo|lookup address information|lookup \S+ on |unknownhostexception`)
 	// wantsPID1 matches the complaints of systemd, s6-overlay and busybox init that they are not PID 1.
-	wantsPID1 = regexp.MustCompile(`(must be run|only run|can only run|not running|booted)[^\n]*\bpid ?1\b|alternative telinit|required to run as user manager`)
+	wantsPID1 = lazy.Regexp(`(must be run|only run|can only run|not running|booted)[^\n]*\bpid ?1\b|alternative telinit|required to run as user manager`)
 	// noProcess matches the messages of programs to which the kernel has refused a process or a thread.
-	noProcess = regexp.MustCompile(`(can't|cannot|can not|unable to|failed to) (fork|(create|start|spawn)[^\n]* (thread|process))|` +
+	noProcess = lazy.Regexp(`(can't|cannot|can not|unable to|failed to) (fork|(create|start|spawn)[^\n]* (thread|process))|` +
 		`(fork|clone|thread|process)[^\n]*(resource temporarily unavailable|eagain)`)
 )
 
@@ -138,18 +138,18 @@ func userOf(t *api.Task) string {
 }
 
 var (
-	denied = regexp.MustCompile(`permission denied|operation not permitted|eacces|eperm`)
+	denied = lazy.Regexp(`permission denied|operation not permitted|eacces|eperm`)
 	// wantsRoot matches programs that only work as root.
-	wantsRoot = regexp.MustCompile(`no new privileges|are you root|must be (run as )?root|(run|execute|use)[^\n]* as root|superuser|root privileges`)
+	wantsRoot = lazy.Regexp(`no new privileges|are you root|must be (run as )?root|(run|execute|use)[^\n]* as root|superuser|root privileges`)
 	// atRoot matches a hidden file in the root directory, which is the home of users that
 	// the image does not know.
-	atRoot = regexp.MustCompile(`(^|[^a-z0-9_./-])//?\.[a-z0-9_]`)
-	path   = regexp.MustCompile(`(^|[^a-z0-9_.])/[a-z0-9_.]`)
+	atRoot = lazy.Regexp(`(^|[^a-z0-9_./-])//?\.[a-z0-9_]`)
+	path   = lazy.Regexp(`(^|[^a-z0-9_.])/[a-z0-9_.]`)
 )
 
 // forUser returns hints for a program that does not run as root. Capabilities have no effect on it.
 func forUser(t *api.Task, user, text string) []Hint {
-	if wantsRoot.MatchString(text) {
+	if wantsRoot().MatchString(text) {
 		return []Hint{{"the program ran as user " + user + ", and wants to be root", "-u root", `"user":"root"`}}
 	}
 	home := false
@@ -158,13 +158,13 @@ func forUser(t *api.Task, user, text string) []Hint {
 	}
 	elsewhere := false
 	for line := range strings.Lines(text) {
-		if !denied.MatchString(line) {
+		if !denied().MatchString(line) {
 			continue
 		}
-		if !home && atRoot.MatchString(line) {
+		if !home && atRoot().MatchString(line) {
 			return []Hint{{"the home directory of user " + user + " may be /, where only root can write", "-e HOME=/tmp", `"env":["HOME=/tmp"]`}}
 		}
-		elsewhere = elsewhere || path.MatchString(line)
+		elsewhere = elsewhere || path().MatchString(line)
 	}
 	if !elsewhere {
 		return nil

@@ -1,18 +1,18 @@
 package hint
 
 import (
-	"regexp"
 	"slices"
 	"strings"
 
+	"ecs/internal/lazy"
 	"ecs/proto/api"
 )
 
 var (
 	// notFound matches what programs say about a file in a directory that does not exist.
-	notFound = regexp.MustCompile(`no such file or directory|non-?existent|enoent`)
+	notFound = lazy.Regexp(`no such file or directory|non-?existent|enoent`)
 	// aroundPath matches the characters that set a path off from the rest of a message.
-	aroundPath = regexp.MustCompile("[\\s'\"`‘’:,()]+")
+	aroundPath = lazy.Regexp("[\\s'\"`‘’:,()]+")
 )
 
 // forOutputs returns a hint for a program that could not create one of its task's outputs, or write into
@@ -24,13 +24,13 @@ func forOutputs(t *api.Task, text string) []Hint {
 	const flag, field = "--create-outputs", `"create_outputs":true`
 	user := userOf(t)
 	for line := range strings.Lines(text) {
-		refused := user != "" && denied.MatchString(line)
-		if !refused && !notFound.MatchString(line) {
+		refused := user != "" && denied().MatchString(line)
+		if !refused && !notFound().MatchString(line) {
 			continue
 		}
-		line = " " + aroundPath.ReplaceAllString(line, " ") + " "
+		line = " " + aroundPath().ReplaceAllString(line, " ") + " "
 		for _, output := range t.Outputs.Missing {
-			name := aroundPath.ReplaceAllString(strings.ToLower(output), " ")
+			name := aroundPath().ReplaceAllString(strings.ToLower(output), " ")
 			// mkdir -p names the first directory on the way that it could not create.
 			leadsThere := func(word string) bool {
 				return len(word) > 1 && strings.HasPrefix(name, strings.TrimSuffix(word, "/")+"/")

@@ -6,12 +6,13 @@ import (
 	"encoding/json"
 	"maps"
 	"math"
-	"regexp"
 	"slices"
 	"strconv"
 	"strings"
 
 	dto "github.com/prometheus/client_model/go"
+
+	"ecs/internal/lazy"
 )
 
 // Limits of https://developers.signalfx.com/metrics/data_ingest_overview.html. The number of
@@ -87,16 +88,16 @@ func convert(kind dto.MetricType, m *dto.Metric, add func(kind, suffix string, v
 }
 
 // reserved are the beginnings of names that only the service may use.
-var reserved = regexp.MustCompile(`^(?:_|sf_|aws_|gcp_|azure_|[^a-zA-Z])`)
+var reserved = lazy.Regexp(`^(?:_|sf_|aws_|gcp_|azure_|[^a-zA-Z])`)
 
-var forbidden = regexp.MustCompile(`[^a-zA-Z0-9_-]`)
+var forbidden = lazy.Regexp(`[^a-zA-Z0-9_-]`)
 
 // dimensions returns the dimensions of a metric with these labels.
 func dimensions(common map[string]string, labels []*dto.LabelPair) map[string]string {
 	all := make(map[string]string, len(common)+len(labels)+1)
 	add := func(name, value string) {
-		name = forbidden.ReplaceAllString(name, "_")
-		if reserved.MatchString(name) {
+		name = forbidden().ReplaceAllString(name, "_")
+		if reserved().MatchString(name) {
 			name = "ecs_" + strings.TrimLeft(name, "_")
 		}
 		value = strings.ToValidUTF8(value, "?")

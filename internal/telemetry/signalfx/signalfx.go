@@ -10,7 +10,6 @@ import (
 	"io"
 	"log/slog"
 	"net/http"
-	"regexp"
 	"strconv"
 	"strings"
 	"sync"
@@ -19,6 +18,7 @@ import (
 	"github.com/armon/go-metrics"
 	"github.com/prometheus/client_golang/prometheus"
 
+	"ecs/internal/lazy"
 	"ecs/internal/wait"
 )
 
@@ -71,14 +71,14 @@ type batch struct {
 	points int
 }
 
-var realm = regexp.MustCompile(`^[a-z0-9-]+$`)
+var realm = lazy.Regexp(`^[a-z0-9-]+$`)
 
 // URL returns where datapoints are sent for a Config.Realm.
 func URL(text string) (string, error) {
 	if strings.HasPrefix(text, "http://") || strings.HasPrefix(text, "https://") {
 		return strings.TrimRight(text, "/") + "/v2/datapoint", nil
 	}
-	if !realm.MatchString(text) {
+	if !realm().MatchString(text) {
 		return "", fmt.Errorf("%q is not a realm such as us0: your profile in Splunk Observability Cloud shows it", text)
 	}
 	return "https://ingest." + text + ".signalfx.com/v2/datapoint", nil

@@ -87,7 +87,7 @@ func (s *service) take(r *http.Request) error {
 			key := kind + " " + p.Metric
 			for _, name := range slices.Sorted(maps.Keys(p.Dimensions)) {
 				value := p.Dimensions[name]
-				if len(name) > 128 || len([]rune(value)) > 256 || value == "" || reserved.MatchString(name) || forbidden.MatchString(name) {
+				if len(name) > 128 || len([]rune(value)) > 256 || value == "" || reserved().MatchString(name) || forbidden().MatchString(name) {
 					return fmt.Errorf("dimension %q %q", name, value)
 				}
 				key += " " + name + "=" + value

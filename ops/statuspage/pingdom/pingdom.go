@@ -9,12 +9,12 @@ import (
 	"fmt"
 	"net/http"
 	"net/url"
-	"regexp"
 	"slices"
 	"strconv"
 	"strings"
 	"time"
 
+	"ecs/internal/lazy"
 	"ecs/ops/statuspage/rest"
 )
 
@@ -69,14 +69,14 @@ func remedy(status int) string {
 	return ""
 }
 
-var limit = regexp.MustCompile(`Remaining: *(\d+) +Time until reset: *(\d+)`)
+var limit = lazy.Regexp(`Remaining: *(\d+) +Time until reset: *(\d+)`)
 
 // untilReset returns the pause after which the exhausted limit is reset. The API has one
 // for a short and one for a long period.
 func untilReset(h http.Header) time.Duration {
 	var longest time.Duration
 	for _, name := range []string{"Req-Limit-Short", "Req-Limit-Long"} {
-		if m := limit.FindStringSubmatch(h.Get(name)); m != nil && m[1] == "0" {
+		if m := limit().FindStringSubmatch(h.Get(name)); m != nil && m[1] == "0" {
 			seconds, _ := strconv.ParseInt(m[2], 10, 32) // digits; 0 if there are too many
 			longest = max(longest, time.Duration(seconds)*time.Second)
 		}

@@ -18,6 +18,7 @@ import (
 	"ecs/cmd/ecsctl/batch/pattern"
 	"ecs/cmd/ecsctl/batch/table"
 	"ecs/cmd/ecsctl/cli"
+	"ecs/internal/lazy"
 )
 
 // Limits on the name of an item's results, in bytes. They are those of the usual file systems.
@@ -27,8 +28,8 @@ const (
 )
 
 var (
-	isURL      = regexp.MustCompile(`^[a-zA-Z][a-zA-Z0-9+.-]+://`)
-	isNumbered = regexp.MustCompile(`^\d{6}$`)
+	isURL      = lazy.Regexp(`^[a-zA-Z][a-zA-Z0-9+.-]+://`)
+	isNumbered = lazy.Regexp(`^\d{6}$`)
 )
 
 // folder is the LOCAL of one --output PATH:LOCAL.
@@ -110,7 +111,7 @@ func (f folder) choose(v pattern.Values) (pattern.Values, error) {
 // asPath turns a value into a relative path. Like tar, it drops a leading / or ../. A URL becomes
 // a single name, because the pages of a site would otherwise lie inside each other.
 func asPath(value string) string {
-	if strings.Contains(value, "://") && isURL.MatchString(value) {
+	if strings.Contains(value, "://") && isURL().MatchString(value) {
 		return url.QueryEscape(value)
 	}
 	return path.Clean("/" + filepath.ToSlash(value[len(filepath.VolumeName(value)):]))[1:]
@@ -138,7 +139,7 @@ func (f folder) checkWay(place string) error {
 
 // earlierResult returns an entry of base that looks like the result of an item, or "".
 func (f folder) earlierResult() string {
-	likeAResult := isNumbered
+	likeAResult := isNumbered()
 	if len(f.names) > 0 {
 		first, _, _ := strings.Cut(f.below.FillWith(pattern.Values{}, func(string) string { return "\x00" }), "/")
 		likeAResult = regexp.MustCompile("(?s)^" + strings.ReplaceAll(regexp.QuoteMeta(strings.ToValidUTF8(first, "\x00")), "\x00", ".*") + "$")

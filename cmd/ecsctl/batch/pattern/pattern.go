@@ -5,11 +5,11 @@ package pattern
 import (
 	"fmt"
 	"maps"
-	"regexp"
 	"slices"
 	"strings"
 
 	"ecs/cmd/ecsctl/cli"
+	"ecs/internal/lazy"
 	"ecs/internal/text"
 )
 
@@ -56,18 +56,18 @@ func ForLine(word, placeholder string) Pattern {
 
 var (
 	// braces matches a variable of a shell, a name in double braces, or one in single braces.
-	braces = regexp.MustCompile(`\$\{[^{}]*\}|\{\{[^{}]*\}\}|\{[^{}]*\}`)
+	braces = lazy.Regexp(`\$\{[^{}]*\}|\{\{[^{}]*\}\}|\{[^{}]*\}`)
 	// likeAName matches what is taken for a mistyped column, unless it is likeAwk.
-	likeAName = regexp.MustCompile(`^[\pL_][\pL\pM\pN_]*([ .-][\pL\pM\pN_]+)*( \([^()$]+\))?$`)
-	likeAwk   = regexp.MustCompile(`^\s*(print|printf|next|exit|getline)\b`)
+	likeAName = lazy.Regexp(`^[\pL_][\pL\pM\pN_]*([ .-][\pL\pM\pN_]+)*( \([^()$]+\))?$`)
+	likeAwk   = lazy.Regexp(`^\s*(print|printf|next|exit|getline)\b`)
 	// likeParallel matches a word with which GNU parallel means a column.
-	likeParallel = regexp.MustCompile(`^\{\d+\}$`)
+	likeParallel = lazy.Regexp(`^\{\d+\}$`)
 )
 
 // Names returns all that stands in single braces in the words, and so may be a column. {} gives "".
 func Names(words ...string) (names []string) {
 	for _, word := range words {
-		for _, found := range braces.FindAllString(word, -1) {
+		for _, found := range braces().FindAllString(word, -1) {
 			if name := found[1 : len(found)-1]; !strings.Contains(name, "{") && !slices.Contains(names, name) {
 				names = append(names, name)
 			}
@@ -82,16 +82,16 @@ func Names(words ...string) (names []string) {
 func ForCells(word string, known, columns []string) (Pattern, error) {
 	p, from := Pattern{texts: []string{""}}, 0
 	write := func(text string) { p.texts[len(p.texts)-1] += text }
-	for _, at := range braces.FindAllStringIndex(word, -1) {
+	for _, at := range braces().FindAllStringIndex(word, -1) {
 		write(word[from:at[0]])
 		from = at[1]
 		found := word[at[0]:at[1]]
 		name := strings.Trim(found, "{}")
-		meant := slices.Contains(known, name) || seemsAColumn(name, word[:at[0]], columns) || likeParallel.MatchString(word)
+		meant := slices.Contains(known, name) || seemsAColumn(name, word[:at[0]], columns) || likeParallel().MatchString(word)
 		switch {
 		case found[0] == '$':
 			write(found)
-		case found[1] == '{' && (meant || likeAName.MatchString(name) || likeParallel.MatchString(found[1:len(found)-1])):
+		case found[1] == '{' && (meant || likeAName().MatchString(name) || likeParallel().MatchString(found[1:len(found)-1])):
 			write("{" + name + "}")
 		case !meant:
 			write(found)
@@ -111,7 +111,7 @@ func seemsAColumn(name, before string, columns []string) bool {
 	foreign := slices.ContainsFunc([]string{"%", "#", "@", "^", `\p`}, func(sign string) bool { return strings.HasSuffix(before, sign) })
 	// A script such as jq's {id:.id} or awk's {sum++} has the names of columns on purpose.
 	similar := !strings.ContainsAny(name, `$"':;,=+`) && text.Similar(name, columns) != ""
-	return !likeAwk.MatchString(name) && (similar || !foreign && likeAName.MatchString(name))
+	return !likeAwk().MatchString(name) && (similar || !foreign && likeAName().MatchString(name))
 }
 
 // List lists columns for a message.

@@ -3,9 +3,10 @@ package table
 import (
 	"cmp"
 	"fmt"
-	"regexp"
 	"slices"
 	"strings"
+
+	"ecs/internal/lazy"
 )
 
 // searchedRows is how many rows at the beginning of a file may be its header.
@@ -14,9 +15,9 @@ const searchedRows = 100
 var (
 	usualSeparators = []string{",", ";", "\t", "|"}
 	// separatorLine is the first line with which a file tells Excel its separator.
-	separatorLine = regexp.MustCompile(`^(?i)"?sep=([^"\n])"?[,;\t ]*\n`)
+	separatorLine = lazy.Regexp(`^(?i)"?sep=([^"\n])"?[,;\t ]*\n`)
 	// columnName matches what is more likely the name of a column than a value.
-	columnName = regexp.MustCompile(`^\s*([\pL_#][\pL\pM\pN\s_()%-]*)?$`)
+	columnName = lazy.Regexp(`^\s*([\pL_#][\pL\pM\pN\s_()%-]*)?$`)
 )
 
 // candidate is a row that may be the header, if the file has a certain separator.
@@ -52,7 +53,7 @@ func candidates(from scanner, separators []string) (all []candidate) {
 // findHeader returns the header of a file that is not blank.
 func findHeader(content string, o Options) (candidate, error) {
 	from, separators := scanner{rest: content, line: 1}, usualSeparators
-	if told := separatorLine.FindStringSubmatch(content); told != nil {
+	if told := separatorLine().FindStringSubmatch(content); told != nil {
 		o.Separator = cmp.Or(o.Separator, told[1])
 		from.skipLine()
 	}
@@ -143,7 +144,7 @@ func byShape(all []candidate) (header candidate, regular bool) {
 
 // Resembles reports whether the first lines of a file look like a table with a header.
 func Resembles(lines string) bool {
-	if beginsAsJSON.MatchString(lines) || separatorLine.MatchString(lines) {
+	if beginsAsJSON().MatchString(lines) || separatorLine().MatchString(lines) {
 		return true
 	}
 	all := candidates(scanner{rest: lines, line: 1}, usualSeparators)
@@ -151,7 +152,7 @@ func Resembles(lines string) bool {
 		return false
 	}
 	header, regular := byShape(all)
-	return regular && !slices.ContainsFunc(header.cells, func(name string) bool { return !columnName.MatchString(name) })
+	return regular && !slices.ContainsFunc(header.cells, func(name string) bool { return !columnName().MatchString(name) })
 }
 
 // isAligned reports whether each name in a header has a space before it, as in "id, name".

@@ -5,13 +5,14 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
-	"regexp"
 	"slices"
 	"strings"
+
+	"ecs/internal/lazy"
 )
 
 // beginsAsJSON matches the beginning of an object, or of an array of objects, also below comments.
-var beginsAsJSON = regexp.MustCompile(`^(\s*(#|//).*\n)*\s*(\[\s*)?\{\s*["'}]`)
+var beginsAsJSON = lazy.Regexp(`^(\s*(#|//).*\n)*\s*(\[\s*)?\{\s*["'}]`)
 
 // readJSON reads a row from each object. An object may have several lines, as jq prints it.
 func readJSON(content string, o Options) (*Table, error) {
@@ -79,8 +80,8 @@ func members(text string) (names []string, values []json.RawMessage, length int,
 
 // These match what programs and people often write although JSON forbids it. They skip strings.
 var (
-	notANumber    = regexp.MustCompile(`^(?:[^"\n]|"(?:[^"\\]|\\.)*")*?[:,\[]\s*(-?Infinity|NaN)\b`)
-	trailingComma = regexp.MustCompile(`^(?:[^"\n]|"(?:[^"\\]|\\.)*")*?,\s*[}\]]`)
+	notANumber    = lazy.Regexp(`^(?:[^"\n]|"(?:[^"\\]|\\.)*")*?[:,\[]\s*(-?Infinity|NaN)\b`)
+	trailingComma = lazy.Regexp(`^(?:[^"\n]|"(?:[^"\\]|\\.)*")*?,\s*[}\]]`)
 )
 
 // withUsualCause replaces the decoder's error, which names only a character, if the line has a common mistake.
@@ -88,10 +89,10 @@ func withUsualCause(object string, err error) error {
 	if _, ok := errors.AsType[*json.SyntaxError](err); !ok {
 		return err
 	}
-	if found := notANumber.FindStringSubmatch(object); found != nil {
+	if found := notANumber().FindStringSubmatch(object); found != nil {
 		return fmt.Errorf("it has the value %s, which JSON does not know: write null for an empty cell, or put it in quotes", found[1])
 	}
-	if trailingComma.MatchString(object) {
+	if trailingComma().MatchString(object) {
 		return errors.New("it has a comma before a closing brace or bracket: remove that comma")
 	}
 	return err

@@ -3,15 +3,16 @@ package table
 import (
 	"cmp"
 	"fmt"
-	"regexp"
 	"slices"
 	"strings"
+
+	"ecs/internal/lazy"
 )
 
 // sumsRow matches a row of totals, after its cells were joined with line breaks.
-var sumsRow = regexp.MustCompile(`^(?i)\s*((grand )?totals?|sum|summe|gesamt):? *\n`)
+var sumsRow = lazy.Regexp(`^(?i)\s*((grand )?totals?|sum|summe|gesamt):? *\n`)
 
-var isNumber = regexp.MustCompile(`^\s*-?\d[\d.,]*\s*$`)
+var isNumber = lazy.Regexp(`^\s*-?\d[\d.,]*\s*$`)
 
 // belongsToHeader reports whether the first row is probably a rule or has units. Units are text above a
 // number of the second row, in a row without numbers.
@@ -20,8 +21,8 @@ func belongsToHeader(first, second record) bool {
 		return true
 	}
 	for i := range min(len(first.cells), len(second.cells)) {
-		if !isBlank(first.cells[i]) && isNumber.MatchString(second.cells[i]) {
-			return !slices.ContainsFunc(first.cells, isNumber.MatchString)
+		if !isBlank(first.cells[i]) && isNumber().MatchString(second.cells[i]) {
+			return !slices.ContainsFunc(first.cells, isNumber().MatchString)
 		}
 	}
 	return false
@@ -122,7 +123,7 @@ func (t *separated) readRows(body scanner, most int) error {
 	if t.short > 0 {
 		t.note("line %d has fewer cells than the header, but is an item like every row", t.short)
 	}
-	if sumsRow.MatchString(strings.Join(last.cells, "\n")) {
+	if sumsRow().MatchString(strings.Join(last.cells, "\n")) {
 		t.note("line %d looks like a row of totals, but is an item like every row", last.line)
 	}
 	return nil

@@ -50,7 +50,7 @@ func Read(file []byte, o Options) (*Table, error) {
 	switch {
 	case err != nil:
 		return nil, err
-	case beginsAsJSON.MatchString(content) && o.Separator == "" && o.HeaderLine == 0:
+	case beginsAsJSON().MatchString(content) && o.Separator == "" && o.HeaderLine == 0:
 		return readJSON(content, o)
 	}
 	return readSeparated(content, o)
