@@ -8,7 +8,6 @@ import (
 	"ecs/control/auth"
 	"ecs/control/state"
 	"ecs/internal/gossip"
-	"ecs/internal/pki"
 	"ecs/proto/api"
 )
 
@@ -38,10 +37,8 @@ func (s *Server) Snapshot() *state.Snapshot { return s.store.Snapshot() }
 // ControlAddrs returns the gRPC addresses of all control nodes that gossip shows, including this one.
 func (s *Server) ControlAddrs() []string {
 	var addrs []string
-	for _, m := range s.Members.Snapshot() {
-		if m.Role == string(pki.RoleControl) {
-			addrs = append(addrs, m.RPCAddr)
-		}
+	for _, m := range s.Members.Controls() {
+		addrs = append(addrs, m.RPCAddr)
 	}
 	return addrs
 }

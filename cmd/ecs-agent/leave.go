@@ -154,7 +154,7 @@ func (n *adminNode) Join(ctx context.Context, addrs []string, say func(string)) 
 	if err := n.rings.Join(ctx, addrs, func() error { return n.members.Join(ctx, addrs) }); err != nil {
 		return err
 	}
-	say(fmt.Sprintf("gossip shows %d nodes; registering with the leader", len(n.members.Snapshot())))
+	say(fmt.Sprintf("gossip shows %d control nodes; registering with the leader", len(n.members.Controls())))
 	tick := time.NewTicker(progressInterval)
 	defer tick.Stop()
 	for !n.agent.Status().Connected {

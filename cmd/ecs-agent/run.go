@@ -241,12 +241,10 @@ func (o *options) gossip(ctx context.Context, log *slog.Logger, measured *metric
 
 // controls returns the gRPC addresses of the control nodes that gossip knows.
 func controls(members *gossip.Members) ([]string, <-chan struct{}) {
-	changed := members.Changed() // before the snapshot, so that no change is missed
+	changed := members.ControlsChanged() // before the list, so that no change is missed
 	var addrs []string
-	for _, m := range members.Snapshot() {
-		if m.Role == string(pki.RoleControl) {
-			addrs = append(addrs, m.RPCAddr)
-		}
+	for _, m := range members.Controls() {
+		addrs = append(addrs, m.RPCAddr)
 	}
 	return addrs, changed
 }

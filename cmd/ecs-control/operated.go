@@ -73,8 +73,8 @@ func (n operated) About() admin.About {
 	a.ID, a.Cluster, a.State, a.Member = id.ID, id.Cluster, n.Standing(), n.Joined()
 	a.Gossip, a.Controls = n.Members.Addr(), n.Controls()
 	scheme, _, _ := strings.Cut(a.API, "://")
-	for _, m := range n.Members.Snapshot() {
-		if m.Role == a.Role && m.ID != a.ID && n.o.apiDomain == "" { // all control nodes have the domain
+	for _, m := range n.Members.Controls() {
+		if m.ID != a.ID && n.o.apiDomain == "" { // all control nodes have the domain
 			a.Others = append(a.Others, scheme+"://"+m.HTTPAddr)
 		}
 	}

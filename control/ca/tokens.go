@@ -169,8 +169,8 @@ func (a *Authority) admitted(r Admission, id pki.Identity, cert []byte) Admitted
 			got.AuthorityKeyPEM = signer.CA.KeyPEM()
 		}
 	}
-	for _, m := range a.cfg.Gossip.Snapshot() {
-		if m.Role == string(pki.RoleControl) && m.GossipAddr != "" {
+	for _, m := range a.cfg.Gossip.Controls() {
+		if m.GossipAddr != "" {
 			got.Join = append(got.Join, m.GossipAddr)
 		}
 	}

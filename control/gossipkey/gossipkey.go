@@ -37,6 +37,9 @@ const (
 	skipSeenAfter = time.Minute
 	// holdersInterval is how often absent nodes are checked.
 	holdersInterval = time.Second
+	// gatherFor is the shortest time between two checks. Each reads all nodes, so one for every
+	// confirmation would cost the square of their number.
+	gatherFor = 100 * time.Millisecond
 )
 
 // Config configures a Rotator. Only Audit may be nil.
@@ -110,6 +113,9 @@ func (r *Rotator) Lead(ctx context.Context) error {
 		if err := wait.Either(ctx, holdersInterval, stepped, confirmed); err != nil {
 			return err
 		}
+		if err := wait.Sleep(ctx, gatherFor); err != nil {
+			return err
+		}
 	}
 }
 
@@ -132,7 +138,7 @@ func (r *Rotator) advance(ctx context.Context, g *state.GossipKeys, skipped []st
 // Raft's configuration and registered agents. Nodes that are only in gossip are ignored,
 // because the rotation may be meant to exclude exactly them.
 func (r *Rotator) unconfirmed(sn *state.Snapshot, g *state.GossipKeys) []api.KeyHolder {
-	shown := r.shown()
+	shown := byID(r.cfg.Gossip.Controls())
 	var all []api.KeyHolder
 	for _, v := range r.cfg.Raft.Voters() {
 		if sn.GossipVersion(v.ID) < g.Version {
@@ -166,7 +172,7 @@ func (r *Rotator) Status() api.GossipKey {
 // overdue returns the nodes to skip, once every node that is behind has been absent for long
 // enough. Until then ok is false. missing records since when each node has been absent.
 func (r *Rotator) overdue(behind []api.KeyHolder, missing map[string]time.Time, now time.Time) (skipped []string, ok bool) {
-	shown, gone := r.shown(), make(map[string]bool)
+	shown, gone := byID(r.cfg.Gossip.Snapshot()), make(map[string]bool)
 	for _, h := range behind {
 		if !h.Gone {
 			continue
@@ -187,10 +193,9 @@ func (r *Rotator) overdue(behind []api.KeyHolder, missing map[string]time.Time, 
 	return skipped, len(skipped) == len(behind)
 }
 
-// shown returns the members of gossip by ID.
-func (r *Rotator) shown() map[string]gossip.Member {
+func byID(members []gossip.Member) map[string]gossip.Member {
 	shown := make(map[string]gossip.Member)
-	for _, m := range r.cfg.Gossip.Snapshot() {
+	for _, m := range members {
 		shown[m.ID] = m
 	}
 	return shown

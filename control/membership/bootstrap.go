@@ -93,7 +93,7 @@ func (n *Node) FoundCluster(ctx context.Context, say func(string)) error {
 		return fmt.Errorf("this control node belongs to a cluster, but %w (runbook: The data of a control node is damaged)", err)
 	}
 	if !n.cfg.Raft.HasState() {
-		if established(n.cfg.Gossip.Snapshot()) {
+		if established(n.cfg.Gossip.Controls()) {
 			return errors.New("the members that gossip shows already have a cluster: join it with `ecsctl join`")
 		}
 		n.cfg.Audit.Note(ctx, "new cluster requested on this machine")

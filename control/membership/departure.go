@@ -120,7 +120,7 @@ func (d *Departure) setDraining(on bool) {
 
 // alone reports whether gossip shows no other control node.
 func (d *Departure) alone() bool {
-	return !slices.ContainsFunc(d.cfg.Gossip.Snapshot(), func(m gossip.Member) bool { return m.Role == roleControl && m.ID != d.cfg.Self.ID })
+	return !slices.ContainsFunc(d.cfg.Gossip.Controls(), func(m gossip.Member) bool { return m.ID != d.cfg.Self.ID })
 }
 
 // drain announces that this node is about to stop, and waits until it has drained for DrainFor,

@@ -79,8 +79,8 @@ func (n *Node) Run(ctx context.Context) error {
 // joinOrForm returns once this node has state or was admitted to a cluster.
 func (n *Node) joinOrForm(ctx context.Context) error {
 	for !n.cfg.Raft.HasState() {
-		changed := n.cfg.Gossip.Changed()
-		members := n.cfg.Gossip.Snapshot()
+		changed := n.cfg.Gossip.ControlsChanged()
+		members := n.cfg.Gossip.Controls()
 		if servers, ok := founders(members, n.cfg.Gossip.Self().Expect); ok && n.cfg.Raft.Damage() == nil {
 			if err := n.formCluster(servers); err != nil {
 				return err
@@ -121,9 +121,9 @@ func established(members []gossip.Member) bool {
 func (n *Node) stayMember(ctx context.Context) error {
 	logged := make(map[string]bool) // the IDs of foreign recoveries that are in the log already
 	for {
-		changed, elected := n.cfg.Gossip.Changed(), n.cfg.Raft.LeaderChanged()
+		changed, elected := n.cfg.Gossip.ControlsChanged(), n.cfg.Raft.LeaderChanged()
 		n.announceRecovery()
-		members := n.cfg.Gossip.Snapshot()
+		members := n.cfg.Gossip.Controls()
 		n.endFounding(members)
 		if !n.cfg.Raft.Provisional() {
 			if err := n.compareRecoveries(members, logged); err != nil {
@@ -198,8 +198,8 @@ func (n *Node) askToJoin(ctx context.Context, empty bool) (incarnation state.Inc
 	if _, addr := n.cfg.Directory.Leader(); addr != "" && !empty {
 		addrs = append(addrs, addr)
 	}
-	for _, m := range n.cfg.Gossip.Snapshot() {
-		if m.Role == roleControl && m.Bootstrapped && m.ID != n.cfg.Self.ID {
+	for _, m := range n.cfg.Gossip.Controls() {
+		if m.Bootstrapped && m.ID != n.cfg.Self.ID {
 			addrs = append(addrs, m.RPCAddr)
 		}
 	}

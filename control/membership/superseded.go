@@ -106,7 +106,7 @@ func countAgents(sn *state.Snapshot) (present, lost int) {
 func (n *Node) Undisputed(ctx context.Context, work func(context.Context) error) error {
 	for began := time.Now(); ; {
 		sn := n.cfg.Peers.Snapshot()
-		_, claimed := successor(n.cfg.Gossip.Snapshot(), sn)
+		_, claimed := successor(n.cfg.Gossip.Controls(), sn)
 		present, _ := countAgents(sn)
 		if !n.cfg.Raft.Provisional() && (!claimed || present > 0 && time.Since(began) > settleWithin) {
 			return work(ctx)

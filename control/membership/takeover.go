@@ -87,7 +87,7 @@ func (t *Takeover) Run(ctx context.Context) error {
 		}
 		var changed <-chan struct{}
 		if t.cfg.Raft.Provisional() {
-			changed = t.cfg.Gossip.Changed() // to end before this node has elected itself, if possible
+			changed = t.cfg.Gossip.ControlsChanged() // to end before this node has elected itself, if possible
 		}
 		if id.Recovery != "" {
 			if err := t.survey(ctx); err != nil {

@@ -109,7 +109,7 @@ func (c *Client) retry(ctx context.Context, cmd state.Command) (Decision, error)
 	defer cancel()
 	last := error(ErrNoLeader)
 	for {
-		elected, seen := c.raft.LeaderChanged(), c.directory.gossip.Changed()
+		elected, seen := c.raft.LeaderChanged(), c.directory.gossip.ControlsChanged()
 		d, err := c.try(ctx, cmd)
 		var refusal *task.Error
 		switch {

@@ -23,7 +23,7 @@ import (
 func TestControlNodesAreRememberedAfterGossipDropsThem(t *testing.T) {
 	var known Directory
 	c2 := gossip.Member{ID: "c2", Role: "control", RPCAddr: "c2:1", GossipAddr: "c2:2"}
-	known.note([]gossip.Member{c2, {ID: "a1", Role: "agent", GossipAddr: "a1:2"}})
+	known.note([]gossip.Member{c2})
 	first := known.note(nil)
 	if got := first["c2"]; got != c2 {
 		t.Errorf("got %+v, want the members that gossip has shown", got)

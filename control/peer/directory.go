@@ -3,13 +3,13 @@ package peer
 import (
 	"context"
 	"maps"
+	"math/rand/v2"
 	"sync"
 	"time"
 
 	"ecs/control/replica"
 	"ecs/control/state"
 	"ecs/internal/gossip"
-	"ecs/internal/pki"
 	"ecs/internal/task"
 	"ecs/internal/wait"
 )
@@ -31,10 +31,10 @@ func NewDirectory(self string, raft *replica.Node, members *gossip.Members) *Dir
 	return &Directory{self: self, raft: raft, gossip: members}
 }
 
-// Run records the members of gossip until ctx ends.
+// Run records the control nodes in gossip until ctx ends.
 func (d *Directory) Run(ctx context.Context) error {
 	for {
-		changed := d.gossip.Changed()
+		changed := d.gossip.ControlsChanged()
 		d.forgetRemoved(d.Controls())
 		if err := wait.Signal(ctx, changed); err != nil {
 			return err
@@ -43,7 +43,7 @@ func (d *Directory) Run(ctx context.Context) error {
 }
 
 // Controls returns all known control nodes by ID. The caller must not change the map.
-func (d *Directory) Controls() map[string]gossip.Member { return d.note(d.gossip.Snapshot()) }
+func (d *Directory) Controls() map[string]gossip.Member { return d.note(d.gossip.Controls()) }
 
 // Leader returns the leader's ID, which Raft knows, and its gRPC address, which gossip knows.
 func (d *Directory) Leader() (id, addr string) {
@@ -65,29 +65,39 @@ func (d *Directory) Alive(id string) bool {
 	return ok && contact.Heard < AliveWithin
 }
 
+// fewLost is how many lost agents GossipAddrs returns.
+const fewLost = 3
+
 // GossipAddrs returns the gossip addresses of all known control nodes and of the agents in sn.
-// With them the two sides of a network partition find each other again.
+// With them the two sides of a network partition find each other again. Of the lost agents it
+// chooses a few at random, so that they do not hide the ones that would answer.
 func (d *Directory) GossipAddrs(sn *state.Snapshot) (addrs []string) {
 	for _, m := range d.note(nil) {
 		if m.GossipAddr != "" {
 			addrs = append(addrs, m.GossipAddr)
 		}
 	}
+	var lost []string
 	for n := range sn.Nodes() {
-		if n.GossipAddr != "" && n.Status != task.Left {
+		switch {
+		case n.GossipAddr == "" || n.Status == task.Left:
+		case n.Status == task.Lost:
+			lost = append(lost, n.GossipAddr)
+		default:
 			addrs = append(addrs, n.GossipAddr)
 		}
 	}
-	return addrs
+	rand.Shuffle(len(lost), func(i, j int) { lost[i], lost[j] = lost[j], lost[i] })
+	return append(addrs, lost[:min(len(lost), fewLost)]...)
 }
 
-// note adds the given members and returns all known ones.
+// note adds the given control nodes and returns all known ones.
 func (d *Directory) note(members []gossip.Member) map[string]gossip.Member {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	cloned := false
 	for _, m := range members {
-		if m.Role != string(pki.RoleControl) || d.byID[m.ID] == m {
+		if d.byID[m.ID] == m {
 			continue
 		}
 		if !cloned {
@@ -119,7 +129,7 @@ func (d *Directory) forgetRemoved(known map[string]gossip.Member) {
 	for _, v := range voters {
 		present[v.ID] = true
 	}
-	for _, m := range d.gossip.Snapshot() {
+	for _, m := range d.gossip.Controls() {
 		present[m.ID] = true
 	}
 	for id := range known {

@@ -79,8 +79,8 @@ func New(cfg Config) *Upgrader {
 // runs it, so that a new leader knows for how long a release has been running.
 func (up *Upgrader) Watch(ctx context.Context) error {
 	for {
-		changed := up.cfg.Gossip.Changed()
-		up.note(up.cfg.Gossip.Snapshot(), time.Now())
+		changed := up.cfg.Gossip.ControlsChanged()
+		up.note(up.cfg.Gossip.Controls(), time.Now())
 		if err := wait.Signal(ctx, changed); err != nil {
 			return err
 		}
@@ -260,8 +260,8 @@ func (up *Upgrader) CheckJoin(id string, req *ecsv1.JoinRequest) error {
 // A missing node may come back with an older version.
 func (up *Upgrader) OneVersion() bool {
 	there := make(map[string]bool)
-	for _, m := range up.cfg.Gossip.Snapshot() {
-		if m.Role == roleControl && m.Version != up.cfg.Version {
+	for _, m := range up.cfg.Gossip.Controls() {
+		if m.Version != up.cfg.Version {
 			return false
 		}
 		there[m.ID] = true

@@ -8,22 +8,17 @@ import (
 	"strings"
 
 	"github.com/hashicorp/memberlist"
+
+	"ecs/internal/wait"
 )
 
-// memberlist calls these methods while it holds its locks. So they only copy data and
-// send signals, and never call memberlist.
+// memberlist calls these methods, except NotifyMsg, while it holds its locks. So they only
+// copy data and send signals, and never call memberlist.
 
 type delegate struct{ m *Members }
 
-func (d delegate) NodeMeta(int) []byte {
-	meta, err := encode(d.m.Self())
-	if err != nil {
-		return nil // can't happen: Update and validate refuse such metadata
-	}
-	return meta
-}
-
-func (delegate) NotifyMsg([]byte)                {}
+func (d delegate) NodeMeta(int) []byte           { return d.m.meta() }
+func (d delegate) NotifyMsg(packet []byte)       { d.m.receive(packet) }
 func (delegate) GetBroadcasts(int, int) [][]byte { return nil }
 func (delegate) LocalState(bool) []byte          { return nil }
 func (delegate) MergeRemoteState([]byte, bool)   {}
@@ -38,18 +33,19 @@ func (e events) NotifyUpdate(n *memberlist.Node) {
 		return // not written by ECS, although the sender has the key
 	}
 	member.GossipAddr = addrOf(n)
-	e.m.set(n.Name, member)
+	e.m.alive(n.Name, member)
 }
 
-func (e events) NotifyLeave(n *memberlist.Node) { e.m.drop(n.Name) }
+func (e events) NotifyLeave(n *memberlist.Node) {
+	e.m.dead(n.Name)
+	wait.Notify(e.m.reported)
+}
 
 type conflicts struct{ m *Members }
 
 func (c conflicts) NotifyConflict(existing, other *memberlist.Node) {
 	if member, err := decode(other.Meta); err == nil && other.Name == c.m.cfg.Name {
-		c.m.mu.Lock()
-		c.m.mu.namesake = member
-		c.m.mu.Unlock()
+		c.m.namesake.Store(&member)
 	}
 	select {
 	case c.m.conflicts <- conflict{name: existing.Name, known: addrOf(existing), second: addrOf(other)}:

@@ -11,9 +11,8 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
-	"slices"
-	"strings"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/armon/go-metrics"
@@ -55,9 +54,9 @@ type Config struct {
 	// Join are the addresses, host:port, of possible members of the cluster.
 	Join []string
 	// Rejoin returns further addresses that should be members; it is called regularly, with
-	// the present members. May be nil. After a partition of more than a few seconds, the two sides find each
+	// the present control nodes. May be nil. After a partition of more than a few seconds, the two sides find each
 	// other only if one knows an address of the other from Join or Rejoin.
-	Rejoin func(ctx context.Context, members []Member) []string
+	Rejoin func(ctx context.Context, controls []Member) []string
 	// Fast shortens all timers, for clusters on one machine.
 	Fast    bool
 	Logger  *slog.Logger
@@ -66,20 +65,20 @@ type Config struct {
 
 // Members is one member's view of the cluster. Its methods are safe for concurrent use.
 type Members struct {
+	*view
 	cfg   Config
 	times timing
 	ready chan struct{}
 
-	mu struct {
-		sync.Mutex
-		self     Member
-		members  map[string]Member // by memberlist name
-		changed  chan struct{}
-		namesake Member
-	}
-	joiner joiner
+	staying  atomic.Pointer[memberlist.Memberlist] // nil before this member listens, and once it leaves
+	namesake atomic.Pointer[Member]
+	joiner   joiner
 	// update tells Run to spread new metadata of this member.
 	update chan struct{}
+	// updated tells keepJoined that memberlist has the new metadata.
+	updated chan struct{}
+	// reported tells callAbsent that memberlist has reported a member dead.
+	reported chan struct{}
 	// conflicts receives nodes that use the name of another one.
 	conflicts chan conflict
 }
@@ -90,12 +89,8 @@ func New(cfg Config) *Members {
 		cfg.Name = cfg.Self.ID
 	}
 	cfg.Self.LogVersion = version.Log
-	m := &Members{cfg: cfg, times: timingOf(cfg.Fast), ready: make(chan struct{}),
-		update: make(chan struct{}, 1), conflicts: make(chan conflict, 1)}
-	m.mu.self = cfg.Self
-	m.mu.members = map[string]Member{cfg.Name: cfg.Self}
-	m.mu.changed = make(chan struct{})
-	return m
+	return &Members{view: newView(cfg.Name, cfg.Self), cfg: cfg, times: timingOf(cfg.Fast), ready: make(chan struct{}),
+		update: make(chan struct{}, 1), updated: make(chan struct{}, 1), reported: make(chan struct{}, 1), conflicts: make(chan conflict, 1)}
 }
 
 // Run joins the cluster and gossips until ctx ends, then leaves. It returns an error only
@@ -117,7 +112,8 @@ func (m *Members) Run(ctx context.Context) error {
 	if err != nil {
 		return errors.Join(fmt.Errorf("gossip: start on %s: %w", m.cfg.BindAddr, err), network.Shutdown())
 	}
-	m.noteAddr(addrOf(list.LocalNode()))
+	_, _ = m.changeSelf(func(self *Member) { self.GossipAddr = addrOf(list.LocalNode()) }) // the address is not encoded
+	m.staying.Store(list)
 	m.joiner.open(list, network)
 	close(m.ready)
 
@@ -125,6 +121,9 @@ func (m *Members) Run(ctx context.Context) error {
 	loops.Go(func() { m.keepJoined(ctx, list, network) })
 	loops.Go(func() { m.announce(ctx, list) })
 	loops.Go(func() { m.reportConflicts(ctx) })
+	loops.Go(func() { m.callAbsent(ctx) })
+	<-ctx.Done()
+	m.staying.Store(nil)
 	loops.Wait()
 
 	if err := list.Leave(leaveWithin); err != nil {
@@ -176,6 +175,7 @@ func (m *Members) announce(ctx context.Context, list *memberlist.Memberlist) {
 			if err := list.UpdateNode(announceWithin); err != nil {
 				m.cfg.Logger.Debug("no member has confirmed a gossip change yet", "err", err)
 			}
+			wait.Notify(m.updated)
 		case <-ctx.Done():
 			return
 		}
@@ -188,95 +188,34 @@ func (m *Members) Ready() <-chan struct{} { return m.ready }
 // Addr returns the address of this member's gossip, or "" before Ready.
 func (m *Members) Addr() string { return m.Self().GossipAddr }
 
-// Self returns this member's own metadata.
-func (m *Members) Self() Member {
-	m.mu.Lock()
-	defer m.mu.Unlock()
-	return m.mu.self
-}
-
-// Snapshot returns the members that this one believes to be alive, including itself,
-// sorted by id.
-func (m *Members) Snapshot() []Member {
-	m.mu.Lock()
-	defer m.mu.Unlock()
-	all := make([]Member, 0, len(m.mu.members))
-	for _, member := range m.mu.members {
-		all = append(all, member)
-	}
-	slices.SortFunc(all, func(a, b Member) int { return strings.Compare(a.ID, b.ID) })
-	return all
-}
-
 // Namesake returns the last process that was seen with this member's name at another address.
 // Snapshot never lists it, and it may have ended since.
 func (m *Members) Namesake() (Member, bool) {
-	m.mu.Lock()
-	defer m.mu.Unlock()
-	return m.mu.namesake, m.mu.namesake.ID != ""
-}
-
-// Changed returns a channel that is closed at the next change of Snapshot.
-func (m *Members) Changed() <-chan struct{} {
-	m.mu.Lock()
-	defer m.mu.Unlock()
-	return m.mu.changed
-}
-
-// Update changes this member's metadata and spreads it. A change that does not fit into a
-// gossip packet is logged and dropped.
-func (m *Members) Update(change func(*Member)) {
-	m.mu.Lock()
-	next := m.mu.self
-	change(&next)
-	next.GossipAddr = m.mu.self.GossipAddr
-	_, err := encode(next)
-	if err == nil && next != m.mu.self {
-		m.mu.self = next
-		m.mu.members[m.cfg.Name] = next
-		m.pokeLocked()
+	if other := m.namesake.Load(); other != nil {
+		return *other, other.ID != ""
 	}
-	m.mu.Unlock()
+	return Member{}, false
+}
+
+// Update changes this member's metadata and spreads it. Every member passes a change on a dozen
+// times, so the metadata must not follow anything as frequent as tasks. A call that changes nothing
+// sends nothing. A change that does not fit into a gossip packet is logged and dropped.
+func (m *Members) Update(change func(*Member)) {
+	changed, err := m.changeSelf(func(self *Member) {
+		addr := self.GossipAddr
+		change(self)
+		self.GossipAddr = addr
+	})
 	if err != nil {
 		m.cfg.Logger.Error("can't change the gossip metadata", "err", err)
-		return
 	}
-	wait.Notify(m.update) // a pending update will include this change
+	if changed {
+		wait.Notify(m.update) // a pending update will include this change
+	}
 }
 
-func (m *Members) noteAddr(addr string) {
-	m.mu.Lock()
-	defer m.mu.Unlock()
-	m.mu.self.GossipAddr = addr
-	m.mu.members[m.cfg.Name] = m.mu.self
-	m.pokeLocked()
-}
-
-// set stores the metadata of another member.
-func (m *Members) set(name string, member Member) {
-	m.mu.Lock()
-	defer m.mu.Unlock()
-	if name == m.cfg.Name {
-		return // our own metadata is newer than what others return
-	}
-	if old, known := m.mu.members[name]; known && old == member {
-		return
-	}
-	m.mu.members[name] = member
-	m.pokeLocked()
-}
-
-func (m *Members) drop(name string) {
-	m.mu.Lock()
-	defer m.mu.Unlock()
-	if _, known := m.mu.members[name]; !known || name == m.cfg.Name {
-		return // this member: it is obviously alive
-	}
-	delete(m.mu.members, name)
-	m.pokeLocked()
-}
-
-func (m *Members) pokeLocked() {
-	close(m.mu.changed)
-	m.mu.changed = make(chan struct{})
+// meta returns this member's encoded metadata.
+func (m *Members) meta() []byte {
+	meta, _ := encode(m.Self()) // Update and validate refuse metadata that can't be encoded
+	return meta
 }

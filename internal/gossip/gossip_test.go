@@ -15,7 +15,8 @@ import (
 	"ecs/test/simulation/memnet"
 )
 
-// swarm is a group of members on a memnet network, in a synctest bubble.
+// swarm is a group of members on a memnet network, in a synctest bubble. They are control nodes,
+// which list everybody, unless tune says otherwise.
 type swarm struct {
 	t       *testing.T
 	net     *memnet.Net
@@ -40,7 +41,9 @@ func inBubbleWith(t *testing.T, n int, tune func(*Config), f func(s *swarm)) {
 		for range n {
 			s.add()
 		}
-		s.until("everyone sees everyone", func() bool { return s.see(n, s.members...) })
+		s.until("the control nodes see everyone", func() bool {
+			return !slices.ContainsFunc(s.members, func(m *Members) bool { return m.Self().Role == "control" && !s.see(n, m) })
+		})
 		f(s)
 	})
 }
@@ -49,7 +52,7 @@ func (s *swarm) name(i int) string { return fmt.Sprintf("m%d", i) }
 
 func (s *swarm) add() *Members {
 	name := s.name(len(s.members))
-	return s.start(name, Config{Self: Member{ID: name, Role: "agent", Zone: "z"}})
+	return s.start(name, Config{Self: Member{ID: name, Role: "control", Zone: "z"}})
 }
 
 // start starts a member on a host.
@@ -146,7 +149,7 @@ func TestACrashIsSeenAndALeaveSooner(t *testing.T) {
 		s.stops[5]()
 		left := noticed("the leave", s.members[:5])
 		s.net.Isolate("m4")
-		if lost := noticed("the loss", s.members[:4]); lost < 2*left {
+		if lost := noticed("the loss", s.members[:4]); lost < left+3*time.Second {
 			t.Errorf("a loss was seen after %s, a leave after %s: want the leave much sooner", lost, left)
 		}
 	})
@@ -210,7 +213,7 @@ func TestASecondNodeOfOneNameStaysOutUntilTheFirstIsGone(t *testing.T) {
 		}
 	}
 	inBubbleWith(t, 4, hear, func(s *swarm) {
-		second := s.start("elsewhere", Config{Self: Member{ID: "m3", Zone: "other"}, Logger: slog.New(slog.DiscardHandler)})
+		second := s.start("elsewhere", Config{Self: Member{ID: "m3", Role: "control", Zone: "other"}, Logger: slog.New(slog.DiscardHandler)})
 		time.Sleep(time.Minute)
 		for _, m := range s.members[0].Snapshot() {
 			if m.ID == "m3" && m.Zone == "other" {
@@ -276,7 +279,7 @@ func TestAnotherKeyStaysOutside(t *testing.T) {
 	defer cancel()
 	said := &lines{}
 	start := func(id string, key byte, join ...string) *Members {
-		m := New(Config{Self: Member{ID: id}, Keys: keyring(t, Ring{Keys: [][]byte{testKey(key)}}), Label: "real", BindAddr: "127.0.0.1:0",
+		m := New(Config{Self: Member{ID: id, Role: "control"}, Keys: keyring(t, Ring{Keys: [][]byte{testKey(key)}}), Label: "real", BindAddr: "127.0.0.1:0",
 			Join: join, Fast: true, Logger: slog.New(said).With("id", id)})
 		running.Go(func() {
 			if err := m.Run(ctx); err != nil {

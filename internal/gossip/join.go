@@ -21,8 +21,8 @@ type timing struct {
 	// forgets dead members, so after a longer partition the two sides would never find
 	// each other again (memberlist issue 222).
 	rejoin time.Duration
-	// firstRetry is the wait after an attempt without an answer; it doubles up to rejoin,
-	// or up to lastRetry if this member is alone.
+	// firstRetry is the wait after an attempt that found no new member; it doubles up to
+	// rejoin, or up to lastRetry if this member is alone.
 	firstRetry, lastRetry time.Duration
 	dial                  time.Duration // timeout of connections and of exchanges over them
 }
@@ -39,40 +39,77 @@ func timingOf(fast bool) timing {
 // gone.
 const joinAtOnce = 5
 
-// keepJoined tries to reach known addresses that are not members. While some do not
-// answer, the interval grows; otherwise it is constant.
+const (
+	// afterFinding is the wait after an attempt that found new members. Those that answered
+	// may not have known all others.
+	afterFinding = time.Second
+	// rejoiningAgents is how many agents of a larger cluster make an attempt in each interval, on
+	// average. An attempt sends the list of all members in both directions, so if all agents
+	// missed a control node and made one, that would cost it the square of their number.
+	rejoiningAgents = 30
+)
+
+// keepJoined tries to reach known addresses at which memberlist has no member. The interval
+// grows while that finds no new members.
+//
+// A control node also exchanges its list with the other control nodes after its own metadata or
+// its list has changed. They wait for each other's news, which can take minutes by gossip if
+// many agents have news too.
 func (m *Members) keepJoined(ctx context.Context, list *memberlist.Memberlist, network *network) {
 	backoff := wait.Backoff{First: m.times.firstRetry}
+	var updated <-chan struct{}
+	control, news := m.Self().isControl(), false
+	if control {
+		updated = m.updated
+	}
 	for {
-		missing := m.missing(ctx, network)
-		pause := m.times.rejoin
-		if m.join(list, missing) == len(missing) {
+		before := m.others()
+		addrs := m.missing(ctx, network)
+		if control && news {
+			addrs = append(addrs, m.otherControls()...)
+		}
+		if !control && rand.N(before+1) >= rejoiningAgents {
+			addrs = nil
+		}
+		answered := m.join(list, addrs)
+		pause := afterFinding
+		if news = answered > 0 && m.others() > before; news {
+			m.cfg.Logger.Info("gossip joined", "answered", answered, "asked", len(addrs), "members", m.others()+1)
 			backoff.Reset()
 		} else {
 			backoff.Longest = m.times.rejoin
-			if len(m.Snapshot()) == 1 {
+			if m.others() == 0 {
 				backoff.Longest = m.times.lastRetry // being alone is worse than missing some members
 			}
 			pause = backoff.Next()
 		}
-		// Jitter, so that not all members rejoin at the same moment after a partition.
-		if wait.Sleep(ctx, pause+rand.N(pause/4+1)) != nil {
+		select {
+		case <-time.After(pause + rand.N(pause/4+1)): // so that not all members rejoin at the same moment after a partition
+		case <-updated:
+			news = true
+		case <-ctx.Done():
 			return
 		}
 	}
 }
 
-// missing returns some known addresses, chosen at random, at which there is no member.
+// otherControls returns the addresses of the other control nodes that are listed.
+func (m *Members) otherControls() (addrs []string) {
+	for _, other := range m.Controls() {
+		if other.GossipAddr != m.Addr() {
+			addrs = append(addrs, other.GossipAddr)
+		}
+	}
+	return addrs
+}
+
+// missing returns some known addresses, chosen at random, at which memberlist has no member.
 func (m *Members) missing(ctx context.Context, network *network) []string {
 	known := append(slices.Clone(m.cfg.Join), m.joiner.given()...)
-	members := m.Snapshot()
 	if m.cfg.Rejoin != nil {
-		known = append(known, m.cfg.Rejoin(ctx, members)...)
+		known = append(known, m.cfg.Rejoin(ctx, m.Controls())...)
 	}
-	present := make(map[string]bool)
-	for _, member := range members {
-		present[member.GossipAddr] = true
-	}
+	present := m.liveAddrs()
 	rand.Shuffle(len(known), func(i, j int) { known[i], known[j] = known[j], known[i] })
 	var missing []string
 	for _, addr := range known {
@@ -91,15 +128,14 @@ func (m *Members) missing(ctx context.Context, network *network) []string {
 			break
 		}
 	}
-	slices.Sort(missing)
-	return slices.Compact(missing)
+	return missing
 }
 
 // join exchanges the full state with each address and returns how many answered.
 func (m *Members) join(list *memberlist.Memberlist, addrs []string) int {
 	var joining sync.WaitGroup
 	answered := make(chan string, len(addrs))
-	for _, addr := range addrs {
+	for _, addr := range slices.Compact(slices.Sorted(slices.Values(addrs))) {
 		joining.Go(func() {
 			if _, err := list.Join([]string{addr}); err != nil {
 				m.cfg.Logger.Debug("gossip join failed", "addr", addr, "err", err)
@@ -109,9 +145,6 @@ func (m *Members) join(list *memberlist.Memberlist, addrs []string) int {
 		})
 	}
 	joining.Wait()
-	if n := len(answered); n > 0 {
-		m.cfg.Logger.Info("gossip joined", "answered", n, "asked", len(addrs), "members", len(m.Snapshot()))
-	}
 	return len(answered)
 }
 

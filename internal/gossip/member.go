@@ -26,7 +26,7 @@ type Member struct {
 	// LogVersion is the newest log version that the member supports; see package version. Members of the first
 	// release publish none, which is read as 0.
 	LogVersion uint32
-	// Capacity of agents, only a hint.
+	// The whole capacity of an agent. What is free is in the replicated state, not in gossip.
 	MilliCPU, Memory int64
 	// CertificateEnds is when its certificate expires, in seconds of Unix time; 0:
 	// unknown.
@@ -38,6 +38,8 @@ type Member struct {
 	// GossipAddr is the address of its gossip. This package sets it.
 	GossipAddr string
 }
+
+func (m Member) isControl() bool { return m.Role == "control" }
 
 // MaxProblem is the maximum length of Member.Problem in bytes. It leaves space for the other metadata.
 const MaxProblem = 200

@@ -56,7 +56,7 @@ func (d *DataDir) KeepPeers(ctx context.Context, members *gossip.Members, log *s
 		list.written = d.addresses(list.file, log)
 	}
 	for {
-		changed := members.Changed()
+		changed := members.ControlsChanged()
 		for _, list := range kept {
 			list.keep(d, members, log)
 		}
@@ -90,8 +90,8 @@ func peers(members *gossip.Members, of func(gossip.Member) string, before []stri
 	const few = 5
 	self := of(members.Self())
 	var now []string
-	for _, m := range members.Snapshot() {
-		if addr := of(m); m.Role == "control" && addr != "" && addr != self {
+	for _, m := range members.Controls() {
+		if addr := of(m); addr != "" && addr != self {
 			now = append(now, addr)
 		}
 	}

@@ -159,12 +159,10 @@ func tell(w http.ResponseWriter, s agent.Status) {
 }
 
 func controlAddrs(members *gossip.Members) ([]string, <-chan struct{}) {
-	changed := members.Changed() // before Snapshot, so that no change is missed
+	changed := members.ControlsChanged() // before the list, so that no change is missed
 	var addrs []string
-	for _, m := range members.Snapshot() {
-		if m.Role == string(pki.RoleControl) {
-			addrs = append(addrs, m.RPCAddr)
-		}
+	for _, m := range members.Controls() {
+		addrs = append(addrs, m.RPCAddr)
 	}
 	return addrs, changed
 }

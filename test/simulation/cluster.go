@@ -21,6 +21,7 @@ import (
 	"time"
 
 	"ecs/control/auth"
+	"ecs/internal/gossip"
 	"ecs/internal/objectstore"
 	"ecs/internal/task"
 	"ecs/internal/telemetry"
@@ -62,6 +63,8 @@ type Options struct {
 	// Released reports whether a control node announces only the log version of the first
 	// release. It is called at each start. Nil: none does.
 	Released func(node string) bool
+	// Gossip may change the configuration of a node's gossip at each start. Its Name is the node's host.
+	Gossip func(*gossip.Config)
 }
 
 func (o *Options) setDefaults() {
@@ -79,6 +82,9 @@ func (o *Options) setDefaults() {
 	}
 	if o.Released == nil {
 		o.Released = func(string) bool { return false }
+	}
+	if o.Gossip == nil {
+		o.Gossip = func(*gossip.Config) {}
 	}
 	if o.Capacity.MilliCPU == 0 {
 		o.Capacity = task.Capacity{MilliCPU: 1000, Memory: 1 << 30}

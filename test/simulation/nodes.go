@@ -181,6 +181,7 @@ func (n *Control) Start() {
 	keys := n.disk.keyring(c)
 	gossiping := c.gossipConfig(h, keys)
 	gossiping.Label = cmp.Or(n.label, gossiping.Label)
+	c.opts.Gossip(&gossiping)
 	var firstKey auth.FirstKey
 	if c.opts.FirstKey != nil {
 		firstKey = c.opts.FirstKey(h.Name())
@@ -242,16 +243,17 @@ func (n *Control) Restart() {
 // process; the disk also outlives a restart of the machine.
 type Agent struct {
 	process
-	c      *Cluster
-	host   *memnet.Host
-	zone   string
-	engine *fake.Engine
-	dir    string
-	disk   ringDisk
-	boot   int
-	clock  func() time.Duration
-	agent  *agent.Agent
-	only   *Control // if set, the agent joins this node instead of the cluster
+	c       *Cluster
+	host    *memnet.Host
+	zone    string
+	engine  *fake.Engine
+	dir     string
+	disk    ringDisk
+	boot    int
+	clock   func() time.Duration
+	agent   *agent.Agent
+	members *gossip.Members
+	only    *Control // if set, the agent joins this node instead of the cluster
 }
 
 func newAgent(c *Cluster, i int) *Agent {
@@ -293,7 +295,9 @@ func (a *Agent) Start() {
 	if n := a.only; n != nil {
 		cfg.Label, cfg.Join = cmp.Or(n.label, cfg.Label), []string{gossiptest.Addr(n.Name(), gossipPort)}
 	}
+	c.opts.Gossip(&cfg)
 	members := gossip.New(cfg)
+	a.members = members
 	dial := dialer(h)
 	a.agent = agent.New(agent.Config{
 		ID: a.ID(), Name: h.Name(), Zone: a.zone, Version: "test", Capacity: c.opts.Capacity,
@@ -302,7 +306,7 @@ func (a *Agent) Start() {
 		Runtime:    a.engine.For(h.Name()), Images: a.engine.Images(), Spool: files,
 		JournalDir: filepath.Join(a.dir, "journal"), BootID: strconv.Itoa(a.boot),
 		Controls: func() ([]string, <-chan struct{}) {
-			changed := members.Changed()
+			changed := members.ControlsChanged()
 			return controlsIn(members), changed
 		},
 		Dial:      func(_ context.Context, addr string) (*grpc.ClientConn, error) { return dial(addr) },

@@ -57,7 +57,7 @@ func (d *ringDisk) follow(ctx context.Context, c *Cluster, h *memnet.Host, keys 
 	watching.Go(func() { _ = watch.Run(ctx) })
 	defer watching.Wait()
 	for {
-		changed := members.Changed()
+		changed := members.ControlsChanged()
 		if now := controlsIn(members); len(now) > 0 {
 			d.mu.Lock()
 			d.controls = now
@@ -73,10 +73,8 @@ func (d *ringDisk) follow(ctx context.Context, c *Cluster, h *memnet.Host, keys 
 
 // controlsIn returns the gRPC addresses of the control nodes that gossip knows.
 func controlsIn(members *gossip.Members) (addrs []string) {
-	for _, m := range members.Snapshot() {
-		if m.Role == "control" {
-			addrs = append(addrs, m.RPCAddr)
-		}
+	for _, m := range members.Controls() {
+		addrs = append(addrs, m.RPCAddr)
 	}
 	return addrs
 }
@@ -91,6 +89,12 @@ func (n *Control) Rotating() string { return n.server.Health.Info().GossipKey.St
 
 // Gossips returns the number of members that the node's gossip knows.
 func (n *Control) Gossips() int { return len(n.server.Members.Snapshot()) }
+
+// Members returns the gossip of the node's last process.
+func (n *Control) Members() *gossip.Members { return n.server.Members }
+
+// Members is like Control.Members.
+func (a *Agent) Members() *gossip.Members { return a.members }
 
 // Secret returns the key with which the node encrypts gossip.
 func (n *Control) Secret() []byte {

@@ -145,9 +145,8 @@ func TestAControlNodeThatWasCutOffFindsItsWayBackAfterARotation(t *testing.T) {
 		for _, n := range c.Controls {
 			n.Restart()
 		}
-		// The agents have missed nobody, so they do not join again. The control nodes learn of them from
-		// the exchange that each agent has with a random member every 30 seconds. That can take several rounds.
-		c.Until(5*time.Minute, "all are together again", func() bool { return c.Leader() != nil && together(c) })
+		// The agents have missed nobody, so they do not join again. The control nodes find them by their registrations.
+		c.Until(30*time.Second, "all are together again", func() bool { return c.Leader() != nil && together(c) })
 		c.Ready(time.Minute, 3)
 		var record bytes.Buffer
 		if err := cut.Snapshot().Write(&record); err != nil {

@@ -9,6 +9,7 @@ import (
 	"net"
 	"strconv"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/hashicorp/memberlist"
@@ -49,8 +50,8 @@ func Addr(host string, port int) string {
 
 type packet = memberlist.Packet
 
-// memTransport carries gossip over a memnet network.
-type memTransport struct {
+// Transport carries gossip over a memnet network. It implements memberlist.Transport.
+type Transport struct {
 	host    *memnet.Host
 	port    int
 	conns   net.PacketConn
@@ -60,11 +61,13 @@ type memTransport struct {
 	closing chan struct{}
 	once    sync.Once
 	loops   sync.WaitGroup
+
+	inPackets, inStreams atomic.Int64 // bytes sent
 }
 
 // NewTransport listens for gossip on a memnet host. Members.Run calls Shutdown, which
 // ends its goroutines.
-func NewTransport(h *memnet.Host, port int) (memberlist.Transport, error) {
+func NewTransport(h *memnet.Host, port int) (*Transport, error) {
 	if _, err := memIP(h.Name()); err != nil {
 		return nil, err
 	}
@@ -76,14 +79,14 @@ func NewTransport(h *memnet.Host, port int) (memberlist.Transport, error) {
 	if err != nil {
 		return nil, errors.Join(err, conns.Close())
 	}
-	t := &memTransport{host: h, port: port, conns: conns, streams: streams,
+	t := &Transport{host: h, port: port, conns: conns, streams: streams,
 		packets: make(chan *packet), stream: make(chan net.Conn), closing: make(chan struct{})}
 	t.loops.Go(t.readPackets)
 	t.loops.Go(t.accept)
 	return t, nil
 }
 
-func (t *memTransport) readPackets() {
+func (t *Transport) readPackets() {
 	buf := make([]byte, 64<<10)
 	for {
 		n, from, err := t.conns.ReadFrom(buf)
@@ -98,14 +101,14 @@ func (t *memTransport) readPackets() {
 	}
 }
 
-func (t *memTransport) accept() {
+func (t *Transport) accept() {
 	for {
 		conn, err := t.streams.Accept()
 		if err != nil {
 			return
 		}
 		select {
-		case t.stream <- conn:
+		case t.stream <- counted{conn, &t.inStreams}:
 		case <-t.closing:
 			_ = conn.Close()
 			return
@@ -114,12 +117,12 @@ func (t *memTransport) accept() {
 }
 
 // FinalAdvertiseAddr implements memberlist.Transport.
-func (t *memTransport) FinalAdvertiseAddr(string, int) (net.IP, int, error) {
+func (t *Transport) FinalAdvertiseAddr(string, int) (net.IP, int, error) {
 	ip, err := memIP(t.host.Name())
 	return ip, t.port, err
 }
 
-func (t *memTransport) named(addr string) string {
+func (t *Transport) named(addr string) string {
 	host, port, err := net.SplitHostPort(addr)
 	if err != nil {
 		return addr
@@ -128,8 +131,9 @@ func (t *memTransport) named(addr string) string {
 }
 
 // WriteTo implements memberlist.Transport.
-func (t *memTransport) WriteTo(b []byte, addr string) (time.Time, error) {
-	_, err := t.conns.WriteTo(b, memAddr(t.named(addr)))
+func (t *Transport) WriteTo(b []byte, addr string) (time.Time, error) {
+	n, err := t.conns.WriteTo(b, memAddr(t.named(addr)))
+	t.inPackets.Add(int64(n))
 	return time.Now(), err
 }
 
@@ -139,28 +143,47 @@ func (memAddr) Network() string  { return "udp" }
 func (a memAddr) String() string { return string(a) }
 
 // PacketCh implements memberlist.Transport.
-func (t *memTransport) PacketCh() <-chan *packet { return t.packets }
+func (t *Transport) PacketCh() <-chan *packet { return t.packets }
 
 // DialTimeout implements memberlist.Transport.
-func (t *memTransport) DialTimeout(addr string, timeout time.Duration) (net.Conn, error) {
+func (t *Transport) DialTimeout(addr string, timeout time.Duration) (net.Conn, error) {
 	ctx, cancel := context.WithTimeout(context.Background(), timeout)
 	defer cancel()
 	return t.Dial(ctx, addr)
 }
 
 // LookupIP returns the address that stands for a host name.
-func (t *memTransport) LookupIP(host string) (net.IP, error) { return memIP(host) }
+func (t *Transport) LookupIP(host string) (net.IP, error) { return memIP(host) }
 
 // Dial is DialTimeout with a context.
-func (t *memTransport) Dial(ctx context.Context, addr string) (net.Conn, error) {
-	return t.host.Dial(ctx, "tcp", t.named(addr))
+func (t *Transport) Dial(ctx context.Context, addr string) (net.Conn, error) {
+	conn, err := t.host.Dial(ctx, "tcp", t.named(addr))
+	if err != nil {
+		return nil, err
+	}
+	return counted{conn, &t.inStreams}, nil
+}
+
+// Sent returns the bytes that were sent in packets and in streams, without the headers of IP, UDP and TCP.
+func (t *Transport) Sent() (packets, streams int64) { return t.inPackets.Load(), t.inStreams.Load() }
+
+// counted is a stream that counts the bytes that are written to it.
+type counted struct {
+	net.Conn
+	sent *atomic.Int64
+}
+
+func (c counted) Write(b []byte) (int, error) {
+	n, err := c.Conn.Write(b)
+	c.sent.Add(int64(n))
+	return n, err
 }
 
 // StreamCh implements memberlist.Transport.
-func (t *memTransport) StreamCh() <-chan net.Conn { return t.stream }
+func (t *Transport) StreamCh() <-chan net.Conn { return t.stream }
 
 // Shutdown implements memberlist.Transport.
-func (t *memTransport) Shutdown() error {
+func (t *Transport) Shutdown() error {
 	t.once.Do(func() {
 		close(t.closing)
 		// If the host has crashed they are closed already.
