@@ -216,7 +216,7 @@ func (l *launcher) checkStart() error {
 // takeWarm uses a warm container if the pool has one. If that fails, the attempt only
 // loses some time. An error is a *runtime.Failure.
 func (l *launcher) takeWarm() (taken bool, err error) {
-	ready, why := l.cfg.Warm.Take(&l.Spec, l.image.ID)
+	ready, why := l.cfg.Warm.Take(&l.Spec, l.image.ID, l.Owner)
 	l.reserveMemory()
 	l.times.Warm = why
 	if ready == nil {

@@ -31,8 +31,7 @@ type Runtime interface {
 	// is the engine's and counts as Interrupted.
 	Create(ctx context.Context, o StartRequest) (Container, error)
 	// StartWarm makes and starts a warm container: it has no attempt yet, and its init
-	// waits for a start request. Starts of attempts take precedence over it. Its errors are
-	// those of Create.
+	// waits for a start request. Its errors are those of Create.
 	StartWarm(ctx context.Context, p WarmSpec) (WarmContainer, error)
 	// Adopt takes over the container of an attempt that an earlier process of this agent
 	// started, whether its program still runs or has ended. Wait, Kill and Remove can

@@ -66,7 +66,7 @@ type job struct {
 func (p *Pool) next(now time.Time) job {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	shape, lacking := p.retargetLocked(now)
+	lacking := p.retargetLocked(now)
 	p.measureLocked()
 	if n := len(p.mu.unwanted); n > 0 {
 		few := 1 // one at a time, to leave the engine to tasks
@@ -85,18 +85,14 @@ func (p *Pool) next(now time.Time) job {
 		j.again = checkInterval
 	}
 	if lacking == nil || p.mu.drained || p.mu.lease-p.cfg.Now() < leastLease {
-		p.mu.wanted = time.Time{}
 		return j
 	}
-	if p.mu.wanted.IsZero() {
-		p.mu.wanted = now
-	}
-	if wait := maxPreemptionDelay - now.Sub(p.mu.wanted); p.mu.urgent > 0 && wait > 0 {
+	if wait := maxPreemptionDelay - now.Sub(lacking.wanted); p.mu.urgent > 0 && wait > 0 {
 		j.again = min(j.again, wait)
 		return j
 	}
-	p.mu.wanted = time.Time{}
-	return job{start: true, shape: shape}
+	lacking.wanted = time.Time{}
+	return job{start: true, shape: lacking.shape}
 }
 
 // startOne starts one more container of a shape.
@@ -113,7 +109,7 @@ func (p *Pool) startOne(life context.Context, shape task.Shape) {
 	p.mu.abort = nil
 	s := p.mu.shapes[shape]
 	if err != nil {
-		p.startFailedLocked(ctx, shape, s, err)
+		p.startFailedLocked(ctx, s, err)
 		return
 	}
 	p.cfg.Metrics.MeasureSince([]string{"warm", metricStart}, began)
@@ -135,13 +131,13 @@ func (p *Pool) startOne(life context.Context, shape task.Shape) {
 }
 
 // startFailedLocked handles a warm container that could not be started.
-func (p *Pool) startFailedLocked(ctx context.Context, shape task.Shape, s *shapePool, err error) {
+func (p *Pool) startFailedLocked(ctx context.Context, s *shapePool, err error) {
 	if s == nil || errors.Is(ctx.Err(), context.Canceled) {
 		return // it was cancelled
 	}
 	if errors.Is(err, runtime.ErrNoImage) {
 		p.cfg.Metrics.IncrCounter([]string{"warm", metricFailures}, 1)
-		p.emptyLocked(shape, s)
+		p.emptyLocked(s)
 		return
 	}
 	p.pauseLocked(s, time.Now(), err)

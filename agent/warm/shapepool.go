@@ -2,7 +2,6 @@ package warm
 
 import (
 	"cmp"
-	"math"
 	"slices"
 	"time"
 
@@ -11,29 +10,28 @@ import (
 	"ecs/internal/wait"
 )
 
-const (
-	// demandDecay is how long it takes demand to fall to 1/e. So roughly the requests of
-	// the last minute count.
-	demandDecay = time.Minute
-	// minDemand is the demand below which a shape is forgotten: 3 minutes after a single
-	// request, 7 minutes after one request per second.
-	minDemand = 0.05
-	// maxShapes limits the number of remembered shapes.
-	maxShapes = 256
-)
-
 // shapePool has the warm containers of one shape.
 type shapePool struct {
-	demand    float64 // at asked
-	asked     time.Time
+	shape     task.Shape
+	demands   []*demand // one for each owner
+	repeats   bool      // the last request was not the only recent one
+	requested int       // how many were requested by prewarm requests
 	target    int
+	placed    bool             // the last plan has given it a slot
 	ready     []*warmContainer // in the order of their start
-	requested int              // how many were requested by prewarm requests
+	wanted    time.Time        // since when it waits for the start of a container; zero: it does not
 	key       uint64           // the shape's hash
 	ref       string           // the image's reference in the last request
 	hint      uint64           // the hash of the shape in the last request
 	pauses    wait.Backoff     // after failed starts
 	idle      time.Time        // after a failure: when to try again
+}
+
+// addShapeLocked adds a shape, which counts as having room until the next plan.
+func (p *Pool) addShapeLocked(shape task.Shape) *shapePool {
+	s := &shapePool{shape: shape, key: shape.Hash(), target: 1, pauses: wait.Backoff{First: firstPause, Longest: mostPause}}
+	p.mu.shapes[shape] = s
+	return s
 }
 
 // warmContainer is one warm container of a shape.
@@ -53,23 +51,6 @@ func (b *warmContainer) renew(end time.Duration) {
 	}
 }
 
-// demandAt returns the demand at a point in time.
-func (s *shapePool) demandAt(at time.Time) float64 {
-	d := s.demand * math.Exp(-at.Sub(s.asked).Seconds()/demandDecay.Seconds())
-	if d < minDemand {
-		return 0
-	}
-	return d
-}
-
-// addDemand counts one request.
-func (s *shapePool) addDemand(at time.Time) { s.demand, s.asked = s.demandAt(at)+1, at }
-
-// targetAt returns how many warm containers are wanted.
-func (s *shapePool) targetAt(at time.Time) float64 {
-	return max(s.demandAt(at), float64(s.requested))
-}
-
 // pop removes and returns the newest container.
 func (s *shapePool) pop() *warmContainer {
 	last := len(s.ready) - 1
@@ -79,52 +60,21 @@ func (s *shapePool) pop() *warmContainer {
 	return c
 }
 
-// plan distributes slots to demands. If there are enough slots, each demand gets its
-// value, rounded up. Otherwise they are divided in proportion, by the highest averages
-// method, so that more slots never mean fewer for any demand.
-func plan(demands []float64, slots int) []int {
-	targets := make([]int, len(demands))
-	for range slots {
-		best := -1
-		for i, d := range demands {
-			if float64(targets[i]) >= d {
-				continue
-			}
-			if best < 0 || d/float64(targets[i]+1) > demands[best]/float64(targets[best]+1) {
-				best = i
-			}
-		}
-		if best < 0 {
-			break
-		}
-		targets[best]++
-	}
-	return targets
-}
-
 // retargetLocked recalculates how many containers each shape gets, marks surplus ones for
 // removal and forgets shapes without demand. It returns the shape that needs a container
-// most, if any.
-func (p *Pool) retargetLocked(now time.Time) (task.Shape, *shapePool) {
-	var shapes []task.Shape
-	for shape := range p.mu.shapes {
-		shapes = append(shapes, shape)
+// most, if any: one that has none, and otherwise the one that has waited longest.
+func (p *Pool) retargetLocked(now time.Time) (lacking *shapePool) {
+	shapes := make([]*shapePool, 0, len(p.mu.shapes))
+	for _, s := range p.mu.shapes {
+		if s.forgetFaded(now); len(s.demands) > 0 || s.requested > 0 {
+			shapes = append(shapes, s)
+		} else {
+			p.emptyLocked(s)
+		}
 	}
-	// Sort by time and key, because the order of a map is random.
-	slices.SortFunc(shapes, func(a, b task.Shape) int {
-		x, y := p.mu.shapes[a], p.mu.shapes[b]
-		return cmp.Or(y.asked.Compare(x.asked), cmp.Compare(x.key, y.key))
-	})
-	demands := make([]float64, len(shapes))
-	for i, shape := range shapes {
-		demands[i] = p.mu.shapes[shape].targetAt(now)
-	}
-	targets := plan(demands, p.slotsLocked())
-	var lacks task.Shape
-	var least *shapePool
-	for i, shape := range shapes {
-		s := p.mu.shapes[shape]
-		s.target = targets[i]
+	plan(shapes, p.slotsLocked(), now)
+	limitWaiting(shapes)
+	for _, s := range shapes {
 		p.inspectLocked(s, now)
 		if over := len(s.ready) - s.target; over > 0 {
 			for _, b := range s.ready[:over] {
@@ -133,16 +83,19 @@ func (p *Pool) retargetLocked(now time.Time) (task.Shape, *shapePool) {
 			s.ready = slices.Delete(s.ready, 0, over)
 			p.mu.version++
 		}
-		if s.demandAt(now) == 0 && s.requested == 0 {
-			delete(p.mu.shapes, shape)
+		if len(s.ready) == s.target || !now.After(s.idle) {
+			s.wanted = time.Time{}
 			continue
 		}
-		if missing := s.target - len(s.ready); missing > 0 && now.After(s.idle) &&
-			(least == nil || len(s.ready) == 0 && len(least.ready) > 0) {
-			lacks, least = shape, s
+		if s.wanted.IsZero() {
+			s.wanted = now
+		}
+		if lacking == nil || cmp.Or(cmp.Compare(min(len(s.ready), 1), min(len(lacking.ready), 1)),
+			s.wanted.Compare(lacking.wanted), cmp.Compare(s.key, lacking.key)) < 0 {
+			lacking = s
 		}
 	}
-	return lacks, least
+	return lacking
 }
 
 // inspectLocked marks containers that have ended for removal. If one ended soon after its
@@ -165,20 +118,4 @@ func (p *Pool) inspectLocked(s *shapePool, now time.Time) {
 	if early {
 		p.pauseLocked(s, now, errEarly)
 	}
-}
-
-// limitShapesLocked forgets the shape with the least demand if there are too many.
-func (p *Pool) limitShapesLocked() {
-	if len(p.mu.shapes) < maxShapes {
-		return
-	}
-	now := time.Now()
-	var least task.Shape
-	var s *shapePool
-	for shape, other := range p.mu.shapes {
-		if s == nil || cmp.Or(cmp.Compare(other.targetAt(now), s.targetAt(now)), cmp.Compare(other.demandAt(now), s.demandAt(now))) < 0 {
-			least, s = shape, other
-		}
-	}
-	p.emptyLocked(least, s)
 }

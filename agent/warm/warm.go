@@ -2,7 +2,8 @@
 // task only (runtime.WarmContainer).
 //
 // The demand for each shape decides how many there are, within a budget of number and
-// memory, and within the memory that no attempt has reserved. Demand decays over time.
+// memory, and within the memory that no attempt has reserved. Demand decays over time, and
+// each shape gets one before any gets a second (see plan).
 // They are started one at a time in the background, when no attempt is urgent. Their lease
 // is that of the node's registration, so they end by themselves if the agent does.
 package warm
@@ -33,7 +34,7 @@ const (
 	renewStep = 3 * time.Second
 	// leastLease is the minimum remaining lease for starting a warm container.
 	leastLease = task.FenceAhead + 2*renewStep/3
-	// maxPreemptionDelay is how long urgent attempts can delay the start of warm containers.
+	// maxPreemptionDelay is how long urgent attempts can delay the next warm container of a shape.
 	maxPreemptionDelay = 2 * time.Second
 	// checkInterval is how often the decaying demand is checked.
 	checkInterval = 5 * time.Second
@@ -103,7 +104,6 @@ type Pool struct {
 		version  uint64 // changes when Hints has to be sent again
 		urgent   int
 		reserved int64              // bytes of memory, by attempts
-		wanted   time.Time          // since when a shape needs a container; zero: none does
 		abort    context.CancelFunc // cancels the start in progress; or nil
 	}
 	empty    chan struct{} // closed when the pool is shut and empty
@@ -122,17 +122,17 @@ func New(cfg Config) *Pool {
 
 // Take returns a warm container for the spec, whose image has the given id on the engine,
 // and Hit; or nil and the reason why there is none. The caller has to bind it, or return
-// it with Drop or Return. Each call counts as demand.
-func (p *Pool) Take(s *task.Spec, image string) (runtime.WarmContainer, string) {
+// it with Drop or Return. Each call counts as demand of the owner.
+func (p *Pool) Take(s *task.Spec, image, owner string) (runtime.WarmContainer, string) {
 	if p.slots == 0 {
 		return nil, Off
 	}
-	c, why := p.take(s, image)
+	c, why := p.take(s, image, owner)
 	p.measureTake(why)
 	return c, why
 }
 
-func (p *Pool) take(spec *task.Spec, image string) (runtime.WarmContainer, string) {
+func (p *Pool) take(spec *task.Spec, image, owner string) (runtime.WarmContainer, string) {
 	asked := spec.Shape()
 	shape := asked
 	shape.Image = image
@@ -145,14 +145,12 @@ func (p *Pool) take(spec *task.Spec, image string) (runtime.WarmContainer, strin
 	p.mu.version++
 	s, why := p.mu.shapes[shape], Empty
 	if s == nil {
-		s, why = &shapePool{pauses: wait.Backoff{First: firstPause, Longest: mostPause}, key: shape.Hash(), target: 1}, First
-		p.limitShapesLocked()
-		p.mu.shapes[shape] = s
+		s, why = p.addShapeLocked(shape), First
 	} else if s.target == 0 {
 		why = Budget
 	}
 	now := time.Now()
-	s.addDemand(now)
+	s.addDemand(owner, now)
 	if s.ref != asked.Image {
 		s.ref, s.hint = asked.Image, asked.Hash()
 	}
@@ -223,9 +221,7 @@ func (p *Pool) Prewarm(prewarms []PrewarmRequest) {
 		shape.Image = w.Image
 		s := p.mu.shapes[shape]
 		if s == nil {
-			s = &shapePool{pauses: wait.Backoff{First: firstPause, Longest: mostPause}, key: shape.Hash(), asked: time.Now()}
-			p.limitShapesLocked()
-			p.mu.shapes[shape] = s
+			s = p.addShapeLocked(shape)
 		}
 		s.requested, s.ref = w.Count, asked.Image
 		if hint := asked.Hash(); s.hint != hint {
@@ -291,9 +287,9 @@ func (p *Pool) Removed(refs []string) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	for _, ref := range refs {
-		for shape, s := range p.mu.shapes {
+		for _, s := range p.mu.shapes {
 			if s.ref == ref {
-				p.emptyLocked(shape, s)
+				p.emptyLocked(s)
 			}
 		}
 	}
@@ -348,8 +344,8 @@ func (p *Pool) Hints() (hints map[uint64]int, version uint64) {
 
 // clearLocked marks all containers for removal.
 func (p *Pool) clearLocked() {
-	for shape, s := range p.mu.shapes {
-		p.emptyLocked(shape, s)
+	for _, s := range p.mu.shapes {
+		p.emptyLocked(s)
 	}
 	if p.mu.abort != nil {
 		p.mu.abort()
@@ -357,11 +353,11 @@ func (p *Pool) clearLocked() {
 	wait.Notify(p.wake)
 }
 
-func (p *Pool) emptyLocked(shape task.Shape, s *shapePool) {
+func (p *Pool) emptyLocked(s *shapePool) {
 	for len(s.ready) > 0 {
 		p.mu.unwanted = append(p.mu.unwanted, s.pop().WarmContainer)
 	}
-	delete(p.mu.shapes, shape)
+	delete(p.mu.shapes, s.shape)
 	p.mu.version++
 	wait.Notify(p.wake)
 }

@@ -7,6 +7,7 @@ import (
 	"io"
 	"log/slog"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -24,9 +25,10 @@ type bench struct {
 	*warm.Pool
 	engine *fake.Engine
 	stop   context.CancelFunc
+	starts atomic.Int64 // of warm containers
 }
 
-const node = "n1"
+const node, owner = "n1", "team"
 
 // proven is how long a container has to be warm before its end is no failure.
 const proven = 10 * time.Second
@@ -36,8 +38,9 @@ func inBubble(t *testing.T, slots int, test func(b *bench)) {
 	synctest.Test(t, func(t *testing.T) {
 		engine := fake.NewEngine()
 		engine.Slow(10*time.Millisecond, 150*time.Millisecond)
-		b := &bench{T: t, engine: engine, Pool: warm.New(warm.Config{Runtime: engine.For(node), Count: slots, Memory: 1 << 30, NodeMemory: 1 << 30,
-			Now: engine.Now, Log: slog.New(slog.DiscardHandler), Metrics: telemetry.Discard()})}
+		b := &bench{T: t, engine: engine}
+		b.Pool = warm.New(warm.Config{Runtime: counted{engine.For(node), b}, Count: slots, Memory: 1 << 30, NodeMemory: 1 << 30,
+			Now: engine.Now, Log: slog.New(slog.DiscardHandler), Metrics: telemetry.Discard()})
 		ctx, cancel := context.WithCancel(t.Context())
 		var all sync.WaitGroup
 		all.Go(func() { b.Pool.Run(ctx) })
@@ -73,11 +76,13 @@ func spec(memory int64) *task.Spec {
 var tasks int
 
 // run runs a task like the agent's runner and returns the result of Take.
-func (b *bench) run(s *task.Spec) string {
+func (b *bench) run(s *task.Spec) string { return b.runAs(owner, s) }
+
+func (b *bench) runAs(owner string, s *task.Spec) string {
 	b.Helper()
 	calm := b.Preempt()
 	defer calm()
-	c, why := b.Take(s, "sha256:00")
+	c, why := b.Take(s, "sha256:00", owner)
 	if c == nil {
 		return why
 	}
@@ -193,19 +198,6 @@ func TestOneRequestIsEnough(t *testing.T) {
 	})
 }
 
-// Shapes that are requested once do not drive out one that is in demand, however many there are.
-func TestSingleRequestsGiveWay(t *testing.T) {
-	inBubble(t, 8, func(b *bench) {
-		b.learn(spec(64 << 20))
-		time.Sleep(time.Second)
-		for i := range int64(300) {
-			b.expect(spec(65<<20+i), warm.First)
-			time.Sleep(10 * time.Millisecond)
-		}
-		b.expect(spec(64<<20), warm.Hit)
-	})
-}
-
 func TestTasksGetTheMemory(t *testing.T) {
 	inBubble(t, 8, func(b *bench) {
 		for range 8 {
@@ -234,7 +226,7 @@ func TestNobodyIsGivenWhatDoesNotFit(t *testing.T) {
 		b.learn(spec(64 << 20))
 		time.Sleep(time.Second)
 		b.expect(spec(65<<20), warm.First)
-		c, why := b.Take(spec(64<<20), "sha256:01")
+		c, why := b.Take(spec(64<<20), "sha256:01", owner)
 		if c != nil || why != warm.First {
 			t.Errorf("another image of that name: got %s", why)
 		}
@@ -246,6 +238,9 @@ func TestBudgetGoesToWhereDemandIs(t *testing.T) {
 	inBubble(t, 2, func(b *bench) {
 		for range 10 {
 			b.run(spec(64 << 20))
+		}
+		for range 5 {
+			b.run(spec(66 << 20))
 		}
 		b.learn(spec(65 << 20))
 		time.Sleep(time.Second)
@@ -291,7 +286,7 @@ func TestNothingOutlivesTheLease(t *testing.T) {
 		time.Sleep(time.Second)
 		b.stop()
 		time.Sleep(task.DefaultLease - task.FenceAhead)
-		if c, why := b.Take(spec(64<<20), "sha256:00"); c != nil {
+		if c, why := b.Take(spec(64<<20), "sha256:00", owner); c != nil {
 			t.Errorf("got %s when the lease was over", why)
 		}
 		b.Lapse()
@@ -413,7 +408,7 @@ func TestNoneIsTakenTwice(t *testing.T) {
 		var all sync.WaitGroup
 		for range 20 {
 			all.Go(func() {
-				c, _ := b.Take(spec(64<<20), "sha256:00")
+				c, _ := b.Take(spec(64<<20), "sha256:00", owner)
 				mu.Lock()
 				defer mu.Unlock()
 				if c != nil && seen[c] {
@@ -443,7 +438,7 @@ func TestReturned(t *testing.T) {
 		time.Sleep(time.Second)
 		b.wantWarm(2)
 		take := func() runtime.WarmContainer {
-			c, why := b.Take(spec(64<<20), "sha256:00")
+			c, why := b.Take(spec(64<<20), "sha256:00", owner)
 			if c == nil {
 				t.Fatalf("got %s, want a hit", why)
 			}

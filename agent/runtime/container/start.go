@@ -60,7 +60,7 @@ func (c *container) start(ctx context.Context) (phase, error) {
 	if c.warm != nil {
 		return c.startWarm(ctx)
 	}
-	l, after, err := c.startInit(ctx, false)
+	l, after, err := c.startInit(ctx)
 	if err != nil {
 		return after, err
 	}
@@ -76,14 +76,14 @@ func (c *container) start(ctx context.Context) (phase, error) {
 }
 
 // startInit starts the container, records it and adds it to the fence. It returns the connection
-// to its init, which waits for a start request. Warm containers start with lowPriority.
-func (c *container) startInit(ctx context.Context, lowPriority bool) (*initConn, phase, error) {
+// to its init, which waits for a start request.
+func (c *container) startInit(ctx context.Context) (*initConn, phase, error) {
 	listener, err := listenForInit(c.dir.Path)
 	if err != nil {
 		return nil, refused, err
 	}
 	var l *initConn
-	mayRun, err := c.starts.Launch(ctx, c.backend, lowPriority)
+	mayRun, err := c.starts.Launch(ctx, c.backend)
 	if err == nil {
 		l, err = c.awaitInit(ctx, listener)
 	} else if mayRun && context.Cause(ctx) == errKilled && !errors.Is(err, errKilled) {

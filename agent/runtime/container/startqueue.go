@@ -7,19 +7,19 @@ import (
 )
 
 // StartQueue limits how many containers start at once. Starts proceed in the order of their
-// arrival, but those with low priority only if no other waits.
+// arrival.
 type StartQueue struct {
-	mu     sync.Mutex
-	free   int
-	queues [2][]chan struct{} // a start may proceed when its channel is closed; [1] has low priority
+	mu    sync.Mutex
+	free  int
+	queue []chan struct{} // a start may proceed when its channel is closed
 }
 
 // NewStartQueue returns a queue that lets n containers start at once.
 func NewStartQueue(n int) *StartQueue { return &StartQueue{free: n} }
 
 // Launch waits for its turn and then calls Backend.Launch.
-func (t *StartQueue) Launch(ctx context.Context, b Backend, lowPriority bool) (mayRun bool, err error) {
-	if err := t.acquire(ctx, lowPriority); err != nil {
+func (t *StartQueue) Launch(ctx context.Context, b Backend) (mayRun bool, err error) {
+	if err := t.acquire(ctx); err != nil {
 		return false, err
 	}
 	defer t.release()
@@ -27,11 +27,7 @@ func (t *StartQueue) Launch(ctx context.Context, b Backend, lowPriority bool) (m
 }
 
 // acquire waits until a start may proceed; release must follow. The error is ctx's cause.
-func (t *StartQueue) acquire(ctx context.Context, lowPriority bool) error {
-	queue := &t.queues[0]
-	if lowPriority {
-		queue = &t.queues[1]
-	}
+func (t *StartQueue) acquire(ctx context.Context) error {
 	t.mu.Lock()
 	if t.free > 0 { // then no other start waits
 		t.free--
@@ -39,7 +35,7 @@ func (t *StartQueue) acquire(ctx context.Context, lowPriority bool) error {
 		return nil
 	}
 	mine := make(chan struct{})
-	*queue = append(*queue, mine)
+	t.queue = append(t.queue, mine)
 	t.mu.Unlock()
 	select {
 	case <-mine:
@@ -47,9 +43,9 @@ func (t *StartQueue) acquire(ctx context.Context, lowPriority bool) error {
 	case <-ctx.Done():
 	}
 	t.mu.Lock()
-	i := slices.Index(*queue, mine)
+	i := slices.Index(t.queue, mine)
 	if i >= 0 {
-		*queue = slices.Delete(*queue, i, i+1)
+		t.queue = slices.Delete(t.queue, i, i+1)
 	}
 	t.mu.Unlock()
 	if i < 0 {
@@ -62,12 +58,10 @@ func (t *StartQueue) acquire(ctx context.Context, lowPriority bool) error {
 func (t *StartQueue) release() {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	for i := range t.queues {
-		if q := t.queues[i]; len(q) > 0 {
-			close(q[0])
-			t.queues[i] = slices.Delete(q, 0, 1)
-			return
-		}
+	if len(t.queue) == 0 {
+		t.free++
+		return
 	}
-	t.free++
+	close(t.queue[0])
+	t.queue = slices.Delete(t.queue, 0, 1)
 }

@@ -79,7 +79,7 @@ func (c *container) prepareWarm(ctx context.Context, b *warmState) error {
 	defer cancel(nil)
 	unwatch := context.AfterFunc(c.life, func() { cancel(context.Cause(c.life)) })
 	defer unwatch()
-	l, _, err := c.startInit(ctx, true)
+	l, _, err := c.startInit(ctx)
 	if err != nil {
 		return err
 	}

@@ -185,7 +185,7 @@ func (ts *templates) make(ctx context.Context, t *template) error {
 		return errors.Join(fmt.Errorf("create a template: %w", err), plan.Dir.Remove())
 	}
 	t.dir, t.watch = plan.Dir, container.NewLifetime(ts.life)
-	if _, err := ts.starts.Launch(ctx, t.original, false); err != nil {
+	if _, err := ts.starts.Launch(ctx, t.original); err != nil {
 		return fmt.Errorf("start a template: %w", err)
 	}
 	t.watch.Go(func() { // an engine that starts again may have other settings
