@@ -154,9 +154,9 @@ func directRuntime(t *testing.T, c *client.Client, cluster string, egress bool) 
 	return r
 }
 
-// ociConfig reads a configuration without the values that name its container, and without the limit of open
-// files, which a container of the engine inherits.
-func ociConfig(t *testing.T, dir string) (config map[string]any) {
+// ociConfig reads a configuration without the values that name its container, and with only that many
+// rlimits. The others are those that a container of the engine inherits.
+func ociConfig(t *testing.T, dir string, rlimits int) (config map[string]any) {
 	t.Helper()
 	text, err := os.ReadFile(filepath.Join(dir, "config.json"))
 	if err == nil {
@@ -182,8 +182,30 @@ func ociConfig(t *testing.T, dir string) (config map[string]any) {
 	}
 	config["mounts"] = mounts
 	process := config["process"].(map[string]any)
-	process["rlimits"] = process["rlimits"].([]any)[:2] // the task's; the program's view has the inherited ones
+	process["rlimits"] = process["rlimits"].([]any)[:rlimits] // the program's view has the inherited ones
 	return config
+}
+
+// compareConfigs compares the configuration of a container of the engine with that of one that was started directly.
+func compareConfigs(t *testing.T, c *client.Client, cluster string, theirs, ours *waiting) {
+	t.Helper()
+	stat, err := os.ReadFile(fmt.Sprintf("/proc/%d/stat", inspect(t, c, theirs.request.AttemptID).State.Pid))
+	if err != nil {
+		t.Fatal(err)
+	}
+	shim, dir := strings.Fields(string(stat))[3], directDirs(t, c, cluster, string(ours.request.AttemptID.Task)+".")[0]
+	rlimits := 1 + strings.Count(ours.request.Spec.Shape().Ulimits, "nofile") // there is always one for core dumps
+	want, got := ociConfig(t, "/proc/"+shim+"/cwd", rlimits), ociConfig(t, dir, rlimits)
+	// The first copy of a template has the rules for system calls, and later ones have the filter that crun made of them.
+	if notes, _ := got["annotations"].(map[string]any); notes["run.oci.seccomp_bpf_data"] != nil {
+		if delete(notes, "run.oci.seccomp_bpf_data"); len(notes) == 0 {
+			delete(got, "annotations")
+		}
+		delete(want["linux"].(map[string]any)["seccomp"].(map[string]any), "syscalls")
+	}
+	if diff := cmp.Diff(want, got); diff != "" {
+		t.Errorf("with %+v the configuration differs (-engine +direct):\n%s", ours.request.Spec.Resources, diff)
+	}
 }
 
 func TestDirectIsolationIsTheEngines(t *testing.T) {
@@ -206,14 +228,7 @@ func isolationIsTheEngines(t *testing.T, network task.Network) {
 		cd /sys/fs/cgroup; cat memory.max pids.max cpu.max memory/memory.limit_in_bytes pids/pids.max cpu/cpu.cfs_quota_us; touch -c pids.max pids/pids.max`
 	r := directRuntime(t, c, cluster, egress)
 	theirs, ours := startWaiting(t, newRuntime(t, c, cluster, "n2", egress), busybox, s, view), startWaiting(t, r, busybox, s, view)
-	stat, err := os.ReadFile(fmt.Sprintf("/proc/%d/stat", inspect(t, c, theirs.request.AttemptID).State.Pid))
-	if err != nil {
-		t.Fatal(err)
-	}
-	shim := strings.Fields(string(stat))[3]
-	if diff := cmp.Diff(ociConfig(t, "/proc/"+shim+"/cwd"), ociConfig(t, directDirs(t, c, cluster, "")[0])); diff != "" {
-		t.Errorf("the configuration differs (-engine +direct):\n%s", diff)
-	}
+	compareConfigs(t, c, cluster, theirs, ours)
 	_, want := theirs.finish(t)
 	for _, w := range []*waiting{ours, startWaiting(t, r, busybox, s, view)} { // the second may get the compiled filter of the first
 		_, got := w.finish(t)

@@ -58,7 +58,7 @@ func (d *driver) Build(ctx context.Context, p container.Plan) (container.Backend
 		return nil, err
 	}
 	if d.choice.startsDirectly(ctx, p.Shape, engine) {
-		b, err := d.build(ctx, p, filepath.Join(docker.DataDir(engine.Info), d.dirName))
+		b, err := d.build(ctx, p, engine.Info)
 		if !errors.As(err, new(oci.Unsupported)) {
 			return b, err
 		}
@@ -66,8 +66,9 @@ func (d *driver) Build(ctx context.Context, p container.Plan) (container.Backend
 	return d.fallback.Build(ctx, p)
 }
 
-// build makes a container in dir. It needs the engine only if there is no template of its shape yet.
-func (d *driver) build(ctx context.Context, p container.Plan, dir string) (container.Backend, error) {
+// build makes a container that is started directly. It needs the engine only if there is no template for it yet.
+func (d *driver) build(ctx context.Context, p container.Plan, engine system.Info) (container.Backend, error) {
+	dir := filepath.Join(docker.DataDir(engine), d.dirName)
 	d.used.Store(&dir)
 	earlier, err := oci.List(dir)
 	for _, other := range earlier {
@@ -83,7 +84,7 @@ func (d *driver) build(ctx context.Context, p container.Plan, dir string) (conta
 	if err != nil {
 		return nil, err
 	}
-	made, err := from.Create(filepath.Join(dir, id), oci.Init{Dir: p.Dir.Path, Nonce: p.Nonce})
+	made, err := from.Create(filepath.Join(dir, id), oci.Init{Dir: p.Dir.Path, Nonce: p.Nonce}, limitsOf(p.Shape, engine))
 	if err != nil {
 		d.templates.release(id)
 		return nil, err

@@ -10,6 +10,8 @@ import (
 	"sync"
 	"time"
 
+	"github.com/docker/docker/api/types/system"
+
 	"ecs/agent/runtime/container"
 	"ecs/agent/runtime/direct/oci"
 	"ecs/agent/runtime/docker"
@@ -24,11 +26,11 @@ const (
 	maxIdleTemplates = 16
 )
 
-// template is a container of the engine in which no program runs. Containers of its shape that are started
-// directly copy its configuration and use its layers. It keeps running, because `docker system prune` removes
-// stopped containers, and then their images and networks.
+// template is a container of the engine in which no program runs. Containers that are started directly
+// copy its configuration, put in their own limits, and use its layers. It keeps running, because
+// `docker system prune` removes stopped containers, and then their images and networks.
 type template struct {
-	shape     task.Shape
+	shape     task.Shape // a result of docker.TemplateShape
 	attached  attachment
 	attemptID task.AttemptID
 	ready     chan struct{} // closed when the next fields are set
@@ -141,7 +143,7 @@ func (ts *templates) acquire(ctx context.Context, s task.Shape, id string) (*tem
 	if err != nil {
 		return nil, err
 	}
-	t, isNew := ts.use(s, to, id)
+	t, isNew := ts.use(docker.TemplateShape(s), to, id)
 	if isNew { // others may wait for it too, so it does not end with ctx
 		ts.life.Go(func() {
 			t.err = ts.make(ts.life, t)
@@ -201,7 +203,7 @@ func (ts *templates) make(ctx context.Context, t *template) error {
 		return err
 	}
 	t.stopSignal = image.StopSignal
-	t.Template, err = oci.Learn(state.PID, filepath.Join(engine.DockerRootDir, engine.Driver))
+	t.Template, err = oci.Learn(state.PID, filepath.Join(engine.DockerRootDir, engine.Driver), limitsOf(t.shape, engine.Info))
 	if err == nil && !t.Fits(filepath.Join(docker.DataDir(engine.Info), ts.dirName, filepath.Base(t.dir.Path))) {
 		return oci.Unsupported("the image has too many layers")
 	}
@@ -209,6 +211,13 @@ func (ts *templates) make(ctx context.Context, t *template) error {
 		t.bridge, err = openBridge(t.Template, t.attached)
 	}
 	return err
+}
+
+// limitsOf returns the limits that the engine would be asked to set for a container of that shape.
+func limitsOf(s task.Shape, engine system.Info) oci.Limits {
+	r := docker.Limits(s, engine)
+	return oci.Limits{Memory: r.Memory, MemorySwap: r.MemorySwap, CPUShares: r.CPUShares, NanoCPUs: r.NanoCPUs,
+		Pids: *r.PidsLimit, Shm: docker.ShmSize(s.Resources)}
 }
 
 // drop removes the templates that takeUnused returns. If that fails, reap removes them later.

@@ -81,9 +81,9 @@ func hostConfig(p container.Plan, network string, offline []string, engine Facts
 		IpcMode:       engineapi.IPCModePrivate,
 		Init:          &noInit,
 		Mounts:        mounts,
-		ShmSize:       shmSize(s.Resources),
+		ShmSize:       ShmSize(s.Resources),
 		StorageOpt:    storageOptions(s.Resources, engine),
-		Resources:     limits(s, engine.Info),
+		Resources:     Limits(s, engine.Info),
 	}
 }
 
@@ -122,9 +122,9 @@ const (
 	minShares = 2
 )
 
-// limits converts a shape's resources for the engine. All are set, because zero means "no
+// Limits converts a shape's resources for the engine. All are set, because zero means "no
 // limit" to the engine.
-func limits(s task.Shape, engine system.Info) engineapi.Resources {
+func Limits(s task.Shape, engine system.Info) engineapi.Resources {
 	want := s.Resources
 	milliCPU := cmp.Or(want.MilliCPU, task.DefaultMilliCPU)
 	ceiling := cmp.Or(want.MilliCPULimit, max(task.DefaultMilliCPULimit, milliCPU))
@@ -145,10 +145,10 @@ func limits(s task.Shape, engine system.Info) engineapi.Resources {
 
 func memoryLimit(want task.Resources) int64 { return cmp.Or(want.Memory, task.DefaultMemory) }
 
-// shmSize returns the size of /dev/shm. The kernel counts what is stored there as the
+// ShmSize returns the size of /dev/shm in bytes. The kernel counts what is stored there as the
 // container's memory, so a smaller size would only add a second limit, and a program that
 // maps a file beyond it ends with SIGBUS instead of a message.
-func shmSize(want task.Resources) int64 { return cmp.Or(want.Shm, memoryLimit(want)) }
+func ShmSize(want task.Resources) int64 { return cmp.Or(want.Shm, memoryLimit(want)) }
 
 // storageOptions has the engine limit what the program writes, if it can. The agent watches
 // every program that has a limit, because volumes don't count for the engine.
@@ -157,6 +157,20 @@ func storageOptions(want task.Resources, engine Facts) map[string]string {
 		return nil
 	}
 	return map[string]string{"size": strconv.FormatInt(want.Disk, 10)}
+}
+
+// TemplateShape returns the shape of the template for containers of shape s. It has the default resources, because
+// each copy gets its own, and only those ulimits that the engine sets.
+func TemplateShape(s task.Shape) task.Shape {
+	set := ulimits(s.Limits())
+	var kept []string
+	for _, u := range s.Limits() {
+		if slices.ContainsFunc(set, func(by *units.Ulimit) bool { return by.Name == u.Name }) {
+			kept = append(kept, u.String())
+		}
+	}
+	s.Resources, s.Ulimits = task.Resources{}, strings.Join(kept, ",")
+	return s
 }
 
 // ulimits returns the limits that the engine sets for the whole container. Init sets those

@@ -12,19 +12,19 @@ import (
 
 func TestLimitsAreNeverLeftOpen(t *testing.T) {
 	two := system.Info{NCPU: 2}
-	l := limits(task.Shape{}, two)
+	l := Limits(task.Shape{}, two)
 	if l.Memory != task.DefaultMemory || l.MemorySwap != l.Memory || l.NanoCPUs != 1e9 || l.CPUShares != 256 ||
 		l.PidsLimit == nil || *l.PidsLimit != task.DefaultPids+16 {
 		t.Errorf("of nothing: got %+v, want the defaults", l)
 	}
-	l = limits(task.Shape{Resources: task.Resources{MilliCPU: 1, MilliCPULimit: 8000, Memory: 6 << 20, Pids: 1}}, two)
+	l = Limits(task.Shape{Resources: task.Resources{MilliCPU: 1, MilliCPULimit: 8000, Memory: 6 << 20, Pids: 1}}, two)
 	if l.NanoCPUs != 2e9 {
 		t.Errorf("ceiling above the machine: got %d, want what it has", l.NanoCPUs)
 	}
 	if want := map[bool]int64{true: 256, false: 2}[os.Geteuid() == 0]; l.CPUShares != want {
 		t.Errorf("least weight at the start: got %d, want %d", l.CPUShares, want)
 	}
-	if l := limits(task.Shape{Resources: task.Resources{MilliCPU: 3000}}, system.Info{NCPU: 4}); l.NanoCPUs != 3e9 || *l.PidsLimit != task.DefaultPids+16 {
+	if l := Limits(task.Shape{Resources: task.Resources{MilliCPU: 3000}}, system.Info{NCPU: 4}); l.NanoCPUs != 3e9 || *l.PidsLimit != task.DefaultPids+16 {
 		t.Errorf("reservation above the default ceiling: got %+v, want 3 CPUs and %d pids", l, task.DefaultPids+16)
 	}
 }

@@ -30,6 +30,7 @@ type Container struct {
 	parent   string    // of its cgroup; empty: plainParent
 	template *Template // nil unless this process has created it
 	settings Init      // the same
+	limits   Limits    // the same
 
 	mu   sync.Mutex
 	root *os.File // its root file system; nil: not mounted by this process
@@ -44,8 +45,8 @@ type Init struct {
 
 // Create makes a container without starting it. The last element of dir, a new directory, is its id, which no
 // other container of the machine may have.
-func (t *Template) Create(dir string, in Init) (*Container, error) {
-	c := &Container{dir: dir, template: t, settings: in, parent: t.config.parent}
+func (t *Template) Create(dir string, in Init, limits Limits) (*Container, error) {
+	c := &Container{dir: dir, template: t, settings: in, limits: limits, parent: t.config.parent}
 	if c.parent == "" {
 		var err error
 		if c.parent, err = cgroupParent(); err != nil {

@@ -74,6 +74,12 @@ func (o object) text(name string) (s string) {
 	return s
 }
 
+// options returns the options of a mount.
+func (o object) options() (all []string) {
+	_ = json.Unmarshal(o["options"], &all) // there need not be any
+	return all
+}
+
 // config is an OCI configuration, with the parts that differ between containers taken out of it.
 type config struct {
 	all, process, linux, root object
@@ -84,9 +90,10 @@ type config struct {
 	parent                    string            // the cgroup-parent that the operator has chosen, or ""
 }
 
-// Learn reads the template from the first process of a running container. driverDir is the directory of the
-// engine's storage driver. The error is an Unsupported if copies would not be as isolated as the original.
-func Learn(pid int, driverDir string) (*Template, error) {
+// Learn reads the template from the first process of a running container, which was made with the limits own.
+// driverDir is the directory of the engine's storage driver. The error is an Unsupported if copies would not be as
+// isolated as the original.
+func Learn(pid int, driverDir string, own Limits) (*Template, error) {
 	// containerd's shim is the parent, and works in the directory of the configuration.
 	shim := statusNumber(pid, "PPid")
 	text, err := os.ReadFile(fmt.Sprintf("/proc/%d/cwd/%s", shim, configFile))
@@ -98,6 +105,9 @@ func Learn(pid int, driverDir string) (*Template, error) {
 	}
 	t := &Template{Files: map[string]string{}}
 	config, err := parseConfig(text)
+	if err == nil {
+		err = config.checkLimits(own)
+	}
 	if err != nil {
 		return nil, err
 	}
@@ -158,8 +168,7 @@ func parseConfig(text []byte) (*config, error) {
 	}
 	c.process, c.linux, c.root, c.env, c.rlimits = parts.Process, parts.Linux, parts.Root, known.Process.Env, known.Process.Rlimits
 	for _, m := range parts.Mounts {
-		var options []string
-		_ = json.Unmarshal(m["options"], &options) // there need not be any
+		options := m.options()
 		has := func(option string) bool { return slices.Contains(options, option) }
 		switch bind := m.text("type") == "bind" || has("bind") || has("rbind"); {
 		case !bind || has("ro") || has("rro"):

@@ -95,7 +95,8 @@ func FuzzParseConfig(f *testing.F) {
 		_, _ = parseLimits(text)
 		layersOf(mountinfo.Mount{Options: text}, "/driver")
 		if c, err := parseConfig([]byte(text)); err == nil {
-			if made, err := c.copyFor(&Container{dir: "/d/id"}, Init{}); err != nil || !json.Valid(made) {
+			_ = c.checkLimits(usual)
+			if made, err := c.withLimits(usual).copyFor(&Container{dir: "/d/id"}, Init{}); err != nil || !json.Valid(made) {
 				t.Errorf("got %s, %v", made, err)
 			}
 		}

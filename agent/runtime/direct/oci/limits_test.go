@@ -1,0 +1,47 @@
+package oci
+
+import (
+	"errors"
+	"fmt"
+	"strings"
+	"testing"
+)
+
+// limited returns a configuration with the engine's members for the limits. swap is the member for that limit, if any.
+func limited(t *testing.T, l Limits, swap, more string) *config {
+	t.Helper()
+	c, err := parseConfig(fmt.Appendf(nil, `{"mounts":[{"destination":"/dev","options":["size=65536k"]},{"destination":"/dev/shm","options":["noexec","size=%d"]}],
+		"linux":{"resources":{"devices":[{"allow":false}],"memory":{"limit":%d,%s"disableOOMKiller":false},
+		"cpu":{"shares":%d,"quota":%d,"period":100000},"pids":{"limit":%d}%s}}}`,
+		l.Shm, l.Memory, strings.Replace(swap, "N", fmt.Sprint(l.MemorySwap), 1), l.CPUShares, l.NanoCPUs/10_000, l.Pids, more))
+	if err != nil {
+		t.Fatal(err)
+	}
+	return c
+}
+
+var usual = Limits{Memory: 256 << 20, MemorySwap: 256 << 20, CPUShares: 256, NanoCPUs: 1e9, Pids: 272, Shm: 256 << 20}
+
+func TestCopiesHaveTheirOwnLimits(t *testing.T) {
+	other := Limits{Memory: 1<<40 + 1, MemorySwap: 1<<40 + 2, CPUShares: 2, NanoCPUs: 384e9, Pids: 17, Shm: 4097}
+	for _, swap := range []string{`"swap":N,`, `"swap":-1,`, ""} { // the last two are for a kernel that does not count swap
+		template := limited(t, usual, swap, "")
+		got, want := template.withLimits(other), limited(t, other, swap, "")
+		if !sameJSON(got.linux, want.linux) || !sameJSON(got.mounts, want.mounts) {
+			t.Errorf("got %s and %s, want %s and %s", got.linux, got.mounts, want.linux, want.mounts)
+		}
+		if err := template.checkLimits(usual); err != nil {
+			t.Errorf("after a copy was made: %v", err)
+		}
+	}
+}
+
+func TestUnknownWaysToSetLimitsAreNotCopied(t *testing.T) {
+	moreShm := usual
+	moreShm.Shm++
+	for _, c := range []*config{limited(t, usual, `"swap":1,`, ""), limited(t, moreShm, "", ""), limited(t, usual, "", `,"unified":{"memory.high":"1"}`)} {
+		if err := c.checkLimits(usual); !errors.As(err, new(Unsupported)) {
+			t.Errorf("%s and %s: got %v", c.linux, c.mounts, err)
+		}
+	}
+}
