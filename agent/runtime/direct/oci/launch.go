@@ -9,6 +9,7 @@ import (
 	"path/filepath"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"syscall"
 	"time"
 
@@ -26,28 +27,23 @@ const (
 	finishWithin = 3 * time.Second
 )
 
+// starting counts the calls of Start that are under way.
+var starting atomic.Int32
+
 // Start starts the first process with one execution of the OCI runtime. After an error, processes may remain
 // until Remove is called. The error is a container.Refused unless ctx has ended.
 func (c *Container) Start(ctx context.Context, program string) error {
-	var expecting sync.WaitGroup
-	defer expecting.Wait()
-	expecting.Go(cgroup.ExpectMove)
-	err := isolated(func() error {
-		unix.Umask(0o022) // of this thread alone
-		isCrun := filepath.Base(program) == "crun"
-		if err := c.prepare(isCrun); err != nil {
-			return err
-		}
-		if isCrun {
-			prepareForCrun()
-			protect(program)
-		}
-		if err := c.run(ctx, program); err != nil {
-			return err
-		}
-		c.template.keepFilter(c)
-		return nil
-	})
+	alone := starting.Add(1) == 1
+	defer starting.Add(-1)
+	var err error
+	var launching sync.WaitGroup
+	launching.Go(func() { err = isolated(func() error { return c.launch(ctx, program) }) })
+	// This call has to begin first, and a new goroutine may have to wait for a processor until the OCI runtime runs.
+	// Overlapping starts don't need it, because one has made the move that the next would wait for.
+	if alone {
+		cgroup.ExpectMove()
+	}
+	launching.Wait()
 	switch {
 	case err != nil && ctx.Err() != nil:
 		return context.Cause(ctx)
@@ -59,6 +55,24 @@ func (c *Container) Start(ctx context.Context, program string) error {
 	defer c.mu.Unlock()
 	c.init = init
 	return err
+}
+
+// launch does the work of Start. It must be called in isolated.
+func (c *Container) launch(ctx context.Context, program string) error {
+	unix.Umask(0o022) // of this thread alone
+	isCrun := filepath.Base(program) == "crun"
+	if err := c.prepare(isCrun); err != nil {
+		return err
+	}
+	if isCrun {
+		prepareForCrun()
+		protect(program)
+	}
+	if err := c.run(ctx, program); err != nil {
+		return err
+	}
+	c.template.keepFilter(c)
+	return nil
 }
 
 // prepare writes the configuration and makes the mounts that the OCI runtime needs. It must be called in isolated.
