@@ -167,6 +167,28 @@ func AttemptIDOfDir(name string) (t task.AttemptID, ok bool) {
 	return task.AttemptID{Task: task.ID(name), Attempt: attempt, Epoch: epoch}, err1 == nil && err2 == nil
 }
 
+// NamesOf returns the names of an attempt's directories and records in dir, which need not exist. Every start
+// calls it, so it neither sorts nor parses the names of the other attempts.
+func NamesOf(dir string, t task.AttemptID) ([]string, error) {
+	f, err := os.Open(dir)
+	if errors.Is(err, fs.ErrNotExist) {
+		return nil, nil
+	}
+	if err != nil {
+		return nil, err
+	}
+	defer f.Close()
+	names, err := f.Readdirnames(0)
+	prefix := DirPrefix(t)
+	return slices.DeleteFunc(names, func(name string) bool {
+		if !strings.HasPrefix(name, prefix) {
+			return true
+		}
+		of, ok := AttemptIDOfDir(name) // a task id may contain dots
+		return !ok || of != t
+	}), err
+}
+
 // Sweep removes the directories and records of all attempts for which keep returns false.
 func (h *Dirs) Sweep(keep func(task.AttemptID) bool) error {
 	entries, err := os.ReadDir(h.root)

@@ -150,27 +150,16 @@ func (h *Dirs) list() (map[task.AttemptID]Dir, error) {
 
 // forget removes the records of earlier containers of the same attempt.
 func (h *Dirs) forget(t task.AttemptID) error {
-	names, err := h.records(t)
+	names, err := NamesOf(h.root, t)
 	for _, name := range names {
-		if gone := os.Remove(name); gone != nil && !errors.Is(gone, fs.ErrNotExist) {
+		if !strings.HasSuffix(name, recordEnd) {
+			continue
+		}
+		if gone := os.Remove(filepath.Join(h.root, name)); gone != nil && !errors.Is(gone, fs.ErrNotExist) {
 			err = errors.Join(err, gone)
 		}
 	}
 	return err
-}
-
-func (h *Dirs) records(t task.AttemptID) ([]string, error) {
-	entries, err := os.ReadDir(h.root)
-	if errors.Is(err, fs.ErrNotExist) {
-		return nil, nil
-	}
-	var found []string
-	for _, e := range entries {
-		if of, ok := AttemptIDOfDir(e.Name()); ok && of == t && strings.HasSuffix(e.Name(), recordEnd) {
-			found = append(found, filepath.Join(h.root, e.Name()))
-		}
-	}
-	return found, err
 }
 
 // write stores the record for the agent's next process.

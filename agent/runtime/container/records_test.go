@@ -88,7 +88,7 @@ func TestWarmContainerReplacesTheRecordOfAnEarlierOne(t *testing.T) {
 		t.Fatal(err)
 	}
 	given, err := h.assign(warm.Dir, mine)
-	if got, _ := h.records(mine); err != nil || !slices.Equal(got, []string{given.record}) {
+	if got, _ := filepath.Glob(filepath.Join(h.root, DirPrefix(mine)+"*"+recordEnd)); err != nil || !slices.Equal(got, []string{given.record}) {
 		t.Errorf("got the records %v and %v, want only %s", got, err, given.record)
 	}
 }

@@ -7,7 +7,6 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
-	"strings"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -70,11 +69,9 @@ func (d *driver) Build(ctx context.Context, p container.Plan) (container.Backend
 func (d *driver) build(ctx context.Context, p container.Plan, engine system.Info) (container.Backend, error) {
 	dir := filepath.Join(docker.DataDir(engine), d.dirName)
 	d.used.Store(&dir)
-	earlier, err := oci.List(dir)
+	earlier, err := container.NamesOf(dir, p.AttemptID)
 	for _, other := range earlier {
-		if strings.HasPrefix(other, container.DirPrefix(p.AttemptID)) {
-			err = errors.Join(err, d.Remove(ctx, other))
-		}
+		err = errors.Join(err, d.Remove(ctx, other))
 	}
 	if err != nil {
 		return nil, fmt.Errorf("replace an earlier container: %w", err)

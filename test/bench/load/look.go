@@ -58,9 +58,12 @@ func (c *cluster) look(ctx context.Context) (warm map[string]bool, others int, e
 // when the task arrives.
 func (c *cluster) isWarm(dir string) bool {
 	id := filepath.Base(dir)
+	if !strings.HasPrefix(id, "parked-") {
+		return false
+	}
 	records, _ := filepath.Glob(filepath.Join(c.Dir, "*", "data", "containers", id+".json")) // the pattern is valid
 	_, err := os.Stat(filepath.Join(dir, "pid"))
-	return strings.HasPrefix(id, "parked-") && len(records) > 0 && err == nil
+	return len(records) > 0 && err == nil
 }
 
 // tidy waits until the containers of all tasks are removed, and returns the number of warm containers, which
