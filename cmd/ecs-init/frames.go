@@ -3,7 +3,6 @@ package main
 import (
 	"fmt"
 	"os/signal"
-	"runtime"
 	"syscall"
 
 	"golang.org/x/sys/unix"
@@ -65,9 +64,8 @@ func (p *pid1) handleMessage(m initwire.Message) error {
 	switch m := m.(type) {
 	case initwire.Lease:
 		p.lease.extend(m.Deadline)
-		if !p.warm && !p.link.resumed { // an agent with a start request answers the Hello first, so this container is warm
+		if !p.link.resumed { // an agent with a start request answers the Hello first, so this container is warm
 			p.warm = true
-			runtime.GC() // now, and not while the program starts
 		}
 	case initwire.StdinClose:
 		p.in.eof = true

@@ -9,6 +9,10 @@
 // thread once the program runs, because the program may have used up the container's
 // limit of processes.
 //
+// The second stage is a program of its own because no Go code can run between a fork and an exec, and
+// syscall.ForkExec can set neither ulimits nor the OOM score, and cannot drop capabilities. PID 1 can't set them for
+// itself first, since it would not get its own back. Unpacking files there would also hold up the lease.
+//
 // For a task that accepts commands, PID 1 also runs the helper of package calls, which starts
 // another second stage for each command. An idle task has no program, and so no other process.
 package main

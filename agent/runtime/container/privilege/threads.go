@@ -3,29 +3,25 @@ package privilege
 import (
 	"runtime"
 	"sync"
-	"syscall"
 )
 
-// MakeThreads creates n threads, by blocking n goroutines in a system call at the same
-// time. The runtime keeps the threads.
+// MakeThreads makes sure that there are n free threads besides the caller's, by letting n goroutines hold
+// one each at the same time. The runtime keeps the threads.
 func MakeThreads(n int) {
-	var gate [2]int
-	if syscall.Pipe2(gate[:], syscall.O_CLOEXEC) != nil {
-		return
-	}
+	gate := make(chan struct{})
 	var held, done sync.WaitGroup
 	for range n {
 		held.Add(1)
 		done.Go(func() {
-			// A locked thread runs no other goroutine.
+			// A locked thread runs no other goroutine. Waiting in a system call would hold it too, but
+			// the only processor would stay with it until the runtime notices.
 			runtime.LockOSThread()
 			defer runtime.UnlockOSThread()
 			held.Done()
-			_, _ = syscall.Read(gate[0], make([]byte, 1))
+			<-gate
 		})
 	}
 	held.Wait()
-	syscall.Close(gate[1])
+	close(gate)
 	done.Wait()
-	syscall.Close(gate[0])
 }
