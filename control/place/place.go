@@ -13,7 +13,7 @@
 //
 // The task's node is chosen by these rules, in this order:
 //
-//  1. The node must accept tasks, must not be suspected by gossip, must be in one of the
+//  1. The node must accept tasks, must be connected to the leader, must be in one of the
 //     task's zones, must have the features (task.Features) that the task needs, must meet
 //     its constraints, must not be reserved for another team, and must have enough free capacity.
 //  2. Nodes where an attempt of the task was lost or failed are used last. Other nodes in
@@ -41,7 +41,7 @@ type Hints struct {
 	Images map[task.NodeID]map[string]bool
 	// Warm is the number of warm containers by node and hash of their shape.
 	Warm map[task.NodeID]map[uint64]int
-	// Avoid are the nodes that gossip suspects of having failed. They get no new tasks.
+	// Avoid are the nodes that are not connected to the leader. They get no new tasks.
 	Avoid map[task.NodeID]bool
 	// Favours are used only by Explain. A Planner has its own.
 	Favours Favours

@@ -3,6 +3,7 @@ package gossip
 import (
 	"bytes"
 	"context"
+	"net/netip"
 	"time"
 
 	"github.com/hashicorp/memberlist"
@@ -78,14 +79,11 @@ func (v *view) answered(name string, member Member, now time.Time) (kept bool) {
 	return kept
 }
 
-// addrOf returns the address of a member that this one knows, or "".
-func (v *view) addrOf(name string) string {
+// knowsNobody reports whether this member has not met another one, or has forgotten all.
+func (v *view) knowsNobody() bool {
 	v.mu.Lock()
 	defer v.mu.Unlock()
-	if a := v.absent[name]; a != nil {
-		return a.addr
-	}
-	return v.live[name]
+	return len(v.live)+len(v.absent) == 0
 }
 
 // callAbsent calls the members that memberlist takes for dead, until ctx ends.
@@ -93,7 +91,7 @@ func (m *Members) callAbsent(ctx context.Context) {
 	for ctx.Err() == nil {
 		calls, anyAbsent := m.due(time.Now())
 		for _, to := range calls {
-			m.send(to, message{kind: call, from: m.cfg.Name})
+			m.send(to, message{kind: call, from: m.cfg.Name, body: []byte(m.Addr())})
 		}
 		if anyAbsent {
 			_ = wait.Sleep(ctx, callAgain)
@@ -107,12 +105,12 @@ func (m *Members) callAbsent(ctx context.Context) {
 func (m *Members) receive(packet []byte) {
 	switch msg := parseMessage(packet); msg.kind {
 	case call:
-		// A caller that is unknown gets no answer: this process may have left its cluster and started again.
-		if addr := m.addrOf(msg.from); addr != "" {
-			m.send(memberlist.Address{Name: msg.from, Addr: addr}, message{kind: answer, from: m.cfg.Name, meta: m.meta()})
+		// A process that knows nobody may have left its cluster and started again. It must not be listed.
+		if addr, err := netip.ParseAddrPort(string(msg.body)); err == nil && !m.knowsNobody() {
+			m.send(memberlist.Address{Name: msg.from, Addr: addr.String()}, message{kind: answer, from: m.cfg.Name, body: m.meta()})
 		}
 	case answer:
-		if member, err := decode(msg.meta); err == nil && m.answered(msg.from, member, time.Now()) {
+		if member, err := decode(msg.body); err == nil && m.answered(msg.from, member, time.Now()) {
 			m.cfg.Logger.Debug("a member that was reported dead answers, and stays listed", "member", msg.from)
 		}
 	}
@@ -133,23 +131,22 @@ const (
 	answer
 )
 
-// message is a call or an answer. Its packet is the kind, the sender's name, a zero byte, and in
-// an answer the sender's metadata.
+// message is a call or an answer. Its packet is the kind, the sender's name, a zero byte and the body.
 type message struct {
 	kind byte
 	from string
-	meta []byte
+	body []byte // the address of a caller, or the metadata of the member that answers
 }
 
 func (msg message) packet() []byte {
-	return append(append(append([]byte{msg.kind}, msg.from...), 0), msg.meta...)
+	return append(append(append([]byte{msg.kind}, msg.from...), 0), msg.body...)
 }
 
 // parseMessage returns a message of kind 0 if the packet is malformed.
 func parseMessage(packet []byte) message {
-	head, meta, ok := bytes.Cut(packet, []byte{0})
+	head, body, ok := bytes.Cut(packet, []byte{0})
 	if !ok || len(head) == 0 {
 		return message{}
 	}
-	return message{kind: head[0], from: string(head[1:]), meta: meta}
+	return message{kind: head[0], from: string(head[1:]), body: body}
 }

@@ -11,6 +11,7 @@ import (
 	"github.com/hashicorp/memberlist"
 
 	"ecs/internal/gossip/gossiptest"
+	"ecs/internal/wait"
 )
 
 // threeControls makes all members but the first three agents.
@@ -93,6 +94,22 @@ func TestARestartedMemberIsListedWithItsNewMetadata(t *testing.T) {
 	})
 }
 
+// A restarted control node of a large cluster needs some seconds until it knows all agents.
+func TestAMemberAnswersACallerThatItDoesNotKnowYet(t *testing.T) {
+	inBubble(t, 2, func(s *swarm) {
+		s.tune = func(c *Config) { c.Join = nil }
+		caller := s.add()
+		<-caller.Ready()
+		caller.alive("m0", s.members[0].Self())
+		caller.dead("m0")
+		wait.Notify(caller.reported)
+		time.Sleep(2 * callEvery)
+		if !lists(caller, "m0") {
+			t.Error("the member was dropped")
+		}
+	})
+}
+
 func TestAMemberThatHasLeftAndWaitsIsNotListedAgain(t *testing.T) {
 	inBubble(t, 3, func(s *swarm) {
 		s.stops[2]()
@@ -141,8 +158,8 @@ func TestAMemberThatIgnoresCallsIsListedAsMemberlistSays(t *testing.T) {
 }
 
 func FuzzMessage(f *testing.F) {
-	f.Add(message{kind: call, from: "a"}.packet())
-	f.Add(message{kind: answer, from: "a", meta: []byte{10, 1, 0}}.packet())
+	f.Add(message{kind: call, from: "a", body: []byte("127.0.0.1:7946")}.packet())
+	f.Add(message{kind: answer, from: "a", body: []byte{10, 1, 0}}.packet())
 	f.Fuzz(func(t *testing.T, packet []byte) {
 		if msg := parseMessage(packet); msg.kind != 0 && !bytes.Equal(msg.packet(), packet) {
 			t.Errorf("got %q back, want %q", msg.packet(), packet)

@@ -3,7 +3,8 @@
 // It is the only package that imports hashicorp/memberlist. Its information is a hint: a
 // listed member may have been dead for seconds, and a running one may be missing during a
 // partition. Members use it to find each other and operators to see the cluster, but no
-// decision that must be correct depends on it.
+// decision that must be correct depends on it. Control nodes list all members, and agents
+// only the control nodes.
 package gossip
 
 import (
