@@ -10,7 +10,7 @@ import (
 // the same demand would keep replacing each other's containers.
 const holdFactor = 4
 
-// claim is one owner's wish for the first container of a shape.
+// claim is what one owner asks for: the first container of a shape.
 type claim struct {
 	pool   *shapePool
 	owner  string // empty for a prewarm request
