@@ -105,7 +105,7 @@ check-js: ## ESLint and TypeScript's checker on the scripts of the web pages
 BENCH ?= -json docs/bench.json -svg docs/bench.svg
 
 .PHONY: bench
-bench: build bench-dashboard ## measure ECS beside the raw engine and its peers (BENCH='-quick -only ...', PEER_NOMAD=path)
+bench: build bench-dashboard bench-gossip ## measure ECS beside the raw engine and its peers (BENCH='-quick -only ...', PEER_NOMAD=path)
 	@test/scripts/setup/tools.sh docker busybox crun bwrap
 	@test/scripts/setup/engine.sh up
 	$(GO) build -o bin/tools/ ./test/bench/load
@@ -116,6 +116,10 @@ bench: build bench-dashboard ## measure ECS beside the raw engine and its peers 
 bench-dashboard: ## compare how fast the overview opens in a very large cluster and in a small one
 	@test/scripts/setup/tools.sh chromium
 	$(GO) test -tags full -run '^$$' -bench . -benchtime 50x ./test/system/screens
+
+.PHONY: bench-gossip
+bench-gossip: ## gossip among 1,000 members in memory, through a mass start, a cut and restarts (GOSSIP='-members 200')
+	TMPDIR=/dev/shm $(GO) test -tags measure -count 1 -timeout 2h -v ./test/bench/gossip $(GOSSIP)
 
 .PHONY: screenshot
 screenshot: ## regenerate docs/dashboard.png, and put pictures of all pages of the dashboard into bin/screenshots/
