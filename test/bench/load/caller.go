@@ -28,6 +28,7 @@ import (
 type caller struct {
 	endpoints []*endpoint
 	next      atomic.Uint64
+	repeated  atomic.Int64 // tasks that needed more than one attempt
 	// read decodes a response, and reports whether the program has printed "hi" and ended.
 	read func(*http.Response, []byte) (answer, bool)
 	// vary returns the next request for an address; nil: each endpoint has one request for all tasks.
@@ -104,6 +105,7 @@ type answer struct {
 	Stdout  struct {
 		Data string `json:"data"`
 	} `json:"stdout"`
+	Attempts   []struct{}         `json:"attempts"`
 	Warm       string             `json:"warm"`
 	OverheadMS float64            `json:"overhead_ms"`
 	Times      map[string]float64 `json:"times"`
@@ -182,6 +184,9 @@ func (c *caller) ask(ctx context.Context) (answer, error) {
 		return a, fmt.Errorf("status %d: %s", resp.StatusCode, text)
 	}
 	c.add(a.Times)
+	if len(a.Attempts) > 1 {
+		c.repeated.Add(1)
+	}
 	return a, ctx.Err()
 }
 

@@ -119,6 +119,7 @@ func (m cpuMeter) idle(ctx context.Context, span time.Duration) (cpuTimes, error
 type plane struct {
 	status *devcluster.Status
 	agents int // the process of the agents
+	began  time.Time
 	stop   func()
 }
 
@@ -128,7 +129,7 @@ func startPlane(ctx context.Context, o options, port int) (*plane, error) {
 	if err != nil {
 		return nil, err
 	}
-	p := &plane{stop: func() { _ = os.RemoveAll(dir) }} // what is left is in the system's directory for such files
+	p := &plane{began: time.Now(), stop: func() { _ = os.RemoveAll(dir) }} // what is left is in the system's directory for such files
 	settings := devcluster.Options{Dir: filepath.Join(dir, "dev"), Agents: devcluster.NoAgents,
 		HTTPPort: port, Binaries: o.bin, Debug: true, CompareInterval: o.compareInterval}
 	if o.planeStore {
@@ -151,8 +152,8 @@ func startPlane(ctx context.Context, o options, port int) (*plane, error) {
 	p.agents = agents
 	p.before(stop)
 	if err := agentsReady(ctx, p.status, o.agents); err != nil {
-		p.stop()
-		return nil, err
+		defer p.stop()
+		return nil, p.explain(err)
 	}
 	return p, nil
 }
@@ -163,12 +164,13 @@ func (p *plane) before(first func()) {
 	p.stop = func() { first(); then() }
 }
 
-func measureControlPlane(ctx context.Context, o options) (*controlPlane, error) {
+func measureControlPlane(ctx context.Context, o options) (_ *controlPlane, err error) {
 	p, err := startPlane(ctx, o, o.port+100)
 	if err != nil {
 		return nil, err
 	}
 	defer p.stop()
+	defer func() { err = p.explain(err) }()
 	status, meter := p.status, cpuMeter{status: p.status, agents: p.agents}
 	defer devcluster.WaitTurns()() // as for all clusters here
 	caller := newCaller(status.Endpoints, status.Key, status.Secret, fakeTask)
@@ -191,7 +193,7 @@ func measureControlPlane(ctx context.Context, o options) (*controlPlane, error) 
 		result.Closed = append(result.Closed, run)
 	}
 	if err := profiles.take(ctx, func(span time.Duration) error {
-		_, _, err := caller.closed(ctx, 512, span)
+		_, _, err := caller.closed(ctx, fullLoad, span)
 		return err
 	}); err != nil {
 		return nil, err
@@ -276,6 +278,7 @@ func agentsReady(ctx context.Context, status *devcluster.Status, want int) error
 	if err != nil {
 		return err
 	}
+	defer client.Close()
 	ctx, cancel := context.WithTimeout(ctx, time.Minute)
 	defer cancel()
 	for {
@@ -293,7 +296,7 @@ func agentsReady(ctx context.Context, status *devcluster.Status, want int) error
 			return nil
 		}
 		select {
-		case <-time.After(200 * time.Millisecond):
+		case <-time.After(200*time.Millisecond + time.Duration(want)*time.Millisecond/2): // a long list takes the CPU from the agents
 		case <-ctx.Done():
 			return errors.Join(fmt.Errorf("%d of %d agents are ready", ready, want), ctx.Err())
 		}

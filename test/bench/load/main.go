@@ -47,6 +47,8 @@ type options struct {
 	quick    bool
 	bound    string // selects the overloads
 
+	scaleAgents, scaleRuns int // of the part scale
+
 	compareInterval time.Duration // of the control nodes alone; 0: their default
 
 	burstImage, burstCommand string
@@ -67,7 +69,7 @@ type options struct {
 }
 
 // parts are the parts in the order in which they run.
-var parts = []string{"single", "warmcost", "throughput", "operations", "idle", "swarm", "nomad", "direct", "mixed", "rates", "sandbox", "density", "store", "itemfiles", "burst", "controlplane", "batches", "unread", "hashing", "overload", "needs", "unauthenticated"}
+var parts = []string{"single", "warmcost", "throughput", "operations", "idle", "swarm", "nomad", "direct", "mixed", "rates", "sandbox", "density", "store", "itemfiles", "burst", "controlplane", "scale", "batches", "unread", "hashing", "overload", "needs", "unauthenticated"}
 
 func main() {
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
@@ -104,6 +106,8 @@ func parse(args []string) (options, error) {
 	f.IntVar(&o.rounds, "rounds", 60, "`NUMBER` of measured rounds with one task at a time")
 	f.DurationVar(&o.idleFor, "idle", 20*time.Second, "`DURATION` for which idle processes are measured")
 	f.IntVar(&o.agents, "agents", 200, "`NUMBER` of agents for the control nodes alone")
+	f.IntVar(&o.scaleAgents, "scale-agents", 2000, "`NUMBER` of agents in the part scale, which compares them with a tenth as many")
+	f.IntVar(&o.scaleRuns, "scale-runs", 5, "`NUMBER` of runs in that part, each with a killed leader")
 	f.StringVar(&o.profiles, "profiles", "", "`DIRECTORY` for profiles of the control nodes alone and under attack")
 	f.StringVar(&o.bound, "bound", "", "measure overload only where this `PART` is the bound: agents or control; both by default")
 	f.StringVar(&o.burstImage, "burst-image", images.Busybox, "`IMAGE` of the tasks of a burst")
@@ -141,8 +145,8 @@ func parse(args []string) (options, error) {
 	if o.resultSizes, err = parseResultSizes(cmp.Or(*results, "500MiB,5GiB")); err != nil {
 		return o, err
 	}
-	if o.resultRounds < 1 || o.itemFiles < 1 {
-		return o, errors.New("-result-rounds and -item-files must be at least 1")
+	if min(o.resultRounds, o.itemFiles, o.scaleAgents, o.scaleRuns) < 1 {
+		return o, errors.New("-result-rounds, -item-files, -scale-agents and -scale-runs must be at least 1")
 	}
 	if *only != "" {
 		o.only = strings.Split(*only, ",")

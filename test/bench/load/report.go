@@ -30,6 +30,7 @@ type report struct {
 	Throughput      []throughput     `json:"throughput,omitempty"`
 	Idle            []idle           `json:"idle,omitempty"`
 	ControlPlane    *controlPlane    `json:"control_plane,omitempty"`
+	Scale           []scaleRun       `json:"scale,omitempty"`
 	Batches         *batches         `json:"batches,omitempty"`
 	Unread          []unreadBatch    `json:"unread,omitempty"`
 	Hashing         *hashing         `json:"hashing,omitempty"`
@@ -149,6 +150,8 @@ func (r *report) replace(part string, by *report) {
 		r.Bursts = by.Bursts
 	case "controlplane":
 		r.ControlPlane = by.ControlPlane
+	case "scale":
+		r.Scale = by.Scale
 	case "batches":
 		r.Batches = by.Batches
 	case "unread":
@@ -209,6 +212,9 @@ func (r *report) text() string {
 	}
 	if r.ControlPlane != nil {
 		r.ControlPlane.print(w)
+	}
+	if len(r.Scale) > 0 {
+		printScale(w, r.Scale)
 	}
 	if r.Batches != nil {
 		r.Batches.print(w)

@@ -28,6 +28,13 @@ func run(ctx context.Context, o options) error {
 			rep.note("plain Raft beside the control plane: %v", err)
 		}
 	}
+	if o.wants("scale") {
+		found, err := measureScale(ctx, o)
+		if err != nil {
+			return fmt.Errorf("run %d with thousands of agents: %w", len(found)+1, err)
+		}
+		rep.Scale = found
+	}
 	if o.wants("batches") {
 		found, err := measureBatches(ctx, o)
 		if err != nil {

@@ -26,6 +26,7 @@ import (
 	"ecs/internal/pki/clusterfiles"
 	"ecs/internal/task"
 	"ecs/internal/telemetry"
+	"ecs/internal/wait"
 )
 
 // Config is the configuration of a fleet. All fields except Dir and Debug are required.
@@ -38,6 +39,9 @@ type Config struct {
 	Dir        string        // for the agents' spools; empty: the system's default
 	Debug      string        // address for profiles, host:port; empty: none
 }
+
+// LogFile, in Config.ClusterDir, gets the warnings and errors of all agents.
+const LogFile = "fleet.log"
 
 // Run runs the agents until ctx ends and all of them have left.
 func Run(ctx context.Context, cfg Config) error {
@@ -56,10 +60,17 @@ func Run(ctx context.Context, cfg Config) error {
 	// The in-memory engines are not part of the measurement, so their garbage is
 	// collected less often.
 	debug.SetGCPercent(400)
+	file, err := os.Create(filepath.Join(cfg.ClusterDir, LogFile))
+	if err != nil {
+		return err
+	}
+	defer file.Close()
+	log := slog.New(slog.NewJSONHandler(file, &slog.HandlerOptions{Level: slog.LevelWarn}))
 	var running sync.WaitGroup
+	running.Go(func() { watchDelays(ctx, log) })
 	failed := make(chan error, cfg.Agents)
 	for i := range cfg.Agents {
-		a, err := newAgent(cfg, ca, i, filepath.Join(dir, fmt.Sprint(i)))
+		a, err := newAgent(cfg, ca, i, filepath.Join(dir, fmt.Sprint(i)), log)
 		if err != nil {
 			return err
 		}
@@ -74,7 +85,18 @@ func Run(ctx context.Context, cfg Config) error {
 	return errors.Join(all...)
 }
 
-func newAgent(cfg Config, ca *pki.CA, i int, dir string) (*agent.Agent, error) {
+// watchDelays warns when goroutines wait long for the CPU. That delays all agents at once, which can't
+// happen to agents on machines of their own.
+func watchDelays(ctx context.Context, log *slog.Logger) {
+	const every, tolerable = 100 * time.Millisecond, time.Second
+	for began := time.Now(); wait.Sleep(ctx, every) == nil; began = time.Now() {
+		if late := time.Since(began) - every; late > tolerable {
+			log.Warn("the benchmark is at fault: the one process of all agents lacks CPU time", "err", "a timer was late by "+late.Round(time.Millisecond).String())
+		}
+	}
+}
+
+func newAgent(cfg Config, ca *pki.CA, i int, dir string, log *slog.Logger) (*agent.Agent, error) {
 	name := fmt.Sprintf("fleet%04d", i)
 	cert, key, err := ca.Issue(pki.Identity{Cluster: ca.Cluster(), Role: pki.RoleAgent, ID: name}, []string{"127.0.0.1"}, time.Now(), 24*time.Hour)
 	if err != nil {
@@ -84,7 +106,6 @@ func newAgent(cfg Config, ca *pki.CA, i int, dir string) (*agent.Agent, error) {
 	if err != nil {
 		return nil, err
 	}
-	log := slog.New(slog.NewTextHandler(os.Stderr, &slog.HandlerOptions{Level: slog.LevelError}))
 	files, err := spool.Open(dir, 1<<30, log)
 	if err != nil {
 		return nil, err
