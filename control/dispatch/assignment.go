@@ -82,6 +82,9 @@ func (s *session) sync(sn *state.Snapshot, stopped map[task.AttemptID]time.Durat
 			if attempt.Epoch != s.epoch {
 				continue // it belongs to an older registration, and its loss is being committed
 			}
+			if err := s.heartbeatFirst(); err != nil {
+				return nil, err
+			}
 			assignment, failure := s.assignment(sn, t, attempt)
 			if failure != nil {
 				s.sent[attempt], failed[attempt] = true, *failure

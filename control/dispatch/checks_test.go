@@ -10,7 +10,20 @@ import (
 	"time"
 
 	"ecs/internal/task"
+	"ecs/internal/wait"
 )
+
+// leading waits for a check that begins after the call, as a session does.
+func (c *checks) leading(ctx context.Context) error {
+	b := newBeats()
+	c.ask(b, 1)
+	select {
+	case found := <-b.checked:
+		return found.err
+	case <-ctx.Done():
+		return ctx.Err()
+	}
+}
 
 // ask makes n callers wait for the next check, and returns when each got its answer.
 func ask(t *testing.T, verdict error, n int) (told []time.Duration, checks int) {
@@ -23,7 +36,7 @@ func ask(t *testing.T, verdict error, n int) (told []time.Duration, checks int) 
 		answers := make(chan time.Duration, n)
 		for range n {
 			go func() {
-				if _, err := c.leading(ctx); !errors.Is(err, verdict) {
+				if err := c.leading(ctx); !errors.Is(err, verdict) {
 					t.Errorf("got %v, want %v", err, verdict)
 				}
 				answers <- time.Since(began)
@@ -34,7 +47,7 @@ func ask(t *testing.T, verdict error, n int) (told []time.Duration, checks int) 
 		for range n {
 			told = append(told, <-answers)
 		}
-		if _, err := c.leading(ctx); !errors.Is(err, verdict) {
+		if err := c.leading(ctx); !errors.Is(err, verdict) {
 			t.Errorf("got %v from the next check, want %v", err, verdict)
 		}
 		if next := time.Since(began); next != checkEvery {
@@ -82,7 +95,7 @@ func TestTheNextCheckFollowsASlowOneAtOnce(t *testing.T) {
 		go c.run(ctx)
 		began := time.Now()
 		for range 2 {
-			if _, err := c.leading(ctx); err != nil {
+			if err := c.leading(ctx); err != nil {
 				t.Fatal(err)
 			}
 		}
@@ -93,8 +106,8 @@ func TestTheNextCheckFollowsASlowOneAtOnce(t *testing.T) {
 }
 
 // If an agent's heartbeats are not exactly a second apart, one may come just before a
-// check and the next just after another. After 2 s without an answer the agent considers
-// the leader lost.
+// check and the next just after another. After 2 s without an answer the agent looks for
+// another leader.
 func TestNoAgentWaitsTooLongForAnAnswer(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		const agents, raftBeat = 200, time.Second / 3
@@ -112,7 +125,7 @@ func TestNoAgentWaitsTooLongForAnAnswer(t *testing.T) {
 				time.Sleep(time.Duration(i) * task.Heartbeat / agents)
 				for ctx.Err() == nil {
 					all.Go(func() {
-						if _, err := c.leading(ctx); err == nil {
+						if err := c.leading(ctx); err == nil {
 							answered <- time.Now()
 						}
 					})
@@ -134,5 +147,46 @@ func TestNoAgentWaitsTooLongForAnAnswer(t *testing.T) {
 			})
 		}
 		all.Wait()
+	})
+}
+
+// On a busy machine a goroutine that pauses waits behind all others. If these delays added up, 2,000
+// agents would get their answers after 12 s.
+func TestLatePausesDoNotAddUp(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		const agents, late = 2000, 100 * time.Millisecond
+		c := newChecks(nil, nil)
+		c.sleep = func(ctx context.Context, d time.Duration) error { return wait.Sleep(ctx, d+late) }
+		for range agents {
+			c.ask(newBeats(), 1)
+		}
+		began := time.Now()
+		c.answer(t.Context(), c.take(), nil)
+		if took := time.Since(began); took > answerWithin+late {
+			t.Errorf("the answers took %s, want at most %s", took, answerWithin+late)
+		}
+	})
+}
+
+func TestAHeartbeatThatArrivesDuringACheckWaitsForTheNext(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		ctx, cancel := context.WithCancel(t.Context())
+		defer cancel()
+		verdicts, b := make(chan error), newBeats()
+		c := newChecks(func(context.Context) error { return <-verdicts }, nil)
+		c.ask(b, 1)
+		c.ask(b, 2)
+		go c.run(ctx)
+		synctest.Wait()
+		c.ask(b, 3)
+		verdicts <- nil
+		if got := <-b.checked; got.number != 2 || got.err != nil {
+			t.Errorf("the first check answered %+v, want heartbeat 2", got)
+		}
+		deposed := errors.New("deposed")
+		verdicts <- deposed
+		if got := <-b.checked; got.number != 3 || got.err != deposed {
+			t.Errorf("the second check answered %+v, want its error for heartbeat 3", got)
+		}
 	})
 }

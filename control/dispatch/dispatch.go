@@ -33,17 +33,17 @@ type Log interface {
 	// VerifyAtNextBeat returns nil if this node led at some moment after the call. It
 	// waits for the next regular heartbeats of the log.
 	VerifyAtNextBeat(ctx context.Context) error
-	// Leader returns the leader that this node knows, or empty strings.
-	Leader() (id, raftAddr string)
 }
 
-// Config configures a Server. All fields but Objects are required.
+// Config configures a Server. All fields but Election and Objects are required.
 type Config struct {
 	Log      Log
 	Snapshot func() *state.Snapshot
 	Batches  Batches
 	// LeaderAddr returns the ID and gRPC address of the leader, or "".
 	LeaderAddr func() (id, addr string)
+	// Election lets agents wait for a new leader. If it is nil, they are redirected at once.
+	Election Election
 	// Peer returns the identity in the certificate of a call's client.
 	Peer func(context.Context) (pki.Identity, error)
 	// OpenSecrets decrypts the secrets of a task for its agent.
@@ -93,8 +93,6 @@ type leadership struct {
 		shares      prewarmShares
 		// changed is closed when the result of Hints may have changed.
 		changed chan struct{}
-		// rearm is closed when a lease may expire earlier than expected.
-		rearm chan struct{}
 	}
 	active sync.WaitGroup // sessions
 }
@@ -113,7 +111,6 @@ func (s *Server) Lead(ctx context.Context, term uint64) error {
 	t.mu.times = make(map[task.AttemptID]*attemptTimes)
 	t.mu.handovers = make(map[task.AttemptID]*handover)
 	t.mu.changed = make(chan struct{})
-	t.mu.rearm = make(chan struct{})
 	t.adoptLocked(s.cfg.Snapshot(), s.cfg.Now()) // t is not shared yet, so the lock is not needed
 	s.setLeadership(t)
 	defer func() {
@@ -170,6 +167,7 @@ func (s *Server) Session(stream rpc.Sessions_SessionServer) error {
 	if why := outdated(hello); why != "" {
 		return refuse(stream, why)
 	}
+	s.awaitElection(stream.Context())
 	t := s.acquire()
 	if t == nil {
 		id, addr := s.cfg.LeaderAddr()

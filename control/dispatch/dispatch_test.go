@@ -33,6 +33,7 @@ type memLog struct {
 	// stuck makes the next command that moves outputs fail when its caller's context
 	// ends.
 	stuck bool
+	takes time.Duration // of each commit
 }
 
 type timed struct {
@@ -41,6 +42,7 @@ type timed struct {
 }
 
 func (l *memLog) Propose(ctx context.Context, c state.Command) (state.Outcome, error) {
+	time.Sleep(l.commitTime())
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if _, moves := c.(state.MoveOutputs); moves && l.stuck {
@@ -64,13 +66,23 @@ func (l *memLog) Propose(ctx context.Context, c state.Command) (state.Outcome, e
 	return out[0], nil
 }
 
+func (l *memLog) commitTime() time.Duration {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return l.takes
+}
+
+func (l *memLog) slowDown(takes time.Duration) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.takes = takes
+}
+
 func (l *memLog) VerifyAtNextBeat(context.Context) error {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	return l.lead
 }
-
-func (l *memLog) Leader() (string, string) { return "me", "" }
 
 // when returns the times at which commands of c's type were proposed.
 func when[T state.Command](l *memLog) []time.Time {

@@ -1,13 +1,10 @@
 package dispatch
 
 import (
-	"context"
 	"errors"
-	"fmt"
 	"maps"
 	"time"
 
-	"ecs/control/state"
 	"ecs/internal/task"
 	ecsv1 "ecs/proto/ecs/v1"
 )
@@ -16,14 +13,8 @@ import (
 // on it. Its running tasks are not affected: only the lease decides about them.
 const silentAfter = 2500 * time.Millisecond
 
-// heartbeat is a heartbeat and when it was received.
-type heartbeat struct {
-	*ecsv1.Heartbeat
-	receivedAt time.Time
-}
-
-// receiveHeartbeat passes the newest heartbeat to answerHeartbeats without waiting for
-// it.
+// receiveHeartbeat notes what a heartbeat reports, and asks for the leadership check after which it is
+// answered. It does not block.
 func (s *session) receiveHeartbeat(h *ecsv1.Heartbeat) {
 	if h.GetHasImages() {
 		s.setImages(h.GetImages())
@@ -34,74 +25,31 @@ func (s *session) receiveHeartbeat(h *ecsv1.Heartbeat) {
 	if h.GetHasSpool() {
 		s.setSpool(h.GetSpoolFree())
 	}
-	now := heartbeat{h, time.Now()}
-	for {
-		select {
-		case s.beats <- now:
-			return
-		default:
-		}
-		select {
-		case <-s.beats:
-		default:
-		}
-	}
+	s.describer.report(h.GetUnfit())
+	s.checks.ask(s.beats, h.GetNumber())
 }
 
-// answerHeartbeats answers heartbeats after a leadership check that began after their
-// arrival.
-func (s *session) answerHeartbeats(ctx context.Context) error {
-	var next heartbeat // arrived too late for the previous check
-	for {
-		h := next
-		next = heartbeat{}
-		if h.Heartbeat == nil {
-			select {
-			case h = <-s.beats:
-			case <-ctx.Done():
-				return ctx.Err()
-			}
-		}
-		began, err := s.checks.leading(ctx)
-		if err != nil {
-			return err
-		}
-		// The check is also valid for a newer heartbeat that arrived before it began.
-		select {
-		case newer := <-s.beats:
-			if newer.receivedAt.Before(began) {
-				h = newer
-			} else {
-				next = newer
-			}
-		default:
-		}
-		if !s.renewLease(s.node, s.epoch) {
-			// The session ends after this message was sent.
-			return s.send(ctx, refused(true, "the lease has expired"))
-		}
-		if err := s.send(ctx, &ecsv1.ControlMessage{Kind: &ecsv1.ControlMessage_Heartbeat{
-			Heartbeat: &ecsv1.HeartbeatAnswer{Number: h.GetNumber(), Drain: s.draining(), Wishes: s.prewarmRequests()}}}); err != nil {
-			return err
-		}
-		s.heartbeatAnswered()
-		if err := errors.Join(s.commitFitness(ctx, h.GetUnfit()), s.describe(ctx)); err != nil {
-			return err
-		}
+// answerHeartbeat renews the lease and answers a heartbeat whose check has ended. Only write may call it.
+func (s *session) answerHeartbeat(c check) error {
+	if c.err != nil {
+		return c.err
 	}
+	if !s.renewLease(s.node, s.epoch) {
+		return errors.Join(errLeaseOver, s.stream.Send(s.message(refused(true, "the lease has expired"))))
+	}
+	s.heartbeatAnswered()
+	return s.stream.Send(s.message(&ecsv1.ControlMessage{Kind: &ecsv1.ControlMessage_Heartbeat{
+		Heartbeat: &ecsv1.HeartbeatAnswer{Number: c.number, Drain: s.draining(), Wishes: s.prewarmRequests()}}}))
 }
 
-// commitFitness commits whether the agent can take tasks, if its report on that has changed.
-func (s *session) commitFitness(ctx context.Context, unfit string) error {
-	if unfit == s.unfit {
+// heartbeatFirst answers a heartbeat if one is due, so that it does not wait behind other messages.
+func (s *session) heartbeatFirst() error {
+	select {
+	case c := <-s.beats.checked:
+		return s.answerHeartbeat(c)
+	default:
 		return nil
 	}
-	if _, err := s.cfg.Log.Propose(ctx, state.SetNode{Node: s.node, Unfit: &unfit, Epoch: s.epoch}); err != nil {
-		return err
-	}
-	s.unfit = unfit
-	s.cfg.Logger.Info("node fitness changed", "node", s.node, "unfit", unfit)
-	return nil
 }
 
 // addSession makes this the node's session and ends an older one.
@@ -194,25 +142,4 @@ func (t *leadership) endSession(node task.NodeID) {
 func (t *leadership) notifyLocked() {
 	close(t.mu.changed)
 	t.mu.changed = make(chan struct{})
-}
-
-// describe commits what has changed about an agent that has resumed its registration, such as its
-// labels or capacity after a restart. If the log version in use does not allow that yet, a later call does it.
-func (s *session) describe(ctx context.Context) error {
-	sn, now := s.cfg.Snapshot(), s.description
-	if now == nil || sn.LogVersion() < state.LogVersionLabels {
-		return nil
-	}
-	n, withCapacity := sn.Node(s.node), sn.LogVersion() >= state.LogVersionCapacity
-	if withCapacity {
-		s.description = nil
-	}
-	if n == nil || maps.Equal(n.Attributes, now.Attributes) && n.Version == now.Version && n.Engine == now.Engine &&
-		(!withCapacity || n.Capacity == now.Capacity) {
-		return nil
-	}
-	if _, err := s.cfg.Log.Propose(ctx, state.SetNode{Node: s.node, Epoch: s.epoch, Description: now}); err != nil {
-		return fmt.Errorf("update the description of node %s: %w", s.node, err)
-	}
-	return nil
 }

@@ -5,6 +5,8 @@ import (
 	"fmt"
 	"time"
 
+	"golang.org/x/sync/errgroup"
+
 	"ecs/control/state"
 	"ecs/internal/task"
 	"ecs/internal/wait"
@@ -30,48 +32,50 @@ type loss struct {
 	cmd  state.Command
 }
 
-// proposeInterval is the time between two proposals of the same loss, if the first was
-// not committed.
-const proposeInterval = time.Second
+// lookEvery is the longest time between two looks at all leases. It is also the time between two proposals
+// of the same loss, if the first was not committed.
+const lookEvery = time.Second
+
+// lossesAtOnce is how many losses are proposed together, so that the nodes of a lost zone share a log entry.
+const lossesAtOnce = 1000
 
 // watchLeases proposes the loss of every node and attempt whose lease and margin have
-// passed. It wakes up only at the next expiry.
+// passed. A look reads every node, so it does not follow the changes of the state: a lease
+// that begins between two looks can't expire before the second one.
 func (t *leadership) watchLeases(ctx context.Context) error {
 	for {
-		due, next, rearm := t.due()
+		due, next := t.due()
+		again := time.After(next)
+		var proposals errgroup.Group
+		proposals.SetLimit(lossesAtOnce)
 		for _, v := range due {
-			if err := t.proposeLoss(ctx, v); err != nil {
-				return err
-			}
+			proposals.Go(func() error { return t.proposeLoss(ctx, v) })
 		}
-		select {
-		case <-time.After(next):
-		case <-rearm:
-		case <-t.cfg.Snapshot().WatchNodes():
-			// After the loss of a node, the longer leases of its tasks must be watched.
-			// Every reservation also changes nodes, hence the pause.
-			_ = wait.Sleep(ctx, 100*time.Millisecond) // ctx is checked below
-		case <-ctx.Done():
+		if err := proposals.Wait(); err != nil {
+			return err
 		}
-		if ctx.Err() != nil {
-			return ctx.Err()
+		if err := wait.Signal(ctx, again); err != nil {
+			return err
 		}
 	}
 }
 
 // due marks leases as expired, and returns what to propose now and when to call it again.
-func (t *leadership) due() (due []loss, next time.Duration, rearm <-chan struct{}) {
+func (t *leadership) due() (due []loss, next time.Duration) {
 	now := t.cfg.Now()
-	next = task.DefaultLease
+	next = lookEvery
 	soon := func(d time.Duration) { next = min(next, max(d, 10*time.Millisecond)) }
-	sn := t.cfg.Snapshot()
 
 	t.mu.Lock()
 	defer t.mu.Unlock()
+	sn := t.cfg.Snapshot() // under the lock, so that it has the node of every lease that has begun
 	t.pruneTimesLocked(sn)
 	t.adoptLocked(sn, now)
 	for id, l := range t.mu.leases {
 		n := sn.Node(id)
+		if n == nil {
+			delete(t.mu.leases, id)
+		}
 		if n == nil || n.Epoch != l.epoch {
 			continue
 		}
@@ -81,13 +85,12 @@ func (t *leadership) due() (due []loss, next time.Duration, rearm <-chan struct{
 		case !l.expired && now < over:
 			soon(over - now)
 		case alive:
-			if l.expired && now < l.since+proposeInterval {
-				soon(l.since + proposeInterval - now)
+			if l.expired && now < l.since+lookEvery {
+				soon(l.since + lookEvery - now)
 				continue
 			}
 			l.expired, l.since = true, now
 			due = append(due, loss{node: id, cmd: state.LoseNode{Node: id, Epoch: l.epoch, Lease: task.DefaultLease}})
-			soon(proposeInterval)
 		default:
 			for lost := range sn.On(id) {
 				end := l.answered + lost.Spec.Lease + task.LeaseMargin
@@ -99,11 +102,10 @@ func (t *leadership) due() (due []loss, next time.Duration, rearm <-chan struct{
 					AttemptID: lost.Live().AttemptID(lost.ID),
 					Reason:    fmt.Sprintf("no contact with node %s for its lease of %s", n.Name, lost.Spec.Lease),
 				}})
-				soon(proposeInterval)
 			}
 		}
 	}
-	return due, next, t.mu.rearm
+	return due, next
 }
 
 // adoptLocked creates the leases of all registered nodes that have none. This includes
@@ -174,6 +176,4 @@ func (t *leadership) startLease(node task.NodeID, epoch uint64) {
 		return // another session has registered the node in the meantime
 	}
 	t.mu.leases[node] = &lease{epoch: epoch, answered: t.cfg.Now()}
-	close(t.mu.rearm)
-	t.mu.rearm = make(chan struct{})
 }

@@ -27,22 +27,21 @@ const endWithin = 500 * time.Millisecond
 // session is an agent's connection in one epoch.
 type session struct {
 	*leadership
-	stream      rpc.Sessions_SessionServer
-	node        task.NodeID
-	epoch       uint64
-	logVersion  uint32     // the newest that the agent supports
-	description *task.Node // from its Hello, until describe has compared all of it
-	cancel      context.CancelCauseFunc
-	out         chan *ecsv1.ControlMessage
-	beats       chan heartbeat          // one slot, for the newest
-	sent        map[task.AttemptID]bool // attempts that the agent has; used only by write
-	supplied    map[task.AttemptID]bool // the attempts that wait for files; only sync uses it
+	stream     rpc.Sessions_SessionServer
+	node       task.NodeID
+	epoch      uint64
+	logVersion uint32 // the newest that the agent supports
+	describer  *describer
+	cancel     context.CancelCauseFunc
+	out        chan *ecsv1.ControlMessage
+	beats      *beats
+	sent       map[task.AttemptID]bool // attempts that the agent has; used only by write
+	supplied   map[task.AttemptID]bool // the attempts that wait for files; only sync uses it
 
 	// guarded by leadership.mu
 	images        map[string]bool
 	warm          map[uint64]int // warm containers by the hash of their shape; immutable
 	lastHeartbeat time.Duration
-	unfit         string
 	// whether the agent accepts the output of others, and how many bytes
 	takesSpool   bool
 	spoolFree    int64
@@ -67,8 +66,8 @@ func (t *leadership) serve(stream rpc.Sessions_SessionServer, hello *ecsv1.Hello
 	defer stop()
 
 	s := &session{leadership: t, stream: stream, node: task.NodeID(hello.GetNode().GetId()), logVersion: version.KnownLog(hello.GetRules()), cancel: cancel,
-		out: make(chan *ecsv1.ControlMessage, 64), beats: make(chan heartbeat, 1),
-		supplied: make(map[task.AttemptID]bool), sent: make(map[task.AttemptID]bool), unfit: hello.GetNode().GetUnfit(), done: make(chan struct{}),
+		out: make(chan *ecsv1.ControlMessage, 64), beats: newBeats(),
+		supplied: make(map[task.AttemptID]bool), sent: make(map[task.AttemptID]bool), done: make(chan struct{}),
 		opened: time.Now(), copiesToDrop: make(map[task.AttemptID]bool), dropReady: make(chan struct{}, 1)}
 	welcome, err := s.open(ctx, hello)
 	if err != nil || welcome == nil {
@@ -82,7 +81,7 @@ func (t *leadership) serve(stream rpc.Sessions_SessionServer, hello *ecsv1.Hello
 
 	g, ctx := errgroup.WithContext(ctx)
 	g.Go(func() error { return s.write(ctx, g) })
-	g.Go(func() error { return s.answerHeartbeats(ctx) })
+	g.Go(func() error { return s.describer.run(ctx) })
 	g.Go(func() error { return s.read(ctx, g) })
 	ended := make(chan error, 1)
 	go func() { ended <- g.Wait() }()
@@ -127,7 +126,7 @@ func (s *session) open(ctx context.Context, hello *ecsv1.Hello) (*ecsv1.Welcome,
 	for _, r := range hello.GetRunning() {
 		running = append(running, wire.ToAttemptID(r))
 	}
-	welcome := &ecsv1.Welcome{Lease: int64(task.DefaultLease)}
+	welcome, node := &ecsv1.Welcome{Lease: int64(task.DefaultLease)}, wire.ToNode(hello.GetNode())
 	if epoch := hello.GetEpoch(); epoch != 0 {
 		if !s.leaseValid(s.node, epoch) {
 			return nil, s.stream.Send(refused(true, "the registration has ended: its lease expired, or the node has registered again"))
@@ -141,15 +140,15 @@ func (s *session) open(ctx context.Context, hello *ecsv1.Hello) (*ecsv1.Welcome,
 				welcome.Forget = append(welcome.Forget, wire.FromAttemptID(attempt))
 			}
 		}
+		unfit := node.Unfit
 		if n := sn.Node(s.node); n != nil {
-			s.unfit = n.Unfit // it may have changed between two sessions
+			unfit = n.Unfit // it may have changed between two sessions
 		}
-		s.description = wire.ToNode(hello.GetNode())
-		return welcome, s.describe(ctx)
+		s.describer = newDescriber(&s.cfg, s.node, epoch, unfit, node)
+		return welcome, s.describer.describe(ctx) // tasks must not be placed by outdated labels
 	}
 
 	s.expire(s.node)
-	node := wire.ToNode(hello.GetNode())
 	out, err := s.cfg.Log.Propose(ctx, state.Register{Node: *node, Running: running})
 	if err != nil {
 		return nil, fmt.Errorf("register node %s: %w", s.node, err)
@@ -159,6 +158,7 @@ func (s *session) open(ctx context.Context, hello *ecsv1.Hello) (*ecsv1.Welcome,
 	}
 	s.epoch = out.Node.Epoch
 	s.startLease(s.node, s.epoch)
+	s.describer = newDescriber(&s.cfg, s.node, s.epoch, node.Unfit, nil)
 	for _, attempt := range running {
 		s.sent[attempt] = true
 	}
@@ -191,8 +191,8 @@ func (s *session) send(ctx context.Context, m *ecsv1.ControlMessage) error {
 	}
 }
 
-// write is the only goroutine that sends. It sends assignments and stops as soon as the
-// replicated state changes, and the messages that others queued. It ends after a refusal.
+// write is the only goroutine that sends. It sends the answers to heartbeats, assignments and stops
+// as soon as the replicated state changes, and the messages that others queued.
 func (s *session) write(ctx context.Context, g *errgroup.Group) error {
 	stopped := make(map[task.AttemptID]time.Duration)
 	for {
@@ -208,12 +208,13 @@ func (s *session) write(ctx context.Context, g *errgroup.Group) error {
 	answers:
 		for {
 			select {
+			case c := <-s.beats.checked:
+				if err := s.answerHeartbeat(c); err != nil {
+					return err
+				}
 			case m := <-s.out:
 				if err := s.stream.Send(m); err != nil {
 					return err
-				}
-				if m.GetRefused() != nil {
-					return errLeaseOver
 				}
 			case <-s.dropReady:
 				if err := s.sendDrops(); err != nil {

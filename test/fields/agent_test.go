@@ -164,8 +164,6 @@ func newLog(t *testing.T, logVersion uint32) *memLog {
 
 func (l *memLog) VerifyAtNextBeat(context.Context) error { return nil }
 
-func (l *memLog) Leader() (string, string) { return "c1", "" }
-
 func (l *memLog) Propose(_ context.Context, c state.Command) (state.Outcome, error) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
