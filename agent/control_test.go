@@ -26,6 +26,10 @@ func (n *control) Session(stream rpc.Sessions_SessionServer) error {
 		return err
 	}
 	c := n.cluster
+	// After a cut, the simulated network also delivers a Hello that the agent gave up long ago, and then the end of its stream.
+	if c.net.Dropped() > 0 && wait.Sleep(stream.Context(), time.Nanosecond) != nil {
+		return nil
+	}
 	c.mu.Lock()
 	c.visits = append(c.visits, n.name)
 	if c.leader != n.name {
@@ -37,6 +41,10 @@ func (n *control) Session(stream rpc.Sessions_SessionServer) error {
 		return stream.Send(&ecsv1.ControlMessage{Kind: &ecsv1.ControlMessage_Redirect{Redirect: &ecsv1.Redirect{RpcAddr: addr}}})
 	}
 	h := first.GetHello()
+	if h.GetEpoch() == rpc.QuestionEpoch {
+		c.mu.Unlock()
+		return stream.Send(&ecsv1.ControlMessage{Kind: &ecsv1.ControlMessage_Refused{Refused: &ecsv1.Refused{Expired: true}}})
+	}
 	said := hello{at: time.Now(), control: n.name, epoch: h.GetEpoch(),
 		running: wire.ToAttemptIDs(h.GetRunning()), node: wire.ToNode(h.GetNode())}
 	c.hellos, c.warm = append(c.hellos, said), nil

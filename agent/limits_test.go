@@ -17,12 +17,13 @@ const (
 	sigkilled      = 137
 
 	// Package session:
-	resendAfter   = 5 * time.Second
-	silence       = 2 * time.Second
-	resumeTimeout = 1500 * time.Millisecond
-	firstRetry    = 50 * time.Millisecond
-	lateCeiling   = 2 * time.Second
-	refusedPause  = 5 * time.Second
+	resendAfter  = 5 * time.Second
+	silence      = 2 * time.Second
+	askEvery     = 500 * time.Millisecond
+	askTimeout   = time.Second
+	firstRetry   = 50 * time.Millisecond
+	lateCeiling  = 2 * time.Second
+	refusedPause = 5 * time.Second
 
 	// Package health:
 	probeEvery   = 5 * time.Second

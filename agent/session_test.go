@@ -61,7 +61,7 @@ func TestDeadNodesCostLittle(t *testing.T) {
 		c.connected(5 * time.Second)
 		c.net.Host("c3").Crash(true)
 		c.elect("c2", true)
-		h := c.helloNumber(2, silence+task.Heartbeat+resumeTimeout+2*firstRetry)
+		h := c.helloNumber(2, silence+task.Heartbeat+askTimeout+askEvery+2*firstRetry)
 		if h.control != "c2" || h.epoch == 0 {
 			t.Errorf("got hello %+v, want c2 to see the epoch resumed", h)
 		}
@@ -139,22 +139,43 @@ func TestWaitsUntilControlNodesAreKnown(t *testing.T) {
 	})
 }
 
-func TestSilentLeaderIsLeftAndContactIsNotCounted(t *testing.T) {
+func TestASilentLeaderIsKeptWhileTheOthersNameIt(t *testing.T) {
 	inBubble(t, func(c *cluster) {
-		c.connected(5 * time.Second)
+		tok := c.assign("t1", command("sleep 1h"))
+		for range 3 {
+			c.settings(func() { c.mute = true })
+			time.Sleep(5 * time.Second)
+			c.settings(func() { c.mute = false })
+			time.Sleep(2 * task.Heartbeat)
+		}
+		c.seen(func() {
+			if len(c.hellos) != 1 || c.broken != 0 {
+				t.Errorf("got %d hellos and %d broken sessions, want the first session to last", len(c.hellos), c.broken)
+			}
+			if n := len(c.visits); n < 3 || n > 30 {
+				t.Errorf("got %d visits, want a question every second of the silence", n)
+			}
+		})
+		if runs := c.engine.history(tok); len(runs) != 1 || !runs[0].end.IsZero() {
+			t.Errorf("got the runs %+v, want one that goes on", runs)
+		}
+	})
+}
+
+func TestAWelcomeWithoutHeartbeatsIsNoContact(t *testing.T) {
+	inBubble(t, func(c *cluster) {
+		tok := c.assign("t1", command("sleep 1h"))
 		time.Sleep(500 * time.Millisecond)
 		c.settings(func() { c.mute = true })
 		muted := c.now()
-		h := c.helloNumber(2, 5*time.Second)
-		if took := h.at.Sub(muted); took > silence+time.Second {
-			t.Errorf("got another hello after %s, want about %s", took, silence)
+		time.Sleep(4 * time.Second)
+		c.elect("c2", false)
+		if h := c.helloNumber(2, time.Second); h.epoch == 0 {
+			t.Fatalf("got hello %+v, want the epoch resumed", h)
 		}
-		// It welcomes the agent every time but answers no heartbeat, so there is no
-		// contact.
-		tok := c.assign("t1", command("sleep 1h"))
-		c.until("the lapse", fenced+time.Second, func() bool {
+		c.until("the lapse", fenced-c.now().Sub(muted), func() bool {
 			runs := c.engine.history(tok)
-			return len(runs) == 0 || !runs[0].end.IsZero()
+			return len(runs) == 1 && !runs[0].end.IsZero()
 		})
 	})
 }

@@ -10,6 +10,7 @@ import (
 	"log/slog"
 	"math/rand/v2"
 	"slices"
+	"sync"
 	"sync/atomic"
 	"time"
 
@@ -44,6 +45,11 @@ var (
 type redirected struct{ addr string }
 
 func (r *redirected) Error() string { return fmt.Sprintf("not the leader, try %q", r.addr) }
+
+// replaced means that the control node does not answer, and that another one leads now.
+type replaced struct{ by string }
+
+func (r *replaced) Error() string { return fmt.Sprintf("no answer in time, and %s leads now", r.by) }
 
 // refused means that the leader does not register this node.
 type refused struct{ reason string }
@@ -92,7 +98,7 @@ type Session struct {
 	farewell chan struct{}                // closed by Goodbye
 	current  atomic.Pointer[leaderStream] // the open stream, if there is one
 
-	// These fields belong to the goroutine of Run.
+	// These fields belong to the goroutine of Run. During a visit, it lends conns to the lookout.
 	conns   map[string]*connection
 	targets targets
 	newest  uint64 // the highest known term
@@ -158,11 +164,13 @@ func (s *Session) choose(ctx context.Context) string {
 // After maxWarnings consecutive failures, further ones are only logged at debug level.
 const maxWarnings = 10
 
-// handleFailure decides how to continue after a session has ended.
+// handleFailure decides how to continue after a session has ended. It keeps the connection, because gRPC notices
+// a broken one. A leader that has stepped down under load must not also get a handshake from every agent.
 func (s *Session) handleFailure(addr string, err error) {
 	now := time.Now()
 	var redirect *redirected
 	var refusal *refused
+	var successor *replaced
 	log := s.cfg.Log.With("control", addr, "err", err)
 	say := log.Warn
 	if s.targets.fails > maxWarnings {
@@ -172,30 +180,29 @@ func (s *Session) handleFailure(addr string, err error) {
 	case errors.As(err, &redirect):
 		log.Debug("redirected")
 		s.targets.redirected(addr, redirect.addr, now)
-		return
 	case errors.As(err, &refusal):
 		log.Error("registration refused")
 		s.targets.refused()
-		return
 	case errors.Is(err, errExpired), errors.Is(err, errVoid), errors.Is(err, errNewTerm):
 		say("the session with the leader ended")
 		s.targets.again(addr, now)
-		return
 	case errors.Is(err, errChanged):
 		s.targets.again(addr, now)
-		return
 	case errors.Is(err, errUnreachable):
 		say("can't reach a control node")
 		s.targets.fellSilent(addr, now)
-		return // the connection attempt continues
+	case errors.As(err, &successor):
+		say("a control node does not answer")
+		s.targets.fellSilent(addr, now)
+		s.targets.follow(successor.by, now)
 	case errors.Is(err, errSilent):
 		say("a control node does not answer")
 		s.targets.fellSilent(addr, now)
+		s.hangUp(addr)
 	default:
 		say("the connection to the leader broke")
 		s.targets.failed(now)
 	}
-	s.hangUp(addr)
 }
 
 // connection is a connection to a control node. There is one to each of them, so that a
@@ -209,7 +216,8 @@ type connection struct {
 // after the other side was unreachable, TCP repeats its packets only after long pauses.
 const connectTimeout = 5 * time.Second
 
-// connectTo starts connections to these control nodes and closes all others.
+// connectTo starts connections to these control nodes and closes all others. It leaves failed ones
+// alone: a dead node would otherwise be dialled before every visit to another one.
 func (s *Session) connectTo(ctx context.Context, addrs []string) {
 	for addr := range s.conns {
 		if !slices.Contains(addrs, addr) {
@@ -217,7 +225,10 @@ func (s *Session) connectTo(ctx context.Context, addrs []string) {
 		}
 	}
 	for _, addr := range addrs {
-		if c, err := s.conn(ctx, addr); err == nil {
+		if s.conns[addr] == nil {
+			_, _ = s.conn(ctx, addr) // a visit reports the error
+		}
+		if c := s.conns[addr]; c != nil {
 			c.Connect()
 		}
 	}
@@ -265,8 +276,12 @@ func (s *Session) visit(ctx context.Context, addr string) error {
 		return err
 	}
 	ctx, cancel := context.WithCancelCause(ctx)
+	look := newLookout(addr, s.cfg.Controls, s.askForLeader, s.cfg.Log)
+	var looking sync.WaitGroup
+	defer looking.Wait()
 	defer cancel(nil)
-	l := &leaderStream{cfg: &s.cfg, targets: &s.targets, farewell: s.farewell, term: s.newest, addr: addr, void: void, cancel: cancel, awaitTurn: s.awaitTurn}
+	looking.Go(func() { cancel(look.run(ctx)) })
+	l := &leaderStream{lookout: look, ctx: ctx, cfg: &s.cfg, targets: &s.targets, farewell: s.farewell, term: s.newest, addr: addr, void: void, cancel: cancel, awaitTurn: s.awaitTurn}
 	err = l.open(ctx, conn, epoch, running)
 	s.newest = l.term
 	if err == nil {

@@ -19,14 +19,10 @@ import (
 )
 
 const (
-	// silence is how long a leader may leave heartbeats unanswered before the node looks
-	// for another one.
-	silence = 2 * time.Second
-	// openTimeout limits the time to connect, resumeTimeout and registerTimeout the
-	// wait for the answer to a Hello: a registration is committed before it is answered.
-	openTimeout     = time.Second
-	resumeTimeout   = 1500 * time.Millisecond
-	registerTimeout = 5 * time.Second
+	// openTimeout limits the time to connect.
+	openTimeout = time.Second
+	// helloTimeout limits the wait for the answer to a Hello. The lease of a later Welcome would have lapsed.
+	helloTimeout = task.DefaultLease - task.FenceAhead
 )
 
 // leaderStream is one stream to one control node.
@@ -36,6 +32,7 @@ type leaderStream struct {
 	farewell   <-chan struct{}
 	addr       string
 	void       <-chan struct{} // closed when the Hello is no longer correct
+	ctx        context.Context // ends with the stream
 	cancel     context.CancelCauseFunc
 	awaitTurn  func(context.Context, task.AttemptID) error
 	client     rpc.SessionsClient
@@ -43,6 +40,7 @@ type leaderStream struct {
 	epoch      uint64
 	term       uint64 // the highest known term, which is that of the leader after its Welcome
 	heartbeats heartbeats
+	lookout    *lookout
 	// leaving means that goodbye is being sent or was sent. If the leader then closes the
 	// stream without an error, that is its answer.
 	leaving atomic.Bool
@@ -58,12 +56,9 @@ func (l *leaderStream) open(ctx context.Context, conn *connection, epoch uint64,
 		return fmt.Errorf("open a session: %w", err)
 	}
 	l.stream = stream
-	limit := resumeTimeout
-	if epoch == 0 {
-		limit = registerTimeout
-	}
+	l.lookout.expectWithin(helloSilence)
 	timeout.Stop()
-	timeout = time.AfterFunc(limit, func() { l.cancel(errSilent) })
+	timeout = time.AfterFunc(helloTimeout, func() { l.cancel(errSilent) })
 	defer timeout.Stop()
 	sent := l.cfg.Now()
 	hello := &ecsv1.Hello{Node: wire.FromNode(l.cfg.Node()), Epoch: epoch, Running: wire.FromAttemptIDs(running), Rules: version.Log}
@@ -152,11 +147,9 @@ func (l *leaderStream) receive(ctx context.Context, in chan<- *ecsv1.ControlMess
 	}
 }
 
-// handleMessages handles the leader's messages, and returns an error if there are none
-// for too long.
+// handleMessages handles the leader's messages until the stream has to end.
 func (l *leaderStream) handleMessages(ctx context.Context, in <-chan *ecsv1.ControlMessage, received, sent <-chan error) error {
-	quiet := time.NewTimer(silence)
-	defer quiet.Stop()
+	l.lookout.expectWithin(silence)
 	for {
 		select {
 		case m := <-in:
@@ -166,21 +159,18 @@ func (l *leaderStream) handleMessages(ctx context.Context, in <-chan *ecsv1.Cont
 			}
 			if answered {
 				l.targets.contact(time.Now())
-				quiet.Reset(silence)
+				l.lookout.expectWithin(silence)
 			}
 		case err := <-sent:
 			if err != nil && !errors.Is(err, io.EOF) {
 				return fmt.Errorf("send to %s: %w", l.addr, err)
 			}
 			sent = nil // after io.EOF, received has the reason
-			quiet.Reset(silence)
 		case err := <-received:
 			if l.leaving.Load() && errors.Is(err, io.EOF) {
 				return errSaidGoodbye
 			}
 			return fmt.Errorf("receive from %s: %w", l.addr, broken(err))
-		case <-quiet.C:
-			return errSilent
 		case <-l.cfg.Health.FeaturesChanged():
 			return errChanged
 		case <-l.void:

@@ -11,12 +11,12 @@ import (
 )
 
 // awaitTurn returns when the leader lets the program of an attempt start. It asks each new leader again, and fails
-// only when ctx ends. A call to a leader that has fallen silent ends because Run closes the connection.
+// only when ctx ends.
 func (s *Session) awaitTurn(ctx context.Context, id task.AttemptID) error {
 	pauses := wait.Backoff{First: 50 * time.Millisecond, Longest: time.Second}
 	for {
 		if l := s.current.Load(); l != nil {
-			_, err := l.client.AwaitTurn(ctx, &ecsv1.TurnRequest{Token: wire.FromAttemptID(id)})
+			err := l.askForTurn(ctx, id)
 			if err == nil {
 				return nil
 			}
@@ -26,4 +26,13 @@ func (s *Session) awaitTurn(ctx context.Context, id task.AttemptID) error {
 			return context.Cause(ctx)
 		}
 	}
+}
+
+// askForTurn gives up when the stream ends, because a leader that has fallen silent would never answer.
+func (l *leaderStream) askForTurn(ctx context.Context, id task.AttemptID) error {
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	defer context.AfterFunc(l.ctx, cancel)()
+	_, err := l.client.AwaitTurn(ctx, &ecsv1.TurnRequest{Token: wire.FromAttemptID(id)})
+	return err
 }

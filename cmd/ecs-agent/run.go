@@ -80,7 +80,7 @@ func (o *options) run(ctx context.Context, log *slog.Logger, ring *telemetry.Rin
 	members := gossip.New(gossiping)
 	process := ctx
 	ctx, leaving := withLeaving(ctx)
-	dial := node.Dialer(o.node, pki.RoleControl)
+	dial := node.Dialer(o.node, pki.RoleControl, rpc.AgentDialOptions()...)
 	pulled := images.New(images.Config{Store: engine, DefaultRegistry: o.defaultRegistry, Insecure: o.insecure,
 		DenyLocal: o.localImages.Value == "deny", CacheBytes: int64(o.imageCache), CacheFile: data.Path("pulled-images.json"), Log: log, Metrics: measured})
 	files, err := emptyDir(data.Path("files"))

@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"log/slog"
 	"math/rand/v2"
+	"slices"
 	"time"
 
 	"google.golang.org/grpc"
@@ -22,6 +23,14 @@ import (
 // it.
 const askAgain = 2 * time.Second
 
+// A node that has followed a control node for longer than followedLong waits up to spreadOver before it
+// follows the next one. All its followers have lost it at the same moment, and their handshakes would
+// otherwise compete with the election and with the sessions that are being resumed.
+const (
+	followedLong = 15 * time.Second
+	spreadOver   = 5 * time.Second
+)
+
 // RevocationWatch makes a node without the replicated state refuse revoked certificates.
 // If no control node can be reached, the last list remains valid.
 type RevocationWatch struct {
@@ -36,7 +45,14 @@ type RevocationWatch struct {
 
 // Run follows one control node after the other until ctx ends.
 func (w *RevocationWatch) Run(ctx context.Context) error {
-	return followInTurn(ctx, w.Controls, w.follow, func(err error) { w.Log.Debug("can't follow the revoked certificates", "err", err) })
+	return followInTurn(ctx, func() []string { return shuffled(w.Controls()) }, w.follow, func(err error) { w.Log.Debug("can't follow the revoked certificates", "err", err) })
+}
+
+// shuffled returns the addresses in a random order, so that not all nodes follow the same control node.
+func shuffled(addrs []string) []string {
+	addrs = slices.Clone(addrs)
+	rand.Shuffle(len(addrs), func(i, j int) { addrs[i], addrs[j] = addrs[j], addrs[i] })
+	return addrs
 }
 
 // followInTurn follows one control node after the other until ctx ends. It calls failed
@@ -45,8 +61,12 @@ func followInTurn(ctx context.Context, controls func() []string, follow func(ctx
 	for {
 		var faults []error
 		for _, addr := range controls() {
+			began := time.Now()
 			if err := follow(ctx, addr); err != nil && ctx.Err() == nil {
 				faults = append(faults, fmt.Errorf("follow %s: %w", addr, err))
+			}
+			if time.Since(began) > followedLong {
+				_ = wait.Sleep(ctx, rand.N(spreadOver)) // ctx is checked below
 			}
 		}
 		if err := errors.Join(faults...); err != nil {

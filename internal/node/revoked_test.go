@@ -1,8 +1,14 @@
 package node
 
 import (
+	"context"
+	"io"
 	"log/slog"
+	"slices"
+	"sync"
 	"testing"
+	"testing/synctest"
+	"time"
 
 	ecsv1 "ecs/proto/ecs/v1"
 )
@@ -18,4 +24,31 @@ func TestAnOlderListOfRevocationsIsNotTaken(t *testing.T) {
 			t.Errorf("list %d, %d of %d: got accepted %v", i, c.index, c.incarnation, got)
 		}
 	}
+}
+
+func TestTheFollowersOfALostControlNodeDoNotAllComeToTheNextAtOnce(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		const lostAfter = time.Minute
+		began, came := time.Now(), make([]time.Duration, 100)
+		var all sync.WaitGroup
+		for i := range came {
+			ctx, cancel := context.WithCancel(t.Context())
+			all.Go(func() {
+				_ = followInTurn(ctx, func() []string { return []string{"lost", "dead", "next"} }, func(_ context.Context, addr string) error {
+					switch addr {
+					case "lost":
+						time.Sleep(lostAfter)
+					case "next":
+						came[i] = time.Since(began) - lostAfter
+						cancel()
+					}
+					return io.EOF
+				}, func(error) {})
+			})
+		}
+		all.Wait()
+		if first, last := slices.Min(came), slices.Max(came); last-first < spreadOver/2 || last > spreadOver {
+			t.Errorf("they came after %s to %s, want them spread over %s", first, last, spreadOver)
+		}
+	})
 }

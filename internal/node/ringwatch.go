@@ -7,7 +7,6 @@ import (
 	"fmt"
 	"io/fs"
 	"log/slog"
-	"math/rand/v2"
 	"net"
 	"os"
 	"slices"
@@ -58,9 +57,7 @@ type RingWatch struct {
 func (w *RingWatch) Run(ctx context.Context) error {
 	var seen []string
 	controls := func() []string {
-		now := slices.Clone(w.Controls())
-		rand.Shuffle(len(now), func(i, j int) { now[i], now[j] = now[j], now[i] })
-		seen = distinct(now, seen)
+		seen = distinct(shuffled(w.Controls()), seen)
 		seen = seen[:min(len(seen), maxControls)]
 		return distinct(seen, distinct(w.joining(), w.Known))
 	}

@@ -1,6 +1,9 @@
 package rpc
 
 import (
+	"context"
+	"math"
+	"net"
 	"time"
 
 	"google.golang.org/grpc"
@@ -10,7 +13,9 @@ import (
 
 // The keepalive settings of both ends of a connection. A server whose MinTime is longer
 // than its clients' Time would close their connections (grpc-go's default is 5 minutes).
-// A half-open connection is detected after Time + Timeout.
+// An idle half-open connection is detected after Time + Timeout. On Linux, grpc-go also has the
+// kernel close a connection whose data is not acknowledged for Timeout (TCP_USER_TIMEOUT).
+// Agents rely on that to connect again after a partition.
 const (
 	keepaliveTime    = 10 * time.Second
 	keepaliveTimeout = 3 * time.Second
@@ -25,6 +30,10 @@ const handshakeWithin = 5 * time.Second
 // gossip keys if the caller already has the newest.
 const RingHold = 30 * time.Second
 
+// QuestionEpoch is an epoch that no registration has. A Hello with it changes nothing, and only asks who
+// leads. In every release the leader refuses it as expired, and the other control nodes redirect it.
+const QuestionEpoch = math.MaxUint64
+
 // MaxMessage is the maximum size of a message in bytes. The largest are assignments with
 // a complete request body, and output chunks; both are much smaller.
 const MaxMessage = 4 << 20
@@ -37,6 +46,10 @@ const (
 	connWindow   = 2 << 20
 )
 
+// readBuffer is the size of each connection's buffer in bytes. TLS has a buffer already, and a control
+// node has thousands of connections.
+const readBuffer = 4 << 10
+
 // ServerOptions returns the options of all gRPC servers in the cluster.
 func ServerOptions() []grpc.ServerOption {
 	return []grpc.ServerOption{
@@ -46,12 +59,12 @@ func ServerOptions() []grpc.ServerOption {
 		grpc.ConnectionTimeout(handshakeWithin),
 		grpc.StaticStreamWindowSize(streamWindow),
 		grpc.StaticConnWindowSize(connWindow),
+		grpc.ReadBufferSize(readBuffer),
 	}
 }
 
 // DialOptions returns the options of all gRPC clients in the cluster. Reconnecting stays
-// fast, because a node that returns must be found within a second, and there are few
-// nodes.
+// fast, because a control node that returns must be found within a second by the few others.
 func DialOptions() []grpc.DialOption {
 	return []grpc.DialOption{
 		grpc.WithKeepaliveParams(keepalive.ClientParameters{Time: keepaliveTime, Timeout: keepaliveTimeout, PermitWithoutStream: true}),
@@ -63,5 +76,23 @@ func DialOptions() []grpc.DialOption {
 		grpc.WithDisableServiceConfig(),
 		grpc.WithStaticStreamWindowSize(streamWindow),
 		grpc.WithStaticConnWindowSize(connWindow),
+		grpc.WithReadBufferSize(readBuffer),
+	}
+}
+
+// AgentDialOptions returns what an agent adds to DialOptions for its connections to control nodes, to
+// which thousands of agents may connect at the same moment.
+//
+// A handshake gets as much time as the server allows, because one that is given up has wasted the server's
+// time. A failed connection is retried rarely, because an agent makes a new one whenever it needs it.
+func AgentDialOptions() []grpc.DialOption {
+	// After a partition, a new attempt gets through sooner than the repeated packets of an old one.
+	tcp := net.Dialer{Timeout: 2 * time.Second, KeepAlive: -1}
+	return []grpc.DialOption{
+		grpc.WithContextDialer(func(ctx context.Context, addr string) (net.Conn, error) { return tcp.DialContext(ctx, "tcp", addr) }),
+		grpc.WithConnectParams(grpc.ConnectParams{
+			Backoff:           backoff.Config{BaseDelay: 10 * time.Second, Multiplier: 1, Jitter: 0.5, MaxDelay: 10 * time.Second},
+			MinConnectTimeout: handshakeWithin,
+		}),
 	}
 }
