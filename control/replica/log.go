@@ -49,6 +49,9 @@ func (l logSink) Accept(_ string, level hclog.Level, msg string, args ...any) {
 		default:
 			plain[i] = fmt.Sprintf("%+v", arg) // Raft's structs would become deeply nested JSON
 		}
+		if i%2 == 0 && plain[i] == slog.TimeKey {
+			plain[i] = "duration" // a second field "time" would replace the line's own
+		}
 	}
 	l.slog.Log(ctx, to, msg, plain...)
 }
