@@ -151,7 +151,7 @@ func startPlane(ctx context.Context, o options, port int) (*plane, error) {
 	}
 	p.agents = agents
 	p.before(stop)
-	if err := agentsReady(ctx, p.status, o.agents); err != nil {
+	if err := agentsReady(ctx, p.status, o.agents, 0); err != nil {
 		defer p.stop()
 		return nil, p.explain(err)
 	}
@@ -240,7 +240,7 @@ func startFleet(ctx context.Context, status *devcluster.Status, o options) (pid 
 		return 0, nil, err
 	}
 	cfg := fleet.Config{ClusterDir: status.Dir, Agents: o.agents, Zones: []string{"a", "b", "c"},
-		Capacity: task.Capacity{MilliCPU: 4000, Memory: 8 << 30}, Debug: o.fleetDebug()}
+		Capacity: task.Capacity{MilliCPU: 4000, Memory: 8 << 30}, Debug: o.fleetDebug(), Watches: o.fleetWatches}
 	if info, err := os.Stat(memoryDir); err == nil && info.IsDir() {
 		cfg.Dir = memoryDir
 	}
@@ -273,7 +273,8 @@ func runFleet(ctx context.Context, text string) error {
 	return fleet.Run(ctx, cfg)
 }
 
-func agentsReady(ctx context.Context, status *devcluster.Status, want int) error {
+// agentsReady waits until so many agents are ready in an epoch after the given one.
+func agentsReady(ctx context.Context, status *devcluster.Status, want int, after uint64) error {
 	client, err := status.Client()
 	if err != nil {
 		return err
@@ -288,7 +289,7 @@ func agentsReady(ctx context.Context, status *devcluster.Status, want int) error
 		}
 		ready := 0
 		for _, n := range nodes {
-			if n.Status == "ready" {
+			if n.Status == "ready" && n.Epoch > after {
 				ready++
 			}
 		}

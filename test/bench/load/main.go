@@ -55,8 +55,9 @@ type options struct {
 
 	sandboxes, detached int // idle containers of ECS and of Docker in the part density
 
-	batchItems []int // of each batch in the parts batches and unread
-	planeStore bool  // startPlane gives its cluster an object store
+	batchItems   []int // of each batch in the parts batches and unread
+	fleetWatches bool  // see fleet.Config.Watches
+	planeStore   bool  // startPlane gives its cluster an object store
 
 	objectStore  string     // for the part store; empty: a server of its own
 	resultSizes  []api.Size // of the files in that part

@@ -79,12 +79,13 @@ func measureNeeds(ctx context.Context, o options) (*needs, error) {
 	if err := state("no agents", rest); err != nil {
 		return nil, err
 	}
+	o.fleetWatches = true
 	_, stop, err := startFleet(ctx, status, o)
 	if err != nil {
 		return nil, err
 	}
 	defer stop()
-	if err := agentsReady(ctx, status, o.agents); err != nil {
+	if err := agentsReady(ctx, status, o.agents, 0); err != nil {
 		return nil, err
 	}
 	caller := newCaller(status.Endpoints, status.Key, status.Secret, fakeTask)

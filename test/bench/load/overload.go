@@ -83,14 +83,21 @@ func measureOverload(ctx context.Context, o options) ([]overload, error) {
 	}
 	defer undo()
 	defer devcluster.WaitTurns()()
+	joined, err := p.nodes(ctx)
+	if err != nil {
+		return nil, err
+	}
 	var all []overload
 	for _, kind := range overloads() {
 		if !strings.HasPrefix(kind.bound, o.bound) {
 			continue
 		}
 		r, err := p.overload(ctx, o, kind.bound, kind.body)
+		if err == nil {
+			err = p.keeps(ctx, joined)
+		}
 		if err != nil {
-			return all, fmt.Errorf("%s: %w", kind.bound, err)
+			return all, p.explain(fmt.Errorf("%s: %w", kind.bound, err))
 		}
 		all = append(all, *r)
 	}
@@ -100,7 +107,7 @@ func measureOverload(ctx context.Context, o options) ([]overload, error) {
 // overload finds the best rate and then offers more. The best rate is measured before and
 // afterwards, because the speed of a machine changes.
 func (p *plane) overload(ctx context.Context, o options, bound, body string) (*overload, error) {
-	r := &overload{Bound: bound, InFlight: 2 * o.agents}
+	r := &overload{Bound: bound, InFlight: min(2*o.agents, 2*fullLoad)}
 	caller := newCaller(p.status.Endpoints, p.status.Key, p.status.Secret, body)
 	defer caller.close()
 	meter := cpuMeter{status: p.status, agents: p.agents}

@@ -62,7 +62,7 @@ func run(ctx context.Context, o options) error {
 			return fmt.Errorf("more tasks than the service can finish: %w", err)
 		}
 		if err != nil {
-			rep.note("more tasks than the service can finish: %.500v", err)
+			rep.note("more tasks than the service can finish: %v", err)
 		}
 		rep.Overload = found
 	}

@@ -68,8 +68,8 @@ func summariseLog(w io.Writer, log io.Reader) {
 	events := map[string]*logEvent{}
 	for lines := bufio.NewScanner(log); lines.Scan(); {
 		var line struct {
-			Time            time.Time
-			Level, Msg, Err string
+			Time                   time.Time
+			Level, Msg, Err, Error string // Raft calls it Error
 		}
 		if json.Unmarshal(lines.Bytes(), &line) != nil {
 			line.Msg = "lines that are not JSON, as from a panic"
@@ -79,7 +79,7 @@ func summariseLog(w io.Writer, log io.Reader) {
 			continue
 		}
 		if events[line.Msg] == nil {
-			events[line.Msg] = &logEvent{first: line.Time, err: line.Err}
+			events[line.Msg] = &logEvent{first: line.Time, err: cmp.Or(line.Err, line.Error)}
 		}
 		events[line.Msg].count++
 		events[line.Msg].last = line.Time

@@ -21,15 +21,17 @@ import (
 	"ecs/agent"
 	"ecs/agent/runtime/fake"
 	"ecs/agent/spool"
+	"ecs/internal/gossip"
 	"ecs/internal/node"
 	"ecs/internal/pki"
 	"ecs/internal/pki/clusterfiles"
 	"ecs/internal/task"
 	"ecs/internal/telemetry"
 	"ecs/internal/wait"
+	"ecs/proto/ecs/v1/rpc"
 )
 
-// Config is the configuration of a fleet. All fields except Dir and Debug are required.
+// Config is the configuration of a fleet. All fields except Dir, Debug and Watches are required.
 type Config struct {
 	ClusterDir string   // of a dev cluster, whose authority signs the agents' certificates
 	Controls   []string // gRPC addresses
@@ -38,6 +40,9 @@ type Config struct {
 	Capacity   task.Capacity // of each agent
 	Dir        string        // for the agents' spools; empty: the system's default
 	Debug      string        // address for profiles, host:port; empty: none
+	// Watches also gives each agent its two connections for revocations and gossip keys. When a control
+	// node fails, their handshakes are more than this one process can do for thousands of agents.
+	Watches bool
 }
 
 // LogFile, in Config.ClusterDir, gets the warnings and errors of all agents.
@@ -70,11 +75,13 @@ func Run(ctx context.Context, cfg Config) error {
 	running.Go(func() { watchDelays(ctx, log) })
 	failed := make(chan error, cfg.Agents)
 	for i := range cfg.Agents {
-		a, err := newAgent(cfg, ca, i, filepath.Join(dir, fmt.Sprint(i)), log)
+		run, err := newAgent(cfg, ca, i, filepath.Join(dir, fmt.Sprint(i)), log)
 		if err != nil {
 			return err
 		}
-		running.Go(func() { failed <- a.Run(ctx) })
+		running.Go(func() { failed <- run(ctx) })
+		// The handshakes of an agent take this long. Without a pause, thousands would time out in this one process.
+		_ = wait.Sleep(ctx, 5*time.Millisecond) // the agents check ctx
 	}
 	running.Wait()
 	close(failed)
@@ -96,7 +103,8 @@ func watchDelays(ctx context.Context, log *slog.Logger) {
 	}
 }
 
-func newAgent(cfg Config, ca *pki.CA, i int, dir string, log *slog.Logger) (*agent.Agent, error) {
+// newAgent returns the function that runs one agent until its context ends.
+func newAgent(cfg Config, ca *pki.CA, i int, dir string, log *slog.Logger) (func(context.Context) error, error) {
 	name := fmt.Sprintf("fleet%04d", i)
 	cert, key, err := ca.Issue(pki.Identity{Cluster: ca.Cluster(), Role: pki.RoleAgent, ID: name}, []string{"127.0.0.1"}, time.Now(), 24*time.Hour)
 	if err != nil {
@@ -116,14 +124,31 @@ func newAgent(cfg Config, ca *pki.CA, i int, dir string, log *slog.Logger) (*age
 	began := time.Now()
 	now := func() time.Duration { return time.Since(began) }
 	engine.SetClock(now)
-	dial := node.Dialer(identity, pki.RoleControl)
+	dial := node.Dialer(identity, pki.RoleControl, rpc.AgentDialOptions()...)
 	never := make(chan struct{})
-	return agent.New(agent.Config{
+	keys, err := gossip.NewKeyring(gossip.Ring{Keys: [][]byte{make([]byte, 32)}}, func(gossip.Ring) error { return nil })
+	if err != nil {
+		return nil, err
+	}
+	controls := func() []string { return cfg.Controls }
+	revoked := &node.RevocationWatch{Node: identity, Controls: controls, Dial: dial, Log: log}
+	rings := &node.RingWatch{Keys: keys, Controls: controls, Dial: dial, Log: log}
+	a := agent.New(agent.Config{
 		ID: task.NodeID(name), Name: name, Zone: cfg.Zones[i%len(cfg.Zones)], Version: "fleet", Capacity: cfg.Capacity,
 		OutputAddr: "127.0.0.1:9", // not used: the output of the programs fits into the replicated state
 		Runtime:    engine, Images: engine.Images(), Spool: files,
 		Controls: func() ([]string, <-chan struct{}) { return cfg.Controls, never },
 		Dial:     func(_ context.Context, addr string) (*grpc.ClientConn, error) { return dial(addr) },
 		Now:      now, Grace: -1, Log: log, Metrics: telemetry.Discard(),
-	}), nil
+	})
+	if !cfg.Watches {
+		return a.Run, nil
+	}
+	return func(ctx context.Context) error {
+		var watches sync.WaitGroup
+		defer watches.Wait()
+		watches.Go(func() { _ = revoked.Run(ctx) }) // both return only when ctx ends
+		watches.Go(func() { _ = rings.Run(ctx) })
+		return a.Run(ctx)
+	}, nil
 }
