@@ -63,9 +63,12 @@ func changeTask(o *strictjson.Fields, r *Request) {
 	}
 	changeResources(&s.Resources, asked.Resources)
 	if nested := o.Object("timeouts"); nested != nil {
-		t, old := parseTimeouts(nested), s.Timeouts
+		t, old, usual := parseTimeouts(nested), s.Timeouts, s.Lease == s.UsualLease()
 		s.Timeouts = task.Timeouts{Queue: cmp.Or(t.Queue, old.Queue), Pull: cmp.Or(t.Pull, old.Pull), Run: cmp.Or(t.Run, old.Run),
 			Total: cmp.Or(t.Total, old.Total), Grace: cmp.Or(t.Grace, old.Grace)}
+		if usual {
+			s.Lease = s.UsualLease()
+		}
 	}
 }
 

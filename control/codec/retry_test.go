@@ -3,6 +3,7 @@ package codec_test
 import (
 	"reflect"
 	"testing"
+	"time"
 
 	"ecs/control/codec"
 	"ecs/control/state"
@@ -24,4 +25,14 @@ func FuzzARetryHasAConsistentTask(f *testing.F) {
 			t.Errorf("got %+v, which no new batch could have", h)
 		}
 	})
+}
+
+func TestTheLeaseOfARetryFollowsItsRunLimitUnlessItWasRequested(t *testing.T) {
+	for requested, want := range map[time.Duration]time.Duration{0: 2 * time.Minute, 25 * time.Second: 25 * time.Second} {
+		spec := task.Spec{Image: "i:1", Lease: requested}.WithDefaults(task.V2, false)
+		h, _, err := codec.ParseBatchRetry([]byte(`{"timeouts":{"run":"1h"}}`), &state.Batch{Template: &task.Task{Spec: spec}, Parallel: 1})
+		if err != nil || h.Spec.Lease != want {
+			t.Errorf("requested %s: got a lease of %s and %v, want %s", requested, h.Spec.Lease, err, want)
+		}
+	}
 }

@@ -331,6 +331,20 @@ func (s *Spec) DefaultCPU() int64 {
 	return min(usual, cmp.Or(s.Resources.MilliCPULimit, usual))
 }
 
+// UsualLease returns the lease of a task that asks for none, once its delivery and its time limits are set.
+//
+// A lease is how long a task survives without the control nodes, and also how long its next attempt waits after
+// the loss of a machine. The longer a task may run, the more work an outage would destroy, and the less that
+// wait matters. So the lease is a thirtieth of the time that the task may run, from DefaultLease for the
+// default run limit up to AtMostOnceLease.
+func (s *Spec) UsualLease() time.Duration {
+	if s.Delivery == AtMostOnce {
+		return AtMostOnceLease
+	}
+	longest := min(s.Timeouts.Run, cmp.Or(s.Timeouts.Total, s.Timeouts.Run))
+	return min(max((longest/(DefaultRun/DefaultLease)).Truncate(time.Second), DefaultLease), AtMostOnceLease)
+}
+
 // WithDefaults sets every field that the caller left out. waiting: the caller waits for
 // the result, which shortens the queue timeout.
 func (s Spec) WithDefaults(api API, waiting bool) Spec {
@@ -379,10 +393,7 @@ func (s Spec) WithDefaults(api API, waiting bool) Spec {
 		setDefault(&s.Timeouts.Queue, DefaultQueueWaiting)
 	}
 	setDefault(&s.Timeouts.Queue, DefaultQueue)
-	if s.Delivery == AtMostOnce {
-		setDefault(&s.Lease, AtMostOnceLease)
-	}
-	setDefault(&s.Lease, DefaultLease)
+	setDefault(&s.Lease, s.UsualLease())
 	if s.ProgramRetries > 0 {
 		setDefault(&s.RetryBackoff, DefaultBackoff)
 	}

@@ -100,3 +100,26 @@ func TestHiddenInputIsShownAgain(t *testing.T) {
 		}
 	}
 }
+
+func TestTheDefaultLeaseGrowsWithTheRunLimit(t *testing.T) {
+	for _, c := range []struct {
+		timeouts Timeouts
+		want     time.Duration
+	}{
+		{Timeouts{Run: time.Millisecond}, 10 * time.Second},
+		{Timeouts{}, 10 * time.Second},
+		{Timeouts{Total: 6 * time.Hour}, 10 * time.Second},
+		{Timeouts{Run: 1000 * time.Second}, 33 * time.Second},
+		{Timeouts{Run: time.Hour}, 2 * time.Minute},
+		{Timeouts{Run: 6 * time.Hour}, 5 * time.Minute},
+		{Timeouts{Run: MaxTimeout}, 5 * time.Minute},
+		{Timeouts{Run: 6 * time.Hour, Total: 10 * time.Minute}, 20 * time.Second},
+	} {
+		if got := (Spec{Timeouts: c.timeouts}).WithDefaults(V2, false).Lease; got != c.want {
+			t.Errorf("%+v: got a lease of %s, want %s", c.timeouts, got, c.want)
+		}
+		if got := (Spec{Timeouts: c.timeouts, Lease: DefaultLease}).WithDefaults(V2, false).Lease; got != DefaultLease {
+			t.Errorf("%+v: got a lease of %s, want the requested one", c.timeouts, got)
+		}
+	}
+}

@@ -2604,7 +2604,7 @@ components:
               description: 'The exit codes after which the program is run again; default: all but 0. 137 includes `oom_killed`, 124 includes `timed_out`. Only with `program`.'
             backoff: {$ref: '#/components/schemas/Duration', description: 'The pause before the program is run again, 1ms to 1h, default 1s. It doubles each time up to 5m; up to half of it is added at random. Only with `program`.'}
         delivery: {enum: [at_least_once, at_most_once], description: 'Whether the program may be started again after a failure of the service. Default `at_least_once`, with `open_stdin` `at_most_once`.'}
-        lease: {$ref: '#/components/schemas/Duration', description: 'How long the program may run without contact between its agent and the control nodes, 10s to 10m. Default 10s, with at_most_once 5m.'}
+        lease: {$ref: '#/components/schemas/Duration', description: 'How long the program may run without contact between its agent and the control nodes, 10s to 10m, and how long the next attempt waits after its machine was lost. The default is a thirtieth of the shorter of `timeouts.run` and `timeouts.total`, at least 10s and at most 5m. With at_most_once it is 5m.'}
         placement:
           description: Which nodes may run the task
           type: object

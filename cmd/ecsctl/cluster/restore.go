@@ -58,9 +58,9 @@ const recoverWarning = `This creates a cluster with only this control node, from
  - Agents register again and end their running tasks: at-most-once tasks end as
    node_lost, at-least-once tasks run again.
  - Tasks that are waiting here may already be running. They are held back for their
-   lease (12 s unless they requested more), so that they do not run twice at the same
-   time, but they may run a second time. At-most-once tasks that are waiting do not run:
-   they end as node_lost after 5 min.
+   lease (12 s for short tasks, 5 min for long ones), so that they do not run twice at
+   the same time, but they may run a second time. At-most-once tasks that are waiting do
+   not run: they end as node_lost after 5 min.
  - API keys and certificates may be valid again if their revocation had not reached this
    control node: check "ecsctl keys ls" and revoke them again. There are no join tokens.
 Do this only if a majority of the control nodes is permanently lost.

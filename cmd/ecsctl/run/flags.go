@@ -109,7 +109,7 @@ func (o *options) table() []flag {
 		{"stop-timeout", &o.grace, "/timeouts/grace", "`DURATION` that the program has after its stop signal before it is killed (default 10s)"},
 		{"stop-signal", &r.StopSignal, "/stop_signal", "`SIGNAL` that asks the program to end (default: the image's, or SIGTERM)"},
 		{"retention", &r.Retention, "/retention", "`DURATION` for which the result is kept after the task's end (default 24h, at most 168h)"},
-		{"lease", &r.Lease, "/lease", "`DURATION` that the program may run without contact to the cluster (default 10s)"},
+		{"lease", &r.Lease, "/lease", "`DURATION` that the program may run without contact to the cluster (default: a thirtieth of --timeout, from 10s to 5m)"},
 
 		{"rm", new(true), "", "accepted as in docker run, but containers are always removed"},
 		{"volume v", &o.volumes, "", ""}, {"publish p", &o.ports, "", ""}, {"gpus", &o.gpus, "", ""},
