@@ -118,8 +118,8 @@ func readOnly(source, target string) mount.Mount {
 const (
 	// initFiles is how many open files PID 1 must be allowed.
 	initFiles = 1024
-	// minShares is the smallest CPU weight that the kernel accepts.
-	minShares = 2
+	// The smallest and the largest CPU weight that the kernel accepts. The largest is that of 256 cores.
+	minShares, maxShares = 2, 1 << 18
 )
 
 // Limits converts a shape's resources for the engine. All are set, because zero means "no
@@ -134,7 +134,7 @@ func Limits(s task.Shape, engine system.Info) engineapi.Resources {
 	memory := memoryLimit(want)
 	pids := cmp.Or(want.Pids, task.DefaultPids) + container.InitPids
 	return engineapi.Resources{
-		CPUShares:  max(container.StartMilliCPU(want)*1024/1000, minShares),
+		CPUShares:  min(max(container.StartMilliCPU(want)*1024/1000, minShares), maxShares),
 		NanoCPUs:   ceiling * 1_000_000,
 		Memory:     memory,
 		MemorySwap: memory, // memory and swap together: no swap

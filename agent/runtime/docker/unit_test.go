@@ -29,6 +29,13 @@ func TestLimitsAreNeverLeftOpen(t *testing.T) {
 	}
 }
 
+// runc starts no container with more (kubernetes/kubernetes issue 99608).
+func TestTheWeightOfManyCoresIsOneThatTheKernelAccepts(t *testing.T) {
+	if l := Limits(task.Shape{Resources: task.Resources{MilliCPU: 300_000}}, system.Info{NCPU: 360}); l.CPUShares != 262144 || l.NanoCPUs != 300e9 {
+		t.Errorf("got %d shares and %d nano-CPUs, want the largest weight and 300 CPUs", l.CPUShares, l.NanoCPUs)
+	}
+}
+
 func TestAttemptIDsSurviveLabels(t *testing.T) {
 	r := &Engine{cluster: "c", node: "n"}
 	want := task.AttemptID{Task: "t1", Attempt: 3, Epoch: 1 << 63}
