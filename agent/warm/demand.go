@@ -55,7 +55,7 @@ func (s *shapePool) forgetFaded(now time.Time) {
 func limitWaiting(shapes []*shapePool) {
 	byOwner := map[string][]*demand{}
 	for _, s := range shapes {
-		if !s.placed {
+		if s.held == 0 {
 			for _, d := range s.demands {
 				byOwner[d.owner] = append(byOwner[d.owner], d)
 			}

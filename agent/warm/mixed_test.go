@@ -81,3 +81,19 @@ func TestAKindBecomesWarmBesideAnotherOwnersStream(t *testing.T) {
 		b.expect(spec(64<<20), warm.Hit)
 	})
 }
+
+// The slots can't be divided evenly, and each task makes its kind the one with the most demand.
+func TestKindsThatTakeTurnsDoNotReplaceEachOthersContainers(t *testing.T) {
+	for _, kinds := range []int64{3, 5, 7} {
+		inBubble(t, 8, func(b *bench) {
+			const n = 200
+			for i := range int64(n) {
+				b.run(spec(64<<20 + i%kinds))
+				time.Sleep(time.Second)
+			}
+			if starts := b.starts.Load(); starts > n+n/10 {
+				t.Errorf("%d tasks of %d kinds have caused %d starts, want about one each", n, kinds, starts)
+			}
+		})
+	}
+}

@@ -10,6 +10,9 @@ import (
 // the same demand would keep replacing each other's containers.
 const holdFactor = 4
 
+// keepFactor is the same for the further slots that a shape has. It is small, so that they still follow the demand.
+const keepFactor = 1.5
+
 // claim is what one owner asks for: the first container of a shape.
 type claim struct {
 	pool   *shapePool
@@ -39,13 +42,13 @@ func plan(shapes []*shapePool, slots int, now time.Time) {
 	slots = giveFirst(single, slots)
 	giveMore(shapes, slots, func(s *shapePool) float64 { return s.demandAt(now) })
 	for _, s := range shapes {
-		s.placed = s.target > 0
+		s.held = s.target
 	}
 }
 
 func (s *shapePool) appendClaims(all []claim, now time.Time) []claim {
 	factor := 1.0
-	if s.placed {
+	if s.held > 0 {
 		factor = holdFactor
 	}
 	if s.requested > 0 {
@@ -87,6 +90,9 @@ func giveMore(shapes []*shapePool, slots int, wants func(*shapePool) float64) (l
 		for _, s := range shapes {
 			want := wants(s)
 			average := want / float64(s.target+1)
+			if s.target < s.held {
+				average *= keepFactor
+			}
 			if want > float64(s.target) && (average > highest || average == highest && s.key < best.key) {
 				best, highest = s, average
 			}

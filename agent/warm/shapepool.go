@@ -17,7 +17,7 @@ type shapePool struct {
 	repeats   bool      // the last request was not the only recent one
 	requested int       // how many were requested by prewarm requests
 	target    int
-	placed    bool             // the last plan has given it a slot
+	held      int              // how many slots the last plan has given it
 	ready     []*warmContainer // in the order of their start
 	wanted    time.Time        // since when it waits for the start of a container; zero: it does not
 	key       uint64           // the shape's hash
