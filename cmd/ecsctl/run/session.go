@@ -70,7 +70,8 @@ func (s *session) follow(ctx context.Context, id string) error {
 	watch, stop := context.WithCancel(ctx)
 	var waiting sync.WaitGroup
 	waiting.Go(func() { s.explain(watch, id) })
-	err := s.output.Events(s.client.Attached(ctx, id, ""), func(t *api.Task) {
+	attached := func(after string) events { return s.client.Attached(ctx, id, after) }
+	err := s.output.Events(outlastOutages(ctx, attached, s.Say), func(t *api.Task) {
 		s.state.Store(t.State)
 		s.attempted(len(t.Attempts))
 	})
