@@ -160,7 +160,7 @@ func draw(rng *rand.Rand, key string, contained, direct bool, lasting int) (api.
 	want := check.Task{Key: key, Lease: 10 * time.Second, Infrastructure: 10, Queue: time.Hour}
 	// No task should fail because it has too few retries.
 	r := api.TaskRequest{Labels: map[string]string{"key": key}, Retry: api.Retry{Infrastructure: &want.Infrastructure},
-		Timeouts: api.Timeouts{Queue: api.Duration(want.Queue), Run: api.Duration(10 * time.Minute)}}
+		Timeouts: api.Timeouts{Queue: api.Duration(want.Queue), Run: api.Duration(10 * time.Minute)}, Lease: api.Duration(want.Lease)}
 	switch rng.IntN(8) {
 	case 0, 1:
 		want.AtMostOnce, want.Lease = true, 12*time.Second
