@@ -26,7 +26,8 @@ func (n *control) Session(stream rpc.Sessions_SessionServer) error {
 		return err
 	}
 	c := n.cluster
-	// After a cut, the simulated network also delivers a Hello that the agent gave up long ago, and then the end of its stream.
+	// After a cut, the simulated network also delivers a Hello that the agent gave up long ago, and then the end of its
+	// stream. The real leader recognises it by Hello.replaces.
 	if c.net.Dropped() > 0 && wait.Sleep(stream.Context(), time.Nanosecond) != nil {
 		return nil
 	}

@@ -163,7 +163,7 @@ func (c *cluster) serve(name string) {
 	if err != nil {
 		c.t.Fatal(err)
 	}
-	s := grpc.NewServer()
+	s := grpc.NewServer(rpc.ServerOptions()...)
 	rpc.RegisterSessionsServer(s, &control{cluster: c, name: name})
 	c.servers[name] = s
 	go func() { _ = s.Serve(l) }()

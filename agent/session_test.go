@@ -144,7 +144,7 @@ func TestASilentLeaderIsKeptWhileTheOthersNameIt(t *testing.T) {
 		tok := c.assign("t1", command("sleep 1h"))
 		for range 3 {
 			c.settings(func() { c.mute = true })
-			time.Sleep(5 * time.Second)
+			time.Sleep(3 * time.Second)
 			c.settings(func() { c.mute = false })
 			time.Sleep(2 * task.Heartbeat)
 		}
@@ -152,7 +152,7 @@ func TestASilentLeaderIsKeptWhileTheOthersNameIt(t *testing.T) {
 			if len(c.hellos) != 1 || c.broken != 0 {
 				t.Errorf("got %d hellos and %d broken sessions, want the first session to last", len(c.hellos), c.broken)
 			}
-			if n := len(c.visits); n < 3 || n > 30 {
+			if n := len(c.visits); n < 3 || n > 20 {
 				t.Errorf("got %d visits, want a question every second of the silence", n)
 			}
 		})
@@ -168,7 +168,7 @@ func TestAWelcomeWithoutHeartbeatsIsNoContact(t *testing.T) {
 		time.Sleep(500 * time.Millisecond)
 		c.settings(func() { c.mute = true })
 		muted := c.now()
-		time.Sleep(4 * time.Second)
+		time.Sleep(3 * time.Second)
 		c.elect("c2", false)
 		if h := c.helloNumber(2, time.Second); h.epoch == 0 {
 			t.Fatalf("got hello %+v, want the epoch resumed", h)

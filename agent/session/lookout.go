@@ -2,7 +2,6 @@ package session
 
 import (
 	"context"
-	"log/slog"
 	"math/rand/v2"
 	"slices"
 	"sync/atomic"
@@ -23,69 +22,105 @@ const (
 	// that the control node still leads. askTimeout limits each question.
 	askEvery   = 500 * time.Millisecond
 	askTimeout = time.Second
+	// stuckAfter is how long the others may go on naming the silent node as the leader. Its heartbeats then reach
+	// them and not this agent, so the connection is at fault, as behind a proxy. A new one can still save the lease.
+	stuckAfter = 2500 * time.Millisecond
+	// reconnectEvery is the longest time until the agent connects to a control node that has joined or restarted.
+	reconnectEvery = time.Minute
 )
 
-// lookout finds out whether a silent control node has been replaced as the leader.
+// lookout finds out whether a silent control node has been replaced as the leader. For that, and for the next
+// session, it keeps the connections to the other control nodes.
 //
 // Silence alone is no reason to end a session. The leader may only be overloaded, and its late answers still
 // renew the lease. If thousands of agents gave up and connected again, they would throw those answers away
 // and add their handshakes to the load. A connection that no longer carries packets is closed by the kernel,
 // see rpc.DialOptions.
 type lookout struct {
-	addr     string // of the control node that is watched
-	controls func() ([]string, <-chan struct{})
-	ask      func(ctx context.Context, addr string) (leader string)
-	log      *slog.Logger
-	quiet    *time.Timer
-	heard    atomic.Bool // the control node has answered since quiet fired
+	addr  string // of the control node that is watched
+	cfg   *Config
+	conns *connections
+	quiet *time.Timer
+	heard atomic.Bool // the control node has answered since quiet fired
+	// registering means that the answer waits for a commit, which may take long on a good connection.
+	registering atomic.Bool
 }
 
-func newLookout(addr string, controls func() ([]string, <-chan struct{}), ask func(context.Context, string) string, log *slog.Logger) *lookout {
-	l := &lookout{addr: addr, controls: controls, ask: ask, log: log, quiet: time.NewTimer(silence)}
+func newLookout(addr string, cfg *Config, conns *connections) *lookout {
+	l := &lookout{addr: addr, cfg: cfg, conns: conns, quiet: time.NewTimer(silence)}
 	l.quiet.Stop()
 	return l
 }
 
-// expectWithin ends a search, and begins the next one after d unless it is called again before.
-func (l *lookout) expectWithin(d time.Duration) {
-	l.heard.Store(true)
-	l.quiet.Reset(d)
+// expectWelcome is called when a Hello is sent.
+func (l *lookout) expectWelcome(registering bool) {
+	l.registering.Store(registering)
+	l.quiet.Reset(helloSilence)
 }
 
-// run returns a *replaced once another control node leads, or the error of ctx.
+// expectAnswer is called after the Welcome, and after each answer to a heartbeat.
+func (l *lookout) expectAnswer() {
+	l.registering.Store(false)
+	l.heard.Store(true)
+	l.quiet.Reset(silence)
+}
+
+// run returns why the session should end: a *replaced, errStuck, or the error of ctx.
 func (l *lookout) run(ctx context.Context) error {
-	for wait.Signal(ctx, l.quiet.C) == nil {
-		l.heard.Store(false)
-		l.log.Warn("the answer of a control node is late: it may be overloaded, or lost", "control", l.addr)
-		for turn := rand.N(1 << 16); !l.heard.Load() && ctx.Err() == nil; turn++ {
-			pause := askEvery/2 + rand.N(askEvery/2)
-			switch leader := l.askOther(ctx, turn); {
-			case leader == l.addr:
-				pause *= 2
-			case leader != "" && !l.heard.Load():
-				return &replaced{by: leader}
+	reconnect := time.NewTicker(reconnectEvery/2 + rand.N(reconnectEvery/2))
+	defer reconnect.Stop()
+	for {
+		select {
+		case <-l.quiet.C:
+			if err := l.search(ctx); err != nil {
+				return err
 			}
-			_ = wait.Sleep(ctx, pause) // the loop checks ctx
+		case <-reconnect.C:
+			l.conns.keep(ctx, append(l.others(), l.addr))
+		case <-ctx.Done():
+			return ctx.Err()
 		}
 	}
-	return ctx.Err()
 }
 
-// askOther asks one of the other control nodes, and returns the leader that it names, or "".
-func (l *lookout) askOther(ctx context.Context, turn int) string {
-	addrs, _ := l.controls()
-	others := slices.DeleteFunc(slices.Sorted(slices.Values(addrs)), func(addr string) bool { return addr == l.addr })
-	if len(others) == 0 {
-		return ""
+// search asks the other control nodes in turn. It returns nil when the watched one has answered after all.
+func (l *lookout) search(ctx context.Context) error {
+	l.heard.Store(false)
+	l.cfg.Log.Warn("the answer of a control node is late: it may be overloaded, or lost", "control", l.addr)
+	for began, turn := time.Now(), rand.N(1<<16); !l.heard.Load(); turn++ {
+		leader, pause := "", askEvery/2+rand.N(askEvery/2)
+		if others := l.others(); len(others) > 0 {
+			leader = l.ask(ctx, others[turn%len(others)])
+		}
+		switch left := stuckAfter - time.Since(began); {
+		case leader == "" || l.heard.Load():
+		case leader != l.addr:
+			return &replaced{by: leader}
+		case l.registering.Load():
+			pause *= 2
+		case left > 0:
+			pause = min(2*pause, left)
+		default:
+			return errStuck
+		}
+		if err := wait.Sleep(ctx, pause); err != nil {
+			return err
+		}
 	}
+	return nil
+}
+
+// others returns the addresses of the control nodes that are not watched.
+func (l *lookout) others() []string {
+	addrs, _ := l.cfg.Controls()
+	return slices.DeleteFunc(slices.Sorted(slices.Values(addrs)), func(addr string) bool { return addr == l.addr })
+}
+
+// ask returns the address of the leader that the control node at addr knows, or "".
+func (l *lookout) ask(ctx context.Context, addr string) string {
 	ctx, cancel := context.WithTimeout(ctx, askTimeout)
 	defer cancel()
-	return l.ask(ctx, others[turn%len(others)])
-}
-
-// askForLeader returns the address of the leader that the control node at addr knows, or "".
-func (s *Session) askForLeader(ctx context.Context, addr string) string {
-	conn, err := s.conn(ctx, addr)
+	conn, err := l.conns.get(ctx, addr)
 	if err != nil {
 		return ""
 	}
@@ -93,7 +128,7 @@ func (s *Session) askForLeader(ctx context.Context, addr string) string {
 	if err != nil {
 		return ""
 	}
-	node := s.cfg.Node()
+	node := l.cfg.Node()
 	hello := &ecsv1.Hello{Node: &ecsv1.Node{Id: string(node.ID), Version: node.Version}, Epoch: rpc.QuestionEpoch, Rules: version.Log}
 	_ = stream.Send(&ecsv1.AgentMessage{Kind: &ecsv1.AgentMessage_Hello{Hello: hello}}) // if this fails, so does Recv
 	answer, _ := stream.Recv()                                                          // an error names no leader

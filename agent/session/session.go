@@ -16,7 +16,6 @@ import (
 
 	"github.com/armon/go-metrics"
 	"google.golang.org/grpc"
-	"google.golang.org/grpc/connectivity"
 
 	"ecs/agent/handover"
 	"ecs/agent/health"
@@ -34,6 +33,8 @@ var (
 	errOldTerm     = errors.New("it belongs to an earlier term")
 	errNewTerm     = errors.New("the term has changed")
 	errChanged     = errors.New("the description of the node in its Hello is outdated")
+	errOtherEpoch  = errors.New("the leader knows a registration that the Hello did not name")
+	errStuck       = errors.New("no answer in time, although the other control nodes hear from it")
 	errVoid        = errors.New("the lease lapsed")
 	errExpired     = errors.New("the leader reports that the lease is over")
 	errSaidGoodbye = errors.New("said goodbye")
@@ -99,16 +100,17 @@ type Session struct {
 	current  atomic.Pointer[leaderStream] // the open stream, if there is one
 
 	// These fields belong to the goroutine of Run. During a visit, it lends conns to the lookout.
-	conns   map[string]*connection
+	conns   *connections
 	targets targets
 	newest  uint64 // the highest known term
+	epoch   uint64 // the last known epoch of this node, even if its lease is over
 	leader  string // the address of the last session
 }
 
 // New returns a Session that is not connected. Run connects it.
 func New(cfg Config) *Session {
 	random := rand.New(rand.NewPCG(rand.Uint64(), rand.Uint64()))
-	return &Session{cfg: cfg, farewell: make(chan struct{}), conns: map[string]*connection{}, targets: newTargets(random)}
+	return &Session{cfg: cfg, farewell: make(chan struct{}), conns: newConnections(cfg.Dial), targets: newTargets(random)}
 }
 
 // Leader returns the address and the term of the leader, or false if no session is open.
@@ -125,7 +127,7 @@ func (s *Session) Goodbye() { close(s.farewell) }
 
 // Run keeps a session open until ctx ends or goodbye was sent.
 func (s *Session) Run(ctx context.Context) {
-	defer s.connectTo(ctx, nil)
+	defer s.conns.keep(ctx, nil)
 	for ctx.Err() == nil {
 		addr := s.choose(ctx)
 		if addr == "" {
@@ -154,7 +156,7 @@ func (s *Session) choose(ctx context.Context) string {
 		}
 		return ""
 	}
-	s.connectTo(ctx, append(slices.Clone(addrs), addr))
+	s.conns.keep(ctx, append(slices.Clone(addrs), addr))
 	if pause > 0 {
 		_ = wait.Sleep(ctx, pause) // Run checks ctx
 	}
@@ -186,7 +188,11 @@ func (s *Session) handleFailure(addr string, err error) {
 	case errors.Is(err, errExpired), errors.Is(err, errVoid), errors.Is(err, errNewTerm):
 		say("the session with the leader ended")
 		s.targets.again(addr, now)
-	case errors.Is(err, errChanged):
+	case errors.Is(err, errChanged), errors.Is(err, errOtherEpoch):
+		s.targets.again(addr, now)
+	case errors.Is(err, errStuck):
+		say("the connection to the leader is stuck")
+		s.conns.hangUp(addr)
 		s.targets.again(addr, now)
 	case errors.Is(err, errUnreachable):
 		say("can't reach a control node")
@@ -198,64 +204,10 @@ func (s *Session) handleFailure(addr string, err error) {
 	case errors.Is(err, errSilent):
 		say("a control node does not answer")
 		s.targets.fellSilent(addr, now)
-		s.hangUp(addr)
+		s.conns.hangUp(addr)
 	default:
 		say("the connection to the leader broke")
 		s.targets.failed(now)
-	}
-}
-
-// connection is a connection to a control node. There is one to each of them, so that a
-// session with a new leader needs no new handshake.
-type connection struct {
-	*grpc.ClientConn
-	made time.Time
-}
-
-// connectTimeout is how long a connection attempt may take before a new one is started:
-// after the other side was unreachable, TCP repeats its packets only after long pauses.
-const connectTimeout = 5 * time.Second
-
-// connectTo starts connections to these control nodes and closes all others. It leaves failed ones
-// alone: a dead node would otherwise be dialled before every visit to another one.
-func (s *Session) connectTo(ctx context.Context, addrs []string) {
-	for addr := range s.conns {
-		if !slices.Contains(addrs, addr) {
-			s.hangUp(addr)
-		}
-	}
-	for _, addr := range addrs {
-		if s.conns[addr] == nil {
-			_, _ = s.conn(ctx, addr) // a visit reports the error
-		}
-		if c := s.conns[addr]; c != nil {
-			c.Connect()
-		}
-	}
-}
-
-// conn returns the connection to a control node, and makes a new one if necessary.
-func (s *Session) conn(ctx context.Context, addr string) (*connection, error) {
-	if c := s.conns[addr]; c != nil {
-		switch state := c.GetState(); {
-		case state == connectivity.TransientFailure, state == connectivity.Connecting && time.Since(c.made) > connectTimeout:
-			s.hangUp(addr) // otherwise gRPC would wait before it retries
-		default:
-			return c, nil
-		}
-	}
-	c, err := s.cfg.Dial(ctx, addr)
-	if err != nil {
-		return nil, fmt.Errorf("dial %s: %w", addr, err)
-	}
-	s.conns[addr] = &connection{ClientConn: c, made: time.Now()}
-	return s.conns[addr], nil
-}
-
-func (s *Session) hangUp(addr string) {
-	if c := s.conns[addr]; c != nil {
-		delete(s.conns, addr)
-		_ = c.Close() // fails only if it was closed before
 	}
 }
 
@@ -271,19 +223,19 @@ func (s *Session) visit(ctx context.Context, addr string) error {
 	if wait.IsClosed(void) {
 		return errVoid // meanwhile the list of attempts has changed
 	}
-	conn, err := s.conn(ctx, addr)
+	conn, err := s.conns.get(ctx, addr)
 	if err != nil {
 		return err
 	}
 	ctx, cancel := context.WithCancelCause(ctx)
-	look := newLookout(addr, s.cfg.Controls, s.askForLeader, s.cfg.Log)
+	look := newLookout(addr, &s.cfg, s.conns)
 	var looking sync.WaitGroup
 	defer looking.Wait()
 	defer cancel(nil)
 	looking.Go(func() { cancel(look.run(ctx)) })
-	l := &leaderStream{lookout: look, ctx: ctx, cfg: &s.cfg, targets: &s.targets, farewell: s.farewell, term: s.newest, addr: addr, void: void, cancel: cancel, awaitTurn: s.awaitTurn}
+	l := &leaderStream{lookout: look, ctx: ctx, cfg: &s.cfg, targets: &s.targets, farewell: s.farewell, term: s.newest, epoch: s.epoch, addr: addr, void: void, cancel: cancel, awaitTurn: s.awaitTurn}
 	err = l.open(ctx, conn, epoch, running)
-	s.newest = l.term
+	s.newest, s.epoch = l.term, l.epoch
 	if err == nil {
 		s.leader = addr
 		s.current.Store(l)

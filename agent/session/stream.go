@@ -9,6 +9,8 @@ import (
 	"sync/atomic"
 	"time"
 
+	"google.golang.org/grpc"
+
 	"ecs/agent/runner"
 	"ecs/agent/upload"
 	"ecs/internal/task"
@@ -37,7 +39,7 @@ type leaderStream struct {
 	awaitTurn  func(context.Context, task.AttemptID) error
 	client     rpc.SessionsClient
 	stream     rpc.Sessions_SessionClient
-	epoch      uint64
+	epoch      uint64 // the node's last known epoch, which is that of this stream after its Welcome
 	term       uint64 // the highest known term, which is that of the leader after its Welcome
 	heartbeats heartbeats
 	lookout    *lookout
@@ -47,7 +49,7 @@ type leaderStream struct {
 }
 
 // open connects, sends the Hello and handles the answer.
-func (l *leaderStream) open(ctx context.Context, conn *connection, epoch uint64, running []task.AttemptID) error {
+func (l *leaderStream) open(ctx context.Context, conn *grpc.ClientConn, epoch uint64, running []task.AttemptID) error {
 	timeout := time.AfterFunc(openTimeout, func() { l.cancel(errUnreachable) })
 	defer timeout.Stop()
 	l.client = rpc.NewSessionsClient(conn)
@@ -56,12 +58,15 @@ func (l *leaderStream) open(ctx context.Context, conn *connection, epoch uint64,
 		return fmt.Errorf("open a session: %w", err)
 	}
 	l.stream = stream
-	l.lookout.expectWithin(helloSilence)
+	l.lookout.expectWelcome(epoch == 0)
 	timeout.Stop()
 	timeout = time.AfterFunc(helloTimeout, func() { l.cancel(errSilent) })
 	defer timeout.Stop()
 	sent := l.cfg.Now()
 	hello := &ecsv1.Hello{Node: wire.FromNode(l.cfg.Node()), Epoch: epoch, Running: wire.FromAttemptIDs(running), Rules: version.Log}
+	if epoch == 0 {
+		hello.Replaces = new(l.epoch)
+	}
 	if err := stream.Send(&ecsv1.AgentMessage{Kind: &ecsv1.AgentMessage_Hello{Hello: hello}}); err != nil && !errors.Is(err, io.EOF) {
 		return fmt.Errorf("say hello: %w", err) // after io.EOF, Recv returns the reason
 	}
@@ -112,6 +117,9 @@ func (l *leaderStream) checkRefused(m *ecsv1.ControlMessage) error {
 		return nil
 	case m.GetTerm() != 0 && m.GetTerm() < l.term:
 		return errOldTerm // a former leader can't decide that
+	case r.Replace != nil:
+		l.epoch = r.GetReplace()
+		return errOtherEpoch
 	case r.GetExpired():
 		l.cfg.Lease.Revoke()
 		return fmt.Errorf("%w: %s", errExpired, r.GetReason())
@@ -149,7 +157,7 @@ func (l *leaderStream) receive(ctx context.Context, in chan<- *ecsv1.ControlMess
 
 // handleMessages handles the leader's messages until the stream has to end.
 func (l *leaderStream) handleMessages(ctx context.Context, in <-chan *ecsv1.ControlMessage, received, sent <-chan error) error {
-	l.lookout.expectWithin(silence)
+	l.lookout.expectAnswer()
 	for {
 		select {
 		case m := <-in:
@@ -159,7 +167,7 @@ func (l *leaderStream) handleMessages(ctx context.Context, in <-chan *ecsv1.Cont
 			}
 			if answered {
 				l.targets.contact(time.Now())
-				l.lookout.expectWithin(silence)
+				l.lookout.expectAnswer()
 			}
 		case err := <-sent:
 			if err != nil && !errors.Is(err, io.EOF) {

@@ -16,13 +16,11 @@ func TestAResumedRegistrationGetsItsNewCapacity(t *testing.T) {
 			// The state gets another capacity than that of the agent's next Hello.
 			b.propose(state.SetNode{Node: "n1", Epoch: b.epoch("n1"), Description: &task.Node{Capacity: task.Capacity{MilliCPU: 1000, Memory: 1 << 30},
 				Attributes: map[string]string{task.AttributeExec: "true"}}})
-			a := b.connect("n1", b.epoch("n1"))
+			b.connect("n1", b.epoch("n1"))
 			if inUse < state.LogVersionCapacity { // the change has to wait for the end of the upgrade
-				a.beat(1) // the leader paces its answers by the simulated clock
 				time.Sleep(time.Second)
 				b.propose(state.UseLogVersion{LogVersion: state.LogVersionCapacity})
-				a.beat(2)
-				time.Sleep(time.Second)
+				time.Sleep(2 * task.Heartbeat) // the leader looks again at this interval of the simulated clock
 			}
 			if got, want := b.log.store.Snapshot().Node("n1").Capacity, (task.Capacity{MilliCPU: 4000, Memory: 4 << 30}); got != want {
 				b.t.Errorf("log version %d: got %+v, want %+v", inUse, got, want)

@@ -179,15 +179,20 @@ func (b *bench) connect(id string, epoch uint64, running ...task.AttemptID) *fak
 
 // connectWithLogVersion connects an agent that announces this log version.
 func (b *bench) connectWithLogVersion(id string, logVersion uint32, epoch uint64, running ...task.AttemptID) *fakeAgent {
-	ctx, cancel := context.WithCancel(context.WithValue(b.ctx, peerKey{}, id))
-	a := &fakeAgent{ctx: ctx, in: make(chan *ecsv1.AgentMessage, 10), done: make(chan struct{})}
-	a.cut = func() { cancel(); <-a.done }
 	node := wire.FromNode(&task.Node{ID: task.NodeID(id), Name: id, Zone: "z", OutputAddr: id + ":7451", Capacity: task.Capacity{MilliCPU: 4000, Memory: 4 << 30},
 		Attributes: map[string]string{task.AttributeExec: "true"}})
 	hello := &ecsv1.Hello{Node: node, Epoch: epoch, Rules: logVersion}
 	for _, attempt := range running {
 		hello.Running = append(hello.Running, wire.FromAttemptID(attempt))
 	}
+	return b.hello(hello)
+}
+
+// hello connects the agent that a Hello describes.
+func (b *bench) hello(hello *ecsv1.Hello) *fakeAgent {
+	ctx, cancel := context.WithCancel(context.WithValue(b.ctx, peerKey{}, hello.GetNode().GetId()))
+	a := &fakeAgent{ctx: ctx, in: make(chan *ecsv1.AgentMessage, 10), done: make(chan struct{})}
+	a.cut = func() { cancel(); <-a.done }
 	a.in <- &ecsv1.AgentMessage{Kind: &ecsv1.AgentMessage_Hello{Hello: hello}}
 	b.done.Go(func() {
 		defer close(a.done)

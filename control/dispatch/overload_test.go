@@ -124,3 +124,24 @@ func TestAHelloWaitsForTheEndOfAnElection(t *testing.T) {
 		})
 	}
 }
+
+func TestADelayedRegistrationDoesNotEndALaterOne(t *testing.T) {
+	leading(t, func(b *bench) {
+		register := func(replaces uint64) *fakeAgent {
+			return b.hello(&ecsv1.Hello{Node: &ecsv1.Node{Id: "a1", Zone: "z"}, Replaces: &replaces})
+		}
+		register(0)
+		first := b.epoch("a1")
+		a := register(first)
+		second := b.epoch("a1")
+		answers := got(register(first), (*ecsv1.ControlMessage).GetRefused)
+		if second == first || len(answers) != 1 || answers[0].GetReplace() != second || answers[0].GetExpired() {
+			t.Fatalf("got the epochs %d and %d, and then %v; want the second epoch in the answer", first, second, answers)
+		}
+		a.beat(1)
+		time.Sleep(2 * lookEvery)
+		if len(got(a, (*ecsv1.ControlMessage).GetHeartbeat)) != 1 || b.epoch("a1") != second || len(when[state.LoseNode](b.log)) > 0 {
+			t.Error("the delayed hello has ended the later session or its registration")
+		}
+	})
+}

@@ -148,6 +148,13 @@ func (s *session) open(ctx context.Context, hello *ecsv1.Hello) (*ecsv1.Welcome,
 		return welcome, s.describer.describe(ctx) // tasks must not be placed by outdated labels
 	}
 
+	if err := ctx.Err(); err != nil {
+		return nil, err // agents of earlier releases show only in this way that they have given up a Hello
+	}
+	if last := lastEpoch(s.cfg.Snapshot(), s.node); hello.Replaces != nil && hello.GetReplaces() != last {
+		return nil, s.stream.Send(&ecsv1.ControlMessage{Kind: &ecsv1.ControlMessage_Refused{
+			Refused: &ecsv1.Refused{Reason: "the node has a registration that this hello does not know", Replace: &last}}})
+	}
 	s.expire(s.node)
 	out, err := s.cfg.Log.Propose(ctx, state.Register{Node: *node, Running: running})
 	if err != nil {
@@ -168,6 +175,14 @@ func (s *session) open(ctx context.Context, hello *ecsv1.Hello) (*ecsv1.Welcome,
 	}
 	s.cfg.Logger.Info("agent registered", "node", s.node, "name", node.Name, "zone", node.Zone, "epoch", s.epoch, "term", s.term)
 	return welcome, nil
+}
+
+// lastEpoch returns the epoch of a node's last registration, or 0 if the state has none.
+func lastEpoch(sn *state.Snapshot, node task.NodeID) uint64 {
+	if n := sn.Node(node); n != nil {
+		return n.Epoch
+	}
+	return 0
 }
 
 // live reports whether this attempt has not ended according to the replicated state.

@@ -95,3 +95,26 @@ func disturbAgents(t *testing.T, fault func(c *simulation.Cluster, agent string)
 		c.CheckInvariants()
 	})
 }
+
+// An agent that is cut off from its leader tries to register there. The Hello arrives when that node leads again.
+func TestADelayedHelloDoesNotInterruptLaterAttempts(t *testing.T) {
+	simulation.Bubble(t, simulation.Options{Agents: 1}, func(c *simulation.Cluster) {
+		id, agent, first := task.ID(startSleeper(c, "sleeper", "2m", 0)), c.Agents[0].ID(), c.Leader()
+		c.Net.Cut(string(agent), first.Name())
+		time.Sleep(9 * time.Second)
+		first.StepAside()
+		c.Until(time.Minute, "the second attempt", func() bool { return c.Starts()[id] == 2 })
+		for range 6 {
+			if l := c.Leader(); l != nil && l != first {
+				l.StepAside()
+				time.Sleep(400 * time.Millisecond)
+			}
+		}
+		c.Net.HealAll()
+		c.Settle(5 * time.Minute)
+		if starts := c.Starts()[id]; starts != 2 {
+			t.Errorf("the task began %d times, want 2", starts)
+		}
+		c.CheckInvariants()
+	})
+}

@@ -8365,11 +8365,15 @@ func (*AgentMessage_Taken) isAgentMessage_Kind() {}
 // its own clock, has not expired. With 0 it registers again, and every attempt that is
 // not in `running` has ended.
 type Hello struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Node          *Node                  `protobuf:"bytes,1,opt,name=node,proto3" json:"node,omitempty"`
-	Epoch         uint64                 `protobuf:"varint,2,opt,name=epoch,proto3" json:"epoch,omitempty"`
-	Running       []*Token               `protobuf:"bytes,3,rep,name=running,proto3" json:"running,omitempty"`
-	Rules         uint32                 `protobuf:"varint,4,opt,name=rules,proto3" json:"rules,omitempty"` // see Member
+	state   protoimpl.MessageState `protogen:"open.v1"`
+	Node    *Node                  `protobuf:"bytes,1,opt,name=node,proto3" json:"node,omitempty"`
+	Epoch   uint64                 `protobuf:"varint,2,opt,name=epoch,proto3" json:"epoch,omitempty"`
+	Running []*Token               `protobuf:"bytes,3,rep,name=running,proto3" json:"running,omitempty"`
+	Rules   uint32                 `protobuf:"varint,4,opt,name=rules,proto3" json:"rules,omitempty"` // see Member
+	// For a new registration, the node's last epoch that the agent knows of, or 0. If the node has
+	// another one, the leader changes nothing and answers with it, see Refused. A Hello that was
+	// delayed can therefore not end a later registration, whose attempts it does not name.
+	Replaces      *uint64 `protobuf:"varint,5,opt,name=replaces,proto3,oneof" json:"replaces,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -8428,6 +8432,13 @@ func (x *Hello) GetRunning() []*Token {
 func (x *Hello) GetRules() uint32 {
 	if x != nil {
 		return x.Rules
+	}
+	return 0
+}
+
+func (x *Hello) GetReplaces() uint64 {
+	if x != nil && x.Replaces != nil {
+		return *x.Replaces
 	}
 	return 0
 }
@@ -9944,9 +9955,11 @@ func (x *Redirect) GetRpcAddr() string {
 // Refused: the registration is permanently refused or the epoch is over. With `expired`
 // the agent ends the attempts whose lease has expired and registers again.
 type Refused struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Expired       bool                   `protobuf:"varint,1,opt,name=expired,proto3" json:"expired,omitempty"`
-	Reason        string                 `protobuf:"bytes,2,opt,name=reason,proto3" json:"reason,omitempty"`
+	state   protoimpl.MessageState `protogen:"open.v1"`
+	Expired bool                   `protobuf:"varint,1,opt,name=expired,proto3" json:"expired,omitempty"`
+	Reason  string                 `protobuf:"bytes,2,opt,name=reason,proto3" json:"reason,omitempty"`
+	// The node's epoch, or 0, if Hello.replaces named another one. The agent says Hello again with it.
+	Replace       *uint64 `protobuf:"varint,3,opt,name=replace,proto3,oneof" json:"replace,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -9993,6 +10006,13 @@ func (x *Refused) GetReason() string {
 		return x.Reason
 	}
 	return ""
+}
+
+func (x *Refused) GetReplace() uint64 {
+	if x != nil && x.Replace != nil {
+		return *x.Replace
+	}
+	return 0
 }
 
 type OutputRequest struct {
@@ -13468,12 +13488,14 @@ const file_ecs_v1_ecs_proto_rawDesc = "" +
 	"\agoodbye\x18\x04 \x01(\v2\x0f.ecs.v1.GoodbyeH\x00R\agoodbye\x12)\n" +
 	"\ahand_on\x18- \x01(\v2\x0e.ecs.v1.HandOnH\x00R\x06handOn\x12%\n" +
 	"\x05taken\x18. \x01(\v2\r.ecs.v1.TakenH\x00R\x05takenB\x06\n" +
-	"\x04kind\"~\n" +
+	"\x04kind\"\xac\x01\n" +
 	"\x05Hello\x12 \n" +
 	"\x04node\x18\x01 \x01(\v2\f.ecs.v1.NodeR\x04node\x12\x14\n" +
 	"\x05epoch\x18\x02 \x01(\x04R\x05epoch\x12'\n" +
 	"\arunning\x18\x03 \x03(\v2\r.ecs.v1.TokenR\arunning\x12\x14\n" +
-	"\x05rules\x18\x04 \x01(\rR\x05rules\"\xf3\x01\n" +
+	"\x05rules\x18\x04 \x01(\rR\x05rules\x12\x1f\n" +
+	"\breplaces\x18\x05 \x01(\x04H\x00R\breplaces\x88\x01\x01B\v\n" +
+	"\t_replaces\"\xf3\x01\n" +
 	"\tHeartbeat\x12\x16\n" +
 	"\x06number\x18\x01 \x01(\x04R\x06number\x12\x14\n" +
 	"\x05unfit\x18\x02 \x01(\tR\x05unfit\x12\x1d\n" +
@@ -13583,10 +13605,13 @@ const file_ecs_v1_ecs_proto_rawDesc = "" +
 	"\x05stale\x18\x03 \x01(\bR\x05stale\"5\n" +
 	"\bRedirect\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x19\n" +
-	"\brpc_addr\x18\x02 \x01(\tR\arpcAddr\";\n" +
+	"\brpc_addr\x18\x02 \x01(\tR\arpcAddr\"f\n" +
 	"\aRefused\x12\x18\n" +
 	"\aexpired\x18\x01 \x01(\bR\aexpired\x12\x16\n" +
-	"\x06reason\x18\x02 \x01(\tR\x06reason\"\xae\x01\n" +
+	"\x06reason\x18\x02 \x01(\tR\x06reason\x12\x1d\n" +
+	"\areplace\x18\x03 \x01(\x04H\x00R\areplace\x88\x01\x01B\n" +
+	"\n" +
+	"\b_replace\"\xae\x01\n" +
 	"\rOutputRequest\x12#\n" +
 	"\x05token\x18\x01 \x01(\v2\r.ecs.v1.TokenR\x05token\x12\x16\n" +
 	"\x06stream\x18\x02 \x01(\tR\x06stream\x12\x16\n" +
@@ -14223,6 +14248,7 @@ func file_ecs_v1_ecs_proto_init() {
 		(*AgentMessage_HandOn)(nil),
 		(*AgentMessage_Taken)(nil),
 	}
+	file_ecs_v1_ecs_proto_msgTypes[92].OneofWrappers = []any{}
 	file_ecs_v1_ecs_proto_msgTypes[99].OneofWrappers = []any{
 		(*ControlMessage_Welcome)(nil),
 		(*ControlMessage_Heartbeat)(nil),
@@ -14237,6 +14263,7 @@ func file_ecs_v1_ecs_proto_init() {
 		(*ControlMessage_HandedOn)(nil),
 		(*ControlMessage_CallOff)(nil),
 	}
+	file_ecs_v1_ecs_proto_msgTypes[114].OneofWrappers = []any{}
 	file_ecs_v1_ecs_proto_msgTypes[120].OneofWrappers = []any{
 		(*AttachInput_Data)(nil),
 		(*AttachInput_Resize)(nil),

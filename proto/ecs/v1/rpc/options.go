@@ -94,5 +94,6 @@ func AgentDialOptions() []grpc.DialOption {
 			Backoff:           backoff.Config{BaseDelay: 10 * time.Second, Multiplier: 1, Jitter: 0.5, MaxDelay: 10 * time.Second},
 			MinConnectTimeout: handshakeWithin,
 		}),
+		grpc.WithIdleTimeout(0), // the connections to followers are idle until one of them leads
 	}
 }
