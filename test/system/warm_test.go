@@ -41,7 +41,8 @@ func TestNoContainerIsUsedTwice(t *testing.T) {
 	request := func(n int) api.TaskRequest {
 		req := api.TaskRequest{Image: harness.Busybox, Command: harness.Sh(marks), Env: []string{fmt.Sprint("N=", n)},
 			Resources: api.Resources{CPU: 250, Memory: 32 << 20}}
-		if n%6 == 5 {
+		// Each other kind takes a place from the usual one, so they come only in the last rounds.
+		if n >= 48 && n%6 == 5 {
 			req.Resources.Memory += api.Size(n) << 20 // no other task has this value
 		}
 		return req
