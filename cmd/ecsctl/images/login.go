@@ -8,6 +8,7 @@ import (
 	"slices"
 	"strings"
 	"time"
+	"unicode/utf8"
 
 	"github.com/spf13/cobra"
 	"golang.org/x/text/encoding/unicode"
@@ -102,6 +103,10 @@ func readPassword(from io.Reader) (string, error) {
 	text, err := io.ReadAll(io.LimitReader(transform.NewReader(from, unicode.BOMOverride(transform.Nop)), maxPassword+1))
 	if len(text) > maxPassword {
 		return "", fmt.Errorf("stdin has more than %s, which is too much for a password", cli.BytesText(maxPassword))
+	}
+	// JSON would replace such bytes, and nobody would notice until a registry refuses the login.
+	if err == nil && (!utf8.Valid(text) || slices.Contains(text, 0)) {
+		return "", errors.New("the password on stdin is not text in UTF-8, so no login was stored: save it in that encoding")
 	}
 	return strings.TrimRight(string(text), "\r\n"), err
 }

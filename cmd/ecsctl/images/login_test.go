@@ -26,6 +26,8 @@ func TestALoginArrivesAsItWasMeant(t *testing.T) {
 		}
 	}
 	c.expect(t, "images login ghcr.io"+piped, "\n", 1, "empty")
+	c.expect(t, "images login ghcr.io"+piped, "p\xe4ss\n", 1, "UTF-8")
+	c.expect(t, "images login ghcr.io"+piped, "p\x00w\x00\n\x00", 1, "UTF-8")
 	c.expect(t, "images login ghcr.io --from-docker", "", 1, "docker login ghcr.io", "DOCKER_CONFIG="+dir)
 	for args, says := range map[string]string{
 		"ghcr.io": "no terminal", "ghcr.io --password-stdin": "--username", "ghcr.io -u me -p s3cret": "--password-stdin",
