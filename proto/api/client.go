@@ -37,7 +37,7 @@ type Client struct {
 	endpoints   []string
 	key, secret string
 	http        *http.Client
-	upgrades    *http.Client // HTTP/1.1 only, which WebSockets need
+	upgrades    *http.Client // HTTP/1.1 only, for WebSockets and uploads
 	timeout     time.Duration
 	waitNotice  func(task, because string) // may be nil
 	last        atomic.Uint32              // the endpoint that answered last
@@ -85,6 +85,10 @@ func New(endpoints []string, key, secret string, options ...Option) (*Client, er
 		t = t.Clone()
 		t.ForceAttemptHTTP2, t.Protocols = false, new(http.Protocols)
 		t.Protocols.SetHTTP1(true)
+		if t.TLSClientConfig != nil {
+			// The clone would still offer HTTP/2 in the handshake, and the service would choose it.
+			t.TLSClientConfig.NextProtos = nil
+		}
 		c.upgrades = &http.Client{Transport: t}
 	}
 	return c, nil
