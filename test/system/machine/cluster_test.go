@@ -63,6 +63,7 @@ func TestThreeMachines(t *testing.T) {
 	c.ready()
 	c.runOnEach()
 	c.onlyNewAgentsStartDirectly()
+	c.copyFiles()
 	c.buildAndRunBatch()
 	t.Logf("installed after %s, tasks run on all machines after %s", installed.Sub(began).Round(time.Second), time.Since(began).Round(time.Second))
 	if err := machine.Each(machines, func(_ int, m *machine.Machine) error { return m.Reboot() }); err != nil {
@@ -71,6 +72,21 @@ func TestThreeMachines(t *testing.T) {
 	c.ready()
 	c.runOnEach()
 	c.runbooks(r)
+}
+
+// copyFiles sends and fetches a large file. Unlike those of most tests, this cluster serves its API with TLS.
+func (c *threeMachines) copyFiles() {
+	c.t.Helper()
+	c.machines[0].Run(c.use + `cd $(mktemp -d)
+		head -c 20M /dev/urandom >sent
+		ecsctl run --file sent:/file --output /file:output ` + images.Busybox + ` true
+		cmp sent output
+		box=$(ecsctl run -d --idle ` + images.Busybox + `)
+		ecsctl cp sent $box:/file
+		ecsctl cp $box:/file copy
+		cmp sent copy
+		ecsctl exec -i $box cmp /file - <sent
+		ecsctl kill $box`)
 }
 
 // all runs a script on all machines at the same time.

@@ -33,5 +33,7 @@ func (c *threeMachines) buildAndRunBatch() {
 			test "$(ecsctl run --constraint node.name!=$node ecs.internal/saved sh /$node 3)" = "item 3"
 		done
 		ecsctl images rm job saved`)
-	m.Await(within, c.use+`ecsctl cluster unset object_store`)
+	m.Await(within, c.use+`ecsctl batch ls -q | xargs -r ecsctl batch rm
+		ecsctl tasks ls -q | xargs -r ecsctl tasks rm
+		ecsctl cluster unset object_store`)
 }
