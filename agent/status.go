@@ -55,6 +55,19 @@ func (a *Agent) Status() Status {
 // SpareDisk returns how many more bytes the engine can write; see health.Monitor.SpareDisk.
 func (a *Agent) SpareDisk() int64 { return a.health.SpareDisk() }
 
+// StoredImagesInUse returns the digests of the stored images of unfinished attempts, by owner.
+func (a *Agent) StoredImagesInUse() map[string][]string {
+	digests := make(map[string][]string)
+	_ = a.supervisor.do(func() { // do fails only when nothing runs any more
+		for _, m := range a.supervisor.attempts {
+			if digest := m.spec.Stored.Digest; digest != "" && !m.ended {
+				digests[m.Owner()] = append(digests[m.Owner()], digest)
+			}
+		}
+	})
+	return digests
+}
+
 func gauge[N int | int64](m *metrics.Metrics, name string, value N) {
 	m.SetGauge([]string{"agent", name}, float32(value))
 }

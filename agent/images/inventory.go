@@ -8,6 +8,7 @@ import (
 	"maps"
 	"os"
 	"slices"
+	"strings"
 	"sync"
 	"time"
 
@@ -79,6 +80,19 @@ func (v *inventory) touch(key task.ImageKey, ref string) bool {
 		image.Refs = append(image.Refs[max(0, len(image.Refs)+1-maxRefs):], ref)
 	}
 	return true
+}
+
+// keep records that the images with these digests, by owner, are still in use.
+func (v *inventory) keep(running map[string][]string) {
+	v.mu.Lock()
+	defer v.mu.Unlock()
+	for _, image := range v.images {
+		for _, ref := range image.Refs {
+			if _, digest, _ := strings.Cut(ref, "@"); slices.Contains(running[image.Owner], digest) {
+				image.Used = time.Now()
+			}
+		}
+	}
 }
 
 // begin records that an image is being loaded, and returns how many of its lowest layers the engine has in another image.

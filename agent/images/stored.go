@@ -24,6 +24,8 @@ type StoredConfig struct {
 	Repository string
 	// SpareDisk returns how many more bytes the engine can write without endangering tasks.
 	SpareDisk func() int64
+	// Running returns the digests of the stored images that unfinished attempts use, by owner.
+	Running func() map[string][]string
 	// File keeps the list of the loaded images for the agent's next process.
 	File string
 }

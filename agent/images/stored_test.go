@@ -34,6 +34,7 @@ type storedBench struct {
 	owner string // of the next request
 
 	// These are guarded by store.mu.
+	running map[string][]string
 	fetched string
 	removed []string // the blobs that the cluster no longer has
 	spare   int64
@@ -48,6 +49,10 @@ func withStored(t *testing.T, test func(*storedBench)) {
 				b.with(func() { n = b.spare - int64(len(b.images))<<30 })
 				return n
 			}}}
+		b.cfg.Stored.Running = func() (digests map[string][]string) {
+			b.with(func() { digests = b.running })
+			return digests
+		}
 		b.restart()
 		defer func() { b.stop() }()
 		test(b)
@@ -203,6 +208,35 @@ func TestALargeImageDoesNotDisplaceThoseOfOtherOwners(t *testing.T) {
 		b.after(time.Hour, "ab "+large)
 		b.with(func() { b.busy = nil })
 		b.after(time.Hour, "ab")
+	})
+}
+
+func TestImagesThatRunDoNotCountAsUnused(t *testing.T) {
+	withStored(t, func(b *storedBench) {
+		unused, running := strings.Repeat("a", 15), strings.Repeat("z", 10)
+		b.want(unused, "a")
+		b.owner = "another"
+		b.want(running, "z")
+		b.with(func() {
+			b.running, b.busy = map[string][]string{b.owner: {running}}, map[string]bool{"ecs.internal/a:" + running: true}
+		})
+		b.after(time.Hour, unused+" "+running)
+		b.with(func() { b.running = map[string][]string{"a third": {running}} })
+		b.after(time.Hour, running)
+	})
+}
+
+func TestALoadThatCannotFitDoesNotWaitForOthers(t *testing.T) {
+	withStored(t, func(b *storedBench) {
+		b.with(func() { b.spare = 6 << 30 })
+		var other sync.WaitGroup
+		defer other.Wait()
+		other.Go(func() { b.want("large", "large") })
+		synctest.Wait()
+		began := time.Now()
+		if err := b.get(b.t.Context(), strings.Repeat("z", 30)); err == nil || time.Since(began) > 0 {
+			b.t.Errorf("got %v after %s, want a refusal at once", err, time.Since(began))
+		}
 	})
 }
 

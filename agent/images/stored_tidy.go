@@ -72,7 +72,7 @@ func (s *storedImages) reserve(ctx context.Context, needed int64) error {
 			if s.arriving.CompareAndSwap(others, others+needed) {
 				return nil
 			}
-		case others == 0:
+		case needed > spare+others: // the end of the other loads cannot free more than they have reserved
 			return fmt.Errorf("it needs %d MiB on the node's disk, which has too little free space", needed>>20+1)
 		case wait.Sleep(ctx, time.Second) != nil:
 			return ctx.Err()
@@ -82,6 +82,7 @@ func (s *storedImages) reserve(ctx context.Context, needed int64) error {
 
 // trim removes images until those that are not in use are within the limit, and the disk has room for more bytes.
 func (s *storedImages) trim(ctx context.Context, more int64) {
+	s.loaded.keep(s.cfg.Stored.Running())
 	tried := make(map[task.ImageKey]bool)
 	key, idle := s.loaded.nextToRemove(tried)
 	if more > max(s.cfg.Stored.SpareDisk(), 0)+2*idle { // the containerd store also frees the compressed layers

@@ -88,7 +88,8 @@ func (o *options) run(ctx context.Context, log *slog.Logger, ring *telemetry.Rin
 	controlAddrs := func() []string { addrs, _ := controls(members); return addrs }
 	var a *agent.Agent
 	stored := images.StoredConfig{Blobs: &blobs.Client{Controls: controlAddrs, Dial: dial}, Load: engine.Load, File: data.Path("stored-images.json"),
-		Repository: docker.StoredRepository(id.Cluster, id.ID), SpareDisk: func() int64 { return a.SpareDisk() }}
+		Repository: docker.StoredRepository(id.Cluster, id.ID), SpareDisk: func() int64 { return a.SpareDisk() },
+		Running: func() map[string][]string { return a.StoredImagesInUse() }}
 	pulled := images.New(images.Config{Store: engine, Stored: stored, DefaultRegistry: o.defaultRegistry, Insecure: o.insecure,
 		DenyLocal: o.localImages.Value == "deny", CacheBytes: int64(o.imageCache), CacheFile: data.Path("pulled-images.json"), Log: log, Metrics: measured})
 	files, err := emptyDir(data.Path("files"))
