@@ -8,7 +8,6 @@ import (
 	"log/slog"
 	"runtime"
 	"slices"
-	"strings"
 	"time"
 
 	"golang.org/x/sync/errgroup"
@@ -153,17 +152,7 @@ func (s *blobStore) find(ctx context.Context, b *state.Blob) (bool, error) {
 	if !ok {
 		return false, errNoStore
 	}
-	var listed int64
-	for name := range folder.Store.List(ctx, folder.Path+"/") { // Find reports the errors
-		if strings.HasPrefix(name, objects.BlobStream+".") {
-			listed += objectstore.PartBytes
-		}
-	}
-	if listed >= b.Bytes {
-		return true, nil
-	}
-	// This takes a request for each object, but also sees those that the copy of a cluster reads from its original.
-	switch err := folder.Find(ctx, objects.BlobStream, b.Bytes); {
+	switch err := folder.FindByList(ctx, objects.BlobStream, b.Bytes); {
 	case objects.IsLost(err):
 		return false, s.lose(ctx, b, err)
 	case err != nil:

@@ -55,7 +55,26 @@ func blockSum(name string, offset int64, block []byte) uint32 {
 // Find returns nil if all objects of a stream with size bytes are there, and ErrNotFound if one is missing
 // or too short. It reads only the last byte of each.
 func (f Folder) Find(ctx context.Context, name string, size int64) error {
+	return f.findExcept(ctx, name, size, nil)
+}
+
+// FindByList is like Find, but usually needs two requests for a stream of any size. Of the objects that the
+// store lists, it checks the length of the last one only.
+func (f Folder) FindByList(ctx context.Context, name string, size int64) error {
+	listed := make(map[string]bool)
+	for object := range f.Store.List(ctx, f.Path+"/") { // a failing store also fails the reads
+		listed[f.Path+"/"+object] = true
+	}
+	delete(listed, f.object(name, size-1))
+	// The copy of a cluster can read objects of its original, which its list does not show.
+	return f.findExcept(ctx, name, size, listed)
+}
+
+func (f Folder) findExcept(ctx context.Context, name string, size int64, known map[string]bool) error {
 	for offset := int64(0); offset < size; offset += PartBytes {
+		if known[f.object(name, offset)] {
+			continue
+		}
 		length := min(PartBytes, size-offset)
 		blocks := (length + BlockBytes - 1) / BlockBytes
 		if err := f.findByte(ctx, f.object(name, offset), length+blocks*crc32.Size-1); err != nil {

@@ -211,17 +211,22 @@ func TestALoginIsNeverReturned(t *testing.T) {
 	w.Problem(w.Do("PUT", "/v2/images/logins/more.example", body, alice...), http.StatusConflict, api.CodeTooMany)
 }
 
-func TestAPushNoticesAnyMissingObject(t *testing.T) {
+func TestAPushNoticesAnyMissingOrShortObject(t *testing.T) {
 	w, store := storeWorld(t)
 	large := layers.Noise("large", 9<<20)
 	w.Pushed("app", large)
-	for _, name := range store.Names() {
-		if strings.HasSuffix(name, ".000001") {
-			store.Delete(t.Context(), name)
+	for what, damage := range map[string]func(name string){
+		"missing": func(name string) { store.Delete(t.Context(), name) },
+		"short":   func(name string) { store.Change(name, func(data []byte) []byte { return data[:1] }) },
+	} {
+		for _, name := range store.Names() {
+			if strings.HasSuffix(name, ".000001") {
+				damage(name)
+			}
 		}
-	}
-	if image, sent, err := layers.Push(t.Context(), w.Client(), "app", large); err != nil || sent != 1 || image.Damaged {
-		t.Errorf("got %+v after %d layers (%v), want the layer sent again", image, sent, err)
+		if image, sent, err := layers.Push(t.Context(), w.Client(), "app", large); err != nil || sent != 1 || image.Damaged {
+			t.Errorf("%s: got %+v after %d layers (%v), want the layer sent again", what, image, sent, err)
+		}
 	}
 }
 
