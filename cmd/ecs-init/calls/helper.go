@@ -116,7 +116,7 @@ func (h *Helper) serve(ctx context.Context, conn io.ReadWriteCloser) {
 	config.EnableKeepAlive, config.LogOutput, config.AcceptBacklog = false, io.Discard, sandbox.MaxCalls
 	config.StreamCloseTimeout = 0 // a reset would discard what a slow caller has not read yet
 	// The clock goes on while the container is frozen, and the task may leave this process little CPU time.
-	config.ConnectionWriteTimeout = initwire.LongestPause + time.Minute
+	config.ConnectionWriteTimeout, config.StreamOpenTimeout = initwire.LongestPause+time.Minute, 0
 	session, err := yamux.Server(conn, config)
 	if err != nil {
 		return
