@@ -55,7 +55,7 @@ func (a *Agent) Status() Status {
 // SpareDisk returns how many more bytes the engine can write; see health.Monitor.SpareDisk.
 func (a *Agent) SpareDisk() int64 { return a.health.SpareDisk() }
 
-// StoredImagesInUse returns the digests of the stored images of unfinished attempts, by owner.
+// StoredImagesInUse returns, for each owner, the digests of the stored images that its unfinished attempts use.
 func (a *Agent) StoredImagesInUse() map[string][]string {
 	digests := make(map[string][]string)
 	_ = a.supervisor.do(func() { // do fails only when nothing runs any more

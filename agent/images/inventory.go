@@ -82,7 +82,7 @@ func (v *inventory) touch(key task.ImageKey, ref string) bool {
 	return true
 }
 
-// keep records that the images with these digests, by owner, are still in use.
+// keep marks the images of running attempts as just used. running maps each owner to the digests of these images.
 func (v *inventory) keep(running map[string][]string) {
 	v.mu.Lock()
 	defer v.mu.Unlock()

@@ -58,15 +58,16 @@ func (f Folder) Find(ctx context.Context, name string, size int64) error {
 	return f.findExcept(ctx, name, size, nil)
 }
 
-// FindByList is like Find, but usually needs two requests for a stream of any size. Of the objects that the
-// store lists, it checks the length of the last one only.
+// FindByList is like Find, but lists the folder instead of making a request for each object. It notices
+// every missing object. It may overlook an object that is too short, unless that is the stream's last one.
 func (f Folder) FindByList(ctx context.Context, name string, size int64) error {
 	listed := make(map[string]bool)
 	for object := range f.Store.List(ctx, f.Path+"/") { // a failing store also fails the reads
 		listed[f.Path+"/"+object] = true
 	}
 	delete(listed, f.object(name, size-1))
-	// The copy of a cluster can read objects of its original, which its list does not show.
+	// An object that is not listed may still be readable: a cluster that was restored as a copy of
+	// another one also reads from the directory of that cluster.
 	return f.findExcept(ctx, name, size, listed)
 }
 

@@ -104,9 +104,10 @@ func readPassword(from io.Reader) (string, error) {
 	if len(text) > maxPassword {
 		return "", fmt.Errorf("stdin has more than %s, which is too much for a password", cli.BytesText(maxPassword))
 	}
-	// JSON would replace such bytes, and nobody would notice until a registry refuses the login.
+	// The JSON encoder silently replaces invalid UTF-8, and zero bytes suggest UTF-16 without a byte order mark.
+	// In both cases the cluster would store a wrong password.
 	if err == nil && (!utf8.Valid(text) || slices.Contains(text, 0)) {
-		return "", errors.New("the password on stdin is not text in UTF-8, so no login was stored: save it in that encoding")
+		return "", errors.New("the password on stdin is not UTF-8 text, so no login was stored: convert it to UTF-8 and try again")
 	}
 	return strings.TrimRight(string(text), "\r\n"), err
 }

@@ -74,7 +74,7 @@ func TestThreeMachines(t *testing.T) {
 	c.runbooks(r)
 }
 
-// copyFiles sends and fetches a large file. Unlike those of most tests, this cluster serves its API with TLS.
+// copyFiles sends and fetches a large file over HTTPS. Most other tests use plain HTTP.
 func (c *threeMachines) copyFiles() {
 	c.t.Helper()
 	c.machines[0].Run(c.use + `cd $(mktemp -d)
