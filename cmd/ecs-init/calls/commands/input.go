@@ -2,8 +2,10 @@ package commands
 
 import (
 	"io"
+	"maps"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"syscall"
 
 	"golang.org/x/sys/unix"
@@ -24,8 +26,10 @@ type input struct {
 	file      *serial.File
 	tty, open bool // open: calls may add to the input that the command began with
 
+	calls atomic.Uint64 // numbers the calls in the order of their arrival
+
 	mu      sync.Mutex
-	waiting []chan struct{} // one for each call in awaitTurn, oldest first; closing it refuses that call
+	waiting map[uint64]chan struct{} // the calls in awaitTurn by their number; closing a channel refuses its call
 
 	// turn is the lock for the fields below. It is a channel so that a call can stop waiting for it.
 	// It is held during a write, and from the command's start until begin has returned.
@@ -36,25 +40,27 @@ type input struct {
 }
 
 func newInput(file *serial.File, spec *sandbox.Command) *input {
-	in := &input{file: file, tty: spec.TTY != nil, open: spec.OpenStdin, last: '\n', turn: make(chan struct{}, 1)}
+	in := &input{file: file, tty: spec.TTY != nil, open: spec.OpenStdin, last: '\n', waiting: map[uint64]chan struct{}{}, turn: make(chan struct{}, 1)}
 	in.turn <- struct{}{}
 	return in
 }
 
-// awaitTurn waits until the caller may write. Unless it fails, the caller must call endTurn.
-func (in *input) awaitTurn() error {
+// awaitTurn waits until the call with that number may write. Unless it fails, the caller must call endTurn.
+func (in *input) awaitTurn(call uint64) error {
 	refused := make(chan struct{})
 	in.mu.Lock()
-	if in.waiting = append(in.waiting, refused); len(in.waiting) > maxWaitingInputs {
-		close(in.waiting[0])
-		in.waiting = in.waiting[1:]
+	if in.waiting[call] = refused; len(in.waiting) > maxWaitingInputs {
+		// A call waits again for each piece of its input, so the oldest need not have waited longest.
+		oldest := slices.Min(slices.Collect(maps.Keys(in.waiting)))
+		close(in.waiting[oldest])
+		delete(in.waiting, oldest)
 	}
 	in.mu.Unlock()
 	select {
 	case in.turn <- struct{}{}:
 		in.mu.Lock()
 		defer in.mu.Unlock()
-		in.waiting = slices.DeleteFunc(in.waiting, func(other chan struct{}) bool { return other == refused })
+		delete(in.waiting, call)
 		return nil
 	case <-refused:
 		return sandbox.Refuse(sandbox.TooMany, "the command does not read its input, and %d later calls wait for it too: wait until it reads, or kill it", maxWaitingInputs)
@@ -99,8 +105,8 @@ func (in *input) closeLocked() {
 
 // put writes the part of data that was not written before, and closes the input if end is set. offset
 // is the position of data, or negative to append. It returns how much input the command has taken.
-func (in *input) put(offset int64, data []byte, end bool) (int64, error) {
-	if err := in.awaitTurn(); err != nil {
+func (in *input) put(call uint64, offset int64, data []byte, end bool) (int64, error) {
+	if err := in.awaitTurn(call); err != nil {
 		return 0, err
 	}
 	defer in.endTurn()
@@ -125,6 +131,7 @@ func (in *input) put(offset int64, data []byte, end bool) (int64, error) {
 
 // receive serves sandbox.OpInput.
 func (in *input) receive(conn *sandbox.Conn, offset int64, end bool) error {
+	call := in.calls.Add(1)
 	if err := conn.SendReply(sandbox.Reply{}); err != nil {
 		return err
 	}
@@ -133,7 +140,7 @@ func (in *input) receive(conn *sandbox.Conn, offset int64, end bool) error {
 		if broken != nil && broken != io.EOF {
 			return broken
 		}
-		taken, err := in.put(offset, buf[:n], end && broken == io.EOF)
+		taken, err := in.put(call, offset, buf[:n], end && broken == io.EOF)
 		if err != nil {
 			return err
 		}
