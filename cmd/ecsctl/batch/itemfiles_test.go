@@ -9,6 +9,7 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"time"
 
 	"ecs/cmd/ecsctl/cli/clitest"
 	"ecs/proto/api"
@@ -114,4 +115,26 @@ func TestABatchThatEndsBeforeItsFilesAdvisesNoRetry(t *testing.T) {
 			t.Errorf("%s: got the advice to retry: %s", flag, stderr)
 		}
 	}
+}
+
+func TestACancellationIsReportedIfItsAnswerComesAfterTheLastResult(t *testing.T) {
+	inDirectoryWith(t, "a", "", "b", "")
+	s, printed := newService(t, 2, exited(0, 0, "first\n", "")), make(chan struct{})
+	s.intercept(t, func(w http.ResponseWriter, r *http.Request) bool {
+		if r.Method == http.MethodPut {
+			<-printed // the service then refuses the route
+		}
+		if !strings.HasSuffix(r.URL.Path, "/cancel") {
+			return false
+		}
+		answer := httptest.NewRecorder()
+		s.ServeHTTP(answer, r)
+		time.Sleep(100 * time.Millisecond) // this is the fault under test: a slow answer
+		answer.Body.WriteTo(w)
+		return true
+	})
+	i, done := started(t, s, "run", "--file", "{}:/in", "i")
+	close(printed)
+	<-done
+	mentions(t, i.Err.String(), "the batch was cancelled, because")
 }

@@ -55,9 +55,13 @@ func (s *session) warnOfUnsentFiles(ctx context.Context, id string) {
 // followAndSend is follow for a batch whose items wait for their files.
 func (s *session) followAndSend(ctx context.Context, b *api.Batch, files *itemFiles) error {
 	ctx, stop := context.WithCancelCause(ctx)
+	defer stop(nil)
+	// The last result ends only the upload, because the answer to a cancellation may still be on its way.
+	upload, stopUpload := context.WithCancelCause(ctx)
+	defer stopUpload(nil)
 	sent := make(chan error, 1)
 	go func() {
-		err := files.send(ctx, s.client, b, func(int) {})
+		err := files.send(upload, s.client, b, func(int) {})
 		if err == nil || s.cancelled.Load() || errors.Is(err, errAllPrinted) {
 			sent <- nil
 			return
@@ -70,7 +74,7 @@ func (s *session) followAndSend(ctx context.Context, b *api.Batch, files *itemFi
 	err := s.follow(ctx, b)
 	if s.printed == b.Counts.Items {
 		s.warnOfUnsentFiles(ctx, b.ID)
-		stop(errAllPrinted)
+		stopUpload(errAllPrinted)
 	} else {
 		stop(errors.New("this command has ended early"))
 	}
