@@ -242,7 +242,8 @@ func TestBudgetGoesToWhereDemandIs(t *testing.T) {
 		for range 5 {
 			b.run(spec(66 << 20))
 		}
-		b.learn(spec(65 << 20))
+		b.expect(spec(65<<20), warm.First)
+		b.run(spec(65 << 20)) // the reason for this miss depends on whether the pool has planned since
 		time.Sleep(time.Second)
 		b.wantWarm(2)
 		b.expect(spec(65<<20), warm.Budget)
