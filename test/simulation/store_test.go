@@ -32,7 +32,11 @@ func withStore(t *testing.T, o simulation.Options, f func(c stored)) {
 	t.Helper()
 	store := new(storetest.Memory)
 	o.Store = store
-	simulation.Bubble(t, o, func(c *simulation.Cluster) { f(stored{c, store}) })
+	simulation.Bubble(t, o, func(c *simulation.Cluster) {
+		// Otherwise it would be a matter of chance whether that check notices a fault with which a test begins.
+		c.Until(time.Minute, "the leader's first check of the store", func() bool { return c.Leader().Snapshot().StoreNotes().Prepared != "" })
+		f(stored{c, store})
+	})
 }
 
 // leaving returns a task that prints and leaves so many bytes.
