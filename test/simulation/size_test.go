@@ -193,6 +193,7 @@ func TestTheNodeThatRemovedAnAgentNoLongerListsIt(t *testing.T) {
 			follower = c.Controls[1]
 		}
 		lost := c.Agents[0]
+		c.Until(time.Minute, "the follower knows the agent", func() bool { return follower.Snapshot().Node(lost.ID()) != nil })
 		c.Kill(lost)
 		c.Until(time.Minute, "the agent is lost", func() bool { return follower.Snapshot().Node(lost.ID()).Status == task.Lost })
 
