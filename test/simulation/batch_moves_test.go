@@ -182,12 +182,8 @@ func TestABatchSaysThatItsLastItemsWaitForTheStore(t *testing.T) {
 	o := fewRecords
 	o.SpoolSize = 1 << 20
 	withStore(t, o, func(c stored) {
-		r := filling(1)
-		r.Task.Command = append([]string{"sleep", "5s", ";"}, r.Task.Command...)
-		b := startBatch(c.Cluster, r, itemsWith(600_000, 1))
-		// A store that is already known to fail would keep the item from starting.
-		c.Until(time.Minute, "the item runs", func() bool { return b.inState().Running == 1 })
 		c.store.Fail(storetest.Down)
+		b := startBatch(c.Cluster, filling(1), itemsWith(600_000, 1))
 		time.Sleep(time.Minute)
 		if got := b.shown(); got.Counts.Running != 1 || !strings.Contains(got.WaitingBecause, "object store fails") {
 			t.Errorf("got %+v, because %q", got.Counts, got.WaitingBecause)
