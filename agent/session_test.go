@@ -142,7 +142,7 @@ func TestWaitsUntilControlNodesAreKnown(t *testing.T) {
 func TestASilentLeaderIsKeptWhileTheOthersNameIt(t *testing.T) {
 	inBubble(t, func(c *cluster) {
 		tok := c.assign("t1", command("sleep 1h"))
-		// Each silence begins and ends between two heartbeats, so that exactly three get no answer.
+		// Each silence begins and ends between two heartbeats, so that exactly three heartbeats get no answer.
 		// After a fourth one, the agent would be right to consider its connection stuck.
 		time.Sleep(task.Heartbeat / 2)
 		for range 3 {

@@ -243,7 +243,7 @@ func TestBudgetGoesToWhereDemandIs(t *testing.T) {
 			b.run(spec(66 << 20))
 		}
 		b.expect(spec(65<<20), warm.First)
-		b.run(spec(65 << 20)) // the reason for this miss depends on whether the pool has planned since
+		b.run(spec(65 << 20)) // this returns Empty, or Budget if the pool has already divided its budget again
 		time.Sleep(time.Second)
 		b.wantWarm(2)
 		b.expect(spec(65<<20), warm.Budget)

@@ -33,7 +33,8 @@ func withStore(t *testing.T, o simulation.Options, f func(c stored)) {
 	store := new(storetest.Memory)
 	o.Store = store
 	simulation.Bubble(t, o, func(c *simulation.Cluster) {
-		// Otherwise it would be a matter of chance whether that check notices a fault with which a test begins.
+		// Many tests begin by breaking the store. If the leader's first check came just after that,
+		// the leader would hold their batches back, and no item would meet the fault.
 		c.Until(time.Minute, "the leader's first check of the store", func() bool { return c.Leader().Snapshot().StoreNotes().Prepared != "" })
 		f(stored{c, store})
 	})

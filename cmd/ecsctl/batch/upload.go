@@ -56,7 +56,8 @@ func (s *session) warnOfUnsentFiles(ctx context.Context, id string) {
 func (s *session) followAndSend(ctx context.Context, b *api.Batch, files *itemFiles) error {
 	ctx, stop := context.WithCancelCause(ctx)
 	defer stop(nil)
-	// The last result ends only the upload, because the answer to a cancellation may still be on its way.
+	// The upload has its own context, so that stopping it after the last result does not interrupt
+	// the request with which notSent cancels the batch.
 	upload, stopUpload := context.WithCancelCause(ctx)
 	defer stopUpload(nil)
 	sent := make(chan error, 1)

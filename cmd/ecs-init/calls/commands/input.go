@@ -45,12 +45,13 @@ func newInput(file *serial.File, spec *sandbox.Command) *input {
 	return in
 }
 
-// awaitTurn waits until the call with that number may write. Unless it fails, the caller must call endTurn.
+// awaitTurn waits until the caller may write. call is the number that the caller got from in.calls.
+// Unless awaitTurn fails, the caller must call endTurn.
 func (in *input) awaitTurn(call uint64) error {
 	refused := make(chan struct{})
 	in.mu.Lock()
 	if in.waiting[call] = refused; len(in.waiting) > maxWaitingInputs {
-		// A call waits again for each piece of its input, so the oldest need not have waited longest.
+		// A call queues again for each piece of its input, so only its number shows how old it is.
 		oldest := slices.Min(slices.Collect(maps.Keys(in.waiting)))
 		close(in.waiting[oldest])
 		delete(in.waiting, oldest)
