@@ -141,6 +141,7 @@ func callsOf(w *apitest.World) map[string]func() int {
 	}
 	maps.Copy(calls, sandboxCallsOf(w))
 	maps.Copy(calls, imageCallsOf(w))
+	maps.Copy(calls, pauseCallsOf(w))
 	for _, v := range []string{"/v1.0/", "/v1.1/"} {
 		body := `{"docker_image":"busybox:1","cmd":["true"]}`
 		if v == "/v1.0/" {
@@ -178,6 +179,29 @@ func imageCallsOf(w *apitest.World) map[string]func() int {
 		"POST /v2/tasks/{id}/commit": func() int {
 			id, _ := w.Sandbox()
 			return call(http.MethodPost, "/v2/tasks/"+string(id)+"/commit", `{"name":"saved"}`)()
+		},
+	}
+}
+
+func pauseCallsOf(w *apitest.World) map[string]func() int {
+	inOrder := func(verbs ...string) func() int {
+		return func() (status int) {
+			_, path := w.Sandbox()
+			for _, verb := range verbs {
+				status = w.Do(http.MethodPost, path+"/"+verb, "").Status
+			}
+			return status
+		}
+	}
+	return map[string]func() int{
+		"POST /v2/tasks/{id}/pause":  inOrder("pause"),
+		"POST /v2/tasks/{id}/resume": inOrder("pause", "resume"),
+		"POST /v2/tasks/{id}/fork":   inOrder("fork"),
+		"POST /v2/tasks/{id}/move": func() int {
+			_, path := w.Sandbox()
+			w.Do(http.MethodPost, "/v2/nodes/a1/drain", "")
+			defer w.Do(http.MethodPost, "/v2/nodes/a1/undrain", "")
+			return w.Do(http.MethodPost, path+"/move", "").Status
 		},
 	}
 }

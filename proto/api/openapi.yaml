@@ -20,7 +20,7 @@ servers: [{url: /, description: The control node or load balancer that serves th
 security: [{basic: []}]
 tags:
   - {name: tasks, x-displayName: Tasks, description: 'A task is one command in a new container. Run it, watch it, and fetch what it has left.'}
-  - {name: sandboxes, x-displayName: Sandboxes, description: 'Run commands, use files and connect to ports in a task while it runs.'}
+  - {name: sandboxes, x-displayName: Sandboxes, description: 'Run commands, use files and connect to ports in a task while it runs. Pause, resume and fork it.'}
   - {name: batches, x-displayName: Batches, description: 'A batch runs one task for each of many items, and keeps one result for each.'}
   - {name: images, x-displayName: Images, description: 'Keep your own images in the cluster, and store logins for registries.'}
   - {name: cluster, x-displayName: Cluster, description: 'Look at the nodes, add and remove them, and maintain the cluster.'}
@@ -86,8 +86,8 @@ paths:
       parameters:
         - name: state
           in: query
-          description: 'One or more states, repeated or separated by commas.'
-          schema: {type: array, items: {$ref: '#/components/schemas/State'}}
+          description: 'One or more states, repeated or separated by commas. `paused` selects the paused sandboxes, which `pending` includes.'
+          schema: {type: array, items: {enum: [pending, assigned, running, finished, paused]}}
         - name: label
           in: query
           description: '`key=value`, or `key` for any value. Repeated: all must match.'
@@ -242,7 +242,7 @@ paths:
         '429': {$ref: '#/components/responses/Limited'}
         '404': {$ref: '#/components/responses/NoTask'}
         '408': {$ref: '#/components/responses/TooSlow'}
-        '409': {$ref: '#/components/responses/Problem', description: 'The task has finished or is being stopped (`not_running`), or the upgrade of the cluster is not finalized (`upgrade_pending`).'}
+        '409': {$ref: '#/components/responses/Problem', description: 'The task has finished or is being stopped (`not_running`), it is paused (`paused`), or the upgrade of the cluster is not finalized (`upgrade_pending`).'}
         '413': {$ref: '#/components/responses/TooLarge'}
         '503': {$ref: '#/components/responses/Later'}
 
@@ -542,7 +542,7 @@ paths:
         '403': {$ref: '#/components/responses/NeedsRun'}
         '404': {$ref: '#/components/responses/NoTask'}
         '408': {$ref: '#/components/responses/TooSlow'}
-        '409': {$ref: '#/components/responses/Problem', description: 'The task has finished (`not_running`), takes no commands (`no_exec`), or has too many commands or processes (`too_many`). The name belongs to another command (`key_conflict`), or the container cannot run anything as this user (`permission_denied`).'}
+        '409': {$ref: '#/components/responses/Problem', description: 'The task has finished (`not_running`), is paused (`paused`), was paused or moved during the call (`restarted`), takes no commands (`no_exec`), or has too many commands or processes (`too_many`). The name belongs to another command (`key_conflict`), or the container cannot run anything as this user (`permission_denied`).'}
         '413': {$ref: '#/components/responses/TooLarge'}
         '415': {$ref: '#/components/responses/Encoded'}
         '422': {$ref: '#/components/responses/Problem', description: 'The program does not exist (`no_program`), or cannot be executed (`not_executable`).'}
@@ -639,7 +639,7 @@ paths:
         '401': {$ref: '#/components/responses/Unauthorized'}
         '403': {$ref: '#/components/responses/NeedsRun'}
         '404': {$ref: '#/components/responses/NoCommand'}
-        '409': {$ref: '#/components/responses/Problem', description: 'The command takes no more input (`input_closed`). The task has finished (`not_running`), takes no commands (`no_exec`), or has too many calls in progress (`too_many`).'}
+        '409': {$ref: '#/components/responses/Problem', description: 'The command takes no more input (`input_closed`). The task has finished (`not_running`), is paused (`paused`), was paused or moved during the call (`restarted`), takes no commands (`no_exec`), or has too many calls in progress (`too_many`).'}
         '415': {$ref: '#/components/responses/Encoded'}
         '429': {$ref: '#/components/responses/Limited'}
         '503': {$ref: '#/components/responses/NotReached'}
@@ -954,7 +954,113 @@ paths:
         '401': {$ref: '#/components/responses/Unauthorized'}
         '403': {description: 'The key''s role may not connect (`forbidden`), or the Origin header names a web page of another site.', x-role: run, content: {application/problem+json: {schema: {$ref: '#/components/schemas/Problem'}}, text/plain: {schema: {type: string}}}}
         '404': {$ref: '#/components/responses/NoTask'}
-        '409': {$ref: '#/components/responses/Problem', description: 'Nothing listens at the port (`port_closed`). The task has finished (`not_running`), takes no commands (`no_exec`), or has too many calls in progress (`too_many`).'}
+        '409': {$ref: '#/components/responses/Problem', description: 'Nothing listens at the port (`port_closed`). The task has finished (`not_running`), is paused (`paused`), was paused or moved during the call (`restarted`), takes no commands (`no_exec`), or has too many calls in progress (`too_many`).'}
+        '429': {$ref: '#/components/responses/Limited'}
+        '503': {$ref: '#/components/responses/NotReached'}
+
+  /v2/tasks/{id}/pause:
+    parameters: [{$ref: '#/components/parameters/taskID'}]
+    post:
+      tags: [sandboxes]
+      operationId: pauseTask
+      summary: Pause a sandbox
+      description: |
+        Saves the files of an `idle` task in the object store, and frees its CPU and memory. **All its
+        processes end**, unlike with `docker pause`. The task keeps its id, and has the state `pending` and the
+        member `paused`. It ends at `paused.expires` unless it is resumed before.
+
+        If the files cannot be saved, the sandbox keeps running. Pausing a paused sandbox changes nothing.
+      parameters:
+        - $ref: '#/components/parameters/cid'
+      responses:
+        '200':
+          description: The sandbox is paused
+          content:
+            application/json:
+              schema: {$ref: '#/components/schemas/Task'}
+        '400': {$ref: '#/components/responses/BadAction'}
+        '401': {$ref: '#/components/responses/Unauthorized'}
+        '403': {$ref: '#/components/responses/NeedsRun', description: 'The key may not run tasks, or the files do not fit below `max_stored` (`forbidden`).'}
+        '404': {$ref: '#/components/responses/NoTask'}
+        '408': {$ref: '#/components/responses/TooSlow'}
+        '409': {$ref: '#/components/responses/Problem', description: 'The task has finished (`not_running`), is not `idle` (`not_idle`), or has files that cannot be saved (`cannot_commit`). The cluster has no object store (`no_object_store`), the store fails (`store_fails`), or an upgrade is not finalized (`upgrade_pending`).'}
+        '413': {$ref: '#/components/responses/Problem', description: 'The body is too large, or the files have more than 32 GiB (`too_large`).'}
+        '429': {$ref: '#/components/responses/Limited'}
+        '503': {$ref: '#/components/responses/NotReached'}
+
+  /v2/tasks/{id}/resume:
+    parameters: [{$ref: '#/components/parameters/taskID'}]
+    post:
+      tags: [sandboxes]
+      operationId: resumeTask
+      summary: Resume a paused sandbox
+      description: |
+        Starts a new container with the saved files, on any node that has room. No process of the earlier
+        container runs in it. If it cannot start, the sandbox is paused again and keeps its files.
+        A sandbox that runs already only gets the deadline, if that is later than its own.
+      parameters:
+        - {name: wait, in: query, allowEmptyValue: true, description: 'How long to wait until the sandbox runs, at most 1h; without a value 60s.', schema: {$ref: '#/components/schemas/Duration'}}
+        - $ref: '#/components/parameters/cid'
+      requestBody:
+        content:
+          application/json:
+            schema: {$ref: '#/components/schemas/ResumeRequest'}
+            examples:
+              ten_minutes: {value: {deadline_in: 10m}}
+      responses:
+        '200':
+          description: The sandbox runs
+          content:
+            application/json:
+              schema: {$ref: '#/components/schemas/Task'}
+        '202':
+          description: The sandbox waits for a node or for its files
+          content:
+            application/json:
+              schema: {$ref: '#/components/schemas/Task'}
+        '400': {$ref: '#/components/responses/BadBody'}
+        '401': {$ref: '#/components/responses/Unauthorized'}
+        '403': {$ref: '#/components/responses/NeedsRun', description: 'The key may not run tasks, or the sandbox exceeds one of its ceilings (`forbidden`).'}
+        '404': {$ref: '#/components/responses/NoTask'}
+        '408': {$ref: '#/components/responses/TooSlow'}
+        '409': {$ref: '#/components/responses/Problem', description: 'The sandbox could not start, and is paused again (`paused`). The task has finished (`not_running`), is not `idle` (`not_idle`), or an upgrade is not finalized (`upgrade_pending`).'}
+        '413': {$ref: '#/components/responses/TooLarge'}
+        '429': {$ref: '#/components/responses/Limited'}
+        '503': {$ref: '#/components/responses/Later'}
+
+  /v2/tasks/{id}/fork:
+    parameters: [{$ref: '#/components/parameters/taskID'}]
+    post:
+      tags: [sandboxes]
+      operationId: forkTask
+      summary: Fork a sandbox
+      description: |
+        Submits independent sandboxes that begin with the present files of an `idle` task, which may be
+        paused. They get its settings and secret variables, but not its processes, its webhook or its label `name`.
+        The original goes on as it was. The answer does not wait for the copies to start, but calls into them do.
+      parameters:
+        - $ref: '#/components/parameters/idempotencyKey'
+        - $ref: '#/components/parameters/cid'
+      requestBody:
+        content:
+          application/json:
+            schema: {$ref: '#/components/schemas/ForkRequest'}
+            examples:
+              two: {value: {count: 2}}
+      responses:
+        '202':
+          description: At least one copy was accepted
+          content:
+            application/json:
+              schema: {$ref: '#/components/schemas/Forks'}
+        '400': {$ref: '#/components/responses/BadBody'}
+        '401': {$ref: '#/components/responses/Unauthorized'}
+        '403': {$ref: '#/components/responses/NeedsRun', description: 'The key may not run tasks, the sandbox exceeds one of its ceilings, or the files do not fit below `max_stored` (`forbidden`).'}
+        '404': {$ref: '#/components/responses/NoTask'}
+        '408': {$ref: '#/components/responses/TooSlow'}
+        '409': {$ref: '#/components/responses/Problem', description: 'The task has finished (`not_running`), is not `idle` (`not_idle`), or has files that cannot be saved (`cannot_commit`). The cluster has no object store (`no_object_store`), the store fails (`store_fails`), or an upgrade is not finalized (`upgrade_pending`). The `Idempotency-Key` was used with another request (`key_conflict`).'}
+        '413': {$ref: '#/components/responses/Problem', description: 'The body is too large, or the files have more than 32 GiB (`too_large`).'}
+        '422': {$ref: '#/components/responses/Unschedulable'}
         '429': {$ref: '#/components/responses/Limited'}
         '503': {$ref: '#/components/responses/NotReached'}
 
@@ -1319,6 +1425,34 @@ paths:
       description: Allows new tasks on the node again.
       responses: *nodeChanged
 
+  /v2/tasks/{id}/move:
+    parameters: [{$ref: '#/components/parameters/taskID'}]
+    post:
+      tags: [cluster]
+      operationId: moveTask
+      summary: Move a sandbox off its node
+      description: |
+        Saves the files of any owner's `idle` task, and resumes it on another node. Its node must be drained
+        or leaving. The sandbox keeps its id, its files and its deadline, but its processes end. Its `moves` grows by one.
+        If the files cannot be saved, it keeps running, and its `pause_error` says why.
+      parameters:
+        - $ref: '#/components/parameters/cid'
+      responses:
+        '200':
+          description: The sandbox is saved and has left the node. It may still wait for another one.
+          content:
+            application/json:
+              schema: {$ref: '#/components/schemas/Task'}
+        '400': {$ref: '#/components/responses/BadAction'}
+        '401': {$ref: '#/components/responses/Unauthorized'}
+        '403': {$ref: '#/components/responses/NeedsOperate', description: 'The key has neither the role `operate` nor `admin`, or the files do not fit below the `max_stored` of their owner (`forbidden`).'}
+        '404': {$ref: '#/components/responses/NoTask'}
+        '408': {$ref: '#/components/responses/TooSlow'}
+        '409': {$ref: '#/components/responses/Problem', description: 'The task has finished (`not_running`), is not `idle` (`not_idle`), or has files that cannot be saved (`cannot_commit`). The cluster has no object store (`no_object_store`), the store fails (`store_fails`), or an upgrade is not finalized (`upgrade_pending`).'}
+        '413': {$ref: '#/components/responses/Problem', description: 'The body is too large, or the files have more than 32 GiB (`too_large`).'}
+        '429': {$ref: '#/components/responses/Limited'}
+        '503': {$ref: '#/components/responses/NotReached'}
+
   /v2/containers:
     get:
       tags: [cluster]
@@ -1504,9 +1638,9 @@ paths:
       operationId: commitTask
       summary: Save a sandbox's files as an image
       description: |
-        The processes of the task are paused while its changed files are copied, and then go on. The
+        The processes of the task are frozen while its changed files are copied, and then go on. The
         image gets the task's `user`, `workdir` and `env`, and never its `secret_env`. The first commit
-        from an image that is not stored also copies that image, which can take minutes.
+        from an image that is not stored also copies that image, which can take minutes. A paused sandbox stays paused.
       parameters:
         - $ref: '#/components/parameters/cid'
       requestBody:
@@ -2579,10 +2713,10 @@ components:
       description: 'A parameter is wrong, the container has no such user, or the call does not fit the file, such as reading a directory (`bad_request`, `invalid_task`).'
       content: *problem
     NotRunning:
-      description: 'The task has finished (`not_running`), takes no commands (`no_exec`), or has too many calls in progress (`too_many`).'
+      description: 'The task has finished (`not_running`), is paused (`paused`), was paused or moved during the call (`restarted`), takes no commands (`no_exec`), or has too many calls in progress (`too_many`).'
       content: *problem
     NoAccess:
-      description: 'The user may not use the file in this way (`permission_denied`). The task has finished (`not_running`), takes no commands (`no_exec`), or has too many calls in progress (`too_many`).'
+      description: 'The user may not use the file in this way (`permission_denied`). The task has finished (`not_running`), is paused (`paused`), was paused or moved during the call (`restarted`), takes no commands (`no_exec`), or has too many calls in progress (`too_many`).'
       content: *problem
     NoSpace:
       description: 'The file system in the container is full (`no_space`).'
@@ -2717,7 +2851,7 @@ components:
         pull_timed_out: Pulling the image took longer than `timeouts.pull`.
         start_failed: The program could not be started, for example because the command does not exist.
         queue_expired: No node became free within `timeouts.queue`.
-        deadline_exceeded: The task, including waiting and retries, took longer than `timeouts.total`.
+        deadline_exceeded: The task, including waiting and retries, took longer than `timeouts.total`, or it was paused for longer than `timeouts.paused`.
         interrupted: A fault on the node interrupted the task, and it had no retries left.
         node_lost: The node was lost, and the task had no retries left.
 
@@ -2788,6 +2922,8 @@ components:
             implies `exec` and `at_most_once`. It cannot be combined with `command`, `entrypoint`, `stdin`,
             `open_stdin`, `tty` or `retry`, and is not possible in a batch. The defaults of `timeouts` change:
             `total` is 1h, `run` is the longest that the key may ask for, and `grace` is 0s.
+        on_deadline: {enum: [end, pause], description: 'What happens to an `idle` task at its `deadline`. The default is `end`. With `pause` its files are saved, as by `POST /v2/tasks/{id}/pause`, which needs an object store.'}
+        auto_resume: {type: boolean, description: 'A call on the commands, files or ports of this `idle` task resumes it if it is paused, instead of failing with `paused`. This does not apply after the loss of its container.'}
         files_digest:
           type: string
           maxLength: 128
@@ -2840,6 +2976,7 @@ components:
             pull: {$ref: '#/components/schemas/Duration', description: Pulling the image; default 5m}
             run: {$ref: '#/components/schemas/Duration', description: Running the program; default 5m}
             total: {$ref: '#/components/schemas/Duration', description: The whole task with all attempts; default none}
+            paused: {$ref: '#/components/schemas/Duration', description: 'How long an `idle` task may stay paused before it ends and its files are deleted. Default 720h (30 days), at most 8760h.'}
             grace: {$ref: '#/components/schemas/Duration', description: 'How long the program may run after its `stop_signal` before it is killed. Default 10s, at most 1h; 0s kills it at once. It never reaches beyond the lease.'}
         stop_signal: {type: string, description: 'The signal that the program gets when it reaches `timeouts.run` or `timeouts.total`, or is cancelled: a name or a number. Default: the image''s STOPSIGNAL, or SIGTERM. Only the main process gets it.'}
         retry:
@@ -3096,7 +3233,11 @@ components:
         trace_id: {type: string, pattern: '^[0-9a-f]{32}$', description: W3C trace id of that request}
         idempotency_key: {type: string, description: 'The `Idempotency-Key` of that request'}
         batch: {type: string, description: The batch of which the task is an item}
-        state: {$ref: '#/components/schemas/State', description: 'How far the task is. It is `pending` while it waits for a node or a retry, and `assigned` while its node prepares the start.'}
+        state: {$ref: '#/components/schemas/State', description: 'How far the task is. It is `pending` while it waits for a node or a retry or is paused, and `assigned` while its node prepares the start.'}
+        paused: {$ref: '#/components/schemas/Pause', description: 'Present while the sandbox is paused'}
+        pause_error: {type: string, description: 'Why the last pause at a deadline, or the last move, has failed. It stays when the task ends.'}
+        moves: {type: integer, minimum: 1, description: 'How often the sandbox was moved to another node. Each move ends its processes and keeps its files.'}
+        fork_of: {type: string, description: 'The id of the sandbox of which this one is a copy'}
         outcome: {$ref: '#/components/schemas/Outcome'}
         exit_code: {type: integer, description: 'The program''s exit code'}
         stop_exit_code: {type: integer, description: 'The exit code of a program that ended by itself after its stop signal. `exit_code` is absent then, because the program did not finish its work.'}
@@ -3105,7 +3246,7 @@ components:
         reason: {type: string, description: 'Why the task has this outcome, for people'}
         hint: {type: string, description: 'What a program that failed may have lacked, judged by what it wrote to stderr. For people; absent in lists and events.'}
         stopping: {$ref: '#/components/schemas/Outcome', description: The outcome that an unfinished task was asked to end with}
-        deadline: {type: string, format: date-time, description: 'When the task is stopped with the outcome `deadline_exceeded` unless it has finished before. `timeouts.total` sets it, and `POST /v2/tasks/{id}/deadline` moves it.'}
+        deadline: {type: string, format: date-time, description: 'When the task is stopped with the outcome `deadline_exceeded` unless it has finished before. `timeouts.total` sets it, and `POST /v2/tasks/{id}/deadline` moves it. With `on_deadline` the task may be paused instead. A paused task has none.'}
         stdout: {$ref: '#/components/schemas/Stream', description: 'What the program wrote to standard output'}
         stderr: {$ref: '#/components/schemas/Stream', description: 'What the program wrote to standard error'}
         output_incomplete: {type: boolean, description: 'Some of the output that was requested inline or followed is no longer available, so the answer is incomplete. This includes output of an earlier attempt.'}
@@ -3128,7 +3269,7 @@ components:
         node: {type: string, description: Its permanent id}
         node_name: {type: string, description: 'Absent if the cluster no longer knows the node'}
         zone: {type: string, description: 'The zone of that node'}
-        attempts: {type: array, items: {$ref: '#/components/schemas/Attempt'}, description: 'One for each time that the task was placed on a node'}
+        attempts: {type: array, items: {$ref: '#/components/schemas/Attempt'}, description: 'One for each time that the task was placed on a node. A sandbox lists only its last 10, so count them by `number`.'}
         submitted_at: {type: string, format: date-time, description: 'When the cluster accepted the task'}
         finished_at: {type: string, format: date-time, description: 'When the task got its outcome; absent until then'}
         times: {$ref: '#/components/schemas/Times'}
@@ -3148,6 +3289,42 @@ components:
         queue_position: {type: integer, minimum: 1, description: 'Position among the waiting tasks of its key; absent while the task waits for `not_before`.'}
         room_expected: {type: boolean, description: 'Set for a waiting `idle` task if its room is being freed, or the cluster can add a machine. Lists do not have it.'}
         spec: {$ref: '#/components/schemas/Spec'}
+
+    Pause:
+      type: object
+      additionalProperties: false
+      required: [since, expires, cause]
+      properties:
+        since: {type: string, format: date-time, description: 'When the sandbox was paused'}
+        expires: {type: string, format: date-time, description: 'When it ends with the outcome `deadline_exceeded`, unless it is resumed before'}
+        saved_at: {type: string, format: date-time, description: 'When the files were saved with which it resumes'}
+        cause:
+          enum: [request, deadline, lost, resume_failed]
+          description: Why it is paused
+          x-enumDescriptions:
+            request: A caller has paused it.
+            deadline: It has reached its deadline.
+            lost: Its container was lost, and with it all changes after `saved_at`. Only an explicit resume continues it.
+            resume_failed: It could not be resumed, for example because no node had room within `timeouts.queue`.
+        reason: {type: string, description: 'More about the cause, for people'}
+    ResumeRequest:
+      type: object
+      additionalProperties: false
+      properties:
+        deadline_in: {$ref: '#/components/schemas/Duration', description: 'The time from the new start until the deadline. Default: the task''s `timeouts.total`.'}
+    ForkRequest:
+      type: object
+      additionalProperties: false
+      properties:
+        count: {type: integer, minimum: 1, maximum: 100, description: 'The number of copies. The default is 1.'}
+        deadline_in: {$ref: '#/components/schemas/Duration', description: 'The time until the deadline of each copy. Default: the `timeouts.total` of the original.'}
+    Forks:
+      type: object
+      additionalProperties: false
+      required: [tasks]
+      properties:
+        tasks: {type: array, items: {$ref: '#/components/schemas/Task'}, description: 'The copies that were accepted'}
+        refused: {$ref: '#/components/schemas/Problem', description: 'Why there are fewer than `count`; absent if all were accepted'}
 
     Stream:
       type: object
@@ -3201,6 +3378,7 @@ components:
         outcome: {$ref: '#/components/schemas/Outcome', description: 'How the attempt has ended; absent until then'}
         exit_code: {type: integer, description: 'The program''s exit code; absent unless it ended by itself'}
         reason: {type: string, description: 'Why the attempt has this outcome, for people'}
+        saved: {type: boolean, description: 'A pause or a move has ended the attempt and saved its files. Its outcome is `interrupted`.'}
         placed: {type: string, format: date-time, description: 'When the attempt got its node, by the leader''s clock'}
         started: {type: string, format: date-time, description: 'When the program started, by the agent''s clock; absent if no start was reported'}
         ended: {type: string, format: date-time, description: 'When the end was recorded, by the leader''s clock; absent until then'}
@@ -3245,6 +3423,8 @@ components:
         await_files: {type: boolean, description: 'The program starts once `PUT /v2/tasks/{id}/files` has sent its files'}
         exec: {type: boolean, description: 'Commands can be run in the container while the task runs'}
         idle: {type: boolean, description: 'The task has no program of its own'}
+        on_deadline: {enum: [pause], description: 'The task is paused at its deadline; absent: it ends'}
+        auto_resume: {type: boolean, description: 'A call into the paused task resumes it'}
         outputs: {type: array, items: {type: string}, description: 'Paths of the files and directories to keep when the program has ended'}
         stop_signal: {type: string, description: 'Absent: the image''s, or SIGTERM'}
         resources:
@@ -3265,7 +3445,7 @@ components:
         network: {enum: [none, egress], description: 'With `egress` the program can connect to others'}
         isolation: {enum: [gvisor], description: Absent for the default}
         timeouts:
-          description: 'The durations `queue`, `pull`, `run`, `total` and `grace`, as in a `TaskRequest`. `total` is absent if there is no such limit.'
+          description: 'The durations `queue`, `pull`, `run`, `total`, `grace` and `paused`, as in a `TaskRequest`. `total` is absent if there is no such limit, and `paused` if it is the default.'
           type: object
           additionalProperties: {$ref: '#/components/schemas/Duration'}
         retry:
@@ -3923,7 +4103,7 @@ components:
               draining: {type: boolean, description: 'It has announced that it takes no new work, for example because it is stopping'}
               problem: {type: string, description: 'Why an agent can''t register yet'}
         tasks:
-          description: 'Numbers of stored tasks: `pending` (wait for a node), `backing_off` (wait for a retry), `live` (assigned or running) and `finished`. `pending_bytes` and `finished_bytes` estimate the memory of their records.'
+          description: 'Numbers of stored tasks: `pending` (wait for a node), `backing_off` (wait for a retry), `paused` (sandboxes, which do not count as pending), `live` (assigned or running) and `finished`. `pending_bytes` and `finished_bytes` estimate the memory of their records.'
           type: object
           additionalProperties: {type: integer, minimum: 0}
         health:

@@ -102,8 +102,8 @@ func (s *imageChecks) login(ctx context.Context) error {
 	return errors.Join(err, failed)
 }
 
-// all returns the checks. A commit or a prune is only refused, because the first would copy a whole image, and the second
-// could disturb a push.
+// all returns the checks. The calls that save a sandbox are only refused, because they would copy a whole image.
+// So is a prune, which could disturb a push.
 func (s *imageChecks) all(cluster *clusterChecks) []Check {
 	return []Check{
 		{"planPush", "plan the push of an image", s.plan},
@@ -113,6 +113,10 @@ func (s *imageChecks) all(cluster *clusterChecks) []Check {
 		{"removeImage", "remove that image", s.step(s.remove)},
 		{"pruneLayers", "refuse to remove unused layers with an unknown parameter", cluster.refuses(http.MethodDelete, "/v2/images/layers?unknown", "")},
 		{"commitTask", "refuse a commit without a name", cluster.refuses(http.MethodPost, "/v2/tasks/none/commit", "{}")},
+		{"pauseTask", "refuse to pause a sandbox with an unknown parameter", cluster.refuses(http.MethodPost, "/v2/tasks/none/pause?unknown", "")},
+		{"resumeTask", "refuse to resume a sandbox with an unknown parameter", cluster.refuses(http.MethodPost, "/v2/tasks/none/resume?unknown", "")},
+		{"forkTask", "refuse to fork a sandbox with an unknown parameter", cluster.refuses(http.MethodPost, "/v2/tasks/none/fork?unknown", "")},
+		{"moveTask", "refuse to move a sandbox with an unknown parameter", cluster.refuses(http.MethodPost, "/v2/tasks/none/move?unknown", "")},
 		{"storeLogin", "store, list and remove a login for a registry", s.login},
 		{"listLogins", "refuse to list logins with an unknown parameter", cluster.refuses(http.MethodGet, "/v2/images/logins?unknown", "")},
 		{"removeLogin", "refuse to remove the login of an invalid host", cluster.refuses(http.MethodDelete, "/v2/images/logins/no_host", "")},

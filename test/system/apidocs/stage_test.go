@@ -12,6 +12,7 @@ import (
 	"net/http"
 	"net/http/httptest"
 	"os"
+	"path"
 	"regexp"
 	"strings"
 	"testing"
@@ -104,8 +105,8 @@ func (s *stage) variables(t *testing.T, e example) []string {
 	return env
 }
 
-// insideTask matches the calls on the commands, files and ports of a running task.
-var insideTask = regexp.MustCompile(`/tasks/\{id\}/(exec|processes|file$|stat|directory|archive|ports|commit)`)
+// insideTask matches the calls that need a sandbox.
+var insideTask = regexp.MustCompile(`/tasks/\{id\}/(exec|processes|file$|stat|directory|archive|ports|commit|pause|resume|fork|move)`)
 
 // sandbox returns the id of a running task that has the file and the commands which the examples of a call name.
 func (s *stage) sandbox(t *testing.T, call string) (id string) {
@@ -118,6 +119,13 @@ func (s *stage) sandbox(t *testing.T, call string) (id string) {
 	if strings.Contains(call, "/ports/") {
 		ask[api.Exec](t, s, start, api.ExecRequest{Command: []string{"httpd", "-f", "-p", "8000", "-h", "/tmp/data"}})
 		ask[api.Exec](t, s, start+"?wait", api.ExecRequest{Command: harness.Sh("until wget -qO- 127.0.0.1:8000/hello.txt; do sleep 0.05; done")})
+	}
+	switch path.Base(call) {
+	case "resume":
+		ask[api.Task](t, s, "POST /v2/tasks/"+id+"/pause", nil)
+	case "move":
+		ask[api.Node](t, s, "POST /v2/nodes/a1/drain", nil)
+		t.Cleanup(func() { ask[api.Node](t, s, "POST /v2/nodes/a1/undrain", nil) })
 	}
 	return id
 }
