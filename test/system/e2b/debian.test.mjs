@@ -2,10 +2,9 @@
 import assert from 'node:assert/strict';
 import { describe, test } from 'node:test';
 
-import { CommandExitError, TimeoutError, create, until } from './sdk.mjs';
+import { CommandExitError, TimeoutError, create, printed, until } from './sdk.mjs';
 
 const debian = (t, options) => create(t, process.env.ECS_TEST_DEBIAN, options);
-const printed = async (box, ...command) => (await box.commands.run(...command)).stdout.trim();
 
 // ended returns the result of a command that may fail.
 const ended = (box, command) => box.commands.run(command).catch((e) => {

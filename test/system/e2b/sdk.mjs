@@ -19,3 +19,12 @@ export async function create(t, ...args) {
   t.after(() => box.kill());
   return box;
 }
+
+export const printed = async (box, ...command) => (await box.commands.run(...command)).stdout.trim();
+export const secondsLeft = async (box) => ((await box.getInfo()).endAt - Date.now()) / 1000;
+
+// timeOut lets a sandbox reach its timeout, and waits until that has paused it.
+export async function timeOut(box) {
+  await box.setTimeout(1000);
+  await until('the sandbox is paused', async () => (await box.getInfo()).state === 'paused');
+}

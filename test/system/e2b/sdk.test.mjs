@@ -3,9 +3,7 @@ import assert from 'node:assert/strict';
 import { randomBytes, randomUUID } from 'node:crypto';
 import { after, before, describe, test } from 'node:test';
 
-import { CommandExitError, InvalidArgumentError, NotFoundError, Sandbox, Template, TimeoutError, create, until } from './sdk.mjs';
-
-const secondsLeft = async (box) => ((await box.getInfo()).endAt - Date.now()) / 1000;
+import { CommandExitError, InvalidArgumentError, NotFoundError, Sandbox, Template, TimeoutError, create, secondsLeft, until } from './sdk.mjs';
 
 describe('the life of a sandbox', () => {
   test('create, connect and kill', async (t) => {
