@@ -87,7 +87,8 @@ func (o *options) run(ctx context.Context, log *slog.Logger, ring *telemetry.Rin
 	dial := node.Dialer(o.node, pki.RoleControl, rpc.AgentDialOptions()...)
 	controlAddrs := func() []string { addrs, _ := controls(members); return addrs }
 	var a *agent.Agent
-	stored := images.StoredConfig{Blobs: &blobs.Client{Controls: controlAddrs, Dial: dial}, Load: engine.Load, File: data.Path("stored-images.json"),
+	download := node.Dialer(o.node, pki.RoleControl, rpc.DownloadDialOptions()...)
+	stored := images.StoredConfig{Blobs: &blobs.Client{Controls: controlAddrs, Dial: download}, Load: engine.Load, File: data.Path("stored-images.json"),
 		Repository: docker.StoredRepository(id.Cluster, id.ID), SpareDisk: func() int64 { return a.SpareDisk() },
 		Running: func() map[string][]string { return a.StoredImagesInUse() }}
 	pulled := images.New(images.Config{Store: engine, Stored: stored, DefaultRegistry: o.defaultRegistry, Insecure: o.insecure,

@@ -97,3 +97,10 @@ func AgentDialOptions() []grpc.DialOption {
 		grpc.WithIdleTimeout(0), // the connections to followers are idle until one of them leads
 	}
 }
+
+// DownloadDialOptions is AgentDialOptions for a connection that fetches one layer of an image. Its window is large, so
+// that the download goes on while Docker Engine starts the process that reads it, which takes a tenth of a second.
+func DownloadDialOptions() []grpc.DialOption {
+	const window = 8 << 20
+	return append(AgentDialOptions(), grpc.WithStaticStreamWindowSize(window), grpc.WithStaticConnWindowSize(window))
+}
