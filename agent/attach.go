@@ -86,12 +86,17 @@ func (a *Agent) Saver(ctx context.Context, id task.AttemptID) (files runtime.Sav
 	return c.Saver(), r.Owner(), nil
 }
 
+// EndSaved implements save.Attempts.
+func (a *Agent) EndSaved(id task.AttemptID) {
+	_ = a.supervisor.Stop(id, &runner.Stopped{Outcome: task.Paused}, task.NoGrace) // it fails only when nothing runs any more
+}
+
 // awaitProgram returns the runner of an attempt whose program runs within startWait, or output.ErrNoAttempt.
 func (a *Agent) awaitProgram(ctx context.Context, id task.AttemptID) (*runner.Runner, error) {
 	soon, cancel := context.WithTimeout(ctx, startWait)
 	defer cancel()
 	r := a.supervisor.awaitUnended(soon, id)
-	if r == nil || wait.Signal(soon, r.Settled()) != nil || r.Container() == nil {
+	if r == nil || wait.Signal(soon, r.Settled()) != nil || r.Container() == nil || r.Saved() {
 		return nil, output.ErrNoAttempt
 	}
 	return r, nil

@@ -109,6 +109,9 @@ func (a *Agent) describe() *task.Node {
 	if engine.Exec {
 		attributes[task.AttributeExec] = "true"
 	}
+	if engine.Saves {
+		attributes[task.AttributePause] = "true"
+	}
 	if engine.Direct != "" {
 		attributes[task.AttributeDirect] = engine.Direct
 	} else if engine.DirectWhy != "" {

@@ -79,6 +79,7 @@ func (s *Server) lead(ctx context.Context, term uint64) error {
 	g.Go(func() error { return s.batches.Move(ctx) })
 	g.Go(func() error { return s.batches.Expire(ctx) })
 	g.Go(func() error { return s.images.Expire(ctx) })
+	g.Go(func() error { return s.pauses.Deadlines(ctx) })
 	g.Go(func() error { return inputs.NewSender(s.files, s.batches, s.relay).Run(ctx) })
 	g.Go(func() error { return s.Roster.KeepVoters(ctx) })
 	g.Go(func() error { return s.Roster.ForgetGone(ctx) })

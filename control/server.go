@@ -7,7 +7,6 @@ import (
 	"time"
 
 	"golang.org/x/sync/errgroup"
-	"google.golang.org/protobuf/proto"
 
 	"ecs/control/auth"
 	"ecs/control/batch"
@@ -22,6 +21,7 @@ import (
 	"ecs/control/intake"
 	"ecs/control/membership"
 	"ecs/control/objects"
+	"ecs/control/pause"
 	"ecs/control/peer"
 	"ecs/control/place"
 	"ecs/control/relay"
@@ -36,9 +36,7 @@ import (
 	"ecs/internal/gossip"
 	"ecs/internal/pki"
 	"ecs/internal/task"
-	"ecs/internal/task/wire"
 	"ecs/internal/wait"
-	ecsv1 "ecs/proto/ecs/v1"
 )
 
 // Server is one control node.
@@ -71,6 +69,7 @@ type Server struct {
 	batches   *batch.Service
 	files     *inputs.Keeper
 	images    *images.Service
+	pauses    *pause.Service
 	history   *history.History
 	tasklog   *tasklog.Logger
 	webhooks  *webhook.Sender
@@ -114,6 +113,7 @@ func New(cfg Config) (*Server, error) {
 	s.scheduler = scheduler.New(s.peers, s.sessions, cfg.Log, cfg.Metrics)
 	s.files = inputs.NewKeeper(s.objects, s.peers, cfg.Log)
 	s.images = images.New(s.peers, s.objects, s.files, cfg.Log)
+	s.pauses = &pause.Service{Snapshot: s.peers.Snapshot, Change: s.peers.Change, Images: s.images, Agents: relay.Saves{Relay: s.relay}, Log: cfg.Log}
 	s.tasklog = tasklog.New(cfg.Log, cfg.Audit, cfg.Traces)
 	s.webhooks = webhook.New(webhook.Config{State: s.peers, Seal: cfg.Seal, Dial: cfg.DialWebhook, Log: cfg.Log, Metrics: cfg.Metrics})
 
@@ -215,15 +215,7 @@ func (s *Server) gossipConfig() gossip.Config {
 
 // openSecrets decrypts the secrets of a task.
 func (s *Server) openSecrets(id task.ID, sealed []byte) (task.Secrets, error) {
-	plain, err := s.cfg.Seal.Open(sealed, []byte(id))
-	if err != nil {
-		return task.Secrets{}, err
-	}
-	var m ecsv1.Secrets
-	if err := proto.Unmarshal(plain, &m); err != nil {
-		return task.Secrets{}, errors.New("the decrypted secrets have an unexpected format")
-	}
-	return *wire.ToSecrets(&m), nil
+	return intake.OpenSecrets(s.cfg.Seal, id, sealed)
 }
 
 // Run serves until ctx ends or a fatal error occurs. When ctx ends, the health check

@@ -10,6 +10,7 @@ package runner
 import (
 	"cmp"
 	"context"
+	"errors"
 	"log/slog"
 	"sync"
 	"sync/atomic"
@@ -295,6 +296,12 @@ func (r *Runner) Abandoned() error { return context.Cause(r.life.attempt) }
 // Stop ends the attempt with an outcome. A running program gets its stop signal, and is killed
 // after the grace period. A later call can only shorten that period.
 func (r *Runner) Stop(why *Stopped, grace time.Duration) { r.life.askToEnd(why, grace) }
+
+// Saved reports whether the attempt has been stopped with the outcome task.Paused, also by an earlier process.
+func (r *Runner) Saved() bool {
+	stop, ok := errors.AsType[*Stopped](context.Cause(r.life.work))
+	return ok && stop.Outcome == task.Paused
+}
 
 // EndForLeaving ends the attempt because the node leaves. There is no report, unless the
 // program has ended and only its files or their upload are missing.

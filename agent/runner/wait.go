@@ -49,7 +49,11 @@ func (r *Runner) wait() (runtime.Exit, error) {
 	for {
 		select {
 		case e := <-exits:
-			return e.exit, r.programEnded(e)
+			err := r.programEnded(e)
+			if r.Saved() { // the runtime has killed it
+				err = context.Cause(r.life.work)
+			}
+			return e.exit, err
 		case <-running.C:
 			r.endPreemption()
 			r.cfg.Reporter.Running(r.assigned.ID, r.times.startedAt)

@@ -63,6 +63,7 @@ type Engine struct {
 	GVisor      bool   // tasks can have IsolationGVisor
 	GVisorWhy   string // why GVisor is false although the engine has gVisor
 	Exec        bool   // tasks can have Spec.Exec
+	Saves       bool   // the files of containers can be saved
 	Direct      string // the OCI runtime that starts containers without the engine; empty: none does
 	DirectWhy   string // why none does although that was asked for
 	// DirectEgressWhy is why the engine starts the tasks with NetworkEgress although Direct is set.

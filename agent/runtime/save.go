@@ -21,6 +21,10 @@ type Saver interface {
 	// ends, so the writer should be fast. Calls for the same container wait for each other. Stop, Kill and Remove
 	// make the call fail.
 	WriteChanges(ctx context.Context, to io.Writer) error
+	// Suspend is like WriteChanges, but then calls confirm while the processes are still paused. If confirm returns nil and
+	// they have not run meanwhile, Suspend calls ending, which must not use the container, and returns nil. They are
+	// then killed and never run again. After an error they go on.
+	Suspend(ctx context.Context, to io.Writer, confirm func() error, ending func()) error
 }
 
 // Origin is the image from which a container was started.

@@ -14,6 +14,7 @@ import (
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
+	"ecs/agent/fence"
 	"ecs/agent/health"
 	"ecs/agent/output"
 	"ecs/agent/runtime"
@@ -35,6 +36,8 @@ const (
 type Attempts interface {
 	// Saver returns the files of an attempt and the owner of its task, or output.ErrNoAttempt.
 	Saver(ctx context.Context, id task.AttemptID) (files runtime.Saver, owner string, err error)
+	// EndSaved ends an attempt with the outcome task.Paused.
+	EndSaved(id task.AttemptID)
 }
 
 // Server implements rpc.SavesServer. It leaves it to output.Guard to check who calls.
@@ -67,27 +70,61 @@ func (s *Server) Run(ctx context.Context) error {
 func (s *Server) Changes(q *ecsv1.SaveRequest, stream grpc.ServerStreamingServer[ecsv1.SavedPiece]) error {
 	ctx := stream.Context()
 	return s.serve(ctx, q, s.changes, func(files runtime.Saver) error {
-		origin, err := files.Origin(ctx)
-		if err != nil {
-			return err
-		}
-		base := &ecsv1.SavedBase{Id: origin.ID, Platform: origin.Platform, Config: origin.Config, Included: origin.Included}
-		if err := stream.Send(&ecsv1.SavedPiece{Base: base}); err != nil {
-			return err
-		}
-		return compress(func(p []byte) error { return stream.Send(&ecsv1.SavedPiece{Data: p}) }, func(to io.Writer) error {
-			return throughDisk(ctx, s.dir, s.spare, to, files.WriteChanges)
+		return sendChanges(ctx, files, stream.Send, func(zip io.WriteCloser) error {
+			if err := throughDisk(ctx, s.dir, s.spare, zip, files.WriteChanges); err != nil {
+				return err
+			}
+			return zip.Close()
 		})
 	})
+}
+
+// Suspend implements rpc.SavesServer.
+func (s *Server) Suspend(stream grpc.BidiStreamingServer[ecsv1.SaveRequest, ecsv1.SavedPiece]) error {
+	ctx := stream.Context()
+	q, err := stream.Recv()
+	if err != nil {
+		return err
+	}
+	return s.serve(ctx, q, s.changes, func(files runtime.Saver) error {
+		return sendChanges(ctx, files, stream.Send, func(zip io.WriteCloser) error {
+			confirm := func() error {
+				err := zip.Close()
+				if err == nil { // this clock does not go back, also not when the agent restarts
+					err = stream.Send(&ecsv1.SavedPiece{Freeze: int64(fence.Boottime())})
+				}
+				if err == nil {
+					_, err = stream.Recv()
+				}
+				return err
+			}
+			return files.Suspend(ctx, zip, confirm, func() { s.attempts.EndSaved(wire.ToAttemptID(q.GetToken())) })
+		})
+	})
+}
+
+// sendChanges describes the image of a container, and then sends the layer that write writes and closes.
+func sendChanges(ctx context.Context, files runtime.Saver, send func(*ecsv1.SavedPiece) error, write func(io.WriteCloser) error) error {
+	origin, err := files.Origin(ctx)
+	if err != nil {
+		return err
+	}
+	base := &ecsv1.SavedBase{Id: origin.ID, Platform: origin.Platform, Config: origin.Config, Included: origin.Included}
+	if err := send(&ecsv1.SavedPiece{Base: base}); err != nil {
+		return err
+	}
+	return write(newCompressor(func(p []byte) error { return send(&ecsv1.SavedPiece{Data: p}) }))
 }
 
 // Base implements rpc.SavesServer.
 func (s *Server) Base(q *ecsv1.SaveRequest, stream grpc.ServerStreamingServer[ecsv1.BlobPiece]) error {
 	ctx := stream.Context()
 	return s.serve(ctx, q, s.bases, func(files runtime.Saver) error {
-		return compress(func(p []byte) error { return stream.Send(&ecsv1.BlobPiece{Data: p}) }, func(to io.Writer) error {
-			return files.WriteBase(ctx, to)
-		})
+		zip := newCompressor(func(p []byte) error { return stream.Send(&ecsv1.BlobPiece{Data: p}) })
+		if err := files.WriteBase(ctx, zip); err != nil {
+			return err
+		}
+		return zip.Close()
 	})
 }
 
@@ -120,20 +157,24 @@ func (s *Server) serve(ctx context.Context, q *ecsv1.SaveRequest, pool *shares.P
 	return status.Error(code, err.Error())
 }
 
-// compress sends what write writes. If that fails, the stream lacks its end, so nobody can take it for a whole layer.
-func compress(send sender, write func(io.Writer) error) error {
+// compressor sends what is written to it. Without Close the stream lacks its end, so nobody can take it for a whole layer.
+type compressor struct {
+	*gzip.Writer
+	pieces *bufio.Writer
+}
+
+func newCompressor(send sender) compressor {
 	pieces := bufio.NewWriterSize(send, pieceSize)
-	zip, err := gzip.NewWriterLevel(pieces, gzip.BestSpeed)
-	if err == nil {
-		err = write(zip)
-	}
-	if err == nil {
-		err = zip.Close()
-	}
-	if err != nil {
+	zip, _ := gzip.NewWriterLevel(pieces, gzip.BestSpeed) // it fails only for an unknown level
+	return compressor{zip, pieces}
+}
+
+// Close sends the end of the stream.
+func (c compressor) Close() error {
+	if err := c.Writer.Close(); err != nil {
 		return err
 	}
-	return pieces.Flush()
+	return c.pieces.Flush()
 }
 
 // sender sends one message.

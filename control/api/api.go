@@ -45,6 +45,7 @@ import (
 	"ecs/control/intake"
 	"ecs/control/limit"
 	"ecs/control/objects"
+	"ecs/control/pause"
 	"ecs/control/settings"
 	"ecs/control/state"
 	"ecs/internal/task"
@@ -94,7 +95,7 @@ type Config struct {
 	Cleaner   *objects.Cleaner
 
 	StoredImages *storedimages.Service
-	Saves        storedimages.Agents
+	Saves        pause.Agents
 
 	Log     *slog.Logger
 	Audit   *telemetry.Audit // nil: there is no audit log
@@ -130,6 +131,9 @@ func New(cfg Config) *Handler {
 	env.State.Stopping = h.attachments.Closing()
 	gate := &route.Gate{Keys: cfg.Auth, Callers: limit.NewCallers(func() limit.Limits { return cfg.Policy().Limits })}
 	dialer := &tunnel.Dialer{State: env.State, Agents: cfg.Tunnels, Limits: cmp.Or(cfg.CallLimits, tunnel.DefaultLimits), Log: cfg.Log}
+	lifecycle := &sandboxes.Lifecycle{Env: env, Dialer: dialer,
+		Pauses: &pause.Service{Snapshot: env.State.Snapshot, Change: cfg.Change, Images: cfg.StoredImages, Agents: cfg.Saves, Log: cfg.Log}}
+	dialer.Resume = lifecycle.Resume
 	sessions := &session.Sessions{Env: env, Keys: cfg.Auth, MAC: cfg.Sealer.MAC}
 
 	// These are the resources of the API itself, which proto/api/openapi.yaml describes.
@@ -137,6 +141,7 @@ func New(cfg Config) *Handler {
 		&docs.Resource{Version: cfg.Version, Dashboard: session.Path},
 		&tasks.Resource{Env: env, Tasks: cfg.Tasks, Inputs: cfg.Inputs, Agents: cfg.Outputs, Output: output, Attachments: h.attachments, Keeper: cfg.Files, Discard: cfg.Discard},
 		&sandboxes.Resource{Env: env, Dialer: dialer, Attachments: h.attachments},
+		sandboxes.Saving{Lifecycle: lifecycle},
 		&batches.Resource{Env: env, Batches: cfg.Batches, Keeper: cfg.Files, Tries: cfg.Webhooks.Tries, Output: output},
 		&webhooks.Resource{Env: env, Backend: cfg.Webhooks},
 		&overview.Resource{Env: env, Cluster: cfg.Cluster, History: cfg.History},
@@ -144,7 +149,7 @@ func New(cfg Config) *Handler {
 		&logs.Resource{Logs: cfg.Logs, Callers: gate.Callers},
 		&nodes.Resource{Env: env, Roster: cfg.Roster, Agents: cfg.Agents, Cluster: cfg.Cluster, History: cfg.History},
 		&images.Resource{Env: env, Images: cfg.Images},
-		&images.Stored{Env: env, Images: cfg.StoredImages, Agents: cfg.Saves, Dialer: dialer},
+		&images.Stored{Env: env, Images: cfg.StoredImages},
 		&images.Logins{Env: env, Seal: cfg.Sealer.Seal},
 		&store.Resource{Env: env, Store: cfg.Objects, Monitor: cfg.Monitor, Copier: cfg.Copier, Cleaner: cfg.Cleaner},
 		&cluster.Resource{Env: env, Cluster: cfg.Cluster, Upgrader: cfg.Upgrader, Settings: cfg.Settings, Metrics: cfg.Metrics, Rotate: cfg.Rotate},

@@ -15,6 +15,7 @@ func parseExec(o *strictjson.Fields, s *task.Spec) {
 		s.Exec = true
 	}
 	checkExecResources(o, s)
+	parsePausing(o, s)
 }
 
 // checkExecResources refuses limits that are too low for a task with exec.

@@ -97,6 +97,7 @@ func renderSpec(s *task.Spec) api.Spec {
 		Workdir: s.Workdir, User: s.User, Ulimits: texts(s.Ulimits), Capabilities: CapabilitySet(s), CapAdd: s.CapAdd,
 		Network: string(s.Network), Isolation: string(s.Isolation), StopSignal: s.StopSignal,
 		StdinBytes: s.StdinSize, OpenStdin: s.OpenStdin, TTY: s.TTY, Exec: s.Exec, Idle: s.Idle,
+		OnDeadline: renderOnDeadline(s), AutoResume: s.AutoResume,
 		Files: renderFiles(s.Files), FilesTarBytes: s.FilesTarSize, AwaitFiles: s.AwaitFiles, Outputs: s.Outputs, CreateOutputs: s.CreateOutputs,
 		Resources: renderResources(s.Resources), Timeouts: renderTimeouts(s.Timeouts),
 		Delivery: string(s.Delivery), Retry: renderRetry(s), Lease: api.Duration(s.Lease),
@@ -202,10 +203,11 @@ func renderResources(r task.Resources) api.Resources {
 
 func parseTimeouts(n *strictjson.Fields) task.Timeouts {
 	t := task.Timeouts{
-		Queue: n.Duration("queue", time.Millisecond, task.MaxTimeout),
-		Pull:  n.Duration("pull", time.Millisecond, task.MaxTimeout),
-		Run:   n.Duration("run", time.Millisecond, task.MaxTimeout),
-		Total: n.Duration("total", time.Millisecond, task.MaxTimeout),
+		Queue:  n.Duration("queue", time.Millisecond, task.MaxTimeout),
+		Pull:   n.Duration("pull", time.Millisecond, task.MaxTimeout),
+		Run:    n.Duration("run", time.Millisecond, task.MaxTimeout),
+		Total:  n.Duration("total", time.Millisecond, task.MaxTimeout),
+		Paused: n.Duration("paused", time.Second, task.MaxPaused),
 	}
 	if n.Take("grace") != nil {
 		// A stored zero means the default.
@@ -217,7 +219,7 @@ func parseTimeouts(n *strictjson.Fields) task.Timeouts {
 
 func renderTimeouts(t task.Timeouts) api.Timeouts {
 	return api.Timeouts{Queue: api.Duration(t.Queue), Pull: api.Duration(t.Pull), Run: api.Duration(t.Run),
-		Total: api.Duration(t.Total), Grace: new(api.Duration(t.AfterStop(0)))}
+		Total: api.Duration(t.Total), Grace: new(api.Duration(t.AfterStop(0))), Paused: api.Duration(t.Paused)}
 }
 
 // parseRetry reads how often and when attempts are repeated. s.Delivery must be set already.

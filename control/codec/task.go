@@ -28,6 +28,7 @@ func RenderTask(t *task.Task, sn *state.Snapshot) api.Task {
 		v.Node, v.NodeName, v.Zone = string(a.Node), nodeName(sn, a.Node), a.Zone
 	}
 	v.ImageDigest = t.Spec.Stored.Digest
+	renderPause(&v, t)
 	if t.State != task.Finished {
 		v.Stopping = string(t.StopAs)
 		return v
@@ -87,6 +88,8 @@ func renderAttempt(t *task.Task, a *task.Attempt, sn *state.Snapshot) api.Attemp
 	v := api.Attempt{Number: a.Number, Node: string(a.Node), NodeName: nodeName(sn, a.Node), Zone: a.Zone, Outcome: string(a.Outcome), Reason: a.Reason,
 		Placed: a.PlacedAt, Started: a.StartedAt, Ended: a.EndedAt, RetryAt: a.RetryAt}
 	switch r := t.Result; {
+	case a.Outcome == task.Paused: // clients rely on the list of outcomes being closed
+		v.Outcome, v.Saved, v.RetryAt = api.OutcomeInterrupted, true, time.Time{}
 	case a.HasExit:
 		v.ExitCode = &a.ExitCode
 	case r != nil && r.Attempt == a.Number && r.HasExit && r.Outcome == a.Outcome:

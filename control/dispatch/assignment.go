@@ -30,12 +30,16 @@ func (s *session) assignment(sn *state.Snapshot, t *task.Task, attempt task.Atte
 		return nil, &task.Result{Outcome: task.StartFailed, Reason: "its secrets, input or files could not be decrypted: the control nodes need the seal key with which it was submitted"}
 	}
 	a.ImageKey = string(sn.Images().Key(t.Owner, t.Spec.Stored.Digest))
+	sent.Spec.Timeouts.Run += t.Spec.PauseAllowance()
+	if secrets != nil && t.Spec.Stored.Saved { // the saved files have replaced its first image and its input
+		secrets = &task.Secrets{Env: secrets.Env}
+	}
 	if secrets != nil {
 		sent.Spec.ShowInput(secrets)
 		a.Secrets = wire.FromSecrets(secrets)
 		sent.Spec.Secrets = nil
 	}
-	a.Secrets = s.withLogin(sn, a.Secrets, t.Owner, t.Spec.Image)
+	a.Secrets = s.withLogin(sn, a.Secrets, t.Owner, t.Spec.PinnedImage())
 	if sent.Spec.FilesTarSize > 0 && lacking(&sent, s.logVersion) != "" {
 		sent.Spec = withListedFiles(sent.Spec)
 	}

@@ -94,7 +94,7 @@ func (s *session) ordered(attempt task.AttemptID, proof []byte) bool {
 // resultOf reports whether a task's result is that attempt's.
 func resultOf(t *task.Task, attempt task.AttemptID) bool {
 	return t != nil && t.Result != nil && t.Result.Attempt == attempt.Attempt &&
-		attempt.Attempt >= 1 && attempt.Attempt <= len(t.Attempts) && t.Attempts[attempt.Attempt-1].AttemptID(t.ID) == attempt
+		t.Attempt(attempt.Attempt) != nil && t.Attempt(attempt.Attempt).AttemptID(t.ID) == attempt
 }
 
 // settleCopy decides about a copy that no handover waits for.

@@ -214,7 +214,7 @@ func (h *handover) findOutputs() (found bool) {
 	turns := map[string]int{}
 	for t := range sn.Spooled() {
 		r, turn := t.Result, turns[t.Owner]
-		if r.OutputAddr == "" || r.Holder() != h.node || r.UsesStore() && len(r.OnlyOnAgent()) == 0 || r.Attempt < 1 || r.Attempt > len(t.Attempts) {
+		if r.OutputAddr == "" || r.Holder() != h.node || r.UsesStore() && len(r.OnlyOnAgent()) == 0 || t.Attempt(r.Attempt) == nil {
 			continue
 		}
 		if turn == len(rounds) {
@@ -240,7 +240,7 @@ func (h *handover) findOutputs() (found bool) {
 }
 
 func newOutputMove(t *task.Task, addr string) *outputMove {
-	r, attempt := t.Result, t.Attempts[t.Result.Attempt-1].AttemptID(t.ID)
+	r, attempt := t.Result, t.Attempt(t.Result.Attempt).AttemptID(t.ID)
 	p := &outputMove{attemptID: attempt, asked: map[task.NodeID]bool{}, failed: map[task.NodeID]int{},
 		move: state.MovedOutput{Task: t.ID, Attempt: r.Attempt, From: r.Holder(), FromAddr: r.OutputAddr},
 		take: &ecsv1.Take{Token: wire.FromAttemptID(attempt), Addr: addr, Owner: t.Owner, FinishedAt: wire.FromTime(t.FinishedAt),

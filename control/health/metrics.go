@@ -44,7 +44,7 @@ func (r *Reporter) Measure(set func(name string, value float64, labels ...string
 
 func measureState(sn *state.Snapshot, now time.Time, set func(name string, value float64, labels ...string)) {
 	counts := sn.Counts()
-	for state, n := range map[string]int{"waiting": counts.Pending, "backing_off": counts.BackingOff, "on_nodes": counts.Live, "finished": counts.Finished} {
+	for state, n := range map[string]int{"waiting": counts.Pending, "backing_off": counts.BackingOff, "paused": counts.Paused, "on_nodes": counts.Live, "finished": counts.Finished} {
 		set("ecs_tasks", float64(n), state)
 	}
 	age := time.Duration(0)

@@ -31,7 +31,7 @@ func (r nodeRecord) mostlyFails() bool {
 }
 
 // sayNothing are the outcomes that say nothing about how a node runs programs.
-var sayNothing = []task.Outcome{task.Cancelled, task.NodeLost, task.ImageNotFound, task.ImageDenied, task.ImageInvalid}
+var sayNothing = []task.Outcome{task.Cancelled, task.Paused, task.NodeLost, task.ImageNotFound, task.ImageDenied, task.ImageInvalid}
 
 // countAttempts adds the attempts of a finished task to the records of their nodes.
 func (h *History) countAttempts(t *task.Task) {

@@ -48,7 +48,9 @@ func (s *sums) countEnd(t *task.Task) {
 	if len(t.Attempts) > 0 {
 		placed = t.Attempts[0].PlacedAt
 	}
-	s.waited.count(placed.Sub(t.SubmittedAt))
+	if t.LastAttempt() <= len(t.Attempts) { // otherwise its first attempt is no longer listed
+		s.waited.count(placed.Sub(t.SubmittedAt))
+	}
 	if t.Timings.Run > 0 {
 		s.ran.count(t.Timings.Run)
 	}

@@ -18,7 +18,7 @@ import (
 // commits in a row stays below api.MaxImageLayers.
 const flattenAt = 64
 
-// commitTries limits how often a commit begins again because one of its layers has gone with another image meanwhile.
+// commitTries limits the calls of Retry.
 const commitTries = 3
 
 // Agents fetches files from the live attempts of tasks; see relay.Saves. Each reader has a layer that is compressed
@@ -34,38 +34,47 @@ type Committer struct {
 	Agents Agents
 }
 
-// Commit stores the files of a running task as an image of its owner. by is the API key that asks. The image does not
-// depend on the registry or the node from which the task has its own. Service.Ready must have been called.
-func (c *Committer) Commit(ctx context.Context, t *task.Task, name, by string) (image api.StoredImage, err error) {
+// Retry calls save again if it fails because a part of its image has gone with another image meanwhile.
+func Retry(save func() error) (err error) {
 	for range commitTries {
-		if image, err = c.try(ctx, t, name, by); !errors.Is(err, state.ErrLayersMissing) {
+		if err = save(); !errors.Is(err, state.ErrLayersMissing) {
 			break
 		}
 	}
-	return image, err
+	return err
 }
 
-func (c *Committer) try(ctx context.Context, t *task.Task, name, by string) (api.StoredImage, error) {
+// Save fetches the changes of a running task, and calls Store.
+func (c *Committer) Save(ctx context.Context, t *task.Task) (task.StoredImage, error) {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	base, changes, err := c.Agents.Changes(ctx, t)
 	if err != nil {
-		return api.StoredImage{}, err
+		return task.StoredImage{}, err
 	}
+	return c.Store(ctx, t, base, changes)
+}
+
+// Store stores the files of a running task as an image of its owner, which expires unless it gets a name or a task. The image
+// does not depend on the registry or the node from which the task has its own. Service.Ready must have been called.
+func (c *Committer) Store(ctx context.Context, t *task.Task, base *ecsv1.SavedBase, changes io.Reader) (stored task.StoredImage, err error) {
 	image, err := configFor(t, base)
 	if err != nil {
-		return api.StoredImage{}, err
+		return stored, err
 	}
 	top, err := c.Images.blobs.putLayer(ctx, t.Owner, changes, func(digest string) (string, error) { return digest, nil })
 	if err != nil {
-		return api.StoredImage{}, err
+		return stored, err
 	}
 	below, err := c.layersBelow(ctx, t, base, top)
-	if err != nil {
-		return api.StoredImage{}, err
+	if err == nil {
+		image.RootFS.DiffIDs, stored.Platform = append(below, top), image.platform()
+		stored.Digest, err = c.Images.putConfig(ctx, t.Owner, image.encode())
 	}
-	image.RootFS.DiffIDs = append(below, top)
-	return c.Images.Store(ctx, state.ImageName{Owner: t.Owner, Name: name, CreatedBy: by, Task: t.ID}, image.encode())
+	if err != nil {
+		c.Images.DropUnused(ctx, t.Owner, top) // repeated failures would otherwise use up the owner's ceiling
+	}
+	return stored, err
 }
 
 // configFor returns the configuration of the new image, without its layers.
@@ -89,15 +98,20 @@ func (c *Committer) layersBelow(ctx context.Context, t *task.Task, base *ecsv1.S
 	}
 	// The digest of that layer's content is not known before it has been fetched, so it is stored under this one.
 	flat := []string{digestOf([]byte("all files of " + base.GetId() + " for " + base.GetPlatform()))}
-	choices := [][]string{flat}
 	all := c.Images.state.Snapshot().Images()
 	if own := all.Blob(t.Owner, t.Spec.Stored.Digest); own != nil && hasRoomFor(all.Layers(own), all.Blob(t.Owner, top)) {
-		choices = [][]string{slices.Clone(own.Layers), flat}
-	}
-	for _, layers := range choices {
-		if missing, err := c.Images.blobs.missing(ctx, t.Owner, layers); len(missing) == 0 {
-			return layers, err
+		if missing, err := c.Images.blobs.missing(ctx, t.Owner, own.Layers); len(missing) == 0 {
+			return slices.Clone(own.Layers), err
 		}
+	}
+	// When a machine leaves, many sandboxes of one image are saved at once, and only the first has to send the image.
+	release, err := c.Images.bases.take(ctx, t.Owner+" "+flat[0])
+	if err != nil {
+		return nil, err
+	}
+	defer release()
+	if missing, err := c.Images.blobs.missing(ctx, t.Owner, flat); len(missing) == 0 {
+		return flat, err
 	}
 	files, err := c.Agents.Base(ctx, t)
 	if err == nil {

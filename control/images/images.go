@@ -28,13 +28,14 @@ type State interface {
 	Change(ctx context.Context, cmd state.Command, what string) error
 }
 
-var errNoStore = &task.Error{Code: task.CodeNoStore, Message: "images are kept in an object store, and this cluster has none: an admin can add one with " +
+var errNoStore = &task.Error{Code: task.CodeNoStore, Message: "images and the files of paused sandboxes are kept in an object store, and this cluster has none: an admin can add one with " +
 	"`ecsctl cluster set object_store=URL`, where URL is gs://BUCKET, s3://BUCKET or file:///SHARED/DIRECTORY (see docs/object-store.md)"}
 
 // Service stores images. Its methods are safe for concurrent use. Errors that a caller can act on are *task.Error.
 type Service struct {
 	state State
 	blobs *blobStore
+	bases turns // see Committer.layersBelow
 }
 
 // New returns a Service. store may be nil if the cluster never has one.
@@ -81,15 +82,15 @@ func (s *Service) PutLayer(ctx context.Context, owner, digest string, content io
 }
 
 // Store stores the configuration of an image whose layers the owner has, and gives it the name n. n needs no Digest.
-func (s *Service) Store(ctx context.Context, n state.ImageName, configuration []byte) (api.StoredImage, error) {
-	c, err := parseConfig(configuration)
-	if err != nil {
+func (s *Service) Store(ctx context.Context, n state.ImageName, configuration []byte) (_ api.StoredImage, err error) {
+	if n.Digest, err = s.putConfig(ctx, n.Owner, configuration); err != nil {
 		return api.StoredImage{}, err
 	}
-	n.Digest = digestOf(configuration)
-	if err := s.putConfig(ctx, n.Owner, n.Digest, c); err != nil {
-		return api.StoredImage{}, err
-	}
+	return s.Name(ctx, n)
+}
+
+// Name gives a name to the image with the digest n.Digest.
+func (s *Service) Name(ctx context.Context, n state.ImageName) (api.StoredImage, error) {
 	before := s.state.Snapshot().Images()
 	if before.Blob(n.Owner, n.Digest) == nil {
 		return api.StoredImage{}, state.ErrLayersMissing
@@ -104,30 +105,34 @@ func (s *Service) Store(ctx context.Context, n state.ImageName, configuration []
 	return Describe(before, &n), nil
 }
 
-func (s *Service) putConfig(ctx context.Context, owner, digest string, c *config) error {
-	sn := s.state.Snapshot()
+// putConfig stores the configuration of an image, and returns its digest.
+func (s *Service) putConfig(ctx context.Context, owner string, configuration []byte) (string, error) {
+	c, err := parseConfig(configuration)
+	if err != nil {
+		return "", err
+	}
+	sn, digest := s.state.Snapshot(), digestOf(configuration)
 	if err := checkPlatform(c.platform(), platformsOf(sn)); err != nil {
-		return err
+		return "", err
 	}
 	image := state.Blob{Owner: owner, Digest: digest, Layers: c.RootFS.DiffIDs, Platform: c.platform()}
 	var unpacked int64
 	for _, l := range sn.Images().Layers(&image) {
 		if l == nil || l.Lost {
-			return state.ErrLayersMissing
+			return "", state.ErrLayersMissing
 		}
 		unpacked += l.Unpacked
 	}
 	if unpacked > api.MaxImageBytes {
-		return layer.TooLarge(api.MaxImageBytes)
+		return "", layer.TooLarge(api.MaxImageBytes)
 	}
 	if missing, err := s.blobs.missing(ctx, owner, []string{digest}); len(missing) == 0 {
-		return err
+		return digest, err
 	}
-	_, err := s.blobs.put(ctx, owner, func(w io.Writer) (state.Blob, error) {
+	return s.blobs.put(ctx, owner, func(w io.Writer) (state.Blob, error) {
 		_, err := w.Write(c.encode())
 		return image, err
 	})
-	return err
 }
 
 // Describe returns a named image as callers see it. all must have the image.

@@ -34,6 +34,13 @@ func (s *Service) Prune(ctx context.Context, owner string) (api.PrunedLayers, er
 	return api.PrunedLayers{Layers: len(ids), Bytes: bytes}, s.forget(ctx, ids)
 }
 
+// DropUnused removes a layer or an image that nothing uses, also after ctx has ended. If that fails, Expire removes it later.
+func (s *Service) DropUnused(ctx context.Context, owner, digest string) {
+	if b := s.state.Snapshot().Images().Blob(owner, digest); b != nil && b.Unused() {
+		_ = s.forget(context.WithoutCancel(ctx), []string{b.ID})
+	}
+}
+
 // Expire removes what pushes and commits have left behind, until ctx ends. The leader runs it.
 func (s *Service) Expire(ctx context.Context) error {
 	for {

@@ -21,7 +21,6 @@ import (
 	"ecs/internal/task"
 	"ecs/internal/task/wire"
 	"ecs/internal/telemetry"
-	"ecs/proto/api"
 )
 
 // Submission is a caller's request for a task or a batch, in any protocol.
@@ -39,6 +38,7 @@ type Submission struct {
 	// SmallFiles says that the client can fetch at most task.MaxOutputsBytes of files, so
 	// max_outputs defaults to that size.
 	SmallFiles bool
+	ForkOf     task.ID // see Admission.ForkOf
 
 	// These are for a batch. It has Items, or Retry if it repeats items of another batch.
 	Items     *batch.Draft
@@ -71,6 +71,7 @@ type Committer interface {
 // Sealer encrypts secrets that only agents may read, and computes keyed hashes.
 type Sealer interface {
 	Seal(plain, bound []byte) ([]byte, error)
+	Open(sealed, bound []byte) ([]byte, error)
 	MAC(data []byte) []byte
 }
 
@@ -132,7 +133,8 @@ func (a *Admission) needsCurrentState(s *Submission) bool {
 // ceilings or max_result were lowered.
 func mayBeOutdated(err error, t *task.Task) bool {
 	e, ok := errors.AsType[*task.Error](err)
-	return ok && (e.Code == task.CodeForbidden || e.Code == task.CodeUpgrade || e.Code == task.CodeNoImage || e.Code == task.CodeInvalidTask && t.Key != "")
+	return ok && (e.Code == task.CodeForbidden || e.Code == task.CodeUpgrade || e.Code == task.CodeNoImage || e.Code == task.CodeNoStore ||
+		e.Code == task.CodeInvalidTask && t.Key != "")
 }
 
 // repeatedBatch returns the batch that has the idempotency key of t, if it was stored completely.
@@ -162,7 +164,7 @@ func (a *Admission) newTask(ctx context.Context, s *Submission) (t task.Task, er
 		return t, err
 	}
 	t = task.Task{ID: a.NewID(), CID: telemetry.CID(ctx), Trace: s.Trace, Owner: s.Caller.Owner, Key: s.Key,
-		API: s.API, Repository: a.Policy().Registries.RepositoryOf(s.Spec.Image)}
+		API: s.API, ForkOf: s.ForkOf, Repository: a.Policy().Registries.RepositoryOf(s.Spec.Image)}
 	if s.Caller.Key != t.Owner {
 		t.SubmittedBy = s.Caller.Key
 	}
@@ -224,12 +226,11 @@ func (a *Admission) specify(t *task.Task, s *Submission) error {
 	if err := fitResults(&t.Spec, s.SmallFiles, a.Objects, ceilings); err != nil {
 		return err
 	}
-	if res := t.Spec.Resources; res.MemoryReservation != 0 && !policy.OverbookMemory {
-		return refusalFor(task.CodeForbidden, []task.Fault{{Pointer: "/resources/memory_reservation", Detail: fmt.Sprintf(
-			"may not be less than the limit of %s in this cluster (an admin can allow this with `ecsctl cluster set overbook_memory=true`)", api.Size(res.Memory))}})
-	}
-	if err := permit(policy.Registries, ceilings, t); err != nil {
+	if err := cmp.Or(permitReservation(policy, t.Spec.Resources), permit(policy.Registries, ceilings, t)); err != nil {
 		return err
+	}
+	if t.Spec.PauseAtDeadline && !a.Objects.Configured() {
+		return errPauseNeedsStore
 	}
 	if err := sn.Images().Resolve(t.Owner, &t.Spec); err != nil {
 		return err

@@ -8,6 +8,7 @@ import (
 
 	"ecs/control/codec"
 	"ecs/control/objects"
+	"ecs/control/settings"
 	"ecs/control/state"
 	"ecs/internal/access"
 	"ecs/internal/task"
@@ -100,6 +101,15 @@ func beyondCluster(store *objects.Store) string {
 		return fmt.Sprintf("must be at most %s, because this cluster has no object store (whoever operates the control nodes can add one with their setting object_store)", most)
 	}
 	return fmt.Sprintf("must be at most %s in this cluster (whoever operates the control nodes can change this with their setting max_result)", most)
+}
+
+// permitReservation refuses a task that overbooks memory in a cluster that does not allow it.
+func permitReservation(policy *settings.Policy, r task.Resources) error {
+	if r.MemoryReservation == 0 || policy.OverbookMemory {
+		return nil
+	}
+	return refusalFor(task.CodeForbidden, []task.Fault{{Pointer: "/resources/memory_reservation", Detail: fmt.Sprintf(
+		"may not be less than the limit of %s in this cluster (an admin can allow this with `ecsctl cluster set overbook_memory=true`)", api.Size(r.Memory))}})
 }
 
 // permit refuses a new task that the registries of the cluster or the ceilings of its owner forbid.

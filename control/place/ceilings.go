@@ -82,7 +82,7 @@ func explainOverdue(sn *state.Snapshot, f Favours, t *task.Task) string {
 	}
 	for _, id := range f.Overdue {
 		other := sn.UnfinishedTask(id)
-		if other == nil || other.Owner != t.Owner || other.State != task.Pending || byTurn(other, t) >= 0 {
+		if other == nil || other.Owner != t.Owner || other.State != task.Pending || other.Paused != nil || byTurn(other, t) >= 0 {
 			continue
 		}
 		if held = plus(held, other); state.Reached(c, held.Held, t.Spec.Resources) != "" {

@@ -18,6 +18,9 @@ func Explain(sn *state.Snapshot, h Hints, id task.ID) (because string, position 
 	if t == nil || t.State != task.Pending {
 		return "", 0
 	}
+	if t.Paused != nil {
+		return t.Paused.Explain(), 0
+	}
 	if t.BackingOff {
 		return backoff(t), 0
 	}

@@ -171,6 +171,9 @@ func hasRoom(n *task.Node, r task.Resources) bool {
 // choose returns the best node for a task of a shape, or nil.
 func (c *cluster) choose(t *task.Task, shape uint64) *host {
 	q := query{need: needOf(t), resources: &t.Spec.Resources, pack: t.Spec.Placement.Spread == task.BinPack, shape: shape, meet: t.Spec.Placement.Constraints}
+	if s := c.lastHost(t); s != nil {
+		return s
+	}
 	zones, nodes := previousPlaces(t)
 	if len(nodes) == 0 {
 		return c.search(t, q, nil)
@@ -186,11 +189,27 @@ func (c *cluster) choose(t *task.Task, shape uint64) *host {
 	return c.search(t, q, nil)
 }
 
+// lastHost returns the node on which a sandbox was paused, if it can resume there. That node has to load only the newest layer.
+func (c *cluster) lastHost(t *task.Task) *host {
+	if !t.EndedSaved(t.LastAttempt()) {
+		return nil
+	}
+	s := c.hosts[t.Attempt(t.LastAttempt()).Node]
+	if s == nil || len(s.entries) == 0 || !s.node.AcceptsTasks() || s.keptFor != "" || permanentObstacle(s.node, t) != "" || !s.fits(t.Spec.Resources) {
+		return nil
+	}
+	return s
+}
+
 // previousPlaces returns where earlier attempts of the task ended badly: their nodes, and
 // the zones in which a node was lost during an attempt. A failed program or a removed
 // container does not count against the zone.
 func previousPlaces(t *task.Task) (zones []string, nodes []task.NodeID) {
 	for _, a := range t.Attempts {
+		if a.Outcome == task.Paused { // it has ended well, so earlier trouble is over
+			zones, nodes = nil, nil
+			continue
+		}
 		nodes = append(nodes, a.Node)
 		if a.Outcome == task.NodeLost {
 			zones = append(zones, a.Zone)

@@ -142,7 +142,7 @@ func (p *Planner) rebuild() {
 func (p *Planner) settleVisible() {
 	for id, h := range p.unsettled {
 		t := p.sn.UnfinishedTask(id)
-		if t == nil && (!h.submitted || p.sn.Task(id) != nil) || t != nil && (h.submitted || len(t.Attempts) >= h.attempt || t.State != task.Pending) {
+		if t == nil && (!h.submitted || p.sn.Task(id) != nil) || t != nil && (h.submitted || t.LastAttempt() >= h.attempt || t.State != task.Pending || t.Paused != nil) {
 			p.Settle(id)
 		}
 	}
@@ -276,7 +276,7 @@ func (p *Planner) decide(t *task.Task, submitted bool) (state.Decision, bool) {
 	delete(p.passes.of, t.ID)
 	p.c.reserve(s, t.Spec.Resources)
 	p.c.useWarm(s, shape)
-	d := state.Decision{Task: t.ID, Attempt: len(t.Attempts) + 1, Node: s.node.ID, Epoch: s.node.Epoch}
+	d := state.Decision{Task: t.ID, Attempt: t.LastAttempt() + 1, Node: s.node.ID, Epoch: s.node.Epoch}
 	h := unsettledDecision{owner: t.Owner, node: d.Node, resources: t.Spec.Resources, shape: shape, attempt: d.Attempt, submitted: submitted,
 		long: t.Spec.Timeouts.Run > maxKept}
 	p.unsettled[t.ID] = h

@@ -211,7 +211,7 @@ func (u *recoveryHold) mustWait(t *task.Task) bool {
 			u.next = until
 		}
 		return true
-	case t.Spec.Delivery == task.AtMostOnce:
+	case t.RunsOnce():
 		if len(u.lost) < maxPlaced {
 			u.lost = append(u.lost, t.ID)
 		}
@@ -226,7 +226,7 @@ func (u *recoveryHold) reset() { u.next, u.lost = time.Time{}, nil }
 // isHeldBack reports whether a task is held back now.
 func (u *recoveryHold) isHeldBack(sn *state.Snapshot, t *task.Task) bool {
 	until := u.heldUntil(sn, t)
-	return !until.IsZero() && (t.Spec.Delivery == task.AtMostOnce || time.Now().Before(until))
+	return !until.IsZero() && (t.RunsOnce() || time.Now().Before(until))
 }
 
 // explain returns why a task is held back, or "".
@@ -235,7 +235,7 @@ func (u *recoveryHold) explain(sn *state.Snapshot, t *task.Task) string {
 		return ""
 	}
 	what := "it waits until its lease ends"
-	if t.Spec.Delivery == task.AtMostOnce {
+	if t.RunsOnce() {
 		what = "it ends as node_lost with its lease"
 	}
 	return fmt.Sprintf("the cluster was recovered, and control nodes that were lost may have started the task: %s, at %s",

@@ -87,7 +87,8 @@ func (s *Scheduler) due(ctx context.Context, sn *state.Snapshot, now time.Time) 
 		switch {
 		case t.State == task.Finished:
 			old = append(old, t.ID)
-		case t.Overdue(now):
+		case t.PausesAtDeadline(): // package pause acts on it
+		case t.Overdue(now), t.Paused != nil:
 			late = append(late, t.ID)
 		case t.BackingOff:
 			if sn.QueueHasSpace(t.Owner, len(again)) { // otherwise it continues to back off

@@ -187,6 +187,12 @@ func (cmd SetLogin) apply(c *change) Outcome {
 // resolveImage looks up the stored image of a new task or batch again. Its proposer may not have known of a
 // push that had already been answered.
 func (c *change) resolveImage(t *task.Task) error {
+	if t.Spec.Stored.Saved {
+		if !c.images.current().Blob(t.Owner, t.Spec.Stored.Digest).isImage() {
+			return &task.Error{Code: task.CodeBusy, Message: "the saved files of the sandbox were removed before its copy was accepted; try again"}
+		}
+		return nil
+	}
 	if t.Spec.Stored.Digest == "" || !task.IsStoredImage(t.Spec.Image) {
 		return nil
 	}
@@ -259,5 +265,5 @@ func (x *imageIndexes) refuseRecord(owner string) error {
 	if shares.Allows(imageRecordsBytes, x.memory, x.memoryOf[owner], imageRecordBytes) {
 		return nil
 	}
-	return &task.Error{Code: task.CodeTooMany, Message: access.OwnerText(owner) + " has stored too many images and layers: remove some with `ecsctl images rm` or `ecsctl images prune`"}
+	return &task.Error{Code: task.CodeTooMany, Message: access.OwnerText(owner) + " has stored too many images, layers and paused sandboxes: remove some with `ecsctl images rm`, `ecsctl images prune` or `ecsctl kill`"}
 }

@@ -40,6 +40,7 @@ func (cmd Submit) apply(c *change) Outcome {
 	t.SubmittedAt = c.now
 	t.StopAs, t.StopReason, t.StopGrace, t.BackingOff, t.Attempts, t.Result = "", "", 0, false, nil, nil
 	t.FinishedAt, t.MovedDeadline, t.Repository, t.Batch, t.StoredFiles = time.Time{}, time.Time{}, "", "", nil
+	t.Saved, t.Paused, t.ResumeFor, t.Moves, t.PauseError = nil, nil, 0, 0, ""
 	queue := c.occupied(t.Owner)
 	if err := queue.refuseRetries(cmd.Quota); err != nil {
 		return Outcome{Err: err}
@@ -109,7 +110,7 @@ func (c *change) assigned(t *task.Task, n *task.Node) *task.Task {
 func (c *change) assign(t *task.Task, n *task.Node) {
 	t.State = task.Assigned
 	t.Attempts = append(slices.Clip(t.Attempts), task.Attempt{
-		Number:   len(t.Attempts) + 1,
+		Number:   t.LastAttempt() + 1,
 		Node:     n.ID,
 		Zone:     n.Zone,
 		Epoch:    n.Epoch,
@@ -129,7 +130,7 @@ func (c *change) decisionValid(d Decision, t *task.Task, n *task.Node) bool {
 	if lacks := n.Lacks(t.Features() &^ task.FeatureEgress); lacks != 0 && c.logVersion >= lacks.Oldest().Since {
 		return false
 	}
-	return t.State == task.Pending && !t.BackingOff && t.StopAs == "" && d.Attempt == len(t.Attempts)+1 &&
+	return t.State == task.Pending && !t.BackingOff && t.Paused == nil && t.StopAs == "" && d.Attempt == t.LastAttempt()+1 &&
 		n.AcceptsTasks() && n.Epoch == d.Epoch && fits && c.ceilingReached(t) == ""
 }
 
@@ -145,6 +146,9 @@ func (cmd Progress) apply(c *change) Outcome {
 	next.State = task.Running
 	next.Attempts = slices.Clone(t.Attempts)
 	next.Live().StartedAt = cmd.StartedAt
+	if t.ResumeFor > 0 {
+		next.MovedDeadline, next.ResumeFor = c.now.Add(t.ResumeFor), 0
+	}
 	c.put(t, &next)
 	return Outcome{Task: &next}
 }
@@ -160,7 +164,8 @@ func (cmd Finish) apply(c *change) Outcome {
 	if t == nil || !mayReport(cmd.Node, t) {
 		return c.stale(cmd.AttemptID)
 	}
-	if !slices.Contains(task.Outcomes(), cmd.Result.Outcome) {
+	saved := cmd.Result.Outcome == task.Paused && t.Saved != nil && t.Saved.Attempt == cmd.AttemptID.Attempt
+	if !saved && !slices.Contains(task.Outcomes(), cmd.Result.Outcome) {
 		return refuse(task.CodeBadRequest, fmt.Sprintf("%q is not an outcome", cmd.Result.Outcome))
 	}
 	next := c.endAttempt(t, cmd.Result.Outcome, cmd.Result.Reason, cmd.Result.Usage)
@@ -194,14 +199,20 @@ func (cmd Stop) apply(c *change) Outcome {
 	if t == nil || cmd.Owner != "" && cmd.Owner != t.Owner {
 		return refuse(task.CodeNotFound, "no such task")
 	}
-	if t.State == task.Finished || t.StopAs != "" {
+	// A sandbox that could not be paused at its deadline would return to its last saved files, so it can still be cancelled.
+	overrides := t.Saved != nil && t.Spec.PauseAtDeadline && t.StopAs == task.DeadlineExceeded && cmd.Outcome == task.Cancelled
+	if t.Ending() && !overrides {
 		return Outcome{Task: c.shortenGrace(t, cmd.Grace)} // the first request decides on the outcome
 	}
-	if cmd.Outcome == task.DeadlineExceeded && !t.MovedDeadline.IsZero() {
-		if !t.Overdue(c.now) {
-			return Outcome{Task: t, Existed: true} // the proposer saw the deadline before it was moved
+	if cmd.Outcome == task.DeadlineExceeded {
+		switch kept := c.outlivesDeadline(t); {
+		case kept != nil:
+			return Outcome{Task: kept, Existed: kept == t}
+		case t.Paused != nil:
+			cmd.Reason = fmt.Sprintf("it was paused for its limit of %v (timeouts.paused), so its files were deleted", t.Expires().Sub(t.Paused.Since))
+		case !t.MovedDeadline.IsZero():
+			cmd.Reason = cmp.Or(cmd.Reason, "the deadline that the task's owner had set was reached")
 		}
-		cmd.Reason = cmp.Or(cmd.Reason, "the deadline that the task's owner had set was reached")
 	}
 	next := *t
 	next.StopAs = cmd.Outcome
@@ -215,7 +226,7 @@ func (cmd Stop) apply(c *change) Outcome {
 		c.finish(&next, task.Result{
 			Outcome: cmd.Outcome,
 			Reason:  cmp.Or(cmd.Reason, stopReason(t, cmd.Outcome)),
-			Attempt: len(t.Attempts),
+			Attempt: t.LastAttempt(),
 		})
 	}
 	c.put(t, &next)
@@ -238,7 +249,7 @@ func (cmd Expire) apply(c *change) Outcome {
 	var out Outcome
 	for _, id := range cmd.Tasks {
 		t := c.task(id)
-		if t == nil || t.State != task.Pending || t.BackingOff {
+		if t == nil || t.State != task.Pending || t.BackingOff || t.Paused != nil {
 			continue
 		}
 		uncertain := uncertainSince(c.recoveredAt, t)
@@ -246,19 +257,23 @@ func (cmd Expire) apply(c *change) Outcome {
 			continue // it was placed and lost again in the meantime
 		}
 		next := *t
-		result := task.Result{Outcome: task.QueueExpired, Attempt: len(t.Attempts)}
+		result := task.Result{Outcome: task.QueueExpired, Attempt: t.LastAttempt()}
 		switch {
 		case !cmd.Held:
 			result.Reason = fmt.Sprintf("no node had room for it within its queue limit of %v", t.Spec.Timeouts.Queue)
 			if name := c.ceilingReached(t); name != "" {
 				result.Reason = fmt.Sprintf("%s was at its ceiling (%s) when the task's queue limit of %v was over", access.OwnerText(t.Owner), name, t.Spec.Timeouts.Queue)
 			}
-		case t.Spec.Delivery == task.AtMostOnce:
+		case t.RunsOnce():
 			result.Outcome, result.Reason = task.NodeLost, "the cluster was recovered; it may have run"
 		default:
 			result.Reason = fmt.Sprintf("the cluster was recovered, so that it may have run, and its queue limit of %v passed before the lease of that", t.Spec.Timeouts.Queue)
 		}
-		c.finish(&next, result)
+		if t.Saved != nil {
+			c.pause(&next, task.PauseResumeFailed, "it could not be resumed: "+result.Reason)
+		} else {
+			c.finish(&next, result)
+		}
 		c.put(t, &next)
 		out.Ended = append(out.Ended, id)
 	}

@@ -190,6 +190,7 @@ func (c *change) add(t *task.Task) {
 	c.countStored(t.Owner, StoredBytes(t))
 	if t.State != task.Finished {
 		c.useImage(t, 1)
+		c.useSaved(t, 1)
 	}
 	if t.Key != "" {
 		k := keyOf(t.Owner, t.Key)
@@ -274,6 +275,8 @@ func (c *change) removeRecord(t *task.Task) {
 func (c *change) addToIndexes(t *task.Task) {
 	c.countItem(t, 1)
 	switch {
+	case t.Paused != nil:
+		c.countPaused(t, 1)
 	case t.BackingOff:
 		c.counts.BackingOff++
 		c.counts.BackingOffBytes += Size(t)
@@ -309,6 +312,8 @@ func (c *change) addDeadline(t *task.Task) {
 func (c *change) removeFromIndexes(t *task.Task) {
 	c.countItem(t, -1)
 	switch {
+	case t.Paused != nil:
+		c.countPaused(t, -1)
 	case t.BackingOff:
 		c.counts.BackingOff--
 		c.counts.BackingOffBytes -= Size(t)

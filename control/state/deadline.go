@@ -34,8 +34,13 @@ func (cmd MoveDeadline) apply(c *change) Outcome {
 		return refuse(task.CodeNotRunning, fmt.Sprintf("the task has finished as %s, so its deadline can't be moved; submit a new task", t.Result.Outcome))
 	case t.StopAs != "":
 		return refuse(task.CodeNotRunning, fmt.Sprintf("the task is being stopped as %s, so its deadline can't be moved; submit a new task", t.StopAs))
+	case t.Paused != nil:
+		return Outcome{Err: ErrPaused(t)}
 	}
 	old, deadline := t.Deadline(), c.now.Add(cmd.In)
+	if t.ResumeFor > 0 {
+		old = c.now.Add(t.ResumeFor)
+	}
 	if deadline.Equal(old) || cmd.OnlyLater && (old.IsZero() || deadline.Before(old)) {
 		return Outcome{Task: t, Existed: true}
 	}
@@ -46,6 +51,9 @@ func (cmd MoveDeadline) apply(c *change) Outcome {
 	}
 	next := *t
 	next.MovedDeadline = deadline
+	if t.ResumeFor > 0 {
+		next.ResumeFor = cmd.In
+	}
 	c.put(t, &next)
 	return Outcome{Task: &next}
 }

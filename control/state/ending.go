@@ -25,7 +25,7 @@ func (c *change) endAttempt(t *task.Task, o task.Outcome, reason string, used ta
 // the queue or ends.
 func (c *change) loseAttempt(t *task.Task, reason string) *task.Task {
 	next := c.endAttempt(t, task.NodeLost, reason, task.Usage{})
-	result := task.Result{Outcome: task.NodeLost, Reason: reason, Attempt: len(next.Attempts)}
+	result := task.Result{Outcome: task.NodeLost, Reason: reason, Attempt: next.LastAttempt()}
 	if !c.retry(next, &result) {
 		c.finish(next, finalResult(next, result))
 	}
@@ -40,6 +40,9 @@ func (c *change) loseAttempt(t *task.Task, reason string) *task.Task {
 // Attempts that ended because their agent left the cluster, or because the object store failed,
 // don't count against the limits.
 func (c *change) retry(t *task.Task, r *task.Result) bool {
+	if t.Saved != nil {
+		return c.continueSaved(t, r)
+	}
 	if t.StopAs != "" || t.Spec.Delivery == task.AtMostOnce || c.inHaltedBatch(t) {
 		return false
 	}
@@ -113,6 +116,7 @@ func (c *change) finish(t *task.Task, r task.Result) {
 	t.FinishedAt = c.now
 	c.deliverTask(t)
 	c.useImage(t, -1)
+	c.dropSaved(t)
 	t.Spec = t.Spec.Wiped()
 	t.Timings.LeaderTotal = max(0, c.now.Sub(t.SubmittedAt)) // two leaders' clocks may differ
 	c.justFinished = append(c.justFinished, t)

@@ -149,8 +149,12 @@ func (x Images) NamesFrom(owner, name string) iter.Seq[*ImageName] {
 }
 
 // Resolve sets s.Stored to what s.Image means for an owner. If that names a stored image which the owner does not
-// have, the error has task.CodeNoImage. As in a registry, a digest takes precedence over a tag.
+// have, the error has task.CodeNoImage. As in a registry, a digest takes precedence over a tag. The saved
+// files of a sandbox stay as they are.
 func (x Images) Resolve(owner string, s *task.Spec) error {
+	if s.Stored.Saved {
+		return nil
+	}
 	if s.Stored = (task.StoredImage{}); !task.IsStoredImage(s.Image) {
 		return nil
 	}

@@ -148,6 +148,7 @@ const smallDegree = 6
 //   - A pending task reaches its queue limit or its total limit.
 //   - A task that backs off returns to the queue.
 //   - A running task reaches its total limit.
+//   - A paused task expires.
 //   - A finished task may be forgotten.
 func Deadline(t *task.Task) (time.Time, bool) {
 	limits := t.Spec.Timeouts
@@ -157,6 +158,8 @@ func Deadline(t *task.Task) (time.Time, bool) {
 		return t.FinishedAt.Add(t.Spec.Retention), t.Spec.Retention > 0
 	case t.StopAs != "":
 		return at, false // it was asked to stop already
+	case t.Paused != nil:
+		return t.Expires(), true
 	}
 	at = t.Deadline()
 	if t.BackingOff {
@@ -165,7 +168,7 @@ func Deadline(t *task.Task) (time.Time, bool) {
 		}
 		return at, true
 	}
-	if t.State == task.Pending && limits.Queue > 0 {
+	if t.State == task.Pending && limits.Queue > 0 && !t.Moving() {
 		if queue := QueuedSince(t).Add(limits.Queue); at.IsZero() || queue.Before(at) {
 			at = queue
 		}
@@ -174,7 +177,7 @@ func Deadline(t *task.Task) (time.Time, bool) {
 }
 
 // QueuedSince returns when a pending task was last queued: when it was accepted, when its
-// last attempt was lost, or when its backoff ended.
+// last attempt was lost, when its backoff ended, or when it was resumed.
 func QueuedSince(t *task.Task) time.Time {
 	if n := len(t.Attempts); n > 0 {
 		last := &t.Attempts[n-1]

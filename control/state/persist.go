@@ -304,6 +304,8 @@ func (c *change) validate(t *task.Task) error {
 		return fmt.Errorf("unknown state %d", t.State)
 	case t.BackingOff && (t.State != task.Pending || t.RetryAt().IsZero()):
 		return fmt.Errorf("it is in state %s and backs off, but has no time for its retry", t.State)
+	case t.Paused != nil && (t.State != task.Pending || t.Saved == nil || len(t.Attempts) == 0):
+		return fmt.Errorf("it is in state %s and paused, or is paused without saved files", t.State)
 	case (t.State == task.Finished) != (t.Result != nil):
 		return fmt.Errorf("state %s, has a result: %v", t.State, t.Result != nil)
 	case t.Batch != "" && t.State != task.Finished && !c.batches.get(t.Batch).hasStarted(t.ID):

@@ -69,6 +69,7 @@ type Counts struct {
 	// because they can't be placed yet.
 	BackingOff      int
 	BackingOffBytes int64
+	Paused          int // these are not counted in Pending either
 }
 
 func emptySnapshot(x *indexes) *Snapshot {

@@ -54,7 +54,7 @@ func (cmd NoteStoredFiles) apply(c *change) Outcome {
 func (c *change) trackUnsupplied(t *task.Task) {
 	switch {
 	case t.StoredFiles == nil:
-	case t.State == task.Assigned:
+	case t.State == task.Assigned && !t.Spec.Stored.Saved:
 		c.unsupplied.Insert(pendingEntry{seq: t.Seq, task: t})
 	default:
 		c.unsupplied.Remove(pendingEntry{seq: t.Seq})

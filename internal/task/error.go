@@ -40,6 +40,8 @@ const (
 	CodeInvalidImage  Code = "invalid_image"  // a layer or a configuration is damaged, or is for another platform
 	CodeLayersMissing Code = "layers_missing" // the owner has not stored all layers of an image
 	CodeCannotCommit  Code = "cannot_commit"  // the agent cannot save the files of the task
+	CodePaused        Code = "paused"         // the sandbox has to be resumed first
+	CodeNotIdle       Code = "not_idle"       // the task has a program, so it cannot be paused or forked
 )
 
 // Fault is one error in a request.

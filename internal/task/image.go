@@ -12,6 +12,8 @@ func IsStoredImage(ref string) bool { return strings.HasPrefix(ref, StoredImageP
 type StoredImage struct {
 	Digest   string
 	Platform string // one of Platforms
+	// Saved means that the image has the saved files of a sandbox, and is not what Spec.Image names.
+	Saved bool
 }
 
 // Platforms returns the platforms that a stored image can have. Each has an entry in Fields.
@@ -32,6 +34,9 @@ func storedImageField(platform string) Field {
 // PinnedImage returns the reference under which agents report that they have the image. For a stored image it
 // includes the digest, because the name means something else for each owner and after each push.
 func (s *Spec) PinnedImage() string {
+	if s.Stored.Saved {
+		return StoredImagePrefix + "saved-sandbox@" + s.Stored.Digest
+	}
 	if s.Stored.Digest == "" || strings.Contains(s.Image, "@") {
 		return s.Image
 	}

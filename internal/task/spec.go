@@ -8,7 +8,8 @@ import (
 )
 
 // Spec is a caller's request. It does not change after it was accepted, except that data
-// that only an attempt needs is deleted when the task finishes: see Wiped. A new field needs an entry in Fields.
+// that only an attempt needs is deleted when the task finishes: see Wiped. A sandbox also gets
+// its saved files as its image: see FromSaved. A new field needs an entry in Fields.
 type Spec struct {
 	Image      string // canonical reference, never an image id
 	Stored     StoredImage
@@ -79,6 +80,8 @@ type Spec struct {
 	Exec bool
 	// Idle means that the task has no program of its own, and runs until it is stopped. It implies Exec.
 	Idle bool
+	// PauseAtDeadline pauses an idle task at its deadline instead of ending it. With AutoResume, a call into it resumes it.
+	PauseAtDeadline, AutoResume bool
 
 	// FilesTar is a tar, plain or compressed with gzip, that is unpacked before Files are written.
 	// No control node has checked it.
@@ -165,6 +168,8 @@ type Timeouts struct {
 	// cancelled. Zero means DefaultGrace, and NoGrace means that the program is killed at once. The grace
 	// period never extends the lease.
 	Grace time.Duration
+	// Paused is how long a sandbox may be paused before it ends. Zero means DefaultPaused.
+	Paused time.Duration
 }
 
 // AfterStop returns how long the program may run after its stop signal. asked is the Grace
@@ -365,6 +370,9 @@ func (s Spec) WithDefaults(api API, waiting bool) Spec {
 		// The deadline, which the owner can move, ends an idle task. The run limit only bounds that.
 		setDefault(&s.Timeouts.Run, MaxTimeout)
 		setDefault(&s.Timeouts.Total, min(DefaultIdleTotal, s.Timeouts.Run))
+		if s.PauseAtDeadline { // the run limit would end it without a pause
+			s.Timeouts.Total = min(s.Timeouts.Total, s.Timeouts.Run)
+		}
 		setDefault(&s.Timeouts.Grace, NoGrace) // it has no program that needs time to end
 		if s.Isolation == IsolationGVisor {
 			setDefault(&r.PidsReservation, idleGVisorPids)

@@ -25,7 +25,7 @@ type AttemptID struct {
 	Epoch   uint64 // lease epoch of the node's registration, see Node.Epoch
 }
 
-// State is a task's state. States only advance, except that a lost attempt returns an
+// State is a task's state. States only advance, except that a lost or paused attempt returns an
 // unfinished task to Pending.
 type State int
 
@@ -172,11 +172,43 @@ type Task struct {
 	// MovedDeadline replaces the deadline that the spec's Timeouts.Total sets, if it is not zero.
 	MovedDeadline time.Time
 	Timings       Timings
+
+	// The rest is for idle tasks.
+
+	// Saved is nil unless the files of an unfinished task have been saved for a pause or a move.
+	Saved *Saved
+	// Paused is set while the task is Pending without being in the queue. Such a task has Saved.
+	Paused *Pause
+	// ResumeFor is set from a resume until the new start, and is the time from that start until the deadline.
+	ResumeFor time.Duration
+	Moves     int
+	// PauseError says why the last pause at the deadline or the last move has failed.
+	PauseError string
+	ForkOf     ID
+}
+
+// LastAttempt returns the number of the newest attempt, or 0 if there is none.
+func (t *Task) LastAttempt() int {
+	if len(t.Attempts) == 0 {
+		return 0
+	}
+	return t.Attempts[len(t.Attempts)-1].Number
+}
+
+// Attempt returns the attempt with a number, or nil if the task does not list it; see KeptAttempts.
+func (t *Task) Attempt(number int) *Attempt {
+	if i := len(t.Attempts) - 1 - (t.LastAttempt() - number); i >= 0 && i < len(t.Attempts) {
+		return &t.Attempts[i]
+	}
+	return nil
 }
 
 // Deadline returns when the task is stopped as DeadlineExceeded, by the leader's wall clock. It is zero
 // if the task has no deadline.
 func (t *Task) Deadline() time.Time {
+	if t.Paused != nil || t.ResumeFor > 0 {
+		return time.Time{}
+	}
 	if total := t.Spec.Timeouts.Total; total > 0 && t.MovedDeadline.IsZero() {
 		return t.SubmittedAt.Add(total)
 	}
@@ -196,6 +228,9 @@ func (t *Task) Live() *Attempt {
 	}
 	return &t.Attempts[len(t.Attempts)-1]
 }
+
+// IsLive reports whether the attempt with a number is the one that Live returns.
+func (t *Task) IsLive(number int) bool { return t.Live() != nil && t.LastAttempt() == number }
 
 // Failed reports whether the task has finished, and has neither succeeded nor been cancelled.
 func (t *Task) Failed() bool {

@@ -151,6 +151,7 @@ type Leaving struct {
 type Counts struct {
 	Pending       int   `json:"pending"`     // in the queue for a node
 	BackingOff    int   `json:"backing_off"` // waiting before their program is run again
+	Paused        int   `json:"paused"`      // sandboxes, which are not counted as pending
 	Live          int   `json:"live"`
 	Finished      int   `json:"finished"`
 	PendingBytes  int64 `json:"pending_bytes"`

@@ -63,6 +63,10 @@ const (
 	CodeLayersMissing Code = "layers_missing"
 	CodeCannotCommit  Code = "cannot_commit"
 	CodeInputClosed   Code = "input_closed"
+
+	CodePaused    Code = "paused"
+	CodeRestarted Code = "restarted"
+	CodeNotIdle   Code = "not_idle"
 )
 
 // CodeInfo describes a code and its HTTP status.
@@ -138,6 +142,12 @@ func Codes() []CodeInfo {
 			"Send the layers that POST /v2/images/plan names, and then store the image again."},
 		{CodeCannotCommit, http.StatusConflict, "The task's files cannot be saved", false,
 			"Its agent cannot save files, or one of them cannot be part of an image; the detail says which. The task goes on."},
+		{CodePaused, http.StatusConflict, "The sandbox is paused", false,
+			"It has its saved files, but no container; the detail says why. Resume it with POST /v2/tasks/{id}/resume."},
+		{CodeRestarted, http.StatusConflict, "A pause or a move has cut the call off", false,
+			"The processes of the sandbox have ended, and its files are kept. The call may have had a part of its effect."},
+		{CodeNotIdle, http.StatusConflict, "The task has a program of its own", false,
+			"Only a task that was submitted with idle can be paused, resumed, forked or moved."},
 		{CodeNothingToRetry, http.StatusConflict, "The batch can't be retried", false,
 			"The batch has not finished, or all of its items have succeeded; the detail says which."},
 		{CodeNotAllowed, http.StatusMethodNotAllowed, "Method not allowed", false,

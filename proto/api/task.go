@@ -38,6 +38,10 @@ type TaskRequest struct {
 	// Idle means that the task has no program of its own, and runs until it is cancelled or reaches its
 	// deadline. It implies Exec and at_most_once. Timeouts.Total is then one hour by default.
 	Idle bool `json:"idle,omitempty"`
+	// OnDeadline is OnDeadlineEnd (the default) or OnDeadlinePause, which needs Idle and an object store.
+	OnDeadline string `json:"on_deadline,omitempty"`
+	// AutoResume makes a call into a paused task resume it. It needs Idle.
+	AutoResume bool `json:"auto_resume,omitempty"`
 
 	Outputs []string `json:"outputs,omitempty"` // paths to keep when the program has ended
 	// MaxOutputs is how large the tar of Outputs may be. The default is the most that the cluster and the key allow.
@@ -133,6 +137,8 @@ type Timeouts struct {
 	// Grace is how long the program may run after its stop signal before it is killed. Nil is
 	// the default, 10s; with 0 there is no signal.
 	Grace *Duration `json:"grace,omitempty"`
+	// Paused is how long an idle task may be paused before it ends. The default is 30 days.
+	Paused Duration `json:"paused,omitzero"`
 }
 
 // Retry limits how often an attempt is repeated, with separate limits for infrastructure
@@ -193,6 +199,8 @@ type Spec struct {
 	AwaitFiles      bool              `json:"await_files,omitempty"`
 	Exec            bool              `json:"exec,omitempty"`
 	Idle            bool              `json:"idle,omitempty"`
+	OnDeadline      string            `json:"on_deadline,omitempty"` // pause, or absent for end
+	AutoResume      bool              `json:"auto_resume,omitempty"`
 	Outputs         []string          `json:"outputs,omitempty"`
 	StopSignal      string            `json:"stop_signal,omitempty"` // empty: the image's, or SIGTERM
 	Resources       Resources         `json:"resources"`
@@ -242,6 +250,14 @@ type Task struct {
 	// Deadline is when the task is stopped unless it has finished before. Timeouts.Total sets it, and
 	// Client.SetDeadline moves it. It is zero if there is none.
 	Deadline time.Time `json:"deadline,omitzero"`
+
+	// Paused is set while the task is a paused sandbox. State is then pending; see Status.
+	Paused *Pause `json:"paused,omitempty"`
+	// Moves is how often the sandbox has been moved to another node, which has ended its processes.
+	Moves int `json:"moves,omitempty"`
+	// PauseError says why the last pause at the deadline or the last move has failed.
+	PauseError string `json:"pause_error,omitempty"`
+	ForkOf     string `json:"fork_of,omitempty"` // the sandbox of which this one is a copy
 
 	Stdout *Stream `json:"stdout,omitempty"`
 	Stderr *Stream `json:"stderr,omitempty"`
@@ -392,6 +408,8 @@ type Attempt struct {
 	// RetryAt is the earliest time of the next attempt if the program is run again after
 	// a pause.
 	RetryAt time.Time `json:"retry_at,omitzero"`
+	// Saved means that a pause or a move has ended the attempt, and kept its files. Outcome is then interrupted.
+	Saved bool `json:"saved,omitempty"`
 }
 
 // TaskList is one page of tasks, newest first.

@@ -41,6 +41,24 @@ type pause struct {
 	mu     sync.Mutex
 	over   chan struct{} // closed at the end of the pause; nil: there is none
 	cancel context.CancelCauseFunc
+	final  bool // the container is killed instead of thawed
+}
+
+// makeFinal makes the current pause the container's last, unless ctx, which is that of the pause, has ended. It calls
+// ending before the container can be killed.
+func (p *pause) makeFinal(ctx context.Context, ending func()) bool {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if p.final = ctx.Err() == nil; p.final {
+		ending()
+	}
+	return p.final
+}
+
+func (p *pause) isFinal() bool {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	return p.final
 }
 
 // begin waits for the end of other pauses. interrupt calls cancel from then on, until end.
@@ -80,12 +98,15 @@ func (p *pause) await(ctx context.Context) error {
 	return nil
 }
 
-// admitCall is like await, but returns runtime.ErrPaused after callWait.
+// admitCall is like await, but returns runtime.ErrPaused after callWait, and runtime.ErrEnded after the last pause.
 func (p *pause) admitCall(ctx context.Context) error {
 	ctx, cancel := context.WithTimeoutCause(ctx, callWait, runtime.ErrPaused)
 	defer cancel()
 	if p.await(ctx) != nil {
 		return context.Cause(ctx)
+	}
+	if p.isFinal() {
+		return runtime.ErrEnded
 	}
 	return nil
 }
@@ -124,8 +145,8 @@ func (f freezer) during(ctx context.Context, do func(context.Context) error) err
 	err := wait.Signal(ctx, frozen)
 	if err == nil {
 		err = do(ctx)
-		if !cgroup.Frozen(f.procs.cgroup) {
-			cancel(errResumed)
+		if why := f.check(ctx); why != nil {
+			cancel(why)
 		}
 	}
 	if ctx.Err() != nil {
@@ -134,12 +155,20 @@ func (f freezer) during(ctx context.Context, do func(context.Context) error) err
 	return err
 }
 
+// check returns an error if the container is no longer frozen. ctx is that of the pause.
+func (f freezer) check(ctx context.Context) error {
+	if ctx.Err() == nil && !cgroup.Frozen(f.procs.cgroup) {
+		return errResumed
+	}
+	return context.Cause(ctx)
+}
+
 // hold freezes the container, closes frozen, and thaws it when ctx has ended. It ends ctx with fail if the
 // container cannot stay frozen.
 func (f freezer) hold(ctx context.Context, fail context.CancelCauseFunc, frozen chan<- struct{}) {
 	l := f.link.conn.Load()
 	switch {
-	case f.stopping.Load(), f.life.Err() != nil:
+	case f.stopping.Load(), f.pause.isFinal(), f.life.Err() != nil:
 		fail(runtime.ErrEnded)
 		return
 	case l == nil:
@@ -198,14 +227,14 @@ func (f freezer) freeze(ctx context.Context, toInit sendQueue) error {
 	return fmt.Errorf("%w: its node cannot pause it: %w", runtime.ErrCannotSave, err)
 }
 
-// thaw undoes a freeze by this process or an earlier one. If the lease has ended meanwhile, it kills the container
-// instead, because the programs would run for a moment before init ends them.
+// thaw undoes a freeze by this process or an earlier one. After the last pause it kills the container instead. It
+// also does so if the lease has ended meanwhile, because the programs would run for a moment before init ends them.
 func (f freezer) thaw() {
 	if !f.dir.isPaused() {
 		return
 	}
 	var err error
-	if fence.Boottime() >= f.lease.end()-task.OuterFenceAhead {
+	if f.pause.isFinal() || fence.Boottime() >= f.lease.end()-task.OuterFenceAhead {
 		ctx, cancel := context.WithTimeout(context.Background(), killTimeout)
 		defer cancel()
 		err = cgroup.Kill(ctx, f.procs.cgroup)

@@ -1,6 +1,7 @@
 package container
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"io"
@@ -66,6 +67,28 @@ func (s saver) WriteChanges(ctx context.Context, to io.Writer) error {
 	return s.whileRunning(ctx, func(ctx context.Context) error {
 		return freezer(s).during(ctx, func(ctx context.Context) error { return s.writeFrozen(ctx, to) })
 	})
+}
+
+// Suspend implements runtime.Saver.
+func (s saver) Suspend(ctx context.Context, to io.Writer, confirm func() error, ending func()) error {
+	var final bool
+	err := s.whileRunning(ctx, func(ctx context.Context) error {
+		return freezer(s).during(ctx, func(ctx context.Context) error {
+			// The files become those of the sandbox in confirm, so they are checked before, as those of WriteChanges are.
+			err := s.whileRunning(ctx, func(ctx context.Context) error { return s.writeFrozen(ctx, to) })
+			if err = cmp.Or(err, freezer(s).check(ctx)); err == nil {
+				err = confirm()
+			}
+			if err = cmp.Or(err, freezer(s).check(ctx)); err == nil {
+				final = s.pause.makeFinal(ctx, ending)
+			}
+			return err
+		})
+	})
+	if final {
+		return nil
+	}
+	return err
 }
 
 func (s saver) writeFrozen(ctx context.Context, to io.Writer) error {

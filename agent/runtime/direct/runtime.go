@@ -12,6 +12,7 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"os"
 	"path/filepath"
 	"sync/atomic"
 	"time"
@@ -146,7 +147,7 @@ func (r *Runtime) Probe(ctx context.Context) (runtime.Engine, error) {
 		network = r.templates.network.LastOffer().Name
 	}
 	e.MaxContainers = maxContainers(network)
-	e.Exec = r.dirs.HasHelper()
+	e.Exec, e.Saves = r.dirs.HasHelper(), os.Geteuid() == 0
 	return e, nil
 }
 

@@ -33,6 +33,18 @@ func (s saver) WriteChanges(ctx context.Context, to io.Writer) error {
 	return s.write(ctx, to, &s.files)
 }
 
+// Suspend implements runtime.Saver. It leaves it to ending to have the container killed.
+func (s saver) Suspend(ctx context.Context, to io.Writer, confirm func() error, ending func()) error {
+	err := s.WriteChanges(ctx, to)
+	if err == nil {
+		err = confirm()
+	}
+	if err == nil {
+		ending()
+	}
+	return err
+}
+
 func (s saver) write(ctx context.Context, to io.Writer, f *files) error {
 	if err := s.call(ctx, s.view.e.delays().copying); err != nil {
 		return err

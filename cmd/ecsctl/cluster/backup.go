@@ -62,7 +62,7 @@ func describe(sn *state.Snapshot) string {
 	for range sn.Nodes() {
 		nodes++
 	}
-	return fmt.Sprintf("%d tasks, %d agents, %d API keys", counts.Pending+counts.BackingOff+counts.Live+counts.Finished, nodes, sn.KeyCount())
+	return fmt.Sprintf("%d tasks, %d agents, %d API keys", counts.Pending+counts.BackingOff+counts.Paused+counts.Live+counts.Finished, nodes, sn.KeyCount())
 }
 
 func backupKey(e *cli.Env) *cobra.Command {

@@ -71,7 +71,7 @@ func (h *Resource) get(w http.ResponseWriter, _ *route.Request) error {
 	health.Warnings = slices.Concat(health.Warnings, v.Health.Warnings)
 	n := sn.Counts()
 	v.Health, v.Applied = health, sn.Index()
-	v.Tasks = api.Counts{Pending: n.Pending, BackingOff: n.BackingOff, Live: n.Live, Finished: n.Finished, PendingBytes: n.PendingBytes, FinishedBytes: n.FinishedBytes}
+	v.Tasks = api.Counts{Pending: n.Pending, BackingOff: n.BackingOff, Paused: n.Paused, Live: n.Live, Finished: n.Finished, PendingBytes: n.PendingBytes, FinishedBytes: n.FinishedBytes}
 	for i, m := range v.Members {
 		if agent := sn.Node(task.NodeID(m.ID)); m.Name == "" && agent != nil {
 			v.Members[i].Name = agent.Name // gossip has only the names of control nodes

@@ -3,22 +3,17 @@ package images
 import (
 	"cmp"
 	"encoding/base64"
-	"errors"
 	"fmt"
 	"log/slog"
 	"net/http"
 	"strings"
 
 	"ecs/control/api/route"
-	"ecs/control/api/tunnel"
 	"ecs/control/codec"
 	"ecs/control/history"
 	"ecs/control/images"
-	"ecs/control/intake"
-	"ecs/control/relay"
 	"ecs/control/state"
 	"ecs/internal/access"
-	"ecs/internal/task"
 	"ecs/proto/api"
 )
 
@@ -26,8 +21,6 @@ import (
 type Stored struct {
 	*route.Env
 	Images *images.Service
-	Agents images.Agents
-	Dialer *tunnel.Dialer
 }
 
 // Routes returns the routes of the resource.
@@ -41,7 +34,6 @@ func (h *Stored) Routes() []route.Route {
 		{Method: "PUT", Path: "/v2/images/stored", Role: access.Run, Handle: h.store, Query: "name", Body: config},
 		{Method: "GET", Path: "/v2/images/stored", Role: access.Run, Handle: h.list, Query: "owner limit cursor"},
 		{Method: "DELETE", Path: "/v2/images/stored", Role: access.Run, Handle: h.remove, Query: "name owner"},
-		{Method: "POST", Path: "/v2/tasks/:id/commit", Role: access.Run, Handle: h.commit, Body: route.UpTo(api.MaxBodyWarm)},
 	}
 }
 
@@ -60,11 +52,7 @@ func (h *Stored) readyFor(r *route.Request, name string) error {
 	if err := h.ready(r); err != nil || name == "" {
 		return err
 	}
-	err := intake.PermitImage(h.Policy().Registries, h.State.Snapshot().CeilingsOf(r.Caller.Owner), r.Caller.Owner, name)
-	if refused, ok := errors.AsType[*task.Error](err); ok { // these requests have no member to which the fault could point
-		return route.Refusal(api.CodeForbidden, refused.Faults[0].Detail+"; the entry ecs.internal allows stored images")
-	}
-	return err
+	return h.PermitStoredName(r, name)
 }
 
 // plan serves POST /v2/images/plan.
@@ -113,37 +101,6 @@ func (h *Stored) store(w http.ResponseWriter, r *route.Request) error {
 		return err
 	}
 	image, err := h.Images.Store(r.Context(), state.ImageName{Owner: r.Caller.Owner, Name: name, CreatedBy: r.Caller.Key}, config)
-	return answerImage(w, r, image, err)
-}
-
-// commit serves POST /v2/tasks/{id}/commit.
-func (h *Stored) commit(w http.ResponseWriter, r *route.Request) error {
-	name, err := route.Parse(r, codec.ParseCommit)
-	if err != nil {
-		return err
-	}
-	t, err := h.State.FindOwnTask(r, r.PathValue("id"))
-	if err != nil {
-		return err
-	}
-	if r.Task = t.ID; !t.Spec.Exec {
-		return &api.Problem{Code: api.CodeNoExec, Task: string(t.ID), Detail: `only the files of a sandbox can be saved; submit the task with "idle":true or "exec":true`}
-	}
-	if err := h.readyFor(r, name); err != nil {
-		return err
-	}
-	if t, err = h.Dialer.AwaitStart(r.Context(), t); err != nil {
-		return err
-	}
-	committer := images.Committer{Images: h.Images, Agents: h.Agents}
-	image, err := committer.Commit(r.Context(), t, name, r.Caller.Key)
-	if errors.Is(err, relay.ErrSaveBroken) {
-		return h.Dialer.Broken(r.Context(), t, err)
-	}
-	return answerImage(w, r, image, err)
-}
-
-func answerImage(w http.ResponseWriter, r *route.Request, image api.StoredImage, err error) error {
 	if err != nil {
 		return err
 	}

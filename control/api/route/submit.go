@@ -89,3 +89,12 @@ func (s *Submitter) ReportTimes(w http.ResponseWriter, t *task.Task, own *codec.
 	w.Header().Set("Server-Timing", codec.ServerTiming(times))
 	return times, overhead
 }
+
+// PermitStoredName refuses to store an image under a name that the caller would not be allowed to run.
+func (e *Env) PermitStoredName(r *Request, name string) error {
+	err := intake.PermitImage(e.Policy().Registries, e.State.Snapshot().CeilingsOf(r.Caller.Owner), r.Caller.Owner, name)
+	if refused, ok := errors.AsType[*task.Error](err); ok { // these requests have no member to which the fault could point
+		return Refusal(api.CodeForbidden, refused.Faults[0].Detail+"; the entry ecs.internal allows stored images")
+	}
+	return err
+}

@@ -184,6 +184,9 @@ func (v *View) WhyPending(ctx context.Context, t *task.Task) (because string, po
 	if t.State != task.Pending {
 		return "", 0
 	}
+	if t.Paused != nil {
+		return t.Paused.Explain(), 0
+	}
 	ctx, cancel := context.WithTimeout(ctx, explainTimeout)
 	defer cancel()
 	because, position, err := v.Explainer.Explain(ctx, t.ID)

@@ -186,7 +186,7 @@ data: {"attempt":%d,"stream":%q,"offset":%d,"encoding":%q,"data":"`, s.at, api.E
 
 // state sends the task if its state has changed.
 func (s *eventStream) state(t *task.Task, v api.Task) error {
-	if s.at.state == t.State && s.at.attempts == len(t.Attempts) && s.stopping == t.StopAs {
+	if s.at.state == t.State && s.at.attempts == t.LastAttempt() && s.stopping == t.StopAs {
 		return nil
 	}
 	if t.State == task.Finished {
@@ -197,7 +197,7 @@ func (s *eventStream) state(t *task.Task, v api.Task) error {
 			}
 		}
 	}
-	s.at.state, s.at.attempts, s.stopping = t.State, len(t.Attempts), t.StopAs
+	s.at.state, s.at.attempts, s.stopping = t.State, t.LastAttempt(), t.StopAs
 	return s.event(api.EventState, v)
 }
 

@@ -251,7 +251,7 @@ func (f *follower) receive(c relay.Chunk) error {
 // because the task was retried. It tries once for each attempt, for as long as data
 // arrives. It skips attempts that had ended before following began.
 func (f *follower) readEarlier(ctx context.Context, t *task.Task) error {
-	over := len(t.Attempts)
+	over := t.LastAttempt()
 	if t.State != task.Pending {
 		over = attemptOf(t) - 1
 	}
@@ -263,7 +263,7 @@ func (f *follower) readEarlier(ctx context.Context, t *task.Task) error {
 	}
 	for f.passed < over {
 		f.passed++
-		if f.passed < f.at.attempt || f.passed == f.at.attempt && f.ended || t.Attempts[f.passed-1].Outcome == task.NodeLost {
+		if f.passed < f.at.attempt || f.passed == f.at.attempt && f.ended || leftNoOutput(t.Attempt(f.passed)) {
 			continue
 		}
 		if f.passed > f.at.attempt {
@@ -276,7 +276,7 @@ func (f *follower) readEarlier(ctx context.Context, t *task.Task) error {
 		_ = f.output(within, asOfAttempt(t, f.passed), false)
 		f.tail.stop()
 		cancel()
-		if began := !t.Attempts[f.passed-1].StartedAt.IsZero(); began && !f.ended {
+		if began := !t.Attempt(f.passed).StartedAt.IsZero(); began && !f.ended {
 			f.incomplete = f.passed
 		}
 		f.ended = true
@@ -290,10 +290,15 @@ func (f *follower) readEarlier(ctx context.Context, t *task.Task) error {
 	return nil
 }
 
+// leftNoOutput reports whether no agent has output of an attempt, which is nil if the task no longer lists it.
+func leftNoOutput(a *task.Attempt) bool {
+	return a == nil || a.Outcome == task.NodeLost || a.Outcome == task.Paused
+}
+
 // asOfAttempt returns the task as it was while the given attempt ran.
 func asOfAttempt(t *task.Task, attempt int) *task.Task {
 	past := *t
-	past.State, past.Result, past.Attempts = task.Running, nil, t.Attempts[:attempt:attempt]
+	past.State, past.Result, past.Attempts = task.Running, nil, []task.Attempt{*t.Attempt(attempt)}
 	return &past
 }
 
@@ -304,7 +309,7 @@ func (f *follower) watchAttempt(ctx context.Context) {
 	attempt := f.at.attempt
 	for {
 		t, changed, err := f.tasks.WatchTask(ctx, f.id)
-		if err != nil || len(t.Attempts) < attempt || t.Attempts[attempt-1].Outcome == task.NodeLost {
+		if err != nil || leftNoOutput(t.Attempt(attempt)) {
 			return
 		}
 		if t.State == task.Finished || attemptOf(t) != attempt {

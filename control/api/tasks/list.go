@@ -68,10 +68,10 @@ func (h *Resource) list(w http.ResponseWriter, r *route.Request) error {
 func (h *Resource) tasksOf(f filter) iter.Seq[*task.Task] {
 	sn, owner := h.State.Snapshot(), f.whose.Owner
 	n := sn.Counts()
-	few := n.Pending+n.BackingOff+n.Live <= maxScanned // the counts include the tasks of all owners
+	few := n.Pending+n.BackingOff+n.Live <= maxScanned && n.Paused <= maxLive // the counts include the tasks of all owners
 	switch {
-	case len(f.states) == 0 || f.states[task.Finished]:
-	case !f.states[task.Pending] && n.Live <= maxLive:
+	case len(f.states) == 0 && !f.paused || f.states[task.Finished]:
+	case !f.states[task.Pending] && !f.paused && n.Live <= maxLive:
 		return newestFirst(sn.Live(), f)
 	case few:
 		return newestFirst(sn.Unfinished(), f)
@@ -97,7 +97,8 @@ func newestFirst(tasks iter.Seq[*task.Task], f filter) iter.Seq[*task.Task] {
 // filter selects the tasks for a list.
 type filter struct {
 	whose  route.Selection
-	states map[task.State]bool // empty: any
+	states map[task.State]bool // empty: any, unless paused is set
+	paused bool                // also the paused tasks
 	labels []label             // all of them must match
 	failed *bool               // nil: either
 	image  string              // empty: any
@@ -119,9 +120,13 @@ func filterOf(r *route.Request, sn *state.Snapshot) (filter, error) {
 	}
 	for _, names := range r.Query["state"] {
 		for name := range strings.SplitSeq(names, ",") {
+			if name == api.StatePaused {
+				f.paused = true
+				continue
+			}
 			s, ok := task.ParseState(name)
 			if !ok {
-				return f, route.BadParameter("state", "must be pending, assigned, running or finished")
+				return f, route.BadParameter("state", "must be pending, assigned, running, paused or finished")
 			}
 			f.states[s] = true
 		}
@@ -156,7 +161,7 @@ func filterOf(r *route.Request, sn *state.Snapshot) (filter, error) {
 func (f *filter) matches(t *task.Task) bool {
 	switch {
 	case !f.whose.Has(t.Owner, t.SubmittedBy),
-		len(f.states) > 0 && !f.states[t.State],
+		(len(f.states) > 0 || f.paused) && !f.states[t.State] && (!f.paused || t.Paused == nil),
 		f.failed != nil && *f.failed != t.Failed(),
 		f.image != "" && !f.matchesImage(t.Spec.Image),
 		f.nodes != nil && !slices.ContainsFunc(t.Attempts, f.matchesNode),

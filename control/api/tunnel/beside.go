@@ -23,8 +23,12 @@ func (s *Dialer) AwaitStart(ctx context.Context, t *task.Task) (*task.Task, erro
 
 // Broken returns the problem for such a call whose connection to the agent has failed.
 func (s *Dialer) Broken(ctx context.Context, t *task.Task, cause error) error {
-	now, err := s.State.AwaitTask(ctx, t, route.Wait{Until: time.Now().Add(s.Limits.Verdict)}, func(now *task.Task) bool {
-		return now.Ending() || now.Live() == nil || now.Live().Number != t.Live().Number
+	patience := s.Limits.Verdict
+	if s.beingPaused(t) {
+		patience = s.Limits.Agent
+	}
+	now, err := s.State.AwaitTask(ctx, t, route.Wait{Until: time.Now().Add(patience)}, func(now *task.Task) bool {
+		return now.Ending() || !now.IsLive(t.LastAttempt())
 	})
 	switch {
 	case ctx.Err() != nil:

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"time"
 
+	"ecs/control/state"
 	"ecs/internal/task"
 	"ecs/proto/api"
 )
@@ -23,6 +24,12 @@ func (s *Dialer) NotRunning(id task.ID, t *task.Task) *api.Problem {
 		detail, reason = fmt.Sprintf("the task has finished with the outcome %s", t.Result.Outcome), t.Result.Reason
 	case t.StopAs != "":
 		detail, reason = fmt.Sprintf("the task is being stopped with the outcome %s", t.StopAs), t.StopReason
+	case t.Paused != nil && t.Paused.Cause == task.PauseLost:
+		return &api.Problem{Code: api.CodePaused, Task: string(id), Detail: state.ErrPaused(t).Error()}
+	case lastEnded(t).Outcome == task.Paused && !s.agentLeaves(t):
+		return &api.Problem{Code: api.CodeRestarted, Task: string(id), Detail: "the processes of the sandbox have ended, and its files are kept: " + lastEnded(t).Reason}
+	case s.agentLeaves(t) && t.Saved != nil:
+		detail = s.departure(t.Live()) + ", which ends the task's container; the sandbox keeps the files that were last saved"
 	case s.agentLeaves(t):
 		detail = s.departure(t.Live()) + ", which ends the task's container, and its files and processes with it"
 	default:
@@ -35,6 +42,12 @@ func (s *Dialer) NotRunning(id task.ID, t *task.Task) *api.Problem {
 		detail += ": " + reason
 	}
 	return &api.Problem{Code: api.CodeNotRunning, Task: string(id), Detail: detail}
+}
+
+// beingPaused reports whether the files of a task's live attempt have been saved for a pause or a move, so that its end is probably near.
+func (s *Dialer) beingPaused(t *task.Task) bool {
+	now := s.State.Snapshot().Task(t.ID)
+	return now != nil && now.Saved != nil && now.Saved.Attempt == t.LastAttempt()
 }
 
 // agentLeaves reports whether the agent of a task's live attempt has begun to end its tasks. They count as running

@@ -1,5 +1,5 @@
 // Package tunnel makes calls into the containers of running tasks, for API v2 and for E2B's clients. It reads
-// only this node's copy of the state, so calls cost no log entry and need no leader.
+// only this node's copy of the state, so calls cost no log entry and need no leader, unless the task is paused.
 package tunnel
 
 import (
@@ -10,10 +10,10 @@ import (
 	"fmt"
 	"io"
 	"log/slog"
+	"sync/atomic"
 	"time"
 
 	"ecs/control/api/route"
-	"ecs/control/place"
 	"ecs/control/relay"
 	"ecs/internal/sandbox"
 	"ecs/internal/task"
@@ -45,6 +45,8 @@ type Dialer struct {
 	Agents Agents
 	Limits Limits
 	Log    *slog.Logger
+	// Resume puts a paused sandbox into the queue; see sandboxes.Lifecycle.
+	Resume func(ctx context.Context, t *task.Task, deadlineIn time.Duration) (*task.Task, error)
 }
 
 // Client returns the client for a task that takes calls. Each call waits a limited time for the task's start and for
@@ -57,7 +59,7 @@ func (s *Dialer) Client(t *task.Task) sandbox.Client {
 // Port is a connection to a TCP port in a container.
 type Port struct {
 	*sandbox.Stream
-	call *helperCall
+	call *followingCall
 }
 
 // DialPort connects to a port. Its errors are those of Client.
@@ -72,39 +74,13 @@ func (s *Dialer) DialPort(ctx context.Context, t *task.Task, number uint16) (p P
 // AwaitEnd implements stream.Port.
 func (p Port) AwaitEnd() { _, _ = p.call.tunnel.Read(make([]byte, 1)) }
 
-// open waits until the task has an attempt, and returns a stream that connects to the attempt on the first Read. It does
-// not wait for the attempt to start, because the agent knows of the start before this node does.
-func (s *Dialer) open(ctx context.Context, t *task.Task) (*helperCall, error) {
-	due := time.Now().Add(s.Limits.Reply)
-	t, err := s.placed(ctx, t, due)
-	if err != nil {
-		return nil, err
-	}
+// callTo returns a stream to the live attempt of a task, whose first reply has to arrive by a time.
+func (s *Dialer) callTo(ctx context.Context, t *task.Task, due time.Time) *helperCall {
 	c := &helperCall{Dialer: s, task: t, watched: make(chan struct{})}
 	c.ctx, c.end = context.WithCancelCause(ctx)
 	c.overdue = time.AfterFunc(time.Until(due), func() { c.end(c.silent()) })
 	go c.watch()
-	return c, nil
-}
-
-// hopelessAfter is how long a call waits for a pending task for which no capacity is expected. The task stays queued.
-const hopelessAfter = 2 * time.Second
-
-func (s *Dialer) placed(ctx context.Context, t *task.Task, due time.Time) (*task.Task, error) {
-	began := time.Now()
-	now, err := s.State.AwaitTask(ctx, t, route.Wait{Until: due, Every: hopelessAfter}, func(t *task.Task) bool {
-		return t.Ending() || t.Live() != nil || time.Since(began) >= hopelessAfter && s.State.Outlook(t) == place.NoHope
-	})
-	switch {
-	case now == nil || now.Ending():
-		return nil, s.NotRunning(t.ID, now)
-	case now.Live() != nil:
-		return now, s.machineLost(now)
-	case err != nil && !errors.Is(err, route.ErrTimeUp):
-		return nil, err
-	}
-	why, _ := s.State.WhyPending(ctx, now)
-	return nil, route.NotReady("it waits for a node: " + cmp.Or(why, "the reason is not known"))
+	return c
 }
 
 // machineLost returns an error if the leader has declared the task's machine lost. The task itself ends only when its
@@ -113,11 +89,15 @@ func (s *Dialer) machineLost(t *task.Task) error {
 	if n := s.State.Snapshot().Node(t.Live().Node); n == nil || n.Status != task.Lost {
 		return nil
 	}
+	then := "the task ends as node_lost, and its files and processes are gone"
+	if t.Saved != nil {
+		then = "the sandbox is paused with the files that were last saved"
+	}
 	return &api.Problem{Code: api.CodeUnreachable, Task: string(t.ID), Detail: fmt.Sprintf(
-		"the task's machine is lost. Unless it comes back within the task's lease of %s, the task ends as node_lost, and its files and processes are gone", api.Duration(t.Spec.Lease))}
+		"the task's machine is lost. Unless it comes back within the task's lease of %s, %s", api.Duration(t.Spec.Lease), then)}
 }
 
-// helperCall is the stream of one call. It buffers the request until the first Read, so that it can retry when the request
+// helperCall is a call to one attempt. It buffers the request until the first Read, so that it can retry when the request
 // has certainly not reached the helper.
 type helperCall struct {
 	*Dialer
@@ -128,14 +108,26 @@ type helperCall struct {
 	watched chan struct{} // closed when watch has returned
 	request bytes.Buffer
 	tunnel  io.ReadWriter // nil until the helper has replied
+	sent    bool          // the request may have reached the helper
+	asking  atomic.Bool   // connect waits for the agent's answer
+}
+
+// missed reports whether a pause or a move has ended the attempt, and the request has certainly not reached it.
+func (c *helperCall) missed() bool {
+	if c.sent {
+		return false
+	}
+	now := c.State.Snapshot().Task(c.task.ID)
+	return now != nil && now.EndedSaved(c.task.LastAttempt())
 }
 
 // watch ends the call when its attempt ends or the node shuts down.
 func (c *helperCall) watch() {
 	defer close(c.watched)
-	now, err := c.State.AwaitTask(c.ctx, c.task, route.Wait{}, func(t *task.Task) bool {
-		return t.Live() == nil || t.Live().Number != c.task.Live().Number
-	})
+	now, err := c.State.AwaitTask(c.ctx, c.task, route.Wait{}, func(t *task.Task) bool { return !t.IsLive(c.task.LastAttempt()) })
+	if now != nil && now.EndedSaved(c.task.LastAttempt()) && c.asking.Load() {
+		_ = wait.Sleep(c.ctx, c.Limits.Verdict) // the agent may be about to say that it has not passed the request on
+	}
 	if err == nil || now == nil {
 		err = c.NotRunning(c.task.ID, now)
 	}
@@ -155,28 +147,30 @@ func (c *helperCall) Read(p []byte) (n int, err error) {
 	if c.tunnel == nil {
 		n, err = c.connect(p)
 		c.overdue.Stop()
-		c.request = bytes.Buffer{}
 	} else {
 		n, err = c.tunnel.Read(p)
 	}
-	if err != nil {
+	if err != nil && !c.missed() {
 		return n, c.explain(err)
 	}
-	return n, nil
+	return n, err
 }
 
 // connect sends the request, and reads the beginning of the first reply.
 func (c *helperCall) connect(p []byte) (int, error) {
 	backoff := wait.Backoff{First: 20 * time.Millisecond, Longest: 500 * time.Millisecond}
-	for began := time.Now(); ; {
+	c.asking.Store(true)
+	defer c.asking.Store(false)
+	for began := time.Now(); !c.missed(); {
 		tunnel, err := c.Agents.Tunnel(c.ctx, c.task)
 		if err == nil {
 			release := context.AfterFunc(c.ctx, func() { tunnel.Close() })
 			_, _ = tunnel.Write(c.request.Bytes()) // if the stream has broken, reading from it tells why
 			var n int
 			if n, err = tunnel.Read(p); err == nil {
-				c.tunnel = tunnel
+				c.tunnel, c.request = tunnel, bytes.Buffer{}
 			}
+			c.sent = !errors.Is(err, relay.ErrNotReady) && !errors.Is(err, relay.ErrPaused)
 			if !errors.Is(err, relay.ErrNotReady) || c.task.State == task.Running && c.agentLeaves(c.task) {
 				return n, err
 			}
@@ -188,6 +182,7 @@ func (c *helperCall) connect(p []byte) (int, error) {
 			return 0, err
 		}
 	}
+	return 0, relay.ErrNotReady
 }
 
 // explain returns the error for a stream that has broken. When a container ends, its stream breaks a moment before the
@@ -197,9 +192,9 @@ func (c *helperCall) explain(err error) error {
 		return refused
 	}
 	if errors.Is(err, relay.ErrPaused) {
-		return route.NotReady("it is paused while a commit saves its files")
+		return route.NotReady("it is frozen while its files are being saved")
 	}
-	if wait.Sleep(c.ctx, c.Limits.Verdict) != nil {
+	if wait.Sleep(c.ctx, c.Limits.Verdict) != nil || c.beingPaused(c.task) && wait.Sleep(c.ctx, c.Limits.Agent) != nil {
 		if why := context.Cause(c.ctx); errors.As(why, new(*api.Problem)) {
 			return why
 		}

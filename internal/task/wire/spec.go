@@ -70,6 +70,10 @@ func FromSpec(s task.Spec) *ecsv1.Spec {
 		AwaitReader:           s.AwaitReader,
 		Exec:                  s.Exec,
 		Idle:                  s.Idle,
+		PauseAtDeadline:       s.PauseAtDeadline,
+		AutoResume:            s.AutoResume,
+		PausedTimeout:         int64(s.Timeouts.Paused),
+		ImageSaved:            s.Stored.Saved,
 	}
 }
 
@@ -98,11 +102,12 @@ func ToSpec(m *ecsv1.Spec) task.Spec {
 		CapAdd:  m.GetCapAdd(),
 		Network: task.Network(m.GetNetwork()),
 		Timeouts: task.Timeouts{
-			Queue: time.Duration(m.GetQueueTimeout()),
-			Pull:  time.Duration(m.GetPullTimeout()),
-			Run:   time.Duration(m.GetRunTimeout()),
-			Total: time.Duration(m.GetTotalTimeout()),
-			Grace: time.Duration(m.GetGrace()),
+			Queue:  time.Duration(m.GetQueueTimeout()),
+			Pull:   time.Duration(m.GetPullTimeout()),
+			Run:    time.Duration(m.GetRunTimeout()),
+			Total:  time.Duration(m.GetTotalTimeout()),
+			Grace:  time.Duration(m.GetGrace()),
+			Paused: time.Duration(m.GetPausedTimeout()),
 		},
 		InfrastructureRetries: int(m.GetInfrastructureRetries()),
 		Delivery:              task.Delivery(m.GetDelivery()),
@@ -116,7 +121,7 @@ func ToSpec(m *ecsv1.Spec) task.Spec {
 		MaxOutput:      m.GetMaxOutput(),
 		MaxOutputs:     m.GetMaxOutputs(),
 		CreateOutputs:  m.GetCreateOutputs(),
-		Stored:         task.StoredImage{Digest: m.GetImageDigest(), Platform: m.GetImagePlatform()},
+		Stored:         task.StoredImage{Digest: m.GetImageDigest(), Platform: m.GetImagePlatform(), Saved: m.GetImageSaved()},
 		Labels:         nilIfEmpty(m.GetLabels()),
 		Retention:      time.Duration(m.GetRetention()),
 		Secrets:        m.GetSecrets(),
@@ -141,6 +146,9 @@ func ToSpec(m *ecsv1.Spec) task.Spec {
 		AwaitReader:    m.GetAwaitReader(),
 		Exec:           m.GetExec(),
 		Idle:           m.GetIdle(),
+
+		PauseAtDeadline: m.GetPauseAtDeadline(),
+		AutoResume:      m.GetAutoResume(),
 	}
 	if s.Entrypoint == nil && m.GetHasEntrypoint() {
 		s.Entrypoint = []string{} // removes the image's, unlike nil

@@ -47,6 +47,12 @@ func FromTask(t *task.Task) *ecsv1.Task {
 		SubmittedBy:   t.SubmittedBy,
 		Repository:    t.Repository,
 		Batch:         string(t.Batch),
+		Saved:         fromSaved(t.Saved),
+		Paused:        fromPause(t.Paused),
+		ResumeFor:     int64(t.ResumeFor),
+		Moves:         int32(t.Moves),
+		PauseError:    t.PauseError,
+		ForkOf:        string(t.ForkOf),
 	}
 }
 
@@ -81,6 +87,12 @@ func ToTask(m *ecsv1.Task) *task.Task {
 		SubmittedBy:   m.GetSubmittedBy(),
 		Repository:    m.GetRepository(),
 		Batch:         task.ID(m.GetBatch()),
+		Saved:         toSaved(m.GetSaved()),
+		Paused:        toPause(m.GetPaused()),
+		ResumeFor:     time.Duration(m.GetResumeFor()),
+		Moves:         int(m.GetMoves()),
+		PauseError:    m.GetPauseError(),
+		ForkOf:        task.ID(m.GetForkOf()),
 	}
 }
 

@@ -72,6 +72,12 @@ func (Seals) Seal(plain, bound []byte) ([]byte, error) {
 	return fmt.Appendf(nil, "sealed for %s: %x", bound, plain), nil
 }
 
+// Open implements intake.Sealer.
+func (Seals) Open(sealed, bound []byte) (plain []byte, err error) {
+	_, err = fmt.Sscanf(string(sealed), "sealed for "+string(bound)+": %x", &plain)
+	return plain, err
+}
+
 // MAC implements intake.Sealer.
 func (Seals) MAC(data []byte) []byte {
 	sum := sha256.Sum256(append([]byte("key"), data...))

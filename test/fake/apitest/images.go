@@ -6,6 +6,7 @@ import (
 	"io"
 	"sync/atomic"
 
+	"ecs/control/relay"
 	"ecs/control/state"
 	"ecs/internal/task"
 	"ecs/proto/api"
@@ -15,9 +16,11 @@ import (
 
 // FakeSaves plays the agents from which a commit gets its layers. Each task has changed one file, which has its id.
 type FakeSaves struct {
-	Err    error        // returned by Changes
-	Bases  atomic.Int32 // how often Base was called
-	OnBase func()       // is called by Base, unless it is nil
+	Err     error        // returned by Changes and Suspend
+	Bases   atomic.Int32 // how often Base was called
+	OnBase  func()       // is called by Base, unless it is nil
+	world   *World
+	freezes atomic.Int64
 }
 
 // Changes implements images.Agents.
@@ -33,6 +36,30 @@ func (s *FakeSaves) Base(_ context.Context, t *task.Task) (io.Reader, error) {
 		s.OnBase()
 	}
 	return bytes.NewReader(layers.File("base", t.Spec.PinnedImage()).Gzip), nil
+}
+
+// Suspend implements pause.Agents.
+func (s *FakeSaves) Suspend(ctx context.Context, t *task.Task) (relay.Suspension, error) {
+	base, changes, err := s.Changes(ctx, t)
+	return suspension{changes, base, s, t.Live().AttemptID(t.ID)}, err
+}
+
+type suspension struct {
+	io.Reader
+	base    *ecsv1.SavedBase
+	saves   *FakeSaves
+	attempt task.AttemptID
+}
+
+// Base implements relay.Suspension.
+func (s suspension) Base() *ecsv1.SavedBase { return s.base }
+
+// Freeze implements relay.Suspension.
+func (s suspension) Freeze() int64 { return s.saves.freezes.Add(1) }
+
+// End implements relay.Suspension.
+func (s suspension) End() error {
+	return s.saves.world.Apply(state.Finish{AttemptID: s.attempt, Result: task.Result{Outcome: task.Paused}}).Err
 }
 
 // Pushed stores an image with alice's key. The world must be KeepingFiles.

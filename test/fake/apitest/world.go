@@ -69,6 +69,7 @@ func NewWorldOn(t *testing.T, server func(*http.Server), changes ...func(*Config
 	cfg.Batches, cfg.Change = w.newBatches(cfg.Log), w.Change
 	cfg.Files = inputs.NewKeeper(nil, nil, cfg.Log)
 	cfg.StoredImages, cfg.Saves = images.New(w, nil, cfg.Files, cfg.Log), &w.Saves
+	w.Saves.world = w
 	w.History = history.New(time.Now)
 	cfg.History, cfg.Policy = w.History, PolicyWith(limit.Limits{})
 	for _, change := range changes {

@@ -66,9 +66,10 @@ const file_ecs_v1_rpc_rpc_proto_rawDesc = "" +
 	"\x05Blobs\x126\n" +
 	"\bManifest\x12\x13.ecs.v1.BlobRequest\x1a\x15.ecs.v1.ImageManifest\x120\n" +
 	"\x04Read\x12\x13.ecs.v1.BlobRequest\x1a\x11.ecs.v1.BlobPiece0\x01\x12,\n" +
-	"\bExisting\x12\x0f.ecs.v1.BlobIDs\x1a\x0f.ecs.v1.BlobIDs2o\n" +
+	"\bExisting\x12\x0f.ecs.v1.BlobIDs\x1a\x0f.ecs.v1.BlobIDs2\xa7\x01\n" +
 	"\x05Saves\x124\n" +
-	"\aChanges\x12\x13.ecs.v1.SaveRequest\x1a\x12.ecs.v1.SavedPiece0\x01\x120\n" +
+	"\aChanges\x12\x13.ecs.v1.SaveRequest\x1a\x12.ecs.v1.SavedPiece0\x01\x126\n" +
+	"\aSuspend\x12\x13.ecs.v1.SaveRequest\x1a\x12.ecs.v1.SavedPiece(\x010\x01\x120\n" +
 	"\x04Base\x12\x13.ecs.v1.SaveRequest\x1a\x11.ecs.v1.BlobPiece0\x01B\x1aZ\x18ecs/proto/ecs/v1/rpc;rpcb\x06proto3"
 
 var file_ecs_v1_rpc_rpc_proto_goTypes = []any{
@@ -152,37 +153,39 @@ var file_ecs_v1_rpc_rpc_proto_depIdxs = []int32{
 	23, // 24: ecs.v1.rpc.Blobs.Read:input_type -> ecs.v1.BlobRequest
 	24, // 25: ecs.v1.rpc.Blobs.Existing:input_type -> ecs.v1.BlobIDs
 	25, // 26: ecs.v1.rpc.Saves.Changes:input_type -> ecs.v1.SaveRequest
-	25, // 27: ecs.v1.rpc.Saves.Base:input_type -> ecs.v1.SaveRequest
-	26, // 28: ecs.v1.rpc.Sessions.Session:output_type -> ecs.v1.ControlMessage
-	27, // 29: ecs.v1.rpc.Sessions.AwaitTurn:output_type -> ecs.v1.TurnAnswer
-	28, // 30: ecs.v1.rpc.Peers.Forward:output_type -> ecs.v1.ForwardAnswer
-	29, // 31: ecs.v1.rpc.Peers.ReadIndex:output_type -> ecs.v1.ReadIndexAnswer
-	30, // 32: ecs.v1.rpc.Peers.Explain:output_type -> ecs.v1.ExplainAnswer
-	31, // 33: ecs.v1.rpc.Peers.Images:output_type -> ecs.v1.ImagesAnswer
-	32, // 34: ecs.v1.rpc.Peers.Tries:output_type -> ecs.v1.TriesAnswer
-	33, // 35: ecs.v1.rpc.Peers.Join:output_type -> ecs.v1.JoinAnswer
-	34, // 36: ecs.v1.rpc.Peers.Leave:output_type -> ecs.v1.LeaveAnswer
-	35, // 37: ecs.v1.rpc.Peers.Upgrade:output_type -> ecs.v1.UpgradeAnswer
-	36, // 38: ecs.v1.rpc.Peers.Go:output_type -> ecs.v1.GoAnswer
-	37, // 39: ecs.v1.rpc.Peers.Hash:output_type -> ecs.v1.HashAnswer
-	38, // 40: ecs.v1.rpc.Peers.Compared:output_type -> ecs.v1.ComparedAnswer
-	39, // 41: ecs.v1.rpc.Output.Read:output_type -> ecs.v1.OutputChunk
-	40, // 42: ecs.v1.rpc.Output.Discard:output_type -> ecs.v1.DiscardAnswer
-	41, // 43: ecs.v1.rpc.Attach.Attach:output_type -> ecs.v1.AttachAck
-	42, // 44: ecs.v1.rpc.Attach.SendFiles:output_type -> ecs.v1.FilesStored
-	17, // 45: ecs.v1.rpc.Attach.Tunnel:output_type -> ecs.v1.TunnelPiece
-	43, // 46: ecs.v1.rpc.Logs.Find:output_type -> ecs.v1.LogAnswer
-	44, // 47: ecs.v1.rpc.Containers.List:output_type -> ecs.v1.ContainersAnswer
-	45, // 48: ecs.v1.rpc.Certificates.Renew:output_type -> ecs.v1.RenewAnswer
-	46, // 49: ecs.v1.rpc.Certificates.Revoked:output_type -> ecs.v1.RevokedCertificates
-	47, // 50: ecs.v1.rpc.GossipKeys.Ring:output_type -> ecs.v1.GossipRing
-	48, // 51: ecs.v1.rpc.Blobs.Manifest:output_type -> ecs.v1.ImageManifest
-	49, // 52: ecs.v1.rpc.Blobs.Read:output_type -> ecs.v1.BlobPiece
-	24, // 53: ecs.v1.rpc.Blobs.Existing:output_type -> ecs.v1.BlobIDs
-	50, // 54: ecs.v1.rpc.Saves.Changes:output_type -> ecs.v1.SavedPiece
-	49, // 55: ecs.v1.rpc.Saves.Base:output_type -> ecs.v1.BlobPiece
-	28, // [28:56] is the sub-list for method output_type
-	0,  // [0:28] is the sub-list for method input_type
+	25, // 27: ecs.v1.rpc.Saves.Suspend:input_type -> ecs.v1.SaveRequest
+	25, // 28: ecs.v1.rpc.Saves.Base:input_type -> ecs.v1.SaveRequest
+	26, // 29: ecs.v1.rpc.Sessions.Session:output_type -> ecs.v1.ControlMessage
+	27, // 30: ecs.v1.rpc.Sessions.AwaitTurn:output_type -> ecs.v1.TurnAnswer
+	28, // 31: ecs.v1.rpc.Peers.Forward:output_type -> ecs.v1.ForwardAnswer
+	29, // 32: ecs.v1.rpc.Peers.ReadIndex:output_type -> ecs.v1.ReadIndexAnswer
+	30, // 33: ecs.v1.rpc.Peers.Explain:output_type -> ecs.v1.ExplainAnswer
+	31, // 34: ecs.v1.rpc.Peers.Images:output_type -> ecs.v1.ImagesAnswer
+	32, // 35: ecs.v1.rpc.Peers.Tries:output_type -> ecs.v1.TriesAnswer
+	33, // 36: ecs.v1.rpc.Peers.Join:output_type -> ecs.v1.JoinAnswer
+	34, // 37: ecs.v1.rpc.Peers.Leave:output_type -> ecs.v1.LeaveAnswer
+	35, // 38: ecs.v1.rpc.Peers.Upgrade:output_type -> ecs.v1.UpgradeAnswer
+	36, // 39: ecs.v1.rpc.Peers.Go:output_type -> ecs.v1.GoAnswer
+	37, // 40: ecs.v1.rpc.Peers.Hash:output_type -> ecs.v1.HashAnswer
+	38, // 41: ecs.v1.rpc.Peers.Compared:output_type -> ecs.v1.ComparedAnswer
+	39, // 42: ecs.v1.rpc.Output.Read:output_type -> ecs.v1.OutputChunk
+	40, // 43: ecs.v1.rpc.Output.Discard:output_type -> ecs.v1.DiscardAnswer
+	41, // 44: ecs.v1.rpc.Attach.Attach:output_type -> ecs.v1.AttachAck
+	42, // 45: ecs.v1.rpc.Attach.SendFiles:output_type -> ecs.v1.FilesStored
+	17, // 46: ecs.v1.rpc.Attach.Tunnel:output_type -> ecs.v1.TunnelPiece
+	43, // 47: ecs.v1.rpc.Logs.Find:output_type -> ecs.v1.LogAnswer
+	44, // 48: ecs.v1.rpc.Containers.List:output_type -> ecs.v1.ContainersAnswer
+	45, // 49: ecs.v1.rpc.Certificates.Renew:output_type -> ecs.v1.RenewAnswer
+	46, // 50: ecs.v1.rpc.Certificates.Revoked:output_type -> ecs.v1.RevokedCertificates
+	47, // 51: ecs.v1.rpc.GossipKeys.Ring:output_type -> ecs.v1.GossipRing
+	48, // 52: ecs.v1.rpc.Blobs.Manifest:output_type -> ecs.v1.ImageManifest
+	49, // 53: ecs.v1.rpc.Blobs.Read:output_type -> ecs.v1.BlobPiece
+	24, // 54: ecs.v1.rpc.Blobs.Existing:output_type -> ecs.v1.BlobIDs
+	50, // 55: ecs.v1.rpc.Saves.Changes:output_type -> ecs.v1.SavedPiece
+	50, // 56: ecs.v1.rpc.Saves.Suspend:output_type -> ecs.v1.SavedPiece
+	49, // 57: ecs.v1.rpc.Saves.Base:output_type -> ecs.v1.BlobPiece
+	29, // [29:58] is the sub-list for method output_type
+	0,  // [0:29] is the sub-list for method input_type
 	0,  // [0:0] is the sub-list for extension type_name
 	0,  // [0:0] is the sub-list for extension extendee
 	0,  // [0:0] is the sub-list for field type_name

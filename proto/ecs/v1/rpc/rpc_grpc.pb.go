@@ -1650,6 +1650,7 @@ var Blobs_ServiceDesc = grpc.ServiceDesc{
 
 const (
 	Saves_Changes_FullMethodName = "/ecs.v1.rpc.Saves/Changes"
+	Saves_Suspend_FullMethodName = "/ecs.v1.rpc.Saves/Suspend"
 	Saves_Base_FullMethodName    = "/ecs.v1.rpc.Saves/Base"
 )
 
@@ -1657,13 +1658,16 @@ const (
 //
 // For semantics around ctx use and closing/ending streaming RPCs, please refer to https://pkg.go.dev/google.golang.org/grpc/?tab=doc#ClientConn.NewStream.
 //
-// Saves is served by every agent, on the port of Output. Only control nodes may call it. Both methods send one
+// Saves is served by every agent, on the port of Output. Only control nodes may call it. Each method sends one
 // layer of an image, as a tar that is compressed with gzip. The messages of these errors are for the task's owner:
 // NotFound if the attempt does not run here (yet), FailedPrecondition if its files cannot be saved, OutOfRange if
 // they are too large, and ResourceExhausted if the agent is too busy at the moment.
 type SavesClient interface {
 	// Changes sends what the attempt has changed in its container, as it was at one moment. The attempt goes on.
 	Changes(ctx context.Context, in *v1.SaveRequest, opts ...grpc.CallOption) (grpc.ServerStreamingClient[v1.SavedPiece], error)
+	// Suspend is like Changes, but keeps the container frozen after its last piece. If a second request arrives, the
+	// agent ends the attempt as paused without thawing it. If the call ends in any other way, the attempt goes on.
+	Suspend(ctx context.Context, opts ...grpc.CallOption) (grpc.BidiStreamingClient[v1.SaveRequest, v1.SavedPiece], error)
 	// Base sends all files of the image from which the attempt's container was started.
 	Base(ctx context.Context, in *v1.SaveRequest, opts ...grpc.CallOption) (grpc.ServerStreamingClient[v1.BlobPiece], error)
 }
@@ -1695,9 +1699,22 @@ func (c *savesClient) Changes(ctx context.Context, in *v1.SaveRequest, opts ...g
 // This type alias is provided for backwards compatibility with existing code that references the prior non-generic stream type by name.
 type Saves_ChangesClient = grpc.ServerStreamingClient[v1.SavedPiece]
 
+func (c *savesClient) Suspend(ctx context.Context, opts ...grpc.CallOption) (grpc.BidiStreamingClient[v1.SaveRequest, v1.SavedPiece], error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	stream, err := c.cc.NewStream(ctx, &Saves_ServiceDesc.Streams[1], Saves_Suspend_FullMethodName, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	x := &grpc.GenericClientStream[v1.SaveRequest, v1.SavedPiece]{ClientStream: stream}
+	return x, nil
+}
+
+// This type alias is provided for backwards compatibility with existing code that references the prior non-generic stream type by name.
+type Saves_SuspendClient = grpc.BidiStreamingClient[v1.SaveRequest, v1.SavedPiece]
+
 func (c *savesClient) Base(ctx context.Context, in *v1.SaveRequest, opts ...grpc.CallOption) (grpc.ServerStreamingClient[v1.BlobPiece], error) {
 	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
-	stream, err := c.cc.NewStream(ctx, &Saves_ServiceDesc.Streams[1], Saves_Base_FullMethodName, cOpts...)
+	stream, err := c.cc.NewStream(ctx, &Saves_ServiceDesc.Streams[2], Saves_Base_FullMethodName, cOpts...)
 	if err != nil {
 		return nil, err
 	}
@@ -1718,13 +1735,16 @@ type Saves_BaseClient = grpc.ServerStreamingClient[v1.BlobPiece]
 // All implementations must embed UnimplementedSavesServer
 // for forward compatibility.
 //
-// Saves is served by every agent, on the port of Output. Only control nodes may call it. Both methods send one
+// Saves is served by every agent, on the port of Output. Only control nodes may call it. Each method sends one
 // layer of an image, as a tar that is compressed with gzip. The messages of these errors are for the task's owner:
 // NotFound if the attempt does not run here (yet), FailedPrecondition if its files cannot be saved, OutOfRange if
 // they are too large, and ResourceExhausted if the agent is too busy at the moment.
 type SavesServer interface {
 	// Changes sends what the attempt has changed in its container, as it was at one moment. The attempt goes on.
 	Changes(*v1.SaveRequest, grpc.ServerStreamingServer[v1.SavedPiece]) error
+	// Suspend is like Changes, but keeps the container frozen after its last piece. If a second request arrives, the
+	// agent ends the attempt as paused without thawing it. If the call ends in any other way, the attempt goes on.
+	Suspend(grpc.BidiStreamingServer[v1.SaveRequest, v1.SavedPiece]) error
 	// Base sends all files of the image from which the attempt's container was started.
 	Base(*v1.SaveRequest, grpc.ServerStreamingServer[v1.BlobPiece]) error
 	mustEmbedUnimplementedSavesServer()
@@ -1739,6 +1759,9 @@ type UnimplementedSavesServer struct{}
 
 func (UnimplementedSavesServer) Changes(*v1.SaveRequest, grpc.ServerStreamingServer[v1.SavedPiece]) error {
 	return status.Error(codes.Unimplemented, "method Changes not implemented")
+}
+func (UnimplementedSavesServer) Suspend(grpc.BidiStreamingServer[v1.SaveRequest, v1.SavedPiece]) error {
+	return status.Error(codes.Unimplemented, "method Suspend not implemented")
 }
 func (UnimplementedSavesServer) Base(*v1.SaveRequest, grpc.ServerStreamingServer[v1.BlobPiece]) error {
 	return status.Error(codes.Unimplemented, "method Base not implemented")
@@ -1775,6 +1798,13 @@ func _Saves_Changes_Handler(srv interface{}, stream grpc.ServerStream) error {
 // This type alias is provided for backwards compatibility with existing code that references the prior non-generic stream type by name.
 type Saves_ChangesServer = grpc.ServerStreamingServer[v1.SavedPiece]
 
+func _Saves_Suspend_Handler(srv interface{}, stream grpc.ServerStream) error {
+	return srv.(SavesServer).Suspend(&grpc.GenericServerStream[v1.SaveRequest, v1.SavedPiece]{ServerStream: stream})
+}
+
+// This type alias is provided for backwards compatibility with existing code that references the prior non-generic stream type by name.
+type Saves_SuspendServer = grpc.BidiStreamingServer[v1.SaveRequest, v1.SavedPiece]
+
 func _Saves_Base_Handler(srv interface{}, stream grpc.ServerStream) error {
 	m := new(v1.SaveRequest)
 	if err := stream.RecvMsg(m); err != nil {
@@ -1798,6 +1828,12 @@ var Saves_ServiceDesc = grpc.ServiceDesc{
 			StreamName:    "Changes",
 			Handler:       _Saves_Changes_Handler,
 			ServerStreams: true,
+		},
+		{
+			StreamName:    "Suspend",
+			Handler:       _Saves_Suspend_Handler,
+			ServerStreams: true,
+			ClientStreams: true,
 		},
 		{
 			StreamName:    "Base",

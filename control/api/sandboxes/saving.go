@@ -1,0 +1,164 @@
+package sandboxes
+
+import (
+	"errors"
+	"fmt"
+	"log/slog"
+	"net/http"
+	"time"
+
+	"ecs/control/api/route"
+	"ecs/control/codec"
+	"ecs/control/state"
+	"ecs/internal/access"
+	"ecs/internal/task"
+	"ecs/proto/api"
+)
+
+// Saving serves the routes that commit, pause, resume, fork and move a sandbox.
+type Saving struct{ *Lifecycle }
+
+// Routes returns the routes of the resource.
+func (h Saving) Routes() []route.Route {
+	small := route.UpTo(api.MaxBodyWarm)
+	return []route.Route{
+		{Method: "POST", Path: "/v2/tasks/:id/commit", Role: access.Run, Handle: h.commit, Body: small},
+		{Method: "POST", Path: "/v2/tasks/:id/pause", Role: access.Run, Handle: h.pause},
+		{Method: "POST", Path: "/v2/tasks/:id/resume", Role: access.Run, Handle: h.resume, Query: "wait", Body: small},
+		{Method: "POST", Path: "/v2/tasks/:id/fork", Role: access.Run, Handle: h.fork, Body: small},
+		{Method: "POST", Path: "/v2/tasks/:id/move", Role: access.Operate, Handle: h.move},
+	}
+}
+
+// named returns the task in the path, for a request that may take long.
+func named(r *route.Request, find func(*route.Request, string) (*task.Task, error)) (*task.Task, error) {
+	t, err := find(r, r.PathValue("id"))
+	if err == nil {
+		r.Task = t.ID
+		r.RemoveDeadline()
+	}
+	return t, err
+}
+
+// commit serves POST /v2/tasks/{id}/commit.
+func (h Saving) commit(w http.ResponseWriter, r *route.Request) error {
+	name, err := route.Parse(r, codec.ParseCommit)
+	if err != nil {
+		return err
+	}
+	t, err := named(r, h.State.FindOwnTask)
+	if err != nil {
+		return err
+	}
+	if !t.Spec.Exec {
+		return &api.Problem{Code: api.CodeNoExec, Task: string(t.ID), Detail: `only the files of a sandbox can be saved; submit the task with "idle":true or "exec":true`}
+	}
+	image, err := h.Commit(r, t, name)
+	if err != nil {
+		return err
+	}
+	r.Details = append(r.Details, slog.String("image_digest", image.Digest))
+	return route.WriteJSON(w, http.StatusOK, image)
+}
+
+// pause serves POST /v2/tasks/{id}/pause.
+func (h Saving) pause(w http.ResponseWriter, r *route.Request) error {
+	t, err := named(r, h.State.FindOwnTask)
+	if err == nil {
+		t, err = h.Pause(r.Context(), t)
+	}
+	return h.answer(w, r, http.StatusOK, t, err)
+}
+
+// move serves POST /v2/tasks/{id}/move.
+func (h Saving) move(w http.ResponseWriter, r *route.Request) error {
+	t, err := named(r, h.State.FindTask)
+	if err == nil {
+		t, err = h.Move(r.Context(), t)
+	}
+	return h.answer(w, r, http.StatusOK, t, err)
+}
+
+// resume serves POST /v2/tasks/{id}/resume.
+func (h Saving) resume(w http.ResponseWriter, r *route.Request) error {
+	ctx := r.Context()
+	in, err := route.Parse(r, codec.ParseResume)
+	if err != nil {
+		return err
+	}
+	wait, err := r.Wait()
+	if err != nil {
+		return err
+	}
+	t, err := named(r, h.State.FindOwnTask)
+	if err == nil {
+		err = h.refuseBeyondRun(t, in)
+	}
+	if err == nil {
+		t, err = h.Resume(ctx, t, in)
+	}
+	if err == nil && in > t.ResumeFor { // it was not paused
+		err = h.Change(ctx, state.MoveDeadline{Task: t.ID, Owner: t.Owner, In: in, OnlyLater: true}, "move the deadline of task "+string(t.ID))
+	}
+	if err != nil {
+		return err
+	}
+	now, err := h.State.AwaitTask(ctx, t, route.Wait{Until: time.Now().Add(wait)}, func(t *task.Task) bool { return t.State == task.Running || t.Paused != nil })
+	switch {
+	case err != nil && !route.GaveUp(err):
+		return err
+	case now.Ending():
+		return h.Dialer.NotRunning(t.ID, now)
+	case now.Paused != nil:
+		return state.ErrPaused(now)
+	case now.State == task.Running:
+		return h.answer(w, r, http.StatusOK, now, nil)
+	}
+	return h.answer(w, r, http.StatusAccepted, now, nil)
+}
+
+// fork serves POST /v2/tasks/{id}/fork.
+func (h Saving) fork(w http.ResponseWriter, r *route.Request) error {
+	q, err := route.Parse(r, codec.ParseFork)
+	if err != nil {
+		return err
+	}
+	t, err := named(r, h.State.FindOwnTask)
+	if err == nil {
+		err = h.refuseBeyondRun(t, time.Duration(q.DeadlineIn))
+	}
+	if err != nil {
+		return err
+	}
+	copies, err := h.Fork(r, t, q.Count, time.Duration(q.DeadlineIn))
+	var answer api.Forks
+	if err != nil {
+		// Only a repetition can tell which copies exist after an unknown outcome.
+		if len(copies) == 0 || errors.Is(err, &task.Error{Code: task.CodeUnknown}) {
+			return err
+		}
+		answer.Refused, _ = h.Problems.Describe(r, err)
+	}
+	for _, t := range copies {
+		answer.Tasks = append(answer.Tasks, codec.RenderTask(t, h.State.Snapshot()))
+	}
+	return route.WriteJSON(w, http.StatusAccepted, answer)
+}
+
+// refuseBeyondRun refuses a deadline that a sandbox or its copy would not reach.
+func (h Saving) refuseBeyondRun(t *task.Task, in time.Duration) error {
+	run := state.WithinCeilings(t.Spec, h.State.Snapshot().CeilingsOf(t.Owner)).Timeouts.Run
+	if in <= run || !t.Spec.Idle {
+		return nil
+	}
+	return route.Refusal(api.CodeInvalidTask, fmt.Sprintf("the deadline can be at most %s from now, because of the sandbox's run limit or its owner's ceiling", api.Duration(run)))
+}
+
+func (h Saving) answer(w http.ResponseWriter, r *route.Request, status int, t *task.Task, err error) error {
+	if err != nil {
+		return err
+	}
+	v := codec.RenderTask(t, h.State.Snapshot())
+	v.WaitingBecause, v.QueuePosition = h.State.WhyPending(r.Context(), t)
+	return route.WriteJSON(w, status, v)
+}

@@ -1,0 +1,74 @@
+package codec
+
+import (
+	"bytes"
+	"cmp"
+	"time"
+
+	"ecs/control/codec/strictjson"
+	"ecs/internal/task"
+	"ecs/proto/api"
+)
+
+// parsePausing reads the members that say when a sandbox is paused and resumed. s.Idle and s.Timeouts must be set already.
+func parsePausing(o *strictjson.Fields, s *task.Spec) {
+	switch o.Text("on_deadline") {
+	case "", api.OnDeadlineEnd:
+	case api.OnDeadlinePause:
+		s.PauseAtDeadline = true
+	default:
+		o.Faults.Add(o.At("on_deadline"), "", "must be %s or %s", api.OnDeadlineEnd, api.OnDeadlinePause)
+	}
+	s.AutoResume = o.Bool("auto_resume")
+	needsIdle := func(used bool, pointer string) {
+		if used && !s.Idle {
+			o.Faults.Add(pointer, "", `needs "idle":true, because only a task without a program of its own can be paused`)
+		}
+	}
+	needsIdle(s.PauseAtDeadline, o.At("on_deadline"))
+	needsIdle(s.AutoResume, o.At("auto_resume"))
+	needsIdle(s.Timeouts.Paused != 0, o.At("timeouts")+"/paused")
+}
+
+// ParseResume parses an api.ResumeRequest. The body may be empty.
+func ParseResume(body []byte) (deadlineIn time.Duration, err error) {
+	err = parseOptional(body, func(o *strictjson.Fields) { deadlineIn = parseDeadlineIn(o) })
+	return deadlineIn, err
+}
+
+// ParseFork parses an api.ForkRequest, and fills in the default of its count. The body may be empty.
+func ParseFork(body []byte) (r api.ForkRequest, err error) {
+	err = parseOptional(body, func(o *strictjson.Fields) {
+		count, _ := o.Count("count", 1, api.MaxForks)
+		r = api.ForkRequest{Count: int(count), DeadlineIn: api.Duration(parseDeadlineIn(o))}
+	})
+	r.Count = cmp.Or(r.Count, 1)
+	return r, err
+}
+
+func parseDeadlineIn(o *strictjson.Fields) time.Duration {
+	return o.Duration("deadline_in", time.Millisecond, task.MaxTimeout)
+}
+
+func parseOptional(body []byte, read func(*strictjson.Fields)) error {
+	if len(bytes.TrimSpace(body)) == 0 {
+		return nil
+	}
+	return strictjson.Parse(body, read)
+}
+
+func renderOnDeadline(s *task.Spec) string {
+	if s.PauseAtDeadline {
+		return api.OnDeadlinePause
+	}
+	return ""
+}
+
+// renderPause adds what pauses, moves and forks have left in a task.
+func renderPause(v *api.Task, t *task.Task) {
+	v.Moves, v.PauseError, v.ForkOf = t.Moves, t.PauseError, string(t.ForkOf)
+	if p := t.Paused; p != nil {
+		v.Paused = &api.Pause{Since: p.Since, Expires: t.Expires(), SavedAt: t.Saved.At, Cause: string(p.Cause), Reason: p.Reason}
+		v.WaitingBecause = p.Explain()
+	}
+}

@@ -1,0 +1,57 @@
+package intake
+
+import (
+	"cmp"
+	"fmt"
+	"maps"
+	"time"
+
+	"google.golang.org/protobuf/proto"
+
+	"ecs/control/codec"
+	"ecs/control/state"
+	"ecs/internal/task"
+	"ecs/internal/task/wire"
+	"ecs/proto/api"
+	ecsv1 "ecs/proto/ecs/v1"
+)
+
+var errPauseNeedsStore = &task.Error{Code: task.CodeNoStore, Message: "a sandbox can be paused at its deadline only in a cluster with an object store: " +
+	"an admin can add one with `ecsctl cluster set object_store=URL` (see docs/object-store.md)"}
+
+// PermitAgain refuses to resume or fork a sandbox that its owner could no longer submit.
+func (a *Admission) PermitAgain(t *task.Task) error {
+	policy, ceilings := a.Policy(), a.State.Snapshot().CeilingsOf(t.Owner)
+	again := *t
+	again.Spec, again.Repository = state.WithinCeilings(t.Spec, ceilings), policy.Registries.RepositoryOf(t.Spec.Image)
+	return cmp.Or(permitReservation(policy, t.Spec.Resources), permit(policy.Registries, ceilings, &again))
+}
+
+// ForkOf returns the submission of a copy of a sandbox that has the files of an image. total is the copy's total limit,
+// or 0 for that of the original. The caller adds its own identity and the idempotency key.
+func (a *Admission) ForkOf(t *task.Task, files task.StoredImage, total time.Duration) (Submission, error) {
+	spec := state.WithinCeilings(t.Spec, a.State.Snapshot().CeilingsOf(t.Owner)).FromSaved(files.Digest, files.Platform)
+	spec.Timeouts.Total = min(cmp.Or(total, spec.Timeouts.Total), spec.Timeouts.Run)
+	spec.Secrets, spec.SecretEnvNames, spec.HasAuth, spec.AwaitReader = nil, nil, false, false
+	spec.Labels = maps.Clone(spec.Labels)
+	delete(spec.Labels, api.NameLabel)
+	secrets, err := OpenSecrets(a.Sealer, t.ID, t.Spec.Secrets)
+	return Submission{ForkOf: t.ID, Request: codec.Request{API: t.API, Spec: spec, Secrets: task.Secrets{Env: secrets.Env},
+		Canonical: func() []byte { return fmt.Appendf(nil, "fork of %s for %d", t.ID, total) }}}, err
+}
+
+// OpenSecrets decrypts the secrets of a task. sealed may be empty.
+func OpenSecrets(with Sealer, id task.ID, sealed []byte) (task.Secrets, error) {
+	if len(sealed) == 0 {
+		return task.Secrets{}, nil
+	}
+	plain, err := with.Open(sealed, []byte(id))
+	if err != nil {
+		return task.Secrets{}, err
+	}
+	var m ecsv1.Secrets
+	if proto.Unmarshal(plain, &m) != nil { // its error could quote them
+		return task.Secrets{}, fmt.Errorf("the decrypted secrets of task %s have an unexpected format", id)
+	}
+	return *wire.ToSecrets(&m), nil
+}

@@ -1,0 +1,131 @@
+package state
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"ecs/internal/access"
+	"ecs/internal/task"
+)
+
+// NoteSaved records that an image of its owner has the files of a frozen sandbox. The attempt stays live. Only after this
+// may its agent end it with the outcome task.Paused. The command is refused if a later save has been recorded.
+type NoteSaved struct {
+	AttemptID task.AttemptID
+	Digest    string
+	Cause     task.PauseCause
+	Freeze    int64 // see task.Saved
+}
+
+// NotePauseError sets task.Task.PauseError while an attempt is live.
+type NotePauseError struct {
+	AttemptID task.AttemptID
+	Reason    string
+}
+
+// PauseWaiting pauses a sandbox that has saved files and waits for a node. It leaves any other task as it is.
+type PauseWaiting struct {
+	Task  task.ID
+	After int // the number of its last attempt, so that a late repetition has no effect
+}
+
+// ResumeSandbox puts a paused sandbox into the queue, if its owner's ceilings and share of the queue would allow it as a
+// new task. It leaves any other task as it is.
+type ResumeSandbox struct {
+	Task       task.ID
+	After      int           // as in PauseWaiting
+	For        time.Duration // see task.Task.ResumeFor; 0: its Timeouts.Total
+	Repository string        // see task.Task.Repository
+}
+
+func (cmd NoteSaved) apply(c *change) Outcome {
+	t := c.liveTask(cmd.AttemptID)
+	if t == nil || t.StopAs != "" {
+		return c.stale(cmd.AttemptID)
+	}
+	image, again := c.images.current().Blob(t.Owner, cmd.Digest), t.Saved != nil && t.Saved.Attempt == cmd.AttemptID.Attempt
+	switch {
+	case !t.Spec.Idle:
+		return refuse(task.CodeBadRequest, "only an idle task can be paused")
+	case again && t.Saved.Freeze == cmd.Freeze && t.Saved.Digest == cmd.Digest:
+		return Outcome{Task: t, Existed: true}
+	case again && t.Saved.Freeze >= cmd.Freeze:
+		return refuse(task.CodeStale, "newer files of the sandbox have been saved meanwhile")
+	case cmd.Cause == task.PauseDeadline && !t.Overdue(c.now):
+		return refuse(task.CodeStale, "the deadline of the sandbox has been moved meanwhile")
+	case !image.isImage():
+		return Outcome{Err: ErrLayersMissing}
+	}
+	next := *t
+	next.Saved = &task.Saved{Digest: image.Digest, Platform: image.Platform, At: c.now, Cause: cmd.Cause, Attempt: cmd.AttemptID.Attempt, Freeze: cmd.Freeze}
+	c.useSaved(&next, 1)
+	c.useSaved(t, -1)
+	c.put(t, &next)
+	return Outcome{Task: &next}
+}
+
+func (cmd NotePauseError) apply(c *change) Outcome {
+	t := c.liveTask(cmd.AttemptID)
+	if t == nil {
+		return c.stale(cmd.AttemptID)
+	}
+	next := *t
+	next.PauseError = cmd.Reason
+	c.put(t, &next)
+	return Outcome{Task: &next}
+}
+
+func (cmd PauseWaiting) apply(c *change) Outcome {
+	t := c.task(cmd.Task)
+	if t == nil || t.State != task.Pending || t.Saved == nil || t.Paused != nil || t.LastAttempt() != cmd.After {
+		return Outcome{Task: t, Existed: true}
+	}
+	return Outcome{Task: c.pauseWaiting(t, task.PauseRequested, pausedOnRequest)}
+}
+
+func (cmd ResumeSandbox) apply(c *change) Outcome {
+	t := c.task(cmd.Task)
+	if t == nil || t.Paused == nil || t.LastAttempt() != cmd.After {
+		return Outcome{Task: t, Existed: true}
+	}
+	ceilings, _ := c.access.ceilings.Get([]byte(t.Owner))
+	next := *t
+	next.Spec, next.Repository = WithinCeilings(t.Spec, ceilings), cmd.Repository
+	if names := Forbidding(ceilings, &next); names != nil {
+		return refuse(task.CodeForbidden, fmt.Sprintf("the ceilings of %s have just been changed, and the sandbox exceeds %s", access.OwnerText(t.Owner), strings.Join(names, ", ")))
+	}
+	if ceilings != nil && withStoredReached(ceilings, c.stored.Current(), t.Owner).StoredReached {
+		return refuse(task.CodeForbidden, StoredTooMuch(t.Owner, storedBy(c.stored.Current(), t.Owner), ceilings.Stored))
+	}
+	queue := c.occupied(t.Owner)
+	if err := queue.refuseWaiting(t, 0); err != nil && queue.own.Tasks > 0 {
+		return Outcome{Err: err}
+	}
+	limits := next.Spec.Timeouts
+	next.Paused, next.Repository, next.ResumeFor = nil, "", min(cmp.Or(cmd.For, limits.Total), limits.Run)
+	next.Attempts = slices.Clone(t.Attempts)
+	next.Attempts[len(next.Attempts)-1].RetryAt = c.now // the queue limit counts from here
+	c.put(t, &next)
+	return Outcome{Task: &next}
+}
+
+// WithinCeilings lowers the limits on time and results of a sandbox that is resumed or forked. By default these are the
+// ceilings at the time of its submission, so it would otherwise be refused whenever one of those has been lowered. c may be nil.
+func WithinCeilings(s task.Spec, c *access.Ceilings) task.Spec {
+	if c == nil {
+		return s
+	}
+	if longest := LongestRun(c.Run, s.Timeouts); longest > 0 {
+		s.Timeouts.Run, s.Timeouts.Total = min(s.Timeouts.Run, longest), min(s.Timeouts.Total, longest)
+	}
+	if most := c.LargestResult(); most > 0 {
+		s.MaxOutput = min(s.MaxOutput, most)
+		if len(s.Outputs) > 0 {
+			s.MaxOutputs = min(s.OutputsLimit(), most)
+		}
+	}
+	return s
+}

@@ -1,0 +1,129 @@
+package state
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+	"time"
+
+	"ecs/internal/task"
+)
+
+// resumeTries is how many attempts in a row may be lost before their start until a resume counts as failed.
+const resumeTries = 4
+
+// continueSaved decides what becomes of a sandbox with saved files whose attempt has just ended with the result r. It
+// returns false if the task is to finish. That happens only if its owner has asked for it or has set a limit.
+func (c *change) continueSaved(t *task.Task, r *task.Result) bool {
+	ended := &t.Attempts[len(t.Attempts)-1]
+	atLimit := t.StopAs == task.DeadlineExceeded || r.Outcome == task.TimedOut
+	if t.StopAs == task.Cancelled || atLimit && !t.Spec.PauseAtDeadline {
+		return false
+	}
+	// No call reaches a resumed sandbox before the state knows that it runs.
+	untouched := t.State == task.Assigned && t.Saved.Attempt < ended.Number
+	why := cmp.Or(t.StopReason, r.Reason, string(r.Outcome))
+	t.State, t.StopAs, t.StopReason, t.StopGrace = task.Pending, "", "", 0
+	c.useBlob(t.Owner, t.Saved.Digest, 1)
+	c.useImage(t, -1)
+	t.Spec = t.Spec.FromSaved(t.Saved.Digest, t.Saved.Platform)
+	switch {
+	case r.Outcome == task.Paused:
+		ended.Reason = c.afterSave(t)
+	case !untouched:
+		c.pause(t, task.PauseLost, fmt.Sprintf("its container has ended (%s), so it has lost all changes since %s", why, t.Saved.At.UTC().Format(time.RFC3339)))
+	case !r.Outcome.Infrastructure() || failedStarts(t) >= resumeTries:
+		c.pause(t, task.PauseResumeFailed, "it could not be resumed: "+why)
+	}
+	t.Attempts = slices.Clone(t.Attempts[max(0, len(t.Attempts)-(task.KeptAttempts-1)):])
+	return true
+}
+
+// The reasons of pauses that lose nothing.
+const (
+	pausedOnRequest  = "it was paused on request"
+	pausedAtDeadline = "it was paused at its deadline"
+)
+
+// afterSave pauses a sandbox whose container has ended with all files saved, or leaves it in the queue. It
+// returns the reason for the end of the attempt.
+func (c *change) afterSave(t *task.Task) string {
+	t.PauseError = ""
+	switch {
+	case t.Saved.Cause == task.PauseMove:
+		t.Moves++
+		return "it was moved with its files, because its machine was drained, stopped or removed"
+	case t.Saved.Cause == task.PauseRequested:
+		c.pause(t, task.PauseRequested, pausedOnRequest)
+		return pausedOnRequest
+	case t.Overdue(c.now): // otherwise its owner has moved the deadline at the last moment
+		c.pause(t, task.PauseDeadline, pausedAtDeadline)
+	}
+	return pausedAtDeadline
+}
+
+// failedStarts counts the attempts since the last one that has ended with its files saved.
+func failedStarts(t *task.Task) (n int) {
+	for _, a := range slices.Backward(t.Attempts) {
+		if a.Outcome == task.Paused {
+			break
+		}
+		n++
+	}
+	return n
+}
+
+// pause marks a pending task that no snapshot shares as paused.
+func (c *change) pause(t *task.Task, cause task.PauseCause, reason string) {
+	t.Paused, t.ResumeFor = &task.Pause{Since: c.now, Cause: cause, Reason: reason}, 0
+}
+
+// pauseWaiting takes a sandbox with saved files out of the queue.
+func (c *change) pauseWaiting(t *task.Task, cause task.PauseCause, reason string) *task.Task {
+	next := *t
+	c.pause(&next, cause, reason)
+	c.put(t, &next)
+	return &next
+}
+
+// outlivesDeadline returns the task if a Stop for its deadline must not end it, and otherwise nil.
+func (c *change) outlivesDeadline(t *task.Task) *task.Task {
+	switch {
+	case t.Paused != nil && !c.now.Before(t.Expires()):
+	case t.Paused != nil, t.ResumeFor > 0, !t.MovedDeadline.IsZero() && !t.Overdue(c.now):
+		return t // the proposer saw an earlier deadline
+	case t.PausesAtDeadline() && t.PauseError == "":
+		return t
+	case t.Spec.PauseAtDeadline && t.State == task.Pending && t.Saved != nil:
+		return c.pauseWaiting(t, task.PauseDeadline, pausedAtDeadline)
+	}
+	return nil
+}
+
+// countPaused counts a task that begins (sign 1) or ceases (sign -1) to be paused. Its record shares the memory of its
+// owner's images, so an owner with too many paused sandboxes cannot save another.
+func (c *change) countPaused(t *task.Task, sign int) {
+	c.counts.Paused += sign
+	c.images.countMemory(t.Owner, int64(sign)*Size(t))
+}
+
+// useSaved is like useImage, for the saved files of a task.
+func (c *change) useSaved(t *task.Task, sign int) {
+	if t.Saved != nil {
+		c.useBlob(t.Owner, t.Saved.Digest, sign)
+	}
+}
+
+// dropSaved gives up the saved files of a task that has just got its result.
+func (c *change) dropSaved(t *task.Task) {
+	if t.Saved != nil && len(t.Spec.Outputs) > 0 && t.Result.Outputs == nil {
+		t.Result.Outputs = &task.Outputs{Lost: "the sandbox was not running when it ended"}
+	}
+	c.useSaved(t, -1)
+	t.Saved, t.Paused = nil, nil
+}
+
+// ErrPaused refuses a request that needs a running sandbox. The task must be paused.
+func ErrPaused(t *task.Task) error {
+	return &task.Error{Code: task.CodePaused, Task: t.ID, Message: fmt.Sprintf("%s; `ecsctl resume %s` starts it from its saved files", t.Paused.Reason, t.ID)}
+}

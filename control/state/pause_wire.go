@@ -1,0 +1,40 @@
+package state
+
+import (
+	"time"
+
+	"ecs/internal/task"
+	"ecs/internal/task/wire"
+	ecsv1 "ecs/proto/ecs/v1"
+)
+
+// pauseToWire sets the kind of m if c is a command that pauses or resumes a sandbox.
+func pauseToWire(c Command, m *ecsv1.Command) {
+	switch c := c.(type) {
+	case NoteSaved:
+		m.Kind = &ecsv1.Command_NoteSaved{NoteSaved: &ecsv1.NoteSaved{Token: wire.FromAttemptID(c.AttemptID), Digest: c.Digest, Cause: string(c.Cause), Freeze: c.Freeze}}
+	case NotePauseError:
+		m.Kind = &ecsv1.Command_NotePauseError{NotePauseError: &ecsv1.NotePauseError{Token: wire.FromAttemptID(c.AttemptID), Reason: c.Reason}}
+	case PauseWaiting:
+		m.Kind = &ecsv1.Command_PauseWaiting{PauseWaiting: &ecsv1.PauseWaiting{Task: string(c.Task), After: int32(c.After)}}
+	case ResumeSandbox:
+		m.Kind = &ecsv1.Command_ResumeSandbox{ResumeSandbox: &ecsv1.ResumeSandbox{Task: string(c.Task), After: int32(c.After), ResumeFor: int64(c.For), Repository: c.Repository}}
+	}
+}
+
+// pauseFromWire is the inverse of pauseToWire. It returns nil for other commands.
+func pauseFromWire(m *ecsv1.Command) Command {
+	switch k := m.GetKind().(type) {
+	case *ecsv1.Command_NoteSaved:
+		s := k.NoteSaved
+		return NoteSaved{AttemptID: wire.ToAttemptID(s.GetToken()), Digest: s.GetDigest(), Cause: task.PauseCause(s.GetCause()), Freeze: s.GetFreeze()}
+	case *ecsv1.Command_NotePauseError:
+		return NotePauseError{AttemptID: wire.ToAttemptID(k.NotePauseError.GetToken()), Reason: k.NotePauseError.GetReason()}
+	case *ecsv1.Command_PauseWaiting:
+		return PauseWaiting{Task: task.ID(k.PauseWaiting.GetTask()), After: int(k.PauseWaiting.GetAfter())}
+	case *ecsv1.Command_ResumeSandbox:
+		r := k.ResumeSandbox
+		return ResumeSandbox{Task: task.ID(r.GetTask()), After: int(r.GetAfter()), For: time.Duration(r.GetResumeFor()), Repository: r.GetRepository()}
+	}
+	return nil
+}

@@ -1,0 +1,35 @@
+package wire
+
+import (
+	"ecs/internal/task"
+	ecsv1 "ecs/proto/ecs/v1"
+)
+
+func fromPause(p *task.Pause) *ecsv1.Pause {
+	if p == nil {
+		return nil
+	}
+	return &ecsv1.Pause{Since: FromTime(p.Since), Cause: string(p.Cause), Reason: p.Reason}
+}
+
+func toPause(m *ecsv1.Pause) *task.Pause {
+	if m == nil {
+		return nil
+	}
+	return &task.Pause{Since: ToTime(m.GetSince()), Cause: task.PauseCause(m.GetCause()), Reason: m.GetReason()}
+}
+
+func fromSaved(s *task.Saved) *ecsv1.Saved {
+	if s == nil {
+		return nil
+	}
+	return &ecsv1.Saved{Digest: s.Digest, Platform: s.Platform, At: FromTime(s.At), Cause: string(s.Cause), Attempt: int32(s.Attempt), Freeze: s.Freeze}
+}
+
+func toSaved(m *ecsv1.Saved) *task.Saved {
+	if m == nil {
+		return nil
+	}
+	return &task.Saved{Digest: m.GetDigest(), Platform: m.GetPlatform(), At: ToTime(m.GetAt()), Cause: task.PauseCause(m.GetCause()),
+		Attempt: int(m.GetAttempt()), Freeze: m.GetFreeze()}
+}

@@ -1,0 +1,134 @@
+package api
+
+import (
+	"context"
+	"encoding/json"
+	"net/http"
+	"time"
+)
+
+// StatePaused is what Task.Status returns for a paused sandbox, and selects such tasks in a list. Their State is
+// StatePending, because earlier clients know only four states.
+const StatePaused = "paused"
+
+// The values of TaskRequest.OnDeadline.
+const (
+	OnDeadlineEnd   = "end"
+	OnDeadlinePause = "pause"
+)
+
+// The values of Pause.Cause.
+const (
+	PauseRequested    = "request"
+	PauseDeadline     = "deadline"
+	PauseLost         = "lost" // its container has ended, and the changes since SavedAt are gone
+	PauseResumeFailed = "resume_failed"
+)
+
+// MaxForks is how many copies of a sandbox one request can start.
+const MaxForks = 100
+
+// NameLabel is the label by which ecsctl finds a task. A fork does not inherit it.
+const NameLabel = "name"
+
+// Pause describes a paused sandbox, which has files but no processes.
+type Pause struct {
+	Since   time.Time `json:"since"`
+	Expires time.Time `json:"expires"`  // the task ends then, and its files are deleted
+	SavedAt time.Time `json:"saved_at"` // of the files with which it resumes
+	Cause   string    `json:"cause"`
+	Reason  string    `json:"reason"`
+}
+
+// Status returns the task's State, or StatePaused.
+func (t *Task) Status() string {
+	if t.Paused != nil {
+		return StatePaused
+	}
+	return t.State
+}
+
+// ResumeRequest is the body of POST /v2/tasks/{id}/resume.
+type ResumeRequest struct {
+	// DeadlineIn is the time from the new start until the deadline. The default is the task's Timeouts.Total.
+	DeadlineIn Duration `json:"deadline_in,omitzero"`
+}
+
+// ForkRequest is the body of POST /v2/tasks/{id}/fork.
+type ForkRequest struct {
+	Count      int      `json:"count,omitzero"`       // 1 (the default) to MaxForks
+	DeadlineIn Duration `json:"deadline_in,omitzero"` // the Timeouts.Total of the copies; the default is the original's
+}
+
+// Forks is the answer to a ForkRequest.
+type Forks struct {
+	Tasks []Task `json:"tasks"`
+	// Refused says why there are fewer tasks than were requested.
+	Refused *Problem `json:"refused,omitempty"`
+}
+
+// Pause saves the files of an idle task and ends its processes. The task then holds no CPU or memory until Resume. If the
+// files cannot be saved, the task keeps running. Pausing a paused task changes nothing.
+func (s *Sandbox) Pause(ctx context.Context) (*Task, error) {
+	t := new(Task)
+	if _, err := s.do(ctx, call{method: http.MethodPost, path: "/pause", wait: commitWithin, into: t}); err != nil {
+		return nil, err
+	}
+	return t, nil
+}
+
+// Resume starts a paused sandbox from its files, and waits until it runs. Its deadline is deadlineIn after that, or its
+// Timeouts.Total if deadlineIn is 0. The deadline of a sandbox that runs already can only become later. If the sandbox
+// cannot be started, it stays paused, and the error has CodePaused or CodeForbidden.
+func (s *Sandbox) Resume(ctx context.Context, deadlineIn time.Duration) (*Task, error) {
+	body, err := json.Marshal(ResumeRequest{DeadlineIn: Duration(deadlineIn)})
+	if err != nil {
+		return nil, err
+	}
+	const brief = time.Second
+	t, err := s.client.task(ctx, call{method: http.MethodPost, path: taskPath(s.id) + "/resume", query: waiting(brief), wait: brief, body: body})
+	if err != nil || t.State == StateRunning {
+		return t, err
+	}
+	// The request is not repeated, because that would begin a failed resume again and again.
+	err = s.onceStarted(ctx, func() (err error) {
+		switch t, err = s.client.Get(ctx, s.id); {
+		case err != nil || t.State == StateRunning:
+			return err
+		case t.Paused != nil:
+			return &Problem{Code: CodePaused, Status: http.StatusConflict, Title: "The sandbox is paused", Task: s.id, Detail: t.Paused.Reason}
+		case t.Finished():
+			return &Problem{Code: CodeNotRunning, Status: http.StatusConflict, Title: "The task does not run any more", Task: s.id, Detail: t.Reason}
+		}
+		return &Problem{Code: CodeNotReady, Status: http.StatusServiceUnavailable, Title: "The task is not ready", Task: s.id, Detail: t.WaitingBecause}
+	})
+	return t, err
+}
+
+// Fork submits independent copies of an idle task, which have its present files and its settings, but none of its
+// processes. If only some of them are accepted, it returns those together with the error.
+func (s *Sandbox) Fork(ctx context.Context, r ForkRequest) ([]*Sandbox, error) {
+	body, err := json.Marshal(r)
+	if err != nil {
+		return nil, err
+	}
+	var forks Forks
+	header := http.Header{HeaderIdempotencyKey: {newKey()}}
+	if _, err := s.do(ctx, call{method: http.MethodPost, path: "/fork", header: header, body: body, wait: commitWithin, into: &forks}); err != nil {
+		return nil, err
+	}
+	copies := make([]*Sandbox, len(forks.Tasks))
+	for i := range copies {
+		copies[i] = &Sandbox{client: s.client, id: forks.Tasks[i].ID, user: s.user}
+	}
+	if forks.Refused != nil {
+		return copies, forks.Refused
+	}
+	return copies, nil
+}
+
+// Move saves an idle task whose node is drained or leaving, ends its processes, and queues it for another node. It needs
+// the role operate. A task that has no node stays as it is. If the files cannot be saved, the task keeps running.
+func (c *Client) Move(ctx context.Context, id string) (*Task, error) {
+	return c.task(ctx, call{method: http.MethodPost, path: taskPath(id) + "/move", wait: commitWithin})
+}
