@@ -5,7 +5,6 @@ import (
 	"math"
 
 	"ecs/internal/access"
-	"ecs/internal/shares"
 	"ecs/internal/task"
 )
 
@@ -71,6 +70,11 @@ func (cmd FinishBlob) apply(c *change) Outcome {
 	case b.Digest == "" || b.Bytes < 0 || same != nil && same.isImage() != b.isImage():
 		return refuse(task.CodeBadRequest, "the blob is malformed")
 	case same != nil && (!same.Lost || same == upload):
+		if upload != nil && upload.Digest == "" && same.Unused() { // it is still wanted, so it expires later
+			renewed := *same
+			renewed.ChangedAt = c.now
+			c.images.put(&renewed)
+		}
 		ForgetBlobs{IDs: []string{b.ID}, OnlyUploads: true}.apply(c)
 		return Outcome{Existed: true}
 	case upload == nil || upload.Owner != b.Owner || upload.Digest != "" || !all.hasLayersOf(&b):
@@ -145,7 +149,7 @@ func (cmd NameImage) apply(c *change) Outcome {
 	switch {
 	case !all.Blob(n.Owner, n.Digest).isImage():
 		return Outcome{Err: ErrLayersMissing}
-	case old != nil && old.Digest == n.Digest:
+	case old != nil && old.Digest == n.Digest && old.Template.same(n.Template):
 		return Outcome{Existed: true}
 	}
 	if err := c.images.refuseRecord(n.Owner); err != nil && old == nil {
@@ -262,7 +266,7 @@ func (x *imageIndexes) countMemory(owner string, more int64) {
 
 // refuseRecord returns an error if an owner has no room for another blob or name.
 func (x *imageIndexes) refuseRecord(owner string) error {
-	if shares.Allows(imageRecordsBytes, x.memory, x.memoryOf[owner], imageRecordBytes) {
+	if x.hasRoom(owner, imageRecordBytes) {
 		return nil
 	}
 	return &task.Error{Code: task.CodeTooMany, Message: access.OwnerText(owner) + " has stored too many images, layers and paused sandboxes: remove some with `ecsctl images rm`, `ecsctl images prune` or `ecsctl kill`"}

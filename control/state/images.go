@@ -52,6 +52,7 @@ type ImageName struct {
 	CreatedAt time.Time
 	CreatedBy string  // the API key
 	Task      task.ID // whose files the image has, or empty
+	Template  Template
 }
 
 // Login is the login of an owner for a registry.
@@ -68,6 +69,7 @@ type imageIndexes struct {
 	byID, byDigest tree.Index[*Blob]
 	names          tree.Index[*ImageName]
 	logins         tree.Index[*Login]
+	builds         tree.Index[*Build]
 	memoryOf       map[string]int64 // of the records of each owner, in bytes
 	memory         int64
 }
@@ -84,23 +86,25 @@ func newImageIndexes() imageIndexes {
 		logins: tree.NewIndex(degree, func(a, b *Login) bool {
 			return cmp.Or(cmp.Compare(a.Owner, b.Owner), cmp.Compare(a.Registry, b.Registry)) < 0
 		}),
+		builds:   tree.NewIndex(degree, buildIsBefore),
 		memoryOf: make(map[string]int64),
 	}
 }
 
 func (x *imageIndexes) current() Images {
-	return Images{x.byID.Current(), x.byDigest.Current(), x.names.Current(), x.logins.Current()}
+	return Images{x.byID.Current(), x.byDigest.Current(), x.names.Current(), x.logins.Current(), x.builds.Current()}
 }
 
 func (x *imageIndexes) publish() Images {
-	return Images{x.byID.Publish(), x.byDigest.Publish(), x.names.Publish(), x.logins.Publish()}
+	return Images{x.byID.Publish(), x.byDigest.Publish(), x.names.Publish(), x.logins.Publish(), x.builds.Publish()}
 }
 
-// Images are the stored images and the logins of all owners. Its methods return nil for what does not exist.
+// Images are the stored images, the builds and the logins of all owners. Its methods return nil for what does not exist.
 type Images struct {
 	byID, byDigest tree.Sorted[*Blob]
 	names          tree.Sorted[*ImageName]
 	logins         tree.Sorted[*Login]
+	builds         tree.Sorted[*Build]
 }
 
 // Images returns the stored images and the logins.

@@ -9,7 +9,7 @@ import (
 	ecsv1 "ecs/proto/ecs/v1"
 )
 
-// imagesToWire sets the kind of m if c is a command about images or logins.
+// imagesToWire sets the kind of m if c is a command about images, builds or logins.
 func imagesToWire(c Command, m *ecsv1.Command) {
 	switch c := c.(type) {
 	case BeginBlob:
@@ -28,6 +28,8 @@ func imagesToWire(c Command, m *ecsv1.Command) {
 		m.Kind = &ecsv1.Command_RemoveImage{RemoveImage: &ecsv1.ImageName{Owner: c.Owner, Name: c.Name}}
 	case SetLogin:
 		m.Kind = &ecsv1.Command_SetLogin{SetLogin: fromLogin(&c.Login)}
+	default:
+		buildsToWire(c, m)
 	}
 }
 
@@ -51,7 +53,7 @@ func imagesFromWire(m *ecsv1.Command) Command {
 	case *ecsv1.Command_SetLogin:
 		return SetLogin{*toLogin(k.SetLogin)}
 	}
-	return nil
+	return buildsFromWire(m)
 }
 
 func fromBlob(b *Blob) *ecsv1.Blob {
@@ -65,11 +67,13 @@ func toBlob(m *ecsv1.Blob) *Blob {
 }
 
 func fromImageName(n *ImageName) *ecsv1.ImageName {
-	return &ecsv1.ImageName{Owner: n.Owner, Name: n.Name, Digest: n.Digest, CreatedAt: wire.FromTime(n.CreatedAt), CreatedBy: n.CreatedBy, Task: string(n.Task)}
+	return &ecsv1.ImageName{Owner: n.Owner, Name: n.Name, Digest: n.Digest, CreatedAt: wire.FromTime(n.CreatedAt), CreatedBy: n.CreatedBy, Task: string(n.Task),
+		Template: fromTemplate(n.Template)}
 }
 
 func toImageName(m *ecsv1.ImageName) *ImageName {
-	return &ImageName{Owner: m.GetOwner(), Name: m.GetName(), Digest: m.GetDigest(), CreatedAt: wire.ToTime(m.GetCreatedAt()), CreatedBy: m.GetCreatedBy(), Task: task.ID(m.GetTask())}
+	return &ImageName{Owner: m.GetOwner(), Name: m.GetName(), Digest: m.GetDigest(), CreatedAt: wire.ToTime(m.GetCreatedAt()), CreatedBy: m.GetCreatedBy(), Task: task.ID(m.GetTask()),
+		Template: toTemplate(m.GetTemplate())}
 }
 
 func fromLogin(l *Login) *ecsv1.RegistryLogin {
@@ -80,9 +84,11 @@ func toLogin(m *ecsv1.RegistryLogin) *Login {
 	return &Login{Owner: m.GetOwner(), Registry: m.GetRegistry(), Sealed: m.GetSealed(), CreatedAt: wire.ToTime(m.GetCreatedAt()), CreatedBy: m.GetCreatedBy()}
 }
 
-func (x Images) countRecords() uint64 { return uint64(x.byID.Len() + x.names.Len() + x.logins.Len()) }
+func (x Images) countRecords() uint64 {
+	return uint64(x.byID.Len() + x.names.Len() + x.logins.Len() + x.builds.Len())
+}
 
-// records returns the layers, the configurations, the names and the logins. Each follows what it refers to.
+// records returns the layers, the configurations, the names, the builds and the logins. Each follows what it refers to.
 func (x Images) records() iter.Seq[*ecsv1.SnapshotRecord] {
 	return func(yield func(*ecsv1.SnapshotRecord) bool) {
 		for _, images := range []bool{false, true} {
@@ -94,6 +100,11 @@ func (x Images) records() iter.Seq[*ecsv1.SnapshotRecord] {
 		}
 		for n := range x.names.Scan {
 			if !yield(&ecsv1.SnapshotRecord{Kind: &ecsv1.SnapshotRecord_ImageName{ImageName: fromImageName(n)}}) {
+				return
+			}
+		}
+		for b := range x.builds.Scan {
+			if !yield(&ecsv1.SnapshotRecord{Kind: &ecsv1.SnapshotRecord_Build{Build: fromBuild(b)}}) {
 				return
 			}
 		}
@@ -119,6 +130,8 @@ func (c *change) readImageRecord(m *ecsv1.SnapshotRecord) error {
 		}
 		c.images.names.Insert(n)
 		c.countName(n, 1)
+	case *ecsv1.SnapshotRecord_Build:
+		c.images.putBuild(toBuild(k.Build))
 	case *ecsv1.SnapshotRecord_Login:
 		c.images.logins.Insert(toLogin(k.Login))
 	default:

@@ -2397,6 +2397,11 @@ type Command struct {
 	//	*Command_NotePauseError
 	//	*Command_PauseWaiting
 	//	*Command_ResumeSandbox
+	//	*Command_RequestBuild
+	//	*Command_StartBuild
+	//	*Command_ReportBuild
+	//	*Command_EndBuild
+	//	*Command_ExpireBuilds
 	Kind isCommand_Kind `protobuf_oneof:"kind"`
 	// The version of the rules with which the command is applied, so that old entries keep
 	// their original effect. Package version lists the rules.
@@ -2908,6 +2913,51 @@ func (x *Command) GetResumeSandbox() *ResumeSandbox {
 	return nil
 }
 
+func (x *Command) GetRequestBuild() *Build {
+	if x != nil {
+		if x, ok := x.Kind.(*Command_RequestBuild); ok {
+			return x.RequestBuild
+		}
+	}
+	return nil
+}
+
+func (x *Command) GetStartBuild() *StartBuild {
+	if x != nil {
+		if x, ok := x.Kind.(*Command_StartBuild); ok {
+			return x.StartBuild
+		}
+	}
+	return nil
+}
+
+func (x *Command) GetReportBuild() *ReportBuild {
+	if x != nil {
+		if x, ok := x.Kind.(*Command_ReportBuild); ok {
+			return x.ReportBuild
+		}
+	}
+	return nil
+}
+
+func (x *Command) GetEndBuild() *EndBuild {
+	if x != nil {
+		if x, ok := x.Kind.(*Command_EndBuild); ok {
+			return x.EndBuild
+		}
+	}
+	return nil
+}
+
+func (x *Command) GetExpireBuilds() string {
+	if x != nil {
+		if x, ok := x.Kind.(*Command_ExpireBuilds); ok {
+			return x.ExpireBuilds
+		}
+	}
+	return ""
+}
+
 func (x *Command) GetRules() uint32 {
 	if x != nil {
 		return x.Rules
@@ -3123,6 +3173,26 @@ type Command_ResumeSandbox struct {
 	ResumeSandbox *ResumeSandbox `protobuf:"bytes,203,opt,name=resume_sandbox,json=resumeSandbox,proto3,oneof"`
 }
 
+type Command_RequestBuild struct {
+	RequestBuild *Build `protobuf:"bytes,220,opt,name=request_build,json=requestBuild,proto3,oneof"`
+}
+
+type Command_StartBuild struct {
+	StartBuild *StartBuild `protobuf:"bytes,221,opt,name=start_build,json=startBuild,proto3,oneof"`
+}
+
+type Command_ReportBuild struct {
+	ReportBuild *ReportBuild `protobuf:"bytes,222,opt,name=report_build,json=reportBuild,proto3,oneof"`
+}
+
+type Command_EndBuild struct {
+	EndBuild *EndBuild `protobuf:"bytes,223,opt,name=end_build,json=endBuild,proto3,oneof"`
+}
+
+type Command_ExpireBuilds struct {
+	ExpireBuilds string `protobuf:"bytes,224,opt,name=expire_builds,json=expireBuilds,proto3,oneof"` // their owner
+}
+
 func (*Command_Submit) isCommand_Kind() {}
 
 func (*Command_Register) isCommand_Kind() {}
@@ -3224,6 +3294,16 @@ func (*Command_NotePauseError) isCommand_Kind() {}
 func (*Command_PauseWaiting) isCommand_Kind() {}
 
 func (*Command_ResumeSandbox) isCommand_Kind() {}
+
+func (*Command_RequestBuild) isCommand_Kind() {}
+
+func (*Command_StartBuild) isCommand_Kind() {}
+
+func (*Command_ReportBuild) isCommand_Kind() {}
+
+func (*Command_EndBuild) isCommand_Kind() {}
+
+func (*Command_ExpireBuilds) isCommand_Kind() {}
 
 // UseRules switches the cluster to newer rules, which every control node must know. After
 // this entry, entries, snapshots and messages may use the features of these rules.
@@ -7719,6 +7799,7 @@ type SnapshotRecord struct {
 	//	*SnapshotRecord_Blob
 	//	*SnapshotRecord_ImageName
 	//	*SnapshotRecord_Login
+	//	*SnapshotRecord_Build
 	Kind          isSnapshotRecord_Kind `protobuf_oneof:"kind"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -7932,6 +8013,15 @@ func (x *SnapshotRecord) GetLogin() *RegistryLogin {
 	return nil
 }
 
+func (x *SnapshotRecord) GetBuild() *Build {
+	if x != nil {
+		if x, ok := x.Kind.(*SnapshotRecord_Build); ok {
+			return x.Build
+		}
+	}
+	return nil
+}
+
 type isSnapshotRecord_Kind interface {
 	isSnapshotRecord_Kind()
 }
@@ -8012,6 +8102,10 @@ type SnapshotRecord_Login struct {
 	Login *RegistryLogin `protobuf:"bytes,182,opt,name=login,proto3,oneof"`
 }
 
+type SnapshotRecord_Build struct {
+	Build *Build `protobuf:"bytes,220,opt,name=build,proto3,oneof"`
+}
+
 func (*SnapshotRecord_Header) isSnapshotRecord_Kind() {}
 
 func (*SnapshotRecord_Node) isSnapshotRecord_Kind() {}
@@ -8049,6 +8143,8 @@ func (*SnapshotRecord_Blob) isSnapshotRecord_Kind() {}
 func (*SnapshotRecord_ImageName) isSnapshotRecord_Kind() {}
 
 func (*SnapshotRecord_Login) isSnapshotRecord_Kind() {}
+
+func (*SnapshotRecord_Build) isSnapshotRecord_Kind() {}
 
 type SnapshotHeader struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -13660,6 +13756,7 @@ type ImageName struct {
 	CreatedAt     int64                  `protobuf:"varint,4,opt,name=created_at,json=createdAt,proto3" json:"created_at,omitempty"`
 	CreatedBy     string                 `protobuf:"bytes,5,opt,name=created_by,json=createdBy,proto3" json:"created_by,omitempty"`
 	Task          string                 `protobuf:"bytes,6,opt,name=task,proto3" json:"task,omitempty"`
+	Template      *ImageTemplate         `protobuf:"bytes,7,opt,name=template,proto3" json:"template,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -13736,6 +13833,511 @@ func (x *ImageName) GetTask() string {
 	return ""
 }
 
+func (x *ImageName) GetTemplate() *ImageTemplate {
+	if x != nil {
+		return x.Template
+	}
+	return nil
+}
+
+// ImageTemplate is what the name of an image needs to be a template of E2B.
+type ImageTemplate struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Build         string                 `protobuf:"bytes,1,opt,name=build,proto3" json:"build,omitempty"`
+	Recipe        string                 `protobuf:"bytes,2,opt,name=recipe,proto3" json:"recipe,omitempty"`
+	BuiltAt       int64                  `protobuf:"varint,3,opt,name=built_at,json=builtAt,proto3" json:"built_at,omitempty"`
+	Cpus          int64                  `protobuf:"varint,4,opt,name=cpus,proto3" json:"cpus,omitempty"`
+	MemoryMb      int64                  `protobuf:"varint,5,opt,name=memory_mb,json=memoryMb,proto3" json:"memory_mb,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ImageTemplate) Reset() {
+	*x = ImageTemplate{}
+	mi := &file_ecs_v1_ecs_proto_msgTypes[171]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ImageTemplate) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ImageTemplate) ProtoMessage() {}
+
+func (x *ImageTemplate) ProtoReflect() protoreflect.Message {
+	mi := &file_ecs_v1_ecs_proto_msgTypes[171]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ImageTemplate.ProtoReflect.Descriptor instead.
+func (*ImageTemplate) Descriptor() ([]byte, []int) {
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{171}
+}
+
+func (x *ImageTemplate) GetBuild() string {
+	if x != nil {
+		return x.Build
+	}
+	return ""
+}
+
+func (x *ImageTemplate) GetRecipe() string {
+	if x != nil {
+		return x.Recipe
+	}
+	return ""
+}
+
+func (x *ImageTemplate) GetBuiltAt() int64 {
+	if x != nil {
+		return x.BuiltAt
+	}
+	return 0
+}
+
+func (x *ImageTemplate) GetCpus() int64 {
+	if x != nil {
+		return x.Cpus
+	}
+	return 0
+}
+
+func (x *ImageTemplate) GetMemoryMb() int64 {
+	if x != nil {
+		return x.MemoryMb
+	}
+	return 0
+}
+
+// Build is one request to build a template. Package control/state explains it and its commands.
+type Build struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Owner         string                 `protobuf:"bytes,1,opt,name=owner,proto3" json:"owner,omitempty"`
+	Id            string                 `protobuf:"bytes,2,opt,name=id,proto3" json:"id,omitempty"`
+	CreatedBy     string                 `protobuf:"bytes,3,opt,name=created_by,json=createdBy,proto3" json:"created_by,omitempty"`
+	Names         []string               `protobuf:"bytes,4,rep,name=names,proto3" json:"names,omitempty"`
+	Template      *ImageTemplate         `protobuf:"bytes,5,opt,name=template,proto3" json:"template,omitempty"`
+	Status        string                 `protobuf:"bytes,6,opt,name=status,proto3" json:"status,omitempty"`
+	ChangedAt     int64                  `protobuf:"varint,7,opt,name=changed_at,json=changedAt,proto3" json:"changed_at,omitempty"`
+	Runner        string                 `protobuf:"bytes,8,opt,name=runner,proto3" json:"runner,omitempty"`
+	Shares        string                 `protobuf:"bytes,9,opt,name=shares,proto3" json:"shares,omitempty"`
+	Task          string                 `protobuf:"bytes,10,opt,name=task,proto3" json:"task,omitempty"`
+	Log           []*BuildLine           `protobuf:"bytes,11,rep,name=log,proto3" json:"log,omitempty"`
+	Failure       string                 `protobuf:"bytes,12,opt,name=failure,proto3" json:"failure,omitempty"`
+	FailedStep    string                 `protobuf:"bytes,13,opt,name=failed_step,json=failedStep,proto3" json:"failed_step,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Build) Reset() {
+	*x = Build{}
+	mi := &file_ecs_v1_ecs_proto_msgTypes[172]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Build) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Build) ProtoMessage() {}
+
+func (x *Build) ProtoReflect() protoreflect.Message {
+	mi := &file_ecs_v1_ecs_proto_msgTypes[172]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Build.ProtoReflect.Descriptor instead.
+func (*Build) Descriptor() ([]byte, []int) {
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{172}
+}
+
+func (x *Build) GetOwner() string {
+	if x != nil {
+		return x.Owner
+	}
+	return ""
+}
+
+func (x *Build) GetId() string {
+	if x != nil {
+		return x.Id
+	}
+	return ""
+}
+
+func (x *Build) GetCreatedBy() string {
+	if x != nil {
+		return x.CreatedBy
+	}
+	return ""
+}
+
+func (x *Build) GetNames() []string {
+	if x != nil {
+		return x.Names
+	}
+	return nil
+}
+
+func (x *Build) GetTemplate() *ImageTemplate {
+	if x != nil {
+		return x.Template
+	}
+	return nil
+}
+
+func (x *Build) GetStatus() string {
+	if x != nil {
+		return x.Status
+	}
+	return ""
+}
+
+func (x *Build) GetChangedAt() int64 {
+	if x != nil {
+		return x.ChangedAt
+	}
+	return 0
+}
+
+func (x *Build) GetRunner() string {
+	if x != nil {
+		return x.Runner
+	}
+	return ""
+}
+
+func (x *Build) GetShares() string {
+	if x != nil {
+		return x.Shares
+	}
+	return ""
+}
+
+func (x *Build) GetTask() string {
+	if x != nil {
+		return x.Task
+	}
+	return ""
+}
+
+func (x *Build) GetLog() []*BuildLine {
+	if x != nil {
+		return x.Log
+	}
+	return nil
+}
+
+func (x *Build) GetFailure() string {
+	if x != nil {
+		return x.Failure
+	}
+	return ""
+}
+
+func (x *Build) GetFailedStep() string {
+	if x != nil {
+		return x.FailedStep
+	}
+	return ""
+}
+
+type BuildLine struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	At            int64                  `protobuf:"varint,1,opt,name=at,proto3" json:"at,omitempty"`
+	Text          string                 `protobuf:"bytes,2,opt,name=text,proto3" json:"text,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *BuildLine) Reset() {
+	*x = BuildLine{}
+	mi := &file_ecs_v1_ecs_proto_msgTypes[173]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *BuildLine) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*BuildLine) ProtoMessage() {}
+
+func (x *BuildLine) ProtoReflect() protoreflect.Message {
+	mi := &file_ecs_v1_ecs_proto_msgTypes[173]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use BuildLine.ProtoReflect.Descriptor instead.
+func (*BuildLine) Descriptor() ([]byte, []int) {
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{173}
+}
+
+func (x *BuildLine) GetAt() int64 {
+	if x != nil {
+		return x.At
+	}
+	return 0
+}
+
+func (x *BuildLine) GetText() string {
+	if x != nil {
+		return x.Text
+	}
+	return ""
+}
+
+type StartBuild struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Owner         string                 `protobuf:"bytes,1,opt,name=owner,proto3" json:"owner,omitempty"`
+	Id            string                 `protobuf:"bytes,2,opt,name=id,proto3" json:"id,omitempty"`
+	Recipe        string                 `protobuf:"bytes,3,opt,name=recipe,proto3" json:"recipe,omitempty"`
+	Runner        string                 `protobuf:"bytes,4,opt,name=runner,proto3" json:"runner,omitempty"`
+	Force         bool                   `protobuf:"varint,5,opt,name=force,proto3" json:"force,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *StartBuild) Reset() {
+	*x = StartBuild{}
+	mi := &file_ecs_v1_ecs_proto_msgTypes[174]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *StartBuild) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*StartBuild) ProtoMessage() {}
+
+func (x *StartBuild) ProtoReflect() protoreflect.Message {
+	mi := &file_ecs_v1_ecs_proto_msgTypes[174]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use StartBuild.ProtoReflect.Descriptor instead.
+func (*StartBuild) Descriptor() ([]byte, []int) {
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{174}
+}
+
+func (x *StartBuild) GetOwner() string {
+	if x != nil {
+		return x.Owner
+	}
+	return ""
+}
+
+func (x *StartBuild) GetId() string {
+	if x != nil {
+		return x.Id
+	}
+	return ""
+}
+
+func (x *StartBuild) GetRecipe() string {
+	if x != nil {
+		return x.Recipe
+	}
+	return ""
+}
+
+func (x *StartBuild) GetRunner() string {
+	if x != nil {
+		return x.Runner
+	}
+	return ""
+}
+
+func (x *StartBuild) GetForce() bool {
+	if x != nil {
+		return x.Force
+	}
+	return false
+}
+
+type ReportBuild struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Owner         string                 `protobuf:"bytes,1,opt,name=owner,proto3" json:"owner,omitempty"`
+	Id            string                 `protobuf:"bytes,2,opt,name=id,proto3" json:"id,omitempty"`
+	Task          string                 `protobuf:"bytes,3,opt,name=task,proto3" json:"task,omitempty"`
+	From          int64                  `protobuf:"varint,4,opt,name=from,proto3" json:"from,omitempty"`
+	Lines         []*BuildLine           `protobuf:"bytes,5,rep,name=lines,proto3" json:"lines,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ReportBuild) Reset() {
+	*x = ReportBuild{}
+	mi := &file_ecs_v1_ecs_proto_msgTypes[175]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ReportBuild) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ReportBuild) ProtoMessage() {}
+
+func (x *ReportBuild) ProtoReflect() protoreflect.Message {
+	mi := &file_ecs_v1_ecs_proto_msgTypes[175]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ReportBuild.ProtoReflect.Descriptor instead.
+func (*ReportBuild) Descriptor() ([]byte, []int) {
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{175}
+}
+
+func (x *ReportBuild) GetOwner() string {
+	if x != nil {
+		return x.Owner
+	}
+	return ""
+}
+
+func (x *ReportBuild) GetId() string {
+	if x != nil {
+		return x.Id
+	}
+	return ""
+}
+
+func (x *ReportBuild) GetTask() string {
+	if x != nil {
+		return x.Task
+	}
+	return ""
+}
+
+func (x *ReportBuild) GetFrom() int64 {
+	if x != nil {
+		return x.From
+	}
+	return 0
+}
+
+func (x *ReportBuild) GetLines() []*BuildLine {
+	if x != nil {
+		return x.Lines
+	}
+	return nil
+}
+
+type EndBuild struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Owner         string                 `protobuf:"bytes,1,opt,name=owner,proto3" json:"owner,omitempty"`
+	Id            string                 `protobuf:"bytes,2,opt,name=id,proto3" json:"id,omitempty"`
+	Digest        string                 `protobuf:"bytes,3,opt,name=digest,proto3" json:"digest,omitempty"`
+	Failure       string                 `protobuf:"bytes,4,opt,name=failure,proto3" json:"failure,omitempty"`
+	FailedStep    string                 `protobuf:"bytes,5,opt,name=failed_step,json=failedStep,proto3" json:"failed_step,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *EndBuild) Reset() {
+	*x = EndBuild{}
+	mi := &file_ecs_v1_ecs_proto_msgTypes[176]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *EndBuild) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*EndBuild) ProtoMessage() {}
+
+func (x *EndBuild) ProtoReflect() protoreflect.Message {
+	mi := &file_ecs_v1_ecs_proto_msgTypes[176]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use EndBuild.ProtoReflect.Descriptor instead.
+func (*EndBuild) Descriptor() ([]byte, []int) {
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{176}
+}
+
+func (x *EndBuild) GetOwner() string {
+	if x != nil {
+		return x.Owner
+	}
+	return ""
+}
+
+func (x *EndBuild) GetId() string {
+	if x != nil {
+		return x.Id
+	}
+	return ""
+}
+
+func (x *EndBuild) GetDigest() string {
+	if x != nil {
+		return x.Digest
+	}
+	return ""
+}
+
+func (x *EndBuild) GetFailure() string {
+	if x != nil {
+		return x.Failure
+	}
+	return ""
+}
+
+func (x *EndBuild) GetFailedStep() string {
+	if x != nil {
+		return x.FailedStep
+	}
+	return ""
+}
+
 // RegistryLogin is the login of an owner for a registry.
 type RegistryLogin struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -13750,7 +14352,7 @@ type RegistryLogin struct {
 
 func (x *RegistryLogin) Reset() {
 	*x = RegistryLogin{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[171]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[177]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13762,7 +14364,7 @@ func (x *RegistryLogin) String() string {
 func (*RegistryLogin) ProtoMessage() {}
 
 func (x *RegistryLogin) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[171]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[177]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13775,7 +14377,7 @@ func (x *RegistryLogin) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RegistryLogin.ProtoReflect.Descriptor instead.
 func (*RegistryLogin) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{171}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{177}
 }
 
 func (x *RegistryLogin) GetOwner() string {
@@ -13824,7 +14426,7 @@ type BlobRequest struct {
 
 func (x *BlobRequest) Reset() {
 	*x = BlobRequest{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[172]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[178]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13836,7 +14438,7 @@ func (x *BlobRequest) String() string {
 func (*BlobRequest) ProtoMessage() {}
 
 func (x *BlobRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[172]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[178]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13849,7 +14451,7 @@ func (x *BlobRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BlobRequest.ProtoReflect.Descriptor instead.
 func (*BlobRequest) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{172}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{178}
 }
 
 func (x *BlobRequest) GetId() string {
@@ -13876,7 +14478,7 @@ type BlobPiece struct {
 
 func (x *BlobPiece) Reset() {
 	*x = BlobPiece{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[173]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[179]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13888,7 +14490,7 @@ func (x *BlobPiece) String() string {
 func (*BlobPiece) ProtoMessage() {}
 
 func (x *BlobPiece) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[173]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[179]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13901,7 +14503,7 @@ func (x *BlobPiece) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BlobPiece.ProtoReflect.Descriptor instead.
 func (*BlobPiece) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{173}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{179}
 }
 
 func (x *BlobPiece) GetData() []byte {
@@ -13921,7 +14523,7 @@ type BlobIDs struct {
 
 func (x *BlobIDs) Reset() {
 	*x = BlobIDs{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[174]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[180]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13933,7 +14535,7 @@ func (x *BlobIDs) String() string {
 func (*BlobIDs) ProtoMessage() {}
 
 func (x *BlobIDs) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[174]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[180]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13946,7 +14548,7 @@ func (x *BlobIDs) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BlobIDs.ProtoReflect.Descriptor instead.
 func (*BlobIDs) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{174}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{180}
 }
 
 func (x *BlobIDs) GetIds() []string {
@@ -13967,7 +14569,7 @@ type ImageManifest struct {
 
 func (x *ImageManifest) Reset() {
 	*x = ImageManifest{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[175]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[181]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13979,7 +14581,7 @@ func (x *ImageManifest) String() string {
 func (*ImageManifest) ProtoMessage() {}
 
 func (x *ImageManifest) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[175]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[181]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13992,7 +14594,7 @@ func (x *ImageManifest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ImageManifest.ProtoReflect.Descriptor instead.
 func (*ImageManifest) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{175}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{181}
 }
 
 func (x *ImageManifest) GetConfig() []byte {
@@ -14019,7 +14621,7 @@ type SaveRequest struct {
 
 func (x *SaveRequest) Reset() {
 	*x = SaveRequest{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[176]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[182]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14031,7 +14633,7 @@ func (x *SaveRequest) String() string {
 func (*SaveRequest) ProtoMessage() {}
 
 func (x *SaveRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[176]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[182]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14044,7 +14646,7 @@ func (x *SaveRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SaveRequest.ProtoReflect.Descriptor instead.
 func (*SaveRequest) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{176}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{182}
 }
 
 func (x *SaveRequest) GetToken() *Token {
@@ -14066,7 +14668,7 @@ type SavedPiece struct {
 
 func (x *SavedPiece) Reset() {
 	*x = SavedPiece{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[177]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[183]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14078,7 +14680,7 @@ func (x *SavedPiece) String() string {
 func (*SavedPiece) ProtoMessage() {}
 
 func (x *SavedPiece) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[177]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[183]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14091,7 +14693,7 @@ func (x *SavedPiece) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SavedPiece.ProtoReflect.Descriptor instead.
 func (*SavedPiece) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{177}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{183}
 }
 
 func (x *SavedPiece) GetBase() *SavedBase {
@@ -14128,7 +14730,7 @@ type SavedBase struct {
 
 func (x *SavedBase) Reset() {
 	*x = SavedBase{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[178]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[184]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14140,7 +14742,7 @@ func (x *SavedBase) String() string {
 func (*SavedBase) ProtoMessage() {}
 
 func (x *SavedBase) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[178]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[184]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14153,7 +14755,7 @@ func (x *SavedBase) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SavedBase.ProtoReflect.Descriptor instead.
 func (*SavedBase) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{178}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{184}
 }
 
 func (x *SavedBase) GetId() string {
@@ -14197,7 +14799,7 @@ type ImageManifest_Layer struct {
 
 func (x *ImageManifest_Layer) Reset() {
 	*x = ImageManifest_Layer{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[188]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[194]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14209,7 +14811,7 @@ func (x *ImageManifest_Layer) String() string {
 func (*ImageManifest_Layer) ProtoMessage() {}
 
 func (x *ImageManifest_Layer) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[188]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[194]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14222,7 +14824,7 @@ func (x *ImageManifest_Layer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ImageManifest_Layer.ProtoReflect.Descriptor instead.
 func (*ImageManifest_Layer) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{175, 0}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{181, 0}
 }
 
 func (x *ImageManifest_Layer) GetId() string {
@@ -14531,7 +15133,7 @@ const file_ecs_v1_ecs_proto_rawDesc = "" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"4\n" +
 	"\x05Entry\x12+\n" +
-	"\bcommands\x18\x01 \x03(\v2\x0f.ecs.v1.CommandR\bcommands\"\x9c\x16\n" +
+	"\bcommands\x18\x01 \x03(\v2\x0f.ecs.v1.CommandR\bcommands\"\xa0\x18\n" +
 	"\aCommand\x12\x10\n" +
 	"\x03now\x18\x01 \x01(\x03R\x03now\x12(\n" +
 	"\x06submit\x18\x02 \x01(\v2\x0e.ecs.v1.SubmitH\x00R\x06submit\x12.\n" +
@@ -14596,7 +15198,13 @@ const file_ecs_v1_ecs_proto_rawDesc = "" +
 	"note_saved\x18\xc8\x01 \x01(\v2\x11.ecs.v1.NoteSavedH\x00R\tnoteSaved\x12C\n" +
 	"\x10note_pause_error\x18\xc9\x01 \x01(\v2\x16.ecs.v1.NotePauseErrorH\x00R\x0enotePauseError\x12<\n" +
 	"\rpause_waiting\x18\xca\x01 \x01(\v2\x14.ecs.v1.PauseWaitingH\x00R\fpauseWaiting\x12?\n" +
-	"\x0eresume_sandbox\x18\xcb\x01 \x01(\v2\x15.ecs.v1.ResumeSandboxH\x00R\rresumeSandbox\x12\x14\n" +
+	"\x0eresume_sandbox\x18\xcb\x01 \x01(\v2\x15.ecs.v1.ResumeSandboxH\x00R\rresumeSandbox\x125\n" +
+	"\rrequest_build\x18\xdc\x01 \x01(\v2\r.ecs.v1.BuildH\x00R\frequestBuild\x126\n" +
+	"\vstart_build\x18\xdd\x01 \x01(\v2\x12.ecs.v1.StartBuildH\x00R\n" +
+	"startBuild\x129\n" +
+	"\freport_build\x18\xde\x01 \x01(\v2\x13.ecs.v1.ReportBuildH\x00R\vreportBuild\x120\n" +
+	"\tend_build\x18\xdf\x01 \x01(\v2\x10.ecs.v1.EndBuildH\x00R\bendBuild\x12&\n" +
+	"\rexpire_builds\x18\xe0\x01 \x01(\tH\x00R\fexpireBuilds\x12\x14\n" +
 	"\x05rules\x18\x16 \x01(\rR\x05rulesB\x06\n" +
 	"\x04kind\":\n" +
 	"\bUseRules\x12\x14\n" +
@@ -14967,7 +15575,7 @@ const file_ecs_v1_ecs_proto_rawDesc = "" +
 	"\n" +
 	"revoked_by\x18\x04 \x01(\tR\trevokedBy\x12\x1d\n" +
 	"\n" +
-	"expires_at\x18\x05 \x01(\x03R\texpiresAt\"\x9a\a\n" +
+	"expires_at\x18\x05 \x01(\x03R\texpiresAt\"\xc2\a\n" +
 	"\x0eSnapshotRecord\x120\n" +
 	"\x06header\x18\x01 \x01(\v2\x16.ecs.v1.SnapshotHeaderH\x00R\x06header\x12\"\n" +
 	"\x04node\x18\x02 \x01(\v2\f.ecs.v1.NodeH\x00R\x04node\x12\"\n" +
@@ -14993,7 +15601,8 @@ const file_ecs_v1_ecs_proto_rawDesc = "" +
 	"\x04blob\x18\xb4\x01 \x01(\v2\f.ecs.v1.BlobH\x00R\x04blob\x123\n" +
 	"\n" +
 	"image_name\x18\xb5\x01 \x01(\v2\x11.ecs.v1.ImageNameH\x00R\timageName\x12.\n" +
-	"\x05login\x18\xb6\x01 \x01(\v2\x15.ecs.v1.RegistryLoginH\x00R\x05loginB\x06\n" +
+	"\x05login\x18\xb6\x01 \x01(\v2\x15.ecs.v1.RegistryLoginH\x00R\x05login\x12&\n" +
+	"\x05build\x18\xdc\x01 \x01(\v2\r.ecs.v1.BuildH\x00R\x05buildB\x06\n" +
 	"\x04kind\"\xd4\a\n" +
 	"\x0eSnapshotHeader\x12\x16\n" +
 	"\x06format\x18\x01 \x01(\rR\x06format\x12\x14\n" +
@@ -15419,7 +16028,7 @@ const file_ecs_v1_ecs_proto_rawDesc = "" +
 	"\x04lost\x18\v \x01(\bR\x04lost\"B\n" +
 	"\vForgetBlobs\x12\x10\n" +
 	"\x03ids\x18\x01 \x03(\tR\x03ids\x12!\n" +
-	"\fonly_uploads\x18\x02 \x01(\bR\vonlyUploads\"\x9f\x01\n" +
+	"\fonly_uploads\x18\x02 \x01(\bR\vonlyUploads\"\xd2\x01\n" +
 	"\tImageName\x12\x14\n" +
 	"\x05owner\x18\x01 \x01(\tR\x05owner\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x12\x16\n" +
@@ -15428,7 +16037,55 @@ const file_ecs_v1_ecs_proto_rawDesc = "" +
 	"created_at\x18\x04 \x01(\x03R\tcreatedAt\x12\x1d\n" +
 	"\n" +
 	"created_by\x18\x05 \x01(\tR\tcreatedBy\x12\x12\n" +
-	"\x04task\x18\x06 \x01(\tR\x04task\"\x97\x01\n" +
+	"\x04task\x18\x06 \x01(\tR\x04task\x121\n" +
+	"\btemplate\x18\a \x01(\v2\x15.ecs.v1.ImageTemplateR\btemplate\"\x89\x01\n" +
+	"\rImageTemplate\x12\x14\n" +
+	"\x05build\x18\x01 \x01(\tR\x05build\x12\x16\n" +
+	"\x06recipe\x18\x02 \x01(\tR\x06recipe\x12\x19\n" +
+	"\bbuilt_at\x18\x03 \x01(\x03R\abuiltAt\x12\x12\n" +
+	"\x04cpus\x18\x04 \x01(\x03R\x04cpus\x12\x1b\n" +
+	"\tmemory_mb\x18\x05 \x01(\x03R\bmemoryMb\"\xf0\x02\n" +
+	"\x05Build\x12\x14\n" +
+	"\x05owner\x18\x01 \x01(\tR\x05owner\x12\x0e\n" +
+	"\x02id\x18\x02 \x01(\tR\x02id\x12\x1d\n" +
+	"\n" +
+	"created_by\x18\x03 \x01(\tR\tcreatedBy\x12\x14\n" +
+	"\x05names\x18\x04 \x03(\tR\x05names\x121\n" +
+	"\btemplate\x18\x05 \x01(\v2\x15.ecs.v1.ImageTemplateR\btemplate\x12\x16\n" +
+	"\x06status\x18\x06 \x01(\tR\x06status\x12\x1d\n" +
+	"\n" +
+	"changed_at\x18\a \x01(\x03R\tchangedAt\x12\x16\n" +
+	"\x06runner\x18\b \x01(\tR\x06runner\x12\x16\n" +
+	"\x06shares\x18\t \x01(\tR\x06shares\x12\x12\n" +
+	"\x04task\x18\n" +
+	" \x01(\tR\x04task\x12#\n" +
+	"\x03log\x18\v \x03(\v2\x11.ecs.v1.BuildLineR\x03log\x12\x18\n" +
+	"\afailure\x18\f \x01(\tR\afailure\x12\x1f\n" +
+	"\vfailed_step\x18\r \x01(\tR\n" +
+	"failedStep\"/\n" +
+	"\tBuildLine\x12\x0e\n" +
+	"\x02at\x18\x01 \x01(\x03R\x02at\x12\x12\n" +
+	"\x04text\x18\x02 \x01(\tR\x04text\"x\n" +
+	"\n" +
+	"StartBuild\x12\x14\n" +
+	"\x05owner\x18\x01 \x01(\tR\x05owner\x12\x0e\n" +
+	"\x02id\x18\x02 \x01(\tR\x02id\x12\x16\n" +
+	"\x06recipe\x18\x03 \x01(\tR\x06recipe\x12\x16\n" +
+	"\x06runner\x18\x04 \x01(\tR\x06runner\x12\x14\n" +
+	"\x05force\x18\x05 \x01(\bR\x05force\"\x84\x01\n" +
+	"\vReportBuild\x12\x14\n" +
+	"\x05owner\x18\x01 \x01(\tR\x05owner\x12\x0e\n" +
+	"\x02id\x18\x02 \x01(\tR\x02id\x12\x12\n" +
+	"\x04task\x18\x03 \x01(\tR\x04task\x12\x12\n" +
+	"\x04from\x18\x04 \x01(\x03R\x04from\x12'\n" +
+	"\x05lines\x18\x05 \x03(\v2\x11.ecs.v1.BuildLineR\x05lines\"\x83\x01\n" +
+	"\bEndBuild\x12\x14\n" +
+	"\x05owner\x18\x01 \x01(\tR\x05owner\x12\x0e\n" +
+	"\x02id\x18\x02 \x01(\tR\x02id\x12\x16\n" +
+	"\x06digest\x18\x03 \x01(\tR\x06digest\x12\x18\n" +
+	"\afailure\x18\x04 \x01(\tR\afailure\x12\x1f\n" +
+	"\vfailed_step\x18\x05 \x01(\tR\n" +
+	"failedStep\"\x97\x01\n" +
 	"\rRegistryLogin\x12\x14\n" +
 	"\x05owner\x18\x01 \x01(\tR\x05owner\x12\x1a\n" +
 	"\bregistry\x18\x02 \x01(\tR\bregistry\x12\x16\n" +
@@ -15478,7 +16135,7 @@ func file_ecs_v1_ecs_proto_rawDescGZIP() []byte {
 	return file_ecs_v1_ecs_proto_rawDescData
 }
 
-var file_ecs_v1_ecs_proto_msgTypes = make([]protoimpl.MessageInfo, 189)
+var file_ecs_v1_ecs_proto_msgTypes = make([]protoimpl.MessageInfo, 195)
 var file_ecs_v1_ecs_proto_goTypes = []any{
 	(*Task)(nil),                // 0: ecs.v1.Task
 	(*Saved)(nil),               // 1: ecs.v1.Saved
@@ -15651,24 +16308,30 @@ var file_ecs_v1_ecs_proto_goTypes = []any{
 	(*Blob)(nil),                // 168: ecs.v1.Blob
 	(*ForgetBlobs)(nil),         // 169: ecs.v1.ForgetBlobs
 	(*ImageName)(nil),           // 170: ecs.v1.ImageName
-	(*RegistryLogin)(nil),       // 171: ecs.v1.RegistryLogin
-	(*BlobRequest)(nil),         // 172: ecs.v1.BlobRequest
-	(*BlobPiece)(nil),           // 173: ecs.v1.BlobPiece
-	(*BlobIDs)(nil),             // 174: ecs.v1.BlobIDs
-	(*ImageManifest)(nil),       // 175: ecs.v1.ImageManifest
-	(*SaveRequest)(nil),         // 176: ecs.v1.SaveRequest
-	(*SavedPiece)(nil),          // 177: ecs.v1.SavedPiece
-	(*SavedBase)(nil),           // 178: ecs.v1.SavedBase
-	nil,                         // 179: ecs.v1.Spec.LabelsEntry
-	nil,                         // 180: ecs.v1.Node.AttributesEntry
-	nil,                         // 181: ecs.v1.BatchItem.CellsEntry
-	nil,                         // 182: ecs.v1.NoteStoredOutput.NamesEntry
-	nil,                         // 183: ecs.v1.ChangeSettings.SetEntry
-	nil,                         // 184: ecs.v1.LocalSettings.ValuesEntry
-	nil,                         // 185: ecs.v1.SnapshotHeader.SettingsEntry
-	nil,                         // 186: ecs.v1.SnapshotHeader.LocalSettingsEntry
-	nil,                         // 187: ecs.v1.TriesAnswer.TriesEntry
-	(*ImageManifest_Layer)(nil), // 188: ecs.v1.ImageManifest.Layer
+	(*ImageTemplate)(nil),       // 171: ecs.v1.ImageTemplate
+	(*Build)(nil),               // 172: ecs.v1.Build
+	(*BuildLine)(nil),           // 173: ecs.v1.BuildLine
+	(*StartBuild)(nil),          // 174: ecs.v1.StartBuild
+	(*ReportBuild)(nil),         // 175: ecs.v1.ReportBuild
+	(*EndBuild)(nil),            // 176: ecs.v1.EndBuild
+	(*RegistryLogin)(nil),       // 177: ecs.v1.RegistryLogin
+	(*BlobRequest)(nil),         // 178: ecs.v1.BlobRequest
+	(*BlobPiece)(nil),           // 179: ecs.v1.BlobPiece
+	(*BlobIDs)(nil),             // 180: ecs.v1.BlobIDs
+	(*ImageManifest)(nil),       // 181: ecs.v1.ImageManifest
+	(*SaveRequest)(nil),         // 182: ecs.v1.SaveRequest
+	(*SavedPiece)(nil),          // 183: ecs.v1.SavedPiece
+	(*SavedBase)(nil),           // 184: ecs.v1.SavedBase
+	nil,                         // 185: ecs.v1.Spec.LabelsEntry
+	nil,                         // 186: ecs.v1.Node.AttributesEntry
+	nil,                         // 187: ecs.v1.BatchItem.CellsEntry
+	nil,                         // 188: ecs.v1.NoteStoredOutput.NamesEntry
+	nil,                         // 189: ecs.v1.ChangeSettings.SetEntry
+	nil,                         // 190: ecs.v1.LocalSettings.ValuesEntry
+	nil,                         // 191: ecs.v1.SnapshotHeader.SettingsEntry
+	nil,                         // 192: ecs.v1.SnapshotHeader.LocalSettingsEntry
+	nil,                         // 193: ecs.v1.TriesAnswer.TriesEntry
+	(*ImageManifest_Layer)(nil), // 194: ecs.v1.ImageManifest.Layer
 }
 var file_ecs_v1_ecs_proto_depIdxs = []int32{
 	3,   // 0: ecs.v1.Task.spec:type_name -> ecs.v1.Spec
@@ -15678,7 +16341,7 @@ var file_ecs_v1_ecs_proto_depIdxs = []int32{
 	4,   // 4: ecs.v1.Task.stored_files:type_name -> ecs.v1.StoredFiles
 	1,   // 5: ecs.v1.Task.saved:type_name -> ecs.v1.Saved
 	2,   // 6: ecs.v1.Task.paused:type_name -> ecs.v1.Pause
-	179, // 7: ecs.v1.Spec.labels:type_name -> ecs.v1.Spec.LabelsEntry
+	185, // 7: ecs.v1.Spec.labels:type_name -> ecs.v1.Spec.LabelsEntry
 	7,   // 8: ecs.v1.Spec.files:type_name -> ecs.v1.File
 	6,   // 9: ecs.v1.Spec.ulimits:type_name -> ecs.v1.Ulimit
 	128, // 10: ecs.v1.Spec.tty_size:type_name -> ecs.v1.WindowSize
@@ -15688,7 +16351,7 @@ var file_ecs_v1_ecs_proto_depIdxs = []int32{
 	12,  // 14: ecs.v1.Result.outputs:type_name -> ecs.v1.Outputs
 	11,  // 15: ecs.v1.Result.usage:type_name -> ecs.v1.Usage
 	13,  // 16: ecs.v1.Outputs.left_out:type_name -> ecs.v1.LeftOut
-	180, // 17: ecs.v1.Node.attributes:type_name -> ecs.v1.Node.AttributesEntry
+	186, // 17: ecs.v1.Node.attributes:type_name -> ecs.v1.Node.AttributesEntry
 	18,  // 18: ecs.v1.Entry.commands:type_name -> ecs.v1.Command
 	20,  // 19: ecs.v1.Command.submit:type_name -> ecs.v1.Submit
 	21,  // 20: ecs.v1.Command.register:type_name -> ecs.v1.Register
@@ -15734,160 +16397,169 @@ var file_ecs_v1_ecs_proto_depIdxs = []int32{
 	169, // 60: ecs.v1.Command.forget_blobs:type_name -> ecs.v1.ForgetBlobs
 	170, // 61: ecs.v1.Command.name_image:type_name -> ecs.v1.ImageName
 	170, // 62: ecs.v1.Command.remove_image:type_name -> ecs.v1.ImageName
-	171, // 63: ecs.v1.Command.set_login:type_name -> ecs.v1.RegistryLogin
+	177, // 63: ecs.v1.Command.set_login:type_name -> ecs.v1.RegistryLogin
 	29,  // 64: ecs.v1.Command.note_saved:type_name -> ecs.v1.NoteSaved
 	30,  // 65: ecs.v1.Command.note_pause_error:type_name -> ecs.v1.NotePauseError
 	31,  // 66: ecs.v1.Command.pause_waiting:type_name -> ecs.v1.PauseWaiting
 	32,  // 67: ecs.v1.Command.resume_sandbox:type_name -> ecs.v1.ResumeSandbox
-	0,   // 68: ecs.v1.Submit.task:type_name -> ecs.v1.Task
-	16,  // 69: ecs.v1.Register.node:type_name -> ecs.v1.Node
-	22,  // 70: ecs.v1.Register.running:type_name -> ecs.v1.Token
-	24,  // 71: ecs.v1.Place.decisions:type_name -> ecs.v1.Decision
-	22,  // 72: ecs.v1.Progress.token:type_name -> ecs.v1.Token
-	22,  // 73: ecs.v1.Finish.token:type_name -> ecs.v1.Token
-	10,  // 74: ecs.v1.Finish.result:type_name -> ecs.v1.Result
-	15,  // 75: ecs.v1.Finish.bill:type_name -> ecs.v1.Bill
-	22,  // 76: ecs.v1.NoteSaved.token:type_name -> ecs.v1.Token
-	22,  // 77: ecs.v1.NotePauseError.token:type_name -> ecs.v1.Token
-	22,  // 78: ecs.v1.LoseAttempt.token:type_name -> ecs.v1.Token
-	16,  // 79: ecs.v1.SetNode.description:type_name -> ecs.v1.Node
-	3,   // 80: ecs.v1.Wish.spec:type_name -> ecs.v1.Spec
-	8,   // 81: ecs.v1.Wish.login:type_name -> ecs.v1.Secrets
-	0,   // 82: ecs.v1.Batch.template:type_name -> ecs.v1.Task
-	40,  // 83: ecs.v1.MovedResults.bundle:type_name -> ecs.v1.Bundle
-	40,  // 84: ecs.v1.MoveResults.bundle:type_name -> ecs.v1.Bundle
-	40,  // 85: ecs.v1.NoteItemFiles.bundle:type_name -> ecs.v1.Bundle
-	46,  // 86: ecs.v1.BatchItems.items:type_name -> ecs.v1.BatchItem
-	181, // 87: ecs.v1.BatchItem.cells:type_name -> ecs.v1.BatchItem.CellsEntry
-	39,  // 88: ecs.v1.StoreBatch.begin:type_name -> ecs.v1.Batch
-	44,  // 89: ecs.v1.StoreBatch.pieces:type_name -> ecs.v1.BatchPiece
-	50,  // 90: ecs.v1.StartItems.items:type_name -> ecs.v1.StartedItem
-	54,  // 91: ecs.v1.Resume.waited:type_name -> ecs.v1.Waited
-	57,  // 92: ecs.v1.ForgetNodes.nodes:type_name -> ecs.v1.GoneNode
-	59,  // 93: ecs.v1.MoveOutputs.moves:type_name -> ecs.v1.MovedOutput
-	182, // 94: ecs.v1.NoteStoredOutput.names:type_name -> ecs.v1.NoteStoredOutput.NamesEntry
-	4,   // 95: ecs.v1.NoteStoredFiles.files:type_name -> ecs.v1.StoredFiles
-	183, // 96: ecs.v1.ChangeSettings.set:type_name -> ecs.v1.ChangeSettings.SetEntry
-	66,  // 97: ecs.v1.NoteLocalSettings.settings:type_name -> ecs.v1.LocalSettings
-	184, // 98: ecs.v1.LocalSettings.values:type_name -> ecs.v1.LocalSettings.ValuesEntry
-	80,  // 99: ecs.v1.PutKey.key:type_name -> ecs.v1.APIKey
-	80,  // 100: ecs.v1.UpdateKey.key:type_name -> ecs.v1.APIKey
-	83,  // 101: ecs.v1.PutToken.token:type_name -> ecs.v1.JoinToken
-	85,  // 102: ecs.v1.RevokeCertificate.certificate:type_name -> ecs.v1.RevokedCertificate
-	77,  // 103: ecs.v1.RotateGossipKey.old:type_name -> ecs.v1.GossipKey
-	77,  // 104: ecs.v1.RotateGossipKey.new:type_name -> ecs.v1.GossipKey
-	77,  // 105: ecs.v1.GossipKeys.ring:type_name -> ecs.v1.GossipKey
-	81,  // 106: ecs.v1.APIKey.ceilings:type_name -> ecs.v1.Ceilings
-	82,  // 107: ecs.v1.Ceilings.networks:type_name -> ecs.v1.Names
-	82,  // 108: ecs.v1.Ceilings.registries:type_name -> ecs.v1.Names
-	82,  // 109: ecs.v1.Ceilings.capabilities:type_name -> ecs.v1.Names
-	84,  // 110: ecs.v1.JoinToken.spends:type_name -> ecs.v1.TokenUse
-	87,  // 111: ecs.v1.SnapshotRecord.header:type_name -> ecs.v1.SnapshotHeader
-	16,  // 112: ecs.v1.SnapshotRecord.node:type_name -> ecs.v1.Node
-	0,   // 113: ecs.v1.SnapshotRecord.task:type_name -> ecs.v1.Task
-	38,  // 114: ecs.v1.SnapshotRecord.wish:type_name -> ecs.v1.Wish
-	80,  // 115: ecs.v1.SnapshotRecord.key:type_name -> ecs.v1.APIKey
-	83,  // 116: ecs.v1.SnapshotRecord.token:type_name -> ecs.v1.JoinToken
-	85,  // 117: ecs.v1.SnapshotRecord.revoked:type_name -> ecs.v1.RevokedCertificate
-	89,  // 118: ecs.v1.SnapshotRecord.delivery:type_name -> ecs.v1.Delivery
-	78,  // 119: ecs.v1.SnapshotRecord.gossip_keys:type_name -> ecs.v1.GossipKeys
-	79,  // 120: ecs.v1.SnapshotRecord.gossip_holder:type_name -> ecs.v1.GossipHolder
-	39,  // 121: ecs.v1.SnapshotRecord.batch:type_name -> ecs.v1.Batch
-	44,  // 122: ecs.v1.SnapshotRecord.batch_piece:type_name -> ecs.v1.BatchPiece
-	47,  // 123: ecs.v1.SnapshotRecord.batch_ends:type_name -> ecs.v1.BatchEnds
-	67,  // 124: ecs.v1.SnapshotRecord.usage:type_name -> ecs.v1.DailyUsage
-	41,  // 125: ecs.v1.SnapshotRecord.moved_results:type_name -> ecs.v1.MovedResults
-	40,  // 126: ecs.v1.SnapshotRecord.item_files:type_name -> ecs.v1.Bundle
-	168, // 127: ecs.v1.SnapshotRecord.blob:type_name -> ecs.v1.Blob
-	170, // 128: ecs.v1.SnapshotRecord.image_name:type_name -> ecs.v1.ImageName
-	171, // 129: ecs.v1.SnapshotRecord.login:type_name -> ecs.v1.RegistryLogin
-	62,  // 130: ecs.v1.SnapshotHeader.store_notes:type_name -> ecs.v1.NoteStore
-	185, // 131: ecs.v1.SnapshotHeader.settings:type_name -> ecs.v1.SnapshotHeader.SettingsEntry
-	186, // 132: ecs.v1.SnapshotHeader.local_settings:type_name -> ecs.v1.SnapshotHeader.LocalSettingsEntry
-	90,  // 133: ecs.v1.Delivery.id:type_name -> ecs.v1.DeliveryID
-	91,  // 134: ecs.v1.Delivery.batch:type_name -> ecs.v1.ItemEnds
-	90,  // 135: ecs.v1.RemoveDeliveries.ids:type_name -> ecs.v1.DeliveryID
-	187, // 136: ecs.v1.TriesAnswer.tries:type_name -> ecs.v1.TriesAnswer.TriesEntry
-	135, // 137: ecs.v1.TriesAnswer.refusal:type_name -> ecs.v1.Refusal
-	98,  // 138: ecs.v1.AgentMessage.hello:type_name -> ecs.v1.Hello
-	99,  // 139: ecs.v1.AgentMessage.heartbeat:type_name -> ecs.v1.Heartbeat
-	101, // 140: ecs.v1.AgentMessage.status:type_name -> ecs.v1.AttemptStatus
-	104, // 141: ecs.v1.AgentMessage.goodbye:type_name -> ecs.v1.Goodbye
-	102, // 142: ecs.v1.AgentMessage.hand_on:type_name -> ecs.v1.HandOn
-	103, // 143: ecs.v1.AgentMessage.taken:type_name -> ecs.v1.Taken
-	16,  // 144: ecs.v1.Hello.node:type_name -> ecs.v1.Node
-	22,  // 145: ecs.v1.Hello.running:type_name -> ecs.v1.Token
-	100, // 146: ecs.v1.Heartbeat.parked:type_name -> ecs.v1.Parked
-	22,  // 147: ecs.v1.AttemptStatus.token:type_name -> ecs.v1.Token
-	10,  // 148: ecs.v1.AttemptStatus.result:type_name -> ecs.v1.Result
-	15,  // 149: ecs.v1.AttemptStatus.bill:type_name -> ecs.v1.Bill
-	22,  // 150: ecs.v1.Taken.token:type_name -> ecs.v1.Token
-	112, // 151: ecs.v1.ControlMessage.welcome:type_name -> ecs.v1.Welcome
-	113, // 152: ecs.v1.ControlMessage.heartbeat:type_name -> ecs.v1.HeartbeatAnswer
-	114, // 153: ecs.v1.ControlMessage.assignment:type_name -> ecs.v1.Assignment
-	117, // 154: ecs.v1.ControlMessage.stop:type_name -> ecs.v1.StopAttempt
-	118, // 155: ecs.v1.ControlMessage.status:type_name -> ecs.v1.StatusAnswer
-	119, // 156: ecs.v1.ControlMessage.redirect:type_name -> ecs.v1.Redirect
-	120, // 157: ecs.v1.ControlMessage.refused:type_name -> ecs.v1.Refused
-	111, // 158: ecs.v1.ControlMessage.leave:type_name -> ecs.v1.Leave
-	106, // 159: ecs.v1.ControlMessage.grant:type_name -> ecs.v1.Grant
-	107, // 160: ecs.v1.ControlMessage.take:type_name -> ecs.v1.Take
-	110, // 161: ecs.v1.ControlMessage.handed_on:type_name -> ecs.v1.HandedOn
-	108, // 162: ecs.v1.ControlMessage.call_off:type_name -> ecs.v1.CallOff
-	22,  // 163: ecs.v1.Grant.token:type_name -> ecs.v1.Token
-	22,  // 164: ecs.v1.Take.token:type_name -> ecs.v1.Token
-	109, // 165: ecs.v1.Take.stdout:type_name -> ecs.v1.Held
-	109, // 166: ecs.v1.Take.stderr:type_name -> ecs.v1.Held
-	109, // 167: ecs.v1.Take.outputs:type_name -> ecs.v1.Held
-	22,  // 168: ecs.v1.CallOff.token:type_name -> ecs.v1.Token
-	22,  // 169: ecs.v1.Welcome.forget:type_name -> ecs.v1.Token
-	38,  // 170: ecs.v1.HeartbeatAnswer.wishes:type_name -> ecs.v1.Wish
-	22,  // 171: ecs.v1.Assignment.token:type_name -> ecs.v1.Token
-	3,   // 172: ecs.v1.Assignment.spec:type_name -> ecs.v1.Spec
-	8,   // 173: ecs.v1.Assignment.secrets:type_name -> ecs.v1.Secrets
-	22,  // 174: ecs.v1.TurnRequest.token:type_name -> ecs.v1.Token
-	22,  // 175: ecs.v1.StopAttempt.token:type_name -> ecs.v1.Token
-	22,  // 176: ecs.v1.StatusAnswer.token:type_name -> ecs.v1.Token
-	22,  // 177: ecs.v1.OutputRequest.token:type_name -> ecs.v1.Token
-	22,  // 178: ecs.v1.FilesPiece.token:type_name -> ecs.v1.Token
-	22,  // 179: ecs.v1.TunnelPiece.token:type_name -> ecs.v1.Token
-	22,  // 180: ecs.v1.AttachInput.token:type_name -> ecs.v1.Token
-	127, // 181: ecs.v1.AttachInput.data:type_name -> ecs.v1.InputData
-	128, // 182: ecs.v1.AttachInput.resize:type_name -> ecs.v1.WindowSize
-	18,  // 183: ecs.v1.ForwardRequest.commands:type_name -> ecs.v1.Command
-	132, // 184: ecs.v1.ForwardAnswer.forwarded:type_name -> ecs.v1.Forwarded
-	0,   // 185: ecs.v1.Forwarded.made:type_name -> ecs.v1.Task
-	16,  // 186: ecs.v1.Forwarded.node:type_name -> ecs.v1.Node
-	135, // 187: ecs.v1.Forwarded.refusal:type_name -> ecs.v1.Refusal
-	18,  // 188: ecs.v1.ProposeRequest.command:type_name -> ecs.v1.Command
-	0,   // 189: ecs.v1.ProposeAnswer.task:type_name -> ecs.v1.Task
-	16,  // 190: ecs.v1.ProposeAnswer.node:type_name -> ecs.v1.Node
-	135, // 191: ecs.v1.ProposeAnswer.refusal:type_name -> ecs.v1.Refusal
-	135, // 192: ecs.v1.ReadIndexAnswer.refusal:type_name -> ecs.v1.Refusal
-	135, // 193: ecs.v1.ExplainAnswer.refusal:type_name -> ecs.v1.Refusal
-	142, // 194: ecs.v1.ImagesAnswer.images:type_name -> ecs.v1.ImageCount
-	135, // 195: ecs.v1.ImagesAnswer.refusal:type_name -> ecs.v1.Refusal
-	135, // 196: ecs.v1.JoinAnswer.refusal:type_name -> ecs.v1.Refusal
-	135, // 197: ecs.v1.LeaveAnswer.refusal:type_name -> ecs.v1.Refusal
-	135, // 198: ecs.v1.UpgradeAnswer.refusal:type_name -> ecs.v1.Refusal
-	135, // 199: ecs.v1.GoAnswer.refusal:type_name -> ecs.v1.Refusal
-	157, // 200: ecs.v1.ContainersAnswer.containers:type_name -> ecs.v1.RunningContainer
-	22,  // 201: ecs.v1.RunningContainer.token:type_name -> ecs.v1.Token
-	135, // 202: ecs.v1.RenewAnswer.refusal:type_name -> ecs.v1.Refusal
-	85,  // 203: ecs.v1.RevokedCertificates.certificates:type_name -> ecs.v1.RevokedCertificate
-	135, // 204: ecs.v1.GossipRing.refusal:type_name -> ecs.v1.Refusal
-	22,  // 205: ecs.v1.DiscardRequest.token:type_name -> ecs.v1.Token
-	188, // 206: ecs.v1.ImageManifest.layers:type_name -> ecs.v1.ImageManifest.Layer
-	22,  // 207: ecs.v1.SaveRequest.token:type_name -> ecs.v1.Token
-	178, // 208: ecs.v1.SavedPiece.base:type_name -> ecs.v1.SavedBase
-	64,  // 209: ecs.v1.SnapshotHeader.SettingsEntry.value:type_name -> ecs.v1.Setting
-	66,  // 210: ecs.v1.SnapshotHeader.LocalSettingsEntry.value:type_name -> ecs.v1.LocalSettings
-	95,  // 211: ecs.v1.TriesAnswer.TriesEntry.value:type_name -> ecs.v1.DeliveryTries
-	212, // [212:212] is the sub-list for method output_type
-	212, // [212:212] is the sub-list for method input_type
-	212, // [212:212] is the sub-list for extension type_name
-	212, // [212:212] is the sub-list for extension extendee
-	0,   // [0:212] is the sub-list for field type_name
+	172, // 68: ecs.v1.Command.request_build:type_name -> ecs.v1.Build
+	174, // 69: ecs.v1.Command.start_build:type_name -> ecs.v1.StartBuild
+	175, // 70: ecs.v1.Command.report_build:type_name -> ecs.v1.ReportBuild
+	176, // 71: ecs.v1.Command.end_build:type_name -> ecs.v1.EndBuild
+	0,   // 72: ecs.v1.Submit.task:type_name -> ecs.v1.Task
+	16,  // 73: ecs.v1.Register.node:type_name -> ecs.v1.Node
+	22,  // 74: ecs.v1.Register.running:type_name -> ecs.v1.Token
+	24,  // 75: ecs.v1.Place.decisions:type_name -> ecs.v1.Decision
+	22,  // 76: ecs.v1.Progress.token:type_name -> ecs.v1.Token
+	22,  // 77: ecs.v1.Finish.token:type_name -> ecs.v1.Token
+	10,  // 78: ecs.v1.Finish.result:type_name -> ecs.v1.Result
+	15,  // 79: ecs.v1.Finish.bill:type_name -> ecs.v1.Bill
+	22,  // 80: ecs.v1.NoteSaved.token:type_name -> ecs.v1.Token
+	22,  // 81: ecs.v1.NotePauseError.token:type_name -> ecs.v1.Token
+	22,  // 82: ecs.v1.LoseAttempt.token:type_name -> ecs.v1.Token
+	16,  // 83: ecs.v1.SetNode.description:type_name -> ecs.v1.Node
+	3,   // 84: ecs.v1.Wish.spec:type_name -> ecs.v1.Spec
+	8,   // 85: ecs.v1.Wish.login:type_name -> ecs.v1.Secrets
+	0,   // 86: ecs.v1.Batch.template:type_name -> ecs.v1.Task
+	40,  // 87: ecs.v1.MovedResults.bundle:type_name -> ecs.v1.Bundle
+	40,  // 88: ecs.v1.MoveResults.bundle:type_name -> ecs.v1.Bundle
+	40,  // 89: ecs.v1.NoteItemFiles.bundle:type_name -> ecs.v1.Bundle
+	46,  // 90: ecs.v1.BatchItems.items:type_name -> ecs.v1.BatchItem
+	187, // 91: ecs.v1.BatchItem.cells:type_name -> ecs.v1.BatchItem.CellsEntry
+	39,  // 92: ecs.v1.StoreBatch.begin:type_name -> ecs.v1.Batch
+	44,  // 93: ecs.v1.StoreBatch.pieces:type_name -> ecs.v1.BatchPiece
+	50,  // 94: ecs.v1.StartItems.items:type_name -> ecs.v1.StartedItem
+	54,  // 95: ecs.v1.Resume.waited:type_name -> ecs.v1.Waited
+	57,  // 96: ecs.v1.ForgetNodes.nodes:type_name -> ecs.v1.GoneNode
+	59,  // 97: ecs.v1.MoveOutputs.moves:type_name -> ecs.v1.MovedOutput
+	188, // 98: ecs.v1.NoteStoredOutput.names:type_name -> ecs.v1.NoteStoredOutput.NamesEntry
+	4,   // 99: ecs.v1.NoteStoredFiles.files:type_name -> ecs.v1.StoredFiles
+	189, // 100: ecs.v1.ChangeSettings.set:type_name -> ecs.v1.ChangeSettings.SetEntry
+	66,  // 101: ecs.v1.NoteLocalSettings.settings:type_name -> ecs.v1.LocalSettings
+	190, // 102: ecs.v1.LocalSettings.values:type_name -> ecs.v1.LocalSettings.ValuesEntry
+	80,  // 103: ecs.v1.PutKey.key:type_name -> ecs.v1.APIKey
+	80,  // 104: ecs.v1.UpdateKey.key:type_name -> ecs.v1.APIKey
+	83,  // 105: ecs.v1.PutToken.token:type_name -> ecs.v1.JoinToken
+	85,  // 106: ecs.v1.RevokeCertificate.certificate:type_name -> ecs.v1.RevokedCertificate
+	77,  // 107: ecs.v1.RotateGossipKey.old:type_name -> ecs.v1.GossipKey
+	77,  // 108: ecs.v1.RotateGossipKey.new:type_name -> ecs.v1.GossipKey
+	77,  // 109: ecs.v1.GossipKeys.ring:type_name -> ecs.v1.GossipKey
+	81,  // 110: ecs.v1.APIKey.ceilings:type_name -> ecs.v1.Ceilings
+	82,  // 111: ecs.v1.Ceilings.networks:type_name -> ecs.v1.Names
+	82,  // 112: ecs.v1.Ceilings.registries:type_name -> ecs.v1.Names
+	82,  // 113: ecs.v1.Ceilings.capabilities:type_name -> ecs.v1.Names
+	84,  // 114: ecs.v1.JoinToken.spends:type_name -> ecs.v1.TokenUse
+	87,  // 115: ecs.v1.SnapshotRecord.header:type_name -> ecs.v1.SnapshotHeader
+	16,  // 116: ecs.v1.SnapshotRecord.node:type_name -> ecs.v1.Node
+	0,   // 117: ecs.v1.SnapshotRecord.task:type_name -> ecs.v1.Task
+	38,  // 118: ecs.v1.SnapshotRecord.wish:type_name -> ecs.v1.Wish
+	80,  // 119: ecs.v1.SnapshotRecord.key:type_name -> ecs.v1.APIKey
+	83,  // 120: ecs.v1.SnapshotRecord.token:type_name -> ecs.v1.JoinToken
+	85,  // 121: ecs.v1.SnapshotRecord.revoked:type_name -> ecs.v1.RevokedCertificate
+	89,  // 122: ecs.v1.SnapshotRecord.delivery:type_name -> ecs.v1.Delivery
+	78,  // 123: ecs.v1.SnapshotRecord.gossip_keys:type_name -> ecs.v1.GossipKeys
+	79,  // 124: ecs.v1.SnapshotRecord.gossip_holder:type_name -> ecs.v1.GossipHolder
+	39,  // 125: ecs.v1.SnapshotRecord.batch:type_name -> ecs.v1.Batch
+	44,  // 126: ecs.v1.SnapshotRecord.batch_piece:type_name -> ecs.v1.BatchPiece
+	47,  // 127: ecs.v1.SnapshotRecord.batch_ends:type_name -> ecs.v1.BatchEnds
+	67,  // 128: ecs.v1.SnapshotRecord.usage:type_name -> ecs.v1.DailyUsage
+	41,  // 129: ecs.v1.SnapshotRecord.moved_results:type_name -> ecs.v1.MovedResults
+	40,  // 130: ecs.v1.SnapshotRecord.item_files:type_name -> ecs.v1.Bundle
+	168, // 131: ecs.v1.SnapshotRecord.blob:type_name -> ecs.v1.Blob
+	170, // 132: ecs.v1.SnapshotRecord.image_name:type_name -> ecs.v1.ImageName
+	177, // 133: ecs.v1.SnapshotRecord.login:type_name -> ecs.v1.RegistryLogin
+	172, // 134: ecs.v1.SnapshotRecord.build:type_name -> ecs.v1.Build
+	62,  // 135: ecs.v1.SnapshotHeader.store_notes:type_name -> ecs.v1.NoteStore
+	191, // 136: ecs.v1.SnapshotHeader.settings:type_name -> ecs.v1.SnapshotHeader.SettingsEntry
+	192, // 137: ecs.v1.SnapshotHeader.local_settings:type_name -> ecs.v1.SnapshotHeader.LocalSettingsEntry
+	90,  // 138: ecs.v1.Delivery.id:type_name -> ecs.v1.DeliveryID
+	91,  // 139: ecs.v1.Delivery.batch:type_name -> ecs.v1.ItemEnds
+	90,  // 140: ecs.v1.RemoveDeliveries.ids:type_name -> ecs.v1.DeliveryID
+	193, // 141: ecs.v1.TriesAnswer.tries:type_name -> ecs.v1.TriesAnswer.TriesEntry
+	135, // 142: ecs.v1.TriesAnswer.refusal:type_name -> ecs.v1.Refusal
+	98,  // 143: ecs.v1.AgentMessage.hello:type_name -> ecs.v1.Hello
+	99,  // 144: ecs.v1.AgentMessage.heartbeat:type_name -> ecs.v1.Heartbeat
+	101, // 145: ecs.v1.AgentMessage.status:type_name -> ecs.v1.AttemptStatus
+	104, // 146: ecs.v1.AgentMessage.goodbye:type_name -> ecs.v1.Goodbye
+	102, // 147: ecs.v1.AgentMessage.hand_on:type_name -> ecs.v1.HandOn
+	103, // 148: ecs.v1.AgentMessage.taken:type_name -> ecs.v1.Taken
+	16,  // 149: ecs.v1.Hello.node:type_name -> ecs.v1.Node
+	22,  // 150: ecs.v1.Hello.running:type_name -> ecs.v1.Token
+	100, // 151: ecs.v1.Heartbeat.parked:type_name -> ecs.v1.Parked
+	22,  // 152: ecs.v1.AttemptStatus.token:type_name -> ecs.v1.Token
+	10,  // 153: ecs.v1.AttemptStatus.result:type_name -> ecs.v1.Result
+	15,  // 154: ecs.v1.AttemptStatus.bill:type_name -> ecs.v1.Bill
+	22,  // 155: ecs.v1.Taken.token:type_name -> ecs.v1.Token
+	112, // 156: ecs.v1.ControlMessage.welcome:type_name -> ecs.v1.Welcome
+	113, // 157: ecs.v1.ControlMessage.heartbeat:type_name -> ecs.v1.HeartbeatAnswer
+	114, // 158: ecs.v1.ControlMessage.assignment:type_name -> ecs.v1.Assignment
+	117, // 159: ecs.v1.ControlMessage.stop:type_name -> ecs.v1.StopAttempt
+	118, // 160: ecs.v1.ControlMessage.status:type_name -> ecs.v1.StatusAnswer
+	119, // 161: ecs.v1.ControlMessage.redirect:type_name -> ecs.v1.Redirect
+	120, // 162: ecs.v1.ControlMessage.refused:type_name -> ecs.v1.Refused
+	111, // 163: ecs.v1.ControlMessage.leave:type_name -> ecs.v1.Leave
+	106, // 164: ecs.v1.ControlMessage.grant:type_name -> ecs.v1.Grant
+	107, // 165: ecs.v1.ControlMessage.take:type_name -> ecs.v1.Take
+	110, // 166: ecs.v1.ControlMessage.handed_on:type_name -> ecs.v1.HandedOn
+	108, // 167: ecs.v1.ControlMessage.call_off:type_name -> ecs.v1.CallOff
+	22,  // 168: ecs.v1.Grant.token:type_name -> ecs.v1.Token
+	22,  // 169: ecs.v1.Take.token:type_name -> ecs.v1.Token
+	109, // 170: ecs.v1.Take.stdout:type_name -> ecs.v1.Held
+	109, // 171: ecs.v1.Take.stderr:type_name -> ecs.v1.Held
+	109, // 172: ecs.v1.Take.outputs:type_name -> ecs.v1.Held
+	22,  // 173: ecs.v1.CallOff.token:type_name -> ecs.v1.Token
+	22,  // 174: ecs.v1.Welcome.forget:type_name -> ecs.v1.Token
+	38,  // 175: ecs.v1.HeartbeatAnswer.wishes:type_name -> ecs.v1.Wish
+	22,  // 176: ecs.v1.Assignment.token:type_name -> ecs.v1.Token
+	3,   // 177: ecs.v1.Assignment.spec:type_name -> ecs.v1.Spec
+	8,   // 178: ecs.v1.Assignment.secrets:type_name -> ecs.v1.Secrets
+	22,  // 179: ecs.v1.TurnRequest.token:type_name -> ecs.v1.Token
+	22,  // 180: ecs.v1.StopAttempt.token:type_name -> ecs.v1.Token
+	22,  // 181: ecs.v1.StatusAnswer.token:type_name -> ecs.v1.Token
+	22,  // 182: ecs.v1.OutputRequest.token:type_name -> ecs.v1.Token
+	22,  // 183: ecs.v1.FilesPiece.token:type_name -> ecs.v1.Token
+	22,  // 184: ecs.v1.TunnelPiece.token:type_name -> ecs.v1.Token
+	22,  // 185: ecs.v1.AttachInput.token:type_name -> ecs.v1.Token
+	127, // 186: ecs.v1.AttachInput.data:type_name -> ecs.v1.InputData
+	128, // 187: ecs.v1.AttachInput.resize:type_name -> ecs.v1.WindowSize
+	18,  // 188: ecs.v1.ForwardRequest.commands:type_name -> ecs.v1.Command
+	132, // 189: ecs.v1.ForwardAnswer.forwarded:type_name -> ecs.v1.Forwarded
+	0,   // 190: ecs.v1.Forwarded.made:type_name -> ecs.v1.Task
+	16,  // 191: ecs.v1.Forwarded.node:type_name -> ecs.v1.Node
+	135, // 192: ecs.v1.Forwarded.refusal:type_name -> ecs.v1.Refusal
+	18,  // 193: ecs.v1.ProposeRequest.command:type_name -> ecs.v1.Command
+	0,   // 194: ecs.v1.ProposeAnswer.task:type_name -> ecs.v1.Task
+	16,  // 195: ecs.v1.ProposeAnswer.node:type_name -> ecs.v1.Node
+	135, // 196: ecs.v1.ProposeAnswer.refusal:type_name -> ecs.v1.Refusal
+	135, // 197: ecs.v1.ReadIndexAnswer.refusal:type_name -> ecs.v1.Refusal
+	135, // 198: ecs.v1.ExplainAnswer.refusal:type_name -> ecs.v1.Refusal
+	142, // 199: ecs.v1.ImagesAnswer.images:type_name -> ecs.v1.ImageCount
+	135, // 200: ecs.v1.ImagesAnswer.refusal:type_name -> ecs.v1.Refusal
+	135, // 201: ecs.v1.JoinAnswer.refusal:type_name -> ecs.v1.Refusal
+	135, // 202: ecs.v1.LeaveAnswer.refusal:type_name -> ecs.v1.Refusal
+	135, // 203: ecs.v1.UpgradeAnswer.refusal:type_name -> ecs.v1.Refusal
+	135, // 204: ecs.v1.GoAnswer.refusal:type_name -> ecs.v1.Refusal
+	157, // 205: ecs.v1.ContainersAnswer.containers:type_name -> ecs.v1.RunningContainer
+	22,  // 206: ecs.v1.RunningContainer.token:type_name -> ecs.v1.Token
+	135, // 207: ecs.v1.RenewAnswer.refusal:type_name -> ecs.v1.Refusal
+	85,  // 208: ecs.v1.RevokedCertificates.certificates:type_name -> ecs.v1.RevokedCertificate
+	135, // 209: ecs.v1.GossipRing.refusal:type_name -> ecs.v1.Refusal
+	22,  // 210: ecs.v1.DiscardRequest.token:type_name -> ecs.v1.Token
+	171, // 211: ecs.v1.ImageName.template:type_name -> ecs.v1.ImageTemplate
+	171, // 212: ecs.v1.Build.template:type_name -> ecs.v1.ImageTemplate
+	173, // 213: ecs.v1.Build.log:type_name -> ecs.v1.BuildLine
+	173, // 214: ecs.v1.ReportBuild.lines:type_name -> ecs.v1.BuildLine
+	194, // 215: ecs.v1.ImageManifest.layers:type_name -> ecs.v1.ImageManifest.Layer
+	22,  // 216: ecs.v1.SaveRequest.token:type_name -> ecs.v1.Token
+	184, // 217: ecs.v1.SavedPiece.base:type_name -> ecs.v1.SavedBase
+	64,  // 218: ecs.v1.SnapshotHeader.SettingsEntry.value:type_name -> ecs.v1.Setting
+	66,  // 219: ecs.v1.SnapshotHeader.LocalSettingsEntry.value:type_name -> ecs.v1.LocalSettings
+	95,  // 220: ecs.v1.TriesAnswer.TriesEntry.value:type_name -> ecs.v1.DeliveryTries
+	221, // [221:221] is the sub-list for method output_type
+	221, // [221:221] is the sub-list for method input_type
+	221, // [221:221] is the sub-list for extension type_name
+	221, // [221:221] is the sub-list for extension extendee
+	0,   // [0:221] is the sub-list for field type_name
 }
 
 func init() { file_ecs_v1_ecs_proto_init() }
@@ -15948,6 +16620,11 @@ func file_ecs_v1_ecs_proto_init() {
 		(*Command_NotePauseError)(nil),
 		(*Command_PauseWaiting)(nil),
 		(*Command_ResumeSandbox)(nil),
+		(*Command_RequestBuild)(nil),
+		(*Command_StartBuild)(nil),
+		(*Command_ReportBuild)(nil),
+		(*Command_EndBuild)(nil),
+		(*Command_ExpireBuilds)(nil),
 	}
 	file_ecs_v1_ecs_proto_msgTypes[86].OneofWrappers = []any{
 		(*SnapshotRecord_Header)(nil),
@@ -15969,6 +16646,7 @@ func file_ecs_v1_ecs_proto_init() {
 		(*SnapshotRecord_Blob)(nil),
 		(*SnapshotRecord_ImageName)(nil),
 		(*SnapshotRecord_Login)(nil),
+		(*SnapshotRecord_Build)(nil),
 	}
 	file_ecs_v1_ecs_proto_msgTypes[89].OneofWrappers = []any{}
 	file_ecs_v1_ecs_proto_msgTypes[97].OneofWrappers = []any{
@@ -16006,7 +16684,7 @@ func file_ecs_v1_ecs_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_ecs_v1_ecs_proto_rawDesc), len(file_ecs_v1_ecs_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   189,
+			NumMessages:   195,
 			NumExtensions: 0,
 			NumServices:   0,
 		},
