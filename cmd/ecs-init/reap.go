@@ -44,6 +44,7 @@ func newReaper(pid int) (*reaper, error) {
 func (r *reaper) run() {
 	r.status = r.awaitProgram()
 	if r.idle.Load() && r.status == 0 { // the second stage has prepared the container
+		r.helper.Load().Prepared()
 		r.status = unix.WaitStatus(r.awaitEndOfIdleTask())
 	}
 	r.ended = boottime()

@@ -40,11 +40,12 @@ type Helper struct {
 	// Children must be told of each process that PID 1 reaps.
 	Children *process.Children
 
-	nonce  string
-	server server
-	loans  loans
-	redial chan struct{}
-	stop   context.CancelFunc
+	nonce   string
+	onStart string // see sandbox.OnStartVariable
+	server  server
+	loans   loans
+	redial  chan struct{}
+	stop    context.CancelFunc
 }
 
 // Start begins to serve calls, whose defaults are in the task's start request. It must be called before the
@@ -57,8 +58,14 @@ func Start(task initwire.StartRequest) (*Helper, error) {
 	}
 	ctx, stop := context.WithCancel(context.Background())
 	h := &Helper{Children: children, nonce: task.Helper.Nonce, redial: make(chan struct{}, 1), stop: stop}
+	if task.Helper.Idle {
+		h.onStart, task.Env = cutOnStart(task.Env)
+	}
 	starter := process.NewStarter(task, children, &h.loans)
 	h.server = server{starter: starter, commands: commands.New(starter, task.Helper.Output), fileCalls: make(chan struct{}, maxFileCalls)}
+	if h.onStart != "" {
+		h.server.starting.Add(1)
+	}
 	privilege.MakeThreads(threads)
 	go h.run(ctx)
 	return h, nil

@@ -23,6 +23,7 @@ type server struct {
 	commands  *commands.Table
 	processes processTable
 	fileCalls chan struct{}
+	starting  sync.WaitGroup // holds calls back until they can find the command sandbox.OnStartName
 }
 
 // answer serves one call.
@@ -33,6 +34,7 @@ func (s *server) answer(stream net.Conn) {
 	if err != nil {
 		return
 	}
+	s.starting.Wait()
 	switch q.Op {
 	case sandbox.OpStart, sandbox.OpFollow, sandbox.OpResult:
 		err = untilAbandoned(stream, func(ctx context.Context) error { return s.commands.Output(ctx, conn, q) })

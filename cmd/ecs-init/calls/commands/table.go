@@ -41,6 +41,15 @@ func New(starter Starter, budget int64) *Table {
 	return &Table{starter: starter, named: map[string]*command{}, budget: budget, free: budget}
 }
 
+// Start starts a command for which no call waits.
+func (t *Table) Start(spec *sandbox.Command) error {
+	c, _, err := t.start(spec)
+	if err == nil {
+		t.release(c)
+	}
+	return err
+}
+
 // start starts a command unless it exists. The caller must release it.
 func (t *Table) start(spec *sandbox.Command) (c *command, existed bool, err error) {
 	if spec == nil || spec.Name == "" || len(spec.Name) > sandbox.MaxName || len(spec.Tag) > sandbox.MaxName {
