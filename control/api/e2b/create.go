@@ -14,6 +14,7 @@ import (
 	"ecs/control/intake"
 	"ecs/control/place"
 	"ecs/control/state"
+	"ecs/control/templates"
 	"ecs/internal/access"
 	"ecs/internal/task"
 	"ecs/proto/api"
@@ -74,6 +75,12 @@ func (h *Resource) create(w http.ResponseWriter, r *route.Request) error {
 		return full
 	}
 	started, err := h.awaitStart(r, t, due)
+	if err == nil {
+		err = h.started(r, started)
+	}
+	if err == nil && spec.Template == BaseTemplate {
+		templates.OfferUser(r.Context(), h.Dialer.Client(started))
+	}
 	if err == nil && isFirst {
 		started, err = h.restartTimeout(r, started, timeout, h.Now().Sub(r.Start))
 	}
@@ -91,14 +98,15 @@ func (h *Resource) taskFor(r *route.Request, spec Spec) (req codec.Request, time
 	if err := h.Submitter.Admission.AwaitPolicy(r.Context()); err != nil {
 		return req, 0, err
 	}
-	preset, image, sn := h.Policy().E2B, spec.Template, h.State.Snapshot()
-	if image == BaseTemplate {
-		image = preset.Image
+	preset, err := presetFor(h.Env, r, spec.Template)
+	if err != nil {
+		return req, 0, err
 	}
+	sn := h.State.Snapshot()
 	if sn.LogVersion() < state.LogVersionReservations {
 		preset.MemoryReservation = "" // the setting may be in a node's file before the upgrade is finished
 	}
-	req, err = preset.Request(image, spec.Env, spec.Metadata)
+	req, err = preset.Request(preset.Image, spec.Env, spec.Metadata)
 	req.Canonical = func() []byte {
 		text, _ := json.Marshal(spec) // a Spec can always be encoded
 		return append([]byte("e2b"), text...)
@@ -177,6 +185,8 @@ func (h *Resource) withdraw(r *route.Request, t *task.Task) bool {
 func (h *Resource) awaitStart(r *route.Request, t *task.Task, due time.Time) (*task.Task, error) {
 	now, err := h.State.AwaitTask(r.Context(), t, route.Wait{Until: due}, func(t *task.Task) bool { return t.Ending() || t.State == task.Running })
 	switch {
+	case lacksImage(now):
+		return nil, noTemplate(t.Spec.Image, ", and no such image can be pulled: "+now.Result.Reason)
 	case now == nil || now.Ending():
 		return nil, invalid("the sandbox of the image %s could not be started: %s", t.Spec.Image, h.Dialer.NotRunning(t.ID, now).Detail)
 	case errors.Is(err, route.ErrTimeUp):

@@ -137,7 +137,6 @@ func complete(rt route.Route) route.Route {
 
 // lacking names the unsupported features of E2B that have their own URL paths. The key is the first element of the path.
 var lacking = map[string]string{
-	"templates":     "building or managing templates; use the reference of an image as the template",
 	"snapshots":     "snapshots",
 	"volumes":       "volumes",
 	"volumecontent": "volumes",

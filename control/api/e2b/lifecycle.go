@@ -32,10 +32,10 @@ type Sandbox struct {
 }
 
 func (h *Resource) describe(r *route.Request, t *task.Task) Sandbox {
-	s := Sandbox{ID: string(t.ID), Template: t.Spec.Image, StartedAt: t.SubmittedAt, EndAt: t.Deadline(), Metadata: t.Spec.Labels,
+	s := Sandbox{ID: string(t.ID), Template: templateID(t.Spec.Image), StartedAt: t.SubmittedAt, EndAt: t.Deadline(), Metadata: t.Spec.Labels,
 		CPUs: (t.Spec.Resources.MilliCPULimit + 999) / 1000, MemoryMB: t.Spec.Resources.Memory >> 20, DiskMB: t.Spec.Resources.Disk >> 20,
 		Internet: t.Spec.Network == task.NetworkEgress, State: "running", ClientID: "ecs", EnvdVersion: envdVersion, Domain: cmp.Or(r.Host, "ecs.invalid")}
-	if s.Template == h.Policy().E2B.Image {
+	if t.Spec.Image == h.Policy().E2B.Image {
 		s.Template = BaseTemplate
 	}
 	return s

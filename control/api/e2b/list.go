@@ -120,7 +120,7 @@ func (h *Resource) list(w http.ResponseWriter, r *route.Request) error {
 	}
 	all := []Sandbox{}
 	for t := range h.State.Snapshot().Live() {
-		if t.Owner == r.Caller.Owner && t.Spec.Idle && t.State == task.Running && !t.Ending() {
+		if t.Owner == r.Caller.Owner && t.Spec.Idle && !isBuild(t) && t.State == task.Running && !t.Ending() {
 			all = append(all, h.describe(r, t))
 		}
 	}

@@ -44,7 +44,7 @@ func TestBadAndUnsupportedOptionsAreRefused(t *testing.T) {
 
 func TestOnlyTheRequestsOfE2BAreOwned(t *testing.T) {
 	for path, want := range map[string]bool{
-		"/sandboxes": true, "/v2/sandboxes/a/connect": true, "/v3/templates": true, "/files": true, "/process.Process/Start": true,
+		"/sandboxes": true, "/v2/sandboxes/a/connect": true, "/files": true, "/process.Process/Start": true,
 		"/": false, "/v2/tasks": false, "/v2/tasks/a/files": false, "/v1.0/_health": false, "/sandboxes2": false,
 	} {
 		if r, _ := http.NewRequest(http.MethodGet, path, nil); (isLifecycle(r) || enters(r)) != want {

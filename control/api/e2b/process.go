@@ -90,6 +90,9 @@ func (c call) start(ctx context.Context, q *startRequest, to *events) error {
 	if err != nil {
 		return err
 	}
+	if err := c.awaitRestart(ctx); err != nil {
+		return err
+	}
 	if deadline, ok := ctx.Deadline(); ok {
 		cmd.Timeout = max(time.Until(deadline), time.Millisecond)
 	}

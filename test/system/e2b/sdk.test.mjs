@@ -3,7 +3,7 @@ import assert from 'node:assert/strict';
 import { randomBytes, randomUUID } from 'node:crypto';
 import { after, before, describe, test } from 'node:test';
 
-import { CommandExitError, InvalidArgumentError, NotFoundError, Sandbox, Template, TimeoutError, create, secondsLeft, until } from './sdk.mjs';
+import { CommandExitError, InvalidArgumentError, NotFoundError, Sandbox, TimeoutError, create, secondsLeft, until } from './sdk.mjs';
 
 describe('the life of a sandbox', () => {
   test('create, connect and kill', async (t) => {
@@ -169,7 +169,6 @@ describe('inside a sandbox', () => {
       [() => Sandbox.create({ network: { denyOut: ['0.0.0.0/0'] } }), 'network rules'],
       [() => Sandbox.create({ lifecycle: { onTimeout: 'pause' } }), 'pausing'],
       [() => Sandbox.create({ volumeMounts: { '/data': 'data' } }), 'volumes'],
-      [() => Template.build(Template().fromImage('busybox'), 'mine'), 'building'],
     ]) {
       await assert.rejects(call, new RegExp(`does not support ${what}`));
     }

@@ -1,0 +1,105 @@
+package e2b
+
+import (
+	"fmt"
+	"net/http"
+	"strconv"
+	"strings"
+
+	"ecs/control/api/route"
+	"ecs/control/codec"
+	"ecs/control/settings"
+	"ecs/control/state"
+	"ecs/internal/task"
+	"ecs/proto/api"
+)
+
+// A name without a tag has the tag default in E2B, and latest in ECS.
+const defaultTag, latestTag = "default", "latest"
+
+// storedName returns the full name of the stored image that a template or a snapshot is. As in E2B, the case of the name does not matter.
+func storedName(templateID string) (string, error) {
+	text := templateID
+	if !task.IsStoredImage(text) {
+		name, tag, tagged := strings.Cut(text, ":")
+		if text = strings.ToLower(name); tagged && tag != defaultTag {
+			text += ":" + tag
+		}
+	}
+	if text == BaseTemplate {
+		return "", invalid("the template base is the cluster's setting e2b_image, so choose another name")
+	}
+	name, err := codec.ParseStoredName(text)
+	if err != nil {
+		return "", invalid("the template's name %.100q %v", templateID, err)
+	}
+	return name, nil
+}
+
+// templateID is the inverse of storedName. It returns any other reference of an image unchanged.
+func templateID(image string) string {
+	short := strings.TrimSuffix(strings.TrimPrefix(image, task.StoredImagePrefix), ":"+latestTag)
+	if back, _ := storedName(short); back != image {
+		return image
+	}
+	return short
+}
+
+// findTemplate returns the caller's stored image with that name, or nil. It sees every change that was made before the request.
+func findTemplate(env *route.Env, r *route.Request, template string) (*state.ImageName, error) {
+	name, _ := storedName(template)
+	if name == "" {
+		return nil, nil
+	}
+	if err := env.State.Sync(r.Context()); err != nil {
+		return nil, err
+	}
+	return env.State.Snapshot().Images().Name(r.Caller.Owner, name), nil
+}
+
+// noTemplate returns the error for a missing template. Mastra recognises it by the words "not found".
+func noTemplate(template, more string) *Error {
+	return &Error{Status: http.StatusNotFound, Message: fmt.Sprintf("the template %.300q was not found: your key has no template with this name%s", template, more)}
+}
+
+// lacksImage reports whether a task has ended because no registry has given it its image. Many registries deny the
+// access to an image that does not exist, and a cluster may be unable to reach any. t may be nil.
+func lacksImage(t *task.Task) bool {
+	if t == nil || t.State != task.Finished || task.IsStoredImage(t.Spec.Image) {
+		return false
+	}
+	outcome := t.Result.Outcome
+	return outcome == task.ImageNotFound || outcome == task.ImageDenied || outcome == task.ImageUnavailable
+}
+
+// presetFor returns the image and the resources for a sandbox. A template that is neither base nor a stored image of
+// the caller is taken for the reference of an image.
+func presetFor(env *route.Env, r *route.Request, template string) (settings.E2B, error) {
+	n, err := findTemplate(env, r, template)
+	preset := env.Policy().E2B
+	if n != nil {
+		preset = withResources(preset, n.Template)
+		preset.Image = n.Name
+	} else if template != BaseTemplate {
+		preset.Image = template
+	}
+	return preset, err
+}
+
+// withResources applies the resources of a template, and lowers the reservations to them. The settings were checked
+// when they were set.
+func withResources(preset settings.E2B, t state.Template) settings.E2B {
+	if t.CPUs > 0 {
+		preset.CPUs = strconv.FormatInt(t.CPUs, 10)
+		if reserved, _ := api.ParseCPU(preset.CPUReservation); reserved > t.CPUs*1000 {
+			preset.CPUReservation = preset.CPUs
+		}
+	}
+	if t.MemoryMB > 0 {
+		preset.Memory = fmt.Sprintf("%dMiB", t.MemoryMB)
+		if reserved, _ := api.ParseSize(preset.MemoryReservation); reserved > t.MemoryMB<<20 {
+			preset.MemoryReservation = ""
+		}
+	}
+	return preset
+}
