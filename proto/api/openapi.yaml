@@ -974,7 +974,7 @@ paths:
         - $ref: '#/components/parameters/cid'
       responses:
         '200':
-          description: The sandbox is paused
+          description: The sandbox is paused. With `auto_resume`, another call may have resumed it already.
           content:
             application/json:
               schema: {$ref: '#/components/schemas/Task'}
@@ -1448,7 +1448,7 @@ paths:
         '403': {$ref: '#/components/responses/NeedsOperate', description: 'The key has neither the role `operate` nor `admin`, or the files do not fit below the `max_stored` of their owner (`forbidden`).'}
         '404': {$ref: '#/components/responses/NoTask'}
         '408': {$ref: '#/components/responses/TooSlow'}
-        '409': {$ref: '#/components/responses/Problem', description: 'The task has finished (`not_running`), is not `idle` (`not_idle`), or has files that cannot be saved (`cannot_commit`). The cluster has no object store (`no_object_store`), the store fails (`store_fails`), or an upgrade is not finalized (`upgrade_pending`).'}
+        '409': {$ref: '#/components/responses/Problem', description: 'Its node is not drained (`stale`). The task has finished (`not_running`), is not `idle` (`not_idle`), or has files that cannot be saved (`cannot_commit`). The cluster has no object store (`no_object_store`), the store fails (`store_fails`), or an upgrade is not finalized (`upgrade_pending`).'}
         '413': {$ref: '#/components/responses/Problem', description: 'The body is too large, or the files have more than 32 GiB (`too_large`).'}
         '429': {$ref: '#/components/responses/Limited'}
         '503': {$ref: '#/components/responses/NotReached'}

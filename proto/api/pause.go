@@ -48,6 +48,14 @@ func (t *Task) Status() string {
 	return t.State
 }
 
+// LastAttempt returns the number of the latest attempt, or 0 if there is none. A sandbox lists only its last Attempts.
+func (t *Task) LastAttempt() int {
+	if len(t.Attempts) == 0 {
+		return 0
+	}
+	return t.Attempts[len(t.Attempts)-1].Number
+}
+
 // ResumeRequest is the body of POST /v2/tasks/{id}/resume.
 type ResumeRequest struct {
 	// DeadlineIn is the time from the new start until the deadline. The default is the task's Timeouts.Total.
