@@ -163,6 +163,20 @@ func TestMCPCallsEveryTool(t *testing.T) {
 		t.Errorf("a command beyond its timeout: %+v", got)
 	}
 
+	if got := a.run(a.call("fork_sandbox", toolArgs{"sandbox": box}).Sandbox, "rm /tmp/w/out"); got.ExitCode != 0 {
+		t.Errorf("the copy lacks a file: %+v", got)
+	}
+	if _, stderr, status := c.Ecsctl("pause", box); status != 0 {
+		t.Fatal(stderr)
+	}
+	a.refused("run_command", toolArgs{"sandbox": box, "command": "true"}, "resume_sandbox")
+	a.call("resume_sandbox", toolArgs{"sandbox": box})
+	for _, first := range []bool{true, false} {
+		if got := a.run(box, "ls /tmp/w/out"); got.ExitCode != 0 || strings.Contains(got.Note, "earlier processes") != first {
+			t.Errorf("after a resume, got %+v, want the file, and a note only with the first command", got)
+		}
+	}
+
 	a.call("close_sandbox", toolArgs{"sandbox": box})
 	if got := c.Await(t, box, time.Minute); got.Outcome != api.OutcomeCancelled {
 		t.Errorf("the closed sandbox has ended as %s", got.Outcome)

@@ -7,6 +7,7 @@ import (
 	"net/http"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"ecs/internal/wait"
@@ -32,6 +33,9 @@ type command struct {
 	request api.ExecRequest
 	abandon context.CancelFunc // kills it without waiting for its result
 
+	attempt   int64       // of the sandbox, to which it was sent
+	restarted atomic.Bool // the command before it was sent to another attempt
+
 	done   chan struct{} // closed when result or err is set
 	result *snapshot
 	err    error
@@ -48,10 +52,7 @@ func (s *commands) start(box *sandbox, r api.ExecRequest, fresh bool) *command {
 		defer close(c.done)
 		defer cancel()
 		for { // the command's name makes it safe to ask again after an outage
-			c.err = s.boxes.use(ctx, box.ID(), max(time.Duration(r.Timeout), s.boxes.policy.answerWithin), func(box *api.Sandbox) (err error) {
-				c.result, err = snapshotOf(box.Run(ctx, r))
-				return err
-			})
+			c.err = s.boxes.use(ctx, box.ID(), max(time.Duration(r.Timeout), s.boxes.policy.answerWithin), func(*api.Sandbox) error { return c.run(ctx) })
 			if !isOutage(c.err) || wait.Sleep(ctx, time.Second) != nil {
 				break
 			}
@@ -67,6 +68,20 @@ func (s *commands) start(box *sandbox, r api.ExecRequest, fresh bool) *command {
 		}
 	})
 	return c
+}
+
+// run sends the command and waits for its result. Only the container that got it first knows its name.
+func (c *command) run(ctx context.Context) (err error) {
+	switch attempt := int64(c.box.task.Load().LastAttempt()); {
+	case c.attempt == 0:
+		c.attempt = attempt
+		before := c.box.used.Swap(attempt)
+		c.restarted.Store(before != 0 && before < attempt)
+	case c.attempt != attempt:
+		return errRestarted
+	}
+	c.result, err = snapshotOf(c.box.Run(ctx, c.request))
+	return err
 }
 
 // isOutage reports whether a call has failed for a reason that may pass.
@@ -152,7 +167,7 @@ func (c *command) look(ctx context.Context, until time.Time) (*snapshot, error) 
 	if c.await(ctx, until) {
 		return c.result, c.err
 	}
-	if c.box.refresh(ctx) == nil && !c.box.started() {
+	if !c.box.started() && c.box.refresh(ctx) == nil && !c.box.started() {
 		return &snapshot{}, nil
 	}
 	now, err := snapshotOf(c.box.Command(ctx, c.request.Name))

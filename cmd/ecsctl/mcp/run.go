@@ -143,6 +143,9 @@ func (t tools) report(ctx context.Context, c *command, until time.Time) (out run
 		}
 		out.Running, out.CommandID, out.Note = true, c.request.Name, state+"; call wait_command for the rest, or stop_command"
 	}
+	if c.restarted.Swap(false) {
+		out.Note = strings.TrimSuffix(restartedNote+"; "+out.Note, "; ")
+	}
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	out.Stdout, out.StdoutOmitted = now.streams[0].after(&c.shown[0])

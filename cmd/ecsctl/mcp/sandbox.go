@@ -27,7 +27,8 @@ type sandbox struct {
 	client *api.Client
 	idle   time.Duration
 	latest time.Time                // beyond which the cluster does not move the deadline
-	task   atomic.Pointer[api.Task] // it is not updated once it runs
+	task   atomic.Pointer[api.Task] // as the last call has found it
+	used   atomic.Int64             // the attempt that got the last command
 
 	mu       sync.Mutex
 	deadline time.Time // zero until it has been moved
@@ -46,9 +47,13 @@ func submit(ctx context.Context, client *api.Client, r api.TaskRequest, idle tim
 	if err != nil {
 		return nil, err
 	}
+	return newSandbox(client, t, submitted, idle), nil
+}
+
+func newSandbox(client *api.Client, t *api.Task, submitted time.Time, idle time.Duration) *sandbox {
 	b := &sandbox{Sandbox: client.Sandbox(t.ID), client: client, idle: idle, latest: submitted.Add(time.Duration(t.Spec.Timeouts.Run) - cleanUpWithin)}
 	b.task.Store(t)
-	return b, nil
+	return b
 }
 
 // permittedCapabilities returns those of Docker's capabilities that a refusal lists as permitted. A key
@@ -70,12 +75,9 @@ func permittedCapabilities(err error) (permitted []string, limited bool) {
 
 func (b *sandbox) started() bool { return b.task.Load().State == api.StateRunning }
 
-// refresh updates the task of a sandbox that has not started.
+// refresh updates the task. It fails if the sandbox has ended or is paused.
 func (b *sandbox) refresh(ctx context.Context) error {
 	known := b.task.Load()
-	if known.State == api.StateRunning {
-		return nil
-	}
 	t, err := b.client.Get(ctx, b.ID())
 	if err != nil {
 		return err
@@ -83,7 +85,14 @@ func (b *sandbox) refresh(ctx context.Context) error {
 	if t.Finished() {
 		return &api.Problem{Code: api.CodeNotRunning, Title: "the container has ended as " + t.Outcome, Detail: hint.WithoutFields(t.Reason)}
 	}
-	b.task.CompareAndSwap(known, t)
+	if t.Paused != nil {
+		return pausedError(t.Paused)
+	}
+	if b.task.CompareAndSwap(known, t) && t.LastAttempt() != known.LastAttempt() {
+		b.mu.Lock()
+		defer b.mu.Unlock()
+		b.deadline = time.Time{} // a resume sets another one
+	}
 	return nil
 }
 
@@ -118,9 +127,11 @@ func (b *sandbox) awaitNode(ctx context.Context) error {
 
 // prepare waits for the container's start, and makes it live for at least need and then for the idle time.
 func (b *sandbox) prepare(ctx context.Context, need time.Duration) error {
-	before := b.task.Load()
+	if err := b.refresh(ctx); err != nil {
+		return err
+	}
 	err := b.poll(ctx, func(t *api.Task) bool { return t.State == api.StateRunning })
-	if answered := b.task.Load() != before; answered && errors.Is(err, context.DeadlineExceeded) {
+	if errors.Is(err, context.DeadlineExceeded) {
 		return fmt.Errorf("%w; call again", errStarting)
 	}
 	b.extend(ctx, need)

@@ -77,10 +77,15 @@ func (s *sandboxes) open(ctx context.Context, wanted container) (*sandbox, error
 	if err != nil {
 		return nil, err
 	}
+	return s.add(func() (*sandbox, error) { return s.place(ctx, r) })
+}
+
+// add calls create if the user allows another container, and keeps its result.
+func (s *sandboxes) add(create func() (*sandbox, error)) (*sandbox, error) {
 	if err := s.reserve(); err != nil {
 		return nil, err
 	}
-	box, err := s.place(ctx, r)
+	box, err := create()
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.opening--

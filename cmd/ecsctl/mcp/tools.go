@@ -49,6 +49,10 @@ func (t tools) addTo(s *sdk.Server) {
 		Description: "End a process, a group or all processes of a sandbox, which keeps its files. It also works if the sandbox has no memory or process id left."})
 	add(s, t, t.open, &sdk.Tool{Name: "open_sandbox", Annotations: &sdk.ToolAnnotations{DestructiveHint: &no, OpenWorldHint: &network},
 		Description: "Open a container that keeps its files and processes between calls, and return its id. " + t.boxes.policy.instructions()})
+	add(s, t, t.fork, &sdk.Tool{Name: "fork_sandbox", Annotations: &sdk.ToolAnnotations{DestructiveHint: &no, OpenWorldHint: &no},
+		Description: "Open an independent copy of a sandbox with its present files, but without its processes, and return the id of the copy."})
+	add(s, t, t.resume, &sdk.Tool{Name: "resume_sandbox", Annotations: &sdk.ToolAnnotations{DestructiveHint: &no, IdempotentHint: true, OpenWorldHint: &no},
+		Description: "Continue a sandbox that another tool has reported as paused. It gets its saved files, but none of its earlier processes."})
 	add(s, t, t.close, &sdk.Tool{Name: "close_sandbox", Annotations: overwrites,
 		Description: "End a sandbox, with all its processes and files."})
 	add(s, t, t.read, &sdk.Tool{Name: "read_file", Annotations: reads,
@@ -90,6 +94,10 @@ func (t tools) explain(err error) string {
 	switch {
 	case errors.Is(err, &api.Problem{Code: api.CodeTooMany}):
 		return err.Error() + "\n(" + endProcesses + ")"
+	case errors.Is(err, &api.Problem{Code: api.CodePaused}):
+		return err.Error() + "\n(resume_sandbox continues it)"
+	case errors.Is(err, &api.Problem{Code: api.CodeRestarted}):
+		return err.Error() + "\n(the call may have had a part of its effect, so check that before you repeat it)"
 	case errors.Is(err, context.DeadlineExceeded):
 		return "the cluster has not answered in time, so the call may or may not have had its effect: " + err.Error() + t.remedy(err)
 	}

@@ -1,0 +1,64 @@
+package mcp
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"time"
+
+	"ecs/proto/api"
+)
+
+// restartedNote tells the assistant why the servers that it has started are gone.
+const restartedNote = "the sandbox was paused or moved to another machine since your last command, which has ended all its earlier processes"
+
+// errRestarted ends a command that would otherwise be sent to a second container, and run twice.
+var errRestarted = &api.Problem{Code: api.CodeRestarted, Title: "the sandbox was paused or moved while the cluster was out of reach, which has ended its processes"}
+
+// pausedError says why a sandbox is paused, and which files it has.
+func pausedError(p *api.Pause) error {
+	why := "its processes have ended, and its files are kept"
+	switch p.Cause {
+	case api.PauseLost:
+		why = "its container was lost, and with it all changes to its files after " + p.SavedAt.UTC().Format(time.RFC3339)
+	case api.PauseResumeFailed:
+		why = fmt.Sprintf("it could not start again (%s), but its files are kept", p.Reason)
+	}
+	return &api.Problem{Code: api.CodePaused, Title: "the sandbox is paused", Detail: why}
+}
+
+func (t tools) resume(ctx context.Context, in sandboxID) (sandboxID, error) {
+	box, err := t.boxes.find(in.Sandbox)
+	if err != nil {
+		return in, err
+	}
+	switch _, err = box.Resume(ctx, box.idle); {
+	case errors.Is(err, context.DeadlineExceeded):
+		return in, errors.New("the sandbox has not started yet; call again")
+	case err != nil && !hasEnded(err):
+		return in, err
+	}
+	return in, t.boxes.use(ctx, in.Sandbox, 0, func(*api.Sandbox) error { return nil })
+}
+
+func (t tools) fork(ctx context.Context, in sandboxID) (sandboxID, error) {
+	original, err := t.boxes.find(in.Sandbox)
+	if err != nil {
+		return in, err
+	}
+	box, err := t.boxes.add(func() (box *sandbox, err error) {
+		err = t.boxes.use(ctx, in.Sandbox, t.boxes.policy.answerWithin, func(from *api.Sandbox) error {
+			submitted := time.Now()
+			copies, err := from.Fork(ctx, api.ForkRequest{Count: 1})
+			if err == nil {
+				box = newSandbox(original.client, &api.Task{ID: copies[0].ID(), State: api.StatePending, Spec: original.task.Load().Spec}, submitted, original.idle)
+			}
+			return err
+		})
+		return box, err
+	})
+	if err != nil {
+		return in, err
+	}
+	return sandboxID{box.ID()}, nil
+}
