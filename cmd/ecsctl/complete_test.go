@@ -12,7 +12,7 @@ func TestTabOffersValuesAndNodes(t *testing.T) {
 		typed string
 		want  string
 	}{
-		{"tasks ls --state ", "pending\nassigned\nrunning\nfinished\n"},
+		{"tasks ls --state ", "pending\nassigned\nrunning\npaused\nfinished\n"},
 		{"run --network ", "none\negress\n"},
 		{"keys create --role ", "run\noperate\nadmin\nbackup\n"},
 		{"ca token --role ", "control\nagent\n"},

@@ -10,7 +10,6 @@ import (
 
 	"ecs/cmd/ecsctl/cli"
 	"ecs/cmd/ecsctl/cli/clitest"
-	"ecs/cmd/ecsctl/tasks"
 	"ecs/proto/api"
 )
 
@@ -33,6 +32,10 @@ func TestHabitsOfDockerWork(t *testing.T) {
 		{[]string{"tasks", "show", "--last", "t1"}, cli.ExitUsage, "leave out"},
 		{[]string{"exec", "-it", "t1", "sh"}, cli.ExitService, "not a TTY"},
 		{[]string{"exec", "t1", "-it", "sh"}, cli.ExitService, "before the task"},
+		{[]string{"pause", "--help"}, 0, "Unlike with docker pause, all their processes end"},
+		{[]string{"unpause", "--deadline", "0", "t1"}, cli.ExitUsage, "more than 0"},
+		{[]string{"fork", "--count", "0", "t1"}, cli.ExitUsage, "from 1 to 100"},
+		{[]string{"run", "--auto-resume", "busybox"}, cli.ExitService, "--idle"},
 		{[]string{"run", "--rm", "busybox"}, 3, ""},
 		{[]string{"run", "-v", "/a:/b", "busybox"}, cli.ExitService, "--file"},
 		{[]string{"run", "-p", "80:80", "busybox"}, cli.ExitService, "ecsctl forward"},
@@ -81,7 +84,7 @@ func TestRunTakesTheUnitsOfDockerAndKubernetes(t *testing.T) {
 		t.Fatalf("nothing was submitted: %s", i.Err)
 	}
 	got := s.Submitted[0]
-	if got.Resources.Memory != 1<<30 || got.Timeouts.Run != api.Duration(30*time.Second) || got.Labels[tasks.NameLabel] != "web" ||
+	if got.Resources.Memory != 1<<30 || got.Timeouts.Run != api.Duration(30*time.Second) || got.Labels[api.NameLabel] != "web" ||
 		!slices.Equal(got.Env, []string{"A=1 # kept", "HOST_ONE=here", "B=two words", "A=2"}) {
 		t.Errorf("got %+v", got)
 	}

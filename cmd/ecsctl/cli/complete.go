@@ -11,11 +11,12 @@ import (
 
 // flagValues are the values that completion in a shell offers for flags.
 var flagValues = map[string][]string{
-	"state":     {api.StatePending, api.StateAssigned, api.StateRunning, api.StateFinished},
-	"runtime":   {"docker", "direct", "auto"},
-	"isolation": {"default", "gvisor"},
-	"network":   {"none", "egress"},
-	"stream":    {api.Stdout, api.Stderr},
+	"state":       {api.StatePending, api.StateAssigned, api.StateRunning, api.StatePaused, api.StateFinished},
+	"on-deadline": {api.OnDeadlineEnd, api.OnDeadlinePause},
+	"runtime":     {"docker", "direct", "auto"},
+	"isolation":   {"default", "gvisor"},
+	"network":     {"none", "egress"},
+	"stream":      {api.Stdout, api.Stderr},
 }
 
 // addCompletions makes a shell offer values and nodes instead of file names.

@@ -36,7 +36,7 @@ func showCluster(w io.Writer, c *api.Cluster) error {
 	s.Line("Leader", cmp.Or(c.Leader, "none at the moment"))
 	s.Line("Term", strconv.FormatUint(c.Term, 10))
 	s.Line("Applied", strconv.FormatUint(c.Applied, 10))
-	s.Line("Tasks", fmt.Sprintf("%d pending, %d backing off, %d running, %d finished", c.Tasks.Pending, c.Tasks.BackingOff, c.Tasks.Live, c.Tasks.Finished))
+	s.Line("Tasks", fmt.Sprintf("%d pending, %d backing off, %d running, %d paused, %d finished", c.Tasks.Pending, c.Tasks.BackingOff, c.Tasks.Live, c.Tasks.Paused, c.Tasks.Finished))
 	s.Line("Replicas", doctor.DescribeComparison(c))
 	showGossipKey(s, c)
 	health := "ready"

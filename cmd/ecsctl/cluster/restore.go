@@ -29,7 +29,7 @@ func clusterSnapshot(e *cli.Env) *cobra.Command {
 		}
 		counts := sn.Counts()
 		return e.Done(fmt.Sprintf("saved %s: cluster %s, incarnation %d, index %d, %d tasks", args[0], sn.Cluster(), sn.Incarnation(), sn.Index(),
-			counts.Pending+counts.Live+counts.Finished))
+			counts.Pending+counts.BackingOff+counts.Live+counts.Paused+counts.Finished))
 	})
 }
 

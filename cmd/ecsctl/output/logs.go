@@ -116,7 +116,7 @@ func (p *Printer) skipEarlierLines(ctx context.Context, task *api.Task, n int) e
 	if n < 0 {
 		return nil
 	}
-	p.attempt = len(task.Attempts)
+	p.attempt = task.LastAttempt()
 	for stream := range p.to {
 		last := &lastLines{n: n}
 		if err := p.written(ctx, last, task, stream, soFar); err != nil {

@@ -160,7 +160,7 @@ func (p *Printer) written(ctx context.Context, w io.Writer, task *api.Task, stre
 // sameAttempt returns an error if the task's attempt has ended, so that further output may be of another one.
 func (p *Printer) sameAttempt(ctx context.Context, task *api.Task) error {
 	now, err := p.client.Get(ctx, task.ID)
-	if err == nil && (len(now.Attempts) > max(1, len(task.Attempts)) || now.State == api.StatePending) {
+	if err == nil && (now.LastAttempt() > max(1, task.LastAttempt()) || now.State == api.StatePending) {
 		return errors.New("the task's attempt ended while its output was read; repeat the command")
 	}
 	return err
@@ -180,9 +180,7 @@ var queries = lazy.Regexp(`\x1b\[[0-9;?>=]*[nc]`)
 // this terminal would answer its escape sequences, and the program would read the answers as
 // input. It returns where to attach, and the last line without such sequences.
 func (p *Printer) SkipToPrompt(ctx context.Context, task *api.Task) (start attach.Start, prompt []byte, err error) {
-	if n := len(task.Attempts); n > 0 {
-		start.Attempt = task.Attempts[n-1].Number
-	}
+	start.Attempt = task.LastAttempt()
 	last := &lastLines{n: 1}
 	err = p.written(ctx, last, task, api.Stdout, soFar)
 	if line, _ := last.text(); last.midLine && len(line) < tailBytes {

@@ -164,9 +164,10 @@ func (c *command) passSignals(ctx context.Context, signals <-chan os.Signal, par
 	}
 }
 
-// hasEnded reports whether a call failed because the command or its task has ended.
+// hasEnded reports whether a call failed because the command or its task has ended. A pause or a move ends all commands.
 func hasEnded(err error) bool {
-	return errors.Is(err, &api.Problem{Code: api.CodeNotFound}) || errors.Is(err, &api.Problem{Code: api.CodeNotRunning})
+	p, ok := errors.AsType[*api.Problem](err)
+	return ok && (p.Code == api.CodeNotFound || p.Code == api.CodeNotRunning || p.Code == api.CodePaused || p.Code == api.CodeRestarted)
 }
 
 // piecesInCall is how many reads of stdin may be sent in one call.

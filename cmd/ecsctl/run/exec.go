@@ -34,7 +34,7 @@ func Exec(e *cli.Env) *cobra.Command {
 		Long: `Run a command in the container of a running task, show its output as it appears, and
 exit with its status. The task must accept commands (run --detach or --exec). The command
 shares the task's files, network and limits, and has its user, working directory and
-variables unless flags change them.
+variables unless flags change them. It ends if its sandbox is paused or moved.
 
 Ctrl-C, SIGTERM and SIGHUP are sent to the command's process group. A second Ctrl-C kills
 the group, and a third one exits without waiting. With -it, all keys are sent to the
@@ -122,7 +122,7 @@ func (o *execOptions) run(ctx context.Context, e *cli.Env, args []string) error 
 		return cli.Exit(cli.ExitNoCommand, err)
 	case errors.Is(err, &api.Problem{Code: api.CodeNotExecutable}):
 		return cli.Exit(cli.ExitNotExecutable, err)
-	case err != nil && (!refused || problem.Status >= http.StatusInternalServerError):
+	case err != nil && (!refused || problem.Code == api.CodeRestarted || problem.Status >= http.StatusInternalServerError):
 		return fmt.Errorf("the command may or may not have started in task %s, under the name %s: %w", id, o.request.Name, err)
 	case err != nil:
 		return fmt.Errorf("run a command in task %s: %w", id, cli.WithListHint(err, cli.ListsTasks))

@@ -59,6 +59,8 @@ func (o *options) table() []flag {
 		{"tty t", &r.TTY, "/tty", "give the program a terminal"},
 		{"exec", &r.Exec, "/exec", "let the task accept ecsctl exec, cp and forward (default: only with --detach; --exec=false turns it off)"},
 		{"idle", &r.Idle, "/idle", "with --detach, run no program and only accept exec, cp and forward, until --total-timeout"},
+		{"on-deadline", &r.OnDeadline, "/on_deadline", "with --idle, the `ACTION` at the deadline: end (default), or pause, which keeps the files and ends the processes"},
+		{"auto-resume", &r.AutoResume, "/auto_resume", "with --idle, let exec, cp, top and forward resume the task if it is paused"},
 		{"name", &o.name, "", "`NAME` for the task (its label name), which other commands accept instead of its id"},
 		{"label l", &o.labels, "/labels", "`NAME=value` for finding the task"},
 		{"key", &o.key, "", "idempotency `KEY`: a repeated request with it does not create a second task"},
@@ -106,6 +108,7 @@ func (o *options) table() []flag {
 		{"queue-timeout", &r.Timeouts.Queue, "/timeouts/queue", "`DURATION` that the task may wait for a node (default 24h)"},
 		{"pull-timeout", &r.Timeouts.Pull, "/timeouts/pull", "`DURATION` that the image pull may take (default 5m)"},
 		{"total-timeout", &r.Timeouts.Total, "/timeouts/total", "`DURATION` that the whole task may take, from its submission (default: no limit, with --idle 1h); ecsctl tasks deadline moves it"},
+		{"paused-timeout", &r.Timeouts.Paused, "/timeouts/paused", "with --idle, the `DURATION` that the task may stay paused before its files are deleted (default 720h, at most 8760h)"},
 		{"stop-timeout", &o.grace, "/timeouts/grace", "`DURATION` that the program has after its stop signal before it is killed (default 10s)"},
 		{"stop-signal", &r.StopSignal, "/stop_signal", "`SIGNAL` that asks the program to end (default: the image's, or SIGTERM)"},
 		{"retention", &r.Retention, "/retention", "`DURATION` for which the result is kept after the task's end (default 24h, at most 168h)"},
@@ -184,7 +187,7 @@ func (o *options) complete(args []string, given func(name string) bool) (err err
 		r.Labels[name] = value
 	}
 	if o.name != "" {
-		r.Labels[tasks.NameLabel] = o.name
+		r.Labels[api.NameLabel] = o.name
 	}
 	for _, name := range o.capAdd {
 		if strings.EqualFold(name, "default") {
@@ -221,6 +224,8 @@ func (o *options) complete(args []string, given func(name string) bool) (err err
 func (o *options) chooseExec(given bool) error {
 	r := &o.request
 	switch {
+	case !r.Idle && (r.OnDeadline != "" || r.AutoResume || r.Timeouts.Paused != 0):
+		return errors.New("--on-deadline, --auto-resume and --paused-timeout need `ecsctl run -d --idle`, because a pause would end the task's program")
 	case r.Idle && !o.detach:
 		return errors.New("--idle needs --detach, because the task has no program whose output could be shown")
 	case r.Idle && len(r.Command) > 0:

@@ -73,7 +73,7 @@ func (s *session) follow(ctx context.Context, id string) error {
 	attached := func(after string) events { return s.client.Attached(ctx, id, after) }
 	err := s.output.Events(outlastOutages(ctx, attached, s.Say), func(t *api.Task) {
 		s.state.Store(t.State)
-		s.attempted(len(t.Attempts))
+		s.attempted(t.LastAttempt())
 	})
 	stop()
 	waiting.Wait() // so that nothing is printed after the end

@@ -18,6 +18,7 @@ func tasksDeadline(e *cli.Env) *cobra.Command {
 		Short: "Move the time at which a task is ended",
 		Long: `Set a task's deadline to DURATION from now, which may be earlier or later than before.
 A task that has not finished by then is stopped, and has the outcome deadline_exceeded.
+A sandbox with run --on-deadline pause is paused instead.
 
 The limit of run --timeout stays as it is, so the deadline can't be moved beyond it.`,
 		Example: "  ecsctl tasks deadline box 30m",
@@ -55,5 +56,14 @@ func deadlineText(deadline, now time.Time) string {
 	if deadline.IsZero() {
 		return ""
 	}
-	return deadline.Local().Format("2006-01-02 15:04:05 MST") + " (in " + max(deadline.Sub(now), 0).Round(time.Second).String() + ")"
+	return deadline.Local().Format("2006-01-02 15:04:05 MST") + " (in " + timeLeft(deadline, now) + ")"
+}
+
+// timeLeft formats the time until a deadline. It counts whole days if that is far away.
+func timeLeft(deadline, now time.Time) string {
+	left := max(deadline.Sub(now), 0)
+	if left >= 72*time.Hour {
+		return cli.Span(left.Round(time.Hour))
+	}
+	return left.Round(time.Second).String()
 }

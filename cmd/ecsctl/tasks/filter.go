@@ -26,7 +26,7 @@ const filterKeys = "label, name, id, status, exited or ancestor"
 // words of docker ps.
 var statesByStatus = map[string][]string{
 	api.StatePending: {api.StatePending}, api.StateAssigned: {api.StateAssigned},
-	api.StateRunning: {api.StateRunning}, api.StateFinished: {api.StateFinished},
+	api.StateRunning: {api.StateRunning}, api.StateFinished: {api.StateFinished}, api.StatePaused: {api.StatePaused},
 	"created": {api.StatePending, api.StateAssigned}, "exited": {api.StateFinished},
 }
 
@@ -62,7 +62,7 @@ func (f *taskFilter) parse(key, value string) error {
 			return err
 		}
 		f.add(key, func(t *api.Task) bool {
-			name, named := t.Spec.Labels[NameLabel]
+			name, named := t.Spec.Labels[api.NameLabel]
 			return named && pattern.MatchString(name)
 		})
 	case "id":
@@ -70,10 +70,10 @@ func (f *taskFilter) parse(key, value string) error {
 	case "status":
 		states := statesByStatus[value]
 		if states == nil {
-			return errors.New("want pending, assigned, running or finished; created stands for the first two, and exited for finished")
+			return errors.New("want pending, assigned, running, paused or finished; created stands for the first two, and exited for finished")
 		}
 		f.states = append(f.states, states...)
-		f.add(key, func(t *api.Task) bool { return slices.Contains(states, t.State) })
+		f.add(key, func(t *api.Task) bool { return slices.Contains(states, t.Status()) })
 	case "exited":
 		code, err := strconv.Atoi(value)
 		if err != nil {

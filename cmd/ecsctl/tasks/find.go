@@ -14,9 +14,6 @@ import (
 	"ecs/proto/api"
 )
 
-// NameLabel is the label that `run --name` sets.
-const NameLabel = "name"
-
 var (
 	// likeID matches what may stand for a task in the path of a request.
 	likeID = lazy.Regexp(`^[0-9A-Za-z]+(-[0-9]+)?$`)
@@ -109,7 +106,7 @@ func Find(ctx context.Context, client *api.Client, ref string) (string, error) {
 			return ref, err
 		}
 	}
-	found, err := taskQuery{ListOptions: api.ListOptions{Labels: []string{NameLabel + "=" + ref}, Limit: 1}}.list(ctx, client)
+	found, err := taskQuery{ListOptions: api.ListOptions{Labels: []string{api.NameLabel + "=" + ref}, Limit: 1}}.list(ctx, client)
 	if beginning := strings.ToLower(ref); err == nil && len(found.Tasks) == 0 && idBeginning().MatchString(beginning) {
 		found, err = taskQuery{
 			ListOptions: api.ListOptions{Limit: 2},
@@ -157,7 +154,7 @@ func completeTasks(e *cli.Env, c *cobra.Command, beginning string) ([]string, co
 	}
 	defer client.Close()
 	completion := func(t *api.Task) string {
-		for _, word := range []string{t.ID, t.Spec.Labels[NameLabel]} {
+		for _, word := range []string{t.ID, t.Spec.Labels[api.NameLabel]} {
 			if strings.HasPrefix(word, beginning) {
 				return word
 			}
@@ -173,7 +170,7 @@ func completeTasks(e *cli.Env, c *cobra.Command, beginning string) ([]string, co
 	list, _ := q.list(ctx, client) // what was found so far is better than nothing
 	var offers []string
 	for _, t := range list.Tasks {
-		offers = append(offers, cli.Cell(completion(&t))+"\t"+cli.Cell(t.State+" "+t.Spec.Image+" "+cli.Shorten(strings.Join(t.Spec.Command, " "), 40)))
+		offers = append(offers, cli.Cell(completion(&t))+"\t"+cli.Cell(t.Status()+" "+t.Spec.Image+" "+cli.Shorten(strings.Join(t.Spec.Command, " "), 40)))
 	}
 	return offers, cobra.ShellCompDirectiveNoFileComp | cobra.ShellCompDirectiveKeepOrder
 }

@@ -161,7 +161,7 @@ func tasksList(e *cli.Env) *cobra.Command {
 	c := &cobra.Command{Use: "ls", Short: "List your tasks, newest first", Args: cli.NoArgs, Example: "  ecsctl tasks ls --state running --label job=nightly\n  ecsctl tasks ls --all --json"}
 	f.declare(c, 20, "list at most `N` tasks; --quiet and --format list all unless this is set")
 	json := cli.JSONFlag(c)
-	states := c.Flags().StringArray("state", nil, "only tasks in `STATE`: pending, assigned, running or finished")
+	states := c.Flags().StringArray("state", nil, "only tasks in `STATE`: pending (which includes paused), assigned, running, paused or finished")
 	owner := c.Flags().String("owner", "", "only tasks of another `KEY`, or of all keys with '*'; requires the role operate")
 	all := c.Flags().BoolP("all", "a", false, "list all tasks")
 	c.RunE = func(c *cobra.Command, _ []string) error {

@@ -67,7 +67,7 @@ func newBusyService(t *testing.T) (*busyService, func(args ...string) (stdout, s
 			Spec: api.Spec{Image: "busybox:1", Command: []string{"sleep", "9"}, Labels: map[string]string{"job": "b"}}})
 	}
 	for n, name := range []string{"a", "nightly-import-of-invoices", "team/x"} {
-		b.tasks[n].Spec.Labels = map[string]string{"job": "a", NameLabel: name}
+		b.tasks[n].Spec.Labels = map[string]string{"job": "a", api.NameLabel: name}
 	}
 	b.end(1, 3)
 	b.end(2, 0)

@@ -41,6 +41,9 @@ func tasksLogs(e *cli.Env) *cobra.Command {
 		if err != nil {
 			return err
 		}
+		if follow {
+			sayIfPaused(ctx, e.Console, client, ids[0])
+		}
 		p := output.NewPrinter(e.Console, client)
 		if err := p.Logs(ctx, ids[0], only, lines, follow); err != nil {
 			return fmt.Errorf("output of task %s: %w", ids[0], cli.WithListHint(err, cli.ListsTasks))

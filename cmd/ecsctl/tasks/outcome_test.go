@@ -11,7 +11,7 @@ import (
 func TestFailedTasksHaveTheirReason(t *testing.T) {
 	zero, three := 0, 3
 	fine := api.Task{Outcome: api.OutcomeExited, ExitCode: &zero}
-	bad := api.Task{ID: "01a", Outcome: api.OutcomeExited, ExitCode: &three, Spec: api.Spec{Labels: map[string]string{NameLabel: "import"}}}
+	bad := api.Task{ID: "01a", Outcome: api.OutcomeExited, ExitCode: &three, Spec: api.Spec{Labels: map[string]string{api.NameLabel: "import"}}}
 	killed := api.Task{ID: "01b", Outcome: api.OutcomeOOMKilled, Reason: "it needed more memory"}
 	if !succeeded(fine) || succeeded(bad) || succeeded(killed) {
 		t.Error("only exit code 0 is a success")

@@ -75,7 +75,7 @@ func showTask(w io.Writer, t *api.Task, now time.Time) error {
 	s := cli.NewSheet(w)
 	s.Line("Task", t.ID)
 	s.Line("Batch", t.Batch)
-	s.Line("State", t.State)
+	s.Line("State", t.Status())
 	s.Line("Stopping as", t.Stopping)
 	s.Line("Outcome", t.Outcome)
 	s.Line("Exit code", codeText(t.ExitCode))
@@ -83,7 +83,10 @@ func showTask(w io.Writer, t *api.Task, now time.Time) error {
 	s.Line("Signal", t.Signal)
 	s.Line("Reason", hint.WithoutFields(t.Reason))
 	s.Line("Hint", t.Hint)
-	s.Line("Waiting because", t.WaitingBecause)
+	showSandbox(s, t, now)
+	if t.Paused == nil {
+		s.Line("Waiting because", t.WaitingBecause)
+	}
 	if t.QueuePosition > 0 {
 		s.Line("Queue position", strconv.Itoa(t.QueuePosition))
 	}
@@ -138,6 +141,10 @@ func ShowSpec(s cli.Sheet, spec api.Spec) {
 	case spec.Exec:
 		s.Line("Sandbox", "accepts commands")
 	}
+	s.Line("At the deadline", spec.OnDeadline)
+	if spec.AutoResume {
+		s.Line("Auto-resume", "yes")
+	}
 	s.Line("Network", spec.Network)
 	caps := spec.CapAdd
 	if spec.Capabilities != "" {
@@ -152,6 +159,9 @@ func ShowSpec(s cli.Sheet, spec api.Spec) {
 	timeouts := fmt.Sprintf("queue %s, pull %s, run %s", spec.Timeouts.Queue, spec.Timeouts.Pull, spec.Timeouts.Run)
 	if spec.Timeouts.Total > 0 {
 		timeouts += ", total " + spec.Timeouts.Total.String()
+	}
+	if spec.Timeouts.Paused > 0 {
+		timeouts += ", paused " + spec.Timeouts.Paused.String()
 	}
 	s.Line("Time limits", timeouts)
 	s.Line("Delivery", spec.Delivery)
@@ -254,6 +264,9 @@ func showOutputs(s cli.Sheet, t *api.Task) {
 func attemptTable(attempts []api.Attempt, now time.Time) *cli.Table {
 	t := cli.NewTable("NUMBER", "NODE", "ZONE", "OUTCOME", "EXIT", "PLACED", "STARTED", "ENDED", "REASON")
 	for _, a := range attempts {
+		if a.Saved {
+			a.Outcome = "saved"
+		}
 		t.Add(strconv.Itoa(a.Number), a.Node, a.Zone, cmp.Or(a.Outcome, "live"), codeText(a.ExitCode),
 			cli.Age(a.Placed, now), cli.Age(a.Started, now), cli.Age(a.Ended, now), hint.WithoutFields(a.Reason))
 	}

@@ -19,7 +19,7 @@ import (
 func stopCommand(e *cli.Env, wait bool) *cobra.Command {
 	c := &cobra.Command{Use: "cancel ID...", Short: "Stop tasks",
 		Long: "Stop tasks: each program gets its stop signal, and is killed if it still runs when its grace\n" +
-			"period is over (run --stop-timeout).",
+			"period is over (run --stop-timeout). A paused sandbox ends at once, and its saved files are deleted.",
 		Example: "  ecsctl tasks cancel 01j8zk5m7q"}
 	grace := new(time.Duration)
 	flags := c.Flags()
@@ -48,7 +48,7 @@ func Kill(e *cli.Env) *cobra.Command {
 }
 
 // withStop completes a command that calls stop for each of its tasks.
-func withStop(e *cli.Env, c *cobra.Command, wait bool, stop stopFunc) *cobra.Command {
+func withStop(e *cli.Env, c *cobra.Command, wait bool, stop changeFunc) *cobra.Command {
 	json, find := cli.JSONFlag(c), takesGroups(e, c, "all unfinished tasks", unfinished)
 	return cli.Call(e, c, func(ctx context.Context, client *api.Client, args []string) error {
 		ids, err := find(ctx, client, args)
@@ -58,7 +58,7 @@ func withStop(e *cli.Env, c *cobra.Command, wait bool, stop stopFunc) *cobra.Com
 		if len(ids) == 0 {
 			e.Say("no unfinished task has these labels")
 		}
-		tasks, faults := stopAll(ctx, client, ids, stop)
+		tasks, faults := changeAll(ctx, client, ids, "stop", stop)
 		if wait {
 			faults = append(faults, awaitAll(ctx, client, tasks)...)
 		}
@@ -76,21 +76,21 @@ func withStop(e *cli.Env, c *cobra.Command, wait bool, stop stopFunc) *cobra.Com
 	})
 }
 
-// stopFunc asks one task to stop.
-type stopFunc func(ctx context.Context, client *api.Client, id string) (*api.Task, error)
+// changeFunc asks one task to stop, pause or resume.
+type changeFunc func(ctx context.Context, client *api.Client, id string) (*api.Task, error)
 
-// stopAll asks all tasks to stop. It goes on after a refusal, but gives up if the cluster fails.
-func stopAll(ctx context.Context, client *api.Client, ids []string, stop stopFunc) (tasks []api.Task, faults []error) {
+// changeAll calls change for all tasks. It goes on after a refusal, but gives up if the cluster fails.
+func changeAll(ctx context.Context, client *api.Client, ids []string, verb string, change changeFunc) (tasks []api.Task, faults []error) {
 	tasks = []api.Task{}
 	for i, id := range ids {
-		task, err := stop(ctx, client, id)
+		task, err := change(ctx, client, id)
 		if err == nil {
 			tasks = append(tasks, *task)
 			continue
 		}
-		faults = append(faults, fmt.Errorf("cancel task %s: %w", id, cli.WithListHint(err, cli.ListsTasks)))
+		faults = append(faults, fmt.Errorf("%s task %s: %w", verb, id, cli.WithListHint(err, cli.ListsTasks)))
 		if left := len(ids) - i - 1; left > 0 && !aboutOneTask(err) {
-			return tasks, append(faults, fmt.Errorf("%d more tasks were not asked to stop", left))
+			return tasks, append(faults, fmt.Errorf("%d more tasks were not asked to %s", left, verb))
 		}
 	}
 	return tasks, faults
@@ -125,7 +125,8 @@ func Wait(e *cli.Env) *cobra.Command {
 	c := &cobra.Command{Use: "wait ID...", Short: "Wait until tasks have finished, and print their exit codes",
 		Long: "Wait until tasks have finished, and print the exit code of each on a line. A task whose program did\n" +
 			"not exit by itself shows its outcome instead, such as timed_out. With --label the lines are in the order\n" +
-			"in which the tasks were submitted. Tasks submitted after the command has started are ignored.",
+			"in which the tasks were submitted. Tasks submitted after the command has started are ignored.\n" +
+			"A paused sandbox has not finished.",
 		Example: "  ecsctl wait 01j8zk5m7q\n  ecsctl wait --label job=nightly"}
 	find := takesGroups(e, c, "all tasks", nil)
 	return cli.Call(e, c, func(ctx context.Context, client *api.Client, args []string) error {
@@ -140,6 +141,7 @@ func Wait(e *cli.Env) *cobra.Command {
 			slices.Reverse(ids)
 		}
 		for _, id := range ids {
+			sayIfPaused(ctx, e.Console, client, id)
 			t, err := client.Wait(ctx, id)
 			if err != nil {
 				return fmt.Errorf("wait for task %s: %w", id, cli.WithListHint(err, cli.ListsTasks))

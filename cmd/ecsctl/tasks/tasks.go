@@ -43,22 +43,29 @@ func nameNodes(ctx context.Context, client *api.Client, tasks []api.Task) {
 	}
 }
 
-// taskTable lists tasks. The column of names is left out if no task has one.
+// taskTable lists tasks. The columns of names and notes are left out if no task has one.
 func taskTable(tasks []api.Task, now time.Time) *cli.Table {
 	t := cli.NewTable("ID", "STATE", "OUTCOME", "EXIT", "AGE", "RUN", "NODE", "ZONE", "IMAGE", "COMMAND")
-	named := slices.ContainsFunc(tasks, func(k api.Task) bool { return k.Spec.Labels[NameLabel] != "" })
+	named := slices.ContainsFunc(tasks, func(k api.Task) bool { return k.Spec.Labels[api.NameLabel] != "" })
 	if named {
 		t.Header = slices.Insert(t.Header, 1, "NAME")
+	}
+	noted := slices.ContainsFunc(tasks, func(k api.Task) bool { return sandboxNote(k, now) != "" })
+	if noted {
+		t.Header = append(t.Header, "NOTE")
 	}
 	for _, k := range tasks {
 		run := ""
 		if k.Times != nil && k.Times.Run != nil && k.Finished() {
 			run = millis(*k.Times.Run)
 		}
-		row := []string{k.ID, k.State, k.Outcome, codeText(k.ExitCode), cli.Age(k.SubmittedAt, now), run, k.Node, k.Zone, k.Spec.Image,
+		row := []string{k.ID, k.Status(), k.Outcome, codeText(k.ExitCode), cli.Age(k.SubmittedAt, now), run, k.Node, k.Zone, k.Spec.Image,
 			cli.Shorten(strings.Join(k.Spec.Command, " "), 40)}
 		if named {
-			row = slices.Insert(row, 1, k.Spec.Labels[NameLabel])
+			row = slices.Insert(row, 1, k.Spec.Labels[api.NameLabel])
+		}
+		if noted {
+			row = append(row, sandboxNote(k, now))
 		}
 		t.Add(row...)
 	}
@@ -77,7 +84,7 @@ func millis(ms float64) string {
 func failureTable(tasks []api.Task, now time.Time) *cli.Table {
 	t := cli.NewTable("ID", "NAME", "OUTCOME", "EXIT", "AGE", "NODE", "COMMAND", "REASON")
 	for _, k := range tasks {
-		t.Add(k.ID, k.Spec.Labels[NameLabel], k.Outcome, codeText(k.ExitCode), cli.Age(k.SubmittedAt, now), k.Node,
+		t.Add(k.ID, k.Spec.Labels[api.NameLabel], k.Outcome, codeText(k.ExitCode), cli.Age(k.SubmittedAt, now), k.Node,
 			cli.Shorten(strings.Join(k.Spec.Command, " "), 30), cmp.Or(hint.WithoutFields(k.Reason), "see: ecsctl logs "+k.ID))
 	}
 	return t

@@ -61,9 +61,9 @@ func (v taskView) of(t api.Task) taskFields {
 			f[field.Name] = absent(nil)
 		}
 	}
-	name, labels := t.Spec.Labels[NameLabel], labelSet(t.Spec.Labels)
+	name, labels := t.Spec.Labels[api.NameLabel], labelSet(t.Spec.Labels)
 	maps.Copy(f, taskFields{"Task": &t, "Id": t.ID, "Name": name, "Names": name, "Image": t.Spec.Image, "Command": words(t.Spec.Command),
-		"Status": t.State, "Finished": t.Finished(), "ExitCode": "", "Labels": labels, "CreatedAt": t.SubmittedAt,
+		"State": t.Status(), "Status": t.Status(), "Finished": t.Finished(), "ExitCode": "", "Labels": labels, "CreatedAt": t.SubmittedAt,
 		"Config": map[string]any{"Image": t.Spec.Image, "Cmd": t.Spec.Command, "Env": t.Spec.Env, "Labels": labels}})
 	if t.Finished() {
 		f["Status"] = t.Outcome
@@ -147,9 +147,11 @@ func newDockerState(t *api.Task) dockerState {
 	if n := len(t.Attempts); n > 0 {
 		started = t.Attempts[n-1].Started
 	}
-	s := dockerState{Status: "created", OOMKilled: t.Outcome == api.OutcomeOOMKilled, Error: t.Reason, state: t.State,
+	s := dockerState{Status: "created", OOMKilled: t.Outcome == api.OutcomeOOMKilled, Error: t.Reason, state: t.Status(),
 		StartedAt: started.Format(time.RFC3339Nano), FinishedAt: t.FinishedAt.Format(time.RFC3339Nano)}
-	switch t.State {
+	switch t.Status() {
+	case api.StatePaused:
+		s.Status, s.Paused = "paused", true
 	case api.StateRunning:
 		s.Status, s.Running = "running", true
 	case api.StateFinished:

@@ -1,0 +1,69 @@
+package tasks
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"strings"
+	"time"
+
+	"ecs/cmd/ecsctl/cli"
+	"ecs/internal/task/hint"
+	"ecs/proto/api"
+)
+
+// pauseCauses has the words for the causes of a pause.
+var pauseCauses = map[string]string{
+	api.PauseRequested: "on request", api.PauseDeadline: "at its deadline",
+	api.PauseLost: "container lost", api.PauseResumeFailed: "resume failed",
+}
+
+// sandboxNote says in a few words what the owner of a sandbox should know. It is empty for most tasks.
+func sandboxNote(t api.Task, now time.Time) string {
+	var notes []string
+	if p := t.Paused; p != nil {
+		if p.Cause == api.PauseLost || p.Cause == api.PauseResumeFailed {
+			notes = append(notes, pauseCauses[p.Cause])
+		}
+		notes = append(notes, "expires in "+timeLeft(p.Expires, now))
+	}
+	if t.PauseError != "" {
+		notes = append(notes, "could not be saved")
+	}
+	if t.Moves > 0 {
+		notes = append(notes, "moved "+howOften(t.Moves))
+	}
+	if t.ForkOf != "" {
+		notes = append(notes, "fork of "+t.ForkOf)
+	}
+	return strings.Join(notes, ", ")
+}
+
+func howOften(n int) string {
+	if n == 1 {
+		return "once"
+	}
+	return fmt.Sprint(n, " times")
+}
+
+// showSandbox prints how a task was paused, moved or forked.
+func showSandbox(s cli.Sheet, t *api.Task, now time.Time) {
+	if p := t.Paused; p != nil {
+		s.Line("Paused", cli.When(p.Since, now)+", "+cmp.Or(pauseCauses[p.Cause], p.Cause))
+		s.Line("Reason", hint.WithoutFields(p.Reason))
+		s.Line("Files saved", cli.When(p.SavedAt, now))
+		s.Line("Expires", deadlineText(p.Expires, now))
+	}
+	s.Line("Not saved because", t.PauseError)
+	if t.Moves > 0 {
+		s.Line("Moved", howOften(t.Moves)+"; a move keeps the files and ends the processes")
+	}
+	s.Line("Fork of", t.ForkOf)
+}
+
+// sayIfPaused explains why a command that waits for the end of a task may wait for weeks.
+func sayIfPaused(ctx context.Context, console *cli.Console, client *api.Client, id string) {
+	if t, err := client.Get(ctx, id); err == nil && t.Paused != nil { // the next request reports an error
+		console.Say("task %s is paused, and expires in %s; `ecsctl resume` continues it, and `ecsctl kill` ends it", cli.Cell(id), timeLeft(t.Paused.Expires, time.Now()))
+	}
+}
