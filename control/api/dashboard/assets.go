@@ -103,7 +103,7 @@ var templates = sync.OnceValue(func() *template.Template {
 		"size": size, "count": count, "cores": cores, "ms": milliseconds, "moment": moment, "clock": clock, "ago": ago,
 		"memory":   func(s api.Size) string { return size(int64(s)) },
 		"duration": func(d api.Duration) string { return duration(time.Duration(d)) },
-		"gauges":   gaugesOf, "outcome": outcomeBadge, "hours": hours, "count64": count64,
+		"gauges":   gaugesOf, "hours": hours, "count64": count64,
 		"base":    func() string { return base },
 		"nonce":   rand.Text,
 		"problem": func(c api.Code) string { return "/docs#" + string(c) },

@@ -13,7 +13,7 @@ import (
 	"ecs/proto/api"
 )
 
-// badge is a state in words. Its tone gives it a colour and a symbol: good, bad, warn, live, wait or off.
+// badge is a state in words. Its tone gives it a colour and a symbol: good, bad, warn, live, wait, paused or off.
 type badge struct{ Text, Tone string }
 
 // outcomeWords has the outcomes whose names are not plain words.
@@ -31,6 +31,14 @@ func outcomeBadge(outcome string, exit *int) badge {
 		return badge{"succeeded", "good"}
 	}
 	return badge{fmt.Sprintf("failed, exit %d", *exit), "bad"}
+}
+
+// AttemptBadge returns the outcome of one of the task's attempts.
+func (taskRow) AttemptBadge(a api.Attempt) badge {
+	if a.Saved {
+		return badge{"saved", "paused"}
+	}
+	return outcomeBadge(a.Outcome, a.ExitCode)
 }
 
 func commandOf(s api.Spec) string {
@@ -59,6 +67,10 @@ func (r taskRow) Badge() badge {
 	switch {
 	case r.Stopping != "":
 		return badge{"stopping", "warn"}
+	case r.Paused != nil && (r.Paused.Cause == api.PauseLost || r.Paused.Cause == api.PauseResumeFailed):
+		return badge{"paused", "warn"}
+	case r.Paused != nil:
+		return badge{"paused", "paused"}
 	case r.State == api.StatePending:
 		return badge{"waiting", "wait"}
 	case r.State == api.StateAssigned:
@@ -80,8 +92,15 @@ func (r taskRow) Label() string {
 	return ""
 }
 
-// Waited returns how long the task has been without a node, before and between its attempts.
+// Waited returns how long the task has been without a node, before and between its attempts. A pause is no
+// wait, so only the first start of a sandbox counts. The result is "" if that attempt is no longer listed.
 func (r taskRow) Waited() string {
+	if r.Spec.Idle && len(r.Attempts) > 0 {
+		if r.Attempts[0].Number > 1 {
+			return ""
+		}
+		return duration(r.Attempts[0].Placed.Sub(r.SubmittedAt))
+	}
 	end := cmp.Or(r.FinishedAt, time.Now())
 	waited := end.Sub(r.SubmittedAt)
 	for _, a := range r.Attempts {
@@ -109,11 +128,13 @@ func (r taskRow) Why() string {
 		return sentence(r.WithNodeNames(r.ending()))
 	case r.Stopping != "":
 		return "The program was asked to stop, and is killed if it has not ended after its grace period."
+	case r.Paused != nil:
+		return sentence(r.WithNodeNames(whyPaused(r.Paused)))
 	case r.State == api.StateRunning && r.Spec.Idle:
 		return sentence("the task accepts commands on " + node + " until it is cancelled or reaches its deadline")
 	case r.State == api.StateRunning:
 		return sentence("the program is running on " + node)
-	case r.State == api.StateAssigned && r.Spec.AwaitFiles:
+	case r.State == api.StateAssigned && r.Spec.AwaitFiles && !slices.ContainsFunc(r.Attempts, func(a api.Attempt) bool { return a.Saved }):
 		return sentence("the node " + node + " is getting the image and waits for the task's files")
 	case r.State == api.StateAssigned:
 		return sentence("the node " + node + " is getting the image and starting the container")
@@ -121,6 +142,18 @@ func (r taskRow) Why() string {
 		return sentence("the task waits because " + r.WithNodeNames(r.WaitingBecause))
 	}
 	return "The task waits for a node."
+}
+
+func whyPaused(p *api.Pause) string {
+	switch p.Cause {
+	case api.PauseLost:
+		return "the sandbox has lost its container, and with it all changes since its files were last saved"
+	case api.PauseResumeFailed:
+		return "the sandbox could not be resumed, and keeps its files: " + p.Reason
+	case api.PauseDeadline:
+		return "the sandbox was paused at its deadline, which has saved its files and ended its processes"
+	}
+	return "the sandbox was paused, which has saved its files and ended its processes"
 }
 
 func (r taskRow) ending() string {
@@ -133,6 +166,8 @@ func (r taskRow) ending() string {
 		return "the program was killed because it needed more than its " + size(int64(r.Spec.Resources.Memory)) + " of memory"
 	case r.Outcome == api.OutcomeTimedOut:
 		return "the program was stopped at its time limit of " + duration(time.Duration(r.Spec.Timeouts.Run))
+	case r.Outcome == api.OutcomeDeadlineExceeded && r.Spec.Idle && strings.Contains(r.Reason, "paused"):
+		return "the sandbox has ended: " + r.Reason
 	case r.Outcome == api.OutcomeDeadlineExceeded && r.Spec.Idle:
 		return "the task has reached its deadline"
 	case r.Outcome == api.OutcomeCancelled && strings.HasPrefix(r.Reason, "cancelled"):

@@ -61,7 +61,7 @@ func readPane(ctx context.Context, t *request, task *api.Task, name string, stor
 	} else if at, err := strconv.ParseUint(q.Get(name), 10, 62); err == nil {
 		p.showAround(ctx, s, int64(at))
 	} else {
-		skip := fmt.Sprintf("skip-%s-%d", name, len(task.Attempts)) // the next attempt begins at 0 again
+		skip := fmt.Sprintf("skip-%s-%d", name, task.LastAttempt()) // the next attempt begins at 0 again
 		from, _ := strconv.ParseUint(q.Get(skip), 10, 62)           // 0 when the page is opened
 		p.resume = url.Values{skip: {strconv.FormatInt(p.showEnd(ctx, s, int64(from), int64(task.Spec.MaxOutput)), 10)}}
 	}

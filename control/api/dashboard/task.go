@@ -31,6 +31,7 @@ type taskView struct {
 	Quote    string   // the line of the output that seems to say why the program has failed
 	SickNode *nodeRow // its node, if the task has failed there and the node is sick
 	NoRerun  string
+	Own      bool // operators cannot pause or resume the sandboxes of others
 	Find     string
 	Panes    []*pane
 	Files    fileList
@@ -44,6 +45,7 @@ func taskPage(t *request) error {
 		return err
 	}
 	v.Operates, v.NoRerun = t.operates(), whyNoRerun(&v.Spec)
+	v.Own = v.Owner == t.r.Caller.Owner
 	if v.Times != nil {
 		v.Timings = waterfallOf(v.Times)
 	}

@@ -84,6 +84,7 @@ var taskTabs = []struct {
 	{text: "All"},
 	{text: "Waiting", state: []string{api.StatePending}},
 	{text: "Running", state: []string{api.StateAssigned, api.StateRunning}},
+	{text: "Paused", state: []string{api.StatePaused}},
 	{text: "Finished", state: []string{api.StateFinished}},
 	{text: "Failed", failed: []string{"true"}},
 }
@@ -99,6 +100,9 @@ func listTasks(t *request, own url.Values) (*taskList, error) {
 		q.Set("limit", strconv.Itoa(perPage-len(v.Tasks)))
 		if err := t.v.Ask("/v2/tasks?"+q.Encode(), &list); err != nil {
 			return nil, err
+		}
+		if q.Has("state") && !strings.Contains(strings.Join(q["state"], ","), api.StatePaused) { // for the API, paused tasks are pending too
+			list.Tasks = slices.DeleteFunc(list.Tasks, func(k api.Task) bool { return k.Paused != nil })
 		}
 		v.Tasks = append(v.Tasks, t.rows(list.Tasks)...)
 		if q.Set("cursor", list.Next); list.Next == "" || len(v.Tasks) == perPage {
