@@ -61,6 +61,7 @@ func TestPythonClient(t *testing.T) {
 	t.Run("whole batches", func(t *testing.T) { unittest(t, nil, "-p", "on_cluster.py", "-k", ".WholeBatches.") })
 	t.Run("asyncio", func(t *testing.T) { unittest(t, nil, "-p", "on_cluster.py", "-k", ".Asyncio.") })
 	t.Run("sandboxes", func(t *testing.T) { unittest(t, nil, "-p", "on_cluster.py", "-k", ".Sandboxes.") })
+	t.Run("pauses", func(t *testing.T) { unittest(t, nil, "-p", "pauses_on_cluster.py") })
 	t.Run("lost leader", func(t *testing.T) {
 		leader := c.leaderNode(t)
 		others := slices.DeleteFunc(slices.Clone(c.Endpoints), func(e string) bool { return e == leader.HTTP })

@@ -31,7 +31,9 @@ from ._errors import (
     OutputIncomplete,
     OutputLost,
     OutputTruncated,
+    Paused,
     RateLimited,
+    Restarted,
     TaskFailed,
     Unauthorized,
     Unavailable,
@@ -43,7 +45,7 @@ from ._images import StoredImage
 from ._items import Input, Item
 from ._options import BatchOptions, RegistryAuth, Retry, RetryOptions, TaskOptions, Webhook
 from ._result import Result
-from ._sandbox import FileEntry, Process, Sandbox
+from ._sandbox import FileEntry, Pause, Process, Sandbox
 from ._table import read_table
 from ._task import Chunk, Task
 from ._template import PlannedItem
@@ -80,10 +82,13 @@ __all__ = [
     "OutputIncomplete",
     "OutputLost",
     "OutputTruncated",
+    "Pause",
+    "Paused",
     "PlannedItem",
     "Process",
     "RateLimited",
     "RegistryAuth",
+    "Restarted",
     "Result",
     "Retry",
     "RetryOptions",

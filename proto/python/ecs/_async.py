@@ -15,7 +15,7 @@ from ._errors import Error, OutputIncomplete, TaskFailed
 from ._options import Argument, Duration, LocalPath, TaskOptions
 from ._owning import abandon
 from ._result import STREAMS, Result, _Ending
-from ._sandbox import Sandbox
+from ._sandbox import Sandbox, abandon_all
 from ._task import Chunk, Task
 
 if TYPE_CHECKING:
@@ -119,6 +119,10 @@ class AsyncCommand:
         return iterate(self._blocking.follow, lambda chunk: chunk)
 
 
+def _async_sandboxes(boxes: list[Sandbox]) -> list[AsyncSandbox]:
+    return [AsyncSandbox(box) for box in boxes]
+
+
 class AsyncSandbox:
     """Like `Sandbox`. The end of an `async with` block closes it."""
 
@@ -150,6 +154,9 @@ class AsyncSandbox:
     upload = awaitable(Sandbox.upload)
     download = awaitable(Sandbox.download)
     commit = awaitable(Sandbox.commit)
+    pause = awaitable(Sandbox.pause)
+    resume = awaitable(Sandbox.resume)
+    fork = creator(Sandbox.fork, _async_sandboxes, abandon_all)
 
     async def run(
         self,

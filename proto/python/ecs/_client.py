@@ -127,7 +127,7 @@ class Client:
         It ends with its `with` block, or after `deadline`, which is an hour by default and can be moved.
         In a full cluster it logs a warning that says what is short, and waits for at most `queue_timeout`.
         If it can't start, TaskFailed is raised. If the call is interrupted, the task is cancelled, unless
-        it has an `idempotency_key` with which it can be found again.
+        it has an `idempotency_key` with which it can be found again. One that is found paused stays paused.
         """
         options["idle"] = True
         if deadline is not None:
@@ -137,11 +137,12 @@ class Client:
         task, record = self._submit(image, (), options, idempotency_key, attach=False)
         with owning(task, keep=idempotency_key is not None):
             because = record.get("waiting_because")
-            if because and not because.endswith("about to be placed"):
+            if because and not record.get("paused") and not because.endswith("about to be placed"):
                 # Unlike warnings.warn, this can't become an exception in a program that means to wait.
                 logging.getLogger("ecs").warning("the sandbox %s waits: %s", task.id, because)
             task._supply(record)
-            task._await_start()
+            if task._await_start()["state"] == "finished":
+                task.wait().check()
         return Sandbox(self._transport, task)
 
     def find_sandbox(self, id: str) -> Sandbox:

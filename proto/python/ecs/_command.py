@@ -14,7 +14,7 @@ from typing import Any, TypedDict
 
 from . import _interrupt
 from ._endpoint import BROKEN, Request
-from ._errors import CommandFailed, Error, NotFound, OutputLost, OutputTruncated, Unreachable, from_answer
+from ._errors import CommandFailed, Error, NotFound, OutputLost, OutputTruncated, Unreachable, from_problem
 from ._options import Argument, Duration, content, decode, duration, strings, variables
 from ._result import STREAMS, last_lines, printable
 from ._task import Chunk
@@ -223,8 +223,7 @@ class Command:
                 response = self._transport.repeat(lambda endpoint: stack.enter_context(endpoint.open(request)))
                 for line in _read(response):
                     if "error" in line:
-                        problem = line["error"]
-                        error = from_answer(problem.get("status", 500), "", "", json.dumps(problem).encode())
+                        error = from_problem(line["error"])
                         if error.status < 500:
                             raise error
                         why = str(error)

@@ -115,6 +115,14 @@ class NotRunning(Conflict):
     """The sandbox has ended. The message says how, for example at its deadline or with the loss of its machine."""
 
 
+class Paused(Conflict):
+    """The sandbox is paused, or could not be resumed. It has its saved files, and `Sandbox.resume` continues it."""
+
+
+class Restarted(Conflict):
+    """A pause or a move has cut off the call, which may have had a part of its effect. The processes have ended."""
+
+
 class RateLimited(APIError):
     """A limit of the key was still reached when the client's patience ended (429)."""
 
@@ -136,6 +144,7 @@ _BY_STATUS: dict[int, type[APIError]] = {
     503: Unavailable,
     504: Unavailable,
 }
+_BY_CODE: dict[str, type[APIError]] = {"not_running": NotRunning, "paused": Paused, "restarted": Restarted}
 
 
 def is_outage(error: BaseException) -> bool:
@@ -158,9 +167,7 @@ def from_answer(status: int, reason: str, retry_after: str, body: bytes) -> APIE
         problem = {}
         if 300 <= status < 400:
             problem["detail"] = "the client follows no redirect, so give it the address of a control node itself"
-    kind = _BY_STATUS.get(status, APIError)
-    if problem.get("code") == "not_running":
-        kind = NotRunning
+    kind = _BY_CODE.get(problem.get("code", ""), _BY_STATUS.get(status, APIError))
     error = kind(_message(problem, f"HTTP status {status} {reason}".strip()))
     error.status = status
     error.code = problem.get("code", "")
@@ -171,6 +178,11 @@ def from_answer(status: int, reason: str, retry_after: str, body: bytes) -> APIE
     error.batch = problem.get("batch")
     error.retry_after = _seconds(retry_after)
     return error
+
+
+def from_problem(problem: dict[str, Any]) -> APIError:
+    """Return the error for a problem inside an answer that has begun with success."""
+    return from_answer(problem.get("status", 500), "", "", json.dumps(problem).encode())
 
 
 def _message(problem: dict[str, Any], default_title: str) -> str:

@@ -56,6 +56,8 @@ class TaskOptions(TypedDict, total=False):
     stdin: str | bytes
     exec: bool
     idle: bool
+    on_deadline: Literal["end", "pause"]
+    auto_resume: bool
     files: Files
     outputs: Sequence[str]
     create_outputs: bool
@@ -80,6 +82,7 @@ class TaskOptions(TypedDict, total=False):
     queue_timeout: Duration
     pull_timeout: Duration
     total_timeout: Duration
+    paused_timeout: Duration
     grace: Duration
     stop_signal: str
     retry: Retry | int
@@ -234,7 +237,7 @@ _CONVERSIONS: dict[str, Callable[[Any], object]] = {
     **dict.fromkeys(("env", "secret_env"), variables),
     **dict.fromkeys(("command", "outputs", "entrypoint", "ulimits", "cap_add", "zones", "constraints"), strings),
     **dict.fromkeys(("memory", "memory_reservation", "shm", "disk", "max_output", "max_outputs"), _size),
-    **dict.fromkeys(("timeout", "queue_timeout", "pull_timeout", "total_timeout"), duration),
+    **dict.fromkeys(("timeout", "queue_timeout", "pull_timeout", "total_timeout", "paused_timeout"), duration),
     **dict.fromkeys(("grace", "lease", "retention"), duration),
     **dict.fromkeys(("labels", "registry_auth", "webhook"), _dictionary),
     **dict.fromkeys(("workdir", "user"), argument),
@@ -247,7 +250,7 @@ _PLACES = {
     **{name: ("resources", name) for name in ("cpu", "cpu_limit", "memory", "memory_reservation")},
     **{name: ("resources", name) for name in ("shm", "disk", "pids")},
     **{name: ("placement", name) for name in ("zones", "constraints", "spread")},
-    **{f"{name}_timeout": ("timeouts", name) for name in ("queue", "pull", "total")},
+    **{f"{name}_timeout": ("timeouts", name) for name in ("queue", "pull", "total", "paused")},
     "timeout": ("timeouts", "run"),
     "grace": ("timeouts", "grace"),
 }

@@ -6,6 +6,7 @@ import contextlib
 import dataclasses
 import http.client
 import io
+import logging
 import os
 import posixpath
 import stat
@@ -20,19 +21,21 @@ from . import _interrupt
 from ._command import Command, CommandOptions, CommandResult, command_request
 from ._download import BLOCK
 from ._endpoint import Endpoint, Request
-from ._errors import APIError, Error, FilesIncomplete, advise, is_outage
+from ._errors import APIError, Error, FilesIncomplete, advise, from_problem, is_outage
 from ._extract import beside, extract
 from ._images import StoredImage, stored_image
 from ._options import MOST_REQUEST_BYTES, Argument, Duration, LocalPath, duration, encode
+from ._owning import abandon
 from ._pack import Archive
 from ._task import Chunk, Task
-from ._transport import HOLD, Transport, store
+from ._transport import HOLD, Transport, key_header, store
 
 if TYPE_CHECKING:
     from typing_extensions import Unpack  # type checkers bring it with them
 
 _SILENCE = 90.0  # a control node holds a call while the task has yet to start
-_COMMIT_WITHIN = 3600.0  # the answer comes when all files are in the object store
+_QUIET_WAIT = 2.0  # after which a resume logs why it waits
+_SAVE_WITHIN = 3600.0  # the answer comes when all files are in the object store
 
 
 @dataclasses.dataclass(frozen=True)
@@ -68,6 +71,17 @@ class Process:
     command: list[str]
 
 
+@dataclasses.dataclass(frozen=True)
+class Pause:
+    """Since when and why a sandbox is paused. It has the files of `saved_at`, and ends at `expires`."""
+
+    since: str
+    expires: str
+    saved_at: str
+    cause: Literal["request", "deadline", "lost", "resume_failed"]
+    reason: str
+
+
 class Sandbox:
     """A task with the option `exec` or `idle`. `Client.sandbox` and `Client.find_sandbox` return one.
 
@@ -99,7 +113,7 @@ class Sandbox:
             warnings.warn(f"the sandbox {self.id} goes on until its deadline, because it could not be closed: {why}")
 
     def close(self) -> None:
-        """End the sandbox with all its commands and files. It is no error if it has ended already."""
+        """End the sandbox with all its commands and files, also if it is paused. It may have ended already."""
         self.task.cancel(grace=0)
 
     def set_deadline(self, after: Duration) -> None:
@@ -248,11 +262,64 @@ class Sandbox:
     def commit(self, name: str) -> StoredImage:
         """Save the files as a stored image, in place of the one that had this name, such as "crawler:3".
 
-        The sandbox is paused while its changed files are copied, and then goes on. The image gets its user,
+        The sandbox is frozen while its changed files are copied, and then goes on. The image gets its user,
         working directory and variables, but not its secret variables. Without an object store this raises Conflict.
         """
-        request = dataclasses.replace(self._json("/commit", {"name": name}), timeout=_COMMIT_WITHIN)
+        request = dataclasses.replace(self._json("/commit", {"name": name}), timeout=_SAVE_WITHIN)
         return stored_image(self._transport.call(request))
+
+    def pause(self) -> Pause | None:
+        """Save the files, and free the CPU and memory. All processes end, unlike with `docker pause`.
+
+        If the files can't be saved, the sandbox keeps running. The end of a `with` block also closes a paused one.
+        The result is None only if the sandbox has `auto_resume`, and another call has resumed it already.
+        """
+        record = self._transport.call(dataclasses.replace(self._json("/pause", {}), timeout=_SAVE_WITHIN))
+        if not record.get("paused"):
+            return None
+        return Pause(*(record["paused"].get(field.name, "") for field in dataclasses.fields(Pause)))
+
+    def resume(self, *, deadline: Duration | None = None) -> None:
+        """Start a paused sandbox again with its files, and return when commands can run in it.
+
+        `deadline` counts from that start, and is by default the one with which the sandbox was opened. If it can't
+        start, it keeps its files, and Paused is raised. For a running sandbox, this can only make the deadline later.
+        """
+        record = self._transport.call(self._json("/resume", _deadline_in(deadline)), hold=_QUIET_WAIT)
+        if record["state"] != "running":
+            if because := record.get("waiting_because"):
+                logging.getLogger("ecs").warning("the sandbox %s waits: %s", self.id, because)
+            record = self.task._await_start()  # a repeated request would undo a pause that has come in between
+        if paused := record.get("paused"):
+            raise self._conflict("paused", f"is paused again: {paused.get('reason') or 'another call has paused it'}")
+        if record["state"] == "finished":
+            raise self._conflict("not_running", f"has ended as {record['outcome']}")
+
+    def fork(
+        self, count: int = 1, *, deadline: Duration | None = None, idempotency_key: str | None = None
+    ) -> list[Sandbox]:
+        """Return up to 100 independent copies with the present files and no processes. Close each of them yourself.
+
+        Their calls wait until they have started. If the cluster accepts only some, its refusal is raised, and those
+        are closed, unless the call has an `idempotency_key` with which it can be repeated.
+        """
+        if count < 1:
+            raise ValueError("count must be at least 1")
+        request = self._json("/fork", {"count": count, **_deadline_in(deadline)})
+        headers = {**request.headers, **key_header(idempotency_key)}
+        answer = self._transport.submit(dataclasses.replace(request, headers=headers, timeout=_SAVE_WITHIN))
+        copies = [Sandbox(self._transport, Task(self._transport, record["id"])) for record in answer["tasks"]]
+        if not answer.get("refused"):
+            return copies
+        error = from_problem(answer["refused"])
+        if idempotency_key is None:
+            abandon_all(copies)
+        fate = "were closed again" if idempotency_key is None else "go on"
+        advise(error, f"the {len(copies)} of {count} copies that were accepted {fate}")
+        raise error
+
+    def _conflict(self, code: str, what: str) -> APIError:
+        return from_problem({"status": 409, "code": code, "title": f"the sandbox {self.id} {what}", "task": self.id})
 
     def _prepare(
         self, command: str | Sequence[Argument], name: str | None, options: CommandOptions, **flags: bool
@@ -305,6 +372,16 @@ class Sandbox:
         error = FilesIncomplete(f"files of task {self.id} are missing: {'; '.join(problems[:5])}{more}", problems)
         error.task = self.id
         return error
+
+
+def abandon_all(boxes: list[Sandbox]) -> None:
+    """Close sandboxes that their caller will never get."""
+    for box in boxes:
+        abandon(box.task)
+
+
+def _deadline_in(deadline: Duration | None) -> dict[str, str]:
+    return {} if deadline is None else {"deadline_in": duration(deadline)}
 
 
 def _entry(record: dict[str, Any]) -> FileEntry:

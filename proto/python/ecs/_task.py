@@ -50,7 +50,7 @@ class Task:
         return {**vars(self), "_files": None}  # they are in a temporary file of this process
 
     def status(self) -> dict[str, Any]:
-        """Return the task as the HTTP API describes it now, with members such as `state` and `waiting_because`."""
+        """Return the task as the HTTP API describes it now, with members such as `state`, `paused` and `moves`."""
         return self._transport.call(Request("GET", self._path))
 
     def wait(self, timeout: float | None = None) -> Result:
@@ -83,7 +83,7 @@ class Task:
                     key = chunk.attempt, chunk.stream
                     received[key] = received.get(key, 0) + len(chunk.data)
                     yield chunk
-        last = max((attempt["number"] for attempt in task.get("attempts") or ()), default=0)
+        last = _last_attempt(task)
         for name in STREAMS:
             written = task.get(name) or {}
             missed = written.get("bytes", 0) - received.get((last, name), 0)
@@ -101,25 +101,26 @@ class Task:
         query = {} if grace is None else {"grace": duration(grace)}
         self._transport.call(Request("POST", self._path + "/cancel", query))
 
-    def _await_start(self) -> None:
-        """Return when the task runs. Raise TaskFailed if it has failed to start."""
+    def _await_start(self) -> dict[str, Any]:
+        """Return the task when it runs, is paused or has finished."""
         with contextlib.closing(events(self._transport, self.id, attached=False)) as stream:
             for kind, event in stream:
-                if kind == "state" and event["state"] == "running":
-                    return
+                if kind == "state" and (event["state"] == "running" or event.get("paused")):
+                    return event
                 if kind == "state":
                     self._supply(event)
-        self.wait().check()
+        return self.status()
 
     def _supply(self, task: dict[str, Any], deadline: float = NEVER) -> None:
         """Send the files if the task, as it is described, has an attempt that may be waiting for them."""
         if self._files is None:
             return
-        if task["state"] == "finished":
+        # A sandbox that was saved has the files already, and may have changed them.
+        if task["state"] == "finished" or any(attempt.get("saved") for attempt in task.get("attempts") or ()):
             self._files.close()
             self._files = self._missing_files_key = None
             return
-        attempt = max(1, len(task.get("attempts") or ()))
+        attempt = max(1, _last_attempt(task))
         # An attempt that still waits is sent even stored files, because the object store may be down.
         if attempt <= self._supplied or (task.get("files_stored") and task["state"] != "assigned"):
             return
@@ -148,3 +149,8 @@ class Task:
             if time.monotonic() >= deadline:
                 return
         self._supplied = attempt
+
+
+def _last_attempt(task: dict[str, Any]) -> int:
+    """Return the number of the latest attempt, or 0. A sandbox does not list all of its attempts."""
+    return max((int(attempt["number"]) for attempt in task.get("attempts") or ()), default=0)

@@ -142,7 +142,7 @@ class FrozenNodes(Case):
         self.assertEqual(self.client(node).task("t1").wait(timeout=2).stdout, b"ab")
 
     def test_a_timeout_ends_the_wait_for_an_upload(self):
-        again = answer({"state": "running", "attempts": [{}, {}]})
+        again = answer({"state": "running", "attempts": [{"number": 1}, {"number": 2}]})
         node = self.node(ACCEPTED, answer({}), again, self.freeze)
         task = self.client(node).submit("image", files={"/big": os.urandom(400_000)})
         self.assertRaises(ecs.WaitTimeout, task.wait, timeout=0.1)

@@ -1,0 +1,33 @@
+"""A fork leaves no copy that its caller does not know, and a failed resume is not begun again."""
+
+import json
+
+import ecs
+from fake import ACCEPTED, CUT, Case, answer, problem
+
+PARTIAL = answer({"tasks": [{"id": "t2"}], "refused": {"status": 429, "code": "quota_exceeded"}}, 202)
+
+
+class Pauses(Case):
+    def test_a_partial_fork_is_undone(self) -> None:
+        node = self.node(CUT, PARTIAL, ACCEPTED)
+        self.assertRaisesRegex(ecs.RateLimited, "1 of 3 copies", self.client(node).find_sandbox("t1").fork, 3)
+        first, second, last = node.seen
+        self.assertEqual(first.headers.get("Idempotency-Key", ""), second.headers["Idempotency-Key"])
+        self.assertEqual(last.path, "/v2/tasks/t2/cancel")
+
+    def test_a_partial_fork_with_a_key_stays(self) -> None:
+        node = self.node(PARTIAL)
+        self.assertRaises(ecs.RateLimited, self.client(node).find_sandbox("t1").fork, 3, idempotency_key="k")
+        self.assertEqual(len(node.seen), 1)
+
+    def test_a_resume_that_fails_late(self) -> None:
+        paused = json.dumps({"state": "pending", "paused": {"reason": "no room"}})
+        node = self.node(ACCEPTED, answer(f"event: state\ndata: {paused}\n\n".encode()))
+        self.assertRaisesRegex(ecs.Paused, "no room", self.client(node).find_sandbox("t1").resume)
+        self.assertEqual([request.method for request in node.seen], ["POST", "GET"])
+
+    def test_a_command_that_was_cut_off_is_not_repeated(self) -> None:
+        node = self.node(problem(409, "restarted"))
+        self.assertRaises(ecs.Restarted, self.client(node).find_sandbox("t1").run, "true")
+        self.assertEqual(len(node.seen), 1)
