@@ -48,6 +48,7 @@ import (
 	"ecs/control/pause"
 	"ecs/control/settings"
 	"ecs/control/state"
+	"ecs/control/templates"
 	"ecs/internal/task"
 	"ecs/internal/telemetry"
 )
@@ -116,6 +117,7 @@ type Webhooks = webhooks.Backend
 type Handler struct {
 	middleware
 	attachments *stream.Attachments
+	builder     *templates.Builder
 	v1Waiting   v1.Waiting
 }
 
@@ -161,8 +163,11 @@ func New(cfg Config) *Handler {
 	pages := &dashboard.Dashboard{API: own.findAndServe, Gate: gate, Sessions: sessions, Problems: env.Problems, Log: cfg.Log}
 	foreign := &e2b.Resource{Env: env, Tasks: cfg.Tasks, Dialer: dialer, Gate: gate, MAC: cfg.Sealer.MAC}
 
+	h.builder = &templates.Builder{Images: cfg.StoredImages, Agents: cfg.Saves, Change: cfg.Change, Log: cfg.Log, Stopping: env.State.Stopping}
+	built := &e2b.Templates{Resource: foreign, Builder: h.builder}
+
 	h.middleware = middleware{env: env, admitter: newAdmitter(gate.Callers),
-		routers:  []*router{newRouter(pages.Protocol()), newRouter(foreign.Inside()), newRouter(foreign.Lifecycle()), own},
+		routers:  []*router{newRouter(pages.Protocol()), newRouter(foreign.Inside()), newRouter(foreign.Lifecycle()), newRouter(built.Protocol()), own},
 		active:   &activeRequests{keys: cfg.Auth, log: cfg.Log, all: make(map[*activeRequest]struct{})},
 		observer: &observer{log: cfg.Log, refusals: route.NewSampler(), audit: env.Audit, stats: cfg.Stats, traces: cfg.Traces}}
 	return h
@@ -208,8 +213,9 @@ func (h *Handler) Detach() { h.attachments.Close() }
 // whether there were any.
 func (h *Handler) AwaitHeld(ctx context.Context) (waited bool) { return h.v1Waiting.Await(ctx) }
 
-// Close calls Detach and writes how many audit records were left out. Call it last.
+// Close calls Detach, ends the builds of this node, and writes how many audit records were left out. Call it last.
 func (h *Handler) Close() {
 	h.Detach()
+	h.builder.Close()
 	h.env.Audit.Flush(context.Background())
 }

@@ -34,10 +34,15 @@ func (c *pacedCopy) Write(p []byte) (int, error) {
 	c.release()
 	n, err := c.to.Write(p)
 	if err == nil {
-		err = c.cores.Await(c.ctx, c.owner, 1)
-		c.held = err == nil
+		err = c.hold()
 	}
 	return n, err
+}
+
+func (c *pacedCopy) hold() error {
+	err := c.cores.Await(c.ctx, c.owner, 1)
+	c.held = err == nil
+	return err
 }
 
 func (c *pacedCopy) release() {

@@ -41,7 +41,7 @@ func (s *Service) DropUnused(ctx context.Context, owner, digest string) {
 	}
 }
 
-// Expire removes what pushes and commits have left behind, until ctx ends. The leader runs it.
+// Expire removes what pushes, commits and builds have left behind, until ctx ends. The leader runs it.
 func (s *Service) Expire(ctx context.Context) error {
 	for {
 		var ids []string
@@ -53,8 +53,22 @@ func (s *Service) Expire(ctx context.Context) error {
 		if err := s.forget(ctx, ids); err != nil && ctx.Err() == nil {
 			s.blobs.log.Warn("could not remove layers that belong to no image, retrying later", "err", err)
 		}
+		s.expireBuilds(ctx)
 		if err := wait.Sleep(ctx, expireEvery); err != nil {
 			return err
+		}
+	}
+}
+
+func (s *Service) expireBuilds(ctx context.Context) {
+	done := make(map[string]bool)
+	for b := range s.state.Snapshot().Images().Builds() {
+		if done[b.Owner] || !b.Expired(time.Now()) {
+			continue
+		}
+		done[b.Owner] = true
+		if err := s.state.Change(ctx, state.ExpireBuilds{Owner: b.Owner}, "remove old builds"); err != nil {
+			return // the next round tries again
 		}
 	}
 }

@@ -2,8 +2,12 @@ package templates
 
 import (
 	"context"
+	"fmt"
+	"strconv"
+	"strings"
 	"time"
 
+	"ecs/internal/lazy"
 	"ecs/internal/sandbox"
 )
 
@@ -31,4 +35,78 @@ func AwaitReady(ctx context.Context, box sandbox.Client) error {
 		return failure("the start has failed with the exit code %d\n%s", out.Status.Exit.Code, last)
 	}
 	return nil
+}
+
+// The parts of the script that each new container of a template runs. The start command may succeed before the
+// sandbox is ready, as one does that starts a daemon. The loop gives up some time after ReadyWithin.
+const (
+	inBackground = `ecs_log=/tmp/ecs-start.log
+true 2>/dev/null >$ecs_log || ecs_log=/dev/null
+%s >$ecs_log 2>&1 &
+ecs_start=$!
+`
+	untilReady = `ecs_tries=0
+while [ $((ecs_tries += 1)) -le 600 ]; do
+	%s
+	ecs_ready=$?
+	if [ -n "$ecs_start" ] && ! kill -0 $ecs_start 2>/dev/null; then
+		wait $ecs_start || { ecs_start=$?; tail -n 20 $ecs_log; exit $ecs_start; }
+		ecs_start=
+	fi
+	[ $ecs_ready != 0 ] || exit 0
+	sleep 0.1 2>/dev/null || sleep 1
+done
+exit 1`
+)
+
+// fixedWait is the ready command that clients add to the CMD of a Dockerfile. E2B waits once, and then saves the
+// memory. Here it would delay every start.
+const fixedWait = "sleep 20"
+
+// waitForPort matches the ready command of that name in clients. It needs ss, which E2B adds to every image.
+var waitForPort = lazy.Regexp(`^(?:\[ -n "\$\(ss -Htuln sport = :(\d{1,5})\)" \]|ss -tuln \| grep :(\d{1,5}))$`)
+
+// startScript returns the value of sandbox.OnStartVariable, or "" if the recipe needs none.
+func (w *work) startScript() (script string) {
+	if w.Recipe.Start != "" {
+		script = fmt.Sprintf(inBackground, shellText(w.loginShell(w.Recipe.Start)))
+	}
+	ready := w.Recipe.Ready
+	if found := waitForPort().FindStringSubmatch(ready); found != nil {
+		port, _ := strconv.Atoi(found[1] + found[2])
+		ready = fmt.Sprintf(`grep -Eqs ':%04X 0+:0000 0[7A] ' /proc/net/tcp /proc/net/tcp6 /proc/net/udp /proc/net/udp6`, port)
+	}
+	if ready != "" && ready != fixedWait {
+		script += fmt.Sprintf(untilReady, shellText(w.loginShell(ready)))
+	}
+	return script
+}
+
+// shellText returns a command with its variables as a line for a shell.
+func shellText(cmd sandbox.Command) string {
+	quote := func(text string) string { return "'" + strings.ReplaceAll(text, "'", `'\''`) + "'" }
+	var words []string
+	for _, variable := range cmd.Env {
+		name, value, _ := strings.Cut(variable, "=")
+		words = append(words, name+"="+quote(value))
+	}
+	for _, arg := range cmd.Argv {
+		words = append(words, quote(arg))
+	}
+	return strings.Join(words, " ")
+}
+
+// tryStart fails if the sandboxes of the template would not become ready. The files have been saved before, so that the
+// template has none that a running server leaves, such as its lock.
+func (w *work) tryStart(ctx context.Context, script string) error {
+	if script == "" {
+		return nil
+	}
+	w.log.say("Trying the start command and the ready command.")
+	out, err := w.Client.Run(ctx, w.asStep(sandbox.OnStart(script)), 0)
+	if err != nil {
+		return err
+	}
+	out.Close()
+	return AwaitReady(ctx, w.Client)
 }

@@ -1,0 +1,72 @@
+package e2b
+
+import (
+	"crypto/hmac"
+	"fmt"
+	"net/http"
+	"net/url"
+	"strconv"
+	"time"
+
+	"ecs/control/api/route"
+	"ecs/control/templates"
+	"ecs/internal/access"
+)
+
+const (
+	// uploadPath takes the files of a COPY step. Clients send them without their key, so the URL is signed.
+	uploadPath = "/templates/files"
+	// uploadWithin is for how long such a URL is valid.
+	uploadWithin = time.Hour
+)
+
+// signUpload returns the signature for the query of an upload. It is an access token for what cannot be the id of a sandbox.
+func (h *Templates) signUpload(q url.Values) (signature string, who access.Principal, ok bool) {
+	return h.accessToken(q.Get("key"), fmt.Sprintf("upload\n%q%q", q.Get("hash"), q.Get("expires")))
+}
+
+// identifyBuilder is like identify, but attributes an upload to the key for which its URL was signed.
+func (h *Templates) identifyBuilder(r *route.Request) (access.Principal, error) {
+	if r.Route.Path != uploadPath {
+		return h.identify(r)
+	}
+	r.Action = r.Route.Name
+	q := r.URL.Query()
+	expires, _ := strconv.ParseInt(q.Get("expires"), 10, 64) // the signature covers it
+	if want, who, ok := h.signUpload(q); hmac.Equal([]byte(q.Get("signature")), []byte(want)) && ok && h.Now().Unix() < expires {
+		return who, nil
+	}
+	return access.Principal{}, h.Gate.Refuse(r, "the URL of the upload is wrong or has expired, or its key was revoked; build the template again")
+}
+
+func (h *Templates) offerUpload(w http.ResponseWriter, r *route.Request) error {
+	hash := r.PathValue("hash")
+	if !templates.IsFilesHash(hash) {
+		return invalid("the hash of the files must be 64 hexadecimal digits in lower case")
+	}
+	if err := h.mayStore(r); err != nil {
+		return err
+	}
+	q := url.Values{"key": {r.Caller.Key}, "hash": {hash}, "expires": {strconv.FormatInt(h.Now().Add(uploadWithin).Unix(), 10)}}
+	signature, _, valid := h.signUpload(q)
+	if !valid || !h.Gate.Keys.StillValid(r.Caller) {
+		return route.WrongCredentials() // the key has changed since it was checked
+	}
+	q.Set("signature", signature)
+	to := url.URL{Scheme: "http", Host: r.Host, Path: uploadPath, RawQuery: q.Encode()}
+	if r.Secure || r.Header.Get("X-Forwarded-Proto") == "https" { // a caller who forges the header only misleads itself
+		to.Scheme = "https"
+	}
+	return route.WriteJSON(w, http.StatusCreated, map[string]any{"present": h.Builder.Images.HasUpload(r.Caller.Owner, hash), "url": to.String()})
+}
+
+func (h *Templates) putFiles(w http.ResponseWriter, r *route.Request) error {
+	body, err := r.OpenBody()
+	if err != nil {
+		return err
+	}
+	if err := h.mayStore(r); err != nil {
+		return err
+	}
+	return route.NoContent(w, h.Builder.Images.PutUpload(r.Context(), r.Caller.Owner, r.Query.Get("hash"), body))
+}
