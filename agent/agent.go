@@ -26,6 +26,7 @@ import (
 	"ecs/agent/images"
 	"ecs/agent/journal"
 	"ecs/agent/lease"
+	"ecs/agent/move"
 	"ecs/agent/pressure"
 	"ecs/agent/runner"
 	"ecs/agent/runtime"
@@ -106,8 +107,8 @@ type Config struct {
 	// every heartbeat and must not block.
 	Unfit func() string
 	// Preempted, optional, returns the notice that the machine is being switched off, or nil. An
-	// agent that was only stopped calls it after its tasks have ended, because the notice can come
-	// later than the signal. It then hands its output over as if the notice had come first.
+	// agent that was only stopped calls it repeatedly while it leaves, because the notice can come
+	// later than the signal. It then moves its sandboxes and its output as if the notice had come first.
 	Preempted func() *Preempt
 	// NotReady, optional, is called with the reason why the node can't register yet, and
 	// with "" once it can. It must not block.
@@ -146,6 +147,7 @@ type Agent struct {
 	supervisor *supervisor
 	sender     *handover.Sender
 	receiver   *handover.Receiver
+	mover      *move.Mover
 	session    *session.Session
 
 	// prepare reads the journal only once, however often it retries.
@@ -176,6 +178,7 @@ func New(cfg Config) *Agent {
 		Uploads: a.uploads, Journal: a.journal, Lease: a.lease, Reporter: a.reporter, Health: a.health, Log: cfg.Log, Metrics: cfg.Metrics})
 	a.supervisor = newSupervisor(a.runners, a.lease, a.reporter, a.journal, cfg.Spool, cfg.Metrics)
 	a.sender, a.receiver = handover.NewSender(cfg.Spool, cfg.Log), handover.NewReceiver(cfg.Spool, cfg.DialAgent, cfg.Log)
+	a.mover = &move.Mover{Leader: a.leader, Dial: cfg.Dial}
 	var spoolFree func() int64
 	if cfg.DialAgent != nil {
 		spoolFree = cfg.Spool.Free
@@ -187,7 +190,7 @@ func New(cfg Config) *Agent {
 }
 
 // Run takes part in the cluster until ctx ends, and then leaves cleanly: it accepts no
-// new attempts, lets running ones continue for Grace, ends the rest without a report (the
+// new attempts, lets running ones continue for Grace, has its sandboxes moved, ends the rest without a report (the
 // leader places them elsewhere; if only the files of an ended program are missing, its
 // result is reported without them), sends its results, gives up the lease and removes its
 // containers. With ErrForGood or a Preempt, other agents fetch this node's output before
@@ -231,14 +234,7 @@ func (a *Agent) Run(ctx context.Context) (err error) {
 	if err := a.died(ctx); err != nil {
 		return err
 	}
-	p := pace{why: task.LeavingStopped, grace: a.cfg.Grace}
-	if errors.Is(context.Cause(ctx), ErrForGood) {
-		p.why, p.handOver = task.LeavingForGood, a.cfg.HandOver
-	}
-	if preemption := new(Preempt); errors.As(context.Cause(ctx), &preemption) {
-		p = p.preempted(preemption.Within, time.Now())
-	}
-	if err := a.leave(life, p, hangUp, offline); err != nil {
+	if err := a.leave(life, departure{cfg: &a.cfg, cause: context.Cause(ctx), began: time.Now()}, hangUp, offline); err != nil {
 		return fmt.Errorf("leave: %w", err)
 	}
 	return nil

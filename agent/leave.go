@@ -1,13 +1,17 @@
 package agent
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
+	"slices"
+	"sync"
 	"time"
 
 	"ecs/agent/runner"
 	"ecs/internal/task"
+	"ecs/internal/wait"
 )
 
 const (
@@ -18,6 +22,9 @@ const (
 	flushTimeout     = 5 * time.Second
 	goodbyeTimeout   = 3 * time.Second
 	removeAllTimeout = 30 * time.Second
+
+	// nameWithin lets `ecsctl leave`, which polls, name the sandboxes that were given up before they are ended.
+	nameWithin = time.Second
 )
 
 // ErrForGood, as the cause of the end of Run's context, means that the node leaves its
@@ -38,57 +45,9 @@ func (h *Preempt) Error() string {
 // Is reports whether target is ErrForGood.
 func (h *Preempt) Is(target error) bool { return target == ErrForGood }
 
-// pace says how an agent divides its time between the steps of leaving.
-type pace struct {
-	why      string        // for the owners of its tasks, see task.Leaving
-	grace    time.Duration // for running attempts
-	handOver time.Duration // for its output; 0: other agents don't fetch it
-	until    time.Time     // when the hand-over must have ended; zero: handOver alone counts
-}
-
-// preempted divides the time until the machine is switched off. With a notice of 30 s,
-// attempts get 10 s to end by themselves. Ending the others and reporting all results takes
-// about a second. Other agents fetch output until 25 s have passed, the newest first. That
-// leaves 5 s for the goodbye, after which the unfinished tasks run elsewhere at once. Without it
-// the leader would wait until their leases have ended.
-func (p pace) preempted(within time.Duration, now time.Time) pace {
-	p.why = task.LeavingPreempted
-	p.grace = min(p.grace, within/3)
-	p.until = now.Add(within - within/6)
-	return p
-}
-
-// left returns how long a hand-over may take if it begins now.
-func (p pace) left(now time.Time) time.Duration {
-	if p.until.IsZero() {
-		return p.handOver
-	}
-	return min(p.handOver, p.until.Sub(now))
-}
-
-// leave ends attempts and containers and tells the leader.
-func (a *Agent) leave(life context.Context, p pace, hangUp func(), offline <-chan struct{}) error {
-	a.cfg.Log.Info("leaving", "grace", p.grace)
-	began := time.Now()
-	a.health.Leave(p.why)
-	a.warm.Shut()
-	a.receiver.Leave()
-	_ = a.supervisor.leave() // the supervisor stops only after life has ended
-	graceful := a.within(life, p.grace, hasEnded)
-	a.lease.StopResuming()
-	if graceful != nil {
-		_ = a.supervisor.endAllForLeaving()
-	}
-	ended := a.within(life, endTimeout, hasEnded)
-	flushed := a.within(life, flushTimeout, isSettled)
-	if p.handOver == 0 && a.cfg.Preempted != nil {
-		if notice := a.cfg.Preempted(); notice != nil {
-			p.handOver = a.cfg.HandOver
-			p = p.preempted(notice.Within, began)
-			a.health.Leave(p.why)
-		}
-	}
-	a.sender.Run(life, p.left(time.Now()))
+// leave moves sandboxes, ends attempts and containers, and tells the leader.
+func (a *Agent) leave(life context.Context, d departure, hangUp func(), offline <-chan struct{}) error {
+	ended, flushed := a.vacate(life, d)
 	if ended == nil {
 		a.session.Goodbye()
 		select {
@@ -113,6 +72,70 @@ func (a *Agent) leave(life context.Context, p pace, hangUp func(), offline <-cha
 		left = fmt.Errorf("remove the last containers: %w", left)
 	}
 	return errors.Join(ended, removed, left)
+}
+
+// vacate ends all attempts, and has the output handed over. Sandboxes are saved meanwhile, so that neither the other
+// attempts nor the output wait for them. The errors are those of end.
+func (a *Agent) vacate(life context.Context, d departure) (ended, flushed error) {
+	p := d.pace()
+	a.cfg.Log.Info("leaving", "grace", p.grace)
+	a.health.Leave(p.why)
+	a.warm.Shut()
+	a.receiver.Leave()
+	_ = a.supervisor.leave() // the supervisor stops only after life has ended
+	grace, endGrace := context.WithTimeout(life, p.grace)
+	var sandboxes sync.WaitGroup
+	var sandboxesEnded, sandboxesFlushed error
+	sandboxes.Go(func() {
+		d.await(grace, func(p pace) time.Time { return p.movesBegin })
+		a.moveSandboxes(life, d)
+		sandboxesEnded, sandboxesFlushed = a.end(life, isSandbox)
+	})
+	_ = a.supervisor.awaitAll(grace, hasEnded) // the others are ended next
+	endGrace()
+	ended, flushed = a.end(life, func(m *attempt) bool { return !isSandbox(m) })
+	if now := d.pace(); now.why != p.why {
+		p = now
+		a.health.Leave(p.why)
+	}
+	a.sender.Run(life, p.left(time.Now()))
+	sandboxes.Wait()
+	return cmp.Or(ended, sandboxesEnded), cmp.Or(flushed, sandboxesFlushed)
+}
+
+// end ends the chosen attempts. The errors say whether some have not ended, and whether the leader has not
+// acknowledged some results.
+func (a *Agent) end(life context.Context, chosen func(*attempt) bool) (ended, flushed error) {
+	a.lease.StopResuming()
+	_ = a.supervisor.endForLeaving(chosen)
+	ended = a.within(life, endTimeout, func(m *attempt) bool { return !chosen(m) || hasEnded(m) })
+	return ended, a.within(life, flushTimeout, func(m *attempt) bool { return !chosen(m) || isSettled(m) })
+}
+
+// moveSandboxes returns when each sandbox has been saved or given up.
+func (a *Agent) moveSandboxes(life context.Context, d departure) {
+	var timing sync.WaitGroup
+	defer timing.Wait()
+	ctx, cancel := context.WithCancelCause(life)
+	defer cancel(nil)
+	timing.Go(func() {
+		d.await(ctx, func(p pace) time.Time { return p.movesEnd })
+		p := d.pace()
+		cancel(fmt.Errorf("the %s that its agent had for saving sandboxes were not enough", p.movesEnd.Sub(p.movesBegin).Round(time.Second)))
+	})
+	for all := a.supervisor.takeSandboxes(); len(all) > 0; all = a.supervisor.takeSandboxes() {
+		a.mover.Move(ctx, all, d.pace().patience)
+	}
+	if d.pace().why == task.LeavingForGood && slices.ContainsFunc(a.mover.Results(), func(r Move) bool { return r.Failure != "" }) {
+		_ = wait.Sleep(life, nameWithin)
+	}
+}
+
+// leader implements move.Mover.Leader.
+func (a *Agent) leader() (addr string, silent time.Duration) {
+	addr, _, _ = a.session.Leader()
+	_, silent = a.lease.State()
+	return addr, silent
 }
 
 // emptied waits until the containers of all attempts and all warm containers are removed.

@@ -10,6 +10,7 @@ import (
 	"github.com/armon/go-metrics"
 
 	"ecs/agent/handover"
+	"ecs/agent/move"
 	"ecs/agent/warm"
 	"ecs/internal/task"
 	"ecs/internal/wait"
@@ -20,6 +21,9 @@ const measureEvery = 10 * time.Second
 
 // Handover is the progress of moving a leaving node's output to other agents.
 type Handover = handover.Progress
+
+// Move says what has become of a sandbox of a leaving node.
+type Move = move.Result
 
 // Status is an Agent's state, for people and for health checks.
 type Status struct {
@@ -34,6 +38,7 @@ type Status struct {
 	Unfit      string        // why the node takes no tasks; empty: it does
 	Images     int
 	Handover   Handover // progress of moving this node's output when it leaves
+	Moves      []Move   // the oldest first
 	// StoreProblem is why the last upload to the object store has failed. It is empty if one has
 	// succeeded since. The node takes tasks all the same.
 	StoreProblem string
@@ -47,7 +52,7 @@ func (a *Agent) Status() Status {
 	s.Leader, s.Term, s.Connected = a.session.Leader()
 	s.Running, s.Removing = a.supervisor.Running(), int(a.supervisor.removals.Load())
 	p := a.health.State()
-	s.Handover = a.sender.Progress()
+	s.Handover, s.Moves = a.sender.Progress(), a.mover.Results()
 	s.Unfit, s.Images = p.Unfit, len(p.Images)
 	return s
 }

@@ -12,6 +12,7 @@ import (
 	"ecs/agent/health"
 	"ecs/agent/journal"
 	"ecs/agent/lease"
+	"ecs/agent/move"
 	"ecs/agent/runner"
 	"ecs/agent/session"
 	"ecs/agent/spool"
@@ -42,8 +43,9 @@ type supervisor struct {
 	base     context.Context
 	attempts map[task.AttemptID]*attempt
 	recent   recent
-	live     int // runners whose goroutine has not ended
-	leaving  bool
+	live     int  // runners whose goroutine has not ended
+	leaving  bool // it starts only sandboxes
+	closed   bool // it starts nothing
 	waiters  []*waiter
 	runners  sync.WaitGroup
 
@@ -61,6 +63,7 @@ type attempt struct {
 	acked    bool // the leader has acknowledged the result
 	done     bool // the container is removed, or left to the sweeper
 	erased   bool // erase was started
+	taken    bool // takeSandboxes has returned it
 	spooled  bool // it has output that only the spool has
 }
 
@@ -87,7 +90,7 @@ func (s *supervisor) run(ctx context.Context) {
 			call()
 			s.checkWaiters()
 		case <-ctx.Done():
-			s.leaving = true
+			s.closed = true
 			for s.live > 0 {
 				(<-s.calls)()
 			}
@@ -154,11 +157,11 @@ func (s *supervisor) await(ctx context.Context, holds func() bool) error {
 	}
 }
 
-// Assign starts an attempt, unless it is known, the node is leaving, or the attempt does
+// Assign starts an attempt, unless it is known, the node no longer starts such attempts, or the attempt does
 // not belong to the current epoch.
 func (s *supervisor) Assign(a runner.Assignment) error {
 	return s.do(func() {
-		if s.leaving || s.attempts[a.ID] != nil || s.recent.has(a.ID) {
+		if s.closed || s.leaving && !a.Spec.Idle || s.attempts[a.ID] != nil || s.recent.has(a.ID) {
 			return
 		}
 		r := s.factory.New(s.base, a)
@@ -318,14 +321,28 @@ func (s *supervisor) claims(id task.AttemptID) bool {
 	return claimed
 }
 
-// leave prevents new attempts.
+// leave prevents new attempts, except sandboxes that the leader has placed before it knew. It would not place those again.
 func (s *supervisor) leave() error { return s.do(func() { s.leaving = true }) }
 
-// endAllForLeaving ends all attempts that still run; see Runner.EndForLeaving.
-func (s *supervisor) endAllForLeaving() error {
+// takeSandboxes returns the unended sandboxes that it has not returned before. Once there are none, no more are started.
+func (s *supervisor) takeSandboxes() (all []move.Sandbox) {
+	_ = s.do(func() { // do fails only when nothing runs any more
+		for _, m := range s.attempts {
+			if isSandbox(m) && !m.ended && !m.taken {
+				m.taken = true
+				all = append(all, move.Sandbox{ID: m.id, Owner: m.Owner(), Settled: m.Settled(), Log: m.Log()})
+			}
+		}
+		s.closed = s.closed || len(all) == 0
+	})
+	return all
+}
+
+// endForLeaving ends the chosen attempts that still run; see Runner.EndForLeaving.
+func (s *supervisor) endForLeaving(chosen func(*attempt) bool) error {
 	return s.do(func() {
 		for _, m := range s.attempts {
-			if !m.ended {
+			if !m.ended && chosen(m) {
 				m.EndForLeaving()
 			}
 		}
@@ -344,6 +361,7 @@ func (s *supervisor) awaitAll(ctx context.Context, cond func(*attempt) bool) err
 	})
 }
 
+func isSandbox(m *attempt) bool  { return m.spec.Idle }
 func hasEnded(m *attempt) bool   { return m.ended }
 func isSettled(m *attempt) bool  { return m.ended && (m.acked || !m.reported) }
 func isFinished(m *attempt) bool { return m.done }

@@ -18,6 +18,7 @@ import (
 	"ecs/control/api/e2b"
 	"ecs/control/auth"
 	"ecs/control/images"
+	"ecs/control/pause"
 	"ecs/control/peer"
 	"ecs/control/relay"
 	"ecs/control/settings"
@@ -39,6 +40,7 @@ func (s *Server) serveRPC(ctx context.Context) error {
 	rpc.RegisterLogsServer(server, telemetry.NewLogServer(s.cfg.Recent, peers.Authorize))
 	rpc.RegisterCertificatesServer(server, s.authority)
 	rpc.RegisterGossipKeysServer(server, s.Rotator)
+	rpc.RegisterMovesServer(server, &pause.Server{Service: s.pauses, Sync: s.peers.Sync, Peer: s.cfg.Peer})
 	rpc.RegisterBlobsServer(server, images.NewServer(s.images, s.cfg.Peer))
 	return serve(ctx, func() error { return server.Serve(s.cfg.RPC) }, server.Stop)
 }

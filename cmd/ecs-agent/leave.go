@@ -14,6 +14,7 @@ import (
 	"ecs/internal/gossip"
 	"ecs/internal/node"
 	"ecs/internal/pki"
+	"ecs/internal/task"
 )
 
 // leaving tracks the agent's permanent departure from the cluster.
@@ -170,7 +171,8 @@ func (n *adminNode) Join(ctx context.Context, addrs []string, say func(string)) 
 	return nil
 }
 
-// Leave implements admin.Node. An agent never refuses, because its tasks are moved.
+// Leave implements admin.Node. An agent never refuses, because its tasks are moved. It also fails if it
+// has left, but has ended sandboxes that it could not save.
 func (n *adminNode) Leave(ctx context.Context, _ bool, say func(string)) error {
 	if !n.leaving.begin(agent.ErrForGood) {
 		return errors.New("the agent is leaving already")
@@ -185,7 +187,7 @@ func (n *adminNode) Leave(ctx context.Context, _ bool, say func(string)) error {
 			tell.report(n.agent.Status())
 		case <-n.leaving.done:
 			tell.report(n.agent.Status())
-			return n.leaving.err
+			return errors.Join(n.leaving.err, task.ErrUnsaved(tell.unsaved))
 		case <-ctx.Done():
 			return ctx.Err()
 		}
@@ -197,9 +199,19 @@ type progress struct {
 	say      func(string)
 	running  int
 	handover agent.Handover
+	moves    int // how many of Status.Moves were reported
+	unsaved  int
 }
 
 func (p *progress) report(s agent.Status) {
+	for _, m := range s.Moves[p.moves:] {
+		if p.moves++; m.Failure == "" {
+			p.say(task.MovedText(string(m.Task), m.Owner))
+		} else {
+			p.unsaved++
+			p.say(task.UnsavedText(string(m.Task), m.Owner, m.Failure))
+		}
+	}
 	if s.Running != p.running {
 		p.running = s.Running
 		p.say(fmt.Sprintf("%d tasks run", s.Running))

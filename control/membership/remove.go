@@ -107,7 +107,7 @@ func (r *Roster) askNodeToLeave(ctx context.Context, id string, force bool) (str
 		return "", &task.Error{Code: task.CodeNotFound, Message: "there is no such node"}
 	}
 	if r.sessions.AskToLeave(ctx, n.ID) {
-		return fmt.Sprintf("agent %s accepts no new tasks, finishes its running ones within their grace period, hands over its output and leaves", n.Name), nil
+		return fmt.Sprintf("agent %s accepts no new tasks, finishes its running ones within their grace period, moves its sandboxes, hands over its output and leaves", n.Name), nil
 	}
 	gone := n.Status == task.Lost || n.Status == task.Left
 	switch {

@@ -71,11 +71,17 @@ func (s *Service) Pause(ctx context.Context, t *task.Task, cause task.PauseCause
 		return nil, ctx.Err()
 	}
 	log.Info("a sandbox could not be saved", "err", err)
-	if reason := Reason(err); cause != task.PauseRequested && reason != t.PauseError && !errors.Is(err, &task.Error{Code: task.CodeStale}) &&
-		s.Snapshot().LogVersion() >= state.LogVersionImages {
-		_ = s.Change(ctx, state.NotePauseError{AttemptID: attempt, Reason: reason}, "record why a sandbox was not saved") // err matters more
+	if cause != task.PauseRequested && !errors.Is(err, &task.Error{Code: task.CodeStale}) {
+		s.noteError(ctx, t, Reason(err))
 	}
 	return nil, err
+}
+
+// noteError sets the PauseError of a task with a live attempt, if it can. Its callers have a more important error to return.
+func (s *Service) noteError(ctx context.Context, t *task.Task, reason string) {
+	if reason != t.PauseError && s.Snapshot().LogVersion() >= state.LogVersionImages {
+		_ = s.Change(ctx, state.NotePauseError{AttemptID: t.Live().AttemptID(t.ID), Reason: reason}, "record why a sandbox was not saved")
+	}
 }
 
 // suspend returns nil if the agent has agreed to end the attempt.

@@ -32,7 +32,9 @@ const file_ecs_v1_rpc_rpc_proto_rawDesc = "" +
 	"ecs.v1.rpc\x1a\x10ecs/v1/ecs.proto2}\n" +
 	"\bSessions\x12;\n" +
 	"\aSession\x12\x14.ecs.v1.AgentMessage\x1a\x16.ecs.v1.ControlMessage(\x010\x01\x124\n" +
-	"\tAwaitTurn\x12\x13.ecs.v1.TurnRequest\x1a\x12.ecs.v1.TurnAnswer2\xd9\x04\n" +
+	"\tAwaitTurn\x12\x13.ecs.v1.TurnRequest\x1a\x12.ecs.v1.TurnAnswer28\n" +
+	"\x05Moves\x12/\n" +
+	"\x04Move\x12\x13.ecs.v1.MoveRequest\x1a\x12.ecs.v1.MoveAnswer2\xd9\x04\n" +
 	"\x05Peers\x128\n" +
 	"\aForward\x12\x16.ecs.v1.ForwardRequest\x1a\x15.ecs.v1.ForwardAnswer\x12>\n" +
 	"\tReadIndex\x12\x18.ecs.v1.ReadIndexRequest\x1a\x17.ecs.v1.ReadIndexAnswer\x128\n" +
@@ -75,117 +77,121 @@ const file_ecs_v1_rpc_rpc_proto_rawDesc = "" +
 var file_ecs_v1_rpc_rpc_proto_goTypes = []any{
 	(*v1.AgentMessage)(nil),        // 0: ecs.v1.AgentMessage
 	(*v1.TurnRequest)(nil),         // 1: ecs.v1.TurnRequest
-	(*v1.ForwardRequest)(nil),      // 2: ecs.v1.ForwardRequest
-	(*v1.ReadIndexRequest)(nil),    // 3: ecs.v1.ReadIndexRequest
-	(*v1.ExplainRequest)(nil),      // 4: ecs.v1.ExplainRequest
-	(*v1.ImagesRequest)(nil),       // 5: ecs.v1.ImagesRequest
-	(*v1.TriesRequest)(nil),        // 6: ecs.v1.TriesRequest
-	(*v1.JoinRequest)(nil),         // 7: ecs.v1.JoinRequest
-	(*v1.LeaveRequest)(nil),        // 8: ecs.v1.LeaveRequest
-	(*v1.UpgradeRequest)(nil),      // 9: ecs.v1.UpgradeRequest
-	(*v1.GoRequest)(nil),           // 10: ecs.v1.GoRequest
-	(*v1.HashRequest)(nil),         // 11: ecs.v1.HashRequest
-	(*v1.Comparison)(nil),          // 12: ecs.v1.Comparison
-	(*v1.OutputRequest)(nil),       // 13: ecs.v1.OutputRequest
-	(*v1.DiscardRequest)(nil),      // 14: ecs.v1.DiscardRequest
-	(*v1.AttachInput)(nil),         // 15: ecs.v1.AttachInput
-	(*v1.FilesPiece)(nil),          // 16: ecs.v1.FilesPiece
-	(*v1.TunnelPiece)(nil),         // 17: ecs.v1.TunnelPiece
-	(*v1.LogRequest)(nil),          // 18: ecs.v1.LogRequest
-	(*v1.ContainersRequest)(nil),   // 19: ecs.v1.ContainersRequest
-	(*v1.RenewRequest)(nil),        // 20: ecs.v1.RenewRequest
-	(*v1.WatchRevoked)(nil),        // 21: ecs.v1.WatchRevoked
-	(*v1.GossipHeld)(nil),          // 22: ecs.v1.GossipHeld
-	(*v1.BlobRequest)(nil),         // 23: ecs.v1.BlobRequest
-	(*v1.BlobIDs)(nil),             // 24: ecs.v1.BlobIDs
-	(*v1.SaveRequest)(nil),         // 25: ecs.v1.SaveRequest
-	(*v1.ControlMessage)(nil),      // 26: ecs.v1.ControlMessage
-	(*v1.TurnAnswer)(nil),          // 27: ecs.v1.TurnAnswer
-	(*v1.ForwardAnswer)(nil),       // 28: ecs.v1.ForwardAnswer
-	(*v1.ReadIndexAnswer)(nil),     // 29: ecs.v1.ReadIndexAnswer
-	(*v1.ExplainAnswer)(nil),       // 30: ecs.v1.ExplainAnswer
-	(*v1.ImagesAnswer)(nil),        // 31: ecs.v1.ImagesAnswer
-	(*v1.TriesAnswer)(nil),         // 32: ecs.v1.TriesAnswer
-	(*v1.JoinAnswer)(nil),          // 33: ecs.v1.JoinAnswer
-	(*v1.LeaveAnswer)(nil),         // 34: ecs.v1.LeaveAnswer
-	(*v1.UpgradeAnswer)(nil),       // 35: ecs.v1.UpgradeAnswer
-	(*v1.GoAnswer)(nil),            // 36: ecs.v1.GoAnswer
-	(*v1.HashAnswer)(nil),          // 37: ecs.v1.HashAnswer
-	(*v1.ComparedAnswer)(nil),      // 38: ecs.v1.ComparedAnswer
-	(*v1.OutputChunk)(nil),         // 39: ecs.v1.OutputChunk
-	(*v1.DiscardAnswer)(nil),       // 40: ecs.v1.DiscardAnswer
-	(*v1.AttachAck)(nil),           // 41: ecs.v1.AttachAck
-	(*v1.FilesStored)(nil),         // 42: ecs.v1.FilesStored
-	(*v1.LogAnswer)(nil),           // 43: ecs.v1.LogAnswer
-	(*v1.ContainersAnswer)(nil),    // 44: ecs.v1.ContainersAnswer
-	(*v1.RenewAnswer)(nil),         // 45: ecs.v1.RenewAnswer
-	(*v1.RevokedCertificates)(nil), // 46: ecs.v1.RevokedCertificates
-	(*v1.GossipRing)(nil),          // 47: ecs.v1.GossipRing
-	(*v1.ImageManifest)(nil),       // 48: ecs.v1.ImageManifest
-	(*v1.BlobPiece)(nil),           // 49: ecs.v1.BlobPiece
-	(*v1.SavedPiece)(nil),          // 50: ecs.v1.SavedPiece
+	(*v1.MoveRequest)(nil),         // 2: ecs.v1.MoveRequest
+	(*v1.ForwardRequest)(nil),      // 3: ecs.v1.ForwardRequest
+	(*v1.ReadIndexRequest)(nil),    // 4: ecs.v1.ReadIndexRequest
+	(*v1.ExplainRequest)(nil),      // 5: ecs.v1.ExplainRequest
+	(*v1.ImagesRequest)(nil),       // 6: ecs.v1.ImagesRequest
+	(*v1.TriesRequest)(nil),        // 7: ecs.v1.TriesRequest
+	(*v1.JoinRequest)(nil),         // 8: ecs.v1.JoinRequest
+	(*v1.LeaveRequest)(nil),        // 9: ecs.v1.LeaveRequest
+	(*v1.UpgradeRequest)(nil),      // 10: ecs.v1.UpgradeRequest
+	(*v1.GoRequest)(nil),           // 11: ecs.v1.GoRequest
+	(*v1.HashRequest)(nil),         // 12: ecs.v1.HashRequest
+	(*v1.Comparison)(nil),          // 13: ecs.v1.Comparison
+	(*v1.OutputRequest)(nil),       // 14: ecs.v1.OutputRequest
+	(*v1.DiscardRequest)(nil),      // 15: ecs.v1.DiscardRequest
+	(*v1.AttachInput)(nil),         // 16: ecs.v1.AttachInput
+	(*v1.FilesPiece)(nil),          // 17: ecs.v1.FilesPiece
+	(*v1.TunnelPiece)(nil),         // 18: ecs.v1.TunnelPiece
+	(*v1.LogRequest)(nil),          // 19: ecs.v1.LogRequest
+	(*v1.ContainersRequest)(nil),   // 20: ecs.v1.ContainersRequest
+	(*v1.RenewRequest)(nil),        // 21: ecs.v1.RenewRequest
+	(*v1.WatchRevoked)(nil),        // 22: ecs.v1.WatchRevoked
+	(*v1.GossipHeld)(nil),          // 23: ecs.v1.GossipHeld
+	(*v1.BlobRequest)(nil),         // 24: ecs.v1.BlobRequest
+	(*v1.BlobIDs)(nil),             // 25: ecs.v1.BlobIDs
+	(*v1.SaveRequest)(nil),         // 26: ecs.v1.SaveRequest
+	(*v1.ControlMessage)(nil),      // 27: ecs.v1.ControlMessage
+	(*v1.TurnAnswer)(nil),          // 28: ecs.v1.TurnAnswer
+	(*v1.MoveAnswer)(nil),          // 29: ecs.v1.MoveAnswer
+	(*v1.ForwardAnswer)(nil),       // 30: ecs.v1.ForwardAnswer
+	(*v1.ReadIndexAnswer)(nil),     // 31: ecs.v1.ReadIndexAnswer
+	(*v1.ExplainAnswer)(nil),       // 32: ecs.v1.ExplainAnswer
+	(*v1.ImagesAnswer)(nil),        // 33: ecs.v1.ImagesAnswer
+	(*v1.TriesAnswer)(nil),         // 34: ecs.v1.TriesAnswer
+	(*v1.JoinAnswer)(nil),          // 35: ecs.v1.JoinAnswer
+	(*v1.LeaveAnswer)(nil),         // 36: ecs.v1.LeaveAnswer
+	(*v1.UpgradeAnswer)(nil),       // 37: ecs.v1.UpgradeAnswer
+	(*v1.GoAnswer)(nil),            // 38: ecs.v1.GoAnswer
+	(*v1.HashAnswer)(nil),          // 39: ecs.v1.HashAnswer
+	(*v1.ComparedAnswer)(nil),      // 40: ecs.v1.ComparedAnswer
+	(*v1.OutputChunk)(nil),         // 41: ecs.v1.OutputChunk
+	(*v1.DiscardAnswer)(nil),       // 42: ecs.v1.DiscardAnswer
+	(*v1.AttachAck)(nil),           // 43: ecs.v1.AttachAck
+	(*v1.FilesStored)(nil),         // 44: ecs.v1.FilesStored
+	(*v1.LogAnswer)(nil),           // 45: ecs.v1.LogAnswer
+	(*v1.ContainersAnswer)(nil),    // 46: ecs.v1.ContainersAnswer
+	(*v1.RenewAnswer)(nil),         // 47: ecs.v1.RenewAnswer
+	(*v1.RevokedCertificates)(nil), // 48: ecs.v1.RevokedCertificates
+	(*v1.GossipRing)(nil),          // 49: ecs.v1.GossipRing
+	(*v1.ImageManifest)(nil),       // 50: ecs.v1.ImageManifest
+	(*v1.BlobPiece)(nil),           // 51: ecs.v1.BlobPiece
+	(*v1.SavedPiece)(nil),          // 52: ecs.v1.SavedPiece
 }
 var file_ecs_v1_rpc_rpc_proto_depIdxs = []int32{
 	0,  // 0: ecs.v1.rpc.Sessions.Session:input_type -> ecs.v1.AgentMessage
 	1,  // 1: ecs.v1.rpc.Sessions.AwaitTurn:input_type -> ecs.v1.TurnRequest
-	2,  // 2: ecs.v1.rpc.Peers.Forward:input_type -> ecs.v1.ForwardRequest
-	3,  // 3: ecs.v1.rpc.Peers.ReadIndex:input_type -> ecs.v1.ReadIndexRequest
-	4,  // 4: ecs.v1.rpc.Peers.Explain:input_type -> ecs.v1.ExplainRequest
-	5,  // 5: ecs.v1.rpc.Peers.Images:input_type -> ecs.v1.ImagesRequest
-	6,  // 6: ecs.v1.rpc.Peers.Tries:input_type -> ecs.v1.TriesRequest
-	7,  // 7: ecs.v1.rpc.Peers.Join:input_type -> ecs.v1.JoinRequest
-	8,  // 8: ecs.v1.rpc.Peers.Leave:input_type -> ecs.v1.LeaveRequest
-	9,  // 9: ecs.v1.rpc.Peers.Upgrade:input_type -> ecs.v1.UpgradeRequest
-	10, // 10: ecs.v1.rpc.Peers.Go:input_type -> ecs.v1.GoRequest
-	11, // 11: ecs.v1.rpc.Peers.Hash:input_type -> ecs.v1.HashRequest
-	12, // 12: ecs.v1.rpc.Peers.Compared:input_type -> ecs.v1.Comparison
-	13, // 13: ecs.v1.rpc.Output.Read:input_type -> ecs.v1.OutputRequest
-	14, // 14: ecs.v1.rpc.Output.Discard:input_type -> ecs.v1.DiscardRequest
-	15, // 15: ecs.v1.rpc.Attach.Attach:input_type -> ecs.v1.AttachInput
-	16, // 16: ecs.v1.rpc.Attach.SendFiles:input_type -> ecs.v1.FilesPiece
-	17, // 17: ecs.v1.rpc.Attach.Tunnel:input_type -> ecs.v1.TunnelPiece
-	18, // 18: ecs.v1.rpc.Logs.Find:input_type -> ecs.v1.LogRequest
-	19, // 19: ecs.v1.rpc.Containers.List:input_type -> ecs.v1.ContainersRequest
-	20, // 20: ecs.v1.rpc.Certificates.Renew:input_type -> ecs.v1.RenewRequest
-	21, // 21: ecs.v1.rpc.Certificates.Revoked:input_type -> ecs.v1.WatchRevoked
-	22, // 22: ecs.v1.rpc.GossipKeys.Ring:input_type -> ecs.v1.GossipHeld
-	23, // 23: ecs.v1.rpc.Blobs.Manifest:input_type -> ecs.v1.BlobRequest
-	23, // 24: ecs.v1.rpc.Blobs.Read:input_type -> ecs.v1.BlobRequest
-	24, // 25: ecs.v1.rpc.Blobs.Existing:input_type -> ecs.v1.BlobIDs
-	25, // 26: ecs.v1.rpc.Saves.Changes:input_type -> ecs.v1.SaveRequest
-	25, // 27: ecs.v1.rpc.Saves.Suspend:input_type -> ecs.v1.SaveRequest
-	25, // 28: ecs.v1.rpc.Saves.Base:input_type -> ecs.v1.SaveRequest
-	26, // 29: ecs.v1.rpc.Sessions.Session:output_type -> ecs.v1.ControlMessage
-	27, // 30: ecs.v1.rpc.Sessions.AwaitTurn:output_type -> ecs.v1.TurnAnswer
-	28, // 31: ecs.v1.rpc.Peers.Forward:output_type -> ecs.v1.ForwardAnswer
-	29, // 32: ecs.v1.rpc.Peers.ReadIndex:output_type -> ecs.v1.ReadIndexAnswer
-	30, // 33: ecs.v1.rpc.Peers.Explain:output_type -> ecs.v1.ExplainAnswer
-	31, // 34: ecs.v1.rpc.Peers.Images:output_type -> ecs.v1.ImagesAnswer
-	32, // 35: ecs.v1.rpc.Peers.Tries:output_type -> ecs.v1.TriesAnswer
-	33, // 36: ecs.v1.rpc.Peers.Join:output_type -> ecs.v1.JoinAnswer
-	34, // 37: ecs.v1.rpc.Peers.Leave:output_type -> ecs.v1.LeaveAnswer
-	35, // 38: ecs.v1.rpc.Peers.Upgrade:output_type -> ecs.v1.UpgradeAnswer
-	36, // 39: ecs.v1.rpc.Peers.Go:output_type -> ecs.v1.GoAnswer
-	37, // 40: ecs.v1.rpc.Peers.Hash:output_type -> ecs.v1.HashAnswer
-	38, // 41: ecs.v1.rpc.Peers.Compared:output_type -> ecs.v1.ComparedAnswer
-	39, // 42: ecs.v1.rpc.Output.Read:output_type -> ecs.v1.OutputChunk
-	40, // 43: ecs.v1.rpc.Output.Discard:output_type -> ecs.v1.DiscardAnswer
-	41, // 44: ecs.v1.rpc.Attach.Attach:output_type -> ecs.v1.AttachAck
-	42, // 45: ecs.v1.rpc.Attach.SendFiles:output_type -> ecs.v1.FilesStored
-	17, // 46: ecs.v1.rpc.Attach.Tunnel:output_type -> ecs.v1.TunnelPiece
-	43, // 47: ecs.v1.rpc.Logs.Find:output_type -> ecs.v1.LogAnswer
-	44, // 48: ecs.v1.rpc.Containers.List:output_type -> ecs.v1.ContainersAnswer
-	45, // 49: ecs.v1.rpc.Certificates.Renew:output_type -> ecs.v1.RenewAnswer
-	46, // 50: ecs.v1.rpc.Certificates.Revoked:output_type -> ecs.v1.RevokedCertificates
-	47, // 51: ecs.v1.rpc.GossipKeys.Ring:output_type -> ecs.v1.GossipRing
-	48, // 52: ecs.v1.rpc.Blobs.Manifest:output_type -> ecs.v1.ImageManifest
-	49, // 53: ecs.v1.rpc.Blobs.Read:output_type -> ecs.v1.BlobPiece
-	24, // 54: ecs.v1.rpc.Blobs.Existing:output_type -> ecs.v1.BlobIDs
-	50, // 55: ecs.v1.rpc.Saves.Changes:output_type -> ecs.v1.SavedPiece
-	50, // 56: ecs.v1.rpc.Saves.Suspend:output_type -> ecs.v1.SavedPiece
-	49, // 57: ecs.v1.rpc.Saves.Base:output_type -> ecs.v1.BlobPiece
-	29, // [29:58] is the sub-list for method output_type
-	0,  // [0:29] is the sub-list for method input_type
+	2,  // 2: ecs.v1.rpc.Moves.Move:input_type -> ecs.v1.MoveRequest
+	3,  // 3: ecs.v1.rpc.Peers.Forward:input_type -> ecs.v1.ForwardRequest
+	4,  // 4: ecs.v1.rpc.Peers.ReadIndex:input_type -> ecs.v1.ReadIndexRequest
+	5,  // 5: ecs.v1.rpc.Peers.Explain:input_type -> ecs.v1.ExplainRequest
+	6,  // 6: ecs.v1.rpc.Peers.Images:input_type -> ecs.v1.ImagesRequest
+	7,  // 7: ecs.v1.rpc.Peers.Tries:input_type -> ecs.v1.TriesRequest
+	8,  // 8: ecs.v1.rpc.Peers.Join:input_type -> ecs.v1.JoinRequest
+	9,  // 9: ecs.v1.rpc.Peers.Leave:input_type -> ecs.v1.LeaveRequest
+	10, // 10: ecs.v1.rpc.Peers.Upgrade:input_type -> ecs.v1.UpgradeRequest
+	11, // 11: ecs.v1.rpc.Peers.Go:input_type -> ecs.v1.GoRequest
+	12, // 12: ecs.v1.rpc.Peers.Hash:input_type -> ecs.v1.HashRequest
+	13, // 13: ecs.v1.rpc.Peers.Compared:input_type -> ecs.v1.Comparison
+	14, // 14: ecs.v1.rpc.Output.Read:input_type -> ecs.v1.OutputRequest
+	15, // 15: ecs.v1.rpc.Output.Discard:input_type -> ecs.v1.DiscardRequest
+	16, // 16: ecs.v1.rpc.Attach.Attach:input_type -> ecs.v1.AttachInput
+	17, // 17: ecs.v1.rpc.Attach.SendFiles:input_type -> ecs.v1.FilesPiece
+	18, // 18: ecs.v1.rpc.Attach.Tunnel:input_type -> ecs.v1.TunnelPiece
+	19, // 19: ecs.v1.rpc.Logs.Find:input_type -> ecs.v1.LogRequest
+	20, // 20: ecs.v1.rpc.Containers.List:input_type -> ecs.v1.ContainersRequest
+	21, // 21: ecs.v1.rpc.Certificates.Renew:input_type -> ecs.v1.RenewRequest
+	22, // 22: ecs.v1.rpc.Certificates.Revoked:input_type -> ecs.v1.WatchRevoked
+	23, // 23: ecs.v1.rpc.GossipKeys.Ring:input_type -> ecs.v1.GossipHeld
+	24, // 24: ecs.v1.rpc.Blobs.Manifest:input_type -> ecs.v1.BlobRequest
+	24, // 25: ecs.v1.rpc.Blobs.Read:input_type -> ecs.v1.BlobRequest
+	25, // 26: ecs.v1.rpc.Blobs.Existing:input_type -> ecs.v1.BlobIDs
+	26, // 27: ecs.v1.rpc.Saves.Changes:input_type -> ecs.v1.SaveRequest
+	26, // 28: ecs.v1.rpc.Saves.Suspend:input_type -> ecs.v1.SaveRequest
+	26, // 29: ecs.v1.rpc.Saves.Base:input_type -> ecs.v1.SaveRequest
+	27, // 30: ecs.v1.rpc.Sessions.Session:output_type -> ecs.v1.ControlMessage
+	28, // 31: ecs.v1.rpc.Sessions.AwaitTurn:output_type -> ecs.v1.TurnAnswer
+	29, // 32: ecs.v1.rpc.Moves.Move:output_type -> ecs.v1.MoveAnswer
+	30, // 33: ecs.v1.rpc.Peers.Forward:output_type -> ecs.v1.ForwardAnswer
+	31, // 34: ecs.v1.rpc.Peers.ReadIndex:output_type -> ecs.v1.ReadIndexAnswer
+	32, // 35: ecs.v1.rpc.Peers.Explain:output_type -> ecs.v1.ExplainAnswer
+	33, // 36: ecs.v1.rpc.Peers.Images:output_type -> ecs.v1.ImagesAnswer
+	34, // 37: ecs.v1.rpc.Peers.Tries:output_type -> ecs.v1.TriesAnswer
+	35, // 38: ecs.v1.rpc.Peers.Join:output_type -> ecs.v1.JoinAnswer
+	36, // 39: ecs.v1.rpc.Peers.Leave:output_type -> ecs.v1.LeaveAnswer
+	37, // 40: ecs.v1.rpc.Peers.Upgrade:output_type -> ecs.v1.UpgradeAnswer
+	38, // 41: ecs.v1.rpc.Peers.Go:output_type -> ecs.v1.GoAnswer
+	39, // 42: ecs.v1.rpc.Peers.Hash:output_type -> ecs.v1.HashAnswer
+	40, // 43: ecs.v1.rpc.Peers.Compared:output_type -> ecs.v1.ComparedAnswer
+	41, // 44: ecs.v1.rpc.Output.Read:output_type -> ecs.v1.OutputChunk
+	42, // 45: ecs.v1.rpc.Output.Discard:output_type -> ecs.v1.DiscardAnswer
+	43, // 46: ecs.v1.rpc.Attach.Attach:output_type -> ecs.v1.AttachAck
+	44, // 47: ecs.v1.rpc.Attach.SendFiles:output_type -> ecs.v1.FilesStored
+	18, // 48: ecs.v1.rpc.Attach.Tunnel:output_type -> ecs.v1.TunnelPiece
+	45, // 49: ecs.v1.rpc.Logs.Find:output_type -> ecs.v1.LogAnswer
+	46, // 50: ecs.v1.rpc.Containers.List:output_type -> ecs.v1.ContainersAnswer
+	47, // 51: ecs.v1.rpc.Certificates.Renew:output_type -> ecs.v1.RenewAnswer
+	48, // 52: ecs.v1.rpc.Certificates.Revoked:output_type -> ecs.v1.RevokedCertificates
+	49, // 53: ecs.v1.rpc.GossipKeys.Ring:output_type -> ecs.v1.GossipRing
+	50, // 54: ecs.v1.rpc.Blobs.Manifest:output_type -> ecs.v1.ImageManifest
+	51, // 55: ecs.v1.rpc.Blobs.Read:output_type -> ecs.v1.BlobPiece
+	25, // 56: ecs.v1.rpc.Blobs.Existing:output_type -> ecs.v1.BlobIDs
+	52, // 57: ecs.v1.rpc.Saves.Changes:output_type -> ecs.v1.SavedPiece
+	52, // 58: ecs.v1.rpc.Saves.Suspend:output_type -> ecs.v1.SavedPiece
+	51, // 59: ecs.v1.rpc.Saves.Base:output_type -> ecs.v1.BlobPiece
+	30, // [30:60] is the sub-list for method output_type
+	0,  // [0:30] is the sub-list for method input_type
 	0,  // [0:0] is the sub-list for extension type_name
 	0,  // [0:0] is the sub-list for extension extendee
 	0,  // [0:0] is the sub-list for field type_name
@@ -204,7 +210,7 @@ func file_ecs_v1_rpc_rpc_proto_init() {
 			NumEnums:      0,
 			NumMessages:   0,
 			NumExtensions: 0,
-			NumServices:   10,
+			NumServices:   11,
 		},
 		GoTypes:           file_ecs_v1_rpc_rpc_proto_goTypes,
 		DependencyIndexes: file_ecs_v1_rpc_rpc_proto_depIdxs,

@@ -164,6 +164,118 @@ var Sessions_ServiceDesc = grpc.ServiceDesc{
 }
 
 const (
+	Moves_Move_FullMethodName = "/ecs.v1.rpc.Moves/Move"
+)
+
+// MovesClient is the client API for Moves service.
+//
+// For semantics around ctx use and closing/ending streaming RPCs, please refer to https://pkg.go.dev/google.golang.org/grpc/?tab=doc#ClientConn.NewStream.
+//
+// Moves is served by every control node to agents that leave, on the port of Sessions.
+type MovesClient interface {
+	// Move saves one of the caller's sandboxes, which then continues elsewhere. It also succeeds if that has happened before.
+	// NotFound means that the sandbox ends for another reason, and FailedPrecondition that it cannot be saved. After
+	// ResourceExhausted or Unavailable, a repetition may succeed. The messages are for people.
+	Move(ctx context.Context, in *v1.MoveRequest, opts ...grpc.CallOption) (*v1.MoveAnswer, error)
+}
+
+type movesClient struct {
+	cc grpc.ClientConnInterface
+}
+
+func NewMovesClient(cc grpc.ClientConnInterface) MovesClient {
+	return &movesClient{cc}
+}
+
+func (c *movesClient) Move(ctx context.Context, in *v1.MoveRequest, opts ...grpc.CallOption) (*v1.MoveAnswer, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(v1.MoveAnswer)
+	err := c.cc.Invoke(ctx, Moves_Move_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
+// MovesServer is the server API for Moves service.
+// All implementations must embed UnimplementedMovesServer
+// for forward compatibility.
+//
+// Moves is served by every control node to agents that leave, on the port of Sessions.
+type MovesServer interface {
+	// Move saves one of the caller's sandboxes, which then continues elsewhere. It also succeeds if that has happened before.
+	// NotFound means that the sandbox ends for another reason, and FailedPrecondition that it cannot be saved. After
+	// ResourceExhausted or Unavailable, a repetition may succeed. The messages are for people.
+	Move(context.Context, *v1.MoveRequest) (*v1.MoveAnswer, error)
+	mustEmbedUnimplementedMovesServer()
+}
+
+// UnimplementedMovesServer must be embedded to have
+// forward compatible implementations.
+//
+// NOTE: this should be embedded by value instead of pointer to avoid a nil
+// pointer dereference when methods are called.
+type UnimplementedMovesServer struct{}
+
+func (UnimplementedMovesServer) Move(context.Context, *v1.MoveRequest) (*v1.MoveAnswer, error) {
+	return nil, status.Error(codes.Unimplemented, "method Move not implemented")
+}
+func (UnimplementedMovesServer) mustEmbedUnimplementedMovesServer() {}
+func (UnimplementedMovesServer) testEmbeddedByValue()               {}
+
+// UnsafeMovesServer may be embedded to opt out of forward compatibility for this service.
+// Use of this interface is not recommended, as added methods to MovesServer will
+// result in compilation errors.
+type UnsafeMovesServer interface {
+	mustEmbedUnimplementedMovesServer()
+}
+
+func RegisterMovesServer(s grpc.ServiceRegistrar, srv MovesServer) {
+	// If the following call panics, it indicates UnimplementedMovesServer was
+	// embedded by pointer and is nil.  This will cause panics if an
+	// unimplemented method is ever invoked, so we test this at initialization
+	// time to prevent it from happening at runtime later due to I/O.
+	if t, ok := srv.(interface{ testEmbeddedByValue() }); ok {
+		t.testEmbeddedByValue()
+	}
+	s.RegisterService(&Moves_ServiceDesc, srv)
+}
+
+func _Moves_Move_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(v1.MoveRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(MovesServer).Move(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: Moves_Move_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(MovesServer).Move(ctx, req.(*v1.MoveRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
+// Moves_ServiceDesc is the grpc.ServiceDesc for Moves service.
+// It's only intended for direct use with grpc.RegisterService,
+// and not to be introspected or modified (even as a copy)
+var Moves_ServiceDesc = grpc.ServiceDesc{
+	ServiceName: "ecs.v1.rpc.Moves",
+	HandlerType: (*MovesServer)(nil),
+	Methods: []grpc.MethodDesc{
+		{
+			MethodName: "Move",
+			Handler:    _Moves_Move_Handler,
+		},
+	},
+	Streams:  []grpc.StreamDesc{},
+	Metadata: "ecs/v1/rpc/rpc.proto",
+}
+
+const (
 	Peers_Forward_FullMethodName   = "/ecs.v1.rpc.Peers/Forward"
 	Peers_ReadIndex_FullMethodName = "/ecs.v1.rpc.Peers/ReadIndex"
 	Peers_Explain_FullMethodName   = "/ecs.v1.rpc.Peers/Explain"
