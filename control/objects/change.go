@@ -89,7 +89,7 @@ func checkCandidate(ctx context.Context, at *setting, sn *state.Snapshot) error 
 func checkIdle(sn *state.Snapshot) error {
 	for t := range sn.Live() {
 		return fmt.Errorf("running tasks, such as %s, would leave their results in the present store. "+
-			"Run `ecsctl nodes drain` for each agent, and wait for these tasks or cancel them", t.ID)
+			"Run `ecsctl nodes drain` for each agent, and wait for these tasks, pause them or cancel them", t.ID)
 	}
 	for b := range sn.Batches() {
 		if b.AwaitsFiles() || b.AwaitsItemFiles() {
@@ -128,7 +128,7 @@ func checkMoved(ctx context.Context, from, to *setting, sn *state.Snapshot, st s
 		return folderIn(at.store, sn, st.of).Find(ctx, st.name, st.bytes)
 	}
 	const orGiveUp = "delete the tasks and batches that have stored results with `ecsctl tasks rm` and `ecsctl batch rm`, or wait until their retention has ended, " +
-		"and remove the stored images with `ecsctl images rm` and `ecsctl images prune`"
+		"end the paused sandboxes with `ecsctl kill`, and remove the stored images with `ecsctl images rm` and `ecsctl images prune`"
 	switch err := find(to); {
 	case err == nil:
 		return nil

@@ -12,6 +12,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"ecs/internal/task"
+	"ecs/ops/drain"
 	"ecs/proto/api"
 )
 
@@ -24,6 +25,14 @@ type clusterAPI struct {
 // client returns a client that uses only this control node and does not repeat requests.
 func (c clusterAPI) client(n node) (*api.Client, error) {
 	return api.New([]string{"http://" + n.HTTP}, c.key, c.secret, api.WithPatience(0))
+}
+
+// clientOf is client for the node with that id. It returns nil if there is none, or if its address is invalid.
+func (c clusterAPI) clientOf(id string) (client *api.Client) {
+	if i := slices.IndexFunc(c.nodes, func(n node) bool { return n.ID == id }); i >= 0 {
+		client, _ = c.client(c.nodes[i])
+	}
+	return client
 }
 
 // leader returns the leader's id, or "" if no node knows it.
@@ -48,12 +57,8 @@ func (c clusterAPI) leader(ctx context.Context) string {
 // store returns the URL of the object store that the leader uses, which `ecsctl cluster set` may have
 // changed. If the leader does not say, it returns initial.
 func (c clusterAPI) store(ctx context.Context, leader, initial string) string {
-	i := slices.IndexFunc(c.nodes, func(n node) bool { return n.ID == leader })
-	if i < 0 {
-		return initial
-	}
-	client, err := c.client(c.nodes[i])
-	if err != nil {
+	client := c.clientOf(leader)
+	if client == nil {
 		return initial
 	}
 	defer client.Close()
@@ -64,6 +69,25 @@ func (c clusterAPI) store(ctx context.Context, leader, initial string) string {
 		return initial
 	}
 	return store.URL
+}
+
+// endSandboxes cancels the sandboxes of a cluster that is about to be removed, so that its agents do not spend
+// their last seconds on saving them. The removal works without that, so errors are ignored.
+func (c clusterAPI) endSandboxes(ctx context.Context) {
+	ctx, cancel := context.WithTimeout(ctx, 3*time.Second)
+	defer cancel()
+	client := c.clientOf(c.leader(ctx))
+	if client == nil {
+		return
+	}
+	defer client.Close()
+	all, _ := drain.Sandboxes(ctx, client, "")
+	var ending errgroup.Group
+	ending.SetLimit(16)
+	for _, t := range all {
+		ending.Go(func() error { _, err := client.Stop(ctx, t.ID, 0); return err })
+	}
+	_ = ending.Wait()
 }
 
 // notReady is the error for a node that is not ready, with the reason.

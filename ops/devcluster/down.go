@@ -32,6 +32,7 @@ func Down(ctx context.Context, dir string) error {
 	if err != nil {
 		return err
 	}
+	c.api().endSandboxes(ctx)
 	return c.down(ctx, termTimeout)
 }
 

@@ -12,6 +12,7 @@ import (
 	"al.essio.dev/pkg/shellescape"
 
 	"ecs/internal/daemon/admin"
+	"ecs/internal/task"
 	"ecs/internal/wait"
 )
 
@@ -49,7 +50,7 @@ func Remove(ctx context.Context, o RemoveOptions) (*Status, error) {
 }
 
 func (r *resizer) remove(ctx context.Context, n node, force bool) error {
-	err := r.leave(ctx, n)
+	err := r.leave(ctx, n, force)
 	if err != nil && !force && !r.endedAnyway(ctx, n) {
 		return err
 	}
@@ -69,9 +70,13 @@ func (r *resizer) remove(ctx context.Context, n node, force bool) error {
 }
 
 // leave has a node leave the cluster. It never uses force: the cluster refuses only when it
-// would lose its majority.
-func (r *resizer) leave(ctx context.Context, n node) error {
-	ctx, cancel := context.WithTimeout(ctx, r.options.Within)
+// would lose its majority. Without hurry, an agent gets all its time for saving sandboxes.
+func (r *resizer) leave(ctx context.Context, n node, hurry bool) error {
+	within := r.options.Within
+	if n.Role == roleAgent && !hurry {
+		within += task.MovesWithin
+	}
+	ctx, cancel := context.WithTimeout(ctx, within)
 	defer cancel()
 	return admin.NewClient(r.cluster.path(n.Name, "data")).Leave(ctx, false, func(text string) { r.options.say("%s: %s", n.Name, text) })
 }

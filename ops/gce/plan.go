@@ -61,12 +61,31 @@ func (a *agent) tasks() int {
 	return a.node.Attempts
 }
 
+func (a *agent) sandboxes() int {
+	if a.silent() {
+		return 0
+	}
+	return a.node.Sandboxes
+}
+
+// movable reports whether it is time to move the sandboxes of a drained agent. They stay while other tasks keep the
+// machine anyway, because they may end meanwhile, or the agent may be taken back. The tasks of an unfit one may never end.
+func (a *agent) movable() bool {
+	return a.sandboxes() > 0 && (a.sandboxes() >= a.tasks() || !a.works())
+}
+
+// load returns the reserved part of an agent that is not silent.
+func (a *agent) load() float64 {
+	return max(share(a.node.Reserved.CPU, a.node.Capacity.CPU), share(a.node.Reserved.Memory, a.node.Capacity.Memory))
+}
+
 // plan is what to do next.
 type plan struct {
 	create int      // new instances
 	recall []*agent // these were to go, and are needed again
 	choose []*agent // these are to go
 	drain  []*agent // no new tasks for them
+	move   []*agent // their sandboxes are to continue elsewhere
 	leave  []*agent // they have no tasks any more, or none that will end
 	delete []*agent // nothing runs on them any more
 }
@@ -143,7 +162,7 @@ func count(agents []*agent, is func(*agent) bool) (n int) {
 }
 
 // dismiss takes the next step with an agent that is to go: it gets no new tasks, finishes
-// its own, leaves the cluster, and its instance is deleted.
+// its own, has its sandboxes moved, leaves the cluster, and its instance is deleted.
 func (p *plan) dismiss(a *agent, now time.Time) {
 	switch {
 	case a.node == nil: // It is starting, and could register and get tasks while it is being deleted.
@@ -151,21 +170,33 @@ func (p *plan) dismiss(a *agent, now time.Time) {
 		p.delete = append(p.delete, a)
 	case !a.node.Drain:
 		p.drain = append(p.drain, a)
+	case a.movable(): // Leaving would end those that cannot be saved.
+		p.move = append(p.move, a)
 	case a.node.Attempts == 0, now.Sub(a.worked) > hopelessAfter:
 		p.leave = append(p.leave, a)
 	}
 }
 
-// needed returns how many agents the tasks need that run and wait now.
-func needed(present []*agent, demand api.Demand) int {
-	working, starting, load := 0, 0, 0.0
+// toMove returns the load of the leaving agents that have sandboxes, for which the others must keep room.
+func toMove(agents []*agent) (load float64) {
+	for _, a := range agents {
+		if a.Leaving && a.sandboxes() > 0 {
+			load += a.load()
+		}
+	}
+	return load
+}
+
+// needed returns how many agents the tasks need that run and wait now. moving is the result of toMove.
+func needed(present []*agent, moving float64, demand api.Demand) int {
+	working, starting, load := 0, 0, moving
 	for _, a := range present {
 		if a.silent() {
 			starting++ // it will take a part of the queue
 			continue
 		}
 		working++
-		load += max(share(a.node.Reserved.CPU, a.node.Capacity.CPU), share(a.node.Reserved.Memory, a.node.Capacity.Memory))
+		load += a.load()
 	}
 	if demand.Agents > 0 {
 		return working + max(starting, demand.Agents)
@@ -176,7 +207,7 @@ func needed(present []*agent, demand api.Demand) int {
 func share[T ~int64](part, whole T) float64 { return float64(part) / float64(max(whole, 1)) }
 
 // leastNeeded sorts agents: those of an old template first, then those that don't work,
-// then those with the fewest tasks.
+// then those with the fewest sandboxes, then those with the fewest tasks.
 func leastNeeded(agents []*agent) []*agent {
 	rank := func(a *agent) (n int) {
 		if a.current {
@@ -188,6 +219,8 @@ func leastNeeded(agents []*agent) []*agent {
 		return n
 	}
 	sorted := slices.Clone(agents)
-	slices.SortStableFunc(sorted, func(a, b *agent) int { return cmp.Or(cmp.Compare(rank(a), rank(b)), cmp.Compare(a.tasks(), b.tasks())) })
+	slices.SortStableFunc(sorted, func(a, b *agent) int {
+		return cmp.Or(cmp.Compare(rank(a), rank(b)), cmp.Compare(a.sandboxes(), b.sandboxes()), cmp.Compare(a.tasks(), b.tasks()))
+	})
 	return sorted
 }

@@ -85,6 +85,7 @@ func (u *Unfinished) Unwrap() error { return u.cause }
 type census struct {
 	scale                                              Scale
 	ready, drained, starting, unfit, leaving, outdated int
+	held                                               string // a leaving agent that only its sandboxes keep
 }
 
 func (c census) done() bool {
@@ -102,7 +103,11 @@ func (c census) String() string {
 			parts = append(parts, fmt.Sprintf("%d %s", p.n, p.what))
 		}
 	}
-	return strings.Join(parts, ", ")
+	text := strings.Join(parts, ", ")
+	if c.held != "" {
+		text += fmt.Sprintf(". Sandboxes have to move; if that takes long, `ecsctl nodes drain --move %s` says why", c.held)
+	}
+	return text
 }
 
 func (m *Manager) countAgents(ctx context.Context, fleet Fleet) (c census, err error) {
@@ -115,7 +120,9 @@ func (m *Manager) countAgents(ctx context.Context, fleet Fleet) (c census, err e
 	for _, a := range agents {
 		switch {
 		case a.Leaving || a.ends():
-			c.leaving++
+			if c.leaving++; a.movable() {
+				c.held = a.Name
+			}
 		case !a.current:
 			c.outdated++
 		case a.ready():

@@ -12,13 +12,14 @@ import (
 	"ecs/proto/api"
 )
 
-// replacement replaces control instances that were not made from the template. It keeps no
-// state of its own, so that it goes on after an interruption.
+// replacement replaces control instances that were not made from the template. It needs no
+// state from earlier steps, so that it goes on after an interruption.
 type replacement struct {
 	d        *Deployment
 	machines *machines
 	fleet    Fleet
 	template *compute.InstanceTemplate
+	moves    *evacuation // of the instance that is being replaced
 }
 
 // fleetView is the cluster at one time.
@@ -123,10 +124,11 @@ func (r *replacement) order(old []*Instance, view *fleetView) {
 }
 
 // sendAway takes the next step with an instance that is to go. First its agent finishes
-// its tasks and leaves, then its control node, which accepts requests until the load
+// its tasks, has its sandboxes moved and leaves, then its control node, which accepts requests until the load
 // balancer has noticed.
 func (r *replacement) sendAway(ctx context.Context, i *Instance, view *fleetView) (waits string, err error) {
 	if !i.Leaving {
+		r.moves = newEvacuation()
 		return "replacing " + i.Name, r.machines.setLeaving(ctx, i, forGood)
 	}
 	a := &agent{Instance: i, node: view.agents[i.Name]}
@@ -135,6 +137,8 @@ func (r *replacement) sendAway(ctx context.Context, i *Instance, view *fleetView
 	case !a.silent() && !a.node.Drain:
 		_, err = r.fleet.Drain(ctx, a.node.ID, true)
 		return "draining the agent on " + i.Name, err
+	case a.movable():
+		return r.moves.step(ctx, r.fleet, a, 0), nil
 	case !a.silent() && a.node.Attempts > 0:
 		return fmt.Sprintf("waiting until the tasks on %s have ended: %d", i.Name, a.node.Attempts), nil
 	case !a.silent():

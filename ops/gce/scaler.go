@@ -12,11 +12,14 @@ import (
 	"google.golang.org/api/compute/v1"
 
 	"ecs/internal/wait"
+	"ecs/ops/drain"
 	"ecs/proto/api"
 )
 
 // Fleet is what runs on the instances, as the cluster sees it. *api.Client implements it.
 type Fleet interface {
+	drain.Cluster
+	Node(ctx context.Context, id string) (*api.Node, error)
 	Cluster(ctx context.Context) (*api.Cluster, error)
 	Nodes(ctx context.Context) ([]api.Node, error)
 	Drain(ctx context.Context, node string, drain bool) (*api.Node, error)
@@ -35,6 +38,7 @@ type Scaler struct {
 	term     uint64               // of Raft, in the last step in which it led
 	worked   map[string]time.Time // see agent.worked, by name of the instance
 	recent   []sample             // of the last calmFor, since this control node leads
+	moves    evacuations
 }
 
 // sample is how many agents were needed at a time.
@@ -58,6 +62,7 @@ const (
 // Run acts until ctx ends. After each step it calls report with the error of the leading Scaler,
 // or with "" if that has none, and with whether that can add an agent.
 func (s *Scaler) Run(ctx context.Context, report func(ctx context.Context, failure string, canGrow bool) error) error {
+	defer s.moves.wait()
 	for {
 		pause := stepEvery
 		err := s.Step(ctx)
@@ -93,7 +98,7 @@ func (s *Scaler) share(ctx context.Context, own *ScalerError, report func(contex
 }
 
 // Step compares the agents with the Scale once and takes the next step with each. It does
-// nothing if the control node is not the leader.
+// nothing if the control node is not the leader. Moves of sandboxes continue after it has returned.
 func (s *Scaler) Step(ctx context.Context) error {
 	scale, demand, agents, err := s.observe(ctx)
 	if err != nil || scale == nil {
@@ -105,17 +110,18 @@ func (s *Scaler) Step(ctx context.Context) error {
 	s.machines.d.Zones = scale.Zones
 	s.canGrow = canGrow(agents, scale.Max)
 	now := time.Now()
-	want := s.wanted(staying(agents, now), *scale, demand, now)
+	want := s.wanted(agents, *scale, demand, now)
 	return s.carryOut(ctx, decide(agents, want, scale.Max, now), scale, agents)
 }
 
 // wanted returns the number of agents for the present tasks, within the scale. More are
 // wanted at once, fewer only when they were enough for calmFor.
-func (s *Scaler) wanted(present []*agent, scale Scale, demand api.Demand, now time.Time) int {
+func (s *Scaler) wanted(agents []*agent, scale Scale, demand api.Demand, now time.Time) int {
+	present := staying(agents, now)
 	if len(s.recent) == 0 { // nothing is known of the time before
 		s.recent = append(s.recent, sample{now, len(present)})
 	}
-	s.recent = append(s.recent, sample{now, needed(present, demand)})
+	s.recent = append(s.recent, sample{now, needed(present, toMove(agents), demand)})
 	s.recent = slices.DeleteFunc(s.recent, func(x sample) bool { return now.Sub(x.at) > calmFor })
 	most := 0
 	for _, x := range s.recent {
@@ -173,6 +179,12 @@ func (s *Scaler) agents(ctx context.Context, scale *Scale) ([]*agent, error) {
 }
 
 func (s *Scaler) carryOut(ctx context.Context, p plan, scale *Scale, agents []*agent) error {
+	s.moves.begin(ctx, s.fleet, p.move, func(a *agent) time.Duration {
+		if a.current && a.works() && len(agents) <= scale.Max { // it goes only to save money
+			return restFor
+		}
+		return 0
+	}, s.project.say)
 	var acting errgroup.Group
 	each := func(agents []*agent, act func(*agent) error) {
 		for _, a := range agents {

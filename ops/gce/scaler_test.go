@@ -14,7 +14,8 @@ import (
 // fleet is a cluster whose nodes are the records of instances. Every instance has an agent,
 // and control instances a control node that votes.
 type fleet struct {
-	m *Manager
+	Fleet // nil, for the calls about sandboxes, of which it has none
+	m     *Manager
 
 	mu      sync.Mutex
 	left    map[string]bool // ids of nodes that have left

@@ -177,7 +177,8 @@ func (v *view) Nodes(context.Context) (all []api.Node, err error) {
 			case a.drain || a.leaving:
 				status = "draining"
 			}
-			all = append(all, api.Node{ID: "agent/" + n.Name, Name: n.Name, Status: status, Drain: a.drain, Unfit: a.unfit, Attempts: len(a.tasks),
+			boxes, _ := v.sandboxesOn(n)
+			all = append(all, api.Node{ID: "agent/" + n.Name, Name: n.Name, Status: status, Drain: a.drain, Unfit: a.unfit, Attempts: len(a.tasks) + len(boxes), Sandboxes: len(boxes),
 				Capacity: api.Capacity{CPU: 1000 * slots}, Reserved: api.Capacity{CPU: api.CPU(1000 * len(a.tasks))}})
 		}
 		return nil
@@ -233,9 +234,9 @@ func (v *view) Leave(_ context.Context, node string, force bool) (*api.Leaving, 
 			return &api.Problem{Code: api.CodeMembership, Detail: node + " can't be asked to leave; use --force to remove it"}
 		}
 		if role == roleAgent {
-			if len(n.agent.tasks) > 0 && !v.ended {
+			if boxes, _ := v.sandboxesOn(n); len(n.agent.tasks)+len(boxes) > 0 && !v.ended {
 				// It would end tasks that last longer than their grace period.
-				v.t.Errorf("agent %s was asked to leave with %d tasks", n.Name, len(n.agent.tasks))
+				v.t.Errorf("agent %s was asked to leave with %d tasks", n.Name, len(n.agent.tasks)+len(boxes))
 			}
 			n.agent.leaving = true
 			return nil

@@ -33,16 +33,17 @@ type simulation struct {
 	ctx     context.Context
 	running sync.WaitGroup
 
-	mu       sync.Mutex
-	random   *rand.Rand
-	nodes    map[string]*simulated // by name of the instance, also those that are gone
-	leader   *simulated
-	balanced []string      // names of the instances behind the load balancer
-	queue    int           // tasks that wait for an agent
-	long     time.Duration // how long one task in ten may take; 0: all are short
-	idle     bool          // no tasks come by themselves
-	most     int           // the highest number of agent instances so far
-	ended    bool          // nothing is expected of the cluster any more
+	mu        sync.Mutex
+	random    *rand.Rand
+	nodes     map[string]*simulated // by name of the instance, also those that are gone
+	leader    *simulated
+	sandboxes []*sandbox
+	balanced  []string      // names of the instances behind the load balancer
+	queue     int           // tasks that wait for an agent
+	long      time.Duration // how long one task in ten may take; 0: all are short
+	idle      bool          // no tasks come by themselves
+	most      int           // the highest number of agent instances so far
+	ended     bool          // nothing is expected of the cluster any more
 }
 
 // simulated is an instance with its agent, and its control node if it has one.

@@ -10,7 +10,7 @@ import (
 
 // Upgrade replaces every machine by one with these packages and the present settings of
 // deployment.json: the control instances one after the other, the leader last, and then
-// the agents. A machine is deleted when its tasks have ended. It can be interrupted and
+// the agents. A machine is deleted when its tasks have ended and its sandboxes have moved. It can be interrupted and
 // run again, also with other packages.
 func (m *Manager) Upgrade(ctx context.Context, p *Packages, fleet Fleet, dryRun bool) error {
 	next, err := m.checkUpgrade(ctx, p)
@@ -28,7 +28,7 @@ func (m *Manager) Upgrade(ctx context.Context, p *Packages, fleet Fleet, dryRun 
 	if dryRun {
 		return m.wouldReplace(ctx, next)
 	}
-	r := &replacement{d: m.d, machines: m.machines, fleet: fleet, template: next.control}
+	r := &replacement{d: m.d, machines: m.machines, fleet: fleet, template: next.control, moves: newEvacuation()}
 	err = m.await(ctx, func() (string, bool, error) {
 		waits, err := r.step(ctx)
 		return waits, waits == "", err

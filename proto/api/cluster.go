@@ -31,6 +31,10 @@ type Node struct {
 	RegisteredAt time.Time         `json:"registered_at,omitzero"`
 	// Recent is zero if no attempt has ended on the node in the last hour.
 	Recent RecentAttempts `json:"recent_attempts,omitzero"`
+	// Sandboxes is how many of Attempts are idle tasks that are not being stopped. An Overview does not have it.
+	Sandboxes int `json:"sandboxes,omitzero"`
+	// NoRoomFor has the ids of those that no other node could take if all of them moved now. Only Client.Node sets it.
+	NoRoomFor []string `json:"no_room_for,omitempty"`
 }
 
 // Capacity is an amount of CPU and memory.

@@ -3750,6 +3750,8 @@ components:
         version: {type: string, description: 'The version of ECS that its agent runs'}
         epoch: {type: integer, description: Lease epoch of the current registration}
         registered_at: {type: string, format: date-time, description: 'When its agent last registered'}
+        sandboxes: {type: integer, description: 'How many of its attempts are idle tasks that are not being stopped. It is absent if there are none, and in the overview.'}
+        no_room_for: {type: array, items: {type: string}, description: 'The ids of those sandboxes that no other node could take if all of them moved now. Only `GET /v2/nodes/{id}` has it.'}
         recent_attempts:
           type: object
           additionalProperties: false

@@ -1,6 +1,7 @@
 package cluster
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -12,6 +13,7 @@ import (
 	"ecs/cmd/ecsctl/cli"
 	"ecs/cmd/ecsctl/local"
 	"ecs/cmd/ecsctl/nodes"
+	"ecs/internal/task"
 	"ecs/internal/wait"
 	"ecs/ops/enroll"
 	"ecs/proto/api"
@@ -29,10 +31,15 @@ func Leave(e *cli.Env) *cobra.Command {
 			"choose one with --role.\n\n" +
 			"An agent accepts no new tasks, lets its tasks finish within its grace period, moves its\n" +
 			"stored output to other agents (for at most --hand-over, 2m; the rest is lost), and gives\n" +
-			"up its lease, so that unfinished at-least-once tasks run elsewhere at once. Idle sandboxes\n" +
-			"and other at-most-once tasks end for good. A control node fails its health check, accepts\n" +
-			"requests for the duration of --drain, and gives up leadership and its vote.\n\n" +
-			"The command is refused if the control nodes would lose their majority.",
+			"up its lease, so that unfinished at-least-once tasks run elsewhere at once. At-most-once\n" +
+			"tasks end for good.\n\n" +
+			"After the grace period, idle sandboxes are saved (for at most 5m) and continue on other\n" +
+			"agents, with their files but without their processes. Those that cannot be saved, as in a\n" +
+			"cluster without an object store, are named and then ended. The agent leaves all the same,\n" +
+			"but the exit status is 1. To risk none, run `ecsctl nodes drain --move` first.\n\n" +
+			"A control node fails its health check, accepts requests for the duration of --drain, and\n" +
+			"gives up leadership and its vote. The command is refused if the control nodes would lose\n" +
+			"their majority.",
 		Example: "  ecsctl leave"}
 	c.Flags().StringVar(&dataDir, "data-dir", "", "data `DIRECTORY` of the daemon (default: the existing one of "+enroll.ControlDir+", "+enroll.AgentDir+")")
 	c.Flags().StringVar(&node, "node", "", "have `NODE` leave, by name or id")
@@ -68,13 +75,20 @@ func leaveRemote(ctx context.Context, e *cli.Env, node, role string, force bool)
 	if err != nil {
 		return fmt.Errorf("have node %s leave: %w", node, cli.WithListHint(err, cli.ListsMembers))
 	}
+	sandboxes := watchSandboxes(ctx, client, id, e.Progress)
 	going, err := client.Leave(ctx, id, force)
 	if err != nil {
 		return fmt.Errorf("have node %s leave: %w", node, cli.WithListHint(err, cli.ListsMembers))
 	}
 	e.Progress(going.Detail)
-	err = follow(ctx, e, "can't get the state: ", func() (bool, string, error) { return leaveProgress(ctx, client, going) })
-	if err != nil {
+	err = follow(ctx, e, "can't get the state: ", func() (bool, string, error) {
+		gone, state, err := leaveProgress(ctx, client, going)
+		if err == nil && going.Role == api.NodeAgent {
+			err = sandboxes.look(ctx, going.Node)
+		}
+		return gone, state, err
+	})
+	if err = cmp.Or(err, task.ErrUnsaved(sandboxes.unsaved)); err != nil {
 		return err
 	}
 	return e.Done("left")

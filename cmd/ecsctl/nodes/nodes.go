@@ -23,8 +23,7 @@ import (
 // Command is `ecsctl nodes`.
 func Command(e *cli.Env) *cobra.Command {
 	return cli.Group("nodes", "List the nodes that run tasks, and drain them",
-		nodesList(e), nodesShow(e), nodesPS(e), nodesDrain(e, "drain", "Stop placing new tasks on nodes; running tasks continue", true),
-		nodesDrain(e, "undrain", "Allow new tasks on drained nodes again", false))
+		nodesList(e), nodesShow(e), nodesPS(e), nodesDrain(e), nodesUndrain(e))
 }
 
 func nodesList(e *cli.Env) *cobra.Command {
@@ -194,6 +193,9 @@ func showNode(w io.Writer, n *api.Node, now time.Time) error {
 	s.Line("Status", Status(*n))
 	s.Line("Accepts no tasks because", unfit(*n))
 	s.Line("Tasks", strconv.Itoa(n.Attempts))
+	if n.Sandboxes > 0 {
+		s.Line("Idle sandboxes", fmt.Sprintf("%d, of which %d have room on other nodes", n.Sandboxes, n.Sandboxes-len(n.NoRoomFor)))
+	}
 	s.Line("CPU", fmt.Sprintf("%s, %s reserved, %s free", n.Capacity.CPU, n.Reserved.CPU, n.Free.CPU))
 	s.Line("Memory", fmt.Sprintf("%s, %s reserved, %s free", cli.BytesText(int64(n.Capacity.Memory)),
 		cli.BytesText(int64(n.Reserved.Memory)), cli.BytesText(int64(n.Free.Memory))))
@@ -205,30 +207,6 @@ func showNode(w io.Writer, n *api.Node, now time.Time) error {
 		s.Line("Attribute "+name, n.Attributes[name])
 	}
 	return s.Flush()
-}
-
-func nodesDrain(e *cli.Env, verb, short string, drain bool) *cobra.Command {
-	c := &cobra.Command{Use: verb + " NODE...", Short: short, Example: "  ecsctl nodes " + verb + " agent-1 agent-2", Args: cli.AtLeastOne("a node's name or id")}
-	json := cli.JSONFlag(c)
-	return cli.Call(e, c, func(ctx context.Context, client *api.Client, names []string) error {
-		nodes := []api.Node{}
-		var faults []error
-		for _, name := range names {
-			n, err := client.Drain(ctx, name, drain)
-			if err != nil {
-				faults = append(faults, fmt.Errorf("%s node %s: %w", verb, name, cli.WithListHint(err, cli.ListsNodes)))
-				continue
-			}
-			nodes = append(nodes, *n)
-		}
-		if *json {
-			return errors.Join(append(faults, cli.PrintJSON(e.Stdout, api.NodeList{Nodes: nodes}))...)
-		}
-		for _, n := range nodes {
-			fmt.Fprintf(e.Stdout, "%s %s, %d tasks\n", cli.Cell(n.Name), cli.Cell(Status(n)), n.Attempts)
-		}
-		return errors.Join(faults...)
-	})
 }
 
 // ID returns the id of the node with a name and a role. Without a role it returns the name,

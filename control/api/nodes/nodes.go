@@ -8,6 +8,7 @@ import (
 	"ecs/control/api/route"
 	"ecs/control/codec"
 	"ecs/control/history"
+	"ecs/control/place"
 	"ecs/internal/access"
 	"ecs/internal/task"
 	"ecs/proto/api"
@@ -49,7 +50,7 @@ func (h *Resource) Routes() []route.Route {
 func (h *Resource) list(w http.ResponseWriter, r *route.Request) error {
 	list, recent := api.NodeList{Nodes: []api.Node{}}, h.History.Nodes()
 	for n := range h.State.Snapshot().Nodes() {
-		list.Nodes = append(list.Nodes, codec.RenderNode(n, recent))
+		list.Nodes = append(list.Nodes, h.render(n, recent))
 	}
 	return route.WriteJSON(w, http.StatusOK, list)
 }
@@ -60,7 +61,17 @@ func (h *Resource) get(w http.ResponseWriter, r *route.Request) error {
 	if err != nil {
 		return err
 	}
-	return route.WriteJSON(w, http.StatusOK, codec.RenderNode(n, h.History.Nodes()))
+	node := h.render(n, h.History.Nodes())
+	for _, id := range place.WithoutRoom(h.State.Snapshot(), n.ID) {
+		node.NoRoomFor = append(node.NoRoomFor, string(id))
+	}
+	return route.WriteJSON(w, http.StatusOK, node)
+}
+
+func (h *Resource) render(n *task.Node, recent map[task.NodeID]api.RecentAttempts) api.Node {
+	node := codec.RenderNode(n, recent)
+	node.Sandboxes = len(place.SandboxesOn(h.State.Snapshot(), n.ID))
+	return node
 }
 
 // drain serves POST /v2/nodes/{id}/drain and /undrain.
@@ -74,7 +85,7 @@ func (h *Resource) drain(drain bool) route.Handler {
 		if err != nil {
 			return err
 		}
-		return route.WriteJSON(w, http.StatusOK, codec.RenderNode(n, h.History.Nodes()))
+		return route.WriteJSON(w, http.StatusOK, h.render(n, h.History.Nodes()))
 	}
 }
 

@@ -133,7 +133,9 @@ func cause(t *testing.T, c *harness.Cluster, what string) (stderr string) {
 	case "stop the agent":
 		harness.Signal(t, agent.PID, syscall.SIGTERM)
 	case "have the agent leave":
-		must("leave", "--role", "agent", "--node", agent.Name)
+		if _, said, code := c.Ecsctl("leave", "--role", "agent", "--node", agent.Name); code != 0 && !strings.Contains(said, "has left, but could not save") {
+			t.Errorf("ecsctl leave: %d %s", code, said)
+		}
 	case "drain the node", "undrain the node":
 		must("nodes", strings.Fields(what)[0], agent.Name)
 	case "start the agent":

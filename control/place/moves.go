@@ -1,0 +1,50 @@
+package place
+
+import (
+	"cmp"
+	"slices"
+
+	"ecs/control/state"
+	"ecs/internal/task"
+)
+
+// SandboxesOn returns the idle tasks on a node that are not being stopped.
+func SandboxesOn(sn *state.Snapshot, node task.NodeID) (all []*task.Task) {
+	for t := range sn.On(node) {
+		if t.Spec.Idle && !t.Ending() {
+			all = append(all, t)
+		}
+	}
+	return all
+}
+
+// WithoutRoom returns those sandboxes of a node that no other node could take if all of them moved now, the largest first.
+func WithoutRoom(sn *state.Snapshot, node task.NodeID) (ids []task.ID) {
+	all := SandboxesOn(sn, node)
+	if len(all) == 0 {
+		return nil
+	}
+	slices.SortStableFunc(all, func(a, b *task.Task) int {
+		return cmp.Compare(b.Spec.Resources.Reserved().Memory, a.Spec.Resources.Reserved().Memory)
+	})
+	c := newCluster(sn, Hints{Avoid: map[task.NodeID]bool{node: true}}, new(int))
+	for _, t := range all {
+		if to := c.choose(asSaved(t, sn.Node(node)), 0); to != nil {
+			c.reserve(to, t.Spec.Resources)
+		} else {
+			ids = append(ids, t.ID)
+		}
+	}
+	return ids
+}
+
+// asSaved returns a sandbox as it would be placed after a save on that node: it needs a node of the same platform.
+func asSaved(t *task.Task, on *task.Node) *task.Task {
+	saved := *t
+	for _, platform := range task.Platforms() {
+		if on.Attributes[task.AttributeStoredImages(platform)] == "true" {
+			saved.Spec = t.Spec.FromSaved("", platform)
+		}
+	}
+	return &saved
+}
