@@ -27,6 +27,8 @@ func TestLeaveChoosesByRole(t *testing.T) {
 			json.NewEncoder(w).Encode(api.Cluster{
 				Members: []api.Member{{ID: "agent-1", Name: "m1", Role: api.NodeAgent}, {ID: "control-1", Name: "m1", Role: api.NodeControl}},
 				Voters:  []api.Voter{{ID: "control-1", Name: "m1"}, {ID: "control-2", Name: "m2"}, {ID: "control-3", Name: "m2"}}})
+		default:
+			clitest.Problem(w, http.StatusNotFound, api.CodeNotFound)
 		}
 	}))
 	defer s.Close()

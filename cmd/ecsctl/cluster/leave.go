@@ -75,7 +75,10 @@ func leaveRemote(ctx context.Context, e *cli.Env, node, role string, force bool)
 	if err != nil {
 		return fmt.Errorf("have node %s leave: %w", node, cli.WithListHint(err, cli.ListsMembers))
 	}
-	sandboxes := watchSandboxes(ctx, client, id, e.Progress)
+	sandboxes, err := watchSandboxes(ctx, client, id, e.Progress)
+	if err != nil {
+		return fmt.Errorf("have node %s leave: %w", node, err)
+	}
 	going, err := client.Leave(ctx, id, force)
 	if err != nil {
 		return fmt.Errorf("have node %s leave: %w", node, cli.WithListHint(err, cli.ListsMembers))

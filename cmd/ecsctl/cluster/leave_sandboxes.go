@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"maps"
+	"net/http"
 	"slices"
 
 	"ecs/cmd/ecsctl/cli"
@@ -29,13 +30,16 @@ type watched struct {
 }
 
 // watchSandboxes notes the sandboxes of a node before it is asked to leave, because they may be gone a moment later.
-// If that fails, or the node is no agent, the watch begins with its first look.
-func watchSandboxes(ctx context.Context, client *api.Client, node string, say func(string)) *sandboxWatch {
+func watchSandboxes(ctx context.Context, client *api.Client, node string, say func(string)) (*sandboxWatch, error) {
 	w := &sandboxWatch{client: client, say: func(text string) { say(cli.Cell(text)) }, present: make(map[string]*watched)}
-	if n, err := client.Node(ctx, node); err == nil && n.Attempts > 0 {
-		_ = w.look(ctx, n.ID) // the request to leave reports what is wrong
+	n, err := client.Node(ctx, node)
+	if p, ok := errors.AsType[*api.Problem](err); ok && p.Status < http.StatusInternalServerError {
+		return w, nil // it is no agent, or the request to leave says what is wrong
 	}
-	return w
+	if err != nil {
+		return nil, err
+	}
+	return w, w.look(ctx, n.ID)
 }
 
 // look prints what has changed on the node with that id.
