@@ -23,7 +23,7 @@ class Pauses(Case):
 
     def test_a_resume_that_fails_late(self) -> None:
         paused = json.dumps({"state": "pending", "paused": {"reason": "no room"}})
-        node = self.node(ACCEPTED, answer(f"event: state\ndata: {paused}\n\n".encode()))
+        node = self.node(ACCEPTED, answer(f"id: 1\nevent: state\ndata: {paused}\n\n".encode()))
         self.assertRaisesRegex(ecs.Paused, "no room", self.client(node).find_sandbox("t1").resume)
         self.assertEqual([request.method for request in node.seen], ["POST", "GET"])
 
