@@ -34,6 +34,10 @@ func (f files) Saver(_ context.Context, id task.AttemptID) (runtime.Saver, strin
 func (f files) Origin(context.Context) (runtime.Origin, error)       { return runtime.Origin{}, nil }
 func (f files) WriteBase(ctx context.Context, to io.Writer) error    { return f(ctx, to) }
 func (f files) WriteChanges(ctx context.Context, to io.Writer) error { return f(ctx, to) }
+func (f files) EndSaved(task.AttemptID)                              {}
+func (f files) Suspend(context.Context, io.Writer, func() error, func()) error {
+	return runtime.ErrCannotSave
+}
 
 type caller struct {
 	grpc.ServerStream

@@ -62,10 +62,10 @@ func (c *change) afterSave(t *task.Task) string {
 	return pausedAtDeadline
 }
 
-// failedStarts counts the attempts since the last one that has ended with its files saved.
+// failedStarts counts the attempts since the last move or resume.
 func failedStarts(t *task.Task) (n int) {
 	for _, a := range slices.Backward(t.Attempts) {
-		if a.Outcome == task.Paused {
+		if a.Outcome == task.Paused || !a.RetryAt.IsZero() {
 			break
 		}
 		n++

@@ -86,6 +86,7 @@ func writeReplay(t *testing.T, name string) string {
 	addSettings(m.w)
 	addBundles(m.w)
 	addImages(m.w, 1)
+	addPauses(m.w, 1)
 	var log bytes.Buffer
 	for _, e := range m.w.log {
 		log.Write(binary.AppendUvarint(nil, uint64(len(e))))

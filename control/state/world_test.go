@@ -93,7 +93,7 @@ func (w *world) submit(id task.ID, edit ...func(*task.Task)) *task.Task {
 func (w *world) place(id task.ID, node task.NodeID) task.AttemptID {
 	w.t.Helper()
 	t, n := w.task(id), w.node(node)
-	d := state.Decision{Task: id, Attempt: len(t.Attempts) + 1, Node: node, Epoch: n.Epoch}
+	d := state.Decision{Task: id, Attempt: t.LastAttempt() + 1, Node: node, Epoch: n.Epoch}
 	if out := w.must(state.Place{Decisions: []state.Decision{d}}); len(out.Placed) != 1 {
 		w.t.Fatalf("place %s on %s: it was not placed", id, node)
 	}

@@ -85,7 +85,7 @@ func clusterMetrics() []Definition {
 		{Name: "ecs_leader_known", Kind: Gauge, Program: Control, Help: "1 if this control node knows the leader, otherwise 0. Without a leader no task is accepted."},
 		{Name: "ecs_leader", Kind: Gauge, Program: Control, Help: "1 on the control node that leads, 0 on the others."},
 		{Name: "ecs_voters", Kind: Gauge, Program: Control, Help: "Control nodes that vote. More than half of them must run."},
-		{Name: "ecs_tasks", Kind: Gauge, Program: Control, Labels: []string{"state"}, Help: "Stored tasks: waiting, backing_off (wait for a retry), on_nodes or finished."},
+		{Name: "ecs_tasks", Kind: Gauge, Program: Control, Labels: []string{"state"}, Help: "Stored tasks: waiting, backing_off (wait for a retry), paused, on_nodes or finished."},
 		{Name: "ecs_queue_age_seconds", Kind: Gauge, Program: Control, Help: "How long the first task in the queue has been waiting for a node; 0 if none waits."},
 		{Name: "ecs_object_store_up", Kind: Gauge, Program: Control, Help: "1 if this node could write, read and delete its last test object. Absent without an object store."},
 		{Name: "ecs_results_not_stored", Kind: Gauge, Program: Control, Help: "Results that are only on an agent, and wait to be copied to the object store."},

@@ -116,6 +116,7 @@ func checkAssignment(t *testing.T, log *memLog, id task.ID, want task.Spec, secr
 		synctest.Wait()
 		log.commit(t, state.Place{Decisions: []state.Decision{{Task: id, Attempt: 1, Node: "a1", Epoch: log.Snapshot().Node("a1").Epoch}}})
 		synctest.Wait()
+		want.Timeouts.Run += want.PauseAllowance()
 		compare(t, wire.ToSpec(agent.got.GetSpec()), want, "the assignment", "see control/dispatch/assignment.go")
 		if got := cmp.Or(agent.got.GetSecrets(), new(ecsv1.Secrets)); !proto.Equal(got, wire.FromSecrets(&secrets)) {
 			t.Errorf("the assignment has the secrets %v, want %+v: see control/dispatch/assignment.go", got, secrets)

@@ -33,6 +33,7 @@ func samples() []api.TaskRequest {
 		},
 		{Image: "busybox:1", TTY: true, TTYSize: &api.TerminalSize{Rows: 50, Cols: 100}, Delivery: "at_most_once", FilesDigest: "digest"},
 		{Image: "busybox:1", OpenStdin: true, FilesTar: new(api.NewContent([]byte("tar"))), MaxInline: new(api.Size(10))},
+		{Image: "busybox:1", Idle: true, OnDeadline: api.OnDeadlinePause, AutoResume: true, Timeouts: api.Timeouts{Paused: 29 * second}},
 		{Image: "busybox:1", Idle: true, Webhook: &api.Webhook{URL: "https://example.com/hook", Secret: "whsec_" + strings.Repeat("abcd", 8)}},
 	}
 }
@@ -40,10 +41,11 @@ func samples() []api.TaskRequest {
 // Each field of task.Spec is in one of these two lists.
 var (
 	// inShape are fixed when a container starts, so a warm container suits only tasks that agree in them.
-	inShape = strings.Fields(`Image Stored.Digest Network Isolation CapAdd DefaultCaps Idle Ulimits.Name Ulimits.Soft Ulimits.Hard
+	inShape = strings.Fields(`Image Stored.Digest Stored.Saved Network Isolation CapAdd DefaultCaps Idle Ulimits.Name Ulimits.Soft Ulimits.Hard
 		Resources.MilliCPU Resources.MilliCPULimit Resources.Memory Resources.Pids Resources.Shm Resources.Disk`)
 	// notInShape take effect later, or outside the container.
 	notInShape = strings.Fields(`Stored.Platform Pull Command Entrypoint Env Workdir User StopSignal Exec
+		PauseAtDeadline AutoResume Timeouts.Paused
 		Resources.MemoryReservation Resources.PidsReservation
 		Timeouts.Queue Timeouts.Pull Timeouts.Run Timeouts.Total Timeouts.Grace
 		InfrastructureRetries ProgramRetries RetryExitCodes RetryBackoff Delivery Lease Priority Labels Retention
@@ -54,7 +56,7 @@ var (
 )
 
 // notParsed are the fields of task.Spec that a control node sets itself.
-var notParsed = strings.Fields("Stored.Digest Stored.Platform Secrets SecretEnvNames HasAuth AwaitReader Resources.PidsReservation")
+var notParsed = strings.Fields("Stored.Digest Stored.Platform Stored.Saved Secrets SecretEnvNames HasAuth AwaitReader Resources.PidsReservation")
 
 // notAnswered are the members of a request that the answer deliberately does not repeat.
 var notAnswered = strings.Fields("secret_env stdin files.content files_tar files_digest registry_auth webhook tty_size max_inline")

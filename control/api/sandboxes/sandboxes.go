@@ -4,6 +4,7 @@ package sandboxes
 
 import (
 	"encoding/json"
+	"errors"
 	"fmt"
 	"math"
 	"net/http"
@@ -71,7 +72,13 @@ func (h *Resource) inside(serve func(http.ResponseWriter, *route.Request, contai
 				Detail: `the task takes no commands, files or connections while it runs; submit it with "exec":true or "idle":true`}
 		}
 		r.RemoveDeadline()
-		return tunnel.Problem(serve(w, r, container{h.Dialer.Client(t), t}))
+		err = serve(w, r, container{h.Dialer.Client(t), t})
+		if refused, ok := errors.AsType[*sandbox.Error](err); ok && refused.Kind == sandbox.NoCommand {
+			if now := h.State.Snapshot().Task(t.ID); now != nil && now.Saved != nil && now.LastAttempt() > 1 {
+				refused.Message += "; the sandbox was paused or moved, which has ended all earlier commands"
+			}
+		}
+		return tunnel.Problem(err)
 	}
 }
 

@@ -142,7 +142,7 @@ func TestOnlyCallsThatCannotHaveArrivedAreRepeated(t *testing.T) {
 	w.Helper.Fail(nil, []error{relay.ErrNoHelper, sandbox.Refuse(sandbox.TooMany, "full"), relay.ErrPaused})
 	w.ProblemSays(w.Do(http.MethodPost, path+"/exec", echo), http.StatusConflict, api.CodeNoExec, "helper")
 	w.Problem(w.Do(http.MethodPost, path+"/exec", echo), http.StatusConflict, api.CodeTooMany)
-	w.ProblemSays(w.Do(http.MethodPost, path+"/exec", echo), http.StatusServiceUnavailable, api.CodeNotReady, "paused")
+	w.ProblemSays(w.Do(http.MethodPost, path+"/exec", echo), http.StatusServiceUnavailable, api.CodeNotReady, "frozen")
 }
 
 func TestCallsEndWhenTheMachineIsLost(t *testing.T) {

@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"ecs/control/api/route"
@@ -16,23 +17,37 @@ import (
 // followingCall is the stream of one call. If a pause or a move ends the attempt before the request has reached the
 // container, the request goes to the next attempt.
 type followingCall struct {
-	dialer *Dialer
-	ctx    context.Context
-	cancel context.CancelFunc
-	due    time.Time // of the first reply
+	dialer  *Dialer
+	ctx     context.Context
+	cancel  context.CancelFunc
+	due     time.Time // of the first reply
+	reached *reached
 
 	mu          sync.Mutex // keeps Close from missing a new helperCall
 	*helperCall            // changes only in the first Read
 }
 
+// reached is the number of the attempt that has answered a call of one client, or 0. Its further calls continue
+// what that one has begun, such as a command, so they must not go to a later attempt.
+type reached struct{ atomic.Int64 }
+
+// target returns the task once the call can go to its live attempt.
+func (c *followingCall) target(t *task.Task) (*task.Task, error) {
+	if now := c.dialer.State.Snapshot().Task(t.ID); now != nil && now.EndedSaved(int(c.reached.Load())) {
+		return nil, c.dialer.NotRunning(t.ID, now)
+	}
+	return c.dialer.placed(c.ctx, t, c.due)
+}
+
 // open waits until the task has an attempt, and returns a stream that connects to the attempt on the first Read.
-func (s *Dialer) open(ctx context.Context, t *task.Task) (*followingCall, error) {
-	c := &followingCall{dialer: s, due: time.Now().Add(s.Limits.Reply)}
-	t, err := s.placed(ctx, t, c.due)
+func (s *Dialer) open(ctx context.Context, t *task.Task, earlier *reached) (*followingCall, error) {
+	c := &followingCall{dialer: s, due: time.Now().Add(s.Limits.Reply), reached: earlier}
+	c.ctx, c.cancel = context.WithCancel(ctx)
+	t, err := c.target(t)
 	if err != nil {
+		c.cancel()
 		return nil, err
 	}
-	c.ctx, c.cancel = context.WithCancel(ctx)
 	c.helperCall = s.callTo(c.ctx, t, c.due)
 	return c, nil
 }
@@ -41,6 +56,9 @@ func (s *Dialer) open(ctx context.Context, t *task.Task) (*followingCall, error)
 func (c *followingCall) Read(p []byte) (int, error) {
 	for {
 		n, err := c.helperCall.Read(p)
+		if err == nil {
+			c.reached.Store(int64(c.task.LastAttempt()))
+		}
 		if err == nil || !c.missed() {
 			return n, err
 		}
@@ -55,7 +73,7 @@ func (c *followingCall) redirect() error {
 	defer c.mu.Unlock()
 	old := c.helperCall
 	old.Close()
-	t, err := c.dialer.placed(c.ctx, old.task, c.due)
+	t, err := c.target(old.task)
 	if err = cmp.Or(err, c.ctx.Err()); err != nil {
 		return err
 	}

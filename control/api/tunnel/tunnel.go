@@ -51,9 +51,11 @@ type Dialer struct {
 
 // Client returns the client for a task that takes calls. Each call waits a limited time for the task's start and for
 // an agent that restarts. It ends when the task's attempt ends or this node shuts down, and then fails with an
-// *api.Problem that says why. Problem converts its other errors.
+// *api.Problem that says why. Problem converts its other errors. Once a call has been answered, the client stays with that
+// container, and does not follow the sandbox through a pause or a move.
 func (s *Dialer) Client(t *task.Task) sandbox.Client {
-	return sandbox.Client{Open: func(ctx context.Context) (io.ReadWriteCloser, error) { return s.open(ctx, t) }}
+	earlier := new(reached)
+	return sandbox.Client{Open: func(ctx context.Context) (io.ReadWriteCloser, error) { return s.open(ctx, t, earlier) }}
 }
 
 // Port is a connection to a TCP port in a container.
@@ -65,7 +67,7 @@ type Port struct {
 // DialPort connects to a port. Its errors are those of Client.
 func (s *Dialer) DialPort(ctx context.Context, t *task.Task, number uint16) (p Port, err error) {
 	p.Stream, err = sandbox.Client{Open: func(ctx context.Context) (_ io.ReadWriteCloser, err error) {
-		p.call, err = s.open(ctx, t)
+		p.call, err = s.open(ctx, t, new(reached))
 		return p.call, err
 	}}.Dial(ctx, number)
 	return p, err

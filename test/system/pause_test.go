@@ -1,0 +1,152 @@
+//go:build full
+
+package system
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"github.com/google/go-cmp/cmp"
+
+	"ecs/proto/api"
+	harness "ecs/test/harness/cluster"
+	"ecs/test/harness/scale"
+	"ecs/test/images"
+)
+
+func TestPausedSandboxes(t *testing.T) {
+	t.Parallel()
+	c := readersCluster(t, "--controls", "1", "--agents", "1", "--zones", "a", "--runtime", harness.Runtime("auto"))
+	if err := images.EnsureTree(t.Context(), harness.Engine); err != nil {
+		t.Fatal(err)
+	}
+	t.Run("in a row", c.pausesInARow)
+	t.Run("forks", c.forksAreIndependent)
+	t.Run("during writes", c.pausesDuringWrites)
+	t.Run("failures", c.failedPausesLeaveItRunning)
+}
+
+func (b box) pause(t *testing.T) {
+	t.Helper()
+	if got, err := b.Pause(t.Context()); err != nil || got.Paused == nil {
+		t.Fatalf("pause: got %+v, %v", got, err)
+	}
+}
+
+func (b box) resume(t *testing.T) {
+	t.Helper()
+	if _, err := b.Resume(t.Context(), 0); err != nil {
+		t.Fatal(err)
+	}
+}
+
+// pausesInARow changes files at random between pauses. The long tests make more of them than an image can have layers.
+func (c *cluster) pausesInARow(t *testing.T) {
+	b := c.openBox(t, api.TaskRequest{Image: images.Tree, Capabilities: "docker"})
+	for i := range scale.Of(3, 150) {
+		want := b.sh(t, "sleep 1000 >/dev/null 2>&1 & "+images.MutateTree(2000+i, 40)+" && "+images.ListTree)
+		b.pause(t)
+		if _, err := b.Commands(t.Context()); !errors.Is(err, &api.Problem{Code: api.CodePaused}) {
+			t.Fatalf("a call into the paused sandbox: got %v", err)
+		}
+		harness.Within(t, time.Minute, "the container is removed", func() bool { return len(c.ContainersOf(t, b.ID())) == 0 })
+		b.resume(t)
+		if diff := cmp.Diff(strings.Split(want, "\n"), strings.Split(b.sh(t, "! pidof sleep && "+images.ListTree), "\n")); diff != "" {
+			t.Fatalf("pause %d has changed the files (-before +after):\n%s", i+1, diff)
+		}
+	}
+}
+
+func (c *cluster) forksAreIndependent(t *testing.T) {
+	b := c.openBox(t, api.TaskRequest{Pull: api.PullNever, User: "1000", Workdir: "/tmp", SecretEnv: []string{"TOKEN=secret"},
+		Files: []api.File{{Path: "/tmp/f", Content: api.NewContent([]byte("sent\n"))}}})
+	wantForks := func(want string) {
+		t.Helper()
+		forks, err := b.Fork(t.Context(), api.ForkRequest{Count: 2})
+		if err != nil || len(forks) != 2 {
+			t.Fatalf("got %d forks, %v", len(forks), err)
+		}
+		for _, fork := range forks {
+			if got := (box{Sandbox: fork}).sh(t, "echo $(id -u) $TOKEN $(cat f); echo fork >>f"); got != "1000 secret "+want+"\n" {
+				t.Errorf("a fork has %q, want %q", got, want)
+			}
+			if err := fork.Close(t.Context()); err != nil {
+				t.Error(err)
+			}
+		}
+	}
+	b.sh(t, "echo one >>f")
+	b.pause(t)
+	wantForks("sent one")
+	c.openBox(t, api.TaskRequest{Image: b.commit(t, "paused").Name}).sh(t, `grep one f && test -z "$TOKEN"`)
+	b.resume(t)
+	b.sh(t, "echo $TOKEN >>f")
+	wantForks("sent one secret")
+}
+
+// pausesDuringWrites lets the deadline pause a sandbox again and again, while calls resume it.
+func (c *cluster) pausesDuringWrites(t *testing.T) {
+	b := c.openBox(t, api.TaskRequest{OnDeadline: api.OnDeadlinePause, AutoResume: true})
+	var enough atomic.Bool
+	var writing sync.WaitGroup
+	stop := func() { enough.Store(true); writing.Wait() }
+	defer stop()
+	answered := make([][]string, 3)
+	for w := range answered {
+		writing.Go(func() {
+			for i := 0; !enough.Load(); i++ {
+				line := fmt.Sprintf("<%d-%d>", w, i)
+				switch got, err := b.Run(t.Context(), api.ExecRequest{Command: harness.Sh("echo '" + line + "' >>/log")}); {
+				case err == nil && *got.ExitCode == 0:
+					answered[w] = append(answered[w], line)
+				case !errors.Is(err, &api.Problem{Code: api.CodeRestarted}):
+					t.Errorf("got %+v, %v", got, err)
+					return
+				}
+			}
+		})
+	}
+	for pauses := range scale.Of(3, 30) {
+		if _, err := b.SetDeadline(t.Context(), 200*time.Millisecond); err != nil {
+			t.Fatal(err)
+		}
+		harness.Within(t, time.Minute, "the sandbox runs again", func() bool {
+			now := c.Task(0, b.ID())
+			return now.State == api.StateRunning && now.Attempts[len(now.Attempts)-1].Number == pauses+2
+		})
+	}
+	stop()
+	log := b.sh(t, "cat /log")
+	for _, lines := range answered {
+		for _, line := range lines {
+			if n := strings.Count(log, line); n != 1 {
+				t.Errorf("the answered write %s is in the file %d times", line, n)
+			}
+		}
+	}
+}
+
+func (c *cluster) failedPausesLeaveItRunning(t *testing.T) {
+	b := c.openBox(t, api.TaskRequest{})
+	b.sh(t, "touch /.wh.name; sleep 1000 >/dev/null 2>&1 &")
+	if _, err := b.Pause(t.Context()); !errors.Is(err, &api.Problem{Code: api.CodeCannotCommit}) {
+		t.Fatalf("a file that no image can have: got %v", err)
+	}
+	b.sh(t, "pidof sleep && rm /.wh.name && truncate -s 30G /slow")
+	container := c.ContainerOf(t, b.ID())
+	ctx, giveUp := context.WithCancel(t.Context())
+	var pausing sync.WaitGroup
+	defer pausing.Wait()
+	defer giveUp()
+	pausing.Go(func() { _, _ = b.Pause(ctx) })
+	harness.Within(t, time.Minute, "the sandbox is frozen", container.Frozen)
+	giveUp()
+	b.sh(t, "pidof sleep && rm /slow")
+	b.pause(t)
+}
