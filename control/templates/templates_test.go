@@ -64,3 +64,14 @@ func FuzzOutputLeavesRoomInTheLog(f *testing.F) {
 		}
 	})
 }
+
+func TestAHardLinkMovesWithItsFile(t *testing.T) {
+	var upload, placed bytes.Buffer
+	_ = tar.NewWriter(&upload).WriteHeader(&tar.Header{Typeflag: tar.TypeLink, Name: "app/twin", Linkname: "app/main"})
+	if err := (placement{source: "/app", destination: "/srv"}).archive(&placed, &upload); err != nil {
+		t.Fatal(err)
+	}
+	if h, err := tar.NewReader(&placed).Next(); err != nil || h.Name != "/srv/twin" || h.Linkname != "/srv/main" {
+		t.Errorf("got %+v and %v", h, err)
+	}
+}

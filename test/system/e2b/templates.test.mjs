@@ -1,6 +1,6 @@
 // These tests build templates with E2B's SDK. templates_test.go sends each call to the next control node.
 import assert from 'node:assert/strict';
-import { linkSync, mkdirSync, symlinkSync, writeFileSync } from 'node:fs';
+import { mkdirSync, symlinkSync, writeFileSync } from 'node:fs';
 import { describe, test } from 'node:test';
 import { Sandbox, Template, create, printed, timeOut, until } from './sdk.mjs';
 
@@ -12,7 +12,6 @@ const random = 'cat /proc/sys/kernel/random/uuid';
 mkdirSync(`${dir}/app/lib`, { recursive: true });
 for (const name of ['app/main', 'app/lib/.hidden', 'a.txt', 'b.txt', 'tool-1.sh']) writeFileSync(`${dir}/${name}`, `echo ${name}\n`, { mode: 0o644 });
 symlinkSync('main', `${dir}/app/link`);
-linkSync(`${dir}/app/main`, `${dir}/app/twin`);
 
 const template = () => Template({ fileContextPath: dir });
 const call = (method, path, { apiKey = process.env.E2B_API_KEY } = {}) =>
@@ -43,7 +42,7 @@ CMD touch /dev/shm/started`), 'Team/Docker', { cpuCount: 1, memoryMB: 200 });
     const info = await box.getInfo();
     assert.deepEqual([info.templateId, info.cpuCount, info.memoryMB], ['team/docker', 1, 200]);
     assert.equal(await printed(box, 'echo $(id -un) $PWD $APP $(tool) $(mytool) $(cat made) $ECS_ON_START'), 'user /srv/app /srv/app tool-1.sh mytool runs tool-1.sh');
-    assert.equal(await printed(box, 'echo $(stat -c %U . earlier lib lib/.hidden link renamed) $(stat -c %h twin) $(stat -c %a /tmp)'), 'root root user user user root 2 1777');
+    assert.equal(await printed(box, 'echo $(stat -c %U . earlier lib lib/.hidden link renamed) $(stat -c %a /tmp)'), 'root root user user user root 1777');
     assert.equal(await printed(box, 'echo $(cat link texts/* /tmp/a.txt renamed /all/app/main | sh)'), 'app/main a.txt b.txt a.txt b.txt app/main');
     await until('the command has run', () => box.files.exists('/dev/shm/started'));
   });
