@@ -257,7 +257,9 @@ func (c *cluster) processGroups(ctx context.Context) (processGroups, error) {
 
 func dockerIdlers(engine *client.Client) *idlers {
 	return &idlers{command: dockerExec, remove: (&detached{engine: engine}).remove,
-		create:    func(ctx context.Context) (string, error) { return dockerDetach(ctx, network.NetworkBridge) },
+		create: func(ctx context.Context) (string, error) {
+			return dockerDetach(ctx, images.Busybox, network.NetworkBridge)
+		},
 		processes: func(ctx context.Context) (processGroups, error) { return engineProcesses(ctx, engine, ourDetached) }}
 }
 

@@ -46,6 +46,7 @@ type report struct {
 	DirectRatios     []ratios      `json:"direct_ratios,omitempty"`
 	Mixed            []row         `json:"mixed,omitempty"`
 	Sandboxes        *sandboxes    `json:"sandboxes,omitempty"`
+	Pauses           *pauses       `json:"pauses,omitempty"`
 	Density          []density     `json:"density,omitempty"`
 	Store            *storeResults `json:"store,omitempty"`
 	Bursts           []burst       `json:"bursts,omitempty"`
@@ -141,6 +142,8 @@ func (r *report) replace(part string, by *report) {
 		r.DirectThroughput = by.DirectThroughput
 	case "sandbox":
 		r.Sandboxes = by.Sandboxes
+	case "pause":
+		r.Pauses = by.Pauses
 	case "density":
 		r.Density = by.Density
 	case "store":
@@ -197,6 +200,9 @@ func (r *report) text() string {
 	}
 	if r.Sandboxes != nil {
 		r.Sandboxes.print(w)
+	}
+	if r.Pauses != nil {
+		r.Pauses.print(w)
 	}
 	if len(r.Density) > 0 {
 		printDensity(w, r.Density)

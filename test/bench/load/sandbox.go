@@ -192,7 +192,7 @@ func (d *detached) first(ctx context.Context) error {
 
 // firstByCommand is like first, with the docker command.
 func (d *detached) firstByCommand(ctx context.Context) error {
-	id, err := dockerDetach(ctx, network.NetworkNone)
+	id, err := dockerDetach(ctx, images.Busybox, network.NetworkNone)
 	if err != nil {
 		return err
 	}
@@ -206,8 +206,8 @@ const detachedLabel = "ecs.bench=detached"
 var ourDetached = filters.NewArgs(filters.Arg("label", detachedLabel))
 
 // dockerDetach starts a container with the docker command, and returns its id.
-func dockerDetach(ctx context.Context, network string) (string, error) {
-	args := append([]string{"run", "-d", "--pull", "never", "--label", detachedLabel, "--network", network, images.Busybox}, stayUp...)
+func dockerDetach(ctx context.Context, image, network string) (string, error) {
+	args := append([]string{"run", "-d", "--pull", "never", "--label", detachedLabel, "--network", network, image}, stayUp...)
 	id, err := exec.CommandContext(ctx, "docker", args...).Output()
 	if err != nil {
 		err = fmt.Errorf("docker run: %w", err)

@@ -34,10 +34,8 @@ func NewQueue(waiting, owners int) (*Queue, error) {
 	for range fullNodes + waiting {
 		commands = append(commands, state.Submit{Task: q.task()})
 	}
-	for some := range slices.Chunk(commands, batch) {
-		if _, _, err := q.apply(some...); err != nil {
-			return nil, err
-		}
+	if err := q.applyAll(commands); err != nil {
+		return nil, err
 	}
 	q.planner = place.NewPlanner(q.store.Snapshot(), place.Hints{})
 	if _, _, err := q.apply(state.Place{Decisions: q.planner.Place(batch)}); err != nil {

@@ -4,6 +4,7 @@ package placement
 
 import (
 	"fmt"
+	"slices"
 	"time"
 
 	"google.golang.org/protobuf/proto"
@@ -11,11 +12,20 @@ import (
 	"ecs/control/place"
 	"ecs/control/state"
 	"ecs/internal/task"
+	"ecs/internal/version"
 	ecsv1 "ecs/proto/ecs/v1"
 )
 
 // batch is how many tasks one command places, as in the leader's scheduler.
 const batch = 500
+
+// Load is the size of a run.
+type Load struct {
+	Nodes, Tasks, Owners int
+	Paused               int // sandboxes of the same owners
+}
+
+func (l Load) owner(i int) string { return fmt.Sprint("owner", i%l.Owners) }
 
 // Result is the cost of placing all tasks.
 type Result struct {
@@ -58,14 +68,14 @@ func (c *cluster) apply(commands ...state.Command) ([]state.Outcome, time.Durati
 
 // Run places the tasks of a number of owners, which all wait at the start, on nodes of
 // different sizes in three zones. Placed tasks finish a moment later, so that there is capacity for all.
-func Run(nodes, tasks, owners int) (Result, error) {
-	c := &cluster{store: state.NewStore(state.Limits{MaxPending: tasks}), now: time.Unix(1_700_000_000, 0)}
-	if err := c.fill(nodes, tasks, owners); err != nil {
+func Run(l Load) (Result, error) {
+	c := &cluster{store: state.NewStore(state.Limits{MaxPending: l.Tasks}), now: time.Unix(1_700_000_000, 0)}
+	if err := c.fill(l); err != nil {
 		return Result{}, err
 	}
-	r := Result{Nodes: nodes, Tasks: tasks}
+	r := Result{Nodes: l.Nodes, Tasks: l.Tasks}
 	planner := place.NewPlanner(c.store.Snapshot(), place.Hints{})
-	for r.Placed < tasks {
+	for r.Placed < l.Tasks {
 		began := time.Now()
 		planner.Update(c.store.Snapshot())
 		decisions := planner.Place(batch)
@@ -76,7 +86,7 @@ func Run(nodes, tasks, owners int) (Result, error) {
 		}
 		r.Apply += took
 		if len(out[0].Placed) != len(decisions) || len(decisions) == 0 {
-			return r, fmt.Errorf("%d nodes: %d of %d decisions were accepted after %d tasks", nodes, len(out[0].Placed), len(decisions), r.Placed)
+			return r, fmt.Errorf("%d nodes: %d of %d decisions were accepted after %d tasks", l.Nodes, len(out[0].Placed), len(decisions), r.Placed)
 		}
 		r.Placed += len(decisions)
 		if err := c.end(decisions); err != nil {
@@ -87,44 +97,51 @@ func Run(nodes, tasks, owners int) (Result, error) {
 	return r, nil
 }
 
-// fill registers the nodes and submits the tasks.
-func (c *cluster) fill(nodes, tasks, owners int) error {
-	var commands []state.Command
-	flush := func() error {
-		_, _, err := c.apply(commands...)
-		commands = commands[:0]
+// applyAll applies any number of commands, none of which may be refused.
+func (c *cluster) applyAll(commands []state.Command) error {
+	for some := range slices.Chunk(commands, batch) {
+		out, _, err := c.apply(some...)
+		if err != nil {
+			return err
+		}
+		if i := slices.IndexFunc(out, func(o state.Outcome) bool { return o.Err != nil }); i >= 0 {
+			return fmt.Errorf("apply %T: %w", some[i], out[i].Err)
+		}
+	}
+	return nil
+}
+
+// fill registers the nodes, pauses the sandboxes and submits the tasks.
+func (c *cluster) fill(l Load) error {
+	var tasks []state.Command
+	nodes := []state.Command{state.UseLogVersion{LogVersion: version.Log}}
+	for i := range l.Nodes {
+		nodes = append(nodes, state.Register{Node: task.Node{ID: task.NodeID(fmt.Sprintf("node%05d", i)), Zone: string(rune('a' + i%3)),
+			Capacity: task.Capacity{MilliCPU: int64(4+4*(i%4)) * 1000, Memory: int64(16+16*(i%4)) << 30}, Attributes: map[string]string{task.AttributeExec: "true"}}})
+	}
+	if err := c.applyAll(nodes); err != nil {
 		return err
 	}
-	add := func(cmd state.Command) error {
-		if commands = append(commands, cmd); len(commands) < batch {
-			return nil
-		}
-		return flush()
+	if err := c.pauseSandboxes(l); err != nil {
+		return err
 	}
-	for i := range nodes {
-		n := task.Node{ID: task.NodeID(fmt.Sprintf("node%05d", i)), Zone: string(rune('a' + i%3)),
-			Capacity: task.Capacity{MilliCPU: int64(4+4*(i%4)) * 1000, Memory: int64(16+16*(i%4)) << 30}}
-		if err := add(state.Register{Node: n}); err != nil {
-			return err
-		}
-	}
-	for i := range tasks {
+	for i := range l.Tasks {
 		spec := task.Spec{Image: "docker.io/library/busybox:1",
 			Resources: task.Resources{MilliCPU: int64(1+i%3) * 250, Memory: int64(1+i%5) << 28}}.WithDefaults(task.V2, false)
-		t := &task.Task{ID: task.ID(fmt.Sprintf("task%08d", i)), Owner: fmt.Sprint("owner", i%owners), API: task.V2, Spec: spec}
-		if err := add(state.Submit{Task: t}); err != nil {
-			return err
-		}
+		tasks = append(tasks, state.Submit{Task: &task.Task{ID: task.ID(fmt.Sprintf("task%08d", i)), Owner: l.owner(i), API: task.V2, Spec: spec}})
 	}
-	return flush()
+	return c.applyAll(tasks)
+}
+
+func attemptOf(d state.Decision) task.AttemptID {
+	return task.AttemptID{Task: d.Task, Attempt: d.Attempt, Epoch: d.Epoch}
 }
 
 // end finishes tasks.
 func (c *cluster) end(decisions []state.Decision) error {
 	var ends []state.Command
 	for _, d := range decisions {
-		ends = append(ends, state.Finish{AttemptID: task.AttemptID{Task: d.Task, Attempt: d.Attempt, Epoch: d.Epoch},
-			Result: task.Result{Outcome: task.Exited, HasExit: true}})
+		ends = append(ends, state.Finish{AttemptID: attemptOf(d), Result: task.Result{Outcome: task.Exited, HasExit: true}})
 	}
 	_, _, err := c.apply(ends...)
 	return err

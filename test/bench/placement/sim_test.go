@@ -6,7 +6,7 @@ import "testing"
 // counts comparisons, so its result does not depend on the machine's load.
 func TestPlacementGrowsWithTheLogarithmOfTheNodes(t *testing.T) {
 	steps := func(nodes int) float64 {
-		r, err := Run(nodes, 2000, 10)
+		r, err := Run(Load{Nodes: nodes, Tasks: 2000, Owners: 10})
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -43,5 +43,18 @@ func TestALongQueueCostsNoMoreThanAShortOne(t *testing.T) {
 		if short, long := steps(100), steps(20_000); long > 2*short {
 			t.Errorf("%d owners: got %d steps with 20,000 waiting tasks, want at most twice the %d with 100", owners, long, short)
 		}
+	}
+}
+
+func TestPausedSandboxesCostNoComparisons(t *testing.T) {
+	steps := func(paused int) int {
+		r, err := Run(Load{Nodes: 100, Tasks: 1000, Owners: 10, Paused: paused})
+		if err != nil {
+			t.Fatal(err)
+		}
+		return r.Steps
+	}
+	if without, with := steps(0), steps(2000); with > without+without/100 { // the order of equal nodes may differ
+		t.Errorf("got %d steps beside 2,000 paused sandboxes, want about the %d without them", with, without)
 	}
 }

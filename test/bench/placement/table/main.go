@@ -86,7 +86,7 @@ func median(nodes, tasks, owners, repeats int) (placement.Result, error) {
 	var all []placement.Result
 	for range max(1, repeats) {
 		runtime.GC() // garbage of the previous run
-		r, err := placement.Run(nodes, tasks, owners)
+		r, err := placement.Run(placement.Load{Nodes: nodes, Tasks: tasks, Owners: owners})
 		if err != nil {
 			return r, err
 		}
