@@ -48,6 +48,7 @@ type cluster struct {
 	snapshotEntries             int        // a few hundred, so that there are snapshots and truncated logs
 	direct                      bool       // agents start containers themselves, and give them a network
 	batches                     bool       // it runs batches, and keeps few records
+	pauses                      bool       // it runs sandboxes, and has no agents for processes
 }
 
 // node is one process and, for an agent with containers, its fence.
@@ -72,8 +73,11 @@ type node struct {
 // the cluster's name and the prefix of everything that it creates, so that the janitor
 // finds it.
 func newCluster(dir, tag, bin string, snapshotEntries int, o options) (*cluster, error) {
+	if o.pauses { // such a run writes few entries, and the faults of snapshots would wait long for the first one
+		snapshotEntries /= 5
+	}
 	credentials := clusterfiles.NewCredentials()
-	c := &cluster{direct: o.direct, batches: o.batches, dir: dir, name: tag, key: credentials.Key, secret: credentials.Secret, bin: bin,
+	c := &cluster{direct: o.direct, batches: o.batches, pauses: o.pauses, dir: dir, name: tag, key: credentials.Key, secret: credentials.Secret, bin: bin,
 		snapshotEntries: snapshotEntries, witness: filepath.Join(dir, "witness")}
 	var err error
 	if c.net, err = newNetwork(tag); err != nil {
@@ -88,7 +92,9 @@ func newCluster(dir, tag, bin string, snapshotEntries int, o options) (*cluster,
 		c.nodes = append(c.nodes, &node{c: c, name: fmt.Sprint("c", i+1), zone: zone, control: true, binary: []string{filepath.Join(bin, "ecs-control")}})
 	}
 	for i, zone := range processZones {
-		c.nodes = append(c.nodes, &node{c: c, name: fmt.Sprint("p", i+1), zone: zone, binary: []string{filepath.Join(bin, "chaos"), agentCommand}})
+		if !o.pauses {
+			c.nodes = append(c.nodes, &node{c: c, name: fmt.Sprint("p", i+1), zone: zone, binary: []string{filepath.Join(bin, "chaos"), agentCommand}})
+		}
 	}
 	for i, zone := range containerZones {
 		if o.containers {

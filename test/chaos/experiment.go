@@ -101,10 +101,15 @@ func (r *experiment) history(ctx context.Context, closeAll func() error) (*check
 	w.quiet.Store(true)
 	var work sync.WaitGroup
 	detached, done := &batchWork{c: r.c}, w.accepted
-	if r.batches {
+	sandboxes := &pauseWork{c: r.c}
+	switch {
+	case r.batches:
 		done = detached.finishedItems
 		work.Go(func() { detached.run(ctx, working, r.seed) })
-	} else {
+	case r.pauses:
+		alone = 0
+		work.Go(func() { sandboxes.run(ctx, working, r.seed) })
+	default:
 		work.Go(func() { w.run(working, r.seed, r.containers) })
 	}
 	_, term := r.c.leader(ctx)
@@ -121,6 +126,9 @@ func (r *experiment) history(ctx context.Context, closeAll func() error) (*check
 	h.Healed, h.HealedAt = daemon.Boottime(), time.Now()
 	stopWork()
 	work.Wait()
+	if r.pauses {
+		h.Sandboxes = sandboxes.finish(ctx, m)
+	}
 	if err := ctx.Err(); err != nil {
 		return nil, errors.Join(m.err, err)
 	}
@@ -245,7 +253,7 @@ func everything(ctx context.Context, c *api.Client) (records []check.Record, ope
 			if !page.Tasks[i].Finished() {
 				open++
 			}
-			if page.Tasks[i].Batch == "" { // items are checked by their results
+			if page.Tasks[i].Batch == "" && !page.Tasks[i].Spec.Idle { // items and sandboxes have their own checks
 				records = append(records, recordOf(&page.Tasks[i]))
 			}
 		}
@@ -370,6 +378,10 @@ func (r *experiment) summary(h *check.History) {
 	if h.Batches != nil {
 		items, whole := h.Batches.Count()
 		r.say("%d batches had %d items, of which %d still had a record; %d results were read whole without agents", len(h.Batches.All), items, h.Batches.Records, whole)
+	} else if h.Sandboxes != nil {
+		n := check.CountPauses(h)
+		r.say("%d sandboxes resumed after %d pauses, %d times on another agent; they ran on after %d pauses that failed, and lost %d containers",
+			len(h.Sandboxes), n.Resumed, n.Moved, n.Survived, n.Lost)
 	} else if h.Store != nil {
 		u := check.CountUploads(h)
 		r.say("of %d uploads, %d ended at once and the leader completed %d; %d were given up without a fault; %d streams and files read without agents",

@@ -86,6 +86,10 @@ func (n *node) wipe() error {
 func (m *nemesis) storeLane(ctx context.Context, rng *rand.Rand, over func() bool) {
 	kinds, store := selected(storeFaults, m.only), &node{c: m.c, name: check.StoreTarget}
 	wipes := len(selected([]fault{wipeFault}, m.only)) > 0
+	wiped := wipeFault.targets(m.c.agents())
+	if m.c.pauses { // no sandbox may depend on the disk of any agent
+		wiped = m.c.agents()
+	}
 	var order []int
 	for (wipes || len(kinds) > 0) && !over() && ctx.Err() == nil {
 		if len(order) == 0 {
@@ -98,7 +102,7 @@ func (m *nemesis) storeLane(ctx context.Context, rng *rand.Rand, over func() boo
 		}
 		pauseFor(ctx, time.Duration(rng.Int64N(int64(8*second))))
 		if wipes && !over() {
-			if n, err := m.take(ctx, rng, wipeFault.targets(m.c.agents())); err == nil {
+			if n, err := m.take(ctx, rng, wiped); err == nil {
 				m.one(ctx, wipeFault, n, wipeFault.length(rng), nil)
 			}
 		}

@@ -44,6 +44,7 @@ type options struct {
 	direct     bool
 	store      bool
 	batches    bool
+	pauses     bool
 	mistake    string
 	keep       bool
 	again      bool
@@ -83,6 +84,7 @@ func run(args []string) int {
 	flags.BoolVar(&o.direct, "direct", false, "let the agents start those containers without the engine, and give them a network")
 	flags.BoolVar(&o.store, "store", true, "give the cluster an object store, which fails and hangs, and delete the disks of agents; never with -drill or -mistake")
 	flags.BoolVar(&o.batches, "batches", false, "run detached batches of processes instead of single tasks, with a small max_finished, and read their results only at the end")
+	flags.BoolVar(&o.pauses, "pauses", false, "pause and resume sandboxes instead of running single tasks, on the agents with containers alone")
 	flags.StringVar(&o.mistake, "mistake", "", "build the daemons with a deliberate `MISTAKE` that the checks must find: margin, once, key or token")
 	flags.BoolVar(&o.keep, "keep", false, "keep the directory of the run even if no check fails")
 	flags.BoolVar(&o.again, "again", false, "repeat the run with the next seed if only time limits or the minimum amount of work were missed")
@@ -142,6 +144,13 @@ func (o *options) settle() error {
 		}
 		o.containers = false
 		o.floor.Replaced, o.floor.Fetches, o.floor.Stored, o.floor.Copied = 0, 0, 0, 0 // these count single tasks
+	}
+	if o.pauses {
+		if !o.store || !o.containers {
+			return errors.New("-pauses needs the object store and containers: leave out -store=false, -containers=false, -batches, -drill and -mistake")
+		}
+		// Such a run has no single tasks, and half as many groups of nodes.
+		o.floor = check.Floor{Faults: o.floor.Faults / 2, Kinds: o.floor.Kinds, Snapshots: o.floor.Snapshots, Found: o.floor.Found, Pauses: 20, FailedPauses: 1}
 	}
 	if o.only != "" {
 		o.floor.Copied = 0

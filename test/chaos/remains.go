@@ -14,6 +14,8 @@ import (
 	"github.com/docker/docker/api/types/container"
 	"github.com/docker/docker/api/types/filters"
 	"github.com/docker/docker/client"
+
+	"ecs/agent/runtime/docker"
 )
 
 // remains is what a run may leave behind: everything whose name, or whose cluster's name,
@@ -37,6 +39,8 @@ func (r remains) remove(ctx context.Context) error {
 	errs = append(errs, r.network())
 	if r.engine != nil {
 		errs = append(errs, r.containers(ctx)) // the engine may have been creating one
+		// Images have only a hash of their cluster's name, so they are found only if the prefix is that whole name.
+		errs = append(errs, docker.RemoveStoredImages(ctx, r.engine, r.prefix))
 	}
 	return errors.Join(errs...)
 }

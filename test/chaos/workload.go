@@ -321,7 +321,7 @@ func recordOf(t *api.Task) check.Record {
 		}
 	}
 	for _, a := range t.Attempts {
-		r.Attempts = append(r.Attempts, check.Attempt{Number: a.Number, Node: a.Node, Outcome: a.Outcome, Exit: codeOf(a.ExitCode), Placed: a.Placed, Ended: a.Ended})
+		r.Attempts = append(r.Attempts, check.Attempt{Number: a.Number, Node: a.Node, Outcome: a.Outcome, Exit: codeOf(a.ExitCode), Placed: a.Placed, Ended: a.Ended, Saved: a.Saved})
 	}
 	return r
 }

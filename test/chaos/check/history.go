@@ -67,6 +67,7 @@ type Attempt struct {
 	Outcome       string
 	Exit          int // -1: none
 	Placed, Ended time.Time
+	Saved         bool // it ended by a pause or a move
 }
 
 // Files is the stream of a Fetch that has the content of a task's only file.
@@ -154,6 +155,8 @@ type History struct {
 	Store *Store
 	// Batches is nil if the clients submitted single tasks.
 	Batches *Batches
+	// Sandboxes is nil unless the clients paused and resumed sandboxes. Such a run has no other tasks.
+	Sandboxes []Sandbox
 	// Live has the hash of each control node's state in memory, at the same log index.
 	// Hashes has the hash of the state that was rebuilt from its disk. Snapshots is the
 	// number of snapshots that it made or received.
@@ -192,6 +195,7 @@ type Floor struct {
 	Stored, Copied       int // results that their agent uploaded, and those that it gave up on and the leader copied
 	Resumed              int // losses after which submissions were accepted again
 	Spared               int // programs that ran through the loss of a leader, for longer than a lease
+	Pauses, FailedPauses int // see Pauses.Resumed and Pauses.Survived
 }
 
 // Violation is one violated rule.
@@ -237,6 +241,7 @@ func All(h *History, floor Floor) []Violation {
 	r.fetched(h)
 	r.stored(h, floor)
 	r.batches(h)
+	r.sandboxes(h, floor)
 	r.lives(h)
 	r.keys(h)
 	r.cancels(h)

@@ -30,7 +30,7 @@ func (r *report) liveness(h *History) {
 			r.add("L1", "task %s ended at %s, want by %s: the last fault was repaired at %s", t.ID, h.when(t.Finished), by, h.Healed)
 		}
 	}
-	if h.Batches == nil { // the clients of batches submit too seldom
+	if h.Batches == nil && h.Sandboxes == nil { // the clients of these submit too seldom
 		r.writes(h)
 	}
 	for _, node := range sorted(h.Members) {
