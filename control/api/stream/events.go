@@ -131,6 +131,7 @@ type eventStream struct {
 	buffer   []byte // reused by the method large
 	attached bool   // the client also gets output that is not kept, which may have gaps
 	stopping task.Outcome
+	paused   bool
 	partial  [2][]byte // incomplete characters at the end of what was read of each stream
 }
 
@@ -186,7 +187,7 @@ data: {"attempt":%d,"stream":%q,"offset":%d,"encoding":%q,"data":"`, s.at, api.E
 
 // state sends the task if its state has changed.
 func (s *eventStream) state(t *task.Task, v api.Task) error {
-	if s.at.state == t.State && s.at.attempts == t.LastAttempt() && s.stopping == t.StopAs {
+	if s.at.state == t.State && s.at.attempts == t.LastAttempt() && s.stopping == t.StopAs && s.paused == (t.Paused != nil) {
 		return nil
 	}
 	if t.State == task.Finished {
@@ -197,7 +198,7 @@ func (s *eventStream) state(t *task.Task, v api.Task) error {
 			}
 		}
 	}
-	s.at.state, s.at.attempts, s.stopping = t.State, t.LastAttempt(), t.StopAs
+	s.at.state, s.at.attempts, s.stopping, s.paused = t.State, t.LastAttempt(), t.StopAs, t.Paused != nil
 	return s.event(api.EventState, v)
 }
 
