@@ -310,3 +310,17 @@ func TestDashboardDrainsANodeAndSurvivesItsLeader(t *testing.T) {
 	b.Until("the page is up to date", "document.getElementById('stale').textContent === ''")
 	history("3")
 }
+
+func TestDashboardPausesAndResumesASandbox(t *testing.T) {
+	c := sharedCluster(t).withNewKey(t, api.RoleRun)
+	box := c.Start(t, 0, api.TaskRequest{Image: harness.Busybox, Idle: true})
+	b := signedIn(t, c, 0)
+	b.Open("/ui/tasks/" + box.ID)
+	b.Holds("#why", "accepts commands")
+	confirm(b, "#pause")
+	b.Holds("#why", "It expires on")
+	b.Follow("#resume button")
+	b.Holds("#why", "accepts commands")
+	confirm(b, "#stop")
+	b.Holds("#why", "cancelled")
+}

@@ -6,6 +6,7 @@ import (
 	"net/http"
 	"regexp"
 	"strings"
+	"syscall"
 	"testing"
 	"time"
 
@@ -57,4 +58,10 @@ func TestEcsctlPausesResumesAndForks(t *testing.T) {
 	harness.Within(t, time.Minute, "the deadline pauses the sandbox", func() bool { return c.Task(0, lazy).Paused != nil })
 	says("tasks show "+lazy, 0, "State: +paused.*at its deadline.*Expires:")
 	says("exec "+lazy+" ls /kept", 0, "")
+
+	harness.Signal(t, c.ContainerOf(t, lazy).Init, syscall.SIGKILL)
+	harness.Within(t, time.Minute, "the loss pauses the sandbox", func() bool { return c.Task(0, lazy).Paused != nil })
+	says("ps", 0, "container lost")
+	says("exec "+lazy+" true", 125, "lost all changes")
+	says("resume "+lazy, 0, "running.*has lost its container")
 }

@@ -86,7 +86,7 @@ func (b *sandbox) refresh(ctx context.Context) error {
 		return &api.Problem{Code: api.CodeNotRunning, Title: "the container has ended as " + t.Outcome, Detail: hint.WithoutFields(t.Reason)}
 	}
 	if t.Paused != nil {
-		return pausedError(t.Paused)
+		return &api.Problem{Code: api.CodePaused, Title: "the sandbox is paused, and its processes have ended", Detail: t.Paused.Reason}
 	}
 	if b.task.CompareAndSwap(known, t) && t.LastAttempt() != known.LastAttempt() {
 		b.mu.Lock()

@@ -3,7 +3,6 @@ package mcp
 import (
 	"context"
 	"errors"
-	"fmt"
 	"time"
 
 	"ecs/proto/api"
@@ -14,18 +13,6 @@ const restartedNote = "the sandbox was paused or moved to another machine since 
 
 // errRestarted ends a command that would otherwise be sent to a second container, and run twice.
 var errRestarted = &api.Problem{Code: api.CodeRestarted, Title: "the sandbox was paused or moved while the cluster was out of reach, which has ended its processes"}
-
-// pausedError says why a sandbox is paused, and which files it has.
-func pausedError(p *api.Pause) error {
-	why := "its processes have ended, and its files are kept"
-	switch p.Cause {
-	case api.PauseLost:
-		why = "its container was lost, and with it all changes to its files after " + p.SavedAt.UTC().Format(time.RFC3339)
-	case api.PauseResumeFailed:
-		why = fmt.Sprintf("it could not start again (%s), but its files are kept", p.Reason)
-	}
-	return &api.Problem{Code: api.CodePaused, Title: "the sandbox is paused", Detail: why}
-}
 
 func (t tools) resume(ctx context.Context, in sandboxID) (sandboxID, error) {
 	box, err := t.boxes.find(in.Sandbox)

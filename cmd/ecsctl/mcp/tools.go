@@ -95,7 +95,7 @@ func (t tools) explain(err error) string {
 	case errors.Is(err, &api.Problem{Code: api.CodeTooMany}):
 		return err.Error() + "\n(" + endProcesses + ")"
 	case errors.Is(err, &api.Problem{Code: api.CodePaused}):
-		return err.Error() + "\n(resume_sandbox continues it)"
+		return err.Error() + "\n(resume_sandbox starts it from its saved files)"
 	case errors.Is(err, &api.Problem{Code: api.CodeRestarted}):
 		return err.Error() + "\n(the call may have had a part of its effect, so check that before you repeat it)"
 	case errors.Is(err, context.DeadlineExceeded):

@@ -215,6 +215,9 @@ func (o *options) complete(args []string, given func(name string) bool) (err err
 	if o.results, err = results.ParseOutputs(o.outputs); o.detach && o.results.Copies() {
 		err = errors.New("--output PATH:LOCAL copies when the task has ended, so it can't be used with --detach: leave out LOCAL, and use `ecsctl cp` later")
 	}
+	if given("paused-timeout") && r.Timeouts.Paused == 0 { // the cluster would use its default
+		err = errors.Join(err, errors.New("--paused-timeout: there always is a limit, from 1s to 8760h"))
+	}
 	r.Outputs = o.results.Paths
 	return errors.Join(o.unsupported(), o.addResources(given), o.chooseExec(given("exec")), o.files.find(), err)
 }

@@ -9,6 +9,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"ecs/cmd/ecsctl/cli"
+	"ecs/internal/task"
 	"ecs/proto/api"
 )
 
@@ -95,8 +96,8 @@ func deadlineFlag(c *cobra.Command, usage string) *time.Duration {
 	in := new(time.Duration)
 	c.Flags().Var(cli.Duration(in), "deadline", usage)
 	c.PreRunE = func(c *cobra.Command, _ []string) error {
-		if c.Flags().Changed("deadline") && *in <= 0 {
-			return cli.Usagef("--deadline must be more than 0, because every sandbox has a deadline")
+		if c.Flags().Changed("deadline") && (*in < time.Millisecond || *in > task.MaxTimeout) {
+			return cli.Usagef("--deadline must be between 1ms and %s", api.Duration(task.MaxTimeout))
 		}
 		return nil
 	}

@@ -1,7 +1,6 @@
 package tasks
 
 import (
-	"cmp"
 	"context"
 	"fmt"
 	"strings"
@@ -12,18 +11,15 @@ import (
 	"ecs/proto/api"
 )
 
-// pauseCauses has the words for the causes of a pause.
-var pauseCauses = map[string]string{
-	api.PauseRequested: "on request", api.PauseDeadline: "at its deadline",
-	api.PauseLost: "container lost", api.PauseResumeFailed: "resume failed",
-}
-
 // sandboxNote says in a few words what the owner of a sandbox should know. It is empty for most tasks.
 func sandboxNote(t api.Task, now time.Time) string {
 	var notes []string
 	if p := t.Paused; p != nil {
-		if p.Cause == api.PauseLost || p.Cause == api.PauseResumeFailed {
-			notes = append(notes, pauseCauses[p.Cause])
+		switch p.Cause {
+		case api.PauseLost:
+			notes = append(notes, "container lost")
+		case api.PauseResumeFailed:
+			notes = append(notes, "resume failed")
 		}
 		notes = append(notes, "expires in "+timeLeft(p.Expires, now))
 	}
@@ -49,7 +45,7 @@ func howOften(n int) string {
 // showSandbox prints how a task was paused, moved or forked.
 func showSandbox(s cli.Sheet, t *api.Task, now time.Time) {
 	if p := t.Paused; p != nil {
-		s.Line("Paused", cli.When(p.Since, now)+", "+cmp.Or(pauseCauses[p.Cause], p.Cause))
+		s.Line("Paused", cli.When(p.Since, now))
 		s.Line("Reason", hint.WithoutFields(p.Reason))
 		s.Line("Files saved", cli.When(p.SavedAt, now))
 		s.Line("Expires", deadlineText(p.Expires, now))

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"ecs/control/api/dashboard/terminal"
+	"ecs/internal/task/hint"
 	"ecs/proto/api"
 )
 
@@ -129,7 +130,7 @@ func (r taskRow) Why() string {
 	case r.Stopping != "":
 		return "The program was asked to stop, and is killed if it has not ended after its grace period."
 	case r.Paused != nil:
-		return sentence(r.WithNodeNames(whyPaused(r.Paused)))
+		return sentence(r.WithNodeNames(r.Paused.Reason))
 	case r.State == api.StateRunning && r.Spec.Idle:
 		return sentence("the task accepts commands on " + node + " until it is cancelled or reaches its deadline")
 	case r.State == api.StateRunning:
@@ -144,18 +145,6 @@ func (r taskRow) Why() string {
 	return "The task waits for a node."
 }
 
-func whyPaused(p *api.Pause) string {
-	switch p.Cause {
-	case api.PauseLost:
-		return "the sandbox has lost its container, and with it all changes since its files were last saved"
-	case api.PauseResumeFailed:
-		return "the sandbox could not be resumed, and keeps its files: " + p.Reason
-	case api.PauseDeadline:
-		return "the sandbox was paused at its deadline, which has saved its files and ended its processes"
-	}
-	return "the sandbox was paused, which has saved its files and ended its processes"
-}
-
 func (r taskRow) ending() string {
 	var what string
 	switch {
@@ -167,7 +156,7 @@ func (r taskRow) ending() string {
 	case r.Outcome == api.OutcomeTimedOut:
 		return "the program was stopped at its time limit of " + duration(time.Duration(r.Spec.Timeouts.Run))
 	case r.Outcome == api.OutcomeDeadlineExceeded && r.Spec.Idle && strings.Contains(r.Reason, "paused"):
-		return "the sandbox has ended: " + r.Reason
+		return hint.WithoutFields(r.Reason)
 	case r.Outcome == api.OutcomeDeadlineExceeded && r.Spec.Idle:
 		return "the task has reached its deadline"
 	case r.Outcome == api.OutcomeCancelled && strings.HasPrefix(r.Reason, "cancelled"):
