@@ -2,6 +2,7 @@ package agent
 
 import (
 	"errors"
+	"strings"
 	"sync/atomic"
 	"testing"
 	"time"
@@ -213,4 +214,23 @@ func TestALateNoticeOfPreemptionStillHandsOutputOver(t *testing.T) {
 			}
 		})
 	}, func(cfg *Config) { cfg.Preempted = notice.Load })
+}
+
+// The leader of these tests cannot move sandboxes, like that of an earlier release.
+func TestLeavingNodeTriesToMoveEvenALateSandboxButNotForLong(t *testing.T) {
+	inBubble(t, func(c *cluster) {
+		sandbox := command("sleep 1h")
+		sandbox.Idle = true
+		c.assign("early", sandbox)
+		time.Sleep(time.Second)
+		began := c.now()
+		c.cancel()
+		c.until("the report that it leaves", time.Second, func() bool { return c.beats[len(c.beats)-1].GetUnfit() != "" })
+		c.assign("late", sandbox)
+		<-c.ended
+		moves := c.agent.Status().Moves
+		if took := time.Since(began); c.err != nil || took > DefaultGrace+2*time.Second || len(moves) != 2 || !strings.Contains(moves[0].Failure, "too old") {
+			t.Errorf("got %v and %+v after %s, want both sandboxes given up soon after %s", c.err, moves, took, DefaultGrace)
+		}
+	})
 }

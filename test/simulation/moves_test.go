@@ -231,3 +231,27 @@ func TestHopelessMovesAreGivenUp(t *testing.T) {
 		})
 	})
 }
+
+func TestAPausedSandboxNeedsItsStoreButNoMachine(t *testing.T) {
+	withLeavingAgent(t, 1, func(c moving) {
+		ctx, admin := c.T.Context(), c.Client.As(simulation.Admin)
+		key, err := admin.MakeKey(ctx, api.KeyRequest{Name: "ann", Role: api.RoleRun})
+		c.must(err)
+		id := c.sandbox(key.ID)
+		_, err = c.Client.As(key.ID).Sandbox(string(id)).Pause(ctx)
+		c.must(err)
+		c.leave(agent.ErrForGood, time.Second)
+		if info, err := admin.Cluster(ctx); err != nil || info.Demand.Agents != 0 || info.Tasks.Pending != 0 {
+			c.T.Errorf("got %+v, %v, want no demand and no waiting task", info, err)
+		}
+		if _, err := admin.ChangeSettings(ctx, map[string]*string{"object_store": new("")}); err == nil || !strings.Contains(err.Error(), "paused sandboxes") {
+			c.T.Errorf("got %v, want a refusal to do without the store", err)
+		}
+		if _, err := admin.RevokeKey(ctx, key.ID); err != nil || c.task(id).Paused == nil {
+			c.T.Errorf("got %v, and the sandbox is %s, want it to outlast its key", err, c.task(id).State)
+		}
+		_, err = admin.RevokeKeyAndStop(ctx, key.ID)
+		c.must(err)
+		c.awaitObjects(0, time.Minute, "its files go when the work of its key is stopped")
+	})
+}

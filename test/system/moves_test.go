@@ -5,6 +5,8 @@ package system
 import (
 	"errors"
 	"fmt"
+	"io"
+	"os"
 	"path/filepath"
 	"regexp"
 	"strconv"
@@ -21,9 +23,13 @@ import (
 
 func TestMoves(t *testing.T) {
 	t.Parallel()
-	c := readersCluster(t, "--controls", "1", "--agents", "3", "--zones", "a", "--agent-cpus", "4", "--runtime", harness.Runtime("auto"))
+	afterDown := func() {}
+	t.Cleanup(func() { afterDown() })
+	// Two agents are too small for all sandboxes, so each of the three has some to move.
+	c := readersCluster(t, "--controls", "1", "--agents", "3", "--zones", "a", "--agent-cpus", "0.9", "--runtime", harness.Runtime("auto"))
 	t.Run("all agents are replaced", c.replaceAgentsUnderWriters)
 	t.Run("sandboxes that cannot move are named", c.nameUnmovable)
+	afterDown = c.leaveSandboxBehind(t)
 }
 
 // fileWriter writes numbered files into a sandbox, in turns with a command and with an upload.
@@ -34,7 +40,7 @@ type fileWriter struct {
 
 // run writes until stop is closed. Only a write that a move has cut off may fail, and it is then repeated.
 func (w *fileWriter) run(t *testing.T, stop <-chan struct{}) {
-	pace := time.NewTicker(100 * time.Millisecond)
+	pace := time.NewTicker(250 * time.Millisecond)
 	defer pace.Stop()
 	for {
 		if err := w.write(t, w.answered.Load()); err == nil {
@@ -116,16 +122,15 @@ func (c *cluster) replaceAgentsUnderWriters(t *testing.T) {
 func (c *cluster) wantSaid(t *testing.T, status int, args []string, patterns ...string) {
 	t.Helper()
 	stdout, stderr, code := c.Ecsctl(args...)
-	t.Logf("ecsctl %s\n%s%s", strings.Join(args, " "), stderr, stdout)
 	for _, want := range patterns {
 		if code != status || !regexp.MustCompile(want).MatchString(stderr+stdout) {
-			t.Fatalf("got the status %d, want %d and %q", code, status, want)
+			t.Fatalf("ecsctl %s: got the status %d, want %d and %q:\n%s%s", args, code, status, want, stdout, stderr)
 		}
 	}
 }
 
 func (c *cluster) nameUnmovable(t *testing.T) {
-	const first, second, third = "agent-4", "agent-5", "agent-6"
+	const first, second, third = "a4", "a5", "a6" // the replacements
 	open := func(constraints ...string) box {
 		return c.openBox(t, api.TaskRequest{Resources: api.Resources{Memory: 32 << 20}, Placement: api.Placement{Constraints: constraints}})
 	}
@@ -141,4 +146,21 @@ func (c *cluster) nameUnmovable(t *testing.T) {
 
 	free.sh(t, spoil)
 	c.wantSaid(t, 1, []string{"leave", "--data-dir", filepath.Join(c.Dir, second, "data")}, free.ID()+`.* cannot be saved: .*\.wh\.`, "could not save 1 of")
+}
+
+// leaveSandboxBehind returns a check that the removal of the cluster has cancelled a sandbox instead of saving it.
+func (c *cluster) leaveSandboxBehind(t *testing.T) (check func()) {
+	agents := c.Agents()
+	c.wantSaid(t, 0, []string{"nodes", "undrain", agents[len(agents)-1].Name}, "ready")
+	id := c.Start(t, 0, api.TaskRequest{Image: harness.Busybox, Idle: true}).ID
+	log, err := os.Open(filepath.Join(c.Dir, "c1", "daemon.log"))
+	if err != nil {
+		t.Fatal(err)
+	}
+	return func() {
+		defer log.Close()
+		if text, err := io.ReadAll(log); err != nil || !regexp.MustCompile(id+`.*"cancelled"`).Match(text) {
+			t.Errorf("the log does not say that the last sandbox was cancelled (%v)", err)
+		}
+	}
 }

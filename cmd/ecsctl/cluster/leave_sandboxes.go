@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"fmt"
 	"maps"
 	"net/http"
 	"slices"
@@ -53,6 +54,9 @@ func (w *sandboxWatch) look(ctx context.Context, node string) error {
 		delete(gone, t.ID)
 		if s := w.present[t.ID]; s == nil {
 			w.present[t.ID] = &watched{attempt: t.Attempts[len(t.Attempts)-1].Number, failure: t.PauseError}
+			if t.PauseError != "" { // the same failure again would not show before the sandbox has ended
+				w.say(fmt.Sprintf("sandbox %s of %s is at risk, because its last save has failed: %s", t.ID, t.Owner, t.PauseError))
+			}
 		} else if t.PauseError != s.failure && t.PauseError != "" {
 			s.failure, s.told = t.PauseError, true
 			w.say(task.UnsavedText(t.ID, t.Owner, s.failure))

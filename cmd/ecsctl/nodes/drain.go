@@ -23,7 +23,7 @@ func nodesDrain(e *cli.Env) *cobra.Command {
 			return moveSandboxes(ctx, e, client, n)
 		}
 		if n.Sandboxes > 0 {
-			e.Progress(fmt.Sprintf("%d sandboxes stay on %s until they end; --move moves them to other nodes", n.Sandboxes, cli.Cell(n.Name)))
+			fmt.Fprintf(e.Stderr, "%d sandboxes stay on %s until they end; --move moves them to other nodes\n", n.Sandboxes, cli.Cell(n.Name))
 		}
 		return nil
 	})
@@ -87,9 +87,9 @@ func moveSandboxes(ctx context.Context, e *cli.Env, client *api.Client, n *api.N
 	var fitting []api.Task
 	report := func(t *api.Task, err error) {
 		if err == nil {
-			e.Progress(cli.Cell(task.MovedText(t.ID, t.Owner)))
+			fmt.Fprintln(e.Stderr, cli.Cell(task.MovedText(t.ID, t.Owner)))
 		} else {
-			e.Progress(cli.Cell(fmt.Sprintf("sandbox %s of %s stays: %v", t.ID, t.Owner, err)))
+			fmt.Fprintln(e.Stderr, cli.Cell(fmt.Sprintf("sandbox %s of %s stays: %v", t.ID, t.Owner, err)))
 		}
 	}
 	for _, t := range all {
