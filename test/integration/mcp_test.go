@@ -187,8 +187,8 @@ func TestMCPCallsEveryTool(t *testing.T) {
 			t.Fatalf("this test has not called %v: %v", tool, err)
 		}
 	}
-	if listed != 10 {
-		t.Errorf("%d tools are listed, want 10", listed)
+	if listed != 12 {
+		t.Errorf("%d tools are listed, want 12", listed)
 	}
 }
 

@@ -21,7 +21,7 @@ from . import _interrupt
 from ._command import Command, CommandOptions, CommandResult, command_request
 from ._download import BLOCK
 from ._endpoint import Endpoint, Request
-from ._errors import APIError, Error, FilesIncomplete, advise, from_problem, is_outage
+from ._errors import APIError, Error, FilesIncomplete, Restarted, advise, from_problem, is_outage
 from ._extract import beside, extract
 from ._images import StoredImage, stored_image
 from ._options import MOST_REQUEST_BYTES, Argument, Duration, LocalPath, duration, encode
@@ -143,6 +143,8 @@ class Sandbox:
                     for chunk in chunks:
                         on_output(chunk)
             return CommandResult(self.id, record) if record["state"] == "finished" else running.wait()
+        except Restarted:
+            raise  # the command has ended, and a call that kills it could resume the sandbox
         except BaseException as error:
             if isinstance(error, Error) and is_outage(error):
                 self._may_run(running, error)

@@ -20,7 +20,7 @@ class Pauses(Case):
             found = self.client.sandbox(IMAGE, files=files, paused_timeout=3600, idempotency_key=key)
             self.assertRaises(ecs.Paused, found.run, "true")
             box.resume(deadline="5m")
-            self.assertEqual((box.read_file("/large"), box.processes()), (b"changed", []))
+            self.assertEqual((box.processes(), box.read_file("/large")), ([], b"changed"))
             box.pause()
         self.assertEqual(box.task.wait(60).outcome, "cancelled")
         self.assertRaises(ecs.NotRunning, box.resume)

@@ -27,7 +27,7 @@ class Pauses(Case):
         self.assertRaisesRegex(ecs.Paused, "no room", self.client(node).find_sandbox("t1").resume)
         self.assertEqual([request.method for request in node.seen], ["POST", "GET"])
 
-    def test_a_command_that_was_cut_off_is_not_repeated(self) -> None:
-        node = self.node(problem(409, "restarted"))
+    def test_a_command_that_was_cut_off_is_neither_repeated_nor_killed(self) -> None:
+        node = self.node(answer({"state": "running"}, 202), problem(409, "restarted"))
         self.assertRaises(ecs.Restarted, self.client(node).find_sandbox("t1").run, "true")
-        self.assertEqual(len(node.seen), 1)
+        self.assertEqual(len(node.seen), 2)
