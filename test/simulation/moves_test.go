@@ -125,6 +125,7 @@ func TestSandboxesMoveOnceTheyHaveStarted(t *testing.T) {
 		c.old.Engine().Slow(10*time.Second, 0)
 		slow := c.place("ann", api.TaskRequest{Image: "fake:1", Idle: true}, task.Assigned)
 		never := c.place("ann", api.TaskRequest{Image: "hang:1", Idle: true}, task.Assigned)
+		c.Until(time.Second, "the agent knows of both", func() bool { return c.old.Status().Running == 2 })
 		c.leave(nil, 35*time.Second)
 		c.wantLost(never, "still starting")
 		c.wantMoved(slow)
