@@ -29,9 +29,12 @@ func (p programs) path(name string) string { return filepath.Join(p.dir, name) }
 // builder keeps the programs of other versions in a directory, so that Go links each of them once.
 type builder struct{ dir string }
 
+// source returns the directory to which released extracts a commit.
+func (b *builder) source(commit string) string { return filepath.Join(b.dir, "source-"+commit) }
+
 // released builds some programs of a release from the repository's history. "..." stands for all.
 func (b *builder) released(ctx context.Context, r releases.Release, names ...string) (programs, error) {
-	source := filepath.Join(b.dir, "source-"+r.Commit)
+	source := b.source(r.Commit)
 	if _, err := os.Stat(source); err != nil {
 		if err := checkOut(ctx, r.Commit, source); err != nil {
 			return programs{}, err

@@ -164,12 +164,17 @@ func (p programs) ecsctl(ctx context.Context, c *cluster, args ...string) (stdou
 	cmd.WaitDelay = stepWithin
 	cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true}
 	if c != nil {
-		cmd.Env = append(os.Environ(), "ECS_ENDPOINT="+strings.Join(c.Endpoints, ","), "ECS_KEY="+c.Key, "ECS_SECRET="+c.Secret)
+		cmd.Env = c.callerEnv()
 	}
 	var out, said bytes.Buffer
 	cmd.Stdout, cmd.Stderr = &out, &said
 	err = cmd.Run()
 	return out.String(), said.String(), err
+}
+
+// callerEnv returns the environment in which a client uses the cluster.
+func (c *cluster) callerEnv() []string {
+	return append(os.Environ(), "ECS_ENDPOINT="+strings.Join(c.Endpoints, ","), "ECS_KEY="+c.Key, "ECS_SECRET="+c.Secret)
 }
 
 func (c *cluster) controls() []*node { return c.withRole(true) }
