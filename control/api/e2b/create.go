@@ -48,8 +48,8 @@ func (h *Resource) create(w http.ResponseWriter, r *route.Request) error {
 	if r.URL.Path == "/sandboxes" && spec.Internet != nil && *spec.Internet {
 		spec.Internet = nil // older clients send true even if their user has not asked for it
 	}
-	if spec.Timeout > task.MaxTimeout {
-		return route.BadParameter("the timeout", fmt.Sprintf("must be at most %s", api.Duration(task.MaxTimeout)))
+	if spec.AutoPause && spec.KeepMemory && !sdkBefore(r.UserAgent(), explicitAutoPauseMemory) {
+		return unsupported(keepingMemory)
 	}
 	if err := h.Submitter.RefuseEarly(w, r); err != nil {
 		return err
@@ -59,38 +59,54 @@ func (h *Resource) create(w http.ResponseWriter, r *route.Request) error {
 		return err
 	}
 	got, err := h.Submitter.Submit(r, intake.Submission{Request: req, Waiting: true, Preset: true})
-	if errors.Is(err, &task.Error{Code: task.CodeUnknown}) {
-		return h.final(r, err)
+	if err != nil {
+		return h.finalIfUnknown(r, err)
 	}
+	t, err := h.awaitLaunch(r, launch{task: got.Task, isFirst: got.Times != nil, isBase: spec.Template == BaseTemplate,
+		timeout: timeout, due: time.Now().Add(startWithin)})
 	if err != nil {
 		return err
 	}
-	// Only the request that created the task may cancel it. A retry with the same idempotency key may only delete
-	// the task, after it has finished.
-	t, isFirst, due := got.Task, got.Times != nil, time.Now().Add(startWithin)
+	return h.answer(w, r, http.StatusCreated, t)
+}
+
+// launch is a new sandbox or a fork that has been submitted.
+type launch struct {
+	task *task.Task
+	// isFirst says that this request has created the task, and so may cancel it. A retry with the same idempotency key
+	// may only delete the task, after it has finished.
+	isFirst bool
+	isBase  bool          // it is new, and has the template base
+	timeout time.Duration // how long it is to live after its start
+	due     time.Time     // of its start
+}
+
+// awaitLaunch returns the sandbox when it is ready for calls. If it fails, it ends the sandbox. It does not change r.
+func (h *Resource) awaitLaunch(r *route.Request, l launch) (*task.Task, error) {
+	t := l.task
 	if full := h.awaitRoom(r.Context(), t); full != nil {
-		if (isFirst || t.State == task.Finished) && !h.withdraw(r, t) {
-			return h.final(r, full)
+		if (l.isFirst || t.State == task.Finished) && !h.withdraw(r, t) {
+			return nil, h.final(r, full)
 		}
-		return full
+		return nil, full
 	}
-	started, err := h.awaitStart(r, t, due)
+	started, err := h.awaitStart(r, t, l.due)
 	if err == nil {
 		err = h.started(r, started)
 	}
-	if err == nil && spec.Template == BaseTemplate {
+	if err == nil && l.isBase {
 		templates.OfferUser(r.Context(), h.Dialer.Client(started))
 	}
-	if err == nil && isFirst {
-		started, err = h.restartTimeout(r, started, timeout, h.Now().Sub(r.Start))
+	if err == nil && l.isFirst {
+		started, err = h.restartTimeout(r, started, l.timeout, h.Now().Sub(r.Start))
 	}
 	if err != nil {
-		if isFirst {
+		if l.isFirst {
 			h.abandon(r, t)
 		}
-		return h.final(r, err)
+		return nil, h.final(r, err)
 	}
-	return h.answer(w, r, http.StatusCreated, started)
+	return started, nil
 }
 
 // taskFor returns the task for a sandbox, and how long the sandbox is to live after its start.
@@ -107,33 +123,45 @@ func (h *Resource) taskFor(r *route.Request, spec Spec) (req codec.Request, time
 		preset.MemoryReservation = "" // the setting may be in a node's file before the upgrade is finished
 	}
 	req, err = preset.Request(preset.Image, spec.Env, spec.Metadata)
+	if err != nil {
+		return req, 0, err
+	}
 	req.Canonical = func() []byte {
 		text, _ := json.Marshal(spec) // a Spec can always be encoded
 		return append([]byte("e2b"), text...)
 	}
-	req.Spec.DefaultCaps = true
+	req.Spec.DefaultCaps, req.Spec.PauseAtDeadline, req.Spec.AutoResume = true, spec.AutoPause, spec.AutoResume
 	if spec.Internet != nil && *spec.Internet {
 		req.Spec.Network = task.NetworkEgress
 	} else if spec.Internet != nil {
 		req.Spec.Network = task.NetworkNone
 	}
-	ceilings := cmp.Or(sn.CeilingsOf(r.Caller.Owner), &access.Ceilings{})
-	longest := cmp.Or(ceilings.Run, task.MaxTimeout)
-	timeout = cmp.Or(spec.Timeout, min(DefaultTimeout, longest))
-	// The deadline covers at least the startup, so that a short timeout can't end the sandbox before it runs.
-	req.Spec.Timeouts.Total = max(timeout, min(startWithin, longest))
+	timeout, req.Spec.Timeouts.Total, err = h.lifetime(r, spec.Timeout)
 	return req, timeout, err
 }
 
-// awaitRoom waits until a new sandbox has left the queue. As soon as more waiting is unlikely to help, it returns a
+// lifetime returns how long a new sandbox is to live after its start, and the total limit of its task. That
+// covers at least the startup, so that a short timeout can't end the sandbox before it runs.
+func (h *Resource) lifetime(r *route.Request, requested time.Duration) (timeout, total time.Duration, err error) {
+	if requested > task.MaxTimeout {
+		return 0, 0, route.BadParameter("the timeout", fmt.Sprintf("must be at most %s", api.Duration(task.MaxTimeout)))
+	}
+	ceilings := cmp.Or(h.State.Snapshot().CeilingsOf(r.Caller.Owner), &access.Ceilings{})
+	longest := cmp.Or(ceilings.Run, task.MaxTimeout)
+	timeout = cmp.Or(requested, min(DefaultTimeout, longest))
+	return timeout, max(timeout, min(startWithin, longest)), nil
+}
+
+// awaitRoom waits until a sandbox has left the queue. As soon as more waiting is unlikely to help, it returns a
 // refusal after which clients try again. It returns nil if the request or this node ends first.
 func (h *Resource) awaitRoom(ctx context.Context, t *task.Task) *Error {
 	began := h.Now()
 	now, err := h.State.AwaitTask(ctx, t, route.Wait{Every: judgeEvery}, func(t *task.Task) bool {
-		return t.State != task.Pending || h.Now().Sub(began) >= patience[h.State.Outlook(t)]
+		return t.State != task.Pending || t.Paused != nil || h.Now().Sub(began) >= patience[h.State.Outlook(t)]
 	})
-	// If the task has been deleted, another request with the same idempotency key has withdrawn it.
-	if now == nil || err == nil && now.State == task.Pending || endedForLackOfRoom(now) {
+	// If the task has been deleted, another request with the same idempotency key has withdrawn it. If it is paused without
+	// a new attempt, another request has given up its resume.
+	if now == nil || err == nil && now.State == task.Pending && (now.Paused == nil || now.LastAttempt() == t.LastAttempt()) || endedForLackOfRoom(now) {
 		return h.noRoom(ctx, cmp.Or(now, t), h.Now().Sub(began))
 	}
 	return nil
@@ -216,6 +244,14 @@ func (h *Resource) abandon(r *route.Request, t *task.Task) {
 	defer cancel()
 	// If Stop fails, the sandbox still ends at its deadline.
 	_, _ = h.Tasks.Stop(ctx, t.ID, t.Owner, task.Cancelled, "cancelled because its creation was not completed", task.NoGrace)
+}
+
+// finalIfUnknown is like final, but only for a submission that may have been accepted.
+func (h *Resource) finalIfUnknown(r *route.Request, err error) error {
+	if errors.Is(err, &task.Error{Code: task.CodeUnknown}) {
+		return h.final(r, err)
+	}
+	return err
 }
 
 // final gives an error a status that clients do not retry, because a retry could create a second sandbox.

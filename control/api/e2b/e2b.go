@@ -54,14 +54,15 @@ type Backend interface {
 type Resource struct {
 	*route.Env
 	Tasks  Backend
+	Saver  Saver
 	Dialer *tunnel.Dialer
 	Gate   *route.Gate
 	MAC    func([]byte) []byte // computes a MAC with the cluster's key
 }
 
-// Lifecycle returns the protocol that creates, shows and ends sandboxes.
+// Lifecycle returns the protocol that creates, shows, saves and ends sandboxes.
 func (h *Resource) Lifecycle() route.Protocol {
-	var routes []route.Route
+	routes := []route.Route{{Method: "GET", Path: "/snapshots", Handle: h.listSnapshots}}
 	for _, all := range []string{"/sandboxes", "/v2/sandboxes"} { // newer clients put /v2 before the paths
 		routes = append(routes, []route.Route{
 			{Method: "POST", Path: all, Handle: h.create},
@@ -70,11 +71,12 @@ func (h *Resource) Lifecycle() route.Protocol {
 			{Method: "DELETE", Path: all + "/:id", Handle: h.kill, Frees: true},
 			{Method: "POST", Path: all + "/:id/connect", Handle: h.connect},
 			{Method: "POST", Path: all + "/:id/timeout", Handle: h.setTimeout},
+			{Method: "POST", Path: all + "/:id/pause", Handle: h.pause},
+			{Method: "POST", Path: all + "/:id/resume", Handle: h.resume},
+			{Method: "POST", Path: all + "/:id/fork", Handle: h.fork},
+			{Method: "POST", Path: all + "/:id/snapshots", Handle: h.createSnapshot},
 		}...)
-		for call, what := range map[string]string{
-			"pause": pausing, "resume": pausing, "fork": "forking a sandbox", "snapshots": "snapshots", "network": networkRules,
-			"metrics": "metrics of a sandbox", "logs": "logs of a sandbox",
-		} {
+		for call, what := range map[string]string{"network": networkRules, "metrics": "metrics of a sandbox", "logs": "logs of a sandbox"} {
 			refuse := func(http.ResponseWriter, *route.Request) error { return unsupported(what) }
 			routes = append(routes, route.Route{Method: route.AnyMethod, Path: all + "/:id/" + call, Handle: refuse})
 		}
@@ -137,7 +139,6 @@ func complete(rt route.Route) route.Route {
 
 // lacking names the unsupported features of E2B that have their own URL paths. The key is the first element of the path.
 var lacking = map[string]string{
-	"snapshots":     "snapshots",
 	"volumes":       "volumes",
 	"volumecontent": "volumes",
 	"secrets":       "stored secrets; pass them in envs",
@@ -156,7 +157,7 @@ func root(path string) string {
 
 func isLifecycle(r *http.Request) bool {
 	first := root(r.URL.Path)
-	return (first == "sandboxes" || lacking[first] != "") && !enters(r)
+	return (first == "sandboxes" || first == "snapshots" || lacking[first] != "") && !enters(r)
 }
 
 // enters reports whether a request is a call into a sandbox, and not a lifecycle call.

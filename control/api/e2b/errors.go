@@ -31,7 +31,7 @@ type Error struct {
 // Error returns the message.
 func (e *Error) Error() string { return e.Message }
 
-// gone returns the error for a sandbox that has ended or never existed. Clients recognise it by
+// gone returns the error for a sandbox that has ended, is paused or never existed. Clients recognise it by
 // the words "was not found".
 func gone(why string) *Error {
 	return &Error{Status: http.StatusNotFound, Message: "the sandbox was not found: " + why, gone: true}
@@ -90,10 +90,17 @@ func (h *Resource) fromProblem(r *route.Request, err error) *Error {
 		err = tunnel.Problem(err)
 	}
 	p, _ := h.Problems.Describe(r, err)
-	switch p.Code {
-	case api.CodeNotRunning:
+	switch {
+	case p.Code == api.CodeNotRunning:
 		return gone(p.Detail)
-	case api.CodeNoExec: // clients would take its status, 409, to mean that a file exists
+	case p.Code == api.CodePaused:
+		why := "it is paused, and Sandbox.connect resumes it (" + p.Detail + ")"
+		if enters(r.Request) {
+			return gone(why) // after this answer, Mastra connects and repeats its call
+		}
+		return invalid("the sandbox does not run: %s", why)
+	case p.Code == api.CodeNoExec, p.Status == http.StatusConflict && (enters(r.Request) || strings.HasSuffix(r.Route.Path, "/pause")):
+		// Clients would report no error. They take 409 to mean that a directory exists, or that the sandbox is paused already.
 		p.Status = http.StatusInternalServerError
 	}
 	return &Error{Status: p.Status, Message: fieldNames.Replace(cmp.Or(p.Detail, p.Title)), RetryAfter: p.RetryAfter}

@@ -12,7 +12,7 @@ import (
 	"ecs/internal/task"
 )
 
-// Sandbox describes a sandbox that runs. Its members are those of E2B's API.
+// Sandbox describes a sandbox that runs or is paused. Its members are those of E2B's API.
 type Sandbox struct {
 	ID          string            `json:"sandboxID"`
 	Template    string            `json:"templateID"`
@@ -24,6 +24,7 @@ type Sandbox struct {
 	Internet    bool              `json:"allowInternetAccess"`
 	Metadata    map[string]string `json:"metadata,omitempty"`
 	State       string            `json:"state"`
+	Lifecycle   lifecycle         `json:"lifecycle"`
 	ClientID    string            `json:"clientID"` // clients require it, but do not use it
 	EnvdVersion string            `json:"envdVersion"`
 	Token       string            `json:"envdAccessToken,omitempty"`
@@ -31,12 +32,29 @@ type Sandbox struct {
 	Domain string `json:"domain"`
 }
 
+// The states of a sandbox. One that is moving or resuming counts as running.
+const stateRunning, statePaused = "running", "paused"
+
+type lifecycle struct {
+	OnTimeout  string `json:"onTimeout"`
+	AutoResume bool   `json:"autoResume"`
+}
+
 func (h *Resource) describe(r *route.Request, t *task.Task) Sandbox {
 	s := Sandbox{ID: string(t.ID), Template: templateID(t.Spec.Image), StartedAt: t.SubmittedAt, EndAt: t.Deadline(), Metadata: t.Spec.Labels,
 		CPUs: (t.Spec.Resources.MilliCPULimit + 999) / 1000, MemoryMB: t.Spec.Resources.Memory >> 20, DiskMB: t.Spec.Resources.Disk >> 20,
-		Internet: t.Spec.Network == task.NetworkEgress, State: "running", ClientID: "ecs", EnvdVersion: envdVersion, Domain: cmp.Or(r.Host, "ecs.invalid")}
+		Internet: t.Spec.Network == task.NetworkEgress, State: stateRunning, ClientID: "ecs", EnvdVersion: envdVersion, Domain: cmp.Or(r.Host, "ecs.invalid")}
 	if t.Spec.Image == h.Policy().E2B.Image {
 		s.Template = BaseTemplate
+	}
+	s.Lifecycle = lifecycle{OnTimeout: "kill", AutoResume: t.Spec.AutoResume}
+	if t.Spec.PauseAtDeadline {
+		s.Lifecycle.OnTimeout = "pause"
+	}
+	if t.Paused != nil {
+		s.State, s.EndAt = statePaused, t.Expires()
+	} else if isResuming(t) {
+		s.EndAt = h.Now().Add(t.ResumeFor)
 	}
 	return s
 }
@@ -65,11 +83,19 @@ func (h *Resource) findCurrent(r *route.Request, id string) (*task.Task, error) 
 	return h.find(r, id)
 }
 
-// answer sends a sandbox with its access token.
-func (h *Resource) answer(w http.ResponseWriter, r *route.Request, status int, t *task.Task) error {
+func (h *Resource) describeWithToken(r *route.Request, t *task.Task) (Sandbox, error) {
 	s, valid := h.describe(r, t), false
 	if s.Token, _, valid = h.accessToken(r.Caller.Key, s.ID); !valid || !h.Gate.Keys.StillValid(r.Caller) {
-		return route.WrongCredentials() // the key has changed since it was checked
+		return Sandbox{}, route.WrongCredentials() // the key has changed since it was checked
+	}
+	return s, nil
+}
+
+// answer sends a sandbox with its access token.
+func (h *Resource) answer(w http.ResponseWriter, r *route.Request, status int, t *task.Task) error {
+	s, err := h.describeWithToken(r, t)
+	if err != nil {
+		return err
 	}
 	return route.WriteJSON(w, status, s)
 }
@@ -82,40 +108,23 @@ func (h *Resource) get(w http.ResponseWriter, r *route.Request) error {
 	return h.answer(w, r, http.StatusOK, t)
 }
 
-// connect is like get, but also extends the sandbox's deadline if less than the requested timeout remains.
-func (h *Resource) connect(w http.ResponseWriter, r *route.Request) error {
-	timeout, err := parseTimeout(r.Body)
-	if err != nil {
-		return err
-	}
-	if timeout == 0 {
-		return h.get(w, r)
-	}
-	t, err := h.moveDeadline(r, r.PathValue("id"), timeout, true)
-	if err != nil {
-		return err
-	}
-	return h.answer(w, r, http.StatusOK, t)
-}
-
 func (h *Resource) setTimeout(w http.ResponseWriter, r *route.Request) error {
-	timeout, err := parseTimeout(r.Body)
+	timeout, err := parseWithTimeout(r.Body, nil)
 	if err != nil {
 		return err
 	}
 	if timeout == 0 {
 		return invalid("the body needs the member timeout, in seconds")
 	}
-	_, err = h.moveDeadline(r, r.PathValue("id"), timeout, false)
+	t, err := h.find(r, r.PathValue("id"))
+	if err == nil {
+		_, err = h.moveDeadline(r, t, timeout, false)
+	}
 	return route.NoContent(w, err)
 }
 
 // moveDeadline sets a sandbox's deadline to the given duration from now. With onlyLater it only extends the deadline.
-func (h *Resource) moveDeadline(r *route.Request, id string, in time.Duration, onlyLater bool) (*task.Task, error) {
-	t, err := h.find(r, id)
-	if err != nil {
-		return nil, err
-	}
+func (h *Resource) moveDeadline(r *route.Request, t *task.Task, in time.Duration, onlyLater bool) (*task.Task, error) {
 	r.Details = []slog.Attr{slog.Duration("in", in)}
 	if onlyLater { // clients send a timeout with every connect, so cap it at the run limit instead of failing
 		const margin = 5 * time.Second // allows for clock skew between machines

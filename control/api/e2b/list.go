@@ -15,7 +15,7 @@ import (
 	"ecs/internal/task"
 )
 
-// maxPage is how many sandboxes one page of a list has at most.
+// maxPage is how many entries one page of a list has at most.
 const maxPage = 100
 
 // listing is the query of a list.
@@ -23,24 +23,38 @@ type listing struct {
 	metadata     map[string]string
 	template     string
 	startedAfter time.Time
-	onlyPaused   bool
+	states       []string
 	ascending    bool
 	limit        int
 	after        string // the position of the last sandbox on the previous page
 }
 
 func parseListing(rawQuery string) (listing, error) {
-	l := listing{limit: maxPage}
+	l := listing{limit: maxPage, states: []string{stateRunning, statePaused}}
+	err := parseQuery(rawQuery, l.set)
+	return l, err
+}
+
+// parseQuery calls set for each parameter. It joins the values of a repeated one with commas.
+func parseQuery(rawQuery string, set func(name, text string) error) error {
 	q, err := url.ParseQuery(rawQuery)
 	if err != nil {
-		return l, invalid("the query string cannot be read: %v", err)
+		return invalid("the query string cannot be read: %v", err)
 	}
 	for name, values := range q {
-		if err := l.set(name, strings.Join(values, ",")); err != nil {
-			return l, invalid("the parameter %.64s %v", name, err)
+		if err := set(name, strings.Join(values, ",")); err != nil {
+			return invalid("the parameter %.64s %v", name, err)
 		}
 	}
-	return l, nil
+	return nil
+}
+
+func parseLimit(text string) (int, error) {
+	limit, err := strconv.Atoi(text)
+	if err != nil || limit < 1 || limit > maxPage {
+		return 0, fmt.Errorf("must be a number between 1 and %d", maxPage)
+	}
+	return limit, nil
 }
 
 func (l *listing) set(name, text string) (err error) {
@@ -50,11 +64,10 @@ func (l *listing) set(name, text string) (err error) {
 			return errors.New("must be a query string, such as user=ann&app=chat")
 		}
 	case "state":
-		states := strings.Split(text, ",")
-		if slices.ContainsFunc(states, func(s string) bool { return s != "running" && s != "paused" }) {
+		l.states = slices.Compact(slices.Sorted(strings.SplitSeq(text, ",")))
+		if slices.ContainsFunc(l.states, func(s string) bool { return s != stateRunning && s != statePaused }) {
 			return errors.New("must be running or paused")
 		}
-		l.onlyPaused = !slices.Contains(states, "running")
 	case "startedAfter":
 		if l.startedAfter, err = time.Parse(time.RFC3339, text); err != nil {
 			return errors.New("must be a time, such as 2026-01-31T12:00:00Z")
@@ -64,9 +77,7 @@ func (l *listing) set(name, text string) (err error) {
 			return errors.New("must be asc or desc")
 		}
 	case "limit":
-		if l.limit, err = strconv.Atoi(text); err != nil || l.limit < 1 || l.limit > maxPage {
-			return fmt.Errorf("must be a number between 1 and %d", maxPage)
-		}
+		l.limit, err = parseLimit(text)
 	case "template":
 		l.template = text
 	case "nextToken":
@@ -74,7 +85,7 @@ func (l *listing) set(name, text string) (err error) {
 	default:
 		return errors.New("is not supported")
 	}
-	return nil
+	return err
 }
 
 // parseMetadata parses a query string whose keys and values are percent-encoded once more.
@@ -106,7 +117,7 @@ func (l *listing) excludes(s Sandbox) bool {
 			return true
 		}
 	}
-	return l.onlyPaused || l.template != "" && l.template != s.Template || s.StartedAt.Before(l.startedAfter) ||
+	return !slices.Contains(l.states, s.State) || l.template != "" && l.template != s.Template || s.StartedAt.Before(l.startedAfter) ||
 		l.after != "" && l.compare(position(s), l.after) <= 0
 }
 
@@ -118,15 +129,19 @@ func (h *Resource) list(w http.ResponseWriter, r *route.Request) error {
 	if err := h.State.Sync(r.Context()); err != nil {
 		return err
 	}
+	oldest := r.URL.Path == "/sandboxes" // this form of the call has neither pages nor paused sandboxes
+	if oldest {
+		q.states = []string{stateRunning}
+	}
 	all := []Sandbox{}
-	for t := range h.State.Snapshot().Live() {
-		if t.Owner == r.Caller.Owner && t.Spec.Idle && !isBuild(t) && t.State == task.Running && !t.Ending() {
+	for t := range h.State.Snapshot().Unfinished() {
+		if t.Owner == r.Caller.Owner && t.Spec.Idle && !isBuild(t) && (t.State == task.Running || t.Saved != nil) && !t.Ending() {
 			all = append(all, h.describe(r, t))
 		}
 	}
 	all = slices.DeleteFunc(all, q.excludes)
 	slices.SortFunc(all, func(a, b Sandbox) int { return q.compare(position(a), position(b)) })
-	if len(all) > q.limit && r.URL.Path != "/sandboxes" { // the oldest form of the call has no pages
+	if len(all) > q.limit && !oldest {
 		all = all[:q.limit]
 		w.Header().Set("X-Next-Token", position(all[q.limit-1]))
 	}

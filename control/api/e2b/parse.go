@@ -22,19 +22,19 @@ type Spec struct {
 	Env      []string      // KEY=value
 	Metadata map[string]string
 	Internet *bool // nil: enabled if the key's ceilings allow it
+
+	// These are left out of the JSON if they are false, so that the idempotency keys of earlier releases still match.
+	AutoPause, AutoResume, KeepMemory bool `json:",omitzero"`
 }
 
 // DefaultTimeout is how long a sandbox lives unless its caller says otherwise.
 const DefaultTimeout = 5 * time.Minute
 
-const (
-	pausing      = "pausing a sandbox; give it a longer timeout instead"
-	networkRules = "network rules; allowInternetAccess switches the internet on or off when a sandbox is created"
-)
+const networkRules = "network rules; allowInternetAccess switches the internet on or off when a sandbox is created"
 
 // lackingMembers maps members of a request to the unsupported features that they ask for.
 var lackingMembers = map[string]string{
-	"autoPause": pausing, "autoPauseMemory": pausing, "autoResume": pausing, "network": networkRules,
+	"memory": keepingMemory, "network": networkRules,
 	"mcp": "an MCP gateway in a sandbox", "iam": "identity tokens (iam)", "volumeMounts": "volumes",
 }
 
@@ -93,10 +93,13 @@ func asks(name string, value any) bool {
 	return true
 }
 
-// timeoutOf converts the member timeout. It returns 0 if that is absent.
-func timeoutOf(seconds *int32) (time.Duration, error) {
-	if seconds == nil {
-		return 0, nil
+// parseWithTimeout is like parseMembers, and also returns the member timeout, or 0 if that is absent.
+func parseWithTimeout(body io.Reader, others map[string]any) (time.Duration, error) {
+	var seconds *int32
+	known := map[string]any{"timeout": &seconds}
+	maps.Copy(known, others)
+	if err := parseMembers(body, known); err != nil || seconds == nil {
+		return 0, err
 	}
 	if *seconds < 1 {
 		return 0, invalid("the timeout must be at least one second")
@@ -104,30 +107,19 @@ func timeoutOf(seconds *int32) (time.Duration, error) {
 	return time.Duration(*seconds) * time.Second, nil
 }
 
-// parseTimeout parses a body whose only member is timeout.
-func parseTimeout(body io.Reader) (time.Duration, error) {
-	var seconds *int32
-	if err := parseMembers(body, map[string]any{"timeout": &seconds}); err != nil {
-		return 0, err
-	}
-	return timeoutOf(seconds)
-}
-
 // parseSpec parses the body that creates a sandbox.
 func parseSpec(body io.Reader) (s Spec, err error) {
-	var seconds *int32
 	var env map[string]string
+	var autoResume struct{ Enabled bool }
 	var secure bool // accepted but ignored, because every sandbox has an access token
-	err = parseMembers(body, map[string]any{"templateID": &s.Template, "timeout": &seconds, "envVars": &env,
-		"metadata": &s.Metadata, "allow_internet_access": &s.Internet, "allowInternetAccess": &s.Internet, "secure": &secure})
+	s.Timeout, err = parseWithTimeout(body, map[string]any{"templateID": &s.Template, "envVars": &env,
+		"metadata": &s.Metadata, "allow_internet_access": &s.Internet, "allowInternetAccess": &s.Internet, "secure": &secure,
+		"autoPause": &s.AutoPause, "autoPauseMemory": &s.KeepMemory, "autoResume": &autoResume})
 	if err != nil {
 		return s, err
 	}
-	s.Template = cmp.Or(s.Template, BaseTemplate)
-	if s.Env, err = variables(env); err != nil {
-		return s, err
-	}
-	s.Timeout, err = timeoutOf(seconds)
+	s.Template, s.AutoResume = cmp.Or(s.Template, BaseTemplate), autoResume.Enabled
+	s.Env, err = variables(env)
 	return s, err
 }
 

@@ -30,7 +30,7 @@ func TestBadAndUnsupportedOptionsAreRefused(t *testing.T) {
 		`{"timeout":1e30}`:               "timeout has the wrong type",
 		`{"metadata":{"a":1}}`:           "metadata has the wrong type",
 		`{"envVars":{"A=B":""}}`:         "needs a name without =",
-		`{"autoPause":true}`:             "does not support pausing",
+		`{"autoResume":true}`:            "autoResume has the wrong type",
 		`{"mcp":{"github":{}}}`:          "does not support an MCP gateway",
 		`{"network":{"denyOut":["a"]}}`:  "does not support network rules",
 		`{"network":{"rules":{"a":[]}}}`: "does not support network rules",
@@ -79,6 +79,25 @@ func FuzzParseListing(f *testing.F) {
 		wantRefusal(t, err)
 		if err == nil && (l.limit < 1 || l.limit > maxPage) {
 			t.Errorf("accepted the limit %d", l.limit)
+		}
+	})
+}
+
+func FuzzParseSnapshotListing(f *testing.F) {
+	f.Add("sandboxID=a&name=b:c&limit=2&nextToken=d")
+	f.Fuzz(func(t *testing.T, query string) {
+		_, err := parseSnapshotListing(query)
+		wantRefusal(t, err)
+	})
+}
+
+func FuzzParseFork(f *testing.F) {
+	f.Add(`{"count":2,"timeout":1}`)
+	f.Fuzz(func(t *testing.T, body string) {
+		count, timeout, err := parseFork(strings.NewReader(body))
+		wantRefusal(t, err)
+		if err == nil && (count < 1 || count > 100 || timeout < 0) {
+			t.Errorf("accepted %d for %s", count, timeout)
 		}
 	})
 }

@@ -13,6 +13,7 @@ import (
 	"ecs/control/api/route"
 	"ecs/internal/sandbox"
 	"ecs/internal/task"
+	"ecs/proto/api"
 )
 
 // The services of envd.
@@ -66,16 +67,19 @@ func (h *Resource) enter(r *route.Request) (call, error) {
 }
 
 // health says whether a sandbox runs. It makes a call, because the cluster may not know yet that a machine is lost.
+// Like any call, that resumes a sandbox with autoResume. OpenAI's SDK for Python would otherwise start its session anew.
 func (h *Resource) health(w http.ResponseWriter, r *route.Request) error {
 	client, err := h.enter(r)
 	if err != nil {
 		return err
 	}
-	if _, err := client.List(r.Context()); err != nil {
-		return err
+	if !client.task.Moving() {
+		_, err = client.List(r.Context())
 	}
-	w.WriteHeader(http.StatusNoContent)
-	return nil
+	if errors.Is(err, &api.Problem{Code: api.CodeRestarted}) {
+		_, err = client.List(r.Context()) // this finds out whether it was paused or moved
+	}
+	return route.NoContent(w, err)
 }
 
 // reserve reserves memory for the answer until the request has ended.

@@ -20,9 +20,7 @@ import (
 const roomFor = 8
 
 func TestAFullClusterSaysSo(t *testing.T) {
-	if out, err := exec.Command("../../scripts/setup/e2b.sh").CombinedOutput(); err != nil {
-		t.Fatalf("install the SDK: %v\n%s", err, out)
-	}
+	install(t)
 	c := harness.Own(t, "--runtime", harness.Runtime("auto"), "--agents", "1", "--agent-cpus", "1", "--agent-memory", "540MiB")
 	setEverywhere(t, c, "e2b_image="+harness.Busybox, "e2b_memory=64MiB")
 	if out, err := node(t, c, "e2b-new", "full.mjs", strconv.Itoa(roomFor)).CombinedOutput(); err != nil {

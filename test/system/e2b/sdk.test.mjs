@@ -158,16 +158,19 @@ describe('inside a sandbox', () => {
     assert.equal(await box.files.exists('/work/a'), false);
   });
 
+  test('nothing can be saved without an object store', async () => {
+    const pausing = { lifecycle: { onTimeout: 'pause' } };
+    for (const call of [() => box.pause(), () => box.fork(), () => box.createSnapshot(), () => Sandbox.create(pausing)]) {
+      await assert.rejects(call, /object store/);
+    }
+  });
+
   test('what ECS lacks is refused', async () => {
     for (const [call, what] of [
-      [() => box.pause(), 'pausing'],
-      [() => box.fork(), 'forking'],
-      [() => box.createSnapshot(), 'snapshots'],
       [() => box.getMetrics(), 'metrics'],
       [() => box.updateNetwork({ denyOut: ['0.0.0.0/0'] }), 'network rules'],
       [() => box.files.watchDir('/tmp', () => {}), 'watching'],
       [() => Sandbox.create({ network: { denyOut: ['0.0.0.0/0'] } }), 'network rules'],
-      [() => Sandbox.create({ lifecycle: { onTimeout: 'pause' } }), 'pausing'],
       [() => Sandbox.create({ volumeMounts: { '/data': 'data' } }), 'volumes'],
     ]) {
       await assert.rejects(call, new RegExp(`does not support ${what}`));

@@ -24,22 +24,32 @@ import (
 func TestMain(m *testing.M) { os.Exit(harness.Main(m)) }
 
 func TestTheSDKWorksUnchanged(t *testing.T) {
-	if out, err := exec.Command("../../scripts/setup/e2b.sh").CombinedOutput(); err != nil {
-		t.Fatalf("install the SDK: %v\n%s", err, out)
-	}
+	install(t)
 	c := harness.Own(t, "--runtime", harness.Runtime("auto"), "--agents", "1", "--agent-cpus", "4")
 	isolation := cmp.Or(os.Getenv("ECS_TEST_ISOLATION"), "default") // make test-runtimes asks for gvisor
 	configure(t, c, "e2b_image: "+harness.Busybox+"\ne2b_memory: 500MiB\ne2b_isolation: "+isolation+"\n")
 
-	for _, run := range [][2]string{{"e2b-old", "sdk"}, {"e2b-new", "sdk"}, {"e2b-new", "debian"}} {
-		t.Run(run[0]+"-"+run[1], func(t *testing.T) {
-			out, err := node(t, c, run[0], "--test-reporter=tap", run[1]+".test.mjs").CombinedOutput()
-			if err != nil || !bytes.Contains(out, []byte("\n# fail 0\n")) {
-				t.Errorf("%v\n%s", err, out)
-			}
-		})
-	}
+	runTests(t, c, "e2b-old", "sdk")
+	runTests(t, c, "e2b-new", "sdk")
+	runTests(t, c, "e2b-new", "debian")
 	t.Run("faults", func(t *testing.T) { withFaults(t, c) })
+}
+
+func install(t *testing.T) {
+	t.Helper()
+	if out, err := exec.Command("../../scripts/setup/e2b.sh").CombinedOutput(); err != nil {
+		t.Fatalf("install the SDK: %v\n%s", err, out)
+	}
+}
+
+// runTests runs NAME.test.mjs with one version of the SDK.
+func runTests(t *testing.T, c *harness.Cluster, sdk, name string) {
+	t.Run(sdk+"-"+name, func(t *testing.T) {
+		out, err := node(t, c, sdk, "--test-reporter=tap", name+".test.mjs").CombinedOutput()
+		if err != nil || !bytes.Contains(out, []byte("\n# fail 0\n")) {
+			t.Errorf("%v\n%s", err, out)
+		}
+	})
 }
 
 // configure restarts the control nodes with more settings.

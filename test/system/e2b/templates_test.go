@@ -27,9 +27,7 @@ import (
 )
 
 func TestTheSDKBuildsTemplates(t *testing.T) {
-	if out, err := exec.Command("../../scripts/setup/e2b.sh").CombinedOutput(); err != nil {
-		t.Fatalf("install the SDK: %v\n%s", err, out)
-	}
+	install(t)
 	host, image := privateImage(t)
 	c := harness.Own(t, "--runtime", harness.Runtime("auto"), "--agents", "1", "--default-registry", host, "--object-store", "file://"+t.TempDir())
 	setEverywhere(t, c, "e2b_image="+harness.Busybox, "e2b_memory=128MiB", "e2b_isolation="+cmp.Or(os.Getenv("ECS_TEST_ISOLATION"), "default"))

@@ -1,0 +1,120 @@
+package e2b_test
+
+import (
+	"slices"
+	"testing"
+
+	"ecs/control/state"
+	"ecs/internal/access"
+	"ecs/internal/objectstore/storetest"
+	"ecs/internal/task"
+	"ecs/test/fake/apitest"
+)
+
+// savingWorld has an object store, and the keys ann and ben.
+func savingWorld(t *testing.T, change func(*apitest.Config)) *apitest.E2BWorld {
+	w := apitest.NewE2BWorldWith(t, func(c *apitest.Config) {
+		apitest.WithMaxResult(1 << 20)(c)
+		apitest.KeepingFiles(new(storetest.Memory))(c)
+		change(c)
+	}, access.Key{ID: "ann"}, access.Key{ID: "ben", Role: access.Operate})
+	w.Apply(state.Found{Cluster: "c"})
+	w.TakesCommands()
+	return w
+}
+
+func asItIs(*apitest.Config) {}
+
+const offline = `{"allow_internet_access":false}`
+
+func TestMemoryIsRefusedUnlessTheSDKAsksForItByItself(t *testing.T) {
+	w := savingWorld(t, asItIs)
+	for sdk, want := range map[string]struct{ create, pause int }{
+		"e2b-python-sdk/2.31.0":   {201, 204},
+		"e2b-js-sdk/2.41.0 cli/1": {201, 204},
+		"e2b-python-sdk/2.42.0":   {501, 204},
+		"e2b-js-sdk/2.50.0":       {501, 204},
+		"e2b-js-sdk/2.51.0":       {501, 501},
+		"e2b-js-sdk/3.0.0":        {501, 501},
+		"curl/8.0":                {501, 501},
+	} {
+		t.Log(sdk)
+		header := append(apitest.E2BKey("ann"), "User-Agent", sdk)
+		w.Want(want.create, "", "POST", "/sandboxes", `{"allow_internet_access":false,"autoPause":true,"autoPauseMemory":true,"autoResume":{"enabled":true}}`, header...)
+		box, _ := w.Create("ann", offline)
+		w.Want(want.pause, "", "POST", "/sandboxes/"+string(box.ID)+"/pause", `{"memory":true}`, header...)
+		w.Want(501, "keeping memory", "POST", "/sandboxes/"+string(box.ID)+"/connect", `{"memory":true}`, header...)
+	}
+}
+
+func TestAFailedPauseDoesNotLookLikeAnEarlierOne(t *testing.T) {
+	w := newE2BWorld(t, access.Key{ID: "ann"})
+	box, enter := w.Create("ann", `{}`)
+	w.Want(500, "object store", "POST", "/sandboxes/"+string(box.ID)+"/pause", "", apitest.E2BKey("ann")...)
+	w.Want(204, "", "GET", "/health", "", enter...)
+}
+
+func TestWithoutRoomASandboxStaysPausedAndHasNoForks(t *testing.T) {
+	w, ann := savingWorld(t, func(c *apitest.Config) { c.Tasks = c.Reader.(*apitest.World) }), apitest.E2BKey("ann")
+	fill := func(id task.ID) {
+		spec := task.Spec{Image: "a", Idle: true, Exec: true, PauseAtDeadline: true, Resources: task.Resources{Memory: 64 << 30}}
+		w.Apply(state.Submit{Task: &task.Task{ID: id, Owner: "ann", API: task.V2, Spec: spec.WithDefaults(task.V2, false)}})
+		w.Start(id)
+	}
+	fill("first")
+	w.Want(204, "", "POST", "/sandboxes/first/pause", "", ann...)
+	w.Want(200, "[]", "GET", "/sandboxes", "", ann...)
+	fill("second")
+	for call, body := range map[string]string{"connect": "", "resume": `{"autoPause":false}`, "fork": `{"count":3}`} {
+		w.Want(503, "the cluster is full", "POST", "/sandboxes/first/"+call, body, ann...)
+		w.Want(200, `"state":"paused","lifecycle":{"onTimeout":"pause"`, "GET", "/sandboxes/first", "", ann...)
+	}
+	if all := slices.Collect(w.Snapshot().NewestOf("ann", 0)); len(all) != 2 {
+		t.Errorf("got %d tasks, want 2", len(all))
+	}
+}
+
+func TestAMovingSandboxCountsAsRunning(t *testing.T) {
+	w, ann := savingWorld(t, asItIs), apitest.E2BKey("ann")
+	box, enter := w.Create("ann", offline)
+	if _, err := w.Drain(t.Context(), "a1", true); err != nil {
+		t.Fatal(err)
+	}
+	w.Want(200, `"pending"`, "POST", "/v2/tasks/"+string(box.ID)+"/move", "", "Authorization", apitest.Basic("ben", "secret"))
+	w.Want(204, "", "GET", "/health", "", enter...)
+	w.Want(200, string(box.ID), "GET", "/v2/sandboxes?state=running", "", ann...)
+	w.Want(200, `"running"`, "POST", "/sandboxes/"+string(box.ID)+"/connect", `{"timeout":600}`, ann...)
+	if !w.Snapshot().Task(box.ID).Moving() {
+		t.Error("it has stopped moving")
+	}
+}
+
+func TestOnlyTheOwnerSavesASandboxAndSeesItsSnapshots(t *testing.T) {
+	w, ann, ben := savingWorld(t, asItIs), apitest.E2BKey("ann"), apitest.E2BKey("ben")
+	box, _ := w.Create("ben", offline)
+	path := "/sandboxes/" + string(box.ID) + "/"
+	for _, call := range []string{"pause", "resume", "connect", "fork", "snapshots"} {
+		w.Want(404, "was not found", "POST", path+call, "", ann...)
+	}
+	w.Want(400, "between 1 and 100", "POST", path+"fork", `{"count":101}`, ben...)
+	w.Want(400, "name", "POST", path+"snapshots", `{"name":"a b"}`, ben...)
+	w.Want(201, `"snapshotID":"mine:v1"`, "POST", path+"snapshots", `{"name":"Mine:v1"}`, ben...)
+	for query, want := range map[string]string{"name=mine": "mine:v1", "name=mine:v1": "mine:v1", "name=mine:default": "[]", "name=min": "[]", "sandboxID=other": "[]"} {
+		w.Want(200, want, "GET", "/snapshots?"+query, "", ben...)
+	}
+	w.Want(200, "[]", "GET", "/snapshots", "", ann...)
+}
+
+func TestASnapshotHasTheResourcesOfItsTemplate(t *testing.T) {
+	w := savingWorld(t, asItIs)
+	snapshot := func(template, name string) {
+		box, _ := w.Create("ann", `{"allow_internet_access":false,"templateID":"`+template+`"}`)
+		w.Want(201, "", "POST", "/sandboxes/"+string(box.ID)+"/snapshots", `{"name":"`+name+`"}`, apitest.E2BKey("ann")...)
+	}
+	snapshot("base", "large")
+	large := *w.Snapshot().Images().Name("ann", task.StoredImagePrefix+"large:latest")
+	large.Template = state.Template{CPUs: 8, MemoryMB: 4096}
+	w.Apply(state.NameImage{ImageName: large})
+	snapshot("large", "later")
+	w.Want(201, `"cpuCount":8,"memoryMB":4096`, "POST", "/sandboxes", `{"allow_internet_access":false,"templateID":"later"}`, apitest.E2BKey("ann")...)
+}
