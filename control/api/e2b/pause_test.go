@@ -7,6 +7,7 @@ import (
 	"ecs/control/state"
 	"ecs/internal/access"
 	"ecs/internal/objectstore/storetest"
+	"ecs/internal/sandbox"
 	"ecs/internal/task"
 	"ecs/test/fake/apitest"
 )
@@ -106,7 +107,11 @@ func TestOnlyTheOwnerSavesASandboxAndSeesItsSnapshots(t *testing.T) {
 }
 
 func TestASnapshotHasTheResourcesOfItsTemplate(t *testing.T) {
-	w := savingWorld(t, asItIs)
+	w := savingWorld(t, func(c *apitest.Config) { c.Tunnels = &c.Reader.(*apitest.World).Helper })
+	w.Helper.Answer(func(c apitest.HelperConn, _ sandbox.Request) bool {
+		_ = c.SendReply(sandbox.Reply{Error: &sandbox.Error{Kind: sandbox.NoCommand, Message: "there is no start command"}})
+		return true
+	})
 	snapshot := func(template, name string) {
 		box, _ := w.Create("ann", `{"allow_internet_access":false,"templateID":"`+template+`"}`)
 		w.Want(201, "", "POST", "/sandboxes/"+string(box.ID)+"/snapshots", `{"name":"`+name+`"}`, apitest.E2BKey("ann")...)

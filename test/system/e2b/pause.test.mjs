@@ -35,7 +35,7 @@ describe('saved files', { concurrency: 3 }, () => {
     await assert.rejects(box.connect(), NotFoundError);
   });
 
-  test('every timeout pauses again, and keeps every write that was answered', async (t) => {
+  test('every timeout pauses again, and keeps every write that was answered', { skip: isOld }, async (t) => {
     const box = await create(t, { lifecycle: { onTimeout: 'pause' } });
     for (let round = 1; round <= 3; round++) {
       await box.commands.run(`rm -rf /tmp/round*; mkdir /tmp/round${round}; echo ${round} >>/tmp/all`);
