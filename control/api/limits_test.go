@@ -202,4 +202,6 @@ type benchSealer struct{}
 
 func (benchSealer) Seal(plain, _ []byte) ([]byte, error) { return plain, nil }
 
+func (benchSealer) Open(sealed, _ []byte) ([]byte, error) { return sealed, nil }
+
 func (benchSealer) MAC(data []byte) []byte { return data }

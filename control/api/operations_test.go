@@ -201,7 +201,7 @@ func pauseCallsOf(w *apitest.World) map[string]func() int {
 			_, path := w.Sandbox()
 			w.Do(http.MethodPost, "/v2/nodes/a1/drain", "")
 			defer w.Do(http.MethodPost, "/v2/nodes/a1/undrain", "")
-			return w.Do(http.MethodPost, path+"/move", "").Status
+			return w.Do(http.MethodPost, path+"/move", "", "Authorization", apitest.Basic(apitest.Root, "r-secret")).Status
 		},
 	}
 }
