@@ -60,7 +60,7 @@ func (h *Resource) create(w http.ResponseWriter, r *route.Request) error {
 	}
 	got, err := h.Submitter.Submit(r, intake.Submission{Request: req, Waiting: true, Preset: true})
 	if err != nil {
-		return h.finalIfUnknown(r, err)
+		return finalIfUnknown(err)
 	}
 	t, err := h.awaitLaunch(r, launch{task: got.Task, isFirst: got.Times != nil, isBase: spec.Template == BaseTemplate,
 		timeout: timeout, due: time.Now().Add(startWithin)})
@@ -81,12 +81,13 @@ type launch struct {
 	due     time.Time     // of its start
 }
 
-// awaitLaunch returns the sandbox when it is ready for calls. If it fails, it ends the sandbox. It does not change r.
+// awaitLaunch returns the sandbox when it is ready for calls. If it fails, it ends the sandbox.
+// It may be called concurrently for one request.
 func (h *Resource) awaitLaunch(r *route.Request, l launch) (*task.Task, error) {
 	t := l.task
 	if full := h.awaitRoom(r.Context(), t); full != nil {
 		if (l.isFirst || t.State == task.Finished) && !h.withdraw(r, t) {
-			return nil, h.final(r, full)
+			return nil, final{full}
 		}
 		return nil, full
 	}
@@ -104,7 +105,7 @@ func (h *Resource) awaitLaunch(r *route.Request, l launch) (*task.Task, error) {
 		if l.isFirst {
 			h.abandon(r, t)
 		}
-		return nil, h.final(r, err)
+		return nil, final{err}
 	}
 	return started, nil
 }
@@ -246,19 +247,3 @@ func (h *Resource) abandon(r *route.Request, t *task.Task) {
 	_, _ = h.Tasks.Stop(ctx, t.ID, t.Owner, task.Cancelled, "cancelled because its creation was not completed", task.NoGrace)
 }
 
-// finalIfUnknown is like final, but only for a submission that may have been accepted.
-func (h *Resource) finalIfUnknown(r *route.Request, err error) error {
-	if errors.Is(err, &task.Error{Code: task.CodeUnknown}) {
-		return h.final(r, err)
-	}
-	return err
-}
-
-// final gives an error a status that clients do not retry, because a retry could create a second sandbox.
-func (h *Resource) final(r *route.Request, err error) error {
-	e := new(h.explain(r, err))
-	if e.Status == http.StatusTooManyRequests || e.Status > http.StatusInternalServerError {
-		e.Status, e.RetryAfter = http.StatusInternalServerError, 0
-	}
-	return e
-}

@@ -17,6 +17,7 @@ import (
 	"ecs/control/api/tunnel"
 	"ecs/control/limit"
 	"ecs/internal/sandbox"
+	"ecs/internal/task"
 	"ecs/proto/api"
 )
 
@@ -64,8 +65,27 @@ var codeOfStatus = map[int]connect.Code{
 	http.StatusServiceUnavailable: connect.CodeUnavailable,
 }
 
-// explain converts any error.
+// final is an error that gets a status which clients do not retry, because a retry could create a second sandbox.
+type final struct{ error }
+
+// finalIfUnknown makes the error of a submission final if the task may have been accepted.
+func finalIfUnknown(err error) error {
+	if errors.Is(err, &task.Error{Code: task.CodeUnknown}) {
+		return final{err}
+	}
+	return err
+}
+
+// explain converts any error. Only the request's own goroutine may call it, because it aborts the handler with a panic
+// if the client has disconnected.
 func (h *Resource) explain(r *route.Request, err error) Error {
+	if f, ok := errors.AsType[final](err); ok {
+		e := h.explain(r, f.error)
+		if e.Status == http.StatusTooManyRequests || e.Status > http.StatusInternalServerError {
+			e.Status, e.RetryAfter = http.StatusInternalServerError, 0
+		}
+		return e
+	}
 	if refused, ok := errors.AsType[*sandbox.Error](err); ok {
 		status, known := statusOfKind[refused.Kind]
 		if !known {

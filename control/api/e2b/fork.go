@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"ecs/control/api/route"
+	"ecs/internal/task"
 	"ecs/proto/api"
 )
 
@@ -43,26 +44,18 @@ func (h *Resource) fork(w http.ResponseWriter, r *route.Request) error {
 	}
 	forks, refused := h.Saver.Fork(r, t, count, total)
 	if len(forks) == 0 {
-		return h.finalIfUnknown(r, refused)
+		return finalIfUnknown(refused)
 	}
-	results := make([]forked, count)
-	var all sync.WaitGroup
+	launches := make([]launch, len(forks))
 	for i, fork := range forks {
-		l := launch{task: fork, isFirst: before.Task(fork.ID) == nil, timeout: timeout, due: due}
-		all.Go(func() { results[i] = h.awaitFork(r, l) })
+		launches[i] = launch{task: fork, isFirst: before.Task(fork.ID) == nil, timeout: timeout, due: due}
 	}
-	all.Wait()
-	if err := r.Context().Err(); err != nil {
-		for _, fork := range forks {
-			if before.Task(fork.ID) == nil {
-				all.Go(func() { h.abandon(r, fork) })
-			}
-		}
-		all.Wait()
+	results, err := h.awaitForks(r, launches)
+	if err != nil {
 		return err
 	}
-	for i := len(forks); i < count; i++ {
-		results[i].Error = new(h.explain(r, refused))
+	for len(results) < count {
+		results = append(results, forked{Error: new(h.explain(r, refused))})
 	}
 	if !slices.ContainsFunc(results, func(f forked) bool { return f.Sandbox != nil }) {
 		return results[0].Error
@@ -70,14 +63,34 @@ func (h *Resource) fork(w http.ResponseWriter, r *route.Request) error {
 	return route.WriteJSON(w, http.StatusCreated, results)
 }
 
-func (h *Resource) awaitFork(r *route.Request, l launch) forked {
-	var s Sandbox
-	t, err := h.awaitLaunch(r, l)
-	if err == nil {
-		s, err = h.describeWithToken(r, t)
+// awaitForks returns the result of each fork. If the request ends first, it also ends the forks that have started.
+func (h *Resource) awaitForks(r *route.Request, launches []launch) ([]forked, error) {
+	started, failures := make([]*task.Task, len(launches)), make([]error, len(launches))
+	var all sync.WaitGroup
+	for i, l := range launches {
+		all.Go(func() { started[i], failures[i] = h.awaitLaunch(r, l) })
 	}
-	if err != nil {
-		return forked{Error: new(h.explain(r, err))}
+	all.Wait()
+	if err := r.Context().Err(); err != nil {
+		for i, l := range launches {
+			if l.isFirst && started[i] != nil {
+				all.Go(func() { h.abandon(r, l.task) })
+			}
+		}
+		all.Wait()
+		return nil, err
 	}
-	return forked{Sandbox: &s}
+	results := make([]forked, len(launches))
+	for i, t := range started {
+		if t == nil {
+			results[i].Error = new(h.explain(r, failures[i]))
+			continue
+		}
+		s, err := h.describeWithToken(r, t)
+		if err != nil {
+			return nil, err
+		}
+		results[i].Sandbox = &s
+	}
+	return results, nil
 }

@@ -1,7 +1,11 @@
 package e2b_test
 
 import (
+	"context"
+	"net/http"
 	"slices"
+	"strings"
+	"sync"
 	"testing"
 
 	"ecs/control/state"
@@ -25,6 +29,16 @@ func savingWorld(t *testing.T, change func(*apitest.Config)) *apitest.E2BWorld {
 }
 
 func asItIs(*apitest.Config) {}
+
+// queueing leaves submitted tasks in the queue.
+func queueing(c *apitest.Config) { c.Tasks = c.Reader.(*apitest.World) }
+
+// run starts a sandbox of ann.
+func run(w *apitest.E2BWorld, id task.ID, memory int64) {
+	spec := task.Spec{Image: "a", Idle: true, Exec: true, PauseAtDeadline: true, Resources: task.Resources{Memory: memory}}
+	w.Apply(state.Submit{Task: &task.Task{ID: id, Owner: "ann", API: task.V2, Spec: spec.WithDefaults(task.V2, false)}})
+	w.Start(id)
+}
 
 const offline = `{"allow_internet_access":false}`
 
@@ -56,16 +70,11 @@ func TestAFailedPauseDoesNotLookLikeAnEarlierOne(t *testing.T) {
 }
 
 func TestWithoutRoomASandboxStaysPausedAndHasNoForks(t *testing.T) {
-	w, ann := savingWorld(t, func(c *apitest.Config) { c.Tasks = c.Reader.(*apitest.World) }), apitest.E2BKey("ann")
-	fill := func(id task.ID) {
-		spec := task.Spec{Image: "a", Idle: true, Exec: true, PauseAtDeadline: true, Resources: task.Resources{Memory: 64 << 30}}
-		w.Apply(state.Submit{Task: &task.Task{ID: id, Owner: "ann", API: task.V2, Spec: spec.WithDefaults(task.V2, false)}})
-		w.Start(id)
-	}
-	fill("first")
+	w, ann := savingWorld(t, queueing), apitest.E2BKey("ann")
+	run(w, "first", 64<<30)
 	w.Want(204, "", "POST", "/sandboxes/first/pause", "", ann...)
 	w.Want(200, "[]", "GET", "/sandboxes", "", ann...)
-	fill("second")
+	run(w, "second", 64<<30)
 	for call, body := range map[string]string{"connect": "", "resume": `{"autoPause":false}`, "fork": `{"count":3}`} {
 		w.Want(503, "the cluster is full", "POST", "/sandboxes/first/"+call, body, ann...)
 		w.Want(200, `"state":"paused","lifecycle":{"onTimeout":"pause"`, "GET", "/sandboxes/first", "", ann...)
@@ -73,6 +82,36 @@ func TestWithoutRoomASandboxStaysPausedAndHasNoForks(t *testing.T) {
 	if all := slices.Collect(w.Snapshot().NewestOf("ann", 0)); len(all) != 2 {
 		t.Errorf("got %d tasks, want 2", len(all))
 	}
+}
+
+func TestACallerWhoGivesUpLeavesNothingBehind(t *testing.T) {
+	w, ann := savingWorld(t, queueing), apitest.E2BKey("ann")
+	run(w, "first", 1<<30)
+	w.Want(204, "", "POST", "/sandboxes/first/pause", "", ann...)
+	ctx, giveUp := context.WithCancel(t.Context())
+	var calls sync.WaitGroup
+	defer calls.Wait()
+	defer giveUp()
+	for call, body := range map[string]string{"connect": "", "fork": `{"count":2}`} {
+		r, _ := http.NewRequestWithContext(ctx, "POST", w.URL+"/sandboxes/first/"+call, strings.NewReader(body))
+		r.Header.Set(ann[0], ann[1])
+		calls.Go(func() {
+			if a, err := http.DefaultClient.Do(r); err == nil {
+				a.Body.Close()
+			}
+		})
+	}
+	var waiting []*task.Task
+	apitest.Eventually(t, "the resume and both forks", func() bool {
+		waiting = slices.Collect(w.Snapshot().Pending())
+		return len(waiting) == 3
+	})
+	w.Start(waiting[slices.IndexFunc(waiting, func(t *task.Task) bool { return t.ForkOf != "" })].ID)
+	giveUp()
+	apitest.Eventually(t, "the pause, and the end of the forks", func() bool {
+		left := slices.DeleteFunc(slices.Collect(w.Snapshot().Unfinished()), (*task.Task).Ending)
+		return len(left) == 1 && left[0].Paused != nil
+	})
 }
 
 func TestAMovingSandboxCountsAsRunning(t *testing.T) {
