@@ -70,10 +70,10 @@ func (r *resizer) remove(ctx context.Context, n node, force bool) error {
 }
 
 // leave has a node leave the cluster. It never uses force: the cluster refuses only when it
-// would lose its majority. Without hurry, an agent gets all its time for saving sandboxes.
-func (r *resizer) leave(ctx context.Context, n node, hurry bool) error {
+// would lose its majority. Unless short is set, an agent gets all its time for saving sandboxes.
+func (r *resizer) leave(ctx context.Context, n node, short bool) error {
 	within := r.options.Within
-	if n.Role == roleAgent && !hurry {
+	if n.Role == roleAgent && !short {
 		within += task.MovesWithin
 	}
 	ctx, cancel := context.WithTimeout(ctx, within)
