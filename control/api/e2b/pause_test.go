@@ -8,6 +8,7 @@ import (
 	"sync"
 	"testing"
 
+	"ecs/control/relay"
 	"ecs/control/state"
 	"ecs/internal/access"
 	"ecs/internal/objectstore/storetest"
@@ -32,6 +33,9 @@ func asItIs(*apitest.Config) {}
 
 // queueing leaves submitted tasks in the queue.
 func queueing(c *apitest.Config) { c.Tasks = c.Reader.(*apitest.World) }
+
+// scripted sends the calls into sandboxes to World.Helper.
+func scripted(c *apitest.Config) { c.Tunnels = &c.Reader.(*apitest.World).Helper }
 
 // run starts a sandbox of ann.
 func run(w *apitest.E2BWorld, id task.ID, memory int64) {
@@ -129,6 +133,14 @@ func TestAMovingSandboxCountsAsRunning(t *testing.T) {
 	}
 }
 
+func TestAFrozenSandboxCountsAsRunning(t *testing.T) {
+	w := savingWorld(t, scripted)
+	_, enter := w.Create("ann", `{"allow_internet_access":false,"templateID":"busybox"}`)
+	w.Helper.Fail(nil, []error{relay.ErrPaused, relay.ErrPaused})
+	w.Want(503, "frozen", "GET", "/files?path=/f", "", enter...)
+	w.Want(204, "", "GET", "/health", "", enter...)
+}
+
 func TestOnlyTheOwnerSavesASandboxAndSeesItsSnapshots(t *testing.T) {
 	w, ann, ben := savingWorld(t, asItIs), apitest.E2BKey("ann"), apitest.E2BKey("ben")
 	box, _ := w.Create("ben", offline)
@@ -146,7 +158,7 @@ func TestOnlyTheOwnerSavesASandboxAndSeesItsSnapshots(t *testing.T) {
 }
 
 func TestASnapshotHasTheResourcesOfItsTemplate(t *testing.T) {
-	w := savingWorld(t, func(c *apitest.Config) { c.Tunnels = &c.Reader.(*apitest.World).Helper })
+	w := savingWorld(t, scripted)
 	w.Helper.Answer(func(c apitest.HelperConn, _ sandbox.Request) bool {
 		_ = c.SendReply(sandbox.Reply{Error: &sandbox.Error{Kind: sandbox.NoCommand, Message: "there is no start command"}})
 		return true

@@ -79,6 +79,9 @@ func (h *Resource) health(w http.ResponseWriter, r *route.Request) error {
 	if errors.Is(err, &api.Problem{Code: api.CodeRestarted}) {
 		_, err = client.List(r.Context()) // this finds out whether it was paused or moved
 	}
+	if client.task.State == task.Running && errors.Is(err, &api.Problem{Code: api.CodeNotReady}) {
+		err = nil // its files are being saved, or it has begun to move
+	}
 	return route.NoContent(w, err)
 }
 
