@@ -23,7 +23,7 @@ const (
 // nil if the attempt was abandoned. spooled means that callers may need what only the spool has. A
 // repeatable result is not in the journal yet.
 //
-// After an infrastructure outcome or a pause the leader may place the next attempt at once, so it is
+// After an infrastructure outcome, and after most ends of a sandbox with saved files, the next attempt may follow at once. These are
 // never reported before the engine has confirmed the end. Other outcomes are final: after
 // confirmTimeout they are reported without the confirmation.
 func (r *Runner) conclude(exit runtime.Exit, err error) (result *task.Result, spooled, repeatable bool) {
@@ -37,7 +37,7 @@ func (r *Runner) conclude(exit runtime.Exit, err error) (result *task.Result, sp
 			result = resultOf(exit, context.Cause(r.life.work)) // it was stopped meanwhile
 		}
 	}
-	if result.Outcome == task.Paused {
+	if s := &r.assigned.Spec; result.Outcome == task.Paused || (s.Stored.Saved || s.PauseAtDeadline) && result.Outcome != task.Cancelled {
 		r.container.ensureEnded(r.life.attempt)
 	}
 	if !r.life.abandoned() {

@@ -19,6 +19,7 @@ func SandboxesOn(sn *state.Snapshot, node task.NodeID) (all []*task.Task) {
 }
 
 // WithoutRoom returns those sandboxes of a node that no other node could take if all of them moved now, the largest first.
+// It includes those that a ceiling would keep in the queue.
 func WithoutRoom(sn *state.Snapshot, node task.NodeID) (ids []task.ID) {
 	all := SandboxesOn(sn, node)
 	if len(all) == 0 {
@@ -29,13 +30,19 @@ func WithoutRoom(sn *state.Snapshot, node task.NodeID) (ids []task.ID) {
 	})
 	c := newCluster(sn, Hints{Avoid: map[task.NodeID]bool{node: true}}, new(int))
 	for _, t := range all {
-		if to := c.choose(asSaved(t, sn.Node(node)), 0); to != nil {
+		if to := c.choose(asSaved(t, sn.Node(node)), 0); to != nil && !beyondCeiling(sn, t) {
 			c.reserve(to, t.Spec.Resources)
 		} else {
 			ids = append(ids, t.ID)
 		}
 	}
 	return ids
+}
+
+// beyondCeiling reports whether a running task could not start again, because a ceiling of its owner has been lowered.
+func beyondCeiling(sn *state.Snapshot, t *task.Task) bool {
+	others := sn.WaitingOf(t.Owner).Plus(-1, state.HeldBy(t.Spec.Resources))
+	return state.Reached(sn.CeilingsOf(t.Owner), others, t.Spec.Resources) != ""
 }
 
 // asSaved returns a sandbox as it would be placed after a save on that node: it needs a node of the same platform.

@@ -39,6 +39,7 @@ type ResumeSandbox struct {
 	After      int           // as in PauseWaiting
 	For        time.Duration // see task.Task.ResumeFor; 0: its Timeouts.Total
 	Repository string        // see task.Task.Repository
+	Quota      int           // as in Submit
 }
 
 func (cmd NoteSaved) apply(c *change) Outcome {
@@ -58,6 +59,8 @@ func (cmd NoteSaved) apply(c *change) Outcome {
 		return refuse(task.CodeStale, "the deadline of the sandbox has been moved meanwhile")
 	case !image.isImage():
 		return Outcome{Err: ErrLayersMissing}
+	case t.Saved == nil && !c.images.hasRoom(t.Owner, savedMemory(t)):
+		return refuse(task.CodeTooMany, access.OwnerText(t.Owner)+" has too many saved sandboxes and images: end some with `ecsctl kill`, or use `ecsctl images rm`")
 	}
 	next := *t
 	next.Saved = &task.Saved{Digest: image.Digest, Platform: image.Platform, At: c.now, Cause: cmd.Cause, Attempt: cmd.AttemptID.Attempt, Freeze: cmd.Freeze}
@@ -101,11 +104,11 @@ func (cmd ResumeSandbox) apply(c *change) Outcome {
 		return refuse(task.CodeForbidden, StoredTooMuch(t.Owner, storedBy(c.stored.Current(), t.Owner), ceilings.Stored))
 	}
 	queue := c.occupied(t.Owner)
-	if err := queue.refuseWaiting(t, 0); err != nil && queue.own.Tasks > 0 {
+	if err := queue.refuseWaiting(t, cmd.Quota); err != nil && queue.own.Tasks > 0 {
 		return Outcome{Err: err}
 	}
 	limits := next.Spec.Timeouts
-	next.Paused, next.Repository, next.ResumeFor = nil, "", min(cmp.Or(cmd.For, limits.Total), limits.Run)
+	next.Paused, next.PauseError, next.Repository, next.ResumeFor = nil, "", "", min(cmp.Or(cmd.For, limits.Total), limits.Run)
 	next.Attempts = slices.Clone(t.Attempts)
 	next.Attempts[len(next.Attempts)-1].RetryAt = c.now // the queue limit counts from here
 	c.put(t, &next)

@@ -199,8 +199,8 @@ func (cmd Stop) apply(c *change) Outcome {
 	if t == nil || cmd.Owner != "" && cmd.Owner != t.Owner {
 		return refuse(task.CodeNotFound, "no such task")
 	}
-	// A sandbox that could not be paused at its deadline would return to its last saved files, so it can still be cancelled.
-	overrides := t.Saved != nil && t.Spec.PauseAtDeadline && t.StopAs == task.DeadlineExceeded && cmd.Outcome == task.Cancelled
+	// A sandbox that is being stopped at its deadline may return to its last saved files, so it can still be cancelled.
+	overrides := t.Saved != nil && t.StopAs == task.DeadlineExceeded && cmd.Outcome == task.Cancelled
 	if t.Ending() && !overrides {
 		return Outcome{Task: c.shortenGrace(t, cmd.Grace)} // the first request decides on the outcome
 	}
@@ -208,7 +208,7 @@ func (cmd Stop) apply(c *change) Outcome {
 		switch kept := c.outlivesDeadline(t); {
 		case kept != nil:
 			return Outcome{Task: kept, Existed: kept == t}
-		case t.Paused != nil:
+		case t.Paused != nil && !t.OnlyMoved():
 			cmd.Reason = fmt.Sprintf("it was paused for its limit of %v (timeouts.paused), so its files were deleted", t.Expires().Sub(t.Paused.Since))
 		case !t.MovedDeadline.IsZero():
 			cmd.Reason = cmp.Or(cmd.Reason, "the deadline that the task's owner had set was reached")

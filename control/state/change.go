@@ -276,7 +276,7 @@ func (c *change) addToIndexes(t *task.Task) {
 	c.countItem(t, 1)
 	switch {
 	case t.Paused != nil:
-		c.countPaused(t, 1)
+		c.counts.Paused++
 	case t.BackingOff:
 		c.counts.BackingOff++
 		c.counts.BackingOffBytes += Size(t)
@@ -313,7 +313,7 @@ func (c *change) removeFromIndexes(t *task.Task) {
 	c.countItem(t, -1)
 	switch {
 	case t.Paused != nil:
-		c.countPaused(t, -1)
+		c.counts.Paused--
 	case t.BackingOff:
 		c.counts.BackingOff--
 		c.counts.BackingOffBytes -= Size(t)

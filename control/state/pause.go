@@ -17,7 +17,8 @@ const resumeTries = 4
 func (c *change) continueSaved(t *task.Task, r *task.Result) bool {
 	ended := &t.Attempts[len(t.Attempts)-1]
 	atLimit := t.StopAs == task.DeadlineExceeded || r.Outcome == task.TimedOut
-	if t.StopAs == task.Cancelled || atLimit && !t.Spec.PauseAtDeadline {
+	inTime := r.Outcome == task.Paused && t.Saved.Cause == task.PauseRequested
+	if t.StopAs == task.Cancelled || atLimit && !inTime && !t.Spec.PauseAtDeadline {
 		return false
 	}
 	// No call reaches a resumed sandbox before the state knows that it runs.
@@ -52,6 +53,9 @@ func (c *change) afterSave(t *task.Task) string {
 	switch {
 	case t.Saved.Cause == task.PauseMove:
 		t.Moves++
+		if t.ResumeFor > 0 { // it has run, although its start has not reached the log
+			t.MovedDeadline, t.ResumeFor = c.now.Add(t.ResumeFor), 0
+		}
 		return "it was moved with its files, because its machine was drained, stopped or removed"
 	case t.Saved.Cause == task.PauseRequested:
 		c.pause(t, task.PauseRequested, pausedOnRequest)
@@ -81,6 +85,8 @@ func (c *change) pause(t *task.Task, cause task.PauseCause, reason string) {
 // pauseWaiting takes a sandbox with saved files out of the queue.
 func (c *change) pauseWaiting(t *task.Task, cause task.PauseCause, reason string) *task.Task {
 	next := *t
+	next.Saved = new(*t.Saved)
+	next.Saved.Cause = cause // see task.Task.Expires
 	c.pause(&next, cause, reason)
 	c.put(t, &next)
 	return &next
@@ -100,17 +106,17 @@ func (c *change) outlivesDeadline(t *task.Task) *task.Task {
 	return nil
 }
 
-// countPaused counts a task that begins (sign 1) or ceases (sign -1) to be paused. Its record shares the memory of its
-// owner's images, so an owner with too many paused sandboxes cannot save another.
-func (c *change) countPaused(t *task.Task, sign int) {
-	c.counts.Paused += sign
-	c.images.countMemory(t.Owner, int64(sign)*Size(t))
+// savedMemory is the Size of those parts of a task that do not change from its first save until its end.
+func savedMemory(t *task.Task) int64 {
+	return Size(&task.Task{Key: t.Key, Spec: t.Spec.FromSaved("", "")})
 }
 
-// useSaved is like useImage, for the saved files of a task.
+// useSaved is like useImage, for the saved files of a task. Such a task can become paused at any time, and no queue or node
+// then limits its record. So that shares the memory of its owner's images.
 func (c *change) useSaved(t *task.Task, sign int) {
 	if t.Saved != nil {
 		c.useBlob(t.Owner, t.Saved.Digest, sign)
+		c.images.countMemory(t.Owner, int64(sign)*savedMemory(t))
 	}
 }
 

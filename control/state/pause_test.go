@@ -164,6 +164,37 @@ func TestADeadlineThatMovesDuringItsPauseHolds(t *testing.T) {
 	w.wantBox("pending")
 }
 
+func TestAPauseThatWasSavedBeforeTheDeadlineHolds(t *testing.T) {
+	w := imageWorld(t)
+	w.runBox("box")
+	w.must(w.saving("box", "a", task.PauseRequested))
+	w.stopBoxAfter(time.Hour)
+	w.finish(w.attemptOf("box"), task.Paused)
+	w.wantBox("request")
+}
+
+func TestAFailedMoveDoesNotProlongASandbox(t *testing.T) {
+	w := imageWorld(t)
+	w.runBox("box")
+	w.saveBox("a", task.PauseMove)
+	w.finish(w.place("box", "boxes"), task.ImageUnavailable)
+	w.wantBox("resume_failed")
+	w.stopBoxAfter(time.Hour)
+	w.wantBox("deadline_exceeded")
+}
+
+// Resumed sandboxes can return to their pause without another check, so they must keep counting.
+func TestSavedSandboxesStayWithinTheShareOfTheirOwner(t *testing.T) {
+	w := imageWorld(t)
+	large := func(t *task.Task) { t.Spec.Secrets = make([]byte, 48<<20) }
+	for i, id := range []task.ID{"a", "b", "c"} {
+		w.runBox(id, large)
+		if err := w.do(w.saving(id, "a", task.PauseRequested)).Err; errors.Is(err, &task.Error{Code: task.CodeTooMany}) != (i == 2) {
+			t.Errorf("sandbox %s: got %v", id, err)
+		}
+	}
+}
+
 // addPauses applies random commands to some sandboxes. Each must have its newest files until it is stopped.
 func addPauses(w *world, seed uint64) {
 	r := rand.New(rand.NewPCG(seed, 0))

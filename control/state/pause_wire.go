@@ -18,7 +18,8 @@ func pauseToWire(c Command, m *ecsv1.Command) {
 	case PauseWaiting:
 		m.Kind = &ecsv1.Command_PauseWaiting{PauseWaiting: &ecsv1.PauseWaiting{Task: string(c.Task), After: int32(c.After)}}
 	case ResumeSandbox:
-		m.Kind = &ecsv1.Command_ResumeSandbox{ResumeSandbox: &ecsv1.ResumeSandbox{Task: string(c.Task), After: int32(c.After), ResumeFor: int64(c.For), Repository: c.Repository}}
+		m.Kind = &ecsv1.Command_ResumeSandbox{ResumeSandbox: &ecsv1.ResumeSandbox{Task: string(c.Task), After: int32(c.After), ResumeFor: int64(c.For),
+			Repository: c.Repository, Quota: int64(c.Quota)}}
 	}
 }
 
@@ -34,7 +35,7 @@ func pauseFromWire(m *ecsv1.Command) Command {
 		return PauseWaiting{Task: task.ID(k.PauseWaiting.GetTask()), After: int(k.PauseWaiting.GetAfter())}
 	case *ecsv1.Command_ResumeSandbox:
 		r := k.ResumeSandbox
-		return ResumeSandbox{Task: task.ID(r.GetTask()), After: int(r.GetAfter()), For: time.Duration(r.GetResumeFor()), Repository: r.GetRepository()}
+		return ResumeSandbox{Task: task.ID(r.GetTask()), After: int(r.GetAfter()), For: time.Duration(r.GetResumeFor()), Repository: r.GetRepository(), Quota: int(r.GetQuota())}
 	}
 	return nil
 }

@@ -52,8 +52,17 @@ type Saved struct {
 	Freeze int64
 }
 
+// OnlyMoved reports whether the last save of a sandbox was a move, and its owner expects it to end at its deadline. A
+// failure that pauses it then does not prolong its life.
+func (t *Task) OnlyMoved() bool {
+	return t.Saved != nil && t.Saved.Cause == PauseMove && !t.Spec.PauseAtDeadline
+}
+
 // Expires returns when a paused sandbox ends. The task must be paused.
 func (t *Task) Expires() time.Time {
+	if t.OnlyMoved() {
+		return t.lastDeadline()
+	}
 	return t.Paused.Since.Add(cmp.Or(t.Spec.Timeouts.Paused, DefaultPaused))
 }
 

@@ -209,6 +209,10 @@ func (t *Task) Deadline() time.Time {
 	if t.Paused != nil || t.ResumeFor > 0 {
 		return time.Time{}
 	}
+	return t.lastDeadline()
+}
+
+func (t *Task) lastDeadline() time.Time {
 	if total := t.Spec.Timeouts.Total; total > 0 && t.MovedDeadline.IsZero() {
 		return t.SubmittedAt.Add(total)
 	}

@@ -72,7 +72,7 @@ paths:
         '403': {$ref: '#/components/responses/NeedsRun', description: 'The key''s role, one of its ceilings or its allowed registries forbid the task; `detail` says which (`forbidden`).'}
         '404': {$ref: '#/components/responses/Problem', description: 'The caller has no stored image of that name (`no_image`).'}
         '429': {$ref: '#/components/responses/Limited', description: 'The key or address sends too many requests (`rate_limited`), too many of the key''s tasks wait (`quota_exceeded`), or too many calls of its webhooks wait (`no_room`).'}
-        '409': {$ref: '#/components/responses/Problem', description: 'The `Idempotency-Key` was used with another request (`key_conflict`). The request needs a feature that an unfinished upgrade has not enabled yet (`upgrade_pending`).'}
+        '409': {$ref: '#/components/responses/Problem', description: 'The `Idempotency-Key` was used with another request (`key_conflict`). The request needs a feature that an unfinished upgrade has not enabled yet (`upgrade_pending`). The task asks for a pause at its deadline, and the cluster has no object store (`no_object_store`).'}
         '408': {$ref: '#/components/responses/TooSlow'}
         '413': {$ref: '#/components/responses/TooLarge'}
         '415': {$ref: '#/components/responses/Encoded'}
@@ -983,7 +983,7 @@ paths:
         '403': {$ref: '#/components/responses/NeedsRun', description: 'The key may not run tasks, or the files do not fit below `max_stored` (`forbidden`).'}
         '404': {$ref: '#/components/responses/NoTask'}
         '408': {$ref: '#/components/responses/TooSlow'}
-        '409': {$ref: '#/components/responses/Problem', description: 'The task has finished (`not_running`), is not `idle` (`not_idle`), or has files that cannot be saved (`cannot_commit`). The cluster has no object store (`no_object_store`), the store fails (`store_fails`), or an upgrade is not finalized (`upgrade_pending`).'}
+        '409': {$ref: '#/components/responses/Problem', description: 'The task has finished (`not_running`), is not `idle` (`not_idle`), or has files that cannot be saved (`cannot_commit`). The cluster has no object store (`no_object_store`), the store fails (`store_fails`), or an upgrade is not finalized (`upgrade_pending`). The sandbox has lost its container, and has only older files (`paused`). Its owner has too many saved sandboxes and images (`too_many`).'}
         '413': {$ref: '#/components/responses/Problem', description: 'The body is too large, or the files have more than 32 GiB (`too_large`).'}
         '429': {$ref: '#/components/responses/Limited'}
         '503': {$ref: '#/components/responses/NotReached'}
@@ -1025,7 +1025,7 @@ paths:
         '408': {$ref: '#/components/responses/TooSlow'}
         '409': {$ref: '#/components/responses/Problem', description: 'The sandbox could not start, and is paused again (`paused`). The task has finished (`not_running`), is not `idle` (`not_idle`), or an upgrade is not finalized (`upgrade_pending`).'}
         '413': {$ref: '#/components/responses/TooLarge'}
-        '429': {$ref: '#/components/responses/Limited'}
+        '429': {$ref: '#/components/responses/Limited', description: 'The key or address sends too many requests (`rate_limited`), too many of the key''s tasks wait (`quota_exceeded`), or too many calls of its webhooks wait (`no_room`).'}
         '503': {$ref: '#/components/responses/Later'}
 
   /v2/tasks/{id}/fork:
@@ -1061,7 +1061,7 @@ paths:
         '409': {$ref: '#/components/responses/Problem', description: 'The task has finished (`not_running`), is not `idle` (`not_idle`), or has files that cannot be saved (`cannot_commit`). The cluster has no object store (`no_object_store`), the store fails (`store_fails`), or an upgrade is not finalized (`upgrade_pending`). The `Idempotency-Key` was used with another request (`key_conflict`).'}
         '413': {$ref: '#/components/responses/Problem', description: 'The body is too large, or the files have more than 32 GiB (`too_large`).'}
         '422': {$ref: '#/components/responses/Unschedulable'}
-        '429': {$ref: '#/components/responses/Limited'}
+        '429': {$ref: '#/components/responses/Limited', description: 'The key or address sends too many requests (`rate_limited`), too many of the key''s tasks wait (`quota_exceeded`), or too many calls of its webhooks wait (`no_room`).'}
         '503': {$ref: '#/components/responses/NotReached'}
 
   /v2/batches:
@@ -1448,7 +1448,7 @@ paths:
         '403': {$ref: '#/components/responses/NeedsOperate', description: 'The key has neither the role `operate` nor `admin`, or the files do not fit below the `max_stored` of their owner (`forbidden`).'}
         '404': {$ref: '#/components/responses/NoTask'}
         '408': {$ref: '#/components/responses/TooSlow'}
-        '409': {$ref: '#/components/responses/Problem', description: 'Its node is not drained (`stale`). The task has finished (`not_running`), is not `idle` (`not_idle`), or has files that cannot be saved (`cannot_commit`). The cluster has no object store (`no_object_store`), the store fails (`store_fails`), or an upgrade is not finalized (`upgrade_pending`).'}
+        '409': {$ref: '#/components/responses/Problem', description: 'Its node is not drained (`stale`). The task has finished (`not_running`), is not `idle` (`not_idle`), or has files that cannot be saved (`cannot_commit`). The cluster has no object store (`no_object_store`), the store fails (`store_fails`), or an upgrade is not finalized (`upgrade_pending`). The sandbox has lost its container, and has only older files (`paused`). Its owner has too many saved sandboxes and images (`too_many`).'}
         '413': {$ref: '#/components/responses/Problem', description: 'The body is too large, or the files have more than 32 GiB (`too_large`).'}
         '429': {$ref: '#/components/responses/Limited'}
         '503': {$ref: '#/components/responses/NotReached'}

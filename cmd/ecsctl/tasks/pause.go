@@ -43,7 +43,7 @@ this command can only make the deadline later.`,
 	find := takesGroups(e, c, "all paused sandboxes", []string{api.StatePaused})
 	deadline := deadlineFlag(c, "`DURATION` from the new start until the deadline (default: that of run --total-timeout)")
 	return withChange(e, c, find, "paused sandbox", func(ctx context.Context, client *api.Client, id string) (*api.Task, error) {
-		if err := warnOfLoss(ctx, e, client, id); err != nil {
+		if err := WarnOfLoss(ctx, e, client, id); err != nil {
 			return nil, err
 		}
 		t, err := client.Sandbox(id).Resume(ctx, *deadline)
@@ -76,7 +76,7 @@ only some of them, it prints their ids and exits with 1.`,
 			return err
 		}
 		var copies []*api.Sandbox
-		if err = warnOfLoss(ctx, e, client, ids[0]); err == nil {
+		if err = WarnOfLoss(ctx, e, client, ids[0]); err == nil {
 			e.Status("saving the files of the task")
 			copies, err = client.Sandbox(ids[0]).Fork(ctx, api.ForkRequest{Count: *count, DeadlineIn: api.Duration(*deadline)})
 			e.Status("")
@@ -104,8 +104,8 @@ func deadlineFlag(c *cobra.Command, usage string) *time.Duration {
 	return in
 }
 
-// warnOfLoss says so if the saved files of a sandbox are older than what its owner has last seen.
-func warnOfLoss(ctx context.Context, e *cli.Env, client *api.Client, id string) error {
+// WarnOfLoss says so if the saved files of a sandbox are older than what its owner has last seen.
+func WarnOfLoss(ctx context.Context, e *cli.Env, client *api.Client, id string) error {
 	t, err := client.Get(ctx, id)
 	if err == nil && t.Paused != nil && t.Paused.Cause == api.PauseLost {
 		e.Say("task %s has lost its container, so its files are those of %s", cli.Cell(id), cli.When(t.Paused.SavedAt, time.Now()))

@@ -2,6 +2,7 @@ package sandboxes
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"log/slog"
 	"slices"
@@ -46,7 +47,7 @@ func (l *Lifecycle) Fork(r *route.Request, t *task.Task, count int, deadlineIn t
 		return nil, err
 	}
 	work.Caller, work.Trace, work.Arrived = r.Caller, r.Trace, l.Now()
-	copies := make([]*task.Task, count)
+	copies, failures := make([]*task.Task, count), make([]error, count)
 	var submitting errgroup.Group
 	submitting.SetLimit(forksAtOnce)
 	for i, key := range keys {
@@ -54,11 +55,16 @@ func (l *Lifecycle) Fork(r *route.Request, t *task.Task, count int, deadlineIn t
 			one := work
 			one.Key = key
 			got, err := admission.Accept(ctx, one)
-			copies[i] = got.Task
+			copies[i], failures[i] = got.Task, err
 			return err
 		})
 	}
 	err = submitting.Wait()
+	for _, failure := range failures {
+		if errors.Is(failure, &task.Error{Code: task.CodeUnknown}) { // a refusal must not hide that a copy may exist
+			err = failure
+		}
+	}
 	copies = slices.DeleteFunc(copies, func(t *task.Task) bool { return t == nil })
 	ids := make([]string, len(copies))
 	for i, t := range copies {

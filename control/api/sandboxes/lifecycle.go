@@ -13,6 +13,7 @@ import (
 	"ecs/control/pause"
 	"ecs/control/relay"
 	"ecs/control/state"
+	"ecs/internal/access"
 	"ecs/internal/task"
 	"ecs/proto/api"
 )
@@ -42,6 +43,14 @@ func (l *Lifecycle) Pause(ctx context.Context, t *task.Task) (*task.Task, error)
 			break
 		}
 	}
+	return unlessLost(t, err)
+}
+
+// unlessLost refuses a sandbox that is paused without its latest files, because its caller would take them to be saved.
+func unlessLost(t *task.Task, err error) (*task.Task, error) {
+	if err == nil && t.Paused != nil && t.Paused.Cause == task.PauseLost {
+		return nil, state.ErrPaused(t)
+	}
 	return t, err
 }
 
@@ -49,7 +58,7 @@ func (l *Lifecycle) Pause(ctx context.Context, t *task.Task) (*task.Task, error)
 func (l *Lifecycle) Move(ctx context.Context, t *task.Task) (*task.Task, error) {
 	t, err := l.currentIdle(ctx, t)
 	if err != nil || t.Live() == nil {
-		return t, err
+		return unlessLost(t, err)
 	}
 	switch n := l.State.Snapshot().Node(t.Live().Node); {
 	case n != nil && (n.Drain || n.IsLeaving()):
@@ -83,6 +92,11 @@ func (l *Lifecycle) Resume(ctx context.Context, t *task.Task, deadlineIn time.Du
 		return nil, err
 	}
 	resume := state.ResumeSandbox{Task: t.ID, After: t.LastAttempt(), For: deadlineIn, Repository: l.Policy().Registries.RepositoryOf(t.Spec.Image)}
+	var submitter access.Principal
+	if key := l.State.Snapshot().Key(t.Submitter()); key != nil {
+		submitter.Limits = key.Limits
+	}
+	resume.Quota = l.Policy().Limits.Quota(submitter)
 	if err := l.Change(ctx, resume, "resume task "+string(t.ID)); err != nil {
 		return nil, err
 	}

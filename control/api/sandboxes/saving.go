@@ -97,7 +97,8 @@ func (h Saving) resume(w http.ResponseWriter, r *route.Request) error {
 	if err == nil {
 		t, err = h.Resume(ctx, t, in)
 	}
-	if err == nil && in > t.ResumeFor { // it was not paused
+	// A sandbox that was not paused gets the deadline too, unless it has the latest possible one already.
+	if err == nil && in > t.ResumeFor && (t.State != task.Running || t.Deadline().Sub(t.Live().PlacedAt) < t.Spec.Timeouts.Run) {
 		err = h.Change(ctx, state.MoveDeadline{Task: t.ID, Owner: t.Owner, In: in, OnlyLater: true}, "move the deadline of task "+string(t.ID))
 	}
 	if err != nil {

@@ -28,6 +28,9 @@ func pausedWorld(t *testing.T, request string) (*apitest.World, task.ID, string)
 
 func TestCeilingsHoldAtEachResumeAndFork(t *testing.T) {
 	w, id, path := pausedWorld(t, `{"image":"busybox:1","idle":true,"auto_resume":true,"cap_add":["CHOWN"]}`)
+	if err := w.PutKey(t.Context(), access.Key{ID: apitest.Alice, Role: access.Run, Limits: access.Limits{Quota: 1}}, "a-secret"); err != nil {
+		t.Fatal(err)
+	}
 	all := []string{access.FieldMemory, access.FieldCapabilities, access.FieldRegistries, access.FieldStored, access.FieldRun, access.FieldRunning}
 	for flag, ceilings := range map[string]access.Ceilings{
 		"--max-memory": {Memory: 64 << 20}, "--capabilities": {Capabilities: []string{"KILL"}}, "--registries": {Registries: []string{"ecs.internal"}}, "--max-stored": {Stored: 10},
@@ -39,7 +42,9 @@ func TestCeilingsHoldAtEachResumeAndFork(t *testing.T) {
 	}
 	w.SetCeilings(apitest.Alice, access.Ceilings{Run: time.Minute, Running: 1}, all...)
 	w.ProblemSays(w.Do(http.MethodPost, path+"/resume", `{"deadline_in":"2m"}`), http.StatusBadRequest, api.CodeInvalidTask, "at most 1m")
-	w.Sandbox()
+	first := w.Submitted(apitest.IdleTask)
+	w.Problem(w.Do(http.MethodPost, path+"/resume", ""), http.StatusTooManyRequests, api.CodeQuota)
+	w.Start(first)
 	w.Do(http.MethodPost, path+"/resume", "")
 	w.Do(http.MethodPost, path+"/fork", "")
 	if n := w.Snapshot().Counts(); n.Pending != 2 || w.Snapshot().Task(id).ResumeFor != time.Minute {
@@ -82,6 +87,7 @@ func TestNoCallResumesASandboxThatHasLostChanges(t *testing.T) {
 	w.Do(http.MethodPost, path+"/resume", "")
 	w.Apply(state.LoseAttempt{AttemptID: w.Start(id)})
 	w.ProblemSays(w.Do(http.MethodPost, path+"/exec", echo), http.StatusConflict, api.CodePaused, "lost all changes since")
+	w.ProblemSays(w.Do(http.MethodPost, path+"/pause", ""), http.StatusConflict, api.CodePaused, "lost all changes since")
 }
 
 func TestPausingNeedsAnObjectStore(t *testing.T) {

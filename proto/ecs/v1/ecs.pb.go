@@ -4128,6 +4128,7 @@ type ResumeSandbox struct {
 	After         int32                  `protobuf:"varint,2,opt,name=after,proto3" json:"after,omitempty"`
 	ResumeFor     int64                  `protobuf:"varint,3,opt,name=resume_for,json=resumeFor,proto3" json:"resume_for,omitempty"`
 	Repository    string                 `protobuf:"bytes,4,opt,name=repository,proto3" json:"repository,omitempty"`
+	Quota         int64                  `protobuf:"varint,5,opt,name=quota,proto3" json:"quota,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -4188,6 +4189,13 @@ func (x *ResumeSandbox) GetRepository() string {
 		return x.Repository
 	}
 	return ""
+}
+
+func (x *ResumeSandbox) GetQuota() int64 {
+	if x != nil {
+		return x.Quota
+	}
+	return 0
 }
 
 // LoseNode ends a node's epoch and every attempt whose lease is not longer than `lease`.
@@ -15355,7 +15363,7 @@ const file_ecs_v1_ecs_proto_rawDesc = "" +
 	"\x06reason\x18\x02 \x01(\tR\x06reason\"8\n" +
 	"\fPauseWaiting\x12\x12\n" +
 	"\x04task\x18\x01 \x01(\tR\x04task\x12\x14\n" +
-	"\x05after\x18\x02 \x01(\x05R\x05after\"x\n" +
+	"\x05after\x18\x02 \x01(\x05R\x05after\"\x8e\x01\n" +
 	"\rResumeSandbox\x12\x12\n" +
 	"\x04task\x18\x01 \x01(\tR\x04task\x12\x14\n" +
 	"\x05after\x18\x02 \x01(\x05R\x05after\x12\x1d\n" +
@@ -15363,7 +15371,8 @@ const file_ecs_v1_ecs_proto_rawDesc = "" +
 	"resume_for\x18\x03 \x01(\x03R\tresumeFor\x12\x1e\n" +
 	"\n" +
 	"repository\x18\x04 \x01(\tR\n" +
-	"repository\"^\n" +
+	"repository\x12\x14\n" +
+	"\x05quota\x18\x05 \x01(\x03R\x05quota\"^\n" +
 	"\bLoseNode\x12\x12\n" +
 	"\x04node\x18\x01 \x01(\tR\x04node\x12\x14\n" +
 	"\x05epoch\x18\x02 \x01(\x04R\x05epoch\x12\x12\n" +
