@@ -203,7 +203,7 @@ func (u *recoveryHold) heldUntil(sn *state.Snapshot, t *task.Task) time.Time {
 // weeks, and must not be held back again after each election.
 func recoveredLongAgo(sn *state.Snapshot) bool {
 	for n := range sn.Nodes() {
-		if sn.RegisteredSinceRecovery(n.ID) && time.Since(n.RegisteredAt) > 6*task.MaxLease {
+		if sn.RegisteredSinceRecovery(n.ID) && time.Since(n.RegisteredAt) > 2*task.MaxLease {
 			return true
 		}
 	}

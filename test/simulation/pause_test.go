@@ -74,8 +74,8 @@ func TestAPausedSandboxResumesAfterARestoreOnAnotherMachine(t *testing.T) {
 		if _, err := box.Resume(ctx, 0); !errors.Is(err, &api.Problem{Code: api.CodePaused}) {
 			c.T.Fatalf("while the lost cluster may still run it: got %v", err)
 		}
-		time.Sleep(61 * time.Minute)
-		c.restartControl() // a later leader does not hold it back again
+		time.Sleep(21 * time.Minute)
+		restored.Restart() // a later leader does not hold it back again
 		got, err := box.Resume(ctx, 0)
 		if c.must(err); got.Node == first {
 			c.T.Errorf("got %+v", got)

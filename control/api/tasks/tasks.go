@@ -194,6 +194,9 @@ func (h *Resource) remove(w http.ResponseWriter, r *route.Request) error {
 		return err
 	}
 	r.Task = t.ID
+	if t.Paused != nil {
+		return route.Refusal(api.CodeNotFinished, "the task is paused, and only a finished one can be deleted: `ecsctl kill` ends it and deletes its saved files")
+	}
 	if t.State != task.Finished {
 		return route.Refusal(api.CodeNotFinished, fmt.Sprintf("the task is %s, and only a finished one can be deleted: stop it first", t.State))
 	}
