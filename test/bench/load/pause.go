@@ -7,7 +7,6 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
-	"runtime"
 	"slices"
 	"strings"
 
@@ -95,22 +94,16 @@ func (c *cluster) besideCommit(ctx context.Context, ecs way, containers, rounds 
 	return besideDocker{ECS: rows[0].P50, Docker: rows[1].P50, Rounds: rounds}, nil
 }
 
-// place measures placement without and with paused sandboxes in turns, and keeps the medians.
+// place measures placement without and with paused sandboxes.
 func (p *pauses) place() error {
-	const nodes, tasks, rounds = 100, 20_000, 7
-	var rates [2][]float64
-	for range rounds {
-		for i, paused := range []int{0, pausedSandboxes} {
-			runtime.GC() // garbage of the previous run
-			r, err := placement.Run(placement.Load{Nodes: nodes, Tasks: tasks, Owners: 1, Paused: paused})
-			if err != nil {
-				return fmt.Errorf("place tasks beside %d paused sandboxes: %w", paused, err)
-			}
-			rates[i] = append(rates[i], tasks/(r.Decide+r.Apply).Seconds())
-			slices.Sort(rates[i])
-		}
+	without := placement.Load{Nodes: 100, Tasks: 100_000, Owners: 1}
+	with := without
+	with.Paused = pausedSandboxes
+	results, err := placement.Run(without, with)
+	if err != nil {
+		return fmt.Errorf("place tasks: %w", err)
 	}
-	p.Placements, p.PlacementsBeside = at(rates[0], 0.5), at(rates[1], 0.5)
+	p.Placements, p.PlacementsBeside = results[0].Rate(), results[1].Rate()
 	return nil
 }
 

@@ -41,6 +41,9 @@ func (r Result) Each(total time.Duration) time.Duration {
 	return total / time.Duration(max(1, r.Placed))
 }
 
+// Rate returns the placements per second.
+func (r Result) Rate() float64 { return float64(r.Placed) / (r.Decide + r.Apply).Seconds() }
+
 // cluster is the simulated state.
 type cluster struct {
 	store *state.Store
@@ -68,33 +71,45 @@ func (c *cluster) apply(commands ...state.Command) ([]state.Outcome, time.Durati
 
 // Run places the tasks of a number of owners, which all wait at the start, on nodes of
 // different sizes in three zones. Placed tasks finish a moment later, so that there is capacity for all.
-func Run(l Load) (Result, error) {
-	c := &cluster{store: state.NewStore(state.Limits{MaxPending: l.Tasks}), now: time.Unix(1_700_000_000, 0)}
-	if err := c.fill(l); err != nil {
-		return Result{}, err
+//
+// Each load has its own cluster. They take turns, so that the machine and the heap are the same for all.
+func Run(loads ...Load) ([]Result, error) {
+	clusters, planners, results := make([]cluster, len(loads)), make([]*place.Planner, len(loads)), make([]Result, len(loads))
+	for i, l := range loads {
+		clusters[i] = cluster{store: state.NewStore(state.Limits{MaxPending: l.Tasks}), now: time.Unix(1_700_000_000, 0)}
+		if err := clusters[i].fill(l); err != nil {
+			return nil, err
+		}
+		planners[i], results[i] = place.NewPlanner(clusters[i].store.Snapshot(), place.Hints{}), Result{Nodes: l.Nodes, Tasks: l.Tasks}
 	}
-	r := Result{Nodes: l.Nodes, Tasks: l.Tasks}
-	planner := place.NewPlanner(c.store.Snapshot(), place.Hints{})
-	for r.Placed < l.Tasks {
-		began := time.Now()
-		planner.Update(c.store.Snapshot())
-		decisions := planner.Place(batch)
-		r.Decide += time.Since(began)
-		out, took, err := c.apply(state.Place{Decisions: decisions})
-		if err != nil {
-			return r, err
-		}
-		r.Apply += took
-		if len(out[0].Placed) != len(decisions) || len(decisions) == 0 {
-			return r, fmt.Errorf("%d nodes: %d of %d decisions were accepted after %d tasks", l.Nodes, len(out[0].Placed), len(decisions), r.Placed)
-		}
-		r.Placed += len(decisions)
-		if err := c.end(decisions); err != nil {
-			return r, err
+	for slices.ContainsFunc(results, func(r Result) bool { return r.Placed < r.Tasks }) {
+		for i := range loads {
+			if err := clusters[i].placeBatch(planners[i], &results[i]); err != nil {
+				return nil, err
+			}
 		}
 	}
-	r.Steps = planner.Steps()
-	return r, nil
+	return results, nil
+}
+
+// placeBatch places and finishes the next tasks, if any are left, and adds the cost to r.
+func (c *cluster) placeBatch(planner *place.Planner, r *Result) error {
+	if r.Placed == r.Tasks {
+		return nil
+	}
+	began := time.Now()
+	planner.Update(c.store.Snapshot())
+	decisions := planner.Place(batch)
+	r.Decide += time.Since(began)
+	out, took, err := c.apply(state.Place{Decisions: decisions})
+	if err != nil {
+		return err
+	}
+	if len(out[0].Placed) != len(decisions) || len(decisions) == 0 {
+		return fmt.Errorf("%d nodes: %d of %d decisions were accepted after %d tasks", r.Nodes, len(out[0].Placed), len(decisions), r.Placed)
+	}
+	r.Apply, r.Placed, r.Steps = r.Apply+took, r.Placed+len(decisions), planner.Steps()
+	return c.end(decisions)
 }
 
 // applyAll applies any number of commands, none of which may be refused.

@@ -10,10 +10,10 @@ func TestPlacementGrowsWithTheLogarithmOfTheNodes(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		if r.Placed != 2000 {
-			t.Fatalf("%d nodes: got %d placements, want 2000", nodes, r.Placed)
+		if r[0].Placed != 2000 {
+			t.Fatalf("%d nodes: got %d placements, want 2000", nodes, r[0].Placed)
 		}
-		return float64(r.Steps) / float64(r.Placed)
+		return float64(r[0].Steps) / float64(r[0].Placed)
 	}
 	small, large := steps(100), steps(10_000)
 	t.Logf("steps per placement: %.1f on 100 nodes, %.1f on 10,000", small, large)
@@ -52,7 +52,7 @@ func TestPausedSandboxesCostNoComparisons(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		return r.Steps
+		return r[0].Steps
 	}
 	if without, with := steps(0), steps(2000); with > without+without/100 { // the order of equal nodes may differ
 		t.Errorf("got %d steps beside 2,000 paused sandboxes, want about the %d without them", with, without)

@@ -44,7 +44,7 @@ func print(tasks, owners, repeats int) error {
 			first = r
 		}
 		both := r.Decide + r.Apply
-		fmt.Fprintf(t, "%d\t%.0f\t%.2f\t%.2f\t%.2f\t%.2f\t%.1f\t\n", nodes, float64(r.Placed)/both.Seconds(),
+		fmt.Fprintf(t, "%d\t%.0f\t%.2f\t%.2f\t%.2f\t%.2f\t%.1f\t\n", nodes, r.Rate(),
 			float64(r.Each(r.Decide).Nanoseconds())/1000, float64(r.Each(r.Apply).Nanoseconds())/1000,
 			float64(r.Decide)/float64(first.Decide), float64(both)/float64(first.Decide+first.Apply), float64(r.Steps)/float64(r.Placed))
 	}
@@ -88,9 +88,9 @@ func median(nodes, tasks, owners, repeats int) (placement.Result, error) {
 		runtime.GC() // garbage of the previous run
 		r, err := placement.Run(placement.Load{Nodes: nodes, Tasks: tasks, Owners: owners})
 		if err != nil {
-			return r, err
+			return placement.Result{}, err
 		}
-		all = append(all, r)
+		all = append(all, r...)
 	}
 	slices.SortFunc(all, func(a, b placement.Result) int { return int(a.Decide + a.Apply - b.Decide - b.Apply) })
 	return all[len(all)/2], nil
