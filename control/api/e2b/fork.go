@@ -68,13 +68,13 @@ func (h *Resource) awaitForks(r *route.Request, launches []launch) ([]forked, er
 	started, failures := make([]*task.Task, len(launches)), make([]error, len(launches))
 	var all sync.WaitGroup
 	for i, l := range launches {
-		all.Go(func() { started[i], failures[i] = h.awaitLaunch(r, l) })
+		all.Go(func() { started[i], failures[i] = h.launcher().awaitLaunch(r, l) })
 	}
 	all.Wait()
 	if err := r.Context().Err(); err != nil {
 		for i, l := range launches {
 			if l.isFirst && started[i] != nil {
-				all.Go(func() { h.abandon(r, l.task) })
+				all.Go(func() { h.launcher().abandon(r, l.task) })
 			}
 		}
 		all.Wait()

@@ -67,7 +67,7 @@ func (h *Resource) connect(w http.ResponseWriter, r *route.Request) error {
 }
 
 // resume is the call that early SDKs make instead of connect. They always send autoPause: false, which must not
-// take back the wish to be paused at the timeout.
+// switch off the pause at the timeout.
 func (h *Resource) resume(w http.ResponseWriter, r *route.Request) error {
 	var autoPause bool
 	timeout, err := parseWithTimeout(r.Body, map[string]any{"autoPause": &autoPause})
@@ -100,7 +100,7 @@ func (h *Resource) wake(r *route.Request, t *task.Task, timeout time.Duration) (
 		return nil, err
 	}
 	defer h.leaveQueue(ctx, id)
-	if full := h.awaitRoom(ctx, t); full != nil && h.leaveQueue(ctx, id) {
+	if full := h.launcher().awaitRoom(ctx, t); full != nil && h.leaveQueue(ctx, id) {
 		return nil, full
 	}
 	t, err = h.State.AwaitTask(ctx, t, route.Wait{Until: due}, func(t *task.Task) bool { return t.Ending() || !isResuming(t) })
@@ -115,7 +115,7 @@ func (h *Resource) wake(r *route.Request, t *task.Task, timeout time.Duration) (
 	case t.Paused != nil: // without the word "sandbox", or OpenAI's SDK would take a missing layer for a missing sandbox
 		return nil, &Error{Status: http.StatusInternalServerError, Message: "it is still paused: " + t.Paused.Reason}
 	}
-	if err := h.started(r, t); err != nil { // a start command that fails must not keep the owner from the files
+	if err := h.launcher().started(r, t); err != nil { // a start command that fails must not keep the owner from the files
 		h.Log.InfoContext(ctx, "a resumed sandbox has not become ready", "task", id)
 	}
 	return t, nil

@@ -17,7 +17,7 @@ func isBuild(t *task.Task) bool { return t.Spec.Labels[buildLabel] != "" }
 
 // started waits until the start command of a sandbox's template is ready, if there is one. Each new container runs
 // that command by itself.
-func (h *Resource) started(r *route.Request, t *task.Task) error {
+func (h launcher) started(r *route.Request, t *task.Task) error {
 	if !task.IsStoredImage(t.Spec.Image) {
 		return nil
 	}
