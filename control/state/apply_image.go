@@ -145,6 +145,11 @@ func (x *imageIndexes) setLost(id string, lost bool) Outcome {
 
 func (cmd NameImage) apply(c *change) Outcome {
 	n, all := cmd.ImageName, c.images.current()
+	if t := c.task(n.Task); t != nil && n.Template == (Template{}) {
+		if from := all.Name(n.Owner, t.Spec.Image); from != nil { // a snapshot needs the resources of its sandbox's template
+			n.Template = Template{CPUs: from.Template.CPUs, MemoryMB: from.Template.MemoryMB}
+		}
+	}
 	old := all.Name(n.Owner, n.Name)
 	switch {
 	case !all.Blob(n.Owner, n.Digest).isImage():

@@ -99,7 +99,7 @@ CMD touch /dev/shm/started`), 'Team/Docker', { cpuCount: 1, memoryMB: 200 });
   test('the start command runs once in each container', async (t) => {
     const serve = `echo "it's $WHO" >>starts; python3 -m http.server --bind 127.0.0.1 8000`;
     await build(template().fromImage(debian).setStartCmd(serve, waitForPort(8000)), 'server');
-    await build(template().fromTemplate('server').runCmd('test ! -e starts'), 'derived');
+    await build(template().fromTemplate('server').runCmd('test ! -e starts'), 'derived', { memoryMB: 150 });
     const starts = (box) => printed(box, `: </dev/tcp/127.0.0.1/8000 && grep -c "it's ann" starts`);
     const box = await create(t, 'derived', { envs: { WHO: 'ann' }, lifecycle: { onTimeout: 'pause', autoResume: true } });
     assert.equal(await starts(box), '1');
@@ -110,5 +110,7 @@ CMD touch /dev/shm/started`), 'Team/Docker', { cpuCount: 1, memoryMB: 200 });
     const [fork] = await box.fork();
     t.after(() => fork.kill());
     assert.equal(await starts(fork), '4');
+    const copy = await create(t, (await box.createSnapshot()).snapshotId, { envs: { WHO: 'ann' } });
+    assert.deepEqual([await starts(copy), (await copy.getInfo()).memoryMB], ['4', 150]);
   });
 });
