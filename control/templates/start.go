@@ -38,7 +38,8 @@ func AwaitReady(ctx context.Context, box sandbox.Client) error {
 }
 
 // The parts of the script that each new container of a template runs. The start command may succeed before the
-// sandbox is ready, as one does that starts a daemon. The loop gives up some time after ReadyWithin.
+// sandbox is ready, as one does that starts a daemon. The pauses grow, so that the ready command does not take the
+// processor from the start command. The loop gives up some time after ReadyWithin.
 const (
 	inBackground = `ecs_log=/tmp/ecs-start.log
 true 2>/dev/null >$ecs_log || ecs_log=/dev/null
@@ -46,7 +47,7 @@ true 2>/dev/null >$ecs_log || ecs_log=/dev/null
 ecs_start=$!
 `
 	untilReady = `ecs_tries=0
-while [ $((ecs_tries += 1)) -le 600 ]; do
+while [ $((ecs_tries += 1)) -le 120 ]; do
 	%s
 	ecs_ready=$?
 	if [ -n "$ecs_start" ] && ! kill -0 $ecs_start 2>/dev/null; then
@@ -54,7 +55,7 @@ while [ $((ecs_tries += 1)) -le 600 ]; do
 		ecs_start=
 	fi
 	[ $ecs_ready != 0 ] || exit 0
-	sleep 0.1 2>/dev/null || sleep 1
+	sleep 0.$((ecs_tries < 5 ? ecs_tries : 5)) 2>/dev/null || sleep 1
 done
 exit 1`
 )

@@ -97,7 +97,7 @@ CMD touch /dev/shm/started`), 'Team/Docker', { cpuCount: 1, memoryMB: 200 });
   });
 
   test('the start command runs once in each container', async (t) => {
-    const serve = `echo "it's $WHO" >>starts; python3 -m http.server --bind 127.0.0.1 8000`;
+    const serve = `echo "it's $WHO" >>starts; perl -e 'socket S, 2, 1, 0; bind S, pack "SnC4x8", 2, 8000, 127, 0, 0, 1; listen S, 9; sleep'`;
     await build(template().fromImage(debian).setStartCmd(serve, waitForPort(8000)), 'server');
     await build(template().fromTemplate('server').runCmd('test ! -e starts'), 'derived', { memoryMB: 150 });
     const starts = (box) => printed(box, `: </dev/tcp/127.0.0.1/8000 && grep -c "it's ann" starts`);
