@@ -7,6 +7,7 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
+	"time"
 
 	"ecs/internal/wait"
 )
@@ -21,10 +22,20 @@ func Freeze(ctx context.Context, dir string) error {
 	if at == "" {
 		return fmt.Errorf("find the freezer: %w", ErrUnknown)
 	}
+	rounds := wait.Backoff{First: 50 * time.Millisecond, Longest: 2 * time.Second}
+	thawAt := time.Now().Add(rounds.Next())
 	for pauses := (wait.Backoff{First: freezePoll, Longest: longestPause}); ; {
 		// Under v1 a request can miss a process, so it is repeated.
 		if err := write(at, name, value); err != nil || Frozen(dir) {
 			return err
+		}
+		// Under v1, an exec waits for the other threads of its process to end, and cannot be frozen
+		// meanwhile. If one of those is frozen already, only a thaw lets it finish.
+		if !unified(dir) && time.Now().After(thawAt) {
+			if err := write(at, name, "THAWED"); err != nil {
+				return err
+			}
+			thawAt = time.Now().Add(longestPause + rounds.Next())
 		}
 		if err := pauses.Wait(ctx); err != nil {
 			return err

@@ -2,6 +2,9 @@ package cgroup_test
 
 import (
 	"context"
+	"errors"
+	"os"
+	"syscall"
 	"testing"
 	"time"
 
@@ -33,5 +36,25 @@ func TestFreezeAndThawWhileProcessesFork(t *testing.T) {
 				t.Errorf("thaw a cgroup that was removed: %v", err)
 			}
 		})
+	}
+}
+
+// Each command of a sandbox begins with an exec in a process that has threads.
+func TestFreezeWhileAProcessWithThreadsExecs(t *testing.T) {
+	if os.Getenv("ECS_TEST_EXEC_AGAIN") != "" {
+		t.Fatal(syscall.Exec(os.Args[0], os.Args, os.Environ()))
+	}
+	g := cgrouptest.Make(t)
+	g.Run(t, "for n in 1 2 3 4; do ECS_TEST_EXEC_AGAIN=1 "+os.Args[0]+" -test.run "+t.Name()+" & done; wait")
+	g.Await(t, 5)
+	defer killSoon(t, g.Dir)
+	for round, began := 0, time.Now(); time.Since(began) < 2*time.Second; round++ {
+		ctx, cancel := context.WithTimeout(t.Context(), 30*time.Second)
+		err := cgroup.Freeze(ctx, g.Dir)
+		cancel()
+		if err := errors.Join(err, cgroup.Thaw(g.Dir)); err != nil {
+			t.Fatalf("round %d: %v", round, err)
+		}
+		time.Sleep(time.Millisecond) // so that the next freeze meets the processes elsewhere
 	}
 }

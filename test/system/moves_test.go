@@ -46,7 +46,10 @@ func (w *fileWriter) run(t *testing.T, stop <-chan struct{}) {
 		if err := w.write(t, w.answered.Load()); err == nil {
 			w.answered.Add(1)
 		} else if !errors.Is(err, &api.Problem{Code: api.CodeRestarted}) {
-			t.Errorf("write %d into %s: %v", w.answered.Load(), w.ID(), err)
+			t.Errorf("write %d into %s at %s: %v", w.answered.Load(), w.ID(), time.Now().UTC(), err)
+			if now, err := w.client.Get(t.Context(), w.ID()); err == nil {
+				t.Logf("its attempts: %+v", now.Attempts)
+			}
 			return
 		}
 		select {
