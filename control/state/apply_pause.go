@@ -86,6 +86,9 @@ func (cmd PauseWaiting) apply(c *change) Outcome {
 	if t == nil || t.State != task.Pending || t.Saved == nil || t.Paused != nil || t.LastAttempt() != cmd.After {
 		return Outcome{Task: t, Existed: true}
 	}
+	if last := t.Attempt(cmd.After); last.Outcome != task.Paused && !last.StartedAt.IsZero() { // a resume that is given up must not hide a loss
+		return Outcome{Task: c.pauseWaiting(t, task.PauseLost, lostReason(t, cmp.Or(last.Reason, string(last.Outcome))))}
+	}
 	return Outcome{Task: c.pauseWaiting(t, task.PauseRequested, pausedOnRequest)}
 }
 

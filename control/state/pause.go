@@ -32,12 +32,16 @@ func (c *change) continueSaved(t *task.Task, r *task.Result) bool {
 	case r.Outcome == task.Paused:
 		ended.Reason = c.afterSave(t)
 	case !untouched:
-		c.pause(t, task.PauseLost, fmt.Sprintf("its container has ended (%s), so it has lost all changes since %s", why, t.Saved.At.UTC().Format(time.RFC3339)))
+		c.pause(t, task.PauseLost, lostReason(t, why))
 	case !r.Outcome.Infrastructure() || failedStarts(t) >= resumeTries:
 		c.pause(t, task.PauseResumeFailed, "it could not be resumed: "+why)
 	}
 	t.Attempts = slices.Clone(t.Attempts[max(0, len(t.Attempts)-(task.KeptAttempts-1)):])
 	return true
+}
+
+func lostReason(t *task.Task, why string) string {
+	return fmt.Sprintf("its container has ended (%s), so it has lost all changes since %s", why, t.Saved.At.UTC().Format(time.RFC3339))
 }
 
 // The reasons of pauses that lose nothing.
@@ -86,7 +90,7 @@ func (c *change) pause(t *task.Task, cause task.PauseCause, reason string) {
 func (c *change) pauseWaiting(t *task.Task, cause task.PauseCause, reason string) *task.Task {
 	next := *t
 	next.Saved = new(*t.Saved)
-	next.Saved.Cause = cause // see task.Task.Expires
+	next.Saved.Cause = task.PauseRequested // see task.Task.OnlyMoved
 	c.pause(&next, cause, reason)
 	c.put(t, &next)
 	return &next

@@ -124,6 +124,7 @@ func TestSavedFilesOutliveEveryFailure(t *testing.T) {
 		{func() { w.finish(w.place("box", "boxes"), task.ImageUnavailable) }, "resume_failed"},
 		{func() { w.startBox("box"); w.must(state.LoseAttempt{AttemptID: w.attemptOf("box")}) }, "lost"},
 		{func() { w.startBox("box"); w.finish(w.attemptOf("box"), task.OOMKilled) }, "lost"},
+		{func() { w.must(state.PauseWaiting{Task: "box", After: w.task("box").LastAttempt()}) }, "lost"},
 		{func() { w.finish(w.place("box", "boxes"), task.Interrupted) }, "pending"},
 		{func() {
 			for range 3 {

@@ -23,7 +23,7 @@ import (
 
 const (
 	// buildWithin limits a whole build.
-	buildWithin = time.Hour
+	buildWithin = task.LongestBuild
 	// A build reports new lines after reportEvery, and otherwise renews its lease after renewEvery.
 	reportEvery, renewEvery = time.Second, state.BuildLease / 6
 	// endWithin is how long a build tries to record its end. If that fails, its lease ends it.
@@ -124,7 +124,7 @@ func (b *Builder) run(ctx context.Context, cancel context.CancelCauseFunc, job *
 	if err != nil {
 		end.Failure, end.FailedStep = printable(err.Error(), 2*maxTail), w.step
 	}
-	b.end(ctx, end)
+	b.end(end)
 	if err != nil {
 		b.Images.DropUnused(ctx, end.Owner, digest)
 	}
@@ -132,12 +132,12 @@ func (b *Builder) run(ctx context.Context, cancel context.CancelCauseFunc, job *
 
 // Fail ends a build that could not be started.
 func (b *Builder) Fail(build *state.Build, why string) {
-	ctx, stop := context.WithTimeout(context.Background(), endWithin)
-	defer stop()
-	b.end(ctx, state.EndBuild{Owner: build.Owner, ID: build.ID, Failure: printable(why, maxTail), FailedStep: BaseStep})
+	b.end(state.EndBuild{Owner: build.Owner, ID: build.ID, Failure: printable(why, maxTail), FailedStep: BaseStep})
 }
 
-func (b *Builder) end(ctx context.Context, end state.EndBuild) {
+func (b *Builder) end(end state.EndBuild) {
+	ctx, stop := context.WithTimeout(context.Background(), endWithin)
+	defer stop()
 	if err := b.Change(ctx, end, "end the build "+end.ID); err != nil {
 		b.Log.Warn("could not record the end of a build, so it fails when its lease is over", "owner", end.Owner, "build", end.ID, "err", err)
 	}

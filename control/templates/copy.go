@@ -23,7 +23,9 @@ type placement struct {
 // fixedPart returns the part of a pattern before the first element with a wildcard, as an absolute path.
 func fixedPart(pattern string) (fixed string, hasWildcard bool) {
 	fixed = path.Join("/", pattern)
-	if i := strings.IndexAny(fixed, "*?[{("); i >= 0 {
+	// A parenthesis is special only after one of these characters, so a name such as (auth) is no pattern.
+	plain := strings.NewReplacer("@(", "*(", "+(", "*(", "!(", "*(").Replace(fixed)
+	if i := strings.IndexAny(plain, "*?[{"); i >= 0 {
 		return path.Dir(fixed[:i]), true
 	}
 	return fixed, false

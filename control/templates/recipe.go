@@ -61,7 +61,15 @@ func (s Step) String() string {
 			text += " " + s.Args[i]
 		}
 	}
-	return fmt.Sprintf("%.16s %.160s", s.Type, strings.Join(strings.Fields(text), " "))
+	words := strings.Fields(text)
+	for i, word := range words { // the text goes into the state and its backups
+		if scheme, rest, isURL := strings.Cut(word, "://"); isURL {
+			if login, place, found := strings.Cut(rest, "@"); found && !strings.Contains(login, "/") {
+				words[i] = scheme + "://***@" + place
+			}
+		}
+	}
+	return fmt.Sprintf("%.16s %.160s", s.Type, strings.Join(words, " "))
 }
 
 // Commands returns the commands of the recipe, for the audit log.

@@ -1,6 +1,9 @@
 package task
 
-import "strings"
+import (
+	"strings"
+	"time"
+)
 
 // StoredImagePrefix begins the names of the images that the cluster keeps in its object store.
 const StoredImagePrefix = "ecs.internal/"
@@ -46,3 +49,9 @@ func (s *Spec) PinnedImage() string {
 // ImageKey lets an agent fetch a stored image. It is the random id of the image's configuration, which callers never
 // see. It is valid as the tag of an image.
 type ImageKey string
+
+// BuildLabel marks the sandbox in which a template is built, and has the id of the build.
+const BuildLabel = "ecs.internal/build"
+
+// LongestBuild is how long the build of a template may take.
+const LongestBuild = time.Hour

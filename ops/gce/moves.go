@@ -7,6 +7,7 @@ import (
 	"slices"
 	"time"
 
+	"ecs/internal/task"
 	"ecs/internal/wait"
 	"ecs/ops/drain"
 	"ecs/proto/api"
@@ -59,12 +60,20 @@ func moveAll(ctx context.Context, fleet Fleet, a *agent, rest time.Duration) (st
 	if rest > 0 && slices.ContainsFunc(all, func(t api.Task) bool { return movedWithin(&t, rest) }) {
 		return fmt.Sprintf("waiting with the sandboxes on %s, because one has moved there within the last %s", a.Name, api.Duration(rest)), nil
 	}
+	if slices.ContainsFunc(all, isBuilding) {
+		return "waiting for the build of a template on " + a.Name, nil
+	}
 	drain.Move(ctx, fleet, all, func(t *api.Task, failure error) {
 		if failure != nil {
 			err = fmt.Errorf("%s of %s: %q", t.ID, t.Owner, failure) // quoted, because it may name the sandbox's files
 		}
 	})
 	return fmt.Sprintf("moved %d sandboxes off %s", len(all), a.Name), err
+}
+
+// isBuilding reports whether a move would make the build of a template fail. Anybody can set the label, so the age counts too.
+func isBuilding(t api.Task) bool {
+	return t.Spec.Labels[task.BuildLabel] != "" && time.Since(t.SubmittedAt) < task.LongestBuild
 }
 
 // movedWithin reports whether a running sandbox that has been moved got its present node within that time.

@@ -75,6 +75,7 @@ func TestAPausedSandboxResumesAfterARestoreOnAnotherMachine(t *testing.T) {
 			c.T.Fatalf("while the lost cluster may still run it: got %v", err)
 		}
 		time.Sleep(21 * time.Minute)
+		restored.Crash()
 		restored.Restart() // a later leader does not hold it back again
 		got, err := box.Resume(ctx, 0)
 		if c.must(err); got.Node == first {

@@ -125,9 +125,15 @@ func (b *sandbox) awaitNode(ctx context.Context) error {
 	return nil
 }
 
+// refreshWithin is how long a call into a sandbox waits for news of its task.
+const refreshWithin = 2 * time.Second
+
 // prepare waits for the container's start, and makes it live for at least need and then for the idle time.
 func (b *sandbox) prepare(ctx context.Context, need time.Duration) error {
-	if err := b.refresh(ctx); err != nil {
+	// This finds a pause or a move. It needs a leader, and calls into a running sandbox must work without one.
+	soon, cancel := context.WithTimeout(ctx, refreshWithin)
+	defer cancel()
+	if err := b.refresh(soon); err != nil && soon.Err() == nil && !isOutage(err) {
 		return err
 	}
 	err := b.poll(ctx, func(t *api.Task) bool { return t.State == api.StateRunning })

@@ -37,7 +37,7 @@ func (h *Resource) fork(w http.ResponseWriter, r *route.Request) error {
 	if err != nil {
 		return err
 	}
-	due, before := time.Now().Add(startWithin), h.State.Snapshot()
+	before := h.State.Snapshot()
 	timeout, total, err := h.lifetime(r, timeout)
 	if err != nil {
 		return err
@@ -46,7 +46,7 @@ func (h *Resource) fork(w http.ResponseWriter, r *route.Request) error {
 	if len(forks) == 0 {
 		return finalIfUnknown(refused)
 	}
-	launches := make([]launch, len(forks))
+	launches, due := make([]launch, len(forks)), time.Now().Add(startWithin)
 	for i, fork := range forks {
 		launches[i] = launch{task: fork, isFirst: before.Task(fork.ID) == nil, timeout: timeout, due: due}
 	}

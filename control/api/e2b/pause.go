@@ -33,7 +33,7 @@ func (h *Resource) pause(w http.ResponseWriter, r *route.Request) error {
 	if err != nil {
 		return err
 	}
-	if t.Paused != nil {
+	if t.Paused != nil && t.Paused.Cause != task.PauseLost { // clients take 409 for a success
 		return &Error{Status: http.StatusConflict, Message: "the sandbox is paused already: " + t.Paused.Reason}
 	}
 	_, err = h.Saver.Pause(r.Context(), t)
@@ -95,7 +95,11 @@ func isResuming(t *task.Task) bool { return t.Saved != nil && t.ResumeFor > 0 }
 // wake resumes a sandbox, and waits until it runs. If there is no room, the sandbox stays paused.
 func (h *Resource) wake(r *route.Request, t *task.Task, timeout time.Duration) (*task.Task, error) {
 	ctx, id, due := r.Context(), t.ID, time.Now().Add(startWithin)
-	t, err := h.Saver.Resume(ctx, t, timeout)
+	atFirst := timeout
+	if timeout > 0 { // a short one must not end the sandbox, and delete its files, before it is ready
+		atFirst = max(timeout, startWithin)
+	}
+	t, err := h.Saver.Resume(ctx, t, atFirst)
 	if err != nil {
 		return nil, err
 	}
@@ -118,7 +122,11 @@ func (h *Resource) wake(r *route.Request, t *task.Task, timeout time.Duration) (
 	if err := h.launcher().started(r, t); err != nil { // a start command that fails must not keep the owner from the files
 		h.Log.InfoContext(ctx, "a resumed sandbox has not become ready", "task", id)
 	}
-	return t, nil
+	if timeout < min(atFirst, t.Spec.Timeouts.Run) {
+		// If this fails, the sandbox only lives a little longer.
+		_, _ = h.Tasks.MoveDeadline(ctx, state.MoveDeadline{Task: id, Owner: t.Owner, In: timeout})
+	}
+	return h.find(r, string(id))
 }
 
 // leaveQueue pauses a resumed sandbox again if it still waits for a node. Otherwise it would start when nobody expects

@@ -73,6 +73,15 @@ func TestAFailedPauseDoesNotLookLikeAnEarlierOne(t *testing.T) {
 	w.Want(204, "", "GET", "/health", "", enter...)
 }
 
+func TestPausingASandboxThatHasLostChangesFails(t *testing.T) {
+	w, ann := savingWorld(t, queueing), apitest.E2BKey("ann")
+	run(w, "first", 1<<30)
+	w.Want(204, "", "POST", "/sandboxes/first/pause", "", ann...)
+	w.Apply(state.ResumeSandbox{Task: "first", After: 1})
+	w.Apply(state.LoseAttempt{AttemptID: w.Start("first")})
+	w.Want(400, "lost all changes", "POST", "/sandboxes/first/pause", "", ann...)
+}
+
 func TestWithoutRoomASandboxStaysPausedAndHasNoForks(t *testing.T) {
 	w, ann := savingWorld(t, queueing), apitest.E2BKey("ann")
 	run(w, "first", 64<<30)

@@ -93,7 +93,7 @@ func (h *Templates) sandboxFor(r *route.Request, b *state.Build, o *order) (req 
 		image, o.recipe.KeepWorkdir = base.Name, base.Template.Build != ""
 	}
 	// The base's start command does not run during the build. The variable is a secret one, so the new image keeps the base's value.
-	if req, err = preset.Request(image, []string{sandbox.OnStartVariable + "="}, map[string]string{buildLabel: b.ID}); err != nil {
+	if req, err = preset.Request(image, []string{sandbox.OnStartVariable + "="}, map[string]string{task.BuildLabel: b.ID}); err != nil {
 		return req, err
 	}
 	sn := h.State.Snapshot()

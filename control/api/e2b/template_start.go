@@ -10,10 +10,7 @@ import (
 	"ecs/internal/task"
 )
 
-// buildLabel marks the sandbox of a build, and has the build's id.
-const buildLabel = "ecs.internal/build"
-
-func isBuild(t *task.Task) bool { return t.Spec.Labels[buildLabel] != "" }
+func isBuild(t *task.Task) bool { return t.Spec.Labels[task.BuildLabel] != "" }
 
 // started waits until the start command of a sandbox's template is ready, if there is one. Each new container runs
 // that command by itself.

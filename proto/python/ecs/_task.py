@@ -105,6 +105,8 @@ class Task:
         """Return the task when it runs, is paused or has finished."""
         with contextlib.closing(events(self._transport, self.id, attached=False)) as stream:
             for kind, event in stream:
+                if kind == "state" and event.get("paused"):
+                    event = self.status()  # a control node that lags may still report the pause before a resume
                 if kind == "state" and (event["state"] == "running" or event.get("paused")):
                     return event
                 if kind == "state":

@@ -39,10 +39,11 @@ describe('saved files', { concurrency: 3 }, () => {
     const box = await create(t, { lifecycle: { onTimeout: 'pause' } });
     for (let round = 1; round <= 3; round++) {
       await box.commands.run(`rm -rf /tmp/round*; mkdir /tmp/round${round}; echo ${round} >>/tmp/all`);
-      let answered = 0;
+      await box.files.write(`/tmp/round${round}/0`, 'x');
+      let answered = 1;
       const writing = assert.rejects(async () => {
         for (; ; answered++) await box.files.write(`/tmp/round${round}/${answered}`, 'x');
-      }, /paused/);
+      }, /paused|frozen/);
       await Promise.all([timeOut(box), writing]);
       await box.connect();
       assert.equal(await printed(box, 'echo /tmp/round*'), `/tmp/round${round}`);
