@@ -114,14 +114,10 @@ func (l *Lifecycle) Commit(r *route.Request, t *task.Task, name string) (image a
 	if err := l.PermitStoredName(r, name); err != nil {
 		return image, err
 	}
-	var resources state.Template // E2B's clients can't choose any for the sandboxes of a snapshot
-	if from := l.State.Snapshot().Images().Name(t.Owner, t.Spec.Image); from != nil {
-		resources.CPUs, resources.MemoryMB = from.Template.CPUs, from.Template.MemoryMB
-	}
 	err = images.Retry(func() error {
 		files, err := l.files(ctx, t.ID)
 		if err == nil {
-			image, err = l.Pauses.Images.Name(ctx, state.ImageName{Owner: t.Owner, Name: name, Digest: files.Digest, CreatedBy: r.Caller.Key, Task: t.ID, Template: resources})
+			image, err = l.Pauses.Images.Name(ctx, state.ImageName{Owner: t.Owner, Name: name, Digest: files.Digest, CreatedBy: r.Caller.Key, Task: t.ID})
 		}
 		return err
 	})
