@@ -23,9 +23,11 @@ class Pauses(Case):
 
     def test_a_resume_that_fails_late(self) -> None:
         paused = json.dumps({"state": "pending", "paused": {"reason": "no room"}})
-        node = self.node(ACCEPTED, answer(f"id: 1\nevent: state\ndata: {paused}\n\n".encode()))
+        events = answer(f"id: 1\nevent: state\ndata: {paused}\n\n".encode())
+        node = self.node(ACCEPTED, events, answer(paused.encode()))
         self.assertRaisesRegex(ecs.Paused, "no room", self.client(node).find_sandbox("t1").resume)
-        self.assertEqual([request.method for request in node.seen], ["POST", "GET"])
+        self.assertEqual([request.method for request in node.seen], ["POST", "GET", "GET"])
+        self.client(self.node(ACCEPTED, events, answer({"state": "running"}))).find_sandbox("t1").resume()
 
     def test_a_command_that_was_cut_off_is_neither_repeated_nor_killed(self) -> None:
         node = self.node(answer({"state": "running"}, 202), problem(409, "restarted"))
