@@ -80,7 +80,7 @@ func (p *pauses) compare(ctx context.Context, c *cluster, rounds int) (err error
 	if p.Resume, err = c.besideCommit(ctx, way{name: "pause and resume", ready: s.open, do: s.pauseAndResume, after: s.close}, 1, rounds); err != nil {
 		return err
 	}
-	p.Forks, err = c.besideCommit(ctx, way{name: "fork", ready: s.open, do: s.fork, after: s.close}, forks, max(1, rounds/3))
+	p.Forks, err = c.besideCommit(ctx, way{name: "fork", ready: s.open, do: s.fork, after: s.close}, forks, max(1, rounds/5))
 	return err
 }
 
