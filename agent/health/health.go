@@ -148,7 +148,7 @@ func (h *Monitor) SetEngine(engine runtime.Engine) {
 	}
 	h.mu.Unlock()
 	if before.Unfit != engine.Unfit {
-		h.cfg.Log.Warn("access to the container engine's files", "unfit", cmp.Or(engine.Unfit, "no longer"))
+		h.cfg.Log.Warn("the container runtime limits this node", "unfit", cmp.Or(engine.Unfit, "no longer"))
 		wait.Notify(h.changed)
 	}
 	h.setUnfit("")

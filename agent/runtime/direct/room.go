@@ -28,3 +28,20 @@ func maxContainers(network string) int {
 	}
 	return max(most, leastContainers)
 }
+
+// crowding returns why the node should take no tasks, if templates have taken ports of the bridge that placement counts as
+// free, and few are left. Each resumed sandbox has a template of its own. The margin is for the starts until the next check.
+func (ts *templates) crowding(ports int) string {
+	ts.mu.Lock()
+	defer ts.mu.Unlock()
+	var inUse, copies int
+	for _, t := range ts.all {
+		if t.attached.network != "" && t.users > 0 {
+			inUse, copies = inUse+1, copies+t.users
+		}
+	}
+	if inUse <= sparePorts || inUse+copies < ports-ports/16 {
+		return ""
+	}
+	return "its bridge is nearly full, because each image and each resumed sandbox with a network needs a further port"
+}

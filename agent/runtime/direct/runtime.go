@@ -147,6 +147,9 @@ func (r *Runtime) Probe(ctx context.Context) (runtime.Engine, error) {
 		network = r.templates.network.LastOffer().Name
 	}
 	e.MaxContainers = maxContainers(network)
+	if network != "" && e.Unfit == "" {
+		e.Unfit = r.templates.crowding(egress.Room(network))
+	}
 	e.Exec, e.Saves = r.dirs.HasHelper(), os.Geteuid() == 0
 	return e, nil
 }
