@@ -216,6 +216,10 @@ func (l *launcher) checkStart() error {
 // takeWarm uses a warm container if the pool has one. If that fails, the attempt only
 // loses some time. An error is a *runtime.Failure.
 func (l *launcher) takeWarm() (taken bool, err error) {
+	if l.Spec.Stored.Saved && l.ID.Attempt > 1 { // no other task will have the image of a resume, so it must not count as demand
+		l.reserveMemory()
+		return false, nil
+	}
 	ready, why := l.cfg.Warm.Take(&l.Spec, l.image.ID, l.Owner)
 	l.reserveMemory()
 	l.times.Warm = why
