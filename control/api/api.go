@@ -134,7 +134,7 @@ func New(cfg Config) *Handler {
 	gate := &route.Gate{Keys: cfg.Auth, Callers: limit.NewCallers(func() limit.Limits { return cfg.Policy().Limits })}
 	dialer := &tunnel.Dialer{State: env.State, Agents: cfg.Tunnels, Limits: cmp.Or(cfg.CallLimits, tunnel.DefaultLimits), Log: cfg.Log}
 	lifecycle := &sandboxes.Lifecycle{Env: env, Dialer: dialer,
-		Pauses: &pause.Service{Snapshot: env.State.Snapshot, Change: cfg.Change, Images: cfg.StoredImages, Agents: cfg.Saves, Log: cfg.Log}}
+		Pauses: &pause.Service{State: env.State, Change: cfg.Change, Images: cfg.StoredImages, Agents: cfg.Saves, Log: cfg.Log}}
 	dialer.Resume = lifecycle.Resume
 	sessions := &session.Sessions{Env: env, Keys: cfg.Auth, MAC: cfg.Sealer.MAC}
 

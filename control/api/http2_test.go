@@ -17,6 +17,9 @@ import (
 	"ecs/test/fake/apitest"
 )
 
+// notBase creates a sandbox without a call into it, which the template base needs for its user.
+const notBase = `{"templateID":"busybox:1"}`
+
 // overOneConnection serves HTTPS, and returns a client's connection. Its calls wait when it is full.
 func overOneConnection(t *testing.T, handler http.Handler) *http.ClientConn {
 	s := httptest.NewUnstartedServer(nil)
@@ -44,7 +47,7 @@ func TestOneConnectionCarriesAllCallsOfAKeyAndThoseThatEndThem(t *testing.T) {
 	most := limit.DefaultLimits().KeyConcurrency
 	arrived := make(unanswering, most+1)
 	w := apitest.NewE2BWorldWith(t, func(c *apitest.Config) { c.Tunnels = arrived }, access.Key{ID: "ann", Limits: access.Limits{Rate: access.NoLimit, Concurrency: most}})
-	box, enter := w.Create("ann", `{}`)
+	box, enter := w.Create("ann", notBase)
 	conn := overOneConnection(t, w.Handler)
 	var calls sync.WaitGroup
 	defer calls.Wait()
@@ -87,8 +90,8 @@ func TestUploadsThatWaitTakeOnlyTheirOwnersShareOfMemory(t *testing.T) {
 	arrived := make(unanswering, 1)
 	w := apitest.NewE2BWorldWith(t, func(c *apitest.Config) { c.Tunnels = arrived },
 		access.Key{ID: "ann", Limits: access.Limits{Rate: access.NoLimit}}, access.Key{ID: "bob"})
-	_, ann := w.Create("ann", `{}`)
-	_, bob := w.Create("bob", `{}`)
+	_, ann := w.Create("ann", notBase)
+	_, bob := w.Create("bob", notBase)
 	conn := overOneConnection(t, w.Handler)
 	var calls sync.WaitGroup
 	defer calls.Wait()

@@ -50,7 +50,7 @@ func (s *Service) Ready() error {
 	case !s.blobs.store.Configured():
 		return errNoStore
 	case s.state.Snapshot().LogVersion() < state.LogVersionImages:
-		return state.ErrLogVersionPending("storing an image")
+		return state.ErrLogVersionPending("storing an image or the files of a sandbox")
 	}
 	return nil
 }

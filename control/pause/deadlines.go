@@ -27,7 +27,7 @@ func (s *Service) Deadlines(ctx context.Context) error {
 	turns := shares.NewPool(allPauses)
 	for {
 		now := time.Now()
-		for at, t := range s.Snapshot().Deadlines() {
+		for at, t := range s.State.Snapshot().Deadlines() {
 			if at.After(now) {
 				break
 			}
@@ -56,7 +56,7 @@ func (s *Service) tryOverdue(ctx context.Context, turns *shares.Pool, owner stri
 		return err
 	}
 	defer turns.Release(owner, 1)
-	t := s.Snapshot().Task(id)
+	t := s.State.Snapshot().Task(id)
 	if t == nil || !t.PausesAtDeadline() || !t.Overdue(time.Now()) {
 		return nil
 	}

@@ -39,11 +39,11 @@ type Agents interface {
 
 // Service pauses sandboxes. It works on any control node, and is safe for concurrent use.
 type Service struct {
-	Snapshot func() *state.Snapshot
-	Change   func(ctx context.Context, cmd state.Command, what string) error // see peer.Client
-	Images   *images.Service
-	Agents   Agents
-	Log      *slog.Logger
+	State  interface{ Snapshot() *state.Snapshot }
+	Change func(ctx context.Context, cmd state.Command, what string) error // see peer.Client
+	Images *images.Service
+	Agents Agents
+	Log    *slog.Logger
 }
 
 // Pause saves and ends the live attempt of an idle task. It returns the task once this node knows that the attempt has ended
@@ -79,7 +79,7 @@ func (s *Service) Pause(ctx context.Context, t *task.Task, cause task.PauseCause
 
 // noteError sets the PauseError of a task with a live attempt, if it can. Its callers have a more important error to return.
 func (s *Service) noteError(ctx context.Context, t *task.Task, reason string) {
-	if reason != t.PauseError && s.Snapshot().LogVersion() >= state.LogVersionImages {
+	if reason != t.PauseError && s.State.Snapshot().LogVersion() >= state.LogVersionImages {
 		_ = s.Change(ctx, state.NotePauseError{AttemptID: t.Live().AttemptID(t.ID), Reason: reason}, "record why a sandbox was not saved")
 	}
 }
@@ -114,7 +114,7 @@ func (s *Service) awaitEnd(ctx context.Context, attempt task.AttemptID, within t
 	ctx, cancel := context.WithTimeout(ctx, within)
 	defer cancel()
 	for {
-		t, changed := s.Snapshot().WatchTask(attempt.Task)
+		t, changed := s.State.Snapshot().WatchTask(attempt.Task)
 		if t == nil || !t.IsLive(attempt.Attempt) || wait.Signal(ctx, changed) != nil {
 			return t
 		}

@@ -42,7 +42,7 @@ func (s *Server) Move(ctx context.Context, q *ecsv1.MoveRequest) (*ecsv1.MoveAns
 }
 
 func (s *Server) move(ctx context.Context, caller task.NodeID, id task.AttemptID, givenUp string) error {
-	sn := s.Service.Snapshot()
+	sn := s.Service.State.Snapshot()
 	t := sn.Task(id.Task)
 	if t == nil || t.Attempt(id.Attempt) == nil {
 		return errOver
