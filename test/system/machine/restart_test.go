@@ -67,6 +67,10 @@ func allowDirectStarts(m *machine.Machine) {
 // needsItsCgroup stops the unit that holds the cgroups of tasks. The engine must then start their containers.
 func needsItsCgroup(t *testing.T, m *machine.Machine) {
 	t.Helper()
+	// A probe or a warm container that starts or ends during the stop can leave the cgroup behind, so there must be none.
+	m.Run("systemctl stop ecs-agent; systemctl start ecs-agent")
+	awaitDirect(m)
+	m.Await(within, "! ls -d /var/lib/docker/ecs-direct@*/*")
 	m.Run("systemctl stop ecs-tasks")
 	// No warm container has these limits.
 	if got := m.Run(as + "ecsctl run --memory 77MiB " + images.Busybox + " echo it runs; find /sys/fs/cgroup/pids" + systemSlice + " /sys/fs/cgroup" + systemSlice +
