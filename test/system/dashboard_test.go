@@ -172,7 +172,7 @@ func TestDashboardFiltersTasks(t *testing.T) {
 	defer c.Cancel(t, 0, waiting.ID)
 	defer c.Cancel(t, 0, running.ID)
 	lists(b, running, waiting, unstarted, bad, good) // without a reload
-	for i, want := range [][]api.Task{{waiting}, {running}, {unstarted, bad, good}, {unstarted, bad}} {
+	for i, want := range [][]api.Task{{waiting}, {running}, nil, {unstarted, bad, good}, {unstarted, bad}} {
 		b.Follow(fmt.Sprintf(".tabs a:nth-child(%d)", i+2))
 		lists(b, want...)
 	}

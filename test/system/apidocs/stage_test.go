@@ -124,8 +124,9 @@ func (s *stage) sandbox(t *testing.T, call string) (id string) {
 	case "resume":
 		ask[api.Task](t, s, "POST /v2/tasks/"+id+"/pause", nil)
 	case "move":
-		ask[api.Node](t, s, "POST /v2/nodes/a1/drain", nil)
-		t.Cleanup(func() { ask[api.Node](t, s, "POST /v2/nodes/a1/undrain", nil) })
+		node := "POST /v2/nodes/" + s.Task(0, id).Node // earlier examples have undrained the spare nodes
+		ask[api.Node](t, s, node+"/drain", nil)
+		t.Cleanup(func() { ask[api.Node](t, s, node+"/undrain", nil) })
 	}
 	return id
 }
