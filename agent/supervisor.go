@@ -157,8 +157,8 @@ func (s *supervisor) await(ctx context.Context, holds func() bool) error {
 	}
 }
 
-// Assign starts an attempt, unless it is known, the node no longer starts such attempts, or the attempt does
-// not belong to the current epoch.
+// Assign starts an attempt, unless it is known or does not belong to the current epoch. A node that is leaving
+// starts only sandboxes, so that they can be moved, and later none at all.
 func (s *supervisor) Assign(a runner.Assignment) error {
 	return s.do(func() {
 		if s.closed || s.leaving && !a.Spec.Idle || s.attempts[a.ID] != nil || s.recent.has(a.ID) {

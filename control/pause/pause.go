@@ -48,7 +48,7 @@ type Service struct {
 
 // Pause saves and ends the live attempt of an idle task. It returns the task once this node knows that the attempt has ended
 // with its files saved, which a concurrent call with another cause may have done. After an error the sandbox goes on, unless
-// something else has ended it or the error has task.CodeUnknown. Errors are *task.Error, relay.ErrSaveBroken or that of ctx.
+// something else has ended it or the error has task.CodeUnknown. Errors are *task.Error, relay.ErrSaveBroken or ctx.Err().
 func (s *Service) Pause(ctx context.Context, t *task.Task, cause task.PauseCause) (*task.Task, error) {
 	attempt, began := t.Live().AttemptID(t.ID), time.Now()
 	log := s.Log.With("task", t.ID, "attempt", attempt.Attempt, "cid", t.CID, "owner", t.Owner, "cause", cause)

@@ -15,7 +15,7 @@ import (
 const ReadyWithin = 45 * time.Second
 
 // AwaitReady waits until the start command of a sandbox is ready, if it has one. If that command fails or is late, the
-// error is a Failure. Others are those of the client.
+// error is a Failure. Errors of the calls into the sandbox are returned unchanged.
 func AwaitReady(ctx context.Context, box sandbox.Client) error {
 	ctx, cancel := context.WithTimeout(ctx, 2*ReadyWithin) // the container can't be trusted to answer in time
 	defer cancel()
@@ -64,7 +64,8 @@ exit 1`
 // memory. Here it would delay every start.
 const fixedWait = "sleep 20"
 
-// waitForPort matches the ready command of that name in clients. It needs ss, which E2B adds to every image.
+// waitForPort matches the shell command that the function waitForPort of E2B's SDK produces. That command needs the
+// program ss, which E2B adds to every image and ECS does not.
 var waitForPort = lazy.Regexp(`^(?:\[ -n "\$\(ss -Htuln sport = :(\d{1,5})\)" \]|ss -tuln \| grep :(\d{1,5}))$`)
 
 // startScript returns the value of sandbox.OnStartVariable, or "" if the recipe needs none.

@@ -26,7 +26,7 @@ func TestEcsctlPausesResumesAndForks(t *testing.T) {
 		return strings.Fields(stdout)
 	}
 	box := says("run -d --idle --name box --paused-timeout 240h "+harness.Busybox, 0, "")[0]
-	says("exec box mkdir -p /work/kept", 0, "")
+	says("exec box mkdir -p /data/kept", 0, "")
 	says("run -d --name program "+harness.Busybox+" sleep 300", 0, "")
 	says("pause program box", 1, box+` paused, expires .*\(in 10d\).*--idle`)
 	says("ps", 0, `box +paused .*expires in 10d`)
@@ -34,10 +34,10 @@ func TestEcsctlPausesResumesAndForks(t *testing.T) {
 	says("inspect -f {{.State.Paused}} box", 0, "^true")
 	says("cluster status", 0, "0 pending.* 1 paused")
 	says("exec box true", 125, "ecsctl resume")
-	says("cp box:/work -", 1, "ecsctl resume")
+	says("cp box:/data -", 1, "ecsctl resume")
 
 	for _, id := range says("fork --count 2 box", 0, `^\w+\n\w+\n$`) {
-		says("exec "+id+" rmdir /work/kept", 0, "")
+		says("exec "+id+" rmdir /data/kept", 0, "")
 		says("tasks show "+id, 0, "Fork of: +"+box)
 	}
 	says("unpause --deadline 100h box", 0, box+` running until .*\(in 4d\)`)
@@ -46,7 +46,7 @@ func TestEcsctlPausesResumesAndForks(t *testing.T) {
 	if status, _, body := c.Call(0, http.MethodPost, "/v2/tasks/"+box+"/move", nil); status != http.StatusOK {
 		t.Fatalf("move: got %d %s", status, body)
 	}
-	says("exec box ls /work", 0, "^kept\n")
+	says("exec box ls /data", 0, "^kept\n")
 	says("ps -f name=box", 0, "moved once")
 	says("pause --label name=box", 0, "paused")
 	says("kill box", 0, "cancelled")

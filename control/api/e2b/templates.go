@@ -178,7 +178,7 @@ func buildIDOf(n *state.ImageName) string {
 	return cmp.Or(n.Template.Build, asUUID(strings.TrimPrefix(n.Digest, "sha256:")))
 }
 
-// withTags returns the stored names that a template has with these tags in place of its own.
+// withTags returns the name of a template's stored image for each of the tags. It ignores a tag in the template's own name.
 func withTags(template string, tags []string) (names []string, err error) {
 	if len(tags) == 0 || len(tags) > maxTags {
 		return nil, invalid("the request needs 1 to %d tags", maxTags)

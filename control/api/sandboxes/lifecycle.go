@@ -26,7 +26,8 @@ type Lifecycle struct {
 	Pauses *pause.Service
 }
 
-// Pause returns an idle task once it is paused. One that waits for a node after a resume or a move is paused at once.
+// Pause pauses an idle task, and returns it when that is done. A sandbox that waits for a node after a resume or a move
+// has its files saved already, so it only leaves the queue.
 func (l *Lifecycle) Pause(ctx context.Context, t *task.Task) (*task.Task, error) {
 	t, err := l.currentIdle(ctx, t)
 	for err == nil && t.Paused == nil { // it may have been moved or placed meanwhile
