@@ -102,21 +102,23 @@ describe('at its limits', { skip: process.env.ECS_TEST_ISOLATION === 'gvisor' },
     assert.equal((await ended(box, 'kill -9 $$')).message, 'signal: killed');
   });
 
+  // Filling a sandbox takes seconds of CPU time, so the program says when it is done. Nobody reads its later output.
+  const sayFull = "print('full', flush=True); os.dup2(2, 1)";
   // A parent that stays takes every id that becomes free.
   const spawning = (atTheLimit) => `import os, time
 while True:
-    try: os.posix_spawn('/bin/sleep', ['sleep', '600'], {})
-    except OSError: open('/tmp/full', 'w'); ${atTheLimit}`;
+    try: os.posix_spawn('/bin/sleep', ['sleep', '600'], {}, file_actions=[(os.POSIX_SPAWN_CLOSE, 1)])
+    except BlockingIOError: ${sayFull}; ${atTheLimit}`;
   for (const [what, program] of [
     ['sleepers', spawning('break')],
     ['a loop of forks', spawning('time.sleep(1)')],
-    ['a large process', "import time; b = b'x' * (400 << 20); open('/tmp/full', 'w'); time.sleep(600)"],
+    ['a large process', `import os, time; b = b'x' * (400 << 20); ${sayFull}; time.sleep(600)`],
   ]) {
     test(`list and kill free it from ${what}`, async (t) => {
       const box = await debian(t);
       await box.files.write('/tmp/fill.py', program);
-      await box.commands.run('python3 /tmp/fill.py >/dev/null 2>&1 &');
-      await until('the sandbox is full', () => box.files.exists('/tmp/full'));
+      const fill = 'read < <(exec python3 /tmp/fill.py 2>/tmp/log) && echo $REPLY || cat /tmp/log';
+      assert.equal(await printed(box, fill, { timeoutMs: 0 }), 'full');
       assert.equal(await box.files.read('/tmp/fill.py'), program);
       const listed = (await box.commands.list()).filter((p) => /sleep|python/.test(p.cmd));
       assert.deepEqual(listed.map((p) => p.tag), ['leftover']);

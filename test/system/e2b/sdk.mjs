@@ -9,8 +9,8 @@ export const { Sandbox, Template, CommandExitError, InvalidArgumentError, NotFou
   await import(process.env.ECS_TEST_SDK);
 
 export async function until(what, holds) {
-  for (const end = Date.now() + 30_000; !(await holds()); await pause(50)) {
-    assert.ok(Date.now() < end, `it has not happened within 30 s: ${what}`);
+  for (const end = Date.now() + 90_000; !(await holds()); await pause(50)) {
+    assert.ok(Date.now() < end, `it has not happened within 90 s: ${what}`);
   }
 }
 

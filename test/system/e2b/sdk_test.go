@@ -25,9 +25,10 @@ func TestMain(m *testing.M) { os.Exit(harness.Main(m)) }
 
 func TestTheSDKWorksUnchanged(t *testing.T) {
 	install(t)
-	c := harness.Own(t, "--runtime", harness.Runtime("auto"), "--agents", "1", "--agent-cpus", "4")
+	c := harness.Own(t, "--runtime", harness.Runtime("auto"), "--agents", "1", "--agent-cpus", "16")
 	isolation := cmp.Or(os.Getenv("ECS_TEST_ISOLATION"), "default") // make test-runtimes asks for gvisor
-	configure(t, c, "e2b_image: "+harness.Busybox+"\ne2b_memory: 500MiB\ne2b_isolation: "+isolation+"\n")
+	// With the default reservation, the tasks of tests that run beside this one would leave its sandboxes hardly any CPU time.
+	configure(t, c, "e2b_image: "+harness.Busybox+"\ne2b_cpu_reservation: 0.25\ne2b_memory: 500MiB\ne2b_isolation: "+isolation+"\n")
 
 	runTests(t, c, "e2b-old", "sdk")
 	runTests(t, c, "e2b-new", "sdk")
@@ -49,8 +50,14 @@ func runTests(t *testing.T, c *harness.Cluster, sdk, name string) {
 		if err != nil || !bytes.Contains(out, []byte("\n# fail 0\n")) {
 			t.Errorf("%v\n%s", err, out)
 		}
+		for _, failure := range tapFailure.FindAllSubmatch(out, -1) { // these come last, because summaries show only the end
+			t.Errorf("%s: %s", failure[1], bytes.Join(bytes.Fields(failure[2]), []byte(" ")))
+		}
 	})
 }
+
+// tapFailure matches the name and the error of a failed test in the report of Node.js.
+var tapFailure = regexp.MustCompile(`(?s)not ok \d+ - ([^\n]*)\n.*?\n +error: (.*?)\n +(?:code:|\.\.\.\n)`)
 
 // configure restarts the control nodes with more settings.
 func configure(t *testing.T, c *harness.Cluster, settings string) {
@@ -82,7 +89,7 @@ func node(t *testing.T, c *harness.Cluster, sdk string, args ...string) *exec.Cm
 	if code != 0 || err != nil {
 		t.Fatalf("ecsctl e2b env: %d %s %v", code, stderr, err)
 	}
-	ctx, cancel := context.WithTimeout(t.Context(), 3*time.Minute)
+	ctx, cancel := context.WithTimeout(t.Context(), 6*time.Minute)
 	t.Cleanup(cancel)
 	script := exports + "export E2B_SANDBOX_URL=" + c.Endpoints[1] + "\nexec node \"$@\""
 	cmd := exec.CommandContext(ctx, "sh", append([]string{"-ec", script, "sh"}, args...)...)
