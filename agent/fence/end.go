@@ -29,7 +29,7 @@ func (s *Server) kill(ctx context.Context, id string) error {
 		return fmt.Errorf("the fence has no entry %s", id)
 	}
 	if !e.ending {
-		e.Deadline = Boottime()
+		e.asked, e.Deadline = true, Boottime()
 		s.armLocked(e.Deadline)
 	}
 	s.mu.Unlock()

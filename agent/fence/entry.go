@@ -16,6 +16,7 @@ const endedDeadline = time.Duration(0)
 // entry is an entry of the server, guarded by its lock. ID and Cgroup never change.
 type entry struct {
 	Entry
+	asked   bool          // a client has asked for its end before its deadline
 	ending  bool          // its end has begun, and can't be stopped
 	since   time.Duration // when its end began
 	done    chan struct{} // closed once emptied or removed

@@ -288,6 +288,29 @@ func TestKillIsNowAndForGood(t *testing.T) {
 	}
 }
 
+func TestOnlyAMissedDeadlineIsWorthAWarning(t *testing.T) {
+	t.Parallel()
+	var log strings.Builder
+	dir := t.TempDir()
+	cfg := config(dir)
+	cfg.Log = slog.New(slog.NewTextHandler(&log, &slog.HandlerOptions{Level: slog.LevelWarn}))
+	stop := hereWith(t, cfg)
+	c, _ := connect(t, dir)
+	mustAdd(t, c, "killed", cgrouptest.Make(t), time.Minute)
+	if err := c.Kill(soon(t), "killed"); err != nil {
+		t.Fatal(err)
+	}
+	g := cgrouptest.Make(t)
+	g.Run(t, "sleep 600")
+	g.Await(t, 1)
+	mustAdd(t, c, "missed", g, 3*time.Second)
+	g.Until(t, time.Minute, "none", func(pids []int) bool { return len(pids) == 0 })
+	stop()
+	if got := log.String(); strings.Contains(got, "id=killed") || !strings.Contains(got, "id=missed") {
+		t.Errorf("the warnings are %q", got)
+	}
+}
+
 func TestDangerousCgroupsAreRefused(t *testing.T) {
 	t.Parallel()
 	dir := t.TempDir()

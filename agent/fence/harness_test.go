@@ -58,9 +58,14 @@ func config(dir string) ServerConfig {
 // here runs a fence in this process. stop ends it, and can be called repeatedly.
 func here(t *testing.T, dir string) (stop func()) {
 	t.Helper()
+	return hereWith(t, config(dir))
+}
+
+func hereWith(t *testing.T, cfg ServerConfig) (stop func()) {
+	t.Helper()
 	ctx, cancel := context.WithCancel(context.Background())
 	ended := make(chan error, 1)
-	go func() { ended <- NewServer(config(dir)).Run(ctx) }()
+	go func() { ended <- NewServer(cfg).Run(ctx) }()
 	stop = func() {
 		if cancel(); ended == nil {
 			return
