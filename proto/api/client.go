@@ -169,6 +169,8 @@ type call struct {
 	// once: the call creates something each time it arrives. It is not repeated if it may
 	// have arrived.
 	once bool
+	// doubt is set if the service has to know that the call is repeated.
+	doubt *doubt
 	// into receives a JSON answer. If it is nil, the response itself is returned with its
 	// body open.
 	into any
@@ -308,13 +310,16 @@ func (c *Client) send(ctx context.Context, endpoint string, q call) (*http.Respo
 	if q.body != nil && req.Header.Get("Content-Type") == "" {
 		req.Header.Set("Content-Type", "application/json")
 	}
+	q.doubt.tell(req.Header)
 	c.mark(ctx, req)
+	began := time.Now()
 	resp, err := c.http.Do(req)
+	if err == nil && resp.StatusCode >= http.StatusBadRequest {
+		err = ReadProblem(resp)
+	}
+	q.doubt.note(began, resp, err)
 	if err != nil {
 		return nil, err
-	}
-	if resp.StatusCode >= http.StatusBadRequest {
-		return nil, ReadProblem(resp)
 	}
 	return resp, nil
 }

@@ -520,6 +520,12 @@ paths:
       parameters:
         - $ref: '#/components/parameters/commandWait'
         - {name: Idempotency-Key, in: header, description: 'If the body has no `name`, the name is derived from this key.', schema: {type: string, minLength: 1, maxLength: 255}}
+        - name: X-ECS-Repeated-After
+          in: header
+          description: |
+            In a repeated request, the time since the first try that got no clear answer, such as `1500ms`. A sandbox forgets the names of
+            its commands when it is paused or moved. If that has happened since, the answer is `restarted`, and the command does not run again.
+          schema: {type: string}
         - $ref: '#/components/parameters/cid'
       requestBody:
         required: true

@@ -15,6 +15,8 @@ import (
 type sandboxScript struct {
 	answers  []string
 	requests []string // method, path, query and body
+
+	repeatedAfter []string // that header of each request
 }
 
 func (s *sandboxScript) RoundTrip(r *http.Request) (*http.Response, error) {
@@ -23,6 +25,7 @@ func (s *sandboxScript) RoundTrip(r *http.Request) (*http.Response, error) {
 		body, _ = io.ReadAll(r.Body)
 	}
 	s.requests = append(s.requests, r.Method+" "+r.URL.RequestURI()+" "+string(body))
+	s.repeatedAfter = append(s.repeatedAfter, r.Header.Get(HeaderRepeatedAfter))
 	if len(s.answers) == 0 {
 		return nil, errors.New("the script has ended")
 	}

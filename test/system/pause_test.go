@@ -6,6 +6,8 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io"
+	"net/http"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -29,6 +31,7 @@ func TestPausedSandboxes(t *testing.T) {
 	t.Run("in a row", c.pausesInARow)
 	t.Run("forks", c.forksAreIndependent)
 	t.Run("during writes", c.pausesDuringWrites)
+	t.Run("lost answers", c.lostAnswersRunNothingTwice)
 	t.Run("failures", c.failedPausesLeaveItRunning)
 }
 
@@ -130,6 +133,40 @@ func (c *cluster) pausesDuringWrites(t *testing.T) {
 			}
 		}
 	}
+}
+
+// losingAnswer is a network that loses the first answer, and calls meanwhile before the client learns of that.
+type losingAnswer struct{ meanwhile func() }
+
+func (l *losingAnswer) RoundTrip(r *http.Request) (*http.Response, error) {
+	resp, err := http.DefaultTransport.RoundTrip(r)
+	if err != nil || l.meanwhile == nil {
+		return resp, err
+	}
+	resp.Body.Close()
+	l.meanwhile()
+	l.meanwhile = nil
+	return nil, io.ErrUnexpectedEOF
+}
+
+func (c *cluster) lostAnswersRunNothingTwice(t *testing.T) {
+	b := c.openBox(t, api.TaskRequest{AutoResume: true})
+	restarted := &api.Problem{Code: api.CodeRestarted}
+	run := func(name string, want error, meanwhile func()) {
+		t.Helper()
+		unlucky := c.goClient(t, api.WithTransport(&losingAnswer{meanwhile})).Sandbox(b.ID())
+		if _, err := unlucky.Run(t.Context(), api.ExecRequest{Command: harness.Sh("echo ran >>/" + name)}); !errors.Is(err, want) {
+			t.Errorf("%s: got %v, want %v", name, err, want)
+		}
+		if got := b.sh(t, "cat /"+name); got != "ran\n" {
+			t.Errorf("%s: the command has written %q", name, got)
+		}
+	}
+	run("undisturbed", nil, func() {})
+	run("paused", restarted, func() { b.pause(t) })
+	run("resumed", restarted, func() { b.pause(t); b.resume(t) })
+	b.pause(t)
+	run("paused-before", nil, func() {})
 }
 
 func (c *cluster) failedPausesLeaveItRunning(t *testing.T) {

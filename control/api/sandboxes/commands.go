@@ -15,6 +15,7 @@ import (
 	"ecs/control/api/route"
 	"ecs/control/codec"
 	"ecs/internal/sandbox"
+	"ecs/internal/task"
 	"ecs/internal/task/signals"
 	"ecs/proto/api"
 )
@@ -39,12 +40,40 @@ func (h *Resource) start(w http.ResponseWriter, r *route.Request, box container)
 	}
 	r.Details = h.Audit.CommandDetails(cmd)
 	return h.answer(w, r, box, cmd.Name, wait, http.StatusAccepted, func(ctx context.Context) (*sandbox.Output, error) {
-		out, err := box.Run(ctx, cmd, wait)
+		out, err := h.runOnce(ctx, r, box, cmd, wait)
 		if err == nil && wait > 0 && !out.Existed {
 			h.Audit.Begun(r)
 		}
 		return out, err
 	})
+}
+
+// runOnce starts a command, unless an earlier try of the request may have started it in a container that has ended since.
+func (h *Resource) runOnce(ctx context.Context, r *route.Request, box container, cmd sandbox.Command, wait time.Duration) (*sandbox.Output, error) {
+	text := r.Header.Get(api.HeaderRepeatedAfter)
+	if text == "" {
+		return box.Run(ctx, cmd, wait)
+	}
+	elapsed, err := api.ParseDuration(text)
+	if err != nil || elapsed < 0 {
+		return nil, route.Refusal(api.CodeBadRequest, "the header "+api.HeaderRepeatedAfter+" must be the time since the first try, such as 1500ms")
+	}
+	out, restarted := h.Dialer.Repeating(box.task, r.Start.Add(-elapsed)).Run(ctx, cmd, wait)
+	if !errors.Is(restarted, &api.Problem{Code: api.CodeRestarted}) {
+		return out, restarted
+	}
+	// The first try may have waited for the new container, which then has the command.
+	if now := h.State.Snapshot().Task(box.task.ID); now == nil || now.State != task.Running {
+		return nil, restarted
+	}
+	out, err = box.Result(ctx, cmd.Name, wait)
+	if refused, ok := errors.AsType[*sandbox.Error](err); ok && refused.Kind == sandbox.NoCommand {
+		return nil, restarted
+	}
+	if err == nil {
+		out.Existed = true
+	}
+	return out, err
 }
 
 // commandOf reads the command of a request, and gives it a name if it has none.

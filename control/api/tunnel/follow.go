@@ -27,16 +27,23 @@ type followingCall struct {
 	*helperCall            // changes only in the first Read
 }
 
-// reached is the number of the attempt that has answered a call of one client, or 0. Its further calls continue
+// reached says which attempt an earlier call of one client has reached. Its further calls continue
 // what that one has begun, such as a command, so they must not go to a later attempt.
-type reached struct{ atomic.Int64 }
+type reached struct {
+	attempt      atomic.Int64 // the number of the one that has answered, or 0
+	perhapsSince time.Time    // zero unless the client comes from Dialer.Repeating
+}
 
 // target returns the task once the call can go to its live attempt.
 func (c *followingCall) target(t *task.Task) (*task.Task, error) {
-	if now := c.dialer.State.Snapshot().Task(t.ID); now != nil && now.EndedSaved(int(c.reached.Load())) {
+	if now := c.dialer.State.Snapshot().Task(t.ID); now != nil && c.reached.hasEnded(now) {
 		return nil, c.dialer.NotRunning(t.ID, now)
 	}
-	return c.dialer.placed(c.ctx, t, c.due)
+	now, err := c.dialer.placed(c.ctx, t, c.due)
+	if err == nil && c.reached.hasEnded(now) {
+		return nil, c.dialer.NotRunning(t.ID, now)
+	}
+	return now, err
 }
 
 // open waits until the task has an attempt, and returns a stream that connects to the attempt on the first Read.
@@ -57,7 +64,7 @@ func (c *followingCall) Read(p []byte) (int, error) {
 	for {
 		n, err := c.helperCall.Read(p)
 		if err == nil {
-			c.reached.Store(int64(c.task.LastAttempt()))
+			c.reached.attempt.Store(int64(c.task.LastAttempt()))
 		}
 		if err == nil || !c.missed() {
 			return n, err

@@ -20,6 +20,7 @@ from collections.abc import Iterator, Mapping
 from typing import IO, Any
 
 from . import _errors, _interrupt
+from ._doubt import Doubt
 
 BROKEN = (OSError, http.client.HTTPException)
 """The errors of a connection that can't be made, or that breaks."""
@@ -49,6 +50,7 @@ class Request:
     body: bytes | IO[bytes] | None = dataclasses.field(default=None, repr=False)
     timeout: float = 30.0
     deadline: float = NEVER
+    doubt: Doubt | None = None  # set if the cluster has to know that the request is repeated
 
     def limit(self, seconds: float) -> float:
         """Shorten the timeout of a socket to the time that is left."""
@@ -94,7 +96,10 @@ class Endpoint:
         try:
             if response.status >= 300:
                 retry_after = response.getheader("Retry-After", "")
-                raise _errors.from_answer(response.status, response.reason, retry_after, response.read(1 << 20))
+                error = _errors.from_answer(response.status, response.reason, retry_after, response.read(1 << 20))
+                if request.doubt and not response.getheader("Location"):  # which names a command that has started
+                    request.doubt.answered(error)
+                raise error
             yield response
             _interrupt.check()  # the end of the answer may be only that of its connection
             reusable = response.isclosed() and not response.will_close and not response.length
@@ -153,7 +158,7 @@ class Endpoint:
         self, connection: http.client.HTTPConnection, request: Request, watch: contextlib.ExitStack
     ) -> http.client.HTTPResponse:
         target = self._prefix + request.path + ("?" + urllib.parse.urlencode(request.query) if request.query else "")
-        headers = {**self._headers, **request.headers}
+        headers = {**self._headers, **request.headers, **(request.doubt.sending() if request.doubt else {})}
         try:
             watch.enter_context(_interrupt.watching(connection.sock))
             connection.sock.settimeout(request.limit(request.timeout))

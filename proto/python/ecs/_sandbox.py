@@ -20,6 +20,7 @@ from typing import IO, TYPE_CHECKING, Any, Literal
 from . import _interrupt
 from ._command import Command, CommandOptions, CommandResult, command_request
 from ._download import BLOCK
+from ._doubt import Doubt
 from ._endpoint import Endpoint, Request
 from ._errors import APIError, Error, FilesIncomplete, Restarted, advise, from_problem, is_outage
 from ._extract import beside, extract
@@ -329,7 +330,7 @@ class Sandbox:
         """Return a command and the request that starts it. Its name makes that request safe to repeat."""
         running = Command(self._transport, self.id, uuid.uuid4().hex) if name is None else self.command(name)
         members = {**command_request(command, options), **{flag: True for flag, on in flags.items() if on}}
-        return running, self._json("/exec", {**members, "name": running.name})
+        return running, dataclasses.replace(self._json("/exec", {**members, "name": running.name}), doubt=Doubt())
 
     def _may_run(self, command: Command, error: Error) -> None:
         error.task = self.id

@@ -33,3 +33,11 @@ class Pauses(Case):
         node = self.node(answer({"state": "running"}, 202), problem(409, "restarted"))
         self.assertRaises(ecs.Restarted, self.client(node).find_sandbox("t1").run, "true")
         self.assertEqual(len(node.seen), 2)
+
+    def test_a_command_says_that_it_is_repeated_once_it_may_have_started(self) -> None:
+        waiting = problem(503, "not_ready")
+        node = self.node(waiting, CUT, waiting, problem(409, "restarted"))
+        self.assertRaises(ecs.Restarted, self.client(node).find_sandbox("t1").run, "true")
+        told = [request.headers.get("X-ECS-Repeated-After") for request in node.seen]
+        self.assertEqual(told[:2], [None, None])
+        self.assertRegex(f"{told[2]} {told[3]}", r"^\d+ms \d+ms$")

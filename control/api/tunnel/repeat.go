@@ -1,0 +1,28 @@
+package tunnel
+
+import (
+	"context"
+	"io"
+	"slices"
+	"time"
+
+	"ecs/internal/sandbox"
+	"ecs/internal/task"
+)
+
+// repeatMargin allows for the travel time of a repeated request, and for the difference between this node's clock and the leader's.
+const repeatMargin = 2 * time.Second
+
+// Repeating is like Client, for a request that was already sent at an earlier time and may have arrived then. If a pause or
+// a move has ended a container since, its calls fail with api.CodeRestarted. The next container has the files that the
+// first request has changed, but would not recognise the second one.
+func (s *Dialer) Repeating(t *task.Task, first time.Time) sandbox.Client {
+	earlier := &reached{perhapsSince: first.Add(-repeatMargin)}
+	return sandbox.Client{Open: func(ctx context.Context) (io.ReadWriteCloser, error) { return s.open(ctx, t, earlier) }}
+}
+
+// hasEnded reports whether a pause or a move has ended an attempt that the client has reached, or may have reached.
+func (r *reached) hasEnded(t *task.Task) bool {
+	return t.EndedSaved(int(r.attempt.Load())) || !r.perhapsSince.IsZero() &&
+		slices.ContainsFunc(t.Attempts, func(a task.Attempt) bool { return a.Outcome == task.Paused && a.EndedAt.After(r.perhapsSince) })
+}
