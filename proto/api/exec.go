@@ -23,6 +23,10 @@ type ExecRequest struct {
 	// AwaitReader announces a call of Sandbox.Follow. The command then waits up to a minute for its
 	// reader before output is overwritten.
 	AwaitReader bool `json:"await_reader,omitempty"`
+
+	// FirstTry is for a caller that repeats a whole call with the same Name, and says when the first call began. If the
+	// sandbox was paused or moved since, the call fails with CodeRestarted instead of running the command again.
+	FirstTry time.Time `json:"-"`
 }
 
 // Exec is a command in a running task.

@@ -524,7 +524,8 @@ paths:
           in: header
           description: |
             In a repeated request, the time since the first try that got no clear answer, such as `1500ms`. A sandbox forgets the names of
-            its commands when it is paused or moved. If that has happened since, the answer is `restarted`, and the command does not run again.
+            its commands when it is paused or moved. If that has happened since, the request starts nothing, and the answer is `restarted`
+            unless the new container has the command.
           schema: {type: string}
         - $ref: '#/components/parameters/cid'
       requestBody:

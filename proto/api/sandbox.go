@@ -93,7 +93,7 @@ func starting(r ExecRequest) (call, error) {
 	if err != nil {
 		return call{}, fmt.Errorf("encode command: %w", err)
 	}
-	return call{method: http.MethodPost, path: "/exec", body: body, doubt: new(doubt)}, nil
+	return call{method: http.MethodPost, path: "/exec", body: body, doubt: &doubt{since: r.FirstTry}}, nil
 }
 
 func (s *Sandbox) command(ctx context.Context, q call) (*Exec, error) {

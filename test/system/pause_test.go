@@ -155,7 +155,7 @@ func (c *cluster) lostAnswersRunNothingTwice(t *testing.T) {
 	run := func(name string, want error, meanwhile func()) {
 		t.Helper()
 		unlucky := c.goClient(t, api.WithTransport(&losingAnswer{meanwhile})).Sandbox(b.ID())
-		if _, err := unlucky.Run(t.Context(), api.ExecRequest{Command: harness.Sh("echo ran >>/" + name)}); !errors.Is(err, want) {
+		if _, err := unlucky.Run(t.Context(), api.ExecRequest{Name: name, Command: harness.Sh("echo ran >>/" + name)}); !errors.Is(err, want) {
 			t.Errorf("%s: got %v, want %v", name, err, want)
 		}
 		if got := b.sh(t, "cat /"+name); got != "ran\n" {
@@ -166,7 +166,17 @@ func (c *cluster) lostAnswersRunNothingTwice(t *testing.T) {
 	run("paused", restarted, func() { b.pause(t) })
 	run("resumed", restarted, func() { b.pause(t); b.resume(t) })
 	b.pause(t)
+	first := time.Now()
 	run("paused-before", nil, func() {})
+
+	again := api.ExecRequest{Name: "paused-before", Command: []string{"true"}, FirstTry: first}
+	if _, err := b.Run(t.Context(), again); !errors.Is(err, &api.Problem{Code: api.CodeKeyConflict}) {
+		t.Errorf("another command with a known name: got %v", err)
+	}
+	b.pause(t)
+	if _, err := b.Run(t.Context(), again); !errors.Is(err, restarted) {
+		t.Errorf("a call that the caller has repeated: got %v", err)
+	}
 }
 
 func (c *cluster) failedPausesLeaveItRunning(t *testing.T) {

@@ -33,7 +33,7 @@ type command struct {
 	request api.ExecRequest
 	abandon context.CancelFunc // kills it without waiting for its result
 
-	attempt   int64       // of the sandbox, to which it was sent
+	firstTry  time.Time   // when it was first sent
 	restarted atomic.Bool // the command before it was sent to another attempt
 
 	done   chan struct{} // closed when result or err is set
@@ -72,15 +72,14 @@ func (s *commands) start(box *sandbox, r api.ExecRequest, fresh bool) *command {
 
 // run sends the command and waits for its result. Only the container that got it first knows its name.
 func (c *command) run(ctx context.Context) (err error) {
-	switch attempt := int64(c.box.task.Load().LastAttempt()); {
-	case c.attempt == 0:
-		c.attempt = attempt
+	request := c.request
+	if request.FirstTry = c.firstTry; c.firstTry.IsZero() {
+		c.firstTry = time.Now()
+		attempt := int64(c.box.task.Load().LastAttempt())
 		before := c.box.used.Swap(attempt)
 		c.restarted.Store(before != 0 && before < attempt)
-	case c.attempt != attempt:
-		return errRestarted
 	}
-	c.result, err = snapshotOf(c.box.Run(ctx, c.request))
+	c.result, err = snapshotOf(c.box.Run(ctx, request))
 	return err
 }
 

@@ -11,9 +11,6 @@ import (
 // restartedNote tells the assistant why the servers that it has started are gone.
 const restartedNote = "the sandbox was paused or moved to another machine since your last command, which has ended all its earlier processes"
 
-// errRestarted ends a command that would otherwise be sent to a second container, and run twice.
-var errRestarted = &api.Problem{Code: api.CodeRestarted, Title: "the sandbox was paused or moved while the cluster was out of reach, which has ended its processes"}
-
 func (t tools) resume(ctx context.Context, in sandboxID) (sandboxID, error) {
 	box, err := t.boxes.find(in.Sandbox)
 	if err != nil {

@@ -39,8 +39,11 @@ func (h *Resource) start(w http.ResponseWriter, r *route.Request, box container)
 		return err
 	}
 	r.Details = h.Audit.CommandDetails(cmd)
+	if box.Client, err = h.starter(r, box, cmd.Name); err != nil {
+		return err
+	}
 	return h.answer(w, r, box, cmd.Name, wait, http.StatusAccepted, func(ctx context.Context) (*sandbox.Output, error) {
-		out, err := h.runOnce(ctx, r, box, cmd, wait)
+		out, err := box.Run(ctx, cmd, wait)
 		if err == nil && wait > 0 && !out.Existed {
 			h.Audit.Begun(r)
 		}
@@ -48,32 +51,29 @@ func (h *Resource) start(w http.ResponseWriter, r *route.Request, box container)
 	})
 }
 
-// runOnce starts a command, unless an earlier try of the request may have started it in a container that has ended since.
-func (h *Resource) runOnce(ctx context.Context, r *route.Request, box container, cmd sandbox.Command, wait time.Duration) (*sandbox.Output, error) {
+// starter returns the client with which a request starts its command. That client refuses if an earlier try of the request
+// may have started the command in a container that has been paused or moved since.
+func (h *Resource) starter(r *route.Request, box container, name string) (sandbox.Client, error) {
 	text := r.Header.Get(api.HeaderRepeatedAfter)
 	if text == "" {
-		return box.Run(ctx, cmd, wait)
+		return box.Client, nil
 	}
 	elapsed, err := api.ParseDuration(text)
 	if err != nil || elapsed < 0 {
-		return nil, route.Refusal(api.CodeBadRequest, "the header "+api.HeaderRepeatedAfter+" must be the time since the first try, such as 1500ms")
+		return box.Client, route.Refusal(api.CodeBadRequest, "the header "+api.HeaderRepeatedAfter+" must be the time since the first try, such as 1500ms")
 	}
-	out, restarted := h.Dialer.Repeating(box.task, r.Start.Add(-elapsed)).Run(ctx, cmd, wait)
-	if !errors.Is(restarted, &api.Problem{Code: api.CodeRestarted}) {
-		return out, restarted
+	if box.task.Saved != nil && box.task.State == task.Running { // the first try may have waited for the present container
+		ctx, cancel := context.WithTimeout(r.Context(), completeWithin)
+		defer cancel()
+		switch out, err := box.Result(ctx, name, 0); {
+		case err == nil:
+			out.Close()
+			return box.Client, nil // from now on it calls only the container that has answered
+		case errors.Is(err, &api.Problem{Code: api.CodeUnreachable}):
+			return box.Client, err
+		}
 	}
-	// The first try may have waited for the new container, which then has the command.
-	if now := h.State.Snapshot().Task(box.task.ID); now == nil || now.State != task.Running {
-		return nil, restarted
-	}
-	out, err = box.Result(ctx, cmd.Name, wait)
-	if refused, ok := errors.AsType[*sandbox.Error](err); ok && refused.Kind == sandbox.NoCommand {
-		return nil, restarted
-	}
-	if err == nil {
-		out.Existed = true
-	}
-	return out, err
+	return h.Dialer.Repeating(box.task, r.Start.Add(-elapsed)), nil
 }
 
 // commandOf reads the command of a request, and gives it a name if it has none.

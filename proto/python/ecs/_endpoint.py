@@ -9,6 +9,7 @@ import http.client
 import io
 import ipaddress
 import os
+import selectors
 import socket
 import ssl
 import threading
@@ -128,7 +129,9 @@ class Endpoint:
         self._notice_fork()
         with self._lock:
             idle = self._idle.pop() if self._idle else None
-        if idle:
+        if idle and request.doubt and _is_readable(idle.sock):
+            idle.close()  # The node has closed it, and a try on it would count as one that may have arrived.
+        elif idle:
             try:
                 return idle, self._exchange(idle, request, watch)
             except (ConnectionError, ssl.SSLError):
@@ -173,6 +176,12 @@ class Endpoint:
             watch.close()
             connection.close()
             raise
+
+
+def _is_readable(sock: socket.socket) -> bool:
+    with selectors.DefaultSelector() as selector:
+        selector.register(sock, selectors.EVENT_READ)
+        return bool(selector.select(0))
 
 
 def _upload(sock: socket.socket, body: IO[bytes], request: Request) -> http.client.HTTPResponse:

@@ -1,6 +1,8 @@
 """A fork leaves no copy that its caller does not know, and a failed resume is not begun again."""
 
+import http.client
 import json
+import socket
 
 import ecs
 from fake import ACCEPTED, CUT, Case, answer, problem
@@ -41,3 +43,13 @@ class Pauses(Case):
         told = [request.headers.get("X-ECS-Repeated-After") for request in node.seen]
         self.assertEqual(told[:2], [None, None])
         self.assertRegex(f"{told[2]} {told[3]}", r"^\d+ms \d+ms$")
+
+    def test_a_connection_that_has_ended_while_idle_does_not_count_as_a_try(self) -> None:
+        node = self.node(ACCEPTED)
+        box = self.client(node).find_sandbox("t1")
+        ended = http.client.HTTPConnection("127.0.0.1")
+        ended.sock, peer = socket.socketpair()
+        peer.close()
+        box._transport.endpoints[0]._idle.append(ended)
+        box.start("true")
+        self.assertIsNone(node.seen[0].headers.get("X-ECS-Repeated-After"))
