@@ -45,6 +45,7 @@ func (c *cluster) openBox(t *testing.T, req api.TaskRequest, options ...api.Opti
 	t.Helper()
 	req.Image, req.Exec, req.Idle = cmp.Or(req.Image, harness.Busybox), true, req.Command == nil
 	req.Resources.CPU = api.CPU(100)
+	req.Isolation = cmp.Or(req.Isolation, os.Getenv("ECS_TEST_ISOLATION")) // make test-runtimes asks for gvisor
 	client := c.goClient(t, options...)
 	b := box{client.Sandbox(c.Start(t, 0, req).ID), client}
 	t.Cleanup(func() {
