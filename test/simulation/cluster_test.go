@@ -34,6 +34,7 @@ func TestOneCallThroughAnyNodeRunsAndAnswers(t *testing.T) {
 // placement, and one with its result. A longer one has another when it starts to run.
 func TestAShortTaskCostsTwoEntriesOfTheLog(t *testing.T) {
 	simulation.Bubble(t, simulation.Options{}, func(c *simulation.Cluster) {
+		time.Sleep(10 * time.Second) // of simulated time, so that no entry from the cluster's start is counted
 		for _, tt := range []struct {
 			program string
 			entries uint64
