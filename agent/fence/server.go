@@ -137,7 +137,7 @@ func (s *Server) watch(ctx context.Context) error {
 			return fmt.Errorf("wait for the next deadline: %w", err)
 		}
 		for _, e := range s.due() {
-			if !e.asked { // like the deadline, this does not change once the entry is ending
+			if !e.asked { // this needs no lock, because asked does not change once the entry is ending
 				s.log.Warn("ending an attempt at its deadline", "id", e.ID, "cgroup", e.Cgroup, "late", Boottime()-e.Deadline)
 			}
 			s.kills.Go(func() { s.endEntry(ctx, e) })

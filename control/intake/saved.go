@@ -27,7 +27,7 @@ func (a *Admission) PermitAgain(t *task.Task) error {
 	return cmp.Or(permitReservation(policy, t.Spec.Resources), permit(policy.Registries, ceilings, &again))
 }
 
-// ForkOf returns the submission for a copy of the sandbox t, which starts from the image files. total is its Timeouts.Total,
+// ForkOf returns the submission for a copy of the sandbox t. The argument files is the copy's image, and total is its Timeouts.Total,
 // or 0 for that of the original. The caller adds its own identity and the idempotency key.
 func (a *Admission) ForkOf(t *task.Task, files task.StoredImage, total time.Duration) (Submission, error) {
 	spec := state.WithinCeilings(t.Spec, a.State.Snapshot().CeilingsOf(t.Owner)).FromSaved(files.Digest, files.Platform)

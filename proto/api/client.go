@@ -169,7 +169,7 @@ type call struct {
 	// once: the call creates something each time it arrives. It is not repeated if it may
 	// have arrived.
 	once bool
-	// doubt is set if the service has to know that the call is repeated.
+	// doubt adds HeaderRepeatedAfter to retries. Only calls that start a command have one.
 	doubt *doubt
 	// into receives a JSON answer. If it is nil, the response itself is returned with its
 	// body open.

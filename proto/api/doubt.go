@@ -10,8 +10,8 @@ import (
 // A nil doubt does nothing.
 type doubt struct{ since time.Time }
 
-// note records the result of a try. A success counts too, because its body may still break off. A refusal has
-// a Location if the command has started and only its output could not be returned.
+// note records the result of a try. A success counts too, because its body may still break off. So does an error
+// with a Location header, which the service sets once the command has started.
 func (d *doubt) note(began time.Time, resp *http.Response, err error) {
 	if d == nil || !d.since.IsZero() {
 		return
