@@ -118,6 +118,7 @@ type Handler struct {
 	middleware
 	attachments *stream.Attachments
 	builder     *templates.Builder
+	pool        *tunnel.Pool
 	v1Waiting   v1.Waiting
 }
 
@@ -136,6 +137,8 @@ func New(cfg Config) *Handler {
 	lifecycle := &sandboxes.Lifecycle{Env: env, Dialer: dialer,
 		Pauses: &pause.Service{State: env.State, Change: cfg.Change, Images: cfg.StoredImages, Agents: cfg.Saves, Log: cfg.Log}}
 	dialer.Resume = lifecycle.Resume
+	pool := tunnel.NewPool(dialer)
+	h.pool = pool
 	sessions := &session.Sessions{Env: env, Keys: cfg.Auth, MAC: cfg.Sealer.MAC}
 
 	// These are the resources of the API itself, which proto/api/openapi.yaml describes.
@@ -217,5 +220,6 @@ func (h *Handler) AwaitHeld(ctx context.Context) (waited bool) { return h.v1Wait
 func (h *Handler) Close() {
 	h.Detach()
 	h.builder.Close()
+	h.pool.Close()
 	h.env.Audit.Flush(context.Background())
 }

@@ -16,6 +16,7 @@ func parseExec(o *strictjson.Fields, s *task.Spec) {
 	}
 	checkExecResources(o, s)
 	parsePausing(o, s)
+	parsePorts(o, s)
 }
 
 // checkExecResources refuses limits that are too low for a task with exec.

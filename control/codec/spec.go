@@ -97,7 +97,7 @@ func renderSpec(s *task.Spec) api.Spec {
 		Workdir: s.Workdir, User: s.User, Ulimits: texts(s.Ulimits), Capabilities: CapabilitySet(s), CapAdd: s.CapAdd,
 		Network: string(s.Network), Isolation: string(s.Isolation), StopSignal: s.StopSignal,
 		StdinBytes: s.StdinSize, OpenStdin: s.OpenStdin, TTY: s.TTY, Exec: s.Exec, Idle: s.Idle,
-		OnDeadline: renderOnDeadline(s), AutoResume: s.AutoResume,
+		OnDeadline: renderOnDeadline(s), AutoResume: s.AutoResume, PublicPorts: s.PublicPorts, PortHost: s.PortHost,
 		Files: renderFiles(s.Files), FilesTarBytes: s.FilesTarSize, AwaitFiles: s.AwaitFiles, Outputs: s.Outputs, CreateOutputs: s.CreateOutputs,
 		Resources: renderResources(s.Resources), Timeouts: renderTimeouts(s.Timeouts),
 		Delivery: string(s.Delivery), Retry: renderRetry(s), Lease: api.Duration(s.Lease),

@@ -226,7 +226,7 @@ func (a *Admission) specify(t *task.Task, s *Submission) error {
 	if err := fitResults(&t.Spec, s.SmallFiles, a.Objects, ceilings); err != nil {
 		return err
 	}
-	if err := cmp.Or(permitReservation(policy, t.Spec.Resources), permit(policy.Registries, ceilings, t)); err != nil {
+	if err := cmp.Or(permitReservation(policy, t.Spec.Resources), fitPorts(&t.Spec, s.Secrets, policy.Ports), permit(policy.Registries, ceilings, t)); err != nil {
 		return err
 	}
 	if t.Spec.PauseAtDeadline && !a.Objects.Configured() {

@@ -18,13 +18,15 @@ type Limits struct {
 	// key counts against them only until this node has checked its secret.
 	AddressRate, AddressConcurrency int
 	DocsRate, DocsConcurrency       int // the limits per address for routes that need no key
+
+	PortRate int // requests a second to the HTTP addresses of one owner's tasks
 }
 
 // DefaultLimits returns limits that are higher than one program with hundreds of parallel
 // tasks needs, and much lower than the capacity of a node, so that no caller can use all
 // of it. Many callers may share an address. One key may fill a quarter of the queue.
 func DefaultLimits() Limits {
-	return Limits{KeyRate: 200, KeyConcurrency: 1000, KeyQuota: 50_000, AddressRate: 400, AddressConcurrency: 2000, DocsRate: 50, DocsConcurrency: 50}
+	return Limits{KeyRate: 200, KeyConcurrency: 1000, KeyQuota: 50_000, AddressRate: 400, AddressConcurrency: 2000, DocsRate: 50, DocsConcurrency: 50, PortRate: 1000}
 }
 
 // MaxCallers is how many keys or addresses one limiter of the HTTP API remembers.

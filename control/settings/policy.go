@@ -8,6 +8,7 @@ import (
 	"ecs/control/codec"
 	"ecs/control/limit"
 	"ecs/control/webhook/target"
+	"ecs/internal/portdomain"
 	"ecs/internal/task"
 	"ecs/proto/api"
 )
@@ -22,6 +23,13 @@ type Policy struct {
 	AuditArgv    bool // audit records have command lines in clear text instead of hashed
 	// OverbookMemory lets tasks reserve less memory than their limit.
 	OverbookMemory bool
+	Ports          Ports
+}
+
+// Ports has the settings for the HTTP addresses of tasks' ports.
+type Ports struct {
+	Domain      portdomain.Domain
+	AllowPublic bool // tasks may have ports that need no link
 }
 
 // e2bPids is higher than the default of a task, because E2B's clients can't choose it, and run compilers and browsers.

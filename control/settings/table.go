@@ -32,6 +32,7 @@ const (
 var table = map[string]effect{
 	"address_concurrency":    atOnce,
 	"address_rate":           atOnce,
+	"allow_public_ports":     atOnce,
 	"api_domain":             atStart,
 	"audit_argv":             atOnce,
 	"audit_log":              atOnce,
@@ -59,6 +60,8 @@ var table = map[string]effect{
 	"max_result":             atOnce,
 	"object_store":           atOnce,
 	"overbook_memory":        atOnce,
+	"port_domain":            atOnce,
+	"port_rate":              atOnce,
 	"registries":             atOnce,
 	"tls_ciphers":            atStart,
 	"tls_versions":           atStart,

@@ -18,6 +18,7 @@ import (
 	"ecs/control/upgrade"
 	"ecs/internal/access"
 	"ecs/internal/daemon"
+	"ecs/internal/portdomain"
 	"ecs/internal/task"
 	"ecs/internal/telemetry"
 )
@@ -38,7 +39,7 @@ type Values struct {
 
 	// Check parses these into the Policy.
 	registries, proxies, webhookAllow daemon.List
-	defaultRegistry                   string
+	defaultRegistry, portDomain       string
 }
 
 // Define declares the settings as flags, and gives them their defaults.
@@ -61,6 +62,8 @@ func (v *Values) Define(fs *flag.FlagSet) {
 	fs.StringVar(&v.E2B.CPUReservation, "e2b-cpu-reservation", e2b.CPUReservation, "`N` processors that each sandbox of E2B's clients reserves, such as 0.25 or 1m")
 	fs.StringVar(&v.E2B.MemoryReservation, "e2b-memory-reservation", "", "`SIZE` of the memory that each sandbox of E2B's clients reserves, which needs --overbook-memory; empty: all of --e2b-memory")
 	fs.BoolVar(&v.OverbookMemory, "overbook-memory", false, "let tasks reserve less memory than their limit; when a node runs short, the task that is furthest above its reservation loses a process")
+	fs.StringVar(&v.portDomain, "port-domain", portdomain.Local, "`DOMAIN` below which the ports of tasks have HTTP addresses, with :PORT if browsers use another port than the API's clients; it needs wildcard DNS and a wildcard certificate")
+	fs.BoolVar(&v.Ports.AllowPublic, "allow-public-ports", false, "let tasks have ports that anybody can open without a link")
 	fs.Var(&v.HtpasswdRole, "htpasswd-role", "`ROLE` of the keys in the htpasswd file: run (their own tasks), operate (all tasks) or admin")
 	fs.IntVar(&v.MaxFinished, "max-finished", scheduler.DefaultMaxFinished, "`N` finished tasks that the cluster keeps at most, until their retention ends, and as many items of batches; docs/performance.md says what they need")
 	fs.StringVar(&v.ObjectStore, "object-store", "", "`URL` of the store that keeps output and files when their agent is gone: gs://BUCKET/PREFIX, s3://BUCKET/PREFIX?endpoint=URL&region=REGION or file:///DIRECTORY, where the prefix and the options may be left out; empty: they stay on the agents")
@@ -86,6 +89,7 @@ func (v *Values) limitFlags() []limitFlag {
 		{"key-quota", &l.KeyQuota, "`N` tasks of one key that may wait for a node; 0: no limit"},
 		{"address-rate", &l.AddressRate, "`N` requests per second without a valid key from one address (IPv6: one /64); 0: no limit"},
 		{"address-concurrency", &l.AddressConcurrency, "`N` concurrent requests without a valid key from one address at this node; 0: no limit"},
+		{"port-rate", &l.PortRate, "`N` requests per second at this node to the HTTP addresses of the tasks of one key or team, and as many to their public ports; 0: no limit"},
 		{"docs-rate", &l.DocsRate, "`N` requests per second from one address to pages that need no key; 0: no limit"},
 		{"docs-concurrency", &l.DocsConcurrency, "`N` concurrent requests from one address to pages that need no key; 0: no limit"},
 	}
@@ -123,6 +127,9 @@ func (v *Values) Check() error {
 	}
 	if v.E2B.MemoryReservation != "" && !v.OverbookMemory {
 		faults = append(faults, errors.New("--e2b-memory-reservation needs --overbook-memory=true: set both or neither"))
+	}
+	if v.Ports.Domain, err = portdomain.Parse(v.portDomain); err != nil {
+		faults = append(faults, fmt.Errorf("--port-domain: %w", err))
 	}
 	if v.Proxies, err = parsePrefixes(v.proxies); err != nil {
 		faults = append(faults, fmt.Errorf("--trusted-proxies: want addresses, or prefixes such as 10.0.0.0/8: %w", err))

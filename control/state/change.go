@@ -362,6 +362,7 @@ func Size(t *task.Task) int64 {
 	const fixed = 2 << 10 // structs, indexes, short strings
 	n := fixed + len(t.CID) + len(t.Owner) + len(t.SubmittedBy) + len(t.Key) + len(t.BodyMAC) + 256*len(t.Attempts) + 8*len(t.Spec.RetryExitCodes)
 	s := &t.Spec
+	n += 8*len(s.PublicPorts) + len(s.PortHost)
 	n += len(s.Image) + len(s.Workdir) + len(s.User) + len(s.Secrets) + len(s.Stdin) + len(s.FilesTar) + len(t.Webhook)
 	for i := range s.Files {
 		n += 64 + len(s.Files[i].Path) + len(s.Files[i].Content)

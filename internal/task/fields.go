@@ -37,6 +37,8 @@ var Fields = []Field{
 		OldAgentCannot: "pause a sandbox (on_deadline)", Attribute: AttributePause,
 		Without: Phrase{One: "can't pause a sandbox", Many: "can't pause a sandbox", Detail: " (that needs an agent of the current version that runs as root)"}},
 	{Name: "auto_resume", Since: 8, Used: func(t *Task) bool { return t.Spec.AutoResume }, AnyAgent: true},
+	{Name: "public_ports", Since: 8, Used: func(t *Task) bool { return len(t.Spec.PublicPorts) > 0 }, AnyAgent: true},
+	{Name: "port_host", Since: 8, Used: func(t *Task) bool { return t.Spec.PortHost != "" }, AnyAgent: true},
 	{Name: "timeouts.paused", Since: 8, Used: func(t *Task) bool { return t.Spec.Timeouts.Paused != 0 }, AnyAgent: true},
 	{Name: "create_outputs", Since: 8, Used: func(t *Task) bool { return t.Spec.CreateOutputs },
 		OldAgentCannot: "create the directories for a task's results (create_outputs)"},

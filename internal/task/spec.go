@@ -82,6 +82,10 @@ type Spec struct {
 	Idle bool
 	// PauseAtDeadline pauses an idle task at its deadline instead of ending it. With AutoResume, a call into it resumes it.
 	PauseAtDeadline, AutoResume bool
+	// PublicPorts are served at their HTTP addresses without a link. The port 0 stands for all.
+	PublicPorts []int
+	// PortHost replaces the header Host of the requests to those addresses, also for private ports. It may contain PortPlaceholder.
+	PortHost string
 
 	// FilesTar is a tar, plain or compressed with gzip, that is unpacked before Files are written.
 	// No control node has checked it.
@@ -415,3 +419,6 @@ func setDefault[T comparable](field *T, value T) {
 		*field = value
 	}
 }
+
+// PortPlaceholder stands for the number of the port in Spec.PortHost.
+const PortPlaceholder = "${PORT}"

@@ -67,6 +67,8 @@ const (
 	CodePaused    Code = "paused"
 	CodeRestarted Code = "restarted"
 	CodeNotIdle   Code = "not_idle"
+
+	CodeNoPortDomain Code = "no_port_domain"
 )
 
 // CodeInfo describes a code and its HTTP status.
@@ -148,6 +150,8 @@ func Codes() []CodeInfo {
 			"The processes of the sandbox have ended, and its files are kept. The call may have had a part of its effect."},
 		{CodeNotIdle, http.StatusConflict, "The task has a program of its own", false,
 			"Only a task that was submitted with idle can be paused, resumed, forked or moved."},
+		{CodeNoPortDomain, http.StatusConflict, "The cluster has no domain for ports", false,
+			"The HTTP addresses of ports need a domain of their own, which an admin sets with ecsctl cluster set port_domain=NAME."},
 		{CodeNothingToRetry, http.StatusConflict, "The batch can't be retried", false,
 			"The batch has not finished, or all of its items have succeeded; the detail says which."},
 		{CodeNotAllowed, http.StatusMethodNotAllowed, "Method not allowed", false,

@@ -2931,6 +2931,8 @@ components:
             `total` is 1h, `run` is the longest that the key may ask for, and `grace` is 0s.
         on_deadline: {enum: [end, pause], description: 'What happens to an `idle` task at its `deadline`. The default is `end`. With `pause` its files are saved, as by `POST /v2/tasks/{id}/pause`, which needs an object store.'}
         auto_resume: {type: boolean, description: 'A call on the commands, files or ports of this `idle` task resumes it if it is paused, instead of failing with `paused`. This does not apply after the loss of its container.'}
+        public_ports: {type: array, maxItems: 64, items: {type: integer, minimum: 0, maximum: 65535}, description: 'These ports are served at their HTTP addresses to anybody, without a link. 0 stands for all ports. This needs `exec` or `idle`, and the cluster''s setting `allow_public_ports`.'}
+        port_host: {type: string, maxLength: 255, description: 'The task''s servers get this as the header Host instead of their HTTP address, for example `localhost:${PORT}`. This needs `exec` or `idle`.'}
         files_digest:
           type: string
           maxLength: 128
@@ -3432,6 +3434,8 @@ components:
         idle: {type: boolean, description: 'The task has no program of its own'}
         on_deadline: {enum: [pause], description: 'The task is paused at its deadline; absent: it ends'}
         auto_resume: {type: boolean, description: 'A call into the paused task resumes it'}
+        public_ports: {type: array, items: {type: integer}, description: 'The ports that need no link; 0 stands for all'}
+        port_host: {type: string, description: 'The header Host that the task''s servers get; absent: their address'}
         outputs: {type: array, items: {type: string}, description: 'Paths of the files and directories to keep when the program has ended'}
         stop_signal: {type: string, description: 'Absent: the image''s, or SIGTERM'}
         resources:
@@ -4403,7 +4407,7 @@ components:
               pointer: {type: string, description: RFC 6901 pointer into the body}
               parameter: {type: string, description: Header or query parameter}
               detail: {type: string, description: 'What is wrong with this value, for people'}
-        limit: {enum: [key_rate, key_concurrency, key_quota, address_rate, address_concurrency, docs_rate, docs_concurrency, logs_concurrency, guesses], description: The limit that was reached}
+        limit: {enum: [key_rate, key_concurrency, key_quota, address_rate, address_concurrency, docs_rate, docs_concurrency, logs_concurrency, port_rate, port_concurrency, guesses], description: The limit that was reached}
         task: {type: string, description: The task that the error is about}
         batch: {type: string, description: The batch that the error is about}
         lost:

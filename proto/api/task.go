@@ -42,6 +42,11 @@ type TaskRequest struct {
 	OnDeadline string `json:"on_deadline,omitempty"`
 	// AutoResume makes a call into a paused task resume it. It needs Idle.
 	AutoResume bool `json:"auto_resume,omitempty"`
+	// PublicPorts are served at their HTTP addresses to anybody, without a link. It may have AllPorts. It needs Exec or
+	// Idle, and the cluster's setting allow_public_ports.
+	PublicPorts []int `json:"public_ports,omitempty"`
+	// PortHost is the header Host that the task's servers get instead of their address, such as "localhost:${PORT}".
+	PortHost string `json:"port_host,omitempty"`
 
 	Outputs []string `json:"outputs,omitempty"` // paths to keep when the program has ended
 	// MaxOutputs is how large the tar of Outputs may be. The default is the most that the cluster and the key allow.
@@ -201,6 +206,8 @@ type Spec struct {
 	Idle            bool              `json:"idle,omitempty"`
 	OnDeadline      string            `json:"on_deadline,omitempty"` // pause, or absent for end
 	AutoResume      bool              `json:"auto_resume,omitempty"`
+	PublicPorts     []int             `json:"public_ports,omitempty"`
+	PortHost        string            `json:"port_host,omitempty"`
 	Outputs         []string          `json:"outputs,omitempty"`
 	StopSignal      string            `json:"stop_signal,omitempty"` // empty: the image's, or SIGTERM
 	Resources       Resources         `json:"resources"`

@@ -34,6 +34,7 @@ func samples() []api.TaskRequest {
 		{Image: "busybox:1", TTY: true, TTYSize: &api.TerminalSize{Rows: 50, Cols: 100}, Delivery: "at_most_once", FilesDigest: "digest"},
 		{Image: "busybox:1", OpenStdin: true, FilesTar: new(api.NewContent([]byte("tar"))), MaxInline: new(api.Size(10))},
 		{Image: "busybox:1", Idle: true, OnDeadline: api.OnDeadlinePause, AutoResume: true, Timeouts: api.Timeouts{Paused: 29 * second}},
+		{Image: "busybox:1", Idle: true, PublicPorts: []int{8000}, PortHost: "localhost:${PORT}"},
 		{Image: "busybox:1", Idle: true, Webhook: &api.Webhook{URL: "https://example.com/hook", Secret: "whsec_" + strings.Repeat("abcd", 8)}},
 	}
 }
@@ -45,7 +46,7 @@ var (
 		Resources.MilliCPU Resources.MilliCPULimit Resources.Memory Resources.Pids Resources.Shm Resources.Disk`)
 	// notInShape take effect later, or outside the container.
 	notInShape = strings.Fields(`Stored.Platform Pull Command Entrypoint Env Workdir User StopSignal Exec
-		PauseAtDeadline AutoResume Timeouts.Paused
+		PauseAtDeadline AutoResume Timeouts.Paused PublicPorts PortHost
 		Resources.MemoryReservation Resources.PidsReservation
 		Timeouts.Queue Timeouts.Pull Timeouts.Run Timeouts.Total Timeouts.Grace
 		InfrastructureRetries ProgramRetries RetryExitCodes RetryBackoff Delivery Lease Priority Labels Retention

@@ -140,6 +140,9 @@ func (a *Auditor) taskDetails(s *task.Spec) []slog.Attr {
 	if s.Exec {
 		attrs = append(attrs, slog.Bool("exec", true), slog.Bool("idle", s.Idle))
 	}
+	if len(s.PublicPorts) > 0 {
+		attrs = append(attrs, slog.Any("public_ports", s.PublicPorts))
+	}
 	if s.DefaultCaps {
 		attrs = append(attrs, slog.String("capabilities", codec.CapabilitySet(s)))
 	}

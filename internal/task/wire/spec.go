@@ -72,6 +72,8 @@ func FromSpec(s task.Spec) *ecsv1.Spec {
 		Idle:                  s.Idle,
 		PauseAtDeadline:       s.PauseAtDeadline,
 		AutoResume:            s.AutoResume,
+		PublicPorts:           each(s.PublicPorts, func(port int) int32 { return int32(port) }),
+		PortHost:              s.PortHost,
 		PausedTimeout:         int64(s.Timeouts.Paused),
 		ImageSaved:            s.Stored.Saved,
 	}
@@ -149,6 +151,8 @@ func ToSpec(m *ecsv1.Spec) task.Spec {
 
 		PauseAtDeadline: m.GetPauseAtDeadline(),
 		AutoResume:      m.GetAutoResume(),
+		PublicPorts:     each(m.GetPublicPorts(), func(port int32) int { return int(port) }),
+		PortHost:        m.GetPortHost(),
 	}
 	if s.Entrypoint == nil && m.GetHasEntrypoint() {
 		s.Entrypoint = []string{} // removes the image's, unlike nil

@@ -524,6 +524,8 @@ type Spec struct {
 	PauseAtDeadline       bool                   `protobuf:"varint,201,opt,name=pause_at_deadline,json=pauseAtDeadline,proto3" json:"pause_at_deadline,omitempty"`     // since log version 8
 	AutoResume            bool                   `protobuf:"varint,202,opt,name=auto_resume,json=autoResume,proto3" json:"auto_resume,omitempty"`                      // since log version 8
 	PausedTimeout         int64                  `protobuf:"varint,203,opt,name=paused_timeout,json=pausedTimeout,proto3" json:"paused_timeout,omitempty"`             // since log version 8; 0: the default
+	PublicPorts           []int32                `protobuf:"varint,204,rep,packed,name=public_ports,json=publicPorts,proto3" json:"public_ports,omitempty"`            // since log version 8
+	PortHost              string                 `protobuf:"bytes,205,opt,name=port_host,json=portHost,proto3" json:"port_host,omitempty"`                             // since log version 8
 	unknownFields         protoimpl.UnknownFields
 	sizeCache             protoimpl.SizeCache
 }
@@ -1004,6 +1006,20 @@ func (x *Spec) GetPausedTimeout() int64 {
 		return x.PausedTimeout
 	}
 	return 0
+}
+
+func (x *Spec) GetPublicPorts() []int32 {
+	if x != nil {
+		return x.PublicPorts
+	}
+	return nil
+}
+
+func (x *Spec) GetPortHost() string {
+	if x != nil {
+		return x.PortHost
+	}
+	return ""
 }
 
 // StoredFiles is the tar of files that was sent for a task or a batch, as the object store has it.
@@ -15016,7 +15032,7 @@ const file_ecs_v1_ecs_proto_rawDesc = "" +
 	"\x05Pause\x12\x14\n" +
 	"\x05since\x18\x01 \x01(\x03R\x05since\x12\x14\n" +
 	"\x05cause\x18\x02 \x01(\tR\x05cause\x12\x16\n" +
-	"\x06reason\x18\x03 \x01(\tR\x06reason\"\xbc\x10\n" +
+	"\x06reason\x18\x03 \x01(\tR\x06reason\"\xfe\x10\n" +
 	"\x04Spec\x12\x14\n" +
 	"\x05image\x18\x01 \x01(\tR\x05image\x12\x18\n" +
 	"\acommand\x18\x02 \x03(\tR\acommand\x12\x1e\n" +
@@ -15093,7 +15109,9 @@ const file_ecs_v1_ecs_proto_rawDesc = "" +
 	"\x11pause_at_deadline\x18\xc9\x01 \x01(\bR\x0fpauseAtDeadline\x12 \n" +
 	"\vauto_resume\x18\xca\x01 \x01(\bR\n" +
 	"autoResume\x12&\n" +
-	"\x0epaused_timeout\x18\xcb\x01 \x01(\x03R\rpausedTimeout\x1a9\n" +
+	"\x0epaused_timeout\x18\xcb\x01 \x01(\x03R\rpausedTimeout\x12\"\n" +
+	"\fpublic_ports\x18\xcc\x01 \x03(\x05R\vpublicPorts\x12\x1c\n" +
+	"\tport_host\x18\xcd\x01 \x01(\tR\bportHost\x1a9\n" +
 	"\vLabelsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"7\n" +
