@@ -95,6 +95,8 @@ type Config struct {
 	TLS            *tls.Config
 	Redirect       net.Listener
 	PublicNotAfter func() time.Time
+	// PortsNotAfter is when the certificate for the addresses of ports expires; nil: they have none of their own.
+	PortsNotAfter func() time.Time
 
 	// DrainFor is how long a stopping node still accepts requests after its health check
 	// fails, so that load balancers notice. The only control node stops without this

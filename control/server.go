@@ -140,7 +140,7 @@ func New(cfg Config) (*Server, error) {
 		Raft: s.replica, Peers: s.peers, Directory: s.directory, Log: cfg.Log})
 	s.Health = health.New(health.Config{ID: cfg.ID, Name: cfg.Name, Cluster: cfg.Cluster, Version: cfg.Version, DataDir: cfg.DataDir,
 		Raft: s.replica, Gossip: s.Members, Peers: s.peers, Directory: s.directory, Draining: s.Departure.Draining,
-		Rotation: s.Rotator.Status, Comparison: s.comparer.Last, NotAfter: cfg.NotAfter, PublicNotAfter: cfg.PublicNotAfter,
+		Rotation: s.Rotator.Status, Comparison: s.comparer.Last, NotAfter: cfg.NotAfter, PublicNotAfter: cfg.PublicNotAfter, PortsNotAfter: cfg.PortsNotAfter,
 		Objects: s.objects, Monitor: s.monitor, Copier: s.copier, Settings: s.settings.Report})
 	return s, nil
 }

@@ -71,5 +71,8 @@ func (o *options) notes() []string {
 	case o.public != nil:
 		way = "HTTPS, with the certificate " + o.cert
 	}
+	if o.portCert != "" {
+		way += "; the addresses of ports have the certificate " + o.portCert
+	}
 	return []string{fmt.Sprintf("the HTTP API on %s: %s", o.httpAddr, way)}
 }

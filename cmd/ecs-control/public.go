@@ -15,6 +15,7 @@ import (
 type publicOptions struct {
 	cert, key             string
 	docsCert, docsKey     string
+	portCert, portKey     string
 	apiDomain, docsDomain string
 	versions, ciphers     daemon.List
 	redirectAddr          string
@@ -31,6 +32,8 @@ func (o *publicOptions) define(fs *flag.FlagSet) {
 	fs.StringVar(&o.docsCert, "docs-cert", "", "`FILE` with a second certificate, for clients that ask for --docs-domain")
 	fs.StringVar(&o.docsKey, "docs-key", "", "`FILE` with its private key")
 	fs.StringVar(&o.docsDomain, "docs-domain", "", "domain `NAME` for --docs-cert")
+	fs.StringVar(&o.portCert, "port-cert", "", "`FILE` with the wildcard certificate for the names below --port-domain and its chain, PEM; it is read again after changes; empty: the certificate of the HTTP API is used")
+	fs.StringVar(&o.portKey, "port-key", "", "`FILE` with the private key of --port-cert, PEM")
 	fs.Var(&o.versions, "tls-versions", "TLS `VERSIONS`: TLSv1.2, TLSv1.3; default: both")
 	fs.Var(&o.ciphers, "tls-ciphers", "cipher `SUITES` for TLS 1.2, with OpenSSL's names; default: Mozilla's intermediate configuration")
 	fs.StringVar(&o.redirectAddr, "http-redirect-addr", "", "`HOST:PORT` without TLS that redirects all requests to the API; empty: none")
@@ -52,6 +55,7 @@ func (o *options) checkPublic() error {
 	}
 	both(o.cert, o.key, "tls")
 	both(o.docsCert, o.docsKey, "docs")
+	both(o.portCert, o.portKey, "port")
 	if own && (o.docsCert != "" || o.docsKey != "") {
 		faults = append(faults, errDocsAlone)
 	}
@@ -77,8 +81,12 @@ func (o *options) checkPublic() error {
 	if !own && o.authority != nil {
 		pairs = append(pairs, publictls.Pair{Domain: pki.ControlName, Issue: o.issueOwn})
 	}
+	cfg := publictls.Config{Pairs: pairs, Versions: o.versions, Ciphers: o.ciphers}
+	if o.portCert != "" {
+		cfg.Ports = &publictls.Pair{Cert: o.portCert, Key: o.portKey}
+	}
 	var err error
-	o.public, o.warnings, err = publictls.New(publictls.Config{Pairs: pairs, Versions: o.versions, Ciphers: o.ciphers})
+	o.public, o.warnings, err = publictls.New(cfg)
 	return err
 }
 
@@ -88,6 +96,10 @@ func (o *options) checkPlain() error {
 	var faults []error
 	if o.docsCert != "" || o.docsKey != "" {
 		faults = append(faults, errDocsAlone)
+	}
+	if o.portCert != "" || o.portKey != "" {
+		faults = append(faults, errors.New("--port-cert and --port-key require HTTPS, but this node serves plain HTTP: "+
+			"set --tls-cert and --tls-key too, or give the wildcard certificate to the proxy that ends TLS"))
 	}
 	if o.redirectAddr != "" {
 		faults = append(faults, errors.New("--http-redirect-addr redirects clients to HTTPS, which requires --tls-cert and --tls-key"))

@@ -190,6 +190,9 @@ func (o *options) config(ctx context.Context, log *slog.Logger, measured *teleme
 	}
 	if o.public != nil {
 		cfg.TLS, cfg.Redirect, cfg.PublicNotAfter = o.public.TLS(), ports.redirect, o.public.NotAfter
+		if o.portCert != "" {
+			cfg.PortsNotAfter = o.public.PortsNotAfter
+		}
 	}
 	var err error
 	if cfg.Gossip.AdvertiseAddr, err = o.AdvertiseGossip(ctx); err != nil {

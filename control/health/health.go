@@ -39,9 +39,9 @@ type Config struct {
 	Objects    *objects.Store // nil: there is no object store
 	Monitor    *objects.Monitor
 	Copier     *objects.Copier
-	// NotAfter and PublicNotAfter return when the certificates of the node and of its HTTP API
-	// expire. Each is nil if there is no such certificate.
-	NotAfter, PublicNotAfter func() time.Time
+	// NotAfter, PublicNotAfter and PortsNotAfter return when the certificates of the node, of its HTTP API
+	// and of the addresses of ports expire. Each is nil if there is no such certificate.
+	NotAfter, PublicNotAfter, PortsNotAfter func() time.Time
 }
 
 // Reporter describes this node and the cluster. Its methods may be called concurrently.
@@ -205,14 +205,26 @@ func (r *Reporter) checkCertificates() (c api.Check, warnings []string) {
 		check(end, pki.Ending(pki.Identity{Cluster: r.cfg.Cluster, Role: pki.RoleControl, ID: r.cfg.ID}, r.cfg.Name, end, now))
 	}
 	if r.cfg.PublicNotAfter != nil {
-		end, verb := r.cfg.PublicNotAfter(), "expired"
-		if now.Before(end) {
-			verb = "expires"
+		end := r.cfg.PublicNotAfter()
+		check(end, r.fileEnding("public", "--tls-cert and --tls-key", end, now))
+	}
+	// This one never fails the check. It expires on all nodes at once, and the API works without it.
+	if r.cfg.PortsNotAfter != nil {
+		if end := r.cfg.PortsNotAfter(); end.Sub(now) <= pki.Soon {
+			warnings = append(warnings, r.fileEnding("wildcard", "--port-cert and --port-key", end, now))
 		}
-		check(end, fmt.Sprintf("the public certificate of control node %s %s at %s: put a new one in the place of --tls-cert and --tls-key",
-			r.cfg.Name, verb, end.UTC().Format(time.RFC3339)))
 	}
 	return c, warnings
+}
+
+// fileEnding describes the end of a certificate that the operator has to replace.
+func (r *Reporter) fileEnding(kind, flags string, end, now time.Time) string {
+	verb := "expired"
+	if now.Before(end) {
+		verb = "expires"
+	}
+	return fmt.Sprintf("the %s certificate of control node %s %s at %s: put a new one in the place of %s",
+		kind, r.cfg.Name, verb, end.UTC().Format(time.RFC3339), flags)
 }
 
 // othersEnding returns warnings about the certificates of other nodes that, according to

@@ -29,6 +29,9 @@ func (r *Reporter) Measure(set func(name string, value float64, labels ...string
 	if r.cfg.PublicNotAfter != nil {
 		set("ecs_certificate_expiry_timestamp_seconds", float64(r.cfg.PublicNotAfter().Unix()), "public")
 	}
+	if r.cfg.PortsNotAfter != nil {
+		set("ecs_certificate_expiry_timestamp_seconds", float64(r.cfg.PortsNotAfter().Unix()), "ports")
+	}
 	type kind struct{ role, version string }
 	members := make(map[kind]int)
 	for _, m := range r.cfg.Gossip.Snapshot() {

@@ -26,8 +26,8 @@ const lookEvery = 10 * time.Second
 // Pair is one certificate with its chain and key, in PEM files.
 type Pair struct {
 	Cert, Key string
-	// Domain is the server name for which this pair is used. It is ignored for the first
-	// pair, which is used for all other names.
+	// Domain is the server name for which this pair is used. The first pair is also used
+	// for the names that no other has.
 	Domain string
 	// Issue creates certificate and key in PEM, instead of the files. It is called every
 	// 10 s with the current certificate, which is nil at first, and returns nothing if
@@ -47,7 +47,10 @@ func (p Pair) String() string {
 // and OpenSSL: TLSv1.2, ECDHE-RSA-AES128-GCM-SHA256. Empty: Mozilla's intermediate
 // configuration.
 type Config struct {
-	Pairs    []Pair
+	Pairs []Pair
+	// Ports is the wildcard certificate for the addresses of ports; nil: none. It is chosen by its own
+	// wildcard names, because the domain of those addresses can change while the node runs.
+	Ports    *Pair
 	Versions []string
 	Ciphers  []string
 }
@@ -55,6 +58,7 @@ type Config struct {
 // Source provides the certificates for handshakes. It is safe for concurrent use.
 type Source struct {
 	pairs    []*pair
+	ports    *pair // also the last of pairs; nil: none
 	min, max uint16
 	suites   []uint16
 }
@@ -62,7 +66,8 @@ type Source struct {
 // pair is one certificate in its last valid version.
 type pair struct {
 	Pair
-	now atomic.Pointer[loaded]
+	wildcard bool // the certificate must have a wildcard name
+	now      atomic.Pointer[loaded]
 }
 
 type loaded struct {
@@ -80,11 +85,16 @@ func New(cfg Config) (s *Source, warnings []string, err error) {
 		faults = append(faults, errors.New("no certificate is configured"))
 	}
 	for _, p := range cfg.Pairs {
-		next := &pair{Pair: p}
-		if _, err := next.read(); err != nil {
+		s.pairs = append(s.pairs, &pair{Pair: p})
+	}
+	if cfg.Ports != nil {
+		s.ports = &pair{Pair: *cfg.Ports, wildcard: true}
+		s.pairs = append(s.pairs, s.ports)
+	}
+	for _, p := range s.pairs {
+		if _, err := p.read(); err != nil {
 			faults = append(faults, err)
 		}
-		s.pairs = append(s.pairs, next)
 	}
 	if s.min, s.max, err = versions(cfg.Versions); err != nil {
 		faults = append(faults, err)
@@ -114,6 +124,9 @@ func (p *pair) read() (changed bool, err error) {
 		if _, err := x509.ParseCertificate(der); err != nil {
 			return false, fmt.Errorf("use %s: certificate %d of the chain: %w", p, i+1, err)
 		}
+	}
+	if p.wildcard && !slices.ContainsFunc(pair.Leaf.DNSNames, func(name string) bool { return strings.HasPrefix(name, "*.") }) {
+		return false, fmt.Errorf("%s is not a wildcard certificate: the addresses of ports need one for *.DOMAIN, but its names are %q", p, pair.Leaf.DNSNames)
 	}
 	p.now.Store(&loaded{cert: pair, certPEM: cert, keyPEM: key, names: strings.Join(pair.Leaf.DNSNames, " ")})
 	return true, nil
@@ -150,21 +163,33 @@ func (s *Source) TLS() *tls.Config {
 	}
 }
 
-// choose returns the pair for a server name: the one with this domain, else the first.
+// choose returns the pair for a server name: the one with this domain, else that of
+// the ports if it covers the name, else the first.
 func (s *Source) choose(name string) *pair {
-	for _, p := range s.pairs[1:] {
+	for _, p := range slices.Backward(s.pairs) {
 		if p.Domain != "" && strings.EqualFold(p.Domain, name) {
 			return p
 		}
 	}
+	if _, parent, _ := strings.Cut(name, "."); s.ports != nil && HasWildcard(s.ports.now.Load().cert.Leaf, parent) {
+		return s.ports
+	}
 	return s.pairs[0]
 }
 
-// NotAfter returns when the first of the certificates expires.
+// HasWildcard reports whether a certificate is for all names directly below a domain.
+func HasWildcard(cert *x509.Certificate, domain string) bool {
+	return slices.ContainsFunc(cert.DNSNames, func(name string) bool { return strings.EqualFold(name, "*."+domain) })
+}
+
+// PortsNotAfter returns when the certificate of Config.Ports expires, which must be set.
+func (s *Source) PortsNotAfter() time.Time { return s.ports.now.Load().cert.Leaf.NotAfter }
+
+// NotAfter returns when the first of the certificates of Config.Pairs expires.
 func (s *Source) NotAfter() time.Time {
 	first := s.pairs[0].now.Load().cert.Leaf.NotAfter
 	for _, p := range s.pairs[1:] {
-		if end := p.now.Load().cert.Leaf.NotAfter; end.Before(first) {
+		if end := p.now.Load().cert.Leaf.NotAfter; p != s.ports && end.Before(first) {
 			first = end
 		}
 	}

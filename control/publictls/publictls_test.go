@@ -81,6 +81,31 @@ func TestCertificateIsChosenByName(t *testing.T) {
 	}
 }
 
+func TestTheWildcardCertificateServesOnlyItsNamesAndIsRenewed(t *testing.T) {
+	dir, end := t.TempDir(), time.Now().Add(time.Hour).Truncate(time.Second)
+	const api, wildcard = "api.ports.test", "*.ports.test"
+	ports := pairFiles(t, dir, wildcard, end.Add(-time.Minute))
+	s, _, err := New(Config{Pairs: []Pair{pairFiles(t, dir, api, end)}, Ports: &ports})
+	if err != nil {
+		t.Fatal(err)
+	}
+	if !s.NotAfter().Equal(end) || !s.PortsNotAfter().Equal(end.Add(-time.Minute)) {
+		t.Errorf("got the ends %s and %s, want that of each certificate", s.NotAfter(), s.PortsNotAfter())
+	}
+	pairFiles(t, dir, wildcard, end)
+	s.look(slog.New(slog.DiscardHandler), "")
+	for asked, want := range map[string]string{"80-a.ports.test": wildcard, "80-A.Ports.Test": wildcard,
+		api: api, "ports.test": api, "a.b.ports.test": api, "80-a.other.test": api, "": api} {
+		state, err := shake(t, s.TLS(), &tls.Config{ServerName: asked})
+		if err != nil {
+			t.Fatal(err)
+		}
+		if got := state.PeerCertificates[0]; got.DNSNames[0] != want || !got.NotAfter.Equal(end) {
+			t.Errorf("%q: got %s until %s, want %s until %s", asked, got.DNSNames, got.NotAfter, want, end)
+		}
+	}
+}
+
 func TestChangedFilesCountWithoutARestart(t *testing.T) {
 	dir := t.TempDir()
 	p := pairFiles(t, dir, "api", time.Now().Add(time.Hour))

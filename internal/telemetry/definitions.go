@@ -165,7 +165,7 @@ func engineMetrics() []Definition {
 func nodeMetrics() []Definition {
 	return []Definition{
 		{Name: "ecs_certificate_expiry_timestamp_seconds", Kind: Gauge, Labels: []string{"certificate"},
-			Help: "When a certificate of this node expires, in Unix time: node, or public for the one that callers see."},
+			Help: "When a certificate of this node expires, in Unix time: node, public for the one that callers see, or ports for that of --port-cert."},
 		{Name: "ecs_disk_free_bytes", Kind: Gauge, Help: "Free space where this node stores its data."},
 		{Name: "ecs_disk_size_bytes", Kind: Gauge, Help: "Size of the file system where this node stores its data."},
 		{Name: "ecs_build_info", Kind: Gauge, Labels: []string{"version"}, Help: "Always 1; the label is the version of this node."},

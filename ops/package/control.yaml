@@ -23,6 +23,11 @@ http_addr: ":8448"
 #tls_cert: /etc/ecs/tls.crt
 #tls_key: /etc/ecs/tls.key
 
+# The wildcard certificate for the domain at which browsers open the ports of sandboxes.
+# Set the domain with: ecsctl cluster set port_domain=DOMAIN
+#port_cert: /etc/ecs/port.crt
+#port_key: /etc/ecs/port.key
+
 # Where the results of tasks are kept, so that they outlive their agent: gs://BUCKET,
 # s3://BUCKET or file:///DIRECTORY. It must be the same on all control nodes. A directory must
 # be shared by all machines, and be named in ReadWritePaths (systemctl edit ecs-control).
