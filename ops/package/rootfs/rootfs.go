@@ -35,6 +35,9 @@ func (e Entry) Of(id int) Entry {
 	return e
 }
 
+// Name returns the path of the entry.
+func (e Entry) Name() string { return e.header.Name }
+
 // Pack makes the archive. The same entries always give the same bytes.
 func Pack(entries []Entry) ([]byte, error) {
 	var out bytes.Buffer

@@ -107,6 +107,15 @@ func Debian(t *testing.T) string {
 	return images.Debian
 }
 
+// Science returns the name of an image like Debian with pandas, matplotlib and IPython, and builds it if necessary.
+func Science(t *testing.T) string {
+	t.Helper()
+	if err := images.EnsureScience(t.Context(), Engine); err != nil {
+		t.Fatal(err)
+	}
+	return images.Science
+}
+
 // endShared removes the shared cluster. If that fails its directory is kept, because
 // `ecsctl dev down` needs it.
 func endShared() error {

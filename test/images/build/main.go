@@ -1,5 +1,5 @@
 // Command build builds the images for the tests and the demo. With -demo it builds only
-// the demo's image, with -rm it removes all of them.
+// the demo's image, with -science only that for the code interpreter, and with -rm it removes all of them.
 package main
 
 import (
@@ -27,6 +27,7 @@ func run(ctx context.Context, args []string) error {
 	flags := flag.NewFlagSet("build", flag.ContinueOnError)
 	remove := flags.Bool("rm", false, "remove the images")
 	demo := flags.Bool("demo", false, "build only the demo's image")
+	science := flags.Bool("science", false, "build only the image with pandas and matplotlib")
 	if err := flags.Parse(args); err != nil {
 		return err
 	}
@@ -37,6 +38,9 @@ func run(ctx context.Context, args []string) error {
 	defer c.Close()
 	if *remove {
 		return images.Remove(ctx, c)
+	}
+	if *science {
+		return images.EnsureScience(ctx, c)
 	}
 	if err := images.EnsureDemo(ctx, c); err != nil || *demo {
 		return err

@@ -1,7 +1,7 @@
 #!/usr/bin/env bash
 # Installs two versions of E2B's SDK into bin/tools/e2b, for test/system/e2b. The older one uses the
 # routes without /v2. The newer one asks for Node.js 22, and uses the built-in fetch of earlier versions.
-# It also installs two frameworks, which load the SDK under its own name. To save time, it names the peers that their
+# It also installs the code interpreter and two frameworks, which load the SDK under its own name. To save time, it names the peers that their
 # sandboxes need, and leaves the others out.
 set -euo pipefail
 cd "$(dirname "$0")/../../.."
@@ -10,6 +10,7 @@ test/scripts/setup/tools.sh npm
 tools=bin/tools/e2b
 versions='e2b-old@npm:e2b@2.45.0 e2b-new@npm:e2b@2.62.1'
 versions+=' e2b@2.62.1 @mastra/e2b@0.8.0 @mastra/core@1.85.0 @openai/agents-extensions@0.18.0 zod@4.6.7'
+versions+=' @e2b/code-interpreter@2.9.1'
 if [ "$(cat $tools/installed 2>/dev/null)" = "$versions" ]; then exit 0; fi
 mkdir -p $tools
 echo 'module tools // keeps the Go files of npm packages out of ./...' >$tools/go.mod
