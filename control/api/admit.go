@@ -42,25 +42,33 @@ func newAdmitter(callers *limit.Callers) *admitter {
 }
 
 // admit finds out who the caller is, and counts the request. Unless there is an error, call end when the request is done.
-func (a *admitter) admit(r *route.Request, identify func(*route.Request) (access.Principal, error)) (end func(), err error) {
-	if r.Caller, err = identify(r); err != nil {
+func (a *admitter) admit(r *route.Request, p *route.Protocol) (end func(), err error) {
+	if r.Caller, err = p.Identify(r); err != nil {
 		return nil, err
 	}
 	if r.Caller.Key == "" {
 		return a.callers.Anonymous(r.Address(), time.Now())
 	}
-	done, err := a.callers.Key(r.Caller, r.Route.Frees, time.Now())
+	account, done, err := a.count(r, p)
 	if err != nil {
 		return nil, err
 	}
-	release, err := reserveUnread(a.unread, r, r.Caller.Owner)
+	release, err := reserveUnread(a.unread, r, account)
 	if err != nil {
 		done()
 		return nil, err
 	}
 	// This comes last, because a request over the limits of its key must not keep a connection open.
-	connection.MarkAuthenticated(r.Request, r.Caller.Owner)
+	connection.MarkAuthenticated(r.Request, account)
 	return func() { release(); done() }, nil
+}
+
+func (a *admitter) count(r *route.Request, p *route.Protocol) (account string, end func(), err error) {
+	if p.Count != nil {
+		return p.Count(r)
+	}
+	end, err = a.callers.Key(r.Caller, r.Route.Frees, time.Now())
+	return r.Caller.Owner, end, err
 }
 
 // drain reads and discards the body of a request that was not admitted. A client that sends its whole body before it reads

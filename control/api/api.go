@@ -2,7 +2,7 @@
 // records every request, and the list of the resources. Only package control imports it.
 //
 // Each resource is a package below this one, with its routes, its handlers and the interface that it needs. No
-// resource imports another. What they share is in the packages route, stream, tunnel and connection.
+// resource imports another. What they share is in the packages route, stream, tunnel, porttoken and connection.
 package api
 
 import (
@@ -28,6 +28,8 @@ import (
 	"ecs/control/api/logs"
 	"ecs/control/api/nodes"
 	"ecs/control/api/overview"
+	"ecs/control/api/ports"
+	"ecs/control/api/porttoken"
 	"ecs/control/api/route"
 	"ecs/control/api/sandboxes"
 	"ecs/control/api/store"
@@ -139,14 +141,17 @@ func New(cfg Config) *Handler {
 	dialer.Resume = lifecycle.Resume
 	pool := tunnel.NewPool(dialer)
 	h.pool = pool
+	portTokens := porttoken.Signer{Keys: cfg.Auth, MAC: cfg.Sealer.MAC}
+	proxy := &ports.Proxy{Env: env, Gate: gate, Tokens: portTokens, Pool: pool, Traffic: ports.NewTraffic(cfg.Policy)}
 	sessions := &session.Sessions{Env: env, Keys: cfg.Auth, MAC: cfg.Sealer.MAC}
 
 	// These are the resources of the API itself, which proto/api/openapi.yaml describes.
-	own := newRouter(ownProtocol(gate, env.Problems,
+	own := newRouter(ownProtocol(gate, env,
 		&docs.Resource{Version: cfg.Version, Dashboard: session.Path},
 		&tasks.Resource{Env: env, Tasks: cfg.Tasks, Inputs: cfg.Inputs, Agents: cfg.Outputs, Output: output, Attachments: h.attachments, Keeper: cfg.Files, Discard: cfg.Discard},
 		&sandboxes.Resource{Env: env, Dialer: dialer, Attachments: h.attachments},
 		sandboxes.Saving{Lifecycle: lifecycle},
+		&ports.Links{Env: env, Tokens: portTokens, NotRunning: dialer.NotRunning},
 		&batches.Resource{Env: env, Batches: cfg.Batches, Keeper: cfg.Files, Tries: cfg.Webhooks.Tries, Output: output},
 		&webhooks.Resource{Env: env, Backend: cfg.Webhooks},
 		&overview.Resource{Env: env, Cluster: cfg.Cluster, History: cfg.History},
@@ -170,7 +175,8 @@ func New(cfg Config) *Handler {
 	built := &e2b.Templates{Resource: foreign, Builder: h.builder}
 
 	h.middleware = middleware{env: env, admitter: newAdmitter(gate.Callers),
-		routers:  []*router{newRouter(pages.Protocol()), newRouter(foreign.Inside()), newRouter(foreign.Lifecycle()), newRouter(built.Protocol()), own},
+		routers: []*router{newRouter(proxy.Protocol()), newRouter(foreign.Inside()), newRouter(pages.Protocol()),
+			newRouter(foreign.Lifecycle()), newRouter(built.Protocol()), own},
 		active:   &activeRequests{keys: cfg.Auth, log: cfg.Log, all: make(map[*activeRequest]struct{})},
 		observer: &observer{log: cfg.Log, refusals: route.NewSampler(), audit: env.Audit, stats: cfg.Stats, traces: cfg.Traces}}
 	return h

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"ecs/control/api/connection"
+	"ecs/control/api/ports"
 	"ecs/control/api/route"
 	"ecs/internal/telemetry"
 	"ecs/proto/api"
@@ -52,10 +53,11 @@ func (m *middleware) ServeHTTP(w http.ResponseWriter, plain *http.Request) {
 	if r.Secure {
 		rec.Header().Set("Strict-Transport-Security", "max-age=63072000")
 	}
+	ports.NameTarget(plain, m.env.Policy().Ports.Domain)
 	defer m.finish(rec, r, m.observer.startTrace(rec, r))
 	to := m.routers[slices.IndexFunc(m.routers, func(t *router) bool { return t.Owns(plain) })]
 	to.find(rec, r)
-	end, err := m.admitter.admit(r, to.Identify)
+	end, err := m.admitter.admit(r, &to.Protocol)
 	if err != nil {
 		m.admitter.drain(r)
 		to.Refuse(rec, r, err)

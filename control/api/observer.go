@@ -10,6 +10,7 @@ import (
 
 	"github.com/armon/go-metrics"
 
+	"ecs/control/api/porttoken"
 	"ecs/control/api/route"
 	"ecs/internal/telemetry"
 	"ecs/proto/api"
@@ -34,7 +35,7 @@ type observer struct {
 // startTrace reads the caller's trace context. If spans are exported, the request gets a span
 // of its own, and its traceparent is sent to the caller.
 func (o *observer) startTrace(w http.ResponseWriter, r *route.Request) (end func(name, cid string, status int)) {
-	if o.traces != nil && strings.HasPrefix(r.URL.Path, "/v") {
+	if o.traces != nil && strings.HasPrefix(r.URL.Path, "/v") && r.Header.Get(porttoken.HeaderTask) == "" {
 		r.Trace, r.Span, end = o.traces.Request(r.Header, r.Start)
 		w.Header().Set(api.HeaderTrace, r.Trace)
 		return end
@@ -51,8 +52,12 @@ func (o *observer) finished(r *route.Request, took time.Duration, aborted bool) 
 	if !slices.Contains([]string{http.MethodGet, http.MethodHead, http.MethodPost, http.MethodDelete}, method) {
 		method = "other"
 	}
+	status := strconv.Itoa(r.Status)
+	if r.Relayed {
+		status = "relayed" // the errors of a task's server must not raise the alerts about the API
+	}
 	o.stats.IncrCounterWithLabels([]string{"http", "requests"}, 1, []metrics.Label{action,
-		{Name: "method", Value: method}, {Name: "status", Value: strconv.Itoa(r.Status)}})
+		{Name: "method", Value: method}, {Name: "status", Value: status}})
 	o.stats.AddSampleWithLabels([]string{"http", "duration_ms"}, float32(took.Seconds()*1000), []metrics.Label{action})
 	o.audit.Ended(r, took)
 	o.logRequest(r, took, aborted)
@@ -61,7 +66,7 @@ func (o *observer) finished(r *route.Request, took time.Duration, aborted bool) 
 // logRequest logs a request. Some refused requests are left out, see route.Sampler.
 func (o *observer) logRequest(r *route.Request, took time.Duration, aborted bool) {
 	level := slog.LevelDebug
-	if !r.Routine() || r.Status >= http.StatusInternalServerError {
+	if !r.Routine() || r.Status >= http.StatusInternalServerError && !r.Relayed {
 		level = slog.LevelInfo
 	}
 	if !o.log.Enabled(r.Context(), level) {

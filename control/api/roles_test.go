@@ -46,7 +46,7 @@ func allowedCallers() map[string]string {
 		"GET /v2/tasks/:id/processes": runners, "POST /v2/tasks/:id/processes/:pid/signal": runners,
 		"GET /v2/tasks/:id/file": runners, "PUT /v2/tasks/:id/file": runners, "DELETE /v2/tasks/:id/file": runners,
 		"GET /v2/tasks/:id/stat": runners, "GET /v2/tasks/:id/directory": runners, "GET /v2/tasks/:id/archive": runners,
-		"PUT /v2/tasks/:id/archive": runners, "GET /v2/tasks/:id/ports/:port": runners,
+		"PUT /v2/tasks/:id/archive": runners, "GET /v2/tasks/:id/ports/:port": runners, "POST /v2/tasks/:id/ports/:port/link": runners,
 		"POST /v2/tasks/:id/pause": runners, "POST /v2/tasks/:id/resume": runners, "POST /v2/tasks/:id/fork": runners, "POST /v2/tasks/:id/move": operators,
 
 		"POST /v2/images/plan": runners, "PUT /v2/images/layers/:digest": runners, "DELETE /v2/images/layers": runners, "POST /v2/tasks/:id/commit": runners,

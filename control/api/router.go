@@ -9,6 +9,7 @@ import (
 
 	"github.com/julienschmidt/httprouter"
 
+	"ecs/control/api/ports"
 	"ecs/control/api/route"
 	"ecs/control/codec/strictjson"
 	"ecs/internal/access"
@@ -16,8 +17,8 @@ import (
 )
 
 // ownProtocol returns the protocol of the API itself, which has HTTP Basic authentication and problem documents.
-func ownProtocol(gate *route.Gate, problems *route.Problems, resources ...interface{ Routes() []route.Route }) route.Protocol {
-	p := route.Protocol{Owns: func(*http.Request) bool { return true }, Refuse: problems.Write,
+func ownProtocol(gate *route.Gate, env *route.Env, resources ...interface{ Routes() []route.Route }) route.Protocol {
+	p := route.Protocol{Owns: func(*http.Request) bool { return true }, Refuse: env.Problems.Write,
 		Unknown: route.Route{Name: route.Unrouted, Handle: route.NoSuchRoute, Query: route.AnyQuery}}
 	for _, resource := range resources {
 		p.Routes = append(p.Routes, resource.Routes()...)
@@ -27,6 +28,9 @@ func ownProtocol(gate *route.Gate, problems *route.Problems, resources ...interf
 		isOpen := func(rt route.Route) bool { return rt.Role == route.Anybody && rt.Path == r.URL.Path }
 		if r.Route.Role == route.Anybody || r.Allowed != "" && slices.ContainsFunc(p.Routes, isOpen) {
 			return access.Principal{}, nil
+		}
+		if err := ports.RefuseTaskPages(r.Request, env.Policy().Ports.Domain); err != nil {
+			return access.Principal{}, err
 		}
 		if key, secret, given := r.BasicAuth(); given {
 			return gate.Check(r, key, secret)

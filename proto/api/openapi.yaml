@@ -965,6 +965,43 @@ paths:
         '429': {$ref: '#/components/responses/Limited'}
         '503': {$ref: '#/components/responses/NotReached'}
 
+  /v2/tasks/{id}/ports/{port}/link:
+    parameters: [{$ref: '#/components/parameters/taskID'}, {$ref: '#/components/parameters/port'}]
+    post:
+      tags: [sandboxes]
+      operationId: linkPort
+      summary: Get a link to a web server
+      description: |
+        Returns a link to the HTTP server at a port of the container's loopback address. The task needs no network, and
+        the server need not run yet. The link works in browsers and in programs, for anybody who has it, until it expires
+        or the key is revoked. WebSockets and streamed answers work too.
+      parameters:
+        - $ref: '#/components/parameters/cid'
+      requestBody:
+        required: false
+        content:
+          application/json:
+            schema: {$ref: '#/components/schemas/PortLinkRequest'}
+            examples:
+              day:
+                summary: A link for one day
+                value: {expires_in: 24h}
+      responses:
+        '200':
+          description: The link
+          content:
+            application/json:
+              schema: {$ref: '#/components/schemas/PortLink'}
+        '400': {$ref: '#/components/responses/BadBody'}
+        '401': {$ref: '#/components/responses/Unauthorized'}
+        '403': {$ref: '#/components/responses/NeedsRun', description: 'The key may not run tasks, or the sandbox exceeds one of its ceilings (`forbidden`).'}
+        '404': {$ref: '#/components/responses/NoTask'}
+        '408': {$ref: '#/components/responses/TooSlow'}
+        '409': {$ref: '#/components/responses/Problem', description: 'The task has finished (`not_running`) or takes no connections (`no_exec`), or the cluster has no domain that the caller could use (`no_port_domain`).'}
+        '413': {$ref: '#/components/responses/TooLarge'}
+        '429': {$ref: '#/components/responses/Limited', description: 'The key or address sends too many requests (`rate_limited`), too many of the key''s tasks wait (`quota_exceeded`), or too many calls of its webhooks wait (`no_room`).'}
+        '503': {$ref: '#/components/responses/Later'}
+
   /v2/tasks/{id}/pause:
     parameters: [{$ref: '#/components/parameters/taskID'}]
     post:
@@ -3321,6 +3358,21 @@ components:
       additionalProperties: false
       properties:
         deadline_in: {$ref: '#/components/schemas/Duration', description: 'The time from the new start until the deadline. Default: the task''s `timeouts.total`.'}
+    PortLinkRequest:
+      type: object
+      additionalProperties: false
+      properties:
+        expires_in: {$ref: '#/components/schemas/Duration', description: 'How long the link is valid, from 1s to 720h. The default is 1h.'}
+
+    PortLink:
+      type: object
+      required: [url, address, public]
+      properties:
+        url: {type: string, description: 'The link, which is a secret. It ends with a slash, and a path may be appended.'}
+        address: {type: string, description: 'The origin of the port, which is no secret'}
+        expires_at: {type: string, format: date-time, description: 'Absent for a public port'}
+        public: {type: boolean, description: 'The address works without the link'}
+
     ForkRequest:
       type: object
       additionalProperties: false

@@ -69,6 +69,11 @@ func (h *Resource) taskFor(r *route.Request, spec Spec) (req codec.Request, time
 		return append([]byte("e2b"), text...)
 	}
 	req.Spec.DefaultCaps, req.Spec.PauseAtDeadline, req.Spec.AutoResume = true, spec.AutoPause, spec.AutoResume
+	req.Spec.PortHost = spec.PortHost
+	// Frameworks ask for public traffic by default, so without the permission the sandbox stays private instead of being refused.
+	if spec.Public && h.Policy().Ports.AllowPublic {
+		req.Spec.PublicPorts = []int{api.AllPorts}
+	}
 	if spec.Internet != nil && *spec.Internet {
 		req.Spec.Network = task.NetworkEgress
 	} else if spec.Internet != nil {

@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"strings"
 
+	"ecs/control/api/porttoken"
 	"ecs/control/api/route"
 	"ecs/internal/access"
 )
@@ -20,6 +21,12 @@ func (h *Resource) identify(r *route.Request) (access.Principal, error) {
 			return h.Gate.Check(r, key, secret)
 		}
 		return access.Principal{}, h.Gate.Refuse(r, "X-API-KEY does not have a key of this cluster; `ecsctl e2b env` prints one as E2B_API_KEY")
+	}
+	// The interpreter's clients send only this token with their calls for contexts. It runs no code, because it is meant for visitors.
+	if r.URL.Path == "/contexts" || strings.HasPrefix(r.URL.Path, "/contexts/") {
+		if who, _, ok := h.trafficTokens().Check(r.Header.Get(porttoken.HeaderToken), porttoken.Scope{Task: r.Header.Get(headerSandbox)}); ok {
+			return who, nil
+		}
 	}
 	token := r.Header.Get(headerToken)
 	name, _, _ := strings.Cut(token, ".")
@@ -50,4 +57,9 @@ func (h *Resource) accessToken(key, sandbox string) (token string, who access.Pr
 	encode := base64.RawURLEncoding.EncodeToString
 	sum := h.MAC(fmt.Appendf(nil, "ecs e2b access token v1\x00%q%q%q", key, stamp, sandbox))
 	return encode([]byte(key)) + "." + encode(sum), who, ok
+}
+
+// trafficTokens returns the signer of the tokens that open all ports of a sandbox.
+func (h *Resource) trafficTokens() porttoken.Signer {
+	return porttoken.Signer{Keys: h.Gate.Keys, MAC: h.MAC}
 }

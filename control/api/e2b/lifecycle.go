@@ -7,6 +7,7 @@ import (
 	"net/http"
 	"time"
 
+	"ecs/control/api/porttoken"
 	"ecs/control/api/route"
 	"ecs/control/state"
 	"ecs/internal/task"
@@ -14,21 +15,22 @@ import (
 
 // Sandbox describes a sandbox that runs or is paused. Its members are those of E2B's API.
 type Sandbox struct {
-	ID          string            `json:"sandboxID"`
-	Template    string            `json:"templateID"`
-	StartedAt   time.Time         `json:"startedAt"`
-	EndAt       time.Time         `json:"endAt"`
-	CPUs        int64             `json:"cpuCount"`
-	MemoryMB    int64             `json:"memoryMB"`
-	DiskMB      int64             `json:"diskSizeMB"`
-	Internet    bool              `json:"allowInternetAccess"`
-	Metadata    map[string]string `json:"metadata,omitempty"`
-	State       string            `json:"state"`
-	Lifecycle   lifecycle         `json:"lifecycle"`
-	ClientID    string            `json:"clientID"` // clients require it, but do not use it
-	EnvdVersion string            `json:"envdVersion"`
-	Token       string            `json:"envdAccessToken,omitempty"`
-	// Domain keeps a client without E2B_SANDBOX_URL from sending the token to E2B's own domain.
+	ID           string            `json:"sandboxID"`
+	Template     string            `json:"templateID"`
+	StartedAt    time.Time         `json:"startedAt"`
+	EndAt        time.Time         `json:"endAt"`
+	CPUs         int64             `json:"cpuCount"`
+	MemoryMB     int64             `json:"memoryMB"`
+	DiskMB       int64             `json:"diskSizeMB"`
+	Internet     bool              `json:"allowInternetAccess"`
+	Metadata     map[string]string `json:"metadata,omitempty"`
+	State        string            `json:"state"`
+	Lifecycle    lifecycle         `json:"lifecycle"`
+	ClientID     string            `json:"clientID"` // clients require it, but do not use it
+	EnvdVersion  string            `json:"envdVersion"`
+	Token        string            `json:"envdAccessToken,omitempty"`
+	TrafficToken string            `json:"trafficAccessToken,omitempty"`
+	// Domain is that of the ports' addresses. It also keeps a client without E2B_SANDBOX_URL from sending the token to E2B's own domain.
 	Domain string `json:"domain"`
 }
 
@@ -43,7 +45,7 @@ type lifecycle struct {
 func (h *Resource) describe(r *route.Request, t *task.Task) Sandbox {
 	s := Sandbox{ID: string(t.ID), Template: templateID(t.Spec.Image), StartedAt: t.SubmittedAt, EndAt: t.Deadline(), Metadata: t.Spec.Labels,
 		CPUs: (t.Spec.Resources.MilliCPULimit + 999) / 1000, MemoryMB: t.Spec.Resources.Memory >> 20, DiskMB: t.Spec.Resources.Disk >> 20,
-		Internet: t.Spec.Network == task.NetworkEgress, State: stateRunning, ClientID: "ecs", EnvdVersion: envdVersion, Domain: cmp.Or(r.Host, "ecs.invalid")}
+		Internet: t.Spec.Network == task.NetworkEgress, State: stateRunning, ClientID: "ecs", EnvdVersion: envdVersion, Domain: h.domain(r)}
 	if t.Spec.Image == h.Policy().E2B.Image {
 		s.Template = BaseTemplate
 	}
@@ -57,6 +59,15 @@ func (h *Resource) describe(r *route.Request, t *task.Task) Sandbox {
 		s.EndAt = h.Now().Add(t.ResumeFor)
 	}
 	return s
+}
+
+// domain returns the API's own host if the cluster has no domain for this caller. A name below localhost would
+// send the caller's tokens to whatever listens on its own machine.
+func (h *Resource) domain(r *route.Request) string {
+	if domain := h.Policy().Ports.Domain; domain.Reaches(r.Host) {
+		return domain.For(r.Host)
+	}
+	return cmp.Or(r.Host, "ecs.invalid")
 }
 
 // find returns a sandbox of the caller that has not ended, as this node knows it.
@@ -88,7 +99,9 @@ func (h *Resource) describeWithToken(r *route.Request, t *task.Task) (Sandbox, e
 	if s.Token, _, valid = h.accessToken(r.Caller.Key, s.ID); !valid || !h.Gate.Keys.StillValid(r.Caller) {
 		return Sandbox{}, route.WrongCredentials() // the key has changed since it was checked
 	}
-	return s, nil
+	var err error
+	s.TrafficToken, err = h.trafficTokens().Issue(r.Caller, porttoken.Scope{Task: s.ID}, time.Time{})
+	return s, err
 }
 
 // answer sends a sandbox with its access token.

@@ -10,6 +10,8 @@ import (
 	"slices"
 	"strings"
 	"time"
+
+	"ecs/control/codec"
 )
 
 // BaseTemplate is the template of a caller who names none.
@@ -24,7 +26,10 @@ type Spec struct {
 	Internet *bool // nil: enabled if the key's ceilings allow it
 
 	// These are left out of the JSON if they are false, so that the idempotency keys of earlier releases still match.
-	AutoPause, AutoResume, KeepMemory bool `json:",omitzero"`
+	AutoPause, AutoResume, KeepMemory bool   `json:",omitzero"`
+	PortHost                          string `json:",omitzero"`
+	// Public is always left out, because earlier releases accepted and ignored it.
+	Public bool `json:"-"`
 }
 
 // DefaultTimeout is how long a sandbox lives unless its caller says otherwise.
@@ -71,9 +76,6 @@ func parseMembers(body io.Reader, known map[string]any) error {
 
 // asks reports whether the value of a member switches something on.
 func asks(name string, value any) bool {
-	if name == "allowPublicTraffic" {
-		return false // a sandbox has no public address that this could open or close
-	}
 	switch v := value.(type) {
 	case nil:
 		return false
@@ -111,16 +113,37 @@ func parseWithTimeout(body io.Reader, others map[string]any) (time.Duration, err
 func parseSpec(body io.Reader) (s Spec, err error) {
 	var env map[string]string
 	var autoResume struct{ Enabled bool }
+	var network map[string]any
 	var secure bool // accepted but ignored, because every sandbox has an access token
 	s.Timeout, err = parseWithTimeout(body, map[string]any{"templateID": &s.Template, "envVars": &env,
 		"metadata": &s.Metadata, "allow_internet_access": &s.Internet, "allowInternetAccess": &s.Internet, "secure": &secure,
-		"autoPause": &s.AutoPause, "autoPauseMemory": &s.KeepMemory, "autoResume": &autoResume})
+		"autoPause": &s.AutoPause, "autoPauseMemory": &s.KeepMemory, "autoResume": &autoResume, "network": &network})
+	if err == nil {
+		err = s.readNetwork(network)
+	}
 	if err != nil {
 		return s, err
 	}
 	s.Template, s.AutoResume = cmp.Or(s.Template, BaseTemplate), autoResume.Enabled
 	s.Env, err = variables(env)
 	return s, err
+}
+
+// readNetwork reads the options for requests to a sandbox, and refuses rules for the requests that it makes.
+func (s *Spec) readNetwork(network map[string]any) error {
+	s.Public = network["allowPublicTraffic"] == true
+	mask := network["maskRequestHost"]
+	host, isText := mask.(string)
+	if mask != nil && !isText || !codec.ValidPortHost(host) {
+		return invalid("maskRequestHost %s", codec.PortHostForm)
+	}
+	s.PortHost = host
+	delete(network, "allowPublicTraffic")
+	delete(network, "maskRequestHost")
+	if asks("network", network) {
+		return unsupported(networkRules)
+	}
+	return nil
 }
 
 // variables returns KEY=value for each variable, sorted.

@@ -85,6 +85,11 @@ func (h *Problems) Write(w http.ResponseWriter, r *Request, err error) {
 	if p.Status == http.StatusUnauthorized {
 		w.Header().Set("WWW-Authenticate", `Basic realm="ecs", charset="UTF-8"`)
 	}
+	WriteProblem(w, p)
+}
+
+// WriteProblem answers with a problem from Problems.Describe.
+func WriteProblem(w http.ResponseWriter, p *api.Problem) {
 	_ = writeDocument(w, p.Status, api.ProblemType, p) // a problem can always be encoded
 }
 

@@ -35,6 +35,9 @@ const (
 
 // Refused reports whether credentials, role or a limit were the reason for a refusal.
 func (r *Request) Refused() bool {
+	if r.Relayed && r.Code == "" {
+		return false
+	}
 	return r.Status == http.StatusUnauthorized || r.Status == http.StatusForbidden || r.Status == http.StatusTooManyRequests ||
 		slices.Contains([]api.Code{api.CodeQueueFull, api.CodeBusy,
 			api.CodeUnauthorized, api.CodeForbidden, api.CodeRateLimited}, r.Code) // E2B's streams have status 200 even when refused

@@ -37,6 +37,8 @@ type Request struct {
 	Span func(name string, from, to time.Time)
 	// Pause makes the connection wait after the answer; see connection.Backpressure.
 	Pause bool
+	// Identified is what the protocol has learned from the credentials besides the caller, for its own handlers.
+	Identified any
 
 	// The other fields are reported when the request has ended. Handlers set Task and Details.
 	Action  string      // the name of the route
@@ -44,6 +46,8 @@ type Request struct {
 	Details []slog.Attr // for the audit record
 	Status  int
 	Code    api.Code // the code of the error in the answer
+	// Relayed says that a task decides the status, so that it is neither a refusal nor a failure of this node.
+	Relayed bool
 
 	w    http.ResponseWriter
 	body *Body // nil until it is opened

@@ -49,6 +49,9 @@ type Protocol struct {
 	Owns func(*http.Request) bool
 	// Identify checks the credentials of a request. It returns the zero value for a caller who needs none.
 	Identify func(*Request) (access.Principal, error)
+	// Count, if it is set, counts a request against limits of the protocol instead of those of its key. The memory and the
+	// connection of the request are charged to account. Unless there is an error, end is called when the request is done.
+	Count func(*Request) (account string, end func(), err error)
 	// Refuse answers a request with an error.
 	Refuse func(http.ResponseWriter, *Request, error)
 	Routes []Route

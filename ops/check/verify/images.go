@@ -115,6 +115,7 @@ func (s *imageChecks) all(cluster *clusterChecks) []Check {
 		{"commitTask", "refuse a commit without a name", cluster.refuses(http.MethodPost, "/v2/tasks/none/commit", "{}")},
 		{"pauseTask", "refuse to pause a sandbox with an unknown parameter", cluster.refuses(http.MethodPost, "/v2/tasks/none/pause?unknown", "")},
 		{"resumeTask", "refuse to resume a sandbox with an unknown parameter", cluster.refuses(http.MethodPost, "/v2/tasks/none/resume?unknown", "")},
+		{"linkPort", "refuse a link to a port with an unknown parameter", cluster.refuses(http.MethodPost, "/v2/tasks/none/ports/1/link?unknown", "")},
 		{"forkTask", "refuse to fork a sandbox with an unknown parameter", cluster.refuses(http.MethodPost, "/v2/tasks/none/fork?unknown", "")},
 		{"moveTask", "refuse to move a sandbox with an unknown parameter", cluster.refuses(http.MethodPost, "/v2/tasks/none/move?unknown", "")},
 		{"storeLogin", "store, list and remove a login for a registry", s.login},

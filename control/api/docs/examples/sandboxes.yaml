@@ -226,6 +226,21 @@ unpackFiles:
       CHECK
     status: 204
 
+linkPort:
+  - path: /v2/tasks/$TASK_ID/ports/8000/link
+    body: day
+    python: none
+    go: |
+      link, err := client.Sandbox(os.Getenv("TASK_ID")).Link(ctx, 8000, 24*time.Hour)
+      CHECK
+      fmt.Println(link.URL)
+    status: 200
+    answer:
+      url: https://8000-01j9z3k8m2q4r6s8t0v2w4x6y8.example.net/.ecs/a2V5.tqk3c0.5d41402abc4b2a76b9719d911017c592/
+      address: https://8000-01j9z3k8m2q4r6s8t0v2w4x6y8.example.net
+      expires_at: '2026-10-02T12:00:00Z'
+      public: false
+
 connectPort:
   - note: Only the Go client speaks this protocol. For other programs, `ecsctl forward` offers the port on the local machine.
     curl: none

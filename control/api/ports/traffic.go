@@ -1,0 +1,119 @@
+package ports
+
+import (
+	"context"
+	"sync"
+	"time"
+
+	"ecs/control/api/route"
+	"ecs/control/limit"
+	"ecs/control/settings"
+	"ecs/internal/sandbox"
+)
+
+// The limits of one control node. An open WebSocket counts as a request in progress.
+const (
+	// burstSeconds is for how many seconds the requests of port_rate may come at once. A development server sends each
+	// module of a page by itself, and browsers do not repeat a refused request.
+	burstSeconds = 10
+	// maxPerAccount is how many requests one account may have in progress while no other has any.
+	maxPerAccount = 2000
+	// maxPerTask is how many of them may be for one task, including those that wait for their turn.
+	maxPerTask = 512
+	// maxPassed is how many requests reach one task at a time. Five control nodes then still leave it calls for commands.
+	maxPassed = sandbox.MaxCalls * 3 / 16
+	// maxPassedPublic keeps some of those for the visitors who have a link.
+	maxPassedPublic = maxPassed * 5 / 6
+	// turnTimeout is how long a request waits for its turn.
+	turnTimeout = 30 * time.Second
+)
+
+const limitConcurrency = "port_concurrency"
+
+// Traffic limits the requests to ports, apart from those to the API. Each owner has two accounts, so that strangers at its
+// public ports cannot use up that of its private ones. Its methods may be called concurrently.
+type Traffic struct {
+	policy       func() *settings.Policy
+	rates, tasks *limit.Limiter
+	inProgress   *limit.Budget
+
+	mu     sync.Mutex
+	queues map[string]*queue // of the tasks that have requests in progress
+}
+
+// queue has the places of the requests that reach one task.
+type queue struct {
+	all, public chan struct{}
+	requests    int
+}
+
+// NewTraffic returns a Traffic that has counted no request yet. It asks for the policy at each use.
+func NewTraffic(policy func() *settings.Policy) *Traffic {
+	return &Traffic{policy: policy, rates: limit.New(limit.MaxCallers), tasks: limit.New(limit.MaxCallers),
+		inProgress: limit.NewBudget(maxPerAccount), queues: make(map[string]*queue)}
+}
+
+// count implements route.Protocol.Count.
+func (t *Traffic) count(r *route.Request) (account string, end func(), err error) {
+	v, account, now := visitOf(r), r.Caller.Owner, time.Now()
+	if v.permission == byPublicPort {
+		account += "\x00public"
+	}
+	endForTask, err := t.tasks.Take(account+"\x00"+v.Task, limit.Bound{AtOnce: maxPerTask}, [2]string{"", limitConcurrency}, now)
+	if err != nil {
+		return "", nil, err
+	}
+	rate := t.policy().Limits.PortRate
+	_, err = t.rates.Take(account, limit.Bound{Rate: float64(rate), Burst: burstSeconds * rate}, [2]string{"port_rate"}, now)
+	if err == nil && !t.inProgress.Reserve(account, 1) {
+		err = t.inProgress.Refusal(account, "connections to ports", "close some pages, or try again")
+	}
+	if err != nil {
+		endForTask()
+		return "", nil, err
+	}
+	return account, func() { t.inProgress.Release(account, 1); endForTask() }, nil
+}
+
+// awaitTurn waits until a request may reach its task. Unless there is an error, call leave when the request is done.
+func (t *Traffic) awaitTurn(ctx context.Context, v *visit) (leave func(), err error) {
+	q := t.join(v.Task, 1)
+	needed := []chan struct{}{q.all}
+	if v.permission == byPublicPort {
+		needed = []chan struct{}{q.public, q.all}
+	}
+	taken := 0
+	leave = func() {
+		for _, places := range needed[:taken] {
+			<-places
+		}
+		t.join(v.Task, -1)
+	}
+	for overdue := time.After(turnTimeout); taken < len(needed); taken++ {
+		select {
+		case needed[taken] <- struct{}{}:
+		case <-overdue:
+			leave()
+			return nil, &limit.Excess{Limit: limitConcurrency, RetryAfter: time.Second}
+		case <-ctx.Done():
+			leave()
+			return nil, ctx.Err()
+		}
+	}
+	return leave, nil
+}
+
+// join changes the number of requests in the queue of a task, and forgets a queue that has none.
+func (t *Traffic) join(task string, requests int) *queue {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	q := t.queues[task]
+	if q == nil {
+		q = &queue{all: make(chan struct{}, maxPassed), public: make(chan struct{}, maxPassedPublic)}
+		t.queues[task] = q
+	}
+	if q.requests += requests; q.requests == 0 {
+		delete(t.queues, task)
+	}
+	return q
+}
