@@ -23,6 +23,16 @@ type ClusterSettings struct {
 	Problems []string `json:"problems,omitempty"`
 }
 
+// Value returns the value of a setting, or "" if the cluster does not know it.
+func (s ClusterSettings) Value(name string) string {
+	for _, v := range s.Settings {
+		if v.Name == name {
+			return v.Value
+		}
+	}
+	return ""
+}
+
 // ClusterSetting is one setting, as the answering control node uses it.
 type ClusterSetting struct {
 	Name     string    `json:"name"`

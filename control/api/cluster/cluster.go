@@ -3,6 +3,7 @@
 package cluster
 
 import (
+	"cmp"
 	"context"
 	"log/slog"
 	"net/http"
@@ -11,6 +12,7 @@ import (
 	"ecs/control/api/route"
 	"ecs/control/codec"
 	"ecs/internal/access"
+	"ecs/internal/portdomain"
 	"ecs/internal/task"
 	"ecs/proto/api"
 )
@@ -141,10 +143,30 @@ func (h *Resource) changeSettings(w http.ResponseWriter, r *route.Request) error
 	if err := h.State.Sync(r.Context()); err != nil {
 		return err
 	}
+	if err := h.checkPortDomain(values, r.Host); err != nil {
+		return err
+	}
 	if err := h.Settings.Change(r.Context(), values, r.Caller.Key); err != nil {
 		return err
 	}
 	// The values are audited only after they were accepted, because a refused URL may contain a password.
 	r.Details = []slog.Attr{slog.Any("settings", values)}
 	return route.WriteJSON(w, http.StatusOK, h.Settings.Report())
+}
+
+// checkPortDomain refuses a new port domain of the same site as the dashboard. Settings can't check
+// that, because only a request shows under which name the cluster is used.
+func (h *Resource) checkPortDomain(values map[string]*string, host string) error {
+	text := cmp.Or(values["port_domain"], values["port-domain"])
+	if text == nil {
+		return nil
+	}
+	domain, err := portdomain.Parse(*text)
+	if err == nil {
+		err = cmp.Or(domain.CheckApart(host), domain.CheckApart(h.Settings.Report().Value("api_domain")))
+	}
+	if err != nil {
+		return &task.Error{Code: task.CodeBadRequest, Message: "nothing was changed: port_domain: " + err.Error()}
+	}
+	return nil
 }

@@ -35,3 +35,19 @@ func TestTheGossipKeyIsRotatedOnceAtATimeByAdmins(t *testing.T) {
 		t.Errorf("got %+v", k)
 	}
 }
+
+func TestAPortDomainMustBeAnotherSiteThanTheAPI(t *testing.T) {
+	w := apitest.NewWorld(t)
+	for body, want := range map[string]int{
+		`{"port_domain": "ports.example.com"}`:   http.StatusBadRequest,
+		`{"port-domain": "*.Example.COM.:8443"}`: http.StatusBadRequest,
+		`{"port_domain": "https://example.net"}`: http.StatusBadRequest,
+		`{"port_domain": "example.net"}`:         http.StatusOK,
+		`{"port_domain": ""}`:                    http.StatusOK,
+		`{"port_domain": null}`:                  http.StatusOK,
+	} {
+		if a := w.Do(http.MethodPatch, "/v2/cluster/settings", body, "Host", "ecs.example.com:8448"); a.Status != want {
+			t.Errorf("%s: got %d %s, want %d", body, a.Status, a.Body, want)
+		}
+	}
+}

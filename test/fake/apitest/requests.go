@@ -47,6 +47,7 @@ func (w *World) Try(method, path, body string, header ...string) (Answer, error)
 			req.Header.Del("Authorization")
 		}
 	}
+	req.Host = req.Header.Get("Host") // if it is empty, that of the URL is sent
 	resp, err := http.DefaultClient.Do(req)
 	if err != nil {
 		return Answer{}, err
