@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"strings"
 
 	"github.com/spf13/cobra"
 
@@ -23,8 +24,8 @@ var errFaults = errors.New("there are faults")
 func Doctor(e *cli.Env) *cobra.Command {
 	c := &cobra.Command{Use: "doctor", Args: cli.NoArgs, Short: "Look for faults on this machine and in the cluster, and say what to do",
 		Long: "Check this machine (Docker Engine, cgroups, clock, disk, limits) and the cluster (control nodes,\n" +
-			"versions, certificates, agents, object store). A control node writes, reads and deletes a test\n" +
-			"object in the store. Nothing else is changed. Checking the machine needs Linux.\n\n" +
+			"versions, certificates, agents, object store, port domain). A control node writes, reads and deletes\n" +
+			"a test object in the store. Nothing else is changed. Checking the machine needs Linux.\n\n" +
 			"Root needs no API key on the machine of a control node. Everywhere else, the check of the cluster\n" +
 			"needs a key with the role operate, from a context or from ECS_ENDPOINT, ECS_KEY and ECS_SECRET.\n\n" +
 			"The exit status is 1 if there is a fault, and 0 if there are only warnings and advice.",
@@ -44,13 +45,13 @@ func Doctor(e *cli.Env) *cobra.Command {
 			checks = doctor.Machine{Disks: []string{"/var/lib/docker", "/var/lib/ecs", "/"}}.Checks()
 		}
 		if !*machine {
-			client, err := clusterToCheck(c.Context(), e)
+			client, visitor, err := clusterToCheck(c.Context(), e)
 			if err != nil && *cluster {
 				return err
 			}
 			if client != nil {
 				defer client.Close()
-				checks = append(checks, doctor.Cluster(client)...)
+				checks = append(checks, doctor.Cluster(client, visitor)...)
 			} else {
 				e.Say("the cluster is not checked: %v", err)
 			}
@@ -74,13 +75,21 @@ func Doctor(e *cli.Env) *cobra.Command {
 }
 
 // clusterToCheck returns a client for the cluster of this machine's control node, or else
-// for the one in the settings.
-func clusterToCheck(ctx context.Context, e *cli.Env) (*api.Client, error) {
+// for the one in the settings. The visitor says how users reach that cluster.
+func clusterToCheck(ctx context.Context, e *cli.Env) (*api.Client, doctor.Visitor, error) {
 	daemon := admin.NewClient(enroll.ControlDir)
 	if about, err := daemon.About(ctx); err == nil && about.Member {
-		return daemon.API()
+		client, err := daemon.API()
+		// The node does not know whether its users come through a load balancer on the port of HTTPS.
+		balanced := strings.TrimRight(about.API, "0123456789") + "443"
+		return client, doctor.Visitor{Endpoints: []string{about.API, balanced}}, err
 	}
-	return e.Target.Client()
+	endpoints, _, _, roots, err := e.Target.Access()
+	if err != nil {
+		return nil, doctor.Visitor{}, err
+	}
+	client, err := e.Target.Client()
+	return client, doctor.Visitor{Endpoints: endpoints, Roots: roots}, err
 }
 
 func showFindings(e *cli.Env, found []doctor.Finding) {

@@ -13,7 +13,7 @@ import (
 )
 
 // Cluster returns the checks for a cluster. The client may use any of its control nodes.
-func Cluster(client *api.Client) []Check {
+func Cluster(client *api.Client, visitor Visitor) []Check {
 	look := func(judge func(*api.Cluster) []Finding) func(context.Context) []Finding {
 		return func(ctx context.Context) []Finding {
 			c, err := client.Cluster(ctx)
@@ -33,6 +33,7 @@ func Cluster(client *api.Client) []Check {
 			return append(agents(nodes), runtimes(nodes)...)
 		}},
 		{"object store", func(ctx context.Context) []Finding { return objectStore(client.CheckObjectStore(ctx)) }},
+		visitor.Check(client),
 		{"scaler", func(ctx context.Context) []Finding {
 			c, err := client.Cluster(ctx)
 			if err != nil {
