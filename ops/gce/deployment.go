@@ -44,6 +44,8 @@ type Public struct {
 	APIDomain, DocsDomain string
 	APICert, APIKey       string // paths
 	DocsCert, DocsKey     string
+	PortDomain            string // below which the ports of tasks have addresses
+	PortCert, PortKey     string // paths
 	Credentials           string // path of an htpasswd file
 	TLSVersions           []string
 	TLSCiphers            []string
@@ -92,10 +94,10 @@ func Parse(text []byte, path string) (*Deployment, error) {
 	if err := d.decode(text); err != nil {
 		return nil, err
 	}
-	for _, file := range []*string{&d.Public.APICert, &d.Public.APIKey, &d.Public.DocsCert, &d.Public.DocsKey, &d.Public.Credentials} {
+	for _, file := range []*string{&d.Public.APICert, &d.Public.APIKey, &d.Public.DocsCert, &d.Public.DocsKey, &d.Public.PortCert, &d.Public.PortKey, &d.Public.Credentials} {
 		// The error of a missing file would show its name, which is a secret here.
 		if strings.Contains(*file, "\n") || strings.Contains(*file, "-----BEGIN") || strings.Contains(*file, ":$") {
-			return nil, errors.New("api_cert, api_key, docs_cert, docs_key and api_credentials take the path of a file, but one of them has a file's content")
+			return nil, errors.New("api_cert, api_key, docs_cert, docs_key, port_cert, port_key and api_credentials take the path of a file, but one of them has a file's content")
 		}
 		if *file != "" && !filepath.IsAbs(*file) {
 			*file = filepath.Join(filepath.Dir(path), *file)
@@ -127,7 +129,7 @@ func (d *Deployment) complete() error {
 	if d.repositories, err = gce.ParseRepositories(d.ArtifactRegistry); err != nil {
 		err = fmt.Errorf("artifact_registry: %w", err)
 	}
-	return errors.Join(d.checkNames(), d.checkPlace(), d.checkNumbers(), err)
+	return errors.Join(d.checkNames(), d.checkPlace(), d.checkNumbers(), d.Public.completePortDomain(), err)
 }
 
 var (

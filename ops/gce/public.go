@@ -47,6 +47,8 @@ func (d *Deployment) PublicFiles(address string) (files map[string][]byte, err e
 	put("tls_key", "tls.key", p.APIKey)
 	put("docs_cert", "docs.crt", p.DocsCert)
 	put("docs_key", "docs.key", p.DocsKey)
+	put("port_cert", "port.crt", p.PortCert)
+	put("port_key", "port.key", p.PortKey)
 	put("htpasswd", "htpasswd", p.Credentials)
 	if faults != nil {
 		return nil, errors.Join(faults...)
@@ -69,7 +71,7 @@ func (d *Deployment) PublicFiles(address string) (files map[string][]byte, err e
 
 // settings adds the settings of ecs-control that come from deployment.json.
 func (p *Public) settings(into map[string]any) {
-	for name, value := range map[string]string{"api_domain": p.APIDomain, "docs_domain": p.DocsDomain, "sf_realm": p.SignalFxRealm} {
+	for name, value := range map[string]string{"api_domain": p.APIDomain, "docs_domain": p.DocsDomain, "port_domain": p.PortDomain, "sf_realm": p.SignalFxRealm} {
 		if value != "" {
 			into[name] = value
 		}
@@ -92,7 +94,8 @@ func (p *Public) settings(into map[string]any) {
 // checkTLS opens the certificates as a control node does.
 func (d *Deployment) checkTLS() error {
 	p := d.Public
-	for _, pair := range [][4]string{{"api_cert", p.APICert, "api_key", p.APIKey}, {"docs_cert", p.DocsCert, "docs_key", p.DocsKey}} {
+	for _, pair := range [][4]string{{"api_cert", p.APICert, "api_key", p.APIKey}, {"docs_cert", p.DocsCert, "docs_key", p.DocsKey},
+		{"port_cert", p.PortCert, "port_key", p.PortKey}} {
 		if (pair[1] == "") != (pair[3] == "") {
 			return fmt.Errorf("%s and %s must be set together", pair[0], pair[2])
 		}
@@ -113,12 +116,17 @@ func (d *Deployment) checkTLS() error {
 	if pairs == nil { // the control nodes sign certificates themselves
 		pairs = []publictls.Pair{{Issue: func(*x509.Certificate) (cert, key []byte, err error) { return nil, nil, nil }}}
 	}
-	_, warnings, err := publictls.New(publictls.Config{Pairs: pairs, Versions: p.TLSVersions, Ciphers: p.TLSCiphers})
+	cfg := publictls.Config{Pairs: pairs, Versions: p.TLSVersions, Ciphers: p.TLSCiphers}
+	if p.PortCert != "" {
+		cfg.Ports = &publictls.Pair{Cert: p.PortCert, Key: p.PortKey}
+	}
+	_, warnings, err := publictls.New(cfg)
 	d.Warnings = append(d.Warnings, warnings...)
 	if err != nil {
 		return err
 	}
-	return errors.Join(d.checkName("api_cert", p.APICert, p.APIKey, p.APIDomain), d.checkName("docs_cert", p.DocsCert, p.DocsKey, p.DocsDomain))
+	return errors.Join(d.checkName("api_cert", p.APICert, p.APIKey, p.APIDomain), d.checkName("docs_cert", p.DocsCert, p.DocsKey, p.DocsDomain),
+		d.checkName("port_cert", p.PortCert, p.PortKey, ""), p.checkWildcard())
 }
 
 // checkName warns of a certificate that clients would refuse.
@@ -151,5 +159,9 @@ func (d *Deployment) checkCredentials() error {
 
 // Domains returns the names for which there should be DNS records.
 func (d *Deployment) Domains() []string {
-	return slices.DeleteFunc([]string{d.Public.APIDomain, d.Public.DocsDomain}, func(name string) bool { return name == "" })
+	names := slices.DeleteFunc([]string{d.Public.APIDomain, d.Public.DocsDomain}, func(name string) bool { return name == "" })
+	if d.Public.PortDomain != "" {
+		names = append(names, "*."+d.Public.PortDomain)
+	}
+	return names
 }

@@ -22,6 +22,8 @@ func depCreate(e *cli.Env) *cobra.Command {
 			"a bucket for the results of tasks, and a load balancer with a static address in front of the control\n" +
 			"nodes. Run the command again to create whatever is missing, such as a control node whose machine\n" +
 			"was lost.\n\n" +
+			"For browsers to open the ports of sandboxes, give FILE the keys port_domain, port_cert and port_key:\n" +
+			"a domain, and the files of its wildcard certificate. The command prints the DNS records to make.\n\n" +
 			"The command first checks permissions, quotas, zones, the machine type, the image and the\n" +
 			"organization's policy. If there are obstacles, it lists all of them and changes nothing.\n" +
 			"Finally, the command calls every operation of the API once, as `ecsctl verify` does.",

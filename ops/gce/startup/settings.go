@@ -30,7 +30,7 @@ const (
 )
 
 // bucketFiles are the files that control nodes get from the control bucket.
-var bucketFiles = []string{"tls.crt", "tls.key", "docs.crt", "docs.key", "htpasswd", "signalfx.token"}
+var bucketFiles = []string{"tls.crt", "tls.key", "docs.crt", "docs.key", "port.crt", "port.key", "htpasswd", "signalfx.token"}
 
 // imageCache limits the images to less than half of an instance's 50 GB disk. An agent whose
 // disk is nearly full takes no tasks, and nobody cleans up these machines by hand.
