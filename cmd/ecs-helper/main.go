@@ -1,4 +1,4 @@
-// Command ecs-helper serves one file call of package sandbox on its standard input and output. ecs-init starts
+// Command ecs-helper serves one file call or one watch of package sandbox on its standard input and output. ecs-init starts
 // it in the container of a task that accepts commands, with only the rights of the call's user.
 package main
 
@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"io"
 	"os"
+	"syscall"
 
 	"ecs/agent/runtime/container/initwire"
 	"ecs/agent/runtime/container/privilege"
@@ -22,7 +23,8 @@ const (
 )
 
 func main() {
-	if len(os.Args) != 3 || os.Args[1] != initwire.Files {
+	watches := len(os.Args) == 5 && os.Args[1] == initwire.Watch
+	if !watches && (len(os.Args) != 3 || os.Args[1] != initwire.Files) {
 		fmt.Fprintln(os.Stderr, "ecs-helper only runs in a task's container, where ecs-init starts it as "+initwire.HelperPath)
 		os.Exit(exitRefuse)
 	}
@@ -32,5 +34,11 @@ func main() {
 		io.Reader
 		io.Writer
 	}{os.Stdin, os.Stdout}
-	files.Serve(sandbox.NewConn(stdio), os.Args[2], os.Getenv("HOME"))
+	conn, workdir, home := sandbox.NewConn(stdio), os.Args[2], os.Getenv("HOME")
+	if watches {
+		w := files.Watch{Conn: conn, Inotify: syscall.Stdin, Recursive: os.Args[4] == "true"}
+		w.Serve(os.Args[3], workdir, home)
+		return
+	}
+	files.Serve(conn, workdir, home)
 }

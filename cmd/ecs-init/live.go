@@ -39,7 +39,12 @@ func prepareCommand(o *initwire.StartRequest, known preparation, up *stageConn) 
 	if err := known.setOOMScore(o.OOMScoreAdj); err != nil {
 		return err
 	}
+	watches := len(o.Argv) > 1 && o.Argv[0] == initwire.HelperPath && o.Argv[1] == initwire.Watch
+	input := known.null // the standard input of a command without one
 	who, err := known.joinUser(o)
+	if err == nil && watches {
+		input, err = openInotify()
+	}
 	if err == nil {
 		err = who.become(o.Caps)
 	}
@@ -65,13 +70,13 @@ func prepareCommand(o *initwire.StartRequest, known preparation, up *stageConn) 
 			return &failure{initwire.BadOther, "make the command's pipes", err}
 		}
 	}
-	if err := connectStreams(o, known.null, up); err != nil {
+	if err := connectStreams(o, input, up); err != nil {
 		return err
 	}
 	if err := setLimits(o.Rlimits); err != nil {
 		return err
 	}
-	if o.Argv[0] != initwire.HelperPath { // only file calls keep the priority that the agent has given PID 1
+	if o.Argv[0] != initwire.HelperPath || watches { // only file calls keep the priority that the agent has given PID 1
 		_ = unix.Setpriority(unix.PRIO_PROCESS, 0, 0) // fails if the priority is lower already
 	}
 	return execute(o.Argv, env, known.ignored, up)

@@ -150,7 +150,14 @@ const (
 
 	OpProcesses     Op = "processes"
 	OpSignalProcess Op = "signal_process"
+
+	OpWatch   Op = "watch"
+	OpChanges Op = "changes"
+	OpUnwatch Op = "unwatch"
 )
+
+// TooOld begins the message with which the helpers of all releases refuse an unknown Op as Invalid.
+const TooOld = "the helper in this task's container is too old"
 
 // Request is the first frame of a call. Each Op uses the fields that its method of Client takes.
 type Request struct {
@@ -173,6 +180,8 @@ type Request struct {
 	Follow  bool          `json:"follow,omitempty"`
 	// Then is OpFollow or OpResult if a start continues as that call.
 	Then Op `json:"then,omitempty"`
+
+	Recursive bool `json:"recursive,omitempty"`
 }
 
 // Reply is an answer of the helper. A list has one Reply for each element, and ends with an empty one.
@@ -182,6 +191,7 @@ type Reply struct {
 	Existed bool     `json:"existed,omitempty"` // an earlier call has started the command
 	Entry   *Entry   `json:"entry,omitempty"`
 	Process *Process `json:"process,omitempty"`
+	Change  *Change  `json:"change,omitempty"`
 	Taken   int64    `json:"taken,omitempty"`
 }
 
@@ -192,6 +202,8 @@ type Kind string
 const (
 	NoCommand     Kind = "no_command"     // no command has that name, or it has ended and the call needs a running one
 	NoProcess     Kind = "no_process"     // no process or group has that id
+	NoWatch       Kind = "no_watch"       // no watch has that name
+	Overflow      Kind = "overflow"       // a watch has lost changes
 	Conflict      Kind = "conflict"       // the name belongs to another command
 	Replaced      Kind = "replaced"       // by a later call of the same reader; a caller that is still there follows again
 	NoProgram     Kind = "no_program"     // the command's program does not exist

@@ -65,7 +65,7 @@ func (c call) serve(q sandbox.Request) error {
 	case sandbox.OpUnpack:
 		return c.unpack(path)
 	}
-	return sandbox.Refuse(sandbox.Invalid, "the helper in this task's container is too old for the call %q", q.Op)
+	return sandbox.Refuse(sandbox.Invalid, "%s for the call %q", sandbox.TooOld, q.Op)
 }
 
 func refusalOf(err error) *sandbox.Error {

@@ -1,5 +1,5 @@
 // Package calls has the helper: the part of ecs-init that serves the calls of package sandbox in a task that accepts them.
-// It starts commands, keeps their output, lists and signals processes, and connects to ports.
+// It starts commands, keeps their output, lists and signals processes, keeps watches, and connects to ports.
 //
 // It runs in PID 1, because that is the only process which even root in the container cannot kill or stop.
 // So it must never block the whole process, which also enforces the lease, and it must not need a new thread
@@ -63,6 +63,7 @@ func Start(task initwire.StartRequest) (*Helper, error) {
 	}
 	starter := process.NewStarter(task, children, &h.loans)
 	h.server = server{starter: starter, commands: commands.New(starter, task.Helper.Output), fileCalls: make(chan struct{}, maxFileCalls)}
+	h.server.watches.Start = starter.StartWatch
 	if h.onStart != "" {
 		h.server.starting.Add(1)
 	}

@@ -11,6 +11,7 @@ import (
 
 	"ecs/cmd/ecs-init/calls/commands"
 	"ecs/cmd/ecs-init/calls/process"
+	"ecs/cmd/ecs-init/calls/watches"
 	"ecs/internal/sandbox"
 )
 
@@ -22,6 +23,7 @@ type server struct {
 	starter   *process.Starter
 	commands  *commands.Table
 	processes processTable
+	watches   watches.Table
 	fileCalls chan struct{}
 	starting  sync.WaitGroup // holds calls back until they can find the command sandbox.OnStartName
 }
@@ -48,6 +50,8 @@ func (s *server) answer(stream net.Conn) {
 		err = signalProcess(conn, q.PID, syscall.Signal(q.Signal))
 	case sandbox.OpDial:
 		err = connectPort(stream, conn, q.Port)
+	case sandbox.OpWatch, sandbox.OpChanges, sandbox.OpUnwatch:
+		err = untilAbandoned(stream, func(ctx context.Context) error { return s.watches.Serve(ctx, conn, q) })
 	default:
 		err = s.passToFileProcess(stream, q)
 	}

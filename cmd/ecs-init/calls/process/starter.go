@@ -3,8 +3,10 @@ package process
 import (
 	"cmp"
 	"errors"
+	"io"
 	"path"
 	"slices"
+	"strconv"
 	"strings"
 	"syscall"
 	"time"
@@ -78,14 +80,35 @@ func (s *Starter) Start(c *sandbox.Command) (*Process, error) {
 // gets only HOME. crowded means that other file calls are running. In that case it first borrows memory if little
 // is free, so that the kernel does not kill one of them.
 func (s *Starter) StartFileCall(user string, crowded bool) (*Process, error) {
-	r := s.request([]string{initwire.HelperPath, initwire.Files, s.workdir()}, user)
+	return s.startHelper(s.request([]string{initwire.HelperPath, initwire.Files, s.workdir()}, user), fileLoan, crowded)
+}
+
+// StartWatch starts ecs-helper for a watch; see watches.Table. A watch lasts long, so it cannot use what is kept for file calls.
+func (s *Starter) StartWatch(at sandbox.Place, recursive bool) (output io.ReadWriter, stop func(), err error) {
+	if err := s.shortages.checkReserve(); err != nil {
+		return nil, nil, err
+	}
+	r := s.request([]string{initwire.HelperPath, initwire.Watch, s.workdir(), at.Path, strconv.FormatBool(recursive)}, at.User)
+	r.Stdin = initwire.StdinNone
+	p, err := s.startHelper(r, commandLoan, false)
+	if err != nil {
+		return nil, nil, err
+	}
+	p.Input.Close()
+	return p.Output[0], func() {
+		p.SignalAlone(syscall.SIGKILL)
+		p.Output[0].Close()
+	}, nil
+}
+
+func (s *Starter) startHelper(r initwire.StartRequest, lastLoan uint8, crowded bool) (*Process, error) {
 	r.Workdir, r.Env = "/", []string{"GOMAXPROCS=1"}
 	for _, e := range s.task.Env {
 		if strings.HasPrefix(e, "HOME=") {
 			r.Env = append(r.Env, e)
 		}
 	}
-	return s.room.find(fileLoan, func() (*Process, error) {
+	return s.room.find(lastLoan, func() (*Process, error) {
 		if crowded {
 			s.shortages.borrowIfTight()
 		}
