@@ -117,6 +117,8 @@ func (h *Monitor) WatchDisk(ctx context.Context, attempts Attempts) {
 		select {
 		case <-look.C:
 			look.Reset(w.look(ctx))
+		case q := <-h.questions:
+			w.answer(ctx, q)
 		case c := <-w.counts:
 			// look reads all programs, which is too much for each count of a thousand idle ones.
 			same := c.writer.bytes == c.bytes && c.writer.restraint.strikes == 0

@@ -52,6 +52,8 @@ type Monitor struct {
 	missing  chan struct{} // one slot: there is an image that is not in the list
 	failed   chan struct{} // one slot: an attempt was interrupted, so the engine may be down
 
+	questions chan *diskQuestion // see DiskUse
+
 	mu struct {
 		sync.Mutex
 		engine  runtime.Engine
@@ -71,7 +73,7 @@ func New(cfg Config) *Monitor {
 		cfg.Disks = disksOf
 	}
 	return &Monitor{cfg: cfg, changed: make(chan struct{}, 1), features: make(chan struct{}, 1),
-		missing: make(chan struct{}, 1), failed: make(chan struct{}, 1)}
+		missing: make(chan struct{}, 1), failed: make(chan struct{}, 1), questions: make(chan *diskQuestion)}
 }
 
 // StateChanged receives a signal when State has changed, so that a heartbeat is due.

@@ -27,6 +27,12 @@ const (
 type Program struct {
 	Spec      *task.Spec
 	Container runtime.Container
+	Disk      DiskMeter
+}
+
+// DiskMeter knows the size of the files of programs; see health.Monitor.
+type DiskMeter interface {
+	DiskUse(ctx context.Context, id task.AttemptID) (used, total int64)
 }
 
 // Containers implements rpc.ContainersServer.
@@ -44,21 +50,22 @@ func NewContainers(running func() (map[task.AttemptID]Program, error)) *Containe
 type sample struct {
 	runtime.Stats
 	spec *task.Spec
+	disk *ecsv1.DiskUse
 	at   time.Time
 }
 
 // List looks at the containers twice, to find out how much CPU they use. It returns those that run
 // the second time.
-func (s *Containers) List(ctx context.Context, _ *ecsv1.ContainersRequest) (*ecsv1.ContainersAnswer, error) {
+func (s *Containers) List(ctx context.Context, q *ecsv1.ContainersRequest) (*ecsv1.ContainersAnswer, error) {
 	answer, began := new(ecsv1.ContainersAnswer), time.Now()
-	first, err := s.look(ctx)
+	first, err := s.look(ctx, q.GetOnly())
 	if err != nil || len(first) == 0 {
 		return answer, err
 	}
 	if err := wait.Sleep(ctx, measureFor); err != nil {
 		return nil, status.FromContextError(err).Err()
 	}
-	second, err := s.look(ctx)
+	second, err := s.look(ctx, q.GetOnly())
 	for id, now := range second {
 		before, known := first[id]
 		if !known { // it has started meanwhile
@@ -66,21 +73,30 @@ func (s *Containers) List(ctx context.Context, _ *ecsv1.ContainersRequest) (*ecs
 		}
 		cores := max(0, now.CPU-before.CPU).Seconds() / now.at.Sub(before.at).Seconds()
 		answer.Containers = append(answer.Containers, &ecsv1.RunningContainer{Token: wire.FromAttemptID(id), Id: now.ID, Image: now.spec.Image,
-			Pid: int32(now.PID), MilliCpu: int64(cores * 1000), CpuTime: int64(now.CPU), Memory: now.Memory, MemoryLimit: now.spec.Resources.Memory})
+			Pid: int32(now.PID), MilliCpu: int64(cores * 1000), CpuTime: int64(now.CPU), Memory: now.Memory, MemoryLimit: now.spec.Resources.Memory, Disk: now.disk})
 	}
 	return answer, err
 }
 
-func (s *Containers) look(ctx context.Context) (map[task.AttemptID]sample, error) {
+// look samples all containers, or only one and its files. Those are counted between two looks.
+func (s *Containers) look(ctx context.Context, only *ecsv1.Token) (map[task.AttemptID]sample, error) {
 	programs, err := s.running()
 	if err != nil {
 		return nil, status.Error(codes.Unavailable, err.Error())
 	}
 	ctx, cancel := context.WithTimeout(ctx, statsWithin)
 	defer cancel()
-	samples := make(map[task.AttemptID]sample, len(programs))
+	samples := make(map[task.AttemptID]sample)
 	for id, p := range programs {
-		samples[id] = sample{at: time.Now(), Stats: p.Container.Stats(ctx), spec: p.Spec}
+		var disk *ecsv1.DiskUse
+		if only != nil {
+			if id != wire.ToAttemptID(only) {
+				continue
+			}
+			disk = new(ecsv1.DiskUse)
+			disk.Used, disk.Total = p.Disk.DiskUse(ctx, id)
+		}
+		samples[id] = sample{at: time.Now(), Stats: p.Container.Stats(ctx), spec: p.Spec, disk: disk}
 	}
 	return samples, nil
 }

@@ -3,6 +3,7 @@ package relay
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"slices"
 	"sync"
@@ -32,7 +33,7 @@ func (r *Relay) Containers(ctx context.Context, nodes []*task.Node) protoapi.Con
 	answers, errs := make([]*ecsv1.ContainersAnswer, len(nodes)), make([]error, len(nodes))
 	var asking sync.WaitGroup
 	for i, n := range nodes {
-		asking.Go(func() { answers[i], errs[i] = r.askForContainers(ctx, n) })
+		asking.Go(func() { answers[i], errs[i] = r.askForContainers(ctx, n, nil) })
 	}
 	asking.Wait()
 
@@ -47,12 +48,38 @@ func (r *Relay) Containers(ctx context.Context, nodes []*task.Node) protoapi.Con
 	return list
 }
 
-func (r *Relay) askForContainers(ctx context.Context, n *task.Node) (*ecsv1.ContainersAnswer, error) {
+// Use is what a running task uses. Sizes are in bytes.
+type Use struct{ MilliCPU, Memory, Disk, DiskTotal int64 }
+
+// Measure has the agent of a running task measure it for a second. It returns nil if the task no longer runs there.
+// Its errors are for the task's owner.
+func (r *Relay) Measure(ctx context.Context, t *task.Task) (*Use, error) {
+	n := r.peers.Snapshot().Node(t.Live().Node)
+	if n == nil {
+		return nil, nil
+	}
+	ctx, cancel := context.WithTimeout(ctx, containersWithin)
+	defer cancel()
+	answer, err := r.askForContainers(ctx, n, wire.FromAttemptID(t.Live().AttemptID(t.ID)))
+	if err != nil {
+		return nil, errors.New("its machine does not answer; try again")
+	}
+	if len(answer.GetContainers()) == 0 {
+		return nil, nil
+	}
+	c := answer.GetContainers()[0]
+	if c.GetDisk() == nil {
+		return nil, fmt.Errorf("its agent has the version %s, which can't measure one task; upgrade it", n.Version)
+	}
+	return &Use{MilliCPU: c.GetMilliCpu(), Memory: c.GetMemory(), Disk: c.GetDisk().GetUsed(), DiskTotal: c.GetDisk().GetTotal()}, nil
+}
+
+func (r *Relay) askForContainers(ctx context.Context, n *task.Node, only *ecsv1.Token) (*ecsv1.ContainersAnswer, error) {
 	conn, err := r.agents.To(n.OutputAddr)
 	if err != nil {
 		return nil, fmt.Errorf("dial %s: %w", n.OutputAddr, err)
 	}
-	return rpc.NewContainersClient(conn).List(ctx, &ecsv1.ContainersRequest{})
+	return rpc.NewContainersClient(conn).List(ctx, &ecsv1.ContainersRequest{Only: only})
 }
 
 // whyUnlisted explains to people why a node has not listed its containers.

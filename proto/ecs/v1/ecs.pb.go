@@ -12989,6 +12989,7 @@ func (*ComparedAnswer) Descriptor() ([]byte, []int) {
 // ContainersRequest asks an agent for the containers in which programs run.
 type ContainersRequest struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
+	Only          *Token                 `protobuf:"bytes,1,opt,name=only,proto3" json:"only,omitempty"` // asks for one container, with its use of the disk; older agents ignore it
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -13021,6 +13022,13 @@ func (x *ContainersRequest) ProtoReflect() protoreflect.Message {
 // Deprecated: Use ContainersRequest.ProtoReflect.Descriptor instead.
 func (*ContainersRequest) Descriptor() ([]byte, []int) {
 	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{157}
+}
+
+func (x *ContainersRequest) GetOnly() *Token {
+	if x != nil {
+		return x.Only
+	}
+	return nil
 }
 
 type ContainersAnswer struct {
@@ -13079,6 +13087,7 @@ type RunningContainer struct {
 	CpuTime       int64                  `protobuf:"varint,6,opt,name=cpu_time,json=cpuTime,proto3" json:"cpu_time,omitempty"`             // nanoseconds since the program's start
 	Memory        int64                  `protobuf:"varint,7,opt,name=memory,proto3" json:"memory,omitempty"`                              // bytes
 	MemoryLimit   int64                  `protobuf:"varint,8,opt,name=memory_limit,json=memoryLimit,proto3" json:"memory_limit,omitempty"` // bytes
+	Disk          *DiskUse               `protobuf:"bytes,9,opt,name=disk,proto3" json:"disk,omitempty"`                                   // set if the request has named this container
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -13169,6 +13178,66 @@ func (x *RunningContainer) GetMemoryLimit() int64 {
 	return 0
 }
 
+func (x *RunningContainer) GetDisk() *DiskUse {
+	if x != nil {
+		return x.Disk
+	}
+	return nil
+}
+
+// DiskUse is the size of a container's own files, and the size that they can reach, in bytes.
+type DiskUse struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Used          int64                  `protobuf:"varint,1,opt,name=used,proto3" json:"used,omitempty"`
+	Total         int64                  `protobuf:"varint,2,opt,name=total,proto3" json:"total,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *DiskUse) Reset() {
+	*x = DiskUse{}
+	mi := &file_ecs_v1_ecs_proto_msgTypes[160]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *DiskUse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*DiskUse) ProtoMessage() {}
+
+func (x *DiskUse) ProtoReflect() protoreflect.Message {
+	mi := &file_ecs_v1_ecs_proto_msgTypes[160]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use DiskUse.ProtoReflect.Descriptor instead.
+func (*DiskUse) Descriptor() ([]byte, []int) {
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{160}
+}
+
+func (x *DiskUse) GetUsed() int64 {
+	if x != nil {
+		return x.Used
+	}
+	return 0
+}
+
+func (x *DiskUse) GetTotal() int64 {
+	if x != nil {
+		return x.Total
+	}
+	return 0
+}
+
 // LogRequest asks a node for its recent log lines of one correlation id.
 type LogRequest struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -13182,7 +13251,7 @@ type LogRequest struct {
 
 func (x *LogRequest) Reset() {
 	*x = LogRequest{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[160]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[161]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13194,7 +13263,7 @@ func (x *LogRequest) String() string {
 func (*LogRequest) ProtoMessage() {}
 
 func (x *LogRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[160]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[161]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13207,7 +13276,7 @@ func (x *LogRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LogRequest.ProtoReflect.Descriptor instead.
 func (*LogRequest) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{160}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{161}
 }
 
 func (x *LogRequest) GetCid() string {
@@ -13249,7 +13318,7 @@ type LogAnswer struct {
 
 func (x *LogAnswer) Reset() {
 	*x = LogAnswer{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[161]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[162]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13261,7 +13330,7 @@ func (x *LogAnswer) String() string {
 func (*LogAnswer) ProtoMessage() {}
 
 func (x *LogAnswer) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[161]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[162]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13274,7 +13343,7 @@ func (x *LogAnswer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LogAnswer.ProtoReflect.Descriptor instead.
 func (*LogAnswer) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{161}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{162}
 }
 
 func (x *LogAnswer) GetLines() [][]byte {
@@ -13308,7 +13377,7 @@ type RenewRequest struct {
 
 func (x *RenewRequest) Reset() {
 	*x = RenewRequest{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[162]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[163]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13320,7 +13389,7 @@ func (x *RenewRequest) String() string {
 func (*RenewRequest) ProtoMessage() {}
 
 func (x *RenewRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[162]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[163]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13333,7 +13402,7 @@ func (x *RenewRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RenewRequest.ProtoReflect.Descriptor instead.
 func (*RenewRequest) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{162}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{163}
 }
 
 func (x *RenewRequest) GetRequest() []byte {
@@ -13353,7 +13422,7 @@ type RenewAnswer struct {
 
 func (x *RenewAnswer) Reset() {
 	*x = RenewAnswer{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[163]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[164]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13365,7 +13434,7 @@ func (x *RenewAnswer) String() string {
 func (*RenewAnswer) ProtoMessage() {}
 
 func (x *RenewAnswer) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[163]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[164]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13378,7 +13447,7 @@ func (x *RenewAnswer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RenewAnswer.ProtoReflect.Descriptor instead.
 func (*RenewAnswer) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{163}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{164}
 }
 
 func (x *RenewAnswer) GetCertificate() []byte {
@@ -13404,7 +13473,7 @@ type WatchRevoked struct {
 
 func (x *WatchRevoked) Reset() {
 	*x = WatchRevoked{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[164]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[165]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13416,7 +13485,7 @@ func (x *WatchRevoked) String() string {
 func (*WatchRevoked) ProtoMessage() {}
 
 func (x *WatchRevoked) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[164]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[165]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13429,7 +13498,7 @@ func (x *WatchRevoked) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WatchRevoked.ProtoReflect.Descriptor instead.
 func (*WatchRevoked) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{164}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{165}
 }
 
 // RevokedCertificates is the complete list as of a log entry. A list that is older than
@@ -13445,7 +13514,7 @@ type RevokedCertificates struct {
 
 func (x *RevokedCertificates) Reset() {
 	*x = RevokedCertificates{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[165]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[166]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13457,7 +13526,7 @@ func (x *RevokedCertificates) String() string {
 func (*RevokedCertificates) ProtoMessage() {}
 
 func (x *RevokedCertificates) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[165]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[166]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13470,7 +13539,7 @@ func (x *RevokedCertificates) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RevokedCertificates.ProtoReflect.Descriptor instead.
 func (*RevokedCertificates) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{165}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{166}
 }
 
 func (x *RevokedCertificates) GetCertificates() []*RevokedCertificate {
@@ -13505,7 +13574,7 @@ type GossipHeld struct {
 
 func (x *GossipHeld) Reset() {
 	*x = GossipHeld{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[166]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[167]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13517,7 +13586,7 @@ func (x *GossipHeld) String() string {
 func (*GossipHeld) ProtoMessage() {}
 
 func (x *GossipHeld) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[166]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[167]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13530,7 +13599,7 @@ func (x *GossipHeld) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GossipHeld.ProtoReflect.Descriptor instead.
 func (*GossipHeld) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{166}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{167}
 }
 
 func (x *GossipHeld) GetVersion() uint64 {
@@ -13553,7 +13622,7 @@ type GossipRing struct {
 
 func (x *GossipRing) Reset() {
 	*x = GossipRing{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[167]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[168]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13565,7 +13634,7 @@ func (x *GossipRing) String() string {
 func (*GossipRing) ProtoMessage() {}
 
 func (x *GossipRing) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[167]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[168]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13578,7 +13647,7 @@ func (x *GossipRing) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GossipRing.ProtoReflect.Descriptor instead.
 func (*GossipRing) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{167}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{168}
 }
 
 func (x *GossipRing) GetVersion() uint64 {
@@ -13612,7 +13681,7 @@ type DiscardRequest struct {
 
 func (x *DiscardRequest) Reset() {
 	*x = DiscardRequest{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[168]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[169]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13624,7 +13693,7 @@ func (x *DiscardRequest) String() string {
 func (*DiscardRequest) ProtoMessage() {}
 
 func (x *DiscardRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[168]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[169]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13637,7 +13706,7 @@ func (x *DiscardRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DiscardRequest.ProtoReflect.Descriptor instead.
 func (*DiscardRequest) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{168}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{169}
 }
 
 func (x *DiscardRequest) GetToken() *Token {
@@ -13655,7 +13724,7 @@ type DiscardAnswer struct {
 
 func (x *DiscardAnswer) Reset() {
 	*x = DiscardAnswer{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[169]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[170]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13667,7 +13736,7 @@ func (x *DiscardAnswer) String() string {
 func (*DiscardAnswer) ProtoMessage() {}
 
 func (x *DiscardAnswer) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[169]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[170]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13680,7 +13749,7 @@ func (x *DiscardAnswer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DiscardAnswer.ProtoReflect.Descriptor instead.
 func (*DiscardAnswer) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{169}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{170}
 }
 
 // Blob is a layer or the configuration of a stored image; see state.Blob. Since log version 8.
@@ -13703,7 +13772,7 @@ type Blob struct {
 
 func (x *Blob) Reset() {
 	*x = Blob{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[170]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[171]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13715,7 +13784,7 @@ func (x *Blob) String() string {
 func (*Blob) ProtoMessage() {}
 
 func (x *Blob) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[170]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[171]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13728,7 +13797,7 @@ func (x *Blob) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Blob.ProtoReflect.Descriptor instead.
 func (*Blob) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{170}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{171}
 }
 
 func (x *Blob) GetId() string {
@@ -13819,7 +13888,7 @@ type ForgetBlobs struct {
 
 func (x *ForgetBlobs) Reset() {
 	*x = ForgetBlobs{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[171]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[172]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13831,7 +13900,7 @@ func (x *ForgetBlobs) String() string {
 func (*ForgetBlobs) ProtoMessage() {}
 
 func (x *ForgetBlobs) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[171]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[172]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13844,7 +13913,7 @@ func (x *ForgetBlobs) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ForgetBlobs.ProtoReflect.Descriptor instead.
 func (*ForgetBlobs) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{171}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{172}
 }
 
 func (x *ForgetBlobs) GetIds() []string {
@@ -13877,7 +13946,7 @@ type ImageName struct {
 
 func (x *ImageName) Reset() {
 	*x = ImageName{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[172]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[173]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13889,7 +13958,7 @@ func (x *ImageName) String() string {
 func (*ImageName) ProtoMessage() {}
 
 func (x *ImageName) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[172]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[173]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13902,7 +13971,7 @@ func (x *ImageName) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ImageName.ProtoReflect.Descriptor instead.
 func (*ImageName) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{172}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{173}
 }
 
 func (x *ImageName) GetOwner() string {
@@ -13968,7 +14037,7 @@ type ImageTemplate struct {
 
 func (x *ImageTemplate) Reset() {
 	*x = ImageTemplate{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[173]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[174]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13980,7 +14049,7 @@ func (x *ImageTemplate) String() string {
 func (*ImageTemplate) ProtoMessage() {}
 
 func (x *ImageTemplate) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[173]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[174]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13993,7 +14062,7 @@ func (x *ImageTemplate) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ImageTemplate.ProtoReflect.Descriptor instead.
 func (*ImageTemplate) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{173}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{174}
 }
 
 func (x *ImageTemplate) GetBuild() string {
@@ -14053,7 +14122,7 @@ type Build struct {
 
 func (x *Build) Reset() {
 	*x = Build{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[174]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[175]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14065,7 +14134,7 @@ func (x *Build) String() string {
 func (*Build) ProtoMessage() {}
 
 func (x *Build) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[174]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[175]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14078,7 +14147,7 @@ func (x *Build) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Build.ProtoReflect.Descriptor instead.
 func (*Build) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{174}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{175}
 }
 
 func (x *Build) GetOwner() string {
@@ -14182,7 +14251,7 @@ type BuildLine struct {
 
 func (x *BuildLine) Reset() {
 	*x = BuildLine{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[175]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[176]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14194,7 +14263,7 @@ func (x *BuildLine) String() string {
 func (*BuildLine) ProtoMessage() {}
 
 func (x *BuildLine) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[175]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[176]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14207,7 +14276,7 @@ func (x *BuildLine) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BuildLine.ProtoReflect.Descriptor instead.
 func (*BuildLine) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{175}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{176}
 }
 
 func (x *BuildLine) GetAt() int64 {
@@ -14237,7 +14306,7 @@ type StartBuild struct {
 
 func (x *StartBuild) Reset() {
 	*x = StartBuild{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[176]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[177]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14249,7 +14318,7 @@ func (x *StartBuild) String() string {
 func (*StartBuild) ProtoMessage() {}
 
 func (x *StartBuild) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[176]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[177]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14262,7 +14331,7 @@ func (x *StartBuild) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StartBuild.ProtoReflect.Descriptor instead.
 func (*StartBuild) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{176}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{177}
 }
 
 func (x *StartBuild) GetOwner() string {
@@ -14313,7 +14382,7 @@ type ReportBuild struct {
 
 func (x *ReportBuild) Reset() {
 	*x = ReportBuild{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[177]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[178]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14325,7 +14394,7 @@ func (x *ReportBuild) String() string {
 func (*ReportBuild) ProtoMessage() {}
 
 func (x *ReportBuild) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[177]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[178]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14338,7 +14407,7 @@ func (x *ReportBuild) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReportBuild.ProtoReflect.Descriptor instead.
 func (*ReportBuild) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{177}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{178}
 }
 
 func (x *ReportBuild) GetOwner() string {
@@ -14389,7 +14458,7 @@ type EndBuild struct {
 
 func (x *EndBuild) Reset() {
 	*x = EndBuild{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[178]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[179]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14401,7 +14470,7 @@ func (x *EndBuild) String() string {
 func (*EndBuild) ProtoMessage() {}
 
 func (x *EndBuild) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[178]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[179]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14414,7 +14483,7 @@ func (x *EndBuild) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use EndBuild.ProtoReflect.Descriptor instead.
 func (*EndBuild) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{178}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{179}
 }
 
 func (x *EndBuild) GetOwner() string {
@@ -14466,7 +14535,7 @@ type RegistryLogin struct {
 
 func (x *RegistryLogin) Reset() {
 	*x = RegistryLogin{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[179]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[180]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14478,7 +14547,7 @@ func (x *RegistryLogin) String() string {
 func (*RegistryLogin) ProtoMessage() {}
 
 func (x *RegistryLogin) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[179]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[180]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14491,7 +14560,7 @@ func (x *RegistryLogin) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RegistryLogin.ProtoReflect.Descriptor instead.
 func (*RegistryLogin) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{179}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{180}
 }
 
 func (x *RegistryLogin) GetOwner() string {
@@ -14540,7 +14609,7 @@ type BlobRequest struct {
 
 func (x *BlobRequest) Reset() {
 	*x = BlobRequest{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[180]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[181]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14552,7 +14621,7 @@ func (x *BlobRequest) String() string {
 func (*BlobRequest) ProtoMessage() {}
 
 func (x *BlobRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[180]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[181]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14565,7 +14634,7 @@ func (x *BlobRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BlobRequest.ProtoReflect.Descriptor instead.
 func (*BlobRequest) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{180}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{181}
 }
 
 func (x *BlobRequest) GetId() string {
@@ -14592,7 +14661,7 @@ type BlobPiece struct {
 
 func (x *BlobPiece) Reset() {
 	*x = BlobPiece{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[181]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[182]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14604,7 +14673,7 @@ func (x *BlobPiece) String() string {
 func (*BlobPiece) ProtoMessage() {}
 
 func (x *BlobPiece) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[181]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[182]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14617,7 +14686,7 @@ func (x *BlobPiece) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BlobPiece.ProtoReflect.Descriptor instead.
 func (*BlobPiece) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{181}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{182}
 }
 
 func (x *BlobPiece) GetData() []byte {
@@ -14637,7 +14706,7 @@ type BlobIDs struct {
 
 func (x *BlobIDs) Reset() {
 	*x = BlobIDs{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[182]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[183]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14649,7 +14718,7 @@ func (x *BlobIDs) String() string {
 func (*BlobIDs) ProtoMessage() {}
 
 func (x *BlobIDs) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[182]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[183]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14662,7 +14731,7 @@ func (x *BlobIDs) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BlobIDs.ProtoReflect.Descriptor instead.
 func (*BlobIDs) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{182}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{183}
 }
 
 func (x *BlobIDs) GetIds() []string {
@@ -14683,7 +14752,7 @@ type ImageManifest struct {
 
 func (x *ImageManifest) Reset() {
 	*x = ImageManifest{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[183]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[184]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14695,7 +14764,7 @@ func (x *ImageManifest) String() string {
 func (*ImageManifest) ProtoMessage() {}
 
 func (x *ImageManifest) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[183]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[184]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14708,7 +14777,7 @@ func (x *ImageManifest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ImageManifest.ProtoReflect.Descriptor instead.
 func (*ImageManifest) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{183}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{184}
 }
 
 func (x *ImageManifest) GetConfig() []byte {
@@ -14735,7 +14804,7 @@ type SaveRequest struct {
 
 func (x *SaveRequest) Reset() {
 	*x = SaveRequest{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[184]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[185]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14747,7 +14816,7 @@ func (x *SaveRequest) String() string {
 func (*SaveRequest) ProtoMessage() {}
 
 func (x *SaveRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[184]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[185]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14760,7 +14829,7 @@ func (x *SaveRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SaveRequest.ProtoReflect.Descriptor instead.
 func (*SaveRequest) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{184}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{185}
 }
 
 func (x *SaveRequest) GetToken() *Token {
@@ -14782,7 +14851,7 @@ type SavedPiece struct {
 
 func (x *SavedPiece) Reset() {
 	*x = SavedPiece{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[185]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[186]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14794,7 +14863,7 @@ func (x *SavedPiece) String() string {
 func (*SavedPiece) ProtoMessage() {}
 
 func (x *SavedPiece) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[185]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[186]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14807,7 +14876,7 @@ func (x *SavedPiece) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SavedPiece.ProtoReflect.Descriptor instead.
 func (*SavedPiece) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{185}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{186}
 }
 
 func (x *SavedPiece) GetBase() *SavedBase {
@@ -14844,7 +14913,7 @@ type SavedBase struct {
 
 func (x *SavedBase) Reset() {
 	*x = SavedBase{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[186]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[187]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14856,7 +14925,7 @@ func (x *SavedBase) String() string {
 func (*SavedBase) ProtoMessage() {}
 
 func (x *SavedBase) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[186]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[187]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14869,7 +14938,7 @@ func (x *SavedBase) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SavedBase.ProtoReflect.Descriptor instead.
 func (*SavedBase) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{186}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{187}
 }
 
 func (x *SavedBase) GetId() string {
@@ -14913,7 +14982,7 @@ type ImageManifest_Layer struct {
 
 func (x *ImageManifest_Layer) Reset() {
 	*x = ImageManifest_Layer{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[196]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[197]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14925,7 +14994,7 @@ func (x *ImageManifest_Layer) String() string {
 func (*ImageManifest_Layer) ProtoMessage() {}
 
 func (x *ImageManifest_Layer) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[196]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[197]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14938,7 +15007,7 @@ func (x *ImageManifest_Layer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ImageManifest_Layer.ProtoReflect.Descriptor instead.
 func (*ImageManifest_Layer) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{183, 0}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{184, 0}
 }
 
 func (x *ImageManifest_Layer) GetId() string {
@@ -16088,12 +16157,13 @@ const file_ecs_v1_ecs_proto_rawDesc = "" +
 	"\tdifferent\x18\x04 \x03(\tR\tdifferent\x12\x1c\n" +
 	"\tundecided\x18\x05 \x03(\tR\tundecided\x12\x18\n" +
 	"\askipped\x18\x06 \x03(\tR\askipped\"\x10\n" +
-	"\x0eComparedAnswer\"\x13\n" +
-	"\x11ContainersRequest\"L\n" +
+	"\x0eComparedAnswer\"6\n" +
+	"\x11ContainersRequest\x12!\n" +
+	"\x04only\x18\x01 \x01(\v2\r.ecs.v1.TokenR\x04only\"L\n" +
 	"\x10ContainersAnswer\x128\n" +
 	"\n" +
 	"containers\x18\x01 \x03(\v2\x18.ecs.v1.RunningContainerR\n" +
-	"containers\"\xe2\x01\n" +
+	"containers\"\x87\x02\n" +
 	"\x10RunningContainer\x12#\n" +
 	"\x05token\x18\x01 \x01(\v2\r.ecs.v1.TokenR\x05token\x12\x0e\n" +
 	"\x02id\x18\x02 \x01(\tR\x02id\x12\x14\n" +
@@ -16102,7 +16172,11 @@ const file_ecs_v1_ecs_proto_rawDesc = "" +
 	"\tmilli_cpu\x18\x05 \x01(\x03R\bmilliCpu\x12\x19\n" +
 	"\bcpu_time\x18\x06 \x01(\x03R\acpuTime\x12\x16\n" +
 	"\x06memory\x18\a \x01(\x03R\x06memory\x12!\n" +
-	"\fmemory_limit\x18\b \x01(\x03R\vmemoryLimit\"`\n" +
+	"\fmemory_limit\x18\b \x01(\x03R\vmemoryLimit\x12#\n" +
+	"\x04disk\x18\t \x01(\v2\x0f.ecs.v1.DiskUseR\x04disk\"3\n" +
+	"\aDiskUse\x12\x12\n" +
+	"\x04used\x18\x01 \x01(\x03R\x04used\x12\x14\n" +
+	"\x05total\x18\x02 \x01(\x03R\x05total\"`\n" +
 	"\n" +
 	"LogRequest\x12\x10\n" +
 	"\x03cid\x18\x01 \x01(\tR\x03cid\x12\x14\n" +
@@ -16257,7 +16331,7 @@ func file_ecs_v1_ecs_proto_rawDescGZIP() []byte {
 	return file_ecs_v1_ecs_proto_rawDescData
 }
 
-var file_ecs_v1_ecs_proto_msgTypes = make([]protoimpl.MessageInfo, 197)
+var file_ecs_v1_ecs_proto_msgTypes = make([]protoimpl.MessageInfo, 198)
 var file_ecs_v1_ecs_proto_goTypes = []any{
 	(*Task)(nil),                // 0: ecs.v1.Task
 	(*Saved)(nil),               // 1: ecs.v1.Saved
@@ -16419,43 +16493,44 @@ var file_ecs_v1_ecs_proto_goTypes = []any{
 	(*ContainersRequest)(nil),   // 157: ecs.v1.ContainersRequest
 	(*ContainersAnswer)(nil),    // 158: ecs.v1.ContainersAnswer
 	(*RunningContainer)(nil),    // 159: ecs.v1.RunningContainer
-	(*LogRequest)(nil),          // 160: ecs.v1.LogRequest
-	(*LogAnswer)(nil),           // 161: ecs.v1.LogAnswer
-	(*RenewRequest)(nil),        // 162: ecs.v1.RenewRequest
-	(*RenewAnswer)(nil),         // 163: ecs.v1.RenewAnswer
-	(*WatchRevoked)(nil),        // 164: ecs.v1.WatchRevoked
-	(*RevokedCertificates)(nil), // 165: ecs.v1.RevokedCertificates
-	(*GossipHeld)(nil),          // 166: ecs.v1.GossipHeld
-	(*GossipRing)(nil),          // 167: ecs.v1.GossipRing
-	(*DiscardRequest)(nil),      // 168: ecs.v1.DiscardRequest
-	(*DiscardAnswer)(nil),       // 169: ecs.v1.DiscardAnswer
-	(*Blob)(nil),                // 170: ecs.v1.Blob
-	(*ForgetBlobs)(nil),         // 171: ecs.v1.ForgetBlobs
-	(*ImageName)(nil),           // 172: ecs.v1.ImageName
-	(*ImageTemplate)(nil),       // 173: ecs.v1.ImageTemplate
-	(*Build)(nil),               // 174: ecs.v1.Build
-	(*BuildLine)(nil),           // 175: ecs.v1.BuildLine
-	(*StartBuild)(nil),          // 176: ecs.v1.StartBuild
-	(*ReportBuild)(nil),         // 177: ecs.v1.ReportBuild
-	(*EndBuild)(nil),            // 178: ecs.v1.EndBuild
-	(*RegistryLogin)(nil),       // 179: ecs.v1.RegistryLogin
-	(*BlobRequest)(nil),         // 180: ecs.v1.BlobRequest
-	(*BlobPiece)(nil),           // 181: ecs.v1.BlobPiece
-	(*BlobIDs)(nil),             // 182: ecs.v1.BlobIDs
-	(*ImageManifest)(nil),       // 183: ecs.v1.ImageManifest
-	(*SaveRequest)(nil),         // 184: ecs.v1.SaveRequest
-	(*SavedPiece)(nil),          // 185: ecs.v1.SavedPiece
-	(*SavedBase)(nil),           // 186: ecs.v1.SavedBase
-	nil,                         // 187: ecs.v1.Spec.LabelsEntry
-	nil,                         // 188: ecs.v1.Node.AttributesEntry
-	nil,                         // 189: ecs.v1.BatchItem.CellsEntry
-	nil,                         // 190: ecs.v1.NoteStoredOutput.NamesEntry
-	nil,                         // 191: ecs.v1.ChangeSettings.SetEntry
-	nil,                         // 192: ecs.v1.LocalSettings.ValuesEntry
-	nil,                         // 193: ecs.v1.SnapshotHeader.SettingsEntry
-	nil,                         // 194: ecs.v1.SnapshotHeader.LocalSettingsEntry
-	nil,                         // 195: ecs.v1.TriesAnswer.TriesEntry
-	(*ImageManifest_Layer)(nil), // 196: ecs.v1.ImageManifest.Layer
+	(*DiskUse)(nil),             // 160: ecs.v1.DiskUse
+	(*LogRequest)(nil),          // 161: ecs.v1.LogRequest
+	(*LogAnswer)(nil),           // 162: ecs.v1.LogAnswer
+	(*RenewRequest)(nil),        // 163: ecs.v1.RenewRequest
+	(*RenewAnswer)(nil),         // 164: ecs.v1.RenewAnswer
+	(*WatchRevoked)(nil),        // 165: ecs.v1.WatchRevoked
+	(*RevokedCertificates)(nil), // 166: ecs.v1.RevokedCertificates
+	(*GossipHeld)(nil),          // 167: ecs.v1.GossipHeld
+	(*GossipRing)(nil),          // 168: ecs.v1.GossipRing
+	(*DiscardRequest)(nil),      // 169: ecs.v1.DiscardRequest
+	(*DiscardAnswer)(nil),       // 170: ecs.v1.DiscardAnswer
+	(*Blob)(nil),                // 171: ecs.v1.Blob
+	(*ForgetBlobs)(nil),         // 172: ecs.v1.ForgetBlobs
+	(*ImageName)(nil),           // 173: ecs.v1.ImageName
+	(*ImageTemplate)(nil),       // 174: ecs.v1.ImageTemplate
+	(*Build)(nil),               // 175: ecs.v1.Build
+	(*BuildLine)(nil),           // 176: ecs.v1.BuildLine
+	(*StartBuild)(nil),          // 177: ecs.v1.StartBuild
+	(*ReportBuild)(nil),         // 178: ecs.v1.ReportBuild
+	(*EndBuild)(nil),            // 179: ecs.v1.EndBuild
+	(*RegistryLogin)(nil),       // 180: ecs.v1.RegistryLogin
+	(*BlobRequest)(nil),         // 181: ecs.v1.BlobRequest
+	(*BlobPiece)(nil),           // 182: ecs.v1.BlobPiece
+	(*BlobIDs)(nil),             // 183: ecs.v1.BlobIDs
+	(*ImageManifest)(nil),       // 184: ecs.v1.ImageManifest
+	(*SaveRequest)(nil),         // 185: ecs.v1.SaveRequest
+	(*SavedPiece)(nil),          // 186: ecs.v1.SavedPiece
+	(*SavedBase)(nil),           // 187: ecs.v1.SavedBase
+	nil,                         // 188: ecs.v1.Spec.LabelsEntry
+	nil,                         // 189: ecs.v1.Node.AttributesEntry
+	nil,                         // 190: ecs.v1.BatchItem.CellsEntry
+	nil,                         // 191: ecs.v1.NoteStoredOutput.NamesEntry
+	nil,                         // 192: ecs.v1.ChangeSettings.SetEntry
+	nil,                         // 193: ecs.v1.LocalSettings.ValuesEntry
+	nil,                         // 194: ecs.v1.SnapshotHeader.SettingsEntry
+	nil,                         // 195: ecs.v1.SnapshotHeader.LocalSettingsEntry
+	nil,                         // 196: ecs.v1.TriesAnswer.TriesEntry
+	(*ImageManifest_Layer)(nil), // 197: ecs.v1.ImageManifest.Layer
 }
 var file_ecs_v1_ecs_proto_depIdxs = []int32{
 	3,   // 0: ecs.v1.Task.spec:type_name -> ecs.v1.Spec
@@ -16465,7 +16540,7 @@ var file_ecs_v1_ecs_proto_depIdxs = []int32{
 	4,   // 4: ecs.v1.Task.stored_files:type_name -> ecs.v1.StoredFiles
 	1,   // 5: ecs.v1.Task.saved:type_name -> ecs.v1.Saved
 	2,   // 6: ecs.v1.Task.paused:type_name -> ecs.v1.Pause
-	187, // 7: ecs.v1.Spec.labels:type_name -> ecs.v1.Spec.LabelsEntry
+	188, // 7: ecs.v1.Spec.labels:type_name -> ecs.v1.Spec.LabelsEntry
 	7,   // 8: ecs.v1.Spec.files:type_name -> ecs.v1.File
 	6,   // 9: ecs.v1.Spec.ulimits:type_name -> ecs.v1.Ulimit
 	130, // 10: ecs.v1.Spec.tty_size:type_name -> ecs.v1.WindowSize
@@ -16475,7 +16550,7 @@ var file_ecs_v1_ecs_proto_depIdxs = []int32{
 	12,  // 14: ecs.v1.Result.outputs:type_name -> ecs.v1.Outputs
 	11,  // 15: ecs.v1.Result.usage:type_name -> ecs.v1.Usage
 	13,  // 16: ecs.v1.Outputs.left_out:type_name -> ecs.v1.LeftOut
-	188, // 17: ecs.v1.Node.attributes:type_name -> ecs.v1.Node.AttributesEntry
+	189, // 17: ecs.v1.Node.attributes:type_name -> ecs.v1.Node.AttributesEntry
 	18,  // 18: ecs.v1.Entry.commands:type_name -> ecs.v1.Command
 	20,  // 19: ecs.v1.Command.submit:type_name -> ecs.v1.Submit
 	21,  // 20: ecs.v1.Command.register:type_name -> ecs.v1.Register
@@ -16516,20 +16591,20 @@ var file_ecs_v1_ecs_proto_depIdxs = []int32{
 	65,  // 55: ecs.v1.Command.note_local_settings:type_name -> ecs.v1.NoteLocalSettings
 	42,  // 56: ecs.v1.Command.move_results:type_name -> ecs.v1.MoveResults
 	43,  // 57: ecs.v1.Command.note_item_files:type_name -> ecs.v1.NoteItemFiles
-	170, // 58: ecs.v1.Command.begin_blob:type_name -> ecs.v1.Blob
-	170, // 59: ecs.v1.Command.finish_blob:type_name -> ecs.v1.Blob
-	171, // 60: ecs.v1.Command.forget_blobs:type_name -> ecs.v1.ForgetBlobs
-	172, // 61: ecs.v1.Command.name_image:type_name -> ecs.v1.ImageName
-	172, // 62: ecs.v1.Command.remove_image:type_name -> ecs.v1.ImageName
-	179, // 63: ecs.v1.Command.set_login:type_name -> ecs.v1.RegistryLogin
+	171, // 58: ecs.v1.Command.begin_blob:type_name -> ecs.v1.Blob
+	171, // 59: ecs.v1.Command.finish_blob:type_name -> ecs.v1.Blob
+	172, // 60: ecs.v1.Command.forget_blobs:type_name -> ecs.v1.ForgetBlobs
+	173, // 61: ecs.v1.Command.name_image:type_name -> ecs.v1.ImageName
+	173, // 62: ecs.v1.Command.remove_image:type_name -> ecs.v1.ImageName
+	180, // 63: ecs.v1.Command.set_login:type_name -> ecs.v1.RegistryLogin
 	29,  // 64: ecs.v1.Command.note_saved:type_name -> ecs.v1.NoteSaved
 	30,  // 65: ecs.v1.Command.note_pause_error:type_name -> ecs.v1.NotePauseError
 	31,  // 66: ecs.v1.Command.pause_waiting:type_name -> ecs.v1.PauseWaiting
 	32,  // 67: ecs.v1.Command.resume_sandbox:type_name -> ecs.v1.ResumeSandbox
-	174, // 68: ecs.v1.Command.request_build:type_name -> ecs.v1.Build
-	176, // 69: ecs.v1.Command.start_build:type_name -> ecs.v1.StartBuild
-	177, // 70: ecs.v1.Command.report_build:type_name -> ecs.v1.ReportBuild
-	178, // 71: ecs.v1.Command.end_build:type_name -> ecs.v1.EndBuild
+	175, // 68: ecs.v1.Command.request_build:type_name -> ecs.v1.Build
+	177, // 69: ecs.v1.Command.start_build:type_name -> ecs.v1.StartBuild
+	178, // 70: ecs.v1.Command.report_build:type_name -> ecs.v1.ReportBuild
+	179, // 71: ecs.v1.Command.end_build:type_name -> ecs.v1.EndBuild
 	0,   // 72: ecs.v1.Submit.task:type_name -> ecs.v1.Task
 	16,  // 73: ecs.v1.Register.node:type_name -> ecs.v1.Node
 	22,  // 74: ecs.v1.Register.running:type_name -> ecs.v1.Token
@@ -16549,18 +16624,18 @@ var file_ecs_v1_ecs_proto_depIdxs = []int32{
 	40,  // 88: ecs.v1.MoveResults.bundle:type_name -> ecs.v1.Bundle
 	40,  // 89: ecs.v1.NoteItemFiles.bundle:type_name -> ecs.v1.Bundle
 	46,  // 90: ecs.v1.BatchItems.items:type_name -> ecs.v1.BatchItem
-	189, // 91: ecs.v1.BatchItem.cells:type_name -> ecs.v1.BatchItem.CellsEntry
+	190, // 91: ecs.v1.BatchItem.cells:type_name -> ecs.v1.BatchItem.CellsEntry
 	39,  // 92: ecs.v1.StoreBatch.begin:type_name -> ecs.v1.Batch
 	44,  // 93: ecs.v1.StoreBatch.pieces:type_name -> ecs.v1.BatchPiece
 	50,  // 94: ecs.v1.StartItems.items:type_name -> ecs.v1.StartedItem
 	54,  // 95: ecs.v1.Resume.waited:type_name -> ecs.v1.Waited
 	57,  // 96: ecs.v1.ForgetNodes.nodes:type_name -> ecs.v1.GoneNode
 	59,  // 97: ecs.v1.MoveOutputs.moves:type_name -> ecs.v1.MovedOutput
-	190, // 98: ecs.v1.NoteStoredOutput.names:type_name -> ecs.v1.NoteStoredOutput.NamesEntry
+	191, // 98: ecs.v1.NoteStoredOutput.names:type_name -> ecs.v1.NoteStoredOutput.NamesEntry
 	4,   // 99: ecs.v1.NoteStoredFiles.files:type_name -> ecs.v1.StoredFiles
-	191, // 100: ecs.v1.ChangeSettings.set:type_name -> ecs.v1.ChangeSettings.SetEntry
+	192, // 100: ecs.v1.ChangeSettings.set:type_name -> ecs.v1.ChangeSettings.SetEntry
 	66,  // 101: ecs.v1.NoteLocalSettings.settings:type_name -> ecs.v1.LocalSettings
-	192, // 102: ecs.v1.LocalSettings.values:type_name -> ecs.v1.LocalSettings.ValuesEntry
+	193, // 102: ecs.v1.LocalSettings.values:type_name -> ecs.v1.LocalSettings.ValuesEntry
 	80,  // 103: ecs.v1.PutKey.key:type_name -> ecs.v1.APIKey
 	80,  // 104: ecs.v1.UpdateKey.key:type_name -> ecs.v1.APIKey
 	83,  // 105: ecs.v1.PutToken.token:type_name -> ecs.v1.JoinToken
@@ -16589,17 +16664,17 @@ var file_ecs_v1_ecs_proto_depIdxs = []int32{
 	67,  // 128: ecs.v1.SnapshotRecord.usage:type_name -> ecs.v1.DailyUsage
 	41,  // 129: ecs.v1.SnapshotRecord.moved_results:type_name -> ecs.v1.MovedResults
 	40,  // 130: ecs.v1.SnapshotRecord.item_files:type_name -> ecs.v1.Bundle
-	170, // 131: ecs.v1.SnapshotRecord.blob:type_name -> ecs.v1.Blob
-	172, // 132: ecs.v1.SnapshotRecord.image_name:type_name -> ecs.v1.ImageName
-	179, // 133: ecs.v1.SnapshotRecord.login:type_name -> ecs.v1.RegistryLogin
-	174, // 134: ecs.v1.SnapshotRecord.build:type_name -> ecs.v1.Build
+	171, // 131: ecs.v1.SnapshotRecord.blob:type_name -> ecs.v1.Blob
+	173, // 132: ecs.v1.SnapshotRecord.image_name:type_name -> ecs.v1.ImageName
+	180, // 133: ecs.v1.SnapshotRecord.login:type_name -> ecs.v1.RegistryLogin
+	175, // 134: ecs.v1.SnapshotRecord.build:type_name -> ecs.v1.Build
 	62,  // 135: ecs.v1.SnapshotHeader.store_notes:type_name -> ecs.v1.NoteStore
-	193, // 136: ecs.v1.SnapshotHeader.settings:type_name -> ecs.v1.SnapshotHeader.SettingsEntry
-	194, // 137: ecs.v1.SnapshotHeader.local_settings:type_name -> ecs.v1.SnapshotHeader.LocalSettingsEntry
+	194, // 136: ecs.v1.SnapshotHeader.settings:type_name -> ecs.v1.SnapshotHeader.SettingsEntry
+	195, // 137: ecs.v1.SnapshotHeader.local_settings:type_name -> ecs.v1.SnapshotHeader.LocalSettingsEntry
 	90,  // 138: ecs.v1.Delivery.id:type_name -> ecs.v1.DeliveryID
 	91,  // 139: ecs.v1.Delivery.batch:type_name -> ecs.v1.ItemEnds
 	90,  // 140: ecs.v1.RemoveDeliveries.ids:type_name -> ecs.v1.DeliveryID
-	195, // 141: ecs.v1.TriesAnswer.tries:type_name -> ecs.v1.TriesAnswer.TriesEntry
+	196, // 141: ecs.v1.TriesAnswer.tries:type_name -> ecs.v1.TriesAnswer.TriesEntry
 	137, // 142: ecs.v1.TriesAnswer.refusal:type_name -> ecs.v1.Refusal
 	98,  // 143: ecs.v1.AgentMessage.hello:type_name -> ecs.v1.Hello
 	99,  // 144: ecs.v1.AgentMessage.heartbeat:type_name -> ecs.v1.Heartbeat
@@ -16664,27 +16739,29 @@ var file_ecs_v1_ecs_proto_depIdxs = []int32{
 	137, // 203: ecs.v1.LeaveAnswer.refusal:type_name -> ecs.v1.Refusal
 	137, // 204: ecs.v1.UpgradeAnswer.refusal:type_name -> ecs.v1.Refusal
 	137, // 205: ecs.v1.GoAnswer.refusal:type_name -> ecs.v1.Refusal
-	159, // 206: ecs.v1.ContainersAnswer.containers:type_name -> ecs.v1.RunningContainer
-	22,  // 207: ecs.v1.RunningContainer.token:type_name -> ecs.v1.Token
-	137, // 208: ecs.v1.RenewAnswer.refusal:type_name -> ecs.v1.Refusal
-	85,  // 209: ecs.v1.RevokedCertificates.certificates:type_name -> ecs.v1.RevokedCertificate
-	137, // 210: ecs.v1.GossipRing.refusal:type_name -> ecs.v1.Refusal
-	22,  // 211: ecs.v1.DiscardRequest.token:type_name -> ecs.v1.Token
-	173, // 212: ecs.v1.ImageName.template:type_name -> ecs.v1.ImageTemplate
-	173, // 213: ecs.v1.Build.template:type_name -> ecs.v1.ImageTemplate
-	175, // 214: ecs.v1.Build.log:type_name -> ecs.v1.BuildLine
-	175, // 215: ecs.v1.ReportBuild.lines:type_name -> ecs.v1.BuildLine
-	196, // 216: ecs.v1.ImageManifest.layers:type_name -> ecs.v1.ImageManifest.Layer
-	22,  // 217: ecs.v1.SaveRequest.token:type_name -> ecs.v1.Token
-	186, // 218: ecs.v1.SavedPiece.base:type_name -> ecs.v1.SavedBase
-	64,  // 219: ecs.v1.SnapshotHeader.SettingsEntry.value:type_name -> ecs.v1.Setting
-	66,  // 220: ecs.v1.SnapshotHeader.LocalSettingsEntry.value:type_name -> ecs.v1.LocalSettings
-	95,  // 221: ecs.v1.TriesAnswer.TriesEntry.value:type_name -> ecs.v1.DeliveryTries
-	222, // [222:222] is the sub-list for method output_type
-	222, // [222:222] is the sub-list for method input_type
-	222, // [222:222] is the sub-list for extension type_name
-	222, // [222:222] is the sub-list for extension extendee
-	0,   // [0:222] is the sub-list for field type_name
+	22,  // 206: ecs.v1.ContainersRequest.only:type_name -> ecs.v1.Token
+	159, // 207: ecs.v1.ContainersAnswer.containers:type_name -> ecs.v1.RunningContainer
+	22,  // 208: ecs.v1.RunningContainer.token:type_name -> ecs.v1.Token
+	160, // 209: ecs.v1.RunningContainer.disk:type_name -> ecs.v1.DiskUse
+	137, // 210: ecs.v1.RenewAnswer.refusal:type_name -> ecs.v1.Refusal
+	85,  // 211: ecs.v1.RevokedCertificates.certificates:type_name -> ecs.v1.RevokedCertificate
+	137, // 212: ecs.v1.GossipRing.refusal:type_name -> ecs.v1.Refusal
+	22,  // 213: ecs.v1.DiscardRequest.token:type_name -> ecs.v1.Token
+	174, // 214: ecs.v1.ImageName.template:type_name -> ecs.v1.ImageTemplate
+	174, // 215: ecs.v1.Build.template:type_name -> ecs.v1.ImageTemplate
+	176, // 216: ecs.v1.Build.log:type_name -> ecs.v1.BuildLine
+	176, // 217: ecs.v1.ReportBuild.lines:type_name -> ecs.v1.BuildLine
+	197, // 218: ecs.v1.ImageManifest.layers:type_name -> ecs.v1.ImageManifest.Layer
+	22,  // 219: ecs.v1.SaveRequest.token:type_name -> ecs.v1.Token
+	187, // 220: ecs.v1.SavedPiece.base:type_name -> ecs.v1.SavedBase
+	64,  // 221: ecs.v1.SnapshotHeader.SettingsEntry.value:type_name -> ecs.v1.Setting
+	66,  // 222: ecs.v1.SnapshotHeader.LocalSettingsEntry.value:type_name -> ecs.v1.LocalSettings
+	95,  // 223: ecs.v1.TriesAnswer.TriesEntry.value:type_name -> ecs.v1.DeliveryTries
+	224, // [224:224] is the sub-list for method output_type
+	224, // [224:224] is the sub-list for method input_type
+	224, // [224:224] is the sub-list for extension type_name
+	224, // [224:224] is the sub-list for extension extendee
+	0,   // [0:224] is the sub-list for field type_name
 }
 
 func init() { file_ecs_v1_ecs_proto_init() }
@@ -16809,7 +16886,7 @@ func file_ecs_v1_ecs_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_ecs_v1_ecs_proto_rawDesc), len(file_ecs_v1_ecs_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   197,
+			NumMessages:   198,
 			NumExtensions: 0,
 			NumServices:   0,
 		},
