@@ -60,7 +60,7 @@ func (s *Server) servePublic(ctx context.Context) error {
 // handlerFor returns a handler of the HTTP API and the dashboard.
 func (s *Server) handlerFor(callers auth.Authenticator) *api.Handler {
 	cfg := api.Config{
-		Tasks: s.intake, Queue: s.intake, Batches: s.batches, Files: s.files, Reader: s.peers, Explainer: s.scheduler, Images: s.scheduler, Outputs: s.relay, Inputs: s.relay, Tunnels: s.relay, Agents: s.relay,
+		Tasks: s.intake, Queue: s.intake, Batches: s.batches, Files: s.files, Reader: s.peers, Explainer: s.scheduler, Images: s.scheduler, Outputs: s.relay, Inputs: s.relay, Tunnels: s.relay, Agents: s.relay, Meter: s.relay,
 		Logs:    relay.NewLogs(s.cfg.ID, s.cfg.Recent, s.store.Snapshot, s.directory, s.controls, s.agents),
 		Cluster: s.Health, CanGrow: s.Health.CanGrow, Roster: s.Roster, Upgrader: s.upgrader, Rotate: s.Rotator.Rotate,
 		Keys: s.Keys, Authority: s.authority, Sealer: s.cfg.Seal, Auth: callers,

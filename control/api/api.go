@@ -81,6 +81,7 @@ type Config struct {
 	Discard   func(context.Context, *task.Task) error
 	Tunnels   tunnel.Agents
 	Agents    nodes.Agents
+	Meter     e2b.Meter
 	Roster    nodes.Roster
 	History   *history.History
 	Images    images.Backend
@@ -169,7 +170,7 @@ func New(cfg Config) *Handler {
 		sessions,
 	))
 	pages := &dashboard.Dashboard{API: own.findAndServe, Gate: gate, Sessions: sessions, Problems: env.Problems, Log: cfg.Log}
-	foreign := &e2b.Resource{Env: env, Tasks: cfg.Tasks, Saver: lifecycle, Dialer: dialer, Gate: gate, MAC: cfg.Sealer.MAC}
+	foreign := &e2b.Resource{Env: env, Tasks: cfg.Tasks, Saver: lifecycle, Meter: cfg.Meter, Dialer: dialer, Gate: gate, MAC: cfg.Sealer.MAC}
 
 	h.builder = &templates.Builder{Images: cfg.StoredImages, Agents: cfg.Saves, Change: cfg.Change, Log: cfg.Log, Stopping: env.State.Stopping}
 	built := &e2b.Templates{Resource: foreign, Builder: h.builder}

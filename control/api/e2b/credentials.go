@@ -35,7 +35,7 @@ func (h *Resource) identify(r *route.Request) (access.Principal, error) {
 			return who, nil
 		}
 	}
-	return access.Principal{}, h.Gate.Refuse(r, "the access token is missing or wrong, or its key was revoked; connect to the sandbox again. Signed URLs are not supported")
+	return access.Principal{}, h.Gate.Refuse(r, "the access token is missing or wrong, or its key was revoked; connect to the sandbox again")
 }
 
 // parseKey returns the key and the secret in an API key of E2B's form, which is e2b_ and then

@@ -1,5 +1,5 @@
 // Package e2b serves the clients of E2B, a service for sandboxes. A sandbox is an idle task, and its metadata are
-// the task's labels. The package keeps no state.
+// the task's labels. The package keeps no state apart from caches.
 //
 // E2B has two protocols, which share one address here. The lifecycle calls are JSON over HTTP, and
 // carry an API key. The calls into a sandbox are Connect RPC, except for the contents of files, and
@@ -55,6 +55,7 @@ type Resource struct {
 	*route.Env
 	Tasks  Backend
 	Saver  Saver
+	Meter  Meter
 	Dialer *tunnel.Dialer
 	Gate   *route.Gate
 	MAC    func([]byte) []byte // computes a MAC with the cluster's key
@@ -75,8 +76,9 @@ func (h *Resource) Lifecycle() route.Protocol {
 			{Method: "POST", Path: all + "/:id/resume", Handle: h.resume},
 			{Method: "POST", Path: all + "/:id/fork", Handle: h.fork},
 			{Method: "POST", Path: all + "/:id/snapshots", Handle: h.createSnapshot},
+			{Method: "GET", Path: all + "/:id/metrics", Handle: metrics(h)},
 		}...)
-		for call, what := range map[string]string{"network": networkRules, "metrics": "metrics of a sandbox", "logs": "logs of a sandbox"} {
+		for call, what := range map[string]string{"network": networkRules, "logs": "logs of a sandbox"} {
 			refuse := func(http.ResponseWriter, *route.Request) error { return unsupported(what) }
 			routes = append(routes, route.Route{Method: route.AnyMethod, Path: all + "/:id/" + call, Handle: refuse})
 		}
@@ -87,7 +89,7 @@ func (h *Resource) Lifecycle() route.Protocol {
 // Inside returns the protocol for calls into a sandbox.
 func (h *Resource) Inside() route.Protocol {
 	const all = route.AnyMethod // Connect refuses the wrong methods by itself
-	return h.protocol(enters, []route.Route{
+	return newSigners(h).accept(h.protocol(enters, []route.Route{
 		{Method: "GET", Path: "/health", Handle: h.health},
 		{Method: "GET", Path: "/files", Handle: h.download, Audit: route.AuditAlways},
 		{Method: "POST", Path: "/files", Handle: h.upload, Body: route.BodyLimit{Bytes: math.MaxInt64, Within: time.Hour}},
@@ -103,7 +105,11 @@ func (h *Resource) Inside() route.Protocol {
 		{Method: all, Path: filesService + "Move", Handle: unary(h, call.move)},
 		{Method: all, Path: filesService + "Remove", Handle: unary(h, call.remove)},
 		{Method: all, Path: filesService + "ListDir", Handle: unary(h, call.listDir)},
-	})
+		{Method: all, Path: filesService + "WatchDir", Handle: watching(h)},
+		{Method: all, Path: filesService + "CreateWatcher", Handle: unary(h, call.createWatcher)},
+		{Method: all, Path: filesService + "GetWatcherEvents", Handle: unary(h, call.getWatcherEvents), Audit: route.AuditNever},
+		{Method: all, Path: filesService + "RemoveWatcher", Handle: unary(h, call.removeWatcher)},
+	}))
 }
 
 func (h *Resource) protocol(owns func(*http.Request) bool, routes []route.Route) route.Protocol {
@@ -176,8 +182,6 @@ func serveUnknown(w http.ResponseWriter, r *route.Request) error {
 		return nil
 	case !enters(r.Request):
 		return unsupported(cmp.Or(lacking[root(r.URL.Path)], "this call of E2B's API"))
-	case strings.Contains(r.URL.Path, "Watch"):
-		return unsupported("watching directories; list the directory repeatedly instead")
 	}
 	return unsupported("this call into a sandbox")
 }

@@ -48,7 +48,7 @@ func unsupported(what string) *Error {
 
 // statusOfKind has the statuses of the helper's refusals. Any other kind is a failure of the server.
 var statusOfKind = map[sandbox.Kind]int{
-	sandbox.NoCommand: http.StatusNotFound, sandbox.NoPath: http.StatusNotFound,
+	sandbox.NoCommand: http.StatusNotFound, sandbox.NoPath: http.StatusNotFound, sandbox.NoWatch: http.StatusNotFound,
 	sandbox.NoProgram: http.StatusBadRequest, sandbox.NotExecutable: http.StatusBadRequest, sandbox.BadUser: http.StatusBadRequest,
 	sandbox.BadWorkdir: http.StatusBadRequest, sandbox.Invalid: http.StatusBadRequest,
 	sandbox.InputClosed: http.StatusPreconditionFailed, sandbox.Exists: http.StatusConflict, sandbox.Denied: http.StatusForbidden,

@@ -52,11 +52,15 @@ type events struct {
 	to *connect.ServerStream[eventMessage]
 }
 
-// send returns a *connect.Error if the client takes no more.
 func (e *events) send(next event) error {
 	e.mu.Lock()
 	defer e.mu.Unlock()
-	if err := e.to.Send(&eventMessage{next}); err != nil {
+	return sendTo(e.to, &eventMessage{next})
+}
+
+// sendTo returns a *connect.Error if the client takes no more.
+func sendTo[M any](stream *connect.ServerStream[M], message *M) error {
+	if err := stream.Send(message); err != nil {
 		return connect.NewError(connect.CodeCanceled, err)
 	}
 	return nil

@@ -21,7 +21,24 @@ func placeOf(r *route.Request) sandbox.Place {
 	return sandbox.Place{Path: r.Query.Get("path"), User: r.Query.Get("username")}
 }
 
+// shareIfSigned lets a page of any origin read the answer to a signed address. No cookie adds to the rights of such an address.
+func shareIfSigned(w http.ResponseWriter, r *route.Request) {
+	if isSigned(r) {
+		w.Header().Set("Access-Control-Allow-Origin", "*")
+	}
+}
+
+// markAsDownload keeps browsers from showing a file, and from using it as a script or a style. With a signed address, they
+// can load a hostile file at the dashboard's origin.
+func markAsDownload(header http.Header, name string) {
+	header.Set("Content-Type", "application/octet-stream")
+	header.Set("X-Content-Type-Options", "nosniff")
+	header.Set("Content-Security-Policy", "sandbox; default-src 'none'")
+	header.Set("Content-Disposition", mime.FormatMediaType("attachment", map[string]string{"filename": name}))
+}
+
 func (h *Resource) download(w http.ResponseWriter, r *route.Request) error {
+	shareIfSigned(w, r)
 	at := placeOf(r)
 	if at.Path == "" {
 		return invalid("the parameter path is missing")
@@ -36,7 +53,7 @@ func (h *Resource) download(w http.ResponseWriter, r *route.Request) error {
 		return err
 	}
 	defer content.Close()
-	w.Header().Set("Content-Type", "application/octet-stream")
+	markAsDownload(w.Header(), path.Base(at.Path))
 	w.WriteHeader(http.StatusOK)
 	if _, err := io.Copy(w, content); err != nil {
 		panic(http.ErrAbortHandler) // so that the client does not mistake a partial download for the whole file
@@ -52,6 +69,7 @@ type uploaded struct {
 }
 
 func (h *Resource) upload(w http.ResponseWriter, r *route.Request) error {
+	shareIfSigned(w, r)
 	client, err := h.enter(r)
 	if err != nil {
 		return err

@@ -167,9 +167,7 @@ describe('inside a sandbox', () => {
 
   test('what ECS lacks is refused', async () => {
     for (const [call, what] of [
-      [() => box.getMetrics(), 'metrics'],
       [() => box.updateNetwork({ denyOut: ['0.0.0.0/0'] }), 'network rules'],
-      [() => box.files.watchDir('/tmp', () => {}), 'watching'],
       [() => Sandbox.create({ network: { denyOut: ['0.0.0.0/0'] } }), 'network rules'],
       [() => Sandbox.create({ volumeMounts: { '/data': 'data' } }), 'volumes'],
     ]) {
