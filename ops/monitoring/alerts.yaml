@@ -31,7 +31,7 @@ groups:
           summary: No agent takes tasks.
           runbook: ops/runbooks/README.md#an-agent-takes-no-tasks
       - alert: ECSRequestsFail
-        expr: sum by (cluster) (rate(ecs_http_requests_total{status=~"5.."}[5m])) / sum by (cluster) (rate(ecs_http_requests_total[5m])) > 0.05
+        expr: sum by (cluster) (rate(ecs_http_requests_total{route!="port",status=~"5.."}[5m])) / sum by (cluster) (rate(ecs_http_requests_total{route!="port"}[5m])) > 0.05
         for: 5m
         labels: {severity: page}
         annotations:

@@ -994,12 +994,12 @@ paths:
               schema: {$ref: '#/components/schemas/PortLink'}
         '400': {$ref: '#/components/responses/BadBody'}
         '401': {$ref: '#/components/responses/Unauthorized'}
-        '403': {$ref: '#/components/responses/NeedsRun', description: 'The key may not run tasks, or the sandbox exceeds one of its ceilings (`forbidden`).'}
+        '403': {$ref: '#/components/responses/NeedsRun'}
         '404': {$ref: '#/components/responses/NoTask'}
         '408': {$ref: '#/components/responses/TooSlow'}
         '409': {$ref: '#/components/responses/Problem', description: 'The task has finished (`not_running`) or takes no connections (`no_exec`), or the cluster has no domain that the caller could use (`no_port_domain`).'}
         '413': {$ref: '#/components/responses/TooLarge'}
-        '429': {$ref: '#/components/responses/Limited', description: 'The key or address sends too many requests (`rate_limited`), too many of the key''s tasks wait (`quota_exceeded`), or too many calls of its webhooks wait (`no_room`).'}
+        '429': {$ref: '#/components/responses/Limited'}
         '503': {$ref: '#/components/responses/Later'}
 
   /v2/tasks/{id}/pause:
