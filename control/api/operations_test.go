@@ -252,7 +252,7 @@ func TestExamplesAreAccepted(t *testing.T) {
 	w := apitest.NewSandboxWorld(t, apitest.KeepingFiles(new(storetest.Memory)))
 	w.Apply(state.Found{Cluster: "c"})
 	id, _ := w.Sandbox()
-	names := strings.NewReplacer("{id}", string(id), "{name}", "c", "{pid}", "7")
+	names := strings.NewReplacer("{port}", "8000", "{id}", string(id), "{name}", "c", "{pid}", "7")
 	w.RunsV1()
 	var doc struct {
 		Paths map[string]map[string]yaml.Node

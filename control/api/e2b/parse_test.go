@@ -17,7 +17,7 @@ import (
 func TestOptionsThatAreSwitchedOffAreAccepted(t *testing.T) {
 	got, err := parseSpec(strings.NewReader(`{"timeout":7,"envVars":{"B":"2","A":"1"},"metadata":{"k":"v"},"secure":true,"autoPause":false,
 		"autoResume":{"enabled":false},"mcp":null,"volumeMounts":[],"network":{"allowPublicTraffic":true,"denyOut":[]}}`))
-	want := Spec{Template: BaseTemplate, Timeout: 7 * time.Second, Env: []string{"A=1", "B=2"}, Metadata: map[string]string{"k": "v"}}
+	want := Spec{Template: BaseTemplate, Timeout: 7 * time.Second, Env: []string{"A=1", "B=2"}, Metadata: map[string]string{"k": "v"}, Public: true}
 	if diff := cmp.Diff(want, got); err != nil || diff != "" {
 		t.Error(err, diff)
 	}

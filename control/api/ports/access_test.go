@@ -114,7 +114,8 @@ func TestViteLearnsARealDomain(t *testing.T) {
 	const name = "__VITE_ADDITIONAL_SERVER_ALLOWED_HOSTS"
 	check := func(members string, want ...string) {
 		t.Helper()
-		if got := w.Snapshot().Task(task.ID(w.sandbox(w.alice, members))).Spec.Env; !slices.Equal(got, want) {
+		id := w.sandbox(w.alice, members)
+		if got := w.Snapshot().Task(task.ID(id)).Spec.Env; !slices.Equal(got, want) {
 			t.Errorf("the task has the variables %q, want %q", got, want)
 		}
 	}
