@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict';
 import { createInterface } from 'node:readline';
 
-import { Sandbox } from './sdk.mjs';
+import { Sandbox, watch } from './sdk.mjs';
 
 const answers = createInterface({ input: process.stdin })[Symbol.asyncIterator]();
 
@@ -15,10 +15,14 @@ async function ask(what) {
 const box = await Sandbox.create();
 await box.files.write('/tmp/kept', 'kept\n');
 const command = await box.commands.run('echo before; read line; cat /tmp/kept', { background: true, stdin: true, timeoutMs: 0 });
+const watched = await watch(box, '/tmp');
 await ask('kill the agent');
 await ask('start the agent');
 await box.commands.sendStdin(command.pid, '\n');
 assert.equal((await command.wait()).stdout, 'before\nkept\n');
+await box.files.makeDir('/tmp/later');
+await watched.sees('create later');
+await watched.stop();
 
 await ask('drain the node');
 assert.equal(await box.files.read('/tmp/kept'), 'kept\n');

@@ -28,3 +28,11 @@ export async function timeOut(box) {
   await box.setTimeout(1000);
   await until('the sandbox is paused', async () => (await box.getInfo()).state === 'paused');
 }
+
+// watch collects the events of a directory, and the error with which the watch ends.
+export async function watch(box, path, options) {
+  const w = { events: [], sees: (event) => until(event, () => w.events.includes(event) || assert.ifError(w.error)) };
+  const onExit = (error) => { w.error = error; };
+  const handle = await box.files.watchDir(path, (e) => { w.events.push(`${e.type} ${e.name}`); }, { timeoutMs: 0, onExit, ...options });
+  return Object.assign(w, { stop: () => handle.stop() });
+}

@@ -32,6 +32,8 @@ func TestTheSDKWorksUnchanged(t *testing.T) {
 
 	runTests(t, c, "e2b-old", "sdk")
 	runTests(t, c, "e2b-new", "sdk")
+	runTests(t, c, "e2b-old", "envd")
+	runTests(t, c, "e2b-new", "envd")
 	runTests(t, c, "e2b-new", "debian")
 	t.Run("faults", func(t *testing.T) { withFaults(t, c) })
 }
