@@ -92,10 +92,11 @@ check: check-python check-js ## gofmt, vet, staticcheck, tidy go.mod, check-pyth
 	$(GO) mod tidy -diff
 
 .PHONY: check-python
-check-python: ## flake8 on all Python code, and mypy on the client
+check-python: ## flake8 on all Python code, and mypy on the client and the interpreter
 	@test/scripts/setup/tools.sh flake8 mypy
 	flake8 $$(git ls-files -co --exclude-standard '*.py')
 	cd proto/python && mypy --cache-dir /dev/null ecs wheel_backend.py tests/typed_use.py
+	mypy --cache-dir /dev/null --strict --python-version 3.9 control/interpreter/python
 
 .PHONY: check-js
 check-js: ## ESLint and TypeScript's checker on the scripts of the web pages

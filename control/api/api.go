@@ -45,6 +45,7 @@ import (
 	storedimages "ecs/control/images"
 	"ecs/control/inputs"
 	"ecs/control/intake"
+	"ecs/control/interpreter"
 	"ecs/control/limit"
 	"ecs/control/objects"
 	"ecs/control/pause"
@@ -142,6 +143,7 @@ func New(cfg Config) *Handler {
 	dialer.Resume = lifecycle.Resume
 	pool := tunnel.NewPool(dialer)
 	h.pool = pool
+	code := &interpreter.Service{Commands: dialer.Client, Ports: pool.To, MAC: cfg.Sealer.MAC, Memory: env.Memory}
 	portTokens := porttoken.Signer{Keys: cfg.Auth, MAC: cfg.Sealer.MAC}
 	proxy := &ports.Proxy{Env: env, Gate: gate, Tokens: portTokens, Pool: pool, Traffic: ports.NewTraffic(cfg.Policy)}
 	sessions := &session.Sessions{Env: env, Keys: cfg.Auth, MAC: cfg.Sealer.MAC}
@@ -150,7 +152,7 @@ func New(cfg Config) *Handler {
 	own := newRouter(ownProtocol(gate, env,
 		&docs.Resource{Version: cfg.Version, Dashboard: session.Path},
 		&tasks.Resource{Env: env, Tasks: cfg.Tasks, Inputs: cfg.Inputs, Agents: cfg.Outputs, Output: output, Attachments: h.attachments, Keeper: cfg.Files, Discard: cfg.Discard},
-		&sandboxes.Resource{Env: env, Dialer: dialer, Attachments: h.attachments},
+		&sandboxes.Resource{Env: env, Dialer: dialer, Interpreter: code, Attachments: h.attachments},
 		sandboxes.Saving{Lifecycle: lifecycle},
 		&ports.Links{Env: env, Tokens: portTokens, NotRunning: dialer.NotRunning},
 		&batches.Resource{Env: env, Batches: cfg.Batches, Keeper: cfg.Files, Tries: cfg.Webhooks.Tries, Output: output},
@@ -170,7 +172,7 @@ func New(cfg Config) *Handler {
 		sessions,
 	))
 	pages := &dashboard.Dashboard{API: own.findAndServe, Gate: gate, Sessions: sessions, Problems: env.Problems, Log: cfg.Log}
-	foreign := &e2b.Resource{Env: env, Tasks: cfg.Tasks, Saver: lifecycle, Meter: cfg.Meter, Dialer: dialer, Gate: gate, MAC: cfg.Sealer.MAC}
+	foreign := &e2b.Resource{Env: env, Tasks: cfg.Tasks, Saver: lifecycle, Meter: cfg.Meter, Dialer: dialer, Interpreter: code, Gate: gate, MAC: cfg.Sealer.MAC}
 
 	h.builder = &templates.Builder{Images: cfg.StoredImages, Agents: cfg.Saves, Change: cfg.Change, Log: cfg.Log, Stopping: env.State.Stopping}
 	built := &e2b.Templates{Resource: foreign, Builder: h.builder}

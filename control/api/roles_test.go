@@ -43,6 +43,7 @@ func allowedCallers() map[string]string {
 		"POST /v2/tasks/:id/exec": runners, "GET /v2/tasks/:id/exec": runners, "GET /v2/tasks/:id/exec/:name": runners,
 		"GET /v2/tasks/:id/exec/:name/output": runners, "POST /v2/tasks/:id/exec/:name/input": runners,
 		"POST /v2/tasks/:id/exec/:name/signal": runners, "POST /v2/tasks/:id/exec/:name/resize": runners,
+		"POST /v2/tasks/:id/code": runners, "DELETE /v2/tasks/:id/code/:context": runners,
 		"GET /v2/tasks/:id/processes": runners, "POST /v2/tasks/:id/processes/:pid/signal": runners,
 		"GET /v2/tasks/:id/file": runners, "PUT /v2/tasks/:id/file": runners, "DELETE /v2/tasks/:id/file": runners,
 		"GET /v2/tasks/:id/stat": runners, "GET /v2/tasks/:id/directory": runners, "GET /v2/tasks/:id/archive": runners,

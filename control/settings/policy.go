@@ -44,12 +44,25 @@ type E2B struct {
 
 	CPUReservation    string
 	MemoryReservation string // empty: all of Memory
+
+	CodeImage, CodeMemory string // of the template code-interpreter-v1
 }
 
 // DefaultE2B returns the default settings. The resources are those of E2B's own template base.
 func DefaultE2B() E2B {
 	return E2B{Image: "python:3.13-slim", Isolation: api.IsolationDefault, Memory: "512MiB", CPUs: "2",
+		CodeImage: "e2bdev/code-interpreter:latest", CodeMemory: "1GiB",
 		CPUReservation: api.CPU(task.DefaultIdleMilliCPU).String()}
+}
+
+// ForCode returns the settings for the template code-interpreter-v1.
+func (s E2B) ForCode() E2B {
+	s.Image, s.Memory = s.CodeImage, s.CodeMemory
+	memory, _ := api.ParseSize(s.Memory) // Request reports invalid sizes
+	if reserved, _ := api.ParseSize(s.MemoryReservation); reserved > memory {
+		s.MemoryReservation = ""
+	}
+	return s
 }
 
 // Request returns the task for a sandbox with these settings, or an error if that task is not valid.

@@ -43,6 +43,8 @@ var table = map[string]effect{
 	"default_registry":       atOnce,
 	"docs_concurrency":       atOnce,
 	"docs_rate":              atOnce,
+	"e2b_code_image":         atOnce,
+	"e2b_code_memory":        atOnce,
 	"e2b_cpu_reservation":    atOnce,
 	"e2b_cpus":               atOnce,
 	"e2b_image":              atOnce,

@@ -56,6 +56,8 @@ func (v *Values) Define(fs *flag.FlagSet) {
 	fs.Var(&v.webhookAllow, "webhook-allow", "`ADDRESSES` or prefixes that the webhooks of all keys may call although they are not public, such as 10.1.2.0/24; default: none")
 	fs.BoolVar(&v.WebhookPause, "webhook-pause", false, "call no webhooks; their deliveries wait")
 	fs.StringVar(&v.E2B.Image, "e2b-image", e2b.Image, "`IMAGE` of the template base, which E2B's clients use unless they name another")
+	fs.StringVar(&v.E2B.CodeImage, "e2b-code-image", e2b.CodeImage, "`IMAGE` of the template code-interpreter-v1, which E2B's code interpreter uses unless its caller names another; it needs Python")
+	fs.StringVar(&v.E2B.CodeMemory, "e2b-code-memory", e2b.CodeMemory, "`SIZE` of the memory of each sandbox of the template code-interpreter-v1; less if the ceiling of its key is lower")
 	fs.StringVar(&v.E2B.Isolation, "e2b-isolation", e2b.Isolation, "`ISOLATION` of the sandboxes of E2B's clients: default, or gvisor for code that nobody trusts")
 	fs.StringVar(&v.E2B.Memory, "e2b-memory", e2b.Memory, "`SIZE` of the memory of each sandbox of E2B's clients; less if the ceiling of its key is lower")
 	fs.StringVar(&v.E2B.CPUs, "e2b-cpus", e2b.CPUs, "`N` processors that each sandbox of E2B's clients may use at most")
@@ -124,6 +126,8 @@ func (v *Values) Check() error {
 	_, err := v.E2B.Request(v.E2B.Image, nil, nil)
 	if err != nil {
 		faults = append(faults, fmt.Errorf("--e2b-image, --e2b-isolation, --e2b-memory, --e2b-cpus, --e2b-memory-reservation and --e2b-cpu-reservation do not describe a valid task: %w", err))
+	} else if _, err := v.E2B.ForCode().Request(v.E2B.CodeImage, nil, nil); err != nil {
+		faults = append(faults, fmt.Errorf("--e2b-code-image and --e2b-code-memory do not describe a valid task: %w", err))
 	}
 	if v.E2B.MemoryReservation != "" && !v.OverbookMemory {
 		faults = append(faults, errors.New("--e2b-memory-reservation needs --overbook-memory=true: set both or neither"))

@@ -715,6 +715,65 @@ paths:
         '429': {$ref: '#/components/responses/Limited'}
         '503': {$ref: '#/components/responses/NotReached'}
 
+  /v2/tasks/{id}/code:
+    parameters: [{$ref: '#/components/parameters/taskID'}]
+    post:
+      tags: [sandboxes]
+      operationId: runCode
+      summary: Run code
+      description: |
+        Runs code as a notebook does: variables last from call to call, and charts and tables come back as
+        results. The image needs Python 3.8 or later. An exception of the code is a part of a successful answer.
+
+        Closing the request interrupts the code. After a broken connection or `unreachable` the code may
+        have run, and a repeated request would run it again.
+      parameters:
+        - $ref: '#/components/parameters/cid'
+      requestBody:
+        required: true
+        content:
+          application/json:
+            schema: {$ref: '#/components/schemas/CodeRequest'}
+            examples:
+              product:
+                summary: A variable and an expression
+                value: {code: x = 6; x * 7}
+      responses:
+        '200': {description: 'The code has ended', content: {application/json: {schema: {$ref: '#/components/schemas/CodeResult'}}}}
+        '400': {$ref: '#/components/responses/BadBody'}
+        '401': {$ref: '#/components/responses/Unauthorized'}
+        '403': {$ref: '#/components/responses/NeedsRun'}
+        '404': {$ref: '#/components/responses/Problem', description: 'The caller has no such task (`not_found`).'}
+        '408': {$ref: '#/components/responses/TooSlow'}
+        '409': {$ref: '#/components/responses/NotRunning'}
+        '413': {$ref: '#/components/responses/TooLarge'}
+        '415': {$ref: '#/components/responses/Encoded'}
+        '422': {$ref: '#/components/responses/Problem', description: 'The image has no Python (`no_program`), or the interpreter cannot start (`not_executable`).'}
+        '429': {$ref: '#/components/responses/Limited'}
+        '503': {$ref: '#/components/responses/NotReached'}
+
+  /v2/tasks/{id}/code/{context}:
+    parameters:
+      - $ref: '#/components/parameters/taskID'
+      - {name: context, in: path, required: true, description: 'The name of the context, such as `python`', schema: {type: string}}
+    delete:
+      tags: [sandboxes]
+      operationId: removeCodeContext
+      summary: Remove a context of code
+      description: |
+        Ends a context with its variables and processes, even while it runs code. The next use of its name creates a new one.
+      parameters:
+        - $ref: '#/components/parameters/cid'
+      responses:
+        '204': {description: 'The context is gone, or did not exist'}
+        '400': {$ref: '#/components/responses/Problem', description: 'The name is not valid (`bad_request`).'}
+        '401': {$ref: '#/components/responses/Unauthorized'}
+        '403': {$ref: '#/components/responses/NeedsRun'}
+        '404': {$ref: '#/components/responses/Problem', description: 'The caller has no such task (`not_found`).'}
+        '409': {$ref: '#/components/responses/NotRunning'}
+        '429': {$ref: '#/components/responses/Limited'}
+        '503': {$ref: '#/components/responses/NotReached'}
+
   /v2/tasks/{id}/processes:
     parameters: [{$ref: '#/components/parameters/taskID'}]
     get:
@@ -3135,6 +3194,43 @@ components:
             encoding: {enum: [utf-8, base64], description: Default utf-8}
             data: {type: string, description: 'The bytes, as text or in base64, as `encoding` says'}
 
+    CodeRequest:
+      type: object
+      additionalProperties: false
+      required: [code]
+      properties:
+        code: {type: string, description: 'The code. The value of its last expression is the main result.'}
+        language: {type: string, description: '`python` or `bash`. Default: that of the context, or else `python`.'}
+        context: {type: string, maxLength: 128, pattern: '^[A-Za-z0-9_-][A-Za-z0-9._-]*$', description: 'Names the process that keeps the variables. Its first use creates it, and its calls run one after the other. Default: the name of the language.'}
+        env: {type: object, additionalProperties: {type: string}, description: 'Environment variables for this call only.'}
+        timeout: {$ref: '#/components/schemas/Duration', description: 'How long the call may take before its code is interrupted. Default: 60s; at most 1h.'}
+    CodeResult:
+      type: object
+      description: What a piece of code has printed, shown and raised.
+      required: [stdout, stderr, results, execution_count, truncated, timed_out]
+      properties:
+        stdout: {type: string, description: 'The last MiB of the standard output, also of subprocesses'}
+        stderr: {type: string, description: The last MiB of the standard error}
+        results: {type: array, items: {$ref: '#/components/schemas/CodeOutput'}, description: 'At most 1,000 values with 8 MiB together'}
+        error: {$ref: '#/components/schemas/CodeError'}
+        execution_count: {type: integer, description: 'Counts the calls of the context. If it is 1, the code has found no earlier variables.'}
+        truncated: {type: boolean, description: Output or results were left out because of their size}
+        timed_out: {type: boolean, description: 'The timeout was reached, and `error` is set'}
+    CodeOutput:
+      type: object
+      description: A value that code has shown, such as a chart or a table.
+      required: [data, main]
+      properties:
+        data: {type: object, additionalProperties: {type: string}, description: 'The value in several formats, by MIME type. Binary formats such as `image/png` are in base64.'}
+        main: {type: boolean, description: It is the value of the last expression}
+    CodeError:
+      type: object
+      description: The exception that has ended a piece of code.
+      required: [name, value, traceback]
+      properties:
+        name: {type: string, description: 'Its class, or `ContextEnded` if the process has ended and its variables are lost'}
+        value: {type: string, description: Its message}
+        traceback: {type: string, description: The text that Python prints for it}
     ExecRequest:
       type: object
       additionalProperties: false

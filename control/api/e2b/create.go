@@ -39,7 +39,7 @@ func (h *Resource) create(w http.ResponseWriter, r *route.Request) error {
 	if err != nil {
 		return finalIfUnknown(err)
 	}
-	t, err := h.launcher().awaitLaunch(r, launch{task: got.Task, isFirst: got.Times != nil, isBase: spec.Template == BaseTemplate,
+	t, err := h.launcher().awaitLaunch(r, launch{task: got.Task, isFirst: got.Times != nil, isBase: isBuiltIn(spec.Template),
 		timeout: timeout, due: time.Now().Add(startWithin)})
 	if err != nil {
 		return err

@@ -15,6 +15,7 @@ import (
 	"net/http"
 	"net/url"
 	"slices"
+	"strconv"
 	"strings"
 	"time"
 
@@ -22,8 +23,10 @@ import (
 
 	"ecs/control/api/route"
 	"ecs/control/api/tunnel"
+	"ecs/control/interpreter"
 	"ecs/control/state"
 	"ecs/internal/access"
+	"ecs/internal/portdomain"
 	"ecs/internal/task"
 )
 
@@ -59,6 +62,8 @@ type Resource struct {
 	Dialer *tunnel.Dialer
 	Gate   *route.Gate
 	MAC    func([]byte) []byte // computes a MAC with the cluster's key
+
+	Interpreter *interpreter.Service
 }
 
 // Lifecycle returns the protocol that creates, shows, saves and ends sandboxes.
@@ -89,7 +94,7 @@ func (h *Resource) Lifecycle() route.Protocol {
 // Inside returns the protocol for calls into a sandbox.
 func (h *Resource) Inside() route.Protocol {
 	const all = route.AnyMethod // Connect refuses the wrong methods by itself
-	return newSigners(h).accept(h.protocol(enters, []route.Route{
+	return newSigners(h).accept(h.protocol(enters, slices.Concat(h.codeRoutes(), []route.Route{
 		{Method: "GET", Path: "/health", Handle: h.health},
 		{Method: "GET", Path: "/files", Handle: h.download, Audit: route.AuditAlways},
 		{Method: "POST", Path: "/files", Handle: h.upload, Body: route.BodyLimit{Bytes: math.MaxInt64, Within: time.Hour}},
@@ -109,7 +114,7 @@ func (h *Resource) Inside() route.Protocol {
 		{Method: all, Path: filesService + "CreateWatcher", Handle: unary(h, call.createWatcher)},
 		{Method: all, Path: filesService + "GetWatcherEvents", Handle: unary(h, call.getWatcherEvents), Audit: route.AuditNever},
 		{Method: all, Path: filesService + "RemoveWatcher", Handle: unary(h, call.removeWatcher)},
-	}))
+	})))
 }
 
 func (h *Resource) protocol(owns func(*http.Request) bool, routes []route.Route) route.Protocol {
@@ -128,8 +133,8 @@ func complete(rt route.Route) route.Route {
 	rt.Body = cmp.Or(rt.Body, route.BodyLimit{Bytes: maxBody, ReadAtOnce: true})
 	rt.Body.Drained = true
 	rt.Handle = func(w http.ResponseWriter, r *route.Request) error {
-		if port := r.Header.Get(headerPort); port != "" && port != envdPort {
-			return unsupported("requests to other ports of a sandbox, as the code interpreter makes them; `ecsctl forward` reaches a port")
+		if port := r.Header.Get(headerPort); port != "" && port != envdPort && port != strconv.Itoa(portdomain.InterpreterPort) {
+			return invalid("the header %s must be the number of a port, and needs %s", headerPort, headerSandbox)
 		}
 		if rt.Body.ReadAtOnce {
 			body, err := r.ReadBody()

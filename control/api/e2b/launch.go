@@ -50,7 +50,7 @@ type launch struct {
 	// isFirst says that this request has created the task, and so may cancel it. A retry with the same idempotency key
 	// may only delete the task, after it has finished.
 	isFirst bool
-	isBase  bool          // it is new, and has the template base
+	isBase  bool          // it is new, and has a built-in template
 	timeout time.Duration // how long it is to live after its start
 	due     time.Time     // of its start
 }
@@ -145,6 +145,8 @@ func (h launcher) withdraw(r *route.Request, t *task.Task) bool {
 func (h launcher) awaitStart(r *route.Request, t *task.Task, due time.Time) (*task.Task, error) {
 	now, err := h.State.AwaitTask(r.Context(), t, route.Wait{Until: due}, func(t *task.Task) bool { return t.Ending() || t.State == task.Running })
 	switch {
+	case lacksImage(now) && t.Spec.Image == h.Policy().E2B.CodeImage:
+		return nil, noTemplate(codeTemplate, ", and the image of the setting e2b_code_image cannot be pulled; name any image with Python instead: "+now.Result.Reason)
 	case lacksImage(now):
 		return nil, noTemplate(t.Spec.Image, ", and no such image can be pulled: "+now.Result.Reason)
 	case now == nil || now.Ending():

@@ -48,6 +48,8 @@ func (h *Resource) describe(r *route.Request, t *task.Task) Sandbox {
 		Internet: t.Spec.Network == task.NetworkEgress, State: stateRunning, ClientID: "ecs", EnvdVersion: envdVersion, Domain: h.domain(r)}
 	if t.Spec.Image == h.Policy().E2B.Image {
 		s.Template = BaseTemplate
+	} else if t.Spec.Image == h.Policy().E2B.CodeImage {
+		s.Template = codeTemplate
 	}
 	s.Lifecycle = lifecycle{OnTimeout: "kill", AutoResume: t.Spec.AutoResume}
 	if t.Spec.PauseAtDeadline {

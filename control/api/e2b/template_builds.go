@@ -86,11 +86,17 @@ func (h *Templates) sandboxFor(r *route.Request, b *state.Build, o *order) (req 
 	preset := withResources(h.Policy().E2B, b.Template)
 	image := cmp.Or(o.fromImage, preset.Image)
 	if o.fromTemplate != "" && o.fromTemplate != BaseTemplate {
-		base, err := h.existing(r, o.fromTemplate)
-		if err != nil {
+		base, err := findTemplate(h.Env, r, o.fromTemplate)
+		switch {
+		case err != nil:
 			return req, err
+		case base != nil:
+			image, o.recipe.KeepWorkdir = base.Name, base.Template.Build != ""
+		case o.fromTemplate == codeTemplate:
+			image = preset.CodeImage
+		default:
+			return req, noTemplate(o.fromTemplate, "")
 		}
-		image, o.recipe.KeepWorkdir = base.Name, base.Template.Build != ""
 	}
 	// The base's start command does not run during the build. The variable is a secret one, so the new image keeps the base's value.
 	if req, err = preset.Request(image, []string{sandbox.OnStartVariable + "="}, map[string]string{task.BuildLabel: b.ID}); err != nil {

@@ -17,6 +17,12 @@ import (
 // A name without a tag has the tag default in E2B, and latest in ECS.
 const defaultTag, latestTag = "default", "latest"
 
+// codeTemplate is the default template of E2B's code interpreter. Unlike with base, a caller's own template may have this name.
+const codeTemplate = "code-interpreter-v1"
+
+// isBuiltIn reports whether the cluster's settings define a template.
+func isBuiltIn(template string) bool { return template == BaseTemplate || template == codeTemplate }
+
 // storedName returns the full name of the stored image that a template or a snapshot is. As in E2B, the case of the name does not matter.
 func storedName(templateID string) (string, error) {
 	text := templateID
@@ -72,7 +78,7 @@ func lacksImage(t *task.Task) bool {
 	return outcome == task.ImageNotFound || outcome == task.ImageDenied || outcome == task.ImageUnavailable
 }
 
-// presetFor returns the image and the resources for a sandbox. A template that is neither base nor a stored image of
+// presetFor returns the image and the resources for a sandbox. A template that is neither built in nor a stored image of
 // the caller is taken for the reference of an image.
 func presetFor(env *route.Env, r *route.Request, template string) (settings.E2B, error) {
 	n, err := findTemplate(env, r, template)
@@ -80,6 +86,8 @@ func presetFor(env *route.Env, r *route.Request, template string) (settings.E2B,
 	if n != nil {
 		preset = withResources(preset, n.Template)
 		preset.Image = n.Name
+	} else if template == codeTemplate {
+		preset = preset.ForCode()
 	} else if template != BaseTemplate {
 		preset.Image = template
 	}

@@ -100,14 +100,14 @@ func (h *Templates) existing(r *route.Request, template string) (*state.ImageNam
 
 func (h *Templates) getAlias(w http.ResponseWriter, r *route.Request) error {
 	id := r.PathValue("id")
-	if id != BaseTemplate {
+	if !isBuiltIn(id) {
 		n, err := h.existing(r, id)
 		if err != nil {
 			return err
 		}
 		id = templateID(n.Name)
 	}
-	return route.WriteJSON(w, http.StatusOK, map[string]any{"templateID": id, "public": id == BaseTemplate})
+	return route.WriteJSON(w, http.StatusOK, map[string]any{"templateID": id, "public": isBuiltIn(id)})
 }
 
 // removeTemplate removes one name. The other tags stay, because each of them is listed as a template or a snapshot of its own.

@@ -262,7 +262,8 @@ func TestAuditHasCommandsFilesAndPortsButNoKeystrokes(t *testing.T) {
 		t.Fatal(err)
 	}
 	port.Close()
-	want := []string{"DELETE /file /f", "GET /archive /f", "GET /file /f", "GET /ports/:port", "GET /ports/:port",
+	want := []string{"DELETE /code/:context", "DELETE /file /f", "GET /archive /f", "GET /file /f", "GET /ports/:port", "GET /ports/:port",
+		"POST /code hashed", "POST /code hashed",
 		"POST /exec hashed", "POST /exec hashed", "POST /exec/:name/signal", "POST /processes/:pid/signal", "PUT /archive /", "PUT /file /f"}
 	var got []string
 	for _, record := range kept.All(t, 1+len(want)) {

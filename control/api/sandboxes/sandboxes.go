@@ -1,4 +1,4 @@
-// Package sandboxes serves the calls into a running task: commands, processes, files and ports. The helper in the
+// Package sandboxes serves the calls into a running task: commands, code, processes, files and ports. The helper in the
 // task's container has all their state.
 package sandboxes
 
@@ -13,6 +13,7 @@ import (
 	"ecs/control/api/route"
 	"ecs/control/api/stream"
 	"ecs/control/api/tunnel"
+	"ecs/control/interpreter"
 	"ecs/control/limit"
 	"ecs/internal/access"
 	"ecs/internal/sandbox"
@@ -24,6 +25,7 @@ import (
 type Resource struct {
 	*route.Env
 	Dialer      *tunnel.Dialer
+	Interpreter *interpreter.Service
 	Attachments *stream.Attachments
 }
 
@@ -40,6 +42,8 @@ func (h *Resource) Routes() []route.Route {
 		{Method: "POST", Path: "/v2/tasks/:id/exec/:name/input", Role: access.Run, Handle: h.inside(h.input), Query: "offset close", Body: upload, Audit: route.AuditNever},
 		{Method: "POST", Path: "/v2/tasks/:id/exec/:name/signal", Role: access.Run, Handle: h.inside(h.signal), Body: small},
 		{Method: "POST", Path: "/v2/tasks/:id/exec/:name/resize", Role: access.Run, Handle: h.inside(h.resize), Body: small, Audit: route.AuditNever},
+		{Method: "POST", Path: "/v2/tasks/:id/code", Role: access.Run, Handle: h.inside(h.runCode), Body: command},
+		{Method: "DELETE", Path: "/v2/tasks/:id/code/:context", Role: access.Run, Handle: h.inside(h.removeCodeContext)},
 		{Method: "GET", Path: "/v2/tasks/:id/processes", Role: access.Run, Handle: h.inside(h.processes)},
 		{Method: "POST", Path: "/v2/tasks/:id/processes/:pid/signal", Role: access.Run, Handle: h.inside(h.signalProcess), Body: small},
 		{Method: "GET", Path: "/v2/tasks/:id/file", Role: access.Run, Handle: h.inside(h.read), Query: "path user", NoHead: true, Audit: route.AuditAlways},

@@ -113,6 +113,8 @@ func checksOf(t Target) []Check {
 		Check{"signalCommand", "kill another command", box.step(box.signal)},
 		Check{"getCommand", "wait for that command", box.step(box.wait)},
 		Check{"listProcesses", "list a process that a command has left behind", box.step(box.processes)},
+		Check{"runCode", "run code, if the image has Python", box.step(box.runCode)},
+		Check{"removeCodeContext", "remove a context of code", box.step(box.removeCodeContext)},
 		Check{"signalProcess", "kill all processes", box.step(box.killAll)},
 		Check{"writeFile", "write a file in the running task", box.step(box.write)},
 		Check{"statFile", "describe that file", box.step(box.stat)},

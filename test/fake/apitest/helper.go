@@ -1,10 +1,12 @@
 package apitest
 
 import (
+	"bufio"
 	"bytes"
 	"context"
 	"io"
 	"net"
+	"net/http"
 	"sync"
 	"sync/atomic"
 	"testing"
@@ -12,6 +14,7 @@ import (
 
 	"ecs/control/api/tunnel"
 	"ecs/control/state"
+	"ecs/internal/portdomain"
 	"ecs/internal/sandbox"
 	"ecs/internal/task"
 	"ecs/test/fake/layers"
@@ -39,6 +42,15 @@ type HelperConn struct {
 func (c HelperConn) Hang() bool {
 	io.Copy(io.Discard, c.Raw)
 	return true
+}
+
+// Interpret reads a request to the code interpreter, and answers with these events and with hostile headers.
+func (c HelperConn) Interpret(events string) {
+	if r, err := http.ReadRequest(bufio.NewReader(c)); err == nil {
+		io.Copy(io.Discard, r.Body)
+		io.WriteString(c, "HTTP/1.0 200 OK\r\nContent-Type: text/html\r\nSet-Cookie: a=b\r\n\r\n"+events)
+		c.CloseWrite()
+	}
 }
 
 // Answer lets serve answer the next calls. If it is nil or returns false, a call succeeds in the usual way.
@@ -160,9 +172,11 @@ func (h *FakeHelper) call(c HelperConn, serve func(HelperConn, sandbox.Request) 
 	case sandbox.OpRemove:
 		c.SendReply(sandbox.Reply{})
 		c.SendReply(sandbox.Reply{})
-	case sandbox.OpDial: // an echo server
+	case sandbox.OpDial: // the interpreter, or an echo server
 		c.SendReply(sandbox.Reply{})
-		if _, err := io.Copy(c, c); err == nil {
+		if q.Port == portdomain.InterpreterPort {
+			c.Interpret("end\n")
+		} else if _, err := io.Copy(c, c); err == nil {
 			c.CloseWrite()
 		}
 	default:
@@ -207,6 +221,8 @@ var SandboxRequests = []struct{ Method, Route, Rest, Body string }{
 	{"POST", "/exec/{name}/input", "/exec/c/input", "typed"},
 	{"POST", "/exec/{name}/signal", "/exec/c/signal", `{"signal":"TERM"}`},
 	{"POST", "/exec/{name}/resize", "/exec/c/resize", `{"rows":1,"cols":2}`},
+	{"POST", "/code", "/code", `{"code":"1"}`},
+	{"DELETE", "/code/{context}", "/code/c", ""},
 	{"GET", "/processes", "/processes", ""},
 	{"POST", "/processes/{pid}/signal", "/processes/-1/signal", `{"signal":"KILL"}`},
 	{"GET", "/file", "/file?path=/f", ""},

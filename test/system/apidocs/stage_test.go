@@ -106,12 +106,16 @@ func (s *stage) variables(t *testing.T, e example) []string {
 }
 
 // insideTask matches the calls that need a sandbox.
-var insideTask = regexp.MustCompile(`/tasks/\{id\}/(exec|processes|file$|stat|directory|archive|ports|commit|pause|resume|fork|move)`)
+var insideTask = regexp.MustCompile(`/tasks/\{id\}/(exec|code|processes|file$|stat|directory|archive|ports|commit|pause|resume|fork|move)`)
 
 // sandbox returns the id of a running task that has the file and the commands which the examples of a call name.
 func (s *stage) sandbox(t *testing.T, call string) (id string) {
 	t.Helper()
-	id = s.Start(t, 0, api.TaskRequest{Image: images.Demo, Idle: true}).ID
+	request := api.TaskRequest{Image: images.Demo, Idle: true}
+	if path.Base(call) == "code" {
+		request.Image, request.Resources = harness.Debian(t), api.Resources{CPU: 500}
+	}
+	id = s.Start(t, 0, request).ID
 	t.Cleanup(func() { ask[api.Task](t, s, "POST /v2/tasks/"+id+"/cancel?grace=0s", nil) })
 	start := "POST /v2/tasks/" + id + "/exec"
 	ask[api.Exec](t, s, start+"?wait", api.ExecRequest{Name: "greeter", Command: harness.Sh("mkdir /tmp/data; echo hello | tee /tmp/data/hello.txt")})

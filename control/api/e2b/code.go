@@ -1,0 +1,139 @@
+package e2b
+
+import (
+	"encoding/json"
+	"net/http"
+	"strings"
+	"time"
+
+	"ecs/control/api/route"
+	"ecs/control/interpreter"
+)
+
+// codeRoutes returns the routes of E2B's code interpreter.
+func (h *Resource) codeRoutes() []route.Route {
+	with := func(serve func(codeCall, http.ResponseWriter, *route.Request) error) route.Handler {
+		return func(w http.ResponseWriter, r *route.Request) error {
+			c, err := h.enter(r)
+			if err == nil {
+				err = c.awaitRestart(r.Context())
+			}
+			if err != nil {
+				return err
+			}
+			return serve(codeCall{h.Interpreter.In(c.task), h}, w, r)
+		}
+	}
+	return []route.Route{
+		{Method: "POST", Path: "/execute", Handle: with(codeCall.execute)},
+		{Method: "GET", Path: "/contexts", Handle: with(codeCall.list)},
+		{Method: "POST", Path: "/contexts", Handle: with(codeCall.create)},
+		{Method: "DELETE", Path: "/contexts/:id", Handle: with(codeCall.remove), Frees: true},
+		{Method: "POST", Path: "/contexts/:id/restart", Handle: with(codeCall.restart), Frees: true},
+	}
+}
+
+// codeCall is one request to the interpreter of a sandbox.
+type codeCall struct {
+	interpreter.Client
+	resource *Resource
+}
+
+func (c codeCall) list(w http.ResponseWriter, r *route.Request) error {
+	all, err := c.Contexts(r.Context())
+	if err != nil {
+		return err
+	}
+	return route.WriteJSON(w, http.StatusOK, all)
+}
+
+func (c codeCall) create(w http.ResponseWriter, r *route.Request) error {
+	var language, cwd string
+	if err := parseMembers(r.Body, map[string]any{"language": &language, "cwd": &cwd}); err != nil {
+		return err
+	}
+	made, err := c.Create(r.Context(), language, cwd)
+	if err != nil {
+		return err
+	}
+	return route.WriteJSON(w, http.StatusOK, made)
+}
+
+func (c codeCall) remove(w http.ResponseWriter, r *route.Request) error {
+	return route.NoContent(w, c.Remove(r.Context(), r.PathValue("id")))
+}
+
+func (c codeCall) restart(w http.ResponseWriter, r *route.Request) error {
+	return route.NoContent(w, c.Restart(r.Context(), r.PathValue("id")))
+}
+
+// execute answers with a line of JSON for each event. A client enforces its timeout by closing the request.
+func (c codeCall) execute(w http.ResponseWriter, r *route.Request) error {
+	h := c.resource
+	var code interpreter.Code
+	err := parseMembers(r.Body, map[string]any{"code": &code.Text, "language": &code.Language, "context_id": &code.Context, "env_vars": &code.Env})
+	if err != nil {
+		return err
+	}
+	r.Details = h.Audit.CommandDetails(code.AsCommand())
+	h.Audit.Begun(r)
+	w.Header().Set("Content-Type", "application/x-ndjson")
+	lines, begun := json.NewEncoder(w), false
+	err = c.Run(r.Context(), code, func(e interpreter.Event, more bool) error {
+		begun = true
+		if err := lines.Encode(lineOf(e, h.Now())); err != nil || more {
+			return err
+		}
+		return http.NewResponseController(w).Flush()
+	})
+	if err == nil || !begun {
+		return err
+	}
+	refusal := h.explain(r, err)
+	if refusal.gone {
+		panic(http.ErrAbortHandler) // the client then asks whether the sandbox runs, and reports its end
+	}
+	_ = lines.Encode(lineOf(interpreter.Failed("CallCutOff", refusal.Message), h.Now())) // an error means that the client has disconnected
+	return nil
+}
+
+func lineOf(e interpreter.Event, now time.Time) map[string]any {
+	switch e.Kind {
+	case interpreter.Begun:
+		return map[string]any{"type": "number_of_executions", "execution_count": e.Count()}
+	case interpreter.Stdout, interpreter.Stderr:
+		return map[string]any{"type": e.Kind, "text": e.Fields[0], "timestamp": now.UnixNano()}
+	case interpreter.Omitted:
+		return map[string]any{"type": "stderr", "text": "ecs: some output was left out because of its size; write it to a file instead\n", "timestamp": now.UnixNano()}
+	case interpreter.Failure:
+		return map[string]any{"type": "error", "name": e.Fields[0], "value": e.Fields[1], "traceback": e.Fields[2]}
+	case interpreter.Result, interpreter.Main:
+		return resultLine(e)
+	}
+	return map[string]any{"type": "keepalive"}
+}
+
+// formatNames has E2B's names for MIME types.
+var formatNames = map[string]string{
+	"text/plain": "text", "text/html": "html", "text/markdown": "markdown", "text/latex": "latex", "image/svg+xml": "svg", "image/png": "png",
+	"image/jpeg": "jpeg", "application/pdf": "pdf", "application/javascript": "javascript", "application/json": "json", interpreter.TableType: "data",
+}
+
+func resultLine(e interpreter.Event) map[string]any {
+	line, extra := map[string]any{"type": "result", "is_main_result": e.Kind == interpreter.Main}, map[string]any{}
+	for mime, data := range e.Formats() {
+		var value any = data
+		switch last := len(data) - 1; {
+		case strings.HasSuffix(mime, "json") && json.Valid([]byte(data)):
+			value = json.RawMessage(data)
+		case mime == "text/plain" && last > 0 && data[0] == data[last] && (data[0] == '\'' || data[0] == '"'):
+			value = data[1:last] // E2B shows a string without its quotes
+		}
+		if name, known := formatNames[mime]; known {
+			line[name] = value
+		} else {
+			extra[mime], line["extra"] = value, extra
+		}
+	}
+	return line
+}

@@ -1,0 +1,134 @@
+package interpreter
+
+import (
+	"bufio"
+	"bytes"
+	"cmp"
+	"context"
+	"crypto/hmac"
+	"crypto/sha256"
+	"encoding/hex"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"net/http"
+	"net/http/httptrace"
+	"strings"
+	"sync/atomic"
+	"unicode"
+
+	"ecs/internal/portdomain"
+	"ecs/internal/sandbox"
+	"ecs/proto/api"
+)
+
+// request is what python/ecs_server.py reads.
+type request struct {
+	Op       string            `json:"op"`
+	Context  string            `json:"context"`
+	Create   bool              `json:"create,omitempty"`
+	Language string            `json:"language,omitempty"`
+	Cwd      string            `json:"cwd,omitempty"`
+	Code     string            `json:"code,omitempty"`
+	Env      map[string]string `json:"env,omitempty"`
+	Timeout  float64           `json:"timeout,omitempty"` // in seconds
+}
+
+// maxStarts is how often one call tries to start the interpreter.
+const maxStarts = 3
+
+// refusals has the reasons of the interpreter other than sandbox.Invalid.
+var refusals = map[string]sandbox.Kind{"missing": sandbox.NoCommand, "too_many": sandbox.TooMany}
+
+func (c Client) key() string {
+	return hex.EncodeToString(c.service.MAC([]byte("ecs interpreter v1\x00" + c.task.ID)))
+}
+
+func (c Client) call(ctx context.Context, q request, see func(e Event, more bool) error) error {
+	if !contextName.MatchString(q.Context) {
+		return sandbox.Refuse(sandbox.Invalid, "the name of a context must be at most 128 letters, digits, '.', '_' and '-', and not begin with '.'")
+	}
+	answer, err := c.send(ctx, q)
+	for starts := 0; refusedAs(err, sandbox.PortClosed) && starts < maxStarts; starts++ {
+		if q.Op == "remove" {
+			return sandbox.Refuse(sandbox.NoCommand, "there is no context %s", q.Context)
+		}
+		if err = c.startOrAwait(ctx); err == nil {
+			answer, err = c.send(ctx, q)
+		}
+	}
+	if err != nil {
+		return err
+	}
+	defer answer.Body.Close()
+	held := c.reservation()
+	defer held.resize(0)
+	for from := bufio.NewReader(answer.Body); ; {
+		switch e, err := readEvent(from, &held); {
+		case err != nil:
+			return c.broken(ctx, err)
+		case e.Kind == refused:
+			return &sandbox.Error{Kind: cmp.Or(refusals[e.Fields[0]], sandbox.Invalid), Message: printable(e.Fields[1])}
+		case e.Kind == ended:
+			_, _ = from.ReadByte() // the connection is kept only if the end of the body was read
+			return nil
+		default:
+			if err := see(e, from.Buffered() > 0); err != nil {
+				return err
+			}
+		}
+	}
+}
+
+// send sends a signature and not the key, because another user's program may have taken the port.
+func (c Client) send(ctx context.Context, q request) (*http.Response, error) {
+	body, _ := json.Marshal(q) // a request can always be encoded
+	signature := hmac.New(sha256.New, []byte(c.key()))
+	signature.Write(body)
+	var connected atomic.Bool // the transport asks for another connection only if it has written nothing to the first
+	traced := httptrace.WithClientTrace(ctx, &httptrace.ClientTrace{
+		GetConn: func(string) { connected.Store(false) }, GotConn: func(httptrace.GotConnInfo) { connected.Store(true) }})
+	r, err := http.NewRequestWithContext(traced, http.MethodPost, fmt.Sprintf("http://localhost/%x", signature.Sum(nil)), bytes.NewReader(body))
+	if err != nil {
+		return nil, err
+	}
+	answer, err := c.service.Ports(c.task, portdomain.InterpreterPort).RoundTrip(r)
+	switch {
+	case err != nil && connected.Load():
+		return nil, c.broken(ctx, err)
+	case err == nil && answer.StatusCode != http.StatusOK:
+		answer.Body.Close()
+		return nil, sandbox.Refuse(sandbox.Invalid, "another program in the sandbox listens on the interpreter's port %d; end it, or give it another port", portdomain.InterpreterPort)
+	}
+	return answer, err
+}
+
+// broken returns the error of a call that may have reached the interpreter.
+func (c Client) broken(ctx context.Context, cause error) error {
+	p, explained := errors.AsType[*api.Problem](cause)
+	if !explained && ctx.Err() == nil {
+		// The end of a container can close the connection in good order, so another call has to find that out.
+		_, err := c.service.Commands(c.task).List(ctx)
+		p, explained = errors.AsType[*api.Problem](err)
+	}
+	why := "the interpreter was killed or does not answer properly, and the next call starts it again if it has ended"
+	switch {
+	case ctx.Err() != nil:
+		return ctx.Err()
+	case explained && (p.Code == api.CodeNotRunning || p.Code == api.CodeRestarted || p.Code == api.CodePaused):
+		return p
+	case explained:
+		why = p.Detail
+	}
+	return &api.Problem{Code: api.CodeUnreachable, Task: string(c.task.ID), Detail: "the call was cut off, and may have had an effect: " + why}
+}
+
+func refusedAs(err error, kind sandbox.Kind) bool {
+	refusal, ok := errors.AsType[*sandbox.Error](err)
+	return ok && refusal.Kind == kind
+}
+
+// printable makes a text from the sandbox safe for a message.
+func printable(text string) string {
+	return strings.Join(strings.FieldsFunc(fmt.Sprintf("%.1000s", text), func(c rune) bool { return !unicode.IsPrint(c) }), " ")
+}

@@ -1,0 +1,111 @@
+package interpreter
+
+import (
+	"context"
+	"crypto/rand"
+	"embed"
+	"encoding/json"
+	"errors"
+	"io"
+	"strings"
+	"time"
+
+	"ecs/internal/portdomain"
+	"ecs/internal/sandbox"
+	"ecs/proto/api"
+)
+
+//go:embed python/*.py
+var program embed.FS
+
+const (
+	startWithin = 50 * time.Second
+	// maxLastWords is how many bytes of the output of a failed start are reported.
+	maxLastWords = 500
+)
+
+// sources returns the modules of the program by name.
+func sources() map[string]string {
+	all := map[string]string{}
+	files, _ := program.ReadDir("python") // embedded files can always be read
+	for _, f := range files {
+		text, _ := program.ReadFile("python/" + f.Name())
+		all[strings.TrimSuffix(f.Name(), ".py")] = string(text)
+	}
+	return all
+}
+
+// startOrAwait starts the interpreter. Concurrent calls share one start, because many Pythons at once could use up the
+// sandbox's memory. Between control nodes, the port decides which one stays.
+func (c Client) startOrAwait(ctx context.Context) error {
+	own := &start{done: make(chan struct{})}
+	if found, busy := c.service.starting.LoadOrStore(c.task.ID, own); busy {
+		select {
+		case <-found.(*start).done:
+			if refusal := found.(*start).refusal; refusal != nil {
+				return new(*refusal)
+			}
+			return nil
+		case <-ctx.Done():
+			return ctx.Err()
+		}
+	}
+	defer close(own.done)
+	defer c.service.starting.Delete(c.task.ID)
+	err := c.start(ctx)
+	if refusal, ok := errors.AsType[*sandbox.Error](err); ok {
+		own.refusal = new(*refusal)
+	}
+	return err
+}
+
+// start is a start in progress. Those who wait for it get its refusal, and try again after any other error.
+type start struct {
+	done    chan struct{}
+	refusal *sandbox.Error
+}
+
+func (c Client) start(ctx context.Context) error {
+	ctx, cancel := context.WithTimeout(ctx, startWithin)
+	defer cancel()
+	modules := sources()
+	setup, err := json.Marshal(map[string]any{"sources": modules, "key": c.key(), "port": portdomain.InterpreterPort, "grace": grace.Seconds(),
+		"memory": api.Size(c.task.Spec.Resources.Memory).String()})
+	if err != nil {
+		return err
+	}
+	for _, name := range []string{"python3", "python"} {
+		out, err := c.service.Commands(c.task).RunAndFollow(ctx, sandbox.Command{Name: "ecs-interpreter-" + rand.Text(), Stdin: setup, Timeout: startWithin,
+			Argv: []string{name, "-I", "-c", modules["boot"], "ecs_events", "ecs_answer", "ecs_context", "ecs_server"}})
+		if err == nil {
+			return awaitExit(out)
+		}
+		if !refusedAs(err, sandbox.NoProgram) {
+			return err
+		}
+	}
+	return sandbox.Refuse(sandbox.NoProgram, "running code needs Python, but the image %s has neither python3 nor python in its PATH; "+
+		"use an image such as python:3.13-slim, or run a command instead", c.task.Spec.Image)
+}
+
+func awaitExit(out *sandbox.Output) error {
+	defer out.Close()
+	var last []byte
+	for {
+		piece, err := out.Next()
+		switch exit := out.Status.Exit; {
+		case err == nil:
+			last = append(last, piece.Data...)
+			last = last[max(0, len(last)-maxLastWords):]
+		case err != io.EOF:
+			return err
+		case exit == nil || exit.Code == 0:
+			return nil
+		case exit.Shortage != "":
+			return sandbox.Refuse(sandbox.NotExecutable, "the interpreter cannot start: %s", exit.Shortage)
+		default:
+			return sandbox.Refuse(sandbox.NotExecutable, "the interpreter needs Python 3.8 or later with its standard library, "+
+				"and has ended with the code %d in this sandbox: %s", exit.Code, printable(string(last)))
+		}
+	}
+}
