@@ -58,8 +58,8 @@ func writePage(w http.ResponseWriter, status int, p page) {
 	_ = pageTemplate.Execute(w, p) // fails only if the browser has disconnected
 }
 
-// forStrangers replaces the details that a visitor of a public port must not learn, such as the names of machines and keys.
-const forStrangers = "the owner of the task can see why with `ecsctl show`"
+// publicDetail replaces the details that a visitor of a public port must not learn, such as the names of machines and keys.
+const publicDetail = "the owner of the task can see why with `ecsctl show`"
 
 // refuse answers a browser with a page, and a program with a problem document. It never asks for Basic
 // authentication, because people would then type their keys at the address of a task.
@@ -69,7 +69,7 @@ func (p *Proxy) refuse(w http.ResponseWriter, r *route.Request, err error) {
 		problem.Status = http.StatusBadGateway
 	}
 	if visitOf(r).permission == byPublicPort && r.Relayed && problem.Code != api.CodePortClosed && problem.Code != api.CodeRateLimited {
-		problem.Detail, problem.Errors = forStrangers, nil
+		problem.Detail, problem.Errors = publicDetail, nil
 	}
 	if problem.Code == api.CodeUnauthorized {
 		problem.Title = "This address needs a link"

@@ -30,7 +30,7 @@ const (
 
 const limitConcurrency = "port_concurrency"
 
-// Traffic limits the requests to ports, apart from those to the API. Each owner has two accounts, so that strangers at its
+// Traffic limits the requests to ports, apart from those to the API. Each owner has two accounts, so that the visitors of its
 // public ports cannot use up that of its private ones. Its methods may be called concurrently.
 type Traffic struct {
 	policy       func() *settings.Policy
