@@ -110,7 +110,8 @@ def prepare_process() -> list[Callable[[], object]]:
     with open(os.devnull) as nothing:
         os.dup2(nothing.fileno(), 0)
     sys.stdout, sys.stderr = (open(n, "w", 1, "utf-8", "backslashreplace", closefd=False) for n in (1, 2))
-    flushes: list[Callable[[], object]] = [sys.stdout.flush, sys.stderr.flush, sys.__stdout__.flush]
+    flushes: list[Callable[[], object]] = [lambda: sys.stdout.flush(), lambda: sys.stderr.flush()]
+    flushes += [sys.stdout.flush, sys.stderr.flush]  # the code may replace the streams, or wrap them
     with contextlib.suppress(ImportError, OSError, AttributeError):  # some builds of Python cannot call C
         import ctypes
         libc = ctypes.CDLL(None)
@@ -136,7 +137,7 @@ def main(setup: dict[str, Any]) -> None:
         except BaseException as error:
             failure = describe(error)
         for flush in flushes:
-            with contextlib.suppress(OSError, ValueError):  # the code may have closed the stream
+            with contextlib.suppress(Exception):  # the code may have closed or replaced the stream
                 flush()
         if failure:
             channel.send("error", *failure)
