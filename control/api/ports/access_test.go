@@ -100,8 +100,9 @@ func TestPagesOfOtherOriginsCannotUseTheCookie(t *testing.T) {
 	w.want(403, "another address", "GET", link.Address, "Cookie", cookie, "Origin", "https://80-t9.example.net")
 	w.want(200, "GET / at", "GET", link.Address, "Cookie", cookie, "Origin", link.Address)
 	w.want(401, "private", "GET", link.Address, "Cookie", strings.ReplaceAll(cookie, "__Host-", ""))
-	for script, status := range map[string]int{"/sw.js": 403, "/sw.js?a/b": 403, "/.ecs/": 403, "/app/sw.js": 200} {
-		w.want(status, "", "GET", link.Address+script, "Cookie", cookie, "Service-Worker", "script")
+	w.want(403, "Continue", "GET", link.Address+"/delete", navigation("none", "Cookie", cookie, "Sec-Purpose", "prefetch")...)
+	for _, script := range []string{link.Address + "/app/sw.js", link.URL + "sw.js"} {
+		w.want(403, "service worker", "GET", script, "Cookie", cookie, "Service-Worker", "script")
 	}
 	for _, header := range [][]string{{"Origin", link.Address}, {"Origin", "null"}, {"Sec-Fetch-Site", "cross-site", "Sec-Fetch-Mode", "no-cors"}} {
 		w.want(403, "a web page", "POST", w.URL+"/v2/tasks/t1/cancel", slices.Concat(header, w.alice)...)

@@ -35,12 +35,10 @@ func (b browser) guard(now time.Time) (answered bool, err error) {
 	case b.permission == byLink && b.atAddress && navigates(b.r.Request):
 		b.exchangeLink(now)
 		return true, nil
-	case b.permission != byCookie:
-		return false, nil
-	case b.installsWorkerForLinks():
-		return false, route.Refusal(api.CodeForbidden, "a private port cannot have a service worker for all its paths, because that could read its links; "+
-			"move the script into a directory, or make the port public")
-	case !b.isForeign():
+	case b.permission != byPublicPort && b.r.Header.Get("Service-Worker") != "":
+		// A worker also answers the browser without ECS, so its redirects would avoid headerFilter.fitRedirect.
+		return false, route.Refusal(api.CodeForbidden, "a private port cannot have a service worker, because that could read its links; make the port public, or use `ecsctl forward`")
+	case b.permission != byCookie || !b.isForeign():
 		return false, nil
 	}
 	if navigates(b.r.Request) && b.r.Method == http.MethodGet {
@@ -79,7 +77,8 @@ func (b browser) arrival() string {
 // isForeign reports whether a page of another origin has caused the request. With a WebSocket, some browsers send only Origin.
 func (b browser) isForeign() bool {
 	if site := b.r.Header.Get("Sec-Fetch-Site"); site != "" {
-		return site != "same-origin" && site != "none"
+		typed := site == "none" && b.r.Header.Get("Sec-Purpose") == "" // Chromium also says none when any page lets it prefetch an address
+		return site != "same-origin" && !typed
 	}
 	origin := b.r.Header.Get("Origin")
 	return origin != "" && !strings.EqualFold(origin, b.origin)
@@ -88,13 +87,6 @@ func (b browser) isForeign() bool {
 func (b browser) inFrame() bool {
 	destination := b.r.Header.Get("Sec-Fetch-Dest")
 	return destination != "" && destination != "document"
-}
-
-// installsWorkerForLinks reports whether the browser fetches a service worker that could see the links which are opened later. A
-// worker sees the requests below the directory of its script. The request line still has the prefix that cutToken removes.
-func (b browser) installsWorkerForLinks() bool {
-	return b.r.Header.Get("Service-Worker") != "" &&
-		(strings.Count(b.r.URL.EscapedPath(), "/") < 2 || strings.Contains(b.r.RequestURI, linkPrefix))
 }
 
 // navigates reports whether a browser will show the answer as a page. Without TLS, browsers send only the second header.

@@ -116,7 +116,6 @@ func (f headerFilter) confine(answer *http.Response) error {
 // keepPrivate keeps caches and other pages from passing on an answer that needs a token.
 func (f headerFilter) keepPrivate(h http.Header) {
 	if f.permission != byPublicPort {
-		h.Del("Service-Worker-Allowed") // see browser.installsWorkerForLinks
 		h.Add("Cache-Control", "private")
 	}
 	if f.permission == byCookie { // a browser has one cache for all addresses of a site

@@ -16,7 +16,7 @@ import (
 )
 
 // linkPrefix begins the path of a link, and the token follows it. With the token in a directory of its
-// own, programs can use a link as a base URL, and service workers can be kept away from it.
+// own, programs can use a link as a base URL.
 const linkPrefix = "/.ecs/"
 
 // Links is the resource of the API that makes links.

@@ -25,6 +25,19 @@ type page struct {
 // followLink first changes the page's URL, because a browser loads nothing if it is sent to the current URL with a fragment.
 const followLink = `const target = location.href; history.replaceState(null, "", "` + linkPrefix + `"); location.replace(target);`
 
+// Script returns the page's script. A plain link would lose the URL's fragment, and with a fragment the header Refresh loads nothing.
+func (p page) Script() template.JS {
+	switch {
+	case p.AtOnce:
+		return followLink
+	case p.Next:
+		return `document.links[0].onclick = () => { ` + followLink + ` return false };`
+	case p.Retries:
+		return `setTimeout(() => location.reload(), 3000);`
+	}
+	return ""
+}
+
 // The function parts splits a message at its backquotes, between which it has commands.
 var pageTemplate = template.Must(template.New("").Funcs(template.FuncMap{
 	"parts": func(text string) []string { return strings.Split(text, "`") },
@@ -35,31 +48,28 @@ var pageTemplate = template.Must(template.New("").Funcs(template.FuncMap{
 :root { color-scheme: light dark }
 body { font: 1rem/1.5 system-ui, sans-serif; max-width: 40rem; margin: 15vh auto; padding: 0 1rem; overflow-wrap: anywhere }
 h1 { font-size: 1.4rem }
-code { background: #8883; border-radius: .2em; padding: .1em .3em }
+code { display: inline-block; background: #8883; border-radius: .2em; padding: .1em .3em }
 </style>
 <h1>{{.Title}}</h1>
 <p>{{range $i, $part := parts .Text}}{{if odd $i}}<code>{{$part}}</code>{{else}}{{$part}}{{end}}{{end}}</p>
 {{if .Retries}}<p>This page tries again every few seconds.</p>{{end}}
 {{if .Next}}<p><a href="">Continue</a></p>{{end}}
 <p><small>This page comes from ECS, and not from the task.</small></p>
-{{if .AtOnce}}<script>` + followLink + `</script>{{end}}
+{{with .Script}}<script>{{.}}</script>{{end}}
 `))
 
 func writePage(w http.ResponseWriter, status int, p page) {
-	script := sha256.Sum256([]byte(followLink))
+	script := sha256.Sum256([]byte(p.Script()))
 	w.Header().Set("Content-Security-Policy", "default-src 'none'; style-src 'unsafe-inline'; script-src 'sha256-"+base64.StdEncoding.EncodeToString(script[:])+"'")
 	w.Header().Set("Content-Type", "text/html; charset=utf-8")
 	w.Header().Set("Origin-Agent-Cluster", "?1") // the first page of an origin decides this for the later ones
 	w.Header().Set("Referrer-Policy", "no-referrer")
-	if p.Retries {
-		w.Header().Set("Refresh", "3")
-	}
 	w.WriteHeader(status)
 	_ = pageTemplate.Execute(w, p) // fails only if the browser has disconnected
 }
 
 // publicDetail replaces the details that a visitor of a public port must not learn, such as the names of machines and keys.
-const publicDetail = "the owner of the task can see why with `ecsctl show`"
+const publicDetail = "the owner of the task can see why with `ecsctl inspect`"
 
 // refuse answers a browser with a page, and a program with a problem document. It never asks for Basic
 // authentication, because people would then type their keys at the address of a task.

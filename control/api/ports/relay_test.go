@@ -45,7 +45,7 @@ func TestAnswersStayWithinTheirAddress(t *testing.T) {
 	link := w.newLink()
 	cookie := w.cookies(link.URL, "none")
 	sent := url.Values{"Set-Cookie": {"a=1; DOMAIN = localhost; Path=/", "ecs_port=x", "=__Host-ecs_port=x"}, "Clear-Site-Data": {`"*"`},
-		"Service-Worker-Allowed": {"/"}, "X-Ecs-Error": {"x"}, "Access-Control-Allow-Origin": {"*"}, "Cache-Control": {"max-age=9"}}
+		"X-Ecs-Error": {"x"}, "Access-Control-Allow-Origin": {"*"}, "Cache-Control": {"max-age=9"}}
 	got := w.want(200, "", "GET", link.Address+"/?"+sent.Encode(), "Cookie", cookie).Header
 	sent.Set("X-Content-Type-Options", "")
 	for name := range sent {
@@ -78,7 +78,7 @@ func TestServersThatGiveNoAnswer(t *testing.T) {
 	closed := w.link(w.alice, "t1", "81")
 	w.want(502, `"port_closed"`, "GET", closed.URL)
 	page := w.want(502, "&lt;b&gt;nothing", "GET", closed.Address, navigation("none", "Cookie", w.cookies(closed.URL, "none"))...)
-	if page.Header.Get("Refresh") == "" {
+	if !strings.Contains(string(page.Body), "location.reload") {
 		t.Error("the page does not wait for the server")
 	}
 }
