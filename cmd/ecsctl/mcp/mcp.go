@@ -35,8 +35,9 @@ func Command(e *cli.Env) *cobra.Command {
 	c := &cobra.Command{Use: "mcp", Short: "Serve sandboxes to an AI assistant over the Model Context Protocol", Args: cli.NoArgs,
 		Long: "Serve sandboxes to an AI assistant over the Model Context Protocol.\n\n" +
 			"The assistant starts this command, and talks to it on standard input and output. It can run\n" +
-			"commands and use files in containers that it opens itself. It reaches no other task and no file\n" +
-			"of this machine. The containers have no network without --network egress, and end with this command.",
+			"commands and Python code, use files and get links to web servers in containers that it opens\n" +
+			"itself. It reaches no other task and no file of this machine. The containers have no network\n" +
+			"without --network egress, and end with this command.",
 		Example: "  ecsctl mcp\n  ecsctl mcp --image python:3.13 --memory 2GiB --network egress"}
 	p := policy{idle: 30 * time.Minute, answerWithin: 50 * time.Second, task: api.TaskRequest{Labels: map[string]string{"opened-by": "mcp"}}}
 	flags := c.Flags()

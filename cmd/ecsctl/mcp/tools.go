@@ -9,6 +9,7 @@ import (
 
 	sdk "github.com/modelcontextprotocol/go-sdk/mcp"
 
+	"ecs/cmd/ecsctl/cli"
 	"ecs/internal/wait"
 	"ecs/proto/api"
 )
@@ -20,6 +21,8 @@ const (
 	mostEntries   = 500
 	mostName      = 256 // bytes of a file's name, of the target of a link, or of a command line
 	mostProcesses = 100
+	mostResults   = 16      // values that a piece of code shows
+	mostTraceback = 8 << 10 // bytes
 )
 
 // tools are what the assistant can call.
@@ -43,6 +46,13 @@ func (t tools) addTo(s *sdk.Server) {
 		Description: "Wait for a command that was still running, and return its output since the last answer. Call it again until the answer has an exit_code."})
 	add(s, t, t.stop, &sdk.Tool{Name: "stop_command", Annotations: overwrites,
 		Description: "Kill a command that is still running together with its process group, and return the rest of its output."})
+	addWithContent(s, t, t.runCode, &sdk.Tool{Name: "run_code", Annotations: &sdk.ToolAnnotations{OpenWorldHint: &network},
+		Description: fmt.Sprintf("Run Python code as in a notebook, in a sandbox whose image has Python. Variables and imports last from call to call. "+
+			"You get what it prints, the value of its last expression, its exception, and up to %d charts or pictures as images, such as those of matplotlib's plt.show(). "+
+			"The code is interrupted after %.0f seconds, so use run_command for longer work.", mostImages, t.boxes.policy.longestWait().Seconds())})
+	add(s, t, t.link, &sdk.Tool{Name: "get_url", Annotations: &sdk.ToolAnnotations{DestructiveHint: &no, OpenWorldHint: &yes},
+		Description: fmt.Sprintf("Return a link with which the user opens a web server of a sandbox in a browser. Start the server first; the sandbox needs no network for this. "+
+			"The link works for %s and for everyone who has it, so give it only to the user. Inside the sandbox, use localhost instead.", api.Duration(linkLifetime))})
 	add(s, t, t.processes, &sdk.Tool{Name: "list_processes", Annotations: reads,
 		Description: fmt.Sprintf("List up to %d processes of a sandbox, the largest first. It also works if the sandbox has no memory or process id left.", mostProcesses)})
 	add(s, t, t.kill, &sdk.Tool{Name: "kill_process", Annotations: overwrites,
@@ -65,17 +75,25 @@ func (t tools) addTo(s *sdk.Server) {
 
 // add adds a tool. The SDK derives its schemas from In and Out, and shows its error to the assistant.
 func add[In, Out any](s *sdk.Server, t tools, call func(context.Context, In) (Out, error), tool *sdk.Tool) {
+	addWithContent(s, t, func(ctx context.Context, in In) (*sdk.CallToolResult, Out, error) {
+		out, err := call(ctx, in)
+		return nil, out, err
+	}, tool)
+}
+
+// addWithContent is add for a tool that may make the content of its answer itself.
+func addWithContent[In, Out any](s *sdk.Server, t tools, call func(context.Context, In) (*sdk.CallToolResult, Out, error), tool *sdk.Tool) {
 	sdk.AddTool(s, tool, func(ctx context.Context, request *sdk.CallToolRequest, in In) (*sdk.CallToolResult, Out, error) {
 		var progress sync.WaitGroup
 		defer progress.Wait() // no notification may follow the answer
 		ctx, cancel := context.WithTimeout(ctx, t.boxes.policy.answerWithin)
 		defer cancel()
 		progress.Go(func() { reportProgress(ctx, request, t.boxes.policy.answerWithin/10) })
-		out, err := call(ctx, in)
+		result, out, err := call(ctx, in)
 		if err != nil {
 			err = errors.New(t.explain(err))
 		}
-		return nil, out, err
+		return result, out, err
 	})
 }
 
@@ -98,6 +116,8 @@ func (t tools) explain(err error) string {
 		return err.Error() + "\n(resume_sandbox starts it from its saved files)"
 	case errors.Is(err, &api.Problem{Code: api.CodeRestarted}):
 		return err.Error() + "\n(the call may have had a part of its effect, so check that before you repeat it)"
+	case cli.IsUnknownRoute(err):
+		return "the cluster is too old for this tool, so do without it, or ask the user to have the cluster upgraded"
 	case errors.Is(err, context.DeadlineExceeded):
 		return "the cluster has not answered in time, so the call may or may not have had its effect: " + err.Error() + t.remedy(err)
 	}
