@@ -40,6 +40,12 @@ func TestHabitsOfDockerWork(t *testing.T) {
 		{[]string{"run", "--rm", "busybox"}, 3, ""},
 		{[]string{"run", "-v", "/a:/b", "busybox"}, cli.ExitService, "--file"},
 		{[]string{"run", "-p", "80:80", "busybox"}, cli.ExitService, "ecsctl forward"},
+		{[]string{"run", "-P", "busybox"}, cli.ExitService, "ecsctl url"},
+		{[]string{"run", "--public-port", "80:80", "busybox"}, cli.ExitService, "from 1 to 65535, or all"},
+		{[]string{"run", "--public-port", "80", "--exec=false", "busybox"}, cli.ExitService, "accepts commands"},
+		{[]string{"url", "t1"}, cli.ExitUsage, "and a port"},
+		{[]string{"url", "t1", "80/tcp"}, cli.ExitUsage, "from 1 to 65535"},
+		{[]string{"url", "--expires", "0", "t1", "80"}, cli.ExitUsage, "between 1s and 720h"},
 		{[]string{"run", "--gpus", "all", "busybox"}, cli.ExitService, "CPUs"},
 	} {
 		s := clitest.NewService(t)

@@ -20,6 +20,7 @@ import (
 	"ecs/cmd/ecsctl/forward"
 	"ecs/cmd/ecsctl/images"
 	"ecs/cmd/ecsctl/keys"
+	"ecs/cmd/ecsctl/link"
 	"ecs/cmd/ecsctl/mcp"
 	"ecs/cmd/ecsctl/nodes"
 	"ecs/cmd/ecsctl/run"
@@ -30,7 +31,7 @@ import (
 
 var ecsctl = cli.Program{
 	{Title: "Running tasks", Commands: []cli.Command{
-		run.Command, batch.Command, run.Attach, run.Exec, forward.Command, dashboard.Command, contexts.Command, images.Command, images.Build, images.Commit,
+		run.Command, batch.Command, run.Attach, run.Exec, forward.Command, link.Command, dashboard.Command, contexts.Command, images.Command, images.Build, images.Commit,
 		mcp.Command, e2b.Command,
 		tasks.Command, tasks.PS, tasks.Top, tasks.Logs, tasks.Inspect, tasks.Wait, tasks.Stop, tasks.Kill, tasks.Copy, tasks.Pause, tasks.Resume, tasks.Fork,
 	}},

@@ -41,7 +41,8 @@ type toolAnswer struct {
 	Entries                                    []struct{ Name, Type string }
 	Running                                    bool
 	CommandID                                  string `json:"command_id"`
-	Note, Shortage                             string
+	Error                                      api.CodeError
+	Note, Shortage, URL                        string
 	Processes                                  []struct {
 		PID     int
 		Command string
@@ -163,6 +164,15 @@ func TestMCPCallsEveryTool(t *testing.T) {
 		t.Errorf("a command beyond its timeout: %+v", got)
 	}
 
+	if got = a.call("get_url", toolArgs{"sandbox": box, "port": 8000}); time.Until(c.Task(0, box).Deadline) < time.Hour {
+		t.Errorf("the sandbox ends before its link: %+v", got)
+	}
+	a.run(box, serveHello)
+	wantHello(t, got.URL)
+	a.refused("get_url", toolArgs{"sandbox": box, "port": 65536}, "between 1 and 65535")
+	a.refused("run_code", toolArgs{"sandbox": box, "code": "1"}, "Python")
+	a.called = append(a.called, "run_code") // TestMCPRunsCodeAndShowsItsImages has an image for it
+
 	if got := a.run(a.call("fork_sandbox", toolArgs{"sandbox": box}).Sandbox, "rm /tmp/w/out"); got.ExitCode != 0 {
 		t.Errorf("the copy lacks a file: %+v", got)
 	}
@@ -187,8 +197,8 @@ func TestMCPCallsEveryTool(t *testing.T) {
 			t.Fatalf("this test has not called %v: %v", tool, err)
 		}
 	}
-	if listed != 12 {
-		t.Errorf("%d tools are listed, want 12", listed)
+	if listed != 14 {
+		t.Errorf("%d tools are listed, want 14", listed)
 	}
 }
 
@@ -216,6 +226,8 @@ func TestMCPRefusesWhatItsUserHasNotAllowed(t *testing.T) {
 	other.refused("list_directory", toolArgs{"sandbox": box, "path": "/"}, "no open sandbox")
 	other.refused("list_processes", toolArgs{"sandbox": box}, "no open sandbox")
 	other.refused("kill_process", toolArgs{"sandbox": box, "pid": -1}, "no open sandbox")
+	other.refused("get_url", toolArgs{"sandbox": box, "port": 80}, "no open sandbox")
+	other.refused("run_code", toolArgs{"sandbox": box, "code": "1"}, "no open sandbox")
 	other.refused("stop_command", toolArgs{"command_id": "c"}, "no command")
 	other.refused("close_sandbox", toolArgs{"sandbox": box}, "no open sandbox")
 

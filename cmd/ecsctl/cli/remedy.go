@@ -90,7 +90,7 @@ func remedyOfOne(err error) string {
 	case errors.As(err, &nowhere):
 		return "\n(" + nowhere.lists + ")"
 	case errors.Is(err, &api.Problem{Code: api.CodeNoExec}):
-		return "\n(a task accepts exec, cp, forward and commit if it was started with `ecsctl run --exec`)"
+		return "\n(a task accepts exec, cp, forward, url and commit if it was started with `ecsctl run --exec`)"
 	case errors.Is(err, errRefused):
 		return "\n(is the cluster running? `ecsctl dev up` starts one on this machine; use ECS_ENDPOINT or --endpoint for another one)"
 	case errors.Is(err, &api.Problem{Code: api.CodeUnauthorized}):

@@ -33,9 +33,11 @@ type options struct {
 	memoryReservation, cpuReservation string
 	maxOutput, maxOutputs             string
 	envFiles, labels, capAdd, outputs []string
+	publicPorts                       []string
 	retry                             int
 	grace                             api.Duration
 	volumes, ports, gpus              []string // flags of docker run that are refused with advice
+	publishAll                        bool     // refused too
 }
 
 // flag is one flag of run.
@@ -57,8 +59,8 @@ func (o *options) table() []flag {
 		{"detach d", &o.detach, "", "print the task's id and exit"},
 		{"interactive i", &r.OpenStdin, "/open_stdin", "send stdin to the program"},
 		{"tty t", &r.TTY, "/tty", "give the program a terminal"},
-		{"exec", &r.Exec, "/exec", "let the task accept ecsctl exec, cp and forward (default: only with --detach; --exec=false turns it off)"},
-		{"idle", &r.Idle, "/idle", "with --detach, run no program and only accept exec, cp and forward, until --total-timeout"},
+		{"exec", &r.Exec, "/exec", "let the task accept ecsctl exec, cp, forward and url (default: only with --detach; --exec=false turns it off)"},
+		{"idle", &r.Idle, "/idle", "with --detach, run no program and only accept exec, cp, forward and url, until --total-timeout"},
 		{"on-deadline", &r.OnDeadline, "/on_deadline", "with --idle, the `ACTION` at the deadline: end (default), or pause, which keeps the files and ends the processes"},
 		{"auto-resume", &r.AutoResume, "/auto_resume", "with --idle, let exec, cp, top and forward resume the task if it is paused"},
 		{"name", &o.name, "", "`NAME` for the task (its label name), which other commands accept instead of its id"},
@@ -92,6 +94,8 @@ func (o *options) table() []flag {
 		{"pids-limit", &r.Resources.Pids, "/resources/pids", "at most `N` processes and threads (default 256, at most 4096)"},
 		{"ulimit", &r.Ulimits, "/ulimits", "limit of each process, `NAME=soft[:hard]`, such as nofile=1024:2048; -1 is no limit"},
 		{"network", &r.Network, "/network", "`NETWORK`: none (default) or egress"},
+		{"public-port", (*commaList)(&o.publicPorts), "/public_ports", "let everyone reach the web server on `PORT`, or on all, if the cluster allows that; ecsctl url prints its address"},
+		{"port-host", &r.PortHost, "/port_host", "`HOST` header that the task's web servers get instead of their address, such as 'localhost:${PORT}'"},
 		{"cap-add", (*commaList)(&o.capAdd), "/cap_add /capabilities", "add `CAPABILITIES` such as CHOWN,KILL; default: those that docker run gives; ALL: all that tasks may have"},
 		{"isolation", &r.Isolation, "/isolation", "`KIND` of container: default, or gvisor for one with a kernel of its own"},
 		{"zone", &r.Placement.Zones, "/placement/zones", "`ZONE` where the task may run (default: any)"},
@@ -115,7 +119,7 @@ func (o *options) table() []flag {
 		{"lease", &r.Lease, "/lease", "`DURATION` that the program may run without contact to the cluster (default: a thirtieth of --timeout, from 10s to 5m)"},
 
 		{"rm", new(true), "", "accepted as in docker run, but containers are always removed"},
-		{"volume v", &o.volumes, "", ""}, {"publish p", &o.ports, "", ""}, {"gpus", &o.gpus, "", ""},
+		{"volume v", &o.volumes, "", ""}, {"publish p", &o.ports, "", ""}, {"publish-all P", &o.publishAll, "", ""}, {"gpus", &o.gpus, "", ""},
 	}
 }
 
@@ -219,7 +223,9 @@ func (o *options) complete(args []string, given func(name string) bool) (err err
 		err = errors.Join(err, errors.New("--paused-timeout: there always is a limit, from 1s to 8760h"))
 	}
 	r.Outputs = o.results.Paths
-	return errors.Join(o.unsupported(), o.addResources(given), o.chooseExec(given("exec")), o.files.find(), err)
+	var portsErr error
+	r.PublicPorts, portsErr = parsePublicPorts(o.publicPorts)
+	return errors.Join(o.unsupported(), portsErr, o.addResources(given), o.chooseExec(given("exec")), o.files.find(), err)
 }
 
 // chooseExec lets a detached task accept commands, as in Docker, if its limits leave room for the
@@ -235,6 +241,12 @@ func (o *options) chooseExec(given bool) error {
 		return errors.New("--idle runs no program: leave out the command, or leave out --idle to run further commands beside it")
 	case r.Idle && given && !r.Exec:
 		return errors.New("--idle can't be used with --exec=false, because the task could do nothing")
+	case len(r.PublicPorts) > 0 || r.PortHost != "":
+		if given && !r.Exec {
+			return errors.New("--public-port and --port-host can't be used with --exec=false, because only a task that accepts commands has reachable ports")
+		}
+		r.Exec = r.Exec || !r.Idle
+		return nil
 	}
 	memory, pids := r.Resources.Memory, r.Resources.Pids
 	o.execOptional = !given && !r.Idle && (memory == 0 || memory >= task.MinExecMemory) && (pids == 0 || pids >= task.MinExecPids)
@@ -247,8 +259,9 @@ func (o *options) unsupported() error {
 	switch {
 	case len(o.volumes) > 0:
 		return errors.New("-v is not possible, because the task runs on another machine: send files with --file, or a tar to stdin (-i), and get files back with --output")
-	case len(o.ports) > 0:
-		return errors.New("-p is not possible: start the task with -d, and reach its port with `ecsctl forward TASK PORT`. It can connect to others with --network egress")
+	case len(o.ports) > 0 || o.publishAll:
+		return errors.New("-p and -P are not possible, because the task runs on another machine: start it with -d, and get a link to its web server with `ecsctl url TASK PORT`, " +
+			"or reach any TCP port with `ecsctl forward TASK PORT`. --public-port opens a web server to everyone")
 	case len(o.gpus) > 0:
 		return errors.New("--gpus is not possible: tasks get CPUs and memory only")
 	}

@@ -146,6 +146,8 @@ func ShowSpec(s cli.Sheet, spec api.Spec) {
 		s.Line("Auto-resume", "yes")
 	}
 	s.Line("Network", spec.Network)
+	s.Line("Public ports", portsText(spec.PublicPorts))
+	s.Line("Host header", spec.PortHost)
 	caps := spec.CapAdd
 	if spec.Capabilities != "" {
 		caps = append([]string{"those of " + spec.Capabilities}, caps...)
@@ -167,6 +169,13 @@ func ShowSpec(s cli.Sheet, spec api.Spec) {
 	s.Line("Delivery", spec.Delivery)
 	s.Line("Retries", retriesText(spec.Retry))
 	s.Line("Labels", strings.Join(labelPairs(spec.Labels), ", "))
+}
+
+func portsText(ports []int) string {
+	if slices.Contains(ports, api.AllPorts) {
+		return "all"
+	}
+	return strings.ReplaceAll(strings.Trim(fmt.Sprint(ports), "[]"), " ", ", ")
 }
 
 // labelPairs returns labels as NAME=value, sorted by name.
