@@ -45,7 +45,7 @@ func TestPythonClient(t *testing.T) {
 	for _, page := range []string{"python.md", "batch-computation.md"} {
 		t.Run(page, func(t *testing.T) {
 			program, want := pythonExamples(t, "../../docs/"+page)
-			if got := p.run(t, fromGit, "-c", strings.ReplaceAll(program, images.Demo, harness.Busybox)); got != want {
+			if got := p.run(t, fromGit, "-c", strings.NewReplacer(images.Demo, harness.Busybox, "python:3.13", harness.Debian(t)).Replace(program)); got != want {
 				t.Errorf("the examples print:\n%s\nbut the page says:\n%s", got, want)
 			}
 		})
@@ -62,6 +62,9 @@ func TestPythonClient(t *testing.T) {
 	t.Run("asyncio", func(t *testing.T) { unittest(t, nil, "-p", "on_cluster.py", "-k", ".Asyncio.") })
 	t.Run("sandboxes", func(t *testing.T) { unittest(t, nil, "-p", "on_cluster.py", "-k", ".Sandboxes.") })
 	t.Run("pauses", func(t *testing.T) { unittest(t, nil, "-p", "pauses_on_cluster.py") })
+	t.Run("code and links", func(t *testing.T) {
+		unittest(t, []string{"ECS_TEST_PYTHON_IMAGE=" + harness.Debian(t)}, "-p", "code_on_cluster.py")
+	})
 	t.Run("lost leader", func(t *testing.T) {
 		leader := c.leaderNode(t)
 		others := slices.DeleteFunc(slices.Clone(c.Endpoints), func(e string) bool { return e == leader.HTTP })

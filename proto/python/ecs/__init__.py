@@ -16,9 +16,11 @@ The manual is docs/python.md in the repository of ECS.
 from ._async import AsyncBatch, AsyncClient, AsyncCommand, AsyncResult, AsyncSandbox, AsyncTask
 from ._batch import Batch, BatchStatus
 from ._client import Client
+from ._code import CodeError, CodeOutput, CodeResult
 from ._command import Command, CommandOptions, CommandResult
 from ._errors import (
     APIError,
+    CodeFailed,
     CommandFailed,
     ConfigError,
     Conflict,
@@ -37,6 +39,7 @@ from ._errors import (
     TaskFailed,
     Unauthorized,
     Unavailable,
+    Uncertain,
     Unreachable,
     WaitTimeout,
 )
@@ -63,6 +66,10 @@ __all__ = [
     "BatchStatus",
     "Chunk",
     "Client",
+    "CodeError",
+    "CodeFailed",
+    "CodeOutput",
+    "CodeResult",
     "Command",
     "CommandFailed",
     "CommandOptions",
@@ -99,6 +106,7 @@ __all__ = [
     "TaskOptions",
     "Unauthorized",
     "Unavailable",
+    "Uncertain",
     "Unreachable",
     "WaitTimeout",
     "Webhook",

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import time
 
-from ._errors import APIError
+from ._errors import APIError, Uncertain
 
 _NOT_PASSED_ON = ("no_leader", "busy", "no_authority", "not_yet", "not_ready")
 
@@ -12,7 +12,8 @@ _NOT_PASSED_ON = ("no_leader", "busy", "no_authority", "not_yet", "not_ready")
 class Doubt:
     """Remembers since when a request may have had an effect without an answer."""
 
-    def __init__(self) -> None:
+    def __init__(self, once: bool = False) -> None:
+        self._once = once  # the cluster would not recognize a repetition
         self._tries = 0  # which have not been refused
         self._since = (0.0, 0.0)
 
@@ -26,6 +27,12 @@ class Doubt:
             return {}
         elapsed = max(now[0] - self._since[0], now[1] - self._since[1])
         return {"X-ECS-Repeated-After": f"{round(elapsed * 1000)}ms"}
+
+    def failed(self, error: Exception) -> None:
+        """Raise Uncertain if the request must not be sent again after this error."""
+        if self._once and self._tries:
+            why = str(error) or type(error).__name__
+            raise Uncertain(f"the call may have had its effect, so it was not repeated: {why}") from error
 
     def answered(self, error: APIError) -> None:
         """Forget the last try if its error shows that it has had no effect."""

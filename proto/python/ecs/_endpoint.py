@@ -39,7 +39,7 @@ _BLOCK = 256 << 10
 
 @dataclasses.dataclass(frozen=True)
 class Request:
-    """A request that can be sent any number of times.
+    """A request that can be sent any number of times, unless its `doubt` forbids that.
 
     `timeout` is how long the node may be silent. `deadline` is the monotonic time at which its caller stops waiting.
     """
@@ -51,7 +51,7 @@ class Request:
     body: bytes | IO[bytes] | None = dataclasses.field(default=None, repr=False)
     timeout: float = 30.0
     deadline: float = NEVER
-    doubt: Doubt | None = None  # set if the cluster has to know that the request is repeated
+    doubt: Doubt | None = None  # set if it matters whether an earlier try has arrived
 
     def limit(self, seconds: float) -> float:
         """Shorten the timeout of a socket to the time that is left."""
@@ -134,8 +134,10 @@ class Endpoint:
         elif idle:
             try:
                 return idle, self._exchange(idle, request, watch)
-            except (ConnectionError, ssl.SSLError):
+            except (ConnectionError, ssl.SSLError) as error:
                 _interrupt.check()  # Otherwise the node has closed the connection while it was idle.
+                if request.doubt:
+                    request.doubt.failed(error)
         connection = self._connect(request.limit(_CONNECT_WITHIN))
         return connection, self._exchange(connection, request, watch)
 

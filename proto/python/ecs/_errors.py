@@ -9,6 +9,7 @@ from collections.abc import Sequence
 from typing import TYPE_CHECKING, Any
 
 if TYPE_CHECKING:
+    from ._code import CodeResult
     from ._command import CommandResult
 
 
@@ -29,6 +30,10 @@ class Unreachable(Error):
     """No control node has answered within the client's patience, or none has a trusted certificate."""
 
 
+class Uncertain(Error):
+    """The answer to `Sandbox.run_code` was lost. The code may have run, or a part of it, so it was not sent again."""
+
+
 class WaitTimeout(Error, TimeoutError):
     """The timeout of a call of `wait` has passed. The task or batch goes on."""
 
@@ -44,6 +49,12 @@ class CommandFailed(Error):
     """`CommandResult.check` has found that a command did not succeed."""
 
     result: CommandResult
+
+
+class CodeFailed(Error):
+    """`CodeResult.check` has found that code has raised an exception."""
+
+    result: CodeResult
 
 
 class OutputIncomplete(Error):
@@ -177,6 +188,8 @@ def from_answer(status: int, reason: str, retry_after: str, body: bytes) -> APIE
     error.task = problem.get("task")
     error.batch = problem.get("batch")
     error.retry_after = _seconds(retry_after)
+    if error.code == "not_found" and str(error.detail).startswith("there is no such path"):
+        advise(error, "unless the endpoint or a name is wrong, the cluster is too old for this call")
     return error
 
 

@@ -8,6 +8,7 @@ import difflib
 import json
 import numbers
 import os
+import re
 from collections.abc import Callable, Collection, Iterable, Mapping, Sequence
 from datetime import timedelta
 from typing import Any, Literal, TypedDict, Union
@@ -58,6 +59,8 @@ class TaskOptions(TypedDict, total=False):
     idle: bool
     on_deadline: Literal["end", "pause"]
     auto_resume: bool
+    public_ports: Sequence[int] | Literal["all"]
+    port_host: str
     files: Files
     outputs: Sequence[str]
     create_outputs: bool
@@ -192,6 +195,13 @@ def duration(value: Duration) -> str:
     return value if isinstance(value, str) else f"{value:.6f}".rstrip("0").rstrip(".") + "s"
 
 
+def seconds(text: str) -> float:
+    """Estimate a duration such as "1m30s", up to a day. Whether it is valid is for the cluster to say."""
+    units = {"h": 3600, "m": 60, "s": 1, "ms": 1e-3, "us": 1e-6, "µs": 1e-6, "ns": 1e-9}
+    parts = re.findall(r"([0-9]+\.?[0-9]*|\.[0-9]+)([muµn]?s|m|h)", text[:100])
+    return min(86400.0, sum(float(number) * units[unit] for number, unit in parts))
+
+
 def _from_numpy(value: Any) -> object:
     if not hasattr(value, "tolist"):
         raise TypeError(f"an option has a value of the type {type(value).__name__}: convert it to a number or a string")
@@ -221,6 +231,23 @@ def _dictionary(value: Any) -> dict[str, object]:
         raise TypeError(f"expected a dictionary, not {type(value).__name__}") from None
 
 
+def port_number(value: object) -> int:
+    """Return a TCP port. It refuses 0, with which the API would make all ports public."""
+    if isinstance(value, bool) or not isinstance(value, numbers.Integral):
+        raise TypeError(f"expected a number as the port, not {type(value).__name__}")
+    if not 1 <= int(value) <= 65535:
+        raise ValueError(f"{value} is not a port: expected a number from 1 to 65535")
+    return int(value)
+
+
+def _public_ports(value: object) -> list[int]:
+    if isinstance(value, str) and value == "all":
+        return [0]
+    if isinstance(value, (str, bytes, Mapping)) or not isinstance(value, Iterable):
+        raise TypeError(f'expected a list of ports or "all", not {value!r}')
+    return [port_number(port) for port in value]
+
+
 def _retry(value: Retry | int) -> dict[str, object]:
     if isinstance(value, bool) or not isinstance(value, (numbers.Integral, Mapping)):
         raise TypeError(f'expected a number or a dictionary such as {{"program": 2}}, not {type(value).__name__}')
@@ -243,6 +270,7 @@ _CONVERSIONS: dict[str, Callable[[Any], object]] = {
     **dict.fromkeys(("workdir", "user"), argument),
     "stdin": content,
     "retry": _retry,
+    "public_ports": _public_ports,
 }
 
 # The options that are members of an object in the request.

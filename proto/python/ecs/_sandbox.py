@@ -12,12 +12,14 @@ import posixpath
 import stat
 import tarfile
 import tempfile
+import urllib.parse
 import uuid
 import warnings
-from collections.abc import Generator, Callable, Sequence
+from collections.abc import Generator, Callable, Mapping, Sequence
 from typing import IO, TYPE_CHECKING, Any, Literal
 
 from . import _interrupt
+from ._code import CodeResult
 from ._command import Command, CommandOptions, CommandResult, command_request
 from ._download import BLOCK
 from ._doubt import Doubt
@@ -25,7 +27,9 @@ from ._endpoint import Endpoint, Request
 from ._errors import APIError, Error, FilesIncomplete, Restarted, advise, from_problem, is_outage
 from ._extract import beside, extract
 from ._images import StoredImage, stored_image
-from ._options import MOST_REQUEST_BYTES, Argument, Duration, LocalPath, duration, encode
+from ._options import (
+    MOST_REQUEST_BYTES, Argument, Duration, LocalPath, duration, encode, port_number, seconds, variables,
+)
 from ._owning import abandon
 from ._pack import Archive
 from ._task import Chunk, Task
@@ -199,6 +203,47 @@ class Sandbox:
             raise TypeError(f'pid must be a number or "all", not {pid!r}')
         self._transport.send(self._json(f"/processes/{-1 if pid == 'all' else pid}/signal", {"signal": signal}))
 
+    def run_code(
+        self,
+        code: str,
+        *,
+        language: str | None = None,
+        context: str | None = None,
+        env: Mapping[str, str] | None = None,
+        timeout: Duration | None = None,
+    ) -> CodeResult:
+        """Run code as a notebook does, and return its result, also after an exception. The image needs Python.
+
+        Variables last from call to call in each `context`. Ctrl-C interrupts the code, and so does its `timeout`,
+        which is a minute by default. If the answer is lost, the call is not repeated, and raises Uncertain.
+        """
+        if not isinstance(code, str):
+            raise TypeError(f"expected the code as a string, not {type(code).__name__}")
+        members: dict[str, Any] = {"code": code, "language": language, "context": context}
+        if env is not None:
+            members["env"] = dict(variable.split("=", 1) for variable in variables(env))
+        if timeout is not None:
+            members["timeout"] = duration(timeout)
+        request = self._json("/code", {name: value for name, value in members.items() if value is not None})
+        silence = seconds(members.get("timeout", "1m")) + _SILENCE
+        request = dataclasses.replace(request, timeout=silence, doubt=Doubt(once=True))
+        return CodeResult(self.id, self._transport.call(request))
+
+    def remove_code_context(self, context: str = "python") -> None:
+        """End a context of `run_code` with its variables and processes. A missing one is no error."""
+        if not context.strip("."):
+            raise ValueError(f"{context!r} is not the name of a context")
+        self._transport.send(self._request("DELETE", "/code/" + urllib.parse.quote(context, safe="")))
+
+    def url(self, port: int, *, expires_in: Duration | None = None) -> str:
+        """Return a link to the HTTP server on a port, which need not listen yet. A path may be appended to it.
+
+        Everyone who has the link can use the port until the link expires, by default after an hour.
+        The link to one of the `public_ports` does not expire.
+        """
+        members = {} if expires_in is None else {"expires_in": duration(expires_in)}
+        return str(self._transport.call(self._json(f"/ports/{port_number(port)}/link", members))["url"])
+
     def read_file(self, path: str, *, user: str | None = None, max_bytes: int = 256 << 20) -> bytes:
         """Return the content of a file. Raises FilesIncomplete if it has more than `max_bytes`."""
         content = io.BytesIO()
@@ -345,7 +390,7 @@ class Sandbox:
         if len(body) > MOST_REQUEST_BYTES:  # the node would close the connection before its refusal could be read
             raise ValueError(
                 f"the request has {len(body)} bytes, but may have at most 256 KiB: "
-                "send large input with write_file or Command.write, not as stdin, arguments or variables"
+                "send large input with write_file or Command.write, not as code, stdin, arguments or variables"
             )
         return Request("POST", self.task._path + rest, headers={"Content-Type": "application/json"}, body=body)
 

@@ -1,4 +1,4 @@
-"""Repeats requests, through any control node, until one is answered. Every request of this package may be repeated."""
+"""Repeats requests, through any control node, until one is answered."""
 
 from __future__ import annotations
 
@@ -132,7 +132,7 @@ class Transport:
             request, query={**request.query, "wait": f"{max(1, round(hold * 1000))}ms"}, timeout=request.timeout + hold,
         )] if hold > 0 else []
 
-        def attempt(endpoint: Endpoint) -> dict[str, Any]:
+        def ask(endpoint: Endpoint) -> dict[str, Any]:
             # Only the first attempt waits, because a proxy may cut every answer that takes long.
             with endpoint.open(held.pop() if held else request) as response:
                 body = response.read()
@@ -143,6 +143,15 @@ class Transport:
             if not isinstance(answer, dict):
                 raise http.client.HTTPException("the answer is not a JSON object")
             return answer
+
+        def attempt(endpoint: Endpoint) -> dict[str, Any]:
+            try:
+                return ask(endpoint)
+            except (OSError, http.client.HTTPException, Unavailable) as error:
+                if request.doubt:
+                    _interrupt.check()  # which may be what has broken the connection
+                    request.doubt.failed(error)
+                raise
 
         return self.repeat(attempt, patience, request.deadline)
 

@@ -26,6 +26,12 @@ def in_a_sandbox(client: ecs.Client) -> str:
         return box.run("make", workdir="/src", env={"A": "b"}, timeout=5).check().text
 
 
+def chart(client: ecs.Client) -> bytes:
+    box = client.sandbox("image", public_ports="all", port_host="localhost")
+    box.url("80", expires_in=60)  # type: ignore[arg-type]
+    return box.run_code("plot()", timeout="5m").check().results[0].png or b""
+
+
 def wrong(client: ecs.Client) -> None:
     client.find_sandbox("id").run("true", memory="1GiB")  # type: ignore[call-arg]
     client.run("image", memroy="1GiB")  # type: ignore[call-arg]

@@ -1,0 +1,95 @@
+"""What a piece of code has printed, shown and raised in a sandbox."""
+
+from __future__ import annotations
+
+import base64
+import dataclasses
+from typing import Any
+
+from ._errors import CodeFailed
+from ._result import last_lines, printable
+
+
+@dataclasses.dataclass(frozen=True, repr=False)
+class CodeOutput:
+    """One value that code has shown, such as a chart or a table. The code decides what each format contains."""
+
+    data: dict[str, str]
+    """All formats of the value, by MIME type. PNG, JPEG and PDF are in base64."""
+    main: bool
+    """Whether it is the value of the code's last expression."""
+
+    def __repr__(self) -> str:
+        return f"<ecs.CodeOutput {sorted(self.data)} main={self.main}>"
+
+    @property
+    def text(self) -> str | None:
+        """The value as a Python prompt would print it."""
+        return self.data.get("text/plain")
+
+    @property
+    def html(self) -> str | None:
+        """The value as HTML, which may contain scripts."""
+        return self.data.get("text/html")
+
+    @property
+    def png(self) -> bytes | None:
+        """The value as a PNG file. It is None if there is none, or if that is not in base64."""
+        try:
+            return base64.b64decode(self.data.get("image/png", "")) or None
+        except ValueError:
+            return None
+
+
+@dataclasses.dataclass(frozen=True)
+class CodeError:
+    """Describes the exception that has ended a piece of code. `name` is its class, and `value` its message."""
+
+    name: str
+    value: str
+    traceback: str
+
+
+class CodeResult:
+    """Code that has ended. An exception in it is no error of the call; see `ok` and `check`."""
+
+    def __init__(self, task: str, record: dict[str, Any]) -> None:
+        self.task = task
+        """The id of the sandbox."""
+        self.stdout: str = record["stdout"]
+        """What the code has printed."""
+        self.stderr: str = record["stderr"]
+        """What the code has written to stderr."""
+        self.results = [CodeOutput(shown["data"] or {}, shown["main"]) for shown in record["results"] or ()]
+        """The values that the code has shown, in their order."""
+        error = record.get("error")
+        self.error = CodeError(error["name"], error["value"], error["traceback"]) if error else None
+        """The exception that has ended the code, if any."""
+        self.execution_count: int = record["execution_count"]
+        """The number of this call in its context. If it is 1, the code has found no earlier variables."""
+        self.truncated: bool = record["truncated"]
+        """Whether output or results were left out because of their size."""
+        self.timed_out: bool = record["timed_out"]
+        """Whether the code was interrupted at its `timeout`. It then has an `error` too."""
+
+    def __repr__(self) -> str:
+        return f"<ecs.CodeResult ok={self.ok} results={len(self.results)} truncated={self.truncated}>"
+
+    @property
+    def ok(self) -> bool:
+        """Whether the code has ended without an exception."""
+        return self.error is None
+
+    @property
+    def text(self) -> str | None:
+        """The value of the code's last expression as text, if it has one."""
+        return next((shown.text for shown in self.results if shown.main), None)
+
+    def check(self) -> CodeResult:
+        """Return this result if it is `ok`, and raise CodeFailed otherwise."""
+        if self.error is None:
+            return self
+        verdict = f"code in task {self.task} raised {self.error.name[:200]}: {self.error.value[:500]}"
+        error = CodeFailed(printable([*verdict.splitlines(), *last_lines(self.error.traceback.encode())]))
+        error.task, error.result = self.task, self
+        raise error
