@@ -311,6 +311,27 @@ func TestDashboardDrainsANodeAndSurvivesItsLeader(t *testing.T) {
 	history("3")
 }
 
+func TestDashboardGivesALinkToAWebServer(t *testing.T) {
+	c := sharedCluster(t).withNewKey(t, api.RoleRun)
+	task := c.Start(t, 0, api.TaskRequest{Image: harness.Busybox, Exec: true, Timeouts: api.Timeouts{Grace: new(api.Duration)},
+		Command: harness.Sh("echo '<h1>hello</h1>' >/tmp/index.html; httpd -p 8000 -h /tmp; until cat /tmp/go 2>/dev/null; do sleep 0.1; done; sleep 300")})
+	defer c.Cancel(t, 0, task.ID)
+	b := signedIn(t, c, 0)
+	b.Open("/ui/tasks/" + task.ID)
+	b.Type("#port", "8000")
+	b.Type("#lifetime", "7")
+	c.Script(t, "ecsctl exec "+task.ID+" sh -c 'echo updated >/tmp/new; mv /tmp/new /tmp/go'").Prints(t, "")
+	b.Holds("#stdout", "updated")
+	b.Until("updates keep the choice and the focus", "document.activeElement.value === '168h'")
+	b.Follow("#link button")
+	b.Holds("#url", "//8000-"+task.ID+".localhost:")
+	b.Calm()
+	b.Until("the link opens in this tab", "!(document.getElementById('open').target = '')")
+	b.Follow("#open")
+	b.Holds("h1", "hello")
+	b.Until("the page does not learn of the dashboard", "!document.referrer.includes('/ui/')")
+}
+
 func TestDashboardPausesAndResumesASandbox(t *testing.T) {
 	c := sharedCluster(t).withNewKey(t, api.RoleRun)
 	box := c.Start(t, 0, api.TaskRequest{Image: harness.Busybox, Idle: true})

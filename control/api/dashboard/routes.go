@@ -47,6 +47,7 @@ func (d *Dashboard) Protocol() route.Protocol {
 		{Method: "POST", Path: "tasks/:id/stop", Handle: d.page(action("tasks", "cancel"))},
 		{Method: "POST", Path: "tasks/:id/pause", Handle: d.page(action("tasks", "pause"))},
 		{Method: "POST", Path: "tasks/:id/resume", Handle: d.page(action("tasks", "resume"))},
+		{Method: "POST", Path: "tasks/:id/link", Handle: d.page(submitLink)},
 		{Method: "POST", Path: "tasks/:id/rerun", Handle: d.page(rerun)},
 
 		{Method: "GET", Path: "batches", Handle: d.page(batchesPage)},

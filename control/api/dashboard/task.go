@@ -31,7 +31,7 @@ type taskView struct {
 	Quote    string   // the line of the output that seems to say why the program has failed
 	SickNode *nodeRow // its node, if the task has failed there and the node is sick
 	NoRerun  string
-	Own      bool // operators cannot pause or resume the sandboxes of others
+	Own      bool // operators cannot pause, resume or link to the sandboxes of others
 	Find     string
 	Panes    []*pane
 	Files    fileList

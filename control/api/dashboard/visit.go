@@ -91,6 +91,7 @@ func (v *visit) call(ctx context.Context, w http.ResponseWriter, method, target 
 	r.Header, r.RemoteAddr, r.Proto, r.ProtoMajor, r.ProtoMinor = header, v.r.RemoteAddr, v.r.Proto, v.r.ProtoMajor, v.r.ProtoMinor
 	inner := route.NewRequest(w, r, v.r.Start)
 	inner.Caller, inner.Trace, inner.Span = v.r.Caller, v.r.Trace, v.r.Span
+	inner.Host, inner.Secure = v.r.Host, v.r.Secure // a link to a port depends on how the visitor has reached this node
 	v.r.RemoveDeadline() // the handler may wait for the leader or an agent
 	v.d.API(w, inner)
 	// The middleware writes the audit record from the visitor's request, so copy the inner request's results into it.

@@ -25,7 +25,7 @@ const defects = `[
 	document.documentElement.scrollWidth > innerWidth && 'it is wider than the window',
 	document.querySelectorAll('h1').length !== 1 && 'it does not have one main heading',
 	...[...document.querySelectorAll('.badge')].map((e) => (!e.textContent.trim() || getComputedStyle(e, '::before').content === 'none') && 'a state lacks words or a symbol'),
-	...[...document.querySelectorAll('input:not([type=hidden]), textarea')].map((e) => !e.labels.length && !e.ariaLabel && 'a field has no label: ' + e.name),
+	...[...document.querySelectorAll('input:not([type=hidden]), select, textarea')].map((e) => !e.labels.length && !e.ariaLabel && 'a field has no label: ' + e.name),
 	...[...document.querySelectorAll('a, button')].map((e) => !e.textContent.trim() && 'a control has no text: ' + e.outerHTML),
 	...[...document.querySelectorAll('[id]')].map((e) => document.getElementById(e.id) !== e && 'an id is repeated: ' + e.id),
 	...performance.getEntriesByType('resource').map((r) => !r.name.startsWith(location.origin) && 'it loads ' + r.name),
