@@ -2,6 +2,9 @@ runCode:
   - note: The task was submitted with `idle` or `exec`, and its image has Python.
     path: /v2/tasks/$TASK_ID/code
     body: product
+    python: |
+      box = client.find_sandbox(os.environ["TASK_ID"])
+      print(box.run_code("x = 6; x * 7").text)
     go: |
       box := client.Sandbox(os.Getenv("TASK_ID"))
       result, err := box.RunCode(ctx, api.CodeRequest{Code: "x = 6; x * 7"})
@@ -18,6 +21,8 @@ runCode:
 
 removeCodeContext:
   - path: /v2/tasks/$TASK_ID/code/python
+    python: |
+      client.find_sandbox(os.environ["TASK_ID"]).remove_code_context("python")
     go: |
       box := client.Sandbox(os.Getenv("TASK_ID"))
       err = box.RemoveCodeContext(ctx, "python")
