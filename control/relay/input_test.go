@@ -29,6 +29,7 @@ type attachAgent struct {
 	got    chan *ecsv1.AttachInput
 	fails  error
 	output breakingOutput
+	lister rpc.ContainersServer // may be nil
 }
 
 func (a *attachAgent) Attach(stream grpc.BidiStreamingServer[ecsv1.AttachInput, ecsv1.AttachAck]) error {
@@ -64,6 +65,9 @@ func overAgent(t *testing.T, a *attachAgent) (*Relay, *task.Task) {
 	server := grpc.NewServer()
 	rpc.RegisterAttachServer(server, a)
 	rpc.RegisterOutputServer(server, &a.output)
+	if a.lister != nil {
+		rpc.RegisterContainersServer(server, a.lister)
+	}
 	served := make(chan error, 1)
 	go func() { served <- server.Serve(l) }()
 	store := state.NewStore(state.Limits{})

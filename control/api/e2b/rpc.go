@@ -22,6 +22,9 @@ const (
 	filesService   = "/filesystem.Filesystem/"
 )
 
+// maxPath is how many bytes of a path the kernel accepts.
+const maxPath = 4095
+
 // jsonCodec lets Connect carry plain Go types. E2B's clients always use JSON, so no code has to be
 // generated. Its value is its name in Content-Type.
 type jsonCodec string
@@ -97,11 +100,10 @@ func (c call) reserve(bytes int64) error {
 
 // auditFile notes a file for the audit record. If a request has several files, each gets a record.
 func (c call) auditFile(at sandbox.Place) {
-	const most = 4095 // bytes of a path that the kernel accepts
 	if c.request.Details != nil {
 		c.Audit.Begun(c.request)
 	}
-	c.request.Details = []slog.Attr{slog.String("file", at.Path[:min(len(at.Path), most)]), slog.String("user", at.User[:min(len(at.User), most)])}
+	c.request.Details = []slog.Attr{slog.String("file", at.Path[:min(len(at.Path), maxPath)]), slog.String("user", at.User[:min(len(at.User), maxPath)])}
 }
 
 // inSandbox enters the sandbox of a call, and converts the error of do.

@@ -58,6 +58,9 @@ func fileEventOf(c sandbox.Change) *fileEvent {
 }
 
 func (c call) beginWatch(ctx context.Context, q *watchRequest, unread time.Duration) (*watcher, error) {
+	if len(q.Path) > maxPath || strings.ContainsRune(q.Path, 0) { // the path becomes the argument of a process
+		return nil, invalid("the path must have at most %d bytes, and no NUL character", maxPath)
+	}
 	w := sandbox.Watch{Name: rand.Text(), Place: c.place(cmp.Or(q.Path, ".")), Recursive: q.Recursive, Unread: unread}
 	err := c.Watch(ctx, w)
 	if refusedAs(err, sandbox.Invalid) && strings.HasPrefix(err.Error(), sandbox.TooOld) {

@@ -41,6 +41,7 @@ describe('envd', { concurrency: true }, () => {
   test('a watch needs a directory that its user may read', async () => {
     await box.commands.run('mkdir -m 700 /private');
     await assert.rejects(watch(box, '/missing'), NotFoundError);
+    await assert.rejects(watch(box, 'a\0b'), /NUL/);
     await assert.rejects(watch(box, '/etc/passwd'), /not a directory/);
     await assert.rejects(watch(box, '/private', { user: '1234' }), /permission denied/);
   });

@@ -3,7 +3,7 @@ import assert from 'node:assert/strict';
 import { createRequire } from 'node:module';
 import { describe, test } from 'node:test';
 
-import { NotFoundError, Sandbox, timeOut } from './sdk.mjs';
+import { NotFoundError, Sandbox, hostServer, timeOut, visit } from './sdk.mjs';
 
 // Without these, the frameworks would report to their makers.
 Object.assign(process.env, { MASTRA_TELEMETRY_DISABLED: '1', MASTRA_OFFLINE: '1', OPENAI_AGENTS_DISABLE_TRACING: '1' });
@@ -49,6 +49,14 @@ describe('frameworks', { concurrency: 3 }, () => {
     assert.equal(Buffer.from(await second.readFile({ path: 'copy' })).toString(), 'kept');
     await second.delete();
     await assert.rejects(stateOf(id), NotFoundError);
+  });
+
+  test("OpenAI's Agents SDK exposes a port", async (t) => {
+    const session = await new E2BSandboxClient({ exposedPorts: [8000] }).create();
+    t.after(() => session.close());
+    await session.execCommand({ cmd: hostServer });
+    const { host, port, tls } = await session.resolveExposedPort(8000);
+    assert.deepEqual([tls, ...await visit(`${host}:${port}`, '/cgi-bin/host')], [false, 200, `${host}:${port}`]);
   });
 
   test("OpenAI's Agents SDK restores a workspace from a snapshot", async (t) => {

@@ -3,7 +3,7 @@ import assert from 'node:assert/strict';
 import { randomUUID } from 'node:crypto';
 import { describe, test } from 'node:test';
 
-import { NotFoundError, Sandbox, create, printed, secondsLeft, timeOut } from './sdk.mjs';
+import { NotFoundError, Sandbox, create, printed, secondsLeft, timeOut, until, watch } from './sdk.mjs';
 
 const isOld = process.env.ECS_TEST_SDK.includes('e2b-old');
 
@@ -88,9 +88,14 @@ describe('saved files', { concurrency: 3 }, () => {
     const box = await create(t);
     const name = `kept-${randomUUID()}`;
     await box.files.write('/tmp/file', 'first');
+    const watched = await watch(box, '/tmp');
     const named = await box.createSnapshot({ name });
     await box.files.write('/tmp/file', 'second');
+    await watched.sees('write file');
     await box.pause();
+    await until('the watch ends', () => watched.error);
+    assert.match(watched.error.message, /paused/);
+    assert.deepEqual(await box.getMetrics(), []);
     const unnamed = await box.createSnapshot();
     await box.kill();
 

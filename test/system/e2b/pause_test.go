@@ -23,7 +23,7 @@ func TestSandboxesArePausedAndForked(t *testing.T) {
 	key := harness.DecodeJSON[api.Key](t, []byte(ecsctlSays(t, c, true, "", "keys", "create", "--max-running", "2", "--json")))
 	runTests(t, c.WithKey(key.ID, key.Secret), "e2b-new", "room")
 
-	setEverywhere(t, c, "e2b_image="+withFakeApt(t, c))
+	setEverywhere(t, c, "e2b_image="+withFakeApt(t, c), "allow_public_ports=true")
 	runTests(t, c, "e2b", "frameworks")
 }
 

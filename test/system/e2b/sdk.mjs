@@ -1,5 +1,8 @@
 // This module loads the version of E2B's SDK that sdk_test.go names.
 import assert from 'node:assert/strict';
+import { once } from 'node:events';
+import { get } from 'node:http';
+import { text } from 'node:stream/consumers';
 import { setTimeout as pause } from 'node:timers/promises';
 
 for (const name of ['E2B_API_URL', 'E2B_SANDBOX_URL', 'E2B_DOMAIN']) {
@@ -36,3 +39,15 @@ export async function watch(box, path, options) {
   const handle = await box.files.watchDir(path, (e) => { w.events.push(`${e.type} ${e.name}`); }, { timeoutMs: 0, onExit, ...options });
   return Object.assign(w, { stop: () => handle.stop() });
 }
+
+// visit requests an address below localhost. It connects to 127.0.0.1, because Node.js would ask a name server.
+export async function visit(host, path, headers) {
+  assert.match(host, /\.localhost:\d+$/);
+  const [answer] = await once(get({ host: '127.0.0.1', port: host.split(':')[1], path, headers: { host, ...headers }, agent: false }), 'response');
+  return [answer.statusCode, await text(answer)];
+}
+
+// hostServer is a command that starts a server at the port 8000. It answers /cgi-bin/host with the Host of the request.
+export const hostServer = String.raw`mkdir -p /tmp/www/cgi-bin && cd /tmp/www &&
+  echo '#!/bin/sh' >cgi-bin/host && printf %s 'printf "Content-Type: text/plain\r\n\r\n$HTTP_HOST"' >>cgi-bin/host &&
+  chmod +x cgi-bin/host && httpd -p 127.0.0.1:8000`;

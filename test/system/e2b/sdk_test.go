@@ -30,10 +30,11 @@ func TestTheSDKWorksUnchanged(t *testing.T) {
 	// With the default reservation, the tasks of tests that run beside this one would leave its sandboxes hardly any CPU time.
 	configure(t, c, "e2b_image: "+harness.Busybox+"\ne2b_cpu_reservation: 0.25\ne2b_memory: 500MiB\ne2b_isolation: "+isolation+"\n")
 
-	runTests(t, c, "e2b-old", "sdk")
-	runTests(t, c, "e2b-new", "sdk")
-	runTests(t, c, "e2b-old", "envd")
-	runTests(t, c, "e2b-new", "envd")
+	setEverywhere(t, c, "allow_public_ports=true")
+	for _, name := range []string{"sdk", "envd", "hosts"} {
+		runTests(t, c, "e2b-old", name)
+		runTests(t, c, "e2b-new", name)
+	}
 	runTests(t, c, "e2b-new", "debian")
 	t.Run("faults", func(t *testing.T) { withFaults(t, c) })
 }
