@@ -30,7 +30,11 @@ func connectPort(stream net.Conn, conn *sandbox.Conn, port uint16) error {
 	var receiving sync.WaitGroup
 	var ended atomic.Int32 // directions; the call is over when both have ended
 	receiving.Go(func() {
-		if _, err := io.Copy(conn, tcp); err != nil || conn.CloseWrite() != nil || ended.Add(1) == 2 {
+		_, err := io.Copy(conn, tcp)
+		if errors.Is(err, unix.ECONNRESET) { // without this reply, the caller would blame the machine
+			_ = conn.SendReply(sandbox.Reply{Error: sandbox.Refuse(sandbox.PortClosed, "the program at port %d has reset the connection", port)})
+		}
+		if err != nil || conn.CloseWrite() != nil || ended.Add(1) == 2 {
 			interrupt(stream)
 		}
 	})
@@ -99,5 +103,8 @@ type impatient struct{ tcp *serial.File }
 
 func (w impatient) Write(p []byte) (int, error) {
 	w.tcp.SetWriteDeadline(time.Now().Add(portTimeout))
-	return w.tcp.Write(p)
+	n, err := w.tcp.Write(p)
+	// After a write, Linux delays acknowledgements by 40 ms. A server that writes headers and body separately waits for one in between.
+	_ = w.tcp.Control(func(fd int) error { return unix.SetsockoptInt(fd, unix.IPPROTO_TCP, unix.TCP_QUICKACK, 1) }) // only for speed
+	return n, err
 }

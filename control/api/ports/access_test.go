@@ -29,10 +29,11 @@ func TestALinkOpensOnePortForALimitedTime(t *testing.T) {
 	if a := w.want(401, "ecsctl url t1 80", "GET", link.Address+"/v2/tasks", w.alice...); a.Header.Get("WWW-Authenticate") != "" {
 		t.Error("the browser would ask for a key at the address of a task")
 	}
+	w.want(401, "port_domain", "GET", strings.Replace(link.URL, "localhost", "old.example", 1))
 	w.later.Store(int64(time.Hour + time.Second))
 	w.want(401, "expired", "GET", link.URL)
 	w.want(401, "expired", "GET", link.Address, "Cookie", cookie)
-	for _, line := range logged.All(t, 13) {
+	for _, line := range logged.All(t, 14) {
 		if path, _ := line["path"].(string); strings.Contains(path, ".ecs") {
 			t.Errorf("the log has a link: %v", line)
 		}

@@ -2,6 +2,7 @@ package ports
 
 import (
 	"fmt"
+	"maps"
 	"net/http"
 	"net/http/httputil"
 	"regexp"
@@ -38,8 +39,22 @@ func (f headerFilter) rewrite(r *httputil.ProxyRequest) {
 	r.Out.Host = f.innerHost()
 	r.SetXForwarded()
 	h.Set("X-Forwarded-Proto", scheme(f.tls))
-	if f.host != "" && h.Get("Origin") == f.origin { // servers compare the two to refuse requests of other sites
-		h.Set("Origin", "http://"+r.Out.Host)
+	if f.host != "" { // servers compare these headers to refuse the requests of other sites, so all must agree
+		h.Set("X-Forwarded-Host", r.Out.Host)
+		h.Set("X-Forwarded-Proto", "http")
+		if h.Get("Origin") == f.origin {
+			h.Set("Origin", "http://"+r.Out.Host)
+		}
+	}
+	if strings.EqualFold(h.Get("Upgrade"), "h2c") { // further requests on such a connection would arrive with their tokens
+		h.Del("Upgrade")
+		h.Del("Connection")
+	}
+	for name, values := range h { // Go has changed the spelling of the standard, which small servers compare exactly
+		if rest, ok := strings.CutPrefix(name, "Sec-Websocket-"); ok {
+			delete(h, name)
+			h["Sec-WebSocket-"+rest] = values
+		}
 	}
 	h.Del("Expect") // this node tells the client to continue when the body is read
 	f.removeCredentials(r.Out)
@@ -80,6 +95,8 @@ var (
 	// a name as if it were a name.
 	ownCookie       = regexp.MustCompile(`(?i)^[\s=]*(__Host-|__Secure-)?(` + cookieToken + `|` + cookieArrival + `|ecs_session)\s*=`)
 	domainAttribute = regexp.MustCompile(`(?i);\s*domain\s*=[^;]*`)
+	// forSharedCaches matches the headers that CDNs and proxies obey instead of Cache-Control.
+	forSharedCaches = regexp.MustCompile(`-Cache-Control$|^(Surrogate-Control|X-Accel-Expires)$`)
 	// localPath matches the targets of redirects that stay at the address. Browsers take a backslash for a slash, and ignore tabs.
 	localPath = regexp.MustCompile(`^/($|[^/\\\s])`)
 )
@@ -117,6 +134,7 @@ func (f headerFilter) confine(answer *http.Response) error {
 func (f headerFilter) keepPrivate(h http.Header) {
 	if f.permission != byPublicPort {
 		h.Add("Cache-Control", "private")
+		maps.DeleteFunc(h, func(name string, _ []string) bool { return forSharedCaches.MatchString(name) })
 	}
 	if f.permission == byCookie { // a browser has one cache for all addresses of a site
 		h.Add("Vary", "Sec-Fetch-Site")
@@ -138,9 +156,14 @@ func (f headerFilter) fitRedirect(answer *http.Response) {
 		return
 	}
 	target := h.Get("Location")
-	// The server knows neither that the visitor uses TLS, nor the address if port_host hides that.
-	for _, own := range []string{"http://" + f.innerHost(), "https://" + f.innerHost(), f.origin} {
-		if path, ok := strings.CutPrefix(target, own); ok && localPath.MatchString(path) {
+	// The server may know neither its address nor that the visitor uses TLS.
+	for _, own := range []string{"http://" + f.innerHost(), "https://" + f.innerHost(), f.origin,
+		fmt.Sprintf("http://localhost:%d", f.Port), fmt.Sprintf("http://127.0.0.1:%d", f.Port)} {
+		path, ok := strings.CutPrefix(target, own)
+		if path == "" || path[0] == '?' || path[0] == '#' {
+			path = "/" + path
+		}
+		if ok && localPath.MatchString(path) {
 			target = path
 		}
 	}

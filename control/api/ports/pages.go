@@ -97,5 +97,5 @@ func (p *Proxy) refuse(w http.ResponseWriter, r *route.Request, err error) {
 	}
 	text := cmp.Or(problem.Detail, problem.Title, "the request has failed")
 	writePage(w, problem.Status, page{Title: problem.Title, Text: strings.ToUpper(text[:1]) + strings.TrimSuffix(text[1:], ".") + ".",
-		Retries: r.Method == http.MethodGet && r.Relayed && (problem.Code == api.CodePortClosed || problem.Code == api.CodeNotReady)})
+		Retries: r.Method == http.MethodGet && r.Relayed && !visitOf(r).resumes && (problem.Code == api.CodePortClosed || problem.Code == api.CodeNotReady)})
 }

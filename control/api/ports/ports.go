@@ -11,6 +11,7 @@ import (
 	"net/http"
 	"slices"
 	"strconv"
+	"strings"
 
 	"ecs/control/api/porttoken"
 	"ecs/control/api/route"
@@ -50,9 +51,10 @@ func NameTarget(r *http.Request, domain portdomain.Domain) {
 	}
 }
 
+// owns also takes the links that arrive with another host name, so that their tokens stay out of the log.
 func owns(r *http.Request) bool {
 	_, ok := targetOf(r)
-	return ok
+	return ok || strings.HasPrefix(r.URL.Path, linkPrefix)
 }
 
 func targetOf(r *http.Request) (target porttoken.Scope, ok bool) {
@@ -90,17 +92,20 @@ func (p *Proxy) serve(w http.ResponseWriter, r *route.Request) error {
 	if err != nil {
 		return err
 	}
-	r.Task = t.ID
+	r.Task, v.resumes = t.ID, t.Spec.AutoResume
 	ctx := r.Context()
 	if !v.until.IsZero() {
 		var cancel context.CancelFunc
 		ctx, cancel = context.WithTimeout(ctx, v.until.Sub(p.Now()))
 		defer cancel()
 	}
-	leave, err := p.Traffic.awaitTurn(ctx, v)
+	leave, err := p.Traffic.awaitTurn(ctx, r)
 	if err == nil {
 		defer leave()
 		err = relay(ctx, w, r, p.Pool.To(t, v.Port), headerFilter{visit: v, request: r, tokens: p.Tokens, host: t.Spec.PortHost})
+	}
+	if problem, ok := errors.AsType[*api.Problem](err); ok && problem.Code == api.CodePortClosed && t.Saved != nil {
+		problem.Detail += "; the sandbox was paused or moved, after which its servers have to be started again"
 	}
 	if err != nil && errors.Is(ctx.Err(), context.DeadlineExceeded) {
 		return route.Refusal(api.CodeUnauthorized, v.expired())

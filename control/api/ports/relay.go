@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"io"
 	"log"
+	"math"
 	"net"
 	"net/http"
 	"net/http/httputil"
@@ -40,7 +41,7 @@ func relay(ctx context.Context, w http.ResponseWriter, r *route.Request, server 
 	defer cancel()
 	out := r.WithContext(ctx)
 	body := newUpload(w, r.Request)
-	defer body.stop()
+	defer body.stop() // the proxy panics if an answer breaks off
 	out.Body = body
 	proxy := httputil.ReverseProxy{Rewrite: filter.rewrite, FlushInterval: flushInterval, BufferPool: buffers{}, ErrorLog: unlogged,
 		Transport: finalAnswers{ctx, server},
@@ -59,6 +60,10 @@ func relay(ctx context.Context, w http.ResponseWriter, r *route.Request, server 
 			}
 		}}
 	proxy.ServeHTTP(upgradable{w, ctx, r}, out)
+	if complete := body.stop(); !complete && failure == nil { // many clients read an early answer only after they have sent everything
+		_ = http.NewResponseController(w).Flush() // an error means that the client has disconnected
+		r.DrainBriefly(math.MaxInt64, route.DrainTimeout)
+	}
 	return failure
 }
 

@@ -13,7 +13,9 @@ import (
 	"github.com/coder/websocket"
 
 	"ecs/control/settings"
+	"ecs/control/state"
 	"ecs/internal/access"
+	"ecs/internal/objectstore/storetest"
 	"ecs/proto/api"
 	"ecs/test/fake/apitest"
 )
@@ -38,6 +40,10 @@ func TestTheServerGetsTheRequestWithoutCredentialsOfECS(t *testing.T) {
 	}
 	masked := w.link(w.alice, w.sandbox(w.alice, `,"port_host":"localhost:${PORT}"`), "80")
 	w.want(200, "at localhost:80\nOrigin: http://localhost:80\r", "GET", masked.URL, "Origin", masked.Address)
+	w.want(200, "X-Forwarded-Host: localhost:80\r", "GET", masked.URL)
+	if a := w.want(200, "", "GET", link.URL, "Connection", "Upgrade", "Upgrade", "h2c"); strings.Contains(string(a.Body), "h2c") {
+		t.Error("the server could switch to HTTP/2, and would then get the link")
+	}
 }
 
 func TestAnswersStayWithinTheirAddress(t *testing.T) {
@@ -45,7 +51,7 @@ func TestAnswersStayWithinTheirAddress(t *testing.T) {
 	link := w.newLink()
 	cookie := w.cookies(link.URL, "none")
 	sent := url.Values{"Set-Cookie": {"a=1; DOMAIN = localhost; Path=/", "ecs_port=x", "=__Host-ecs_port=x"}, "Clear-Site-Data": {`"*"`},
-		"X-Ecs-Error": {"x"}, "Access-Control-Allow-Origin": {"*"}, "Cache-Control": {"max-age=9"}}
+		"X-Ecs-Error": {"x"}, "Cdn-Cache-Control": {"max-age=9"}, "Access-Control-Allow-Origin": {"*"}, "Cache-Control": {"max-age=9"}}
 	got := w.want(200, "", "GET", link.Address+"/?"+sent.Encode(), "Cookie", cookie).Header
 	sent.Set("X-Content-Type-Options", "")
 	for name := range sent {
@@ -54,7 +60,7 @@ func TestAnswersStayWithinTheirAddress(t *testing.T) {
 			t.Errorf("%s is %q, want %q", name, values, want)
 		}
 	}
-	for _, target := range []string{"/docs/", link.Address + "/docs/"} {
+	for _, target := range []string{"/docs/", link.Address + "/docs/", "http://localhost:80/docs/"} {
 		w.want(200, "GET /docs/ at", "GET", link.Address+w.want(302, "", "GET", link.URL+"?Location="+target).Header.Get("Location"))
 	}
 	for _, target := range []string{"//80-t2.localhost/", `/\80-t2.localhost/`, link.Address + "@80-t2.localhost/"} {
@@ -164,10 +170,12 @@ func TestAFloodAtAPublicPortHarmsNobodyElse(t *testing.T) {
 	if status := <-statuses; status != 429 {
 		t.Errorf("the request beyond the limit got %d", status)
 	}
-	apitest.Eventually(t, "the arrival of the requests", func() bool { return len(arrived) >= passed })
+	for range passed {
+		<-arrived
+	}
 	w.want(200, "", "GET", w.link(w.alice, id, "82").URL)
-	if len(arrived) != passed {
-		t.Errorf("%d requests have reached the task", len(arrived))
+	if len(arrived) > 0 {
+		t.Errorf("%d requests beyond the limit have reached the task", len(arrived))
 	}
 	close(release)
 	visitors.Wait()
@@ -196,4 +204,27 @@ func TestEachOwnerHasARateOfItsOwn(t *testing.T) {
 		}
 	}
 	w.want(200, "", "GET", w.link(bob, w.sandbox(bob, ""), "80").URL)
+}
+
+func TestARequestInProgressDoesNotUndoAPause(t *testing.T) {
+	arrived := make(chan struct{})
+	w := newWorld(t, func(_ http.ResponseWriter, r *http.Request) {
+		if r.URL.Path == "/hold" {
+			close(arrived)
+			<-r.Context().Done()
+		}
+	}, apitest.KeepingFiles(new(storetest.Memory)))
+	w.Apply(state.Found{Cluster: "c"})
+	link := w.link(w.alice, w.sandbox(w.alice, `,"auto_resume":true`), "80")
+	w.want(200, "", "GET", link.URL) // the next request finds a kept connection
+	var visitor sync.WaitGroup
+	visitor.Go(func() { w.want(502, `"restarted"`, "GET", link.URL+"hold") })
+	<-arrived
+	if w.want(200, "paused", "POST", w.URL+"/v2/tasks/t1/pause", w.alice...); t.Failed() {
+		w.Handler.Detach()
+	}
+	visitor.Wait()
+	if w.Snapshot().Task("t1").Paused == nil {
+		t.Error("the sandbox is not paused")
+	}
 }

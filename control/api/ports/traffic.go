@@ -2,7 +2,6 @@ package ports
 
 import (
 	"context"
-	"sync"
 	"time"
 
 	"ecs/control/api/route"
@@ -22,8 +21,8 @@ const (
 	maxPerTask = 512
 	// maxPassed is how many requests reach one task at a time. Five control nodes then still leave it calls for commands.
 	maxPassed = sandbox.MaxCalls * 3 / 16
-	// maxPassedPublic keeps some of those for the visitors who have a link.
-	maxPassedPublic = maxPassed * 5 / 6
+	// maxSecondary is how many of those may be WebSockets or for public ports, so that private pages still load.
+	maxSecondary = maxPassed * 5 / 6
 	// turnTimeout is how long a request waits for its turn.
 	turnTimeout = 30 * time.Second
 )
@@ -33,24 +32,16 @@ const limitConcurrency = "port_concurrency"
 // Traffic limits the requests to ports, apart from those to the API. Each owner has two accounts, so that the visitors of its
 // public ports cannot use up that of its private ones. Its methods may be called concurrently.
 type Traffic struct {
-	policy       func() *settings.Policy
-	rates, tasks *limit.Limiter
-	inProgress   *limit.Budget
-
-	mu     sync.Mutex
-	queues map[string]*queue // of the tasks that have requests in progress
-}
-
-// queue has the places of the requests that reach one task.
-type queue struct {
-	all, public chan struct{}
-	requests    int
+	policy                  func() *settings.Policy
+	rates, tasks            *limit.Limiter
+	inProgress              *limit.Budget
+	passed, passedSecondary *limit.Turns // by task
 }
 
 // NewTraffic returns a Traffic that has counted no request yet. It asks for the policy at each use.
 func NewTraffic(policy func() *settings.Policy) *Traffic {
 	return &Traffic{policy: policy, rates: limit.New(limit.MaxCallers), tasks: limit.New(limit.MaxCallers),
-		inProgress: limit.NewBudget(maxPerAccount), queues: make(map[string]*queue)}
+		inProgress: limit.NewBudget(maxPerAccount), passed: limit.NewTurns(maxPassed), passedSecondary: limit.NewTurns(maxSecondary)}
 }
 
 // count implements route.Protocol.Count.
@@ -76,44 +67,19 @@ func (t *Traffic) count(r *route.Request) (account string, end func(), err error
 }
 
 // awaitTurn waits until a request may reach its task. Unless there is an error, call leave when the request is done.
-func (t *Traffic) awaitTurn(ctx context.Context, v *visit) (leave func(), err error) {
-	q := t.join(v.Task, 1)
-	needed := []chan struct{}{q.all}
-	if v.permission == byPublicPort {
-		needed = []chan struct{}{q.public, q.all}
-	}
-	taken := 0
-	leave = func() {
-		for _, places := range needed[:taken] {
-			<-places
-		}
-		t.join(v.Task, -1)
-	}
-	for overdue := time.After(turnTimeout); taken < len(needed); taken++ {
-		select {
-		case needed[taken] <- struct{}{}:
-		case <-overdue:
-			leave()
-			return nil, &limit.Excess{Limit: limitConcurrency, RetryAfter: time.Second}
-		case <-ctx.Done():
-			leave()
-			return nil, ctx.Err()
+func (t *Traffic) awaitTurn(ctx context.Context, r *route.Request) (leave func(), err error) {
+	ctx, cancel := context.WithTimeoutCause(ctx, turnTimeout, &limit.Excess{Limit: limitConcurrency, RetryAfter: time.Second})
+	defer cancel()
+	v, leaveSecondary := visitOf(r), func() {}
+	if v.permission == byPublicPort || r.Header.Get("Upgrade") != "" {
+		if leaveSecondary, err = t.passedSecondary.Await(ctx, v.Task); err != nil {
+			return nil, err
 		}
 	}
-	return leave, nil
-}
-
-// join changes the number of requests in the queue of a task, and forgets a queue that has none.
-func (t *Traffic) join(task string, requests int) *queue {
-	t.mu.Lock()
-	defer t.mu.Unlock()
-	q := t.queues[task]
-	if q == nil {
-		q = &queue{all: make(chan struct{}, maxPassed), public: make(chan struct{}, maxPassedPublic)}
-		t.queues[task] = q
+	leavePassed, err := t.passed.Await(ctx, v.Task)
+	if err != nil {
+		leaveSecondary()
+		return nil, err
 	}
-	if q.requests += requests; q.requests == 0 {
-		delete(t.queues, task)
-	}
-	return q
+	return func() { leavePassed(); leaveSecondary() }, nil
 }

@@ -66,14 +66,16 @@ func (u *upload) beforeAnswer() {
 	}
 }
 
-// stop waits briefly for a read in progress, and refuses further ones.
-func (u *upload) stop() {
+// stop waits briefly for a read in progress, and refuses further ones. It reports whether the whole body was read.
+func (u *upload) stop() (complete bool) {
 	u.mu.Lock()
-	if u.stopped = true; !u.complete {
+	if !u.stopped && !u.complete {
 		u.setDeadline(time.Now().Add(route.DrainTimeout))
 	}
+	u.stopped = true
 	u.mu.Unlock()
 	u.reading.Wait()
+	return u.complete
 }
 
 func (u *upload) setDeadline(t time.Time) {

@@ -33,6 +33,8 @@ type visit struct {
 	atAddress  bool      // false if the request came to the API's own host, and has named the port in headers
 	tls        bool
 	origin     string
+	// resumes says that requests resume the sandbox. Error pages then do not reload, or a forgotten tab would undo every pause.
+	resumes bool
 }
 
 func visitOf(r *route.Request) *visit { return r.Identified.(*visit) }
@@ -48,13 +50,17 @@ func (v *visit) expired() string {
 // identify returns the key that answers for a request. Its refusals do not tell whether a task exists.
 func (p *Proxy) identify(r *route.Request) (access.Principal, error) {
 	cluster := p.Policy().Ports
-	v := &visit{tls: usesTLS(r, cluster.Domain)}
-	v.Scope, _ = targetOf(r.Request)
+	target, named := targetOf(r.Request)
+	v := &visit{Scope: target, tls: usesTLS(r, cluster.Domain), token: cutToken(r.URL)}
 	_, _, v.atAddress = cluster.Domain.Split(r.Host)
 	v.origin = scheme(v.tls) + "://" + r.Host
 	r.Action, r.Identified = action, v
 
-	if v.token = cutToken(r.URL); v.token != "" {
+	if !named {
+		return access.Principal{}, p.Gate.Refuse(r, "the host name of this link is not the address of a port. The cluster's setting port_domain "+
+			"may have changed, so get a new link. If that fails too, a proxy changes the header Host, which `ecsctl doctor` checks")
+	}
+	if v.token != "" {
 		return p.check(r, v.Scope, "the link is incomplete or belongs to another address, or its key was revoked. "+v.newLink())
 	}
 	if v.token = r.Header.Get(porttoken.HeaderToken); v.token != "" {

@@ -5,9 +5,11 @@ import (
 	"errors"
 	"net"
 	"net/http"
+	"net/http/httptrace"
 	"strconv"
 	"time"
 
+	"ecs/control/limit"
 	"ecs/internal/task"
 )
 
@@ -22,16 +24,26 @@ const (
 	maxAnswerHeader = 64 << 10
 )
 
+// Over HTTP/2, a browser sends a hundred requests at once, but Python's http.server lets only five connections wait to be accepted.
+// TCP retries the others after ever longer pauses. So only maxOpening new connections to a port may be without an answer. One
+// counts as accepted after acceptedAfter, so that slow answers do not hold up the others, and a slow dial gives way after dialGivesWay.
+const (
+	maxOpening    = 5
+	acceptedAfter = 100 * time.Millisecond
+	dialGivesWay  = time.Second
+)
+
 // Pool makes HTTP/1.1 requests to the ports of tasks, and keeps the connections for further requests. Its methods
 // may be called concurrently.
 type Pool struct {
 	dialer    *Dialer
 	transport *http.Transport
+	opening   *limit.Turns
 }
 
 // NewPool returns a Pool without connections.
 func NewPool(dialer *Dialer) *Pool {
-	p := &Pool{dialer: dialer}
+	p := &Pool{dialer: dialer, opening: limit.NewTurns(maxOpening)}
 	p.transport = &http.Transport{DialContext: p.dial, DisableCompression: true, MaxResponseHeaderBytes: maxAnswerHeader,
 		MaxIdleConns: maxKept, MaxIdleConnsPerHost: maxKeptPerPort, IdleConnTimeout: keptFor}
 	return p
@@ -52,39 +64,58 @@ type destination struct {
 	task    *task.Task
 	port    uint16
 	request context.Context
+	reached *reached
 }
 
 type destinationKey struct{}
 
 // RoundTrip implements http.RoundTripper.
 func (d destination) RoundTrip(r *http.Request) (*http.Response, error) {
-	d.request = r.Context()
-	r = r.WithContext(context.WithValue(d.request, destinationKey{}, d))
+	d.request, d.reached = r.Context(), new(reached)
+	// The transport repeats a GET whose kept connection breaks. If a pause was the cause, that must not resume the sandbox.
+	ctx := httptrace.WithClientTrace(d.request, &httptrace.ClientTrace{GotConn: func(got httptrace.GotConnInfo) {
+		d.reached.attempt.Store(int64(got.Conn.(portConn).call.task.LastAttempt()))
+	}})
+	r = r.WithContext(context.WithValue(ctx, destinationKey{}, d))
 	r.URL = new(*r.URL)
 	r.URL.Scheme, r.URL.Host = "http", net.JoinHostPort(string(d.task.ID), strconv.Itoa(int(d.port))) // the key of kept connections
 	return d.pool.transport.RoundTrip(r)
 }
 
 // dial gives up when its request ends, so that abandoned requests leave no work behind. The connection outlives the request.
-func (p *Pool) dial(ctx context.Context, _, _ string) (net.Conn, error) {
+func (p *Pool) dial(ctx context.Context, _, address string) (net.Conn, error) {
 	d := ctx.Value(destinationKey{}).(destination)
+	opened, err := p.opening.Await(d.request, address)
+	if err != nil {
+		return nil, err
+	}
+	overdue := time.AfterFunc(dialGivesWay, opened)
 	ctx, cancel := context.WithCancel(context.WithoutCancel(ctx))
 	keep := context.AfterFunc(d.request, cancel)
-	port, err := p.dialer.DialPort(ctx, d.task, d.port)
+	port, err := p.dialer.dialPort(ctx, d.task, d.port, d.reached)
 	if !keep() && err == nil {
 		err = errors.Join(d.request.Err(), port.Close())
 	}
 	if err != nil {
 		cancel()
+		opened()
 		return nil, err
 	}
-	return portConn{Port: port, cancel: cancel}, nil
+	overdue.Reset(acceptedAfter)
+	return portConn{Port: port, cancel: cancel, opened: opened}, nil
 }
 
 // portConn is a Port as http.Transport needs it. That uses neither addresses nor deadlines.
 type portConn struct {
 	Port
 	cancel context.CancelFunc
+	opened func()
+}
+
+// Read implements net.Conn.
+func (c portConn) Read(p []byte) (int, error) {
+	defer c.opened()
+	return c.Port.Read(p)
 }
 
 // Close implements net.Conn.

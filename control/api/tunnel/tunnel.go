@@ -65,9 +65,13 @@ type Port struct {
 }
 
 // DialPort connects to a port. Its errors are those of Client.
-func (s *Dialer) DialPort(ctx context.Context, t *task.Task, number uint16) (p Port, err error) {
+func (s *Dialer) DialPort(ctx context.Context, t *task.Task, number uint16) (Port, error) {
+	return s.dialPort(ctx, t, number, new(reached))
+}
+
+func (s *Dialer) dialPort(ctx context.Context, t *task.Task, number uint16, earlier *reached) (p Port, err error) {
 	p.Stream, err = sandbox.Client{Open: func(ctx context.Context) (_ io.ReadWriteCloser, err error) {
-		p.call, err = s.open(ctx, t, new(reached))
+		p.call, err = s.open(ctx, t, earlier)
 		return p.call, err
 	}}.Dial(ctx, number)
 	return p, err
