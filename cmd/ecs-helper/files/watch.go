@@ -102,6 +102,9 @@ func (w *Watch) add(dir string, isNew bool) error {
 	if dir != "." {
 		mask |= unix.IN_DONT_FOLLOW
 	}
+	if err := unix.Access(path, unix.R_OK); err != nil { // gVisor's inotify does not check this
+		return &fs.PathError{Op: "watch", Path: path, Err: err}
+	}
 	descriptor, err := unix.InotifyAddWatch(w.Inotify, path, mask)
 	switch {
 	case err == unix.ENOSPC:
