@@ -22,6 +22,8 @@ import (
 const (
 	// recentSigners is how many tokens are tried before a search.
 	recentSigners = 256
+	// maxComputed is how many tokens are kept from one search to the next. Each takes about 300 bytes.
+	maxComputed = 50_000
 	// maxTeamPairs limits the product of a team's keys and sandboxes up to which a search tries every pair. Beyond it, only the
 	// key that has created each sandbox is tried, so that no team can make searches slow for the others.
 	maxTeamPairs = 20_000
@@ -41,11 +43,15 @@ type signers struct {
 	api       *Resource
 	recent    *lru.Cache[string, signer] // by token, which may have become invalid
 	addresses *limit.Limiter
-	turn      chan time.Time // unless a search runs, it holds the time at which the next may begin
+	turn      chan time.Time          // unless a search runs, it holds the time at which the next may begin
+	computed  map[signer]stampedToken // belongs to the search that has the turn
 }
 
+// stampedToken is an access token, with the stamp that its key had; see auth.Authenticator.
+type stampedToken struct{ token, stamp string }
+
 func newSigners(h *Resource) *signers {
-	s := &signers{api: h, addresses: limit.New(limit.MaxCallers), turn: make(chan time.Time, 1)}
+	s := &signers{api: h, addresses: limit.New(limit.MaxCallers), turn: make(chan time.Time, 1), computed: map[signer]stampedToken{}}
 	s.recent, _ = lru.New[string, signer](recentSigners) // fails only for a size below 1
 	s.turn <- time.Time{}
 	return s
@@ -143,12 +149,37 @@ func (s *signers) search(r *route.Request, signed *signature) (nobody access.Pri
 		return nobody, err
 	}
 	began := time.Now()
-	who, ok := s.try(r, signed, allSigners(s.api.State.Snapshot(), task.ID(r.Header.Get(headerSandbox))))
+	who, ok := s.try(r, signed, s.matching(signed, allSigners(s.api.State.Snapshot(), task.ID(r.Header.Get(headerSandbox)))))
 	if next = time.Now().Add(searchRest * time.Since(began)); ok {
 		return who, nil
 	}
 	s.addresses.Spend(r.Address(), auth.Guesses(), time.Now())
 	return nobody, cmp.Or[error](behind, route.Refusal(api.CodeUnauthorized, "the signature is wrong, or its sandbox has ended, or its key was revoked; make a new address"))
+}
+
+// matching yields the candidates whose token has made the signature. It keeps the tokens, because computing one takes
+// several times as long as trying it.
+func (s *signers) matching(signed *signature, candidates iter.Seq[signer]) iter.Seq[signer] {
+	return func(yield func(signer) bool) {
+		stamps := map[string]string{} // by key; empty if that is not valid
+		for c := range candidates {
+			if _, known := stamps[c.key]; !known {
+				_, stamps[c.key], _ = s.api.Gate.Keys.Holder(c.key)
+			}
+			its, known := s.computed[c]
+			if !known || its.stamp != stamps[c.key] {
+				if len(s.computed) == maxComputed {
+					clear(s.computed) // most of them belong to sandboxes that have ended
+				}
+				its.stamp = stamps[c.key]
+				its.token, _, _ = s.api.accessToken(c.key, c.sandbox)
+				s.computed[c] = its
+			}
+			if signed.madeWith(its.token) && !yield(c) {
+				return
+			}
+		}
+	}
 }
 
 // allSigners yields each sandbox with the key that has created it, and then with the other keys of its team.
