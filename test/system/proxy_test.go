@@ -4,42 +4,19 @@ package system
 
 import (
 	"fmt"
-	"net"
-	"os"
-	"os/exec"
-	"path/filepath"
 	"strings"
 	"sync"
 	"testing"
+
+	harness "ecs/test/harness/cluster"
 )
 
 // behindProxy starts haproxy in front of a control node, with more lines of settings. It returns the
 // variable that makes ecsctl use it.
 func (c *cluster) behindProxy(t *testing.T, settings string) string {
 	t.Helper()
-	listener, err := net.ListenTCP("tcp", &net.TCPAddr{IP: net.IPv4(127, 0, 0, 1)})
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer listener.Close()
-	socket, err := listener.File()
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer socket.Close()
-	file := filepath.Join(t.TempDir(), "haproxy.cfg")
-	text := fmt.Sprintf("global\nmaxconn 100\nlisten ecs\nbind fd@3\nmode http\ntimeout connect 5s\ntimeout client 1m\nserver control %s\n%s\n",
-		strings.TrimPrefix(c.Endpoints[0], "http://"), settings)
-	if err := os.WriteFile(file, []byte(text), 0o600); err != nil {
-		t.Fatal(err)
-	}
-	proxy := exec.CommandContext(t.Context(), "haproxy", "-db", "-f", file)
-	proxy.ExtraFiles, proxy.Stderr = []*os.File{socket}, t.Output()
-	if err := proxy.Start(); err != nil {
-		t.Fatalf("%v; run: test/scripts/setup/tools.sh haproxy", err)
-	}
-	t.Cleanup(func() { _ = proxy.Wait() }) // it was killed
-	return "ECS_ENDPOINT=http://" + listener.Addr().String()
+	server := "server control " + strings.TrimPrefix(c.Endpoints[0], "http://")
+	return fmt.Sprint("ECS_ENDPOINT=http://127.0.0.1:", harness.HAProxy(t, "mode http", server, settings))
 }
 
 func TestProxyThatDropsWebSocketsIsNamedAndNoTaskStays(t *testing.T) {

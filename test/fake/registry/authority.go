@@ -31,14 +31,14 @@ func NewAuthority(t testing.TB) *Authority {
 }
 
 // Issue returns the certificate and the key, as PEM, of a server or client with that name or
-// address. The certificate is valid until end.
-func (a *Authority) Issue(t testing.TB, host string, end time.Time) (cert, key []byte) {
+// address, and with any further names. The certificate is valid until end.
+func (a *Authority) Issue(t testing.TB, host string, end time.Time, names ...string) (cert, key []byte) {
 	t.Helper()
-	template := &x509.Certificate{Subject: pkix.Name{CommonName: host}, NotAfter: end, KeyUsage: x509.KeyUsageDigitalSignature}
+	template := &x509.Certificate{Subject: pkix.Name{CommonName: host}, DNSNames: names, NotAfter: end, KeyUsage: x509.KeyUsageDigitalSignature}
 	if ip := net.ParseIP(host); ip != nil {
 		template.IPAddresses = []net.IP{ip}
 	} else {
-		template.DNSNames = []string{host}
+		template.DNSNames = append([]string{host}, names...)
 	}
 	cert, private := a.sign(t, template)
 	der, err := x509.MarshalPKCS8PrivateKey(private)

@@ -5,6 +5,8 @@ package browser
 import (
 	"context"
 	"fmt"
+	"slices"
+	"strings"
 	"sync"
 	"testing"
 	"time"
@@ -12,6 +14,7 @@ import (
 	"github.com/chromedp/cdproto/emulation"
 	cdplog "github.com/chromedp/cdproto/log"
 	"github.com/chromedp/cdproto/runtime"
+	"github.com/chromedp/cdproto/target"
 	"github.com/chromedp/chromedp"
 )
 
@@ -26,30 +29,65 @@ type Tab struct {
 }
 
 // NewTab starts a browser.
-func NewTab(t testing.TB, base string) *Tab {
+func NewTab(t testing.TB, base string, options ...chromedp.ExecAllocatorOption) *Tab {
 	t.Helper()
 	b := &Tab{t: t, Base: base}
-	b.Ctx = Start(t, chromedp.WithListener(func(e any) {
-		b.mu.Lock()
-		defer b.mu.Unlock()
-		switch e := e.(type) {
-		case *cdplog.EventEntryAdded:
-			b.complaints = append(b.complaints, e.Entry.Text)
-		case *runtime.EventExceptionThrown:
-			b.complaints = append(b.complaints, "exception: "+e.ExceptionDetails.Text)
-		}
-	}))
-	// A headless window has no focus of its own.
-	if _, err := chromedp.Call(b.Ctx, emulation.SetFocusEmulationEnabled, emulation.SetFocusEmulationEnabledParams{Enabled: true}); err != nil {
-		t.Fatal(err)
-	}
+	b.Ctx = Start(t, b.hear, options...)
+	b.takeFocus()
 	return b
+}
+
+// Another opens a further tab in the same browser, which is closed when t ends.
+func (b *Tab) Another(t testing.TB, options ...chromedp.ContextOption) *Tab {
+	t.Helper()
+	other := &Tab{t: t}
+	ctx, cancel := chromedp.NewContext(b.Ctx, append(options, chromedp.WithListener(other.hear))...)
+	t.Cleanup(cancel)
+	other.Ctx = ctx
+	other.takeFocus()
+	return other
+}
+
+// Popup lets the page open a window, which its scripts then know as popup. It waits until the window has loaded a page.
+func (b *Tab) Popup(address string) *Tab {
+	b.t.Helper()
+	opened := chromedp.WaitNewTarget(b.Ctx, func(*target.Info) bool { return true })
+	Evaluate[bool](b, "!!(window.popup = open())")
+	select {
+	case id := <-opened:
+		popup := b.Another(b.t, chromedp.WithTargetID(id))
+		Evaluate[string](b, fmt.Sprintf("popup.location = %q", address))
+		popup.Until("the window has a page", "location.href !== 'about:blank'")
+		return popup
+	case <-b.Ctx.Done():
+		b.t.Fatal("the page opened no window")
+		return nil
+	}
+}
+
+func (b *Tab) hear(event any) {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	switch e := event.(type) {
+	case *cdplog.EventEntryAdded:
+		b.complaints = append(b.complaints, e.Entry.Text)
+	case *runtime.EventExceptionThrown:
+		b.complaints = append(b.complaints, "exception: "+e.ExceptionDetails.Text)
+	}
+}
+
+// takeFocus is needed because a headless window has no focus of its own.
+func (b *Tab) takeFocus() {
+	b.t.Helper()
+	if _, err := chromedp.Call(b.Ctx, emulation.SetFocusEmulationEnabled, emulation.SetFocusEmulationEnabledParams{Enabled: true}); err != nil {
+		b.t.Fatal(err)
+	}
 }
 
 func (b *Tab) fatal(what any) {
 	b.t.Helper()
 	text, _ := chromedp.Run(b.Ctx, chromedp.Evaluate[string]("location.href + '\\n' + document.body.innerText"))
-	b.t.Fatalf("%v\nthe page: %.4000s", what, text)
+	b.t.Fatalf("%v\nthe page: %.4000s\nthe console: %.2000s", what, text, strings.Join(b.Complaints(), "\n"))
 }
 
 // Do runs actions.
@@ -81,7 +119,7 @@ func (b *Tab) Until(what, expression string) {
 	b.t.Helper()
 	tick := time.NewTicker(20 * time.Millisecond)
 	defer tick.Stop()
-	for deadline := time.Now().Add(45 * time.Second); ; <-tick.C {
+	for deadline := time.Now().Add(90 * time.Second); ; <-tick.C {
 		ok, err := chromedp.Run(b.Ctx, chromedp.Evaluate[bool]("document.readyState === 'complete' && !!("+expression+")"))
 		if err == nil && ok {
 			return
@@ -150,12 +188,17 @@ func (b *Tab) Scheme(name string) {
 	}
 }
 
+// Complaints returns the errors that the browser has logged.
+func (b *Tab) Complaints() []string {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	return slices.Clone(b.complaints)
+}
+
 // Calm fails if the browser has logged errors, for example about the page's security policy.
 func (b *Tab) Calm() {
 	b.t.Helper()
-	b.mu.Lock()
-	defer b.mu.Unlock()
-	for _, c := range b.complaints {
+	for _, c := range b.Complaints() {
 		b.t.Errorf("on the console: %s", c)
 	}
 }

@@ -74,6 +74,28 @@ func (c *Cluster) Restart(t *testing.T, n Node) {
 	}
 }
 
+// Reconfigure restarts the control nodes, also dead ones, with more lines in their files of settings.
+func (c *Cluster) Reconfigure(t *testing.T, settings string) {
+	t.Helper()
+	for _, n := range c.Nodes {
+		if n.Role != "control" {
+			continue
+		}
+		file := filepath.Join(c.Dir, n.Name, "config.yaml")
+		text, err := os.ReadFile(file)
+		if err == nil {
+			err = os.WriteFile(file, append(text, settings...), 0o600)
+		}
+		if err != nil {
+			t.Fatal(err)
+		}
+		if Alive(n.PID) {
+			Signal(t, n.PID, syscall.SIGKILL)
+		}
+		c.Restart(t, n)
+	}
+}
+
 // Back waits until an agent that was started again takes tasks.
 func (c *Cluster) Back(t *testing.T, agent Node) {
 	t.Helper()

@@ -54,7 +54,7 @@ func newReader(t *testing.T) reader {
 			t.Errorf("unexpected %s", event)
 		}
 	})
-	return reader{t, browser.Start(t, chromedp.WithListener(func(e any) {
+	return reader{t, browser.Start(t, func(e any) {
 		switch e := e.(type) {
 		case *network.EventRequestWillBeSent:
 			events.Store("request "+e.Request.URL, true)
@@ -65,7 +65,7 @@ func newReader(t *testing.T) reader {
 		case *runtime.EventExceptionThrown:
 			events.Store(fmt.Sprint("exception: ", e.ExceptionDetails.Exception.Description), true)
 		}
-	})), url}
+	}), url}
 }
 
 func (r reader) do(steps ...chromedp.Action[chromedp.Void]) {

@@ -65,21 +65,7 @@ var tapFailure = regexp.MustCompile(`(?s)not ok \d+ - ([^\n]*)\n.*?\n +error: (.
 // configure restarts the control nodes with more settings.
 func configure(t *testing.T, c *harness.Cluster, settings string) {
 	t.Helper()
-	for _, n := range c.Nodes {
-		if n.Role != "control" {
-			continue
-		}
-		file := filepath.Join(c.Dir, n.Name, "config.yaml")
-		text, err := os.ReadFile(file)
-		if err == nil {
-			err = os.WriteFile(file, append(text, settings...), 0o600)
-		}
-		if err != nil {
-			t.Fatal(err)
-		}
-		harness.Signal(t, n.PID, syscall.SIGKILL)
-		c.Restart(t, n)
-	}
+	c.Reconfigure(t, settings)
 	harness.Within(t, time.Minute, "one control node leads", c.LedByOne)
 }
 
