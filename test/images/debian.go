@@ -54,15 +54,6 @@ func debianFiles(ctx context.Context) ([]rootfs.Entry, error) {
 			return nil, err
 		}
 	}
-	libraries, err := exec.CommandContext(ctx, "ldd", copied.binaries...).Output()
-	if err != nil {
-		return nil, fmt.Errorf("ldd: %w", err)
-	}
-	for _, found := range libraryFile.FindAllStringSubmatch(string(libraries), -1) {
-		if err := copied.add(found[1]); err != nil {
-			return nil, err
-		}
-	}
 	files := []rootfs.Entry{
 		rootfs.Link("bin", "usr/bin"), rootfs.Link("lib", "usr/lib"), rootfs.Link("lib64", "usr/lib64"),
 		rootfs.Dir("root", 0o700), rootfs.Dir("home/user", 0o755).Of(1000), rootfs.Dir("tmp", 0o1777), rootfs.Dir("etc/profile.d", 0o755),
@@ -71,10 +62,8 @@ func debianFiles(ctx context.Context) ([]rootfs.Entry, error) {
 		rootfs.File("etc/group", 0o644, []byte("root:x:0:\nuser:x:1000:\n")),
 		rootfs.File("opt/bin/mytool", 0o755, []byte("#!/bin/sh\necho mytool runs\n")),
 	}
-	for _, name := range slices.Sorted(maps.Keys(copied.entries)) {
-		files = append(files, copied.entries[name])
-	}
-	return files, nil
+	system, err := copied.withLibraries(ctx)
+	return append(files, system...), err
 }
 
 // machineFiles collects files of this machine for an image in which all programs and libraries are below /usr.
@@ -106,4 +95,21 @@ func (m *machineFiles) add(path string) error {
 	}
 	m.entries[name] = rootfs.File(name, int64(info.Mode().Perm()), content)
 	return err
+}
+
+// withLibraries returns the collected files and the libraries that they need.
+func (m *machineFiles) withLibraries(ctx context.Context) (files []rootfs.Entry, _ error) {
+	libraries, err := exec.CommandContext(ctx, "ldd", m.binaries...).Output()
+	if err != nil {
+		return nil, fmt.Errorf("ldd: %w", err)
+	}
+	for _, found := range libraryFile.FindAllStringSubmatch(string(libraries), -1) {
+		if err := m.add(found[1]); err != nil {
+			return nil, err
+		}
+	}
+	for _, name := range slices.Sorted(maps.Keys(m.entries)) {
+		files = append(files, m.entries[name])
+	}
+	return files, nil
 }

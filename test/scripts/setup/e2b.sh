@@ -5,15 +5,10 @@
 # sandboxes need, and leaves the others out.
 set -euo pipefail
 cd "$(dirname "$0")/../../.."
-test/scripts/setup/tools.sh npm
+. test/scripts/setup/lib.sh
 
-tools=bin/tools/e2b
 versions='e2b-old@npm:e2b@2.45.0 e2b-new@npm:e2b@2.62.1'
 versions+=' e2b@2.62.1 @mastra/e2b@0.8.0 @mastra/core@1.85.0 @openai/agents-extensions@0.18.0 zod@4.6.7'
 versions+=' @e2b/code-interpreter@2.9.1'
-if [ "$(cat $tools/installed 2>/dev/null)" = "$versions" ]; then exit 0; fi
-mkdir -p $tools
-echo 'module tools // keeps the Go files of npm packages out of ./...' >$tools/go.mod
 # shellcheck disable=SC2086
-npm install --prefix $tools --prefer-offline --legacy-peer-deps --ignore-scripts --no-audit --no-fund --loglevel error $versions
-echo "$versions" >$tools/installed
+npm_tools e2b $versions

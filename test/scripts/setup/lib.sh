@@ -54,3 +54,15 @@ serve() {
 	done
 	exec setsid "$@"
 }
+
+# npm_tools NAME PACKAGE... installs packages of npm into bin/tools/NAME, without their peers, unless they are there already.
+npm_tools() {
+	local tools=bin/tools/$1
+	shift
+	test/scripts/setup/tools.sh npm
+	if [ "$(cat "$tools/installed" 2>/dev/null)" = "$*" ]; then return; fi
+	mkdir -p "$tools"
+	echo 'module tools // keeps the Go files of npm packages out of ./...' >"$tools/go.mod"
+	npm install --prefix "$tools" --prefer-offline --legacy-peer-deps --ignore-scripts --no-audit --no-fund --loglevel error "$@"
+	echo "$*" >"$tools/installed"
+}
