@@ -52,6 +52,10 @@ func (t tools) runCode(ctx context.Context, in codeInput) (*sdk.CallToolResult, 
 			return errors.New("the code has not run, because the sandbox took most of this call's time to get ready; call again")
 		}
 		result, err = box.RunCode(ctx, api.CodeRequest{Code: in.Code, Language: codeLanguage, Timeout: api.Duration(left)})
+		if errors.Is(err, context.DeadlineExceeded) { // the cluster gives interrupted code longer than this call can wait
+			return errors.New("the code has not stopped at its time limit, or the cluster does not answer. It may have had a part of its effect, " +
+				"and its variables may be lost; run long work as a script with run_command")
+		}
 		return err
 	})
 	if err != nil {

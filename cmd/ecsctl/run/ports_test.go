@@ -20,6 +20,13 @@ func TestFlagsForPortsMakeATaskAcceptCommands(t *testing.T) {
 	}
 }
 
+func TestAFlagThatTheClusterLacksAsksForAnUpgrade(t *testing.T) {
+	err := ByFlags(&api.Problem{Errors: []api.Fault{{Pointer: "/public_ports", Detail: "is not a known member of this request"}}})
+	if !strings.HasPrefix(err.Error(), "--public-port: the cluster is too old") {
+		t.Errorf("got %v", err)
+	}
+}
+
 func FuzzOnlyTheWordAllOpensAllPorts(f *testing.F) {
 	for _, seed := range []string{"80", "all", "0", "00", "65536", "-1", "80:80", ""} {
 		f.Add(seed)

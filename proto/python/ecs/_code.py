@@ -89,7 +89,8 @@ class CodeResult:
         """Return this result if it is `ok`, and raise CodeFailed otherwise."""
         if self.error is None:
             return self
-        verdict = f"code in task {self.task} raised {self.error.name[:200]}: {self.error.value[:500]}"
+        raised = f"raised {self.error.name[:200]}: {self.error.value[:500]}"
+        verdict = f"code in task {self.task} {'was interrupted at its timeout' if self.timed_out else raised}"
         error = CodeFailed(printable([*verdict.splitlines(), *last_lines(self.error.traceback.encode())]))
         error.task, error.result = self.task, self
         raise error

@@ -40,7 +40,7 @@ class Code(Case):
         self.assertRaisesRegex(ecs.CodeFailed, "NameError", self.box.run_code("x", context="other").check)
         self.box.remove_code_context("other")
         self.assertEqual(self.box.run_code("1", context="other").execution_count, 1)
-        self.assertTrue(self.box.run_code(ENDLESS, timeout=0.2).timed_out)
+        self.assertRaisesRegex(ecs.CodeFailed, "at its timeout", self.box.run_code(ENDLESS, timeout=0.2).check)
 
     def test_an_interruption_keeps_the_variables(self) -> None:
         program = (
