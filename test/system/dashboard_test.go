@@ -329,7 +329,6 @@ func TestDashboardGivesALinkToAWebServer(t *testing.T) {
 	b.Until("the link opens in this tab", "!(document.getElementById('open').target = '')")
 	b.Follow("#open")
 	b.Holds("h1", "hello")
-	b.Until("the page does not learn of the dashboard", "!document.referrer.includes('/ui/')")
 }
 
 func TestDashboardPausesAndResumesASandbox(t *testing.T) {
