@@ -6,6 +6,7 @@ import (
 	"embed"
 	"encoding/json"
 	"errors"
+	"fmt"
 	"io"
 	"strings"
 	"time"
@@ -24,15 +25,19 @@ const (
 	maxLastWords = 500
 )
 
-// sources returns the modules of the program by name.
-func sources() map[string]string {
-	all := map[string]string{}
+// script returns the program with its settings; see python/boot.py.
+func (c Client) script() []byte {
+	sources := map[string]string{}
 	files, _ := program.ReadDir("python") // embedded files can always be read
 	for _, f := range files {
 		text, _ := program.ReadFile("python/" + f.Name())
-		all[strings.TrimSuffix(f.Name(), ".py")] = string(text)
+		sources[strings.TrimSuffix(f.Name(), ".py")] = string(text)
 	}
-	return all
+	setup := map[string]any{"key": c.key(), "port": portdomain.InterpreterPort, "grace": grace.Seconds(),
+		"memory": api.Size(c.task.Spec.Resources.Memory).String()}
+	// JSON with only strings and numbers can always be encoded, and is valid Python.
+	arguments, _ := json.Marshal([]any{"ecs_events ecs_answer ecs_context ecs_server", sources, setup})
+	return fmt.Appendf(nil, "%sboot(*%s)\n", sources["boot"], arguments)
 }
 
 // startOrAwait starts the interpreter. Concurrent calls share one start, because many Pythons at once could use up the
@@ -68,15 +73,9 @@ type start struct {
 func (c Client) start(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, startWithin)
 	defer cancel()
-	modules := sources()
-	setup, err := json.Marshal(map[string]any{"sources": modules, "key": c.key(), "port": portdomain.InterpreterPort, "grace": grace.Seconds(),
-		"memory": api.Size(c.task.Spec.Resources.Memory).String()})
-	if err != nil {
-		return err
-	}
 	for _, name := range []string{"python3", "python"} {
-		out, err := c.service.Commands(c.task).RunAndFollow(ctx, sandbox.Command{Name: "ecs-interpreter-" + rand.Text(), Stdin: setup, Timeout: startWithin,
-			Argv: []string{name, "-I", "-c", modules["boot"], "ecs_events", "ecs_answer", "ecs_context", "ecs_server"}})
+		out, err := c.service.Commands(c.task).RunAndFollow(ctx, sandbox.Command{Name: "ecs-interpreter-" + rand.Text(), Stdin: c.script(), Timeout: startWithin,
+			Argv: []string{name, "-I", "-", "ecs-interpreter"}})
 		if err == nil {
 			return awaitExit(out)
 		}

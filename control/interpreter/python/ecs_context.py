@@ -16,7 +16,7 @@ from typing import IO, Any
 
 from ecs_answer import Answer
 
-KERNEL_MODULES = ["ecs_events", "ecs_channel", "ecs_display", "ecs_shell", "ecs_ipython", "ecs_kernel"]
+KERNEL_MODULES = "ecs_events ecs_channel ecs_display ecs_shell ecs_ipython ecs_kernel"
 PIPE_BYTES = 64 << 10
 
 
@@ -72,12 +72,12 @@ class Kernel:
         near, far = socket.socketpair()
         with far:
             self._process = subprocess.Popen(
-                [sys.executable, "-c", setup["sources"]["boot"], *KERNEL_MODULES], cwd=cwd, start_new_session=True,
+                [sys.executable, "-", "ecs-kernel"], cwd=cwd, start_new_session=True,
                 pass_fds=[far.fileno()], stdin=subprocess.PIPE, stdout=subprocess.PIPE, stderr=subprocess.PIPE)
-            its_setup = {"sources": setup["sources"], "channel": far.fileno(), "language": language}
+            arguments = (KERNEL_MODULES, setup["sources"], {"channel": far.fileno(), "language": language})
         assert self._process.stdin
         with contextlib.suppress(BrokenPipeError), self._process.stdin as stdin:
-            stdin.write(json.dumps(its_setup).encode())
+            stdin.write(f"{setup['sources']['boot']}boot{arguments!a}".encode())
         self._stdout = Stream("stdout", self._process.stdout, self)
         self._stderr = Stream("stderr", self._process.stderr, self)
         self.ended = asyncio.create_task(self._follow(near))

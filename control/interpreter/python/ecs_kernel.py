@@ -71,12 +71,31 @@ class Python:
         """The loop runs only during such a call, so that other calls can use asyncio.run."""
         import asyncio
         self._loop = self._loop or asyncio.new_event_loop()
-        task = self._loop.create_task(coroutine)
+        task: Any = None
+        interrupted = False
+        usual: Any = signal.getsignal(signal.SIGINT)
+
+        def interrupt(number: int, frame: Any) -> None:
+            """Raise only in the user's code, because an exception in the loop's own code can break the loop."""
+            nonlocal interrupted
+            interrupted = True
+            self._loop.call_soon_threadsafe(lambda: task.cancel())
+            in_asyncio = frame.f_globals.get("__package__") == "asyncio"
+            if asyncio.current_task(self._loop) and not in_asyncio and callable(usual):
+                usual(number, frame)
+
+        signal.signal(signal.SIGINT, interrupt)
         try:
+            task = self._loop.create_task(coroutine)
             return self._loop.run_until_complete(task)
+        except asyncio.CancelledError:
+            if interrupted:
+                raise KeyboardInterrupt from None
+            raise
         finally:
-            if task.cancel():  # it was interrupted, and must not go on in a later call
+            if task.cancel():  # another task has raised the interruption, and this one must not go on in a later call
                 self._loop.run_until_complete(asyncio.wait([task]))
+            signal.signal(signal.SIGINT, usual)
 
 
 @contextlib.contextmanager

@@ -133,6 +133,10 @@ u.urlopen("http://127.0.0.1:49999/" + "0" * 64, b'{"op":"run","context":"python"
     assert.equal(await value('x'), '1');
   });
 
+  await t.test("a search for a user's server does not find the interpreter", async () => {
+    assert.equal(await output('!pgrep -af "[s]erver|[m]ain"'), '');
+  });
+
   await t.test('the end of a kernel is explained', async () => {
     assert.match((await run('"x" * 9_000_000')).logs.stderr[0], /left out/);
     assert.match((await error('os._exit(3)')).value, /exited with the code 3.*variables of the context are lost/);

@@ -66,6 +66,10 @@ func runCodeThroughEachNode(t *testing.T, c *harness.Cluster) {
 	want(2, api.CodeRequest{Code: "echo $A", Context: "other", Language: "bash", Env: map[string]string{"A": "b"}}, "Stdout:b\n")
 	want(0, api.CodeRequest{Code: "print('é' * 3_000_000, 'end')"}, "é end\n Stderr: Results:[] Error:<nil> ExecutionCount:33 Truncated:true")
 
+	want(0, api.CodeRequest{Code: "import asyncio; await asyncio.sleep(0)"}, "<nil>")
+	for range 20 { // the signal often arrives in the code of the event loop
+		want(0, api.CodeRequest{Code: "while n: await asyncio.sleep(0)", Timeout: soon / 20}, "Name:KeyboardInterrupt")
+	}
 	want(0, api.CodeRequest{Code: "import os, signal, time; signal.pthread_sigmask(signal.SIG_BLOCK, [2])"}, "<nil>")
 	want(1, api.CodeRequest{Code: "time.sleep(600)", Timeout: soon}, "has not ended within 10 s of its interruption")
 	_, err := boxes[2].RunCode(t.Context(), api.CodeRequest{Code: "import os, time; os.kill(os.getppid(), 9); time.sleep(600)"})
