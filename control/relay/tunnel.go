@@ -31,7 +31,7 @@ func (r *Relay) Tunnel(ctx context.Context, t *task.Task) (io.ReadWriteCloser, e
 		return nil, err
 	}
 	ctx, cancel := context.WithCancel(ctx)
-	call, err := rpc.NewAttachClient(conn).Tunnel(ctx)
+	call, err := rpc.NewAttachClient(conn).Tunnel(ctx, grpc.ForceCodecV2(newTunnelCodec()))
 	if err == nil {
 		err = call.Send(&ecsv1.TunnelPiece{Token: wire.FromAttemptID(live.AttemptID(t.ID))})
 	}
