@@ -47,6 +47,7 @@ type report struct {
 	Mixed            []row         `json:"mixed,omitempty"`
 	Sandboxes        *sandboxes    `json:"sandboxes,omitempty"`
 	Pauses           *pauses       `json:"pauses,omitempty"`
+	Ports            *portResults  `json:"ports,omitempty"`
 	Density          []density     `json:"density,omitempty"`
 	Store            *storeResults `json:"store,omitempty"`
 	Bursts           []burst       `json:"bursts,omitempty"`
@@ -144,6 +145,8 @@ func (r *report) replace(part string, by *report) {
 		r.Sandboxes = by.Sandboxes
 	case "pause":
 		r.Pauses = by.Pauses
+	case "ports":
+		r.Ports = by.Ports
 	case "density":
 		r.Density = by.Density
 	case "store":
@@ -203,6 +206,9 @@ func (r *report) text() string {
 	}
 	if r.Pauses != nil {
 		r.Pauses.print(w)
+	}
+	if r.Ports != nil {
+		r.Ports.print(w)
 	}
 	if len(r.Density) > 0 {
 		printDensity(w, r.Density)

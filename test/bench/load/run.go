@@ -80,7 +80,7 @@ func run(ctx context.Context, o options) error {
 		}
 		rep.Unauthenticated = found
 	}
-	if slices.ContainsFunc([]string{"single", "warmcost", "throughput", "operations", "idle", "swarm", "nomad", "direct", "mixed", "rates", "sandbox", "pause", "density", "store", "itemfiles", "burst"}, o.wants) {
+	if slices.ContainsFunc([]string{"single", "warmcost", "throughput", "operations", "idle", "swarm", "nomad", "direct", "mixed", "rates", "sandbox", "pause", "ports", "density", "store", "itemfiles", "burst"}, o.wants) {
 		if err := withEngine(ctx, o, rep); err != nil {
 			return err
 		}
@@ -148,6 +148,11 @@ func withEngine(ctx context.Context, o options, rep *report) error {
 	if o.wants("pause") {
 		if rep.Pauses, err = measurePauses(ctx, o, engine); err != nil {
 			return fmt.Errorf("pauses and forks: %w", err)
+		}
+	}
+	if o.wants("ports") {
+		if rep.Ports, err = measurePorts(ctx, o, engine); err != nil {
+			return fmt.Errorf("ports and the code interpreter: %w", err)
 		}
 	}
 	if o.wants("density") {
