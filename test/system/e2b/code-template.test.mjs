@@ -9,7 +9,7 @@ test('the settings define the default template, which needs Python', async (t) =
   const box = await create(t);
   const { templateId, memoryMB } = await box.getInfo();
   assert.deepEqual([templateId, memoryMB], [name, 600]);
-  await assert.rejects(box.runCode('1'), /needs Python/);
+  await assert.rejects(box.runCode('1', { requestTimeoutMs: 0 }), /needs Python/); // the SDK would leave its timer running
 });
 
 test('a team can build on the default template, and replace it', async (t) => {

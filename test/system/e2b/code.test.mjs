@@ -4,6 +4,7 @@ import { test } from 'node:test';
 import { create, printed, until, NotFoundError, TimeoutError } from './sdk.mjs';
 
 const long = { timeoutMs: 600_000 };
+const refused = { requestTimeoutMs: 0 }; // after a refusal, the SDK's timer would keep Node.js alive for a minute
 
 // calls returns shorthands that fail if the code unexpectedly does, or does not.
 function calls(box) {
@@ -110,14 +111,14 @@ test('contexts outlast what their code does', async (t) => {
     assert.match((await ended).error.value, /was restarted/);
     assert.equal(await output('print("x" in dir())\n!pwd', { context }), 'False\n/tmp\n');
     await box.removeCodeContext(context);
-    await assert.rejects(box.runCode('1', { context }), NotFoundError);
+    await assert.rejects(box.runCode('1', { context, ...refused }), NotFoundError);
     await assert.rejects(box.createCodeContext({ cwd: '/missing' }), /missing does not exist/);
   });
 
   await t.test('bash works, and other languages are refused', async () => {
     assert.equal((await error('cd /tmp; export A=$B; exit 3', { language: 'bash', envs: { B: 'b' } })).value, '3');
     assert.equal(await output('echo $PWD $A ${B-unset}', { language: 'bash' }), '/tmp b unset\n');
-    await assert.rejects(box.runCode('1', { language: 'java' }), /java.* is not supported/);
+    await assert.rejects(box.runCode('1', { language: 'java', ...refused }), /java.* is not supported/);
   });
 
   await t.test('a background process can print between calls', async () => {
