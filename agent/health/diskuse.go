@@ -3,9 +3,13 @@ package health
 import (
 	"cmp"
 	"context"
+	"sync"
+	"sync/atomic"
 	"time"
 
+	"ecs/agent/runtime"
 	"ecs/internal/task"
+	"ecs/internal/wait"
 )
 
 // diskQuestion asks WatchDisk about the files of a program.
@@ -36,8 +40,31 @@ func (w *diskWatch) answer(ctx context.Context, q *diskQuestion) {
 	if t == nil || t.Container == nil {
 		return
 	}
-	if !t.counting && t.over.IsZero() && time.Now().After(t.next) && time.Since(t.counted) > diskSoon {
-		w.count(ctx, t, func() {})
+	q.used = t.shown.bytes.Load()
+	q.total = cmp.Or(t.DiskLimit, q.used+w.free)
+	if container := t.Container; t.over.IsZero() && t.shown.busy.CompareAndSwap(false, true) {
+		w.running.Go(func() { t.shown.refresh(ctx, container, &w.showing) })
 	}
-	q.used, q.total = t.bytes, cmp.Or(t.DiskLimit, t.bytes+w.free)
+}
+
+// shownCountWithin limits a count for DiskUse. One that takes longer gives a size that is too low.
+const shownCountWithin = 5 * time.Second
+
+// shownSize is the size that DiskUse reports. Its counts share no pause and no slot with those that protect the disk,
+// because a task's owner could otherwise delay those.
+type shownSize struct {
+	bytes atomic.Int64
+	busy  atomic.Bool // during a count and the pause after it
+}
+
+func (s *shownSize) refresh(ctx context.Context, container runtime.Container, oneAtATime *sync.Mutex) {
+	defer s.busy.Store(false)
+	oneAtATime.Lock()
+	limited, cancel := context.WithTimeout(ctx, shownCountWithin)
+	began := time.Now()
+	n, _ := container.Written(limited) // a part of the size is better than none
+	cancel()
+	oneAtATime.Unlock()
+	s.bytes.Store(n)
+	_ = wait.Sleep(ctx, countShare*time.Since(began)) // fails only when the agent stops
 }

@@ -80,6 +80,7 @@ type diskWatch struct {
 	writers map[task.AttemptID]*writer
 	counts  chan counted
 	slots   chan struct{} // one for each count in progress
+	showing sync.Mutex    // held during a count for DiskUse
 	running sync.WaitGroup
 }
 
@@ -89,6 +90,7 @@ type writer struct {
 	bytes     int64 // the size of its files at the last count
 	growing   bool  // that count was higher than the one before
 	restraint restraint
+	shown     shownSize
 	counting  bool
 	counted   time.Time     // when the last count ended; zero: there was none
 	at        int64         // the value of diskWatch.shrunk when the last count began

@@ -39,12 +39,34 @@ func (w *Watch) Serve(path, workdir, home string) {
 		err = w.Conn.SendReply(sandbox.Reply{})
 	}
 	for buf := make([]byte, 64<<10); err == nil || err == unix.EINTR; {
-		var n int
-		if n, err = unix.Read(w.Inotify, buf); err == nil {
-			err = eachEvent(buf[:n], w.handle)
-		}
+		err = w.next(buf)
 	}
 	_ = w.Conn.SendReply(sandbox.Reply{Error: refusalOf(err)}) // fails if the watch was removed
+}
+
+// next handles the next events. After a second without any, it checks that the path still leads to the watched directory. Linux
+// reports neither that a parent was moved, nor the removal of a directory that is still a process's working directory.
+func (w *Watch) next(buf []byte) error {
+	ready, err := unix.Poll([]unix.PollFd{{Fd: int32(w.Inotify), Events: unix.POLLIN}}, 1000)
+	if err != nil {
+		return err
+	}
+	if ready == 0 {
+		descriptor, err := unix.InotifyAddWatch(w.Inotify, w.root, unix.IN_MASK_ADD|unix.IN_CREATE) // the same directory has the same descriptor
+		if err != unix.EACCES && w.dirs[descriptor] != "." {
+			return w.gone()
+		}
+		return nil
+	}
+	n, err := unix.Read(w.Inotify, buf)
+	if err != nil {
+		return err
+	}
+	return eachEvent(buf[:n], w.handle)
+}
+
+func (w *Watch) gone() error {
+	return sandbox.Refuse(sandbox.NoPath, "the watch has ended because %s was removed or moved", w.root)
 }
 
 // eachEvent decodes what was read from an inotify instance.
@@ -79,7 +101,7 @@ func (w *Watch) handle(descriptor int, mask uint32, base string) error {
 	}
 	switch {
 	case name == "." && kind != sandbox.Attributes && kind != sandbox.Written:
-		return sandbox.Refuse(sandbox.NoPath, "the watch has ended because %s was removed or moved", w.root)
+		return w.gone()
 	case !w.Recursive || mask&unix.IN_ISDIR == 0 || name == ".":
 	case kind == sandbox.Renamed:
 		w.forget(name)

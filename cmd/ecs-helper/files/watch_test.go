@@ -90,3 +90,18 @@ func FuzzInotifyEvents(f *testing.F) {
 		}))
 	})
 }
+
+func TestAWatchEndsIfItsDirectoryIsReplacedWhileInUse(t *testing.T) {
+	dir := t.TempDir()
+	held, err := os.Open(dir)
+	must(t, err)
+	defer held.Close()
+	conn := watching(t, dir)
+	must(t, os.Remove(dir), os.Mkdir(dir, 0o700))
+	for err == nil {
+		_, err = conn.NextChange()
+	}
+	if !strings.Contains(err.Error(), "removed or moved") {
+		t.Error(err)
+	}
+}

@@ -37,7 +37,7 @@ to a lost attempt can't be sent again.
 A program may run for 5 minutes unless --timeout allows more. The record of the task and
 its output are kept for 24 hours after its end.
 
-A task that is started with --detach also accepts ecsctl exec, cp and forward, if it has at
+A task that is started with --detach also accepts ecsctl exec, cp, url and forward, if it has at
 least 32MiB of memory and 32 pids and the cluster supports that. With --idle it has no program
 of its own, and ends at its deadline, which ecsctl tasks deadline moves.
 

@@ -8,6 +8,8 @@ import (
 	"strconv"
 	"time"
 
+	"golang.org/x/sync/singleflight"
+
 	"ecs/control/api/route"
 	"ecs/control/relay"
 	"ecs/internal/task"
@@ -37,6 +39,7 @@ type sample struct {
 
 // metrics returns the handler that answers with one sample of the present. ECS keeps no earlier ones.
 func metrics(h *Resource) route.Handler {
+	var measuring singleflight.Group // calls for one sandbox share a measurement, so that a flood does not reach its agent
 	return func(w http.ResponseWriter, r *route.Request) error {
 		now := h.Now().UTC()
 		start, badStart := unixTime(r, "start", 0)
@@ -50,7 +53,8 @@ func metrics(h *Resource) route.Handler {
 		}
 		var use *relay.Use
 		if t.State == task.Running && start <= now.Unix()+sampleSlack && end >= now.Unix()-sampleSlack {
-			if use, err = h.Meter.Measure(r.Context(), t); err != nil {
+			measured, err, _ := measuring.Do(string(t.ID), func() (any, error) { return h.Meter.Measure(context.WithoutCancel(r.Context()), t) })
+			if use = measured.(*relay.Use); err != nil {
 				return &Error{Status: http.StatusServiceUnavailable, Message: "the sandbox cannot be measured: " + err.Error()}
 			}
 		}

@@ -59,8 +59,16 @@ func newSigners(h *Resource) *signers {
 
 // accept makes a protocol accept signed addresses, and remembers the tokens of its other calls.
 func (s *signers) accept(p route.Protocol) route.Protocol {
-	byToken := p.Identify
+	p.Routes = append(p.Routes, route.Route{Method: "OPTIONS", Path: "/files", Role: route.Anybody, Handle: preflight, Query: route.AnyQuery, Audit: route.AuditNever})
+	byToken, refuse := p.Identify, p.Refuse
+	p.Refuse = func(w http.ResponseWriter, r *route.Request, err error) {
+		shareIfSigned(w, r)
+		refuse(w, r, err)
+	}
 	p.Identify = func(r *route.Request) (access.Principal, error) {
+		if r.Route.Role == route.Anybody {
+			return access.Principal{}, nil
+		}
 		if isSigned(r) {
 			return s.identify(r)
 		}

@@ -37,6 +37,11 @@ func TestASignedAddressOpensOneFileUntilItsKeyEnds(t *testing.T) {
 	w.Want(200, "", "GET", bobs, "")
 	w.Want(401, "expired", "GET", downloadURL(enter[3], 1), "")
 	w.Want(401, "is wrong", "POST", anns, "")
+	for method, status := range map[string]int{"OPTIONS": 204, "POST": 401} {
+		if a := w.Do(method, anns, ""); a.Status != status || a.Header.Get("Access-Control-Allow-Origin") != "*" {
+			t.Errorf("a page cannot read the answer to %s: %d %v", method, a.Status, a.Header)
+		}
+	}
 	w.Want(401, "is wrong", "GET", anns, "", "E2b-Sandbox-Id", string(other.ID))
 	for _, changed := range []string{anns + "0", anns + "&username=root", strings.Replace(anns, "page", "secret", 1)} {
 		w.Want(401, "is wrong", "GET", changed, "")

@@ -28,6 +28,13 @@ func shareIfSigned(w http.ResponseWriter, r *route.Request) {
 	}
 }
 
+// preflight lets a browser send an upload of any type to a signed address. The signature is checked with the upload itself.
+func preflight(w http.ResponseWriter, r *route.Request) error {
+	shareIfSigned(w, r)
+	w.Header().Set("Access-Control-Allow-Headers", "Content-Type, Content-Encoding")
+	return route.NoContent(w, nil)
+}
+
 // markAsDownload keeps browsers from showing a file, and from using it as a script or a style. With a signed address, they
 // can load a hostile file at the dashboard's origin.
 func markAsDownload(header http.Header, name string) {

@@ -105,7 +105,7 @@ func (p *Proxy) serve(w http.ResponseWriter, r *route.Request) error {
 		err = relay(ctx, w, r, p.Pool.To(t, v.Port), headerFilter{visit: v, request: r, tokens: p.Tokens, host: t.Spec.PortHost})
 	}
 	if problem, ok := errors.AsType[*api.Problem](err); ok && problem.Code == api.CodePortClosed && t.Saved != nil {
-		problem.Detail += "; the sandbox was paused or moved, after which its servers have to be started again"
+		problem.Detail += ". Servers that ran before the sandbox's last pause or move have to be started again"
 	}
 	if err != nil && errors.Is(ctx.Err(), context.DeadlineExceeded) {
 		return route.Refusal(api.CodeUnauthorized, v.expired())

@@ -80,7 +80,25 @@ func (t *Table) add(q sandbox.Request) (*watch, error) {
 	return w, nil
 }
 
+// spentIfFull returns a watch that has failed and has no unread changes, if its place is needed. Few callers stop such a watch.
+func (t *Table) spentIfFull() *watch {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	for _, w := range t.all {
+		w.mu.Lock()
+		spent := w.failure != nil && len(w.changes) == 0
+		w.mu.Unlock()
+		if spent && len(t.all) == sandbox.MaxWatches {
+			return w
+		}
+	}
+	return nil
+}
+
 func (t *Table) begin(ctx context.Context, conn *sandbox.Conn, q sandbox.Request) error {
+	if spent := t.spentIfFull(); spent != nil {
+		spent.remove()
+	}
 	w, err := t.add(q)
 	if err != nil {
 		return err

@@ -76,3 +76,15 @@ func TestAWatchThatNobodyReadsIsRemoved(t *testing.T) {
 		}
 	})
 }
+
+func TestFailedWatchesMakeRoom(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := counting(t, 0)
+		for i := range 2 * sandbox.MaxWatches {
+			synctest.Wait()
+			if err := c.Watch(t.Context(), sandbox.Watch{Name: strconv.Itoa(i), Unread: time.Hour}); err != nil {
+				t.Fatal(err)
+			}
+		}
+	})
+}

@@ -1,0 +1,33 @@
+package health
+
+import (
+	"context"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"ecs/agent/runtime"
+	"ecs/internal/task"
+)
+
+type slowToCount struct{ runtime.Container }
+
+func TestMetricsDoNotDelayTheCountsThatProtectTheDisk(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		program := &writer{Program: &Program{Container: slowToCount{}}}
+		w := &diskWatch{writers: map[task.AttemptID]*writer{{}: program}, short: time.Now()}
+		for _, want := range []int64{0, 7} {
+			q := &diskQuestion{answered: make(chan struct{})}
+			w.answer(t.Context(), q)
+			if q.used != want || !w.isDue(program) {
+				t.Errorf("the size is %d, want %d; a count for the full disk is due: %t", q.used, want, w.isDue(program))
+			}
+			w.running.Wait()
+		}
+	})
+}
+
+func (slowToCount) Written(ctx context.Context) (int64, error) {
+	<-ctx.Done()
+	return 7, ctx.Err()
+}
