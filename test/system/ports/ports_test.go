@@ -34,6 +34,7 @@ func (s *stage) check(t *testing.T) {
 	if s.protocol == "h2" {
 		t.Run("access", func(t *testing.T) { s.checkAccess(t, first) }) // once is enough, because the domain plays no part in it
 		t.Run("many modules", func(t *testing.T) { s.checkManyModules(t, first) })
+		t.Run("small server", s.checkSmallServer)
 	}
 	t.Run("vite", s.checkVite) // last, because it kills a control node
 }
