@@ -120,7 +120,7 @@ func (c Client) broken(ctx context.Context, cause error) error {
 	case explained:
 		why = p.Detail
 	}
-	return &api.Problem{Code: api.CodeUnreachable, Task: string(c.task.ID), Detail: "the call was cut off, and may have had an effect: " + why}
+	return &api.Problem{Code: api.CodeUnreachable, Task: string(c.task.ID), Detail: "the call was cut off after it was sent: " + why}
 }
 
 func refusedAs(err error, kind sandbox.Kind) bool {

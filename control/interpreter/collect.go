@@ -75,7 +75,11 @@ func (c *collector) addResult(e Event) {
 	for _, field := range e.Fields {
 		total += len(field)
 	}
-	if total > api.MaxCodeResults || len(c.result.Results) == maxResults {
+	most := maxResults
+	if e.Kind == Main {
+		most++
+	}
+	if total > api.MaxCodeResults || len(c.result.Results) >= most {
 		c.result.Truncated = true
 	} else if c.grow(memoryFor(e.Fields...) + (1+len(e.Fields))*fieldOverhead) {
 		c.resultBytes = total

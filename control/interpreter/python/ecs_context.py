@@ -12,7 +12,7 @@ import socket
 import subprocess
 import sys
 import time
-from typing import IO, Any
+from typing import IO, Any, Iterator
 
 from ecs_answer import Answer
 
@@ -24,6 +24,26 @@ async def first(*futures: asyncio.Future[Any], timeout: float = math.inf) -> Non
     """Wait until one of the futures is done or the time is over."""
     if not any(future.done() for future in futures):
         await asyncio.wait(futures, timeout=min(timeout, 1e9), return_when=asyncio.FIRST_COMPLETED)
+
+
+def processes() -> set[str]:
+    return set(os.listdir("/proc"))
+
+
+def started_since(earlier: set[str], kernel: int) -> Iterator[int]:
+    """Yield the new processes in a kernel's group, except those that descend from an earlier background process."""
+    parents = {}
+    for pid in filter(str.isdigit, processes() - {str(kernel)}):
+        with contextlib.suppress(OSError, ValueError), open(f"/proc/{pid}/stat", "rb") as stat:
+            parent, group = stat.read().rpartition(b")")[2].split()[1:3]
+            if int(group) == kernel:
+                parents[pid] = parent.decode()
+    for pid in sorted(parents, key=int):  # a shell goes on if its child has ended before its own signal arrives
+        ancestor = pid
+        while ancestor in parents and ancestor not in earlier:
+            ancestor = parents[ancestor]
+        if ancestor not in parents:
+            yield int(pid)
 
 
 class Stream:
@@ -84,6 +104,7 @@ class Kernel:
 
     def begin(self, request: dict[str, Any], answer: Answer) -> None:
         self.answer, self.idle, self._begun = answer, asyncio.Future(), asyncio.Future()
+        self._earlier = processes()
         self._requests.write(json.dumps(request).encode() + b"\n")
 
     async def interrupt(self) -> None:
@@ -92,7 +113,10 @@ class Kernel:
         await first(self._begun, self.ended, timeout=grace)
         for _ in range(2):  # Python misses a signal that arrives just before it blocks
             if self.answer:
-                self._signal(signal.SIGINT)
+                os.kill(self._process.pid, signal.SIGINT)
+                for pid in started_since(self._earlier, self._process.pid):
+                    with contextlib.suppress(OSError):
+                        os.kill(pid, signal.SIGINT)
                 await first(self.idle, self.ended, timeout=grace / 2)
         if not self.idle.done():
             self.kill(f"the code was killed, because it has not ended within {grace:g} s of its interruption")
@@ -100,12 +124,12 @@ class Kernel:
 
     def kill(self, because: str) -> None:
         self._killed_because = because
-        self._signal(signal.SIGKILL)
+        self._kill_group()
 
-    def _signal(self, number: int) -> None:
+    def _kill_group(self) -> None:
         if self._process.returncode is None:
             with contextlib.suppress(OSError):
-                os.killpg(self._process.pid, number)
+                os.killpg(self._process.pid, signal.SIGKILL)
 
     async def _follow(self, channel: socket.socket) -> str:
         events, self._requests = await asyncio.open_connection(sock=channel)
@@ -118,7 +142,7 @@ class Kernel:
                 await self._handle(kind, head + await events.readexactly(sum(map(int, sizes))))
         self.answer = None
         self._requests.close()
-        self._signal(signal.SIGKILL)
+        self._kill_group()
         status = self._process.wait()
         return self._killed_because or self._explain(status)
 

@@ -38,7 +38,7 @@ def own_formats(value: Any) -> dict[str, Any]:
     return {"text/plain": repr(value), **formats, **(ask("_repr_mimebundle_", include=None, exclude=None) or {})}
 
 
-def to_json(whole: Any, otherwise: Callable[[Any], Any] = lambda value: value) -> str:
+def to_json(whole: Any, most_bytes: int, otherwise: Callable[[Any], Any] = lambda value: value) -> str:
     """Return strict JSON, with null for missing numbers and times. `otherwise` converts values of unknown types."""
     room = 2 * MAX_CELLS
 
@@ -47,6 +47,8 @@ def to_json(whole: Any, otherwise: Callable[[Any], Any] = lambda value: value) -
         room -= 1
         if room < 0 or is_a(value, "numpy", "ndarray") and value.size > room:
             raise ValueError("the value is too large")
+        if isinstance(value, str) and len(value) > most_bytes:
+            raise ValueError("a text is too large")
         if is_a(value, "numpy", "ndarray") or is_a(value, "numpy", "generic"):
             value = value.tolist()
         if value is None or isinstance(value, (str, int)):
@@ -61,7 +63,23 @@ def to_json(whole: Any, otherwise: Callable[[Any], Any] = lambda value: value) -
             return None
         return value.isoformat() if hasattr(value, "isoformat") else otherwise(value)
 
-    return json.dumps(plain(whole))
+    text = bytearray()
+    for piece in json.JSONEncoder().iterencode(plain(whole)):
+        if len(text) + len(piece) > most_bytes:
+            raise ValueError("the JSON is too large")
+        text += piece.encode()
+    return text.decode()
+
+
+def columns(table: Any) -> dict[Any, Any]:
+    """Return the columns of a table of pandas, after the levels of its index that have a name."""
+    levels = [(name, table.index.get_level_values(i)) for i, name in enumerate(table.index.names) if name is not None]
+    return {name: column.tolist() for name, column in [*levels, *table.items()]}
+
+
+def room_beside(formats: dict[str, Any]) -> int:
+    """Return how many bytes one more format may have."""
+    return MAX_BYTES - len(TABLE) - sum(len(utf8(mime + str(data)[:MAX_BYTES])) for mime, data in formats.items())
 
 
 class Display:
@@ -77,9 +95,9 @@ class Display:
             formats["image/png"] = image.getvalue()
         with contextlib.suppress(Exception):  # the other formats are still of use
             if is_a(value, "pandas", "DataFrame") and value.size <= MAX_CELLS:
-                formats[TABLE] = to_json({name: column.tolist() for name, column in value.items()}, str)
+                formats[TABLE] = to_json(columns(value), room_beside(formats), str)
             elif isinstance(value, (dict, list)):
-                formats["application/json"] = to_json(value)
+                formats["application/json"] = to_json(value, room_beside(formats))
         return formats
 
     def show(self, *values: Any, **_: Any) -> None:
@@ -101,6 +119,8 @@ class Display:
                 data = base64.b64encode(data).decode()
             elif not isinstance(data, str):
                 data = json.dumps(data, default=str)
+                if len(data) <= room and ("NaN" in data or "Infinity" in data):
+                    data = json.dumps(json.loads(data, parse_constant=lambda _: None))
             if len(data) > room or (size := len(utf8(mime + data))) > room or len(fields) == MAX_FIELDS:
                 self._channel.send("omitted")
                 continue

@@ -1,10 +1,13 @@
 """The process that runs the code of one context, and keeps its variables."""
 from __future__ import annotations
 
+import __future__
 import ast
 import builtins
 import contextlib
+import importlib
 import inspect
+import io
 import linecache
 import os
 import signal
@@ -29,7 +32,11 @@ class Python:
         self._variables = vars(module)
         self._display = Display(channel)
         self._loop: Any = None
-        self._cells = 0
+        self._cells, self._flags = 0, ast.PyCF_ALLOW_TOP_LEVEL_AWAIT
+        if sys.hexversion >= 0x030e0000:  # only forked workers know the functions of cells
+            with contextlib.suppress(ImportError, AttributeError):  # set_start_method would make the user's call fail
+                contexts = importlib.import_module("multiprocessing.context")
+                contexts._default_context._default_context = contexts.ForkContext()
         setattr(builtins, "display", self._display.show)
         sys.meta_path.insert(0, self._display)
         self._ipython = ecs_ipython.load(module, self._display)
@@ -38,22 +45,24 @@ class Python:
 
     def run(self, code: str) -> None:
         try:
-            value = None
-            for part in self._compile(code):
-                value = eval(part, self._variables)
-                if part.co_flags & inspect.CO_COROUTINE:
-                    value = self._await(value)
-            if value is not None:
-                self._variables["_"] = value
-                self._display.show_main(value)
-            self._display.show_figures()
+            with ecs_ipython.events(self._ipython, code):
+                parts = self._compile(code)
+                if any(part.co_flags & inspect.CO_COROUTINE for part in parts):
+                    value = self._await(self._evaluate(parts))
+                else:
+                    for part in parts:
+                        value = eval(part, self._variables)
+                if value is not None:
+                    self._variables["_"] = value
+                    self._display.show_main(value)
+                self._display.show_figures()
         finally:
             self._display.close_figures()  # the next call must not draw into what a failed one has left
 
     def _compile(self, code: str) -> list[CodeType]:
         """Return the statements, and then the last expression if its value is to be shown."""
         self._cells += 1
-        name, flags = f"<cell {self._cells}>", ast.PyCF_ALLOW_TOP_LEVEL_AWAIT
+        name = f"<cell {self._cells}>"
         tree = None
         with contextlib.suppress(SyntaxError):
             tree = ast.parse(code, name)
@@ -62,15 +71,29 @@ class Python:
             tree = ast.parse(code, name)
         linecache.cache[name] = (len(code), None, [line + "\n" for line in code.split("\n")], name)
         parts = []
-        if tree.body and isinstance(last := tree.body[-1], ast.Expr) and not code.rstrip().endswith(";"):
-            tree.body.pop()
-            parts.append(compile(ast.Expression(last.value), name, "eval", flags, dont_inherit=True))
-        return [compile(tree, name, "exec", flags, dont_inherit=True), *parts]
+        if tree.body and isinstance(last := tree.body[-1], ast.Expr):
+            rest = code.encode().splitlines()[(last.end_lineno or 0) - 1][last.end_col_offset:]
+            if not rest.lstrip().startswith(b";"):
+                tree.body.pop()
+                parts.append(compile(ast.Expression(last.value), name, "eval", self._flags, dont_inherit=True))
+        statements = compile(tree, name, "exec", self._flags, dont_inherit=True)
+        self._flags |= statements.co_flags & __future__.annotations.compiler_flag
+        return [statements, *parts]
+
+    async def _evaluate(self, parts: list[CodeType]) -> Any:
+        for part in parts:
+            value = eval(part, self._variables)
+            if part.co_flags & inspect.CO_COROUTINE:
+                value = await value
+        return value
 
     def _await(self, coroutine: Any) -> Any:
         """The loop runs only during such a call, so that other calls can use asyncio.run."""
         import asyncio
-        self._loop = self._loop or asyncio.new_event_loop()
+        if not self._loop or self._loop.is_closed():
+            self._loop = asyncio.new_event_loop()
+        asyncio.set_event_loop(self._loop)
+        earlier = asyncio.all_tasks(self._loop)
         task: Any = None
         interrupted = False
         usual: Any = signal.getsignal(signal.SIGINT)
@@ -93,8 +116,13 @@ class Python:
                 raise KeyboardInterrupt from None
             raise
         finally:
-            if task.cancel():  # another task has raised the interruption, and this one must not go on in a later call
-                self._loop.run_until_complete(asyncio.wait([task]))
+            # The tasks of a call that was cut short must not go on in a later one.
+            cut_short = interrupted or not task.done()
+            while cut_short and (left := asyncio.all_tasks(self._loop) - earlier):
+                for each in left:
+                    each.cancel()
+                with contextlib.suppress(KeyboardInterrupt):  # tasks pass it on to those that await them
+                    self._loop.run_until_complete(asyncio.wait(left))
             signal.signal(signal.SIGINT, usual)
 
 
@@ -117,10 +145,38 @@ def describe(error: BaseException) -> list[str]:
         frames = frames.tb_next
     with contextlib.suppress(Exception):  # the methods of an exception can fail too
         report = traceback.TracebackException(type(error), error, frames)
-        report.stack[:] = [frame for frame in report.stack if not frame.filename.startswith("<ecs_")]
+        report.stack[:] = [frame for frame in report.stack
+                           if not frame.filename.startswith("<ecs_") and "/IPython/core/" not in frame.filename]
         text = "".join(report.format())
         value = str(error)
     return [type(error).__name__[:200], shorten(value, MAX_BYTES - 2 * MAX_TRACEBACK), shorten(text, MAX_TRACEBACK)]
+
+
+class LastingBuffer(io.BufferedWriter):
+    """Stays open when the code drops a TextIOWrapper that it has put around it."""
+
+    def close(self) -> None:
+        self.flush()
+
+
+def open_stream(number: int) -> io.TextIOWrapper:
+    file = io.FileIO(number, "w" if number else "r", closefd=False)
+    buffer: Any = LastingBuffer(file) if number else io.BufferedReader(file)
+    stream = io.TextIOWrapper(buffer, "utf-8", "backslashreplace", line_buffering=True)
+    setattr(stream, "mode", file.mode[0])  # as open does
+    return stream
+
+
+def reopen_streams() -> None:
+    """Replace the standard streams that an earlier call has closed, as exit() does."""
+    for number, name in enumerate(("stdin", "stdout", "stderr")):
+        try:
+            closed = getattr(getattr(sys, name, None), "closed", False)
+        except ValueError:  # its buffer was detached
+            closed = True
+        if closed:
+            with contextlib.suppress(OSError):  # the descriptor was closed too
+                setattr(sys, name, open_stream(number))
 
 
 def prepare_process() -> list[Callable[[], object]]:
@@ -128,7 +184,7 @@ def prepare_process() -> list[Callable[[], object]]:
     sys.argv = [""]
     with open(os.devnull) as nothing:
         os.dup2(nothing.fileno(), 0)
-    sys.stdout, sys.stderr = (open(n, "w", 1, "utf-8", "backslashreplace", closefd=False) for n in (1, 2))
+    sys.stdout, sys.stderr = open_stream(1), open_stream(2)
     flushes: list[Callable[[], object]] = [lambda: sys.stdout.flush(), lambda: sys.stderr.flush()]
     flushes += [sys.stdout.flush, sys.stderr.flush]  # the code may replace the streams, or wrap them
     with contextlib.suppress(ImportError, OSError, AttributeError):  # some builds of Python cannot call C
@@ -146,6 +202,7 @@ def main(setup: dict[str, Any]) -> None:
     for count, request in enumerate(channel.requests(), 1):
         failure = None
         try:
+            reopen_streams()
             with environment(request.get("env", {})):
                 try:
                     channel.armed = True

@@ -29,6 +29,13 @@ async function begin(box, code, options) {
   });
   return { ended };
 }
+
+// interrupt lets the code time out after it has printed something.
+async function interrupt(box, code) {
+  for (let timeoutMs = 100, begun = false; !begun; timeoutMs *= 2) {
+    await assert.rejects(box.runCode(code, { timeoutMs, onStdout: () => { begun = true; } }), TimeoutError);
+  }
+}
 const sleeper = 'import time; print("asleep"); time.sleep(600)';
 
 for (const ipython of [true, false]) {
@@ -81,11 +88,44 @@ for (const ipython of [true, false]) {
       assert.deepEqual((await run('display({"a": 1}); [2]')).results.map((r) => [r.json, r.isMainResult]), [[{ a: 1 }, false], [[2], true]]);
     });
 
+    await t.test('data keeps a named index, and is left out silently if it is large', async () => {
+      assert.deepEqual((await run('pd.DataFrame({"k": ["a", "a"], "n": [1, 2]}).groupby("k").sum()')).results[0].data, { k: ['a'], n: [3] });
+      const { results: [large], logs } = await run('pd.DataFrame({"a": ["é" * 2000] * 50_000})');
+      assert.deepEqual([large.data, logs.stderr], [undefined, []]);
+    });
+
+    await t.test('a value that cannot be shown is an error', async () => {
+      assert.equal((await error('class R:\n  def __repr__(self): 1/0\nR()')).name, 'ZeroDivisionError');
+      await run('class H:\n  def _repr_html_(self): 1/0\nH()');
+    });
+
+    await t.test('uploaded files are found', async () => {
+      for (const path of ['/home/user/x.csv', 'y.csv']) {
+        await box.files.write(path, 'text');
+        assert.equal(await value(`open("${path}").read()`), 'text');
+      }
+    });
+
     await t.test('magic commands need IPython', async () => {
       if (!ipython) return assert.match((await error('%time 1')).value, /%time needs IPython/);
       assert.equal(await value('%time x'), '6');
       assert.equal(await output('!echo {x}'), '6\n');
       assert.equal((await run('from IPython.display import HTML, display; display(HTML("<b>"))')).results[0].html, '<b>');
+      assert.deepEqual((await run('from IPython.display import JSON; display(JSON([float("nan")]))')).results[0].json, [null]);
+    });
+    if (!ipython) return;
+
+    await t.test('magic commands hide no error', async () => {
+      await box.files.write('failing.py', '1/0');
+      for (const code of ['%%capture\n1/0', '%%time\n1/0', '%run failing.py']) assert.equal((await error(code)).name, 'ZeroDivisionError');
+      await interrupt(box, `went_on = False\n%time ${sleeper}\nwent_on = True`);
+      assert.equal(await value('went_on'), 'False');
+    });
+
+    await t.test('autoreload works', async () => {
+      await run('import mine\n%load_ext autoreload\n%autoreload 2');
+      await box.files.write('mine.py', 'x = 88');
+      assert.equal(await value('mine.x'), '88');
     });
   });
 }
@@ -96,10 +136,45 @@ test('contexts outlast what their code does', async (t) => {
 
   await t.test('a timeout interrupts the code, and keeps the variables', async () => {
     await run('import asyncio, os; x = 1');
-    for (const code of [sleeper, 'await asyncio.sleep(600)', '!sleep 600', 'while True: print("x" * 999); display(1)']) {
-      await assert.rejects(box.runCode(code, { timeoutMs: 100 }), TimeoutError);
+    for (const code of [sleeper, 'print(); await asyncio.sleep(600)', '!echo; sleep 600', 'while True: print("x" * 999); display(1)']) {
+      await interrupt(box, code);
       assert.equal(await value('x'), '1');
     }
+  });
+
+  await t.test('an interruption ends only the processes of its call', async () => {
+    await run('from subprocess import Popen; old = Popen(["sleep", "600"])');
+    await interrupt(box, `new = Popen(["sleep", "600"]); ${sleeper}`);
+    assert.equal(await value('new.wait(), old.terminate(), old.wait()'), '(-2, None, -15)');
+  });
+
+  await t.test('an interruption ends only the tasks of its call', async () => {
+    await run('old = asyncio.create_task(asyncio.sleep(600)); await asyncio.sleep(0);');
+    await interrupt(box, 'new = asyncio.create_task(asyncio.sleep(600)); print(); await asyncio.sleep(600);');
+    assert.equal(await value('old.done(), new.done()'), '(False, True)');
+  });
+
+  await t.test('all of a call with await runs in the loop', async () => {
+    assert.equal(await value('t = asyncio.create_task(asyncio.sleep(0, 5))\nawait t'), '5');
+    await run('g = asyncio.gather(asyncio.sleep(0, 6))');
+    assert.equal(await value('await g'), '[6]');
+  });
+
+  await t.test('comments do not count, and future imports last', async () => {
+    assert.deepEqual([await value('1+1 # a;'), await value('("é"); # quiet')], ['2', undefined]);
+    await run('from __future__ import annotations');
+    await run('def f(a: Missing): pass');
+  });
+
+  await t.test('closed streams work again', async () => {
+    const context = await box.createCodeContext();
+    const wrap = 'import io, sys; sys.stdout = io.TextIOWrapper(sys.stdout.buffer); print(1)';
+    for (const code of [wrap, wrap, 'print(1)\nwith open("/dev/null", "w") as sys.stdout: pass', 'print(1)']) {
+      assert.equal(await output(code, { context }), '1\n');
+    }
+    await error('exit()', { context });
+    assert.equal((await error('input()', { context })).name, 'EOFError');
+    await box.removeCodeContext(context);
   });
 
   await t.test('contexts are independent', async () => {
@@ -119,6 +194,15 @@ test('contexts outlast what their code does', async (t) => {
     assert.equal((await error('cd /tmp; export A=$B; exit 3', { language: 'bash', envs: { B: 'b' } })).value, '3');
     assert.equal(await output('echo $PWD $A ${B-unset}', { language: 'bash' }), '/tmp b unset\n');
     await assert.rejects(box.runCode('1', { language: 'java', ...refused }), /java.* is not supported/);
+  });
+
+  await t.test('a script does not notice how it is run', async () => {
+    const bash = { language: 'bash' };
+    await run('exec 3>/tmp/own 4>&3 5>&3; cat', bash);
+    assert.equal(await output('trap "echo bye" EXIT; cd /usr; export A=c', bash), 'bye\n');
+    assert.equal(await output(`cat /tmp/own; echo $PWD $A $LINENO\n#${'x'.repeat(140_000)}`, bash), '/usr c 1\n');
+    assert.equal(await output('pgrep -f unusual; true', bash) + await output('!pgrep -f unusual; true'), '');
+    assert.match((await box.runCode('echo )', bash)).logs.stderr.join(''), /line 1: `echo \)'/);
   });
 
   await t.test('a background process can print between calls', async () => {

@@ -3,8 +3,10 @@
 package e2b
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
+	"os"
 	"strings"
 	"sync"
 	"testing"
@@ -18,7 +20,8 @@ func TestTheCodeInterpreterWorks(t *testing.T) {
 	install(t)
 	science := harness.Science(t)
 	c := harness.OwnWithDefaultStore(t, "--runtime", harness.Runtime("auto"), "--agents", "1", "--agent-cpus", "16", "--agent-memory", "8GiB")
-	setEverywhere(t, c, "e2b_code_image="+science, "e2b_code_memory=600MiB", "e2b_memory=128MiB", "e2b_cpu_reservation=1")
+	setEverywhere(t, c, "e2b_code_image="+science, "e2b_code_memory=600MiB", "e2b_memory=128MiB", "e2b_cpu_reservation=1",
+		"e2b_isolation="+cmp.Or(os.Getenv("ECS_TEST_ISOLATION"), "default"))
 	var beside sync.WaitGroup // that test mostly waits for code that ignores its interruption
 	defer beside.Wait()
 	beside.Go(func() { t.Run("own route", func(t *testing.T) { runCodeThroughEachNode(t, c) }) })
@@ -65,6 +68,7 @@ func runCodeThroughEachNode(t *testing.T, c *harness.Cluster) {
 	}
 	want(2, api.CodeRequest{Code: "echo $A", Context: "other", Language: "bash", Env: map[string]string{"A": "b"}}, "Stdout:b\n")
 	want(0, api.CodeRequest{Code: "print('é' * 3_000_000, 'end')"}, "é end\n Stderr: Results:[] Error:<nil> ExecutionCount:33 Truncated:true")
+	want(0, api.CodeRequest{Code: "display(*range(1001)); n"}, "text/plain:30] Main:true")
 
 	want(0, api.CodeRequest{Code: "import asyncio; await asyncio.sleep(0)"}, "<nil>")
 	for range 20 { // the signal often arrives in the code of the event loop
