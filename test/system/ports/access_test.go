@@ -103,14 +103,14 @@ func (s *stage) wantEnd(t *testing.T, b *browser.Tab, link *api.PortLink) {
 }
 
 func (s *stage) checkOtherTeam(t *testing.T, b *browser.Tab, box sandbox) {
-	strangers := *s
-	strangers.key, strangers.user = s.newUser(t, api.RoleRun, "strangers")
-	_, err := strangers.user.Sandbox(box.ID()).Link(t.Context(), serverPort, time.Hour)
+	others := *s
+	others.key, others.user = s.newUser(t, api.RoleRun, "others")
+	_, err := others.user.Sandbox(box.ID()).Link(t.Context(), serverPort, time.Hour)
 	wantProblem(t, err, http.StatusNotFound)
 	_, err = s.admin.Sandbox(box.ID()).Link(t.Context(), serverPort, time.Hour)
 	wantProblem(t, err, http.StatusNotFound)
 
-	theirs := strangers.serve(t)
+	theirs := others.serve(t)
 	visit(b, theirs.URL)
 	s.wantRefusal(t, b, box.Address, http.StatusUnauthorized)
 	s.wantRefusal(t, b, strings.Replace(theirs.URL, theirs.Address, box.Address, 1), http.StatusUnauthorized)
