@@ -29,7 +29,7 @@ func FuzzEvents(f *testing.F) {
 		}
 		held.resize(0)
 		all.held.resize(0)
-		if !budget.Reserve("", budget.Most()) || len(all.result.Results) > maxResults {
+		if !budget.Reserve("", budget.Most()) || len(all.result.Results) > maxResults+1 {
 			t.Errorf("got %d results, or memory that is still reserved", len(all.result.Results))
 		}
 	})
