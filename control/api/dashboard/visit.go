@@ -92,7 +92,7 @@ func (v *visit) call(ctx context.Context, w http.ResponseWriter, method, target 
 	inner := route.NewRequest(w, r, v.r.Start)
 	inner.Caller, inner.Trace, inner.Span = v.r.Caller, v.r.Trace, v.r.Span
 	inner.Host, inner.Secure = v.r.Host, v.r.Secure // a link to a port depends on how the visitor has reached this node
-	v.r.RemoveDeadline() // the handler may wait for the leader or an agent
+	v.r.RemoveDeadline()                            // the handler may wait for the leader or an agent
 	v.d.API(w, inner)
 	// The middleware writes the audit record from the visitor's request, so copy the inner request's results into it.
 	v.r.Code = cmp.Or(inner.Code, v.r.Code)
