@@ -74,8 +74,10 @@ func (p *Proxy) identify(r *route.Request) (access.Principal, error) {
 		}
 	}
 	v.permission, v.token = byCookie, cookieValue(r.Request, cookieToken, v.tls)
-	detail := "this address is private, and you have not opened a link to it that is still valid. " + v.newLink() +
-		". E2B's clients can send the sandbox's trafficAccessToken in the header " + porttoken.HeaderToken
+	detail := "this address is private, and you have not opened a link to it that is still valid. " + v.newLink()
+	if !navigates(r.Request) {
+		detail += ". E2B's clients can send the sandbox's trafficAccessToken in the header " + porttoken.HeaderToken
+	}
 	if !cluster.AllowPublic {
 		detail += ". This cluster has no public ports, because its setting allow_public_ports is off"
 	}
