@@ -22,7 +22,7 @@ import (
 	"ecs/proto/api"
 )
 
-// request is what python/ecs_server.py reads.
+// request is the JSON body of a call to the interpreter, which python/ecs_server.py parses.
 type request struct {
 	Op       string            `json:"op"`
 	Context  string            `json:"context"`

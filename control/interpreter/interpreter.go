@@ -108,7 +108,7 @@ func (c Client) Run(ctx context.Context, code Code, see func(e Event, more bool)
 	return c.call(ctx, q, see)
 }
 
-// Context describes a context in the form of E2B's API.
+// Context describes one process of the interpreter, which has its own variables. Its JSON is that of E2B's API.
 type Context struct {
 	Name     string `json:"id"`
 	Language string `json:"language"`

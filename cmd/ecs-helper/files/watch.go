@@ -115,7 +115,7 @@ func (w *Watch) send(name string, kind sandbox.ChangeKind) error {
 	return w.Conn.SendReply(sandbox.Reply{Change: &sandbox.Change{Name: name, Kind: kind}})
 }
 
-// add watches a directory. If it is new, add reports what it contains, because that was made before it could be watched.
+// add watches a directory. For a new directory it also reports the files in it, because inotify has missed their creation.
 func (w *Watch) add(dir string, isNew bool) error {
 	path, mask := filepath.Join(w.root, dir), uint32(unix.IN_ONLYDIR|unix.IN_EXCL_UNLINK)
 	for event := range changeKinds {

@@ -34,7 +34,7 @@ type codeResult struct {
 	Image string `json:"image,omitempty"` // which image of the answer it is, or why it is missing
 }
 
-// codeLanguage is also the name of the context in which the cluster runs it.
+// codeLanguage is the language of the tool run_code. The interpreter's default context for it has the same name.
 const codeLanguage = "python"
 
 // runCode has no structured answer, because a host may show that in place of the content with the images.

@@ -22,7 +22,7 @@ func (h *Resource) identify(r *route.Request) (access.Principal, error) {
 		}
 		return access.Principal{}, h.Gate.Refuse(r, "X-API-KEY does not have a key of this cluster; `ecsctl e2b env` prints one as E2B_API_KEY")
 	}
-	// The interpreter's clients send only this token with their calls for contexts. It runs no code, because it is meant for visitors.
+	// The SDK sends only the traffic token with its calls for contexts. That token must not run code, because visitors may have it.
 	if r.URL.Path == "/contexts" || strings.HasPrefix(r.URL.Path, "/contexts/") {
 		if who, _, ok := h.trafficTokens().Check(r.Header.Get(porttoken.HeaderToken), porttoken.Scope{Task: r.Header.Get(headerSandbox)}); ok {
 			return who, nil

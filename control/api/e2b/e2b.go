@@ -21,6 +21,7 @@ import (
 
 	"github.com/julienschmidt/httprouter"
 
+	"ecs/control/api/porttoken"
 	"ecs/control/api/route"
 	"ecs/control/api/tunnel"
 	"ecs/control/interpreter"
@@ -34,14 +35,12 @@ import (
 const (
 	headerKey     = "X-Api-Key"
 	headerToken   = "X-Access-Token"
-	headerSandbox = "E2b-Sandbox-Id"
-	headerPort    = "E2b-Sandbox-Port"
+	headerSandbox = porttoken.HeaderTask
+	headerPort    = porttoken.HeaderPort
 )
 
 const (
-	// envdPort is the port at which clients expect envd, the server inside E2B's sandboxes.
-	envdPort = "49983"
-	// envdVersion tells clients which features they may use. Later versions have metadata of files.
+	// envdVersion tells clients which features of envd, the server inside E2B's sandboxes, they may use. Later versions have metadata of files.
 	envdVersion = "0.5.7"
 	// maxBody limits every request that is not an upload.
 	maxBody = 1 << 20
@@ -133,7 +132,7 @@ func complete(rt route.Route) route.Route {
 	rt.Body = cmp.Or(rt.Body, route.BodyLimit{Bytes: maxBody, ReadAtOnce: true})
 	rt.Body.Drained = true
 	rt.Handle = func(w http.ResponseWriter, r *route.Request) error {
-		if port := r.Header.Get(headerPort); port != "" && port != envdPort && port != strconv.Itoa(portdomain.InterpreterPort) {
+		if port := r.Header.Get(headerPort); port != "" && port != strconv.Itoa(portdomain.EnvdPort) && port != strconv.Itoa(portdomain.InterpreterPort) {
 			return invalid("the header %s must be the number of a port, and needs %s", headerPort, headerSandbox)
 		}
 		if rt.Body.ReadAtOnce {

@@ -37,7 +37,7 @@ const (
 type signer struct{ key, sandbox string }
 
 // signers finds out who has signed an address. At the API's own host, such an address names neither its key nor its sandbox, so
-// the only way is to try access tokens. Anybody can cause that, so searches take turns, and an address may cause few that fail.
+// the only way is to try access tokens. Anybody can cause that, so searches run one at a time, and failed ones are limited by IP address.
 // Sandboxes in use need no search. The methods may be called concurrently.
 type signers struct {
 	api       *Resource

@@ -17,7 +17,7 @@ const (
 	burstSeconds = 10
 	// maxPerAccount is how many requests one account may have in progress while no other has any.
 	maxPerAccount = 2000
-	// maxPerTask is how many of them may be for one task, including those that wait for their turn.
+	// maxPerTask is how many requests one account may have in progress for one task, including those that wait for their turn.
 	maxPerTask = 512
 	// maxPassed is how many requests reach one task at a time. Five control nodes then still leave it calls for commands.
 	maxPassed = sandbox.MaxCalls * 3 / 16
