@@ -106,6 +106,11 @@ func (a *Agent) describe() *task.Node {
 	} else if engine.EgressWhy != "" {
 		attributes[task.AttributeEgressWhy] = engine.EgressWhy
 	}
+	if engine.Hosts {
+		attributes[task.AttributeHosts] = "true"
+	} else if engine.HostsWhy != "" {
+		attributes[task.AttributeHostsWhy] = engine.HostsWhy
+	}
 	if engine.GVisor {
 		attributes[task.AttributeGVisor] = "true"
 	} else if engine.GVisorWhy != "" {

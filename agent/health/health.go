@@ -143,7 +143,7 @@ func (h *Monitor) SetEngine(engine runtime.Engine) {
 	h.mu.Lock()
 	before := h.mu.engine
 	h.mu.engine = engine
-	if before.Description != "" && (before.GVisor != engine.GVisor || before.Direct != engine.Direct ||
+	if before.Description != "" && (before.GVisor != engine.GVisor || before.Direct != engine.Direct || before.Hosts != engine.Hosts ||
 		before.DirectWhy != engine.DirectWhy || before.DirectEgressWhy != engine.DirectEgressWhy ||
 		(before.GVisorWhy == "") != (engine.GVisorWhy == "")) {
 		wait.Notify(h.features)

@@ -79,7 +79,7 @@ func (r *Runner) adopt(stdout, stderr int64) error {
 func (r *Runner) adoptOnce(stdout, stderr int64) (runtime.Container, error) {
 	ctx, cancel := context.WithTimeout(r.life.agent, startTimeout)
 	defer cancel()
-	return r.cfg.Runtime.Adopt(ctx, runtime.Adoption{AttemptID: r.assigned.ID, Spec: r.assigned.Spec, Deadline: r.life.deadline,
+	return r.cfg.Runtime.Adopt(ctx, runtime.Adoption{AttemptID: r.assigned.ID, Owner: r.assigned.Owner, Spec: r.assigned.Spec, Deadline: r.life.deadline,
 		Output: r.sink(), Stdout: stdout, Stderr: stderr})
 }
 

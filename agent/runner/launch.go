@@ -134,7 +134,7 @@ func (l *launcher) pull() (runtime.Image, error) {
 
 // request returns the request for the attempt's container.
 func (l *launcher) request() runtime.StartRequest {
-	return runtime.StartRequest{AttemptID: l.ID, CID: l.CID, Spec: l.Spec, SecretEnv: l.Secrets.Env, Image: l.image,
+	return runtime.StartRequest{AttemptID: l.ID, CID: l.CID, Owner: l.Owner, Spec: l.Spec, SecretEnv: l.Secrets.Env, Image: l.image,
 		Tar: l.tar, Output: l.sink, Deadline: l.life.deadline, CheckStart: l.checkStart}
 }
 

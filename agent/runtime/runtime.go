@@ -60,6 +60,8 @@ type Engine struct {
 	Unfit       string // why the node should take no tasks although the engine works
 	Egress      bool   // tasks can have NetworkEgress, with the hosts blocked
 	EgressWhy   string // why Egress is false
+	Hosts       bool   // tasks can have NetworkHosts
+	HostsWhy    string // why Hosts is false
 	GVisor      bool   // tasks can have IsolationGVisor
 	GVisorWhy   string // why GVisor is false although the engine has gVisor
 	Exec        bool   // tasks can have Spec.Exec
@@ -76,6 +78,7 @@ type Engine struct {
 type StartRequest struct {
 	AttemptID task.AttemptID
 	CID       string
+	Owner     string // of the task
 	Spec      task.Spec
 	SecretEnv []string
 	Image     Image
@@ -95,6 +98,7 @@ type StartRequest struct {
 // Adoption is the input of Adopt.
 type Adoption struct {
 	AttemptID task.AttemptID
+	Owner     string
 	Spec      task.Spec
 	Deadline  func() time.Duration // as in StartRequest
 	// Output receives the rest of the streams, beginning at the offsets Stdout and

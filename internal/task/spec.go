@@ -86,6 +86,10 @@ type Spec struct {
 	PublicPorts []int
 	// PortHost replaces the header Host of the requests to those addresses, also for private ports. It may contain PortPlaceholder.
 	PortHost string
+	// AllowHosts is what a task with NetworkHosts may reach, in the spelling of package hostlist. It can change
+	// while the task runs, and HostsVersion counts those changes.
+	AllowHosts   []string
+	HostsVersion uint64
 
 	// FilesTar is a tar, plain or compressed with gzip, that is unpacked before Files are written.
 	// No control node has checked it.

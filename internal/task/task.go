@@ -110,6 +110,7 @@ type Network string
 const (
 	NetworkNone   Network = "none"   // loopback only
 	NetworkEgress Network = "egress" // outgoing connections, except to the hosts and the metadata server
+	NetworkHosts  Network = "hosts"  // outgoing TCP connections to Spec.AllowHosts
 )
 
 // API is the version of the HTTP API with which a task was submitted. v1 tasks keep the
@@ -296,6 +297,8 @@ type Result struct {
 	Attempt    int
 	Outputs    *Outputs // nil: none were requested, or the program never ran
 	Usage      Usage    // zero: unknown, or the program never ran
+	// RefusedHosts has at most MaxRefusedHosts elements, the most recent one last.
+	RefusedHosts []RefusedHost
 }
 
 // ExceededDisk means that the program wrote more into its container's files than it may, or than its node

@@ -47,6 +47,9 @@ type TaskRequest struct {
 	PublicPorts []int `json:"public_ports,omitempty"`
 	// PortHost is the header Host that the task's servers get instead of their address, such as "localhost:${PORT}".
 	PortHost string `json:"port_host,omitempty"`
+	// AllowHosts is what a task with the network "hosts" may reach, such as "example.com", "*.example.org:22" or
+	// "192.0.2.0/24". It makes that network the default.
+	AllowHosts []string `json:"allow_hosts,omitempty"`
 
 	Outputs []string `json:"outputs,omitempty"` // paths to keep when the program has ended
 	// MaxOutputs is how large the tar of Outputs may be. The default is the most that the cluster and the key allow.
@@ -62,7 +65,7 @@ type TaskRequest struct {
 	Ulimits      []string          `json:"ulimits,omitempty"`      // name=soft:hard, as for docker run
 	Capabilities string            `json:"capabilities,omitempty"` // none (the default) | docker
 	CapAdd       []string          `json:"cap_add,omitempty"`      // ALL: all that tasks may have
-	Network      string            `json:"network,omitempty"`      // none | egress
+	Network      string            `json:"network,omitempty"`      // none | egress | hosts
 	Isolation    string            `json:"isolation,omitempty"`    // default | gvisor
 	Timeouts     Timeouts          `json:"timeouts,omitzero"`
 	Retry        Retry             `json:"retry,omitzero"`
@@ -208,6 +211,7 @@ type Spec struct {
 	AutoResume      bool              `json:"auto_resume,omitempty"`
 	PublicPorts     []int             `json:"public_ports,omitempty"`
 	PortHost        string            `json:"port_host,omitempty"`
+	AllowHosts      []string          `json:"allow_hosts,omitempty"`
 	Outputs         []string          `json:"outputs,omitempty"`
 	StopSignal      string            `json:"stop_signal,omitempty"` // empty: the image's, or SIGTERM
 	Resources       Resources         `json:"resources"`
@@ -249,7 +253,9 @@ type Task struct {
 	// Exceeded is ExceededDisk if the program was killed because of what it wrote into its
 	// container's files. The outcome is exited then, with the exit code 137.
 	Exceeded string `json:"exceeded,omitempty"`
-	Reason   string `json:"reason,omitempty"`
+	// RefusedHosts are the last 32 hosts that a finished task was not allowed to reach, the most recent one last.
+	RefusedHosts []RefusedHost `json:"refused_hosts,omitempty"`
+	Reason       string        `json:"reason,omitempty"`
 	// Hint says what a program that failed may have lacked.
 	Hint string `json:"hint,omitempty"`
 	// Stopping is the outcome an unfinished task was asked to end with.

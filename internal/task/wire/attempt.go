@@ -67,6 +67,7 @@ func FromResult(r *task.Result) *ecsv1.Result {
 
 		StopExitCode: converted(r.StopExitCode, func(code int) int32 { return int32(code) }),
 		Exceeded:     r.Exceeded,
+		RefusedHosts: FromRefusedHosts(r.RefusedHosts),
 		NotStored:    r.NotStored,
 	}
 }
@@ -95,6 +96,7 @@ func ToResult(m *ecsv1.Result) *task.Result {
 
 		StopExitCode: converted(m.StopExitCode, func(code int32) int { return int(code) }),
 		Exceeded:     m.GetExceeded(),
+		RefusedHosts: ToRefusedHosts(m.GetRefusedHosts()),
 		NotStored:    m.GetNotStored(),
 	}
 }

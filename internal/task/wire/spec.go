@@ -74,6 +74,8 @@ func FromSpec(s task.Spec) *ecsv1.Spec {
 		AutoResume:            s.AutoResume,
 		PublicPorts:           each(s.PublicPorts, func(port int) int32 { return int32(port) }),
 		PortHost:              s.PortHost,
+		AllowHosts:            s.AllowHosts,
+		HostsVersion:          s.HostsVersion,
 		PausedTimeout:         int64(s.Timeouts.Paused),
 		ImageSaved:            s.Stored.Saved,
 	}
@@ -153,6 +155,8 @@ func ToSpec(m *ecsv1.Spec) task.Spec {
 		AutoResume:      m.GetAutoResume(),
 		PublicPorts:     each(m.GetPublicPorts(), func(port int32) int { return int(port) }),
 		PortHost:        m.GetPortHost(),
+		AllowHosts:      m.GetAllowHosts(),
+		HostsVersion:    m.GetHostsVersion(),
 	}
 	if s.Entrypoint == nil && m.GetHasEntrypoint() {
 		s.Entrypoint = []string{} // removes the image's, unlike nil

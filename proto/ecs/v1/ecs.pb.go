@@ -526,6 +526,8 @@ type Spec struct {
 	PausedTimeout         int64                  `protobuf:"varint,203,opt,name=paused_timeout,json=pausedTimeout,proto3" json:"paused_timeout,omitempty"`             // since log version 8; 0: the default
 	PublicPorts           []int32                `protobuf:"varint,204,rep,packed,name=public_ports,json=publicPorts,proto3" json:"public_ports,omitempty"`            // since log version 8
 	PortHost              string                 `protobuf:"bytes,205,opt,name=port_host,json=portHost,proto3" json:"port_host,omitempty"`                             // since log version 8
+	AllowHosts            []string               `protobuf:"bytes,206,rep,name=allow_hosts,json=allowHosts,proto3" json:"allow_hosts,omitempty"`                       // since log version 8
+	HostsVersion          uint64                 `protobuf:"varint,207,opt,name=hosts_version,json=hostsVersion,proto3" json:"hosts_version,omitempty"`                // since log version 8; how often allow_hosts was changed
 	unknownFields         protoimpl.UnknownFields
 	sizeCache             protoimpl.SizeCache
 }
@@ -1020,6 +1022,20 @@ func (x *Spec) GetPortHost() string {
 		return x.PortHost
 	}
 	return ""
+}
+
+func (x *Spec) GetAllowHosts() []string {
+	if x != nil {
+		return x.AllowHosts
+	}
+	return nil
+}
+
+func (x *Spec) GetHostsVersion() uint64 {
+	if x != nil {
+		return x.HostsVersion
+	}
+	return 0
 }
 
 // StoredFiles is the tar of files that was sent for a task or a batch, as the object store has it.
@@ -1520,9 +1536,10 @@ type Result struct {
 	OutputNode  string                 `protobuf:"bytes,45,opt,name=output_node,json=outputNode,proto3" json:"output_node,omitempty"` // node of output_addr; empty: `node`
 	// Since rules 5: the exit code of a program that ended by itself after its stop signal.
 	// It does not count as an exit.
-	StopExitCode  *int32 `protobuf:"varint,13,opt,name=stop_exit_code,json=stopExitCode,proto3,oneof" json:"stop_exit_code,omitempty"`
-	Exceeded      string `protobuf:"bytes,100,opt,name=exceeded,proto3" json:"exceeded,omitempty"`                    // since rules 5: the limit at which the program was killed, such as "disk"
-	NotStored     string `protobuf:"bytes,150,opt,name=not_stored,json=notStored,proto3" json:"not_stored,omitempty"` // since log version 7: why a part of the output is not in the object store
+	StopExitCode  *int32         `protobuf:"varint,13,opt,name=stop_exit_code,json=stopExitCode,proto3,oneof" json:"stop_exit_code,omitempty"`
+	Exceeded      string         `protobuf:"bytes,100,opt,name=exceeded,proto3" json:"exceeded,omitempty"`                             // since rules 5: the limit at which the program was killed, such as "disk"
+	NotStored     string         `protobuf:"bytes,150,opt,name=not_stored,json=notStored,proto3" json:"not_stored,omitempty"`          // since log version 7: why a part of the output is not in the object store
+	RefusedHosts  []*RefusedHost `protobuf:"bytes,200,rep,name=refused_hosts,json=refusedHosts,proto3" json:"refused_hosts,omitempty"` // since log version 8
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1683,6 +1700,74 @@ func (x *Result) GetNotStored() string {
 	return ""
 }
 
+func (x *Result) GetRefusedHosts() []*RefusedHost {
+	if x != nil {
+		return x.RefusedHosts
+	}
+	return nil
+}
+
+// RefusedHost is a host that a task was not allowed to reach; see task.RefusedHost.
+type RefusedHost struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Host          string                 `protobuf:"bytes,1,opt,name=host,proto3" json:"host,omitempty"`
+	Reason        string                 `protobuf:"bytes,2,opt,name=reason,proto3" json:"reason,omitempty"`
+	LastAt        int64                  `protobuf:"varint,3,opt,name=last_at,json=lastAt,proto3" json:"last_at,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *RefusedHost) Reset() {
+	*x = RefusedHost{}
+	mi := &file_ecs_v1_ecs_proto_msgTypes[11]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *RefusedHost) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*RefusedHost) ProtoMessage() {}
+
+func (x *RefusedHost) ProtoReflect() protoreflect.Message {
+	mi := &file_ecs_v1_ecs_proto_msgTypes[11]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use RefusedHost.ProtoReflect.Descriptor instead.
+func (*RefusedHost) Descriptor() ([]byte, []int) {
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{11}
+}
+
+func (x *RefusedHost) GetHost() string {
+	if x != nil {
+		return x.Host
+	}
+	return ""
+}
+
+func (x *RefusedHost) GetReason() string {
+	if x != nil {
+		return x.Reason
+	}
+	return ""
+}
+
+func (x *RefusedHost) GetLastAt() int64 {
+	if x != nil {
+		return x.LastAt
+	}
+	return 0
+}
+
 type Usage struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Cpu           int64                  `protobuf:"varint,1,opt,name=cpu,proto3" json:"cpu,omitempty"`
@@ -1695,7 +1780,7 @@ type Usage struct {
 
 func (x *Usage) Reset() {
 	*x = Usage{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[11]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[12]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1707,7 +1792,7 @@ func (x *Usage) String() string {
 func (*Usage) ProtoMessage() {}
 
 func (x *Usage) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[11]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[12]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1720,7 +1805,7 @@ func (x *Usage) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Usage.ProtoReflect.Descriptor instead.
 func (*Usage) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{11}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{12}
 }
 
 func (x *Usage) GetCpu() int64 {
@@ -1771,7 +1856,7 @@ type Outputs struct {
 
 func (x *Outputs) Reset() {
 	*x = Outputs{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[12]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[13]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1783,7 +1868,7 @@ func (x *Outputs) String() string {
 func (*Outputs) ProtoMessage() {}
 
 func (x *Outputs) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[12]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[13]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1796,7 +1881,7 @@ func (x *Outputs) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Outputs.ProtoReflect.Descriptor instead.
 func (*Outputs) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{12}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{13}
 }
 
 func (x *Outputs) GetBytes() int64 {
@@ -1872,7 +1957,7 @@ type LeftOut struct {
 
 func (x *LeftOut) Reset() {
 	*x = LeftOut{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[13]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1884,7 +1969,7 @@ func (x *LeftOut) String() string {
 func (*LeftOut) ProtoMessage() {}
 
 func (x *LeftOut) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[13]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1897,7 +1982,7 @@ func (x *LeftOut) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LeftOut.ProtoReflect.Descriptor instead.
 func (*LeftOut) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{13}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{14}
 }
 
 func (x *LeftOut) GetPath() string {
@@ -1929,7 +2014,7 @@ type Stream struct {
 
 func (x *Stream) Reset() {
 	*x = Stream{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[14]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1941,7 +2026,7 @@ func (x *Stream) String() string {
 func (*Stream) ProtoMessage() {}
 
 func (x *Stream) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[14]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1954,7 +2039,7 @@ func (x *Stream) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Stream.ProtoReflect.Descriptor instead.
 func (*Stream) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{14}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{15}
 }
 
 func (x *Stream) GetHead() []byte {
@@ -2027,7 +2112,7 @@ type Bill struct {
 
 func (x *Bill) Reset() {
 	*x = Bill{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[15]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2039,7 +2124,7 @@ func (x *Bill) String() string {
 func (*Bill) ProtoMessage() {}
 
 func (x *Bill) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[15]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2052,7 +2137,7 @@ func (x *Bill) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Bill.ProtoReflect.Descriptor instead.
 func (*Bill) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{15}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{16}
 }
 
 func (x *Bill) GetAccepted() int64 {
@@ -2170,7 +2255,7 @@ type Node struct {
 
 func (x *Node) Reset() {
 	*x = Node{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[16]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2182,7 +2267,7 @@ func (x *Node) String() string {
 func (*Node) ProtoMessage() {}
 
 func (x *Node) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[16]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2195,7 +2280,7 @@ func (x *Node) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Node.ProtoReflect.Descriptor instead.
 func (*Node) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{16}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{17}
 }
 
 func (x *Node) GetId() string {
@@ -2320,7 +2405,7 @@ type Entry struct {
 
 func (x *Entry) Reset() {
 	*x = Entry{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[17]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2332,7 +2417,7 @@ func (x *Entry) String() string {
 func (*Entry) ProtoMessage() {}
 
 func (x *Entry) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[17]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2345,7 +2430,7 @@ func (x *Entry) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Entry.ProtoReflect.Descriptor instead.
 func (*Entry) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{17}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{18}
 }
 
 func (x *Entry) GetCommands() []*Command {
@@ -2428,7 +2513,7 @@ type Command struct {
 
 func (x *Command) Reset() {
 	*x = Command{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[18]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2440,7 +2525,7 @@ func (x *Command) String() string {
 func (*Command) ProtoMessage() {}
 
 func (x *Command) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[18]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2453,7 +2538,7 @@ func (x *Command) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Command.ProtoReflect.Descriptor instead.
 func (*Command) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{18}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{19}
 }
 
 func (x *Command) GetNow() int64 {
@@ -3333,7 +3418,7 @@ type UseRules struct {
 
 func (x *UseRules) Reset() {
 	*x = UseRules{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[19]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3345,7 +3430,7 @@ func (x *UseRules) String() string {
 func (*UseRules) ProtoMessage() {}
 
 func (x *UseRules) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[19]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3358,7 +3443,7 @@ func (x *UseRules) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UseRules.ProtoReflect.Descriptor instead.
 func (*UseRules) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{19}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{20}
 }
 
 func (x *UseRules) GetRules() uint32 {
@@ -3390,7 +3475,7 @@ type Submit struct {
 
 func (x *Submit) Reset() {
 	*x = Submit{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[20]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[21]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3402,7 +3487,7 @@ func (x *Submit) String() string {
 func (*Submit) ProtoMessage() {}
 
 func (x *Submit) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[20]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[21]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3415,7 +3500,7 @@ func (x *Submit) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Submit.ProtoReflect.Descriptor instead.
 func (*Submit) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{20}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{21}
 }
 
 func (x *Submit) GetTask() *Task {
@@ -3458,7 +3543,7 @@ type Register struct {
 
 func (x *Register) Reset() {
 	*x = Register{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[21]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[22]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3470,7 +3555,7 @@ func (x *Register) String() string {
 func (*Register) ProtoMessage() {}
 
 func (x *Register) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[21]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[22]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3483,7 +3568,7 @@ func (x *Register) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Register.ProtoReflect.Descriptor instead.
 func (*Register) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{21}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{22}
 }
 
 func (x *Register) GetNode() *Node {
@@ -3511,7 +3596,7 @@ type Token struct {
 
 func (x *Token) Reset() {
 	*x = Token{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[22]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[23]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3523,7 +3608,7 @@ func (x *Token) String() string {
 func (*Token) ProtoMessage() {}
 
 func (x *Token) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[22]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[23]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3536,7 +3621,7 @@ func (x *Token) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Token.ProtoReflect.Descriptor instead.
 func (*Token) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{22}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{23}
 }
 
 func (x *Token) GetTask() string {
@@ -3570,7 +3655,7 @@ type Place struct {
 
 func (x *Place) Reset() {
 	*x = Place{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[23]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[24]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3582,7 +3667,7 @@ func (x *Place) String() string {
 func (*Place) ProtoMessage() {}
 
 func (x *Place) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[23]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[24]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3595,7 +3680,7 @@ func (x *Place) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Place.ProtoReflect.Descriptor instead.
 func (*Place) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{23}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{24}
 }
 
 func (x *Place) GetDecisions() []*Decision {
@@ -3618,7 +3703,7 @@ type Decision struct {
 
 func (x *Decision) Reset() {
 	*x = Decision{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[24]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[25]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3630,7 +3715,7 @@ func (x *Decision) String() string {
 func (*Decision) ProtoMessage() {}
 
 func (x *Decision) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[24]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[25]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3643,7 +3728,7 @@ func (x *Decision) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Decision.ProtoReflect.Descriptor instead.
 func (*Decision) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{24}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{25}
 }
 
 func (x *Decision) GetTask() string {
@@ -3693,7 +3778,7 @@ type Progress struct {
 
 func (x *Progress) Reset() {
 	*x = Progress{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[25]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[26]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3705,7 +3790,7 @@ func (x *Progress) String() string {
 func (*Progress) ProtoMessage() {}
 
 func (x *Progress) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[25]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[26]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3718,7 +3803,7 @@ func (x *Progress) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Progress.ProtoReflect.Descriptor instead.
 func (*Progress) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{25}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{26}
 }
 
 func (x *Progress) GetToken() *Token {
@@ -3756,7 +3841,7 @@ type Finish struct {
 
 func (x *Finish) Reset() {
 	*x = Finish{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[26]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[27]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3768,7 +3853,7 @@ func (x *Finish) String() string {
 func (*Finish) ProtoMessage() {}
 
 func (x *Finish) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[26]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[27]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3781,7 +3866,7 @@ func (x *Finish) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Finish.ProtoReflect.Descriptor instead.
 func (*Finish) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{26}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{27}
 }
 
 func (x *Finish) GetToken() *Token {
@@ -3833,7 +3918,7 @@ type Stop struct {
 
 func (x *Stop) Reset() {
 	*x = Stop{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[27]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[28]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3845,7 +3930,7 @@ func (x *Stop) String() string {
 func (*Stop) ProtoMessage() {}
 
 func (x *Stop) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[27]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[28]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3858,7 +3943,7 @@ func (x *Stop) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Stop.ProtoReflect.Descriptor instead.
 func (*Stop) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{27}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{28}
 }
 
 func (x *Stop) GetTask() string {
@@ -3909,7 +3994,7 @@ type MoveDeadline struct {
 
 func (x *MoveDeadline) Reset() {
 	*x = MoveDeadline{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[28]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[29]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3921,7 +4006,7 @@ func (x *MoveDeadline) String() string {
 func (*MoveDeadline) ProtoMessage() {}
 
 func (x *MoveDeadline) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[28]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[29]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3934,7 +4019,7 @@ func (x *MoveDeadline) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MoveDeadline.ProtoReflect.Descriptor instead.
 func (*MoveDeadline) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{28}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{29}
 }
 
 func (x *MoveDeadline) GetTask() string {
@@ -3978,7 +4063,7 @@ type NoteSaved struct {
 
 func (x *NoteSaved) Reset() {
 	*x = NoteSaved{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[29]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[30]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3990,7 +4075,7 @@ func (x *NoteSaved) String() string {
 func (*NoteSaved) ProtoMessage() {}
 
 func (x *NoteSaved) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[29]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[30]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4003,7 +4088,7 @@ func (x *NoteSaved) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NoteSaved.ProtoReflect.Descriptor instead.
 func (*NoteSaved) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{29}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{30}
 }
 
 func (x *NoteSaved) GetToken() *Token {
@@ -4044,7 +4129,7 @@ type NotePauseError struct {
 
 func (x *NotePauseError) Reset() {
 	*x = NotePauseError{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[30]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[31]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4056,7 +4141,7 @@ func (x *NotePauseError) String() string {
 func (*NotePauseError) ProtoMessage() {}
 
 func (x *NotePauseError) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[30]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[31]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4069,7 +4154,7 @@ func (x *NotePauseError) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NotePauseError.ProtoReflect.Descriptor instead.
 func (*NotePauseError) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{30}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{31}
 }
 
 func (x *NotePauseError) GetToken() *Token {
@@ -4096,7 +4181,7 @@ type PauseWaiting struct {
 
 func (x *PauseWaiting) Reset() {
 	*x = PauseWaiting{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[31]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[32]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4108,7 +4193,7 @@ func (x *PauseWaiting) String() string {
 func (*PauseWaiting) ProtoMessage() {}
 
 func (x *PauseWaiting) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[31]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[32]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4121,7 +4206,7 @@ func (x *PauseWaiting) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PauseWaiting.ProtoReflect.Descriptor instead.
 func (*PauseWaiting) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{31}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{32}
 }
 
 func (x *PauseWaiting) GetTask() string {
@@ -4151,7 +4236,7 @@ type ResumeSandbox struct {
 
 func (x *ResumeSandbox) Reset() {
 	*x = ResumeSandbox{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[32]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[33]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4163,7 +4248,7 @@ func (x *ResumeSandbox) String() string {
 func (*ResumeSandbox) ProtoMessage() {}
 
 func (x *ResumeSandbox) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[32]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[33]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4176,7 +4261,7 @@ func (x *ResumeSandbox) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ResumeSandbox.ProtoReflect.Descriptor instead.
 func (*ResumeSandbox) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{32}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{33}
 }
 
 func (x *ResumeSandbox) GetTask() string {
@@ -4227,7 +4312,7 @@ type LoseNode struct {
 
 func (x *LoseNode) Reset() {
 	*x = LoseNode{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[33]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[34]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4239,7 +4324,7 @@ func (x *LoseNode) String() string {
 func (*LoseNode) ProtoMessage() {}
 
 func (x *LoseNode) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[33]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[34]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4252,7 +4337,7 @@ func (x *LoseNode) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LoseNode.ProtoReflect.Descriptor instead.
 func (*LoseNode) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{33}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{34}
 }
 
 func (x *LoseNode) GetNode() string {
@@ -4294,7 +4379,7 @@ type LoseAttempt struct {
 
 func (x *LoseAttempt) Reset() {
 	*x = LoseAttempt{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[34]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[35]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4306,7 +4391,7 @@ func (x *LoseAttempt) String() string {
 func (*LoseAttempt) ProtoMessage() {}
 
 func (x *LoseAttempt) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[34]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[35]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4319,7 +4404,7 @@ func (x *LoseAttempt) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LoseAttempt.ProtoReflect.Descriptor instead.
 func (*LoseAttempt) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{34}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{35}
 }
 
 func (x *LoseAttempt) GetToken() *Token {
@@ -4352,7 +4437,7 @@ type SetNode struct {
 
 func (x *SetNode) Reset() {
 	*x = SetNode{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[35]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[36]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4364,7 +4449,7 @@ func (x *SetNode) String() string {
 func (*SetNode) ProtoMessage() {}
 
 func (x *SetNode) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[35]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[36]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4377,7 +4462,7 @@ func (x *SetNode) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetNode.ProtoReflect.Descriptor instead.
 func (*SetNode) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{35}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{36}
 }
 
 func (x *SetNode) GetNode() string {
@@ -4441,7 +4526,7 @@ type Expire struct {
 
 func (x *Expire) Reset() {
 	*x = Expire{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[36]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[37]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4453,7 +4538,7 @@ func (x *Expire) String() string {
 func (*Expire) ProtoMessage() {}
 
 func (x *Expire) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[36]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[37]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4466,7 +4551,7 @@ func (x *Expire) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Expire.ProtoReflect.Descriptor instead.
 func (*Expire) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{36}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{37}
 }
 
 func (x *Expire) GetTasks() []string {
@@ -4494,7 +4579,7 @@ type Forget struct {
 
 func (x *Forget) Reset() {
 	*x = Forget{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[37]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[38]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4506,7 +4591,7 @@ func (x *Forget) String() string {
 func (*Forget) ProtoMessage() {}
 
 func (x *Forget) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[37]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[38]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4519,7 +4604,7 @@ func (x *Forget) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Forget.ProtoReflect.Descriptor instead.
 func (*Forget) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{37}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{38}
 }
 
 func (x *Forget) GetTasks() []string {
@@ -4554,7 +4639,7 @@ type Wish struct {
 
 func (x *Wish) Reset() {
 	*x = Wish{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[38]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[39]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4566,7 +4651,7 @@ func (x *Wish) String() string {
 func (*Wish) ProtoMessage() {}
 
 func (x *Wish) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[38]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[39]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4579,7 +4664,7 @@ func (x *Wish) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Wish.ProtoReflect.Descriptor instead.
 func (*Wish) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{38}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{39}
 }
 
 func (x *Wish) GetSpec() *Spec {
@@ -4646,7 +4731,7 @@ type Batch struct {
 
 func (x *Batch) Reset() {
 	*x = Batch{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[39]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[40]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4658,7 +4743,7 @@ func (x *Batch) String() string {
 func (*Batch) ProtoMessage() {}
 
 func (x *Batch) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[39]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[40]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4671,7 +4756,7 @@ func (x *Batch) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Batch.ProtoReflect.Descriptor instead.
 func (*Batch) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{39}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{40}
 }
 
 func (x *Batch) GetTemplate() *Task {
@@ -4827,7 +4912,7 @@ type Bundle struct {
 
 func (x *Bundle) Reset() {
 	*x = Bundle{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[40]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[41]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4839,7 +4924,7 @@ func (x *Bundle) String() string {
 func (*Bundle) ProtoMessage() {}
 
 func (x *Bundle) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[40]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[41]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4852,7 +4937,7 @@ func (x *Bundle) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Bundle.ProtoReflect.Descriptor instead.
 func (*Bundle) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{40}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{41}
 }
 
 func (x *Bundle) GetName() string {
@@ -4897,7 +4982,7 @@ type MovedResults struct {
 
 func (x *MovedResults) Reset() {
 	*x = MovedResults{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[41]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[42]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4909,7 +4994,7 @@ func (x *MovedResults) String() string {
 func (*MovedResults) ProtoMessage() {}
 
 func (x *MovedResults) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[41]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[42]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4922,7 +5007,7 @@ func (x *MovedResults) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MovedResults.ProtoReflect.Descriptor instead.
 func (*MovedResults) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{41}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{42}
 }
 
 func (x *MovedResults) GetBundle() *Bundle {
@@ -4979,7 +5064,7 @@ type MoveResults struct {
 
 func (x *MoveResults) Reset() {
 	*x = MoveResults{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[42]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[43]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4991,7 +5076,7 @@ func (x *MoveResults) String() string {
 func (*MoveResults) ProtoMessage() {}
 
 func (x *MoveResults) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[42]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[43]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5004,7 +5089,7 @@ func (x *MoveResults) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MoveResults.ProtoReflect.Descriptor instead.
 func (*MoveResults) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{42}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{43}
 }
 
 func (x *MoveResults) GetBatch() string {
@@ -5045,7 +5130,7 @@ type NoteItemFiles struct {
 
 func (x *NoteItemFiles) Reset() {
 	*x = NoteItemFiles{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[43]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[44]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5057,7 +5142,7 @@ func (x *NoteItemFiles) String() string {
 func (*NoteItemFiles) ProtoMessage() {}
 
 func (x *NoteItemFiles) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[43]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[44]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5070,7 +5155,7 @@ func (x *NoteItemFiles) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NoteItemFiles.ProtoReflect.Descriptor instead.
 func (*NoteItemFiles) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{43}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{44}
 }
 
 func (x *NoteItemFiles) GetBatch() string {
@@ -5097,7 +5182,7 @@ type BatchPiece struct {
 
 func (x *BatchPiece) Reset() {
 	*x = BatchPiece{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[44]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[45]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5109,7 +5194,7 @@ func (x *BatchPiece) String() string {
 func (*BatchPiece) ProtoMessage() {}
 
 func (x *BatchPiece) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[44]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[45]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5122,7 +5207,7 @@ func (x *BatchPiece) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BatchPiece.ProtoReflect.Descriptor instead.
 func (*BatchPiece) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{44}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{45}
 }
 
 func (x *BatchPiece) GetFirst() uint32 {
@@ -5148,7 +5233,7 @@ type BatchItems struct {
 
 func (x *BatchItems) Reset() {
 	*x = BatchItems{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[45]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[46]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5160,7 +5245,7 @@ func (x *BatchItems) String() string {
 func (*BatchItems) ProtoMessage() {}
 
 func (x *BatchItems) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[45]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[46]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5173,7 +5258,7 @@ func (x *BatchItems) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BatchItems.ProtoReflect.Descriptor instead.
 func (*BatchItems) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{45}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{46}
 }
 
 func (x *BatchItems) GetItems() []*BatchItem {
@@ -5198,7 +5283,7 @@ type BatchItem struct {
 
 func (x *BatchItem) Reset() {
 	*x = BatchItem{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[46]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[47]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5210,7 +5295,7 @@ func (x *BatchItem) String() string {
 func (*BatchItem) ProtoMessage() {}
 
 func (x *BatchItem) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[46]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[47]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5223,7 +5308,7 @@ func (x *BatchItem) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BatchItem.ProtoReflect.Descriptor instead.
 func (*BatchItem) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{46}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{47}
 }
 
 func (x *BatchItem) GetArgs() []string {
@@ -5284,7 +5369,7 @@ type BatchEnds struct {
 
 func (x *BatchEnds) Reset() {
 	*x = BatchEnds{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[47]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[48]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5296,7 +5381,7 @@ func (x *BatchEnds) String() string {
 func (*BatchEnds) ProtoMessage() {}
 
 func (x *BatchEnds) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[47]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[48]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5309,7 +5394,7 @@ func (x *BatchEnds) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BatchEnds.ProtoReflect.Descriptor instead.
 func (*BatchEnds) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{47}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{48}
 }
 
 func (x *BatchEnds) GetEnds() []uint64 {
@@ -5331,7 +5416,7 @@ type StoreBatch struct {
 
 func (x *StoreBatch) Reset() {
 	*x = StoreBatch{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[48]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[49]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5343,7 +5428,7 @@ func (x *StoreBatch) String() string {
 func (*StoreBatch) ProtoMessage() {}
 
 func (x *StoreBatch) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[48]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[49]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5356,7 +5441,7 @@ func (x *StoreBatch) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StoreBatch.ProtoReflect.Descriptor instead.
 func (*StoreBatch) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{48}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{49}
 }
 
 func (x *StoreBatch) GetId() string {
@@ -5398,7 +5483,7 @@ type StartItems struct {
 
 func (x *StartItems) Reset() {
 	*x = StartItems{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[49]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[50]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5410,7 +5495,7 @@ func (x *StartItems) String() string {
 func (*StartItems) ProtoMessage() {}
 
 func (x *StartItems) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[49]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[50]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5423,7 +5508,7 @@ func (x *StartItems) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StartItems.ProtoReflect.Descriptor instead.
 func (*StartItems) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{49}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{50}
 }
 
 func (x *StartItems) GetBatch() string {
@@ -5459,7 +5544,7 @@ type StartedItem struct {
 
 func (x *StartedItem) Reset() {
 	*x = StartedItem{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[50]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[51]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5471,7 +5556,7 @@ func (x *StartedItem) String() string {
 func (*StartedItem) ProtoMessage() {}
 
 func (x *StartedItem) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[50]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[51]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5484,7 +5569,7 @@ func (x *StartedItem) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StartedItem.ProtoReflect.Descriptor instead.
 func (*StartedItem) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{50}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{51}
 }
 
 func (x *StartedItem) GetArgs() []string {
@@ -5526,7 +5611,7 @@ type StopBatch struct {
 
 func (x *StopBatch) Reset() {
 	*x = StopBatch{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[51]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[52]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5538,7 +5623,7 @@ func (x *StopBatch) String() string {
 func (*StopBatch) ProtoMessage() {}
 
 func (x *StopBatch) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[51]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[52]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5551,7 +5636,7 @@ func (x *StopBatch) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StopBatch.ProtoReflect.Descriptor instead.
 func (*StopBatch) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{51}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{52}
 }
 
 func (x *StopBatch) GetBatch() string {
@@ -5584,7 +5669,7 @@ type ForgetBatches struct {
 
 func (x *ForgetBatches) Reset() {
 	*x = ForgetBatches{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[52]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[53]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5596,7 +5681,7 @@ func (x *ForgetBatches) String() string {
 func (*ForgetBatches) ProtoMessage() {}
 
 func (x *ForgetBatches) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[52]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[53]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5609,7 +5694,7 @@ func (x *ForgetBatches) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ForgetBatches.ProtoReflect.Descriptor instead.
 func (*ForgetBatches) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{52}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{53}
 }
 
 func (x *ForgetBatches) GetBatches() []string {
@@ -5632,7 +5717,7 @@ type Resume struct {
 
 func (x *Resume) Reset() {
 	*x = Resume{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[53]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[54]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5644,7 +5729,7 @@ func (x *Resume) String() string {
 func (*Resume) ProtoMessage() {}
 
 func (x *Resume) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[53]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[54]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5657,7 +5742,7 @@ func (x *Resume) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Resume.ProtoReflect.Descriptor instead.
 func (*Resume) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{53}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{54}
 }
 
 func (x *Resume) GetTasks() []string {
@@ -5685,7 +5770,7 @@ type Waited struct {
 
 func (x *Waited) Reset() {
 	*x = Waited{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[54]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[55]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5697,7 +5782,7 @@ func (x *Waited) String() string {
 func (*Waited) ProtoMessage() {}
 
 func (x *Waited) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[54]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[55]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5710,7 +5795,7 @@ func (x *Waited) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Waited.ProtoReflect.Descriptor instead.
 func (*Waited) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{54}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{55}
 }
 
 func (x *Waited) GetTask() string {
@@ -5737,7 +5822,7 @@ type Found struct {
 
 func (x *Found) Reset() {
 	*x = Found{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[55]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[56]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5749,7 +5834,7 @@ func (x *Found) String() string {
 func (*Found) ProtoMessage() {}
 
 func (x *Found) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[55]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[56]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5762,7 +5847,7 @@ func (x *Found) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Found.ProtoReflect.Descriptor instead.
 func (*Found) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{55}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{56}
 }
 
 func (x *Found) GetCluster() string {
@@ -5783,7 +5868,7 @@ type ForgetNodes struct {
 
 func (x *ForgetNodes) Reset() {
 	*x = ForgetNodes{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[56]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[57]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5795,7 +5880,7 @@ func (x *ForgetNodes) String() string {
 func (*ForgetNodes) ProtoMessage() {}
 
 func (x *ForgetNodes) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[56]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[57]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5808,7 +5893,7 @@ func (x *ForgetNodes) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ForgetNodes.ProtoReflect.Descriptor instead.
 func (*ForgetNodes) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{56}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{57}
 }
 
 func (x *ForgetNodes) GetNodes() []*GoneNode {
@@ -5828,7 +5913,7 @@ type GoneNode struct {
 
 func (x *GoneNode) Reset() {
 	*x = GoneNode{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[57]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[58]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5840,7 +5925,7 @@ func (x *GoneNode) String() string {
 func (*GoneNode) ProtoMessage() {}
 
 func (x *GoneNode) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[57]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[58]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5853,7 +5938,7 @@ func (x *GoneNode) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GoneNode.ProtoReflect.Descriptor instead.
 func (*GoneNode) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{57}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{58}
 }
 
 func (x *GoneNode) GetNode() string {
@@ -5881,7 +5966,7 @@ type MoveOutputs struct {
 
 func (x *MoveOutputs) Reset() {
 	*x = MoveOutputs{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[58]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[59]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5893,7 +5978,7 @@ func (x *MoveOutputs) String() string {
 func (*MoveOutputs) ProtoMessage() {}
 
 func (x *MoveOutputs) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[58]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[59]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5906,7 +5991,7 @@ func (x *MoveOutputs) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MoveOutputs.ProtoReflect.Descriptor instead.
 func (*MoveOutputs) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{58}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{59}
 }
 
 func (x *MoveOutputs) GetMoves() []*MovedOutput {
@@ -5929,7 +6014,7 @@ type MovedOutput struct {
 
 func (x *MovedOutput) Reset() {
 	*x = MovedOutput{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[59]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[60]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5941,7 +6026,7 @@ func (x *MovedOutput) String() string {
 func (*MovedOutput) ProtoMessage() {}
 
 func (x *MovedOutput) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[59]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[60]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5954,7 +6039,7 @@ func (x *MovedOutput) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MovedOutput.ProtoReflect.Descriptor instead.
 func (*MovedOutput) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{59}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{60}
 }
 
 func (x *MovedOutput) GetTask() string {
@@ -6004,7 +6089,7 @@ type NoteStoredOutput struct {
 
 func (x *NoteStoredOutput) Reset() {
 	*x = NoteStoredOutput{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[60]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[61]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6016,7 +6101,7 @@ func (x *NoteStoredOutput) String() string {
 func (*NoteStoredOutput) ProtoMessage() {}
 
 func (x *NoteStoredOutput) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[60]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[61]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6029,7 +6114,7 @@ func (x *NoteStoredOutput) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NoteStoredOutput.ProtoReflect.Descriptor instead.
 func (*NoteStoredOutput) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{60}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{61}
 }
 
 func (x *NoteStoredOutput) GetTask() string {
@@ -6058,7 +6143,7 @@ type NoteStoredFiles struct {
 
 func (x *NoteStoredFiles) Reset() {
 	*x = NoteStoredFiles{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[61]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[62]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6070,7 +6155,7 @@ func (x *NoteStoredFiles) String() string {
 func (*NoteStoredFiles) ProtoMessage() {}
 
 func (x *NoteStoredFiles) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[61]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[62]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6083,7 +6168,7 @@ func (x *NoteStoredFiles) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NoteStoredFiles.ProtoReflect.Descriptor instead.
 func (*NoteStoredFiles) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{61}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{62}
 }
 
 func (x *NoteStoredFiles) GetOf() string {
@@ -6111,7 +6196,7 @@ type NoteStore struct {
 
 func (x *NoteStore) Reset() {
 	*x = NoteStore{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[62]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[63]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6123,7 +6208,7 @@ func (x *NoteStore) String() string {
 func (*NoteStore) ProtoMessage() {}
 
 func (x *NoteStore) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[62]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[63]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6136,7 +6221,7 @@ func (x *NoteStore) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NoteStore.ProtoReflect.Descriptor instead.
 func (*NoteStore) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{62}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{63}
 }
 
 func (x *NoteStore) GetPrepared() string {
@@ -6165,7 +6250,7 @@ type ChangeSettings struct {
 
 func (x *ChangeSettings) Reset() {
 	*x = ChangeSettings{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[63]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[64]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6177,7 +6262,7 @@ func (x *ChangeSettings) String() string {
 func (*ChangeSettings) ProtoMessage() {}
 
 func (x *ChangeSettings) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[63]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[64]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6190,7 +6275,7 @@ func (x *ChangeSettings) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ChangeSettings.ProtoReflect.Descriptor instead.
 func (*ChangeSettings) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{63}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{64}
 }
 
 func (x *ChangeSettings) GetSet() map[string]string {
@@ -6226,7 +6311,7 @@ type Setting struct {
 
 func (x *Setting) Reset() {
 	*x = Setting{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[64]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[65]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6238,7 +6323,7 @@ func (x *Setting) String() string {
 func (*Setting) ProtoMessage() {}
 
 func (x *Setting) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[64]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[65]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6251,7 +6336,7 @@ func (x *Setting) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Setting.ProtoReflect.Descriptor instead.
 func (*Setting) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{64}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{65}
 }
 
 func (x *Setting) GetValue() string {
@@ -6287,7 +6372,7 @@ type NoteLocalSettings struct {
 
 func (x *NoteLocalSettings) Reset() {
 	*x = NoteLocalSettings{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[65]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[66]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6299,7 +6384,7 @@ func (x *NoteLocalSettings) String() string {
 func (*NoteLocalSettings) ProtoMessage() {}
 
 func (x *NoteLocalSettings) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[65]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[66]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6312,7 +6397,7 @@ func (x *NoteLocalSettings) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NoteLocalSettings.ProtoReflect.Descriptor instead.
 func (*NoteLocalSettings) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{65}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{66}
 }
 
 func (x *NoteLocalSettings) GetNode() string {
@@ -6349,7 +6434,7 @@ type LocalSettings struct {
 
 func (x *LocalSettings) Reset() {
 	*x = LocalSettings{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[66]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[67]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6361,7 +6446,7 @@ func (x *LocalSettings) String() string {
 func (*LocalSettings) ProtoMessage() {}
 
 func (x *LocalSettings) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[66]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[67]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6374,7 +6459,7 @@ func (x *LocalSettings) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LocalSettings.ProtoReflect.Descriptor instead.
 func (*LocalSettings) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{66}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{67}
 }
 
 func (x *LocalSettings) GetName() string {
@@ -6424,7 +6509,7 @@ type DailyUsage struct {
 
 func (x *DailyUsage) Reset() {
 	*x = DailyUsage{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[67]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[68]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6436,7 +6521,7 @@ func (x *DailyUsage) String() string {
 func (*DailyUsage) ProtoMessage() {}
 
 func (x *DailyUsage) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[67]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[68]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6449,7 +6534,7 @@ func (x *DailyUsage) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DailyUsage.ProtoReflect.Descriptor instead.
 func (*DailyUsage) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{67}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{68}
 }
 
 func (x *DailyUsage) GetDay() int64 {
@@ -6526,7 +6611,7 @@ type PutKey struct {
 
 func (x *PutKey) Reset() {
 	*x = PutKey{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[68]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[69]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6538,7 +6623,7 @@ func (x *PutKey) String() string {
 func (*PutKey) ProtoMessage() {}
 
 func (x *PutKey) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[68]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[69]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6551,7 +6636,7 @@ func (x *PutKey) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PutKey.ProtoReflect.Descriptor instead.
 func (*PutKey) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{68}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{69}
 }
 
 func (x *PutKey) GetKey() *APIKey {
@@ -6580,7 +6665,7 @@ type RevokeKey struct {
 
 func (x *RevokeKey) Reset() {
 	*x = RevokeKey{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[69]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[70]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6592,7 +6677,7 @@ func (x *RevokeKey) String() string {
 func (*RevokeKey) ProtoMessage() {}
 
 func (x *RevokeKey) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[69]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[70]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6605,7 +6690,7 @@ func (x *RevokeKey) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RevokeKey.ProtoReflect.Descriptor instead.
 func (*RevokeKey) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{69}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{70}
 }
 
 func (x *RevokeKey) GetId() string {
@@ -6640,7 +6725,7 @@ type UpdateKey struct {
 
 func (x *UpdateKey) Reset() {
 	*x = UpdateKey{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[70]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[71]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6652,7 +6737,7 @@ func (x *UpdateKey) String() string {
 func (*UpdateKey) ProtoMessage() {}
 
 func (x *UpdateKey) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[70]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[71]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6665,7 +6750,7 @@ func (x *UpdateKey) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UpdateKey.ProtoReflect.Descriptor instead.
 func (*UpdateKey) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{70}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{71}
 }
 
 func (x *UpdateKey) GetKey() *APIKey {
@@ -6693,7 +6778,7 @@ type PutToken struct {
 
 func (x *PutToken) Reset() {
 	*x = PutToken{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[71]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[72]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6705,7 +6790,7 @@ func (x *PutToken) String() string {
 func (*PutToken) ProtoMessage() {}
 
 func (x *PutToken) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[71]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[72]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6718,7 +6803,7 @@ func (x *PutToken) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PutToken.ProtoReflect.Descriptor instead.
 func (*PutToken) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{71}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{72}
 }
 
 func (x *PutToken) GetToken() *JoinToken {
@@ -6749,7 +6834,7 @@ type SpendToken struct {
 
 func (x *SpendToken) Reset() {
 	*x = SpendToken{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[72]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[73]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6761,7 +6846,7 @@ func (x *SpendToken) String() string {
 func (*SpendToken) ProtoMessage() {}
 
 func (x *SpendToken) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[72]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[73]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6774,7 +6859,7 @@ func (x *SpendToken) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SpendToken.ProtoReflect.Descriptor instead.
 func (*SpendToken) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{72}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{73}
 }
 
 func (x *SpendToken) GetHash() []byte {
@@ -6816,7 +6901,7 @@ type RevokeCertificate struct {
 
 func (x *RevokeCertificate) Reset() {
 	*x = RevokeCertificate{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[73]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[74]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6828,7 +6913,7 @@ func (x *RevokeCertificate) String() string {
 func (*RevokeCertificate) ProtoMessage() {}
 
 func (x *RevokeCertificate) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[73]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[74]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6841,7 +6926,7 @@ func (x *RevokeCertificate) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RevokeCertificate.ProtoReflect.Descriptor instead.
 func (*RevokeCertificate) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{73}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{74}
 }
 
 func (x *RevokeCertificate) GetCertificate() *RevokedCertificate {
@@ -6866,7 +6951,7 @@ type RotateGossipKey struct {
 
 func (x *RotateGossipKey) Reset() {
 	*x = RotateGossipKey{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[74]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[75]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6878,7 +6963,7 @@ func (x *RotateGossipKey) String() string {
 func (*RotateGossipKey) ProtoMessage() {}
 
 func (x *RotateGossipKey) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[74]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[75]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6891,7 +6976,7 @@ func (x *RotateGossipKey) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RotateGossipKey.ProtoReflect.Descriptor instead.
 func (*RotateGossipKey) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{74}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{75}
 }
 
 func (x *RotateGossipKey) GetOld() *GossipKey {
@@ -6934,7 +7019,7 @@ type ConfirmGossipKey struct {
 
 func (x *ConfirmGossipKey) Reset() {
 	*x = ConfirmGossipKey{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[75]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[76]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6946,7 +7031,7 @@ func (x *ConfirmGossipKey) String() string {
 func (*ConfirmGossipKey) ProtoMessage() {}
 
 func (x *ConfirmGossipKey) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[75]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[76]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6959,7 +7044,7 @@ func (x *ConfirmGossipKey) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ConfirmGossipKey.ProtoReflect.Descriptor instead.
 func (*ConfirmGossipKey) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{75}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{76}
 }
 
 func (x *ConfirmGossipKey) GetNode() string {
@@ -6989,7 +7074,7 @@ type AdvanceGossipKey struct {
 
 func (x *AdvanceGossipKey) Reset() {
 	*x = AdvanceGossipKey{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[76]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[77]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7001,7 +7086,7 @@ func (x *AdvanceGossipKey) String() string {
 func (*AdvanceGossipKey) ProtoMessage() {}
 
 func (x *AdvanceGossipKey) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[76]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[77]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7014,7 +7099,7 @@ func (x *AdvanceGossipKey) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AdvanceGossipKey.ProtoReflect.Descriptor instead.
 func (*AdvanceGossipKey) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{76}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{77}
 }
 
 func (x *AdvanceGossipKey) GetVersion() uint64 {
@@ -7049,7 +7134,7 @@ type GossipKey struct {
 
 func (x *GossipKey) Reset() {
 	*x = GossipKey{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[77]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[78]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7061,7 +7146,7 @@ func (x *GossipKey) String() string {
 func (*GossipKey) ProtoMessage() {}
 
 func (x *GossipKey) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[77]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[78]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7074,7 +7159,7 @@ func (x *GossipKey) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GossipKey.ProtoReflect.Descriptor instead.
 func (*GossipKey) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{77}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{78}
 }
 
 func (x *GossipKey) GetId() string {
@@ -7107,7 +7192,7 @@ type GossipKeys struct {
 
 func (x *GossipKeys) Reset() {
 	*x = GossipKeys{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[78]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[79]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7119,7 +7204,7 @@ func (x *GossipKeys) String() string {
 func (*GossipKeys) ProtoMessage() {}
 
 func (x *GossipKeys) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[78]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[79]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7132,7 +7217,7 @@ func (x *GossipKeys) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GossipKeys.ProtoReflect.Descriptor instead.
 func (*GossipKeys) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{78}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{79}
 }
 
 func (x *GossipKeys) GetVersion() uint64 {
@@ -7195,7 +7280,7 @@ type GossipHolder struct {
 
 func (x *GossipHolder) Reset() {
 	*x = GossipHolder{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[79]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[80]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7207,7 +7292,7 @@ func (x *GossipHolder) String() string {
 func (*GossipHolder) ProtoMessage() {}
 
 func (x *GossipHolder) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[79]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[80]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7220,7 +7305,7 @@ func (x *GossipHolder) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GossipHolder.ProtoReflect.Descriptor instead.
 func (*GossipHolder) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{79}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{80}
 }
 
 func (x *GossipHolder) GetNode() string {
@@ -7259,7 +7344,7 @@ type APIKey struct {
 
 func (x *APIKey) Reset() {
 	*x = APIKey{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[80]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[81]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7271,7 +7356,7 @@ func (x *APIKey) String() string {
 func (*APIKey) ProtoMessage() {}
 
 func (x *APIKey) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[80]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[81]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7284,7 +7369,7 @@ func (x *APIKey) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use APIKey.ProtoReflect.Descriptor instead.
 func (*APIKey) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{80}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{81}
 }
 
 func (x *APIKey) GetId() string {
@@ -7391,13 +7476,14 @@ type Ceilings struct {
 	Weight        int64                  `protobuf:"varint,8,opt,name=weight,proto3" json:"weight,omitempty"`  // in the fair order; 0 is 1
 	Result        int64                  `protobuf:"varint,9,opt,name=result,proto3" json:"result,omitempty"`  // since log version 7: bytes that a task keeps of each stream, and of its files
 	Stored        int64                  `protobuf:"varint,10,opt,name=stored,proto3" json:"stored,omitempty"` // since log version 8: bytes that all tasks and batches keep together
+	Hosts         *Names                 `protobuf:"bytes,11,opt,name=hosts,proto3" json:"hosts,omitempty"`    // since log version 8
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *Ceilings) Reset() {
 	*x = Ceilings{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[81]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[82]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7409,7 +7495,7 @@ func (x *Ceilings) String() string {
 func (*Ceilings) ProtoMessage() {}
 
 func (x *Ceilings) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[81]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[82]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7422,7 +7508,7 @@ func (x *Ceilings) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Ceilings.ProtoReflect.Descriptor instead.
 func (*Ceilings) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{81}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{82}
 }
 
 func (x *Ceilings) GetRunning() int64 {
@@ -7495,6 +7581,13 @@ func (x *Ceilings) GetStored() int64 {
 	return 0
 }
 
+func (x *Ceilings) GetHosts() *Names {
+	if x != nil {
+		return x.Hosts
+	}
+	return nil
+}
+
 // Names is a list that may be empty, unlike an absent one.
 type Names struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -7505,7 +7598,7 @@ type Names struct {
 
 func (x *Names) Reset() {
 	*x = Names{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[82]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[83]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7517,7 +7610,7 @@ func (x *Names) String() string {
 func (*Names) ProtoMessage() {}
 
 func (x *Names) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[82]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[83]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7530,7 +7623,7 @@ func (x *Names) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Names.ProtoReflect.Descriptor instead.
 func (*Names) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{82}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{83}
 }
 
 func (x *Names) GetNames() []string {
@@ -7561,7 +7654,7 @@ type JoinToken struct {
 
 func (x *JoinToken) Reset() {
 	*x = JoinToken{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[83]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[84]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7573,7 +7666,7 @@ func (x *JoinToken) String() string {
 func (*JoinToken) ProtoMessage() {}
 
 func (x *JoinToken) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[83]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[84]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7586,7 +7679,7 @@ func (x *JoinToken) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JoinToken.ProtoReflect.Descriptor instead.
 func (*JoinToken) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{83}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{84}
 }
 
 func (x *JoinToken) GetHash() []byte {
@@ -7671,7 +7764,7 @@ type TokenUse struct {
 
 func (x *TokenUse) Reset() {
 	*x = TokenUse{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[84]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[85]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7683,7 +7776,7 @@ func (x *TokenUse) String() string {
 func (*TokenUse) ProtoMessage() {}
 
 func (x *TokenUse) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[84]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[85]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7696,7 +7789,7 @@ func (x *TokenUse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TokenUse.ProtoReflect.Descriptor instead.
 func (*TokenUse) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{84}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{85}
 }
 
 func (x *TokenUse) GetNode() string {
@@ -7734,7 +7827,7 @@ type RevokedCertificate struct {
 
 func (x *RevokedCertificate) Reset() {
 	*x = RevokedCertificate{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[85]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[86]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7746,7 +7839,7 @@ func (x *RevokedCertificate) String() string {
 func (*RevokedCertificate) ProtoMessage() {}
 
 func (x *RevokedCertificate) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[85]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[86]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7759,7 +7852,7 @@ func (x *RevokedCertificate) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RevokedCertificate.ProtoReflect.Descriptor instead.
 func (*RevokedCertificate) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{85}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{86}
 }
 
 func (x *RevokedCertificate) GetSerial() string {
@@ -7831,7 +7924,7 @@ type SnapshotRecord struct {
 
 func (x *SnapshotRecord) Reset() {
 	*x = SnapshotRecord{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[86]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[87]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7843,7 +7936,7 @@ func (x *SnapshotRecord) String() string {
 func (*SnapshotRecord) ProtoMessage() {}
 
 func (x *SnapshotRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[86]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[87]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7856,7 +7949,7 @@ func (x *SnapshotRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SnapshotRecord.ProtoReflect.Descriptor instead.
 func (*SnapshotRecord) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{86}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{87}
 }
 
 func (x *SnapshotRecord) GetKind() isSnapshotRecord_Kind {
@@ -8204,7 +8297,7 @@ type SnapshotHeader struct {
 
 func (x *SnapshotHeader) Reset() {
 	*x = SnapshotHeader{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[87]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[88]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8216,7 +8309,7 @@ func (x *SnapshotHeader) String() string {
 func (*SnapshotHeader) ProtoMessage() {}
 
 func (x *SnapshotHeader) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[87]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[88]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8229,7 +8322,7 @@ func (x *SnapshotHeader) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SnapshotHeader.ProtoReflect.Descriptor instead.
 func (*SnapshotHeader) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{87}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{88}
 }
 
 func (x *SnapshotHeader) GetFormat() uint32 {
@@ -8411,7 +8504,7 @@ type WebhookTarget struct {
 
 func (x *WebhookTarget) Reset() {
 	*x = WebhookTarget{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[88]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[89]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8423,7 +8516,7 @@ func (x *WebhookTarget) String() string {
 func (*WebhookTarget) ProtoMessage() {}
 
 func (x *WebhookTarget) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[88]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[89]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8436,7 +8529,7 @@ func (x *WebhookTarget) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WebhookTarget.ProtoReflect.Descriptor instead.
 func (*WebhookTarget) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{88}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{89}
 }
 
 func (x *WebhookTarget) GetUrl() string {
@@ -8471,7 +8564,7 @@ type Delivery struct {
 
 func (x *Delivery) Reset() {
 	*x = Delivery{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[89]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[90]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8483,7 +8576,7 @@ func (x *Delivery) String() string {
 func (*Delivery) ProtoMessage() {}
 
 func (x *Delivery) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[89]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[90]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8496,7 +8589,7 @@ func (x *Delivery) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Delivery.ProtoReflect.Descriptor instead.
 func (*Delivery) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{89}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{90}
 }
 
 func (x *Delivery) GetId() *DeliveryID {
@@ -8572,7 +8665,7 @@ type DeliveryID struct {
 
 func (x *DeliveryID) Reset() {
 	*x = DeliveryID{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[90]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[91]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8584,7 +8677,7 @@ func (x *DeliveryID) String() string {
 func (*DeliveryID) ProtoMessage() {}
 
 func (x *DeliveryID) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[90]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[91]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8597,7 +8690,7 @@ func (x *DeliveryID) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeliveryID.ProtoReflect.Descriptor instead.
 func (*DeliveryID) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{90}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{91}
 }
 
 func (x *DeliveryID) GetIndex() uint64 {
@@ -8626,7 +8719,7 @@ type ItemEnds struct {
 
 func (x *ItemEnds) Reset() {
 	*x = ItemEnds{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[91]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[92]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8638,7 +8731,7 @@ func (x *ItemEnds) String() string {
 func (*ItemEnds) ProtoMessage() {}
 
 func (x *ItemEnds) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[91]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[92]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8651,7 +8744,7 @@ func (x *ItemEnds) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ItemEnds.ProtoReflect.Descriptor instead.
 func (*ItemEnds) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{91}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{92}
 }
 
 func (x *ItemEnds) GetSucceeded() int64 {
@@ -8685,7 +8778,7 @@ type RemoveDeliveries struct {
 
 func (x *RemoveDeliveries) Reset() {
 	*x = RemoveDeliveries{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[92]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[93]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8697,7 +8790,7 @@ func (x *RemoveDeliveries) String() string {
 func (*RemoveDeliveries) ProtoMessage() {}
 
 func (x *RemoveDeliveries) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[92]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[93]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8710,7 +8803,7 @@ func (x *RemoveDeliveries) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveDeliveries.ProtoReflect.Descriptor instead.
 func (*RemoveDeliveries) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{92}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{93}
 }
 
 func (x *RemoveDeliveries) GetIds() []*DeliveryID {
@@ -8730,7 +8823,7 @@ type TriesRequest struct {
 
 func (x *TriesRequest) Reset() {
 	*x = TriesRequest{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[93]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[94]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8742,7 +8835,7 @@ func (x *TriesRequest) String() string {
 func (*TriesRequest) ProtoMessage() {}
 
 func (x *TriesRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[93]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[94]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8755,7 +8848,7 @@ func (x *TriesRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TriesRequest.ProtoReflect.Descriptor instead.
 func (*TriesRequest) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{93}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{94}
 }
 
 func (x *TriesRequest) GetOf() []string {
@@ -8775,7 +8868,7 @@ type TriesAnswer struct {
 
 func (x *TriesAnswer) Reset() {
 	*x = TriesAnswer{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[94]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[95]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8787,7 +8880,7 @@ func (x *TriesAnswer) String() string {
 func (*TriesAnswer) ProtoMessage() {}
 
 func (x *TriesAnswer) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[94]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[95]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8800,7 +8893,7 @@ func (x *TriesAnswer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TriesAnswer.ProtoReflect.Descriptor instead.
 func (*TriesAnswer) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{94}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{95}
 }
 
 func (x *TriesAnswer) GetTries() map[string]*DeliveryTries {
@@ -8829,7 +8922,7 @@ type DeliveryTries struct {
 
 func (x *DeliveryTries) Reset() {
 	*x = DeliveryTries{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[95]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[96]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8841,7 +8934,7 @@ func (x *DeliveryTries) String() string {
 func (*DeliveryTries) ProtoMessage() {}
 
 func (x *DeliveryTries) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[95]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[96]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8854,7 +8947,7 @@ func (x *DeliveryTries) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeliveryTries.ProtoReflect.Descriptor instead.
 func (*DeliveryTries) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{95}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{96}
 }
 
 func (x *DeliveryTries) GetCount() int32 {
@@ -8908,7 +9001,7 @@ type Member struct {
 
 func (x *Member) Reset() {
 	*x = Member{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[96]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[97]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8920,7 +9013,7 @@ func (x *Member) String() string {
 func (*Member) ProtoMessage() {}
 
 func (x *Member) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[96]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[97]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8933,7 +9026,7 @@ func (x *Member) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Member.ProtoReflect.Descriptor instead.
 func (*Member) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{96}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{97}
 }
 
 func (x *Member) GetId() string {
@@ -9101,7 +9194,7 @@ type AgentMessage struct {
 
 func (x *AgentMessage) Reset() {
 	*x = AgentMessage{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[97]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[98]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9113,7 +9206,7 @@ func (x *AgentMessage) String() string {
 func (*AgentMessage) ProtoMessage() {}
 
 func (x *AgentMessage) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[97]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[98]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9126,7 +9219,7 @@ func (x *AgentMessage) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AgentMessage.ProtoReflect.Descriptor instead.
 func (*AgentMessage) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{97}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{98}
 }
 
 func (x *AgentMessage) GetKind() isAgentMessage_Kind {
@@ -9249,7 +9342,7 @@ type Hello struct {
 
 func (x *Hello) Reset() {
 	*x = Hello{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[98]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[99]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9261,7 +9354,7 @@ func (x *Hello) String() string {
 func (*Hello) ProtoMessage() {}
 
 func (x *Hello) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[98]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[99]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9274,7 +9367,7 @@ func (x *Hello) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Hello.ProtoReflect.Descriptor instead.
 func (*Hello) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{98}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{99}
 }
 
 func (x *Hello) GetNode() *Node {
@@ -9331,7 +9424,7 @@ type Heartbeat struct {
 
 func (x *Heartbeat) Reset() {
 	*x = Heartbeat{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[99]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[100]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9343,7 +9436,7 @@ func (x *Heartbeat) String() string {
 func (*Heartbeat) ProtoMessage() {}
 
 func (x *Heartbeat) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[99]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[100]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9356,7 +9449,7 @@ func (x *Heartbeat) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Heartbeat.ProtoReflect.Descriptor instead.
 func (*Heartbeat) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{99}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{100}
 }
 
 func (x *Heartbeat) GetNumber() uint64 {
@@ -9426,7 +9519,7 @@ type Parked struct {
 
 func (x *Parked) Reset() {
 	*x = Parked{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[100]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[101]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9438,7 +9531,7 @@ func (x *Parked) String() string {
 func (*Parked) ProtoMessage() {}
 
 func (x *Parked) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[100]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[101]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9451,7 +9544,7 @@ func (x *Parked) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Parked.ProtoReflect.Descriptor instead.
 func (*Parked) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{100}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{101}
 }
 
 func (x *Parked) GetShape() uint64 {
@@ -9481,7 +9574,7 @@ type AttemptStatus struct {
 
 func (x *AttemptStatus) Reset() {
 	*x = AttemptStatus{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[101]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[102]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9493,7 +9586,7 @@ func (x *AttemptStatus) String() string {
 func (*AttemptStatus) ProtoMessage() {}
 
 func (x *AttemptStatus) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[101]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[102]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9506,7 +9599,7 @@ func (x *AttemptStatus) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AttemptStatus.ProtoReflect.Descriptor instead.
 func (*AttemptStatus) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{101}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{102}
 }
 
 func (x *AttemptStatus) GetToken() *Token {
@@ -9547,7 +9640,7 @@ type HandOn struct {
 
 func (x *HandOn) Reset() {
 	*x = HandOn{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[102]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[103]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9559,7 +9652,7 @@ func (x *HandOn) String() string {
 func (*HandOn) ProtoMessage() {}
 
 func (x *HandOn) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[102]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[103]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9572,7 +9665,7 @@ func (x *HandOn) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HandOn.ProtoReflect.Descriptor instead.
 func (*HandOn) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{102}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{103}
 }
 
 // Taken answers a Take. Without a problem, all of the output is stored on this node and
@@ -9591,7 +9684,7 @@ type Taken struct {
 
 func (x *Taken) Reset() {
 	*x = Taken{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[103]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[104]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9603,7 +9696,7 @@ func (x *Taken) String() string {
 func (*Taken) ProtoMessage() {}
 
 func (x *Taken) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[103]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[104]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9616,7 +9709,7 @@ func (x *Taken) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Taken.ProtoReflect.Descriptor instead.
 func (*Taken) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{103}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{104}
 }
 
 func (x *Taken) GetToken() *Token {
@@ -9670,7 +9763,7 @@ type Goodbye struct {
 
 func (x *Goodbye) Reset() {
 	*x = Goodbye{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[104]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[105]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9682,7 +9775,7 @@ func (x *Goodbye) String() string {
 func (*Goodbye) ProtoMessage() {}
 
 func (x *Goodbye) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[104]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[105]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9695,7 +9788,7 @@ func (x *Goodbye) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Goodbye.ProtoReflect.Descriptor instead.
 func (*Goodbye) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{104}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{105}
 }
 
 // ControlMessage is a message from the leader in a session.
@@ -9724,7 +9817,7 @@ type ControlMessage struct {
 
 func (x *ControlMessage) Reset() {
 	*x = ControlMessage{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[105]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[106]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9736,7 +9829,7 @@ func (x *ControlMessage) String() string {
 func (*ControlMessage) ProtoMessage() {}
 
 func (x *ControlMessage) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[105]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[106]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9749,7 +9842,7 @@ func (x *ControlMessage) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ControlMessage.ProtoReflect.Descriptor instead.
 func (*ControlMessage) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{105}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{106}
 }
 
 func (x *ControlMessage) GetTerm() uint64 {
@@ -9969,7 +10062,7 @@ type Grant struct {
 
 func (x *Grant) Reset() {
 	*x = Grant{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[106]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[107]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9981,7 +10074,7 @@ func (x *Grant) String() string {
 func (*Grant) ProtoMessage() {}
 
 func (x *Grant) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[106]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[107]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9994,7 +10087,7 @@ func (x *Grant) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Grant.ProtoReflect.Descriptor instead.
 func (*Grant) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{106}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{107}
 }
 
 func (x *Grant) GetToken() *Token {
@@ -10028,7 +10121,7 @@ type Take struct {
 
 func (x *Take) Reset() {
 	*x = Take{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[107]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[108]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10040,7 +10133,7 @@ func (x *Take) String() string {
 func (*Take) ProtoMessage() {}
 
 func (x *Take) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[107]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[108]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10053,7 +10146,7 @@ func (x *Take) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Take.ProtoReflect.Descriptor instead.
 func (*Take) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{107}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{108}
 }
 
 func (x *Take) GetToken() *Token {
@@ -10116,7 +10209,7 @@ type CallOff struct {
 
 func (x *CallOff) Reset() {
 	*x = CallOff{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[108]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[109]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10128,7 +10221,7 @@ func (x *CallOff) String() string {
 func (*CallOff) ProtoMessage() {}
 
 func (x *CallOff) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[108]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[109]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10141,7 +10234,7 @@ func (x *CallOff) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CallOff.ProtoReflect.Descriptor instead.
 func (*CallOff) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{108}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{109}
 }
 
 func (x *CallOff) GetToken() *Token {
@@ -10163,7 +10256,7 @@ type Held struct {
 
 func (x *Held) Reset() {
 	*x = Held{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[109]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[110]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10175,7 +10268,7 @@ func (x *Held) String() string {
 func (*Held) ProtoMessage() {}
 
 func (x *Held) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[109]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[110]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10188,7 +10281,7 @@ func (x *Held) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Held.ProtoReflect.Descriptor instead.
 func (*Held) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{109}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{110}
 }
 
 func (x *Held) GetBytes() int64 {
@@ -10227,7 +10320,7 @@ type HandedOn struct {
 
 func (x *HandedOn) Reset() {
 	*x = HandedOn{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[110]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[111]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10239,7 +10332,7 @@ func (x *HandedOn) String() string {
 func (*HandedOn) ProtoMessage() {}
 
 func (x *HandedOn) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[110]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[111]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10252,7 +10345,7 @@ func (x *HandedOn) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HandedOn.ProtoReflect.Descriptor instead.
 func (*HandedOn) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{110}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{111}
 }
 
 func (x *HandedOn) GetTotal() uint32 {
@@ -10306,7 +10399,7 @@ type Leave struct {
 
 func (x *Leave) Reset() {
 	*x = Leave{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[111]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[112]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10318,7 +10411,7 @@ func (x *Leave) String() string {
 func (*Leave) ProtoMessage() {}
 
 func (x *Leave) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[111]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[112]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10331,7 +10424,7 @@ func (x *Leave) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Leave.ProtoReflect.Descriptor instead.
 func (*Leave) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{111}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{112}
 }
 
 // Welcome answers Hello. Attempts in `forget` do not (or no longer) belong to the agent:
@@ -10346,7 +10439,7 @@ type Welcome struct {
 
 func (x *Welcome) Reset() {
 	*x = Welcome{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[112]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[113]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10358,7 +10451,7 @@ func (x *Welcome) String() string {
 func (*Welcome) ProtoMessage() {}
 
 func (x *Welcome) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[112]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[113]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10371,7 +10464,7 @@ func (x *Welcome) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Welcome.ProtoReflect.Descriptor instead.
 func (*Welcome) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{112}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{113}
 }
 
 func (x *Welcome) GetForget() []*Token {
@@ -10399,7 +10492,7 @@ type HeartbeatAnswer struct {
 
 func (x *HeartbeatAnswer) Reset() {
 	*x = HeartbeatAnswer{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[113]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[114]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10411,7 +10504,7 @@ func (x *HeartbeatAnswer) String() string {
 func (*HeartbeatAnswer) ProtoMessage() {}
 
 func (x *HeartbeatAnswer) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[113]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[114]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10424,7 +10517,7 @@ func (x *HeartbeatAnswer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HeartbeatAnswer.ProtoReflect.Descriptor instead.
 func (*HeartbeatAnswer) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{113}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{114}
 }
 
 func (x *HeartbeatAnswer) GetNumber() uint64 {
@@ -10467,7 +10560,7 @@ type Assignment struct {
 
 func (x *Assignment) Reset() {
 	*x = Assignment{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[114]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[115]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10479,7 +10572,7 @@ func (x *Assignment) String() string {
 func (*Assignment) ProtoMessage() {}
 
 func (x *Assignment) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[114]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[115]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10492,7 +10585,7 @@ func (x *Assignment) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Assignment.ProtoReflect.Descriptor instead.
 func (*Assignment) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{114}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{115}
 }
 
 func (x *Assignment) GetToken() *Token {
@@ -10574,7 +10667,7 @@ type TurnRequest struct {
 
 func (x *TurnRequest) Reset() {
 	*x = TurnRequest{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[115]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[116]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10586,7 +10679,7 @@ func (x *TurnRequest) String() string {
 func (*TurnRequest) ProtoMessage() {}
 
 func (x *TurnRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[115]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[116]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10599,7 +10692,7 @@ func (x *TurnRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TurnRequest.ProtoReflect.Descriptor instead.
 func (*TurnRequest) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{115}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{116}
 }
 
 func (x *TurnRequest) GetToken() *Token {
@@ -10617,7 +10710,7 @@ type TurnAnswer struct {
 
 func (x *TurnAnswer) Reset() {
 	*x = TurnAnswer{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[116]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[117]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10629,7 +10722,7 @@ func (x *TurnAnswer) String() string {
 func (*TurnAnswer) ProtoMessage() {}
 
 func (x *TurnAnswer) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[116]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[117]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10642,7 +10735,7 @@ func (x *TurnAnswer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TurnAnswer.ProtoReflect.Descriptor instead.
 func (*TurnAnswer) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{116}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{117}
 }
 
 // MoveRequest names a sandbox of an agent that leaves.
@@ -10657,7 +10750,7 @@ type MoveRequest struct {
 
 func (x *MoveRequest) Reset() {
 	*x = MoveRequest{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[117]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[118]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10669,7 +10762,7 @@ func (x *MoveRequest) String() string {
 func (*MoveRequest) ProtoMessage() {}
 
 func (x *MoveRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[117]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[118]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10682,7 +10775,7 @@ func (x *MoveRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MoveRequest.ProtoReflect.Descriptor instead.
 func (*MoveRequest) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{117}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{118}
 }
 
 func (x *MoveRequest) GetToken() *Token {
@@ -10707,7 +10800,7 @@ type MoveAnswer struct {
 
 func (x *MoveAnswer) Reset() {
 	*x = MoveAnswer{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[118]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[119]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10719,7 +10812,7 @@ func (x *MoveAnswer) String() string {
 func (*MoveAnswer) ProtoMessage() {}
 
 func (x *MoveAnswer) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[118]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[119]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10732,7 +10825,7 @@ func (x *MoveAnswer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MoveAnswer.ProtoReflect.Descriptor instead.
 func (*MoveAnswer) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{118}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{119}
 }
 
 // StopAttempt asks for a running attempt to end as `outcome`.
@@ -10748,7 +10841,7 @@ type StopAttempt struct {
 
 func (x *StopAttempt) Reset() {
 	*x = StopAttempt{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[119]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[120]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10760,7 +10853,7 @@ func (x *StopAttempt) String() string {
 func (*StopAttempt) ProtoMessage() {}
 
 func (x *StopAttempt) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[119]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[120]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10773,7 +10866,7 @@ func (x *StopAttempt) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StopAttempt.ProtoReflect.Descriptor instead.
 func (*StopAttempt) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{119}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{120}
 }
 
 func (x *StopAttempt) GetToken() *Token {
@@ -10817,7 +10910,7 @@ type StatusAnswer struct {
 
 func (x *StatusAnswer) Reset() {
 	*x = StatusAnswer{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[120]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[121]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10829,7 +10922,7 @@ func (x *StatusAnswer) String() string {
 func (*StatusAnswer) ProtoMessage() {}
 
 func (x *StatusAnswer) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[120]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[121]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10842,7 +10935,7 @@ func (x *StatusAnswer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StatusAnswer.ProtoReflect.Descriptor instead.
 func (*StatusAnswer) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{120}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{121}
 }
 
 func (x *StatusAnswer) GetToken() *Token {
@@ -10877,7 +10970,7 @@ type Redirect struct {
 
 func (x *Redirect) Reset() {
 	*x = Redirect{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[121]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[122]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10889,7 +10982,7 @@ func (x *Redirect) String() string {
 func (*Redirect) ProtoMessage() {}
 
 func (x *Redirect) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[121]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[122]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10902,7 +10995,7 @@ func (x *Redirect) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Redirect.ProtoReflect.Descriptor instead.
 func (*Redirect) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{121}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{122}
 }
 
 func (x *Redirect) GetId() string {
@@ -10933,7 +11026,7 @@ type Refused struct {
 
 func (x *Refused) Reset() {
 	*x = Refused{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[122]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[123]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10945,7 +11038,7 @@ func (x *Refused) String() string {
 func (*Refused) ProtoMessage() {}
 
 func (x *Refused) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[122]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[123]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10958,7 +11051,7 @@ func (x *Refused) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Refused.ProtoReflect.Descriptor instead.
 func (*Refused) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{122}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{123}
 }
 
 func (x *Refused) GetExpired() bool {
@@ -10996,7 +11089,7 @@ type OutputRequest struct {
 
 func (x *OutputRequest) Reset() {
 	*x = OutputRequest{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[123]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[124]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11008,7 +11101,7 @@ func (x *OutputRequest) String() string {
 func (*OutputRequest) ProtoMessage() {}
 
 func (x *OutputRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[123]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[124]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11021,7 +11114,7 @@ func (x *OutputRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use OutputRequest.ProtoReflect.Descriptor instead.
 func (*OutputRequest) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{123}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{124}
 }
 
 func (x *OutputRequest) GetToken() *Token {
@@ -11079,7 +11172,7 @@ type OutputChunk struct {
 
 func (x *OutputChunk) Reset() {
 	*x = OutputChunk{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[124]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[125]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11091,7 +11184,7 @@ func (x *OutputChunk) String() string {
 func (*OutputChunk) ProtoMessage() {}
 
 func (x *OutputChunk) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[124]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[125]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11104,7 +11197,7 @@ func (x *OutputChunk) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use OutputChunk.ProtoReflect.Descriptor instead.
 func (*OutputChunk) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{124}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{125}
 }
 
 func (x *OutputChunk) GetOffset() int64 {
@@ -11154,7 +11247,7 @@ type FilesPiece struct {
 
 func (x *FilesPiece) Reset() {
 	*x = FilesPiece{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[125]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[126]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11166,7 +11259,7 @@ func (x *FilesPiece) String() string {
 func (*FilesPiece) ProtoMessage() {}
 
 func (x *FilesPiece) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[125]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[126]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11179,7 +11272,7 @@ func (x *FilesPiece) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FilesPiece.ProtoReflect.Descriptor instead.
 func (*FilesPiece) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{125}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{126}
 }
 
 func (x *FilesPiece) GetToken() *Token {
@@ -11211,7 +11304,7 @@ type FilesStored struct {
 
 func (x *FilesStored) Reset() {
 	*x = FilesStored{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[126]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[127]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11223,7 +11316,7 @@ func (x *FilesStored) String() string {
 func (*FilesStored) ProtoMessage() {}
 
 func (x *FilesStored) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[126]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[127]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11236,7 +11329,7 @@ func (x *FilesStored) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FilesStored.ProtoReflect.Descriptor instead.
 func (*FilesStored) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{126}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{127}
 }
 
 // TunnelPiece is a part of a call into a container (package internal/sandbox), in either direction.
@@ -11250,7 +11343,7 @@ type TunnelPiece struct {
 
 func (x *TunnelPiece) Reset() {
 	*x = TunnelPiece{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[127]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[128]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11262,7 +11355,7 @@ func (x *TunnelPiece) String() string {
 func (*TunnelPiece) ProtoMessage() {}
 
 func (x *TunnelPiece) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[127]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[128]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11275,7 +11368,7 @@ func (x *TunnelPiece) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TunnelPiece.ProtoReflect.Descriptor instead.
 func (*TunnelPiece) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{127}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{128}
 }
 
 func (x *TunnelPiece) GetToken() *Token {
@@ -11313,7 +11406,7 @@ type AttachInput struct {
 
 func (x *AttachInput) Reset() {
 	*x = AttachInput{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[128]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[129]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11325,7 +11418,7 @@ func (x *AttachInput) String() string {
 func (*AttachInput) ProtoMessage() {}
 
 func (x *AttachInput) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[128]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[129]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11338,7 +11431,7 @@ func (x *AttachInput) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AttachInput.ProtoReflect.Descriptor instead.
 func (*AttachInput) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{128}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{129}
 }
 
 func (x *AttachInput) GetToken() *Token {
@@ -11424,7 +11517,7 @@ type InputData struct {
 
 func (x *InputData) Reset() {
 	*x = InputData{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[129]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[130]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11436,7 +11529,7 @@ func (x *InputData) String() string {
 func (*InputData) ProtoMessage() {}
 
 func (x *InputData) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[129]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[130]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11449,7 +11542,7 @@ func (x *InputData) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use InputData.ProtoReflect.Descriptor instead.
 func (*InputData) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{129}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{130}
 }
 
 func (x *InputData) GetOffset() int64 {
@@ -11483,7 +11576,7 @@ type WindowSize struct {
 
 func (x *WindowSize) Reset() {
 	*x = WindowSize{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[130]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[131]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11495,7 +11588,7 @@ func (x *WindowSize) String() string {
 func (*WindowSize) ProtoMessage() {}
 
 func (x *WindowSize) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[130]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[131]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11508,7 +11601,7 @@ func (x *WindowSize) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WindowSize.ProtoReflect.Descriptor instead.
 func (*WindowSize) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{130}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{131}
 }
 
 func (x *WindowSize) GetRows() uint32 {
@@ -11537,7 +11630,7 @@ type AttachAck struct {
 
 func (x *AttachAck) Reset() {
 	*x = AttachAck{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[131]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[132]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11549,7 +11642,7 @@ func (x *AttachAck) String() string {
 func (*AttachAck) ProtoMessage() {}
 
 func (x *AttachAck) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[131]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[132]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11562,7 +11655,7 @@ func (x *AttachAck) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AttachAck.ProtoReflect.Descriptor instead.
 func (*AttachAck) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{131}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{132}
 }
 
 func (x *AttachAck) GetTaken() int64 {
@@ -11590,7 +11683,7 @@ type ForwardRequest struct {
 
 func (x *ForwardRequest) Reset() {
 	*x = ForwardRequest{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[132]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[133]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11602,7 +11695,7 @@ func (x *ForwardRequest) String() string {
 func (*ForwardRequest) ProtoMessage() {}
 
 func (x *ForwardRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[132]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[133]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11615,7 +11708,7 @@ func (x *ForwardRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ForwardRequest.ProtoReflect.Descriptor instead.
 func (*ForwardRequest) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{132}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{133}
 }
 
 func (x *ForwardRequest) GetCommands() []*Command {
@@ -11634,7 +11727,7 @@ type ForwardAnswer struct {
 
 func (x *ForwardAnswer) Reset() {
 	*x = ForwardAnswer{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[133]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[134]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11646,7 +11739,7 @@ func (x *ForwardAnswer) String() string {
 func (*ForwardAnswer) ProtoMessage() {}
 
 func (x *ForwardAnswer) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[133]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[134]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11659,7 +11752,7 @@ func (x *ForwardAnswer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ForwardAnswer.ProtoReflect.Descriptor instead.
 func (*ForwardAnswer) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{133}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{134}
 }
 
 func (x *ForwardAnswer) GetForwarded() []*Forwarded {
@@ -11684,7 +11777,7 @@ type Forwarded struct {
 
 func (x *Forwarded) Reset() {
 	*x = Forwarded{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[134]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[135]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11696,7 +11789,7 @@ func (x *Forwarded) String() string {
 func (*Forwarded) ProtoMessage() {}
 
 func (x *Forwarded) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[134]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[135]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11709,7 +11802,7 @@ func (x *Forwarded) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Forwarded.ProtoReflect.Descriptor instead.
 func (*Forwarded) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{134}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{135}
 }
 
 func (x *Forwarded) GetIndex() uint64 {
@@ -11771,7 +11864,7 @@ type ProposeRequest struct {
 
 func (x *ProposeRequest) Reset() {
 	*x = ProposeRequest{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[135]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[136]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11783,7 +11876,7 @@ func (x *ProposeRequest) String() string {
 func (*ProposeRequest) ProtoMessage() {}
 
 func (x *ProposeRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[135]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[136]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11796,7 +11889,7 @@ func (x *ProposeRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ProposeRequest.ProtoReflect.Descriptor instead.
 func (*ProposeRequest) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{135}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{136}
 }
 
 func (x *ProposeRequest) GetCommand() *Command {
@@ -11820,7 +11913,7 @@ type ProposeAnswer struct {
 
 func (x *ProposeAnswer) Reset() {
 	*x = ProposeAnswer{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[136]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[137]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11832,7 +11925,7 @@ func (x *ProposeAnswer) String() string {
 func (*ProposeAnswer) ProtoMessage() {}
 
 func (x *ProposeAnswer) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[136]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[137]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11845,7 +11938,7 @@ func (x *ProposeAnswer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ProposeAnswer.ProtoReflect.Descriptor instead.
 func (*ProposeAnswer) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{136}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{137}
 }
 
 func (x *ProposeAnswer) GetIndex() uint64 {
@@ -11902,7 +11995,7 @@ type Refusal struct {
 
 func (x *Refusal) Reset() {
 	*x = Refusal{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[137]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[138]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11914,7 +12007,7 @@ func (x *Refusal) String() string {
 func (*Refusal) ProtoMessage() {}
 
 func (x *Refusal) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[137]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[138]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11927,7 +12020,7 @@ func (x *Refusal) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Refusal.ProtoReflect.Descriptor instead.
 func (*Refusal) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{137}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{138}
 }
 
 func (x *Refusal) GetCode() string {
@@ -11959,7 +12052,7 @@ type ReadIndexRequest struct {
 
 func (x *ReadIndexRequest) Reset() {
 	*x = ReadIndexRequest{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[138]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[139]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11971,7 +12064,7 @@ func (x *ReadIndexRequest) String() string {
 func (*ReadIndexRequest) ProtoMessage() {}
 
 func (x *ReadIndexRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[138]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[139]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11984,7 +12077,7 @@ func (x *ReadIndexRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReadIndexRequest.ProtoReflect.Descriptor instead.
 func (*ReadIndexRequest) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{138}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{139}
 }
 
 type ReadIndexAnswer struct {
@@ -11997,7 +12090,7 @@ type ReadIndexAnswer struct {
 
 func (x *ReadIndexAnswer) Reset() {
 	*x = ReadIndexAnswer{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[139]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[140]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12009,7 +12102,7 @@ func (x *ReadIndexAnswer) String() string {
 func (*ReadIndexAnswer) ProtoMessage() {}
 
 func (x *ReadIndexAnswer) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[139]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[140]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12022,7 +12115,7 @@ func (x *ReadIndexAnswer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReadIndexAnswer.ProtoReflect.Descriptor instead.
 func (*ReadIndexAnswer) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{139}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{140}
 }
 
 func (x *ReadIndexAnswer) GetIndex() uint64 {
@@ -12049,7 +12142,7 @@ type ExplainRequest struct {
 
 func (x *ExplainRequest) Reset() {
 	*x = ExplainRequest{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[140]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[141]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12061,7 +12154,7 @@ func (x *ExplainRequest) String() string {
 func (*ExplainRequest) ProtoMessage() {}
 
 func (x *ExplainRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[140]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[141]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12074,7 +12167,7 @@ func (x *ExplainRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExplainRequest.ProtoReflect.Descriptor instead.
 func (*ExplainRequest) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{140}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{141}
 }
 
 func (x *ExplainRequest) GetTask() string {
@@ -12095,7 +12188,7 @@ type ExplainAnswer struct {
 
 func (x *ExplainAnswer) Reset() {
 	*x = ExplainAnswer{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[141]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[142]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12107,7 +12200,7 @@ func (x *ExplainAnswer) String() string {
 func (*ExplainAnswer) ProtoMessage() {}
 
 func (x *ExplainAnswer) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[141]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[142]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12120,7 +12213,7 @@ func (x *ExplainAnswer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExplainAnswer.ProtoReflect.Descriptor instead.
 func (*ExplainAnswer) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{141}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{142}
 }
 
 func (x *ExplainAnswer) GetBecause() string {
@@ -12154,7 +12247,7 @@ type ImagesRequest struct {
 
 func (x *ImagesRequest) Reset() {
 	*x = ImagesRequest{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[142]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[143]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12166,7 +12259,7 @@ func (x *ImagesRequest) String() string {
 func (*ImagesRequest) ProtoMessage() {}
 
 func (x *ImagesRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[142]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[143]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12179,7 +12272,7 @@ func (x *ImagesRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ImagesRequest.ProtoReflect.Descriptor instead.
 func (*ImagesRequest) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{142}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{143}
 }
 
 func (x *ImagesRequest) GetNode() string {
@@ -12200,7 +12293,7 @@ type ImagesAnswer struct {
 
 func (x *ImagesAnswer) Reset() {
 	*x = ImagesAnswer{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[143]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[144]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12212,7 +12305,7 @@ func (x *ImagesAnswer) String() string {
 func (*ImagesAnswer) ProtoMessage() {}
 
 func (x *ImagesAnswer) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[143]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[144]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12225,7 +12318,7 @@ func (x *ImagesAnswer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ImagesAnswer.ProtoReflect.Descriptor instead.
 func (*ImagesAnswer) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{143}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{144}
 }
 
 func (x *ImagesAnswer) GetImages() []*ImageCount {
@@ -12262,7 +12355,7 @@ type ImageCount struct {
 
 func (x *ImageCount) Reset() {
 	*x = ImageCount{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[144]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[145]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12274,7 +12367,7 @@ func (x *ImageCount) String() string {
 func (*ImageCount) ProtoMessage() {}
 
 func (x *ImageCount) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[144]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[145]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12287,7 +12380,7 @@ func (x *ImageCount) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ImageCount.ProtoReflect.Descriptor instead.
 func (*ImageCount) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{144}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{145}
 }
 
 func (x *ImageCount) GetImage() string {
@@ -12328,7 +12421,7 @@ type JoinRequest struct {
 
 func (x *JoinRequest) Reset() {
 	*x = JoinRequest{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[145]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[146]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12340,7 +12433,7 @@ func (x *JoinRequest) String() string {
 func (*JoinRequest) ProtoMessage() {}
 
 func (x *JoinRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[145]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[146]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12353,7 +12446,7 @@ func (x *JoinRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JoinRequest.ProtoReflect.Descriptor instead.
 func (*JoinRequest) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{145}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{146}
 }
 
 func (x *JoinRequest) GetRaftAddr() string {
@@ -12417,7 +12510,7 @@ type JoinAnswer struct {
 
 func (x *JoinAnswer) Reset() {
 	*x = JoinAnswer{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[146]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[147]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12429,7 +12522,7 @@ func (x *JoinAnswer) String() string {
 func (*JoinAnswer) ProtoMessage() {}
 
 func (x *JoinAnswer) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[146]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[147]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12442,7 +12535,7 @@ func (x *JoinAnswer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JoinAnswer.ProtoReflect.Descriptor instead.
 func (*JoinAnswer) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{146}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{147}
 }
 
 func (x *JoinAnswer) GetRefusal() *Refusal {
@@ -12489,7 +12582,7 @@ type LeaveRequest struct {
 
 func (x *LeaveRequest) Reset() {
 	*x = LeaveRequest{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[147]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[148]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12501,7 +12594,7 @@ func (x *LeaveRequest) String() string {
 func (*LeaveRequest) ProtoMessage() {}
 
 func (x *LeaveRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[147]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[148]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12514,7 +12607,7 @@ func (x *LeaveRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LeaveRequest.ProtoReflect.Descriptor instead.
 func (*LeaveRequest) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{147}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{148}
 }
 
 func (x *LeaveRequest) GetNode() string {
@@ -12555,7 +12648,7 @@ type LeaveAnswer struct {
 
 func (x *LeaveAnswer) Reset() {
 	*x = LeaveAnswer{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[148]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[149]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12567,7 +12660,7 @@ func (x *LeaveAnswer) String() string {
 func (*LeaveAnswer) ProtoMessage() {}
 
 func (x *LeaveAnswer) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[148]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[149]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12580,7 +12673,7 @@ func (x *LeaveAnswer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LeaveAnswer.ProtoReflect.Descriptor instead.
 func (*LeaveAnswer) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{148}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{149}
 }
 
 func (x *LeaveAnswer) GetRefusal() *Refusal {
@@ -12607,7 +12700,7 @@ type UpgradeRequest struct {
 
 func (x *UpgradeRequest) Reset() {
 	*x = UpgradeRequest{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[149]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[150]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12619,7 +12712,7 @@ func (x *UpgradeRequest) String() string {
 func (*UpgradeRequest) ProtoMessage() {}
 
 func (x *UpgradeRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[149]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[150]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12632,7 +12725,7 @@ func (x *UpgradeRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UpgradeRequest.ProtoReflect.Descriptor instead.
 func (*UpgradeRequest) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{149}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{150}
 }
 
 type UpgradeAnswer struct {
@@ -12645,7 +12738,7 @@ type UpgradeAnswer struct {
 
 func (x *UpgradeAnswer) Reset() {
 	*x = UpgradeAnswer{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[150]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[151]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12657,7 +12750,7 @@ func (x *UpgradeAnswer) String() string {
 func (*UpgradeAnswer) ProtoMessage() {}
 
 func (x *UpgradeAnswer) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[150]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[151]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12670,7 +12763,7 @@ func (x *UpgradeAnswer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UpgradeAnswer.ProtoReflect.Descriptor instead.
 func (*UpgradeAnswer) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{150}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{151}
 }
 
 func (x *UpgradeAnswer) GetRefusal() *Refusal {
@@ -12696,7 +12789,7 @@ type GoRequest struct {
 
 func (x *GoRequest) Reset() {
 	*x = GoRequest{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[151]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[152]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12708,7 +12801,7 @@ func (x *GoRequest) String() string {
 func (*GoRequest) ProtoMessage() {}
 
 func (x *GoRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[151]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[152]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12721,7 +12814,7 @@ func (x *GoRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GoRequest.ProtoReflect.Descriptor instead.
 func (*GoRequest) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{151}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{152}
 }
 
 type GoAnswer struct {
@@ -12733,7 +12826,7 @@ type GoAnswer struct {
 
 func (x *GoAnswer) Reset() {
 	*x = GoAnswer{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[152]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[153]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12745,7 +12838,7 @@ func (x *GoAnswer) String() string {
 func (*GoAnswer) ProtoMessage() {}
 
 func (x *GoAnswer) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[152]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[153]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12758,7 +12851,7 @@ func (x *GoAnswer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GoAnswer.ProtoReflect.Descriptor instead.
 func (*GoAnswer) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{152}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{153}
 }
 
 func (x *GoAnswer) GetRefusal() *Refusal {
@@ -12779,7 +12872,7 @@ type HashRequest struct {
 
 func (x *HashRequest) Reset() {
 	*x = HashRequest{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[153]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[154]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12791,7 +12884,7 @@ func (x *HashRequest) String() string {
 func (*HashRequest) ProtoMessage() {}
 
 func (x *HashRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[153]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[154]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12804,7 +12897,7 @@ func (x *HashRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HashRequest.ProtoReflect.Descriptor instead.
 func (*HashRequest) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{153}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{154}
 }
 
 func (x *HashRequest) GetIndex() uint64 {
@@ -12830,7 +12923,7 @@ type HashAnswer struct {
 
 func (x *HashAnswer) Reset() {
 	*x = HashAnswer{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[154]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[155]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12842,7 +12935,7 @@ func (x *HashAnswer) String() string {
 func (*HashAnswer) ProtoMessage() {}
 
 func (x *HashAnswer) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[154]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[155]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12855,7 +12948,7 @@ func (x *HashAnswer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HashAnswer.ProtoReflect.Descriptor instead.
 func (*HashAnswer) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{154}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{155}
 }
 
 func (x *HashAnswer) GetHash() []byte {
@@ -12880,7 +12973,7 @@ type Comparison struct {
 
 func (x *Comparison) Reset() {
 	*x = Comparison{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[155]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[156]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12892,7 +12985,7 @@ func (x *Comparison) String() string {
 func (*Comparison) ProtoMessage() {}
 
 func (x *Comparison) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[155]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[156]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12905,7 +12998,7 @@ func (x *Comparison) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Comparison.ProtoReflect.Descriptor instead.
 func (*Comparison) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{155}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{156}
 }
 
 func (x *Comparison) GetIndex() uint64 {
@@ -12958,7 +13051,7 @@ type ComparedAnswer struct {
 
 func (x *ComparedAnswer) Reset() {
 	*x = ComparedAnswer{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[156]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[157]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12970,7 +13063,7 @@ func (x *ComparedAnswer) String() string {
 func (*ComparedAnswer) ProtoMessage() {}
 
 func (x *ComparedAnswer) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[156]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[157]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12983,7 +13076,7 @@ func (x *ComparedAnswer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ComparedAnswer.ProtoReflect.Descriptor instead.
 func (*ComparedAnswer) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{156}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{157}
 }
 
 // ContainersRequest asks an agent for the containers in which programs run.
@@ -12996,7 +13089,7 @@ type ContainersRequest struct {
 
 func (x *ContainersRequest) Reset() {
 	*x = ContainersRequest{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[157]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[158]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13008,7 +13101,7 @@ func (x *ContainersRequest) String() string {
 func (*ContainersRequest) ProtoMessage() {}
 
 func (x *ContainersRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[157]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[158]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13021,7 +13114,7 @@ func (x *ContainersRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ContainersRequest.ProtoReflect.Descriptor instead.
 func (*ContainersRequest) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{157}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{158}
 }
 
 func (x *ContainersRequest) GetOnly() *Token {
@@ -13040,7 +13133,7 @@ type ContainersAnswer struct {
 
 func (x *ContainersAnswer) Reset() {
 	*x = ContainersAnswer{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[158]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[159]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13052,7 +13145,7 @@ func (x *ContainersAnswer) String() string {
 func (*ContainersAnswer) ProtoMessage() {}
 
 func (x *ContainersAnswer) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[158]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[159]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13065,7 +13158,7 @@ func (x *ContainersAnswer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ContainersAnswer.ProtoReflect.Descriptor instead.
 func (*ContainersAnswer) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{158}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{159}
 }
 
 func (x *ContainersAnswer) GetContainers() []*RunningContainer {
@@ -13094,7 +13187,7 @@ type RunningContainer struct {
 
 func (x *RunningContainer) Reset() {
 	*x = RunningContainer{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[159]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[160]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13106,7 +13199,7 @@ func (x *RunningContainer) String() string {
 func (*RunningContainer) ProtoMessage() {}
 
 func (x *RunningContainer) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[159]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[160]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13119,7 +13212,7 @@ func (x *RunningContainer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RunningContainer.ProtoReflect.Descriptor instead.
 func (*RunningContainer) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{159}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{160}
 }
 
 func (x *RunningContainer) GetToken() *Token {
@@ -13196,7 +13289,7 @@ type DiskUse struct {
 
 func (x *DiskUse) Reset() {
 	*x = DiskUse{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[160]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[161]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13208,7 +13301,7 @@ func (x *DiskUse) String() string {
 func (*DiskUse) ProtoMessage() {}
 
 func (x *DiskUse) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[160]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[161]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13221,7 +13314,7 @@ func (x *DiskUse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DiskUse.ProtoReflect.Descriptor instead.
 func (*DiskUse) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{160}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{161}
 }
 
 func (x *DiskUse) GetUsed() int64 {
@@ -13251,7 +13344,7 @@ type LogRequest struct {
 
 func (x *LogRequest) Reset() {
 	*x = LogRequest{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[161]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[162]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13263,7 +13356,7 @@ func (x *LogRequest) String() string {
 func (*LogRequest) ProtoMessage() {}
 
 func (x *LogRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[161]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[162]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13276,7 +13369,7 @@ func (x *LogRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LogRequest.ProtoReflect.Descriptor instead.
 func (*LogRequest) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{161}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{162}
 }
 
 func (x *LogRequest) GetCid() string {
@@ -13318,7 +13411,7 @@ type LogAnswer struct {
 
 func (x *LogAnswer) Reset() {
 	*x = LogAnswer{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[162]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[163]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13330,7 +13423,7 @@ func (x *LogAnswer) String() string {
 func (*LogAnswer) ProtoMessage() {}
 
 func (x *LogAnswer) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[162]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[163]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13343,7 +13436,7 @@ func (x *LogAnswer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LogAnswer.ProtoReflect.Descriptor instead.
 func (*LogAnswer) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{162}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{163}
 }
 
 func (x *LogAnswer) GetLines() [][]byte {
@@ -13377,7 +13470,7 @@ type RenewRequest struct {
 
 func (x *RenewRequest) Reset() {
 	*x = RenewRequest{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[163]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[164]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13389,7 +13482,7 @@ func (x *RenewRequest) String() string {
 func (*RenewRequest) ProtoMessage() {}
 
 func (x *RenewRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[163]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[164]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13402,7 +13495,7 @@ func (x *RenewRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RenewRequest.ProtoReflect.Descriptor instead.
 func (*RenewRequest) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{163}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{164}
 }
 
 func (x *RenewRequest) GetRequest() []byte {
@@ -13422,7 +13515,7 @@ type RenewAnswer struct {
 
 func (x *RenewAnswer) Reset() {
 	*x = RenewAnswer{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[164]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[165]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13434,7 +13527,7 @@ func (x *RenewAnswer) String() string {
 func (*RenewAnswer) ProtoMessage() {}
 
 func (x *RenewAnswer) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[164]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[165]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13447,7 +13540,7 @@ func (x *RenewAnswer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RenewAnswer.ProtoReflect.Descriptor instead.
 func (*RenewAnswer) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{164}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{165}
 }
 
 func (x *RenewAnswer) GetCertificate() []byte {
@@ -13473,7 +13566,7 @@ type WatchRevoked struct {
 
 func (x *WatchRevoked) Reset() {
 	*x = WatchRevoked{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[165]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[166]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13485,7 +13578,7 @@ func (x *WatchRevoked) String() string {
 func (*WatchRevoked) ProtoMessage() {}
 
 func (x *WatchRevoked) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[165]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[166]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13498,7 +13591,7 @@ func (x *WatchRevoked) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WatchRevoked.ProtoReflect.Descriptor instead.
 func (*WatchRevoked) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{165}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{166}
 }
 
 // RevokedCertificates is the complete list as of a log entry. A list that is older than
@@ -13514,7 +13607,7 @@ type RevokedCertificates struct {
 
 func (x *RevokedCertificates) Reset() {
 	*x = RevokedCertificates{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[166]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[167]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13526,7 +13619,7 @@ func (x *RevokedCertificates) String() string {
 func (*RevokedCertificates) ProtoMessage() {}
 
 func (x *RevokedCertificates) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[166]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[167]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13539,7 +13632,7 @@ func (x *RevokedCertificates) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RevokedCertificates.ProtoReflect.Descriptor instead.
 func (*RevokedCertificates) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{166}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{167}
 }
 
 func (x *RevokedCertificates) GetCertificates() []*RevokedCertificate {
@@ -13574,7 +13667,7 @@ type GossipHeld struct {
 
 func (x *GossipHeld) Reset() {
 	*x = GossipHeld{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[167]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[168]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13586,7 +13679,7 @@ func (x *GossipHeld) String() string {
 func (*GossipHeld) ProtoMessage() {}
 
 func (x *GossipHeld) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[167]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[168]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13599,7 +13692,7 @@ func (x *GossipHeld) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GossipHeld.ProtoReflect.Descriptor instead.
 func (*GossipHeld) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{167}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{168}
 }
 
 func (x *GossipHeld) GetVersion() uint64 {
@@ -13622,7 +13715,7 @@ type GossipRing struct {
 
 func (x *GossipRing) Reset() {
 	*x = GossipRing{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[168]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[169]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13634,7 +13727,7 @@ func (x *GossipRing) String() string {
 func (*GossipRing) ProtoMessage() {}
 
 func (x *GossipRing) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[168]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[169]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13647,7 +13740,7 @@ func (x *GossipRing) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GossipRing.ProtoReflect.Descriptor instead.
 func (*GossipRing) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{168}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{169}
 }
 
 func (x *GossipRing) GetVersion() uint64 {
@@ -13681,7 +13774,7 @@ type DiscardRequest struct {
 
 func (x *DiscardRequest) Reset() {
 	*x = DiscardRequest{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[169]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[170]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13693,7 +13786,7 @@ func (x *DiscardRequest) String() string {
 func (*DiscardRequest) ProtoMessage() {}
 
 func (x *DiscardRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[169]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[170]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13706,7 +13799,7 @@ func (x *DiscardRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DiscardRequest.ProtoReflect.Descriptor instead.
 func (*DiscardRequest) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{169}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{170}
 }
 
 func (x *DiscardRequest) GetToken() *Token {
@@ -13724,7 +13817,7 @@ type DiscardAnswer struct {
 
 func (x *DiscardAnswer) Reset() {
 	*x = DiscardAnswer{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[170]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[171]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13736,7 +13829,7 @@ func (x *DiscardAnswer) String() string {
 func (*DiscardAnswer) ProtoMessage() {}
 
 func (x *DiscardAnswer) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[170]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[171]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13749,7 +13842,7 @@ func (x *DiscardAnswer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DiscardAnswer.ProtoReflect.Descriptor instead.
 func (*DiscardAnswer) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{170}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{171}
 }
 
 // Blob is a layer or the configuration of a stored image; see state.Blob. Since log version 8.
@@ -13772,7 +13865,7 @@ type Blob struct {
 
 func (x *Blob) Reset() {
 	*x = Blob{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[171]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[172]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13784,7 +13877,7 @@ func (x *Blob) String() string {
 func (*Blob) ProtoMessage() {}
 
 func (x *Blob) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[171]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[172]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13797,7 +13890,7 @@ func (x *Blob) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Blob.ProtoReflect.Descriptor instead.
 func (*Blob) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{171}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{172}
 }
 
 func (x *Blob) GetId() string {
@@ -13888,7 +13981,7 @@ type ForgetBlobs struct {
 
 func (x *ForgetBlobs) Reset() {
 	*x = ForgetBlobs{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[172]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[173]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13900,7 +13993,7 @@ func (x *ForgetBlobs) String() string {
 func (*ForgetBlobs) ProtoMessage() {}
 
 func (x *ForgetBlobs) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[172]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[173]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13913,7 +14006,7 @@ func (x *ForgetBlobs) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ForgetBlobs.ProtoReflect.Descriptor instead.
 func (*ForgetBlobs) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{172}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{173}
 }
 
 func (x *ForgetBlobs) GetIds() []string {
@@ -13946,7 +14039,7 @@ type ImageName struct {
 
 func (x *ImageName) Reset() {
 	*x = ImageName{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[173]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[174]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13958,7 +14051,7 @@ func (x *ImageName) String() string {
 func (*ImageName) ProtoMessage() {}
 
 func (x *ImageName) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[173]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[174]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13971,7 +14064,7 @@ func (x *ImageName) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ImageName.ProtoReflect.Descriptor instead.
 func (*ImageName) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{173}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{174}
 }
 
 func (x *ImageName) GetOwner() string {
@@ -14037,7 +14130,7 @@ type ImageTemplate struct {
 
 func (x *ImageTemplate) Reset() {
 	*x = ImageTemplate{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[174]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[175]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14049,7 +14142,7 @@ func (x *ImageTemplate) String() string {
 func (*ImageTemplate) ProtoMessage() {}
 
 func (x *ImageTemplate) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[174]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[175]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14062,7 +14155,7 @@ func (x *ImageTemplate) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ImageTemplate.ProtoReflect.Descriptor instead.
 func (*ImageTemplate) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{174}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{175}
 }
 
 func (x *ImageTemplate) GetBuild() string {
@@ -14122,7 +14215,7 @@ type Build struct {
 
 func (x *Build) Reset() {
 	*x = Build{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[175]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[176]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14134,7 +14227,7 @@ func (x *Build) String() string {
 func (*Build) ProtoMessage() {}
 
 func (x *Build) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[175]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[176]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14147,7 +14240,7 @@ func (x *Build) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Build.ProtoReflect.Descriptor instead.
 func (*Build) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{175}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{176}
 }
 
 func (x *Build) GetOwner() string {
@@ -14251,7 +14344,7 @@ type BuildLine struct {
 
 func (x *BuildLine) Reset() {
 	*x = BuildLine{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[176]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[177]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14263,7 +14356,7 @@ func (x *BuildLine) String() string {
 func (*BuildLine) ProtoMessage() {}
 
 func (x *BuildLine) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[176]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[177]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14276,7 +14369,7 @@ func (x *BuildLine) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BuildLine.ProtoReflect.Descriptor instead.
 func (*BuildLine) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{176}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{177}
 }
 
 func (x *BuildLine) GetAt() int64 {
@@ -14306,7 +14399,7 @@ type StartBuild struct {
 
 func (x *StartBuild) Reset() {
 	*x = StartBuild{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[177]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[178]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14318,7 +14411,7 @@ func (x *StartBuild) String() string {
 func (*StartBuild) ProtoMessage() {}
 
 func (x *StartBuild) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[177]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[178]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14331,7 +14424,7 @@ func (x *StartBuild) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StartBuild.ProtoReflect.Descriptor instead.
 func (*StartBuild) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{177}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{178}
 }
 
 func (x *StartBuild) GetOwner() string {
@@ -14382,7 +14475,7 @@ type ReportBuild struct {
 
 func (x *ReportBuild) Reset() {
 	*x = ReportBuild{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[178]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[179]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14394,7 +14487,7 @@ func (x *ReportBuild) String() string {
 func (*ReportBuild) ProtoMessage() {}
 
 func (x *ReportBuild) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[178]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[179]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14407,7 +14500,7 @@ func (x *ReportBuild) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReportBuild.ProtoReflect.Descriptor instead.
 func (*ReportBuild) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{178}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{179}
 }
 
 func (x *ReportBuild) GetOwner() string {
@@ -14458,7 +14551,7 @@ type EndBuild struct {
 
 func (x *EndBuild) Reset() {
 	*x = EndBuild{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[179]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[180]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14470,7 +14563,7 @@ func (x *EndBuild) String() string {
 func (*EndBuild) ProtoMessage() {}
 
 func (x *EndBuild) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[179]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[180]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14483,7 +14576,7 @@ func (x *EndBuild) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use EndBuild.ProtoReflect.Descriptor instead.
 func (*EndBuild) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{179}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{180}
 }
 
 func (x *EndBuild) GetOwner() string {
@@ -14535,7 +14628,7 @@ type RegistryLogin struct {
 
 func (x *RegistryLogin) Reset() {
 	*x = RegistryLogin{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[180]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[181]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14547,7 +14640,7 @@ func (x *RegistryLogin) String() string {
 func (*RegistryLogin) ProtoMessage() {}
 
 func (x *RegistryLogin) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[180]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[181]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14560,7 +14653,7 @@ func (x *RegistryLogin) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RegistryLogin.ProtoReflect.Descriptor instead.
 func (*RegistryLogin) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{180}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{181}
 }
 
 func (x *RegistryLogin) GetOwner() string {
@@ -14609,7 +14702,7 @@ type BlobRequest struct {
 
 func (x *BlobRequest) Reset() {
 	*x = BlobRequest{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[181]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[182]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14621,7 +14714,7 @@ func (x *BlobRequest) String() string {
 func (*BlobRequest) ProtoMessage() {}
 
 func (x *BlobRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[181]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[182]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14634,7 +14727,7 @@ func (x *BlobRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BlobRequest.ProtoReflect.Descriptor instead.
 func (*BlobRequest) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{181}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{182}
 }
 
 func (x *BlobRequest) GetId() string {
@@ -14661,7 +14754,7 @@ type BlobPiece struct {
 
 func (x *BlobPiece) Reset() {
 	*x = BlobPiece{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[182]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[183]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14673,7 +14766,7 @@ func (x *BlobPiece) String() string {
 func (*BlobPiece) ProtoMessage() {}
 
 func (x *BlobPiece) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[182]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[183]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14686,7 +14779,7 @@ func (x *BlobPiece) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BlobPiece.ProtoReflect.Descriptor instead.
 func (*BlobPiece) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{182}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{183}
 }
 
 func (x *BlobPiece) GetData() []byte {
@@ -14706,7 +14799,7 @@ type BlobIDs struct {
 
 func (x *BlobIDs) Reset() {
 	*x = BlobIDs{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[183]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[184]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14718,7 +14811,7 @@ func (x *BlobIDs) String() string {
 func (*BlobIDs) ProtoMessage() {}
 
 func (x *BlobIDs) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[183]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[184]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14731,7 +14824,7 @@ func (x *BlobIDs) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BlobIDs.ProtoReflect.Descriptor instead.
 func (*BlobIDs) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{183}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{184}
 }
 
 func (x *BlobIDs) GetIds() []string {
@@ -14752,7 +14845,7 @@ type ImageManifest struct {
 
 func (x *ImageManifest) Reset() {
 	*x = ImageManifest{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[184]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[185]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14764,7 +14857,7 @@ func (x *ImageManifest) String() string {
 func (*ImageManifest) ProtoMessage() {}
 
 func (x *ImageManifest) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[184]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[185]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14777,7 +14870,7 @@ func (x *ImageManifest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ImageManifest.ProtoReflect.Descriptor instead.
 func (*ImageManifest) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{184}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{185}
 }
 
 func (x *ImageManifest) GetConfig() []byte {
@@ -14804,7 +14897,7 @@ type SaveRequest struct {
 
 func (x *SaveRequest) Reset() {
 	*x = SaveRequest{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[185]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[186]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14816,7 +14909,7 @@ func (x *SaveRequest) String() string {
 func (*SaveRequest) ProtoMessage() {}
 
 func (x *SaveRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[185]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[186]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14829,7 +14922,7 @@ func (x *SaveRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SaveRequest.ProtoReflect.Descriptor instead.
 func (*SaveRequest) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{185}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{186}
 }
 
 func (x *SaveRequest) GetToken() *Token {
@@ -14851,7 +14944,7 @@ type SavedPiece struct {
 
 func (x *SavedPiece) Reset() {
 	*x = SavedPiece{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[186]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[187]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14863,7 +14956,7 @@ func (x *SavedPiece) String() string {
 func (*SavedPiece) ProtoMessage() {}
 
 func (x *SavedPiece) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[186]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[187]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14876,7 +14969,7 @@ func (x *SavedPiece) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SavedPiece.ProtoReflect.Descriptor instead.
 func (*SavedPiece) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{186}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{187}
 }
 
 func (x *SavedPiece) GetBase() *SavedBase {
@@ -14913,7 +15006,7 @@ type SavedBase struct {
 
 func (x *SavedBase) Reset() {
 	*x = SavedBase{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[187]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[188]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14925,7 +15018,7 @@ func (x *SavedBase) String() string {
 func (*SavedBase) ProtoMessage() {}
 
 func (x *SavedBase) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[187]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[188]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14938,7 +15031,7 @@ func (x *SavedBase) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SavedBase.ProtoReflect.Descriptor instead.
 func (*SavedBase) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{187}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{188}
 }
 
 func (x *SavedBase) GetId() string {
@@ -14982,7 +15075,7 @@ type ImageManifest_Layer struct {
 
 func (x *ImageManifest_Layer) Reset() {
 	*x = ImageManifest_Layer{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[197]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[198]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14994,7 +15087,7 @@ func (x *ImageManifest_Layer) String() string {
 func (*ImageManifest_Layer) ProtoMessage() {}
 
 func (x *ImageManifest_Layer) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[197]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[198]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15007,7 +15100,7 @@ func (x *ImageManifest_Layer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ImageManifest_Layer.ProtoReflect.Descriptor instead.
 func (*ImageManifest_Layer) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{184, 0}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{185, 0}
 }
 
 func (x *ImageManifest_Layer) GetId() string {
@@ -15101,7 +15194,7 @@ const file_ecs_v1_ecs_proto_rawDesc = "" +
 	"\x05Pause\x12\x14\n" +
 	"\x05since\x18\x01 \x01(\x03R\x05since\x12\x14\n" +
 	"\x05cause\x18\x02 \x01(\tR\x05cause\x12\x16\n" +
-	"\x06reason\x18\x03 \x01(\tR\x06reason\"\xfe\x10\n" +
+	"\x06reason\x18\x03 \x01(\tR\x06reason\"\xc6\x11\n" +
 	"\x04Spec\x12\x14\n" +
 	"\x05image\x18\x01 \x01(\tR\x05image\x12\x18\n" +
 	"\acommand\x18\x02 \x03(\tR\acommand\x12\x1e\n" +
@@ -15180,7 +15273,10 @@ const file_ecs_v1_ecs_proto_rawDesc = "" +
 	"autoResume\x12&\n" +
 	"\x0epaused_timeout\x18\xcb\x01 \x01(\x03R\rpausedTimeout\x12\"\n" +
 	"\fpublic_ports\x18\xcc\x01 \x03(\x05R\vpublicPorts\x12\x1c\n" +
-	"\tport_host\x18\xcd\x01 \x01(\tR\bportHost\x1a9\n" +
+	"\tport_host\x18\xcd\x01 \x01(\tR\bportHost\x12 \n" +
+	"\vallow_hosts\x18\xce\x01 \x03(\tR\n" +
+	"allowHosts\x12$\n" +
+	"\rhosts_version\x18\xcf\x01 \x01(\x04R\fhostsVersion\x1a9\n" +
 	"\vLabelsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"7\n" +
@@ -15224,7 +15320,7 @@ const file_ecs_v1_ecs_proto_rawDesc = "" +
 	"\texit_code\x18\n" +
 	" \x01(\x05R\bexitCode\x12\x19\n" +
 	"\bhas_exit\x18\v \x01(\bR\ahasExit\x12\x19\n" +
-	"\bretry_at\x18\f \x01(\x03R\aretryAt\"\xd6\x04\n" +
+	"\bretry_at\x18\f \x01(\x03R\aretryAt\"\x91\x05\n" +
 	"\x06Result\x12\x18\n" +
 	"\aoutcome\x18\x01 \x01(\tR\aoutcome\x12\x1b\n" +
 	"\texit_code\x18\x02 \x01(\x05R\bexitCode\x12\x19\n" +
@@ -15248,8 +15344,13 @@ const file_ecs_v1_ecs_proto_rawDesc = "" +
 	"\x0estop_exit_code\x18\r \x01(\x05H\x00R\fstopExitCode\x88\x01\x01\x12\x1a\n" +
 	"\bexceeded\x18d \x01(\tR\bexceeded\x12\x1e\n" +
 	"\n" +
-	"not_stored\x18\x96\x01 \x01(\tR\tnotStoredB\x11\n" +
-	"\x0f_stop_exit_code\"z\n" +
+	"not_stored\x18\x96\x01 \x01(\tR\tnotStored\x129\n" +
+	"\rrefused_hosts\x18\xc8\x01 \x03(\v2\x13.ecs.v1.RefusedHostR\frefusedHostsB\x11\n" +
+	"\x0f_stop_exit_code\"R\n" +
+	"\vRefusedHost\x12\x12\n" +
+	"\x04host\x18\x01 \x01(\tR\x04host\x12\x16\n" +
+	"\x06reason\x18\x02 \x01(\tR\x06reason\x12\x17\n" +
+	"\alast_at\x18\x03 \x01(\x03R\x06lastAt\"z\n" +
 	"\x05Usage\x12\x10\n" +
 	"\x03cpu\x18\x01 \x01(\x03R\x03cpu\x12\x1f\n" +
 	"\vmemory_peak\x18\x02 \x01(\x03R\n" +
@@ -15717,7 +15818,7 @@ const file_ecs_v1_ecs_proto_rawDesc = "" +
 	"\n" +
 	"revoked_by\x18\v \x01(\tR\trevokedBy\x12\x12\n" +
 	"\x04team\x18P \x01(\tR\x04team\x12,\n" +
-	"\bceilings\x18Q \x01(\v2\x10.ecs.v1.CeilingsR\bceilings\"\xc0\x02\n" +
+	"\bceilings\x18Q \x01(\v2\x10.ecs.v1.CeilingsR\bceilings\"\xe5\x02\n" +
 	"\bCeilings\x12\x18\n" +
 	"\arunning\x18\x01 \x01(\x03R\arunning\x12\x1b\n" +
 	"\tmilli_cpu\x18\x02 \x01(\x03R\bmilliCpu\x12\x16\n" +
@@ -15731,7 +15832,8 @@ const file_ecs_v1_ecs_proto_rawDesc = "" +
 	"\x06weight\x18\b \x01(\x03R\x06weight\x12\x16\n" +
 	"\x06result\x18\t \x01(\x03R\x06result\x12\x16\n" +
 	"\x06stored\x18\n" +
-	" \x01(\x03R\x06stored\"\x1d\n" +
+	" \x01(\x03R\x06stored\x12#\n" +
+	"\x05hosts\x18\v \x01(\v2\r.ecs.v1.NamesR\x05hosts\"\x1d\n" +
 	"\x05Names\x12\x14\n" +
 	"\x05names\x18\x01 \x03(\tR\x05names\"\x97\x02\n" +
 	"\tJoinToken\x12\x12\n" +
@@ -16331,7 +16433,7 @@ func file_ecs_v1_ecs_proto_rawDescGZIP() []byte {
 	return file_ecs_v1_ecs_proto_rawDescData
 }
 
-var file_ecs_v1_ecs_proto_msgTypes = make([]protoimpl.MessageInfo, 198)
+var file_ecs_v1_ecs_proto_msgTypes = make([]protoimpl.MessageInfo, 199)
 var file_ecs_v1_ecs_proto_goTypes = []any{
 	(*Task)(nil),                // 0: ecs.v1.Task
 	(*Saved)(nil),               // 1: ecs.v1.Saved
@@ -16344,424 +16446,427 @@ var file_ecs_v1_ecs_proto_goTypes = []any{
 	(*Secrets)(nil),             // 8: ecs.v1.Secrets
 	(*Attempt)(nil),             // 9: ecs.v1.Attempt
 	(*Result)(nil),              // 10: ecs.v1.Result
-	(*Usage)(nil),               // 11: ecs.v1.Usage
-	(*Outputs)(nil),             // 12: ecs.v1.Outputs
-	(*LeftOut)(nil),             // 13: ecs.v1.LeftOut
-	(*Stream)(nil),              // 14: ecs.v1.Stream
-	(*Bill)(nil),                // 15: ecs.v1.Bill
-	(*Node)(nil),                // 16: ecs.v1.Node
-	(*Entry)(nil),               // 17: ecs.v1.Entry
-	(*Command)(nil),             // 18: ecs.v1.Command
-	(*UseRules)(nil),            // 19: ecs.v1.UseRules
-	(*Submit)(nil),              // 20: ecs.v1.Submit
-	(*Register)(nil),            // 21: ecs.v1.Register
-	(*Token)(nil),               // 22: ecs.v1.Token
-	(*Place)(nil),               // 23: ecs.v1.Place
-	(*Decision)(nil),            // 24: ecs.v1.Decision
-	(*Progress)(nil),            // 25: ecs.v1.Progress
-	(*Finish)(nil),              // 26: ecs.v1.Finish
-	(*Stop)(nil),                // 27: ecs.v1.Stop
-	(*MoveDeadline)(nil),        // 28: ecs.v1.MoveDeadline
-	(*NoteSaved)(nil),           // 29: ecs.v1.NoteSaved
-	(*NotePauseError)(nil),      // 30: ecs.v1.NotePauseError
-	(*PauseWaiting)(nil),        // 31: ecs.v1.PauseWaiting
-	(*ResumeSandbox)(nil),       // 32: ecs.v1.ResumeSandbox
-	(*LoseNode)(nil),            // 33: ecs.v1.LoseNode
-	(*LoseAttempt)(nil),         // 34: ecs.v1.LoseAttempt
-	(*SetNode)(nil),             // 35: ecs.v1.SetNode
-	(*Expire)(nil),              // 36: ecs.v1.Expire
-	(*Forget)(nil),              // 37: ecs.v1.Forget
-	(*Wish)(nil),                // 38: ecs.v1.Wish
-	(*Batch)(nil),               // 39: ecs.v1.Batch
-	(*Bundle)(nil),              // 40: ecs.v1.Bundle
-	(*MovedResults)(nil),        // 41: ecs.v1.MovedResults
-	(*MoveResults)(nil),         // 42: ecs.v1.MoveResults
-	(*NoteItemFiles)(nil),       // 43: ecs.v1.NoteItemFiles
-	(*BatchPiece)(nil),          // 44: ecs.v1.BatchPiece
-	(*BatchItems)(nil),          // 45: ecs.v1.BatchItems
-	(*BatchItem)(nil),           // 46: ecs.v1.BatchItem
-	(*BatchEnds)(nil),           // 47: ecs.v1.BatchEnds
-	(*StoreBatch)(nil),          // 48: ecs.v1.StoreBatch
-	(*StartItems)(nil),          // 49: ecs.v1.StartItems
-	(*StartedItem)(nil),         // 50: ecs.v1.StartedItem
-	(*StopBatch)(nil),           // 51: ecs.v1.StopBatch
-	(*ForgetBatches)(nil),       // 52: ecs.v1.ForgetBatches
-	(*Resume)(nil),              // 53: ecs.v1.Resume
-	(*Waited)(nil),              // 54: ecs.v1.Waited
-	(*Found)(nil),               // 55: ecs.v1.Found
-	(*ForgetNodes)(nil),         // 56: ecs.v1.ForgetNodes
-	(*GoneNode)(nil),            // 57: ecs.v1.GoneNode
-	(*MoveOutputs)(nil),         // 58: ecs.v1.MoveOutputs
-	(*MovedOutput)(nil),         // 59: ecs.v1.MovedOutput
-	(*NoteStoredOutput)(nil),    // 60: ecs.v1.NoteStoredOutput
-	(*NoteStoredFiles)(nil),     // 61: ecs.v1.NoteStoredFiles
-	(*NoteStore)(nil),           // 62: ecs.v1.NoteStore
-	(*ChangeSettings)(nil),      // 63: ecs.v1.ChangeSettings
-	(*Setting)(nil),             // 64: ecs.v1.Setting
-	(*NoteLocalSettings)(nil),   // 65: ecs.v1.NoteLocalSettings
-	(*LocalSettings)(nil),       // 66: ecs.v1.LocalSettings
-	(*DailyUsage)(nil),          // 67: ecs.v1.DailyUsage
-	(*PutKey)(nil),              // 68: ecs.v1.PutKey
-	(*RevokeKey)(nil),           // 69: ecs.v1.RevokeKey
-	(*UpdateKey)(nil),           // 70: ecs.v1.UpdateKey
-	(*PutToken)(nil),            // 71: ecs.v1.PutToken
-	(*SpendToken)(nil),          // 72: ecs.v1.SpendToken
-	(*RevokeCertificate)(nil),   // 73: ecs.v1.RevokeCertificate
-	(*RotateGossipKey)(nil),     // 74: ecs.v1.RotateGossipKey
-	(*ConfirmGossipKey)(nil),    // 75: ecs.v1.ConfirmGossipKey
-	(*AdvanceGossipKey)(nil),    // 76: ecs.v1.AdvanceGossipKey
-	(*GossipKey)(nil),           // 77: ecs.v1.GossipKey
-	(*GossipKeys)(nil),          // 78: ecs.v1.GossipKeys
-	(*GossipHolder)(nil),        // 79: ecs.v1.GossipHolder
-	(*APIKey)(nil),              // 80: ecs.v1.APIKey
-	(*Ceilings)(nil),            // 81: ecs.v1.Ceilings
-	(*Names)(nil),               // 82: ecs.v1.Names
-	(*JoinToken)(nil),           // 83: ecs.v1.JoinToken
-	(*TokenUse)(nil),            // 84: ecs.v1.TokenUse
-	(*RevokedCertificate)(nil),  // 85: ecs.v1.RevokedCertificate
-	(*SnapshotRecord)(nil),      // 86: ecs.v1.SnapshotRecord
-	(*SnapshotHeader)(nil),      // 87: ecs.v1.SnapshotHeader
-	(*WebhookTarget)(nil),       // 88: ecs.v1.WebhookTarget
-	(*Delivery)(nil),            // 89: ecs.v1.Delivery
-	(*DeliveryID)(nil),          // 90: ecs.v1.DeliveryID
-	(*ItemEnds)(nil),            // 91: ecs.v1.ItemEnds
-	(*RemoveDeliveries)(nil),    // 92: ecs.v1.RemoveDeliveries
-	(*TriesRequest)(nil),        // 93: ecs.v1.TriesRequest
-	(*TriesAnswer)(nil),         // 94: ecs.v1.TriesAnswer
-	(*DeliveryTries)(nil),       // 95: ecs.v1.DeliveryTries
-	(*Member)(nil),              // 96: ecs.v1.Member
-	(*AgentMessage)(nil),        // 97: ecs.v1.AgentMessage
-	(*Hello)(nil),               // 98: ecs.v1.Hello
-	(*Heartbeat)(nil),           // 99: ecs.v1.Heartbeat
-	(*Parked)(nil),              // 100: ecs.v1.Parked
-	(*AttemptStatus)(nil),       // 101: ecs.v1.AttemptStatus
-	(*HandOn)(nil),              // 102: ecs.v1.HandOn
-	(*Taken)(nil),               // 103: ecs.v1.Taken
-	(*Goodbye)(nil),             // 104: ecs.v1.Goodbye
-	(*ControlMessage)(nil),      // 105: ecs.v1.ControlMessage
-	(*Grant)(nil),               // 106: ecs.v1.Grant
-	(*Take)(nil),                // 107: ecs.v1.Take
-	(*CallOff)(nil),             // 108: ecs.v1.CallOff
-	(*Held)(nil),                // 109: ecs.v1.Held
-	(*HandedOn)(nil),            // 110: ecs.v1.HandedOn
-	(*Leave)(nil),               // 111: ecs.v1.Leave
-	(*Welcome)(nil),             // 112: ecs.v1.Welcome
-	(*HeartbeatAnswer)(nil),     // 113: ecs.v1.HeartbeatAnswer
-	(*Assignment)(nil),          // 114: ecs.v1.Assignment
-	(*TurnRequest)(nil),         // 115: ecs.v1.TurnRequest
-	(*TurnAnswer)(nil),          // 116: ecs.v1.TurnAnswer
-	(*MoveRequest)(nil),         // 117: ecs.v1.MoveRequest
-	(*MoveAnswer)(nil),          // 118: ecs.v1.MoveAnswer
-	(*StopAttempt)(nil),         // 119: ecs.v1.StopAttempt
-	(*StatusAnswer)(nil),        // 120: ecs.v1.StatusAnswer
-	(*Redirect)(nil),            // 121: ecs.v1.Redirect
-	(*Refused)(nil),             // 122: ecs.v1.Refused
-	(*OutputRequest)(nil),       // 123: ecs.v1.OutputRequest
-	(*OutputChunk)(nil),         // 124: ecs.v1.OutputChunk
-	(*FilesPiece)(nil),          // 125: ecs.v1.FilesPiece
-	(*FilesStored)(nil),         // 126: ecs.v1.FilesStored
-	(*TunnelPiece)(nil),         // 127: ecs.v1.TunnelPiece
-	(*AttachInput)(nil),         // 128: ecs.v1.AttachInput
-	(*InputData)(nil),           // 129: ecs.v1.InputData
-	(*WindowSize)(nil),          // 130: ecs.v1.WindowSize
-	(*AttachAck)(nil),           // 131: ecs.v1.AttachAck
-	(*ForwardRequest)(nil),      // 132: ecs.v1.ForwardRequest
-	(*ForwardAnswer)(nil),       // 133: ecs.v1.ForwardAnswer
-	(*Forwarded)(nil),           // 134: ecs.v1.Forwarded
-	(*ProposeRequest)(nil),      // 135: ecs.v1.ProposeRequest
-	(*ProposeAnswer)(nil),       // 136: ecs.v1.ProposeAnswer
-	(*Refusal)(nil),             // 137: ecs.v1.Refusal
-	(*ReadIndexRequest)(nil),    // 138: ecs.v1.ReadIndexRequest
-	(*ReadIndexAnswer)(nil),     // 139: ecs.v1.ReadIndexAnswer
-	(*ExplainRequest)(nil),      // 140: ecs.v1.ExplainRequest
-	(*ExplainAnswer)(nil),       // 141: ecs.v1.ExplainAnswer
-	(*ImagesRequest)(nil),       // 142: ecs.v1.ImagesRequest
-	(*ImagesAnswer)(nil),        // 143: ecs.v1.ImagesAnswer
-	(*ImageCount)(nil),          // 144: ecs.v1.ImageCount
-	(*JoinRequest)(nil),         // 145: ecs.v1.JoinRequest
-	(*JoinAnswer)(nil),          // 146: ecs.v1.JoinAnswer
-	(*LeaveRequest)(nil),        // 147: ecs.v1.LeaveRequest
-	(*LeaveAnswer)(nil),         // 148: ecs.v1.LeaveAnswer
-	(*UpgradeRequest)(nil),      // 149: ecs.v1.UpgradeRequest
-	(*UpgradeAnswer)(nil),       // 150: ecs.v1.UpgradeAnswer
-	(*GoRequest)(nil),           // 151: ecs.v1.GoRequest
-	(*GoAnswer)(nil),            // 152: ecs.v1.GoAnswer
-	(*HashRequest)(nil),         // 153: ecs.v1.HashRequest
-	(*HashAnswer)(nil),          // 154: ecs.v1.HashAnswer
-	(*Comparison)(nil),          // 155: ecs.v1.Comparison
-	(*ComparedAnswer)(nil),      // 156: ecs.v1.ComparedAnswer
-	(*ContainersRequest)(nil),   // 157: ecs.v1.ContainersRequest
-	(*ContainersAnswer)(nil),    // 158: ecs.v1.ContainersAnswer
-	(*RunningContainer)(nil),    // 159: ecs.v1.RunningContainer
-	(*DiskUse)(nil),             // 160: ecs.v1.DiskUse
-	(*LogRequest)(nil),          // 161: ecs.v1.LogRequest
-	(*LogAnswer)(nil),           // 162: ecs.v1.LogAnswer
-	(*RenewRequest)(nil),        // 163: ecs.v1.RenewRequest
-	(*RenewAnswer)(nil),         // 164: ecs.v1.RenewAnswer
-	(*WatchRevoked)(nil),        // 165: ecs.v1.WatchRevoked
-	(*RevokedCertificates)(nil), // 166: ecs.v1.RevokedCertificates
-	(*GossipHeld)(nil),          // 167: ecs.v1.GossipHeld
-	(*GossipRing)(nil),          // 168: ecs.v1.GossipRing
-	(*DiscardRequest)(nil),      // 169: ecs.v1.DiscardRequest
-	(*DiscardAnswer)(nil),       // 170: ecs.v1.DiscardAnswer
-	(*Blob)(nil),                // 171: ecs.v1.Blob
-	(*ForgetBlobs)(nil),         // 172: ecs.v1.ForgetBlobs
-	(*ImageName)(nil),           // 173: ecs.v1.ImageName
-	(*ImageTemplate)(nil),       // 174: ecs.v1.ImageTemplate
-	(*Build)(nil),               // 175: ecs.v1.Build
-	(*BuildLine)(nil),           // 176: ecs.v1.BuildLine
-	(*StartBuild)(nil),          // 177: ecs.v1.StartBuild
-	(*ReportBuild)(nil),         // 178: ecs.v1.ReportBuild
-	(*EndBuild)(nil),            // 179: ecs.v1.EndBuild
-	(*RegistryLogin)(nil),       // 180: ecs.v1.RegistryLogin
-	(*BlobRequest)(nil),         // 181: ecs.v1.BlobRequest
-	(*BlobPiece)(nil),           // 182: ecs.v1.BlobPiece
-	(*BlobIDs)(nil),             // 183: ecs.v1.BlobIDs
-	(*ImageManifest)(nil),       // 184: ecs.v1.ImageManifest
-	(*SaveRequest)(nil),         // 185: ecs.v1.SaveRequest
-	(*SavedPiece)(nil),          // 186: ecs.v1.SavedPiece
-	(*SavedBase)(nil),           // 187: ecs.v1.SavedBase
-	nil,                         // 188: ecs.v1.Spec.LabelsEntry
-	nil,                         // 189: ecs.v1.Node.AttributesEntry
-	nil,                         // 190: ecs.v1.BatchItem.CellsEntry
-	nil,                         // 191: ecs.v1.NoteStoredOutput.NamesEntry
-	nil,                         // 192: ecs.v1.ChangeSettings.SetEntry
-	nil,                         // 193: ecs.v1.LocalSettings.ValuesEntry
-	nil,                         // 194: ecs.v1.SnapshotHeader.SettingsEntry
-	nil,                         // 195: ecs.v1.SnapshotHeader.LocalSettingsEntry
-	nil,                         // 196: ecs.v1.TriesAnswer.TriesEntry
-	(*ImageManifest_Layer)(nil), // 197: ecs.v1.ImageManifest.Layer
+	(*RefusedHost)(nil),         // 11: ecs.v1.RefusedHost
+	(*Usage)(nil),               // 12: ecs.v1.Usage
+	(*Outputs)(nil),             // 13: ecs.v1.Outputs
+	(*LeftOut)(nil),             // 14: ecs.v1.LeftOut
+	(*Stream)(nil),              // 15: ecs.v1.Stream
+	(*Bill)(nil),                // 16: ecs.v1.Bill
+	(*Node)(nil),                // 17: ecs.v1.Node
+	(*Entry)(nil),               // 18: ecs.v1.Entry
+	(*Command)(nil),             // 19: ecs.v1.Command
+	(*UseRules)(nil),            // 20: ecs.v1.UseRules
+	(*Submit)(nil),              // 21: ecs.v1.Submit
+	(*Register)(nil),            // 22: ecs.v1.Register
+	(*Token)(nil),               // 23: ecs.v1.Token
+	(*Place)(nil),               // 24: ecs.v1.Place
+	(*Decision)(nil),            // 25: ecs.v1.Decision
+	(*Progress)(nil),            // 26: ecs.v1.Progress
+	(*Finish)(nil),              // 27: ecs.v1.Finish
+	(*Stop)(nil),                // 28: ecs.v1.Stop
+	(*MoveDeadline)(nil),        // 29: ecs.v1.MoveDeadline
+	(*NoteSaved)(nil),           // 30: ecs.v1.NoteSaved
+	(*NotePauseError)(nil),      // 31: ecs.v1.NotePauseError
+	(*PauseWaiting)(nil),        // 32: ecs.v1.PauseWaiting
+	(*ResumeSandbox)(nil),       // 33: ecs.v1.ResumeSandbox
+	(*LoseNode)(nil),            // 34: ecs.v1.LoseNode
+	(*LoseAttempt)(nil),         // 35: ecs.v1.LoseAttempt
+	(*SetNode)(nil),             // 36: ecs.v1.SetNode
+	(*Expire)(nil),              // 37: ecs.v1.Expire
+	(*Forget)(nil),              // 38: ecs.v1.Forget
+	(*Wish)(nil),                // 39: ecs.v1.Wish
+	(*Batch)(nil),               // 40: ecs.v1.Batch
+	(*Bundle)(nil),              // 41: ecs.v1.Bundle
+	(*MovedResults)(nil),        // 42: ecs.v1.MovedResults
+	(*MoveResults)(nil),         // 43: ecs.v1.MoveResults
+	(*NoteItemFiles)(nil),       // 44: ecs.v1.NoteItemFiles
+	(*BatchPiece)(nil),          // 45: ecs.v1.BatchPiece
+	(*BatchItems)(nil),          // 46: ecs.v1.BatchItems
+	(*BatchItem)(nil),           // 47: ecs.v1.BatchItem
+	(*BatchEnds)(nil),           // 48: ecs.v1.BatchEnds
+	(*StoreBatch)(nil),          // 49: ecs.v1.StoreBatch
+	(*StartItems)(nil),          // 50: ecs.v1.StartItems
+	(*StartedItem)(nil),         // 51: ecs.v1.StartedItem
+	(*StopBatch)(nil),           // 52: ecs.v1.StopBatch
+	(*ForgetBatches)(nil),       // 53: ecs.v1.ForgetBatches
+	(*Resume)(nil),              // 54: ecs.v1.Resume
+	(*Waited)(nil),              // 55: ecs.v1.Waited
+	(*Found)(nil),               // 56: ecs.v1.Found
+	(*ForgetNodes)(nil),         // 57: ecs.v1.ForgetNodes
+	(*GoneNode)(nil),            // 58: ecs.v1.GoneNode
+	(*MoveOutputs)(nil),         // 59: ecs.v1.MoveOutputs
+	(*MovedOutput)(nil),         // 60: ecs.v1.MovedOutput
+	(*NoteStoredOutput)(nil),    // 61: ecs.v1.NoteStoredOutput
+	(*NoteStoredFiles)(nil),     // 62: ecs.v1.NoteStoredFiles
+	(*NoteStore)(nil),           // 63: ecs.v1.NoteStore
+	(*ChangeSettings)(nil),      // 64: ecs.v1.ChangeSettings
+	(*Setting)(nil),             // 65: ecs.v1.Setting
+	(*NoteLocalSettings)(nil),   // 66: ecs.v1.NoteLocalSettings
+	(*LocalSettings)(nil),       // 67: ecs.v1.LocalSettings
+	(*DailyUsage)(nil),          // 68: ecs.v1.DailyUsage
+	(*PutKey)(nil),              // 69: ecs.v1.PutKey
+	(*RevokeKey)(nil),           // 70: ecs.v1.RevokeKey
+	(*UpdateKey)(nil),           // 71: ecs.v1.UpdateKey
+	(*PutToken)(nil),            // 72: ecs.v1.PutToken
+	(*SpendToken)(nil),          // 73: ecs.v1.SpendToken
+	(*RevokeCertificate)(nil),   // 74: ecs.v1.RevokeCertificate
+	(*RotateGossipKey)(nil),     // 75: ecs.v1.RotateGossipKey
+	(*ConfirmGossipKey)(nil),    // 76: ecs.v1.ConfirmGossipKey
+	(*AdvanceGossipKey)(nil),    // 77: ecs.v1.AdvanceGossipKey
+	(*GossipKey)(nil),           // 78: ecs.v1.GossipKey
+	(*GossipKeys)(nil),          // 79: ecs.v1.GossipKeys
+	(*GossipHolder)(nil),        // 80: ecs.v1.GossipHolder
+	(*APIKey)(nil),              // 81: ecs.v1.APIKey
+	(*Ceilings)(nil),            // 82: ecs.v1.Ceilings
+	(*Names)(nil),               // 83: ecs.v1.Names
+	(*JoinToken)(nil),           // 84: ecs.v1.JoinToken
+	(*TokenUse)(nil),            // 85: ecs.v1.TokenUse
+	(*RevokedCertificate)(nil),  // 86: ecs.v1.RevokedCertificate
+	(*SnapshotRecord)(nil),      // 87: ecs.v1.SnapshotRecord
+	(*SnapshotHeader)(nil),      // 88: ecs.v1.SnapshotHeader
+	(*WebhookTarget)(nil),       // 89: ecs.v1.WebhookTarget
+	(*Delivery)(nil),            // 90: ecs.v1.Delivery
+	(*DeliveryID)(nil),          // 91: ecs.v1.DeliveryID
+	(*ItemEnds)(nil),            // 92: ecs.v1.ItemEnds
+	(*RemoveDeliveries)(nil),    // 93: ecs.v1.RemoveDeliveries
+	(*TriesRequest)(nil),        // 94: ecs.v1.TriesRequest
+	(*TriesAnswer)(nil),         // 95: ecs.v1.TriesAnswer
+	(*DeliveryTries)(nil),       // 96: ecs.v1.DeliveryTries
+	(*Member)(nil),              // 97: ecs.v1.Member
+	(*AgentMessage)(nil),        // 98: ecs.v1.AgentMessage
+	(*Hello)(nil),               // 99: ecs.v1.Hello
+	(*Heartbeat)(nil),           // 100: ecs.v1.Heartbeat
+	(*Parked)(nil),              // 101: ecs.v1.Parked
+	(*AttemptStatus)(nil),       // 102: ecs.v1.AttemptStatus
+	(*HandOn)(nil),              // 103: ecs.v1.HandOn
+	(*Taken)(nil),               // 104: ecs.v1.Taken
+	(*Goodbye)(nil),             // 105: ecs.v1.Goodbye
+	(*ControlMessage)(nil),      // 106: ecs.v1.ControlMessage
+	(*Grant)(nil),               // 107: ecs.v1.Grant
+	(*Take)(nil),                // 108: ecs.v1.Take
+	(*CallOff)(nil),             // 109: ecs.v1.CallOff
+	(*Held)(nil),                // 110: ecs.v1.Held
+	(*HandedOn)(nil),            // 111: ecs.v1.HandedOn
+	(*Leave)(nil),               // 112: ecs.v1.Leave
+	(*Welcome)(nil),             // 113: ecs.v1.Welcome
+	(*HeartbeatAnswer)(nil),     // 114: ecs.v1.HeartbeatAnswer
+	(*Assignment)(nil),          // 115: ecs.v1.Assignment
+	(*TurnRequest)(nil),         // 116: ecs.v1.TurnRequest
+	(*TurnAnswer)(nil),          // 117: ecs.v1.TurnAnswer
+	(*MoveRequest)(nil),         // 118: ecs.v1.MoveRequest
+	(*MoveAnswer)(nil),          // 119: ecs.v1.MoveAnswer
+	(*StopAttempt)(nil),         // 120: ecs.v1.StopAttempt
+	(*StatusAnswer)(nil),        // 121: ecs.v1.StatusAnswer
+	(*Redirect)(nil),            // 122: ecs.v1.Redirect
+	(*Refused)(nil),             // 123: ecs.v1.Refused
+	(*OutputRequest)(nil),       // 124: ecs.v1.OutputRequest
+	(*OutputChunk)(nil),         // 125: ecs.v1.OutputChunk
+	(*FilesPiece)(nil),          // 126: ecs.v1.FilesPiece
+	(*FilesStored)(nil),         // 127: ecs.v1.FilesStored
+	(*TunnelPiece)(nil),         // 128: ecs.v1.TunnelPiece
+	(*AttachInput)(nil),         // 129: ecs.v1.AttachInput
+	(*InputData)(nil),           // 130: ecs.v1.InputData
+	(*WindowSize)(nil),          // 131: ecs.v1.WindowSize
+	(*AttachAck)(nil),           // 132: ecs.v1.AttachAck
+	(*ForwardRequest)(nil),      // 133: ecs.v1.ForwardRequest
+	(*ForwardAnswer)(nil),       // 134: ecs.v1.ForwardAnswer
+	(*Forwarded)(nil),           // 135: ecs.v1.Forwarded
+	(*ProposeRequest)(nil),      // 136: ecs.v1.ProposeRequest
+	(*ProposeAnswer)(nil),       // 137: ecs.v1.ProposeAnswer
+	(*Refusal)(nil),             // 138: ecs.v1.Refusal
+	(*ReadIndexRequest)(nil),    // 139: ecs.v1.ReadIndexRequest
+	(*ReadIndexAnswer)(nil),     // 140: ecs.v1.ReadIndexAnswer
+	(*ExplainRequest)(nil),      // 141: ecs.v1.ExplainRequest
+	(*ExplainAnswer)(nil),       // 142: ecs.v1.ExplainAnswer
+	(*ImagesRequest)(nil),       // 143: ecs.v1.ImagesRequest
+	(*ImagesAnswer)(nil),        // 144: ecs.v1.ImagesAnswer
+	(*ImageCount)(nil),          // 145: ecs.v1.ImageCount
+	(*JoinRequest)(nil),         // 146: ecs.v1.JoinRequest
+	(*JoinAnswer)(nil),          // 147: ecs.v1.JoinAnswer
+	(*LeaveRequest)(nil),        // 148: ecs.v1.LeaveRequest
+	(*LeaveAnswer)(nil),         // 149: ecs.v1.LeaveAnswer
+	(*UpgradeRequest)(nil),      // 150: ecs.v1.UpgradeRequest
+	(*UpgradeAnswer)(nil),       // 151: ecs.v1.UpgradeAnswer
+	(*GoRequest)(nil),           // 152: ecs.v1.GoRequest
+	(*GoAnswer)(nil),            // 153: ecs.v1.GoAnswer
+	(*HashRequest)(nil),         // 154: ecs.v1.HashRequest
+	(*HashAnswer)(nil),          // 155: ecs.v1.HashAnswer
+	(*Comparison)(nil),          // 156: ecs.v1.Comparison
+	(*ComparedAnswer)(nil),      // 157: ecs.v1.ComparedAnswer
+	(*ContainersRequest)(nil),   // 158: ecs.v1.ContainersRequest
+	(*ContainersAnswer)(nil),    // 159: ecs.v1.ContainersAnswer
+	(*RunningContainer)(nil),    // 160: ecs.v1.RunningContainer
+	(*DiskUse)(nil),             // 161: ecs.v1.DiskUse
+	(*LogRequest)(nil),          // 162: ecs.v1.LogRequest
+	(*LogAnswer)(nil),           // 163: ecs.v1.LogAnswer
+	(*RenewRequest)(nil),        // 164: ecs.v1.RenewRequest
+	(*RenewAnswer)(nil),         // 165: ecs.v1.RenewAnswer
+	(*WatchRevoked)(nil),        // 166: ecs.v1.WatchRevoked
+	(*RevokedCertificates)(nil), // 167: ecs.v1.RevokedCertificates
+	(*GossipHeld)(nil),          // 168: ecs.v1.GossipHeld
+	(*GossipRing)(nil),          // 169: ecs.v1.GossipRing
+	(*DiscardRequest)(nil),      // 170: ecs.v1.DiscardRequest
+	(*DiscardAnswer)(nil),       // 171: ecs.v1.DiscardAnswer
+	(*Blob)(nil),                // 172: ecs.v1.Blob
+	(*ForgetBlobs)(nil),         // 173: ecs.v1.ForgetBlobs
+	(*ImageName)(nil),           // 174: ecs.v1.ImageName
+	(*ImageTemplate)(nil),       // 175: ecs.v1.ImageTemplate
+	(*Build)(nil),               // 176: ecs.v1.Build
+	(*BuildLine)(nil),           // 177: ecs.v1.BuildLine
+	(*StartBuild)(nil),          // 178: ecs.v1.StartBuild
+	(*ReportBuild)(nil),         // 179: ecs.v1.ReportBuild
+	(*EndBuild)(nil),            // 180: ecs.v1.EndBuild
+	(*RegistryLogin)(nil),       // 181: ecs.v1.RegistryLogin
+	(*BlobRequest)(nil),         // 182: ecs.v1.BlobRequest
+	(*BlobPiece)(nil),           // 183: ecs.v1.BlobPiece
+	(*BlobIDs)(nil),             // 184: ecs.v1.BlobIDs
+	(*ImageManifest)(nil),       // 185: ecs.v1.ImageManifest
+	(*SaveRequest)(nil),         // 186: ecs.v1.SaveRequest
+	(*SavedPiece)(nil),          // 187: ecs.v1.SavedPiece
+	(*SavedBase)(nil),           // 188: ecs.v1.SavedBase
+	nil,                         // 189: ecs.v1.Spec.LabelsEntry
+	nil,                         // 190: ecs.v1.Node.AttributesEntry
+	nil,                         // 191: ecs.v1.BatchItem.CellsEntry
+	nil,                         // 192: ecs.v1.NoteStoredOutput.NamesEntry
+	nil,                         // 193: ecs.v1.ChangeSettings.SetEntry
+	nil,                         // 194: ecs.v1.LocalSettings.ValuesEntry
+	nil,                         // 195: ecs.v1.SnapshotHeader.SettingsEntry
+	nil,                         // 196: ecs.v1.SnapshotHeader.LocalSettingsEntry
+	nil,                         // 197: ecs.v1.TriesAnswer.TriesEntry
+	(*ImageManifest_Layer)(nil), // 198: ecs.v1.ImageManifest.Layer
 }
 var file_ecs_v1_ecs_proto_depIdxs = []int32{
 	3,   // 0: ecs.v1.Task.spec:type_name -> ecs.v1.Spec
 	9,   // 1: ecs.v1.Task.attempts:type_name -> ecs.v1.Attempt
 	10,  // 2: ecs.v1.Task.result:type_name -> ecs.v1.Result
-	15,  // 3: ecs.v1.Task.bill:type_name -> ecs.v1.Bill
+	16,  // 3: ecs.v1.Task.bill:type_name -> ecs.v1.Bill
 	4,   // 4: ecs.v1.Task.stored_files:type_name -> ecs.v1.StoredFiles
 	1,   // 5: ecs.v1.Task.saved:type_name -> ecs.v1.Saved
 	2,   // 6: ecs.v1.Task.paused:type_name -> ecs.v1.Pause
-	188, // 7: ecs.v1.Spec.labels:type_name -> ecs.v1.Spec.LabelsEntry
+	189, // 7: ecs.v1.Spec.labels:type_name -> ecs.v1.Spec.LabelsEntry
 	7,   // 8: ecs.v1.Spec.files:type_name -> ecs.v1.File
 	6,   // 9: ecs.v1.Spec.ulimits:type_name -> ecs.v1.Ulimit
-	130, // 10: ecs.v1.Spec.tty_size:type_name -> ecs.v1.WindowSize
+	131, // 10: ecs.v1.Spec.tty_size:type_name -> ecs.v1.WindowSize
 	5,   // 11: ecs.v1.Spec.constraints:type_name -> ecs.v1.Constraint
-	14,  // 12: ecs.v1.Result.stdout:type_name -> ecs.v1.Stream
-	14,  // 13: ecs.v1.Result.stderr:type_name -> ecs.v1.Stream
-	12,  // 14: ecs.v1.Result.outputs:type_name -> ecs.v1.Outputs
-	11,  // 15: ecs.v1.Result.usage:type_name -> ecs.v1.Usage
-	13,  // 16: ecs.v1.Outputs.left_out:type_name -> ecs.v1.LeftOut
-	189, // 17: ecs.v1.Node.attributes:type_name -> ecs.v1.Node.AttributesEntry
-	18,  // 18: ecs.v1.Entry.commands:type_name -> ecs.v1.Command
-	20,  // 19: ecs.v1.Command.submit:type_name -> ecs.v1.Submit
-	21,  // 20: ecs.v1.Command.register:type_name -> ecs.v1.Register
-	23,  // 21: ecs.v1.Command.place:type_name -> ecs.v1.Place
-	25,  // 22: ecs.v1.Command.progress:type_name -> ecs.v1.Progress
-	26,  // 23: ecs.v1.Command.finish:type_name -> ecs.v1.Finish
-	27,  // 24: ecs.v1.Command.stop:type_name -> ecs.v1.Stop
-	33,  // 25: ecs.v1.Command.lose_node:type_name -> ecs.v1.LoseNode
-	34,  // 26: ecs.v1.Command.lose_attempt:type_name -> ecs.v1.LoseAttempt
-	35,  // 27: ecs.v1.Command.set_node:type_name -> ecs.v1.SetNode
-	36,  // 28: ecs.v1.Command.expire:type_name -> ecs.v1.Expire
-	37,  // 29: ecs.v1.Command.forget:type_name -> ecs.v1.Forget
-	38,  // 30: ecs.v1.Command.wish:type_name -> ecs.v1.Wish
-	53,  // 31: ecs.v1.Command.resume:type_name -> ecs.v1.Resume
-	55,  // 32: ecs.v1.Command.found:type_name -> ecs.v1.Found
-	56,  // 33: ecs.v1.Command.forget_nodes:type_name -> ecs.v1.ForgetNodes
-	68,  // 34: ecs.v1.Command.put_key:type_name -> ecs.v1.PutKey
-	69,  // 35: ecs.v1.Command.revoke_key:type_name -> ecs.v1.RevokeKey
-	71,  // 36: ecs.v1.Command.put_token:type_name -> ecs.v1.PutToken
-	72,  // 37: ecs.v1.Command.spend_token:type_name -> ecs.v1.SpendToken
-	73,  // 38: ecs.v1.Command.revoke_certificate:type_name -> ecs.v1.RevokeCertificate
-	58,  // 39: ecs.v1.Command.move_outputs:type_name -> ecs.v1.MoveOutputs
-	74,  // 40: ecs.v1.Command.rotate_gossip_key:type_name -> ecs.v1.RotateGossipKey
-	75,  // 41: ecs.v1.Command.confirm_gossip_key:type_name -> ecs.v1.ConfirmGossipKey
-	76,  // 42: ecs.v1.Command.advance_gossip_key:type_name -> ecs.v1.AdvanceGossipKey
-	92,  // 43: ecs.v1.Command.remove_deliveries:type_name -> ecs.v1.RemoveDeliveries
-	19,  // 44: ecs.v1.Command.use_rules:type_name -> ecs.v1.UseRules
-	70,  // 45: ecs.v1.Command.update_key:type_name -> ecs.v1.UpdateKey
-	48,  // 46: ecs.v1.Command.store_batch:type_name -> ecs.v1.StoreBatch
-	49,  // 47: ecs.v1.Command.start_items:type_name -> ecs.v1.StartItems
-	51,  // 48: ecs.v1.Command.stop_batch:type_name -> ecs.v1.StopBatch
-	52,  // 49: ecs.v1.Command.forget_batches:type_name -> ecs.v1.ForgetBatches
-	28,  // 50: ecs.v1.Command.move_deadline:type_name -> ecs.v1.MoveDeadline
-	60,  // 51: ecs.v1.Command.note_stored_output:type_name -> ecs.v1.NoteStoredOutput
-	61,  // 52: ecs.v1.Command.note_stored_files:type_name -> ecs.v1.NoteStoredFiles
-	62,  // 53: ecs.v1.Command.note_store:type_name -> ecs.v1.NoteStore
-	63,  // 54: ecs.v1.Command.change_settings:type_name -> ecs.v1.ChangeSettings
-	65,  // 55: ecs.v1.Command.note_local_settings:type_name -> ecs.v1.NoteLocalSettings
-	42,  // 56: ecs.v1.Command.move_results:type_name -> ecs.v1.MoveResults
-	43,  // 57: ecs.v1.Command.note_item_files:type_name -> ecs.v1.NoteItemFiles
-	171, // 58: ecs.v1.Command.begin_blob:type_name -> ecs.v1.Blob
-	171, // 59: ecs.v1.Command.finish_blob:type_name -> ecs.v1.Blob
-	172, // 60: ecs.v1.Command.forget_blobs:type_name -> ecs.v1.ForgetBlobs
-	173, // 61: ecs.v1.Command.name_image:type_name -> ecs.v1.ImageName
-	173, // 62: ecs.v1.Command.remove_image:type_name -> ecs.v1.ImageName
-	180, // 63: ecs.v1.Command.set_login:type_name -> ecs.v1.RegistryLogin
-	29,  // 64: ecs.v1.Command.note_saved:type_name -> ecs.v1.NoteSaved
-	30,  // 65: ecs.v1.Command.note_pause_error:type_name -> ecs.v1.NotePauseError
-	31,  // 66: ecs.v1.Command.pause_waiting:type_name -> ecs.v1.PauseWaiting
-	32,  // 67: ecs.v1.Command.resume_sandbox:type_name -> ecs.v1.ResumeSandbox
-	175, // 68: ecs.v1.Command.request_build:type_name -> ecs.v1.Build
-	177, // 69: ecs.v1.Command.start_build:type_name -> ecs.v1.StartBuild
-	178, // 70: ecs.v1.Command.report_build:type_name -> ecs.v1.ReportBuild
-	179, // 71: ecs.v1.Command.end_build:type_name -> ecs.v1.EndBuild
-	0,   // 72: ecs.v1.Submit.task:type_name -> ecs.v1.Task
-	16,  // 73: ecs.v1.Register.node:type_name -> ecs.v1.Node
-	22,  // 74: ecs.v1.Register.running:type_name -> ecs.v1.Token
-	24,  // 75: ecs.v1.Place.decisions:type_name -> ecs.v1.Decision
-	22,  // 76: ecs.v1.Progress.token:type_name -> ecs.v1.Token
-	22,  // 77: ecs.v1.Finish.token:type_name -> ecs.v1.Token
-	10,  // 78: ecs.v1.Finish.result:type_name -> ecs.v1.Result
-	15,  // 79: ecs.v1.Finish.bill:type_name -> ecs.v1.Bill
-	22,  // 80: ecs.v1.NoteSaved.token:type_name -> ecs.v1.Token
-	22,  // 81: ecs.v1.NotePauseError.token:type_name -> ecs.v1.Token
-	22,  // 82: ecs.v1.LoseAttempt.token:type_name -> ecs.v1.Token
-	16,  // 83: ecs.v1.SetNode.description:type_name -> ecs.v1.Node
-	3,   // 84: ecs.v1.Wish.spec:type_name -> ecs.v1.Spec
-	8,   // 85: ecs.v1.Wish.login:type_name -> ecs.v1.Secrets
-	0,   // 86: ecs.v1.Batch.template:type_name -> ecs.v1.Task
-	40,  // 87: ecs.v1.MovedResults.bundle:type_name -> ecs.v1.Bundle
-	40,  // 88: ecs.v1.MoveResults.bundle:type_name -> ecs.v1.Bundle
-	40,  // 89: ecs.v1.NoteItemFiles.bundle:type_name -> ecs.v1.Bundle
-	46,  // 90: ecs.v1.BatchItems.items:type_name -> ecs.v1.BatchItem
-	190, // 91: ecs.v1.BatchItem.cells:type_name -> ecs.v1.BatchItem.CellsEntry
-	39,  // 92: ecs.v1.StoreBatch.begin:type_name -> ecs.v1.Batch
-	44,  // 93: ecs.v1.StoreBatch.pieces:type_name -> ecs.v1.BatchPiece
-	50,  // 94: ecs.v1.StartItems.items:type_name -> ecs.v1.StartedItem
-	54,  // 95: ecs.v1.Resume.waited:type_name -> ecs.v1.Waited
-	57,  // 96: ecs.v1.ForgetNodes.nodes:type_name -> ecs.v1.GoneNode
-	59,  // 97: ecs.v1.MoveOutputs.moves:type_name -> ecs.v1.MovedOutput
-	191, // 98: ecs.v1.NoteStoredOutput.names:type_name -> ecs.v1.NoteStoredOutput.NamesEntry
-	4,   // 99: ecs.v1.NoteStoredFiles.files:type_name -> ecs.v1.StoredFiles
-	192, // 100: ecs.v1.ChangeSettings.set:type_name -> ecs.v1.ChangeSettings.SetEntry
-	66,  // 101: ecs.v1.NoteLocalSettings.settings:type_name -> ecs.v1.LocalSettings
-	193, // 102: ecs.v1.LocalSettings.values:type_name -> ecs.v1.LocalSettings.ValuesEntry
-	80,  // 103: ecs.v1.PutKey.key:type_name -> ecs.v1.APIKey
-	80,  // 104: ecs.v1.UpdateKey.key:type_name -> ecs.v1.APIKey
-	83,  // 105: ecs.v1.PutToken.token:type_name -> ecs.v1.JoinToken
-	85,  // 106: ecs.v1.RevokeCertificate.certificate:type_name -> ecs.v1.RevokedCertificate
-	77,  // 107: ecs.v1.RotateGossipKey.old:type_name -> ecs.v1.GossipKey
-	77,  // 108: ecs.v1.RotateGossipKey.new:type_name -> ecs.v1.GossipKey
-	77,  // 109: ecs.v1.GossipKeys.ring:type_name -> ecs.v1.GossipKey
-	81,  // 110: ecs.v1.APIKey.ceilings:type_name -> ecs.v1.Ceilings
-	82,  // 111: ecs.v1.Ceilings.networks:type_name -> ecs.v1.Names
-	82,  // 112: ecs.v1.Ceilings.registries:type_name -> ecs.v1.Names
-	82,  // 113: ecs.v1.Ceilings.capabilities:type_name -> ecs.v1.Names
-	84,  // 114: ecs.v1.JoinToken.spends:type_name -> ecs.v1.TokenUse
-	87,  // 115: ecs.v1.SnapshotRecord.header:type_name -> ecs.v1.SnapshotHeader
-	16,  // 116: ecs.v1.SnapshotRecord.node:type_name -> ecs.v1.Node
-	0,   // 117: ecs.v1.SnapshotRecord.task:type_name -> ecs.v1.Task
-	38,  // 118: ecs.v1.SnapshotRecord.wish:type_name -> ecs.v1.Wish
-	80,  // 119: ecs.v1.SnapshotRecord.key:type_name -> ecs.v1.APIKey
-	83,  // 120: ecs.v1.SnapshotRecord.token:type_name -> ecs.v1.JoinToken
-	85,  // 121: ecs.v1.SnapshotRecord.revoked:type_name -> ecs.v1.RevokedCertificate
-	89,  // 122: ecs.v1.SnapshotRecord.delivery:type_name -> ecs.v1.Delivery
-	78,  // 123: ecs.v1.SnapshotRecord.gossip_keys:type_name -> ecs.v1.GossipKeys
-	79,  // 124: ecs.v1.SnapshotRecord.gossip_holder:type_name -> ecs.v1.GossipHolder
-	39,  // 125: ecs.v1.SnapshotRecord.batch:type_name -> ecs.v1.Batch
-	44,  // 126: ecs.v1.SnapshotRecord.batch_piece:type_name -> ecs.v1.BatchPiece
-	47,  // 127: ecs.v1.SnapshotRecord.batch_ends:type_name -> ecs.v1.BatchEnds
-	67,  // 128: ecs.v1.SnapshotRecord.usage:type_name -> ecs.v1.DailyUsage
-	41,  // 129: ecs.v1.SnapshotRecord.moved_results:type_name -> ecs.v1.MovedResults
-	40,  // 130: ecs.v1.SnapshotRecord.item_files:type_name -> ecs.v1.Bundle
-	171, // 131: ecs.v1.SnapshotRecord.blob:type_name -> ecs.v1.Blob
-	173, // 132: ecs.v1.SnapshotRecord.image_name:type_name -> ecs.v1.ImageName
-	180, // 133: ecs.v1.SnapshotRecord.login:type_name -> ecs.v1.RegistryLogin
-	175, // 134: ecs.v1.SnapshotRecord.build:type_name -> ecs.v1.Build
-	62,  // 135: ecs.v1.SnapshotHeader.store_notes:type_name -> ecs.v1.NoteStore
-	194, // 136: ecs.v1.SnapshotHeader.settings:type_name -> ecs.v1.SnapshotHeader.SettingsEntry
-	195, // 137: ecs.v1.SnapshotHeader.local_settings:type_name -> ecs.v1.SnapshotHeader.LocalSettingsEntry
-	90,  // 138: ecs.v1.Delivery.id:type_name -> ecs.v1.DeliveryID
-	91,  // 139: ecs.v1.Delivery.batch:type_name -> ecs.v1.ItemEnds
-	90,  // 140: ecs.v1.RemoveDeliveries.ids:type_name -> ecs.v1.DeliveryID
-	196, // 141: ecs.v1.TriesAnswer.tries:type_name -> ecs.v1.TriesAnswer.TriesEntry
-	137, // 142: ecs.v1.TriesAnswer.refusal:type_name -> ecs.v1.Refusal
-	98,  // 143: ecs.v1.AgentMessage.hello:type_name -> ecs.v1.Hello
-	99,  // 144: ecs.v1.AgentMessage.heartbeat:type_name -> ecs.v1.Heartbeat
-	101, // 145: ecs.v1.AgentMessage.status:type_name -> ecs.v1.AttemptStatus
-	104, // 146: ecs.v1.AgentMessage.goodbye:type_name -> ecs.v1.Goodbye
-	102, // 147: ecs.v1.AgentMessage.hand_on:type_name -> ecs.v1.HandOn
-	103, // 148: ecs.v1.AgentMessage.taken:type_name -> ecs.v1.Taken
-	16,  // 149: ecs.v1.Hello.node:type_name -> ecs.v1.Node
-	22,  // 150: ecs.v1.Hello.running:type_name -> ecs.v1.Token
-	100, // 151: ecs.v1.Heartbeat.parked:type_name -> ecs.v1.Parked
-	22,  // 152: ecs.v1.AttemptStatus.token:type_name -> ecs.v1.Token
-	10,  // 153: ecs.v1.AttemptStatus.result:type_name -> ecs.v1.Result
-	15,  // 154: ecs.v1.AttemptStatus.bill:type_name -> ecs.v1.Bill
-	22,  // 155: ecs.v1.Taken.token:type_name -> ecs.v1.Token
-	112, // 156: ecs.v1.ControlMessage.welcome:type_name -> ecs.v1.Welcome
-	113, // 157: ecs.v1.ControlMessage.heartbeat:type_name -> ecs.v1.HeartbeatAnswer
-	114, // 158: ecs.v1.ControlMessage.assignment:type_name -> ecs.v1.Assignment
-	119, // 159: ecs.v1.ControlMessage.stop:type_name -> ecs.v1.StopAttempt
-	120, // 160: ecs.v1.ControlMessage.status:type_name -> ecs.v1.StatusAnswer
-	121, // 161: ecs.v1.ControlMessage.redirect:type_name -> ecs.v1.Redirect
-	122, // 162: ecs.v1.ControlMessage.refused:type_name -> ecs.v1.Refused
-	111, // 163: ecs.v1.ControlMessage.leave:type_name -> ecs.v1.Leave
-	106, // 164: ecs.v1.ControlMessage.grant:type_name -> ecs.v1.Grant
-	107, // 165: ecs.v1.ControlMessage.take:type_name -> ecs.v1.Take
-	110, // 166: ecs.v1.ControlMessage.handed_on:type_name -> ecs.v1.HandedOn
-	108, // 167: ecs.v1.ControlMessage.call_off:type_name -> ecs.v1.CallOff
-	22,  // 168: ecs.v1.Grant.token:type_name -> ecs.v1.Token
-	22,  // 169: ecs.v1.Take.token:type_name -> ecs.v1.Token
-	109, // 170: ecs.v1.Take.stdout:type_name -> ecs.v1.Held
-	109, // 171: ecs.v1.Take.stderr:type_name -> ecs.v1.Held
-	109, // 172: ecs.v1.Take.outputs:type_name -> ecs.v1.Held
-	22,  // 173: ecs.v1.CallOff.token:type_name -> ecs.v1.Token
-	22,  // 174: ecs.v1.Welcome.forget:type_name -> ecs.v1.Token
-	38,  // 175: ecs.v1.HeartbeatAnswer.wishes:type_name -> ecs.v1.Wish
-	22,  // 176: ecs.v1.Assignment.token:type_name -> ecs.v1.Token
-	3,   // 177: ecs.v1.Assignment.spec:type_name -> ecs.v1.Spec
-	8,   // 178: ecs.v1.Assignment.secrets:type_name -> ecs.v1.Secrets
-	22,  // 179: ecs.v1.TurnRequest.token:type_name -> ecs.v1.Token
-	22,  // 180: ecs.v1.MoveRequest.token:type_name -> ecs.v1.Token
-	22,  // 181: ecs.v1.StopAttempt.token:type_name -> ecs.v1.Token
-	22,  // 182: ecs.v1.StatusAnswer.token:type_name -> ecs.v1.Token
-	22,  // 183: ecs.v1.OutputRequest.token:type_name -> ecs.v1.Token
-	22,  // 184: ecs.v1.FilesPiece.token:type_name -> ecs.v1.Token
-	22,  // 185: ecs.v1.TunnelPiece.token:type_name -> ecs.v1.Token
-	22,  // 186: ecs.v1.AttachInput.token:type_name -> ecs.v1.Token
-	129, // 187: ecs.v1.AttachInput.data:type_name -> ecs.v1.InputData
-	130, // 188: ecs.v1.AttachInput.resize:type_name -> ecs.v1.WindowSize
-	18,  // 189: ecs.v1.ForwardRequest.commands:type_name -> ecs.v1.Command
-	134, // 190: ecs.v1.ForwardAnswer.forwarded:type_name -> ecs.v1.Forwarded
-	0,   // 191: ecs.v1.Forwarded.made:type_name -> ecs.v1.Task
-	16,  // 192: ecs.v1.Forwarded.node:type_name -> ecs.v1.Node
-	137, // 193: ecs.v1.Forwarded.refusal:type_name -> ecs.v1.Refusal
-	18,  // 194: ecs.v1.ProposeRequest.command:type_name -> ecs.v1.Command
-	0,   // 195: ecs.v1.ProposeAnswer.task:type_name -> ecs.v1.Task
-	16,  // 196: ecs.v1.ProposeAnswer.node:type_name -> ecs.v1.Node
-	137, // 197: ecs.v1.ProposeAnswer.refusal:type_name -> ecs.v1.Refusal
-	137, // 198: ecs.v1.ReadIndexAnswer.refusal:type_name -> ecs.v1.Refusal
-	137, // 199: ecs.v1.ExplainAnswer.refusal:type_name -> ecs.v1.Refusal
-	144, // 200: ecs.v1.ImagesAnswer.images:type_name -> ecs.v1.ImageCount
-	137, // 201: ecs.v1.ImagesAnswer.refusal:type_name -> ecs.v1.Refusal
-	137, // 202: ecs.v1.JoinAnswer.refusal:type_name -> ecs.v1.Refusal
-	137, // 203: ecs.v1.LeaveAnswer.refusal:type_name -> ecs.v1.Refusal
-	137, // 204: ecs.v1.UpgradeAnswer.refusal:type_name -> ecs.v1.Refusal
-	137, // 205: ecs.v1.GoAnswer.refusal:type_name -> ecs.v1.Refusal
-	22,  // 206: ecs.v1.ContainersRequest.only:type_name -> ecs.v1.Token
-	159, // 207: ecs.v1.ContainersAnswer.containers:type_name -> ecs.v1.RunningContainer
-	22,  // 208: ecs.v1.RunningContainer.token:type_name -> ecs.v1.Token
-	160, // 209: ecs.v1.RunningContainer.disk:type_name -> ecs.v1.DiskUse
-	137, // 210: ecs.v1.RenewAnswer.refusal:type_name -> ecs.v1.Refusal
-	85,  // 211: ecs.v1.RevokedCertificates.certificates:type_name -> ecs.v1.RevokedCertificate
-	137, // 212: ecs.v1.GossipRing.refusal:type_name -> ecs.v1.Refusal
-	22,  // 213: ecs.v1.DiscardRequest.token:type_name -> ecs.v1.Token
-	174, // 214: ecs.v1.ImageName.template:type_name -> ecs.v1.ImageTemplate
-	174, // 215: ecs.v1.Build.template:type_name -> ecs.v1.ImageTemplate
-	176, // 216: ecs.v1.Build.log:type_name -> ecs.v1.BuildLine
-	176, // 217: ecs.v1.ReportBuild.lines:type_name -> ecs.v1.BuildLine
-	197, // 218: ecs.v1.ImageManifest.layers:type_name -> ecs.v1.ImageManifest.Layer
-	22,  // 219: ecs.v1.SaveRequest.token:type_name -> ecs.v1.Token
-	187, // 220: ecs.v1.SavedPiece.base:type_name -> ecs.v1.SavedBase
-	64,  // 221: ecs.v1.SnapshotHeader.SettingsEntry.value:type_name -> ecs.v1.Setting
-	66,  // 222: ecs.v1.SnapshotHeader.LocalSettingsEntry.value:type_name -> ecs.v1.LocalSettings
-	95,  // 223: ecs.v1.TriesAnswer.TriesEntry.value:type_name -> ecs.v1.DeliveryTries
-	224, // [224:224] is the sub-list for method output_type
-	224, // [224:224] is the sub-list for method input_type
-	224, // [224:224] is the sub-list for extension type_name
-	224, // [224:224] is the sub-list for extension extendee
-	0,   // [0:224] is the sub-list for field type_name
+	15,  // 12: ecs.v1.Result.stdout:type_name -> ecs.v1.Stream
+	15,  // 13: ecs.v1.Result.stderr:type_name -> ecs.v1.Stream
+	13,  // 14: ecs.v1.Result.outputs:type_name -> ecs.v1.Outputs
+	12,  // 15: ecs.v1.Result.usage:type_name -> ecs.v1.Usage
+	11,  // 16: ecs.v1.Result.refused_hosts:type_name -> ecs.v1.RefusedHost
+	14,  // 17: ecs.v1.Outputs.left_out:type_name -> ecs.v1.LeftOut
+	190, // 18: ecs.v1.Node.attributes:type_name -> ecs.v1.Node.AttributesEntry
+	19,  // 19: ecs.v1.Entry.commands:type_name -> ecs.v1.Command
+	21,  // 20: ecs.v1.Command.submit:type_name -> ecs.v1.Submit
+	22,  // 21: ecs.v1.Command.register:type_name -> ecs.v1.Register
+	24,  // 22: ecs.v1.Command.place:type_name -> ecs.v1.Place
+	26,  // 23: ecs.v1.Command.progress:type_name -> ecs.v1.Progress
+	27,  // 24: ecs.v1.Command.finish:type_name -> ecs.v1.Finish
+	28,  // 25: ecs.v1.Command.stop:type_name -> ecs.v1.Stop
+	34,  // 26: ecs.v1.Command.lose_node:type_name -> ecs.v1.LoseNode
+	35,  // 27: ecs.v1.Command.lose_attempt:type_name -> ecs.v1.LoseAttempt
+	36,  // 28: ecs.v1.Command.set_node:type_name -> ecs.v1.SetNode
+	37,  // 29: ecs.v1.Command.expire:type_name -> ecs.v1.Expire
+	38,  // 30: ecs.v1.Command.forget:type_name -> ecs.v1.Forget
+	39,  // 31: ecs.v1.Command.wish:type_name -> ecs.v1.Wish
+	54,  // 32: ecs.v1.Command.resume:type_name -> ecs.v1.Resume
+	56,  // 33: ecs.v1.Command.found:type_name -> ecs.v1.Found
+	57,  // 34: ecs.v1.Command.forget_nodes:type_name -> ecs.v1.ForgetNodes
+	69,  // 35: ecs.v1.Command.put_key:type_name -> ecs.v1.PutKey
+	70,  // 36: ecs.v1.Command.revoke_key:type_name -> ecs.v1.RevokeKey
+	72,  // 37: ecs.v1.Command.put_token:type_name -> ecs.v1.PutToken
+	73,  // 38: ecs.v1.Command.spend_token:type_name -> ecs.v1.SpendToken
+	74,  // 39: ecs.v1.Command.revoke_certificate:type_name -> ecs.v1.RevokeCertificate
+	59,  // 40: ecs.v1.Command.move_outputs:type_name -> ecs.v1.MoveOutputs
+	75,  // 41: ecs.v1.Command.rotate_gossip_key:type_name -> ecs.v1.RotateGossipKey
+	76,  // 42: ecs.v1.Command.confirm_gossip_key:type_name -> ecs.v1.ConfirmGossipKey
+	77,  // 43: ecs.v1.Command.advance_gossip_key:type_name -> ecs.v1.AdvanceGossipKey
+	93,  // 44: ecs.v1.Command.remove_deliveries:type_name -> ecs.v1.RemoveDeliveries
+	20,  // 45: ecs.v1.Command.use_rules:type_name -> ecs.v1.UseRules
+	71,  // 46: ecs.v1.Command.update_key:type_name -> ecs.v1.UpdateKey
+	49,  // 47: ecs.v1.Command.store_batch:type_name -> ecs.v1.StoreBatch
+	50,  // 48: ecs.v1.Command.start_items:type_name -> ecs.v1.StartItems
+	52,  // 49: ecs.v1.Command.stop_batch:type_name -> ecs.v1.StopBatch
+	53,  // 50: ecs.v1.Command.forget_batches:type_name -> ecs.v1.ForgetBatches
+	29,  // 51: ecs.v1.Command.move_deadline:type_name -> ecs.v1.MoveDeadline
+	61,  // 52: ecs.v1.Command.note_stored_output:type_name -> ecs.v1.NoteStoredOutput
+	62,  // 53: ecs.v1.Command.note_stored_files:type_name -> ecs.v1.NoteStoredFiles
+	63,  // 54: ecs.v1.Command.note_store:type_name -> ecs.v1.NoteStore
+	64,  // 55: ecs.v1.Command.change_settings:type_name -> ecs.v1.ChangeSettings
+	66,  // 56: ecs.v1.Command.note_local_settings:type_name -> ecs.v1.NoteLocalSettings
+	43,  // 57: ecs.v1.Command.move_results:type_name -> ecs.v1.MoveResults
+	44,  // 58: ecs.v1.Command.note_item_files:type_name -> ecs.v1.NoteItemFiles
+	172, // 59: ecs.v1.Command.begin_blob:type_name -> ecs.v1.Blob
+	172, // 60: ecs.v1.Command.finish_blob:type_name -> ecs.v1.Blob
+	173, // 61: ecs.v1.Command.forget_blobs:type_name -> ecs.v1.ForgetBlobs
+	174, // 62: ecs.v1.Command.name_image:type_name -> ecs.v1.ImageName
+	174, // 63: ecs.v1.Command.remove_image:type_name -> ecs.v1.ImageName
+	181, // 64: ecs.v1.Command.set_login:type_name -> ecs.v1.RegistryLogin
+	30,  // 65: ecs.v1.Command.note_saved:type_name -> ecs.v1.NoteSaved
+	31,  // 66: ecs.v1.Command.note_pause_error:type_name -> ecs.v1.NotePauseError
+	32,  // 67: ecs.v1.Command.pause_waiting:type_name -> ecs.v1.PauseWaiting
+	33,  // 68: ecs.v1.Command.resume_sandbox:type_name -> ecs.v1.ResumeSandbox
+	176, // 69: ecs.v1.Command.request_build:type_name -> ecs.v1.Build
+	178, // 70: ecs.v1.Command.start_build:type_name -> ecs.v1.StartBuild
+	179, // 71: ecs.v1.Command.report_build:type_name -> ecs.v1.ReportBuild
+	180, // 72: ecs.v1.Command.end_build:type_name -> ecs.v1.EndBuild
+	0,   // 73: ecs.v1.Submit.task:type_name -> ecs.v1.Task
+	17,  // 74: ecs.v1.Register.node:type_name -> ecs.v1.Node
+	23,  // 75: ecs.v1.Register.running:type_name -> ecs.v1.Token
+	25,  // 76: ecs.v1.Place.decisions:type_name -> ecs.v1.Decision
+	23,  // 77: ecs.v1.Progress.token:type_name -> ecs.v1.Token
+	23,  // 78: ecs.v1.Finish.token:type_name -> ecs.v1.Token
+	10,  // 79: ecs.v1.Finish.result:type_name -> ecs.v1.Result
+	16,  // 80: ecs.v1.Finish.bill:type_name -> ecs.v1.Bill
+	23,  // 81: ecs.v1.NoteSaved.token:type_name -> ecs.v1.Token
+	23,  // 82: ecs.v1.NotePauseError.token:type_name -> ecs.v1.Token
+	23,  // 83: ecs.v1.LoseAttempt.token:type_name -> ecs.v1.Token
+	17,  // 84: ecs.v1.SetNode.description:type_name -> ecs.v1.Node
+	3,   // 85: ecs.v1.Wish.spec:type_name -> ecs.v1.Spec
+	8,   // 86: ecs.v1.Wish.login:type_name -> ecs.v1.Secrets
+	0,   // 87: ecs.v1.Batch.template:type_name -> ecs.v1.Task
+	41,  // 88: ecs.v1.MovedResults.bundle:type_name -> ecs.v1.Bundle
+	41,  // 89: ecs.v1.MoveResults.bundle:type_name -> ecs.v1.Bundle
+	41,  // 90: ecs.v1.NoteItemFiles.bundle:type_name -> ecs.v1.Bundle
+	47,  // 91: ecs.v1.BatchItems.items:type_name -> ecs.v1.BatchItem
+	191, // 92: ecs.v1.BatchItem.cells:type_name -> ecs.v1.BatchItem.CellsEntry
+	40,  // 93: ecs.v1.StoreBatch.begin:type_name -> ecs.v1.Batch
+	45,  // 94: ecs.v1.StoreBatch.pieces:type_name -> ecs.v1.BatchPiece
+	51,  // 95: ecs.v1.StartItems.items:type_name -> ecs.v1.StartedItem
+	55,  // 96: ecs.v1.Resume.waited:type_name -> ecs.v1.Waited
+	58,  // 97: ecs.v1.ForgetNodes.nodes:type_name -> ecs.v1.GoneNode
+	60,  // 98: ecs.v1.MoveOutputs.moves:type_name -> ecs.v1.MovedOutput
+	192, // 99: ecs.v1.NoteStoredOutput.names:type_name -> ecs.v1.NoteStoredOutput.NamesEntry
+	4,   // 100: ecs.v1.NoteStoredFiles.files:type_name -> ecs.v1.StoredFiles
+	193, // 101: ecs.v1.ChangeSettings.set:type_name -> ecs.v1.ChangeSettings.SetEntry
+	67,  // 102: ecs.v1.NoteLocalSettings.settings:type_name -> ecs.v1.LocalSettings
+	194, // 103: ecs.v1.LocalSettings.values:type_name -> ecs.v1.LocalSettings.ValuesEntry
+	81,  // 104: ecs.v1.PutKey.key:type_name -> ecs.v1.APIKey
+	81,  // 105: ecs.v1.UpdateKey.key:type_name -> ecs.v1.APIKey
+	84,  // 106: ecs.v1.PutToken.token:type_name -> ecs.v1.JoinToken
+	86,  // 107: ecs.v1.RevokeCertificate.certificate:type_name -> ecs.v1.RevokedCertificate
+	78,  // 108: ecs.v1.RotateGossipKey.old:type_name -> ecs.v1.GossipKey
+	78,  // 109: ecs.v1.RotateGossipKey.new:type_name -> ecs.v1.GossipKey
+	78,  // 110: ecs.v1.GossipKeys.ring:type_name -> ecs.v1.GossipKey
+	82,  // 111: ecs.v1.APIKey.ceilings:type_name -> ecs.v1.Ceilings
+	83,  // 112: ecs.v1.Ceilings.networks:type_name -> ecs.v1.Names
+	83,  // 113: ecs.v1.Ceilings.registries:type_name -> ecs.v1.Names
+	83,  // 114: ecs.v1.Ceilings.capabilities:type_name -> ecs.v1.Names
+	83,  // 115: ecs.v1.Ceilings.hosts:type_name -> ecs.v1.Names
+	85,  // 116: ecs.v1.JoinToken.spends:type_name -> ecs.v1.TokenUse
+	88,  // 117: ecs.v1.SnapshotRecord.header:type_name -> ecs.v1.SnapshotHeader
+	17,  // 118: ecs.v1.SnapshotRecord.node:type_name -> ecs.v1.Node
+	0,   // 119: ecs.v1.SnapshotRecord.task:type_name -> ecs.v1.Task
+	39,  // 120: ecs.v1.SnapshotRecord.wish:type_name -> ecs.v1.Wish
+	81,  // 121: ecs.v1.SnapshotRecord.key:type_name -> ecs.v1.APIKey
+	84,  // 122: ecs.v1.SnapshotRecord.token:type_name -> ecs.v1.JoinToken
+	86,  // 123: ecs.v1.SnapshotRecord.revoked:type_name -> ecs.v1.RevokedCertificate
+	90,  // 124: ecs.v1.SnapshotRecord.delivery:type_name -> ecs.v1.Delivery
+	79,  // 125: ecs.v1.SnapshotRecord.gossip_keys:type_name -> ecs.v1.GossipKeys
+	80,  // 126: ecs.v1.SnapshotRecord.gossip_holder:type_name -> ecs.v1.GossipHolder
+	40,  // 127: ecs.v1.SnapshotRecord.batch:type_name -> ecs.v1.Batch
+	45,  // 128: ecs.v1.SnapshotRecord.batch_piece:type_name -> ecs.v1.BatchPiece
+	48,  // 129: ecs.v1.SnapshotRecord.batch_ends:type_name -> ecs.v1.BatchEnds
+	68,  // 130: ecs.v1.SnapshotRecord.usage:type_name -> ecs.v1.DailyUsage
+	42,  // 131: ecs.v1.SnapshotRecord.moved_results:type_name -> ecs.v1.MovedResults
+	41,  // 132: ecs.v1.SnapshotRecord.item_files:type_name -> ecs.v1.Bundle
+	172, // 133: ecs.v1.SnapshotRecord.blob:type_name -> ecs.v1.Blob
+	174, // 134: ecs.v1.SnapshotRecord.image_name:type_name -> ecs.v1.ImageName
+	181, // 135: ecs.v1.SnapshotRecord.login:type_name -> ecs.v1.RegistryLogin
+	176, // 136: ecs.v1.SnapshotRecord.build:type_name -> ecs.v1.Build
+	63,  // 137: ecs.v1.SnapshotHeader.store_notes:type_name -> ecs.v1.NoteStore
+	195, // 138: ecs.v1.SnapshotHeader.settings:type_name -> ecs.v1.SnapshotHeader.SettingsEntry
+	196, // 139: ecs.v1.SnapshotHeader.local_settings:type_name -> ecs.v1.SnapshotHeader.LocalSettingsEntry
+	91,  // 140: ecs.v1.Delivery.id:type_name -> ecs.v1.DeliveryID
+	92,  // 141: ecs.v1.Delivery.batch:type_name -> ecs.v1.ItemEnds
+	91,  // 142: ecs.v1.RemoveDeliveries.ids:type_name -> ecs.v1.DeliveryID
+	197, // 143: ecs.v1.TriesAnswer.tries:type_name -> ecs.v1.TriesAnswer.TriesEntry
+	138, // 144: ecs.v1.TriesAnswer.refusal:type_name -> ecs.v1.Refusal
+	99,  // 145: ecs.v1.AgentMessage.hello:type_name -> ecs.v1.Hello
+	100, // 146: ecs.v1.AgentMessage.heartbeat:type_name -> ecs.v1.Heartbeat
+	102, // 147: ecs.v1.AgentMessage.status:type_name -> ecs.v1.AttemptStatus
+	105, // 148: ecs.v1.AgentMessage.goodbye:type_name -> ecs.v1.Goodbye
+	103, // 149: ecs.v1.AgentMessage.hand_on:type_name -> ecs.v1.HandOn
+	104, // 150: ecs.v1.AgentMessage.taken:type_name -> ecs.v1.Taken
+	17,  // 151: ecs.v1.Hello.node:type_name -> ecs.v1.Node
+	23,  // 152: ecs.v1.Hello.running:type_name -> ecs.v1.Token
+	101, // 153: ecs.v1.Heartbeat.parked:type_name -> ecs.v1.Parked
+	23,  // 154: ecs.v1.AttemptStatus.token:type_name -> ecs.v1.Token
+	10,  // 155: ecs.v1.AttemptStatus.result:type_name -> ecs.v1.Result
+	16,  // 156: ecs.v1.AttemptStatus.bill:type_name -> ecs.v1.Bill
+	23,  // 157: ecs.v1.Taken.token:type_name -> ecs.v1.Token
+	113, // 158: ecs.v1.ControlMessage.welcome:type_name -> ecs.v1.Welcome
+	114, // 159: ecs.v1.ControlMessage.heartbeat:type_name -> ecs.v1.HeartbeatAnswer
+	115, // 160: ecs.v1.ControlMessage.assignment:type_name -> ecs.v1.Assignment
+	120, // 161: ecs.v1.ControlMessage.stop:type_name -> ecs.v1.StopAttempt
+	121, // 162: ecs.v1.ControlMessage.status:type_name -> ecs.v1.StatusAnswer
+	122, // 163: ecs.v1.ControlMessage.redirect:type_name -> ecs.v1.Redirect
+	123, // 164: ecs.v1.ControlMessage.refused:type_name -> ecs.v1.Refused
+	112, // 165: ecs.v1.ControlMessage.leave:type_name -> ecs.v1.Leave
+	107, // 166: ecs.v1.ControlMessage.grant:type_name -> ecs.v1.Grant
+	108, // 167: ecs.v1.ControlMessage.take:type_name -> ecs.v1.Take
+	111, // 168: ecs.v1.ControlMessage.handed_on:type_name -> ecs.v1.HandedOn
+	109, // 169: ecs.v1.ControlMessage.call_off:type_name -> ecs.v1.CallOff
+	23,  // 170: ecs.v1.Grant.token:type_name -> ecs.v1.Token
+	23,  // 171: ecs.v1.Take.token:type_name -> ecs.v1.Token
+	110, // 172: ecs.v1.Take.stdout:type_name -> ecs.v1.Held
+	110, // 173: ecs.v1.Take.stderr:type_name -> ecs.v1.Held
+	110, // 174: ecs.v1.Take.outputs:type_name -> ecs.v1.Held
+	23,  // 175: ecs.v1.CallOff.token:type_name -> ecs.v1.Token
+	23,  // 176: ecs.v1.Welcome.forget:type_name -> ecs.v1.Token
+	39,  // 177: ecs.v1.HeartbeatAnswer.wishes:type_name -> ecs.v1.Wish
+	23,  // 178: ecs.v1.Assignment.token:type_name -> ecs.v1.Token
+	3,   // 179: ecs.v1.Assignment.spec:type_name -> ecs.v1.Spec
+	8,   // 180: ecs.v1.Assignment.secrets:type_name -> ecs.v1.Secrets
+	23,  // 181: ecs.v1.TurnRequest.token:type_name -> ecs.v1.Token
+	23,  // 182: ecs.v1.MoveRequest.token:type_name -> ecs.v1.Token
+	23,  // 183: ecs.v1.StopAttempt.token:type_name -> ecs.v1.Token
+	23,  // 184: ecs.v1.StatusAnswer.token:type_name -> ecs.v1.Token
+	23,  // 185: ecs.v1.OutputRequest.token:type_name -> ecs.v1.Token
+	23,  // 186: ecs.v1.FilesPiece.token:type_name -> ecs.v1.Token
+	23,  // 187: ecs.v1.TunnelPiece.token:type_name -> ecs.v1.Token
+	23,  // 188: ecs.v1.AttachInput.token:type_name -> ecs.v1.Token
+	130, // 189: ecs.v1.AttachInput.data:type_name -> ecs.v1.InputData
+	131, // 190: ecs.v1.AttachInput.resize:type_name -> ecs.v1.WindowSize
+	19,  // 191: ecs.v1.ForwardRequest.commands:type_name -> ecs.v1.Command
+	135, // 192: ecs.v1.ForwardAnswer.forwarded:type_name -> ecs.v1.Forwarded
+	0,   // 193: ecs.v1.Forwarded.made:type_name -> ecs.v1.Task
+	17,  // 194: ecs.v1.Forwarded.node:type_name -> ecs.v1.Node
+	138, // 195: ecs.v1.Forwarded.refusal:type_name -> ecs.v1.Refusal
+	19,  // 196: ecs.v1.ProposeRequest.command:type_name -> ecs.v1.Command
+	0,   // 197: ecs.v1.ProposeAnswer.task:type_name -> ecs.v1.Task
+	17,  // 198: ecs.v1.ProposeAnswer.node:type_name -> ecs.v1.Node
+	138, // 199: ecs.v1.ProposeAnswer.refusal:type_name -> ecs.v1.Refusal
+	138, // 200: ecs.v1.ReadIndexAnswer.refusal:type_name -> ecs.v1.Refusal
+	138, // 201: ecs.v1.ExplainAnswer.refusal:type_name -> ecs.v1.Refusal
+	145, // 202: ecs.v1.ImagesAnswer.images:type_name -> ecs.v1.ImageCount
+	138, // 203: ecs.v1.ImagesAnswer.refusal:type_name -> ecs.v1.Refusal
+	138, // 204: ecs.v1.JoinAnswer.refusal:type_name -> ecs.v1.Refusal
+	138, // 205: ecs.v1.LeaveAnswer.refusal:type_name -> ecs.v1.Refusal
+	138, // 206: ecs.v1.UpgradeAnswer.refusal:type_name -> ecs.v1.Refusal
+	138, // 207: ecs.v1.GoAnswer.refusal:type_name -> ecs.v1.Refusal
+	23,  // 208: ecs.v1.ContainersRequest.only:type_name -> ecs.v1.Token
+	160, // 209: ecs.v1.ContainersAnswer.containers:type_name -> ecs.v1.RunningContainer
+	23,  // 210: ecs.v1.RunningContainer.token:type_name -> ecs.v1.Token
+	161, // 211: ecs.v1.RunningContainer.disk:type_name -> ecs.v1.DiskUse
+	138, // 212: ecs.v1.RenewAnswer.refusal:type_name -> ecs.v1.Refusal
+	86,  // 213: ecs.v1.RevokedCertificates.certificates:type_name -> ecs.v1.RevokedCertificate
+	138, // 214: ecs.v1.GossipRing.refusal:type_name -> ecs.v1.Refusal
+	23,  // 215: ecs.v1.DiscardRequest.token:type_name -> ecs.v1.Token
+	175, // 216: ecs.v1.ImageName.template:type_name -> ecs.v1.ImageTemplate
+	175, // 217: ecs.v1.Build.template:type_name -> ecs.v1.ImageTemplate
+	177, // 218: ecs.v1.Build.log:type_name -> ecs.v1.BuildLine
+	177, // 219: ecs.v1.ReportBuild.lines:type_name -> ecs.v1.BuildLine
+	198, // 220: ecs.v1.ImageManifest.layers:type_name -> ecs.v1.ImageManifest.Layer
+	23,  // 221: ecs.v1.SaveRequest.token:type_name -> ecs.v1.Token
+	188, // 222: ecs.v1.SavedPiece.base:type_name -> ecs.v1.SavedBase
+	65,  // 223: ecs.v1.SnapshotHeader.SettingsEntry.value:type_name -> ecs.v1.Setting
+	67,  // 224: ecs.v1.SnapshotHeader.LocalSettingsEntry.value:type_name -> ecs.v1.LocalSettings
+	96,  // 225: ecs.v1.TriesAnswer.TriesEntry.value:type_name -> ecs.v1.DeliveryTries
+	226, // [226:226] is the sub-list for method output_type
+	226, // [226:226] is the sub-list for method input_type
+	226, // [226:226] is the sub-list for extension type_name
+	226, // [226:226] is the sub-list for extension extendee
+	0,   // [0:226] is the sub-list for field type_name
 }
 
 func init() { file_ecs_v1_ecs_proto_init() }
@@ -16770,7 +16875,7 @@ func file_ecs_v1_ecs_proto_init() {
 		return
 	}
 	file_ecs_v1_ecs_proto_msgTypes[10].OneofWrappers = []any{}
-	file_ecs_v1_ecs_proto_msgTypes[18].OneofWrappers = []any{
+	file_ecs_v1_ecs_proto_msgTypes[19].OneofWrappers = []any{
 		(*Command_Submit)(nil),
 		(*Command_Register)(nil),
 		(*Command_Place)(nil),
@@ -16828,7 +16933,7 @@ func file_ecs_v1_ecs_proto_init() {
 		(*Command_EndBuild)(nil),
 		(*Command_ExpireBuilds)(nil),
 	}
-	file_ecs_v1_ecs_proto_msgTypes[86].OneofWrappers = []any{
+	file_ecs_v1_ecs_proto_msgTypes[87].OneofWrappers = []any{
 		(*SnapshotRecord_Header)(nil),
 		(*SnapshotRecord_Node)(nil),
 		(*SnapshotRecord_Task)(nil),
@@ -16850,8 +16955,8 @@ func file_ecs_v1_ecs_proto_init() {
 		(*SnapshotRecord_Login)(nil),
 		(*SnapshotRecord_Build)(nil),
 	}
-	file_ecs_v1_ecs_proto_msgTypes[89].OneofWrappers = []any{}
-	file_ecs_v1_ecs_proto_msgTypes[97].OneofWrappers = []any{
+	file_ecs_v1_ecs_proto_msgTypes[90].OneofWrappers = []any{}
+	file_ecs_v1_ecs_proto_msgTypes[98].OneofWrappers = []any{
 		(*AgentMessage_Hello)(nil),
 		(*AgentMessage_Heartbeat)(nil),
 		(*AgentMessage_Status)(nil),
@@ -16859,8 +16964,8 @@ func file_ecs_v1_ecs_proto_init() {
 		(*AgentMessage_HandOn)(nil),
 		(*AgentMessage_Taken)(nil),
 	}
-	file_ecs_v1_ecs_proto_msgTypes[98].OneofWrappers = []any{}
-	file_ecs_v1_ecs_proto_msgTypes[105].OneofWrappers = []any{
+	file_ecs_v1_ecs_proto_msgTypes[99].OneofWrappers = []any{}
+	file_ecs_v1_ecs_proto_msgTypes[106].OneofWrappers = []any{
 		(*ControlMessage_Welcome)(nil),
 		(*ControlMessage_Heartbeat)(nil),
 		(*ControlMessage_Assignment)(nil),
@@ -16874,8 +16979,8 @@ func file_ecs_v1_ecs_proto_init() {
 		(*ControlMessage_HandedOn)(nil),
 		(*ControlMessage_CallOff)(nil),
 	}
-	file_ecs_v1_ecs_proto_msgTypes[122].OneofWrappers = []any{}
-	file_ecs_v1_ecs_proto_msgTypes[128].OneofWrappers = []any{
+	file_ecs_v1_ecs_proto_msgTypes[123].OneofWrappers = []any{}
+	file_ecs_v1_ecs_proto_msgTypes[129].OneofWrappers = []any{
 		(*AttachInput_Data)(nil),
 		(*AttachInput_Resize)(nil),
 		(*AttachInput_Signal)(nil),
@@ -16886,7 +16991,7 @@ func file_ecs_v1_ecs_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_ecs_v1_ecs_proto_rawDesc), len(file_ecs_v1_ecs_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   198,
+			NumMessages:   199,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

@@ -1,0 +1,30 @@
+package task
+
+import "time"
+
+// AttributeHosts is the registration attribute that is "true" for a node that can enforce a list of hosts.
+const AttributeHosts = "hosts"
+
+// AttributeHostsWhy is the registration attribute with the reason, for people, why a node lacks AttributeHosts.
+const AttributeHostsWhy = "hosts_why"
+
+// MaxRefusedHosts is how many refused hosts are kept of an attempt. They are the most recent ones.
+const MaxRefusedHosts = 32
+
+// RefusedHost is a host that a task with NetworkHosts has tried to reach in vain.
+type RefusedHost struct {
+	Host   string // a name or an address with an optional port, spelled as an entry of package hostlist
+	Reason HostRefusal
+	LastAt time.Time // by the clock of the node
+}
+
+// HostRefusal says why a host was refused.
+type HostRefusal string
+
+// The reasons. Only for the first two does it help to add the host to the list.
+const (
+	HostNotListed          HostRefusal = "not_listed"
+	HostUnnamed            HostRefusal = "no_name"              // a connection to port 80 or 443 did not say which name it wants
+	HostDenied             HostRefusal = "denied_address"       // the node lets no task reach the host's address
+	HostTooManyConnections HostRefusal = "too_many_connections" // the task or its owner has too many on the node
+)

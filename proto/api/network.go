@@ -1,0 +1,58 @@
+package api
+
+import (
+	"context"
+	"encoding/json"
+	"net/http"
+	"time"
+)
+
+// The values of RefusedHost.Reason. Only for the first two does it help to add the host to the task's list.
+const (
+	RefusedNotListed          = "not_listed"
+	RefusedNoName             = "no_name"              // a connection to port 80 or 443 did not say which name it wants
+	RefusedDeniedAddress      = "denied_address"       // the node lets no task reach the host's address
+	RefusedTooManyConnections = "too_many_connections" // the task or its owner has too many on the node
+)
+
+// RefusedHost is a host that a task with the network "hosts" has tried to reach in vain.
+type RefusedHost struct {
+	Host   string    `json:"host"` // a name or an address with an optional port, spelled as an entry of allow_hosts
+	Reason string    `json:"reason"`
+	LastAt time.Time `json:"last_at"` // by the clock of the task's node
+}
+
+// NetworkChange is the body of PUT /v2/tasks/{id}/network.
+type NetworkChange struct {
+	AllowHosts []string `json:"allow_hosts"` // replaces the list; an empty one closes the network
+}
+
+// Network says what a task may reach now, and what it was refused.
+type Network struct {
+	Network      string        `json:"network"` // none | egress | hosts
+	AllowHosts   []string      `json:"allow_hosts"`
+	RefusedHosts []RefusedHost `json:"refused_hosts"` // the last 32 of the last attempt, the most recent one last
+}
+
+// Network returns the network of a task in any state.
+func (s *Sandbox) Network(ctx context.Context) (*Network, error) {
+	var n Network
+	if _, err := s.do(ctx, call{method: http.MethodGet, path: "/network", into: &n}); err != nil {
+		return nil, err
+	}
+	return &n, nil
+}
+
+// SetAllowedHosts replaces the list of an unfinished task that has the network "hosts". An empty list closes its
+// network. When it returns without an error, the connections that the new list forbids are closed.
+func (s *Sandbox) SetAllowedHosts(ctx context.Context, hosts []string) (*Network, error) {
+	body, err := json.Marshal(NetworkChange{AllowHosts: append([]string{}, hosts...)})
+	if err != nil {
+		return nil, err
+	}
+	var n Network
+	if _, err := s.do(ctx, call{method: http.MethodPut, path: "/network", body: body, into: &n}); err != nil {
+		return nil, err
+	}
+	return &n, nil
+}
