@@ -55,6 +55,8 @@ func (k *Keys) PutKey(ctx context.Context, key access.Key, secret string) (err e
 		return state.ErrLogVersionPending("the ceiling " + access.FieldResult)
 	} else if logVersion < state.LogVersionUsage && key.Ceilings.Stored != 0 {
 		return state.ErrLogVersionPending("the ceiling " + access.FieldStored)
+	} else if logVersion < state.LogVersionHosts && key.Ceilings.Hosts != nil {
+		return state.ErrLogVersionPending("the ceiling " + access.FieldHosts)
 	}
 	if key.Hash, err = k.hashSecret(secret); err != nil {
 		return fmt.Errorf("hash a key's secret: %w", err)
@@ -79,6 +81,8 @@ func (k *Keys) UpdateKey(ctx context.Context, key access.Key, fields []string) e
 		return state.ErrLogVersionPending("the ceiling " + access.FieldResult)
 	} else if logVersion < state.LogVersionUsage && slices.Contains(fields, access.FieldStored) {
 		return state.ErrLogVersionPending("the ceiling " + access.FieldStored)
+	} else if logVersion < state.LogVersionHosts && slices.Contains(fields, access.FieldHosts) {
+		return state.ErrLogVersionPending("the ceiling " + access.FieldHosts)
 	}
 	return k.cfg.State.Change(ctx, state.UpdateKey{Key: key, Fields: fields}, "change key "+key.ID)
 }

@@ -82,7 +82,7 @@ func keyFields(o *strictjson.Fields) access.Key {
 		Run:      o.Duration(access.FieldRun, 0, task.MaxTimeout),
 		Result:   o.Size(access.FieldResult, 0, task.MaxResult),
 		Stored:   o.Size(access.FieldStored, 0, maxStored),
-		Networks: names(o, access.FieldNetworks), Registries: names(o, access.FieldRegistries),
+		Networks: names(o, access.FieldNetworks), Hosts: hostsCeiling(o), Registries: names(o, access.FieldRegistries),
 	}
 	c := &k.Ceilings
 	if c.Memory > 0 && c.Memory < task.MinMemory {
@@ -101,8 +101,8 @@ func keyFields(o *strictjson.Fields) access.Key {
 		c.Capabilities = append([]string{}, capabilities(o.Faults, o.At(access.FieldCapabilities), asked)...)
 	}
 	for i, name := range c.Networks {
-		if name != string(task.NetworkNone) && name != string(task.NetworkEgress) {
-			o.Faults.Add(at(o.At(access.FieldNetworks), i), "", `must be "none" or "egress"`)
+		if name != string(task.NetworkNone) && name != string(task.NetworkHosts) && name != string(task.NetworkEgress) {
+			o.Faults.Add(at(o.At(access.FieldNetworks), i), "", `must be "none", "hosts" or "egress"`)
 		}
 	}
 	if c.Networks != nil {
@@ -128,7 +128,7 @@ func renderCeilings(c *access.Ceilings) *api.Ceilings {
 		return nil
 	}
 	return &api.Ceilings{MaxRunning: c.Running, MaxCPU: api.CPU(c.MilliCPU), MaxMemory: api.Size(c.Memory), MaxRun: api.Duration(c.Run),
-		MaxResult: api.Size(c.Result), MaxStored: api.Size(c.Stored), Networks: c.Networks, Registries: c.Registries, Capabilities: c.Capabilities, Weight: c.Weight}
+		MaxResult: api.Size(c.Result), MaxStored: api.Size(c.Stored), Networks: c.Networks, Hosts: c.Hosts, Registries: c.Registries, Capabilities: c.Capabilities, Weight: c.Weight}
 }
 
 // keyLimit reads one limit of a key. Absent means the default, 0 means no limit.

@@ -95,7 +95,7 @@ func renderSpec(s *task.Spec) api.Spec {
 	return api.Spec{
 		Image: s.Image, Pull: string(s.Pull), Command: s.Command, Entrypoint: s.Entrypoint, Env: s.Env, SecretEnv: s.SecretEnvNames,
 		Workdir: s.Workdir, User: s.User, Ulimits: texts(s.Ulimits), Capabilities: CapabilitySet(s), CapAdd: s.CapAdd,
-		Network: string(s.Network), Isolation: string(s.Isolation), StopSignal: s.StopSignal,
+		Network: string(s.Network), AllowHosts: s.AllowHosts, Isolation: string(s.Isolation), StopSignal: s.StopSignal,
 		StdinBytes: s.StdinSize, OpenStdin: s.OpenStdin, TTY: s.TTY, Exec: s.Exec, Idle: s.Idle,
 		OnDeadline: renderOnDeadline(s), AutoResume: s.AutoResume, PublicPorts: s.PublicPorts, PortHost: s.PortHost,
 		Files: renderFiles(s.Files), FilesTarBytes: s.FilesTarSize, AwaitFiles: s.AwaitFiles, Outputs: s.Outputs, CreateOutputs: s.CreateOutputs,
@@ -149,7 +149,7 @@ func parseProgram(o *strictjson.Fields, r *Request) {
 	s.Ulimits = ulimits(o.Faults, o.At("ulimits"), o.Texts("ulimits"))
 	s.DefaultCaps = strictjson.Choice(o, "capabilities", api.CapabilitiesNone, api.CapabilitiesDocker) == api.CapabilitiesDocker
 	s.CapAdd = capabilities(o.Faults, o.At("cap_add"), o.Texts("cap_add"))
-	s.Network = strictjson.Choice(o, "network", task.NetworkNone, task.NetworkEgress)
+	parseNetwork(o, s)
 	if strictjson.Choice(o, "isolation", api.IsolationDefault, api.IsolationGVisor) == api.IsolationGVisor {
 		s.Isolation = task.IsolationGVisor
 	}

@@ -120,7 +120,7 @@ func renderResult(v *api.Task, t *task.Task) {
 	}
 	v.Outcome, v.Signal, v.Reason, v.ImageDigest = string(r.Outcome), r.Signal, r.Reason, cmp.Or(v.ImageDigest, r.ImageDigest)
 	v.ImageUser, v.Warm = r.ImageUser, t.Timings.Warm
-	v.StopExitCode, v.Exceeded = r.StopExitCode, r.Exceeded
+	v.StopExitCode, v.Exceeded, v.RefusedHosts = r.StopExitCode, r.Exceeded, RenderRefusedHosts(r.RefusedHosts)
 	if r.HasExit {
 		v.ExitCode = &r.ExitCode
 	}

@@ -21,11 +21,9 @@ func fitDefaults(s *task.Spec, preset bool, c access.Ceilings) {
 	if preset {
 		s.Resources.Memory = min(s.Resources.Memory, cmp.Or(c.Memory, s.Resources.Memory))
 		s.Resources.MilliCPU = min(s.Resources.MilliCPU, cmp.Or(c.MilliCPU, s.Resources.MilliCPU))
-		widest := task.NetworkNone
-		if c.Networks == nil || slices.Contains(c.Networks, string(task.NetworkEgress)) {
-			widest = task.NetworkEgress
+		if s.Network == "" {
+			s.Network, s.AllowHosts = widestNetwork(&c)
 		}
-		s.Network = cmp.Or(s.Network, widest)
 		if c.Capabilities != nil {
 			s.DefaultCaps = false
 			s.CapAdd = slices.DeleteFunc(task.DockerCaps(), func(name string) bool { return !slices.Contains(c.Capabilities, name) })
@@ -50,6 +48,17 @@ func fitDefaults(s *task.Spec, preset bool, c access.Ceilings) {
 			s.Resources.Memory = max(s.Resources.Memory, task.MinExecMemory)
 		}
 	}
+}
+
+// widestNetwork returns the network and the list with which a task reaches all that the ceilings allow.
+func widestNetwork(c *access.Ceilings) (task.Network, []string) {
+	switch {
+	case c.Hosts == nil && state.InNetworks(c, task.NetworkEgress):
+		return task.NetworkEgress, nil
+	case len(c.Hosts) > 0 && state.InNetworks(c, task.NetworkHosts):
+		return task.NetworkHosts, c.Hosts
+	}
+	return task.NetworkNone, nil
 }
 
 // MaxResult returns how many bytes a task may keep of each stream, and of its files, if its owner
@@ -147,6 +156,18 @@ func PermitImage(cluster codec.Registries, c *access.Ceilings, owner, image stri
 	return permit(cluster, &registries, &task.Task{Owner: owner, Repository: cluster.RepositoryOf(image)})
 }
 
+// hostsText describes a ceiling on hosts, which may be too long for a message.
+func hostsText(hosts []string) string {
+	const most = 10
+	switch {
+	case len(hosts) == 0:
+		return "no host"
+	case len(hosts) > most:
+		return fmt.Sprintf("only %s and %d more", strings.Join(hosts[:most], ", "), len(hosts)-most)
+	}
+	return "only " + strings.Join(hosts, ", ")
+}
+
 // ceilingFault explains how a task exceeds the ceiling of that name, and who can change it.
 func ceilingFault(ceiling string, c *access.Ceilings, t *task.Task) task.Fault {
 	fault := func(pointer, flag, format string, args ...any) task.Fault {
@@ -179,10 +200,15 @@ func ceilingFault(ceiling string, c *access.Ceilings, t *task.Task) task.Fault {
 		}
 		return fault("/max_outputs", flag, "a task of %s may keep at most %s of files, not %s", who, api.Size(most), api.Size(s.OutputsLimit()))
 	case access.FieldNetworks:
-		if slices.Contains(c.Networks, string(s.Network)) {
+		if state.InNetworks(c, s.Network) {
 			return fault("/webhook", "networks", "%s may not use webhooks, because it may not use the network %s", who, task.NetworkEgress)
 		}
 		return fault("/network", "networks", "%s may not use the network %s, only %s", who, s.Network, strings.Join(c.Networks, ", "))
+	case access.FieldHosts:
+		if s.Network == task.NetworkEgress {
+			return fault("/network", "hosts", "%s may not use the network %s, because it may reach %s; name the task's hosts in allow_hosts (--allow-host) instead", who, s.Network, hostsText(c.Hosts))
+		}
+		return fault("/allow_hosts", "hosts", "%s may not reach %s, because it may reach %s", who, state.ForbiddenHost(c, s.AllowHosts), hostsText(c.Hosts))
 	}
 	pointer := "/cap_add"
 	if s.DefaultCaps {

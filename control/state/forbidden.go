@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"ecs/internal/access"
+	"ecs/internal/hostlist"
 	"ecs/internal/task"
 )
 
@@ -28,9 +29,29 @@ func Forbidding(c *access.Ceilings, t *task.Task) (ceilings []string) {
 	forbid(access.FieldMemory, c.Memory > 0 && s.Resources.Memory > c.Memory)
 	most := c.LargestResult()
 	forbid(access.FieldResult, most > 0 && (s.MaxOutput > most || len(s.Outputs) > 0 && s.OutputsLimit() > most))
-	forbid(access.FieldNetworks, c.Networks != nil && !slices.Contains(c.Networks, string(s.Network)) || len(t.Webhook) > 0 && !MayUseWebhooks(c))
+	forbid(access.FieldNetworks, !InNetworks(c, s.Network) || len(t.Webhook) > 0 && !MayUseWebhooks(c))
+	forbid(access.FieldHosts, c.Hosts != nil && s.Network == task.NetworkEgress || ForbiddenHost(c, s.AllowHosts) != "")
 	forbid(access.FieldCapabilities, ForbiddenCapability(c, s) != "")
 	return ceilings
+}
+
+// InNetworks reports whether the ceiling on networks allows one. The network egress includes hosts, which reaches less.
+func InNetworks(c *access.Ceilings, n task.Network) bool {
+	return c.Networks == nil || slices.Contains(c.Networks, string(n)) || n == task.NetworkHosts && InNetworks(c, task.NetworkEgress)
+}
+
+// ForbiddenHost returns the first entry of a stored list that the ceiling on hosts does not cover, or "". c may be nil.
+func ForbiddenHost(c *access.Ceilings, hosts []string) string {
+	if c == nil || c.Hosts == nil {
+		return ""
+	}
+	ceiling := hostlist.Stored(c.Hosts)
+	for _, e := range hostlist.Stored(hosts) {
+		if !ceiling.Covers(e) {
+			return e.String()
+		}
+	}
+	return ""
 }
 
 // LongestRun returns the longest run limit that a ceiling allows a task with the grace period of

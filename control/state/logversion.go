@@ -68,6 +68,9 @@ const LogVersionWholeBatches = 8
 // LogVersionImages is the first log version with stored images, and with logins for registries.
 const LogVersionImages = 8
 
+// LogVersionHosts is the first log version with lists of hosts, for tasks and as a ceiling.
+const LogVersionHosts = 8
+
 // UseLogVersion switches the cluster to a newer log version, which can't be undone. The proposer
 // has checked that every control node supports it. A version that is not newer changes nothing.
 type UseLogVersion struct {
@@ -121,6 +124,9 @@ func Stamp(m *ecsv1.Command, inUse uint32) {
 	}
 	if r := m.GetFinish().GetResult(); r != nil && inUse < LogVersionObjectStore {
 		dropStored(r)
+	}
+	if r := m.GetFinish().GetResult(); r != nil && inUse < LogVersionHosts {
+		r.RefusedHosts = nil
 	}
 	if stop := m.GetStop(); stop != nil && inUse < logVersionGrace {
 		stop.Grace = 0

@@ -18,6 +18,7 @@ type Ceilings struct {
 	Result       int64    // bytes that a task may keep of each stream, and of its files
 	Stored       int64    // bytes that all tasks and batches may keep together
 	Networks     []string // that a task may use, besides none
+	Hosts        []string // that tasks and webhooks may reach, in the spelling of package hostlist
 	Registries   []string // from which it may run images
 	Capabilities []string // that it may add
 	// Weight is the owner's share when several owners wait: an owner with weight 2 gets twice as much of the
@@ -31,7 +32,7 @@ type Ceilings struct {
 // The highest values of ceilings.
 const (
 	MaxWeight = 1000
-	MaxNames  = 100 // in a list
+	MaxNames  = 100 // in a list other than Hosts
 )
 
 // The names of the fields that Key.Set changes, as in the HTTP API.
@@ -46,6 +47,7 @@ const (
 	FieldResult       = "max_result"
 	FieldStored       = "max_stored"
 	FieldNetworks     = "networks"
+	FieldHosts        = "hosts"
 	FieldRegistries   = "registries"
 	FieldCapabilities = "capabilities"
 	FieldWeight       = "weight"
@@ -58,7 +60,8 @@ func (c *Ceilings) None() bool { return c.Equal(&Ceilings{}) }
 func (c *Ceilings) Equal(other *Ceilings) bool {
 	same := func(a, b []string) bool { return (a == nil) == (b == nil) && slices.Equal(a, b) }
 	return c.Running == other.Running && c.MilliCPU == other.MilliCPU && c.Memory == other.Memory && c.Run == other.Run && c.Weight == other.Weight &&
-		c.Result == other.Result && c.Stored == other.Stored && same(c.Networks, other.Networks) && same(c.Registries, other.Registries) && same(c.Capabilities, other.Capabilities)
+		c.Result == other.Result && c.Stored == other.Stored && same(c.Networks, other.Networks) && same(c.Hosts, other.Hosts) &&
+		same(c.Registries, other.Registries) && same(c.Capabilities, other.Capabilities)
 }
 
 // InRegistries reports whether a repository is in one of the registries, or below one of their
@@ -92,6 +95,8 @@ func (k *Key) Set(field string, from *Key) bool {
 		k.Ceilings.Stored = from.Ceilings.Stored
 	case FieldNetworks:
 		k.Ceilings.Networks = from.Ceilings.Networks
+	case FieldHosts:
+		k.Ceilings.Hosts = from.Ceilings.Hosts
 	case FieldRegistries:
 		k.Ceilings.Registries = from.Ceilings.Registries
 	case FieldCapabilities:

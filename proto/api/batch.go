@@ -197,6 +197,8 @@ type BatchResult struct {
 	Outputs          *Outputs `json:"outputs,omitempty"`
 	Stored           *bool    `json:"stored,omitempty"`
 	NotStoredBecause string   `json:"not_stored_because,omitempty"`
+	// RefusedHosts is as in a Task.
+	RefusedHosts []RefusedHost `json:"refused_hosts,omitempty"`
 }
 
 // Succeeded reports whether the item's program exited with 0.

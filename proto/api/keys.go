@@ -45,6 +45,7 @@ type Ceilings struct {
 	MaxResult    Size     `json:"max_result,omitzero"`  // that a task may keep of each stream, and of its files
 	MaxStored    Size     `json:"max_stored,omitzero"`  // output and files that all tasks and batches keep together
 	Networks     []string `json:"networks,omitzero"`
+	Hosts        []string `json:"hosts,omitzero"`      // that tasks and webhooks may reach, as in TaskRequest.AllowHosts; empty: none
 	Registries   []string `json:"registries,omitzero"` // HOST[:PORT][/PATH] of images
 	Capabilities []string `json:"capabilities,omitzero"`
 	// Weight is the part in the fair order: a key with 2 gets twice as much as one with 1, the default.

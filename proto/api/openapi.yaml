@@ -3070,7 +3070,8 @@ components:
           description: 'Limits of each process, as for `docker run --ulimit`: `nofile=1024:2048` is the soft and the hard limit of open files, `memlock=-1` removes both limits of locked memory.'
         capabilities: {enum: [none, docker], description: '`docker` gives the program the capabilities that Docker gives every container, if it runs as root; default none.'}
         cap_add: {type: array, items: {type: string}, description: 'Capabilities of their own, such as `NET_RAW`. `ALL` stands for all that tasks may have: those of Docker.'}
-        network: {enum: [none, egress], description: 'Default none. With `egress` the program can connect to others.'}
+        network: {enum: [none, egress, hosts], description: 'Default none. With `egress` the program can connect to others, and with `hosts` only to those in `allow_hosts`.'}
+        allow_hosts: {type: array, maxItems: 1000, items: {type: string}, description: 'What the task may reach, such as `example.com`, `*.example.org:22` or `192.0.2.0/24`. A name without a port allows 80 and 443. Even an empty list makes `hosts` the default network, and no other network can have a list.'}
         isolation: {enum: [default, gvisor], description: 'With `gvisor` the program does not use its machine''s kernel directly. The task needs a node that has gVisor.'}
         timeouts:
           description: How long each step of the task may take
@@ -3396,6 +3397,7 @@ components:
         not_stored_because: {type: string, description: 'Why stored is false'}
         files_stored: {type: boolean, description: 'The object store has the files that were sent for the task, so a further attempt gets them without the caller.'}
         outputs: {$ref: '#/components/schemas/Outputs', description: 'Present once the task has finished, if it requested any and its program ran'}
+        refused_hosts: {type: array, maxItems: 32, items: {$ref: '#/components/schemas/RefusedHost'}, description: 'The last 32 hosts that the finished task was not allowed to reach, the most recent one last'}
         usage:
           type: object
           additionalProperties: false
@@ -3601,7 +3603,8 @@ components:
         ulimits: {type: array, items: {type: string}, description: 'Limits of each process, as for `docker run --ulimit`'}
         capabilities: {enum: [docker], description: 'The program has the capabilities that Docker gives every container, if it runs as root; absent: only those of `cap_add`'}
         cap_add: {type: array, items: {type: string}, description: 'Further Linux capabilities, such as `NET_RAW`'}
-        network: {enum: [none, egress], description: 'With `egress` the program can connect to others'}
+        network: {enum: [none, egress, hosts], description: 'With `egress` the program can connect to others, and with `hosts` only to those in `allow_hosts`'}
+        allow_hosts: {type: array, items: {type: string}, description: 'What a task with the network `hosts` may reach now; absent: nothing'}
         isolation: {enum: [gvisor], description: Absent for the default}
         timeouts:
           description: 'The durations `queue`, `pull`, `run`, `total`, `grace` and `paused`, as in a `TaskRequest`. `total` is absent if there is no such limit, and `paused` if it is the default.'
@@ -3758,6 +3761,20 @@ components:
         next: {type: integer, description: 'The value of `after` for the next page'}
         counts: {$ref: '#/components/schemas/BatchCounts'}
 
+    RefusedHost:
+      type: object
+      additionalProperties: false
+      required: [host, reason, last_at]
+      description: A host that a task with the network `hosts` has tried to reach in vain
+      properties:
+        host: {type: string, description: 'A name or an address with an optional port, spelled as an entry of `allow_hosts`'}
+        reason:
+          type: string
+          description: |
+            `not_listed`: the list lacks the host. `no_name`: a connection to port 80 or 443 did not say which name it wants.
+            `denied_address`: the node lets no task reach the host's address. `too_many_connections`: the task or its owner
+            has too many on the node. Only for the first two does it help to add the host to the list. More reasons may be added.
+        last_at: {type: string, format: date-time, description: 'When it was last refused, by the clock of the task''s node'}
     BatchResult:
       type: object
       additionalProperties: false
@@ -3776,6 +3793,7 @@ components:
         forgotten: {type: boolean, description: 'The record of the task was deleted, and with it the following members.'}
         signal: {type: string, description: 'The signal that ended the program, if one did'}
         reason: {type: string, description: 'Why the item has this outcome, for people'}
+        refused_hosts: {type: array, maxItems: 32, items: {$ref: '#/components/schemas/RefusedHost'}, description: 'The last 32 hosts that the finished task was not allowed to reach, the most recent one last'}
         hint: {type: string, description: 'What a program that failed may have lacked, for people'}
         stdout: {$ref: '#/components/schemas/Stream', description: 'What the program wrote to standard output, up to `max_inline`'}
         stderr: {$ref: '#/components/schemas/Stream', description: 'What the program wrote to standard error, up to `max_inline`'}
@@ -3811,7 +3829,7 @@ components:
       description: |
         A receiver that gets a POST with a `WebhookEvent`, signed in the form of Standard Webhooks.
         The call is repeated for 24 hours until the answer has a status of 2xx or 410. Both members
-        are stored encrypted and never returned. The key must be allowed the network `egress`.
+        are stored encrypted and never returned. The key's ceilings `networks` and `hosts` must allow the receiver.
       properties:
         url: {type: string, maxLength: 2048, description: 'With http or https. Its address must be public, unless an operator allows it. Redirects are not followed.'}
         secret: {type: string, pattern: '^whsec_', description: '`whsec_` and 24 to 64 random bytes in base64'}
@@ -3904,7 +3922,7 @@ components:
           additionalProperties: {type: string}
           description: |
             Properties that the agent reported when it registered: `egress` is `true` if
-            tasks can have a network, `gvisor` if they can have that isolation, and `warm_slots` is how many warm containers it may start.
+            tasks can have a network, `hosts` if they can have a list of hosts, `gvisor` if they can have that isolation, and `warm_slots` is how many warm containers it may start.
         engine: {type: string, description: 'Its container engine and that engine''s version, for people'}
         version: {type: string, description: 'The version of ECS that its agent runs'}
         epoch: {type: integer, description: Lease epoch of the current registration}
@@ -4305,7 +4323,8 @@ components:
         max_result: &max_result {oneOf: [{type: string}, {type: integer, minimum: 0}], description: 'How much a task may keep of each stream (`max_output`), and of its files (`max_outputs`)'}
         max_stored: &max_stored {oneOf: [{type: string}, {type: integer, minimum: 0}], description: 'How much output and files all tasks and batches may keep together. At this ceiling new ones are refused with 403, and waiting ones do not start.'}
         max_run: &max_run {type: string, description: 'The highest `timeouts.run` of a task. The part of `timeouts.grace` beyond 10s counts as run time.'}
-        networks: &networks {type: array, maxItems: 100, items: {enum: [none, egress]}, description: 'That a task may use; `none` is always among them'}
+        networks: &networks {type: array, maxItems: 100, items: {enum: [none, egress, hosts]}, description: 'That a task may use. `none` is always among them, and `egress` includes `hosts`. Without `egress`, `hosts` needs the ceiling `hosts`.'}
+        hosts: &hosts {type: array, maxItems: 1000, items: {type: string}, description: 'All that tasks and webhooks may reach, written as in `allow_hosts` but without `!`; empty: no host. With this ceiling the network `egress` is refused.'}
         registries: &registries {type: array, maxItems: 100, items: {type: string}, description: 'HOST[:PORT][/PATH] of which a task may run images. A name without a registry means the default one.'}
         capabilities: &capabilities {type: array, maxItems: 100, items: {type: string}, description: 'That a task may add; empty: none'}
         weight: &weight {type: integer, minimum: 0, maximum: 1000, description: 'Part in the fair order: a key with 2 gets twice as much as one with 1, the default'}
@@ -4324,7 +4343,8 @@ components:
         max_result: {type: [string, integer, 'null'], description: 'How much a task may keep of each stream, and of its files, in bytes or with a unit; null: as much as the cluster allows'}
         max_stored: {type: [string, integer, 'null'], description: 'How much output and files all tasks and batches may keep together; null: no limit'}
         max_run: {type: [string, 'null'], description: 'The highest `timeouts.run` of a task, such as `10m`; null: no limit'}
-        networks: {type: [array, 'null'], items: {enum: [none, egress]}, description: 'The networks that a task may use, always including `none`; null: no limit'}
+        networks: {type: [array, 'null'], items: {enum: [none, egress, hosts]}, description: 'The networks that a task may use, always including `none`; null: no limit'}
+        hosts: {type: [array, 'null'], maxItems: 1000, items: {type: string}, description: 'All that tasks and webhooks may reach; empty: no host, null: no limit'}
         registries: {type: [array, 'null'], items: {type: string}, description: 'HOST[:PORT][/PATH] of which a task may run images; null: the key has no limit of its own'}
         capabilities: {type: [array, 'null'], items: {type: string}, description: 'The capabilities that a task may add; empty: none, null: all that the cluster allows'}
         weight: {type: [integer, 'null'], description: 'Part in the fair order: a key with 2 gets twice as much as one with 1; null: 1'}
@@ -4351,6 +4371,7 @@ components:
         max_stored: *max_stored
         max_run: *max_run
         networks: *networks
+        hosts: *hosts
         registries: *registries
         capabilities: *capabilities
         weight: *weight
