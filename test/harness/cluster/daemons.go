@@ -77,8 +77,22 @@ func (c *Cluster) Restart(t *testing.T, n Node) {
 // Reconfigure restarts the control nodes, also dead ones, with more lines in their files of settings.
 func (c *Cluster) Reconfigure(t *testing.T, settings string) {
 	t.Helper()
+	c.reconfigure(t, "control", settings)
+}
+
+// ReconfigureAgents does the same for the agents, and waits until they take tasks.
+func (c *Cluster) ReconfigureAgents(t *testing.T, settings string) {
+	t.Helper()
+	c.reconfigure(t, "agent", settings)
+	for _, agent := range c.Agents() {
+		c.Back(t, agent)
+	}
+}
+
+func (c *Cluster) reconfigure(t *testing.T, role, settings string) {
+	t.Helper()
 	for _, n := range c.Nodes {
-		if n.Role != "control" {
+		if n.Role != role {
 			continue
 		}
 		file := filepath.Join(c.Dir, n.Name, "config.yaml")
