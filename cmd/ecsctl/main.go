@@ -33,7 +33,7 @@ var ecsctl = cli.Program{
 	{Title: "Running tasks", Commands: []cli.Command{
 		run.Command, batch.Command, run.Attach, run.Exec, forward.Command, link.Command, dashboard.Command, contexts.Command, images.Command, images.Build, images.Commit,
 		mcp.Command, e2b.Command,
-		tasks.Command, tasks.PS, tasks.Top, tasks.Logs, tasks.Inspect, tasks.Wait, tasks.Stop, tasks.Kill, tasks.Copy, tasks.Pause, tasks.Resume, tasks.Fork,
+		tasks.Command, tasks.PS, tasks.Top, tasks.Logs, tasks.Inspect, tasks.Wait, tasks.Stop, tasks.Kill, tasks.Copy, tasks.Pause, tasks.Resume, tasks.Fork, tasks.Network,
 	}},
 	{Title: "Operating a cluster", Commands: []cli.Command{
 		cluster.Command, nodes.Command, keys.Command, usage.Command, check.Doctor, check.Verify, check.Load, statuspage.Command, statuspage.SLA,

@@ -15,7 +15,8 @@ var flagValues = map[string][]string{
 	"on-deadline": {api.OnDeadlineEnd, api.OnDeadlinePause},
 	"runtime":     {"docker", "direct", "auto"},
 	"isolation":   {"default", "gvisor"},
-	"network":     {"none", "egress"},
+	"network":     {"none", "egress", "hosts"},
+	"allow-host":  {},
 	"stream":      {api.Stdout, api.Stderr},
 }
 

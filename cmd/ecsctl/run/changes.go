@@ -43,7 +43,7 @@ func NewChanges(flags *pflag.FlagSet) *Changes {
 // NeedsNewBatch reports whether a hint suggests a flag of run that a retry does not take.
 func NeedsNewBatch(suggestion string) bool {
 	for _, name := range changeable {
-		if strings.Contains(suggestion, "--"+name) {
+		if strings.Contains(" "+suggestion, " --"+name) { // the name of a host can have two dashes too
 			return false
 		}
 	}

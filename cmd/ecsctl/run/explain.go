@@ -6,9 +6,13 @@ import (
 	"time"
 
 	"ecs/cmd/ecsctl/cli"
+	"ecs/cmd/ecsctl/tasks"
 	"ecs/internal/task/hint"
 	"ecs/proto/api"
 )
+
+// maxRepeatedHosts is the longest list that advice repeats. A longer one would bury the command's own message.
+const maxRepeatedHosts = 20
 
 // complaints keeps the end of a command's error messages.
 type complaints []byte
@@ -41,7 +45,7 @@ func (c *command) explain(ctx context.Context, result *api.Exec) {
 	if result.Shortage != "" {
 		say(result.Shortage)
 	}
-	if *result.ExitCode == 0 || result.Signal != "" || len(c.said) == 0 {
+	if *result.ExitCode == 0 || result.Signal != "" && !result.TimedOut || c.request.TTY && c.request.OpenStdin {
 		return
 	}
 	ctx, cancel := context.WithTimeout(ctx, 3*time.Second)
@@ -50,13 +54,19 @@ func (c *command) explain(ctx context.Context, result *api.Exec) {
 	if err != nil {
 		return // the command's result stands without hints
 	}
+	tasks.AddRefusals(ctx, c.box, task, result.StartedAt)
 	for _, lack := range hint.ForCommand(*task, c.request, *result.ExitCode, c.said) {
 		remedy := "start the task with " + lack.Flag
 		switch lack.Of {
-		case hint.FirstProcess, hint.UsersRights:
+		case hint.FirstProcess, hint.UsersRights, hint.Connections:
 			remedy = "try " + lack.Flag
 		case hint.Processes:
 			remedy = "end some with `ecsctl top " + task.ID + " --kill PID|all`, or " + remedy
+		case hint.HostEntries:
+			remedy = "try `" + hint.AllowCommand(task.ID, task.Spec.AllowHosts, lack.Hosts) + "`"
+			if len(task.Spec.AllowHosts) > maxRepeatedHosts {
+				remedy = "`ecsctl network " + task.ID + "` prints the command that allows it"
+			}
 		case hint.Network, hint.Capabilities:
 		}
 		say(lack.Why + ": " + remedy)

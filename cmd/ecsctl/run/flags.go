@@ -33,7 +33,7 @@ type options struct {
 	memoryReservation, cpuReservation string
 	maxOutput, maxOutputs             string
 	envFiles, labels, capAdd, outputs []string
-	publicPorts                       []string
+	publicPorts, allowHosts           []string
 	retry                             int
 	grace                             api.Duration
 	volumes, ports, gpus              []string // flags of docker run that are refused with advice
@@ -93,7 +93,8 @@ func (o *options) table() []flag {
 		{"disk", &o.disk, "/resources/disk", "at most `SIZE` written into the container's files (default: as much as the node has space for)"},
 		{"pids-limit", &r.Resources.Pids, "/resources/pids", "at most `N` processes and threads (default 256, at most 4096)"},
 		{"ulimit", &r.Ulimits, "/ulimits", "limit of each process, `NAME=soft[:hard]`, such as nofile=1024:2048; -1 is no limit"},
-		{"network", &r.Network, "/network", "`NETWORK`: none (default) or egress"},
+		{"network", &r.Network, "/network", "`NETWORK`: none (default), egress for the whole internet, or hosts for those of --allow-host"},
+		{"allow-host", &o.allowHosts, "/allow_hosts", "let the task reach only `HOST`, such as example.com (ports 80 and 443), '*.example.org:22' or 192.0.2.0/24; repeat it, or use commas"},
 		{"public-port", (*commaList)(&o.publicPorts), "/public_ports", "let everyone reach the web server on `PORT`, or on all, if the cluster allows that; ecsctl url prints its address"},
 		{"port-host", &r.PortHost, "/port_host", "`HOST` header that the task's web servers get instead of their address, such as 'localhost:${PORT}'"},
 		{"cap-add", (*commaList)(&o.capAdd), "/cap_add /capabilities", "add `CAPABILITIES` such as CHOWN,KILL; default: those that docker run gives; ALL: all that tasks may have"},
@@ -228,7 +229,17 @@ func (o *options) complete(args []string, given func(name string) bool) (err err
 	r.Outputs = o.results.Paths
 	var portsErr error
 	r.PublicPorts, portsErr = parsePublicPorts(o.publicPorts)
-	return errors.Join(o.unsupported(), portsErr, o.addResources(given), o.chooseExec(given("exec")), o.files.find(), err)
+	return errors.Join(o.unsupported(), portsErr, o.addHosts(), o.addResources(given), o.chooseExec(given("exec")), o.files.find(), err)
+}
+
+// addHosts adds the list of hosts to the request.
+func (o *options) addHosts() (err error) {
+	r := &o.request
+	r.AllowHosts, err = cli.AllowedHosts(o.allowHosts, r.Network)
+	if len(o.allowHosts) > 0 && len(r.AllowHosts) == 0 { // an empty list is not sent, so it can't choose the network
+		r.Network = string(task.NetworkHosts)
+	}
+	return err
 }
 
 // chooseExec lets a detached task accept commands, as in Docker, if its limits leave room for the

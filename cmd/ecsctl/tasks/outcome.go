@@ -3,6 +3,7 @@ package tasks
 import (
 	"context"
 	"fmt"
+	"slices"
 	"strings"
 
 	"ecs/cmd/ecsctl/cli"
@@ -63,7 +64,13 @@ func Verdict(ctx context.Context, client *api.Client, t *api.Task, stderr string
 		}
 		lines = append(lines, fmt.Sprintf("%s (task %s)", line, t.ID))
 	}
-	for _, h := range hint.For(t, []byte(stderr)) {
+	hints := hint.For(t, []byte(stderr))
+	for _, lack := range hint.ForRefusals(t.RefusedHosts) { // also if the program has done without them
+		if !slices.Contains(hints, lack.Hint) {
+			hints = append(hints, lack.Hint)
+		}
+	}
+	for _, h := range hints {
 		lines = append(lines, h.Why+": try "+h.Flag)
 	}
 	if name, advice := StoredInstead(ctx, client, t); name != "" {

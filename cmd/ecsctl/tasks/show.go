@@ -51,10 +51,14 @@ func tasksShow(e *cli.Env) *cobra.Command {
 					fmt.Fprintln(e.Stdout)
 				}
 				nameNodes(ctx, client, shown)
+				AddRefusals(ctx, client.Sandbox(id), &shown[0], time.Time{})
 				err = showTask(e.Stdout, &shown[0], time.Now())
 			}
 			if err != nil {
 				return err
+			}
+			if format == nil {
+				sayRefused(e.Console, &shown[0])
 			}
 		}
 		return nil
@@ -112,6 +116,9 @@ func showTask(w io.Writer, t *api.Task, now time.Time) error {
 	if err := s.Flush(); err != nil {
 		return err
 	}
+	if err := showRefused(w, t.RefusedHosts, now); err != nil {
+		return err
+	}
 	if len(t.Attempts) > 0 {
 		fmt.Fprintln(w, "\nAttempts:")
 		if err := attemptTable(t.Attempts, now).Print(w); err != nil {
@@ -145,7 +152,7 @@ func ShowSpec(s cli.Sheet, spec api.Spec) {
 	if spec.AutoResume {
 		s.Line("Auto-resume", "yes")
 	}
-	s.Line("Network", spec.Network)
+	showAllowed(s, spec.Network, spec.AllowHosts)
 	s.Line("Public ports", portsText(spec.PublicPorts))
 	s.Line("Host header", spec.PortHost)
 	caps := spec.CapAdd

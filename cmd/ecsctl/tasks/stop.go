@@ -147,6 +147,7 @@ func Wait(e *cli.Env) *cobra.Command {
 				return fmt.Errorf("wait for task %s: %w", id, cli.WithListHint(err, cli.ListsTasks))
 			}
 			fmt.Fprintln(e.Stdout, cli.Cell(cmp.Or(codeText(t.ExitCode), t.Outcome, t.State)))
+			sayRefused(e.Console, t)
 		}
 		return nil
 	})

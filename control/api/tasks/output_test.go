@@ -307,7 +307,7 @@ func TestFailedTaskHasAHint(t *testing.T) {
 	w.Print(id, api.Stderr, "ping: bad address 'example.com'\n", true)
 	w.Finish(attemptID, apitest.Exited(1))
 	for _, query := range []string{"", "?wait=1s", "?max_inline=0"} {
-		if got := w.Task(w.Do(http.MethodGet, "/v2/tasks/"+string(id)+query, "")); !strings.HasSuffix(got.Hint, `try "network":"egress"`) {
+		if got := w.Task(w.Do(http.MethodGet, "/v2/tasks/"+string(id)+query, "")); !strings.HasSuffix(got.Hint, `or "network":"egress"`) {
 			t.Errorf("%s: got %q", query, got.Hint)
 		}
 	}

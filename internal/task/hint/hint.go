@@ -28,9 +28,19 @@ const (
 	notExecutable = 126
 )
 
-// For returns hints for a task whose program failed or reached the default run limit, or whose image could
+// For returns hints for a task whose program failed or reached a time limit, or whose image could
 // not be pulled. stderr is the program's standard error, or the end of it.
 func For(t *api.Task, stderr []byte) []Hint {
+	hints := forOutcome(t, stderr)
+	if t.Outcome == api.OutcomeTimedOut || t.Outcome == api.OutcomeExited && t.ExitCode != nil && *t.ExitCode != 0 {
+		for _, l := range ForRefusals(t.RefusedHosts) {
+			hints = append(hints, l.Hint)
+		}
+	}
+	return hints
+}
+
+func forOutcome(t *api.Task, stderr []byte) []Hint {
 	if t.Outcome == api.OutcomeTimedOut && t.Spec.Timeouts.Run == api.Duration(task.DefaultRun) {
 		return []Hint{{"a program may run for 5 minutes by default", "a longer --timeout, such as 1h", `a longer limit, such as "timeouts":{"run":"1h"}`}}
 	}
@@ -58,7 +68,8 @@ func For(t *api.Task, stderr []byte) []Hint {
 // Lack is a hint together with its subject, for callers whose remedies are not those of `ecsctl run`.
 type Lack struct {
 	Hint
-	Of Subject
+	Of    Subject
+	Hosts []string // for HostEntries, what the list lacks
 }
 
 // Subject is what a program has lacked.
@@ -71,12 +82,15 @@ const (
 	Processes
 	UsersRights
 	Capabilities
+	HostEntries // in its list of hosts
+	Connections // which no entry of that list would allow
 )
 
-// ForCommand returns hints for a command that has ended in a running task.
+// ForCommand returns hints for a command that has ended in a running task. t.RefusedHosts are those that were
+// refused while it ran. They count whatever its exit code is, which a pipeline often hides.
 func ForCommand(t api.Task, r api.ExecRequest, exitCode int, stderr []byte) []Lack {
 	t.Spec.User, t.Spec.Env, t.Usage = cmp.Or(r.User, t.Spec.User), slices.Concat(t.Spec.Env, r.Env), nil
-	return lacks(&t, exitCode, stderr)
+	return append(lacks(&t, exitCode, stderr), ForRefusals(t.RefusedHosts)...)
 }
 
 func lacks(t *api.Task, exitCode int, stderr []byte) (all []Lack) {
@@ -85,7 +99,7 @@ func lacks(t *api.Task, exitCode int, stderr []byte) (all []Lack) {
 	}
 	add := func(of Subject, hints ...Hint) {
 		for _, h := range hints {
-			all = append(all, Lack{h, of})
+			all = append(all, Lack{Hint: h, Of: of})
 		}
 	}
 	text := strings.ToLower(string(stderr[max(0, len(stderr)-maxText):]))
@@ -95,7 +109,12 @@ func lacks(t *api.Task, exitCode int, stderr []byte) (all []Lack) {
 		return all
 	}
 	if t.Spec.Network == "none" && noNetwork().MatchString(text) {
-		add(Network, Hint{"the program may need a network, which tasks do not have by default", "--network egress", `"network":"egress"`})
+		add(Network, Hint{"the program may need a network, which tasks do not have by default",
+			"--allow-host HOST for single hosts, or --network egress", `"allow_hosts":["HOST"] for single hosts, or "network":"egress"`})
+	}
+	if t.Spec.Network == string(task.NetworkHosts) && len(t.RefusedHosts) == 0 && noRoute().MatchString(text) {
+		const instead = "to make the program use TCP over IPv4"
+		add(Connections, Hint{"a task with a list of hosts has no IPv6, UDP or ICMP", instead, instead})
 	}
 	if t.Usage != nil && t.Usage.PidsRefused > 0 || noProcess().MatchString(text) {
 		add(Processes, Hint{fmt.Sprintf("the program may have reached its limit of %d processes and threads, which can be up to 4096", t.Spec.Resources.Pids),
@@ -117,6 +136,8 @@ var (
 	// noNetwork matches what programs and libraries say without a network.
 	noNetwork = lazy.Regexp(`bad address|network is unreachable|network unreachable|failure in name resolution|failure resolving|could not resolve|` +
 		`name or service not known|no such host|unable to resolve|try again later|getaddrinfo|lookup address information|lookup \S+ on |unknownhostexception`)
+	// noRoute matches those of the messages that are not about a name.
+	noRoute = lazy.Regexp(`network (is )?unreachable`)
 	// wantsPID1 matches the complaints of systemd, s6-overlay and busybox init that they are not PID 1.
 	wantsPID1 = lazy.Regexp(`(must be run|only run|can only run|not running|booted)[^\n]*\bpid ?1\b|alternative telinit|required to run as user manager`)
 	// noProcess matches the messages of programs to which the kernel has refused a process or a thread.

@@ -51,9 +51,9 @@ func TestHintsNameWhatTheFailedOperationNeeds(t *testing.T) {
 		{user, "sudo: The \"no new privileges\" flag is set, which prevents sudo from running as root.", "-u root"},
 		{user, "chown: x: Operation not permitted", ""},
 
-		{root, "ping: bad address 'example.com'", "--network egress"},
-		{root, "curl: (6) Could not resolve host: example.com", "--network egress"},
-		{root, "dial tcp: lookup example.com on 127.0.0.1:53: read: connection refused", "--network egress"},
+		{root, "ping: bad address 'example.com'", "--allow-host HOST for single hosts, or --network egress"},
+		{root, "curl: (6) Could not resolve host: example.com", "--allow-host HOST for single hosts, or --network egress"},
+		{root, "dial tcp: lookup example.com on 127.0.0.1:53: read: connection refused", "--allow-host HOST for single hosts, or --network egress"},
 		{with(func(s *api.Spec) { s.Network = "egress" }), "ping: bad address 'example.com'", ""},
 		{root, "sh: can't fork: Resource temporarily unavailable", "a higher --pids-limit"},
 		{root, "RuntimeError: can't start new thread", "a higher --pids-limit"},

@@ -1,0 +1,91 @@
+package hint
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+
+	"al.essio.dev/pkg/shellescape"
+
+	"ecs/internal/hostlist"
+	"ecs/proto/api"
+)
+
+// maxNamed is how many refused hosts one hint names. They are the most recent ones, at which a program gives up.
+const maxNamed = 8
+
+// ForRefusals returns one hint for each reason for which hosts were refused.
+func ForRefusals(refused []api.RefusedHost) (all []Lack) {
+	var reasons []string
+	hosts := map[string][]string{}
+	for _, r := range refused {
+		if !isOneHost(r.Host) {
+			continue
+		}
+		if hosts[r.Reason] == nil {
+			reasons = append(reasons, r.Reason)
+		}
+		hosts[r.Reason] = append(hosts[r.Reason], r.Host)
+	}
+	for _, reason := range reasons {
+		all = append(all, forRefusal(reason, hosts[reason]))
+	}
+	return all
+}
+
+// isOneHost reports whether an entry allows a single host. Tasks choose what they are refused, and users paste
+// the advice, so it must never open more than that.
+func isOneHost(text string) bool {
+	e, err := hostlist.ParseEntry(text)
+	return err == nil && e.String() == text && !strings.ContainsAny(text, "*/!")
+}
+
+func forRefusal(reason string, hosts []string) Lack {
+	named := hosts[max(0, len(hosts)-maxNamed):]
+	why := "the task could not reach " + strings.Join(named, ", ")
+	if more := len(hosts) - len(named); more > 0 {
+		why += fmt.Sprintf(" and %d more", more)
+	}
+	why += ", because " + RefusedBecause(reason)
+	remedy := "another host"
+	switch reason {
+	case api.RefusedNotListed, api.RefusedNoName:
+		field := `adding "` + strings.Join(named, `", "`) + `" to allow_hosts`
+		return Lack{Hint{why, "adding " + AllowFlags(named), field}, HostEntries, named}
+	case api.RefusedDeniedAddress:
+		remedy = "a public host, or ask an operator about the agents' settings hosts_private and egress_deny"
+	case api.RefusedTooManyConnections:
+		remedy = "fewer connections at a time, and reuse them"
+	}
+	return Lack{Hint: Hint{why, remedy, remedy}, Of: Connections}
+}
+
+// RefusedBecause returns the clause that explains a value of api.RefusedHost.Reason.
+func RefusedBecause(reason string) string {
+	switch reason {
+	case api.RefusedNotListed:
+		return "its list of hosts does not allow that"
+	case api.RefusedNoName:
+		return "the program sent no host name by HTTP or TLS, and the list lacks the address"
+	case api.RefusedDeniedAddress:
+		return "the node denies the address, whatever the list says"
+	case api.RefusedTooManyConnections:
+		return "it or its owner had too many connections on the node"
+	}
+	return fmt.Sprintf("the node reported %+.40q", reason)
+}
+
+// AllowFlags returns the flags of ecsctl for a list of hosts, quoted for a shell.
+func AllowFlags(hosts []string) string {
+	var words []string
+	for _, host := range hosts {
+		words = append(words, "--allow-host", host)
+	}
+	return shellescape.QuoteCommand(words)
+}
+
+// AllowCommand returns the command that lets an unfinished task reach more hosts. It repeats those that are
+// allowed now, because it replaces the list.
+func AllowCommand(id string, allowed, more []string) string {
+	return "ecsctl network " + shellescape.Quote(id) + " " + AllowFlags(slices.Concat(allowed, more))
+}
