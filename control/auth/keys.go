@@ -8,6 +8,7 @@ import (
 
 	"ecs/control/state"
 	"ecs/internal/access"
+	"ecs/internal/task"
 )
 
 // Writer changes the replicated state; see peer.Client.
@@ -55,13 +56,18 @@ func (k *Keys) PutKey(ctx context.Context, key access.Key, secret string) (err e
 		return state.ErrLogVersionPending("the ceiling " + access.FieldResult)
 	} else if logVersion < state.LogVersionUsage && key.Ceilings.Stored != 0 {
 		return state.ErrLogVersionPending("the ceiling " + access.FieldStored)
-	} else if logVersion < state.LogVersionHosts && key.Ceilings.Hosts != nil {
+	} else if logVersion < state.LogVersionHosts && usesHosts(&key.Ceilings) {
 		return state.ErrLogVersionPending("the ceiling " + access.FieldHosts)
 	}
 	if key.Hash, err = k.hashSecret(secret); err != nil {
 		return fmt.Errorf("hash a key's secret: %w", err)
 	}
 	return k.cfg.State.Change(ctx, state.PutKey{Key: key}, "create a key")
+}
+
+// usesHosts reports whether ceilings have a list of hosts, or name the network hosts.
+func usesHosts(c *access.Ceilings) bool {
+	return c.Hosts != nil || slices.Contains(c.Networks, string(task.NetworkHosts))
 }
 
 // hashSecret returns a hash that every control node can check. Other versions may support
@@ -81,7 +87,7 @@ func (k *Keys) UpdateKey(ctx context.Context, key access.Key, fields []string) e
 		return state.ErrLogVersionPending("the ceiling " + access.FieldResult)
 	} else if logVersion < state.LogVersionUsage && slices.Contains(fields, access.FieldStored) {
 		return state.ErrLogVersionPending("the ceiling " + access.FieldStored)
-	} else if logVersion < state.LogVersionHosts && slices.Contains(fields, access.FieldHosts) {
+	} else if logVersion < state.LogVersionHosts && (slices.Contains(fields, access.FieldHosts) || usesHosts(&key.Ceilings)) {
 		return state.ErrLogVersionPending("the ceiling " + access.FieldHosts)
 	}
 	return k.cfg.State.Change(ctx, state.UpdateKey{Key: key, Fields: fields}, "change key "+key.ID)

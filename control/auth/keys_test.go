@@ -25,8 +25,8 @@ func (w acceptingWriter) Snapshot() *state.Snapshot { return w.snapshot }
 func (acceptingWriter) Change(context.Context, state.Command, string) error { return nil }
 
 // A control node of an earlier release would drop the ceiling, or refuse to change it.
-func TestTheCeilingOnResultsWaitsForItsLogVersion(t *testing.T) {
-	for logVersion, refused := range map[uint32]bool{state.LogVersionObjectStore - 1: true, state.LogVersionObjectStore: false} {
+func TestNewerCeilingsWaitForTheirLogVersions(t *testing.T) {
+	for logVersion := uint32(state.LogVersionObjectStore - 1); logVersion <= state.LogVersionHosts; logVersion++ {
 		store := state.NewStore(state.Limits{})
 		entry, err := proto.Marshal(&ecsv1.Entry{Commands: []*ecsv1.Command{state.ToWire(state.UseLogVersion{LogVersion: logVersion}, time.Now())}})
 		if err == nil {
@@ -36,12 +36,22 @@ func TestTheCeilingOnResultsWaitsForItsLogVersion(t *testing.T) {
 			t.Fatal(err)
 		}
 		keys := NewKeys(KeysConfig{State: acceptingWriter{snapshot: store.Snapshot()}, OneVersion: func() bool { return true }})
-		for what, err := range map[string]error{
-			"create": keys.PutKey(t.Context(), access.Key{ID: "ann", Ceilings: access.Ceilings{Result: 1 << 20}}, "secret"),
-			"remove": keys.UpdateKey(t.Context(), access.Key{ID: "ann"}, []string{access.FieldResult}),
+		for _, c := range []struct {
+			since            uint32
+			field            string
+			created, changed access.Ceilings
+		}{
+			{state.LogVersionObjectStore, access.FieldResult, access.Ceilings{Result: 1 << 20}, access.Ceilings{}},
+			{state.LogVersionHosts, access.FieldHosts, access.Ceilings{Hosts: []string{}}, access.Ceilings{}},
+			{state.LogVersionHosts, access.FieldNetworks, access.Ceilings{Networks: []string{"hosts"}}, access.Ceilings{Networks: []string{"hosts"}}},
 		} {
-			if errors.Is(err, &task.Error{Code: task.CodeUpgrade}) != refused {
-				t.Errorf("%s with log version %d: got %v", what, logVersion, err)
+			for what, err := range map[string]error{
+				"create": keys.PutKey(t.Context(), access.Key{ID: "ann", Ceilings: c.created}, "secret"),
+				"change": keys.UpdateKey(t.Context(), access.Key{ID: "ann", Ceilings: c.changed}, []string{c.field}),
+			} {
+				if errors.Is(err, &task.Error{Code: task.CodeUpgrade}) != (logVersion < c.since) {
+					t.Errorf("%s %s with log version %d: got %v", what, c.field, logVersion, err)
+				}
 			}
 		}
 	}

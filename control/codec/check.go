@@ -206,6 +206,7 @@ var guesses = map[string]string{
 	"environment": meant("env"), "envs": meant("env"), "envvars": meant("env"), "variables": meant("env"), "secrets": meant("secret_env"),
 	"workingdir": meant("workdir"), "cwd": meant("workdir"), "dir": meant("workdir"), "runasuser": meant("user"),
 	"cpu": inside("resources", "cpu"), "cpus": inside("resources", "cpu"), "memory": inside("resources", "memory"), "mem": inside("resources", "memory"),
+	"hosts": meant("allow_hosts"), "allowedhosts": meant("allow_hosts"), "allowout": meant("allow_hosts"), "allowlist": meant("allow_hosts"),
 	"pids": inside("resources", "pids"), "limits": meant("resources"),
 	"timeout": inside("timeouts", "run"), "grace": inside("timeouts", "grace"), "stoptimeout": inside("timeouts", "grace"),
 	"killtimeout": inside("timeouts", "grace"), "terminationgraceperiodseconds": inside("timeouts", "grace"), "killsignal": meant("stop_signal"),

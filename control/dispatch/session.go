@@ -300,6 +300,7 @@ func (s *session) report(ctx context.Context, st *ecsv1.AttemptStatus, received 
 		s.fillTimings(attempt, &timings)
 		result := *wire.ToResult(st.GetResult())
 		result.Attempt, result.Node = attempt.Attempt, s.node
+		checkRefusedHosts(&result)
 		checkStored(&result, s.cfg.Objects.Enabled())
 		cmd = state.Finish{AttemptID: attempt, Node: s.node, Result: result, Timings: timings, StartedAt: wire.ToTime(st.GetStartedAt())}
 	} else {

@@ -16,7 +16,6 @@ import (
 	"ecs/control/objects"
 	"ecs/control/settings"
 	"ecs/control/state"
-	"ecs/control/webhook/target"
 	"ecs/internal/access"
 	"ecs/internal/task"
 	"ecs/internal/task/wire"
@@ -226,7 +225,8 @@ func (a *Admission) specify(t *task.Task, s *Submission) error {
 	if err := fitResults(&t.Spec, s.SmallFiles, a.Objects, ceilings); err != nil {
 		return err
 	}
-	if err := cmp.Or(permitReservation(policy, t.Spec.Resources), fitPorts(&t.Spec, s.Secrets, policy.Ports), permit(policy.Registries, ceilings, t)); err != nil {
+	if err := cmp.Or(permitReservation(policy, t.Spec.Resources), fitPorts(&t.Spec, s.Secrets, policy.Ports),
+		permit(policy.Registries, ceilings, t), a.permitWebhook(ceilings, t)); err != nil {
 		return err
 	}
 	if t.Spec.PauseAtDeadline && !a.Objects.Configured() {
@@ -264,15 +264,4 @@ func (a *Admission) seal(t *task.Task, secrets task.Secrets) error {
 		t.Spec.SecretEnvNames = append(t.Spec.SecretEnvNames, name)
 	}
 	return nil
-}
-
-// sealWebhook returns the webhook of a request as the replicated state keeps it, or nil if there is none.
-func (a *Admission) sealWebhook(to *target.Target, owner string) ([]byte, error) {
-	if to == nil {
-		return nil, nil
-	}
-	if err := a.Policy().WebhookGuard.CheckURL(to.URL); err != nil {
-		return nil, &task.Error{Code: task.CodeInvalidTask, Message: "the webhook can't be called", Faults: []task.Fault{{Pointer: "/webhook/url", Detail: err.Error()}}}
-	}
-	return to.Seal(a.Sealer.Seal, owner)
 }

@@ -168,12 +168,17 @@ func hostsText(hosts []string) string {
 	return "only " + strings.Join(hosts, ", ")
 }
 
+// adminRemedy ends the text of a fault with the flag that changes a ceiling.
+func adminRemedy(owner, flag string) string {
+	return fmt.Sprintf(" (an admin can change this with `ecsctl keys update %s --%s`)", owner, flag)
+}
+
 // ceilingFault explains how a task exceeds the ceiling of that name, and who can change it.
 func ceilingFault(ceiling string, c *access.Ceilings, t *task.Task) task.Fault {
 	fault := func(pointer, flag, format string, args ...any) task.Fault {
-		return task.Fault{Pointer: pointer, Detail: fmt.Sprintf(format, args...) +
-			fmt.Sprintf(" (an admin can change this with `ecsctl keys update %s --%s`)", t.Owner, flag)}
+		return task.Fault{Pointer: pointer, Detail: fmt.Sprintf(format, args...) + adminRemedy(t.Owner, flag)}
 	}
+	const nameHosts = "submit a task that names its hosts in allow_hosts (--allow-host) instead"
 	who, s := access.OwnerText(t.Owner), &t.Spec
 	switch ceiling {
 	case access.FieldRegistries:
@@ -201,12 +206,18 @@ func ceilingFault(ceiling string, c *access.Ceilings, t *task.Task) task.Fault {
 		return fault("/max_outputs", flag, "a task of %s may keep at most %s of files, not %s", who, api.Size(most), api.Size(s.OutputsLimit()))
 	case access.FieldNetworks:
 		if state.InNetworks(c, s.Network) {
-			return fault("/webhook", "networks", "%s may not use webhooks, because it may not use the network %s", who, task.NetworkEgress)
+			return fault("/webhook", "networks", "%s may not use webhooks, because it may not use the network %s or %s", who, task.NetworkEgress, task.NetworkHosts)
+		}
+		if state.InNetworks(c, task.NetworkHosts) {
+			return fault("/network", "networks", "%s may not use the network %s; %s", who, s.Network, nameHosts)
 		}
 		return fault("/network", "networks", "%s may not use the network %s, only %s", who, s.Network, strings.Join(c.Networks, ", "))
 	case access.FieldHosts:
+		if s.Network == task.NetworkEgress && len(c.Hosts) == 0 {
+			return fault("/network", "hosts", "%s may not use the network %s, because it may reach no host", who, s.Network)
+		}
 		if s.Network == task.NetworkEgress {
-			return fault("/network", "hosts", "%s may not use the network %s, because it may reach %s; name the task's hosts in allow_hosts (--allow-host) instead", who, s.Network, hostsText(c.Hosts))
+			return fault("/network", "hosts", "%s may not use the network %s, because it may reach %s; %s", who, s.Network, hostsText(c.Hosts), nameHosts)
 		}
 		return fault("/allow_hosts", "hosts", "%s may not reach %s, because it may reach %s", who, state.ForbiddenHost(c, s.AllowHosts), hostsText(c.Hosts))
 	}

@@ -60,6 +60,9 @@ func (w *RecordWriter) Add(t *task.Task) error {
 		own := *t
 		own.Spec = task.Spec{Command: t.Spec.Command[len(w.batch.Template.Spec.Command):], StdinSize: t.Spec.StdinSize,
 			Env: slices.DeleteFunc(slices.Clone(t.Spec.Env), func(v string) bool { return w.sharedEnv[v] })}
+		if t.Spec.HostsVersion > 0 {
+			own.Spec.AllowHosts, own.Spec.HostsVersion = t.Spec.AllowHosts, t.Spec.HostsVersion
+		}
 		entry, err := proto.Marshal(wire.FromTask(&own))
 		if err == nil {
 			entry, err = w.box.Seal(entry, boundToRecord(t.ID))
@@ -146,6 +149,9 @@ func (r *RecordReader) Get(ctx context.Context, end int) (*task.Task, error) {
 	own := t.Spec
 	t.Spec = r.batch.ItemSpec(own.Command, own.Env)
 	t.Spec.StdinSize = own.StdinSize
+	if own.HostsVersion > 0 {
+		t.Spec.AllowHosts, t.Spec.HostsVersion = own.AllowHosts, own.HostsVersion
+	}
 	return t, nil
 }
 

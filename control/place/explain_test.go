@@ -176,6 +176,8 @@ func TestPossible(t *testing.T) {
 			"0 of 1 node can run it: 1 is too small (it needs 1m CPU and 16.5 GiB; the largest has 4000m CPU and 8 GiB)"},
 		{"no such zone", func(w *world) { w.node("n1", "a") }, zones("b"),
 			"0 of 1 node can run it: 1 is in another zone (it asks for b)"},
+		{"egress but no lists", func(w *world) { w.node("n1", "a") }, func(s *task.Spec) { s.Network = task.NetworkHosts },
+			"0 of 1 node can run it: 1 can't enforce a list of hosts (`ecsctl nodes ls` says why)"},
 		{"no egress", func(w *world) { w.node("n1", "a", noEgress) }, egress,
 			"0 of 1 node can run it: 1 has no egress network"},
 		{"what it needs, but not on one node", func(w *world) {

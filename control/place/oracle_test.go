@@ -31,7 +31,8 @@ func draw(t testing.TB, seed uint64) (*world, place.Hints) {
 				}
 				if seed%3 == 0 {
 					n.Attributes = map[string]string{task.AttributeEgress: "true", "label.disk": oneOf(rng, "", "ssd", "hdd"),
-						task.AttributeTeam: oneOf(rng, "", "", "x", "y"), task.AttributeGVisor: oneOf(rng, "", "true"), task.AttributeExec: oneOf(rng, "", "true")}
+						task.AttributeTeam: oneOf(rng, "", "", "x", "y"), task.AttributeGVisor: oneOf(rng, "", "true"), task.AttributeExec: oneOf(rng, "", "true"),
+						task.AttributeHosts: oneOf(rng, "", "true")}
 				}
 			})
 		h.Images[id] = map[string]bool{"i0": rng.IntN(2) == 0, "i1": rng.IntN(8) == 0}
@@ -50,6 +51,7 @@ func draw(t testing.TB, seed uint64) (*world, place.Hints) {
 			s.Network = task.NetworkEgress
 		}
 		if seed%3 == 0 && rng.IntN(2) == 0 {
+			s.Network = oneOf(rng, s.Network, s.Network, task.NetworkHosts)
 			s.Exec = rng.IntN(3) == 0
 			s.Isolation = oneOf(rng, "", "", task.IsolationGVisor)
 			s.Placement.Constraints = []task.Constraint{{Label: "disk", Values: oneOf(rng, nil, []string{"ssd"}), Not: rng.IntN(2) == 0}}
@@ -270,6 +272,7 @@ func takes(n *task.Node, h place.Hints, t *task.Task) bool {
 		(n.Team() == "" || "team:"+n.Team() == t.Owner) && n.Unmet(t.Spec.Placement.Constraints) == nil &&
 		(t.Spec.Isolation != task.IsolationGVisor || n.Attributes[task.AttributeGVisor] == "true") &&
 		(len(zones) == 0 || slices.Contains(zones, n.Zone)) && (!t.Spec.Exec || n.Attributes[task.AttributeExec] == "true") &&
+		(t.Spec.Network != task.NetworkHosts || n.Attributes[task.AttributeHosts] == "true") &&
 		(t.Spec.Network != task.NetworkEgress || n.Attributes[task.AttributeEgress] == "true")
 }
 

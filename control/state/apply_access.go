@@ -104,6 +104,9 @@ func (cmd PutKey) apply(c *change) Outcome {
 		}
 		k.Ceilings = mate.Ceilings
 	}
+	if err := refuseUnlimitedHosts(&k.Ceilings); err != nil {
+		return Outcome{Err: err}
+	}
 	k.CreatedAt, k.RevokedAt, k.RevokedBy = c.now, time.Time{}, ""
 	c.access.putKey(&k)
 	return Outcome{}

@@ -28,6 +28,9 @@ func (cmd UpdateKey) apply(c *change) Outcome {
 			return refuse(task.CodeBadRequest, "a key has no field "+field+" that can be changed")
 		}
 	}
+	if err := refuseUnlimitedHosts(&next.Ceilings); err != nil {
+		return Outcome{Err: err}
+	}
 	c.access.putKey(&next)
 	if next.Team == "" {
 		return Outcome{}
@@ -40,6 +43,16 @@ func (cmd UpdateKey) apply(c *change) Outcome {
 		}
 	}
 	return Outcome{}
+}
+
+// refuseUnlimitedHosts refuses ceilings that forbid egress but allow any list. They would only seem to limit
+// a key, whose tasks could list the entry *.
+func refuseUnlimitedHosts(c *access.Ceilings) error {
+	if c.Hosts != nil || InNetworks(c, task.NetworkEgress) || !InNetworks(c, task.NetworkHosts) {
+		return nil
+	}
+	return &task.Error{Code: task.CodeInvalidTask, Message: "a key that may use the network hosts but not egress needs the ceiling hosts, because its tasks could otherwise list any host: " +
+		"give --hosts LIST too, or --hosts '*' to let each task choose, or lift both ceilings with --networks any --hosts any"}
 }
 
 // putKey stores a key, and its ceilings under the name of its owner.

@@ -367,7 +367,7 @@ func Size(t *task.Task) int64 {
 	for i := range s.Files {
 		n += 64 + len(s.Files[i].Path) + len(s.Files[i].Content)
 	}
-	for _, list := range [][]string{s.Command, s.Entrypoint, s.Env, s.CapAdd, s.Placement.Zones, s.SecretEnvNames, s.Outputs} {
+	for _, list := range [][]string{s.Command, s.Entrypoint, s.Env, s.CapAdd, s.Placement.Zones, s.SecretEnvNames, s.Outputs, s.AllowHosts} {
 		for _, v := range list {
 			n += 16 + len(v)
 		}
@@ -380,6 +380,9 @@ func Size(t *task.Task) int64 {
 	}
 	if r := t.Result; r != nil {
 		n += 256 + len(r.Reason) + len(r.Stdout.Head) + len(r.Stderr.Head) + len(r.Stdout.Tail) + len(r.Stderr.Tail)
+		for _, h := range r.RefusedHosts {
+			n += 64 + len(h.Host) + len(h.Reason)
+		}
 		if r.Outputs != nil {
 			n += 128 + 8*len(r.Outputs.Missing) + len(r.Outputs.Lost)
 		}

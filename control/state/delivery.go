@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"iter"
-	"slices"
 	"time"
 
 	"ecs/control/state/tree"
@@ -118,9 +117,10 @@ func (x *deliveries) countOf(owner string) int {
 }
 
 // MayUseWebhooks reports whether ceilings, which may be nil, allow webhooks. A webhook sends what
-// its owner chooses to any host, so it needs the same permission as the network egress.
+// its owner chooses to a host, so it needs the permission for a network. Its URL is sealed, so the ceiling on
+// hosts is checked outside of the log, at the submission and before each call.
 func MayUseWebhooks(c *access.Ceilings) bool {
-	return c == nil || c.Networks == nil || slices.Contains(c.Networks, string(task.NetworkEgress))
+	return c == nil || InNetworks(c, task.NetworkHosts)
 }
 
 // refuseWebhook refuses something new with a webhook if its delivery might not be kept. target is

@@ -45,13 +45,7 @@ func ForbiddenHost(c *access.Ceilings, hosts []string) string {
 	if c == nil || c.Hosts == nil {
 		return ""
 	}
-	ceiling := hostlist.Stored(c.Hosts)
-	for _, e := range hostlist.Stored(hosts) {
-		if !ceiling.Covers(e) {
-			return e.String()
-		}
-	}
-	return ""
+	return hostlist.FirstUncovered(c.Hosts, hosts)
 }
 
 // LongestRun returns the longest run limit that a ceiling allows a task with the grace period of

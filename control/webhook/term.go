@@ -146,7 +146,7 @@ func (t *term) startCalls(ctx context.Context, owner string) {
 		}
 		t.calls.Go(func() {
 			began := time.Now()
-			if j.last = call(ctx, t.transport, j.target, j.Delivery); ctx.Err() != nil {
+			if j.last = t.try(ctx, j); ctx.Err() != nil {
 				return // the receiver is not to blame
 			}
 			j.took = time.Since(began)
@@ -159,6 +159,15 @@ func (t *term) startCalls(ctx context.Context, owner string) {
 	if ls.idle() {
 		delete(t.owners, owner)
 	}
+}
+
+// try calls the receiver of a job, unless the owner's ceiling on hosts forbids that now. The node that accepted
+// the webhook may not have known the newest ceiling.
+func (t *term) try(ctx context.Context, j *job) result {
+	if j.target != nil && !j.target.Within(t.cfg.State.Snapshot().CeilingsOf(j.Owner)) {
+		return result{failure: "the receiver is not among the hosts that the key may reach (an admin can change this with `ecsctl keys update " + j.Owner + " --hosts`)"}
+	}
+	return call(ctx, t.transport, j.target, j.Delivery)
 }
 
 // conclude finishes or pauses a job whose call has ended.

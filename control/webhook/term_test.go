@@ -8,6 +8,9 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"ecs/control/state"
+	"ecs/internal/access"
 )
 
 func TestAFailingCallIsRepeatedForADay(t *testing.T) {
@@ -223,6 +226,28 @@ func TestOwnersShareTheCallsEqually(t *testing.T) {
 		w.end("late", "http://quick")
 		if w.after(time.Second); len(got.of("quick")) != 1 {
 			w.t.Error("another owner waits for their calls")
+		}
+	})
+}
+
+func TestACallWaitsWhileTheHostsOfTheKeyForbidIt(t *testing.T) {
+	var got calls
+	bubble(t, func(w http.ResponseWriter, r *http.Request) {
+		if got.add(r); r.Host == "a.test" {
+			http.Redirect(w, r, "http://token.test/", http.StatusTemporaryRedirect)
+		}
+	}, func(w *world) {
+		w.apply(state.PutKey{Key: access.Key{ID: "ann", Role: access.Run, Hash: "hash", Ceilings: access.Ceilings{Networks: []string{"hosts", "none"}, Hosts: []string{"a.test"}}}})
+		w.end("ann", "http://a.test")
+		id := w.end("ann", "http://token.test")
+		w.after(time.Minute)
+		why, before := w.sender.Tries([]string{id})[id].GetLastError(), len(got.of("a.test"))
+		if before == 0 || len(got.of("token.test")) > 0 || !strings.Contains(why, "ann --hosts") || strings.Contains(why, "token") {
+			w.t.Errorf("got the calls %v and the reason %q", got.byHost, why)
+		}
+		w.apply(state.UpdateKey{Key: access.Key{ID: "ann", Ceilings: access.Ceilings{Hosts: []string{"token.test"}}}, Fields: []string{access.FieldHosts}})
+		if w.after(time.Hour) != 1 || len(got.of("a.test")) != before || len(got.of("token.test")) != 1 {
+			w.t.Errorf("after the change: got the calls %v", got.byHost)
 		}
 	})
 }

@@ -110,7 +110,7 @@ func (w *world) end(owner, url string) string {
 	defer w.mu.Unlock()
 	w.tasks++
 	id := task.ID(fmt.Sprint("t", w.tasks))
-	w.apply(state.Submit{Task: &task.Task{ID: id, Owner: owner, Webhook: sealed}}, state.Stop{Task: id, Outcome: task.Cancelled})
+	w.apply(state.Submit{Task: &task.Task{ID: id, Owner: owner, Webhook: sealed, Spec: task.Spec{Network: task.NetworkNone}}}, state.Stop{Task: id, Outcome: task.Cancelled})
 	return string(id)
 }
 

@@ -153,6 +153,12 @@ func Name(text string) (name string, ok bool) {
 	return strings.ToLower(text), true
 }
 
+// IsOneHost reports whether a text is the stored spelling of one name or address, with at most one port.
+func IsOneHost(text string) bool {
+	e, err := ParseEntry(text)
+	return err == nil && e.String() == text && !strings.ContainsAny(text, "*/!")
+}
+
 func foreignToNames(c rune) bool {
 	return c > unicode.MaxASCII || !unicode.IsLetter(c) && !unicode.IsDigit(c) && c != '-' && c != '_'
 }

@@ -36,7 +36,9 @@ var Fields = []Field{
 	{Name: "on_deadline", Since: 8, Used: func(t *Task) bool { return t.Spec.PauseAtDeadline },
 		OldAgentCannot: "pause a sandbox (on_deadline)", Attribute: AttributePause,
 		Without: Phrase{One: "can't pause a sandbox", Many: "can't pause a sandbox", Detail: " (that needs an agent of the current version that runs as root)"}},
-	{Name: "allow_hosts", Since: 8, Used: func(t *Task) bool { return t.Spec.Network == NetworkHosts },
+	{Name: "allow_hosts", Since: 8, Used: func(t *Task) bool {
+		return t.Spec.Network == NetworkHosts || len(t.Spec.AllowHosts) > 0 || t.Spec.HostsVersion > 0
+	},
 		OldAgentCannot: "limit a task to a list of hosts (allow_hosts)", Attribute: AttributeHosts,
 		Without: Phrase{One: "can't enforce a list of hosts", Many: "can't enforce a list of hosts", Detail: " (`ecsctl nodes ls` says why)"}},
 	{Name: "auto_resume", Since: 8, Used: func(t *Task) bool { return t.Spec.AutoResume }, AnyAgent: true},

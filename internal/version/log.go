@@ -21,7 +21,8 @@ package version
 //	   stop its work; fair shares of the queue; copies of a cluster; notes on the object store; an agent
 //	   that restarts can change its capacity; tasks that reserve less than their limits; results of
 //	   batches in the object store; batches with a rate, a rule for halting, or files for each item;
-//	   create_outputs; stored images, and logins for registries; paused sandboxes; builds of templates
+//	   create_outputs; stored images, and logins for registries; paused sandboxes; builds of templates;
+//	   lists of hosts, for tasks and as a ceiling
 //
 // Those up to 7 are released, and so cannot change. Once the newest is released, a new stored field, a new
 // command or another effect of an entry needs the next number. The one in log_next.go then rises too.

@@ -35,6 +35,7 @@ func samples() []api.TaskRequest {
 		{Image: "busybox:1", OpenStdin: true, FilesTar: new(api.NewContent([]byte("tar"))), MaxInline: new(api.Size(10))},
 		{Image: "busybox:1", Idle: true, OnDeadline: api.OnDeadlinePause, AutoResume: true, Timeouts: api.Timeouts{Paused: 29 * second}},
 		{Image: "busybox:1", Idle: true, PublicPorts: []int{8000}, PortHost: "localhost:${PORT}"},
+		{Image: "busybox:1", Network: "hosts", AllowHosts: []string{"*.example.com:22"}},
 		{Image: "busybox:1", Idle: true, Webhook: &api.Webhook{URL: "https://example.com/hook", Secret: "whsec_" + strings.Repeat("abcd", 8)}},
 	}
 }
@@ -46,7 +47,7 @@ var (
 		Resources.MilliCPU Resources.MilliCPULimit Resources.Memory Resources.Pids Resources.Shm Resources.Disk`)
 	// notInShape take effect later, or outside the container.
 	notInShape = strings.Fields(`Stored.Platform Pull Command Entrypoint Env Workdir User StopSignal Exec
-		PauseAtDeadline AutoResume Timeouts.Paused PublicPorts PortHost
+		PauseAtDeadline AutoResume Timeouts.Paused PublicPorts PortHost AllowHosts HostsVersion
 		Resources.MemoryReservation Resources.PidsReservation
 		Timeouts.Queue Timeouts.Pull Timeouts.Run Timeouts.Total Timeouts.Grace
 		InfrastructureRetries ProgramRetries RetryExitCodes RetryBackoff Delivery Lease Priority Labels Retention
@@ -57,7 +58,7 @@ var (
 )
 
 // notParsed are the fields of task.Spec that a control node sets itself.
-var notParsed = strings.Fields("Stored.Digest Stored.Platform Stored.Saved Secrets SecretEnvNames HasAuth AwaitReader Resources.PidsReservation")
+var notParsed = strings.Fields("Stored.Digest Stored.Platform Stored.Saved Secrets SecretEnvNames HasAuth AwaitReader Resources.PidsReservation HostsVersion")
 
 // notAnswered are the members of a request that the answer deliberately does not repeat.
 var notAnswered = strings.Fields("secret_env stdin files.content files_tar files_digest registry_auth webhook tty_size max_inline")

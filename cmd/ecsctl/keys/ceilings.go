@@ -12,6 +12,8 @@ import (
 	"github.com/spf13/pflag"
 
 	"ecs/cmd/ecsctl/cli"
+	"ecs/internal/access"
+	"ecs/internal/hostlist"
 	"ecs/proto/api"
 )
 
@@ -61,7 +63,8 @@ func ceilingFlags(flags *pflag.FlagSet) keyChange {
 	k.flag(flags, "max-run", "max_run", "longest `DURATION` that a task may run, with the part of its --stop-timeout beyond 10s; none: no limit", longest)
 	k.flag(flags, "max-result", "max_result", "`SIZE` that a task may keep of each output stream, and of its files; none: as much as the cluster allows", quantity(api.ParseSize))
 	k.flag(flags, "max-stored", "max_stored", "`SIZE` of output and files that all tasks may keep together, at which no further task starts; none: no limit", quantity(api.ParseSize))
-	k.flag(flags, "networks", "networks", "`NETWORKS` that tasks may use: none, egress; any: all", listed)
+	k.flag(flags, "networks", "networks", "`NETWORKS` that tasks may use: none, hosts, egress (which includes hosts); any: all", listed)
+	k.flag(flags, "hosts", "hosts", "`HOSTS` that tasks and webhooks may reach, such as example.com,*.example.org:22, which forbids the network egress; none: no host; any: no limit", k.hosts)
 	k.flag(flags, "registries", "registries", "`REGISTRIES` of which tasks may run images, such as 127.0.0.1:5000,registry.example.com/team; docker.io: also names without a registry; any: all", listed)
 	k.flag(flags, "capabilities", "capabilities", "`CAPABILITIES` that tasks may add; none: no capability; any: all that tasks may have", func(text string) (any, error) {
 		if text == wordNone {
@@ -71,6 +74,24 @@ func ceilingFlags(flags *pflag.FlagSet) keyChange {
 	})
 	k.flag(flags, "weight", "weight", "`N` times the share of other keys while tasks wait (default 1)", count)
 	return k
+}
+
+// hosts reads a value of --hosts. A repeated flag adds to the list, as --allow-host does.
+func (k keyChange) hosts(text string) (any, error) {
+	earlier, repeated := k[access.FieldHosts]
+	switch {
+	case text == wordAny && !repeated:
+		return nil, nil
+	case text == wordNone && !repeated:
+		return []string{}, nil
+	}
+	before, _ := earlier.([]string)
+	list, err := hostlist.Parse(slices.Concat(before, strings.Split(text, ",")))
+	hosts := list.Strings()
+	if repeated && len(before) == 0 || slices.Contains(hosts, wordAny) || slices.Contains(hosts, wordNone) {
+		return nil, errors.New("any and none stand alone")
+	}
+	return hosts, err
 }
 
 // limitFlags defines the flags that change the limits of one key.
@@ -139,6 +160,9 @@ func listed(text string) (any, error) {
 	return list, nil
 }
 
+// hostsInLine is how many hosts ceilingText names.
+const hostsInLine = 3
+
 // ceilingText returns the ceilings in one line, named like the flags.
 func ceilingText(c *api.Ceilings) string {
 	if c == nil {
@@ -163,6 +187,11 @@ func ceilingText(c *api.Ceilings) string {
 	add("result", c.MaxResult.String(), c.MaxResult > 0)
 	add("stored", c.MaxStored.String(), c.MaxStored > 0)
 	add("networks", list(c.Networks), c.Networks != nil)
+	if len(c.Hosts) > hostsInLine {
+		add("hosts", fmt.Sprintf("%s,+%d", list(c.Hosts[:hostsInLine]), len(c.Hosts)-hostsInLine), true)
+	} else {
+		add("hosts", list(c.Hosts), c.Hosts != nil)
+	}
 	add("registries", list(c.Registries), c.Registries != nil)
 	add("capabilities", list(c.Capabilities), c.Capabilities != nil)
 	add("weight", strconv.Itoa(c.Weight), c.Weight > 0)

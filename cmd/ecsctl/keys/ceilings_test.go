@@ -13,6 +13,9 @@ func TestFlagsChangeAKey(t *testing.T) {
 	s := clitest.NewService(t)
 	for flags, want := range map[string]string{
 		"--max-result 5GiB": `{"max_result":"5GiB"}`,
+		"--hosts any":       `{"hosts":null}`,
+		"--hosts none":      `{"hosts":[]}`,
+		"--hosts A.test,*.b.test:22 --hosts c.test":                       `{"hosts":["a.test","*.b.test:22","c.test"]}`,
 		"--max-running 20 --max-cpus 1.5 --max-memory 16GiB --max-run 1h": `{"max_cpu":"1.5","max_memory":"16GiB","max_run":"1h","max_running":20}`,
 		"--max-running none --max-cpus none --max-run none --max-run 0":   `{"max_cpu":0,"max_run":null,"max_running":0}`,
 		"--networks none --registries 127.0.0.1:5000,a.b/c --weight 2":    `{"networks":["none"],"registries":["127.0.0.1:5000","a.b/c"],"weight":2}`,
@@ -30,6 +33,7 @@ func TestFlagsChangeAKey(t *testing.T) {
 	}
 	for args, says := range map[string]string{
 		"key": "nothing to change", "key --max-running x": "want a whole number, or none", "key --registries a,,b": "names separated by commas", "key --max-memory 1X": "1X",
+		"key --hosts a.test,http://b.test": `the entry "http://b.test"`, "key --hosts=": "must be a host", "key --hosts a.test --hosts any": "stand alone", "key --hosts none --hosts a.test": "stand alone",
 		"nobody --weight 2": "there is no key", "team:ci --weight 2": "no key belongs to the team", "": "want one argument, a key",
 	} {
 		if _, errOut, status := invoke.Run(s, append([]string{"keys", "update"}, strings.Fields(args)...)...); status == 0 || !strings.Contains(errOut, says) {
@@ -43,5 +47,13 @@ func TestANewKeyGetsItsCeilings(t *testing.T) {
 	change := keyChange{"max_running": 3, "max_cpu": "250m", "networks": nil, "capabilities": []string{}}
 	if err := change.addTo(&r); err != nil || r.MaxRunning != 3 || r.MaxCPU != 250 || r.Networks != nil || r.Capabilities == nil || r.Role != "run" {
 		t.Errorf("got %+v, %v", r, err)
+	}
+}
+
+func TestALongListOfHostsIsShortenedInOneLine(t *testing.T) {
+	for hosts, want := range map[string]string{"": "hosts=none", "a b c": "hosts=a,b,c", "a b c d e": "hosts=a,b,c,+2"} {
+		if got := ceilingText(&api.Ceilings{Hosts: strings.Fields(hosts)}); got != want {
+			t.Errorf("got %q, want %q", got, want)
+		}
 	}
 }

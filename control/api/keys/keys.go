@@ -35,8 +35,8 @@ type Resource struct {
 func (h *Resource) Routes() []route.Route {
 	return []route.Route{
 		{Method: "GET", Path: "/v2/keys", Role: access.Admin, Handle: h.list},
-		{Method: "POST", Path: "/v2/keys", Role: access.Admin, Handle: h.create, Body: route.UpTo(api.MaxBodyV1)},
-		{Method: "PATCH", Path: "/v2/keys/:id", Role: access.Admin, Handle: h.update, Body: route.UpTo(api.MaxBodyV1)},
+		{Method: "POST", Path: "/v2/keys", Role: access.Admin, Handle: h.create, Body: route.UpTo(api.MaxBodyV2)},
+		{Method: "PATCH", Path: "/v2/keys/:id", Role: access.Admin, Handle: h.update, Body: route.UpTo(api.MaxBodyV2)},
 		{Method: "DELETE", Path: "/v2/keys/:id", Role: access.Admin, Handle: h.revoke, Query: route.AnyQuery},
 	}
 }

@@ -137,6 +137,9 @@ func (a *Auditor) taskDetails(s *task.Spec) []slog.Attr {
 		return nil
 	}
 	attrs := []slog.Attr{slog.String("image", s.Image), slog.String("network", string(s.Network)), slog.String("user", s.User)}
+	if s.Network == task.NetworkHosts {
+		attrs = append(attrs, HostDetails(s.AllowHosts)...)
+	}
 	if s.Isolation != "" {
 		attrs = append(attrs, slog.String("isolation", string(s.Isolation)))
 	}
@@ -156,6 +159,17 @@ func (a *Auditor) taskDetails(s *task.Spec) []slog.Attr {
 		return append(attrs, slog.Any("entrypoint", s.Entrypoint), slog.Any("argv", s.Command))
 	}
 	return append(attrs, a.argvHash(s.Entrypoint, s.Command))
+}
+
+// auditedHosts is how many entries of a list a record names. Full lists would let one key fill the disk.
+const auditedHosts = 100
+
+// HostDetails describes a list of hosts, for Request.Details.
+func HostDetails(hosts []string) []slog.Attr {
+	if len(hosts) > auditedHosts {
+		return append(HostDetails(hosts[:auditedHosts]), slog.Int("more_hosts", len(hosts)-auditedHosts))
+	}
+	return []slog.Attr{slog.Any("allow_hosts", append([]string{}, hosts...))}
 }
 
 // CommandDetails describes a command in a running task, for Request.Details.
