@@ -21,7 +21,7 @@ func limitedWorld(t *testing.T, hosts []string) (*apitest.E2BWorld, func(path, b
 	w := apitest.NewE2BWorldWith(t, func(cfg *apitest.Config) { cfg.Tasks = prompt{cfg.Reader.(*apitest.World)} },
 		access.Key{ID: "ann", Ceilings: access.Ceilings{Hosts: hosts}})
 	node := *w.Snapshot().Node("a1")
-	node.Attributes = map[string]string{task.AttributeExec: "true", task.AttributeHosts: "true"}
+	node.Attributes = map[string]string{task.AttributeExec: "true", task.AttributeEgress: "true", task.AttributeHosts: "true"}
 	w.Apply(state.Register{Node: node})
 	return w, func(path, body string) apitest.Answer {
 		return w.Do(http.MethodPost, path, body, "Authorization", apitest.Basic("ann", "secret"))
@@ -92,5 +92,18 @@ func TestAFullListFitsIntoAKeyButNotIntoAnAuditRecord(t *testing.T) {
 	a := w.Do(http.MethodPost, "/v2/keys", `{"role":"run","hosts":`+list+`}`)
 	if k := apitest.DecodeAs[api.Key](t, a); k.Ceilings == nil || !slices.Equal(k.Hosts, hosts) {
 		t.Errorf("got %d %.200s, want a key with all hosts", a.Status, a.Body)
+	}
+}
+
+func TestResultsOfTasksAndItemsNameTheRefusedHosts(t *testing.T) {
+	w := apitest.BatchWorld(t)
+	b := w.Batch(w.Do(http.MethodPost, "/v2/batches", apitest.BatchOf(1)))
+	id, result := w.Item(b, 0).ID, apitest.Exited(0)
+	result.RefusedHosts = []task.RefusedHost{{Host: "a.test:22", Reason: task.HostNotListed, LastAt: b.SubmittedAt}}
+	w.Finish(w.Start(id), result)
+	for _, path := range []string{"/v2/tasks/" + string(id), "/v2/batches/" + b.ID + "/results"} {
+		if got := w.Do(http.MethodGet, path, "").Body; !strings.Contains(string(got), `"refused_hosts":[{"host":"a.test:22","reason":"not_listed",`) {
+			t.Errorf("%s: got %s", path, got)
+		}
 	}
 }

@@ -35,7 +35,7 @@ func TestAListOfHostsChoosesItsNetwork(t *testing.T) {
 		`"allow_hosts":[1,"a.test","http://b.test"]`: "/allow_hosts/0 /allow_hosts/2",
 		tooMany: "/allow_hosts",
 	} {
-		r, err := ParseTask([]byte(`{"image":"a",` + members + `}`))
+		r, err := ParseTask([]byte(`{"image":"busybox",` + members + `}`))
 		got := faultPointers(err)
 		if err == nil {
 			got = fmt.Sprintf("%s %s", r.Spec.Network, r.Spec.AllowHosts)

@@ -38,6 +38,8 @@ func FirstUncovered(ceiling, list []string) string {
 type index struct {
 	texts  map[string][]string
 	parsed map[string]List // those that were needed
+	// longest is the length of the longest key. It saves most lookups for a name with many labels.
+	longest int
 }
 
 func newIndex(texts []string) index {
@@ -45,17 +47,17 @@ func newIndex(texts []string) index {
 	for _, text := range texts {
 		host, _, _ := strings.Cut(text, ":")
 		x.texts[keyOf(host)] = append(x.texts[keyOf(host)], text)
+		x.longest = max(x.longest, len(keyOf(host)))
 	}
 	return x
 }
 
 func (x index) entries(key string) List {
-	texts := x.texts[key]
-	if texts == nil {
+	if len(key) > x.longest || x.texts[key] == nil {
 		return nil
 	}
 	if x.parsed[key] == nil {
-		x.parsed[key] = Stored(texts)
+		x.parsed[key] = Stored(x.texts[key])
 	}
 	return x.parsed[key]
 }

@@ -7,6 +7,7 @@ import (
 	"strconv"
 	"strings"
 	"unicode"
+	"unicode/utf8"
 
 	"golang.org/x/net/idna"
 )
@@ -65,7 +66,7 @@ var errForm = errors.New("must be a host such as example.com, *.example.com or 1
 func ParseEntry(text string) (Entry, error) {
 	text = strings.TrimSpace(text)
 	switch {
-	case len(text) > maxEntry:
+	case len(text) > maxEntry || !utf8.ValidString(text):
 		return Entry{}, errForm
 	case strings.Contains(text, "://"):
 		return Entry{}, errors.New("must be a host such as example.com, without the scheme and the path of a URL")

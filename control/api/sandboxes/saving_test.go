@@ -27,13 +27,14 @@ func pausedWorld(t *testing.T, request string) (*apitest.World, task.ID, string)
 }
 
 func TestCeilingsHoldAtEachResumeAndFork(t *testing.T) {
-	w, id, path := pausedWorld(t, `{"image":"busybox:1","idle":true,"auto_resume":true,"cap_add":["CHOWN"]}`)
+	w, id, path := pausedWorld(t, `{"image":"busybox:1","idle":true,"auto_resume":true,"cap_add":["CHOWN"],"allow_hosts":["a.test"]}`)
 	if err := w.PutKey(t.Context(), access.Key{ID: apitest.Alice, Role: access.Run, Limits: access.Limits{Quota: 1}}, "a-secret"); err != nil {
 		t.Fatal(err)
 	}
-	all := []string{access.FieldMemory, access.FieldCapabilities, access.FieldRegistries, access.FieldStored, access.FieldRun, access.FieldRunning}
+	all := []string{access.FieldMemory, access.FieldCapabilities, access.FieldRegistries, access.FieldStored, access.FieldRun, access.FieldRunning, access.FieldHosts}
 	for flag, ceilings := range map[string]access.Ceilings{
 		"--max-memory": {Memory: 64 << 20}, "--capabilities": {Capabilities: []string{"KILL"}}, "--registries": {Registries: []string{"ecs.internal"}}, "--max-stored": {Stored: 10},
+		"--hosts": {Hosts: []string{"b.test"}},
 	} {
 		w.SetCeilings(apitest.Alice, ceilings, all...)
 		for call, body := range map[string]string{"/resume": "", "/fork": "", "/exec": echo} {
