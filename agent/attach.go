@@ -91,6 +91,18 @@ func (a *Agent) EndSaved(id task.AttemptID) {
 	_ = a.supervisor.Stop(id, &runner.Stopped{Outcome: task.Paused}, task.NoGrace) // it fails only when nothing runs any more
 }
 
+// AwaitHosts implements output.HostLists.
+func (a *Agent) AwaitHosts(ctx context.Context, id task.AttemptID, version uint64) ([]task.RefusedHost, error) {
+	r := a.supervisor.awaitUnended(ctx, id)
+	if r == nil {
+		return nil, output.ErrNoAttempt
+	}
+	if err := r.AwaitHosts(ctx, version); err != nil {
+		return nil, err
+	}
+	return r.RefusedHosts(), nil
+}
+
 // awaitProgram returns the runner of an attempt whose program runs within startWait, or output.ErrNoAttempt.
 func (a *Agent) awaitProgram(ctx context.Context, id task.AttemptID) (*runner.Runner, error) {
 	soon, cancel := context.WithTimeout(ctx, startWait)

@@ -242,6 +242,15 @@ func (s *supervisor) Stop(id task.AttemptID, why *runner.Stopped, grace time.Dur
 	})
 }
 
+// SetHosts implements session.Attempts.
+func (s *supervisor) SetHosts(id task.AttemptID, version uint64, allowed []string) error {
+	return s.do(func() {
+		if m := s.attempts[id]; m != nil {
+			m.SetHosts(version, allowed)
+		}
+	})
+}
+
 // Answered implements session.Attempts.
 func (s *supervisor) Answered(id task.AttemptID, final, stale bool) error {
 	return s.do(func() {

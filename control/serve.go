@@ -66,7 +66,7 @@ func (s *Server) handlerFor(callers auth.Authenticator) *api.Handler {
 		Keys: s.Keys, Authority: s.authority, Sealer: s.cfg.Seal, Auth: callers,
 		Metrics: s.cfg.MetricsHandler, Log: s.cfg.Log, Version: s.cfg.Version, Stats: s.cfg.Metrics, Audit: s.cfg.Audit,
 		Policy: func() *settings.Policy { return &s.settings.Current().Policy }, Settings: s.settings, CaughtUp: s.peers.CaughtUp, History: s.history, Change: s.peers.Change,
-		Discard: s.relay.Discard,
+		Discard: s.relay.Discard, Networks: s.relay,
 		Objects: s.objects, Monitor: s.monitor, Copier: s.copier, Cleaner: s.cleaner, StoredImages: s.images, Saves: relay.Saves{Relay: s.relay},
 		Webhooks: api.Webhooks{Tries: s.webhooks.LeadersTries(s.peers)},
 		NewID:    func() task.ID { return task.ID(strings.ToLower(ulid.Make().String())) },

@@ -67,7 +67,7 @@ func (r *Runner) conclude(exit runtime.Exit, err error) (result *task.Result, sp
 		r.times.endedAt = time.Now()
 	}
 	result.Attempt, result.ImageDigest = r.assigned.ID.Attempt, r.record.base.Digest
-	result.Usage = exit.Usage
+	result.Usage, result.RefusedHosts = exit.Usage, r.RefusedHosts()
 	if r.assigned.Spec.User == "" {
 		result.ImageUser = runtime.Reason(exit.User) // an image may name a very long one
 	}
@@ -76,7 +76,7 @@ func (r *Runner) conclude(exit runtime.Exit, err error) (result *task.Result, sp
 	}
 	// The container can repeat this exit and output for a process that adopts it. Usually the
 	// leader answers before the result needs to be written to the journal.
-	repeatable = err == nil && exit.Repeatable && result.Outcome != task.Interrupted && !spooled && !result.UsesStore()
+	repeatable = err == nil && exit.Repeatable && result.Outcome != task.Interrupted && !spooled && !result.UsesStore() && len(result.RefusedHosts) == 0
 	if !repeatable {
 		r.record.writeResult(result)
 	}

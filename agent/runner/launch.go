@@ -34,6 +34,7 @@ type launcher struct {
 	cfg           *Config
 	log           *slog.Logger
 	life          *lifetime
+	hosts         *hostKeeper
 	container     *container
 	record        *recorder
 	times         *timeline
@@ -132,8 +133,10 @@ func (l *launcher) pull() (runtime.Image, error) {
 	return image, nil
 }
 
-// request returns the request for the attempt's container.
+// request returns the request for the attempt's container, with the newest list of hosts.
 func (l *launcher) request() runtime.StartRequest {
+	l.hosts.give(&l.Spec)
+	l.record.base.Spec = l.Spec // an adoption must not bring an older list back
 	return runtime.StartRequest{AttemptID: l.ID, CID: l.CID, Owner: l.Owner, Spec: l.Spec, SecretEnv: l.Secrets.Env, Image: l.image,
 		Tar: l.tar, Output: l.sink, Deadline: l.life.deadline, CheckStart: l.checkStart}
 }

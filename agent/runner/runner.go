@@ -3,7 +3,8 @@
 //
 // A Runner takes these steps in one goroutine. Its lifetime says whether it may continue, a launcher
 // starts the program, its container tracks what the engine has confirmed, and its recorder writes
-// the journal. The runners of a node share a Factory, which limits how many of them collect files or
+// the journal. Its hostKeeper passes new lists of hosts to the container.
+// The runners of a node share a Factory, which limits how many of them collect files or
 // remove containers at the same time.
 package runner
 
@@ -113,6 +114,7 @@ type Runner struct {
 	remover   *remover
 	log       *slog.Logger
 	life      *lifetime
+	hosts     *hostKeeper
 	arrival   *files.Arrival  // nil if the task does not wait for files
 	left      *journal.Record // the record of an earlier process; nil if the attempt is new
 
@@ -139,7 +141,7 @@ func (f *Factory) New(ctx context.Context, a Assignment) *Runner {
 		log = log.With("trace", id)
 	}
 	r := &Runner{assigned: a, cfg: &f.cfg, starts: &f.starts, adoptions: &f.adoptions, collector: f.collector, remover: f.remover, log: log,
-		life: newLifetime(ctx, a.ID, f.cfg.Lease), settled: make(chan struct{})}
+		life: newLifetime(ctx, a.ID, f.cfg.Lease), hosts: newHostKeeper(&a.Spec), settled: make(chan struct{})}
 	r.container = container{log: log, metrics: f.cfg.Metrics, beforeEnd: func() {
 		if !r.life.abandoned() { // the output of an abandoned attempt is not needed
 			r.secure()
@@ -162,8 +164,10 @@ func (r *Runner) Run(over func(result *task.Result, spooled bool)) (leftover boo
 	calm, started := r.cfg.Warm.Preempt(), r.remover.burst.enter()
 	r.endPreemption = func() { calm(); started() }
 	defer r.endPreemption()
+	unfollow := r.followHosts()
 	exit, err := r.execute()
 	result, spooled, repeatable := r.conclude(exit, err)
+	unfollow()
 	if r.upload != nil {
 		r.upload.Close()
 	}
@@ -221,7 +225,7 @@ func (r *Runner) execute() (runtime.Exit, error) {
 func (r *Runner) maxSpooled() int64 { return min(r.assigned.Spec.MaxOutput, task.MaxOutput) }
 
 func (r *Runner) launch(reserveMemory func()) error {
-	l := launcher{Assignment: r.assigned, cfg: r.cfg, log: r.log, life: r.life, container: &r.container, record: &r.record,
+	l := launcher{Assignment: r.assigned, cfg: r.cfg, log: r.log, life: r.life, hosts: r.hosts, container: &r.container, record: &r.record,
 		times: &r.times, starts: r.starts, arrival: r.arrival, sink: r.sink(), endPreemption: r.endPreemption, reserveMemory: reserveMemory}
 	defer l.dropFiles()
 	if err := l.launch(); err != nil {

@@ -223,6 +223,8 @@ func (l *leaderStream) handle(m *ecsv1.ControlMessage) (answered bool, err error
 		return false, l.assign(kind.Assignment)
 	case *ecsv1.ControlMessage_Stop:
 		return false, l.cfg.Attempts.Stop(wire.ToAttemptID(kind.Stop.GetToken()), stopFor(kind.Stop), time.Duration(kind.Stop.GetGrace()))
+	case *ecsv1.ControlMessage_Hosts:
+		return false, l.cfg.Attempts.SetHosts(wire.ToAttemptID(kind.Hosts.GetToken()), kind.Hosts.GetVersion(), kind.Hosts.GetAllowHosts())
 	case *ecsv1.ControlMessage_Take:
 		l.cfg.Receiver.Start(kind.Take)
 	case *ecsv1.ControlMessage_CallOff:

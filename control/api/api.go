@@ -26,6 +26,7 @@ import (
 	"ecs/control/api/join"
 	"ecs/control/api/keys"
 	"ecs/control/api/logs"
+	"ecs/control/api/network"
 	"ecs/control/api/nodes"
 	"ecs/control/api/overview"
 	"ecs/control/api/ports"
@@ -83,6 +84,7 @@ type Config struct {
 	Tunnels   tunnel.Agents
 	Agents    nodes.Agents
 	Meter     e2b.Meter
+	Networks  network.Agents
 	Roster    nodes.Roster
 	History   *history.History
 	Images    images.Backend
@@ -146,6 +148,7 @@ func New(cfg Config) *Handler {
 	code := &interpreter.Service{Commands: dialer.Client, Ports: pool.To, MAC: cfg.Sealer.MAC, Memory: env.Memory}
 	portTokens := porttoken.Signer{Keys: cfg.Auth, MAC: cfg.Sealer.MAC}
 	proxy := &ports.Proxy{Env: env, Gate: gate, Tokens: portTokens, Pool: pool, Traffic: ports.NewTraffic(cfg.Policy)}
+	networks := &network.Resource{Env: env, Agents: cfg.Networks}
 	sessions := &session.Sessions{Env: env, Keys: cfg.Auth, MAC: cfg.Sealer.MAC}
 
 	// These are the resources of the API itself, which proto/api/openapi.yaml describes.
@@ -154,6 +157,7 @@ func New(cfg Config) *Handler {
 		&tasks.Resource{Env: env, Tasks: cfg.Tasks, Inputs: cfg.Inputs, Agents: cfg.Outputs, Output: output, Attachments: h.attachments, Keeper: cfg.Files, Discard: cfg.Discard},
 		&sandboxes.Resource{Env: env, Dialer: dialer, Interpreter: code, Attachments: h.attachments},
 		sandboxes.Saving{Lifecycle: lifecycle},
+		networks,
 		&ports.Links{Env: env, Tokens: portTokens, NotRunning: dialer.NotRunning},
 		&batches.Resource{Env: env, Batches: cfg.Batches, Keeper: cfg.Files, Tries: cfg.Webhooks.Tries, Output: output},
 		&webhooks.Resource{Env: env, Backend: cfg.Webhooks},

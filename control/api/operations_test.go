@@ -73,6 +73,11 @@ func callsOf(w *apitest.World) map[string]func() int {
 			_ = c.Conn.Close(websocket.StatusNormalClosure, "")
 			return http.StatusSwitchingProtocols
 		},
+		"GET /v2/tasks/{id}/network": func() int { return w.Do(http.MethodGet, "/v2/tasks/"+waiting()+"/network", "").Status },
+		"PUT /v2/tasks/{id}/network": func() int {
+			id := w.Submitted(`{"image":"busybox:1","allow_hosts":[]}`)
+			return w.Do(http.MethodPut, "/v2/tasks/"+string(id)+"/network", `{"allow_hosts":["a.example"]}`).Status
+		},
 		"POST /v2/tasks/{id}/deadline": func() int {
 			return w.Do(post, "/v2/tasks/"+waiting()+"/deadline", `{"in":"1m"}`).Status
 		},

@@ -39,6 +39,7 @@ func allowedCallers() map[string]string {
 		"GET /v2/tasks/:id/outputs": runners, "GET /v2/tasks/:id/events": runners, "POST /v2/tasks/:id/cancel": runners,
 		"GET /v2/tasks/:id/attach": runners, "PUT /v2/tasks/:id/files": runners, "GET /v2/logs": runners,
 		"GET /v2/overview": runners, "POST /v2/dashboard/links": runners, "POST /v2/tasks/:id/deadline": runners,
+		"GET /v2/tasks/:id/network": runners, "PUT /v2/tasks/:id/network": runners,
 
 		"POST /v2/tasks/:id/exec": runners, "GET /v2/tasks/:id/exec": runners, "GET /v2/tasks/:id/exec/:name": runners,
 		"GET /v2/tasks/:id/exec/:name/output": runners, "POST /v2/tasks/:id/exec/:name/input": runners,

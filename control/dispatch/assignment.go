@@ -92,7 +92,7 @@ func (s *session) secretsOf(sn *state.Snapshot, t *task.Task) (shared *task.Secr
 	return shared, err
 }
 
-// sync sends every assignment and stop that the agent does not know yet. stopped has the
+// sync sends every assignment, list of hosts and stop that the agent does not know yet. stopped has the
 // stops that were sent, with their grace, which can be shortened. It returns the attempts
 // that it can't send, with the results that they must end with.
 func (s *session) sync(sn *state.Snapshot, stopped map[task.AttemptID]time.Duration) (failed map[task.AttemptID]task.Result, err error) {
@@ -123,6 +123,9 @@ func (s *session) sync(sn *state.Snapshot, stopped map[task.AttemptID]time.Durat
 			s.sent[attempt] = true
 			s.assignmentSent(attempt, &t.Spec)
 		}
+		if err := s.syncHosts(attempt, &t.Spec); err != nil {
+			return nil, err
+		}
 		if grace, sent := stopped[attempt]; t.StopAs != "" && (!sent || grace != t.StopGrace) {
 			stopped[attempt] = t.StopGrace
 			if err := s.stream.Send(s.message(&ecsv1.ControlMessage{Kind: &ecsv1.ControlMessage_Stop{Stop: &ecsv1.StopAttempt{
@@ -142,7 +145,21 @@ func (s *session) sync(sn *state.Snapshot, stopped map[task.AttemptID]time.Durat
 	}
 	maps.DeleteFunc(s.sent, func(attempt task.AttemptID, _ bool) bool { return !present[attempt] })
 	maps.DeleteFunc(stopped, func(attempt task.AttemptID, _ time.Duration) bool { return !present[attempt] })
+	maps.DeleteFunc(s.hostsSent, func(attempt task.AttemptID, _ uint64) bool { return !present[attempt] })
 	return failed, nil
+}
+
+// syncHosts sends a changed list of hosts once in each session, because an earlier session may have lost it.
+func (s *session) syncHosts(attempt task.AttemptID, spec *task.Spec) error {
+	if s.hostsSent[attempt] == spec.HostsVersion {
+		return nil
+	}
+	if err := s.heartbeatFirst(); err != nil {
+		return err
+	}
+	s.hostsSent[attempt] = spec.HostsVersion
+	return s.stream.Send(s.message(&ecsv1.ControlMessage{Kind: &ecsv1.ControlMessage_Hosts{Hosts: &ecsv1.HostList{
+		Token: wire.FromAttemptID(attempt), Version: spec.HostsVersion, AllowHosts: spec.AllowHosts}}}))
 }
 
 // stopWaiting stops an attempt that the leader may have ended because its files can't be sent. The agent would

@@ -35,8 +35,9 @@ type session struct {
 	cancel     context.CancelCauseFunc
 	out        chan *ecsv1.ControlMessage
 	beats      *beats
-	sent       map[task.AttemptID]bool // attempts that the agent has; used only by write
-	supplied   map[task.AttemptID]bool // the attempts that wait for files; only sync uses it
+	sent       map[task.AttemptID]bool   // attempts that the agent has; used only by write
+	supplied   map[task.AttemptID]bool   // the attempts that wait for files; only sync uses it
+	hostsSent  map[task.AttemptID]uint64 // the versions of the changed lists of hosts that were sent; only sync uses it
 
 	// guarded by leadership.mu
 	images        map[string]bool
@@ -67,7 +68,7 @@ func (t *leadership) serve(stream rpc.Sessions_SessionServer, hello *ecsv1.Hello
 
 	s := &session{leadership: t, stream: stream, node: task.NodeID(hello.GetNode().GetId()), logVersion: version.KnownLog(hello.GetRules()), cancel: cancel,
 		out: make(chan *ecsv1.ControlMessage, 64), beats: newBeats(),
-		supplied: make(map[task.AttemptID]bool), sent: make(map[task.AttemptID]bool), done: make(chan struct{}),
+		hostsSent: make(map[task.AttemptID]uint64), supplied: make(map[task.AttemptID]bool), sent: make(map[task.AttemptID]bool), done: make(chan struct{}),
 		opened: time.Now(), copiesToDrop: make(map[task.AttemptID]bool), dropReady: make(chan struct{}, 1)}
 	welcome, err := s.open(ctx, hello)
 	if err != nil || welcome == nil {

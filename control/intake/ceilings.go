@@ -147,6 +147,17 @@ func refusalFor(code task.Code, faults []task.Fault) error {
 	return &task.Error{Code: code, Message: strings.Join(details, "; "), Faults: faults}
 }
 
+// PermitHosts refuses a new list of hosts for an existing task of an owner.
+func PermitHosts(c *access.Ceilings, owner string, hosts []string) error {
+	ceiling := state.ForbiddingHosts(c, hosts)
+	if ceiling == "" {
+		return nil
+	}
+	fault := ceilingFault(ceiling, c, &task.Task{Owner: owner, Spec: task.Spec{Network: task.NetworkHosts, AllowHosts: hosts}})
+	fault.Pointer = "/allow_hosts"
+	return refusalFor(task.CodeForbidden, []task.Fault{fault})
+}
+
 // PermitImage refuses an image that an owner may not run.
 func PermitImage(cluster codec.Registries, c *access.Ceilings, owner, image string) error {
 	var registries access.Ceilings

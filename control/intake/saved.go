@@ -33,7 +33,7 @@ func (a *Admission) ForkOf(t *task.Task, files task.StoredImage, total time.Dura
 	spec := state.WithinCeilings(t.Spec, a.State.Snapshot().CeilingsOf(t.Owner)).FromSaved(files.Digest, files.Platform)
 	spec.Timeouts.Total = min(cmp.Or(total, spec.Timeouts.Total), spec.Timeouts.Run)
 	spec.Secrets, spec.SecretEnvNames, spec.HasAuth, spec.AwaitReader = nil, nil, false, false
-	spec.Labels = maps.Clone(spec.Labels)
+	spec.Labels, spec.HostsVersion = maps.Clone(spec.Labels), 0
 	delete(spec.Labels, api.NameLabel)
 	secrets, err := OpenSecrets(a.Sealer, t.ID, t.Spec.Secrets)
 	return Submission{ForkOf: t.ID, Request: codec.Request{API: t.API, Spec: spec, Secrets: task.Secrets{Env: secrets.Env},

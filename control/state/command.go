@@ -176,7 +176,7 @@ type GoneNode struct {
 // Outcome is the result of applying one command. It is the same on every replica.
 type Outcome struct {
 	Index uint64 // of the log entry with the command
-	// Task is the task after Submit, Progress, Finish, Stop, MoveDeadline and LoseAttempt. It is
+	// Task is the task after Submit, Progress, Finish, Stop, MoveDeadline, SetHosts and LoseAttempt. It is
 	// also set after a refusal, if the task is known.
 	Task    *task.Task
 	Existed bool       // no effect: it was applied before; Submit: the task exists

@@ -110,7 +110,7 @@ func (c *change) outlivesDeadline(t *task.Task) *task.Task {
 	return nil
 }
 
-// savedMemory is the Size of those parts of a task that do not change from its first save until its end.
+// savedMemory is the Size of those parts of a task that only SetHosts changes from its first save until its end.
 func savedMemory(t *task.Task) int64 {
 	return Size(&task.Task{Key: t.Key, Spec: t.Spec.FromSaved("", "")})
 }

@@ -43,6 +43,8 @@ func ToWire(c Command, now time.Time) *ecsv1.Command {
 			Bill:      wire.FromTimings(c.Timings),
 			StartedAt: wire.FromTime(c.StartedAt),
 		}}
+	case SetHosts:
+		m.Kind = &ecsv1.Command_SetHosts{SetHosts: &ecsv1.SetHosts{Task: string(c.Task), Owner: c.Owner, AllowHosts: c.Hosts, After: c.After}}
 	case MoveDeadline:
 		m.Kind = &ecsv1.Command_MoveDeadline{MoveDeadline: &ecsv1.MoveDeadline{Task: string(c.Task), Owner: c.Owner, In: int64(c.In), OnlyLater: c.OnlyLater}}
 	case Stop:
@@ -151,6 +153,9 @@ func FromWire(m *ecsv1.Command) (Command, time.Time, error) {
 			c.Result = *r
 		}
 		return c, now, nil
+	case *ecsv1.Command_SetHosts:
+		s := k.SetHosts
+		return SetHosts{Task: task.ID(s.GetTask()), Owner: s.GetOwner(), Hosts: s.GetAllowHosts(), After: s.GetAfter()}, now, nil
 	case *ecsv1.Command_MoveDeadline:
 		d := k.MoveDeadline
 		return MoveDeadline{Task: task.ID(d.GetTask()), Owner: d.GetOwner(), In: time.Duration(d.GetIn()), OnlyLater: d.GetOnlyLater()}, now, nil

@@ -87,7 +87,7 @@ type Spec struct {
 	// PortHost replaces the header Host of the requests to those addresses, also for private ports. It may contain PortPlaceholder.
 	PortHost string
 	// AllowHosts is what a task with NetworkHosts may reach, in the spelling of package hostlist. It can change
-	// while the task runs, and HostsVersion counts those changes.
+	// while the task runs, and each change raises HostsVersion.
 	AllowHosts   []string
 	HostsVersion uint64
 

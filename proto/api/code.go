@@ -50,6 +50,7 @@ const (
 
 	CodeNotRunning       Code = "not_running"
 	CodeNoExec           Code = "no_exec"
+	CodeNoHostList       Code = "no_host_list"
 	CodeNoProgram        Code = "no_program"
 	CodeNotExecutable    Code = "not_executable"
 	CodeNoPath           Code = "no_path"
@@ -118,6 +119,8 @@ func Codes() []CodeInfo {
 			"This is available once the task has finished. Wait for that with GET /v2/tasks/{id}?wait."},
 		{CodeNotRunning, http.StatusConflict, "The task does not run any more", false,
 			"Commands, files and ports exist only while the task runs; the detail says how it ended, for example that its machine was lost."},
+		{CodeNoHostList, http.StatusConflict, "The task has no list of hosts", false,
+			"The networks `none` and `egress` cannot be changed. Submit the task with `allow_hosts`, which may be empty."},
 		{CodeNoExec, http.StatusConflict, "The task takes no commands", false,
 			"It was submitted without exec or idle, or the helper in its container no longer works; the detail says which."},
 		{CodeNoProgram, http.StatusUnprocessableEntity, "The command's program does not exist", false,

@@ -205,6 +205,70 @@ paths:
         '404': {$ref: '#/components/responses/NoTask'}
         '503': {$ref: '#/components/responses/Later'}
 
+  /v2/tasks/{id}/network:
+    parameters: [{$ref: '#/components/parameters/taskID'}]
+    get:
+      tags: [tasks]
+      operationId: getNetwork
+      summary: Show what a task may reach, and what it was refused
+      description: |
+        Works for a task in any state. The refused hosts come from the agent while the task runs, and from
+        its result afterwards. A task that waits or is paused has none.
+      parameters:
+        - $ref: '#/components/parameters/cid'
+      responses:
+        '200':
+          description: The task's network
+          content:
+            application/json:
+              schema: {$ref: '#/components/schemas/Network'}
+        '401': {$ref: '#/components/responses/Unauthorized'}
+        '403': {$ref: '#/components/responses/NeedsRun'}
+        '429': {$ref: '#/components/responses/Limited'}
+        '404': {$ref: '#/components/responses/NoTask'}
+        '503': {$ref: '#/components/responses/Later'}
+    put:
+      tags: [tasks]
+      operationId: setNetwork
+      summary: Replace the list of hosts of a task
+      description: |
+        Replaces `allow_hosts` of an unfinished task that has the network `hosts`, also while it waits or is paused.
+        The answer comes when no program of the task can use the old list any more, and the connections that the new
+        list forbids are closed. Retries, resumes, moves and later forks use the new list.
+
+        Only the task's key or team may change the list, within its ceilings. An empty list is always allowed.
+        If the task's machine has not confirmed the list after 10 s, the answer is 503. The list stays stored, and
+        the machine gets it as soon as it can be reached. The request is safe to repeat.
+      parameters:
+        - $ref: '#/components/parameters/cid'
+      requestBody:
+        required: true
+        content:
+          application/json:
+            schema:
+              type: object
+              additionalProperties: false
+              required: [allow_hosts]
+              properties:
+                allow_hosts: {type: array, maxItems: 1000, items: {type: string}, description: 'The new list, with entries as in a submission. An empty list closes the network.'}
+            examples:
+              one_site: {value: {allow_hosts: [example.com]}}
+      responses:
+        '200':
+          description: The task's network, with the new list or that of a later request
+          content:
+            application/json:
+              schema: {$ref: '#/components/schemas/Network'}
+        '400': {$ref: '#/components/responses/Problem', description: 'The body is not one JSON document (`bad_request`), or the list is missing or wrong (`invalid_task`).'}
+        '401': {$ref: '#/components/responses/Unauthorized'}
+        '403': {$ref: '#/components/responses/NeedsRun', description: 'The key has none of the roles `run`, `operate` and `admin`, or the list is beyond its ceilings (`forbidden`).'}
+        '429': {$ref: '#/components/responses/Limited'}
+        '404': {$ref: '#/components/responses/NoTask'}
+        '408': {$ref: '#/components/responses/TooSlow'}
+        '409': {$ref: '#/components/responses/Problem', description: 'The task has the network `none` or `egress` (`no_host_list`) or has finished (`not_running`), or its owner''s waiting or saved tasks leave no room for a longer list (`too_many`).'}
+        '413': {$ref: '#/components/responses/Problem', description: 'The body has more than 1 MiB (`too_large`).'}
+        '503': {$ref: '#/components/responses/Later'}
+
   /v2/tasks/{id}/deadline:
     parameters: [{$ref: '#/components/parameters/taskID'}]
     post:
@@ -3761,6 +3825,18 @@ components:
         next: {type: integer, description: 'The value of `after` for the next page'}
         counts: {$ref: '#/components/schemas/BatchCounts'}
 
+    Network:
+      type: object
+      additionalProperties: false
+      required: [network, allow_hosts, refused_hosts]
+      description: What a task may reach now, and what it was refused
+      properties:
+        network: {type: string, enum: [none, egress, hosts], description: The network with which the task was submitted}
+        allow_hosts: {type: array, items: {type: string}, description: 'The newest list. It is empty unless the network is `hosts`.'}
+        refused_hosts:
+          type: array
+          items: {$ref: '#/components/schemas/RefusedHost'}
+          description: The last 32 hosts that the last attempt was refused, the most recent one last. A change of the list removes those that it allows.
     RefusedHost:
       type: object
       additionalProperties: false

@@ -324,6 +324,7 @@ func (a *Agent) Start() {
 		rpc.RegisterAttachServer(server, output.NewAttach(a.agent))
 		rpc.RegisterSavesServer(server, save.NewServer(a.agent, a.dir))
 		rpc.RegisterContainersServer(server, output.NewContainers(a.agent.Programs))
+		rpc.RegisterNetworksServer(server, output.NewNetworks(a.agent))
 		rpc.RegisterLogsServer(server, telemetry.NewLogServer(recent, nil))
 		served := make(chan struct{})
 		go func() { defer close(served); _ = server.Serve(l) }()

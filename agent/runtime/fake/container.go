@@ -32,6 +32,7 @@ type container struct {
 	streams [2]*stream
 	input   *input
 	files   files
+	hosts   hostFilter
 	stop    stopSignal
 	used    task.Usage         // by the program's goroutine
 	done    chan struct{}      // closed when the exit is known and set
@@ -94,6 +95,7 @@ func (c *container) begin(script []string, end time.Duration) error {
 	case c.mu.started:
 		return errors.New("start container: it was started before")
 	}
+	c.hosts.set(c.spec.HostsVersion, c.spec.AllowHosts)
 	c.mu.started, c.mu.program = true, make(chan struct{})
 	c.mu.run = &Run{AttemptID: c.tok, Container: c.number, StartedAt: time.Now()}
 	c.e.mu.history = append(c.e.mu.history, c.mu.run)

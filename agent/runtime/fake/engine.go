@@ -22,6 +22,7 @@
 //	fill PATH N      writes a file of N bytes
 //	mkdir PATH
 //	link PATH TARGET creates a symbolic link
+//	reach NAME...    prints the names that the list of hosts allows; the others count as refused
 //
 // If the first word is none of these, the image does not have the command. An idle task runs until
 // it is stopped.

@@ -36,6 +36,7 @@ type stdio struct {
 	files *files
 	stop  *stopSignal
 	used  *task.Usage
+	hosts *hostFilter
 }
 
 func (p program) stdio(ctx context.Context) stdio {
@@ -43,7 +44,7 @@ func (p program) stdio(ctx context.Context) stdio {
 	if p.spec.TTY {
 		err = out // a terminal has one output stream
 	}
-	return stdio{runtime.Sink{Stdout: out, Stderr: err}, p.input, &p.files, &p.stop, &p.used}
+	return stdio{runtime.Sink{Stdout: out, Stderr: err}, p.input, &p.files, &p.stop, &p.used, &p.hosts}
 }
 
 // steps returns the steps by name.
@@ -67,6 +68,7 @@ func steps() map[string]step {
 		"mkdir":    makeFile(tar.TypeDir),
 		"link":     makeFile(tar.TypeSymlink),
 		"fill":     fill,
+		"reach":    reach,
 		"initgone": func(context.Context, stdio, []string) (*runtime.Exit, error) { return initGone, nil },
 		"oom": func(context.Context, stdio, []string) (*runtime.Exit, error) {
 			return &runtime.Exit{Code: 128 + 9, Signal: "SIGKILL", OOMKilled: true}, nil

@@ -42,6 +42,14 @@ func (l *Lifecycle) Fork(r *route.Request, t *task.Task, count int, deadlineIn t
 		return nil, err
 	}
 	defer l.Pauses.Images.DropUnused(ctx, t.Owner, files.Digest)
+	// Files that were written after the network was closed must not get the list from before.
+	if err := l.State.Sync(ctx); err != nil {
+		return nil, err
+	}
+	if now := l.State.Snapshot().Task(t.ID); now != nil {
+		t = new(*t)
+		t.Spec.AllowHosts = now.Spec.AllowHosts
+	}
 	work, err := admission.ForkOf(t, files, deadlineIn)
 	if err != nil {
 		return nil, err

@@ -166,6 +166,11 @@ func (b *Backend) Stop(_ context.Context, id task.ID, owner string, outcome task
 	return out.Task, out.Err
 }
 
+// AwaitHosts confirms every list at once, and knows no refused hosts.
+func (b *Backend) AwaitHosts(context.Context, *task.Task, uint64) ([]task.RefusedHost, error) {
+	return nil, nil
+}
+
 // MoveDeadline commits a new deadline.
 func (b *Backend) MoveDeadline(_ context.Context, move state.MoveDeadline) (*task.Task, error) {
 	out := b.Apply(move)

@@ -62,7 +62,7 @@ func NewWorldOn(t *testing.T, server func(*http.Server), changes ...func(*Config
 	w := &World{Agent: &Agent{Backend: b, output: make(map[string]*Buffer)}}
 	w.OnExplain = func(context.Context) (string, int, error) { return "0 of 1 nodes can take it", 2, nil }
 	cfg := Config{Tasks: w, Reader: w, Explainer: w, Outputs: w, Inputs: &w.Inputs, Tunnels: &w.Helper, Cluster: w, Images: w, Logs: w, Agents: w, Keys: w, Authority: w, Sealer: Seals{}, Settings: someSettings{},
-		Roster: w, Upgrader: w, Rotate: w.RotateGossipKey,
+		Roster: w, Networks: w, Upgrader: w, Rotate: w.RotateGossipKey,
 		Auth:    Pairs{Alice: "a-secret", Bob: "b-secret", Olga: "o-secret", Root: "r-secret"},
 		Metrics: http.HandlerFunc(func(rw http.ResponseWriter, _ *http.Request) { io.WriteString(rw, "ecs_up 1\n") }),
 		Log:     slog.New(slog.NewTextHandler(t.Output(), nil)), NewID: w.NewID, Version: "1.2.3", Stats: telemetry.Discard()}

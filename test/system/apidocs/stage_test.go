@@ -75,6 +75,12 @@ func (s *stage) variables(t *testing.T, e example) []string {
 		t.Cleanup(func() { ask[api.Task](t, s, "POST /v2/tasks/"+id+"/cancel?grace=0s", nil) })
 		harness.Within(t, time.Minute, "the task runs", func() bool { return s.Task(0, id).State == api.StateRunning })
 		return append(env, "TASK_ID="+id)
+	case "GET /v2/tasks/{id}/network", "PUT /v2/tasks/{id}/network":
+		closed := sleeper
+		closed.Network = "hosts"
+		id := s.Start(t, 0, closed).ID
+		t.Cleanup(func() { ask[api.Task](t, s, "POST /v2/tasks/"+id+"/cancel?grace=0s", nil) })
+		return append(env, "TASK_ID="+id)
 	case "DELETE /v2/tasks/{id}":
 		return append(env, "TASK_ID="+s.Run(t, 0, api.TaskRequest{Image: images.Demo, Command: []string{"true"}}).ID)
 	case "PUT /v2/tasks/{id}/files":

@@ -143,6 +143,24 @@ setDeadline:
       fmt.Println(task.Deadline)
     answer: {id: *task, state: running, deadline: 2026-12-28T14:18:12.974Z, cid: *cid, attempts: *attempts, submitted_at: *submitted, spec: *spec}
 
+getNetwork:
+  - path: /v2/tasks/$TASK_ID/network
+    go: |
+      network, err := client.Sandbox(os.Getenv("TASK_ID")).Network(ctx)
+      CHECK
+      fmt.Println(network.AllowHosts, network.RefusedHosts)
+    answer: {network: hosts, allow_hosts: [], refused_hosts: []}
+
+setNetwork:
+  - path: /v2/tasks/$TASK_ID/network
+    body: one_site
+    go: |
+      box := client.Sandbox(os.Getenv("TASK_ID"))
+      network, err := box.SetAllowedHosts(ctx, []string{"example.com"})
+      CHECK
+      fmt.Println(network.AllowHosts)
+    answer: {network: hosts, allow_hosts: [example.com], refused_hosts: []}
+
 getOutput:
   - path: /v2/tasks/$TASK_ID/output?stream=stdout
     go: |

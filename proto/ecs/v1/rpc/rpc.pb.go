@@ -58,7 +58,9 @@ const file_ecs_v1_rpc_rpc_proto_rawDesc = "" +
 	"\x04Find\x12\x12.ecs.v1.LogRequest\x1a\x11.ecs.v1.LogAnswer2I\n" +
 	"\n" +
 	"Containers\x12;\n" +
-	"\x04List\x12\x19.ecs.v1.ContainersRequest\x1a\x18.ecs.v1.ContainersAnswer2\x82\x01\n" +
+	"\x04List\x12\x19.ecs.v1.ContainersRequest\x1a\x18.ecs.v1.ContainersAnswer2B\n" +
+	"\bNetworks\x126\n" +
+	"\x05Await\x12\x16.ecs.v1.NetworkRequest\x1a\x15.ecs.v1.NetworkAnswer2\x82\x01\n" +
 	"\fCertificates\x122\n" +
 	"\x05Renew\x12\x14.ecs.v1.RenewRequest\x1a\x13.ecs.v1.RenewAnswer\x12>\n" +
 	"\aRevoked\x12\x14.ecs.v1.WatchRevoked\x1a\x1b.ecs.v1.RevokedCertificates0\x012<\n" +
@@ -96,38 +98,40 @@ var file_ecs_v1_rpc_rpc_proto_goTypes = []any{
 	(*v1.TunnelPiece)(nil),         // 18: ecs.v1.TunnelPiece
 	(*v1.LogRequest)(nil),          // 19: ecs.v1.LogRequest
 	(*v1.ContainersRequest)(nil),   // 20: ecs.v1.ContainersRequest
-	(*v1.RenewRequest)(nil),        // 21: ecs.v1.RenewRequest
-	(*v1.WatchRevoked)(nil),        // 22: ecs.v1.WatchRevoked
-	(*v1.GossipHeld)(nil),          // 23: ecs.v1.GossipHeld
-	(*v1.BlobRequest)(nil),         // 24: ecs.v1.BlobRequest
-	(*v1.BlobIDs)(nil),             // 25: ecs.v1.BlobIDs
-	(*v1.SaveRequest)(nil),         // 26: ecs.v1.SaveRequest
-	(*v1.ControlMessage)(nil),      // 27: ecs.v1.ControlMessage
-	(*v1.TurnAnswer)(nil),          // 28: ecs.v1.TurnAnswer
-	(*v1.MoveAnswer)(nil),          // 29: ecs.v1.MoveAnswer
-	(*v1.ForwardAnswer)(nil),       // 30: ecs.v1.ForwardAnswer
-	(*v1.ReadIndexAnswer)(nil),     // 31: ecs.v1.ReadIndexAnswer
-	(*v1.ExplainAnswer)(nil),       // 32: ecs.v1.ExplainAnswer
-	(*v1.ImagesAnswer)(nil),        // 33: ecs.v1.ImagesAnswer
-	(*v1.TriesAnswer)(nil),         // 34: ecs.v1.TriesAnswer
-	(*v1.JoinAnswer)(nil),          // 35: ecs.v1.JoinAnswer
-	(*v1.LeaveAnswer)(nil),         // 36: ecs.v1.LeaveAnswer
-	(*v1.UpgradeAnswer)(nil),       // 37: ecs.v1.UpgradeAnswer
-	(*v1.GoAnswer)(nil),            // 38: ecs.v1.GoAnswer
-	(*v1.HashAnswer)(nil),          // 39: ecs.v1.HashAnswer
-	(*v1.ComparedAnswer)(nil),      // 40: ecs.v1.ComparedAnswer
-	(*v1.OutputChunk)(nil),         // 41: ecs.v1.OutputChunk
-	(*v1.DiscardAnswer)(nil),       // 42: ecs.v1.DiscardAnswer
-	(*v1.AttachAck)(nil),           // 43: ecs.v1.AttachAck
-	(*v1.FilesStored)(nil),         // 44: ecs.v1.FilesStored
-	(*v1.LogAnswer)(nil),           // 45: ecs.v1.LogAnswer
-	(*v1.ContainersAnswer)(nil),    // 46: ecs.v1.ContainersAnswer
-	(*v1.RenewAnswer)(nil),         // 47: ecs.v1.RenewAnswer
-	(*v1.RevokedCertificates)(nil), // 48: ecs.v1.RevokedCertificates
-	(*v1.GossipRing)(nil),          // 49: ecs.v1.GossipRing
-	(*v1.ImageManifest)(nil),       // 50: ecs.v1.ImageManifest
-	(*v1.BlobPiece)(nil),           // 51: ecs.v1.BlobPiece
-	(*v1.SavedPiece)(nil),          // 52: ecs.v1.SavedPiece
+	(*v1.NetworkRequest)(nil),      // 21: ecs.v1.NetworkRequest
+	(*v1.RenewRequest)(nil),        // 22: ecs.v1.RenewRequest
+	(*v1.WatchRevoked)(nil),        // 23: ecs.v1.WatchRevoked
+	(*v1.GossipHeld)(nil),          // 24: ecs.v1.GossipHeld
+	(*v1.BlobRequest)(nil),         // 25: ecs.v1.BlobRequest
+	(*v1.BlobIDs)(nil),             // 26: ecs.v1.BlobIDs
+	(*v1.SaveRequest)(nil),         // 27: ecs.v1.SaveRequest
+	(*v1.ControlMessage)(nil),      // 28: ecs.v1.ControlMessage
+	(*v1.TurnAnswer)(nil),          // 29: ecs.v1.TurnAnswer
+	(*v1.MoveAnswer)(nil),          // 30: ecs.v1.MoveAnswer
+	(*v1.ForwardAnswer)(nil),       // 31: ecs.v1.ForwardAnswer
+	(*v1.ReadIndexAnswer)(nil),     // 32: ecs.v1.ReadIndexAnswer
+	(*v1.ExplainAnswer)(nil),       // 33: ecs.v1.ExplainAnswer
+	(*v1.ImagesAnswer)(nil),        // 34: ecs.v1.ImagesAnswer
+	(*v1.TriesAnswer)(nil),         // 35: ecs.v1.TriesAnswer
+	(*v1.JoinAnswer)(nil),          // 36: ecs.v1.JoinAnswer
+	(*v1.LeaveAnswer)(nil),         // 37: ecs.v1.LeaveAnswer
+	(*v1.UpgradeAnswer)(nil),       // 38: ecs.v1.UpgradeAnswer
+	(*v1.GoAnswer)(nil),            // 39: ecs.v1.GoAnswer
+	(*v1.HashAnswer)(nil),          // 40: ecs.v1.HashAnswer
+	(*v1.ComparedAnswer)(nil),      // 41: ecs.v1.ComparedAnswer
+	(*v1.OutputChunk)(nil),         // 42: ecs.v1.OutputChunk
+	(*v1.DiscardAnswer)(nil),       // 43: ecs.v1.DiscardAnswer
+	(*v1.AttachAck)(nil),           // 44: ecs.v1.AttachAck
+	(*v1.FilesStored)(nil),         // 45: ecs.v1.FilesStored
+	(*v1.LogAnswer)(nil),           // 46: ecs.v1.LogAnswer
+	(*v1.ContainersAnswer)(nil),    // 47: ecs.v1.ContainersAnswer
+	(*v1.NetworkAnswer)(nil),       // 48: ecs.v1.NetworkAnswer
+	(*v1.RenewAnswer)(nil),         // 49: ecs.v1.RenewAnswer
+	(*v1.RevokedCertificates)(nil), // 50: ecs.v1.RevokedCertificates
+	(*v1.GossipRing)(nil),          // 51: ecs.v1.GossipRing
+	(*v1.ImageManifest)(nil),       // 52: ecs.v1.ImageManifest
+	(*v1.BlobPiece)(nil),           // 53: ecs.v1.BlobPiece
+	(*v1.SavedPiece)(nil),          // 54: ecs.v1.SavedPiece
 }
 var file_ecs_v1_rpc_rpc_proto_depIdxs = []int32{
 	0,  // 0: ecs.v1.rpc.Sessions.Session:input_type -> ecs.v1.AgentMessage
@@ -151,47 +155,49 @@ var file_ecs_v1_rpc_rpc_proto_depIdxs = []int32{
 	18, // 18: ecs.v1.rpc.Attach.Tunnel:input_type -> ecs.v1.TunnelPiece
 	19, // 19: ecs.v1.rpc.Logs.Find:input_type -> ecs.v1.LogRequest
 	20, // 20: ecs.v1.rpc.Containers.List:input_type -> ecs.v1.ContainersRequest
-	21, // 21: ecs.v1.rpc.Certificates.Renew:input_type -> ecs.v1.RenewRequest
-	22, // 22: ecs.v1.rpc.Certificates.Revoked:input_type -> ecs.v1.WatchRevoked
-	23, // 23: ecs.v1.rpc.GossipKeys.Ring:input_type -> ecs.v1.GossipHeld
-	24, // 24: ecs.v1.rpc.Blobs.Manifest:input_type -> ecs.v1.BlobRequest
-	24, // 25: ecs.v1.rpc.Blobs.Read:input_type -> ecs.v1.BlobRequest
-	25, // 26: ecs.v1.rpc.Blobs.Existing:input_type -> ecs.v1.BlobIDs
-	26, // 27: ecs.v1.rpc.Saves.Changes:input_type -> ecs.v1.SaveRequest
-	26, // 28: ecs.v1.rpc.Saves.Suspend:input_type -> ecs.v1.SaveRequest
-	26, // 29: ecs.v1.rpc.Saves.Base:input_type -> ecs.v1.SaveRequest
-	27, // 30: ecs.v1.rpc.Sessions.Session:output_type -> ecs.v1.ControlMessage
-	28, // 31: ecs.v1.rpc.Sessions.AwaitTurn:output_type -> ecs.v1.TurnAnswer
-	29, // 32: ecs.v1.rpc.Moves.Move:output_type -> ecs.v1.MoveAnswer
-	30, // 33: ecs.v1.rpc.Peers.Forward:output_type -> ecs.v1.ForwardAnswer
-	31, // 34: ecs.v1.rpc.Peers.ReadIndex:output_type -> ecs.v1.ReadIndexAnswer
-	32, // 35: ecs.v1.rpc.Peers.Explain:output_type -> ecs.v1.ExplainAnswer
-	33, // 36: ecs.v1.rpc.Peers.Images:output_type -> ecs.v1.ImagesAnswer
-	34, // 37: ecs.v1.rpc.Peers.Tries:output_type -> ecs.v1.TriesAnswer
-	35, // 38: ecs.v1.rpc.Peers.Join:output_type -> ecs.v1.JoinAnswer
-	36, // 39: ecs.v1.rpc.Peers.Leave:output_type -> ecs.v1.LeaveAnswer
-	37, // 40: ecs.v1.rpc.Peers.Upgrade:output_type -> ecs.v1.UpgradeAnswer
-	38, // 41: ecs.v1.rpc.Peers.Go:output_type -> ecs.v1.GoAnswer
-	39, // 42: ecs.v1.rpc.Peers.Hash:output_type -> ecs.v1.HashAnswer
-	40, // 43: ecs.v1.rpc.Peers.Compared:output_type -> ecs.v1.ComparedAnswer
-	41, // 44: ecs.v1.rpc.Output.Read:output_type -> ecs.v1.OutputChunk
-	42, // 45: ecs.v1.rpc.Output.Discard:output_type -> ecs.v1.DiscardAnswer
-	43, // 46: ecs.v1.rpc.Attach.Attach:output_type -> ecs.v1.AttachAck
-	44, // 47: ecs.v1.rpc.Attach.SendFiles:output_type -> ecs.v1.FilesStored
-	18, // 48: ecs.v1.rpc.Attach.Tunnel:output_type -> ecs.v1.TunnelPiece
-	45, // 49: ecs.v1.rpc.Logs.Find:output_type -> ecs.v1.LogAnswer
-	46, // 50: ecs.v1.rpc.Containers.List:output_type -> ecs.v1.ContainersAnswer
-	47, // 51: ecs.v1.rpc.Certificates.Renew:output_type -> ecs.v1.RenewAnswer
-	48, // 52: ecs.v1.rpc.Certificates.Revoked:output_type -> ecs.v1.RevokedCertificates
-	49, // 53: ecs.v1.rpc.GossipKeys.Ring:output_type -> ecs.v1.GossipRing
-	50, // 54: ecs.v1.rpc.Blobs.Manifest:output_type -> ecs.v1.ImageManifest
-	51, // 55: ecs.v1.rpc.Blobs.Read:output_type -> ecs.v1.BlobPiece
-	25, // 56: ecs.v1.rpc.Blobs.Existing:output_type -> ecs.v1.BlobIDs
-	52, // 57: ecs.v1.rpc.Saves.Changes:output_type -> ecs.v1.SavedPiece
-	52, // 58: ecs.v1.rpc.Saves.Suspend:output_type -> ecs.v1.SavedPiece
-	51, // 59: ecs.v1.rpc.Saves.Base:output_type -> ecs.v1.BlobPiece
-	30, // [30:60] is the sub-list for method output_type
-	0,  // [0:30] is the sub-list for method input_type
+	21, // 21: ecs.v1.rpc.Networks.Await:input_type -> ecs.v1.NetworkRequest
+	22, // 22: ecs.v1.rpc.Certificates.Renew:input_type -> ecs.v1.RenewRequest
+	23, // 23: ecs.v1.rpc.Certificates.Revoked:input_type -> ecs.v1.WatchRevoked
+	24, // 24: ecs.v1.rpc.GossipKeys.Ring:input_type -> ecs.v1.GossipHeld
+	25, // 25: ecs.v1.rpc.Blobs.Manifest:input_type -> ecs.v1.BlobRequest
+	25, // 26: ecs.v1.rpc.Blobs.Read:input_type -> ecs.v1.BlobRequest
+	26, // 27: ecs.v1.rpc.Blobs.Existing:input_type -> ecs.v1.BlobIDs
+	27, // 28: ecs.v1.rpc.Saves.Changes:input_type -> ecs.v1.SaveRequest
+	27, // 29: ecs.v1.rpc.Saves.Suspend:input_type -> ecs.v1.SaveRequest
+	27, // 30: ecs.v1.rpc.Saves.Base:input_type -> ecs.v1.SaveRequest
+	28, // 31: ecs.v1.rpc.Sessions.Session:output_type -> ecs.v1.ControlMessage
+	29, // 32: ecs.v1.rpc.Sessions.AwaitTurn:output_type -> ecs.v1.TurnAnswer
+	30, // 33: ecs.v1.rpc.Moves.Move:output_type -> ecs.v1.MoveAnswer
+	31, // 34: ecs.v1.rpc.Peers.Forward:output_type -> ecs.v1.ForwardAnswer
+	32, // 35: ecs.v1.rpc.Peers.ReadIndex:output_type -> ecs.v1.ReadIndexAnswer
+	33, // 36: ecs.v1.rpc.Peers.Explain:output_type -> ecs.v1.ExplainAnswer
+	34, // 37: ecs.v1.rpc.Peers.Images:output_type -> ecs.v1.ImagesAnswer
+	35, // 38: ecs.v1.rpc.Peers.Tries:output_type -> ecs.v1.TriesAnswer
+	36, // 39: ecs.v1.rpc.Peers.Join:output_type -> ecs.v1.JoinAnswer
+	37, // 40: ecs.v1.rpc.Peers.Leave:output_type -> ecs.v1.LeaveAnswer
+	38, // 41: ecs.v1.rpc.Peers.Upgrade:output_type -> ecs.v1.UpgradeAnswer
+	39, // 42: ecs.v1.rpc.Peers.Go:output_type -> ecs.v1.GoAnswer
+	40, // 43: ecs.v1.rpc.Peers.Hash:output_type -> ecs.v1.HashAnswer
+	41, // 44: ecs.v1.rpc.Peers.Compared:output_type -> ecs.v1.ComparedAnswer
+	42, // 45: ecs.v1.rpc.Output.Read:output_type -> ecs.v1.OutputChunk
+	43, // 46: ecs.v1.rpc.Output.Discard:output_type -> ecs.v1.DiscardAnswer
+	44, // 47: ecs.v1.rpc.Attach.Attach:output_type -> ecs.v1.AttachAck
+	45, // 48: ecs.v1.rpc.Attach.SendFiles:output_type -> ecs.v1.FilesStored
+	18, // 49: ecs.v1.rpc.Attach.Tunnel:output_type -> ecs.v1.TunnelPiece
+	46, // 50: ecs.v1.rpc.Logs.Find:output_type -> ecs.v1.LogAnswer
+	47, // 51: ecs.v1.rpc.Containers.List:output_type -> ecs.v1.ContainersAnswer
+	48, // 52: ecs.v1.rpc.Networks.Await:output_type -> ecs.v1.NetworkAnswer
+	49, // 53: ecs.v1.rpc.Certificates.Renew:output_type -> ecs.v1.RenewAnswer
+	50, // 54: ecs.v1.rpc.Certificates.Revoked:output_type -> ecs.v1.RevokedCertificates
+	51, // 55: ecs.v1.rpc.GossipKeys.Ring:output_type -> ecs.v1.GossipRing
+	52, // 56: ecs.v1.rpc.Blobs.Manifest:output_type -> ecs.v1.ImageManifest
+	53, // 57: ecs.v1.rpc.Blobs.Read:output_type -> ecs.v1.BlobPiece
+	26, // 58: ecs.v1.rpc.Blobs.Existing:output_type -> ecs.v1.BlobIDs
+	54, // 59: ecs.v1.rpc.Saves.Changes:output_type -> ecs.v1.SavedPiece
+	54, // 60: ecs.v1.rpc.Saves.Suspend:output_type -> ecs.v1.SavedPiece
+	53, // 61: ecs.v1.rpc.Saves.Base:output_type -> ecs.v1.BlobPiece
+	31, // [31:62] is the sub-list for method output_type
+	0,  // [0:31] is the sub-list for method input_type
 	0,  // [0:0] is the sub-list for extension type_name
 	0,  // [0:0] is the sub-list for extension extendee
 	0,  // [0:0] is the sub-list for field type_name
@@ -210,7 +216,7 @@ func file_ecs_v1_rpc_rpc_proto_init() {
 			NumEnums:      0,
 			NumMessages:   0,
 			NumExtensions: 0,
-			NumServices:   11,
+			NumServices:   12,
 		},
 		GoTypes:           file_ecs_v1_rpc_rpc_proto_goTypes,
 		DependencyIndexes: file_ecs_v1_rpc_rpc_proto_depIdxs,

@@ -1311,6 +1311,116 @@ var Containers_ServiceDesc = grpc.ServiceDesc{
 }
 
 const (
+	Networks_Await_FullMethodName = "/ecs.v1.rpc.Networks/Await"
+)
+
+// NetworksClient is the client API for Networks service.
+//
+// For semantics around ctx use and closing/ending streaming RPCs, please refer to https://pkg.go.dev/google.golang.org/grpc/?tab=doc#ClientConn.NewStream.
+//
+// Networks is served by every agent that offers lists of hosts, on the port of Output. Only control nodes may call it.
+type NetworksClient interface {
+	// Await answers when the attempt can no longer use a list that is older than the given version. The lists themselves
+	// come through the session. NotFound means that the attempt has ended.
+	Await(ctx context.Context, in *v1.NetworkRequest, opts ...grpc.CallOption) (*v1.NetworkAnswer, error)
+}
+
+type networksClient struct {
+	cc grpc.ClientConnInterface
+}
+
+func NewNetworksClient(cc grpc.ClientConnInterface) NetworksClient {
+	return &networksClient{cc}
+}
+
+func (c *networksClient) Await(ctx context.Context, in *v1.NetworkRequest, opts ...grpc.CallOption) (*v1.NetworkAnswer, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(v1.NetworkAnswer)
+	err := c.cc.Invoke(ctx, Networks_Await_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
+// NetworksServer is the server API for Networks service.
+// All implementations must embed UnimplementedNetworksServer
+// for forward compatibility.
+//
+// Networks is served by every agent that offers lists of hosts, on the port of Output. Only control nodes may call it.
+type NetworksServer interface {
+	// Await answers when the attempt can no longer use a list that is older than the given version. The lists themselves
+	// come through the session. NotFound means that the attempt has ended.
+	Await(context.Context, *v1.NetworkRequest) (*v1.NetworkAnswer, error)
+	mustEmbedUnimplementedNetworksServer()
+}
+
+// UnimplementedNetworksServer must be embedded to have
+// forward compatible implementations.
+//
+// NOTE: this should be embedded by value instead of pointer to avoid a nil
+// pointer dereference when methods are called.
+type UnimplementedNetworksServer struct{}
+
+func (UnimplementedNetworksServer) Await(context.Context, *v1.NetworkRequest) (*v1.NetworkAnswer, error) {
+	return nil, status.Error(codes.Unimplemented, "method Await not implemented")
+}
+func (UnimplementedNetworksServer) mustEmbedUnimplementedNetworksServer() {}
+func (UnimplementedNetworksServer) testEmbeddedByValue()                  {}
+
+// UnsafeNetworksServer may be embedded to opt out of forward compatibility for this service.
+// Use of this interface is not recommended, as added methods to NetworksServer will
+// result in compilation errors.
+type UnsafeNetworksServer interface {
+	mustEmbedUnimplementedNetworksServer()
+}
+
+func RegisterNetworksServer(s grpc.ServiceRegistrar, srv NetworksServer) {
+	// If the following call panics, it indicates UnimplementedNetworksServer was
+	// embedded by pointer and is nil.  This will cause panics if an
+	// unimplemented method is ever invoked, so we test this at initialization
+	// time to prevent it from happening at runtime later due to I/O.
+	if t, ok := srv.(interface{ testEmbeddedByValue() }); ok {
+		t.testEmbeddedByValue()
+	}
+	s.RegisterService(&Networks_ServiceDesc, srv)
+}
+
+func _Networks_Await_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(v1.NetworkRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(NetworksServer).Await(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: Networks_Await_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(NetworksServer).Await(ctx, req.(*v1.NetworkRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
+// Networks_ServiceDesc is the grpc.ServiceDesc for Networks service.
+// It's only intended for direct use with grpc.RegisterService,
+// and not to be introspected or modified (even as a copy)
+var Networks_ServiceDesc = grpc.ServiceDesc{
+	ServiceName: "ecs.v1.rpc.Networks",
+	HandlerType: (*NetworksServer)(nil),
+	Methods: []grpc.MethodDesc{
+		{
+			MethodName: "Await",
+			Handler:    _Networks_Await_Handler,
+		},
+	},
+	Streams:  []grpc.StreamDesc{},
+	Metadata: "ecs/v1/rpc/rpc.proto",
+}
+
+const (
 	Certificates_Renew_FullMethodName   = "/ecs.v1.rpc.Certificates/Renew"
 	Certificates_Revoked_FullMethodName = "/ecs.v1.rpc.Certificates/Revoked"
 )
