@@ -40,9 +40,9 @@ func (n *node) movedBatch(items int, rng *rand.Rand) (b *state.Batch, records []
 		}
 		records = append(records, n.Snapshot().Task(id))
 	}
-	changed := *records[2]
+	changed := *records[0]
 	changed.Spec.AllowHosts, changed.Spec.HostsVersion = []string{"own.test"}, 1
-	records[2] = &changed
+	records[0] = &changed
 	w, err := n.objects.WriteRecords(n.t.Context(), n.Snapshot().Batch(batchID), 0)
 	n.must(err)
 	defer w.Discard()
