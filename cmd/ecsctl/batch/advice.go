@@ -48,13 +48,12 @@ func (a *advice) consider(t *api.Task, stderr []byte) {
 		a.hint("a retry has the same command, so correct it in a new `ecsctl batch run`; if a script or the image is at fault, `ecsctl batch retry` takes --file and --image")
 		return
 	}
-	helps := true
+	helps, refused := true, hint.ForRefusals(t.RefusedHosts)
 	for _, h := range hint.For(t, stderr) {
-		text := h.Why + ": try " + h.Flag
-		if run.NeedsNewBatch(h.Flag) {
-			text, helps = text+" in a new `ecsctl batch run`", false
+		helps = helps && !run.NeedsNewBatch(h.Flag)
+		if !slices.ContainsFunc(refused, func(l hint.Lack) bool { return l.Hint == h }) { // the report sums those up for all items
+			a.hint(hintText(h))
 		}
-		a.hint(text)
 	}
 	a.retryHelps = a.retryHelps || helps
 	switch limits := t.Spec.Timeouts; t.Outcome {
@@ -69,6 +68,14 @@ func (a *advice) consider(t *api.Task, stderr []byte) {
 	case api.OutcomeImageNotFound, api.OutcomeImageInvalid:
 		a.flag("--image", "IMAGE")
 	}
+}
+
+func hintText(h hint.Hint) string {
+	text := h.Why + ": try " + h.Flag
+	if run.NeedsNewBatch(h.Flag) {
+		text += " in a new `ecsctl batch run`"
+	}
+	return text
 }
 
 func (a *advice) hint(text string) {

@@ -62,7 +62,7 @@ func (g *group) add(it *item) {
 	}
 	if at == 0 {
 		g.text, g.stderr = describe(it), bytes.Clone(endOf(it.stderr))
-		g.task = api.Task{ID: it.Task, Outcome: it.Outcome, ExitCode: it.ExitCode, Reason: it.Reason}
+		g.task = api.Task{ID: it.Task, Outcome: it.Outcome, ExitCode: it.ExitCode, Reason: it.Reason, RefusedHosts: it.RefusedHosts}
 	}
 }
 

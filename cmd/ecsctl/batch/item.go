@@ -88,6 +88,8 @@ type jsonLine struct {
 	Name      string            `json:"name,omitempty"`
 	Cells     map[string]string `json:"cells,omitempty"`
 	RetriedIn string            `json:"retried_in,omitempty"`
+
+	RefusedHosts []api.RefusedHost `json:"refused_hosts,omitempty"`
 }
 
 // printout is the bytes that are printed for an item.
@@ -102,7 +104,7 @@ func (it *item) render(how *printing) printout {
 	}
 	l := jsonLine{Index: it.Index, OriginalIndex: it.OriginalIndex, Args: append([]string{}, it.Args...), Task: it.Task, Succeeded: it.Succeeded(),
 		Outcome: it.Outcome, ExitCode: it.ExitCode, Signal: it.Signal, Reason: it.Reason, Hint: it.Hint, Missing: it.missing,
-		Name: it.Name, Cells: it.Cells, RetriedIn: it.RetriedIn}
+		Name: it.Name, Cells: it.Cells, RetriedIn: it.RetriedIn, RefusedHosts: it.RefusedHosts}
 	if !it.Forgotten && !isLarge(it.Stdout) {
 		l.Stdout, l.StdoutBase64 = textOrBytes(it.stdout)
 	}

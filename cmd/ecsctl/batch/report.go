@@ -15,6 +15,7 @@ type report struct {
 	how    *printing
 	screen *screen
 
+	refused    refusals
 	failed     groups
 	incomplete groups // items that succeeded, but whose output or files are not all here
 	gone       int    // how many of those the cluster has forgotten
@@ -30,6 +31,7 @@ type report struct {
 }
 
 func (r *report) add(it *item) {
+	r.refused.add(it.RefusedHosts)
 	if !it.Succeeded() {
 		r.lastRetry = max(r.lastRetry, it.RetriedIn) // ids begin with the time
 		r.repeats = r.repeats || len(it.stdout) > 0
@@ -62,11 +64,13 @@ func (r *report) announce(ctx context.Context, b *api.Batch, it *item) {
 	for _, text := range r.hinted {
 		r.screen.say("%s", text)
 	}
+	sayRefused(r.screen, it.RefusedHosts)
 }
 
 // conclude prints the report for a batch that has finished. It returns an error unless all went well.
 func (r *report) conclude(ctx context.Context, b *api.Batch) error {
 	if r.failed.count+r.cancelled+r.incomplete.count == 0 {
+		r.refused.summarize(r.screen)
 		return nil
 	}
 	asking, stop := context.WithTimeout(ctx, adviceWithin)
@@ -76,12 +80,13 @@ func (r *report) conclude(ctx context.Context, b *api.Batch) error {
 		latest = b // the report is useful even so
 	}
 	a := adviceFor(ctx, r.client, latest, r.failed.listed())
-	if len(r.failed.all) == 1 && r.failed.count > 1 && b.Counts.Items == r.failed.count+r.cancelled && len(a.hints)+len(a.flags) == 0 &&
+	if len(r.failed.all) == 1 && r.failed.count > 1 && b.Counts.Items == r.failed.count+r.cancelled && len(a.hints)+len(a.flags)+r.refused.items == 0 &&
 		r.failed.all[0].task.Outcome == api.OutcomeExited {
 		a.hint("no item has succeeded, so check the command first; `ecsctl batch retry` takes a corrected --file or --image")
 	}
 	r.sayMissing()
 	r.sayFailures(b, a.hints)
+	r.refused.summarize(r.screen)
 	if r.cancelled > 0 && latest.Halted {
 		r.screen.say("the batch has halted because of its failures (--halt), which has cancelled %d of %s", r.cancelled, items(b.Counts.Items))
 	} else if r.cancelled > 0 {

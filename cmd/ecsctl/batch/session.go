@@ -132,6 +132,7 @@ func (s *session) brokeOff(ctx context.Context, b *api.Batch, cause error) error
 	}
 	// The command that continues lists all failures, but can't know what this one has missed.
 	s.report.sayMissing()
+	s.report.refused.summarize(s.screen)
 	if running := cmp.Or(s.awaited, b); !running.Finished() {
 		s.screen.say("%s", s.fate(running.ID))
 	}

@@ -39,6 +39,9 @@ func IsUnknownRoute(err error) bool {
 	return ok && p.Code == api.CodeNotFound && strings.HasPrefix(p.Detail, "there is no such path")
 }
 
+// IsUnknownMember reports whether the cluster has refused a member of a request because it is too old for it.
+func IsUnknownMember(f api.Fault) bool { return strings.HasPrefix(f.Detail, "is not a known member") }
+
 // WithListHint is UnknownName if the cluster answered "not found", and otherwise returns err.
 // The cluster's own answer has no such hint, because other programs than ecsctl read it too.
 // If the cluster does not know the route, it is probably older than this program, and no list would help.

@@ -62,6 +62,9 @@ func (t tools) runCode(ctx context.Context, in codeInput) (*sdk.CallToolResult, 
 		return nil, nil, err
 	}
 	out, images := presentCode(result)
+	if box, err := t.boxes.find(in.Sandbox); err == nil { // another call may have closed it
+		out.Note = box.refusals.before(out.Note, box.refusedHosts(ctx))
+	}
 	var document strings.Builder
 	encoder := json.NewEncoder(&document)
 	encoder.SetEscapeHTML(false) // Python's descriptions of values are full of < and >

@@ -79,7 +79,9 @@ func (c *command) run(ctx context.Context) (err error) {
 		before := c.box.used.Swap(attempt)
 		c.restarted.Store(before != 0 && before < attempt)
 	}
-	c.result, err = snapshotOf(c.box.Run(ctx, request))
+	if c.result, err = snapshotOf(c.box.Run(ctx, request)); err == nil {
+		c.result.refused = c.box.refusedHosts(ctx)
+	}
 	return err
 }
 
@@ -178,5 +180,6 @@ func (c *command) look(ctx context.Context, until time.Time) (*snapshot, error) 
 	case err != nil:
 		return nil, fmt.Errorf("%w; the command may be running or may still start, so call wait_command or stop_command with the command_id %s", err, c.request.Name)
 	}
+	now.refused = c.box.refusedHosts(ctx)
 	return now, nil
 }

@@ -6,6 +6,7 @@
 package mcp
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"io"
@@ -23,6 +24,7 @@ import (
 type policy struct {
 	images  []string // empty: any
 	network bool
+	hosts   []string      // all that the network reaches; empty: the internet
 	most    int           // containers at once
 	idle    time.Duration // after which an unused sandbox ends
 	task    api.TaskRequest
@@ -37,19 +39,22 @@ func Command(e *cli.Env) *cobra.Command {
 			"The assistant starts this command, and talks to it on standard input and output. It can run\n" +
 			"commands and Python code, use files and get links to web servers in containers that it opens\n" +
 			"itself. It reaches no other task and no file of this machine. The containers have no network\n" +
-			"without --network egress, and end with this command.",
-		Example: "  ecsctl mcp\n  ecsctl mcp --image python:3.13 --memory 2GiB --network egress"}
+			"without --allow-host or --network egress, and end with this command.",
+		Example: "  ecsctl mcp\n  ecsctl mcp --image python:3.13 --memory 2GiB --allow-host pypi.org,files.pythonhosted.org"}
 	p := policy{idle: 30 * time.Minute, answerWithin: 50 * time.Second, task: api.TaskRequest{Labels: map[string]string{"opened-by": "mcp"}}}
 	flags := c.Flags()
 	flags.StringArrayVar(&p.images, "image", nil, "allow only this `IMAGE`; repeat it for several, of which the first is the default (default: any image)")
-	network := flags.String("network", "none", "`NETWORK` that the assistant may ask for: none or egress")
+	network := flags.String("network", "", "`NETWORK` that the assistant may ask for: none (default) or egress")
+	hosts := flags.StringArray("allow-host", nil, "let the assistant ask for a network that reaches only `HOST`, as for run; repeat it, or use commas")
 	flags.StringVar(&p.task.Isolation, "isolation", "", "`KIND` of container: default, or gvisor for one with a kernel of its own")
 	memory := flags.String("memory", "512MiB", "memory `SIZE` of each container")
 	cpus := flags.String("cpus", "", "`N` CPUs for each container, reservation and limit (default: reservation 0.01, limit 1)")
 	flags.IntVar(&p.most, "max-sandboxes", 8, "at most `N` containers at once")
 	flags.Var(cli.Duration(&p.idle), "idle-timeout", "end a sandbox that is not used for this `DURATION`")
 	flags.Var(cli.Duration(&p.answerWithin), "answer-within", "answer each call within this `DURATION`, before the assistant gives up; a longer command goes on")
-	c.PreRunE = func(*cobra.Command, []string) error { return p.complete(*network, *memory, *cpus) }
+	c.PreRunE = func(*cobra.Command, []string) error {
+		return cmp.Or(p.allowNetwork(*network, *hosts), p.complete(*memory, *cpus))
+	}
 	return cli.Call(e, c, func(ctx context.Context, client *api.Client, _ []string) error {
 		cli.HoldSIGPIPE() // the sandboxes must be closed also if the assistant has gone
 		boxes := newSandboxes(client, p)
@@ -67,10 +72,8 @@ func Command(e *cli.Env) *cobra.Command {
 }
 
 // complete checks the flags, and adds those that need parsing.
-func (p *policy) complete(network, memory, cpus string) error {
+func (p *policy) complete(memory, cpus string) error {
 	switch {
-	case network != "none" && network != "egress":
-		return cli.Usagef("--network must be none or egress")
 	case p.task.Isolation != "" && p.task.Isolation != "default" && p.task.Isolation != "gvisor":
 		return cli.Usagef("--isolation must be default or gvisor")
 	case p.most < 1:
@@ -80,7 +83,6 @@ func (p *policy) complete(network, memory, cpus string) error {
 	case p.answerWithin < time.Second:
 		return cli.Usagef("--answer-within must be at least 1s")
 	}
-	p.network = network == "egress"
 	bytes, err := api.ParseSize(memory)
 	if err != nil {
 		return cli.Usagef("--memory: %w", err)

@@ -2,6 +2,7 @@ package mcp
 
 import (
 	"bytes"
+	"cmp"
 	"slices"
 	"strings"
 
@@ -16,6 +17,7 @@ type snapshot struct {
 	timedOut bool
 	shortage string
 	streams  [2]tail
+	refused  []api.RefusedHost // in its sandbox
 }
 
 // tail is the end of a stream.
@@ -73,7 +75,7 @@ func (p policy) advice(t *api.Task, s *snapshot) string {
 	}
 	said := slices.Concat(s.streams[0].data, []byte("\n"), s.streams[1].data) // assistants often write 2>&1
 	for _, lack := range hint.ForCommand(*t, api.ExecRequest{}, *s.exitCode, said) {
-		lines = append(lines, lack.Why+": "+remedies[lack.Of])
+		lines = append(lines, lack.Why+": "+cmp.Or(remedies[lack.Of], "try "+lack.Flag))
 	}
 	return strings.Join(lines, "\n")
 }

@@ -143,6 +143,7 @@ func (t tools) report(ctx context.Context, c *command, until time.Time) (out run
 		}
 		out.Running, out.CommandID, out.Note = true, c.request.Name, state+"; call wait_command for the rest, or stop_command"
 	}
+	out.Note = c.box.refusals.before(out.Note, now.refused)
 	if c.restarted.Swap(false) {
 		out.Note = strings.TrimSuffix(restartedNote+"; "+out.Note, "; ")
 	}

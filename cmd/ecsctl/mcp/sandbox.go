@@ -24,11 +24,12 @@ var errStarting = errors.New("the container is still starting, because its image
 // sandbox is an open container. Its times are by this machine's clock.
 type sandbox struct {
 	*api.Sandbox
-	client *api.Client
-	idle   time.Duration
-	latest time.Time                // beyond which the cluster does not move the deadline
-	task   atomic.Pointer[api.Task] // as the last call has found it
-	used   atomic.Int64             // the attempt that got the last command
+	client   *api.Client
+	idle     time.Duration
+	latest   time.Time                // beyond which the cluster does not move the deadline
+	task     atomic.Pointer[api.Task] // as the last call has found it
+	used     atomic.Int64             // the attempt that got the last command
+	refusals refusalNews
 
 	mu       sync.Mutex
 	deadline time.Time // zero until it has been moved

@@ -16,8 +16,6 @@ import (
 // cleanUpWithin is how long the cluster may take to end a sandbox or a command.
 const cleanUpWithin = 5 * time.Second
 
-const withoutNetwork = "work without one, or ask the user to start this server as: ecsctl mcp --network egress"
-
 // longestWait is how long a call waits for something. It leaves time to fetch output or to clean up.
 func (p policy) longestWait() time.Duration {
 	return p.answerWithin - min(cleanUpWithin, p.answerWithin/2)
@@ -29,12 +27,8 @@ func (p policy) instructions() string {
 	if len(p.images) > 0 {
 		images = "The allowed images are " + strings.Join(p.images, ", ") + "; the first is the default."
 	}
-	network := "Containers have no network, so packages can't be installed from the internet."
-	if p.network {
-		network = "A container can reach the internet if you set network to true when you open it."
-	}
 	return fmt.Sprintf("These tools run commands in Linux containers on a cluster, apart from the user's machine and its files. %s %s "+
-		"Each container has %s of memory. A sandbox ends if it is not used for %s.", images, network, p.task.Resources.Memory, api.Duration(p.idle))
+		"Each container has %s of memory. A sandbox ends if it is not used for %s.", images, p.reach(), p.task.Resources.Memory, api.Duration(p.idle))
 }
 
 // request returns the task for a container, or says why the user does not allow it.
@@ -51,7 +45,9 @@ func (p policy) request(image string, network bool) (api.TaskRequest, error) {
 	case len(p.images) > 0 && !slices.Contains(p.images, image):
 		return r, fmt.Errorf("the user allows only these images: %s", strings.Join(p.images, ", "))
 	}
-	if network {
+	if network && len(p.hosts) > 0 {
+		r.Network, r.AllowHosts = "hosts", p.hosts
+	} else if network {
 		r.Network = "egress"
 	}
 	return r, nil

@@ -20,6 +20,7 @@ const (
 	mostRead      = 48 << 10 // bytes of a file
 	mostEntries   = 500
 	mostName      = 256 // bytes of a file's name, of the target of a link, or of a command line
+	mostHosts     = 50  // of the user's list, in a description
 	mostProcesses = 100
 	mostResults   = 16      // values that a piece of code shows
 	mostTraceback = 8 << 10 // bytes
@@ -40,8 +41,8 @@ func (t tools) addTo(s *sdk.Server) {
 		Description: fmt.Sprintf("Run a shell command in a Linux container, and return its exit code and the last %d KiB of stdout and stderr. "+
 			"With sandbox, it runs in that open sandbox. Without it, it runs in a fresh container that is removed afterwards. "+
 			"A command that takes more than %.0f seconds goes on, and you get its output so far and a command_id for wait_command. "+
-			"Each command gets a new shell. To leave a server running in a sandbox, use: COMMAND >/tmp/log 2>&1 &",
-			mostOutput>>10, t.boxes.policy.longestWait().Seconds())})
+			"%s Each command gets a new shell. To leave a server running in a sandbox, use: COMMAND >/tmp/log 2>&1 &",
+			mostOutput>>10, t.boxes.policy.longestWait().Seconds(), t.boxes.policy.reach())})
 	add(s, t, t.wait, &sdk.Tool{Name: "wait_command", Annotations: reads,
 		Description: "Wait for a command that was still running, and return its output since the last answer. Call it again until the answer has an exit_code."})
 	add(s, t, t.stop, &sdk.Tool{Name: "stop_command", Annotations: overwrites,
@@ -118,6 +119,8 @@ func (t tools) explain(err error) string {
 		return err.Error() + "\n(the call may have had a part of its effect, so check that before you repeat it)"
 	case cli.IsUnknownRoute(err):
 		return "the cluster is too old for this tool, so do without it, or ask the user to have the cluster upgraded"
+	case lacksHostLists(err):
+		return "the cluster is too old for --allow-host, so work without a network, or ask the user to have the cluster upgraded"
 	case errors.Is(err, context.DeadlineExceeded):
 		return "the cluster has not answered in time, so the call may or may not have had its effect: " + err.Error() + t.remedy(err)
 	}
@@ -126,7 +129,7 @@ func (t tools) explain(err error) string {
 
 type container struct {
 	Image   string `json:"image,omitempty" jsonschema:"the Docker image of a new container; one that the user has stored in the cluster is named ecs.internal/NAME:TAG"`
-	Network bool   `json:"network,omitempty" jsonschema:"whether a new container can reach the internet; the user must have allowed that"`
+	Network bool   `json:"network,omitempty" jsonschema:"whether a new container can reach the internet, as far as the user has allowed that"`
 }
 
 type sandboxID struct {

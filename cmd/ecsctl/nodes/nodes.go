@@ -2,6 +2,7 @@
 package nodes
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -64,6 +65,9 @@ func printLimitations(w io.Writer, nodes []api.Node) error {
 	for _, n := range nodes {
 		add(n, "No tasks for", n.Unfit)
 		add(n, "No network on", n.Attributes[task.AttributeEgressWhy])
+		if why := n.Attributes[task.AttributeHostsWhy]; why != n.Attributes[task.AttributeEgressWhy] {
+			add(n, "No lists of hosts on", why)
+		}
 		add(n, "No gVisor on", n.Attributes[task.AttributeGVisorWhy])
 		add(n, "No direct starts on", n.Attributes[task.AttributeDirectWhy])
 		add(n, "No direct starts for tasks with a network on", n.Attributes[task.AttributeDirectEgressWhy])
@@ -144,12 +148,16 @@ func engineName(description string) string {
 	return strings.Join(parts[:min(2, len(parts))], ", ")
 }
 
-// nodeNetwork returns the network that a node can give to tasks.
+// nodeNetwork returns the networks that a node can give to tasks.
 func nodeNetwork(n api.Node) string {
+	var offered []string
 	if n.Attributes[task.AttributeEgress] == "true" {
-		return string(task.NetworkEgress)
+		offered = append(offered, string(task.NetworkEgress))
 	}
-	return string(task.NetworkNone)
+	if n.Attributes[task.AttributeHosts] == "true" {
+		offered = append(offered, string(task.NetworkHosts))
+	}
+	return cmp.Or(strings.Join(offered, ","), string(task.NetworkNone))
 }
 
 // Status returns a node's status, and says if the node is draining or unfit.

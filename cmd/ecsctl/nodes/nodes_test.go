@@ -15,13 +15,14 @@ func TestNodeTableSaysWhatKeepsANodeFromTasks(t *testing.T) {
 		{Name: "a1", Status: "ready", Attributes: map[string]string{"egress": "true"}, Capacity: api.Capacity{CPU: 2000, Memory: 4 << 30}, Free: api.Capacity{CPU: 1750, Memory: 3 << 30}},
 		{Name: "a2", Status: "ready", Drain: true},
 		{Name: "a3", Status: "ready", Unfit: "the engine hangs"},
+		{Name: "a4", Status: "ready", Attributes: map[string]string{"egress": "true", "hosts": "true"}},
 	}
 	var out bytes.Buffer
 	if err := nodeTable(nodes).Print(&out); err != nil {
 		t.Fatal(err)
 	}
 	lines := strings.Split(out.String(), "\n")
-	for i, want := range [][]string{{"1.75 of 2", " egress "}, {"draining", " none "}, {"ready, unfit", " none "}} {
+	for i, want := range [][]string{{"1.75 of 2", " egress "}, {"draining", " none "}, {"ready, unfit", " none "}, {" egress,hosts "}} {
 		for _, w := range want {
 			if !strings.Contains(lines[i+1], w) {
 				t.Errorf("got %q, want %q in it", lines[i+1], w)
@@ -33,12 +34,13 @@ func TestNodeTableSaysWhatKeepsANodeFromTasks(t *testing.T) {
 func TestReasonsStandBelowTheNodes(t *testing.T) {
 	why := map[string]string{"egress_why": "no nft\x1b[2J"}
 	nodes := []api.Node{{Name: "a1", Status: "ready", Unfit: "it hangs"}, {Name: "a2", Status: "ready", Attributes: why},
-		{Name: "a3", Status: "ready", Unfit: "it hangs", Attributes: why}, {Name: "a4", Status: "lost", Unfit: "it hangs"}, {Name: "a5", Status: "ready"}}
+		{Name: "a3", Status: "ready", Unfit: "it hangs", Attributes: why}, {Name: "a4", Status: "lost", Unfit: "it hangs"}, {Name: "a5", Status: "ready"},
+		{Name: "a6", Status: "ready", Attributes: map[string]string{"hosts_why": "no root"}}}
 	var out bytes.Buffer
 	if err := printLimitations(&out, nodes); err != nil {
 		t.Fatal(err)
 	}
-	want := "\nNo tasks for a1, a3: it hangs\n\nNo network on a2, a3: no nft\\x1b[2J\n"
+	want := "\nNo tasks for a1, a3: it hangs\n\nNo network on a2, a3: no nft\\x1b[2J\n\nNo lists of hosts on a6: no root\n"
 	if out.String() != want {
 		t.Errorf("got %q, want %q", out.String(), want)
 	}

@@ -14,6 +14,9 @@ import (
 // maxRepeatedHosts is the longest list that advice repeats. A longer one would bury the command's own message.
 const maxRepeatedHosts = 20
 
+// startSlack is how long a command may have run when its start is noted.
+const startSlack = 250 * time.Millisecond
+
 // complaints keeps the end of a command's error messages.
 type complaints []byte
 
@@ -54,7 +57,7 @@ func (c *command) explain(ctx context.Context, result *api.Exec) {
 	if err != nil {
 		return // the command's result stands without hints
 	}
-	tasks.AddRefusals(ctx, c.box, task, result.StartedAt)
+	tasks.AddRefusals(ctx, c.box, task, result.StartedAt.Add(-startSlack))
 	for _, lack := range hint.ForCommand(*task, c.request, *result.ExitCode, c.said) {
 		remedy := "start the task with " + lack.Flag
 		switch lack.Of {

@@ -174,7 +174,7 @@ func ByFlags(err error) error {
 		if name == "" {
 			return err
 		}
-		if strings.HasPrefix(f.Detail, "is not a known member") {
+		if cli.IsUnknownMember(f) {
 			f.Detail = "the cluster is too old for this flag, and has to be upgraded"
 		}
 		if text := name + ": " + f.Detail; !slices.Contains(faults, text) {

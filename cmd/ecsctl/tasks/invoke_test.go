@@ -4,4 +4,4 @@ import (
 	"ecs/cmd/ecsctl/cli/clitest"
 )
 
-var invoke = clitest.Commands(Command, Logs, PS, Stop, Kill, Inspect, Wait)
+var invoke = clitest.Commands(Command, Logs, PS, Stop, Kill, Inspect, Wait, Network)

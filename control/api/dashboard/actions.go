@@ -1,6 +1,7 @@
 package dashboard
 
 import (
+	"cmp"
 	"crypto/sha256"
 	"encoding/json"
 	"errors"
@@ -8,6 +9,7 @@ import (
 	"maps"
 	"net/http"
 	"net/url"
+	"path"
 	"strings"
 
 	"ecs/proto/api"
@@ -78,13 +80,13 @@ func rerun(t *request) error {
 
 // runForm is the form that runs a command, with its fields as they were entered.
 type runForm struct {
-	Image, Command, CPU, Memory, Timeout string
-	Network                              bool
-	Faults                               []string
+	Image, Command, CPU, Memory, Timeout, Hosts string
+	Network                                     bool
+	Faults                                      []string
 }
 
 // runFields has the form's name for each member of the request.
-var runFields = map[string]string{"/image": "Image", "/command": "Command", "/command/0": "Command", "/network": "Network",
+var runFields = map[string]string{"/image": "Image", "/command": "Command", "/network": "Network", "/allow_hosts": "Hosts",
 	"/resources/cpu": "CPU", "/resources/memory": "Memory", "/timeouts/run": "Time limit"}
 
 func runPage(t *request) error {
@@ -102,7 +104,7 @@ func runPage(t *request) error {
 func submitRun(t *request) error {
 	field := func(name string) string { return strings.TrimSpace(t.r.PostForm.Get(name)) }
 	f := runForm{Image: field("image"), CPU: field("cpu"), Memory: field("memory"), Timeout: field("timeout"), Network: field("network") != "",
-		Command: strings.ReplaceAll(field("command"), "\r\n", "\n")} // browsers send CRLF, which sh does not understand
+		Hosts: field("hosts"), Command: strings.ReplaceAll(field("command"), "\r\n", "\n")} // browsers send CRLF, which sh does not understand
 	err := t.submit(f.request())
 	p, refused := errors.AsType[*api.Problem](err)
 	if !refused {
@@ -112,7 +114,7 @@ func submitRun(t *request) error {
 		if fault.Pointer == "/resources/memory" && strings.Trim(f.Memory, "0123456789") == "" && p.Code != api.CodeForbidden {
 			fault.Detail = "a number alone means bytes; add a unit, as in 512MiB"
 		}
-		if name := runFields[fault.Pointer]; name != "" {
+		if name := cmp.Or(runFields[fault.Pointer], runFields[path.Dir(fault.Pointer)]); name != "" { // a member, or an element of it
 			f.Faults = append(f.Faults, name+": "+fault.Detail)
 		}
 	}
@@ -133,7 +135,9 @@ func (f *runForm) request() map[string]any {
 	if f.Command != "" {
 		r["entrypoint"], r["command"] = []string{"sh", "-c"}, []string{f.Command}
 	}
-	if f.Network {
+	if f.Hosts != "" { // the narrower choice wins
+		r["allow_hosts"] = strings.Fields(strings.ReplaceAll(f.Hosts, ",", " "))
+	} else if f.Network {
 		r["network"] = "egress"
 	}
 	return r

@@ -59,7 +59,7 @@ func TestRunAgainRepeatsTheWholeSpecificationOnce(t *testing.T) {
 		`"pull":"never","entrypoint":[],"command":["a","<b>"],"env":["A=1"],"workdir":"/w","user":"1:2","outputs":["/o"],"stop_signal":"SIGINT","labels":{"a":""}`,
 		`"resources":{"cpu":0.25,"cpu_limit":3,"memory":"100MB","pids":77,"shm":"8MiB","disk":"1GiB"},"ulimits":["nofile=100:200"],"cap_add":["CHOWN"],"network":"egress"`,
 		`"timeouts":{"run":"1500ms","total":"1h","grace":"0s"},"retry":{"infrastructure":0,"program":2,"on_exit_codes":[3]},"priority":-3,"retention":"1m"`,
-		`"idle":true`, `"exec":true,"command":["a"]`,
+		`"idle":true`, `"allow_hosts":["a.test","*.b.test:22"]`, `"allow_hosts":[]`, `"exec":true,"command":["a"]`,
 		`"delivery":"at_most_once","tty":true,"capabilities":"docker","isolation":"gvisor","placement":{"zones":["a"],"spread":"pack","constraints":["a in (b,c)","!spot"]}`,
 	} {
 		old := w.Submitted(`{"image":"busybox:1",` + members + `}`)

@@ -35,6 +35,7 @@ type taskView struct {
 	Find     string
 	Panes    []*pane
 	Files    fileList
+	Hosts    *hostsView // nil unless it has a list of hosts
 	Timings  *waterfall
 	SpecJSON string
 }
@@ -63,6 +64,7 @@ func taskPage(t *request) error {
 			v.SickNode = n
 		}
 	}
+	v.readHosts(t)
 	live := v.readOutput(t)
 	return t.render(http.StatusOK, "task", page{Title: "Task " + v.ID, Nav: "tasks", Live: live, Data: v})
 }

@@ -44,9 +44,9 @@ func forRefusal(reason string, hosts []string) Lack {
 	named := hosts[max(0, len(hosts)-maxNamed):]
 	why := "the task could not reach " + strings.Join(named, ", ")
 	if more := len(hosts) - len(named); more > 0 {
-		why += fmt.Sprintf(" and %d more", more)
+		why += fmt.Sprintf(" and at least %d more", more)
 	}
-	why += ", because " + RefusedBecause(reason)
+	why += ", because " + refusedBecause(reason)
 	remedy := "another host"
 	switch reason {
 	case api.RefusedNotListed, api.RefusedNoName:
@@ -60,8 +60,8 @@ func forRefusal(reason string, hosts []string) Lack {
 	return Lack{Hint: Hint{why, remedy, remedy}, Of: Connections}
 }
 
-// RefusedBecause returns the clause that explains a value of api.RefusedHost.Reason.
-func RefusedBecause(reason string) string {
+// refusedBecause returns the clause that explains a value of api.RefusedHost.Reason.
+func refusedBecause(reason string) string {
 	switch reason {
 	case api.RefusedNotListed:
 		return "its list of hosts does not allow that"

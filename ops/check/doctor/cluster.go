@@ -30,7 +30,7 @@ func Cluster(client *api.Client, visitor Visitor) []Check {
 			if err != nil {
 				return []Finding{fault("Look at the control nodes first.", "the agents can't be listed: %v", err)}
 			}
-			return append(agents(nodes), runtimes(nodes)...)
+			return slices.Concat(agents(nodes), runtimes(nodes), hostLists(nodes))
 		}},
 		{"object store", func(ctx context.Context) []Finding { return objectStore(client.CheckObjectStore(ctx)) }},
 		visitor.Check(client),
@@ -149,6 +149,21 @@ func agents(nodes []api.Node) []Finding {
 		found = append(found, fault("Add an agent: `ecsctl cluster init` on a control node prints the command.", "no agent takes tasks"))
 	}
 	return or(found, "%d take tasks", ready)
+}
+
+// hostLists names the agents that give tasks a network, but can't limit it to a list of hosts.
+func hostLists(nodes []api.Node) (found []Finding) {
+	lacking := make(map[string][]string) // by reason
+	for _, n := range nodes {
+		if why := n.Attributes[task.AttributeHostsWhy]; why != "" && n.Status == "ready" && n.Attributes[task.AttributeEgress] == "true" {
+			lacking[why] = append(lacking[why], n.Name)
+		}
+	}
+	for _, why := range slices.Sorted(maps.Keys(lacking)) {
+		found = append(found, Finding{Severity: Advice, Remedy: `See "Set up a node" in docs/hosts.md.`,
+			Detail: "tasks with a list of hosts can't run on " + firstNames(lacking[why]) + ": " + why})
+	}
+	return found
 }
 
 // runtimes recommends direct starts for the agents that have not tried them, and names those that use them

@@ -125,6 +125,13 @@ func TestAFallbackForTasksWithANetworkIsReported(t *testing.T) {
 	want(t, "fallback", runtimes(nodes), Advice, "on a, b: a small subnet")
 }
 
+func TestAgentsThatOfferANetworkWithoutListsAreReported(t *testing.T) {
+	lacks := map[string]string{"egress": "true", "hosts_why": "no root"}
+	nodes := []api.Node{{Name: "a", Status: "ready", Attributes: lacks}, {Name: "b", Status: "left", Attributes: lacks},
+		{Name: "c", Status: "ready", Attributes: map[string]string{"hosts_why": "no root"}}}
+	want(t, "lists", hostLists(nodes), Advice, "on a: no root")
+}
+
 func TestAnAgentThatHasLeftIsNoProblem(t *testing.T) {
 	want(t, "left", agents([]api.Node{{Name: "a", Status: "ready"}, {Name: "b", Status: "left", Unfit: "the node is leaving"}}), OK, "1 take tasks")
 }

@@ -46,6 +46,7 @@ from ._errors import (
 from ._failures import FailureGroup
 from ._images import StoredImage
 from ._items import Input, Item
+from ._network import Network, RefusedHost
 from ._options import BatchOptions, RegistryAuth, Retry, RetryOptions, TaskOptions, Webhook
 from ._result import Result
 from ._sandbox import FileEntry, Pause, Process, Sandbox
@@ -84,6 +85,7 @@ __all__ = [
     "Input",
     "InvalidRequest",
     "Item",
+    "Network",
     "NotFound",
     "NotRunning",
     "OutputIncomplete",
@@ -94,6 +96,7 @@ __all__ = [
     "PlannedItem",
     "Process",
     "RateLimited",
+    "RefusedHost",
     "RegistryAuth",
     "Restarted",
     "Result",

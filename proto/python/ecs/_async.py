@@ -143,6 +143,8 @@ class AsyncSandbox:
 
     close = awaitable(Sandbox.close)
     set_deadline = awaitable(Sandbox.set_deadline)
+    network = awaitable(Sandbox.network)
+    set_allowed_hosts = awaitable(Sandbox.set_allowed_hosts)
     start = creator(Sandbox.start, AsyncCommand, Command._abandon, kept_by="name")
     run_code = awaitable(Sandbox.run_code)
     remove_code_context = awaitable(Sandbox.remove_code_context)

@@ -190,6 +190,8 @@ def from_answer(status: int, reason: str, retry_after: str, body: bytes) -> APIE
     error.retry_after = _seconds(retry_after)
     if error.code == "not_found" and str(error.detail).startswith("there is no such path"):
         advise(error, "unless the endpoint or a name is wrong, the cluster is too old for this call")
+    if any(str(fault.get("detail")).startswith("is not a known member") for fault in error.errors):
+        advise(error, "unless the name is wrong, the cluster is too old for this option")
     return error
 
 

@@ -77,7 +77,8 @@ class TaskOptions(TypedDict, total=False):
     disk: Size
     pids: int
     ulimits: Sequence[str]
-    network: Literal["none", "egress"]
+    network: Literal["none", "egress", "hosts"]
+    allow_hosts: Sequence[str]
     isolation: Literal["default", "gvisor"]
     capabilities: Literal["none", "docker"]
     cap_add: Sequence[str]
@@ -268,6 +269,7 @@ _CONVERSIONS: dict[str, Callable[[Any], object]] = {
     **dict.fromkeys(("grace", "lease", "retention"), duration),
     **dict.fromkeys(("labels", "registry_auth", "webhook"), _dictionary),
     **dict.fromkeys(("workdir", "user"), argument),
+    "allow_hosts": strings,
     "stdin": content,
     "retry": _retry,
     "public_ports": _public_ports,
@@ -291,6 +293,8 @@ def task_request(
     request = {"image": image, **members({"command": command, **options}, ["command", *known.__annotations__])}
     if not request.get("command"):
         request.pop("command", None)  # the image's own command runs
+    if "allow_hosts" in request and not request["allow_hosts"]:
+        request.setdefault("network", "hosts")
     return request
 
 

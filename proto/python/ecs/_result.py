@@ -16,6 +16,7 @@ from ._download import STORE_PATIENCE, Damaged, download, replacing
 from ._endpoint import NEVER, Request
 from ._errors import APIError, Error, FilesIncomplete, OutputLost, OutputTruncated, TaskFailed, is_outage
 from ._extract import extract, parts_of
+from ._network import RefusedHost, refused_hosts
 from ._options import LocalPath, decode
 from ._tar import Source, read_file
 from ._transport import Transport, path
@@ -41,6 +42,8 @@ class _Ending(abc.ABC):
         """The program's exit code. It is None if the program did not run to its end."""
         self.reason: str = record.get("reason", "")
         """The cluster's explanation, if something went wrong."""
+        self.refused_hosts: list[RefusedHost] = refused_hosts(record)
+        """The last 32 hosts that a task with `allow_hosts` could not reach. The most recent one is last."""
         self.index: int = record.get("original_index", 0)
         """The place of the item among the inputs, from 0. A retry keeps the places of the first batch."""
         self.position: int = record.get("position", 0)

@@ -27,8 +27,9 @@ from ._endpoint import Endpoint, Request
 from ._errors import APIError, Error, FilesIncomplete, Restarted, advise, from_problem, is_outage
 from ._extract import beside, extract
 from ._images import StoredImage, stored_image
+from ._network import Network, network_of
 from ._options import (
-    MOST_REQUEST_BYTES, Argument, Duration, LocalPath, duration, encode, port_number, seconds, variables,
+    MOST_REQUEST_BYTES, Argument, Duration, LocalPath, duration, encode, port_number, seconds, strings, variables,
 )
 from ._owning import abandon
 from ._pack import Archive
@@ -124,6 +125,18 @@ class Sandbox:
     def set_deadline(self, after: Duration) -> None:
         """Make the sandbox end that long from now, which may be earlier or later than before."""
         self._transport.call(self._json("/deadline", {"in": duration(after)}))
+
+    def network(self) -> Network:
+        """Return what the sandbox may reach now, and the hosts that it was refused."""
+        return network_of(self._transport.call(self._request("GET", "/network")))
+
+    def set_allowed_hosts(self, hosts: Sequence[str]) -> Network:
+        """Replace the list of a sandbox that was opened with `allow_hosts`. An empty list closes its network.
+
+        When this returns, the connections that the new list forbids are closed.
+        """
+        request = dataclasses.replace(self._json("/network", {"allow_hosts": strings(hosts)}), method="PUT")
+        return network_of(self._transport.call(request))
 
     def run(
         self,

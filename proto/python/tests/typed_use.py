@@ -32,6 +32,12 @@ def chart(client: ecs.Client) -> bytes:
     return box.run_code("plot()", timeout="5m").check().results[0].png or b""
 
 
+def refused(client: ecs.Client) -> list[str]:
+    box = client.sandbox("image", allow_hosts=["example.com"])
+    box.set_allowed_hosts(box.network().refused_hosts)  # type: ignore[arg-type]
+    return [each.host for each in box.set_allowed_hosts([]).refused_hosts + client.run("image").refused_hosts]
+
+
 def wrong(client: ecs.Client) -> None:
     client.find_sandbox("id").run("true", memory="1GiB")  # type: ignore[call-arg]
     client.run("image", memroy="1GiB")  # type: ignore[call-arg]

@@ -41,8 +41,9 @@ type Backend struct {
 	Behind bool   // Sync fails
 	OnSync func() // called by the next Sync, unless it fails
 
-	Refuse       error // returned by Submit
-	Unmade       error // returned by PutKey and MakeToken
+	Refuse       error              // returned by Submit
+	Unmade       error              // returned by PutKey and MakeToken
+	RefusedHosts []task.RefusedHost // of every running task
 	HealthReport api.Health
 	ClusterInfo  api.Cluster
 	upgrade      api.Upgrade
@@ -166,9 +167,9 @@ func (b *Backend) Stop(_ context.Context, id task.ID, owner string, outcome task
 	return out.Task, out.Err
 }
 
-// AwaitHosts confirms every list at once, and knows no refused hosts.
+// AwaitHosts confirms every list at once, and returns RefusedHosts.
 func (b *Backend) AwaitHosts(context.Context, *task.Task, uint64) ([]task.RefusedHost, error) {
-	return nil, nil
+	return b.RefusedHosts, nil
 }
 
 // MoveDeadline commits a new deadline.

@@ -41,6 +41,7 @@ type Service struct {
 	Cancelled int
 	Killed    int
 	State     string
+	network   api.Network
 }
 
 func NewService(t *testing.T) *Service {
@@ -50,6 +51,11 @@ func NewService(t *testing.T) *Service {
 	s.Server = httptest.NewServer(s)
 	t.Cleanup(s.Close)
 	return s
+}
+
+// RunsWithHosts makes the task a running one with a list of hosts.
+func (s *Service) RunsWithHosts(allowed []string, refused ...api.RefusedHost) {
+	s.State, s.network = api.StateRunning, api.Network{Network: "hosts", AllowHosts: allowed, RefusedHosts: refused}
 }
 
 func FinishedTask(outcome string, exit int) api.Task {
@@ -113,9 +119,12 @@ func (s *Service) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	case "GET /v2/tasks/t1":
 		t := s.Task
 		if s.State != api.StateFinished {
-			t = api.Task{ID: t.ID, State: s.State, WaitingBecause: s.Waiting}
+			t = api.Task{ID: t.ID, State: s.State, WaitingBecause: s.Waiting, Spec: api.Spec{Network: s.network.Network, AllowHosts: s.network.AllowHosts}}
 		}
 		json.NewEncoder(w).Encode(t)
+	case "GET /v2/tasks/t1/network", "PUT /v2/tasks/t1/network":
+		json.NewDecoder(r.Body).Decode(&s.network)
+		json.NewEncoder(w).Encode(s.network)
 	case "POST /v2/tasks/t1/cancel":
 		if r.URL.Query().Get("grace") == "0s" {
 			s.Killed++

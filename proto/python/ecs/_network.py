@@ -1,0 +1,37 @@
+"""What a task may reach, and what it was refused."""
+
+from __future__ import annotations
+
+import dataclasses
+from typing import Any, Literal
+
+
+@dataclasses.dataclass(frozen=True)
+class RefusedHost:
+    """A host that a task has tried to reach in vain, spelled as an entry of `allow_hosts`.
+
+    Adding it to that list helps only if the `reason` is "not_listed" or "no_name".
+    """
+
+    host: str
+    reason: Literal["not_listed", "no_name", "denied_address", "too_many_connections"]
+    last_at: str
+
+
+@dataclasses.dataclass(frozen=True)
+class Network:
+    """The network of a sandbox, with the last 32 hosts that it was refused. The most recent one is last."""
+
+    network: Literal["none", "egress", "hosts"]
+    allow_hosts: list[str]
+    refused_hosts: list[RefusedHost]
+
+
+def refused_hosts(record: dict[str, Any]) -> list[RefusedHost]:
+    """Return the refused hosts of a task, an item or a network."""
+    return [RefusedHost(each["host"], each["reason"], each["last_at"]) for each in record.get("refused_hosts") or ()]
+
+
+def network_of(record: dict[str, Any]) -> Network:
+    """Return the network that an answer describes."""
+    return Network(record["network"], record.get("allow_hosts") or [], refused_hosts(record))
