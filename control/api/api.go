@@ -176,7 +176,7 @@ func New(cfg Config) *Handler {
 		sessions,
 	))
 	pages := &dashboard.Dashboard{API: own.findAndServe, Gate: gate, Sessions: sessions, Problems: env.Problems, Log: cfg.Log}
-	foreign := &e2b.Resource{Env: env, Tasks: cfg.Tasks, Saver: lifecycle, Meter: cfg.Meter, Dialer: dialer, Interpreter: code, Gate: gate, MAC: cfg.Sealer.MAC}
+	foreign := &e2b.Resource{Env: env, Tasks: cfg.Tasks, Saver: lifecycle, Hosts: networks, Meter: cfg.Meter, Dialer: dialer, Interpreter: code, Gate: gate, MAC: cfg.Sealer.MAC}
 
 	h.builder = &templates.Builder{Images: cfg.StoredImages, Agents: cfg.Saves, Change: cfg.Change, Log: cfg.Log, Stopping: env.State.Stopping}
 	built := &e2b.Templates{Resource: foreign, Builder: h.builder}

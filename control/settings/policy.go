@@ -46,6 +46,8 @@ type E2B struct {
 	MemoryReservation string // empty: all of Memory
 
 	CodeImage, CodeMemory string // of the template code-interpreter-v1
+
+	HostLists bool // sandboxes have the network hosts instead of egress and none
 }
 
 // DefaultE2B returns the default settings. The resources are those of E2B's own template base.

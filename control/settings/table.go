@@ -47,6 +47,7 @@ var table = map[string]effect{
 	"e2b_code_memory":        atOnce,
 	"e2b_cpu_reservation":    atOnce,
 	"e2b_cpus":               atOnce,
+	"e2b_host_lists":         atOnce,
 	"e2b_image":              atOnce,
 	"e2b_isolation":          atOnce,
 	"e2b_memory":             atOnce,

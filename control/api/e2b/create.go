@@ -22,7 +22,7 @@ func (h *Resource) create(w http.ResponseWriter, r *route.Request) error {
 	if err != nil {
 		return err
 	}
-	if r.URL.Path == "/sandboxes" && spec.Internet != nil && *spec.Internet {
+	if r.URL.Path == "/sandboxes" && spec.demandsInternet() {
 		spec.Internet = nil // older clients send true even if their user has not asked for it
 	}
 	if spec.AutoPause && spec.KeepMemory && !sdkBefore(r.UserAgent(), explicitAutoPauseMemory) {
@@ -74,10 +74,9 @@ func (h *Resource) taskFor(r *route.Request, spec Spec) (req codec.Request, time
 	if spec.Public && h.Policy().Ports.AllowPublic {
 		req.Spec.PublicPorts = []int{api.AllPorts}
 	}
-	if spec.Internet != nil && *spec.Internet {
-		req.Spec.Network = task.NetworkEgress
-	} else if spec.Internet != nil {
-		req.Spec.Network = task.NetworkNone
+	alwaysList := preset.HostLists && sn.LogVersion() >= state.LogVersionHosts
+	if req.Spec.Network, req.Spec.AllowHosts, err = firstNetwork(spec.rules, h.ceilings(r), alwaysList); err != nil {
+		return req, 0, err
 	}
 	timeout, req.Spec.Timeouts.Total, err = h.lifetime(r, spec.Timeout)
 	return req, timeout, err
@@ -89,8 +88,12 @@ func (h *Resource) lifetime(r *route.Request, requested time.Duration) (timeout,
 	if requested > task.MaxTimeout {
 		return 0, 0, route.BadParameter("the timeout", fmt.Sprintf("must be at most %s", api.Duration(task.MaxTimeout)))
 	}
-	ceilings := cmp.Or(h.State.Snapshot().CeilingsOf(r.Caller.Owner), &access.Ceilings{})
-	longest := cmp.Or(ceilings.Run, task.MaxTimeout)
+	longest := cmp.Or(h.ceilings(r).Run, task.MaxTimeout)
 	timeout = cmp.Or(requested, min(DefaultTimeout, longest))
 	return timeout, max(timeout, min(startWithin, longest)), nil
+}
+
+// ceilings returns those of the caller, and never nil.
+func (h *Resource) ceilings(r *route.Request) *access.Ceilings {
+	return cmp.Or(h.State.Snapshot().CeilingsOf(r.Caller.Owner), &access.Ceilings{})
 }

@@ -58,6 +58,7 @@ type Resource struct {
 	Tasks  Backend
 	Saver  Saver
 	Meter  Meter
+	Hosts  HostSetter
 	Dialer *tunnel.Dialer
 	Gate   *route.Gate
 	MAC    func([]byte) []byte // computes a MAC with the cluster's key
@@ -81,11 +82,9 @@ func (h *Resource) Lifecycle() route.Protocol {
 			{Method: "POST", Path: all + "/:id/fork", Handle: h.fork},
 			{Method: "POST", Path: all + "/:id/snapshots", Handle: h.createSnapshot},
 			{Method: "GET", Path: all + "/:id/metrics", Handle: metrics(h)},
+			{Method: "PUT", Path: all + "/:id/network", Handle: h.updateNetwork},
+			{Method: route.AnyMethod, Path: all + "/:id/logs", Handle: refuseLogs},
 		}...)
-		for call, what := range map[string]string{"network": networkRules, "logs": "logs of a sandbox"} {
-			refuse := func(http.ResponseWriter, *route.Request) error { return unsupported(what) }
-			routes = append(routes, route.Route{Method: route.AnyMethod, Path: all + "/:id/" + call, Handle: refuse})
-		}
 	}
 	return h.protocol(isLifecycle, routes)
 }
@@ -178,6 +177,8 @@ func enters(r *http.Request) bool {
 func isRPC(r *http.Request) bool {
 	return strings.HasPrefix(r.URL.Path, processService) || strings.HasPrefix(r.URL.Path, filesService)
 }
+
+func refuseLogs(http.ResponseWriter, *route.Request) error { return unsupported("logs of a sandbox") }
 
 func serveUnknown(w http.ResponseWriter, r *route.Request) error {
 	switch clean := httprouter.CleanPath(r.URL.Path); {

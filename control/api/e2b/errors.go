@@ -159,4 +159,4 @@ func (h *Resource) refuse(w http.ResponseWriter, r *route.Request, err error) {
 
 // fieldNames replaces the names of a task's fields in messages with those that E2B's users know.
 var fieldNames = strings.NewReplacer("/labels", "metadata", "/secret_env", "envs", "/timeouts/run", "timeout:", "/timeouts/total", "timeout:",
-	"/image ", "template: ", "/network ", "allowInternetAccess: ")
+	"/image ", "template: ", "/network ", "allowInternetAccess: ", "/allow_hosts ", "allowOut: ")

@@ -23,6 +23,7 @@ type Sandbox struct {
 	MemoryMB     int64             `json:"memoryMB"`
 	DiskMB       int64             `json:"diskSizeMB"`
 	Internet     bool              `json:"allowInternetAccess"`
+	Network      *networkInfo      `json:"network,omitempty"` // not in lists
 	Metadata     map[string]string `json:"metadata,omitempty"`
 	State        string            `json:"state"`
 	Lifecycle    lifecycle         `json:"lifecycle"`
@@ -45,7 +46,8 @@ type lifecycle struct {
 func (h *Resource) describe(r *route.Request, t *task.Task) Sandbox {
 	s := Sandbox{ID: string(t.ID), Template: templateID(t.Spec.Image), StartedAt: t.SubmittedAt, EndAt: t.Deadline(), Metadata: t.Spec.Labels,
 		CPUs: (t.Spec.Resources.MilliCPULimit + 999) / 1000, MemoryMB: t.Spec.Resources.Memory >> 20, DiskMB: t.Spec.Resources.Disk >> 20,
-		Internet: t.Spec.Network == task.NetworkEgress, State: stateRunning, ClientID: "ecs", EnvdVersion: envdVersion, Domain: h.domain(r)}
+		Internet: t.Spec.Network == task.NetworkEgress || len(t.Spec.AllowHosts) > 0,
+		State:    stateRunning, ClientID: "ecs", EnvdVersion: envdVersion, Domain: h.domain(r)}
 	if t.Spec.Image == h.Policy().E2B.Image {
 		s.Template = BaseTemplate
 	} else if t.Spec.Image == h.Policy().E2B.CodeImage {
@@ -101,6 +103,7 @@ func (h *Resource) describeWithToken(r *route.Request, t *task.Task) (Sandbox, e
 	if s.Token, _, valid = h.accessToken(r.Caller.Key, s.ID); !valid || !h.Gate.Keys.StillValid(r.Caller) {
 		return Sandbox{}, route.WrongCredentials() // the key has changed since it was checked
 	}
+	s.Network = describeNetwork(&t.Spec, h.Policy().Ports.AllowPublic)
 	var err error
 	s.TrafficToken, err = h.trafficTokens().Issue(r.Caller, porttoken.Scope{Task: s.ID}, time.Time{})
 	return s, err

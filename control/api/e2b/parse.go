@@ -23,7 +23,7 @@ type Spec struct {
 	Timeout  time.Duration // counted from the start; 0: DefaultTimeout, capped at the key's ceiling
 	Env      []string      // KEY=value
 	Metadata map[string]string
-	Internet *bool // nil: enabled if the key's ceilings allow it
+	rules
 
 	// These are left out of the JSON if they are false, so that the idempotency keys of earlier releases still match.
 	AutoPause, AutoResume, KeepMemory bool   `json:",omitzero"`
@@ -35,12 +35,12 @@ type Spec struct {
 // DefaultTimeout is how long a sandbox lives unless its caller says otherwise.
 const DefaultTimeout = 5 * time.Minute
 
-const networkRules = "network rules; allowInternetAccess switches the internet on or off when a sandbox is created"
-
 // lackingMembers maps members of a request to the unsupported features that they ask for.
 var lackingMembers = map[string]string{
-	"memory": keepingMemory, "network": networkRules,
-	"mcp": "an MCP gateway in a sandbox", "iam": "identity tokens (iam)", "volumeMounts": "volumes",
+	"memory": keepingMemory, "mcp": "an MCP gateway in a sandbox", "iam": "identity tokens (iam)", "volumeMounts": "volumes",
+	"rules":       "network rules that add headers, because it does not open TLS; allow the host with allowOut, and let the program send the header",
+	"egressProxy": "egressProxy; allow the proxy with allowOut, and name it to the programs in envs, as with ALL_PROXY",
+	"dnsServers":  "dnsServers; sandboxes use the name servers of their machines",
 }
 
 // parseMembers decodes the members of a JSON object into the variables in known. It refuses an unknown member only if its
@@ -54,6 +54,11 @@ func parseMembers(body io.Reader, known map[string]any) error {
 	if json.Unmarshal(text, &members) != nil {
 		return invalid("the body must be a JSON object")
 	}
+	return readMembers(members, known)
+}
+
+// readMembers is parseMembers for an object that has been split into its members.
+func readMembers(members map[string]json.RawMessage, known map[string]any) error {
 	for _, name := range slices.Sorted(maps.Keys(members)) {
 		var value any
 		into, ok := known[name]
@@ -113,7 +118,7 @@ func parseWithTimeout(body io.Reader, others map[string]any) (time.Duration, err
 func parseSpec(body io.Reader) (s Spec, err error) {
 	var env map[string]string
 	var autoResume struct{ Enabled bool }
-	var network map[string]any
+	var network map[string]json.RawMessage
 	var secure bool // accepted but ignored, because every sandbox has an access token
 	s.Timeout, err = parseWithTimeout(body, map[string]any{"templateID": &s.Template, "envVars": &env,
 		"metadata": &s.Metadata, "allow_internet_access": &s.Internet, "allowInternetAccess": &s.Internet, "secure": &secure,
@@ -129,21 +134,23 @@ func parseSpec(body io.Reader) (s Spec, err error) {
 	return s, err
 }
 
-// readNetwork reads the options for requests to a sandbox, and refuses rules for the requests that it makes.
-func (s *Spec) readNetwork(network map[string]any) error {
-	s.Public = network["allowPublicTraffic"] == true
-	mask := network["maskRequestHost"]
-	host, isText := mask.(string)
-	if mask != nil && !isText || !codec.ValidPortHost(host) {
+func (s *Spec) readNetwork(network map[string]json.RawMessage) error {
+	err := readMembers(network, map[string]any{"allowPublicTraffic": &s.Public, "maskRequestHost": &s.PortHost, "allowOut": &s.Allow, "denyOut": &s.Deny})
+	if err == nil && !codec.ValidPortHost(s.PortHost) {
 		return invalid("maskRequestHost %s", codec.PortHostForm)
 	}
-	s.PortHost = host
-	delete(network, "allowPublicTraffic")
-	delete(network, "maskRequestHost")
-	if asks("network", network) {
-		return unsupported(networkRules)
+	return err
+}
+
+// parseRules parses the body that changes a sandbox's network. It refuses a missing body, because no rules allow everything.
+func parseRules(body io.Reader) (q rules, err error) {
+	var members map[string]json.RawMessage
+	if text, err := io.ReadAll(body); err != nil || json.Unmarshal(text, &members) != nil || members == nil {
+		return q, invalid("the body must be a JSON object")
 	}
-	return nil
+	err = readMembers(members, map[string]any{"allowOut": &q.Allow, "denyOut": &q.Deny,
+		"allow_internet_access": &q.Internet, "allowInternetAccess": &q.Internet})
+	return q, err
 }
 
 // variables returns KEY=value for each variable, sorted.

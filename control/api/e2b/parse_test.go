@@ -17,24 +17,25 @@ import (
 func TestOptionsThatAreSwitchedOffAreAccepted(t *testing.T) {
 	got, err := parseSpec(strings.NewReader(`{"timeout":7,"envVars":{"B":"2","A":"1"},"metadata":{"k":"v"},"secure":true,"autoPause":false,
 		"autoResume":{"enabled":false},"mcp":null,"volumeMounts":[],"network":{"allowPublicTraffic":true,"denyOut":[]}}`))
-	want := Spec{Template: BaseTemplate, Timeout: 7 * time.Second, Env: []string{"A=1", "B=2"}, Metadata: map[string]string{"k": "v"}, Public: true}
-	if diff := cmp.Diff(want, got); err != nil || diff != "" {
+	want := Spec{Template: BaseTemplate, Timeout: 7 * time.Second, Env: []string{"A=1", "B=2"}, Metadata: map[string]string{"k": "v"}, Public: true,
+		rules: rules{Deny: []string{}}}
+	if diff := cmp.Diff(want, got, cmp.AllowUnexported(Spec{})); err != nil || diff != "" {
 		t.Error(err, diff)
 	}
 }
 
 func TestBadAndUnsupportedOptionsAreRefused(t *testing.T) {
 	for body, want := range map[string]string{
-		`[]`:                             "must be a JSON object",
-		`{"timeout":0}`:                  "at least one second",
-		`{"timeout":1e30}`:               "timeout has the wrong type",
-		`{"metadata":{"a":1}}`:           "metadata has the wrong type",
-		`{"envVars":{"A=B":""}}`:         "needs a name without =",
-		`{"autoResume":true}`:            "autoResume has the wrong type",
-		`{"mcp":{"github":{}}}`:          "does not support an MCP gateway",
-		`{"network":{"denyOut":["a"]}}`:  "does not support network rules",
-		`{"network":{"rules":{"a":[]}}}`: "does not support network rules",
-		`{"gpus":1}`:                     "does not support the member gpus",
+		`[]`:                          "must be a JSON object",
+		`{"timeout":0}`:               "at least one second",
+		`{"timeout":1e30}`:            "timeout has the wrong type",
+		`{"metadata":{"a":1}}`:        "metadata has the wrong type",
+		`{"envVars":{"A=B":""}}`:      "needs a name without =",
+		`{"autoResume":true}`:         "autoResume has the wrong type",
+		`{"mcp":{"github":{}}}`:       "does not support an MCP gateway",
+		`{"network":{"denyOut":"a"}}`: "denyOut has the wrong type",
+		`{"network":[]}`:              "network has the wrong type",
+		`{"gpus":1}`:                  "does not support the member gpus",
 	} {
 		if _, err := parseSpec(strings.NewReader(body)); err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("%s: got %v, want %q", body, err, want)
