@@ -75,7 +75,7 @@ func (h *Resource) taskFor(r *route.Request, spec Spec) (req codec.Request, time
 		req.Spec.PublicPorts = []int{api.AllPorts}
 	}
 	alwaysList := preset.HostLists && sn.LogVersion() >= state.LogVersionHosts
-	if req.Spec.Network, req.Spec.AllowHosts, err = firstNetwork(spec.rules, h.ceilings(r), alwaysList); err != nil {
+	if req.Spec.Network, req.Spec.AllowHosts, err = firstNetwork(spec.rules, ceilingsOf(h.Env, r), alwaysList); err != nil {
 		return req, 0, err
 	}
 	timeout, req.Spec.Timeouts.Total, err = h.lifetime(r, spec.Timeout)
@@ -88,12 +88,12 @@ func (h *Resource) lifetime(r *route.Request, requested time.Duration) (timeout,
 	if requested > task.MaxTimeout {
 		return 0, 0, route.BadParameter("the timeout", fmt.Sprintf("must be at most %s", api.Duration(task.MaxTimeout)))
 	}
-	longest := cmp.Or(h.ceilings(r).Run, task.MaxTimeout)
+	longest := cmp.Or(ceilingsOf(h.Env, r).Run, task.MaxTimeout)
 	timeout = cmp.Or(requested, min(DefaultTimeout, longest))
 	return timeout, max(timeout, min(startWithin, longest)), nil
 }
 
-// ceilings returns those of the caller, and never nil.
-func (h *Resource) ceilings(r *route.Request) *access.Ceilings {
-	return cmp.Or(h.State.Snapshot().CeilingsOf(r.Caller.Owner), &access.Ceilings{})
+// ceilingsOf returns the ceilings of the caller, and never nil.
+func ceilingsOf(env *route.Env, r *route.Request) *access.Ceilings {
+	return cmp.Or(env.State.Snapshot().CeilingsOf(r.Caller.Owner), &access.Ceilings{})
 }

@@ -82,7 +82,7 @@ func (h *Resource) Lifecycle() route.Protocol {
 			{Method: "POST", Path: all + "/:id/fork", Handle: h.fork},
 			{Method: "POST", Path: all + "/:id/snapshots", Handle: h.createSnapshot},
 			{Method: "GET", Path: all + "/:id/metrics", Handle: metrics(h)},
-			{Method: "PUT", Path: all + "/:id/network", Handle: h.updateNetwork},
+			{Method: "PUT", Path: all + "/:id/network", Handle: networkUpdater{h}.update},
 			{Method: route.AnyMethod, Path: all + "/:id/logs", Handle: refuseLogs},
 		}...)
 	}

@@ -77,8 +77,11 @@ func hostsWithin(q rules, c *access.Ceilings) ([]string, error) {
 	return c.Hosts, nil // also for allowInternetAccess: true, which frameworks send by themselves
 }
 
-// updateNetwork replaces all rules of a sandbox, and answers when they are enforced.
-func (h *Resource) updateNetwork(w http.ResponseWriter, r *route.Request) error {
+// networkUpdater serves updateNetwork.
+type networkUpdater struct{ *Resource }
+
+// update replaces all rules of a sandbox, and answers when they are enforced.
+func (h networkUpdater) update(w http.ResponseWriter, r *route.Request) error {
 	q, err := parseRules(r.Body)
 	if err != nil {
 		return err
@@ -90,7 +93,7 @@ func (h *Resource) updateNetwork(w http.ResponseWriter, r *route.Request) error 
 	if t.Spec.Network != task.NetworkHosts {
 		return errNoList(t.Spec.Network)
 	}
-	hosts, err := hostsWithin(q, h.ceilings(r))
+	hosts, err := hostsWithin(q, ceilingsOf(h.Env, r))
 	if err == nil {
 		_, err = h.Hosts.SetHosts(r, t, hosts)
 	}
