@@ -8,7 +8,6 @@ import (
 	"strings"
 	"time"
 
-	"ecs/internal/task"
 	"ecs/internal/task/hint"
 	"ecs/proto/api"
 )
@@ -29,7 +28,7 @@ type hostRemedy struct{ Text, Code string }
 
 // readHosts adds the refused hosts of a task that has a list.
 func (v *taskView) readHosts(t *request) {
-	if v.Spec.Network != string(task.NetworkHosts) {
+	if v.Spec.Network != "hosts" {
 		return
 	}
 	h, n := new(hostsView), api.Network{RefusedHosts: v.RefusedHosts}
@@ -59,8 +58,8 @@ func (hostsView) Words(reason string) string { return strings.ReplaceAll(reason,
 
 // HostLists says whether the node takes tasks with a list of hosts, or why it does not.
 func (n nodeRow) HostLists() string {
-	if n.Attributes[task.AttributeHosts] == "true" {
+	if n.Attributes["hosts"] == "true" {
 		return "offered"
 	}
-	return strings.TrimSuffix("not offered: "+n.Attributes[task.AttributeHostsWhy], ": ")
+	return strings.TrimSuffix("not offered: "+n.Attributes["hosts_why"], ": ")
 }
