@@ -43,6 +43,8 @@ type given struct {
 	egress                 bool
 	defaultRegistry        string
 	insecure, egressDeny   daemon.List
+	hostsPrivate, hostsDNS daemon.List
+	hosts                  direct.HostsConfig // what check has made of those two
 	artifactRegistry       daemon.List
 	labels                 daemon.List
 	team                   string
@@ -86,7 +88,9 @@ func (o *options) define(fs *flag.FlagSet) {
 	fs.Var(&o.runtime, "runtime", "`docker|direct|auto`: what starts containers: the engine; the agent itself with crun or runc, which is several times as fast; or the agent where that works")
 	fs.BoolVar(&o.egress, "egress", true, "offer tasks a network for outgoing connections")
 	fs.StringVar(&o.defaultRegistry, "default-registry", "", "`REGISTRY` for images whose name has none (default docker.io)")
-	fs.Var(&o.egressDeny, "egress-deny", "IPv4 `NETWORKS` that tasks with egress can't reach (default: the private subnets that this machine is connected to). Set the cluster's networks if machines have /32 addresses, as on GCE")
+	fs.Var(&o.egressDeny, "egress-deny", "IPv4 `NETWORKS` that tasks with egress or a list of hosts can't reach (default: the private subnets that this machine is connected to). Set the cluster's networks if machines have /32 addresses, as on GCE")
+	fs.Var(&o.hostsPrivate, "hosts-private", "IPv4 `NETWORKS` that tasks with a list of hosts may reach although they are not public, such as that of a package mirror. A task's list must still name the host")
+	fs.Var(&o.hostsDNS, "hosts-dns", "`ADDRESSES` of the name servers that resolve the names on the lists of tasks, with optional ports (default: those of this machine)")
 	fs.Var(&o.insecure, "insecure-registry", "`REGISTRIES` that may be used without TLS or a valid certificate, besides the engine's insecure-registries, which have to name them too")
 	fs.Var(&o.artifactRegistry, "artifact-registry", "`REPOSITORIES` of Artifact Registry, as LOCATION-docker.pkg.dev/PROJECT/REPOSITORY or gcr.io/PROJECT, that this Compute Engine instance reads with its service account for every task without credentials")
 	fs.Var(&o.localImages, "local-images", "`allow|deny`: whether tasks may run images that the engine has under the requested tag, without asking a registry")
@@ -132,6 +136,9 @@ func (o *options) check() error {
 		if o.node, o.gossipKey, err = o.Trust.Load(pki.RoleAgent, o.DataDir); err != nil {
 			faults = append(faults, err)
 		}
+	}
+	if o.hosts, err = parseHosts(o.hostsPrivate, o.hostsDNS); err != nil {
+		faults = append(faults, err)
 	}
 	if o.capacity, err = o.measure(); err != nil {
 		faults = append(faults, err)

@@ -131,6 +131,8 @@ func agentMetrics() []Definition {
 		{Name: "ecs_agent_leases_ended_total", Kind: Counter, Program: Agent, key: "agent.leases_lapsed", Help: "Attempts that were ended because this node had no contact with the leader."},
 		{Name: "ecs_agent_uploads_failed_total", Kind: Counter, Program: Agent, key: "agent.uploads_failed", Help: "Streams and tars of files whose upload to the object store was given up."},
 		{Name: "ecs_agent_shortages_total", Kind: Counter, Program: Agent, key: "agent.shortages", Labels: []string{"resource"}, Help: "Times that a task lost processes because its node ran short of `memory`, `pids` or `disk`, or because an idle task exceeded its disk limit."},
+		{Name: "ecs_agent_hosts_refused_total", Kind: Counter, Program: Agent, Labels: []string{"reason"}, key: "agent.hosts_refused",
+			Help: "Lookups and connections that tasks with a list of hosts were refused, by reason."},
 		{Name: "ecs_agent_kill_failures_total", Kind: Counter, Program: Agent, key: "agent.kill_failures", Help: "Failed attempts to end a container."},
 		{Name: "ecs_agent_removal_failures_total", Kind: Counter, Program: Agent, key: "agent.remove_failures", Help: "Failed removals of containers; they are repeated."},
 		{Name: "ecs_agent_containers_swept_total", Kind: Counter, Program: Agent, key: "agent.containers_swept", Help: "Removed containers that belonged to no attempt."},

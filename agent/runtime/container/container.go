@@ -15,6 +15,7 @@ import (
 
 	"ecs/agent/runtime"
 	"ecs/agent/runtime/container/initwire"
+	"ecs/agent/runtime/hostproxy"
 	"ecs/internal/task"
 )
 
@@ -36,6 +37,7 @@ var (
 
 // container implements runtime.Container. It is the container of one attempt, or a warm container.
 type container struct {
+	*hostFilter
 	backend     Backend
 	procs       *processes
 	limits      *allowance
@@ -86,6 +88,7 @@ func (c *container) assign(o runtime.StartRequest, request *initwire.StartReques
 	}
 	c.weight.own, c.weight.start, c.idle = ownMilliCPU(o.Spec.Resources), StartMilliCPU(o.Spec.Resources), o.Spec.Idle
 	c.link.assign(o, c.log)
+	c.hostFilter.owner, c.hostFilter.initial = o.Owner, hostproxy.State{Version: o.Spec.HostsVersion, Allowed: o.Spec.AllowHosts}
 	c.resources = o.Spec.Resources
 	c.limits.assign(o.Spec.Resources)
 	c.helper.wanted, c.helper.idle, c.helper.resources = o.Spec.Exec, o.Spec.Idle, o.Spec.Resources

@@ -26,7 +26,7 @@ const (
 // offlineFiles are the files in /etc of a container without network. Init writes its hosts.
 var offlineFiles = map[string]string{
 	"hostname":    Hostname + "\n",
-	"resolv.conf": "# no network\n",
+	"resolv.conf": "# no network, except for the task's list of hosts if it has one\nnameserver 127.0.0.1\n",
 }
 
 // Dirs is the agent's state directory. Each container has a directory there, which is mounted

@@ -51,6 +51,7 @@ func (c *container) Wait(ctx context.Context) (runtime.Exit, error) {
 	if err != nil {
 		return exit, fmt.Errorf("wait for container %s: %w", c.procs, err)
 	}
+	c.drainHosts()
 	if lost != "" {
 		exit.Interrupted = lost
 	}

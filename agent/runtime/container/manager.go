@@ -14,6 +14,7 @@ import (
 
 	"ecs/agent/runtime"
 	"ecs/agent/runtime/container/initwire"
+	"ecs/agent/runtime/hostproxy"
 	"ecs/internal/cgroup"
 	"ecs/internal/task"
 )
@@ -38,7 +39,8 @@ type Config struct {
 	Image  func(ctx context.Context, id string) (ImageConfig, error)
 	Dirs   *Dirs
 	Starts *StartQueue
-	Fence  Fence // nil: there is no fence
+	Fence  Fence              // nil: there is no fence
+	Hosts  *hostproxy.Service // nil: tasks can't have a list of hosts
 	// StartFailed receives the error of every container that could not be built or launched.
 	StartFailed func(error)
 	// Life ends all goroutines of the containers. The containers themselves keep running.
@@ -94,10 +96,10 @@ func (m *Manager) build(ctx context.Context, t task.AttemptID, s task.Shape) (*c
 		m.cfg.StartFailed(err)
 		return nil, errors.Join(fmt.Errorf("create container %s: %w", Name(t, s.Network), err), plan.Dir.Remove())
 	}
-	return m.newContainer(&processes{backend: backend, nonce: plan.Nonce}, plan.Dir), nil
+	return m.newContainer(&processes{backend: backend, nonce: plan.Nonce}, plan.Dir, s.Network), nil
 }
 
-func (m *Manager) newContainer(p *processes, dir Dir) *container {
+func (m *Manager) newContainer(p *processes, dir Dir, network task.Network) *container {
 	life := NewLifetime(m.cfg.Life)
 	p.dirName = filepath.Base(dir.Path)
 	pause := &pause{}
@@ -113,7 +115,8 @@ func (m *Manager) newContainer(p *processes, dir Dir) *container {
 	helper := &helperLink{life: life, procs: p, limits: limits, dirs: m.cfg.Dirs, dir: dir.Path, ended: link.done, pause: pause,
 		unthrottler: newUnthrottler(func() { cgroup.RenewCPUQuota(p.cgroup) }), changed: make(chan struct{})}
 	return &container{backend: p.backend, procs: p, limits: limits, lease: lease, link: link, helper: helper, pause: pause, dir: dir,
-		weight: &weight{procs: p, node: &m.boosts}, starts: m.cfg.Starts, startFailed: m.cfg.StartFailed, life: life, log: m.cfg.Log,
+		hostFilter: &hostFilter{wanted: network == task.NetworkHosts, service: m.cfg.Hosts, procs: p, life: life},
+		weight:     &weight{procs: p, node: &m.boosts}, starts: m.cfg.Starts, startFailed: m.cfg.StartFailed, life: life, log: m.cfg.Log,
 		stopped: make(chan struct{}), startDone: make(chan struct{}), ended: make(chan struct{})}
 }
 
@@ -129,6 +132,7 @@ func (m *Manager) Adopt(ctx context.Context, a runtime.Adoption) (runtime.Contai
 	if err != nil {
 		return nil, fmt.Errorf("adopt container %s: %w", Name(a.AttemptID, a.Spec.Network), err)
 	}
+	c.serveHosts(c.dir)
 	return c, nil
 }
 
@@ -160,8 +164,9 @@ func (m *Manager) find(ctx context.Context, a runtime.Adoption) (*container, err
 		return nil, err
 	}
 	c := m.newContainer(&processes{backend: backend, nonce: rec.Nonce, cgroup: rec.Cgroup, cpuBefore: rec.CPU, startWeight: rec.StartWeight,
-		earlyInit: !rec.LongPauses}, dir)
-	c.assign(runtime.StartRequest{AttemptID: a.AttemptID, Spec: a.Spec, Output: a.Output, Deadline: a.Deadline}, nil)
+		earlyInit: !rec.LongPauses}, dir, a.Spec.Network)
+	c.assign(runtime.StartRequest{AttemptID: a.AttemptID, Owner: a.Owner, Spec: a.Spec, Output: a.Output, Deadline: a.Deadline}, nil)
+	c.restoreHosts(rec.Hosts)
 	c.stopSignal = stopSignal(a.Spec, backend.Record().StopSignal)
 	if isWarmAttemptID(builtAs) { // only the record says which attempt the warm container was bound to
 		c.warm = &warmState{attemptID: builtAs, owners: &m.owners}

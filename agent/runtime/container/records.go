@@ -13,6 +13,7 @@ import (
 	"strings"
 	"time"
 
+	"ecs/agent/runtime/hostproxy"
 	"ecs/internal/atomicfile"
 	"ecs/internal/task"
 )
@@ -36,6 +37,8 @@ type Record struct {
 	// LongPauses means that its init reads waiting renewals before it acts on the end of its lease. That of earlier
 	// releases does not, and so must be thawed within the lease that it knows.
 	LongPauses bool `json:"long_pauses,omitempty"`
+	// Hosts is set once the task's list of hosts has changed, or has refused something.
+	Hosts *hostproxy.State `json:"hosts,omitempty"`
 }
 
 // Port is the record of an egress.Port.

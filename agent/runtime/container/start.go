@@ -9,6 +9,7 @@ import (
 	"ecs/agent/fence"
 	"ecs/agent/runtime"
 	"ecs/agent/runtime/container/initwire"
+	"ecs/agent/runtime/hostproxy"
 	"ecs/internal/cgroup"
 	"ecs/internal/task"
 	"ecs/internal/wait"
@@ -97,7 +98,10 @@ func (c *container) startInit(ctx context.Context) (*initConn, phase, error) {
 		return nil, refused, err
 	}
 	if err == nil {
-		if err = c.recordAndFence(ctx); err != nil {
+		if err = c.recordAndFence(ctx); err == nil {
+			err = c.openSockets(ctx, hostproxy.Open)
+		}
+		if err != nil {
 			l.conn.Close()
 		}
 	}
@@ -140,8 +144,8 @@ func (c *container) recordAndFence(ctx context.Context) error {
 }
 
 // checkAllowed asks whether the program may still start, as the wait for the engine may
-// have been long. Then it gives the container the files that were sent for the program, its helper
-// and its own CPU weight.
+// have been long. Then it gives the container the files that were sent for the program, its helper,
+// its list of hosts and its own CPU weight.
 func (c *container) checkAllowed(ctx context.Context) error {
 	if c.checkStart != nil {
 		if err := c.checkStart(); err != nil {
@@ -156,6 +160,7 @@ func (c *container) checkAllowed(ctx context.Context) error {
 	if err := c.helper.provide(c.request.Helper, c.log); err != nil {
 		return err
 	}
+	c.serveHosts(c.dir)
 	if err := c.weight.lower(); err != nil {
 		return err
 	}
@@ -229,5 +234,6 @@ func (c *container) resumeAdopted(ctx context.Context, from initwire.Position) e
 	}
 	c.life.Go(func() { c.link.follow(l) })
 	c.helper.adopt(c.log)
+	c.reopenSockets(ctx, c.log)
 	return nil
 }

@@ -48,6 +48,8 @@ type Config struct {
 	// connected to, where the cluster's other nodes are. Set it if the machine's address
 	// does not show its subnet (some clouds assign a /32). Empty: none.
 	EgressDeny []string
+	// Hosts applies to tasks with a list of hosts, which need Egress too.
+	Hosts HostsConfig
 	// Mode says what starts the containers of tasks.
 	Mode Mode
 	// InitBinary is the path of ecs-init, which is PID 1 of every container. Tasks can accept
@@ -80,13 +82,14 @@ type Runtime struct {
 	templates  *templates
 	choice     *choice
 	prober     *docker.Prober
+	hosts      *hostLists
 
 	probed, reaped atomic.Bool // at least once
 }
 
 // New makes a Runtime without any I/O. If Host is wrong, every method returns an error.
 func New(cfg Config) *Runtime {
-	r := &Runtime{life: container.NewLifetime(nil), dirs: container.NewDirs(cfg.StateDir, cfg.InitBinary)}
+	r := &Runtime{life: container.NewLifetime(nil), dirs: container.NewDirs(cfg.StateDir, cfg.InitBinary), hosts: newHostLists(cfg)}
 	if cfg.Starts <= 0 {
 		cfg.Starts = DefaultStarts
 	}
@@ -109,7 +112,7 @@ func New(cfg Config) *Runtime {
 	r.driver = &driver{engine: engine, fallback: r.viaEngine, templates: r.templates, choice: r.choice, dirName: name,
 		ports: &portRemover{life: r.life, log: cfg.Log}}
 	r.containers = container.NewManager(container.Config{Driver: r.driver, Image: r.Images.Config, Dirs: r.dirs,
-		Starts: starts, Fence: cfg.Fence, StartFailed: r.choice.startFailed, Life: r.life, Log: cfg.Log})
+		Starts: starts, Fence: cfg.Fence, Hosts: r.hosts.service, StartFailed: r.choice.startFailed, Life: r.life, Log: cfg.Log})
 	return r
 }
 
@@ -150,6 +153,7 @@ func (r *Runtime) Probe(ctx context.Context) (runtime.Engine, error) {
 	if network != "" && e.Unfit == "" {
 		e.Unfit = r.templates.crowding(egress.Room(network))
 	}
+	r.hosts.describe(facts.Info, &e)
 	e.Exec, e.Saves = r.dirs.HasHelper(), os.Geteuid() == 0
 	return e, nil
 }

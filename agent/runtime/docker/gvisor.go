@@ -36,8 +36,8 @@ func isGVisor(engine system.Info, name string) bool {
 	return name == runsc || filepath.Base(engine.Runtimes[name].Path) == runsc
 }
 
-// suitsTasks reports whether a runtime is gVisor with the flags of installGVisor.
-func suitsTasks(engine system.Info, name string) bool {
+// hasFlag reports whether a runtime has a flag with one of the values.
+func hasFlag(engine system.Info, name, flag string, values ...string) bool {
 	var args []string
 	for _, arg := range engine.Runtimes[name].Args {
 		if strings.HasPrefix(arg, "-") { // runsc accepts one dash or two
@@ -45,11 +45,20 @@ func suitsTasks(engine system.Info, name string) bool {
 		}
 		args = append(args, arg)
 	}
-	is := func(flag string, values ...string) bool {
-		given := flagValues(args, flag)
-		return len(given) > 0 && slices.Contains(values, given[len(given)-1])
-	}
-	return isGVisor(engine, name) && is("host-uds", "open", "all") && is("overlay2", "none") && !is("network", "none")
+	given := flagValues(args, flag)
+	return len(given) > 0 && slices.Contains(values, given[len(given)-1])
+}
+
+// suitsTasks reports whether a runtime is gVisor with the flags of installGVisor.
+func suitsTasks(engine system.Info, name string) bool {
+	return isGVisor(engine, name) && hasFlag(engine, name, "host-uds", "open", "all") &&
+		hasFlag(engine, name, "overlay2", "none") && !hasFlag(engine, name, "network", "none")
+}
+
+// GVisorUsesKernelNetwork reports whether tasks in gVisor have their sockets in their container's network namespace.
+func GVisorUsesKernelNetwork(engine system.Info) bool {
+	name, _ := gvisorRuntime(engine) // no runtime has the empty name
+	return hasFlag(engine, name, "network", "host")
 }
 
 // gvisorRuntime returns the engine's name of a gVisor that can run tasks, or "". It returns an error

@@ -9,13 +9,14 @@ import (
 	"net"
 	"net/netip"
 	"os"
-	"runtime"
 	"sync/atomic"
 	"time"
 
 	"github.com/vishvananda/netlink"
 	"github.com/vishvananda/netns"
 	"golang.org/x/sys/unix"
+
+	"ecs/agent/runtime/nsthread"
 )
 
 const (
@@ -98,7 +99,7 @@ func OpenBridge(name string) (*Bridge, error) {
 		return nil, err
 	}
 	var empty netns.NsHandle
-	if err := elsewhere(func() (err error) { empty, err = netns.New(); return err }); err != nil {
+	if err := nsthread.Run(func() (err error) { empty, err = netns.New(); return err }); err != nil {
 		return nil, fmt.Errorf("make a network namespace: %w", err)
 	}
 	defer empty.Close()
@@ -135,7 +136,7 @@ func (b *Bridge) connect(inside netns.NsHandle) (Port, error) {
 		err = host.LinkSetUp(pair)
 	}
 	if err == nil {
-		err = elsewhere(func() error { return b.configure(inside, address) })
+		err = nsthread.Run(func() error { return b.configure(inside, address) })
 	}
 	if err == nil {
 		err = awaitForwarding(host, pair.Index)
@@ -171,7 +172,7 @@ func upperAddress(subnet netip.Prefix, turn uint32) netip.Addr {
 	return netip.AddrFrom4(address)
 }
 
-// configure enters a namespace and sets up the link there. It must be called in elsewhere.
+// configure enters a namespace and sets up the link there. It must be called in nsthread.Run.
 func (b *Bridge) configure(inside netns.NsHandle, address netip.Addr) error {
 	if err := netns.Set(inside); err != nil {
 		return err
@@ -210,22 +211,4 @@ func disableIPv6(link string) error {
 		return nil // the kernel has no IPv6
 	}
 	return err
-}
-
-// elsewhere calls do on a thread that do may move to another network namespace.
-func elsewhere(do func() error) error {
-	done := make(chan error, 1)
-	go func() {
-		runtime.LockOSThread()
-		home, err := netns.Get()
-		if err == nil {
-			err = do()
-			if netns.Set(home) == nil { // otherwise the thread ends with this goroutine
-				runtime.UnlockOSThread()
-			}
-			home.Close()
-		}
-		done <- err
-	}()
-	return <-done
 }

@@ -14,6 +14,8 @@ import (
 	"github.com/vishvananda/netlink/nl"
 	"github.com/vishvananda/netns"
 	"golang.org/x/sys/unix"
+
+	"ecs/agent/runtime/nsthread"
 )
 
 // ownBridge moves the test into a new network namespace, and makes a bridge there with a prefix of that length.
@@ -55,7 +57,7 @@ func TestABridgeIsFullWhenItsRoomIsUsed(t *testing.T) {
 	}
 	b, err := findBridge(bridge.Name)
 	var inside netns.NsHandle
-	if err = errors.Join(err, elsewhere(func() (err error) { inside, err = netns.New(); return err })); err != nil {
+	if err = errors.Join(err, nsthread.Run(func() (err error) { inside, err = netns.New(); return err })); err != nil {
 		t.Fatal(err)
 	}
 	defer inside.Close()
@@ -78,7 +80,7 @@ func TestPortsForwardAtOnce(t *testing.T) {
 	}
 	for range 40 {
 		var inside netns.NsHandle
-		if err := elsewhere(func() (err error) { inside, err = netns.New(); return err }); err != nil {
+		if err := nsthread.Run(func() (err error) { inside, err = netns.New(); return err }); err != nil {
 			t.Fatal(err)
 		}
 		defer inside.Close() // not earlier, so that no port disappears while portState lists them

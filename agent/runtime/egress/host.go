@@ -99,7 +99,7 @@ func uplinkMTU() (int, error) {
 	if err != nil {
 		return 0, fmt.Errorf("list interfaces: %w", err)
 	}
-	routes, err := os.ReadFile("/proc/thread-self/net/route") // the main thread may be in a container's namespace, see elsewhere
+	routes, err := os.ReadFile("/proc/thread-self/net/route") // the main thread may be in a container's namespace, see package nsthread
 	if err != nil {
 		return 0, fmt.Errorf("find the default route: %w", err)
 	}

@@ -1,0 +1,106 @@
+package container
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"log/slog"
+	"sync/atomic"
+
+	"ecs/agent/runtime/hostproxy"
+	"ecs/internal/task"
+)
+
+// hostFilter connects a container with task.NetworkHosts to its proxy, and implements runtime.HostFilter.
+// For other containers it does nothing.
+type hostFilter struct {
+	wanted  bool
+	service *hostproxy.Service // nil if the node offers no network
+	procs   *processes
+	life    *Lifetime
+
+	owner   string
+	initial hostproxy.State
+	sockets *hostproxy.Sockets
+	proxy   atomic.Pointer[hostproxy.Proxy]
+}
+
+// openSockets prepares the container's network namespace. A warm container does that before it has a task.
+func (h *hostFilter) openSockets(ctx context.Context, open func(pid int) (*hostproxy.Sockets, error)) error {
+	if !h.wanted {
+		return nil
+	}
+	if h.service == nil {
+		return errors.New("this node offers no network to tasks")
+	}
+	pid := h.procs.mainPID(ctx)
+	sockets, err := open(pid)
+	if err != nil {
+		return fmt.Errorf("connect the container to its list of hosts: %w", err)
+	}
+	if !h.procs.contains(pid) { // the process id was reused meanwhile
+		sockets.Close()
+		return errors.New("the container has ended")
+	}
+	h.sockets = sockets
+	h.life.Go(func() { <-h.life.Done(); sockets.Close() })
+	return nil
+}
+
+// serveHosts starts the proxy, which keeps its state in the container's record.
+func (h *hostFilter) serveHosts(dir Dir) {
+	if !h.wanted {
+		return
+	}
+	service, record := h.service, h.procs.record()
+	if service == nil { // there are no sockets either, and the proxy only keeps the state
+		service = hostproxy.NewService(hostproxy.Config{})
+	}
+	proxy := service.Serve(h.sockets, h.owner, h.initial, func(s hostproxy.State) error {
+		record.Hosts = &s
+		return dir.write(record)
+	})
+	h.proxy.Store(proxy)
+	h.life.Go(func() { <-h.life.Done(); proxy.Close() })
+}
+
+// restoreHosts takes the state in the record of an adopted container, which is nil if it has never changed.
+func (h *hostFilter) restoreHosts(saved *hostproxy.State) {
+	switch {
+	case saved == nil:
+	case saved.Version >= h.initial.Version:
+		h.initial = *saved
+	default:
+		h.initial.Refused = saved.Refused
+	}
+}
+
+// reopenSockets is openSockets for an adopted container. A failure is no reason to lose the task and its files.
+func (h *hostFilter) reopenSockets(ctx context.Context, log *slog.Logger) {
+	if err := h.openSockets(ctx, hostproxy.Reopen); err != nil {
+		log.Error("an adopted task reaches none of its hosts", "err", err)
+	}
+}
+
+// drainHosts is called when the program has ended.
+func (h *hostFilter) drainHosts() {
+	if p := h.proxy.Load(); p != nil {
+		p.Drain()
+	}
+}
+
+// SetHosts implements runtime.HostFilter.
+func (h *hostFilter) SetHosts(version uint64, allowed []string) error {
+	if p := h.proxy.Load(); p != nil {
+		return p.SetHosts(version, allowed)
+	}
+	return errors.New("the container has no list of hosts")
+}
+
+// RefusedHosts implements runtime.HostFilter.
+func (h *hostFilter) RefusedHosts() []task.RefusedHost {
+	if p := h.proxy.Load(); p != nil {
+		return p.RefusedHosts()
+	}
+	return nil
+}

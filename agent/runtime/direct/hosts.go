@@ -1,0 +1,52 @@
+package direct
+
+import (
+	"errors"
+	"net/netip"
+	"sync/atomic"
+
+	"github.com/docker/docker/api/types/system"
+
+	"ecs/agent/runtime"
+	"ecs/agent/runtime/docker"
+	"ecs/agent/runtime/egress"
+	"ecs/agent/runtime/hostproxy"
+)
+
+// HostsConfig holds the settings for tasks with a list of hosts.
+type HostsConfig struct {
+	Private     []netip.Prefix   // see egress.Guard
+	NameServers []netip.AddrPort // empty: those of the machine
+}
+
+// hostLists is the node's offer of task.NetworkHosts.
+type hostLists struct {
+	service *hostproxy.Service // nil if egress is off
+	works   atomic.Bool        // a probe of the kernel has succeeded
+}
+
+func newHostLists(cfg Config) *hostLists {
+	if !cfg.Egress {
+		return &hostLists{}
+	}
+	guard := &egress.Guard{Deny: cfg.EgressDeny, Private: cfg.Hosts.Private}
+	return &hostLists{service: hostproxy.NewService(hostproxy.Config{Resolver: hostproxy.NewResolver(cfg.Hosts.NameServers),
+		Permits: guard.Permits, Metrics: cfg.Metrics})}
+}
+
+// describe records in e whether tasks can have a list. e.GVisor must be set.
+func (h *hostLists) describe(engine system.Info, e *runtime.Engine) {
+	var err error
+	switch {
+	case h.service == nil:
+		err = errors.New("tasks on this node can't have a network: egress is off")
+	case e.GVisor && !docker.GVisorUsesKernelNetwork(engine):
+		err = errors.New("the agent can't receive connections from gVisor's own network stack: install runsc with --network=host")
+	case !h.works.Load():
+		err = hostproxy.Probe()
+		h.works.Store(err == nil)
+	}
+	if e.Hosts = err == nil; !e.Hosts {
+		e.HostsWhy = runtime.Reason(err.Error())
+	}
+}

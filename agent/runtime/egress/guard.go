@@ -1,0 +1,80 @@
+package egress
+
+import (
+	"errors"
+	"net/netip"
+	"sync"
+	"time"
+
+	"github.com/vishvananda/netlink"
+	"golang.org/x/sys/unix"
+
+	"ecs/internal/cloudaddr"
+	"ecs/internal/netguard"
+)
+
+// addressesMaxAge is how long a Guard relies on what it knows of the machine's addresses.
+const addressesMaxAge = 2 * time.Second
+
+// Guard decides to which addresses the agent connects for a task with a list of hosts. Those connections start
+// on the machine, so the firewall rules of the bridge do not apply to them. It is safe for concurrent use.
+type Guard struct {
+	// Deny is the argument deny of New.
+	Deny []string
+	// Private are the networks that tasks may reach although they are not public. One that lies in a
+	// denied network counts only if it is smaller than that.
+	Private []netip.Prefix
+
+	mu      sync.Mutex
+	checked time.Time
+	local   []netip.Prefix // the machine's own addresses and those of its containers
+	denied  []netip.Prefix
+}
+
+// Permits reports whether a task may reach an address. It permits none while it can't read the machine's addresses.
+func (g *Guard) Permits(addr netip.Addr) bool {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	if time.Since(g.checked) > addressesMaxAge && g.refresh() != nil {
+		return false
+	}
+	if !addr.Is4() || !addr.IsGlobalUnicast() || cloudaddr.Contains(addr) || longestMatch(g.local, addr) >= 0 {
+		return false
+	}
+	denied := longestMatch(g.denied, addr)
+	return netguard.Guard{Allowed: g.Private}.Permits(addr) && (denied < 0 || longestMatch(g.Private, addr) > denied)
+}
+
+func (g *Guard) refresh() (err error) {
+	if g.denied, err = deniedNetworks(g.Deny); err != nil {
+		return err
+	}
+	all, err := netlink.AddrList(nil, unix.AF_INET)
+	for try := 0; errors.Is(err, netlink.ErrDumpInterrupted) && try < 20; try++ { // a container has got or lost its link
+		all, err = netlink.AddrList(nil, unix.AF_INET)
+	}
+	if err != nil {
+		return err
+	}
+	g.local, g.checked = nil, time.Now()
+	for _, a := range all {
+		own, _ := netip.AddrFromSlice(a.IP.To4())
+		bits := own.BitLen()
+		if toContainers(a.Label) { // the label begins with the name of the link
+			bits, _ = a.Mask.Size()
+		}
+		g.local = append(g.local, netip.PrefixFrom(own, bits))
+	}
+	return nil
+}
+
+// longestMatch returns the length of the longest prefix that contains an address, or -1.
+func longestMatch(networks []netip.Prefix, addr netip.Addr) int {
+	longest := -1
+	for _, n := range networks {
+		if n.Contains(addr) {
+			longest = max(longest, n.Bits())
+		}
+	}
+	return longest
+}

@@ -1,0 +1,61 @@
+// Package hostproxy lets a container without a network reach the hosts on its task's list.
+//
+// The container has only a loopback interface, so no packet can leave it. The agent opens two sockets inside its
+// network namespace. They receive its DNS queries and all its TCP connections, and the agent makes those that the
+// list allows from the machine's own namespace. If a socket, a rule or the agent is missing, the task reaches nothing.
+package hostproxy
+
+import (
+	"context"
+	"net"
+	"net/netip"
+	"sync/atomic"
+
+	"github.com/armon/go-metrics"
+)
+
+// Resolver looks up names. It is implemented by *net.Resolver.
+type Resolver interface {
+	LookupNetIP(ctx context.Context, network, host string) ([]netip.Addr, error)
+	LookupMX(ctx context.Context, name string) ([]*net.MX, error)
+	LookupSRV(ctx context.Context, service, proto, name string) (string, []*net.SRV, error)
+	LookupTXT(ctx context.Context, name string) ([]string, error)
+}
+
+// NewResolver returns a resolver that asks these servers in turn, or those of the machine if there are none.
+func NewResolver(servers []netip.AddrPort) Resolver {
+	if len(servers) == 0 {
+		return net.DefaultResolver
+	}
+	var turn atomic.Uint64
+	return &net.Resolver{PreferGo: true, Dial: func(ctx context.Context, network, _ string) (net.Conn, error) {
+		return new(net.Dialer).DialContext(ctx, network, servers[turn.Add(1)%uint64(len(servers))].String())
+	}}
+}
+
+// Config holds what a Service needs.
+type Config struct {
+	Resolver Resolver
+	// Permits reports whether any task may reach an address. It is asked right before each connection.
+	Permits func(netip.Addr) bool
+	Metrics *metrics.Metrics // may be nil
+}
+
+// Service is what the proxies of one node share. It is safe for concurrent use.
+type Service struct {
+	cfg   Config
+	pools pools
+	dial  func(context.Context, *net.Dialer, netip.AddrPort) (*net.TCPConn, error)
+}
+
+// NewService returns a Service whose limits suit this machine.
+func NewService(cfg Config) *Service {
+	return &Service{cfg: cfg, pools: poolsOfMachine(), dial: dialTCP}
+}
+
+// dialTCP does not use d.DialTCP, which binds the socket first and so takes its port away from all other hosts.
+func dialTCP(ctx context.Context, d *net.Dialer, to netip.AddrPort) (*net.TCPConn, error) {
+	conn, err := d.DialContext(ctx, "tcp4", to.String())
+	tcp, _ := conn.(*net.TCPConn)
+	return tcp, err
+}
