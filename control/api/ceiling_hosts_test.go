@@ -10,6 +10,7 @@ import (
 	"ecs/control/state"
 	"ecs/internal/access"
 	"ecs/internal/hostlist"
+	"ecs/internal/objectstore/storetest"
 	"ecs/internal/task"
 	"ecs/proto/api"
 	"ecs/test/fake/apitest"
@@ -18,8 +19,10 @@ import (
 // limitedWorld returns a world whose key ann may reach these hosts, and a function that posts with that key.
 // A world calls no webhook, and runs no program.
 func limitedWorld(t *testing.T, hosts []string) (*apitest.E2BWorld, func(path, body string) apitest.Answer) {
-	w := apitest.NewE2BWorldWith(t, func(cfg *apitest.Config) { cfg.Tasks = prompt{cfg.Reader.(*apitest.World)} },
-		access.Key{ID: "ann", Ceilings: access.Ceilings{Hosts: hosts}})
+	w := apitest.NewE2BWorldWith(t, func(cfg *apitest.Config) {
+		apitest.KeepingFiles(new(storetest.Memory))(cfg)
+		cfg.Tasks = prompt{cfg.Reader.(*apitest.World)}
+	}, access.Key{ID: "ann", Ceilings: access.Ceilings{Hosts: hosts}})
 	node := *w.Snapshot().Node("a1")
 	node.Attributes = map[string]string{task.AttributeExec: "true", task.AttributeEgress: "true", task.AttributeHosts: "true"}
 	w.Apply(state.Register{Node: node})
@@ -34,9 +37,11 @@ func TestADefaultNetworkBecomesTheHostsOfTheKey(t *testing.T) {
 		post("/v1.0/tasks", `{"docker_image":"busybox","tag":"1","cmd":["true"]}`)
 		post("/v1.1/tasks", `{"docker_image":"busybox:1","cmd":["true"]}`)
 		w.Create("ann", `{"templateID":"busybox:1"}`)
+		build := apitest.DecodeAs[map[string]any](t, w.Do(http.MethodPost, "/v3/templates", `{"name":"a"}`, apitest.E2BKey("ann")...))["buildID"]
+		w.Want(http.StatusAccepted, "", http.MethodPost, fmt.Sprint("/v2/templates/a/builds/", build), `{"fromImage":"busybox:1"}`, apitest.E2BKey("ann")...)
 		all := slices.Collect(w.Snapshot().Newest(0))
-		if len(all) != 3 {
-			t.Fatalf("got %d tasks, want 3", len(all))
+		if len(all) != 4 {
+			t.Fatalf("got %d tasks, want 4", len(all))
 		}
 		for _, got := range all {
 			if s := got.Spec; s.Network != network || !slices.Equal(s.AllowHosts, hosts) {

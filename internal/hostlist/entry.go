@@ -98,19 +98,28 @@ func parseHost(host string) (Entry, error) {
 		return Entry{kind: anyHost, ports: allPorts}, nil
 	}
 	host, excepted := strings.CutPrefix(host, "!")
-	prefix, err := netip.ParsePrefix(host)
-	if err != nil {
-		prefix, err = netip.ParsePrefix(host + "/32")
-	}
+	prefix, isSubnet := parseSubnet(host)
 	switch {
-	case err == nil && excepted:
+	case isSubnet && excepted:
 		return Entry{kind: exception, subnet: prefix.Masked(), ports: allPorts}, nil
-	case err == nil:
+	case isSubnet:
 		return Entry{kind: subnet, subnet: prefix.Masked(), ports: allPorts}, nil
 	case excepted:
 		return Entry{}, errors.New("must have an address or a subnet after its !, because names cannot be excepted")
 	}
 	return parseName(host)
+}
+
+// parseSubnet reads a subnet or an address. It keeps names from netip, whose errors cost more than all other parsing.
+func parseSubnet(host string) (_ netip.Prefix, ok bool) {
+	if strings.Trim(host, "0123456789./") != "" {
+		return netip.Prefix{}, false
+	}
+	if !strings.Contains(host, "/") {
+		host += "/32"
+	}
+	prefix, err := netip.ParsePrefix(host)
+	return prefix, err == nil
 }
 
 func parseName(host string) (Entry, error) {
