@@ -301,7 +301,7 @@ func (s *session) report(ctx context.Context, st *ecsv1.AttemptStatus, received 
 		s.fillTimings(attempt, &timings)
 		result := *wire.ToResult(st.GetResult())
 		result.Attempt, result.Node = attempt.Attempt, s.node
-		checkRefusedHosts(&result)
+		result.RefusedHosts = wire.ToReportedHosts(st.GetResult().GetRefusedHosts())
 		checkStored(&result, s.cfg.Objects.Enabled())
 		cmd = state.Finish{AttemptID: attempt, Node: s.node, Result: result, Timings: timings, StartedAt: wire.ToTime(st.GetStartedAt())}
 	} else {

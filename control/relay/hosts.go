@@ -21,5 +21,5 @@ func (r *Relay) AwaitHosts(ctx context.Context, t *task.Task, version uint64) ([
 	if err != nil {
 		return nil, fmt.Errorf("ask node %s about the network of task %s: %w", live.Node, t.ID, err)
 	}
-	return wire.ToRefusedHosts(answer.GetRefusedHosts()), nil
+	return wire.ToReportedHosts(answer.GetRefusedHosts()), nil
 }

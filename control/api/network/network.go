@@ -8,7 +8,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"log/slog"
 	"net/http"
 	"time"
 
@@ -88,7 +87,7 @@ func (h *Resource) put(w http.ResponseWriter, r *route.Request) error {
 // The caller has checked that the request has a key of the task's owner, and that allowed is spelled as package hostlist
 // stores it. The errors are fit for the client.
 func (h *Resource) SetHosts(r *route.Request, t *task.Task, allowed []string) (api.Network, error) {
-	r.Task, r.Details = t.ID, []slog.Attr{slog.Any("allow_hosts", append([]string{}, allowed...))}
+	r.Task, r.Details = t.ID, route.HostDetails(allowed)
 	if t.Spec.Network != task.NetworkHosts {
 		return api.Network{}, &api.Problem{Code: api.CodeNoHostList, Task: string(t.ID), Detail: fmt.Sprintf(
 			"the task has the network %s, which can't be changed; submit a task with allow_hosts (--allow-host), or with the network hosts to begin with an empty list", t.Spec.Network)}

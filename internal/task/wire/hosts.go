@@ -1,6 +1,10 @@
 package wire
 
 import (
+	"slices"
+	"strings"
+
+	"ecs/internal/hostlist"
 	"ecs/internal/task"
 	ecsv1 "ecs/proto/ecs/v1"
 )
@@ -19,4 +23,16 @@ func ToRefusedHosts(messages []*ecsv1.RefusedHost) (hosts []task.RefusedHost) {
 		hosts = append(hosts, task.RefusedHost{Host: m.GetHost(), Reason: task.HostRefusal(m.GetReason()), LastAt: ToTime(m.GetLastAt())})
 	}
 	return hosts
+}
+
+// maxRefusalBytes limits a reason, which may be one that only a newer agent knows.
+const maxRefusalBytes = 32
+
+// ToReportedHosts is ToRefusedHosts for the report of an agent, and drops the hosts that are too many or malformed.
+// Programs choose these names, and clients show them in commands that a user may copy.
+func ToReportedHosts(messages []*ecsv1.RefusedHost) []task.RefusedHost {
+	recent := ToRefusedHosts(messages[max(0, len(messages)-task.MaxRefusedHosts):])
+	return slices.DeleteFunc(recent, func(h task.RefusedHost) bool {
+		return !hostlist.IsOneHost(h.Host) || len(h.Reason) > maxRefusalBytes || strings.Trim(string(h.Reason), "abcdefghijklmnopqrstuvwxyz_") != ""
+	})
 }
