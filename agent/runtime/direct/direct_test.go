@@ -61,7 +61,7 @@ func TestDirectConformance(t *testing.T) {
 		cluster := newCluster(t, c)
 		network := task.Network(os.Getenv("ECS_TEST_NETWORK"))
 		h := harness(t, c, cluster, func(t testing.TB, cfg direct.Config) *direct.Runtime {
-			cfg.Mode, cfg.Egress = direct.ModeDirect, network == task.NetworkEgress
+			cfg.Mode, cfg.Egress = direct.ModeDirect, network != ""
 			r := runtimeWith(t, cfg)
 			r.SkipDirectProbe(tried)
 			return r

@@ -127,7 +127,7 @@ func (s *nameServer) find(ctx context.Context, q dns.Question) ([]dns.ResourceBo
 // lookUp returns the records that clients need to find a server. It has none of other types: AAAA would be of no
 // use, and with those of HTTPS a browser would encrypt the name in its handshake.
 func (s *nameServer) lookUp(ctx context.Context, name string, kind dns.Type) (records []dns.ResourceBody, _ error) {
-	ctx, cancel := context.WithTimeout(ctx, lookupTimeout)
+	ctx, cancel := lookupContext(ctx)
 	defer cancel()
 	switch resolver := s.names.cfg.Resolver; kind {
 	case dns.TypeA:

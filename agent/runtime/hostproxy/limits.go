@@ -1,9 +1,13 @@
 package hostproxy
 
 import (
+	"context"
+	"net/netip"
 	"sync"
 
+	lru "github.com/hashicorp/golang-lru/v2"
 	"golang.org/x/sys/unix"
+	"golang.org/x/time/rate"
 )
 
 // The limits of one task.
@@ -13,8 +17,7 @@ const (
 	// maxWide is how many connections get a receive buffer that the kernel may enlarge to several MiB, which
 	// a fast download from a distant host needs. The buffers count as the agent's memory, and not as the task's.
 	maxWide = 16
-	// A closed connection keeps one of the machine's 28,000 ports for a minute. At this rate, per second, a task
-	// can't use up those for any host. Further connections wait.
+	// These rates, per second, limit the processor time that a task costs the agent. Beyond them it has to wait.
 	connectionRate = 200
 	queryRate      = 500
 )
@@ -85,4 +88,33 @@ func (s *share) release() {
 	if p.byOwner[s.owner]--; p.byOwner[s.owner] == 0 {
 		delete(p.byOwner, s.owner)
 	}
+}
+
+// hostRate is how many connections per second all tasks of an owner may make to one host. The machine has 28,000 ports for
+// each host, and a closed connection keeps its own for a minute. The agent and other owners may need that host too.
+const hostRate = 300
+
+type ownerAndHost struct {
+	owner string
+	host  netip.AddrPort
+}
+
+// hostPaces enforces hostRate. It remembers only the recent hosts, among which a busy one always is.
+type hostPaces struct {
+	recent *lru.Cache[ownerAndHost, *rate.Limiter]
+}
+
+func newHostPaces() hostPaces {
+	recent, _ := lru.New[ownerAndHost, *rate.Limiter](1 << 14) // it fails only for a size of 0
+	return hostPaces{recent}
+}
+
+// await returns when the owner may make a connection, or with an error when ctx ends.
+func (h hostPaces) await(ctx context.Context, owner string, host netip.AddrPort) error {
+	pace, ok := h.recent.Get(ownerAndHost{owner, host})
+	if !ok {
+		pace = rate.NewLimiter(hostRate, 2*maxConnections)
+		h.recent.Add(ownerAndHost{owner, host}, pace)
+	}
+	return pace.Wait(ctx)
 }

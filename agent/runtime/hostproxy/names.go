@@ -69,7 +69,7 @@ func (n *names) resolve(ctx context.Context, name string) ([]netip.Addr, error) 
 }
 
 func (n *names) lookUp(ctx context.Context, name string) (permitted []netip.Addr, err error) {
-	ctx, cancel := context.WithTimeout(ctx, lookupTimeout)
+	ctx, cancel := lookupContext(ctx)
 	defer cancel()
 	all, err := n.cfg.Resolver.LookupNetIP(ctx, "ip4", name+".") // with the dot, no search domain is appended
 	for _, addr := range all {

@@ -46,7 +46,7 @@ func (s *Service) Serve(sockets *Sockets, owner string, state State, save func(S
 	policy := newPolicy(state, s.cfg.Metrics)
 	names := newNames(&s.cfg, policy)
 	p := &Proxy{sockets: sockets, policy: policy, stop: stop, save: save, connections: share{pool: s.pools.connections, owner: owner},
-		dialer:     &dialer{service: s, policy: policy, names: names, wide: share{pool: s.pools.wide, owner: owner}},
+		dialer:     &dialer{service: s, owner: owner, policy: policy, names: names, wide: share{pool: s.pools.wide, owner: owner}},
 		nameServer: &nameServer{names: names, policy: policy, lookups: share{pool: s.pools.lookups, owner: owner}, pace: rate.NewLimiter(queryRate, 2*maxConnections)}}
 	if sockets == nil {
 		return p

@@ -1,13 +1,18 @@
 package hostproxy
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"io"
 	"net"
+	"net/netip"
 	"os"
 	"strings"
+	"sync"
 	"testing"
+	"testing/synctest"
+	"time"
 
 	"github.com/vishvananda/netlink"
 	"golang.org/x/sys/unix"
@@ -268,4 +273,38 @@ func TestANamespaceWithAWayOutIsRefused(t *testing.T) {
 	if !strings.Contains(fmt.Sprint(err), "has the link eth0") {
 		t.Errorf("got %v, want a refusal because of the link", err)
 	}
+}
+
+func TestAnOwnerCannotUseUpThePortsForAHost(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		paces, host, made := newHostPaces(), netip.MustParseAddrPort("203.0.113.1:443"), 0
+		for began := time.Now(); time.Since(began) < time.Minute && made < 28_000; made++ {
+			must(0, paces.await(t.Context(), "greedy", host))
+		}
+		began := time.Now()
+		if must(0, paces.await(t.Context(), "other", host)); made > 21_000 || time.Since(began) > 0 {
+			t.Errorf("one owner has made %d connections in a minute, and another has waited for %s", made, time.Since(began))
+		}
+	})
+}
+
+func TestEachLookupGoesOnToTheNextNameServer(t *testing.T) {
+	alive := must(net.ListenUDP("udp4", &net.UDPAddr{IP: net.IPv4(127, 0, 0, 1)}))
+	at := netip.MustParseAddrPort(alive.LocalAddr().String())
+	p := NewService(Config{Resolver: &zone{}}).Serve(nil, "team", State{Allowed: []string{"*"}}, nil)
+	ctx, cancel := context.WithCancel(t.Context())
+	var server, lookups sync.WaitGroup
+	server.Go(func() { p.nameServer.serveDatagrams(ctx, alive) })
+	defer func() { cancel(); alive.Close(); server.Wait(); p.Close() }()
+	resolver := NewResolver([]netip.AddrPort{netip.AddrPortFrom(at.Addr().Next(), at.Port()), at})
+	for range 20 {
+		lookups.Go(func() {
+			ctx, cancel := lookupContext(ctx)
+			defer cancel()
+			if _, err := resolver.LookupMX(ctx, "good.test."); err != nil {
+				t.Error(err)
+			}
+		})
+	}
+	lookups.Wait()
 }

@@ -22,15 +22,28 @@ type Resolver interface {
 	LookupTXT(ctx context.Context, name string) ([]string, error)
 }
 
-// NewResolver returns a resolver that asks these servers in turn, or those of the machine if there are none.
+// NewResolver returns a resolver that asks these servers in their order, or those of the machine if there are none.
 func NewResolver(servers []netip.AddrPort) Resolver {
 	if len(servers) == 0 {
 		return net.DefaultResolver
 	}
-	var turn atomic.Uint64
 	return &net.Resolver{PreferGo: true, Dial: func(ctx context.Context, network, _ string) (net.Conn, error) {
-		return new(net.Dialer).DialContext(ctx, network, servers[turn.Add(1)%uint64(len(servers))].String())
+		var try uint64
+		if tries, ok := ctx.Value(triesKey{}).(*atomic.Uint64); ok {
+			if network == "udp" { // TCP repeats a query whose answer was too long, at the same server
+				tries.Add(1)
+			}
+			try = tries.Load() - 1
+		}
+		return new(net.Dialer).DialContext(ctx, network, servers[try%uint64(len(servers))].String())
 	}}
+}
+
+type triesKey struct{}
+
+// lookupContext returns the context for one lookup. It counts the tries, so that each goes to the next server.
+func lookupContext(ctx context.Context) (context.Context, context.CancelFunc) {
+	return context.WithTimeout(context.WithValue(ctx, triesKey{}, new(atomic.Uint64)), lookupTimeout)
 }
 
 // Config holds what a Service needs.
@@ -45,12 +58,13 @@ type Config struct {
 type Service struct {
 	cfg   Config
 	pools pools
+	paces hostPaces
 	dial  func(context.Context, *net.Dialer, netip.AddrPort) (*net.TCPConn, error)
 }
 
 // NewService returns a Service whose limits suit this machine.
 func NewService(cfg Config) *Service {
-	return &Service{cfg: cfg, pools: poolsOfMachine(), dial: dialTCP}
+	return &Service{cfg: cfg, pools: poolsOfMachine(), paces: newHostPaces(), dial: dialTCP}
 }
 
 // dialTCP does not use d.DialTCP, which binds the socket first and so takes its port away from all other hosts.

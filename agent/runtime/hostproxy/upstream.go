@@ -21,6 +21,7 @@ const dialTimeout, nextAddressAfter = 30 * time.Second, 4 * time.Second
 // dialer makes the outgoing connections of one task.
 type dialer struct {
 	service *Service
+	owner   string
 	policy  *policy
 	names   *names
 	wide    share
@@ -54,6 +55,9 @@ func (d *dialer) connect(ctx context.Context, inner *net.TCPConn, t target) (u *
 
 // dial is the only place where a connection leaves the machine for a task.
 func (d *dialer) dial(ctx context.Context, inner *net.TCPConn, t target, timeout time.Duration) (_ *upstream, err error) {
+	if err := d.service.paces.await(ctx, d.owner, t.at); err != nil {
+		return nil, err
+	}
 	if !d.service.cfg.Permits(t.at.Addr()) {
 		return nil, d.policy.refuse(t.String(), task.HostDenied)
 	}
