@@ -19,6 +19,8 @@ func (m *model) command() state.Command {
 		return m.place()
 	case n < 47:
 		return state.MoveDeadline{Task: m.someTask(), Owner: pick(m, "ann", "bob"), In: pick(m, time.Second, time.Minute, time.Hour), OnlyLater: m.rng.IntN(3) == 0}
+	case n < 49:
+		return m.setHosts()
 	case n < 54:
 		return state.Progress{AttemptID: m.attemptID(), StartedAt: m.w.now}
 	case n < 72:
@@ -53,6 +55,15 @@ func (m *model) submit() state.Command {
 		if n := m.w.sn().Node(c.Node); n != nil {
 			c.Epoch = n.Epoch - uint64(m.rng.IntN(8)/7)
 		}
+	}
+	return c
+}
+
+// setHosts returns a change of a list, which may be late or come from another owner.
+func (m *model) setHosts() state.Command {
+	c := state.SetHosts{Task: m.someTask(), Owner: "ann", Hosts: pick(m, nil, []string{"a.example"}, []string{"*.b.example", "192.0.2.0/24"})}
+	if t := m.w.sn().Task(c.Task); t != nil && m.rng.IntN(4) > 0 {
+		c.Owner, c.After = t.Owner, t.Spec.HostsVersion
 	}
 	return c
 }
@@ -115,6 +126,7 @@ func (m *model) newTask() *task.Task {
 	t.Spec.Resources.MilliCPU = int64(1 + m.rng.IntN(2*taskCPU))
 	t.Spec.Resources.Memory = int64(1+m.rng.IntN(4)) * (taskMemory / 2)
 	t.Spec.Timeouts.Total = pick(m, 0, time.Minute)
+	t.Spec.Network = pick(m, task.NetworkNone, task.NetworkHosts, task.NetworkHosts)
 	return t
 }
 

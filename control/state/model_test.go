@@ -135,6 +135,13 @@ func (m *model) learn(c state.Command, out state.Outcome, after *state.Snapshot)
 				m.seen["placed at once"]++
 			}
 		}
+	case state.SetHosts:
+		t := *m.accepted[c.Task]
+		if t.Owner != c.Owner || t.Spec.Network != task.NetworkHosts || t.Spec.HostsVersion != c.After || out.Task.Spec.HostsVersion <= c.After || out.Task.State == task.Finished {
+			m.Errorf("%+v has changed %+v to %+v", c, t, out.Task)
+		}
+		t.Spec.AllowHosts, t.Spec.HostsVersion = c.Hosts, out.Task.Spec.HostsVersion
+		m.accepted[c.Task] = &t
 	case state.Place:
 		for _, id := range out.Placed {
 			if t := after.Task(id); t != nil && len(t.Attempts) > 0 {
@@ -403,7 +410,7 @@ func (m *model) enough() {
 		"state.LoseAttempt", "state.LoseAttempt refused", "state.SetNode", "state.Expire", "forgotten", "restored",
 		"state.PutKey", "state.PutKey refused", "state.RevokeKey", "state.UpdateKey", "state.PutToken", "state.SpendToken", "state.SpendToken refused", "state.RevokeCertificate", "over quota",
 		"state.RotateGossipKey", "state.RotateGossipKey refused", "state.ConfirmGossipKey", "state.AdvanceGossipKey",
-		"backing off", "resumed", "exited", "cancelled", "deadline_exceeded", "queue_expired", "node_lost", "interrupted",
+		"state.SetHosts", "state.SetHosts refused", "backing off", "resumed", "exited", "cancelled", "deadline_exceeded", "queue_expired", "node_lost", "interrupted",
 	} {
 		if m.seen[what] < 3 {
 			m.Errorf("%s happened only %d times: %v", what, m.seen[what], m.seen)

@@ -18,7 +18,7 @@ func (w *world) runBox(id task.ID, edit ...func(*task.Task)) {
 	w.t.Helper()
 	if w.sn().Node("boxes") == nil {
 		w.must(state.Register{Node: task.Node{ID: "boxes", Capacity: task.Capacity{MilliCPU: 1000, Memory: 1 << 40},
-			Attributes: map[string]string{task.AttributeExec: "true", task.AttributePause: "true", task.AttributeStoredImages("linux/amd64"): "true"}}})
+			Attributes: map[string]string{task.AttributeExec: "true", task.AttributeHosts: "true", task.AttributePause: "true", task.AttributeStoredImages("linux/amd64"): "true"}}})
 	}
 	w.submit(id, append([]func(*task.Task){func(t *task.Task) {
 		t.Owner, t.Spec = "boxer", task.Spec{Image: "busybox:1", Idle: true, AwaitFiles: true}.WithDefaults(task.V2, true)
@@ -201,12 +201,13 @@ func addPauses(w *world, seed uint64) {
 	r := rand.New(rand.NewPCG(seed, 0))
 	for n := range 4 {
 		id, files, stopped := task.ID(fmt.Sprint("box", n)), "", false
-		w.runBox(id, func(t *task.Task) { t.Spec.PauseAtDeadline = n%2 == 0 })
+		w.runBox(id, withHostList, func(t *task.Task) { t.Spec.PauseAtDeadline = n%2 == 0 })
 		for range 60 {
 			t := w.task(id)
 			choices := []state.Command{state.ResumeSandbox{Task: id, After: t.LastAttempt(), For: 5 * time.Second}, state.PauseWaiting{Task: id, After: t.LastAttempt()},
 				state.Expire{Tasks: []task.ID{id}}, state.MoveDeadline{Task: id, Owner: t.Owner, In: 3 * time.Second}, state.Stop{Task: id, Outcome: task.DeadlineExceeded},
-				state.Place{Decisions: []state.Decision{{Task: id, Attempt: t.LastAttempt() + 1, Node: "boxes", Epoch: w.node("boxes").Epoch}}}}
+				state.Place{Decisions: []state.Decision{{Task: id, Attempt: t.LastAttempt() + 1, Node: "boxes", Epoch: w.node("boxes").Epoch}}},
+				w.settingHosts(id, []string{"a.example", "b.example"}[r.IntN(3):]...)}
 			if t.Live() != nil {
 				a, cause := w.attemptOf(id), []task.PauseCause{task.PauseRequested, task.PauseDeadline, task.PauseMove}[r.IntN(3)]
 				if r.IntN(2) == 0 {

@@ -87,6 +87,7 @@ func writeReplay(t *testing.T, name string) string {
 	addBundles(m.w)
 	addImages(m.w, 1)
 	addPauses(m.w, 1)
+	addHostChanges(m.w)
 	var log bytes.Buffer
 	for _, e := range m.w.log {
 		log.Write(binary.AppendUvarint(nil, uint64(len(e))))

@@ -194,7 +194,7 @@ func aNode(id task.NodeID) task.Node {
 		Name:       "name-" + string(id),
 		Zone:       "zone-" + string(id[len(id)-1:]),
 		Capacity:   task.Capacity{MilliCPU: 4 * taskCPU, Memory: 4 * taskMemory},
-		Attributes: map[string]string{task.AttributeEgress: "true"},
+		Attributes: map[string]string{task.AttributeEgress: "true", task.AttributeHosts: "true"},
 		OutputAddr: string(id) + ":7451",
 		Version:    "1",
 		Engine:     "fake",

@@ -95,7 +95,7 @@ func (c *container) begin(script []string, end time.Duration) error {
 	case c.mu.started:
 		return errors.New("start container: it was started before")
 	}
-	c.hosts.set(c.spec.HostsVersion, c.spec.AllowHosts)
+	c.hosts.open(&c.spec)
 	c.mu.started, c.mu.program = true, make(chan struct{})
 	c.mu.run = &Run{AttemptID: c.tok, Container: c.number, StartedAt: time.Now()}
 	c.e.mu.history = append(c.e.mu.history, c.mu.run)

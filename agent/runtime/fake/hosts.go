@@ -16,15 +16,25 @@ import (
 type hostFilter struct {
 	mu      sync.Mutex
 	version uint64
+	kept    bool // the list comes from SetHosts, so it outlasts the agent
 	list    hostlist.List
 	refused []task.RefusedHost
+}
+
+// open begins the filter of a new or an adopted container.
+func (f *hostFilter) open(s *task.Spec) {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	if !f.kept {
+		f.version, f.list = s.HostsVersion, hostlist.Stored(s.AllowHosts)
+	}
 }
 
 func (f *hostFilter) set(version uint64, allowed []string) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	if version >= f.version {
-		f.version, f.list = version, hostlist.Stored(allowed)
+		f.version, f.list, f.kept = version, hostlist.Stored(allowed), true
 		f.refused = slices.DeleteFunc(f.refused, func(r task.RefusedHost) bool { return f.list.AllowsName(r.Host, hostlist.PortHTTPS) })
 	}
 }

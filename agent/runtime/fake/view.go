@@ -89,6 +89,7 @@ func (v view) Adopt(ctx context.Context, a runtime.Adoption) (runtime.Container,
 		return nil, fmt.Errorf("adopt container: %w", runtime.ErrGone)
 	}
 	c.readoptEnd()
+	c.hosts.open(&a.Spec)
 	if a.Deadline != nil {
 		c.renew(a.Deadline())
 	}
