@@ -97,10 +97,10 @@ func (a *Agent) AwaitHosts(ctx context.Context, id task.AttemptID, version uint6
 	if r == nil {
 		return nil, output.ErrNoAttempt
 	}
-	if err := r.AwaitHosts(ctx, version); err != nil {
+	if err := r.Hosts().Await(ctx, version); err != nil {
 		return nil, err
 	}
-	return r.RefusedHosts(), nil
+	return r.Hosts().Refused(), nil
 }
 
 // awaitProgram returns the runner of an attempt whose program runs within startWait, or output.ErrNoAttempt.

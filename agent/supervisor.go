@@ -246,7 +246,7 @@ func (s *supervisor) Stop(id task.AttemptID, why *runner.Stopped, grace time.Dur
 func (s *supervisor) SetHosts(id task.AttemptID, version uint64, allowed []string) error {
 	return s.do(func() {
 		if m := s.attempts[id]; m != nil {
-			m.SetHosts(version, allowed)
+			m.Hosts().Set(version, allowed)
 		}
 	})
 }

@@ -13,8 +13,10 @@ import (
 
 var errConcluded = errors.New("the attempt has ended")
 
-// hostKeeper brings the newest list of hosts to the container of an attempt. Its methods are safe for concurrent use.
-type hostKeeper struct {
+// HostKeeper brings the newest list of hosts to the container of an attempt. Its methods are safe for concurrent use.
+type HostKeeper struct {
+	listed bool // the task has task.NetworkHosts
+
 	mu struct {
 		sync.Mutex
 		hostState
@@ -23,26 +25,27 @@ type hostKeeper struct {
 
 type hostState struct {
 	allowed  []string
-	version  uint64        // of allowed
-	given    bool          // a container has been given a list
-	enforced uint64        // the attempt can use no list with a lower version
-	over     bool          // the attempt has ended
-	changed  chan struct{} // closed at the next update
+	version  uint64             // of allowed
+	given    bool               // a container has been given a list
+	enforced uint64             // the attempt can use no list with a lower version
+	over     bool               // the attempt has ended
+	filter   runtime.HostFilter // nil until the program runs
+	changed  chan struct{}      // closed at the next update
 }
 
-func newHostKeeper(s *task.Spec) *hostKeeper {
-	k := new(hostKeeper)
+func newHostKeeper(s *task.Spec) *HostKeeper {
+	k := &HostKeeper{listed: s.Network == task.NetworkHosts}
 	k.mu.hostState = hostState{allowed: s.AllowHosts, version: s.HostsVersion, enforced: s.HostsVersion, changed: make(chan struct{})}
 	return k
 }
 
-func (k *hostKeeper) state() hostState {
+func (k *HostKeeper) state() hostState {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	return k.mu.hostState
 }
 
-func (k *hostKeeper) update(change func(*hostState)) {
+func (k *HostKeeper) update(change func(*hostState)) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	change(&k.mu.hostState)
@@ -51,19 +54,19 @@ func (k *hostKeeper) update(change func(*hostState)) {
 }
 
 // give puts the newest list into the spec of a container. Later lists hold only when follow has passed them on.
-func (k *hostKeeper) give(spec *task.Spec) {
+func (k *HostKeeper) give(spec *task.Spec) {
 	k.update(func(s *hostState) { spec.AllowHosts, spec.HostsVersion, s.given = s.allowed, s.version, true })
 }
 
 // follow passes each new list to a started container, until ctx ends.
-func (k *hostKeeper) follow(ctx context.Context, filter runtime.HostFilter, log *slog.Logger) {
+func (k *HostKeeper) follow(ctx context.Context, log *slog.Logger) {
 	for pauses := retryPauses(); ctx.Err() == nil; {
 		newest := k.state()
-		if newest.enforced == newest.version {
+		if newest.filter == nil || newest.enforced == newest.version {
 			_ = wait.Signal(ctx, newest.changed)
 			continue
 		}
-		if err := filter.SetHosts(newest.version, newest.allowed); err != nil {
+		if err := newest.filter.SetHosts(newest.version, newest.allowed); err != nil {
 			log.Warn("could not change the list of hosts, retrying", "err", err)
 			_ = wait.Either(ctx, pauses.Next(), newest.changed, nil)
 			continue
@@ -74,9 +77,9 @@ func (k *hostKeeper) follow(ctx context.Context, filter runtime.HostFilter, log 
 	}
 }
 
-// SetHosts replaces the attempt's list of hosts, unless that has a higher version. It does not block.
-func (r *Runner) SetHosts(version uint64, allowed []string) {
-	r.hosts.update(func(s *hostState) {
+// Set replaces the attempt's list of hosts, unless that has a higher version. It does not block.
+func (k *HostKeeper) Set(version uint64, allowed []string) {
+	k.update(func(s *hostState) {
 		if version > s.version {
 			s.version, s.allowed = version, allowed
 		}
@@ -86,9 +89,9 @@ func (r *Runner) SetHosts(version uint64, allowed []string) {
 	})
 }
 
-// AwaitHosts waits until the attempt can use no list that is older than version. It fails if the attempt or ctx ends first.
-func (r *Runner) AwaitHosts(ctx context.Context, version uint64) error {
-	for s := r.hosts.state(); s.enforced < version; s = r.hosts.state() {
+// Await waits until the attempt can use no list that is older than version. It fails if the attempt or ctx ends first.
+func (k *HostKeeper) Await(ctx context.Context, version uint64) error {
+	for s := k.state(); s.enforced < version; s = k.state() {
 		if s.over {
 			return errConcluded
 		}
@@ -99,39 +102,33 @@ func (r *Runner) AwaitHosts(ctx context.Context, version uint64) error {
 	return nil
 }
 
-// RefusedHosts returns the hosts that the program has been refused so far, the most recent one last.
-func (r *Runner) RefusedHosts() []task.RefusedHost {
-	if filter := r.hostFilter(); filter != nil {
+// Refused returns the hosts that the program has been refused so far, the most recent one last.
+func (k *HostKeeper) Refused() []task.RefusedHost {
+	if filter := k.state().filter; filter != nil {
 		return filter.RefusedHosts()
 	}
 	return nil
 }
 
-// hostFilter returns nil unless the program has been started with a list of hosts.
-func (r *Runner) hostFilter() runtime.HostFilter {
-	if r.assigned.Spec.Network != task.NetworkHosts {
-		return nil
+// started is told the container in which the program runs.
+func (k *HostKeeper) started(c runtime.Container) {
+	if filter, ok := c.(runtime.HostFilter); ok && k.listed {
+		k.update(func(s *hostState) { s.filter = filter })
 	}
-	filter, _ := r.Container().(runtime.HostFilter)
-	return filter
 }
 
-// followHosts keeps the list of the container up to date from its start until end is called. That includes
+// keep keeps the list of the container up to date until end is called. That has to include
 // the grace period of a stop, and the time in which the engine fails to end the program.
-func (r *Runner) followHosts() (end func()) {
-	if r.assigned.Spec.Network != task.NetworkHosts {
+func (k *HostKeeper) keep(ctx context.Context, log *slog.Logger) (end func()) {
+	if !k.listed {
 		return func() {}
 	}
-	ctx, cancel := context.WithCancel(r.life.agent)
+	ctx, cancel := context.WithCancel(ctx)
 	var following sync.WaitGroup
-	following.Go(func() {
-		if wait.Signal(ctx, r.settled) == nil && r.hostFilter() != nil {
-			r.hosts.follow(ctx, r.hostFilter(), r.log)
-		}
-	})
+	following.Go(func() { k.follow(ctx, log) })
 	return func() {
 		cancel()
 		following.Wait()
-		r.hosts.update(func(s *hostState) { s.over = true })
+		k.update(func(s *hostState) { s.over = true })
 	}
 }

@@ -34,7 +34,7 @@ type launcher struct {
 	cfg           *Config
 	log           *slog.Logger
 	life          *lifetime
-	hosts         *hostKeeper
+	hosts         *HostKeeper
 	container     *container
 	record        *recorder
 	times         *timeline

@@ -3,7 +3,7 @@
 //
 // A Runner takes these steps in one goroutine. Its lifetime says whether it may continue, a launcher
 // starts the program, its container tracks what the engine has confirmed, and its recorder writes
-// the journal. Its hostKeeper passes new lists of hosts to the container.
+// the journal. Its HostKeeper passes new lists of hosts to the container.
 // The runners of a node share a Factory, which limits how many of them collect files or
 // remove containers at the same time.
 package runner
@@ -114,7 +114,7 @@ type Runner struct {
 	remover   *remover
 	log       *slog.Logger
 	life      *lifetime
-	hosts     *hostKeeper
+	hosts     *HostKeeper
 	arrival   *files.Arrival  // nil if the task does not wait for files
 	left      *journal.Record // the record of an earlier process; nil if the attempt is new
 
@@ -164,10 +164,10 @@ func (r *Runner) Run(over func(result *task.Result, spooled bool)) (leftover boo
 	calm, started := r.cfg.Warm.Preempt(), r.remover.burst.enter()
 	r.endPreemption = func() { calm(); started() }
 	defer r.endPreemption()
-	unfollow := r.followHosts()
+	endHosts := r.hosts.keep(r.life.agent, r.log)
 	exit, err := r.execute()
 	result, spooled, repeatable := r.conclude(exit, err)
-	unfollow()
+	endHosts()
 	if r.upload != nil {
 		r.upload.Close()
 	}
@@ -253,6 +253,7 @@ func (r *Runner) sink() runtime.Sink {
 func (r *Runner) programRuns() {
 	r.cfg.Lease.Bind(r.assigned.ID, r.container.handle.Renew)
 	r.guarded.Store(r.cfg.Pressure.Add(r.container.handle, &r.assigned.Spec, r.log))
+	r.hosts.started(r.container.handle)
 	r.live.Store(new(r.container.handle))
 }
 
@@ -281,6 +282,9 @@ func (r *Runner) Container() runtime.Container {
 	}
 	return nil
 }
+
+// Hosts returns the keeper of the attempt's list of hosts.
+func (r *Runner) Hosts() *HostKeeper { return r.hosts }
 
 // Guarded returns the task as package pressure knows it, or nil if it does not.
 func (r *Runner) Guarded() *pressure.Task { return r.guarded.Load() }

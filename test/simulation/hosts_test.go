@@ -176,7 +176,7 @@ func TestAnUnconfirmedListArrivesByItself(t *testing.T) {
 				}
 				c.wantOnlyHost(id, oldHost)
 				repair()
-				c.Until(time.Minute, "the list arrives", func() bool { return c.reaches(id, newHost) })
+				c.Until(time.Minute, "the list arrives", func() bool { return c.Leader() != nil && c.reaches(id, newHost) })
 				c.wantOnlyHost(id, newHost)
 				if got := len(c.Agents[0].Engine().History()); got != 1 {
 					c.T.Errorf("got %d runs, want 1", got)

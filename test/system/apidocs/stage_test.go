@@ -76,6 +76,9 @@ func (s *stage) variables(t *testing.T, e example) []string {
 		harness.Within(t, time.Minute, "the task runs", func() bool { return s.Task(0, id).State == api.StateRunning })
 		return append(env, "TASK_ID="+id)
 	case "GET /v2/tasks/{id}/network", "PUT /v2/tasks/{id}/network":
+		if os.Geteuid() != 0 {
+			t.Skip("it needs root")
+		}
 		closed := sleeper
 		closed.Network = "hosts"
 		id := s.Start(t, 0, closed).ID
