@@ -47,9 +47,9 @@ func install(t *testing.T) {
 }
 
 // runTests runs NAME.test.mjs with one version of the SDK.
-func runTests(t *testing.T, c *harness.Cluster, sdk, name string) {
+func runTests(t *testing.T, c *harness.Cluster, sdk, name string, args ...string) {
 	t.Run(sdk+"-"+name, func(t *testing.T) {
-		out, err := node(t, c, sdk, "--test-reporter=tap", name+".test.mjs").CombinedOutput()
+		out, err := node(t, c, sdk, append([]string{"--test-reporter=tap", name + ".test.mjs"}, args...)...).CombinedOutput()
 		if err != nil || !bytes.Contains(out, []byte("\n# fail 0\n")) {
 			t.Errorf("%v\n%s", err, out)
 		}
