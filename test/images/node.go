@@ -26,20 +26,29 @@ func EnsureNode(ctx context.Context, c *client.Client, modules string) error {
 // builtinPackage matches the parts of Node.js that Debian keeps in separate packages, in the settings of its build.
 var builtinPackage = regexp.MustCompile(`/usr/share/nodejs/[\w-]+/`)
 
-func nodeFiles(ctx context.Context, modules string) ([]rootfs.Entry, error) {
+// addNode adds Node.js as /opt/bin/node.
+func (m *machineFiles) addNode(ctx context.Context) error {
 	out, err := printedBy(ctx, "", "node", "--print", `process.execPath + '\n' + JSON.stringify(process.config)`)
 	if err != nil {
-		return nil, err
+		return err
 	}
 	program, settings, _ := strings.Cut(string(out), "\n")
-	copied := machineFiles{entries: map[string]rootfs.Entry{}}
 	for _, root := range append(builtinPackage.FindAllString(settings, -1), program) {
-		if err := eachFile(root, copied.add); err != nil {
-			return nil, err
+		if err := eachFile(root, m.add); err != nil {
+			return err
 		}
 	}
-	files := append(base(), rootfs.Link("lib", "usr/lib"), rootfs.Link("lib64", "usr/lib64"), rootfs.Link("opt/bin/node", "/"+belowUsr(program)))
-	err = eachFile(modules, func(path string) error {
+	m.entries["opt/bin/node"] = rootfs.Link("opt/bin/node", "/"+belowUsr(program))
+	return nil
+}
+
+func nodeFiles(ctx context.Context, modules string) ([]rootfs.Entry, error) {
+	copied := machineFiles{entries: map[string]rootfs.Entry{}}
+	if err := copied.addNode(ctx); err != nil {
+		return nil, err
+	}
+	files := append(base(), rootfs.Link("lib", "usr/lib"), rootfs.Link("lib64", "usr/lib64"))
+	err := eachFile(modules, func(path string) error {
 		if strings.HasSuffix(path, "-gnu.node") {
 			copied.binaries = append(copied.binaries, path)
 		}

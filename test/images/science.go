@@ -118,11 +118,16 @@ func scienceFiles(ctx context.Context) ([]rootfs.Entry, error) {
 			return nil, err
 		}
 	}
+	return withoutRepeats(files), nil
+}
+
+// withoutRepeats keeps the first file of each name.
+func withoutRepeats(files []rootfs.Entry) []rootfs.Entry {
 	known := map[string]bool{}
 	return slices.DeleteFunc(files, func(e rootfs.Entry) (again bool) {
 		again, known[e.Name()] = known[e.Name()], true
 		return again
-	}), nil
+	})
 }
 
 func appendPackage(ctx context.Context, files []rootfs.Entry, deb string) ([]rootfs.Entry, error) {

@@ -5,30 +5,21 @@ package system
 import (
 	"fmt"
 	"maps"
-	"net"
 	"net/http"
-	"net/http/httptest"
 	"os"
-	"os/exec"
 	"path"
 	"path/filepath"
-	"runtime"
 	"strings"
 	"sync"
 	"testing"
 
-	"github.com/vishvananda/netns"
-
 	harness "ecs/test/harness/cluster"
-	"ecs/test/harness/lock"
+	"ecs/test/harness/internet"
 	"ecs/test/harness/runbook"
 )
 
 // TestCrawlerPage runs the program and the commands of docs/crawler.md against a site of its own.
 func TestCrawlerPage(t *testing.T) {
-	if os.Geteuid() != 0 {
-		t.Skip("it needs root to make a network namespace")
-	}
 	t.Parallel()
 	const page = "../../docs/crawler.md"
 	text, err := os.ReadFile(page)
@@ -43,7 +34,9 @@ func TestCrawlerPage(t *testing.T) {
 	}
 	t.Cleanup(func() { removeImage(t, "ecs.internal/crawler") })
 	site := &shop{visits: map[string]int{}}
-	address := serveOutside(t, site)
+	in := internet.New(t)
+	address := in.Addr.String()
+	in.Mux.Handle(address+"/", site)
 	r := runbook.NewRunner(t, runbook.Cluster, readersCluster(t, "--runtime", "auto").shell(dir), page)
 	r.Names["busybox"], r.Names["shop.example.com"] = harness.Busybox, address
 
@@ -93,50 +86,3 @@ func shopPage(at string) string {
 }
 
 func titleOf(name string) string { return strings.ToUpper(name[:1]) + name[1:] }
-
-// serveOutside serves port 80 in a network namespace of its own, and returns the address. Tasks with a
-// network can reach it, because it is neither this machine nor in a private subnet.
-func serveOutside(t *testing.T, site http.Handler) string {
-	t.Helper()
-	const gateway, address = "203.0.113.1", "203.0.113.2" // reserved for documentation
-	unlock, err := lock.Take(t.Context(), "outside-site")
-	if err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(unlock)
-	ip := func(command string) {
-		t.Helper()
-		if out, err := exec.Command("ip", strings.Fields(command)...).CombinedOutput(); err != nil {
-			t.Fatalf("ip %s: %v: %s", command, err, out)
-		}
-	}
-	name := fmt.Sprintf("ecssite%d", os.Getpid()) // of the namespace and of the link to it
-	ip("netns add " + name)
-	t.Cleanup(func() { ip("netns del " + name) })
-	ip("link add " + name + " type veth peer name eth0 netns " + name)
-	t.Cleanup(func() { ip("link del " + name) })
-	ip("addr add " + gateway + "/30 dev " + name)
-	ip("link set " + name + " up")
-	ip("-n " + name + " addr add " + address + "/30 dev eth0")
-	ip("-n " + name + " link set eth0 up")
-
-	inside, err := netns.GetFromName(name)
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer inside.Close()
-	server := &httptest.Server{Config: &http.Server{Handler: site}}
-	var listening sync.WaitGroup
-	listening.Go(func() {
-		runtime.LockOSThread() // it stays locked, so no other goroutine runs in the namespace
-		if err = netns.Set(inside); err == nil {
-			server.Listener, err = net.Listen("tcp4", address+":80")
-		}
-	})
-	if listening.Wait(); err != nil {
-		t.Fatal(err)
-	}
-	server.Start()
-	t.Cleanup(server.Close)
-	return address
-}

@@ -13,7 +13,7 @@ present() {
 	chromium) command -v chromium || command -v google-chrome ;;
 	# The engine need not be a program of this machine. engine.sh reports one that does not answer.
 	docker) command -v docker && { command -v dockerd || remote_engine || refused_for_permission || timeout 15 docker version; } ;;
-	fonts-* | procps) dpkg -s "$1" ;;
+	fonts-* | procps | python3-pip-whl) dpkg -s "$1" ;;
 	gcc) command -v "${CC:-gcc}" ;;
 	python3) [ -x /usr/bin/python3 ] ;; # a test image is made from the system's own
 	python3-venv) python3 -c 'import ensurepip, venv' ;;
@@ -32,8 +32,11 @@ packages_of() {
 	gcc) echo gcc libc6-dev ;;
 	ip) echo iproute2 ;;
 	mkfs.ext4) echo e2fsprogs ;;
+	musl-gcc) echo musl-tools gcc ;;
+	node) echo nodejs ;;
 	protoc) echo protobuf-compiler ;;
 	qemu-system-x86_64) echo qemu-system-x86 ;;
+	ssh) echo openssh-client ;;
 	wine) echo wine wine64 ;;
 	x86_64-w64-mingw32-ld) echo binutils-mingw-w64-x86-64 ;;
 	*) echo "$1" ;;
