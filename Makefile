@@ -107,7 +107,7 @@ BENCH ?= -json docs/bench.json -svg docs/bench.svg
 
 .PHONY: bench
 bench: build bench-dashboard bench-gossip ## measure ECS beside the raw engine and its peers (BENCH='-quick -only ...', PEER_NOMAD=path)
-	@test/scripts/setup/tools.sh docker busybox crun bwrap docker-registry ip procps python3
+	@test/scripts/setup/tools.sh docker busybox crun bwrap curl docker-registry git ip procps python3
 	@test/scripts/setup/engine.sh up
 	$(GO) build -o bin/tools/ ./test/bench/load
 	bin/tools/load $(BENCH) $(if $(PEER_NOMAD),-nomad $(PEER_NOMAD))
@@ -187,7 +187,7 @@ test-dist: ## make and check the packages for amd64 and arm64; `make test-all` d
 	$(GO) test -tags full -count 1 -timeout 30m -run '^TestPackages$$' ./test/system/machine -architectures amd64,arm64
 
 .PHONY: test-runtimes
-test-runtimes: ## the long tests of gVisor and of direct starts: conformance, escapes, 100 faults, 10,000 tasks, Debian's kernel
+test-runtimes: ## the long tests of gVisor and of direct starts: conformance, escapes, lists of hosts, 100 faults, 10,000 tasks, Debian's kernel
 	@test/scripts/runtimes
 
 .PHONY: sim

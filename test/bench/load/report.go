@@ -48,6 +48,7 @@ type report struct {
 	Sandboxes        *sandboxes    `json:"sandboxes,omitempty"`
 	Pauses           *pauses       `json:"pauses,omitempty"`
 	Ports            *portResults  `json:"ports,omitempty"`
+	Hosts            *hostResults  `json:"hosts,omitempty"`
 	Density          []density     `json:"density,omitempty"`
 	Store            *storeResults `json:"store,omitempty"`
 	Bursts           []burst       `json:"bursts,omitempty"`
@@ -147,6 +148,8 @@ func (r *report) replace(part string, by *report) {
 		r.Pauses = by.Pauses
 	case "ports":
 		r.Ports = by.Ports
+	case "hosts":
+		r.Hosts = by.Hosts
 	case "density":
 		r.Density = by.Density
 	case "store":
@@ -209,6 +212,9 @@ func (r *report) text() string {
 	}
 	if r.Ports != nil {
 		r.Ports.print(w)
+	}
+	if r.Hosts != nil {
+		r.Hosts.print(w)
 	}
 	if len(r.Density) > 0 {
 		printDensity(w, r.Density)

@@ -80,7 +80,7 @@ func run(ctx context.Context, o options) error {
 		}
 		rep.Unauthenticated = found
 	}
-	if slices.ContainsFunc([]string{"single", "warmcost", "throughput", "operations", "idle", "swarm", "nomad", "direct", "mixed", "rates", "sandbox", "pause", "ports", "density", "store", "itemfiles", "burst"}, o.wants) {
+	if slices.ContainsFunc([]string{"single", "warmcost", "throughput", "operations", "idle", "swarm", "nomad", "direct", "mixed", "rates", "sandbox", "pause", "ports", "hosts", "density", "store", "itemfiles", "burst"}, o.wants) {
 		if err := withEngine(ctx, o, rep); err != nil {
 			return err
 		}
@@ -153,6 +153,13 @@ func withEngine(ctx context.Context, o options, rep *report) error {
 	if o.wants("ports") {
 		if rep.Ports, err = measurePorts(ctx, o, engine); err != nil {
 			return fmt.Errorf("ports and the code interpreter: %w", err)
+		}
+	}
+	if o.wants("hosts") && os.Getuid() != 0 {
+		rep.note("no rows for lists of hosts: only root can enforce them")
+	} else if o.wants("hosts") {
+		if rep.Hosts, err = measureHosts(ctx, o, engine); err != nil {
+			return fmt.Errorf("lists of hosts: %w", err)
 		}
 	}
 	if o.wants("density") {

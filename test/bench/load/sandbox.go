@@ -135,8 +135,10 @@ func (c *cluster) firstCommand(name string) way {
 	}
 }
 
-func runHi(ctx context.Context, box *api.Sandbox) error {
-	got, err := box.Run(ctx, api.ExecRequest{Command: sayHi})
+func runHi(ctx context.Context, box *api.Sandbox) error { return expectHi(ctx, box, sayHi...) }
+
+func expectHi(ctx context.Context, box *api.Sandbox, command ...string) error {
+	got, err := box.Run(ctx, api.ExecRequest{Command: command})
 	if err == nil && (*got.ExitCode != 0 || got.Stdout.Data != "hi\n") {
 		err = fmt.Errorf("exit %d, output %q", *got.ExitCode, got.Stdout.Data)
 	}

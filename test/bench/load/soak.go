@@ -5,8 +5,10 @@ import (
 	"errors"
 	"flag"
 	"fmt"
+	"net/http"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -15,6 +17,7 @@ import (
 	"github.com/docker/docker/client"
 
 	"ecs/ops/devcluster"
+	"ecs/test/harness/internet"
 	"ecs/test/harness/leftovers"
 	"ecs/test/images"
 )
@@ -37,7 +40,8 @@ type soak struct {
 	parallel int
 	odd      int
 	direct   bool
-	egress   bool
+	network  string
+	internet *internet.Internet // nil without a network
 
 	began time.Time
 	next  atomic.Int64
@@ -54,12 +58,15 @@ func runSoak(ctx context.Context, args []string) error {
 	f.IntVar(&s.tasks, "tasks", 20_000, "total `NUMBER` of tasks")
 	f.IntVar(&s.odd, "odd", 6, "every `N`th task has a different shape")
 	mode := f.String("runtime", "docker", "`RUNTIME` of the agents: docker or direct")
-	f.BoolVar(&s.egress, "egress", false, "give the tasks a network, from which each fetches a file from a server on this machine")
+	f.StringVar(&s.network, "network", "none", "`NETWORK` of the tasks: none, egress or hosts; with a network, each fetches a file from a server on this machine")
 	f.DurationVar(&s.span, "span", time.Hour, "`DURATION` of the run, if the machine is fast enough")
 	f.IntVar(&s.parallel, "parallel", 4, "maximum `NUMBER` of concurrent tasks")
 	_ = f.Parse(args) // it exits on errors
 	if s.tasks < 10*soakParts || s.span <= 0 || s.parallel < 1 {
 		return fmt.Errorf("-tasks %d -span %s -parallel %d: want at least %d tasks, a duration and a concurrency of 1", s.tasks, s.span, s.parallel, 10*soakParts)
+	}
+	if !slices.Contains([]string{"none", "egress", "hosts"}, s.network) {
+		return fmt.Errorf("-network %s: want none, egress or hosts", s.network)
 	}
 	s.direct = *mode == "direct"
 	where, err := filepath.Abs(*bin)
@@ -79,12 +86,19 @@ func runSoak(ctx context.Context, args []string) error {
 		return err
 	}
 	defer os.RemoveAll(dir)
+	if s.network != "none" {
+		if s.internet, err = internet.Start(); err != nil {
+			return err
+		}
+		defer s.internet.Close()
+		s.internet.Mux.HandleFunc("/hi", func(w http.ResponseWriter, _ *http.Request) { fmt.Fprintln(w, "hi") })
+	}
 	s.cluster, err = up(ctx, dir, engine, devcluster.Options{HTTPPort: *port, Binaries: where, WarmCount: warmEach, Runtime: *mode, Debug: true})
 	if err != nil {
 		return err
 	}
-	if s.egress {
-		err = withOutside(ctx, filepath.Join(dir, "outside"), func() error { return s.run(ctx) })
+	if s.network == "hosts" {
+		err = s.runWithLists(ctx, where)
 	} else {
 		err = s.run(ctx)
 	}
@@ -99,16 +113,19 @@ func runSoak(ctx context.Context, args []string) error {
 	return errors.Join(err, lookErr)
 }
 
-// program returns the shell command of the tasks and their network.
+// program returns the shell command of the tasks and the member of their request that gives them a network.
 func (s *soak) program() (command, network string) {
 	command = soakMark
 	if s.direct { // the agent would leave a task that it can't start to the engine
 		command += leftovers.InsideDirect + " || { echo started by the engine >&2; exit 8; }; "
 	}
-	if s.egress {
-		return command + fetchHi, "egress"
+	switch s.network {
+	case "egress":
+		return command + "wget -q -O - http://" + s.internet.Addr.String() + "/hi", withEgress
+	case "hosts":
+		return command + useList, withList
 	}
-	return command + "echo hi", "none"
+	return command + "echo hi", `"network":"none"`
 }
 
 // run runs the tasks and compares the processes after a tenth of them with the processes
@@ -177,7 +194,7 @@ func (s *soak) one(ctx context.Context, n int) error {
 		memory += 1 + n%50_000
 	}
 	command, network := s.program()
-	body := fmt.Sprintf(`{"image":%q,"command":["sh","-c",%q],"network":%q,"resources":{"cpu":0.1,"memory":"%dKiB"}}`, images.Busybox, command, network, memory)
+	body := fmt.Sprintf(`{"image":%q,"command":["sh","-c",%q],%s,"resources":{"cpu":0.1,"memory":"%dKiB"}}`, images.Busybox, command, network, memory)
 	at := s.cluster.Endpoints[n%len(s.cluster.Endpoints)]
 	c := newCaller([]string{at}, s.cluster.Key, s.cluster.Secret, body)
 	defer c.close()
@@ -206,7 +223,7 @@ type process struct {
 // settled measures the processes once only warm containers are left.
 func (s *soak) settled(ctx context.Context) ([]process, error) {
 	_, err := s.cluster.tidy(ctx, 0)
-	if s.direct {
+	if s.direct || s.network == "hosts" {
 		err = errors.Join(err, s.cluster.leftovers(ctx))
 	}
 	if err != nil {

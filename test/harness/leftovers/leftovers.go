@@ -73,7 +73,7 @@ func (m *Machine) Find(agents []int, warm []string) ([]string, error) {
 		return slices.Contains(m.before, found) || slices.ContainsFunc(warm, func(dir string) bool { return strings.Contains(found, filepath.Base(dir)) })
 	})
 	for _, agent := range agents {
-		left = slices.Concat(left, children(agent, warm), namespaces(agent))
+		left = slices.Concat(left, children(agent, warm), namespaces(agent), strandedSockets(agent))
 	}
 	links, err := m.Links(warm)
 	if err != nil {
