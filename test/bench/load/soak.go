@@ -223,7 +223,7 @@ type process struct {
 // settled measures the processes once only warm containers are left.
 func (s *soak) settled(ctx context.Context) ([]process, error) {
 	_, err := s.cluster.tidy(ctx, 0)
-	if s.direct || s.network == "hosts" {
+	if s.direct {
 		err = errors.Join(err, s.cluster.leftovers(ctx))
 	}
 	if err != nil {

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"strings"
 
 	"github.com/google/nftables"
@@ -17,7 +18,7 @@ import (
 const useList = "wget -q http://" + internet.Other + " 2>/dev/null && exit 7; mkfifo /pipe; exec 3<>/pipe; " +
 	"wget -q -O /pipe http://" + internet.Site + "/bytes/10000000 & timeout 60 head -c 1 /pipe >/dev/null && wget -q -O - http://" + internet.Site + "/hi"
 
-// runWithLists is run for tasks with a list of hosts. It also looks for what they have left outside of their namespaces.
+// runWithLists is run for tasks with a list of hosts. It also looks for the sockets, namespaces and rules that they have left.
 func (s *soak) runWithLists(ctx context.Context, binaries string) error {
 	if err := s.cluster.use(ctx, s.internet, binaries); err != nil {
 		return err
@@ -33,7 +34,7 @@ func (s *soak) runWithLists(ctx context.Context, binaries string) error {
 	defer cancel()
 	left, err := leftovers.Lasting(within, func() (found []string, _ error) {
 		for _, n := range s.cluster.Nodes {
-			found = append(found, leftovers.Connections(n.PID, s.internet.Subnet)...)
+			found = slices.Concat(found, leftovers.Namespaces(n.PID), leftovers.Connections(n.PID, s.internet.Subnet))
 		}
 		after, err := countRules()
 		if after > before {

@@ -73,7 +73,7 @@ func (m *Machine) Find(agents []int, warm []string) ([]string, error) {
 		return slices.Contains(m.before, found) || slices.ContainsFunc(warm, func(dir string) bool { return strings.Contains(found, filepath.Base(dir)) })
 	})
 	for _, agent := range agents {
-		left = slices.Concat(left, children(agent, warm), namespaces(agent), strandedSockets(agent))
+		left = slices.Concat(left, children(agent, warm), Namespaces(agent))
 	}
 	links, err := m.Links(warm)
 	if err != nil {
@@ -156,9 +156,9 @@ func children(agent int, warm []string) (found []string) {
 	return found
 }
 
-// namespaces finds the network namespaces that an agent keeps alive with a thread or an open file. If anything
+// Namespaces finds the network namespaces that an agent keeps alive with a thread, a socket or an open file. If anything
 // else keeps that of a container with a network, Links finds it.
-func namespaces(agent int) (found []string) {
+func Namespaces(agent int) (found []string) {
 	dir := fmt.Sprint("/proc/", agent)
 	own, _ := os.Readlink(dir + "/ns/net") // an agent that has ended has no threads or files either
 	for _, holder := range append(glob(dir, "task/*/ns/net"), glob(dir, "fd/*")...) {
@@ -166,7 +166,7 @@ func namespaces(agent int) (found []string) {
 			found = append(found, fmt.Sprintf("namespace %s in %s", target, holder))
 		}
 	}
-	return found
+	return append(found, strandedSockets(agent)...)
 }
 
 func glob(pattern ...string) []string {
