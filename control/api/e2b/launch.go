@@ -106,7 +106,9 @@ func endedForLackOfRoom(t *task.Task) bool {
 // noRoom returns the error for a sandbox that could not be placed, with the reason.
 func (h launcher) noRoom(ctx context.Context, t *task.Task, waited time.Duration) *Error {
 	e := &Error{Status: http.StatusServiceUnavailable, RetryAfter: time.Second}
-	switch {
+	switch possible, _ := place.Possible(h.State.Snapshot(), t); {
+	case !possible: // the nodes may have changed while the sandbox was paused
+		e.Message = "no node of the cluster has what this sandbox needs, so ask its operator"
 	case !place.AllowedWithout(h.State.Snapshot(), t, (*task.Task).Ending):
 		e.Status, e.Message = http.StatusTooManyRequests, "your key has reached a ceiling, so kill a sandbox or try again later"
 	case h.State.CanGrow():

@@ -97,6 +97,8 @@ func TestBadRulesAreRefusedAndChangeNothing(t *testing.T) {
 	}
 	w.Want(400, "JSON object", "PUT", path, "", key...)
 	w.Want(400, "JSON object", "PUT", path, "null", key...)
+	w.Want(400, "to close the network", "PUT", path, `{"allow_internet":false}`, key...)
+	w.Want(400, "to close the network", "PUT", path, `{"allow_hosts":[]}`, key...)
 	w.Want(404, "was not found", "PUT", path, "{}", apitest.E2BKey("free")...)
 	w.Want(401, "", "PUT", path, "{}", enter[2:]...)
 	w.Want(501, "", "PUT", path, "{}", enter...)
@@ -109,6 +111,7 @@ func TestAnUpdateReplacesAllRules(t *testing.T) {
 	w := networkWorld(t, false)
 	for _, c := range []struct{ key, body, allow, deny string }{
 		{"free", `{}`, `["0.0.0.0/0"]`, `[]`},
+		{"free", `{"allowOut":[],"rules":{},"newer":null}`, `["0.0.0.0/0"]`, `[]`},
 		{"free", offline, `[]`, `["0.0.0.0/0"]`},
 		{"free", `{"allow_internet_access":true,"allowOut":["*","b.test:22"],"denyOut":["0.0.0.0/0"]}`, `["*","b.test:22"]`, `["0.0.0.0/0"]`},
 		{"free", `{"allowOut":["192.0.2.1"],"denyOut":["192.0.2.0/24"]}`, `["192.0.2.1"]`, `["192.0.2.0/24"]`},
@@ -135,4 +138,17 @@ func TestForksHaveTheNewestList(t *testing.T) {
 	w.Want(204, "", "POST", path+"/pause", "", ann...)
 	w.Want(204, "", "PUT", path+"/network", offline, ann...)
 	w.Want(201, `"allowOut":[],"denyOut":["0.0.0.0/0"]`, "POST", path+"/fork", "", ann...)
+}
+
+func TestAResumeWithoutANodeForListsDoesNotBlameAFullCluster(t *testing.T) {
+	w, ann := enforcingLists(savingWorld(t, asItIs)), apitest.E2BKey("ann")
+	box, _ := w.Create("ann", `{"network":{"denyOut":["0.0.0.0/0"]}}`)
+	path := "/sandboxes/" + string(box.ID)
+	w.Want(204, "", "POST", path+"/pause", "", ann...)
+	node := *w.Snapshot().Node("a1")
+	node.Attributes = maps.Clone(node.Attributes)
+	delete(node.Attributes, task.AttributeHosts)
+	w.Apply(state.Register{Node: node})
+	w.Want(503, "no node of the cluster has what this sandbox needs", "POST", path+"/connect", "", ann...)
+	w.Want(200, `"state":"paused"`, "GET", path, "", ann...)
 }

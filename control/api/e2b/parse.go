@@ -142,15 +142,23 @@ func (s *Spec) readNetwork(network map[string]json.RawMessage) error {
 	return err
 }
 
-// parseRules parses the body that changes a sandbox's network. It refuses a missing body, because no rules allow everything.
+// parseRules parses the body that changes a sandbox's network. It refuses a missing body, because a sandbox without rules reaches everything.
 func parseRules(body io.Reader) (q rules, err error) {
 	var members map[string]json.RawMessage
 	if text, err := io.ReadAll(body); err != nil || json.Unmarshal(text, &members) != nil || members == nil {
 		return q, invalid("the body must be a JSON object")
 	}
-	err = readMembers(members, map[string]any{"allowOut": &q.Allow, "denyOut": &q.Deny,
-		"allow_internet_access": &q.Internet, "allowInternetAccess": &q.Internet})
-	return q, err
+	known := map[string]any{"allowOut": &q.Allow, "denyOut": &q.Deny, "allow_internet_access": &q.Internet, "allowInternetAccess": &q.Internet}
+	if err := readMembers(members, known); err != nil || q.hasEntries() || q.Internet != nil {
+		return q, err
+	}
+	// An unknown member that says "off" is probably meant to close the network, and ignoring it would open that.
+	for _, name := range slices.Sorted(maps.Keys(members)) {
+		if known[name] == nil && lackingMembers[name] == "" && string(members[name]) != "null" {
+			return q, invalid("the member %.64q is not a rule; send denyOut: ['%s'] to close the network, or {} to open it", name, allTraffic)
+		}
+	}
+	return q, nil
 }
 
 // variables returns KEY=value for each variable, sorted.
