@@ -123,7 +123,10 @@ func permitReservation(policy *settings.Policy, r task.Resources) error {
 
 // permit refuses a new task that the registries of the cluster or the ceilings of its owner forbid.
 func permit(cluster codec.Registries, c *access.Ceilings, t *task.Task) error {
-	var faults []task.Fault
+	return refusalFor(task.CodeForbidden, forbiddenFaults(cluster, c, t))
+}
+
+func forbiddenFaults(cluster codec.Registries, c *access.Ceilings, t *task.Task) (faults []task.Fault) {
 	if !access.InRegistries(cluster.Allowed, t.Repository) {
 		text := fmt.Sprintf("%s is not allowed in this cluster, only images of %s (whoever operates the control nodes can change this with their setting registries)",
 			t.Repository, strings.Join(cluster.Allowed, ", "))
@@ -132,7 +135,7 @@ func permit(cluster codec.Registries, c *access.Ceilings, t *task.Task) error {
 	for _, ceiling := range state.Forbidding(c, t) {
 		faults = append(faults, ceilingFault(ceiling, c, t))
 	}
-	return refusalFor(task.CodeForbidden, faults)
+	return faults
 }
 
 // refusalFor returns the error that lists the faults of a request, or nil if it has none.

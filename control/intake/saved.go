@@ -24,7 +24,16 @@ func (a *Admission) PermitAgain(t *task.Task) error {
 	policy, ceilings := a.Policy(), a.State.Snapshot().CeilingsOf(t.Owner)
 	again := *t
 	again.Spec, again.Repository = state.WithinCeilings(t.Spec, ceilings), policy.Registries.RepositoryOf(t.Spec.Image)
-	return cmp.Or(permitReservation(policy, t.Spec.Resources), permit(policy.Registries, ceilings, &again))
+	faults := forbiddenFaults(policy.Registries, ceilings, &again)
+	for i, f := range faults {
+		switch f.Pointer {
+		case "/allow_hosts":
+			faults[i].Detail += fmt.Sprintf("; `ecsctl network %s --allow-host HOST` or `--close` narrows the list of this sandbox, even while it is paused", t.ID)
+		case "/network":
+			faults[i].Detail += fmt.Sprintf("; `ecsctl commit %s NAME` saves the files of this sandbox as an image for a new one", t.ID)
+		}
+	}
+	return cmp.Or(permitReservation(policy, t.Spec.Resources), refusalFor(task.CodeForbidden, faults))
 }
 
 // ForkOf returns the submission for a copy of the sandbox t. The argument files is the copy's image, and total is its Timeouts.Total,

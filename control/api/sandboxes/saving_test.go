@@ -26,6 +26,14 @@ func pausedWorld(t *testing.T, request string) (*apitest.World, task.ID, string)
 	return w, id, "/v2/tasks/" + string(id)
 }
 
+func TestASandboxBeyondNewHostsIsToldHowToGetAtItsFiles(t *testing.T) {
+	for network, remedy := range map[string]string{`"network":"egress"`: "ecsctl commit ", `"allow_hosts":["a.test"]`: "ecsctl network "} {
+		w, id, path := pausedWorld(t, `{"image":"busybox:1","idle":true,`+network+`}`)
+		w.Apply(state.PutKey{Key: access.Key{ID: apitest.Alice, Role: access.Run, Hash: "hash", Ceilings: access.Ceilings{Hosts: []string{"b.test"}}}})
+		w.ProblemSays(w.Do(http.MethodPost, path+"/resume", ""), http.StatusForbidden, api.CodeForbidden, remedy+string(id))
+	}
+}
+
 func TestCeilingsHoldAtEachResumeAndFork(t *testing.T) {
 	w, id, path := pausedWorld(t, `{"image":"busybox:1","idle":true,"auto_resume":true,"cap_add":["CHOWN"],"allow_hosts":["a.test"]}`)
 	if err := w.PutKey(t.Context(), access.Key{ID: apitest.Alice, Role: access.Run, Limits: access.Limits{Quota: 1}}, "a-secret"); err != nil {
