@@ -79,17 +79,20 @@ func ceilingFlags(flags *pflag.FlagSet) keyChange {
 // hosts reads a value of --hosts. A repeated flag adds to the list, as --allow-host does.
 func (k keyChange) hosts(text string) (any, error) {
 	earlier, repeated := k[access.FieldHosts]
+	entries := cli.SplitHosts(text)
 	switch {
+	case len(entries) == 0:
+		return nil, errors.New("name at least one host, or write none for no host, or any for no limit")
 	case text == wordAny && !repeated:
 		return nil, nil
 	case text == wordNone && !repeated:
 		return []string{}, nil
 	}
 	before, _ := earlier.([]string)
-	list, err := hostlist.Parse(slices.Concat(before, strings.Split(text, ",")))
+	list, err := hostlist.Parse(slices.Concat(before, entries))
 	hosts := list.Strings()
 	if repeated && len(before) == 0 || slices.Contains(hosts, wordAny) || slices.Contains(hosts, wordNone) {
-		return nil, errors.New("any and none stand alone")
+		return nil, errors.New("the words any and none cannot be combined with other entries")
 	}
 	return hosts, err
 }
@@ -212,6 +215,9 @@ func byKeyFlags(err error) error {
 		}
 		if name == "max_cpu" {
 			name = "max_cpus"
+		}
+		if cli.IsUnknownMember(f) {
+			f.Detail = "needs a newer cluster, so upgrade that first"
 		}
 		faults[i] = fmt.Sprintf("--%s %s", strings.ReplaceAll(name, "_", "-"), f.Detail)
 	}

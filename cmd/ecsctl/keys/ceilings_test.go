@@ -33,7 +33,7 @@ func TestFlagsChangeAKey(t *testing.T) {
 	}
 	for args, says := range map[string]string{
 		"key": "nothing to change", "key --max-running x": "want a whole number, or none", "key --registries a,,b": "names separated by commas", "key --max-memory 1X": "1X",
-		"key --hosts a.test,http://b.test": `the entry "http://b.test"`, "key --hosts=": "must be a host", "key --hosts a.test --hosts any": "stand alone", "key --hosts none --hosts a.test": "stand alone",
+		"key --hosts a.test,http://b.test": `the entry "http://b.test"`, "key --hosts=": "at least one host", "key --hosts a.test --hosts any": "cannot be combined", "key --hosts none --hosts a.test": "cannot be combined",
 		"nobody --weight 2": "there is no key", "team:ci --weight 2": "no key belongs to the team", "": "want one argument, a key",
 	} {
 		if _, errOut, status := invoke.Run(s, append([]string{"keys", "update"}, strings.Fields(args)...)...); status == 0 || !strings.Contains(errOut, says) {
@@ -55,5 +55,19 @@ func TestALongListOfHostsIsShortenedInOneLine(t *testing.T) {
 		if got := ceilingText(&api.Ceilings{Hosts: strings.Fields(hosts)}); got != want {
 			t.Errorf("got %q, want %q", got, want)
 		}
+	}
+}
+
+func TestTheHostsOfAKeyCanBeTheLinesOfAFile(t *testing.T) {
+	got, err := keyChange{}.hosts("a.test\r\nb.test, c.test\n")
+	if hosts, _ := got.([]string); err != nil || strings.Join(hosts, " ") != "a.test b.test c.test" {
+		t.Errorf("got %q and %v, want three hosts", got, err)
+	}
+}
+
+func TestAnOlderClusterIsNamedAsTheCause(t *testing.T) {
+	err := byKeyFlags(&api.Problem{Errors: []api.Fault{{Pointer: "/hosts", Detail: "is not a known member of this request"}}})
+	if want := "--hosts needs a newer cluster"; !strings.Contains(err.Error(), want) {
+		t.Errorf("got %q, want %q", err, want)
 	}
 }

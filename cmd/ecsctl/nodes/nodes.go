@@ -67,6 +67,8 @@ func printLimitations(w io.Writer, nodes []api.Node) error {
 		add(n, "No network on", n.Attributes[task.AttributeEgressWhy])
 		if why := n.Attributes[task.AttributeHostsWhy]; why != n.Attributes[task.AttributeEgressWhy] {
 			add(n, "No lists of hosts on", why)
+		} else if nodeNetwork(n) == string(task.NetworkEgress) {
+			add(n, "No lists of hosts on", "the agent is too old for them, and has to be upgraded")
 		}
 		add(n, "No gVisor on", n.Attributes[task.AttributeGVisorWhy])
 		add(n, "No direct starts on", n.Attributes[task.AttributeDirectWhy])

@@ -90,3 +90,14 @@ func TestANodeThatHasLeftIsNotLeaving(t *testing.T) {
 		t.Errorf("got %q, %v; want only that it has left", got, err)
 	}
 }
+
+func TestAnAgentThatSaysNothingOfListsIsTooOldForThem(t *testing.T) {
+	var out strings.Builder
+	err := printLimitations(&out, []api.Node{
+		{Name: "old", Status: "ready", Attributes: map[string]string{"egress": "true"}},
+		{Name: "new", Status: "ready", Attributes: map[string]string{"egress": "true", "hosts": "true"}},
+	})
+	if want := "No lists of hosts on old: the agent is too old"; err != nil || !strings.Contains(out.String(), want) {
+		t.Errorf("got %q and %v, want %q", out.String(), err, want)
+	}
+}

@@ -19,7 +19,8 @@ func ForRefusals(refused []api.RefusedHost) (all []Lack) {
 	var reasons []string
 	hosts := map[string][]string{}
 	for _, r := range refused {
-		if !isOneHost(r.Host) {
+		// Tasks choose what they are refused, and users paste the advice, so an entry must never open more than one host.
+		if !hostlist.IsOneHost(r.Host) {
 			continue
 		}
 		if hosts[r.Reason] == nil {
@@ -31,13 +32,6 @@ func ForRefusals(refused []api.RefusedHost) (all []Lack) {
 		all = append(all, forRefusal(reason, hosts[reason]))
 	}
 	return all
-}
-
-// isOneHost reports whether an entry allows a single host. Tasks choose what they are refused, and users paste
-// the advice, so it must never open more than that.
-func isOneHost(text string) bool {
-	e, err := hostlist.ParseEntry(text)
-	return err == nil && e.String() == text && !strings.ContainsAny(text, "*/!")
 }
 
 func forRefusal(reason string, hosts []string) Lack {
@@ -55,7 +49,7 @@ func forRefusal(reason string, hosts []string) Lack {
 	case api.RefusedDeniedAddress:
 		remedy = "a public host, or ask an operator about the agents' settings hosts_private and egress_deny"
 	case api.RefusedTooManyConnections:
-		remedy = "fewer connections at a time, and reuse them"
+		remedy = "to open fewer connections at a time, and to reuse them"
 	}
 	return Lack{Hint: Hint{why, remedy, remedy}, Of: Connections}
 }
