@@ -82,6 +82,22 @@ func TestTasksBatchesAndRetriesKeepToTheHostsOfTheKey(t *testing.T) {
 	}
 }
 
+func TestARetryReplacesTheNetworkWithinTheHostsOfTheKey(t *testing.T) {
+	for _, network := range []string{`"network":"none"`, `"network":"egress"`, `"allow_hosts":["b.test"]`} {
+		w, post := limitedWorld(t, nil)
+		old := "/v2/batches/" + w.Batch(post("/v2/batches", `{"task":{"image":"busybox:1",`+network+"}}\n{}")).ID
+		w.Batch(post(old+"/cancel", ""))
+		w.SetCeilings("ann", access.Ceilings{Hosts: []string{"a.test"}}, access.FieldHosts)
+		w.Problem(post(old+"/retry", `{"allow_hosts":["c.test"]}`), http.StatusForbidden, api.CodeForbidden)
+		w.Problem(post(old+"/retry", `{"allow_hosts":["http://a.test"]}`), http.StatusBadRequest, api.CodeInvalidTask)
+		for list, want := range map[string][]string{`["A.test"]`: {"a.test"}, `[]`: nil} {
+			if got := w.Batch(post(old+"/retry", `{"allow_hosts":`+list+`}`)).Spec; got.Network != "hosts" || !slices.Equal(got.AllowHosts, want) {
+				t.Errorf("%s after %s: got %s with %q", list, network, got.Network, got.AllowHosts)
+			}
+		}
+	}
+}
+
 func TestAFullListFitsIntoAKeyButNotIntoAnAuditRecord(t *testing.T) {
 	var hosts []string
 	for i := range hostlist.MaxEntries {

@@ -55,6 +55,9 @@ func changeTask(o *strictjson.Fields, r *Request) {
 	if nested := o.Object("registry_auth"); nested != nil {
 		r.Secrets.Auth = credentials(nested)
 	}
+	if hosts, given := hostList(o, "allow_hosts"); given {
+		s.Network, s.AllowHosts = task.NetworkHosts, hosts
+	}
 	asked := task.Spec{Isolation: s.Isolation, Exec: s.Exec}
 	parseResources(o, &asked)
 	checkExecResources(o, &asked)

@@ -12,7 +12,7 @@ import (
 
 func FuzzARetryHasAConsistentTask(f *testing.F) {
 	for _, seed := range []string{"", `{"resources":{"cpu":3,"memory":"64MiB"}}`, `{"resources":{"cpu_limit":0.01},"timeouts":{"grace":"0s"}}`,
-		`{"image":"x","files_tar":"tar","files_digest":"d","rate":1,"halt":{"failures":1},"failed_only":true}`} {
+		`{"image":"x","allow_hosts":["a.test"],"files_tar":"tar","files_digest":"d","rate":1,"halt":{"failures":1},"failed_only":true}`} {
 		f.Add([]byte(seed))
 	}
 	spec := task.Spec{Image: "i:1", Resources: task.Resources{MemoryReservation: 100 << 20}}.WithDefaults(task.V2, false)

@@ -74,6 +74,8 @@ type BatchRetry struct {
 	RegistryAuth *RegistryAuth `json:"registry_auth,omitempty"`
 	Resources    Resources     `json:"resources,omitzero"`
 	Timeouts     Timeouts      `json:"timeouts,omitzero"`
+	// AllowHosts replaces the earlier network and list, unless it is nil. An empty list allows no host.
+	AllowHosts []string `json:"allow_hosts,omitzero"`
 	// FilesTar has files that are added to those of the earlier batch, and replace those with the same path.
 	// It may have up to MaxBatchFiles bytes. FilesDigest is as in TaskRequest.
 	FilesTar    *Content `json:"files_tar,omitempty"`

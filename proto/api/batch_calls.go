@@ -108,12 +108,12 @@ func (c *Client) RetryBatch(ctx context.Context, id, key string) (*Batch, error)
 
 // RetryBatchWith is like RetryBatch, but the new batch differs from the earlier one as changes says.
 func (c *Client) RetryBatchWith(ctx context.Context, id string, changes BatchRetry, key string) (*Batch, error) {
-	if changes == (BatchRetry{}) { // earlier releases take no body
-		return c.RetryBatch(ctx, id, key)
-	}
 	body, err := json.Marshal(changes)
 	if err != nil {
 		return nil, fmt.Errorf("encode the changes of a retry: %w", err)
+	}
+	if string(body) == "{}" { // earlier releases take no body
+		return c.RetryBatch(ctx, id, key)
 	}
 	header := http.Header{HeaderIdempotencyKey: {cmp.Or(key, newKey())}}
 	return c.store(ctx, call{path: batchPath(id) + "/retry", header: header, body: body})

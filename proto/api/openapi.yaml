@@ -3737,6 +3737,7 @@ components:
         registry_auth: {$ref: '#/components/schemas/RegistryAuth', description: 'The caller''s login at the registry of the image'}
         resources: {type: object, additionalProperties: true, description: 'Other limits, with the members that `resources` has in a `TaskRequest`'}
         timeouts: {type: object, additionalProperties: true, description: 'Other time limits, with the members that `timeouts` has in a `TaskRequest`'}
+        allow_hosts: {type: array, maxItems: 1000, items: {type: string}, description: 'The whole new list of hosts, as in a `TaskRequest`. The new batch has the network `hosts`, whichever the earlier one had.'}
         files_tar: {$ref: '#/components/schemas/Content', description: 'A tar of up to 32 MiB. Its files are added to those of the earlier batch, and replace those with the same path.'}
         files_digest: {type: string, description: 'Stands for `files_tar` when requests are compared, as in a `TaskRequest`'}
         parallel: {type: integer, minimum: 1, maximum: 10000, description: How many items may be unfinished tasks at once}

@@ -30,5 +30,5 @@ func TestClientsExplainRefusedHosts(t *testing.T) {
 	says(c.inScript(t, `! ecsctl exec $box wget http://exec.test`, "box="+box),
 		"`ecsctl network "+box+" --allow-host '*.unused.test' --allow-host exec.test`")
 	says(c.inScript(t, `echo http://item.test | ecsctl batch run --allow-host unused.test $image wget || true`),
-		"--allow-host item.test in a new `ecsctl batch run`")
+		"ecsctl batch retry --allow-host ")
 }

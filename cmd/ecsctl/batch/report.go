@@ -15,7 +15,8 @@ type report struct {
 	how    *printing
 	screen *screen
 
-	refused    refusals
+	refused, refusedToFailed refusals
+
 	failed     groups
 	incomplete groups // items that succeeded, but whose output or files are not all here
 	gone       int    // how many of those the cluster has forgotten
@@ -33,6 +34,7 @@ type report struct {
 func (r *report) add(it *item) {
 	r.refused.add(it.RefusedHosts)
 	if !it.Succeeded() {
+		r.refusedToFailed.add(it.RefusedHosts)
 		r.lastRetry = max(r.lastRetry, it.RetriedIn) // ids begin with the time
 		r.repeats = r.repeats || len(it.stdout) > 0
 	}
@@ -140,6 +142,7 @@ func (r *report) sayRemedies(b, latest *api.Batch, a advice) {
 		r.screen.say("to repeat the items whose results are gone, and any that did not succeed: %s", r.how.retryCommand(b.ID, a.flags...))
 		r.screen.say("keep this output and that of the retry: in a cluster without an object store, the new results displace others")
 	case lacksItemFiles(latest): // the cluster refuses its retry
+		return
 	case a.retryHelps || r.failed.count == 0 && r.cancelled > 0 || r.failed.count > 0 && latest.Counts.Succeeded > 0:
 		// This command has printed the results that are gone, or soon will be. The warning of a retry may have another cause.
 		if !r.how.failed && (latest.ResultsGone > 0 || b.Warning != "" && b.RetryOf == "") {
@@ -150,4 +153,5 @@ func (r *report) sayRemedies(b, latest *api.Batch, a advice) {
 			r.screen.say("their output was printed too; to get each item's output only once after the retry: %s", r.how.command("results", b.ID, append(r.how.words(), "--retries")...))
 		}
 	}
+	r.sayWiderRetry(latest, a.flags)
 }

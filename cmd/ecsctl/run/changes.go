@@ -21,12 +21,12 @@ type Changes struct {
 	flags   *pflag.FlagSet
 }
 
-// changeable has the flags of run that a retry takes.
+// changeable has the flags of run that a retry takes with the same meaning.
 var changeable = []string{"file", "follow-links", "registry-user", "with-registry-auth",
 	"memory", "memory-reservation", "cpus", "cpu-reservation", "shm-size", "disk", "pids-limit",
 	"timeout", "queue-timeout", "pull-timeout", "total-timeout", "stop-timeout"}
 
-// NewChanges declares those flags, and --image.
+// NewChanges declares those flags, --image and --allow-host.
 func NewChanges(flags *pflag.FlagSet) *Changes {
 	c, all := &Changes{flags: flags}, pflag.NewFlagSet("run", pflag.ContinueOnError)
 	c.options.declare(all)
@@ -37,10 +37,11 @@ func NewChanges(flags *pflag.FlagSet) *Changes {
 	}
 	flags.Lookup("file").Usage = "local file or directory for every item, `SRC:DST[:mode]`, up to 32MiB compressed; it replaces the batch's files with the same paths, and the others stay"
 	flags.StringVar(&c.options.request.Image, "image", "", "run the items in another `IMAGE`")
+	flags.StringArrayVar(&c.options.allowHosts, "allow-host", nil, "`HOST` of a list that replaces the batch's whole list or its network; repeat it, or use commas")
 	return c
 }
 
-// NeedsNewBatch reports whether a hint suggests a flag of run that a retry does not take.
+// NeedsNewBatch reports whether a hint suggests a flag of run that cannot simply be added to a retry.
 func NeedsNewBatch(suggestion string) bool {
 	for _, name := range changeable {
 		if strings.Contains(" "+suggestion, " --"+name) { // the name of a host can have two dashes too
@@ -66,6 +67,9 @@ func (c *Changes) Request(ctx context.Context, e *cli.Env, image string) (change
 		return changes, err
 	}
 	changes.RegistryAuth, changes.Resources, changes.Timeouts = r.RegistryAuth, r.Resources, r.Timeouts
+	if len(o.allowHosts) > 0 {
+		changes.AllowHosts = append([]string{}, r.AllowHosts...)
+	}
 	o.files.warn(e.Console)
 	if err := o.files.addToRetry(&changes); err != nil {
 		return changes, fmt.Errorf("--file: %w", err)

@@ -11,8 +11,8 @@ import (
 	"ecs/proto/api"
 )
 
-// maxRepeatedHosts is the longest list that advice repeats. A longer one would bury the command's own message.
-const maxRepeatedHosts = 20
+// MaxRepeatedHosts is the longest list that advice repeats. A longer one would bury the command's own message.
+const MaxRepeatedHosts = 20
 
 // startSlack is how long a command may have run when its start is noted.
 const startSlack = 250 * time.Millisecond
@@ -67,7 +67,7 @@ func (c *command) explain(ctx context.Context, result *api.Exec) {
 			remedy = "end some with `ecsctl top " + task.ID + " --kill PID|all`, or " + remedy
 		case hint.HostEntries:
 			remedy = "try `" + hint.AllowCommand(task.ID, task.Spec.AllowHosts, lack.Hosts) + "`"
-			if len(task.Spec.AllowHosts) > maxRepeatedHosts {
+			if len(task.Spec.AllowHosts) > MaxRepeatedHosts {
 				remedy = "`ecsctl network " + task.ID + "` prints the command that allows it"
 			}
 		case hint.Network, hint.Capabilities:

@@ -119,6 +119,7 @@ class RetryOptions(TypedDict, total=False):
 
     image: str
     registry_auth: RegistryAuth
+    allow_hosts: Sequence[str]
     files: Files
     cpu: float
     cpu_limit: float

@@ -21,6 +21,12 @@ class Hosts(Case):
         self.client(node).submit("image", allow_hosts=[])
         self.assertEqual(json.loads(node.seen[0].body), {"image": "image", "allow_hosts": [], "network": "hosts"})
 
+    def test_a_retry_sends_its_list_even_if_that_is_empty(self) -> None:
+        for hosts in ["a.test"], []:
+            node = self.node(answer({"id": "again"}))
+            self.client(node).batch("first").retry(allow_hosts=hosts)
+            self.assertEqual(json.loads(node.seen[0].body), {"allow_hosts": hosts})
+
     def test_a_string_is_no_list(self) -> None:
         client = self.client(self.node())
         self.assertRaisesRegex(TypeError, "allow_hosts: expected a list", client.sandbox, "image", allow_hosts="a.test")
