@@ -99,7 +99,7 @@ func (h *hostResults) measureDownloads(ctx context.Context, o options, c *cluste
 		script := fmt.Sprintf("curl -fsS --http1.1 --insecure --connect-to ::%s: -o /dev/null %s://%s/bytes/%d && echo hi", in.Addr, scheme, internet.Site, downloadMiB<<20)
 		for _, r := range []api.TaskRequest{{Network: "egress"}, {AllowHosts: []string{internet.Site}}} {
 			r.Image, r.Idle, r.Resources.CPULimit = images.Web, true, 1000 // curl has one thread
-			box, err := c.api.OpenSandbox(ctx, r) // it ends with the cluster
+			box, err := c.api.OpenSandbox(ctx, r)                          // it ends with the cluster
 			if err != nil {
 				return err
 			}

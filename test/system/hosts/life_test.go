@@ -102,21 +102,26 @@ func killedAgent(t *testing.T, s stage) {
 	request := api.TaskRequest{AllowHosts: []string{"site.test:*"}, Lease: api.Duration(time.Minute)}
 	open, closed := s.openWith(t, request), s.openWith(t, request)
 	s.says(t, 0, "", "network "+closed.ID()+" --close")
-	// This one keeps trying, so it would use any moment in which the new agent has the first list.
-	closed.start(t, "tries", "while :; do curl -fsm 1 -H Host:site.test $SITE >>/tmp/got; sleep 0.01; done")
-	// Without its agent, the other one can only tell with a file that it has tried everything.
+	// The programs tell with files how far they are, because no call reaches them. curl exits with 7 while nothing listens.
+	closed.start(t, "tries", `while :; do curl -fsm 1 -H Host:site.test $SITE >>/tmp/got
+		case $? in 7) touch /tmp/tried ;; 0 | 22) [ -e /tmp/tried ] && touch /tmp/answered ;; esac; sleep 0.01; done`)
 	open.start(t, "tries", `curl -sN -o /tmp/first site.test/endless
 		for url in site.test other.test {$SITE,$OTHER}:{80,8080}; do curl -sm 1 -H Host:site.test $url & done >/tmp/got; wait
 		echo >/dev/udp/$DNS/53; touch /tmp/tried`)
 	open.stillDownloads(t, "first")
 	s.sawOnlyTheSite(t)
-	container := s.ContainerOf(t, open.ID())
+	ofOpen, ofClosed := s.ContainerOf(t, open.ID()), s.ContainerOf(t, closed.ID())
 
-	agent := s.Agents()[0]
+	control, agent := s.Nodes[0], s.Agents()[0]
 	harness.Signal(t, agent.PID, syscall.SIGKILL)
-	func() {
-		defer s.Restart(t, agent)
-		harness.Within(t, 30*time.Second, "the download ends, and the program tries other connections", func() bool { return hasFile(container, "/tmp/tried") })
+	harness.Within(t, 30*time.Second, "the download ends, and both programs try to connect", func() bool {
+		return hasFile(ofOpen, "/tmp/tried") && hasFile(ofClosed, "/tmp/tried")
+	})
+	func() { // The new agent has to know by itself that the list was closed.
+		harness.Signal(t, control.PID, syscall.SIGSTOP)
+		defer harness.Signal(t, control.PID, syscall.SIGCONT)
+		s.Restart(t, agent)
+		harness.Within(t, 30*time.Second, "the new agent answers a request", func() bool { return hasFile(ofClosed, "/tmp/answered") })
 	}()
 	s.Back(t, agent)
 	closed.isClosed(t, s)
