@@ -19,6 +19,9 @@ func parseHosts(private, nameServers []string) (cfg direct.HostsConfig, _ error)
 		}
 		cfg.Private = append(cfg.Private, network.Masked())
 	}
+	if len(nameServers) > 2 { // a lookup has time for only two tries
+		return cfg, fmt.Errorf("--hosts-dns: there are %d addresses, want at most 2", len(nameServers))
+	}
 	for _, text := range nameServers {
 		server, _ := netip.ParseAddrPort(text) // after an error it has the port 0
 		if addr, err := netip.ParseAddr(text); err == nil {

@@ -8,7 +8,7 @@ import (
 
 func TestSettingsForListsOfHosts(t *testing.T) {
 	for _, c := range []struct{ private, servers, want string }{
-		{"10.1.2.3/16 10.9.9.9", "10.0.0.2 fd00::1 10.0.0.3:5353", "{[10.1.0.0/16 10.9.9.9/32] [10.0.0.2:53 [fd00::1]:53 10.0.0.3:5353]} <nil>"},
+		{"10.1.2.3/16 10.9.9.9", "fd00::1 10.0.0.3:5353", "{[10.1.0.0/16 10.9.9.9/32] [[fd00::1]:53 10.0.0.3:5353]} <nil>"},
 		{"fd00::/8", "", `--hosts-private "fd00::/8": want an IPv4`},
 		{"", "dns.example", `--hosts-dns "dns.example": want an address`},
 	} {

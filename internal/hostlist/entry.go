@@ -49,6 +49,8 @@ func (p ports) has(port uint16) bool {
 	return p == allPorts || p == webPorts && IsWebPort(port) || p != webPorts && p == ports(port)
 }
 
+func (p ports) beyondWeb() bool { return p != webPorts && p != PortHTTP && p != PortHTTPS }
+
 // IsWebPort reports whether a port is PortHTTP or PortHTTPS.
 func IsWebPort(port uint16) bool { return port == PortHTTP || port == PortHTTPS }
 

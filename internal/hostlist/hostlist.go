@@ -83,10 +83,15 @@ func (l List) AllowsAddress(to netip.AddrPort) bool {
 	return all && !excepted
 }
 
+// AllowsBeyondWeb reports whether AllowsName is true for any other port than those of the web.
+func (l List) AllowsBeyondWeb(name string) bool {
+	return slices.ContainsFunc(l, func(e Entry) bool { return e.ports.beyondWeb() && e.names(name) })
+}
+
 // NamesBeyondWeb returns the names without a wildcard that are allowed on other ports than those of the web.
 func (l List) NamesBeyondWeb() (names []string) {
 	for _, e := range l {
-		if e.kind == oneName && e.ports != webPorts && e.ports != PortHTTP && e.ports != PortHTTPS {
+		if e.kind == oneName && e.ports.beyondWeb() {
 			names = append(names, e.name)
 		}
 	}

@@ -2,6 +2,7 @@ package egress
 
 import (
 	"errors"
+	"net"
 	"net/netip"
 	"sync"
 	"time"
@@ -49,23 +50,35 @@ func (g *Guard) refresh() (err error) {
 	if g.denied, err = deniedNetworks(g.Deny); err != nil {
 		return err
 	}
-	all, err := netlink.AddrList(nil, unix.AF_INET)
+	g.local, err = localNetworks()
 	for try := 0; errors.Is(err, netlink.ErrDumpInterrupted) && try < 20; try++ { // a container has got or lost its link
-		all, err = netlink.AddrList(nil, unix.AF_INET)
+		g.local, err = localNetworks()
 	}
-	if err != nil {
-		return err
+	if err == nil {
+		g.checked = time.Now()
 	}
-	g.local, g.checked = nil, time.Now()
-	for _, a := range all {
-		own, _ := netip.AddrFromSlice(a.IP.To4())
-		bits := own.BitLen()
-		if toContainers(a.Label) { // the label begins with the name of the link
-			bits, _ = a.Mask.Size()
+	return err
+}
+
+// localNetworks returns the addresses of the machine and of its containers. The machine's are taken from its routes,
+// because those of a load balancer belong to no link.
+func localNetworks() (found []netip.Prefix, _ error) {
+	add := func(n *net.IPNet) {
+		if p, err := netip.ParsePrefix(n.String()); err == nil {
+			found = append(found, p)
 		}
-		g.local = append(g.local, netip.PrefixFrom(own, bits))
 	}
-	return nil
+	routes, errRoutes := netlink.RouteListFiltered(unix.AF_INET, &netlink.Route{Table: unix.RT_TABLE_LOCAL}, netlink.RT_FILTER_TABLE)
+	for _, r := range routes {
+		add(r.Dst)
+	}
+	addresses, err := netlink.AddrList(nil, unix.AF_INET)
+	for _, a := range addresses {
+		if toContainers(a.Label) { // the label begins with the name of the link
+			add(a.IPNet)
+		}
+	}
+	return found, errors.Join(errRoutes, err)
 }
 
 // longestMatch returns the length of the longest prefix that contains an address, or -1.

@@ -21,7 +21,7 @@ func TestGuardKeepsListsAwayFromTheMachineAndItsNetworks(t *testing.T) {
 	if os.Geteuid() != 0 {
 		t.Skip("only root can make network namespaces")
 	}
-	const never = "127.0.0.1 0.0.0.0 169.254.169.254 168.63.129.16 224.0.0.1 10.1.0.5 11.0.0.5 172.20.3.4 2600::1 "
+	const never = "127.0.0.1 0.0.0.0 169.254.169.254 168.63.129.16 224.0.0.1 10.1.0.5 11.0.0.5 13.0.0.1 172.20.3.4 2600::1 "
 	check := func(deny []string, private, permitted, refused string) {
 		g := &Guard{Deny: deny}
 		for text := range strings.FieldsSeq(private) {
@@ -44,6 +44,8 @@ func TestGuardKeepsListsAwayFromTheMachineAndItsNetworks(t *testing.T) {
 			address, _ := netlink.ParseAddr(text)
 			err = errors.Join(err, netlink.LinkAdd(link), netlink.AddrAdd(link, address))
 		}
+		balanced := &netlink.Route{Table: unix.RT_TABLE_LOCAL, Type: unix.RTN_LOCAL, Scope: unix.RT_SCOPE_HOST, LinkIndex: 1, Dst: netlink.NewIPNet(net.IP{13, 0, 0, 1})}
+		err = errors.Join(err, netlink.RouteAdd(balanced))
 		check(nil, "", "11.0.0.6", "10.1.0.6 10.2.0.1 100.64.0.1")
 		check(nil, "0.0.0.0/0", "10.2.0.1", "10.1.0.6")
 		check(nil, "10.1.0.4/30 172.20.3.4/32 169.254.169.254/32 127.0.0.1/32", "10.1.0.6", "10.1.0.8")

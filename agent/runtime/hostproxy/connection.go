@@ -1,12 +1,10 @@
 package hostproxy
 
 import (
-	"bufio"
 	"context"
 	"errors"
 	"fmt"
 	"io"
-	"net"
 	"net/netip"
 	"time"
 
@@ -21,7 +19,8 @@ const nameTimeout = time.Minute
 // connection finds out which host a program's connection is for, and sends the program's data there.
 type connection struct {
 	*dialer
-	inner *net.TCPConn
+	inner *side
+	spend spender
 	to    netip.AddrPort // that the program has asked for
 	host  *upstream      // nil as long as there is none
 }
@@ -53,14 +52,14 @@ func (c *connection) sendAll(ctx context.Context, name string, first []byte) (er
 		_, err = c.host.outer.Write(first)
 	}
 	if err == nil {
-		_, err = io.Copy(c.host.outer, c.inner)
+		_, err = c.inner.WriteTo(c.host.outer.TCPConn)
 	}
 	return err
 }
 
 func (c *connection) sendTLS(ctx context.Context) (err error) {
 	c.limitReads(nameTimeout)
-	name, hello := readHello(c.inner)
+	name, hello := readHello(c.inner, c.spend)
 	c.limitReads(0)
 	if name == "" {
 		err = c.refuseUnnamed(len(hello) == 0)
@@ -88,7 +87,7 @@ func (c *connection) refuseUnnamed(unused bool) error {
 // sendHTTP checks the host of each request, because a server often has other sites at the same address.
 func (c *connection) sendHTTP(ctx context.Context) error {
 	c.limitReads(nameTimeout)
-	for from := bufio.NewReader(c.inner); ; {
+	for from := newLineReader(c.inner, c.spend); ; {
 		req, err := readRequest(from)
 		c.limitReads(0)
 		switch {
@@ -112,8 +111,9 @@ func (c *connection) sendHTTP(ctx context.Context) error {
 }
 
 // sendRequest sends one request. One for a WebSocket gets a new connection, on which the first answer is its own.
-func (c *connection) sendRequest(ctx context.Context, req *request, from *bufio.Reader) (err error) {
+func (c *connection) sendRequest(ctx context.Context, req *request, from *lineReader) (err error) {
 	if c.host != nil && c.host.target.name == req.name && !req.websocket {
+		c.host.beforeRequest = infoOf(c.host.outer).Bytes_received
 		return req.forward(c.host.outer, from)
 	}
 	if err := c.leaveHost(); err != nil {
@@ -130,7 +130,7 @@ func (c *connection) sendRequest(ctx context.Context, req *request, from *bufio.
 }
 
 // sendWebSocket stops checking requests only once the server has agreed to the upgrade.
-func (c *connection) sendWebSocket(req *request, from *bufio.Reader) error {
+func (c *connection) sendWebSocket(req *request, from *lineReader) error {
 	const agreed = "HTTP/1.1 101"
 	outer, status := c.host.outer, make([]byte, len(agreed))
 	err := errors.Join(req.forward(outer, from), outer.SetReadDeadline(time.Now().Add(nameTimeout)))
@@ -142,14 +142,15 @@ func (c *connection) sendWebSocket(req *request, from *bufio.Reader) error {
 	}
 	c.host.startReceiving()
 	if string(status) == agreed {
-		_, err = io.Copy(outer, from)
+		_, err = from.r.WriteTo(outer.TCPConn)
 	}
 	return err
 }
 
+// leaveHost ends the connection to the current host. The task pays for it as for a new connection.
 func (c *connection) leaveHost() (err error) {
 	if c.host != nil {
-		err, c.host = c.host.retire(), nil
+		err, c.host = errors.Join(c.host.retire(), c.spend(stepRate/connectionRate)), nil
 	}
 	return err
 }
@@ -158,7 +159,7 @@ func (c *connection) leaveHost() (err error) {
 func (c *connection) sayLast(refusal []byte) {
 	_ = c.inner.SetDeadline(time.Now().Add(time.Second))
 	if _, err := c.inner.Write(refusal); err == nil && c.inner.CloseWrite() == nil {
-		_, _ = io.Copy(io.Discard, c.inner)
+		_, _ = io.CopyN(io.Discard, c.inner, maxDiscarded)
 	}
 }
 

@@ -105,8 +105,17 @@ func (s *nameServer) find(ctx context.Context, q dns.Question) ([]dns.ResourceBo
 	if !ok || strings.HasSuffix(name, ".arpa") && q.Type == dns.TypePTR { // many programs ask for the names of addresses, and do without
 		return nil, dns.RCodeNameError
 	}
+	if strings.HasSuffix("."+name, ".localhost") {
+		if q.Type != dns.TypeA {
+			return nil, dns.RCodeSuccess
+		}
+		return []dns.ResourceBody{&dns.AResource{A: listenAt.Addr().As4()}}, dns.RCodeSuccess
+	}
 	if !s.policy.current().Resolves(name) {
-		_ = s.policy.refuse(name, task.HostNotListed)
+		// apt asks for such a record before it asks for the address, and does without it.
+		if !strings.HasPrefix(name, "_http._tcp.") && !strings.HasPrefix(name, "_https._tcp.") || q.Type != dns.TypeSRV {
+			_ = s.policy.refuse(name, task.HostNotListed)
+		}
 		return nil, dns.RCodeNameError
 	}
 	if !s.lookups.take() {

@@ -51,9 +51,7 @@ func (n *names) resolve(ctx context.Context, name string) ([]netip.Addr, error) 
 	if !n.policy.current().Resolves(name) {
 		return nil, n.policy.refuse(name, task.HostNotListed)
 	}
-	n.mu.Lock()
-	known, _ := n.byName.Get(name)
-	n.mu.Unlock()
+	known := n.last(name)
 	if time.Since(known.at) > addressAge {
 		addresses, err := n.lookUp(ctx, name)
 		if err != nil {
@@ -66,6 +64,14 @@ func (n *names) resolve(ctx context.Context, name string) ([]netip.Addr, error) 
 		return nil, n.policy.refuse(name, task.HostDenied)
 	}
 	return known.addresses, nil
+}
+
+// last returns the result of the last lookup of a name, which is zero if it is not known.
+func (n *names) last(name string) resolved {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	known, _ := n.byName.Get(name)
+	return known
 }
 
 func (n *names) lookUp(ctx context.Context, name string) (permitted []netip.Addr, err error) {
@@ -81,11 +87,15 @@ func (n *names) lookUp(ctx context.Context, name string) (permitted []netip.Addr
 }
 
 func (n *names) remember(name string, r resolved) {
+	needed := n.policy.current().AllowsBeyondWeb(name) // on the ports of the web, a program says the name itself
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	n.byName.Add(name, r)
 	for _, addr := range r.addresses {
 		others, _ := n.byAddress.Get(addr)
+		if len(others) == maxNamesOfAddress && !needed {
+			continue
+		}
 		others = slices.DeleteFunc(slices.Clone(others), func(other string) bool { return other == name })
 		n.byAddress.Add(addr, append([]string{name}, others[:min(len(others), maxNamesOfAddress-1)]...))
 	}

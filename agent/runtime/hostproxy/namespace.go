@@ -197,5 +197,7 @@ func listen() (*Sockets, error) {
 		l.Close()
 		return nil, err
 	}
+	// A program may send a thousand queries at once. With the default size it would only have to repeat them.
+	_ = onSocket(s.queries, func(fd int) error { return setReceiveBuffer(fd, 1<<20) })
 	return s, nil
 }

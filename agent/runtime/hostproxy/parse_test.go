@@ -6,6 +6,7 @@ import (
 	"crypto/tls"
 	"errors"
 	"io"
+	"net"
 	"net/http"
 	"slices"
 	"strings"
@@ -17,16 +18,20 @@ import (
 	"ecs/internal/hostlist"
 )
 
+func free(int) error { return nil }
+
 type recordingConn struct {
-	readOnlyConn
+	net.Conn
+	r       io.Reader
 	written bytes.Buffer
 }
 
+func (c *recordingConn) Read(p []byte) (int, error)  { return c.r.Read(p) }
 func (c *recordingConn) Write(p []byte) (int, error) { return c.written.Write(p) }
 
 // clientHello returns the first record of Go's client.
 func clientHello(name string) []byte {
-	conn := &recordingConn{readOnlyConn: readOnlyConn{r: strings.NewReader("")}}
+	conn := &recordingConn{r: strings.NewReader("")}
 	_ = tls.Client(conn, &tls.Config{ServerName: name, InsecureSkipVerify: true}).Handshake()
 	return conn.written.Bytes()
 }
@@ -39,20 +44,35 @@ func split(record []byte, size byte) (records []byte) {
 	return records
 }
 
+func TestTheNameOfAHelloMayEndInADot(t *testing.T) {
+	hello := bytes.Replace(clientHello("good.testx"), []byte("testx"), []byte("test."), 1)
+	if name, _ := readHello(bytes.NewReader(hello), free); name != "good.test" {
+		t.Errorf("got %q", name)
+	}
+}
+
+// FuzzHello checks that Go's server finds the same name as the proxy.
 func FuzzHello(f *testing.F) {
 	f.Add(clientHello("good.test"))
 	f.Add(split(clientHello("a\x1b[2J.test"), 3))
 	f.Add([]byte(get("good.test")))
 	f.Fuzz(func(t *testing.T, data []byte) {
-		name, read := readHello(bytes.NewReader(data))
-		slowly, _ := readHello(iotest.OneByteReader(bytes.NewReader(data)))
+		name, read := readHello(bytes.NewReader(data), free)
+		slowly, _ := readHello(iotest.OneByteReader(bytes.NewReader(data)), free)
 		if clean, _ := hostlist.Name(name); clean != name || slowly != name || !bytes.HasPrefix(data, read) || len(read) > maxHead {
 			t.Errorf("got %q, byte by byte %q, from %d bytes", name, slowly, len(read))
 		}
+		_ = tls.Server(&recordingConn{r: bytes.NewReader(read)}, &tls.Config{GetConfigForClient: func(h *tls.ClientHelloInfo) (*tls.Config, error) {
+			if name != "" && !strings.EqualFold(h.ServerName, name) {
+				t.Errorf("the proxy has read %q, and the server %q", name, h.ServerName)
+			}
+			return nil, io.EOF
+		}}).Handshake()
 	})
 }
 
 var unclearRequests = []string{
+	"\x00\x01",
 	"GET / HTTP/1.0\r\n\r\n",
 	"GET / HTTP/1.1\r\nHost: good.test\r\nHost: evil.test\r\n\r\n",
 	"GET / HTTP/1.1\r\nHost : evil.test\r\nHost: good.test\r\n\r\n",
@@ -70,7 +90,7 @@ var unclearRequests = []string{
 
 func TestRequestsThatAServerMightReadOtherwiseAreRefused(t *testing.T) {
 	for _, text := range append(unclearRequests, "GET / HTTP/1.1\r\nHost: good.test\r\n"+strings.Repeat("A: b\r\n", maxHead)) {
-		if _, err := readRequest(bufio.NewReader(strings.NewReader(text))); !errors.Is(err, errUnclear) {
+		if _, err := readRequest(newLineReader(strings.NewReader(text), free)); !errors.Is(err, errUnclear) {
 			t.Errorf("%.100q: got %v, want a refusal", text, err)
 		}
 	}
@@ -83,7 +103,7 @@ func FuzzRequest(f *testing.F) {
 		f.Add(text)
 	}
 	f.Fuzz(func(t *testing.T, text string) {
-		from, sent := bufio.NewReader(strings.NewReader(text)), &bytes.Buffer{}
+		from, sent := newLineReader(strings.NewReader(text), free), &bytes.Buffer{}
 		ours, err := readRequest(from)
 		if err != nil || ours.name == "" || ours.forward(sent, from) != nil {
 			return

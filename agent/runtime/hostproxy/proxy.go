@@ -19,6 +19,8 @@ import (
 const (
 	// drainTimeout is how long the last data of a program that has ended may take to leave.
 	drainTimeout = 2 * time.Second
+	// sendCheck is the interval at which a connection whose host may not be reading checks whether its program has given up.
+	sendCheck = 10 * time.Second
 	// savePause is the shortest time between two saves for new refusals.
 	savePause = time.Second
 )
@@ -46,7 +48,8 @@ func (s *Service) Serve(sockets *Sockets, owner string, state State, save func(S
 	policy := newPolicy(state, s.cfg.Metrics)
 	names := newNames(&s.cfg, policy)
 	p := &Proxy{sockets: sockets, policy: policy, stop: stop, save: save, connections: share{pool: s.pools.connections, owner: owner},
-		dialer:     &dialer{service: s, owner: owner, policy: policy, names: names, wide: share{pool: s.pools.wide, owner: owner}},
+		dialer: &dialer{service: s, owner: owner, steps: rate.NewLimiter(stepRate, maxConnections),
+			policy: policy, names: names, wide: share{pool: s.pools.wide, owner: owner}},
 		nameServer: &nameServer{names: names, policy: policy, lookups: share{pool: s.pools.lookups, owner: owner}, pace: rate.NewLimiter(queryRate, 2*maxConnections)}}
 	if sockets == nil {
 		return p
@@ -91,8 +94,12 @@ func (p *Proxy) serve(ctx context.Context, inner *net.TCPConn, to netip.AddrPort
 		p.nameServer.serveStream(ctx, inner)
 		return
 	}
-	c := connection{dialer: p.dialer, inner: inner, to: to}
-	if err := c.send(ctx); c.host != nil {
+	ctx, giveUp := context.WithCancel(ctx)
+	defer giveUp()
+	c := connection{dialer: p.dialer, inner: &side{TCPConn: inner}, to: to, spend: func(steps int) error { return p.dialer.spend(ctx, steps) }}
+	unwatch := watch(sendCheck, c.inner.isClosed, giveUp)
+	err := c.send(ctx)
+	if unwatch(); c.host != nil {
 		c.host.endSending(err)
 		sent()
 		c.host.finish(err)

@@ -34,6 +34,9 @@ func TestOnlyAllowedNamesAreLookedUp(t *testing.T) {
 	if found, err := b.resolver().LookupTXT(t.Context(), "data.evil.test."); err == nil {
 		t.Errorf("got the text %q of a name that is not allowed", found)
 	}
+	if _, _, err := b.resolver().LookupSRV(t.Context(), "http", "tcp", "good.test."); err == nil || b.lookUp("app.localhost") != "127.0.0.1" {
+		t.Errorf("apt's query has ended with %v, and app.localhost is %s", err, b.lookUp("app.localhost"))
+	}
 	if got, want := w.questions(), "good.test. a.b.wild.test. missing.wild.test."; got != want {
 		t.Errorf("the name server was asked for %q, want %q", got, want)
 	}
@@ -85,10 +88,11 @@ func TestEachRequestOfAConnectionIsChecked(t *testing.T) {
 		program.say(part)
 		host.hear(part)
 	}
-	program.hear("go on").say(get("a.b.wild.test"))
+	host.say(", first")
+	program.hear("go on, first").say(get("a.b.wild.test"))
 	host.wantEOF().Close()
-	host = w.accept().hear(get("a.b.wild.test"))
-	program.say(get("other.test"))
+	host = w.accept().hear(get("a.b.wild.test")).say("second")
+	program.hear("second").say(get("other.test"))
 	host.wantEOF().Close()
 	if got := string(must(io.ReadAll(program.hear("HTTP/1.1 403")))); !strings.Contains(got, "--allow-host other.test") {
 		t.Errorf("the refusal does not name the flag: %q", got)
@@ -277,12 +281,12 @@ func TestANamespaceWithAWayOutIsRefused(t *testing.T) {
 
 func TestAnOwnerCannotUseUpThePortsForAHost(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		paces, host, made := newHostPaces(), netip.MustParseAddrPort("203.0.113.1:443"), 0
+		paces, host, made := newOwnerPaces(), netip.MustParseAddrPort("203.0.113.1:443"), 0
 		for began := time.Now(); time.Since(began) < time.Minute && made < 28_000; made++ {
-			must(0, paces.await(t.Context(), "greedy", host))
+			must(0, paces.awaitDial(t.Context(), "greedy", host))
 		}
 		began := time.Now()
-		if must(0, paces.await(t.Context(), "other", host)); made > 21_000 || time.Since(began) > 0 {
+		if must(0, paces.awaitDial(t.Context(), "other", host)); made > 21_000 || time.Since(began) > 0 {
 			t.Errorf("one owner has made %d connections in a minute, and another has waited for %s", made, time.Since(began))
 		}
 	})

@@ -3,9 +3,8 @@ package hostproxy
 import (
 	"bufio"
 	"errors"
+	"fmt"
 	"io"
-	"net/http/httputil"
-	"regexp"
 	"strconv"
 	"strings"
 
@@ -17,8 +16,6 @@ import (
 // errUnclear refuses a request of which a server might read another host, or another end, than the proxy.
 var errUnclear = errors.New("the request is not plain HTTP/1 with one host and one length")
 
-var requestLine = regexp.MustCompile(`^([A-Za-z_-]+) ([^\x00-\x20]+) HTTP/1\.([01])$`)
-
 // request is the head of a plain HTTP request. It is not read with net/http, which would refuse sloppy URLs that
 // crawlers meet, and change the order and the case of the headers.
 type request struct {
@@ -29,10 +26,15 @@ type request struct {
 	websocket bool
 }
 
-// lineReader reads lines with at most maxHead bytes together.
+// lineReader reads the lines of a connection's requests.
 type lineReader struct {
-	r    *bufio.Reader
-	used int
+	r     *bufio.Reader
+	spend spender
+	used  int // bytes of the current head or chunk, at most maxHead
+}
+
+func newLineReader(r io.Reader, spend spender) *lineReader {
+	return &lineReader{r: bufio.NewReader(r), spend: spend}
 }
 
 // next returns a line without its end. A stream that ends is io.ErrUnexpectedEOF.
@@ -40,6 +42,9 @@ func (l *lineReader) next() (string, error) {
 	var line []byte
 	for {
 		part, err := l.r.ReadSlice('\n')
+		if err := l.spend(1 + len(part)>>10); err != nil {
+			return "", err
+		}
 		line, l.used = append(line, part...), l.used+len(part)
 		switch {
 		case l.used > maxHead:
@@ -84,25 +89,31 @@ func (l *lineReader) fields() (text []byte, values map[string]string, _ error) {
 }
 
 // readRequest reads the head of a request. It returns io.EOF if the stream ends before one.
-func readRequest(r *bufio.Reader) (_ *request, err error) {
-	lines, first := lineReader{r: r}, ""
-	for first == "" { // some clients send an empty line after a body
-		if _, err = r.Peek(1); err == nil {
-			first, err = lines.next()
-		}
+func readRequest(lines *lineReader) (*request, error) {
+	first := ""
+	for lines.used = 0; first == ""; { // some clients send an empty line after a body
+		start, err := lines.r.Peek(1)
 		if err != nil {
 			return nil, err
 		}
+		if c := rune(start[0]); c != '\r' && c != '\n' && !httpguts.IsTokenRune(c) {
+			return nil, errUnclear // another protocol may never send the end of a line
+		}
+		if first, err = lines.next(); err != nil {
+			return nil, err
+		}
 	}
-	parts := requestLine.FindStringSubmatch(first)
-	if parts == nil || strings.EqualFold(parts[1], "CONNECT") {
+	method, rest, _ := strings.Cut(first, " ")
+	path, version, _ := strings.Cut(rest, " ")
+	if !httpguts.ValidHeaderFieldName(method) || strings.EqualFold(method, "CONNECT") || version != "HTTP/1.0" && version != "HTTP/1.1" ||
+		path == "" || strings.ContainsFunc(path, func(c rune) bool { return c < ' ' }) {
 		return nil, errUnclear
 	}
 	text, values, err := lines.fields()
 	if err != nil {
 		return nil, err
 	}
-	path, host := parts[2], values["host"]
+	host := values["host"]
 	name, port, _ := strings.Cut(host, ":")
 	// A server takes the host from a whole URL, and ignores the header then.
 	if host == "" || strings.Trim(port, "0123456789") != "" || path[0] != '/' && path != "*" && !strings.HasPrefix(path, "http://"+host+"/") {
@@ -112,7 +123,7 @@ func readRequest(r *bufio.Reader) (_ *request, err error) {
 	req.name, _ = hostlist.Name(name)
 	length, hasLength := values["content-length"]
 	if coding, ok := values["transfer-encoding"]; ok {
-		if req.chunked = true; coding != "chunked" || hasLength || parts[3] == "0" {
+		if req.chunked = true; coding != "chunked" || hasLength || version == "HTTP/1.0" {
 			return nil, errUnclear
 		}
 	} else if hasLength {
@@ -127,23 +138,46 @@ func readRequest(r *bufio.Reader) (_ *request, err error) {
 }
 
 // forward sends the head, and then the body as it arrives.
-func (req *request) forward(to io.Writer, from *bufio.Reader) error {
-	if _, err := to.Write(req.head); err != nil {
-		return err
+func (req *request) forward(to io.Writer, from *lineReader) error {
+	err := writeThenCopy(to, req.head, from, req.length)
+	for more := req.chunked; more && err == nil; {
+		more, err = forwardChunk(to, from)
 	}
-	if !req.chunked {
-		_, err := io.CopyN(to, from, req.length)
-		return err
-	}
-	// The chunks are written anew, so that the server can't find their ends elsewhere.
-	chunks := httputil.NewChunkedWriter(to)
-	if _, err := io.Copy(chunks, httputil.NewChunkedReader(from)); err != nil {
-		return err
-	}
-	trailers, values, err := (&lineReader{r: from}).fields()
-	if err != nil || len(values) > 0 {
-		return errUnclear
-	}
-	_, err = to.Write(append([]byte("0\r\n"), trailers...))
 	return err
+}
+
+// writeThenCopy writes a text, and then copies a number of bytes.
+func writeThenCopy(to io.Writer, text []byte, from *lineReader, length int64) error {
+	_, err := to.Write(text)
+	if err == nil && length > 0 {
+		_, err = io.CopyN(to, from.r, length)
+	}
+	return err
+}
+
+// forwardChunk writes the frame of a chunk anew, so that the server can't find its end elsewhere.
+func forwardChunk(to io.Writer, from *lineReader) (more bool, _ error) {
+	from.used = 0
+	line, err := from.next()
+	digits, _, _ := strings.Cut(line, ";")
+	length, wrong := strconv.ParseUint(strings.TrimRight(digits, " \t"), 16, 63)
+	if err != nil || wrong != nil {
+		return false, errUnclear
+	}
+	if length == 0 {
+		trailers, values, err := from.fields()
+		if err != nil || len(values) > 0 {
+			return false, errUnclear
+		}
+		_, err = to.Write(append([]byte("0\r\n"), trailers...))
+		return false, err
+	}
+	if err := writeThenCopy(to, fmt.Appendf(nil, "%x\r\n", length), from, int64(length)); err != nil {
+		return false, err
+	}
+	if rest, err := from.next(); err != nil || rest != "" {
+		return false, errUnclear
+	}
+	_, err = io.WriteString(to, "\r\n")
+	return true, err
 }

@@ -58,13 +58,13 @@ type Config struct {
 type Service struct {
 	cfg   Config
 	pools pools
-	paces hostPaces
+	paces ownerPaces
 	dial  func(context.Context, *net.Dialer, netip.AddrPort) (*net.TCPConn, error)
 }
 
 // NewService returns a Service whose limits suit this machine.
 func NewService(cfg Config) *Service {
-	return &Service{cfg: cfg, pools: poolsOfMachine(), paces: newHostPaces(), dial: dialTCP}
+	return &Service{cfg: cfg, pools: poolsOfMachine(), paces: newOwnerPaces(), dial: dialTCP}
 }
 
 // dialTCP does not use d.DialTCP, which binds the socket first and so takes its port away from all other hosts.

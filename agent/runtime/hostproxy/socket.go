@@ -3,7 +3,9 @@ package hostproxy
 import (
 	"context"
 	"errors"
+	"io"
 	"net"
+	"sync"
 	"syscall"
 	"time"
 
@@ -14,10 +16,8 @@ import (
 
 const (
 	// receiveBuffer is in bytes, and the kernel doubles it. unsentBytes limits what waits for a peer that does not read.
-	receiveBuffer = 96 << 10
-	unsentBytes   = 64 << 10
-	// flushTimeout is how long one side may take to accept the last data of the other side, which has failed.
-	flushTimeout = 5 * time.Second
+	receiveBuffer = 64 << 10
+	unsentBytes   = 32 << 10
 )
 
 func control(raw syscall.RawConn, do func(fd int) error) (err error) {
@@ -36,12 +36,20 @@ func onSocket(c syscall.Conn, do func(fd int) error) error {
 // setOptions limits the buffers of a new socket; see maxWide. It also makes closing the socket reset its
 // connection. Otherwise a download that the agent's death has cut off would look complete.
 func setOptions(fd int, wide bool) error {
-	err := errors.Join(unix.SetsockoptLinger(fd, unix.SOL_SOCKET, unix.SO_LINGER, &unix.Linger{Onoff: 1}),
-		unix.SetsockoptInt(fd, unix.SOL_TCP, unix.TCP_NOTSENT_LOWAT, unsentBytes))
-	if err != nil || wide {
-		return err
+	size := receiveBuffer
+	if wide {
+		size = wideMemory / 2
 	}
-	return unix.SetsockoptInt(fd, unix.SOL_SOCKET, unix.SO_RCVBUF, receiveBuffer)
+	return errors.Join(unix.SetsockoptLinger(fd, unix.SOL_SOCKET, unix.SO_LINGER, &unix.Linger{Onoff: 1}),
+		unix.SetsockoptInt(fd, unix.SOL_TCP, unix.TCP_NOTSENT_LOWAT, unsentBytes), setReceiveBuffer(fd, size))
+}
+
+// setReceiveBuffer exceeds the machine's net.core.rmem_max if this process may do that.
+func setReceiveBuffer(fd, bytes int) error {
+	if unix.SetsockoptInt(fd, unix.SOL_SOCKET, unix.SO_RCVBUFFORCE, bytes) == nil {
+		return nil
+	}
+	return unix.SetsockoptInt(fd, unix.SOL_SOCKET, unix.SO_RCVBUF, bytes)
 }
 
 // infoOf describes a socket. One that this process has closed appears as closed.
@@ -55,26 +63,75 @@ func infoOf(c syscall.Conn) (info *unix.TCPInfo) {
 	return info
 }
 
-// isClosed reports whether a connection was reset, or has ended in both directions.
-func isClosed(c *net.TCPConn) bool { return infoOf(c).State == unix.BPF_TCP_CLOSE }
+// side is the agent's connection to a program or to a host. One goroutine at a time may read from it.
+type side struct {
+	*net.TCPConn
+	read uint64 // bytes
+}
+
+// Read implements io.Reader.
+func (s *side) Read(p []byte) (int, error) {
+	n, err := s.TCPConn.Read(p)
+	if s.read += uint64(n); err == io.EOF && s.wasCutOff() {
+		err = unix.ECONNRESET
+	}
+	return n, err
+}
+
+// WriteTo implements io.WriterTo. If w is a *net.TCPConn, the data stays in the kernel.
+func (s *side) WriteTo(w io.Writer) (int64, error) {
+	n, err := io.Copy(w, s.TCPConn)
+	if s.read += uint64(n); err == nil && s.wasCutOff() {
+		err = unix.ECONNRESET
+	}
+	return n, err
+}
+
+// wasCutOff reports whether the end that a read has found was really a reset. The kernel reports a reset only once,
+// and a write may have got it. An orderly end counts as one more received byte.
+func (s *side) wasCutOff() bool {
+	info := infoOf(s)
+	return info.State == unix.BPF_TCP_CLOSE && info.Bytes_received <= s.read
+}
+
+// isClosed reports whether the connection was reset, or has ended in both directions.
+func (s *side) isClosed() bool { return infoOf(s).State == unix.BPF_TCP_CLOSE }
+
+// isLeaving reports whether at least one direction has ended.
+func (s *side) isLeaving() bool { return infoOf(s).State != unix.BPF_TCP_ESTABLISHED }
 
 // awaitClosed blocks until isClosed is true.
-func awaitClosed(c *net.TCPConn) {
-	if raw, err := c.SyscallConn(); err == nil {
-		_ = raw.Read(func(uintptr) bool { return isClosed(c) }) // it fails if this process closes the socket
+func (s *side) awaitClosed() {
+	if raw, err := s.SyscallConn(); err == nil {
+		_ = raw.Read(func(uintptr) bool { return s.isClosed() }) // it fails if this process closes the socket
 	}
 }
 
-// flush waits, for at most flushTimeout, until the peer has received all that was written. A reset would discard it.
-func flush(c *net.TCPConn) {
-	ctx, cancel := context.WithTimeout(context.Background(), flushTimeout)
-	defer cancel()
-	for pauses := (wait.Backoff{First: time.Millisecond, Longest: 100 * time.Millisecond}); ; {
-		info := infoOf(c)
-		if info.State == unix.BPF_TCP_CLOSE || info.Unacked+info.Notsent_bytes == 0 || pauses.Wait(ctx) != nil {
+// flush waits until the peer has received all that was written, which a reset would discard. It also returns
+// when the connection is closed, and after the limit unless that is 0.
+func (s *side) flush(limit time.Duration) {
+	pauses := wait.Backoff{First: time.Millisecond, Longest: 250 * time.Millisecond}
+	for began := time.Now(); limit == 0 || time.Since(began) < limit; time.Sleep(pauses.Next()) {
+		if info := infoOf(s); info.State == unix.BPF_TCP_CLOSE || info.Unacked+info.Notsent_bytes == 0 {
 			return
 		}
 	}
+}
+
+// watch calls gone at an interval until stop is called, and giveUp one interval after that has returned true. A goroutine
+// that waits for one socket does not notice what happens to the other one.
+func watch(interval time.Duration, gone func() bool, giveUp func()) (stop func()) {
+	ctx, cancel := context.WithCancel(context.Background())
+	var watching sync.WaitGroup
+	watching.Go(func() {
+		for was := false; wait.Sleep(ctx, interval) == nil; was = gone() {
+			if was {
+				giveUp()
+				return
+			}
+		}
+	})
+	return func() { cancel(); watching.Wait() }
 }
 
 // queued returns how many connections wait to be accepted. For a listener the kernel reports that in this field.

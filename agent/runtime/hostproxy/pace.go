@@ -1,0 +1,61 @@
+package hostproxy
+
+import (
+	"context"
+	"net/netip"
+	"runtime"
+
+	lru "github.com/hashicorp/golang-lru/v2"
+	"golang.org/x/time/rate"
+)
+
+// These rates, per second, limit the processor time that a task costs the agent. Beyond them it has to wait.
+const (
+	connectionRate = 200
+	queryRate      = 500
+	// A step is the reading of a line of HTTP, of a further KiB of that line, or of a record of a ClientHello. With one
+	// write, a program can give the agent thousands of them.
+	stepRate = 10_000
+)
+
+// hostRate is how many connections per second all tasks of an owner may make to one host. The machine has 28,000 ports for
+// each host, and a closed connection keeps its own for a minute. The agent and other owners may need that host too.
+const hostRate = 300
+
+// spender waits until a task may take a number of steps. It fails when their connection is to end.
+type spender func(steps int) error
+
+type ownerAndHost struct {
+	owner string
+	host  netip.AddrPort // zero for the owner's steps
+}
+
+// ownerPaces holds the rates that all tasks of an owner share. It remembers only the recently used ones, among
+// which a busy one always is.
+type ownerPaces struct {
+	recent *lru.Cache[ownerAndHost, *rate.Limiter]
+}
+
+func newOwnerPaces() ownerPaces {
+	recent, _ := lru.New[ownerAndHost, *rate.Limiter](1 << 14) // it fails only for a size of 0
+	return ownerPaces{recent}
+}
+
+func (p ownerPaces) of(key ownerAndHost, perSecond int) *rate.Limiter {
+	pace, ok := p.recent.Get(key)
+	if !ok {
+		pace = rate.NewLimiter(rate.Limit(perSecond), 2*maxConnections)
+		p.recent.Add(key, pace)
+	}
+	return pace
+}
+
+// awaitDial returns when the owner may make a connection, or with an error when ctx ends.
+func (p ownerPaces) awaitDial(ctx context.Context, owner string, host netip.AddrPort) error {
+	return p.of(ownerAndHost{owner, host}, hostRate).Wait(ctx)
+}
+
+// awaitSteps is like awaitDial. An owner has the rate of one task for each core, and at least that of two.
+func (p ownerPaces) awaitSteps(ctx context.Context, owner string, steps int) error {
+	return p.of(ownerAndHost{owner: owner}, stepRate*max(2, runtime.NumCPU())).WaitN(ctx, steps)
+}
