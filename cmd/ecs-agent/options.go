@@ -90,7 +90,7 @@ func (o *options) define(fs *flag.FlagSet) {
 	fs.StringVar(&o.defaultRegistry, "default-registry", "", "`REGISTRY` for images whose name has none (default docker.io)")
 	fs.Var(&o.egressDeny, "egress-deny", "IPv4 `NETWORKS` that tasks with egress or a list of hosts can't reach (default: the private subnets that this machine is connected to). Set the cluster's networks if machines have /32 addresses, as on GCE")
 	fs.Var(&o.hostsPrivate, "hosts-private", "IPv4 `NETWORKS` that tasks with a list of hosts may reach although they are not public, such as that of a package mirror. A task's list must still name the host")
-	fs.Var(&o.hostsDNS, "hosts-dns", "`ADDRESSES` of the name servers that resolve the names on the lists of tasks, with optional ports (default: those of this machine)")
+	fs.Var(&o.hostsDNS, "hosts-dns", "`ADDRESSES` of one or two name servers that resolve the names on the lists of tasks, with optional ports (default: those of this machine)")
 	fs.Var(&o.insecure, "insecure-registry", "`REGISTRIES` that may be used without TLS or a valid certificate, besides the engine's insecure-registries, which have to name them too")
 	fs.Var(&o.artifactRegistry, "artifact-registry", "`REPOSITORIES` of Artifact Registry, as LOCATION-docker.pkg.dev/PROJECT/REPOSITORY or gcr.io/PROJECT, that this Compute Engine instance reads with its service account for every task without credentials")
 	fs.Var(&o.localImages, "local-images", "`allow|deny`: whether tasks may run images that the engine has under the requested tag, without asking a registry")

@@ -46,7 +46,7 @@ func (c stored) wantOnlyHost(id, want string) {
 
 func (c stored) awaitState(id string, want task.State) {
 	c.T.Helper()
-	c.Until(2*time.Minute, "the state "+string(want), func() bool { return c.Leader().Snapshot().Task(task.ID(id)).State == want })
+	c.Until(2*time.Minute, "the state "+want.String(), func() bool { return c.Leader().Snapshot().Task(task.ID(id)).State == want })
 }
 
 func (c stored) wantRefused(id, host string) {

@@ -24,7 +24,7 @@ func (b fakeBackend) EndedWithEngine(context.Context, initwire.Exit) bool { retu
 func fakeContainer(t *testing.T, b fakeBackend, fence Fence) *container {
 	life := NewLifetime(nil)
 	t.Cleanup(func() { life.End(nil) })
-	return NewManager(Config{Fence: fence, Life: life, Log: slog.New(slog.DiscardHandler)}).newContainer(&processes{backend: b}, Dir{})
+	return NewManager(Config{Fence: fence, Life: life, Log: slog.New(slog.DiscardHandler)}).newContainer(&processes{backend: b}, Dir{}, "")
 }
 
 func TestProgramThatEndsWithTheEngineIsInterrupted(t *testing.T) {
