@@ -31,7 +31,7 @@ type dialer struct {
 	steps   *rate.Limiter
 }
 
-// spend is a spender, apart from its context.
+// spend waits until both the task and its owner may take a number of steps.
 func (d *dialer) spend(ctx context.Context, steps int) error {
 	if err := d.steps.WaitN(ctx, steps); err != nil {
 		return err
@@ -89,12 +89,12 @@ func (d *dialer) dial(ctx context.Context, inner *side, t target, timeout time.D
 	u := &upstream{dialer: d, target: t, inner: inner, wide: d.wide.take()}
 	dialing, giveUp := context.WithCancel(ctx)
 	defer giveUp()
-	defer watch(dialCheck, inner.isLeaving, giveUp)()
+	defer watch(dialCheck, inner.hasGivenUp, giveUp)()
 	outer, err := d.service.dial(dialing, &net.Dialer{Timeout: timeout, Control: func(_, _ string, raw syscall.RawConn) error {
 		return control(raw, func(fd int) error { return setOptions(fd, u.wide) })
 	}}, t.at)
 	if err == nil {
-		u.outer = &side{TCPConn: outer}
+		u.outer = &side{TCPConn: outer, web: inner.web}
 		u.unwatch = context.AfterFunc(ctx, func() { u.outer.Close() })
 		if d.policy.admit(u) {
 			return u, nil

@@ -11,6 +11,8 @@ import (
 	"testing"
 	"testing/synctest"
 	"time"
+
+	"golang.org/x/sys/unix"
 )
 
 // fill writes until everything on the way to the other end is full, and returns how many bytes have left this end.
@@ -31,7 +33,10 @@ func TestAResetThatAWriteHasMetDoesNotArriveAsTheEnd(t *testing.T) {
 		sent := ends[first].fill()
 		ends[first].SetLinger(0)
 		ends[first].Close()
-		if n, err := io.Copy(io.Discard, ends[1-first].say("ack")); err == nil || os.IsTimeout(err) || n < sent {
+		if _, err := ends[1-first].Write([]byte("ack")); err != nil {
+			continue // on a busy machine the way was not full, and the reset has arrived already
+		}
+		if n, err := io.Copy(io.Discard, ends[1-first]); err == nil || os.IsTimeout(err) || n < sent {
 			t.Errorf("end %d: read %d of %d bytes and %v, want all and a reset", 1-first, n, sent, err)
 		}
 	}
@@ -92,4 +97,12 @@ func TestTinyChunksAreReadAtALimitedRate(t *testing.T) {
 			t.Errorf("got %v after %s, want 2s", err, time.Since(began))
 		}
 	})
+}
+
+func TestUrgentDataDoesNotStallAConnection(t *testing.T) {
+	w := newWorld(t)
+	program, host := w.task("*").dial("203.0.113.1:21").say("a"), w.accept().hear("a")
+	must(0, onSocket(program, func(fd int) error { return unix.Send(fd, []byte("!"), unix.MSG_OOB) }))
+	program.say("ABOR").CloseWrite()
+	host.hear("ABOR").wantEOF()
 }

@@ -81,6 +81,7 @@ var unclearRequests = []string{
 	"GET / HTTP/1.1\r\nHost: good.test:80@evil.test\r\n\r\n",
 	"GET http://evil.test/ HTTP/1.1\r\nHost: good.test\r\n\r\n",
 	"GET http://good.test@evil.test/ HTTP/1.1\r\nHost: good.test\r\n\r\n",
+	"GET / HTTP/1.1\r\nHost: g\u0130t.test\r\n\r\n",
 	"CONNECT evil.test:443 HTTP/1.1\r\nHost: good.test\r\n\r\n",
 	"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n",
 	"PUT / HTTP/1.1\r\nHost: good.test\r\nContent-Length: 3\r\nTransfer-Encoding: chunked\r\n\r\n",

@@ -20,7 +20,7 @@ const (
 	// drainTimeout is how long the last data of a program that has ended may take to leave.
 	drainTimeout = 2 * time.Second
 	// sendCheck is the interval at which a connection whose host may not be reading checks whether its program has given up.
-	sendCheck = 10 * time.Second
+	sendCheck = hostPatience / 2
 	// savePause is the shortest time between two saves for new refusals.
 	savePause = time.Second
 )
@@ -96,7 +96,8 @@ func (p *Proxy) serve(ctx context.Context, inner *net.TCPConn, to netip.AddrPort
 	}
 	ctx, giveUp := context.WithCancel(ctx)
 	defer giveUp()
-	c := connection{dialer: p.dialer, inner: &side{TCPConn: inner}, to: to, spend: func(steps int) error { return p.dialer.spend(ctx, steps) }}
+	c := connection{dialer: p.dialer, inner: &side{TCPConn: inner, web: hostlist.IsWebPort(to.Port())}, to: to,
+		spend: func(steps int) error { return p.dialer.spend(ctx, steps) }}
 	unwatch := watch(sendCheck, c.inner.isClosed, giveUp)
 	err := c.send(ctx)
 	if unwatch(); c.host != nil {

@@ -7,6 +7,7 @@ import (
 	"io"
 	"strconv"
 	"strings"
+	"unicode"
 
 	"golang.org/x/net/http/httpguts"
 
@@ -20,7 +21,7 @@ var errUnclear = errors.New("the request is not plain HTTP/1 with one host and o
 // crawlers meet, and change the order and the case of the headers.
 type request struct {
 	head      []byte // to be sent to the server
-	name      string // of the header Host; empty if that is an address
+	name      string // of the header Host; empty if that is an address or no valid name
 	length    int64  // of the body, unless it is chunked
 	chunked   bool
 	websocket bool
@@ -79,7 +80,8 @@ func (l *lineReader) fields() (text []byte, values map[string]string, _ error) {
 			}
 			fallthrough
 		case "host", "content-length", "transfer-encoding":
-			if _, twice := values[name]; twice {
+			// ToLower turns some letters of other scripts into those of ASCII, which a server would not do.
+			if _, twice := values[name]; twice || strings.ContainsFunc(line, func(c rune) bool { return c > unicode.MaxASCII }) {
 				return nil, nil, errUnclear
 			}
 			values[name] = value

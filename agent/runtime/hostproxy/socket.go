@@ -66,6 +66,7 @@ func infoOf(c syscall.Conn) (info *unix.TCPInfo) {
 // side is the agent's connection to a program or to a host. One goroutine at a time may read from it.
 type side struct {
 	*net.TCPConn
+	web  bool   // the connection is to a port of the web
 	read uint64 // bytes
 }
 
@@ -78,8 +79,12 @@ func (s *side) Read(p []byte) (int, error) {
 	return n, err
 }
 
-// WriteTo implements io.WriterTo. If w is a *net.TCPConn, the data stays in the kernel.
+// WriteTo implements io.WriterTo. On the ports of the web, data for a *net.TCPConn stays in the kernel. Elsewhere
+// that would not work, because splice stops for good at the urgent data that FTP, telnet and Oracle send.
 func (s *side) WriteTo(w io.Writer) (int64, error) {
+	if !s.web {
+		return io.Copy(w, struct{ io.Reader }{s})
+	}
 	n, err := io.Copy(w, s.TCPConn)
 	if s.read += uint64(n); err == nil && s.wasCutOff() {
 		err = unix.ECONNRESET
@@ -88,7 +93,7 @@ func (s *side) WriteTo(w io.Writer) (int64, error) {
 }
 
 // wasCutOff reports whether the end that a read has found was really a reset. The kernel reports a reset only once,
-// and a write may have got it. An orderly end counts as one more received byte.
+// and a write may have got it. It counts a FIN as a received byte, so after an orderly end it has received more than was read.
 func (s *side) wasCutOff() bool {
 	info := infoOf(s)
 	return info.State == unix.BPF_TCP_CLOSE && info.Bytes_received <= s.read
@@ -97,8 +102,12 @@ func (s *side) wasCutOff() bool {
 // isClosed reports whether the connection was reset, or has ended in both directions.
 func (s *side) isClosed() bool { return infoOf(s).State == unix.BPF_TCP_CLOSE }
 
-// isLeaving reports whether at least one direction has ended.
-func (s *side) isLeaving() bool { return infoOf(s).State != unix.BPF_TCP_ESTABLISHED }
+// hasGivenUp reports whether a program no longer wants its connection. Outside of the web, a program may send its data
+// and close at once, and still expects that data to arrive.
+func (s *side) hasGivenUp() bool {
+	info := infoOf(s)
+	return info.State == unix.BPF_TCP_CLOSE || info.State == unix.BPF_TCP_CLOSE_WAIT && (s.web || info.Bytes_received <= 1)
+}
 
 // awaitClosed blocks until isClosed is true.
 func (s *side) awaitClosed() {
@@ -118,7 +127,7 @@ func (s *side) flush(limit time.Duration) {
 	}
 }
 
-// watch calls gone at an interval until stop is called, and giveUp one interval after that has returned true. A goroutine
+// watch polls gone. One interval after gone has returned true it calls giveUp, unless stop was called first. A goroutine
 // that waits for one socket does not notice what happens to the other one.
 func watch(interval time.Duration, gone func() bool, giveUp func()) (stop func()) {
 	ctx, cancel := context.WithCancel(context.Background())

@@ -10,7 +10,7 @@ import (
 
 const (
 	// A host has hostPatience to take the last data of a program that has closed its connection in order, and
-	// shortPatience after a reset or between two requests. A program has as long as it keeps its socket.
+	// shortPatience after a reset, or to end its answer before a request to another host. A program may take any time to read.
 	hostPatience, shortPatience = 2 * time.Minute, 5 * time.Second
 	// maxDiscarded is how many bytes a program may send to a host that has gone, while it still reads that host's data.
 	maxDiscarded = 1 << 20
@@ -50,6 +50,9 @@ func (u *upstream) endSending(err error) {
 	if err == nil {
 		// The data is complete, and should arrive even if the task ends now. The other copy reports errors.
 		_, _ = u.outer.SetLinger(-1), u.outer.CloseWrite()
+		if infoOf(u.outer).Notsent_bytes > 0 { // once the socket is closed, any byte from the host would discard the rest
+			u.outer.flush(drainTimeout)
+		}
 	} else if !u.outer.isClosed() {
 		u.outer.flush(shortPatience)
 		u.reset()
