@@ -18,7 +18,7 @@ func keysUpdate(e *cli.Env) *cobra.Command {
 		Long: "Change the limits and ceilings of a key. KEY is its id, its name, or team:NAME for the ceilings of a\nteam, which all its keys share. Running tasks continue.",
 		Example: "  ecsctl keys update crawler --max-running 20 --max-cpus 8 --max-memory 16GiB --max-run 1h\n" +
 			"  ecsctl keys update team:ci --networks none --registries 127.0.0.1:5000 --capabilities none --weight 2\n" +
-			"  ecsctl keys update agent --hosts 'pypi.org,*.pythonhosted.org,github.com:22'\n" +
+			"  ecsctl keys update agent --hosts 'packages.example.com,*.example.org,github.com:22'\n" +
 			"  ecsctl keys update crawler --max-running none --registries any --rate default"}
 	change := ceilingFlags(c.Flags())
 	change.limitFlags(c.Flags())

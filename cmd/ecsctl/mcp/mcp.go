@@ -40,7 +40,7 @@ func Command(e *cli.Env) *cobra.Command {
 			"commands and Python code, use files and get links to web servers in containers that it opens\n" +
 			"itself. It reaches no other task and no file of this machine. The containers have no network\n" +
 			"without --allow-host or --network egress, and end with this command.",
-		Example: "  ecsctl mcp\n  ecsctl mcp --image python:3.13 --memory 2GiB --allow-host pypi.org,files.pythonhosted.org"}
+		Example: "  ecsctl mcp\n  ecsctl mcp --image python:3.13 --memory 2GiB --allow-host packages.example.com,files.example.org"}
 	p := policy{idle: 30 * time.Minute, answerWithin: 50 * time.Second, task: api.TaskRequest{Labels: map[string]string{"opened-by": "mcp"}}}
 	flags := c.Flags()
 	flags.StringArrayVar(&p.images, "image", nil, "allow only this `IMAGE`; repeat it for several, of which the first is the default (default: any image)")

@@ -61,7 +61,7 @@ could not run it, or the program succeeded but its output or files did not all a
 137 out of memory.`,
 		Example: `  ecsctl run alpine:3 echo hello
   ecsctl run --network egress -e URL=https://example.com curlimages/curl:8.9.1 sh -c 'curl -s $URL'
-  ecsctl run --allow-host pypi.org,files.pythonhosted.org python:3.13-slim pip install requests
+  ecsctl run --allow-host example.com curlimages/curl:8.9.1 curl -s https://example.com
   ecsctl run -it --timeout 1h alpine:3 sh
   tar c src | ecsctl run -i alpine:3 tar tv
   ecsctl run --file ./job.py:/job.py python:3.13-slim python /job.py

@@ -28,7 +28,7 @@ func Network(e *cli.Env) *cobra.Command {
 the connections that the new list forbids are closed. The task must have been started with
 run --allow-host or run --network hosts.`,
 		Example: `  ecsctl network box
-  ecsctl network box --allow-host pypi.org --allow-host files.pythonhosted.org
+  ecsctl network box --allow-host packages.example.com --allow-host files.example.org
   ecsctl network box --close`,
 		Args:              cli.ExactlyOne("a task's id"),
 		ValidArgsFunction: CompleteFirst(e),
