@@ -3,6 +3,7 @@
 package integration
 
 import (
+	"os"
 	"strings"
 	"testing"
 
@@ -13,9 +14,12 @@ import (
 // The programs use only names that are refused, so no query leaves the machine.
 func TestClientsExplainRefusedHosts(t *testing.T) {
 	t.Parallel()
+	if os.Geteuid() != 0 {
+		t.Skip("only an agent that runs as root offers lists of hosts")
+	}
 	c := sharedCluster(t)
 	if n := c.ListNodes(t)[0]; n.Attributes[task.AttributeHosts] != "true" {
-		t.Skip("the agents offer no lists of hosts: " + n.Attributes[task.AttributeHostsWhy])
+		t.Fatal("the agents offer no lists of hosts: " + n.Attributes[task.AttributeHostsWhy])
 	}
 	says := func(got, want string) {
 		t.Helper()

@@ -117,7 +117,7 @@ func (s *side) awaitClosed() {
 }
 
 // flush waits until the peer has received all that was written, which a reset would discard. It also returns
-// when the connection is closed, and after the limit unless that is 0.
+// when the connection is closed, and after the limit unless that is 0. It polls, because Go's poller has no event for an acknowledgement.
 func (s *side) flush(limit time.Duration) {
 	pauses := wait.Backoff{First: time.Millisecond, Longest: 250 * time.Millisecond}
 	for began := time.Now(); limit == 0 || time.Since(began) < limit; time.Sleep(pauses.Next()) {

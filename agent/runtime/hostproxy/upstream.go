@@ -9,9 +9,12 @@ import (
 )
 
 const (
-	// A host has hostPatience to take the last data of a program that has closed its connection in order, and
-	// shortPatience after a reset, or to end its answer before a request to another host. A program may take any time to read.
-	hostPatience, shortPatience = 2 * time.Minute, 5 * time.Second
+	// hostPatience is how long a host may take to read the last data of a program that has closed its connection.
+	// There is no such limit for a program that reads slowly.
+	hostPatience = 2 * time.Minute
+	// shortPatience replaces hostPatience if the program has reset its connection. It is also how long a host
+	// may take to finish its answer when the program's next request is for another host.
+	shortPatience = 5 * time.Second
 	// maxDiscarded is how many bytes a program may send to a host that has gone, while it still reads that host's data.
 	maxDiscarded = 1 << 20
 )
