@@ -74,7 +74,7 @@ func TestContextOfADevCluster(t *testing.T) {
 	}
 	current("production")
 	for _, c := range []struct{ dir, want string }{{"/a", "dev"}, {"/b", "dev-2"}, {"/a", "dev"}, {"/a", "dev"}} {
-		if name, err := contexts.SaveDev(i.Env, c.dir, []string{s.URL}, "k", "s"); err != nil || name != c.want {
+		if name, err := contexts.SaveDev(i.Env, cli.Context{Dir: c.dir, Endpoints: []string{s.URL}, Key: "k", Secret: "s"}); err != nil || name != c.want {
 			t.Errorf("%s: got %s, %v, want %s", c.dir, name, err, c.want)
 		}
 		current(c.want)

@@ -54,6 +54,7 @@ func Add(ctx context.Context, o AddOptions) (*Status, error) {
 	if have := len(r.cluster.Nodes) + o.Agents + o.Controls; have > maxNodes {
 		return nil, fmt.Errorf("the cluster would have %d nodes, want at most %d", have, maxNodes)
 	}
+	base.warnOfVariables()
 	ctx, cancel := context.WithTimeout(ctx, base.Within)
 	defer cancel()
 	for _, role := range append(slices.Repeat([]string{roleControl}, o.Controls), slices.Repeat([]string{roleAgent}, o.Agents)...) {
@@ -132,14 +133,14 @@ func (r *resizer) add(ctx context.Context, role, zone string) error {
 // cluster's own file is no longer valid after a rotation.
 func (c *cluster) copyRing(n node) error {
 	for _, other := range c.Nodes {
-		ring, err := os.ReadFile(c.path(other.Name, "data", clusterfiles.GossipRing))
+		ring, err := os.ReadFile(filepath.Join(c.dataDir(other), clusterfiles.GossipRing))
 		if err != nil {
 			continue // the key was not rotated, or the node has just been removed
 		}
-		if err := os.MkdirAll(c.path(n.Name, "data"), 0o700); err != nil {
+		if err := os.MkdirAll(c.dataDir(n), 0o700); err != nil {
 			return err
 		}
-		return os.WriteFile(c.path(n.Name, "data", clusterfiles.GossipRing), ring, 0o600)
+		return os.WriteFile(filepath.Join(c.dataDir(n), clusterfiles.GossipRing), ring, 0o600)
 	}
 	return nil
 }
@@ -193,7 +194,7 @@ func (c *cluster) planOne(role, zone string) (node, error) {
 
 // join has a started node join the cluster, and waits until it is ready.
 func (r *resizer) join(ctx context.Context, n node, through []string) error {
-	daemon := admin.NewClient(r.cluster.path(n.Name, "data"))
+	daemon := admin.NewClient(r.cluster.dataDir(n))
 	if err := r.untilUp(ctx, n, func() error { _, err := daemon.About(ctx); return err }); err != nil {
 		return err
 	}

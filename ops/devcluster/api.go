@@ -20,11 +20,13 @@ import (
 type clusterAPI struct {
 	nodes       []node
 	key, secret string
+	scheme      string // with "://"
+	transport   *http.Transport
 }
 
 // client returns a client that uses only this control node and does not repeat requests.
 func (c clusterAPI) client(n node) (*api.Client, error) {
-	return api.New([]string{"http://" + n.HTTP}, c.key, c.secret, api.WithPatience(0))
+	return api.New([]string{c.scheme + n.HTTP}, c.key, c.secret, api.WithPatience(0), api.WithTransport(c.transport))
 }
 
 // clientOf is client for the node with that id. It returns nil if there is none, or if its address is invalid.

@@ -1,12 +1,14 @@
 package devcluster
 
 import (
+	"cmp"
 	"encoding/json"
 	"errors"
 	"fmt"
 	"io/fs"
 	"os"
 	"path/filepath"
+	"slices"
 	"time"
 
 	"al.essio.dev/pkg/shellescape"
@@ -56,6 +58,9 @@ type cluster struct {
 	MadeDir    bool   `json:"made_dir"` // the directory was created for the cluster, not only its content
 	Fenced     bool   `json:"fenced"`   // each agent has a fence, which requires root
 	Limited    bool   `json:"limited,omitempty"`
+	TLS        bool   `json:"tls,omitempty"`
+	// Settings also apply to nodes that are added later.
+	Settings overrides `json:"settings,omitempty"`
 	// WebhookAllow is as in Options.
 	WebhookAllow []string `json:"webhook_allow,omitempty"`
 	// CompareInterval is as in Options.
@@ -63,8 +68,10 @@ type cluster struct {
 	Store           storeSettings `json:"store,omitzero"`
 	// Agents contains the settings of all agents, also of those that are added later.
 	Agents agentSettings `json:"agents"`
-	// HadAgents is set when an agent is removed. What agents share in the engine, such as the
+	// FormerEngines are the engines of agents that were removed. What agents share in an engine, such as the
 	// network, remains until the whole cluster is removed.
+	FormerEngines []string `json:"former_engines,omitempty"`
+	// HadAgents, in the records of versions before 1.4.0, means that DockerHost is such an engine.
 	HadAgents bool     `json:"had_agents,omitempty"`
 	Zones     []string `json:"zones,omitempty"`
 	Nodes     []node   `json:"nodes"`
@@ -109,7 +116,7 @@ func plan(o Options) (*cluster, error) {
 	}
 	credentials := clusterfiles.NewCredentials()
 	c := &cluster{dir: o.Dir, Name: "dev-" + credentials.Key[:8], DockerHost: o.DockerHost,
-		Key: credentials.Key, Secret: credentials.Secret,
+		Key: credentials.Key, Secret: credentials.Secret, TLS: o.TLS, Settings: o.Settings,
 		Fenced: os.Geteuid() == 0, Zones: o.Zones, Limited: o.Limits, CompareInterval: o.CompareInterval, WebhookAllow: o.WebhookAllow,
 		Agents: agentSettings{CPUs: o.AgentCPUs, Memory: o.AgentMemory, WarmCount: o.WarmCount, Runtime: o.Runtime,
 			Starts:          max(1, engineStarts/max(1, o.Agents)),
@@ -125,7 +132,7 @@ func plan(o Options) (*cluster, error) {
 		c.Nodes = append(c.Nodes, node{ID: ulid.Make().String(), Name: fmt.Sprintf("a%d", i+1), Role: roleAgent,
 			Zone: o.Zones[i%len(o.Zones)], Health: next(), Gossip: next(), Output: next()})
 	}
-	return c, nil
+	return c, c.Settings.check(c.Nodes, c.TLS)
 }
 
 // claim creates the record in the cluster's directory, which reserves the directory.
@@ -249,6 +256,11 @@ func (c *cluster) writeFiles(o Options) error {
 	if err := clusterfiles.AppendHtpasswd(c.path(htpasswdFile), clusterfiles.Credentials{Key: c.Key, Secret: c.Secret}); err != nil {
 		return err
 	}
+	if c.TLS {
+		if err := c.writeAPICert(ca); err != nil {
+			return fmt.Errorf("create the certificate of the HTTP API: %w", err)
+		}
+	}
 	if err := c.prepareStore(o); err != nil {
 		return err
 	}
@@ -298,7 +310,34 @@ func (c *cluster) processes(nodes ...node) (all group) {
 	return all
 }
 
-func (c *cluster) api() clusterAPI { return clusterAPI{c.Nodes, c.Key, c.Secret} }
+// dataDir returns the absolute path of a node's data.
+func (c *cluster) dataDir(n node) string {
+	dir := cmp.Or(c.Settings.value(n, "data_dir"), "data")
+	if filepath.IsAbs(dir) {
+		return dir
+	}
+	return c.path(n.Name, dir)
+}
+
+// engineOf returns the address of an agent's engine, or "" for the local one.
+func (c *cluster) engineOf(n node) string {
+	return cmp.Or(c.Settings.value(n, "docker_host"), c.DockerHost)
+}
+
+// engines returns the addresses of all engines that the cluster's agents use or have used.
+func (c *cluster) engines() []string {
+	hosts := slices.Clone(c.FormerEngines)
+	if c.HadAgents {
+		hosts = append(hosts, c.DockerHost)
+	}
+	for _, n := range c.Nodes {
+		if n.Role == roleAgent {
+			hosts = append(hosts, c.engineOf(n))
+		}
+	}
+	slices.Sort(hosts)
+	return slices.Compact(hosts)
+}
 
 // path returns the path of a file in the cluster's directory.
 func (c *cluster) path(parts ...string) string {

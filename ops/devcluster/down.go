@@ -58,7 +58,9 @@ func (c *cluster) down(ctx context.Context, grace time.Duration) error {
 	}
 	var err error
 	if c.usedEngine() {
-		err = cleanEngine(ctx, c.DockerHost, c.Name, "")
+		for _, host := range c.engines() {
+			err = errors.Join(err, cleanEngine(ctx, host, c.Name, ""))
+		}
 	}
 	if err != nil {
 		// The next attempt needs the cluster's record.
@@ -78,7 +80,7 @@ func (c *cluster) usedEngine() bool {
 	entries, err := os.ReadDir(c.dir)
 	// If only the record is left, an earlier Down has removed the logs but failed to clean the engine.
 	unknown := err != nil || len(entries) == 1
-	return c.HadAgents || slices.ContainsFunc(c.Nodes, func(n node) bool {
+	return c.HadAgents || len(c.FormerEngines) > 0 || slices.ContainsFunc(c.Nodes, func(n node) bool {
 		_, err := os.Stat(c.daemon(n).log) // Every daemon that was started has a log.
 		return n.Role == roleAgent && (unknown || !errors.Is(err, fs.ErrNotExist))
 	})

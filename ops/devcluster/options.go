@@ -29,6 +29,10 @@ type Options struct {
 	Agents   int      // default 3; NoAgents for none
 	Zones    []string // default a, b, c; assigned to the nodes in turn
 	HTTPPort int      // default 8448; the control nodes use this port and the next ones
+	// TLS makes the control nodes serve HTTPS and HTTP/2, with a certificate of the cluster's own authority.
+	TLS bool
+	// Settings override what the other fields and the packages' files give the daemons.
+	Settings []Setting
 	// AgentCPUs and AgentMemory are the resources of each agent for tasks. By default the
 	// machine is divided among the agents: at least one CPU each, and three quarters of
 	// the memory in total.
@@ -69,12 +73,6 @@ type Options struct {
 	// Progress, if not nil, receives progress messages.
 	Progress io.Writer
 }
-
-// DefaultRuntime and DefaultWarmCount are the settings that the agents of a new installation get.
-const (
-	DefaultRuntime   = "auto"
-	DefaultWarmCount = 8
-)
 
 // NoAgents, as the number of agents, starts only control nodes.
 const NoAgents = -1
@@ -173,3 +171,9 @@ func (o Options) validate() error {
 }
 
 func (o Options) say(format string, args ...any) { fmt.Fprintf(o.Progress, format+"\n", args...) }
+
+func (o Options) warnOfVariables() {
+	for _, message := range ignoredVariables(os.Environ()) {
+		o.say("%s", message)
+	}
+}

@@ -78,7 +78,7 @@ func (r *resizer) leave(ctx context.Context, n node, short bool) error {
 	}
 	ctx, cancel := context.WithTimeout(ctx, within)
 	defer cancel()
-	return admin.NewClient(r.cluster.path(n.Name, "data")).Leave(ctx, false, func(text string) { r.options.say("%s: %s", n.Name, text) })
+	return admin.NewClient(r.cluster.dataDir(n)).Leave(ctx, false, func(text string) { r.options.say("%s: %s", n.Name, text) })
 }
 
 // endedAnyway reports whether an agent has ended although leaving failed, for example because
@@ -108,10 +108,10 @@ func (r *resizer) discard(ctx context.Context, n node) error {
 		}
 	}
 	if n.Role == roleAgent {
-		if err := cleanEngine(ctx, r.cluster.DockerHost, r.cluster.Name, n.ID); err != nil {
+		if err := cleanEngine(ctx, r.cluster.engineOf(n), r.cluster.Name, n.ID); err != nil {
 			return err
 		}
-		r.cluster.HadAgents = true
+		r.cluster.FormerEngines = append(r.cluster.FormerEngines, r.cluster.engineOf(n))
 	}
 	r.cluster.Nodes = slices.DeleteFunc(r.cluster.Nodes, func(other node) bool { return other.Name == n.Name })
 	if err := r.cluster.save(); err != nil {

@@ -1,11 +1,13 @@
 package devcluster
 
 import (
+	"maps"
 	"os"
 
 	"go.yaml.in/yaml/v3"
 
 	"ecs/internal/pki/clusterfiles"
+	"ecs/ops/package/shipped"
 	"ecs/proto/api"
 )
 
@@ -19,12 +21,16 @@ const agentGrace = "1s"
 const engineStarts = 6
 
 // writeSettings writes the YAML files with the settings of the node's daemon and its
-// fence.
+// fence. They are those of the packages, except where nodes that share a machine need others.
 func (c *cluster) writeSettings(n node, expect int) error {
-	settings := map[string]any{
+	settings := shipped.Agent()
+	if n.Role == roleControl {
+		settings = shipped.Control()
+	}
+	maps.Copy(settings, map[string]any{
 		"name":        n.Name,
 		"zone":        n.Zone,
-		"data_dir":    c.path(n.Name, "data"),
+		"data_dir":    c.dataDir(n),
 		"join":        c.gossipAddrs(n),
 		"gossip_addr": n.Gossip,
 		"health_addr": n.Health,
@@ -34,7 +40,7 @@ func (c *cluster) writeSettings(n node, expect int) error {
 		"gossip_key":  c.path(clusterfiles.GossipKey),
 		"log_level":   "info",
 		"log":         c.path(n.Name, logFile), // The daemon then limits the size of this file, which is also its standard error.
-	}
+	})
 	if n.Role == roleControl {
 		settings["bootstrap_expect"] = expect
 		settings["drain"] = "0s"
@@ -49,6 +55,9 @@ func (c *cluster) writeSettings(n node, expect int) error {
 			settings[limit] = 0
 		}
 		settings["seal_key"] = c.path(clusterfiles.SealKey)
+		if c.TLS {
+			settings["tls_cert"], settings["tls_key"], settings["port_domain"] = c.path(APICert), c.path(APIKey), tlsPortDomain
+		}
 		if c.CompareInterval > 0 { // Control nodes of earlier versions refuse this setting.
 			settings["compare_interval"] = c.CompareInterval.String()
 		}
@@ -63,12 +72,14 @@ func (c *cluster) writeSettings(n node, expect int) error {
 		settings["cpus"] = c.Agents.CPUs.String()
 		settings["memory"] = c.Agents.Memory.String()
 		settings["warm_count"] = c.Agents.WarmCount
-		settings["warm_memory"] = (max(api.Size(c.Agents.WarmCount), 1) * warmMemory).String()
+		if c.Agents.WarmCount > shipped.WarmCount() {
+			settings["warm_memory"] = (api.Size(c.Agents.WarmCount) * warmMemory).String()
+		}
 		settings["docker_host"] = c.DockerHost
 		settings["default_registry"] = c.Agents.DefaultRegistry
 		settings["insecure_registry"] = c.Agents.InsecureRegistries
-		if c.Agents.Runtime != "" { // Agents of earlier versions refuse this setting.
-			settings["runtime"] = c.Agents.Runtime
+		if settings["runtime"] = c.Agents.Runtime; c.Agents.Runtime == "" {
+			delete(settings, "runtime") // Agents of earlier versions refuse this setting.
 		}
 		settings["grace"] = agentGrace
 		settings["starts"] = max(1, c.Agents.Starts)
@@ -77,12 +88,15 @@ func (c *cluster) writeSettings(n node, expect int) error {
 	c.Store.addTo(settings, n.Role)
 	if c.fenced(n) {
 		settings["fence_socket"] = c.path(n.Name, fenceSocket)
-		if err := writeYAML(c.path(n.Name, fenceConfig), map[string]any{
+		fence := map[string]any{
 			"socket": c.path(n.Name, fenceSocket), "state_dir": c.path(n.Name, fenceState), "log_level": "info", "log": c.path(n.Name, fenceLog),
-		}); err != nil {
+		}
+		maps.Copy(fence, c.Settings.of(targetFence))
+		if err := writeYAML(c.path(n.Name, fenceConfig), fence); err != nil {
 			return err
 		}
 	}
+	maps.Copy(settings, c.Settings.of(n.Role, n.Name))
 	return writeYAML(c.path(n.Name, configFile), settings)
 }
 

@@ -14,6 +14,8 @@ type Status struct {
 	Secret    string   `json:"secret"`
 	Endpoints []string `json:"endpoints"`
 	Nodes     []Node   `json:"nodes"`
+	// CACert is the file of the authority that clients must trust. It is empty without TLS, and with the user's own certificate.
+	CACert string `json:"ca_cert,omitempty"`
 	// ObjectStore is the URL of the cluster's object store, if it has one.
 	ObjectStore string `json:"object_store,omitempty"`
 }
@@ -49,7 +51,7 @@ func (s *Status) Missing() (names []string) {
 
 // Client returns a client that uses all control nodes.
 func (s *Status) Client(options ...api.Option) (*api.Client, error) {
-	return api.New(s.Endpoints, s.Key, s.Secret, options...)
+	return api.New(s.Endpoints, s.Key, s.Secret, append([]api.Option{api.WithRoots(s.Roots())}, options...)...)
 }
 
 // ReadStatus returns the current state of the cluster in dir. The error is fs.ErrNotExist
@@ -67,10 +69,11 @@ func (c *cluster) status(ctx context.Context) (*Status, error) {
 	if err != nil {
 		return nil, err
 	}
-	s := &Status{Dir: c.dir, Cluster: c.Name, Key: c.Key, Secret: c.Secret, ObjectStore: c.Store.URL}
-	leader := c.api().leader(ctx)
+	s := &Status{Dir: c.dir, Cluster: c.Name, Key: c.Key, Secret: c.Secret, CACert: c.caCert(), ObjectStore: c.Store.URL}
+	nodes := c.api()
+	leader := nodes.leader(ctx)
 	if leader != "" {
-		s.ObjectStore = c.api().store(ctx, leader, c.Store.URL)
+		s.ObjectStore = nodes.store(ctx, leader, c.Store.URL)
 	}
 	for _, n := range c.Nodes {
 		shown := Node{Name: n.Name, Role: n.Role, Zone: n.Zone, PID: running[n.Name],
@@ -79,7 +82,7 @@ func (c *cluster) status(ctx context.Context) (*Status, error) {
 			shown.fenced, shown.FencePID = true, running[n.Name+fenceSuffix]
 		}
 		if n.Role == roleControl {
-			shown.HTTP, shown.RPC = "http://"+n.HTTP, n.RPC
+			shown.HTTP, shown.RPC = nodes.scheme+n.HTTP, n.RPC
 			if n.Debug != "" {
 				shown.Debug = "http://" + n.Debug + "/debug/pprof/"
 			}

@@ -19,13 +19,14 @@ func Up(ctx context.Context, o Options) (*Status, error) {
 	if err := o.validate(); err != nil {
 		return nil, err
 	}
-	if err := o.possible(ctx); err != nil {
-		return nil, err
-	}
 	c, err := plan(o)
 	if err != nil {
 		return nil, err
 	}
+	if err := o.possible(ctx, c.engines()); err != nil {
+		return nil, err
+	}
+	o.warnOfVariables()
 	if err := c.claim(); err != nil {
 		return nil, err
 	}
@@ -42,7 +43,7 @@ func Up(ctx context.Context, o Options) (*Status, error) {
 }
 
 // possible checks the requirements before anything is created.
-func (o Options) possible(ctx context.Context) error {
+func (o Options) possible(ctx context.Context, engines []string) error {
 	if err := checkDir(o.Dir); err != nil {
 		return err
 	}
@@ -51,10 +52,12 @@ func (o Options) possible(ctx context.Context) error {
 			return err
 		}
 	}
-	if o.Agents == 0 {
-		return nil
+	for _, host := range engines {
+		if err := pingEngine(ctx, host); err != nil {
+			return err
+		}
 	}
-	return pingEngine(ctx, o.DockerHost)
+	return nil
 }
 
 func (c *cluster) bringUp(ctx context.Context, o Options) error {

@@ -150,17 +150,17 @@ func completeContexts(e *cli.Env) cobra.CompletionFunc {
 }
 
 // SaveDev makes a cluster of dev up the current context, and returns its name.
-func SaveDev(e *cli.Env, dir string, urls []string, key, secret string) (name string, err error) {
+func SaveDev(e *cli.Env, made cli.Context) (name string, err error) {
 	err = cli.ChangeContexts(e.Vars, func(f *cli.Contexts) error {
 		name = "dev"
-		for n := 2; f.Contexts[name].Endpoints != nil && f.Contexts[name].Dir != dir; n++ {
+		for n := 2; f.Contexts[name].Endpoints != nil && f.Contexts[name].Dir != made.Dir; n++ {
 			name = fmt.Sprintf("dev-%d", n)
 		}
-		before := f.Contexts[name].Before
-		if before == "" && f.Current != name {
-			before = f.Current
+		made.Before = f.Contexts[name].Before
+		if made.Before == "" && f.Current != name {
+			made.Before = f.Current
 		}
-		f.Contexts[name], f.Current = cli.Context{Endpoints: urls, Key: key, Secret: secret, Dir: dir, Before: before}, name
+		f.Contexts[name], f.Current = made, name
 		return nil
 	})
 	return name, err

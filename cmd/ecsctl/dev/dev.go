@@ -19,6 +19,7 @@ import (
 	"ecs/cmd/ecsctl/local"
 	"ecs/internal/objectstore/location"
 	"ecs/ops/devcluster"
+	"ecs/ops/package/shipped"
 	"ecs/proto/api"
 )
 
@@ -33,7 +34,14 @@ func Command(e *cli.Env) *cobra.Command {
 func devUp(e *cli.Env) *cobra.Command {
 	o := devcluster.Options{}
 	var zones, cpus, memory, maxResult string
-	c := &cobra.Command{Use: "up", Short: "Start a cluster and wait until every node is ready", Args: cli.NoArgs, Example: "  ecsctl dev up --controls 1 --agents 1"}
+	var settings []string
+	c := &cobra.Command{Use: "up", Short: "Start a cluster and wait until every node is ready", Args: cli.NoArgs,
+		Long: "The nodes have the settings of a new installation, but no rate limits, and they share this machine.\n" +
+			"With --tls they serve HTTPS and HTTP/2, as an installation does.\n\n" +
+			"--set passes a setting that `ecs-control --help`, `ecs-agent --help` or `ecs-fence --help` lists.\n" +
+			"Separate the entries of a list with commas, because a later --set of the same name replaces an earlier one.\n" +
+			"A relative path starts in the node's own directory. Nodes that `ecsctl dev add` starts get the settings too.",
+		Example: "  ecsctl dev up --controls 1 --agents 1\n  ecsctl dev up --tls --set control.key_rate=200 --set a1.labels=disk=ssd"}
 	json := cli.JSONFlag(c)
 	flags := c.Flags()
 	flags.IntVar(&o.Controls, "controls", 3, "start `N` control nodes: 1, 3 or 5")
@@ -41,10 +49,12 @@ func devUp(e *cli.Env) *cobra.Command {
 	flags.StringVar(&zones, "zones", "a,b,c", "`ZONES`, separated by commas, which are assigned to the nodes in turn")
 	flags.StringVar(&o.Dir, "dir", devcluster.DefaultDir, "`DIRECTORY` for the cluster's files")
 	flags.IntVar(&o.HTTPPort, "http-port", 8448, "first HTTP `PORT` of the control nodes; the others use the next ones")
+	flags.BoolVar(&o.TLS, "tls", false, "serve HTTPS and HTTP/2, with a certificate of the cluster's own authority")
+	flags.StringArrayVar(&settings, "set", nil, "`TARGET.NAME=VALUE` is a setting for daemons; TARGET is control, agent, fence, or one node such as a1")
 	flags.StringVar(&cpus, "agent-cpus", "", "`N` CPUs of each agent (default: the machine's, divided among the agents, at least 1)")
 	flags.StringVar(&memory, "agent-memory", "", "memory `SIZE` of each agent (default: three quarters of the machine's, divided among the agents)")
-	flags.StringVar(&o.Runtime, "runtime", devcluster.DefaultRuntime, "`RUNTIME` of the agents: docker, direct, or auto, which is direct where that works")
-	flags.IntVar(&o.WarmCount, "warm-count", devcluster.DefaultWarmCount, "at most `N` warm containers on each agent; 0: none")
+	flags.StringVar(&o.Runtime, "runtime", shipped.Runtime(), "`RUNTIME` of the agents: docker, direct, or auto, which is direct where that works")
+	flags.IntVar(&o.WarmCount, "warm-count", shipped.WarmCount(), "at most `N` warm containers on each agent; 0: none")
 	flags.StringVar(&o.DefaultRegistry, "default-registry", "", "`REGISTRY` for images without one in their name (default docker.io)")
 	flags.StringArrayVar(&o.InsecureRegistries, "insecure-registry", nil, "`REGISTRY` to use without TLS")
 	flags.StringSliceVar(&o.WebhookAllow, "webhook-allow", nil, "`ADDRESSES` or prefixes that webhooks may call although they are not public, such as 127.0.0.1")
@@ -60,13 +70,20 @@ func devUp(e *cli.Env) *cobra.Command {
 		if err := storeOptions(&o, maxResult, c.Flags().Changed("object-store")); err != nil {
 			return err
 		}
+		for _, text := range settings {
+			setting, err := devcluster.ParseSetting(text)
+			if err != nil {
+				return cli.Usagef("--set %q: %w", text, err)
+			}
+			o.Settings = append(o.Settings, setting)
+		}
 		o.Progress = e.Stderr
 		status, err := devcluster.Up(ctx, o)
 		if err != nil {
 			return err
 		}
 		warnOfStore(ctx, e, status)
-		name, err := contexts.SaveDev(e, status.Dir, status.Endpoints, status.Key, status.Secret)
+		name, err := contexts.SaveDev(e, cli.Context{Dir: status.Dir, Endpoints: status.Endpoints, Key: status.Key, Secret: status.Secret, CACert: status.CACert})
 		if err != nil {
 			e.Say("the cluster runs, but has no context: %v", err)
 		} else {
@@ -214,6 +231,9 @@ func printDev(e *cli.Env, s *devcluster.Status, json bool) error {
 	}
 	fmt.Fprintf(e.Stdout, "\nFiles are in %s. For other programs, such as curl:\n\n  export ECS_ENDPOINT=%s\n  export ECS_KEY=%s\n  export ECS_SECRET=%s\n",
 		s.Dir, strings.Join(s.Endpoints, ","), s.Key, s.Secret)
+	if s.CACert != "" {
+		fmt.Fprintf(e.Stdout, "  export ECS_CA_CERT=%s\n\ncurl needs --cacert \"$ECS_CA_CERT\". A browser warns until you add that file to its authorities.\n", shellescape.Quote(s.CACert))
+	}
 	return nil
 }
 

@@ -18,6 +18,7 @@ import (
 	"ecs/internal/atomicfile"
 	"ecs/internal/gce"
 	"ecs/ops/enroll"
+	"ecs/ops/package/shipped"
 )
 
 const (
@@ -36,9 +37,6 @@ var bucketFiles = []string{"tls.crt", "tls.key", "docs.crt", "docs.key", "port.c
 // disk is nearly full takes no tasks, and nobody cleans up these machines by hand.
 const imageCache = "20GiB"
 
-// warmCount is the same as in the sample settings of the package.
-const warmCount = 8
-
 // privateNetworks are closed to tasks. They have to be listed because an instance has a /32
 // address, from which the agent cannot derive the cluster's network.
 var privateNetworks = []string{"10.0.0.0/8", "172.16.0.0/12", "192.168.0.0/16"}
@@ -56,7 +54,7 @@ func (in *instance) writeAgent() (changed bool, err error) {
 	settings["egress_deny"] = privateNetworks
 	settings["image_cache"] = imageCache
 	if in.runtime == "auto" { // otherwise the agent's defaults apply
-		settings["runtime"], settings["warm_count"] = in.runtime, warmCount
+		settings["runtime"], settings["warm_count"] = in.runtime, shipped.WarmCount()
 	}
 	if in.reads != "" {
 		settings["artifact_registry"] = strings.Split(in.reads, ",")
