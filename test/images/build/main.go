@@ -1,5 +1,6 @@
 // Command build builds the images for the tests and the demo. With -demo it builds only
-// the demo's image, with -science only that for the code interpreter, and with -rm it removes all of them.
+// the demo's image, with -science only that for the code interpreter, with -large only the large one,
+// and with -rm it removes all of them.
 package main
 
 import (
@@ -28,6 +29,7 @@ func run(ctx context.Context, args []string) error {
 	remove := flags.Bool("rm", false, "remove the images")
 	demo := flags.Bool("demo", false, "build only the demo's image")
 	science := flags.Bool("science", false, "build only the image with pandas and matplotlib")
+	large := flags.Bool("large", false, "build only the image of more than 1 GB")
 	if err := flags.Parse(args); err != nil {
 		return err
 	}
@@ -38,6 +40,9 @@ func run(ctx context.Context, args []string) error {
 	defer c.Close()
 	if *remove {
 		return images.Remove(ctx, c)
+	}
+	if *large {
+		return images.EnsureLarge(ctx, c)
 	}
 	if *science {
 		return images.EnsureScience(ctx, c)

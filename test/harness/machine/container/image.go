@@ -4,14 +4,12 @@ import (
 	"bytes"
 	"context"
 	"crypto/sha256"
-	"errors"
 	"fmt"
-	"os"
 	"os/exec"
 	"strings"
-	"time"
 
 	"ecs/test/harness/lock"
+	"ecs/test/images"
 )
 
 // Release is one of Debian's.
@@ -78,19 +76,13 @@ func EnsureImage(ctx context.Context, release Release) (string, error) {
 	if exec.CommandContext(ctx, "docker", "image", "inspect", name).Run() == nil {
 		return name, nil
 	}
-	if _, err := exec.LookPath("mmdebstrap"); err != nil {
-		return "", errors.New("mmdebstrap is missing; run: test/scripts/setup/tools.sh mmdebstrap")
-	}
-	args = append(args, "-")
-	if mirror := debianMirror(ctx); mirror != "" {
-		args = append(args, mirror)
+	build, err := images.Bootstrap(ctx, args, "-")
+	if err != nil {
+		return "", err
 	}
 	var said, told bytes.Buffer
-	build := exec.CommandContext(ctx, "mmdebstrap", args...)
 	load := exec.CommandContext(ctx, "docker", "import", "-", name)
 	build.Stderr, load.Stderr = &said, &told
-	// It removes its files when it is interrupted.
-	build.Cancel, build.WaitDelay = func() error { return build.Process.Signal(os.Interrupt) }, 30*time.Second
 	archive, err := build.StdoutPipe()
 	if err != nil {
 		return "", err
@@ -109,15 +101,4 @@ func EnsureImage(ctx context.Context, release Release) (string, error) {
 		return "", fmt.Errorf("import the file system: %w: %s", loaded, told.String())
 	}
 	return name, nil
-}
-
-// debianMirror is the one that this machine's apt uses; empty: it uses none of Debian.
-func debianMirror(ctx context.Context) string {
-	out, _ := exec.CommandContext(ctx, "apt-get", "indextargets", "--format", "$(REPO_URI)").Output()
-	for uri := range strings.FieldsSeq(string(out)) {
-		if strings.HasSuffix(strings.TrimSuffix(uri, "/"), "/debian") {
-			return uri
-		}
-	}
-	return ""
 }
