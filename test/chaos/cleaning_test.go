@@ -15,7 +15,7 @@ import (
 	"testing"
 	"time"
 
-	"ecs/test/chaos/disk"
+	"ecs/test/harness/disk"
 )
 
 func TestMain(m *testing.M) {
@@ -131,7 +131,7 @@ func mounted(t *testing.T) (d disk.Disk, tag string) {
 			t.Error(err)
 		}
 	})
-	if err := d.Mount(); err != nil {
+	if err := d.Mount(diskSize); err != nil {
 		t.Fatal(err)
 	}
 	return d, tag

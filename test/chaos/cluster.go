@@ -12,8 +12,6 @@ import (
 	"syscall"
 	"time"
 
-	"go.yaml.in/yaml/v3"
-
 	"ecs/internal/pki"
 	"ecs/internal/pki/clusterfiles"
 	"ecs/proto/api"
@@ -32,7 +30,7 @@ var (
 	controlZones   = []string{"a", "b", "c"}
 	processZones   = []string{"a", "b", "c", "a"}
 	containerZones = []string{"d", "e"}
-	// engineZone is the zone whose agent has its own engine, which may be killed. With -direct
+	// engineZone is the zone whose agent has its own engine, which may be killed. Without -docker
 	// the other agent has one too, because tasks can only have a network if the engine makes its bridge in
 	// the agent's namespace.
 	engineZone = "e"
@@ -46,7 +44,7 @@ type cluster struct {
 	nodes                       []*node
 	objects                     *s3.Server // nil: the cluster has no object store
 	snapshotEntries             int        // a few hundred, so that there are snapshots and truncated logs
-	direct                      bool       // agents start containers themselves, and give them a network
+	direct, docker              bool       // agents have that runtime instead of the package's
 	batches                     bool       // it runs batches, and keeps few records
 	pauses                      bool       // it runs sandboxes, and has no agents for processes
 }
@@ -77,7 +75,7 @@ func newCluster(dir, tag, bin string, snapshotEntries int, o options) (*cluster,
 		snapshotEntries /= 5
 	}
 	credentials := clusterfiles.NewCredentials()
-	c := &cluster{direct: o.direct, batches: o.batches, pauses: o.pauses, dir: dir, name: tag, key: credentials.Key, secret: credentials.Secret, bin: bin,
+	c := &cluster{direct: o.direct, docker: o.docker, batches: o.batches, pauses: o.pauses, dir: dir, name: tag, key: credentials.Key, secret: credentials.Secret, bin: bin,
 		snapshotEntries: snapshotEntries, witness: filepath.Join(dir, "witness")}
 	var err error
 	if c.net, err = newNetwork(tag); err != nil {
@@ -119,7 +117,7 @@ func (c *cluster) write(credentials clusterfiles.Credentials) error {
 	}
 	for _, n := range c.nodes {
 		n.dir = filepath.Join(c.dir, n.name)
-		if n.containers && (n.zone == engineZone || c.direct) {
+		if n.containers && (n.zone == engineZone || !c.docker) {
 			if n.engine, err = newEngine(n, c.name); err != nil {
 				return err
 			}
@@ -130,15 +128,15 @@ func (c *cluster) write(credentials clusterfiles.Credentials) error {
 		role := pki.RoleAgent
 		if n.control {
 			role = pki.RoleControl
-			if n.client, err = api.New([]string{"http://" + n.addr + ":" + httpPort}, c.key, c.secret, api.WithPatience(0)); err != nil {
+			if err := n.prepareAPI(ca, issued); err != nil {
 				return err
 			}
 		}
 		id := pki.Identity{Cluster: c.name, Role: role, ID: n.name}
-		if err := clusterfiles.IssueNode(ca, id, n.dir, []string{n.addr}, issued, 90*24*time.Hour); err != nil {
+		if err := clusterfiles.IssueNode(ca, id, n.dir, []string{n.addr}, issued, certLifetime); err != nil {
 			return err
 		}
-		if err := n.disk().Mount(); err != nil {
+		if err := n.disk().Mount(diskSize); err != nil {
 			return err
 		}
 	}
@@ -148,69 +146,6 @@ func (c *cluster) write(credentials clusterfiles.Credentials) error {
 		}
 	}
 	return nil
-}
-
-// write writes the node's settings.
-func (n *node) write() error {
-	at := func(port string) string { return n.addr + ":" + port }
-	var join []string
-	for _, other := range n.c.controls() {
-		if other != n {
-			join = append(join, other.addr+":"+gossipPort)
-		}
-	}
-	in := func(name string) string { return filepath.Join(n.c.dir, name) }
-	settings := map[string]any{
-		"name": n.name, "zone": n.zone, "data_dir": string(n.disk()), "join": join, "gossip_addr": at(gossipPort),
-		"health_addr": at(healthPort), "ca": in(clusterfiles.CACert), "cert": filepath.Join(n.dir, clusterfiles.NodeCert),
-		"key": filepath.Join(n.dir, clusterfiles.NodeKey), "gossip_key": in(clusterfiles.GossipKey), "log_level": "info",
-	}
-	more := map[string]any{"output_addr": at(outputPort), "cpus": "4", "memory": "4GiB", "witness": n.c.witness, "attempts": n.attempts()}
-	switch {
-	case n.control:
-		more = map[string]any{"bootstrap_expect": len(controlZones), "http_addr": at(httpPort), "rpc_addr": at(rpcPort),
-			"raft_addr": at(raftPort), "htpasswd": in("htpasswd"), "htpasswd_role": "admin", "seal_key": in(clusterfiles.SealKey),
-			"snapshot_entries": n.c.snapshotEntries, "snapshot_interval": "5s", "compare_interval": "3s",
-			"insecure_listen": true} // the namespaces' network is private
-		for _, limit := range []string{"key_rate", "key_concurrency", "key_quota", "address_rate", "address_concurrency"} {
-			more[limit] = 0 // there is only one key, with many requests
-		}
-		if n.c.objects != nil {
-			more["object_store"] = n.c.objects.URL
-		}
-		if n.c.batches {
-			more["max_finished"] = fewRecords
-		}
-	case n.name == unableAgent:
-		more["uploads"] = false
-	case n.containers:
-		delete(more, "witness")
-		delete(more, "attempts")
-		more["cpus"], more["memory"], more["egress"], more["grace"], more["starts"] = "0.75", "1GiB", n.c.direct, "1s", 2
-		if n.c.direct {
-			more["runtime"], more["egress_deny"] = "direct", []string{nodesSubnet}
-		}
-		more["fence_socket"] = filepath.Join(n.dir, "fence.sock")
-		if err := writeYAML(filepath.Join(n.dir, "fence.yaml"), map[string]any{"socket": more["fence_socket"],
-			"state_dir": filepath.Join(n.dir, "fence"), "log_level": "info"}); err != nil {
-			return err
-		}
-	}
-	if n.engine != nil {
-		more["docker_host"] = n.engine.host()
-	}
-	for name, value := range more {
-		settings[name] = value
-	}
-	return writeYAML(filepath.Join(n.dir, "config.yaml"), settings)
-}
-
-func writeYAML(path string, settings map[string]any) error {
-	text, err := yaml.Marshal(settings)
-	if err != nil {
-		return err
-	}
-	return os.WriteFile(path, text, 0o600)
 }
 
 func (c *cluster) controls() []*node { return c.nodes[:len(controlZones)] }

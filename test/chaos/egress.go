@@ -11,7 +11,7 @@ import (
 	"ecs/test/harness/leftovers"
 )
 
-// With -direct, tasks in containers have a network. The only thing that they can reach is a web server in a
+// Without -docker, tasks in containers have a network. The only thing that they can reach is a web server in a
 // namespace of its own, because no namespace of a run has a route to anywhere else.
 const (
 	outsideName = "out"
@@ -19,11 +19,12 @@ const (
 	nodesSubnet = subnet + "0/25" // denied to tasks
 )
 
-// directChecks ends a task with an exit code that no check expects if the engine has started it (97), or if it
-// can't reach the outside server (98). It tries for some time, because an engine that starts again replaces its
-// firewall rules.
-const directChecks = leftovers.InsideDirect + " || exit 97; " +
-	"i=0; until timeout 3 wget -q -O /dev/null http://" + outsideAddr + "/; do [ $((i+=1)) -lt 5 ] || exit 98; sleep 1; done; "
+// directCheck ends a task with an exit code that no check expects if the engine has started it.
+const directCheck = leftovers.InsideDirect + " || exit 97; "
+
+// egressCheck does the same if the task can't reach the outside server. It tries for some time, because an
+// engine that starts again replaces its firewall rules.
+const egressCheck = "i=0; until timeout 3 wget -q -O /dev/null http://" + outsideAddr + "/; do [ $((i+=1)) -lt 5 ] || exit 98; sleep 1; done; "
 
 // startOutside starts the outside server. The janitor ends it with all other processes in the namespaces.
 func (c *cluster) startOutside() error {
@@ -43,7 +44,7 @@ func (c *cluster) startOutside() error {
 // beginLeftovers prepares leftovers. The agents must be ready and have had no task.
 func (c *cluster) beginLeftovers(ctx context.Context) error {
 	for _, n := range c.nodes {
-		if c.direct && n.containers {
+		if !c.docker && n.containers {
 			n.machine = &leftovers.Machine{Cluster: c.name, Namespace: c.net.file(n.name), CgroupParent: n.engine.group, DataDirs: string(n.disk())}
 			if err := n.machine.Begin(ctx, n.engine.client); err != nil {
 				return fmt.Errorf("%s: %w", n.name, err)
@@ -59,7 +60,13 @@ func (c *cluster) leftovers() (left []string, err error) {
 		if n.machine == nil {
 			continue
 		}
-		found, failed := n.machine.Find([]int{n.pid()}, nil)
+		var warm []string
+		for _, r := range n.records() {
+			if r.isWarm() && r.Direct != "" {
+				warm = append(warm, r.Direct)
+			}
+		}
+		found, failed := n.machine.Find([]int{n.pid()}, warm)
 		for _, text := range found {
 			left = append(left, n.name+": "+text)
 		}

@@ -57,7 +57,7 @@ func (e *engine) start(ctx context.Context) (err error) {
 	}
 	e.n.daemon, e.n.daemonEnded, err = e.n.launch("engine.log", "dockerd", "--host", e.host(), "--data-root", in("data"), "--exec-root", in("run"),
 		"--pidfile", in("pid"), "--config-file", in("config.json"), "--cgroup-parent", "/"+e.group, "--exec-opt", "native.cgroupdriver=cgroupfs",
-		"--storage-driver", "overlay2", "--bridge", "none", fmt.Sprint("--iptables=", e.n.c.direct), fmt.Sprint("--ip-masq=", e.n.c.direct))
+		"--storage-driver", "overlay2", "--bridge", "none", fmt.Sprint("--iptables=", !e.n.c.docker), fmt.Sprint("--ip-masq=", !e.n.c.docker))
 	if err != nil {
 		return err
 	}

@@ -52,7 +52,7 @@ func (r *experiment) history(ctx context.Context, closeAll func() error) (*check
 			}
 		}
 	}
-	if r.direct {
+	if r.containers && !r.docker {
 		if err := r.c.startOutside(); err != nil {
 			return nil, err
 		}
@@ -83,16 +83,16 @@ func (r *experiment) history(ctx context.Context, closeAll func() error) (*check
 	watching, stopWatch := context.WithCancel(ctx)
 	defer func() { stopWatch(); side.Wait() }()
 	var seen witnesses
-	if r.containers && !r.direct {
-		seen = append(seen, newContainerWitness(r.engine, r.c.name, false))
+	if r.containers && r.docker {
+		seen = append(seen, newContainerWitness(r.engine, r.c, false))
 	}
 	for _, n := range r.c.nodes {
 		if n.engine != nil {
-			seen = append(seen, newContainerWitness(n.engine.client, r.c.name, true))
+			seen = append(seen, newContainerWitness(n.engine.client, r.c, true))
 		}
 	}
 	for _, w := range seen {
-		if r.direct {
+		if !r.docker {
 			side.Go(func() { w.runDirect(watching) })
 		} else {
 			side.Go(func() { w.run(watching) })

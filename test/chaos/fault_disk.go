@@ -11,8 +11,11 @@ import (
 	"syscall"
 	"time"
 
-	"ecs/test/chaos/disk"
+	"ecs/test/harness/disk"
 )
+
+// diskSize has room for a control node's log, the copies of damaged ones, and the free space that it needs to start.
+const diskSize = 4 << 30
 
 // refillEvery is how often a full disk loses the space that its node has freed.
 const refillEvery = 250 * time.Millisecond

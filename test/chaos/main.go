@@ -42,6 +42,7 @@ type options struct {
 	only       string
 	containers bool
 	direct     bool
+	docker     bool
 	store      bool
 	batches    bool
 	pauses     bool
@@ -81,7 +82,8 @@ func run(args []string) int {
 	flags.StringVar(&o.drill, "drill", "", "repeat and measure one `KIND` of loss: leaders or zones, isolated without a reset of their connections")
 	flags.IntVar(&o.rounds, "rounds", 30, "how `often`, with -drill")
 	flags.BoolVar(&o.containers, "containers", true, "run a part of the tasks in real containers")
-	flags.BoolVar(&o.direct, "direct", false, "let the agents start those containers without the engine, and give them a network")
+	flags.BoolVar(&o.direct, "direct", false, "give their agents the runtime direct instead of auto, and fail if the engine starts a task")
+	flags.BoolVar(&o.docker, "docker", false, "give their agents the runtime docker instead of auto, and no network for tasks")
 	flags.BoolVar(&o.store, "store", true, "give the cluster an object store, which fails and hangs, and delete the disks of agents; never with -drill or -mistake")
 	flags.BoolVar(&o.batches, "batches", false, "run detached batches of processes instead of single tasks, with a small max_finished, and read their results only at the end")
 	flags.BoolVar(&o.pauses, "pauses", false, "pause and resume sandboxes instead of running single tasks, on the agents with containers alone")
@@ -137,6 +139,9 @@ func (o *options) settle() error {
 	kinds := slices.Concat(controlFaults, processFaults, containerFaults)
 	if o.store = o.store && o.drill == "" && o.mistake == ""; o.store {
 		kinds = append(slices.Concat(kinds, storeFaults), wipeFault)
+	}
+	if o.direct && o.docker {
+		return errors.New("choose either -direct or -docker")
 	}
 	if o.batches {
 		if !o.store || o.direct {

@@ -9,6 +9,7 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
+	"slices"
 	"strconv"
 	"strings"
 	"sync"
@@ -77,7 +78,7 @@ func eachLine(r io.Reader, do func(string)) error {
 // each one open, so that it can be read after the container was removed.
 type containerWitness struct {
 	engine  *client.Client
-	cluster string
+	cluster *cluster
 	killed  bool // the engine may be killed, and returns
 	mu      sync.Mutex
 	open    map[string]*os.File // by container; nil: it is being opened
@@ -86,7 +87,7 @@ type containerWitness struct {
 	opening sync.WaitGroup
 }
 
-func newContainerWitness(engine *client.Client, cluster string, killed bool) *containerWitness {
+func newContainerWitness(engine *client.Client, cluster *cluster, killed bool) *containerWitness {
 	return &containerWitness{engine: engine, cluster: cluster, killed: killed, open: make(map[string]*os.File), lives: make(map[string]check.Life)}
 }
 
@@ -110,7 +111,7 @@ func (w *containerWitness) run(ctx context.Context) {
 
 // follow watches until the engine ends.
 func (w *containerWitness) follow(ctx context.Context) error {
-	ours := filters.Arg("label", clusterLabel+"="+w.cluster)
+	ours := filters.Arg("label", clusterLabel+"="+w.cluster.name)
 	started, failed := w.engine.Events(ctx, events.ListOptions{Filters: filters.NewArgs(filters.Arg("type", "container"), filters.Arg("event", "start"), ours)})
 	list, err := w.engine.ContainerList(ctx, container.ListOptions{All: true, Filters: filters.NewArgs(ours)})
 	if err != nil {
@@ -170,10 +171,7 @@ func (w *containerWitness) watch(ctx context.Context, id string) error {
 	if c.Config.Labels["ecs.template"] != "" {
 		return nil
 	}
-	attempt, err := strconv.Atoi(c.Config.Labels["ecs.attempt"])
-	if err != nil {
-		return fmt.Errorf("container %s does not belong to an attempt: %w", id, err)
-	}
+	attempt, _ := strconv.Atoi(c.Config.Labels["ecs.attempt"]) // 0 for a warm container
 	upper := c.GraphDriver.Data["UpperDir"]
 	if upper == "" { // with the containerd image store it is only known for a running process
 		layers, err := images.LayersOf(c.State.Pid)
@@ -190,8 +188,7 @@ func (w *containerWitness) watch(ctx context.Context, id string) error {
 		if err == nil {
 			w.mu.Lock()
 			defer w.mu.Unlock()
-			w.open[id] = f
-			w.lives[id] = check.Life{Task: c.Config.Labels["ecs.task"], Attempt: attempt, Node: c.Config.Labels["ecs.node"]}
+			w.keep(id, f, check.Life{Task: c.Config.Labels["ecs.task"], Attempt: attempt, Node: c.Config.Labels["ecs.node"]})
 			return nil
 		}
 		if !errors.Is(err, fs.ErrNotExist) {
@@ -206,6 +203,19 @@ func (w *containerWitness) watch(ctx context.Context, id string) error {
 			return nil
 		}
 	}
+}
+
+// keep remembers the heartbeat file of a container that was built for life. The caller holds w.mu.
+func (w *containerWitness) keep(id string, beats *os.File, life check.Life) {
+	if life.Attempt == 0 { // Only the agent's record says which attempt has got a warm container.
+		r, found := w.cluster.recordOf(id)
+		if !found { // A fault has just deleted the agent's disk.
+			beats.Close()
+			return
+		}
+		life.Task, life.Attempt = string(r.attempt.Task), int(r.attempt.Attempt)
+	}
+	w.open[id], w.lives[id] = beats, life
 }
 
 // all reads the heartbeats. Call it after run.
@@ -227,18 +237,18 @@ func (w *containerWitness) all() (lives []check.Life, err error) {
 	return lives, err
 }
 
-// left lists the existing containers of the cluster.
+// left lists the existing containers of the cluster, except for the warm ones.
 func (w *containerWitness) left(ctx context.Context) ([]string, error) {
-	list, err := w.engine.ContainerList(ctx, container.ListOptions{All: true, Filters: filters.NewArgs(filters.Arg("label", clusterLabel+"="+w.cluster))})
+	list, err := w.engine.ContainerList(ctx, container.ListOptions{All: true, Filters: filters.NewArgs(filters.Arg("label", clusterLabel+"="+w.cluster.name))})
 	var names []string
 	for _, c := range list {
-		if c.Labels["ecs.template"] == "" { // those stay for some minutes
+		if c.Labels["ecs.template"] == "" && !w.cluster.isWarm(c.ID) { // both stay for some minutes
 			names = append(names, "container "+strings.Join(c.Names, " "))
 		}
 	}
 	info, unknown := w.engine.Info(ctx)
-	dirs, unread := direct.Containers(info, w.cluster, "*")
-	return append(names, dirs...), errors.Join(err, unknown, unread)
+	dirs, unread := direct.Containers(info, w.cluster.name, "*")
+	return append(names, slices.DeleteFunc(dirs, w.cluster.isWarm)...), errors.Join(err, unknown, unread)
 }
 
 // witnesses are the containerWitnesses of all engines of a run.

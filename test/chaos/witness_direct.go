@@ -25,7 +25,7 @@ func (w *containerWitness) runDirect(ctx context.Context) {
 	info, err := w.engine.Info(ctx)
 	for err == nil && ctx.Err() == nil {
 		var dirs []string
-		dirs, err = direct.Containers(info, w.cluster, "*")
+		dirs, err = direct.Containers(info, w.cluster.name, "*")
 		for _, dir := range dirs {
 			ran = w.openDirect(dir) || ran
 		}
@@ -50,7 +50,7 @@ func (w *containerWitness) openDirect(dir string) bool {
 	}
 	id, home := strings.Split(filepath.Base(dir), "."), filepath.Dir(dir)
 	attempt, _ := strconv.Atoi(id[1]) // the checks report an attempt that does not exist
-	w.open[dir], w.lives[dir] = f, check.Life{Task: id[0], Attempt: attempt, Node: home[strings.LastIndex(home, "@")+1:]}
+	w.keep(dir, f, check.Life{Task: id[0], Attempt: attempt, Node: home[strings.LastIndex(home, "@")+1:]})
 	return true
 }
 

@@ -85,7 +85,7 @@ func (w *workload) run(ctx context.Context, seed uint64, withContainers bool) {
 func (w *workload) task(ctx context.Context, rng *rand.Rand, client int, key string, contained bool) {
 	j := &job{key: key}
 	var want check.Task
-	j.request, want = draw(rng, key, contained, w.c.direct, w.lasting)
+	j.request, want = w.c.draw(rng, key, contained, w.lasting)
 	if w.c.objects != nil && (contained || len(want.Stdout)%3 == 0) {
 		j.request.Outputs, want.File = []string{procs.File}, want.Stdout
 	}
@@ -152,7 +152,7 @@ var longestOutput = procs.Output(20_000)
 
 // draw chooses a random task. One in lasting runs for so long that its lease may end
 // first.
-func draw(rng *rand.Rand, key string, contained, direct bool, lasting int) (api.TaskRequest, check.Task) {
+func (c *cluster) draw(rng *rand.Rand, key string, contained bool, lasting int) (api.TaskRequest, check.Task) {
 	length := time.Duration(100+rng.IntN(1900)) * time.Millisecond
 	if rng.IntN(lasting) == 0 {
 		length = time.Duration(5+rng.IntN(15)) * time.Second
@@ -186,8 +186,11 @@ func draw(rng *rand.Rand, key string, contained, direct bool, lasting int) (api.
 		want.Stdout = fmt.Appendln(nil, key)
 		script := fmt.Sprintf("i=0; while [ $i -lt %d ]; do read up idle </proc/uptime; echo $up >>%s; usleep 50000; i=$((i+1)); done; ",
 			length/(60*time.Millisecond), beatFile)
-		if direct { // at the end, because the network has to outlast the faults
-			r.Network, script = "egress", script+directChecks
+		if c.direct {
+			script += directCheck
+		}
+		if !c.docker { // at the end, because the network has to outlast the faults
+			r.Network, script = "egress", script+egressCheck
 		}
 		r.Command = []string{"sh", "-c", fmt.Sprintf("%secho %s; echo %[2]s >%s; exit %d", script, key, procs.File, want.Exit)}
 	} else {

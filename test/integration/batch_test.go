@@ -17,14 +17,10 @@ import (
 func TestItemsGetWhatTheirBatchShares(t *testing.T) {
 	t.Parallel()
 	c := sharedCluster(t)
-	client, err := api.New(c.Endpoints, c.Key, c.Secret)
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer client.Close()
+	client := c.Client(t)
 	var files bytes.Buffer
 	w := tar.NewWriter(&files)
-	err = w.WriteHeader(&tar.Header{Typeflag: tar.TypeReg, Name: "large", Mode: 0o644, Size: 3 << 20})
+	err := w.WriteHeader(&tar.Header{Typeflag: tar.TypeReg, Name: "large", Mode: 0o644, Size: 3 << 20})
 	if _, failed := w.Write(make([]byte, 3<<20)); errors.Join(err, failed, w.Close()) != nil {
 		t.Fatal(err, failed)
 	}

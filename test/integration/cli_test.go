@@ -5,7 +5,6 @@ package integration
 import (
 	"bufio"
 	"encoding/json"
-	"os"
 	"os/exec"
 	"path/filepath"
 	"strings"
@@ -84,7 +83,7 @@ func TestRunStreamsAndCtrlCCancels(t *testing.T) {
 	t.Parallel()
 	c := sharedCluster(t)
 	cmd := exec.Command(filepath.Join(harness.Binaries, "ecsctl"), "run", "--label", "test=ctrl-c", harness.Busybox, "sh", "-c", "echo first; sleep 60")
-	cmd.Env = append(os.Environ(), "ECS_ENDPOINT="+c.Endpoints[1], "ECS_KEY="+c.Key, "ECS_SECRET="+c.Secret)
+	cmd.Env = append(c.Env(), "ECS_ENDPOINT="+c.Endpoints[1])
 	stdout, err := cmd.StdoutPipe()
 	if err != nil {
 		t.Fatal(err)

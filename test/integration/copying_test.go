@@ -6,9 +6,6 @@ import (
 	"crypto/rand"
 	"fmt"
 	"net/http"
-	"net/http/httptest"
-	"net/http/httputil"
-	"net/url"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -121,12 +118,8 @@ func TestFilesWaitForRoomOnTheNode(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	target, err := url.Parse(c.Endpoints[0])
-	if err != nil {
-		t.Fatal(err)
-	}
 	refusals := make(chan string, 100)
-	proxy := httputil.NewSingleHostReverseProxy(target)
+	proxy := c.Proxy()
 	proxy.ModifyResponse = func(r *http.Response) error {
 		if r.Request.Method == http.MethodPut && r.StatusCode != http.StatusOK {
 			refusals <- fmt.Sprint(r.StatusCode, " ", r.Header.Get("Retry-After"))
@@ -134,8 +127,7 @@ func TestFilesWaitForRoomOnTheNode(t *testing.T) {
 		}
 		return nil
 	}
-	watched := httptest.NewServer(proxy)
-	defer watched.Close()
+	watched := c.Serve(t, proxy)
 	got := c.inScript(t, `head -c 5000000 /dev/urandom >big; ecsctl run --file big:/big $image wc -c /big`, "ECS_ENDPOINT="+watched.URL)
 	if !strings.HasSuffix(got, "5000000 /big\n") || len(refusals) != 1 || <-refusals != "503 10" {
 		t.Errorf("got %q, want the task to run after one 503 with Retry-After", got)

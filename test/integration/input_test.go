@@ -84,7 +84,7 @@ func TestStrangersStayOutside(t *testing.T) {
 		if secret != "" {
 			req.SetBasicAuth(c.Key, secret)
 		}
-		resp, err := harness.HTTPClient.Do(req)
+		resp, err := c.HTTP.Do(req)
 		if err != nil {
 			t.Fatal(err)
 		}

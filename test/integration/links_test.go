@@ -3,6 +3,7 @@
 package integration
 
 import (
+	"crypto/tls"
 	"io"
 	"net"
 	"net/http"
@@ -17,14 +18,15 @@ import (
 const serveHello = "echo hello >/tmp/index.html; httpd -p 127.0.0.1:8000 -h /tmp"
 
 // wantHello follows a link to the server of serveHello, without asking a name server.
-func wantHello(t *testing.T, link string) {
+func (c *cluster) wantHello(t *testing.T, link string) {
 	t.Helper()
 	r, err := http.NewRequestWithContext(t.Context(), http.MethodGet, link, nil)
 	if err != nil {
 		t.Fatal(err)
 	}
+	transport := &http.Transport{TLSClientConfig: &tls.Config{RootCAs: c.Roots(), ServerName: r.URL.Hostname()}, ForceAttemptHTTP2: true}
 	r.URL.Host, r.Close = net.JoinHostPort("127.0.0.1", r.URL.Port()), true
-	resp, err := new(http.Transport).RoundTrip(r)
+	resp, err := transport.RoundTrip(r)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -53,7 +55,7 @@ func TestURLPrintsALinkAndSaysWhyItDoesNotWorkYet(t *testing.T) {
 		return strings.Contains(note, "nothing listens on port 8000")
 	})
 	ecsctl("exec", box, "sh", "-c", serveHello)
-	wantHello(t, link)
+	c.wantHello(t, link)
 
 	link, note = ecsctl("url", "--json", "--expires", "48h", box, "8000")
 	if left := time.Until(harness.DecodeJSON[api.PortLink](t, []byte(link)).ExpiresAt); left.Round(time.Hour) != 48*time.Hour || note != "" {

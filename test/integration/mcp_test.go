@@ -168,7 +168,7 @@ func TestMCPCallsEveryTool(t *testing.T) {
 		t.Errorf("the sandbox ends before its link: %+v", got)
 	}
 	a.run(box, serveHello)
-	wantHello(t, got.URL)
+	c.wantHello(t, got.URL)
 	a.refused("get_url", toolArgs{"sandbox": box, "port": 65536}, "between 1 and 65535")
 	a.refused("run_code", toolArgs{"sandbox": box, "code": "1"}, "Python")
 	a.called = append(a.called, "run_code") // TestMCPRunsCodeAndShowsItsImages has an image for it

@@ -73,7 +73,7 @@ func TestMCPAnswersWhileTheClusterCannotServeIt(t *testing.T) {
 	defer registry.Close()
 	defer refuse()
 	host := strings.TrimPrefix(registry.URL, "http://")
-	c := &cluster{harness.Own(t, "--runtime", harness.Runtime("auto"), "--controls", "1", "--agents", "1", "--agent-memory", "1GiB", "--insecure-registry", host)}
+	c := &cluster{harness.Own(t, "--controls", "1", "--agents", "1", "--agent-memory", "1GiB", "--insecure-registry", host)}
 	a := c.assistant(t, "--answer-within", "6s", "--memory", "600MiB")
 
 	// The image is being pulled.

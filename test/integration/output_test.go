@@ -110,7 +110,7 @@ func TestSlowReaderLosesNothing(t *testing.T) {
 		t.Fatal(err)
 	}
 	req.SetBasicAuth(c.Key, c.Secret)
-	resp, err := harness.HTTPClient.Do(req)
+	resp, err := c.HTTP.Do(req)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -141,7 +141,7 @@ func TestFollowShowsOutputAsItAppears(t *testing.T) {
 	task := c.Start(t, 2, api.TaskRequest{Image: harness.Busybox, Command: harness.Sh("echo first; sleep 3; echo second")})
 	req, _ := http.NewRequest(http.MethodGet, c.Endpoints[1]+"/v2/tasks/"+task.ID+"/output?stream=stdout&follow=true", nil)
 	req.SetBasicAuth(c.Key, c.Secret)
-	resp, err := harness.HTTPClient.Do(req)
+	resp, err := c.HTTP.Do(req)
 	if err != nil {
 		t.Fatal(err)
 	}

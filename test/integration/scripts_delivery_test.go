@@ -6,9 +6,6 @@ import (
 	"io"
 	"log"
 	"net/http"
-	"net/http/httptest"
-	"net/http/httputil"
-	"net/url"
 	"strings"
 	"testing"
 
@@ -59,11 +56,7 @@ yes | ecsctl attach $id; echo $?`)
 func TestLogsResumeAfterAProxyHasCutTheAnswer(t *testing.T) {
 	t.Parallel()
 	c := sharedCluster(t)
-	node, err := url.Parse(c.Endpoints[0])
-	if err != nil {
-		t.Fatal(err)
-	}
-	proxy := httputil.NewSingleHostReverseProxy(node)
+	proxy := c.Proxy()
 	proxy.FlushInterval, proxy.ErrorLog = -1, log.New(io.Discard, "", 0)
 	proxy.ModifyResponse = func(r *http.Response) error {
 		if strings.HasSuffix(r.Request.URL.Path, "/output") {
@@ -71,8 +64,7 @@ func TestLogsResumeAfterAProxyHasCutTheAnswer(t *testing.T) {
 		}
 		return nil
 	}
-	server := httptest.NewServer(proxy)
-	defer server.Close()
+	server := c.Serve(t, proxy)
 	c.Script(t, `id=$(ecsctl run -d -l $GROUP $IMAGE sh -c 'seq 90000; exec sleep 60')
 until test "$(ecsctl logs -n 1 $id)" = 90000; do sleep 0.1; done
 logs() { ECS_ENDPOINT=$PROXY ecsctl logs "$@" $id; }

@@ -14,14 +14,14 @@ import (
 )
 
 // statusWith sends a request with a key and returns the status.
-func statusWith(t *testing.T, endpoint, path, key, secret string) int {
+func (c *cluster) statusWith(t *testing.T, endpoint, path, key, secret string) int {
 	t.Helper()
 	req, err := http.NewRequestWithContext(t.Context(), http.MethodGet, endpoint+path, nil)
 	if err != nil {
 		t.Fatal(err)
 	}
 	req.SetBasicAuth(key, secret)
-	resp, err := http.DefaultClient.Do(req)
+	resp, err := c.HTTP.Do(req)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -38,8 +38,8 @@ func TestKeysCountAtEveryControlNode(t *testing.T) {
 		t.Fatalf("got %q %q exit %d", out, errOut, code)
 	}
 	for _, e := range c.Endpoints {
-		harness.Within(t, 5*time.Second, "the new key is valid at "+e, func() bool { return statusWith(t, e, "/v2/tasks", k.ID, k.Secret) == http.StatusOK })
-		if got := statusWith(t, e, "/v2/nodes", k.ID, k.Secret); got != http.StatusForbidden {
+		harness.Within(t, 5*time.Second, "the new key is valid at "+e, func() bool { return c.statusWith(t, e, "/v2/tasks", k.ID, k.Secret) == http.StatusOK })
+		if got := c.statusWith(t, e, "/v2/nodes", k.ID, k.Secret); got != http.StatusForbidden {
 			t.Errorf("%s: got %d for a request that requires another role", e, got)
 		}
 	}
@@ -50,6 +50,6 @@ func TestKeysCountAtEveryControlNode(t *testing.T) {
 		t.Fatalf("got %q exit %d", errOut, code)
 	}
 	for _, e := range c.Endpoints {
-		harness.Within(t, 5*time.Second, "the revoked key is refused at "+e, func() bool { return statusWith(t, e, "/v2/tasks", k.ID, k.Secret) == http.StatusUnauthorized })
+		harness.Within(t, 5*time.Second, "the revoked key is refused at "+e, func() bool { return c.statusWith(t, e, "/v2/tasks", k.ID, k.Secret) == http.StatusUnauthorized })
 	}
 }

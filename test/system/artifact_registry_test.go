@@ -74,11 +74,7 @@ func TestAnAgentReadsRepositoriesWithItsOwnIdentity(t *testing.T) {
 	run("another repository", apps+"2/task:1", nil, api.OutcomeImageNotFound, 1)
 	run("the task's own password", "task:1", &api.RegistryAuth{Username: "alice", Password: "guess"}, api.OutcomeImageDenied, 1)
 
-	client, err := api.New(c.Endpoints, c.Key, c.Secret)
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer client.Close()
+	client := c.Client(t)
 	if _, err := client.Warm(t.Context(), "warm:1", 1); err != nil {
 		t.Fatal(err)
 	}

@@ -30,11 +30,7 @@ func numbers(n int) (hash.Hash, int64) {
 func TestAttachedClientGetsAllOutputOfAKilledAgent(t *testing.T) {
 	t.Parallel()
 	c := ownCluster(t, "--controls", "1", "--agents", "1", "--zones", "a")
-	client, err := api.New(c.Endpoints, c.Key, c.Secret)
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer client.Close()
+	client := c.Client(t)
 	const n, killAt = 10_000_000, 8 << 20 // the program is still held back then
 	want, bytes := numbers(n)
 	task, err := client.Submit(t.Context(), api.TaskRequest{Image: harness.Busybox, Command: []string{"seq", "1", fmt.Sprint(n)},

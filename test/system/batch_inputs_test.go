@@ -19,7 +19,7 @@ import (
 // retries an item after its local files are gone.
 func TestBatchInputs(t *testing.T) {
 	t.Parallel()
-	c, dir := ownCluster(t, "--object-store", "file://"+t.TempDir()), t.TempDir()
+	c, dir := ownCluster(t), t.TempDir()
 	r := runbook.NewRunner(t, runbook.Cluster, c.shell(dir), "../../docs/batch-inputs.md")
 	r.Names["busybox"] = harness.Busybox
 	for _, section := range []string{"Tables", "Files for each item", "Name the results"} {

@@ -16,7 +16,7 @@ import (
 // although the control nodes keep only a few records.
 func TestAHaltedBatchIsMendedByRetries(t *testing.T) {
 	const items = 30
-	c, dir := ownCluster(t, "--runtime", "direct", "--object-store", t.TempDir()), t.TempDir()
+	c, dir := ownCluster(t), t.TempDir()
 	write := func(name, text string) string {
 		if err := os.WriteFile(filepath.Join(dir, name), []byte(text), 0o644); err != nil {
 			t.Fatal(err)

@@ -25,7 +25,7 @@ import (
 func TestBatchOfRealContainersOutlivesItsClient(t *testing.T) {
 	const long = 20_000 // digits of every hundredth item, which is more than the control nodes keep
 	items := scale.Of(600, 2000)
-	c := ownCluster(t, "--runtime", "direct", "--agent-cpus", "2")
+	c := ownCluster(t, "--agent-cpus", "2")
 	var input strings.Builder
 	for n := range items {
 		fmt.Fprintf(&input, "%d\r\n", n)

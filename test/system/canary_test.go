@@ -11,7 +11,6 @@ import (
 	"io/fs"
 	"net/http"
 	"os"
-	"os/exec"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -93,7 +92,7 @@ func (c *cluster) logEverything(t *testing.T) {
 }
 
 // TestSecretsAreNowhere hands over secrets in every way that there is, and looks for them in
-// answers, in the engine's description of the container, in logs and in all data directories.
+// answers, in the runtime's description of the container, in logs and in all data directories.
 func TestSecretsAreNowhere(t *testing.T) {
 	c := ownCluster(t, "--controls", "1", "--agents", "1", "--zones", "a")
 	c.logEverything(t)
@@ -102,17 +101,13 @@ func TestSecretsAreNowhere(t *testing.T) {
 		all[way] = "canary-" + rand.Text()
 	}
 	open := canaries{"env": "canary-" + rand.Text()} // it is no secret
-	client, err := api.New(c.Endpoints, c.Key, c.Secret)
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer client.Close()
+	client := c.Client(t)
 	stdin := api.NewContent([]byte(all["stdin"]))
 	task := c.Start(t, 0, api.TaskRequest{Image: harness.Busybox, Retention: api.Duration(time.Second),
 		Command: harness.Sh(`read line; [ "$line$SECRET$(cat /given /sent)" ] && wc -c /given /sent && exec sleep 1h`),
 		Env:     []string{"OPEN=" + open["env"]}, SecretEnv: []string{"SECRET=" + all["secret_env"]}, RegistryAuth: &api.RegistryAuth{Username: "u", Password: all["registry_auth"]},
 		Stdin: &stdin, Files: []api.File{{Path: "/given", Content: api.NewContent([]byte(all["files"]))}}, AwaitFiles: true})
-	err = client.SendFiles(t.Context(), task.ID, func(w io.Writer) error {
+	err := client.SendFiles(t.Context(), task.ID, func(w io.Writer) error {
 		to, text := tar.NewWriter(w), all["sent files"]
 		if err := to.WriteHeader(&tar.Header{Name: "sent", Mode: 0o600, Size: int64(len(text))}); err != nil {
 			return err
@@ -143,12 +138,8 @@ func TestSecretsAreNowhere(t *testing.T) {
 		}
 	}
 	look("while it runs")
-	described, err := exec.Command("docker", "inspect", c.ContainerID(t, task.ID)).Output()
-	if err != nil || !bytes.Contains(described, []byte(task.ID)) {
-		t.Fatalf("docker inspect: got %.200s, %v", described, err)
-	}
-	if ways := all.found(described); len(ways) > 0 {
-		t.Errorf("docker inspect shows %s", strings.Join(ways, ", "))
+	if ways := all.found(c.Description(t, c.ContainerID(t, task.ID))); len(ways) > 0 {
+		t.Errorf("the description of the container shows %s", strings.Join(ways, ", "))
 	}
 
 	if status, _, body := c.Call(0, http.MethodPost, "/v2/tasks/"+task.ID+"/cancel", nil); status >= 300 {

@@ -22,7 +22,7 @@ import (
 
 func TestCommits(t *testing.T) {
 	t.Parallel()
-	c := readersCluster(t, "--controls", "1", "--agents", "1", "--zones", "a", "--runtime", harness.Runtime("auto"))
+	c := ownCluster(t, "--controls", "1", "--agents", "1", "--zones", "a")
 	if err := images.EnsureTree(t.Context(), harness.Engine); err != nil {
 		t.Fatal(err)
 	}

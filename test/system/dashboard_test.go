@@ -5,7 +5,6 @@ package system
 import (
 	"fmt"
 	"net/http"
-	"net/http/httptest"
 	"os"
 	"path/filepath"
 	"slices"
@@ -30,9 +29,18 @@ const (
 
 func signedIn(t *testing.T, c *harness.Cluster, node int) *browser.Tab {
 	t.Helper()
-	b := browser.NewTab(t, c.Endpoints[node])
+	b := newTab(t, c, c.Endpoints[node])
 	b.SignIn(c.Key, c.Secret)
 	return b
+}
+
+// newTab starts a browser that accepts the cluster's certificate.
+func newTab(t *testing.T, c *harness.Cluster, base string) *browser.Tab {
+	t.Helper()
+	if c.CACert == "" {
+		return browser.NewTab(t, base)
+	}
+	return browser.NewTab(t, base, browser.Trusting(c.Certificate(t).Leaf))
 }
 
 // withNewKey returns the cluster as a key sees it that has no tasks yet.
@@ -243,7 +251,7 @@ func TestDashboardLinkSignsInOnce(t *testing.T) {
 		t.Fatal(err)
 	}
 	issuer, path, _ := strings.Cut(strings.TrimSpace(string(link)), "/ui/")
-	b := browser.NewTab(t, c.Endpoints[(slices.Index(c.Endpoints, issuer)+1)%3])
+	b := newTab(t, c.Cluster, c.Endpoints[(slices.Index(c.Endpoints, issuer)+1)%3])
 	visit := func() { browser.Evaluate[string](b, fmt.Sprintf("location.href = %q", b.Base+"/ui/"+path)) }
 	b.Open("/ui/" + path)
 	b.Holds("footer", "Signed in as "+c.Key)
@@ -275,10 +283,9 @@ func TestDashboardDrainsANodeAndSurvivesItsLeader(t *testing.T) {
 	b.Calm()
 
 	// Another port of the same host is the same site, so the browser sends the session with its form.
-	other := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
+	other := c.Serve(t, http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
 		fmt.Fprintf(w, `<html><form method=post action="%s/ui/nodes/%s/undrain"><button>Go</button></form>`, c.Endpoints[0], failed.Node)
 	}))
-	defer other.Close()
 	b.Do(chromedp.Navigate(other.URL))
 	b.Follow("button")
 	b.Holds("main", "sent by another site")

@@ -24,7 +24,7 @@ func TestManySandboxesSurviveRestartsOfTheirAgent(t *testing.T) {
 	if most, _ := strconv.Atoi(c.ListNodes(t)[0].Attributes[task.AttributeMaxTasks]); most < 1000 || most > 1023 {
 		t.Errorf("the node says that it can run %d tasks, want at least 1,000 and at most the ports of a bridge", most)
 	}
-	client, boxes := c.goClient(t), make([]*api.Sandbox, scale.Of(40, 200))
+	client, boxes := c.Client(t), make([]*api.Sandbox, scale.Of(40, 200))
 	for i := range boxes {
 		boxes[i] = client.Sandbox(c.Start(t, 0, api.TaskRequest{Image: harness.Busybox, Idle: true, Network: "egress",
 			Resources: api.Resources{CPU: 1, Memory: 64 << 20}}).ID)

@@ -4,11 +4,8 @@ package system
 
 import (
 	"bytes"
-	"encoding/json"
 	"io"
-	"os"
 	"os/exec"
-	"path/filepath"
 	"strings"
 	"syscall"
 	"testing"
@@ -16,80 +13,29 @@ import (
 
 	"ecs/proto/api"
 	harness "ecs/test/harness/cluster"
+	"ecs/test/harness/engine"
 )
 
-// smallDisk is a machine with a Docker Engine of its own, whose disk has 2 GiB.
-type smallDisk struct {
-	dir string // the disk
-	env []string
-}
+// smallDisk is a cluster whose only agent has an engine of its own, and a disk of 2 GiB.
+type smallDisk struct{ *harness.Cluster }
 
-// newSmallDisk mounts a file as the disk, and starts an engine and a cluster with one agent on
-// it. They have a network namespace of their own.
 func newSmallDisk(t *testing.T) *smallDisk {
 	t.Helper()
 	harness.Prepare(t)
-	top, err := os.MkdirTemp("", "ecsd") // short, for the engine's sockets
-	if err != nil {
-		t.Fatal(err)
-	}
-	m := &smallDisk{dir: filepath.Join(top, "m"), env: os.Environ()}
-	t.Cleanup(func() {
-		if err := os.RemoveAll(top); err != nil {
-			t.Error(err)
-		}
-	})
-	image := filepath.Join(top, "disk")
-	for _, err := range []error{os.Mkdir(m.dir, 0o700), os.WriteFile(image, nil, 0o600), os.Truncate(image, 2<<30)} {
-		if err != nil {
-			t.Fatal(err)
-		}
-	}
-	m.must(t, "mkfs.ext4", "-q", image)
-	m.must(t, "mount", "-o", "loop", image, m.dir)
-	t.Cleanup(func() { m.must(t, "umount", m.dir) })
-	engine := filepath.Join(m.dir, "e")
-	t.Cleanup(func() { m.must(t, "../../test/scripts/setup/current-engine.sh", "down", engine) })
-	m.must(t, "../../test/scripts/setup/current-engine.sh", "up", engine, "--installed")
-	m.must(t, "sh", "-c", "docker save "+harness.Busybox+" | "+engine+"/enter docker load")
-
-	t.Cleanup(func() { m.must(t, engine+"/enter", harness.Binaries+"/ecsctl", "dev", "down", "--dir", m.dir+"/dev") })
-	c := cluster{new(harness.Cluster)}
-	up := m.must(t, engine+"/enter", harness.Binaries+"/ecsctl", "dev", "up", "--json", "--dir", m.dir+"/dev", "--controls", "1", "--agents", "1", "--zones", "a",
-		"--runtime", harness.Runtime("docker"), "--warm-count", "0", "--object-store", "none")
-	if err := json.Unmarshal(up, &c); err != nil {
-		t.Fatalf("dev up answered %s: %v", up, err)
-	}
-	m.env = c.Env()
-	return m
-}
-
-func (m *smallDisk) must(t *testing.T, command ...string) []byte {
-	t.Helper()
-	cmd := exec.Command(command[0], command[1:]...)
-	var said bytes.Buffer
-	cmd.Env, cmd.Stderr = m.env, &said
-	out, err := cmd.Output()
-	if err != nil {
-		t.Errorf("%s: %v\n%s%s", strings.Join(command, " "), err, out, said.String())
-	}
-	return out
+	e := engine.Start(t, engine.Options{Disk: 2 << 30})
+	e.Load(t, harness.Busybox)
+	return &smallDisk{harness.OwnWithEngines(t, []*engine.Engine{e}, "--controls", "1")}
 }
 
 // run returns a command that runs a task.
 func (m *smallDisk) run(args ...string) *exec.Cmd {
-	cmd := exec.Command(m.dir+"/e/enter", append([]string{harness.Binaries + "/ecsctl", "run"}, args...)...)
-	cmd.Env = m.env
-	return cmd
+	return m.Command(append([]string{"run"}, args...)...)
 }
 
 // TestWhoFillsTheDiskIsKilled fills a disk on which another task has its output.
 func TestWhoFillsTheDiskIsKilled(t *testing.T) {
 	t.Parallel()
 	m := newSmallDisk(t)
-	if t.Failed() {
-		return
-	}
 	neighbour := m.run("-i", harness.Busybox, "cat")
 	input, typed := io.Pipe()
 	var kept bytes.Buffer
@@ -134,9 +80,7 @@ func (m *smallDisk) sandboxIsSpared(t *testing.T) {
 		t.Fatal(err)
 	}
 	sh := func(script string) (string, error) {
-		cmd := exec.Command(m.dir+"/e/enter", harness.Binaries+"/ecsctl", "exec", strings.TrimSpace(string(id)), "sh", "-c", script)
-		cmd.Env = m.env
-		said, err := cmd.CombinedOutput()
+		said, err := m.Command("exec", strings.TrimSpace(string(id)), "sh", "-c", script).CombinedOutput()
 		return string(said), err
 	}
 	const fill = `echo work >/work; fallocate -l $(($(stat -f -c '%a * %S' /) - 70000000)) /most

@@ -18,7 +18,7 @@ import (
 // the files of a task, and reads both from the remaining agents.
 func TestOutputOutlivesAnAgentThatLeaves(t *testing.T) {
 	t.Parallel()
-	c := ownCluster(t, "--controls", "1", "--agents", "2")
+	c := ownCluster(t, "--object-store", "none", "--controls", "1", "--agents", "2")
 	var tasks []api.Task
 	for range 4 {
 		tasks = append(tasks, c.Run(t, 0, api.TaskRequest{Image: harness.Busybox, Outputs: []string{"/out"},

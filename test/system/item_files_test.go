@@ -26,11 +26,7 @@ func tarOfOneFile(name, text string) []byte {
 // A faulty script is mended in a retry, whose items still have their own files and no others.
 func TestItemsHaveTheirOwnFilesInARetryWithAnotherScript(t *testing.T) {
 	c, _ := harness.OwnWithStore(t, "--controls", "1", "--agents", "1")
-	client, err := api.New(c.Endpoints, c.Key, c.Secret)
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer client.Close()
+	client := c.Client(t)
 	tars := [][]byte{tarOfOneFile("in/large", strings.Repeat("x", 9<<20)), nil, []byte("no tar"), tarOfOneFile("in/small", "abc")}
 	task := api.TaskRequest{Image: harness.Busybox, User: "1000", Command: []string{"sh", "/job"},
 		Files: []api.File{{Path: "/job", Content: api.Content{Data: "echo faulty; exit 1"}}}}

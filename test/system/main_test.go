@@ -25,9 +25,3 @@ func ownCluster(t *testing.T, flags ...string) *cluster {
 	t.Helper()
 	return &cluster{harness.Own(t, flags...)}
 }
-
-// readersCluster is ownCluster with the object store that a reader of the manual gets by default.
-func readersCluster(t *testing.T, flags ...string) *cluster {
-	t.Helper()
-	return &cluster{harness.OwnWithDefaultStore(t, flags...)}
-}

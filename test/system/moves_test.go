@@ -26,7 +26,7 @@ func TestMoves(t *testing.T) {
 	afterDown := func() {}
 	t.Cleanup(func() { afterDown() })
 	// Two agents are too small for all sandboxes, so each of the three has some to move.
-	c := readersCluster(t, "--controls", "1", "--agents", "3", "--zones", "a", "--agent-cpus", "0.9", "--runtime", harness.Runtime("auto"))
+	c := ownCluster(t, "--controls", "1", "--agents", "3", "--zones", "a", "--agent-cpus", "0.9")
 	t.Run("all agents are replaced", c.replaceAgentsUnderWriters)
 	t.Run("sandboxes that cannot move are named", c.nameUnmovable)
 	afterDown = c.leaveSandboxBehind(t)

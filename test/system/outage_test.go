@@ -3,7 +3,6 @@
 package system
 
 import (
-	"context"
 	"syscall"
 	"testing"
 	"time"
@@ -28,7 +27,7 @@ func TestAllControlNodesDown(t *testing.T) {
 	for _, task := range []api.Task{long, short} {
 		harness.Within(t, 30*time.Second, "it runs", func() bool { return c.Task(0, task.ID).State == api.StateRunning })
 	}
-	container := c.ContainerID(t, short.ID)
+	container := c.ContainerOf(t, short.ID)
 	killed := time.Now()
 	for _, n := range c.Nodes {
 		if n.Role == "control" {
@@ -36,10 +35,10 @@ func TestAllControlNodesDown(t *testing.T) {
 		}
 	}
 	time.Sleep(time.Until(killed.Add(harness.Lease + time.Second))) // the test is about the end of the lease
-	if c.runs(container) {
+	if len(container.Processes()) > 0 {
 		t.Error("a program with a lease of 10 s runs 11 s after its last contact")
 	}
-	if !c.runs(c.ContainerID(t, long.ID)) {
+	if len(c.ContainerOf(t, long.ID).Processes()) == 0 {
 		t.Error("a program with a lease of 5 min was ended")
 	}
 	time.Sleep(time.Until(killed.Add(controlDown)))
@@ -60,12 +59,4 @@ func TestAllControlNodesDown(t *testing.T) {
 			t.Errorf("node %d: a task that had finished before is %s with %q", i, got.Outcome, harness.Content(t, got.Stdout))
 		}
 	}
-}
-
-// runs reports whether a container is running, according to the engine.
-func (c *cluster) runs(container string) bool {
-	ctx, cancel := context.WithTimeout(context.Background(), 10*time.Second)
-	defer cancel()
-	info, err := harness.Engine.ContainerInspect(ctx, container)
-	return err == nil && info.State.Running
 }

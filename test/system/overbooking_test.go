@@ -19,6 +19,7 @@ import (
 	"ecs/internal/task"
 	"ecs/proto/api"
 	harness "ecs/test/harness/cluster"
+	"ecs/test/harness/engine"
 )
 
 const (
@@ -58,14 +59,9 @@ func newTightNode(t *testing.T) *tightNode {
 			t.Fatal(err)
 		}
 	}
-	engine, err := os.MkdirTemp("", "ecso") // short, for the engine's sockets
-	if err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(func() { runOnHost(t, `../scripts/setup/current-engine.sh down $1`, engine) })
-	runOnHost(t, `../scripts/setup/current-engine.sh up $1 --installed --cgroup-parent $2 --exec-opt native.cgroupdriver=cgroupfs
-		docker save $3 | $1/enter docker load`, engine, n.group, harness.Busybox)
-	n.cluster = overbookedCluster(t, "--agent-memory", "4GiB", "--docker-host", "unix://"+engine+"/docker.sock", "--runtime", harness.Runtime("auto"))
+	e := engine.Start(t, engine.Options{Flags: []string{"--cgroup-parent", n.group, "--exec-opt", "native.cgroupdriver=cgroupfs"}})
+	e.Load(t, harness.Busybox)
+	n.cluster = overbookedCluster(t, "--agent-memory", "4GiB", "--docker-host", e.Host())
 	n.confineDaemons(t)
 	n.other = n.secondTeam(t)
 	return n

@@ -15,7 +15,7 @@ import (
 
 func TestEcsctlPausesResumesAndForks(t *testing.T) {
 	t.Parallel()
-	c := harness.OwnWithDefaultStore(t, "--runtime", harness.Runtime("auto"), "--controls", "1", "--agents", "2")
+	c := harness.Own(t, "--controls", "1", "--agents", "2")
 	// says runs a command, whose output must match a pattern, and returns the words on its stdout.
 	says := func(command string, status int, pattern string) []string {
 		t.Helper()

@@ -24,7 +24,7 @@ import (
 
 func TestPausedSandboxes(t *testing.T) {
 	t.Parallel()
-	c := readersCluster(t, "--controls", "1", "--agents", "1", "--zones", "a", "--runtime", harness.Runtime("auto"))
+	c := ownCluster(t, "--controls", "1", "--agents", "1", "--zones", "a")
 	if err := images.EnsureTree(t.Context(), harness.Engine); err != nil {
 		t.Fatal(err)
 	}
@@ -136,10 +136,13 @@ func (c *cluster) pausesDuringWrites(t *testing.T) {
 }
 
 // losingAnswer is a network that loses the first answer, and calls meanwhile before the client learns of that.
-type losingAnswer struct{ meanwhile func() }
+type losingAnswer struct {
+	next      http.RoundTripper
+	meanwhile func()
+}
 
 func (l *losingAnswer) RoundTrip(r *http.Request) (*http.Response, error) {
-	resp, err := http.DefaultTransport.RoundTrip(r)
+	resp, err := l.next.RoundTrip(r)
 	if err != nil || l.meanwhile == nil {
 		return resp, err
 	}
@@ -154,7 +157,7 @@ func (c *cluster) lostAnswersRunNothingTwice(t *testing.T) {
 	restarted := &api.Problem{Code: api.CodeRestarted}
 	run := func(name string, want error, meanwhile func()) {
 		t.Helper()
-		unlucky := c.goClient(t, api.WithTransport(&losingAnswer{meanwhile})).Sandbox(b.ID())
+		unlucky := c.Client(t, api.WithTransport(&losingAnswer{c.HTTP.Transport, meanwhile})).Sandbox(b.ID())
 		if _, err := unlucky.Run(t.Context(), api.ExecRequest{Name: name, Command: harness.Sh("echo ran >>/" + name)}); !errors.Is(err, want) {
 			t.Errorf("%s: got %v, want %v", name, err, want)
 		}

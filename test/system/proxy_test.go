@@ -15,7 +15,11 @@ import (
 // variable that makes ecsctl use it.
 func (c *cluster) behindProxy(t *testing.T, settings string) string {
 	t.Helper()
-	server := "server control " + strings.TrimPrefix(c.Endpoints[0], "http://")
+	_, address, _ := strings.Cut(c.Endpoints[0], "://")
+	server := "server control " + address
+	if c.CACert != "" {
+		server += " ssl ca-file " + c.CACert
+	}
 	return fmt.Sprint("ECS_ENDPOINT=http://127.0.0.1:", harness.HAProxy(t, "mode http", server, settings))
 }
 

@@ -12,7 +12,7 @@ import (
 func TestImagesFromTheCommandLine(t *testing.T) {
 	t.Parallel()
 	hub := registry.StartDistribution(t, map[string]string{"alice": "s3cret"})
-	admin := readersCluster(t, "--controls", "1", "--agents", "1", "--zones", "a", "--default-registry", hub.Host)
+	admin := ownCluster(t, "--controls", "1", "--agents", "1", "--zones", "a", "--default-registry", hub.Host)
 	t.Cleanup(func() { removeImage(t, "ecs.internal/command-line") })
 	user := admin.secondKey(t)
 	user.Script(t, `set -e; echo built >file

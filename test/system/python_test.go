@@ -31,7 +31,7 @@ func TestPythonClient(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	c := readersCluster(t, "--runtime", harness.Runtime("auto"), "--agents", "2", "--agent-cpus", "2")
+	c := ownCluster(t, "--agents", "2", "--agent-cpus", "2")
 	p := python{dir: t.TempDir(), env: append(c.Env(),
 		"PATH="+harness.Binaries+":"+os.Getenv("PATH"), "PYTHONPATH=", "PYTHONDONTWRITEBYTECODE=1", "ECS_TEST_IMAGE="+harness.Busybox)}
 

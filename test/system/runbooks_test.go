@@ -72,7 +72,7 @@ func (c *cluster) shell(dir string) runbook.Shell {
 	return func(ctx context.Context, _, script string) (string, error) {
 		cmd := exec.CommandContext(ctx, "sh", "-c", script)
 		cmd.Dir = dir
-		cmd.Env = append(os.Environ(), "ECS_ENDPOINT="+strings.Join(c.Endpoints, ","), "ECS_KEY="+c.Key, "ECS_SECRET="+c.Secret, "PATH="+harness.Binaries+":"+os.Getenv("PATH"))
+		cmd.Env = append(c.Env(), "PATH="+harness.Binaries+":"+os.Getenv("PATH"))
 		printed, err := cmd.CombinedOutput()
 		return string(printed), err
 	}

@@ -189,7 +189,7 @@ func compareClients(t *testing.T, docker, ecs execTarget) {
 }
 
 func TestShellIdiomsBehaveAsWithDockerExec(t *testing.T) {
-	c := harness.Own(t, "--runtime", harness.Runtime("auto"), "--agents", "1", "--agent-cpus", "4")
+	c := harness.Own(t, "--agents", "1", "--agent-cpus", "4")
 	// Docker waits for the streams of one command of a container at a time, so each worker has containers of its own.
 	workers, rounds := scale.Of(2, 5), scale.Of(1, 4)
 	var all sync.WaitGroup

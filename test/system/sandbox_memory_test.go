@@ -18,7 +18,7 @@ const noSpace = "no space left on device"
 // smallBox returns a sandbox with the least memory and the file /work. Each call has to work at its first try.
 func (c *cluster) smallBox(t *testing.T, image string) box {
 	b := c.openBox(t, api.TaskRequest{Image: image, Resources: api.Resources{Memory: 32 << 20, Pids: 1024}})
-	b.Sandbox = c.goClient(t, api.WithPatience(0)).Sandbox(b.ID())
+	b.Sandbox = c.Client(t, api.WithPatience(0)).Sandbox(b.ID())
 	b.sh(t, "echo kept >/work; mkdir /dev/data /dev/shm/data")
 	return b
 }

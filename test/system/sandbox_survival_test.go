@@ -100,7 +100,7 @@ func (c *cluster) survives(t *testing.T, m mishap) {
 	ctx := t.Context()
 	// With the low CPU limit of the long tests, the kernel also throttles the busy loops.
 	b := c.openBox(t, api.TaskRequest{Capabilities: "docker", Resources: api.Resources{Memory: cmp.Or(m.memory, 32<<20), CPULimit: api.CPU(scale.Of(2000, 500)), Pids: m.pids}})
-	b.Sandbox = c.goClient(t, api.WithPatience(0)).Sandbox(b.ID()) // each call has to work at its first try
+	b.Sandbox = c.Client(t, api.WithPatience(0)).Sandbox(b.ID()) // each call has to work at its first try
 	limits := `cd /sys/fs/cgroup; cat pids.max pids/pids.max 2>/dev/null; true`
 	before := b.sh(t, limits)
 	b.sh(t, "echo kept >/work")

@@ -30,23 +30,13 @@ type box struct {
 	client *api.Client
 }
 
-func (c *cluster) goClient(t *testing.T, options ...api.Option) *api.Client {
-	t.Helper()
-	client, err := api.New(c.Endpoints, c.Key, c.Secret, options...)
-	if err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(client.Close)
-	return client
-}
-
 // openBox starts a task in busybox, which is idle unless it has a command. It ends with the test.
 func (c *cluster) openBox(t *testing.T, req api.TaskRequest, options ...api.Option) box {
 	t.Helper()
 	req.Image, req.Exec, req.Idle = cmp.Or(req.Image, harness.Busybox), true, req.Command == nil
 	req.Resources.CPU = api.CPU(100)
 	req.Isolation = cmp.Or(req.Isolation, os.Getenv("ECS_TEST_ISOLATION")) // make test-runtimes asks for gvisor
-	client := c.goClient(t, options...)
+	client := c.Client(t, options...)
 	b := box{client.Sandbox(c.Start(t, 0, req).ID), client}
 	t.Cleanup(func() {
 		ctx, cancel := context.WithTimeout(context.Background(), time.Minute)
@@ -101,10 +91,13 @@ func refusedAs(err error, codes ...api.Code) bool {
 }
 
 // lastEndpoint is a transport that remembers which control node has answered last.
-type lastEndpoint struct{ host atomic.Value }
+type lastEndpoint struct {
+	next http.RoundTripper
+	host atomic.Value
+}
 
 func (l *lastEndpoint) RoundTrip(r *http.Request) (*http.Response, error) {
-	answer, err := http.DefaultTransport.RoundTrip(r)
+	answer, err := l.next.RoundTrip(r)
 	if err == nil {
 		l.host.Store(r.URL.Host)
 	}
@@ -114,7 +107,7 @@ func (l *lastEndpoint) RoundTrip(r *http.Request) (*http.Response, error) {
 func TestSandboxSurvivesEverythingButItsMachine(t *testing.T) {
 	t.Parallel()
 	c := ownCluster(t, "--controls", "3", "--agents", "1", "--zones", "a")
-	var used lastEndpoint
+	used := lastEndpoint{next: c.HTTP.Transport}
 	// The lease has to outlast two elections and the agent's restart, because nothing waits for a renewal between them.
 	// The client's patience has to outlast the lease, after which the task is known to be lost.
 	b := c.openBox(t, api.TaskRequest{Lease: api.Duration(30 * time.Second)}, api.WithTransport(&used), api.WithPatience(2*time.Minute))
@@ -252,7 +245,7 @@ func TestSandboxServesOnlyItsKeyAndIsAudited(t *testing.T) {
 		if role != "owner" {
 			caller = &cluster{c.withNewKey(t, role)}
 		}
-		client := caller.goClient(t)
+		client := caller.Client(t)
 		for _, call := range calls {
 			what := fmt.Sprintf("%s %s as %s", call.method, call.path, role)
 			err := call.do(box{client.Sandbox(b.ID()), client})

@@ -77,20 +77,21 @@ func (c *cluster) keepBusy(t *testing.T) (stop func() []string) {
 // addresses of the control nodes from the cluster's file, because they change.
 func (c *cluster) submitAnywhere(key string) (string, error) {
 	body := `{"image":"` + harness.Busybox + `","command":["sh","-c","sleep 0.3; echo hi"]}`
+	scheme, _, _ := strings.Cut(c.Endpoints[0], ":")
 	var last error
 	for began := time.Now(); time.Since(began) < 30*time.Second; {
 		for _, n := range c.record() {
 			if n.HTTP == "" {
 				continue
 			}
-			req, err := http.NewRequest(http.MethodPost, "http://"+n.HTTP+"/v2/tasks", strings.NewReader(body))
+			req, err := http.NewRequest(http.MethodPost, scheme+"://"+n.HTTP+"/v2/tasks", strings.NewReader(body))
 			if err != nil {
 				return "", err
 			}
 			req.SetBasicAuth(c.Key, c.Secret)
 			req.Header.Set("Content-Type", "application/json")
 			req.Header.Set(api.HeaderIdempotencyKey, key)
-			resp, err := http.DefaultClient.Do(req)
+			resp, err := c.HTTP.Do(req)
 			if err != nil {
 				last = err
 				continue

@@ -15,7 +15,7 @@ import (
 )
 
 func TestAStoreIsSetAndEmptiedWhileTheClusterRuns(t *testing.T) {
-	c, store := harness.Own(t, "--controls", "1", "--agents", "1"), t.TempDir()
+	c, store := harness.Own(t, "--object-store", "none", "--controls", "1", "--agents", "1"), t.TempDir()
 	ecsctl := func(code int, want string, args ...string) {
 		t.Helper()
 		if out, errOut, got := c.Ecsctl(args...); got != code || !strings.Contains(out+errOut, want) {
@@ -56,7 +56,7 @@ func TestAStoreIsSetAndEmptiedWhileTheClusterRuns(t *testing.T) {
 
 // The harness checks at the end that `ecsctl dev down` has removed the directory with the store.
 func TestADevClusterHasAStoreInItsDirectory(t *testing.T) {
-	c, other := harness.OwnWithDefaultStore(t, "--controls", "1", "--agents", "1"), t.TempDir()
+	c, other := harness.Own(t, "--controls", "1", "--agents", "1"), t.TempDir()
 	wantStore := func(want string, change ...string) {
 		t.Helper()
 		if _, said, code := c.Ecsctl(change...); code != 0 {

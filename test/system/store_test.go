@@ -9,9 +9,6 @@ import (
 	"io"
 	"log"
 	"net/http"
-	"net/http/httptest"
-	"net/http/httputil"
-	"net/url"
 	"os"
 	"path/filepath"
 	"slices"
@@ -114,12 +111,8 @@ func TestResultsInAnObjectStore(t *testing.T) {
 // bytes of an answer, and counts how often it does that.
 func breakDownloads(t *testing.T, c *harness.Cluster, after int64) (*harness.Cluster, *atomic.Int64) {
 	t.Helper()
-	node, err := url.Parse(c.Endpoints[0])
-	if err != nil {
-		t.Fatal(err)
-	}
 	breaks := new(atomic.Int64)
-	proxy := httputil.NewSingleHostReverseProxy(node)
+	proxy := c.Proxy()
 	proxy.ErrorLog = log.New(io.Discard, "", 0)
 	proxy.ModifyResponse = func(r *http.Response) error {
 		if r.ContentLength > after {
@@ -128,8 +121,7 @@ func breakDownloads(t *testing.T, c *harness.Cluster, after int64) (*harness.Clu
 		}
 		return nil
 	}
-	server := httptest.NewServer(proxy)
-	t.Cleanup(server.Close)
+	server := c.Serve(t, proxy)
 	seen := *c
 	seen.Endpoints = []string{server.URL}
 	return &seen, breaks

@@ -34,7 +34,7 @@ func TestAnImageIsOldOrWholeAfterEachFault(t *testing.T) {
 	}))
 	t.Cleanup(front.Close)
 	c := ownCluster(t, "--controls", "3", "--agents", "1", "--object-store", "s3://"+store.Bucket+"?endpoint="+front.URL)
-	ctx, client, prog := t.Context(), c.goClient(t, api.WithPatience(time.Minute)), progLayer(t)
+	ctx, client, prog := t.Context(), c.Client(t, api.WithPatience(time.Minute)), progLayer(t)
 	large := func(version string) layers.Layer { return layers.Noise(version, 20<<20) }
 	var current string
 	push := func(version string) error {

@@ -13,51 +13,20 @@ import (
 	"slices"
 	"strconv"
 	"strings"
-	"syscall"
 	"testing"
 	"time"
 
 	"github.com/docker/docker/api/types/image"
 	"github.com/docker/docker/client"
-	"go.yaml.in/yaml/v3"
 
 	"ecs/internal/task"
 	"ecs/proto/api"
 	"ecs/test/fake/layers"
 	"ecs/test/fake/registry"
 	harness "ecs/test/harness/cluster"
+	"ecs/test/harness/engine"
 	"ecs/test/harness/scale"
 )
-
-// separateEngine starts an empty engine, and returns its directory.
-func separateEngine(t *testing.T, flags string) string {
-	t.Helper()
-	dir, err := os.MkdirTemp("", "engine")
-	if err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(func() { runOnHost(t, `../scripts/setup/current-engine.sh down $1`, dir) })
-	runOnHost(t, `../scripts/setup/current-engine.sh up $1 `+flags, dir)
-	return dir
-}
-
-// moveToEngine restarts an agent with another engine.
-func (c *cluster) moveToEngine(t *testing.T, agent harness.Node, engine, runtime string) {
-	t.Helper()
-	path, settings := filepath.Join(c.Dir, agent.Name, "config.yaml"), map[string]any{}
-	text, _ := os.ReadFile(path)
-	if err := yaml.Unmarshal(text, settings); err != nil {
-		t.Fatal(err)
-	}
-	settings["docker_host"], settings["runtime"], settings["egress"], settings["warm_count"] = "unix://"+engine+"/docker.sock", runtime, false, 0
-	text, _ = yaml.Marshal(settings)
-	if err := os.WriteFile(path, text, 0o600); err != nil {
-		t.Fatal(err)
-	}
-	harness.Signal(t, agent.PID, syscall.SIGTERM)
-	c.Restart(t, agent)
-	c.Back(t, agent)
-}
 
 func (c *cluster) prints(t *testing.T, args ...string) string {
 	t.Helper()
@@ -80,8 +49,8 @@ func (c *cluster) lastFetch(t *testing.T, agent string) int {
 }
 
 // hasStoredImages is also true while the engine cannot list its images, as the containerd store cannot during a removal.
-func hasStoredImages(t *testing.T, engine string) bool {
-	c, err := client.NewClientWithOpts(client.WithHost("unix://"+engine+"/docker.sock"), client.WithAPIVersionNegotiation())
+func hasStoredImages(t *testing.T, e *engine.Engine) bool {
+	c, err := client.NewClientWithOpts(client.WithHost(e.Host()), client.WithAPIVersionNegotiation())
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -97,11 +66,9 @@ func progLayer(t *testing.T) layers.Layer {
 // The caller's Docker is a fourth engine, so the image can only arrive through the cluster.
 func TestADockerfileBecomesABatchOnThreeEngines(t *testing.T) {
 	t.Parallel()
-	engines := []string{separateEngine(t, "--installed"), separateEngine(t, ""), separateEngine(t, "")}
-	c, dir := readersCluster(t, "--controls", "1", "--agents", "3"), t.TempDir()
-	for i, agent := range c.Agents() {
-		c.moveToEngine(t, agent, engines[i], []string{"direct", "direct", "docker"}[i])
-	}
+	engines := []*engine.Engine{engine.Start(t, engine.Options{}), engine.Start(t, engine.Options{Current: true}), engine.Start(t, engine.Options{Current: true})}
+	c := &cluster{harness.OwnWithEngines(t, engines, "--controls", "1", "--runtime", "direct", "--set", "a3.runtime=docker")}
+	dir := t.TempDir()
 	runOnHost(t, `cd $1; printf 'FROM %s\nCOPY job /\nENTRYPOINT ["sh", "/job"]\n' $2 >Dockerfile; seq 3 >items`, dir, harness.Busybox)
 	t.Cleanup(func() { removeImage(t, "ecs.internal/job") })
 	var names []string
@@ -134,7 +101,7 @@ func TestADockerfileBecomesABatchOnThreeEngines(t *testing.T) {
 		"broken":  {[]layers.Layer{prog, layers.Of(link.Bytes())}, api.OutcomeImageInvalid},
 		"tallest": {append(slices.Repeat([]layers.Layer{layers.File("a", "b")}, scale.Of(2, api.MaxImageLayers-2)), layers.Of(nil), prog), api.OutcomeExited},
 	} {
-		stored, _, err := layers.Push(t.Context(), c.goClient(t), name, image.layers...)
+		stored, _, err := layers.Push(t.Context(), c.Client(t), name, image.layers...)
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -149,17 +116,17 @@ func TestADockerfileBecomesABatchOnThreeEngines(t *testing.T) {
 
 	// An engine shares layers by these digests with any image that names them.
 	known := regexp.MustCompile(fmt.Sprintf("%s|%x", prog.Digest[len("sha256:"):], sha256.Sum256(prog.Gzip)))
-	for _, engine := range engines[:2] {
-		has := runOnHost(t, `$1/enter docker inspect $($1/enter docker images -q); find $1/images -path '*/blobs/*'`, engine)
+	for _, e := range engines[:2] {
+		has := runOnHost(t, `$1/enter docker inspect $($1/enter docker images -q); find $1/images -path '*/blobs/*'`, e.Dir)
 		if !strings.Contains(has, "RootFS") || known.MatchString(has) {
 			t.Errorf("the engine has a layer under a digest that others can know:\n%s", has)
 		}
 	}
 
 	c.prints(t, append([]string{"images", "rm"}, names...)...)
-	for _, engine := range engines {
+	for _, e := range engines {
 		harness.Within(t, 3*time.Minute, "the agents remove the images", func() bool {
-			return !hasStoredImages(t, engine)
+			return !hasStoredImages(t, e)
 		})
 	}
 }
@@ -176,7 +143,7 @@ func TestAStoredLoginIsUsedForItsOwnerAndItsRegistry(t *testing.T) {
 		}
 	}
 	t.Cleanup(func() { removeImage(t, hub.Host+"/team/app") })
-	c := readersCluster(t, "--controls", "1", "--agents", "1", "--warm-count", "2", "--default-registry", hub.Host)
+	c := ownCluster(t, "--controls", "1", "--agents", "1", "--warm-count", "2", "--default-registry", hub.Host)
 	run := func(what string, as *cluster, image string, auth *api.RegistryAuth, want string) {
 		t.Helper()
 		if got := as.Run(t, 0, api.TaskRequest{Image: image, Command: []string{"/prog", "print", "hi"}, RegistryAuth: auth}); got.Outcome != want {
@@ -184,7 +151,7 @@ func TestAStoredLoginIsUsedForItsOwnerAndItsRegistry(t *testing.T) {
 		}
 	}
 	c.Script(t, "echo her-password | ecsctl images login -u alice --password-stdin "+hub.Host+" >/dev/null").Prints(t, "")
-	client, private := c.goClient(t), hub.Host+"/team/app:1"
+	client, private := c.Client(t), hub.Host+"/team/app:1"
 	stored, _, err := layers.Push(t.Context(), client, "app", progLayer(t))
 	if err != nil {
 		t.Fatal(err)

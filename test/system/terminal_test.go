@@ -97,8 +97,7 @@ func (term *terminal) shows(what, pattern string) string {
 // inTerminal runs ecsctl in a new terminal.
 func (c *cluster) inTerminal(t *testing.T, args ...string) *terminal {
 	t.Helper()
-	env := []string{"ECS_ENDPOINT=" + strings.Join(c.Endpoints, ","), "ECS_KEY=" + c.Key, "ECS_SECRET=" + c.Secret}
-	return newTerminal(t, env, append([]string{filepath.Join(harness.Binaries, "ecsctl")}, args...)...)
+	return newTerminal(t, c.Variables(), append([]string{filepath.Join(harness.Binaries, "ecsctl")}, args...)...)
 }
 
 func TestShellInARealTerminal(t *testing.T) {

@@ -4,7 +4,6 @@ package system
 
 import (
 	"fmt"
-	"os/exec"
 	"slices"
 	"strings"
 	"sync"
@@ -18,20 +17,6 @@ import (
 
 // marks is a program that detects whether its container was used before.
 const marks = "test ! -e /marker || exit 9; echo used > /marker; echo fresh"
-
-// warmContainers returns the cluster's warm containers, including those that already run a task.
-func (c *cluster) warmContainers(t *testing.T) []string {
-	t.Helper()
-	name, err := c.Name()
-	if err != nil {
-		t.Fatal(err)
-	}
-	out, err := exec.Command("docker", "ps", "-aq", "--filter", "label=ecs.cluster="+name, "--filter", "label=ecs.parked=true").Output()
-	if err != nil {
-		t.Fatalf("docker ps: %v", err)
-	}
-	return strings.Fields(string(out))
-}
 
 // TestNoContainerIsUsedTwice runs tasks that find a warm container and tasks that do not,
 // some at the same time.
@@ -60,7 +45,7 @@ func TestNoContainerIsUsedTwice(t *testing.T) {
 			}
 			warm[got.Warm]++
 		})
-		harness.Within(t, 30*time.Second, "there is a warm container", func() bool { return len(c.warmContainers(t)) > 0 })
+		harness.Within(t, 30*time.Second, "there is a warm container", func() bool { return len(c.WarmContainers(t)) > 0 })
 	}
 	t.Logf("warm: %v", warm)
 	if warm["hit"] < rounds/2 || warm["first"] == 0 || warm["empty"] == 0 {
@@ -74,11 +59,7 @@ func TestNoContainerIsUsedTwice(t *testing.T) {
 func TestPrewarmRequestsStartContainers(t *testing.T) {
 	t.Parallel()
 	c := ownCluster(t, "--controls", "3", "--agents", "2", "--warm-count", "4")
-	client, err := api.New(c.Endpoints, c.Key, c.Secret)
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer client.Close()
+	client := c.Client(t)
 	if _, err := client.Warm(t.Context(), harness.Busybox, 4); err != nil {
 		t.Fatal(err)
 	}
@@ -89,7 +70,7 @@ func TestPrewarmRequestsStartContainers(t *testing.T) {
 		}
 		return slices.Contains(list.Images, api.Image{Image: harness.Busybox, Nodes: 2, Warm: 4, Parked: 4})
 	})
-	if n := len(c.warmContainers(t)); n != 4 {
+	if n := len(c.WarmContainers(t)); n != 4 {
 		t.Errorf("warm containers: got %d, want 4", n)
 	}
 	for i := range 3 { // through each control node
@@ -101,7 +82,7 @@ func TestPrewarmRequestsStartContainers(t *testing.T) {
 		t.Fatal(err)
 	}
 	// Containers that recent tasks have caused remain, as without a prewarm request.
-	harness.Within(t, 60*time.Second, "there are fewer warm containers", func() bool { return len(c.warmContainers(t)) < 4 })
+	harness.Within(t, 60*time.Second, "there are fewer warm containers", func() bool { return len(c.WarmContainers(t)) < 4 })
 }
 
 // TestSecondTaskIsWarm also kills the agent: its warm containers are removed after it
@@ -113,9 +94,9 @@ func TestSecondTaskIsWarm(t *testing.T) {
 	if got := c.Run(t, 0, req); got.Warm != "first" || harness.CodeOf(got) != "4" {
 		t.Errorf("first: got %s, code %s", got.Warm, harness.CodeOf(got))
 	}
-	harness.Within(t, 30*time.Second, "there is a warm container", func() bool { return len(c.warmContainers(t)) == 1 && c.InUse(t) == 0 })
-	before := fmt.Sprint(c.warmContainers(t))
-	// The engine lists the container before it is ready, and until then a task finds the pool empty.
+	harness.Within(t, 30*time.Second, "there is a warm container", func() bool { return len(c.WarmContainers(t)) == 1 && c.InUse(t) == 0 })
+	before := fmt.Sprint(c.WarmContainers(t))
+	// The journal lists the container before it is ready, and until then a task finds the pool empty.
 	var got api.Task
 	harness.Within(t, time.Minute, "the warm container is ready", func() bool {
 		got = c.Run(t, 0, req)
@@ -125,16 +106,16 @@ func TestSecondTaskIsWarm(t *testing.T) {
 		t.Errorf("second: got %s, code %s", got.Warm, harness.CodeOf(got))
 	}
 	harness.Within(t, 30*time.Second, "there is another warm container", func() bool {
-		return slices.ContainsFunc(c.warmContainers(t), func(id string) bool { return !strings.Contains(before, id) })
+		return slices.ContainsFunc(c.WarmContainers(t), func(id string) bool { return !strings.Contains(before, id) })
 	})
-	left := fmt.Sprint(c.warmContainers(t))
+	left := fmt.Sprint(c.WarmContainers(t))
 	agent := c.Agents()[0]
 	if err := syscall.Kill(agent.PID, syscall.SIGKILL); err != nil {
 		t.Fatal(err)
 	}
 	c.Restart(t, agent)
 	harness.Within(t, 40*time.Second, "the warm containers are gone", func() bool {
-		for _, id := range c.warmContainers(t) {
+		for _, id := range c.WarmContainers(t) {
 			if strings.Contains(left, id) {
 				return false
 			}

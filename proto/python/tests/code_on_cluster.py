@@ -4,6 +4,7 @@ import asyncio
 import contextlib
 import http.client
 import os
+import ssl
 import signal
 import subprocess
 import sys
@@ -69,7 +70,12 @@ class Links(Case):
             box.write_file("/tmp/cgi-bin/host", r"#!/bin/sh" "\n" r'printf "A: b\r\n\r\n$HTTP_HOST"', mode=0o755)
             box.run("httpd -p 127.0.0.1:8000 -h /tmp").check()
             link = urllib.parse.urlsplit(box.url(8000, expires_in=600) + "cgi-bin/host")
-            with contextlib.closing(http.client.HTTPConnection("127.0.0.1", link.port)) as connection:
+            connection = http.client.HTTPConnection("127.0.0.1", link.port)
+            if link.scheme == "https":
+                trust = ssl.create_default_context(cafile=os.environ["ECS_CA_CERT"])
+                connection.connect()
+                connection.sock = trust.wrap_socket(connection.sock, server_hostname=link.hostname)
+            with contextlib.closing(connection):
                 connection.request("GET", link.path, headers={"Host": link.netloc})
                 self.assertEqual(connection.getresponse().read(), b"inner.test:8000")
             self.assertRaises(ecs.InvalidRequest, box.url, 8000, expires_in="1000h")

@@ -19,8 +19,7 @@ import (
 	"golang.org/x/crypto/bcrypt"
 )
 
-// Distribution is a process of Debian's docker-registry, the reference implementation, with
-// an htpasswd file.
+// Distribution is a process of Debian's docker-registry, the reference implementation.
 type Distribution struct {
 	Host string // 127.0.0.1 and its port
 	dir  string
@@ -28,7 +27,7 @@ type Distribution struct {
 	said bytes.Buffer // read after the end of cmd
 }
 
-// StartDistribution runs a registry on a free port until the end of the test.
+// StartDistribution runs a registry on a free port until the end of the test. Without passwords it is open to everybody.
 func StartDistribution(t testing.TB, passwords map[string]string) *Distribution {
 	t.Helper()
 	bin, err := exec.LookPath("docker-registry")
@@ -44,8 +43,10 @@ func StartDistribution(t testing.TB, passwords map[string]string) *Distribution 
 log: {level: error}
 storage: {filesystem: {rootdirectory: %q}}
 http: {addr: %q}
-auth: {htpasswd: {realm: test, path: %q}}
-`, d.dir+"/data", d.Host, d.dir+"/htpasswd")
+`, d.dir+"/data", d.Host)
+	if passwords != nil {
+		config += fmt.Sprintf("auth: {htpasswd: {realm: test, path: %q}}\n", d.dir+"/htpasswd")
+	}
 	if err := os.WriteFile(filepath.Join(d.dir, "config.yml"), []byte(config), 0o600); err != nil {
 		t.Fatal(err)
 	}

@@ -1,20 +1,25 @@
 // Package cluster gives tests clusters of real processes on a real Docker Engine. It builds the
 // programs, starts clusters with `ecsctl dev up`, uses HTTP and the command line as a user would,
 // and kills processes.
+//
+// A cluster is like an installation unless the flags of its test say otherwise: it has TLS with HTTP/2, the
+// settings that the packages ship, and an object store. For a whole run, ECS_TEST_TLS=false selects plain
+// HTTP, and ECS_TEST_RUNTIME selects another runtime.
 package cluster
 
 import (
 	"bytes"
 	"cmp"
 	"context"
+	"crypto/tls"
 	"encoding/json"
 	"errors"
 	"fmt"
+	"net/http"
 	"os"
 	"os/exec"
 	ossignal "os/signal"
 	"path/filepath"
-	"slices"
 	"strconv"
 	"strings"
 	"sync"
@@ -24,6 +29,7 @@ import (
 
 	"github.com/docker/docker/client"
 
+	"ecs/ops/package/shipped"
 	"ecs/test/harness/ports"
 	"ecs/test/harness/programs"
 	"ecs/test/images"
@@ -140,6 +146,10 @@ type Cluster struct {
 	Secret    string   `json:"secret"`
 	Endpoints []string `json:"endpoints"`
 	Nodes     []Node   `json:"nodes"`
+	// CACert is the file of the authority that has signed the API's certificate. It is empty without TLS.
+	CACert string `json:"ca_cert"`
+	// HTTP trusts that authority, and speaks HTTP/2 if the cluster has TLS.
+	HTTP *http.Client `json:"-"`
 }
 
 // WithKey returns a copy of the cluster that uses another API key.
@@ -165,7 +175,6 @@ type Node struct {
 
 // Shared returns a cluster with 3 control nodes and 3 agents for many tests. A test that
 // damages it or counts all its tasks must not run in parallel, and has to repair it, also if the test fails.
-// The agents have the runtime of a new installation, which needs far less CPU time for a task than the runtime docker.
 func Shared(t *testing.T) *Cluster {
 	t.Helper()
 	Prepare(t)
@@ -177,7 +186,7 @@ func Shared(t *testing.T) *Cluster {
 		if port, shared.release, shared.err = ports.Take(); shared.err != nil {
 			return
 		}
-		shared.c, shared.err = devUp(filepath.Join(shared.dir, "dev"), port, "--runtime", Runtime("auto"), "--agent-cpus", "4") // no task of parallel tests waits for CPUs
+		shared.c, shared.err = devUp(filepath.Join(shared.dir, "dev"), port, "--agent-cpus", "4") // no task of parallel tests waits for CPUs
 	})
 	if shared.err != nil {
 		t.Fatalf("shared cluster: %v", shared.err)
@@ -186,18 +195,8 @@ func Shared(t *testing.T) *Cluster {
 }
 
 // Own returns a cluster for one test, which may damage it. Nothing of it may be
-// left afterwards. The agents have the runtime docker unless the flags name another one. Unlike Shared, it has
-// no object store unless they name one, so that the tests cover both kinds of cluster.
+// left afterwards. The flags are those of `ecsctl dev up`.
 func Own(t *testing.T, flags ...string) *Cluster {
-	t.Helper()
-	if !slices.Contains(flags, "--object-store") {
-		flags = append([]string{"--object-store", "none"}, flags...)
-	}
-	return OwnWithDefaultStore(t, flags...)
-}
-
-// OwnWithDefaultStore is Own for a cluster that has the object store of `ecsctl dev up`, as readers of the manual do.
-func OwnWithDefaultStore(t *testing.T, flags ...string) *Cluster {
 	t.Helper()
 	Prepare(t)
 	c, err := devUp(filepath.Join(t.TempDir(), "dev"), ports.For(t), flags...)
@@ -215,12 +214,13 @@ func OwnWithDefaultStore(t *testing.T, flags ...string) *Cluster {
 	return c
 }
 
-// Runtime returns the runtime that ECS_TEST_RUNTIME names for the agents of all tests, or else usual.
-func Runtime(usual string) string { return cmp.Or(os.Getenv("ECS_TEST_RUNTIME"), usual) }
+// Runtime returns the runtime of agents whose test names none.
+func Runtime() string { return cmp.Or(os.Getenv("ECS_TEST_RUNTIME"), shipped.Runtime()) }
 
 // devUp starts a cluster whose control nodes serve HTTP from a port upwards.
 func devUp(dir string, port int, flags ...string) (*Cluster, error) {
-	args := append([]string{"dev", "up", "--json", "--dir", dir, "--http-port", strconv.Itoa(port), "--runtime", Runtime("docker"), "--warm-count", "0"}, flags...)
+	args := append([]string{"dev", "up", "--json", "--dir", dir, "--http-port", strconv.Itoa(port),
+		"--runtime", Runtime(), "--tls=" + cmp.Or(os.Getenv("ECS_TEST_TLS"), "true")}, flags...)
 	cmd := exec.Command(filepath.Join(Binaries, "ecsctl"), args...)
 	var stdout, stderr bytes.Buffer
 	cmd.Stdout, cmd.Stderr = &stdout, &stderr
@@ -232,11 +232,13 @@ func devUp(dir string, port int, flags ...string) (*Cluster, error) {
 		return nil, fmt.Errorf("dev up answered %s: %w", stdout.String(), err)
 	}
 	c.Dir = dir
+	c.HTTP = &http.Client{Timeout: 5 * time.Minute, Transport: &http.Transport{TLSClientConfig: &tls.Config{RootCAs: c.Roots()}, ForceAttemptHTTP2: true}}
 	return &c, nil
 }
 
 // down stops the cluster and checks that no process, container, network or file is left.
 func (c *Cluster) down() error {
+	c.HTTP.CloseIdleConnections()
 	name, err := c.Name()
 	if err != nil {
 		return err
@@ -312,15 +314,9 @@ func (c *Cluster) logTail(t *testing.T, most int) {
 	}
 }
 
-// Env returns an environment with the cluster's settings for ecsctl.
-func (c *Cluster) Env() []string {
-	return append(os.Environ(), "ECS_ENDPOINT="+strings.Join(c.Endpoints, ","), "ECS_KEY="+c.Key, "ECS_SECRET="+c.Secret)
-}
-
 // Ecsctl runs ecsctl with the cluster's settings.
 func (c *Cluster) Ecsctl(args ...string) (stdout, stderr string, code int) {
-	cmd := exec.Command(filepath.Join(Binaries, "ecsctl"), args...)
-	cmd.Env = c.Env()
+	cmd := c.Command(args...)
 	var out, errOut bytes.Buffer
 	cmd.Stdout, cmd.Stderr = &out, &errOut
 	err := cmd.Run()

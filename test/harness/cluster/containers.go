@@ -55,20 +55,39 @@ func (c *Cluster) ContainerID(t *testing.T, id string) string {
 // initOf returns the process id of a container's init.
 func (c *Cluster) initOf(t *testing.T, container string) (pid int) {
 	t.Helper()
-	if in, err := Engine.ContainerInspect(t.Context(), container); err == nil && Runtime("") != "direct" {
+	if in, err := Engine.ContainerInspect(t.Context(), container); err == nil && Runtime() != "direct" {
 		return in.State.Pid
 	}
-	info, err := Engine.Info(t.Context())
-	dirs, unread := direct.Containers(info, "*", "*")
-	for _, dir := range dirs {
-		if text, err := os.ReadFile(filepath.Join(dir, "pid")); err == nil && filepath.Base(dir) == container {
-			pid, _ = strconv.Atoi(string(text))
-		}
-	}
-	if pid <= 1 {
-		t.Fatalf("container %s is not among those of its runtime: %v", container, errors.Join(err, unread))
+	pid, err := strconv.Atoi(string(directFile(t, container, "pid")))
+	if err != nil || pid <= 1 {
+		t.Fatalf("container %s has no init: got %d, %v", container, pid, err)
 	}
 	return pid
+}
+
+// Description returns the JSON that the engine or the OCI runtime has about a container.
+func (c *Cluster) Description(t *testing.T, container string) []byte {
+	t.Helper()
+	if _, text, err := Engine.ContainerInspectWithRaw(t.Context(), container, false); err == nil {
+		return text
+	}
+	return directFile(t, container, "config.json")
+}
+
+// directFile reads a file in the directory of a container that an agent has started directly.
+func directFile(t *testing.T, container, name string) []byte {
+	t.Helper()
+	info, err := Engine.Info(t.Context())
+	dirs, unread := direct.Containers(info, "*", "*")
+	i := slices.IndexFunc(dirs, func(dir string) bool { return filepath.Base(dir) == container })
+	if i < 0 {
+		t.Fatalf("container %s is not among those of its runtime: %v", container, errors.Join(err, unread))
+	}
+	text, err := os.ReadFile(filepath.Join(dirs[i], name))
+	if err != nil {
+		t.Fatal(err)
+	}
+	return text
 }
 
 // ContainersOf returns the containers of a task, running or not: those that were created
@@ -80,7 +99,7 @@ func (c *Cluster) ContainersOf(t *testing.T, id string) []string {
 		t.Fatalf("docker ps: %v", err)
 	}
 	found := strings.Fields(string(out))
-	for _, container := range c.recorded(t, id) {
+	for _, container := range c.recorded(t, id, false) {
 		if !slices.Contains(found, container) {
 			found = append(found, container)
 		}
@@ -88,17 +107,23 @@ func (c *Cluster) ContainersOf(t *testing.T, id string) []string {
 	return found
 }
 
-// recorded returns the containers of tasks whose id starts with id, from the agents'
+// WarmContainers returns the containers that wait for a task.
+func (c *Cluster) WarmContainers(t *testing.T) []string {
+	t.Helper()
+	return c.recorded(t, "", true)
+}
+
+// recorded returns the containers of tasks whose id starts with id, or the warm ones, from the agents'
 // journals.
-func (c *Cluster) recorded(t *testing.T, id string) (found []string) {
+func (c *Cluster) recorded(t *testing.T, id string, warm bool) (found []string) {
 	t.Helper()
 	records, err := filepath.Glob(filepath.Join(c.Dir, "*", "data", "containers", id+"*.json"))
 	if err != nil {
 		t.Fatal(err)
 	}
 	for _, name := range records {
-		if strings.Split(filepath.Base(name), ".")[1] == "0" {
-			continue // a warm container without a task: attempts start at 1
+		if attempt := strings.Split(filepath.Base(name), ".")[1]; (attempt == "0") != warm { // Attempts of tasks start at 1.
+			continue
 		}
 		var record struct{ Container string }
 		text, err := os.ReadFile(name)
@@ -127,5 +152,5 @@ func (c *Cluster) InUse(t *testing.T) int {
 	if err != nil {
 		t.Fatalf("docker ps: %v", err)
 	}
-	return strings.Count("\n"+string(out), "\nx") + len(c.recorded(t, ""))
+	return strings.Count("\n"+string(out), "\nx") + len(c.recorded(t, "", false))
 }

@@ -2,6 +2,7 @@ package cluster
 
 import (
 	"encoding/json"
+	"errors"
 	"fmt"
 	"net/http"
 	"os"
@@ -11,6 +12,8 @@ import (
 	"syscall"
 	"testing"
 	"time"
+
+	"go.yaml.in/yaml/v3"
 
 	"ecs/proto/api"
 )
@@ -74,7 +77,7 @@ func (c *Cluster) Restart(t *testing.T, n Node) {
 	}
 }
 
-// Reconfigure restarts the control nodes, also dead ones, with more lines in their files of settings.
+// Reconfigure restarts the control nodes, also dead ones, with other settings, which are lines of YAML.
 func (c *Cluster) Reconfigure(t *testing.T, settings string) {
 	t.Helper()
 	c.reconfigure(t, "control", settings)
@@ -96,11 +99,13 @@ func (c *Cluster) reconfigure(t *testing.T, role, settings string) {
 			continue
 		}
 		file := filepath.Join(c.Dir, n.Name, "config.yaml")
+		merged := make(map[string]any)
 		text, err := os.ReadFile(file)
-		if err == nil {
-			err = os.WriteFile(file, append(text, settings...), 0o600)
+		if err := errors.Join(err, yaml.Unmarshal(text, merged), yaml.Unmarshal([]byte(settings), merged)); err != nil {
+			t.Fatal(err)
 		}
-		if err != nil {
+		text, err = yaml.Marshal(merged)
+		if err := errors.Join(err, os.WriteFile(file, text, 0o600)); err != nil {
 			t.Fatal(err)
 		}
 		if Alive(n.PID) {

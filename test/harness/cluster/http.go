@@ -12,8 +12,6 @@ import (
 	"ecs/proto/api"
 )
 
-var HTTPClient = &http.Client{Timeout: 5 * time.Minute}
-
 // Call sends a request to endpoint i with the cluster's key.
 func (c *Cluster) Call(i int, method, path string, body any, header ...string) (int, http.Header, []byte) {
 	var reader io.Reader
@@ -39,7 +37,7 @@ func (c *Cluster) Call(i int, method, path string, body any, header ...string) (
 	for h := 0; h+1 < len(header); h += 2 {
 		req.Header.Set(header[h], header[h+1])
 	}
-	resp, err := HTTPClient.Do(req)
+	resp, err := c.HTTP.Do(req)
 	if err != nil {
 		return 0, nil, []byte(err.Error())
 	}

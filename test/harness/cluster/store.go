@@ -6,7 +6,7 @@ import (
 	"ecs/test/fake/store"
 )
 
-// OwnWithStore is Own for a cluster with an object store, which the test can make fail.
+// OwnWithStore is Own for a cluster with an S3 server as its object store, which the test can make fail.
 func OwnWithStore(t *testing.T, flags ...string) (*Cluster, *store.Server) {
 	t.Helper()
 	server := store.New(t)

@@ -10,8 +10,6 @@ import (
 	"io"
 	"net/http"
 	"net/http/httptest"
-	"net/http/httputil"
-	"net/url"
 	"reflect"
 	"regexp"
 	"slices"
@@ -20,6 +18,8 @@ import (
 	"sync"
 	"testing"
 	"unicode/utf8"
+
+	harness "ecs/test/harness/cluster"
 
 	"github.com/santhosh-tekuri/jsonschema/v6"
 	"go.yaml.in/yaml/v3"
@@ -38,24 +38,18 @@ type recorder struct {
 	}
 }
 
-func newRecorder(t *testing.T, endpoint, call string) *recorder {
+func newRecorder(t *testing.T, c *harness.Cluster, call string) *recorder {
 	t.Helper()
-	target, err := url.Parse(endpoint)
-	if err != nil {
-		t.Fatal(err)
-	}
 	wanted := regexp.MustCompile("^" + regexp.MustCompile(`\{\w+\}`).ReplaceAllString(call, "[^/]+") + "$")
 	r := new(recorder)
-	r.Server = httptest.NewServer(&httputil.ReverseProxy{
-		Rewrite: func(req *httputil.ProxyRequest) { req.SetURL(target) },
-		ModifyResponse: func(resp *http.Response) error {
-			if !wanted.MatchString(resp.Request.Method + " " + resp.Request.URL.Path) {
-				return nil
-			}
-			return r.keep(resp)
-		},
-	})
-	t.Cleanup(r.Close)
+	proxy := c.Proxy()
+	proxy.ModifyResponse = func(resp *http.Response) error {
+		if !wanted.MatchString(resp.Request.Method + " " + resp.Request.URL.Path) {
+			return nil
+		}
+		return r.keep(resp)
+	}
+	r.Server = c.Serve(t, proxy)
 	return r
 }
 

@@ -49,8 +49,8 @@ func TestExamplesRunAsPrinted(t *testing.T) {
 				"Python": {"python3", "-c", e.code},
 				"Go":     {goExamples, strconv.Itoa(i)},
 			}[e.language]
-			proxy := newRecorder(t, stage.Endpoints[0], e.call)
-			run(t, command, slices.Concat(stage.Env(), stage.variables(t, e), []string{"ECS_ENDPOINT=" + proxy.URL + "," + proxy.URL}))
+			proxy := newRecorder(t, stage.Cluster, e.call)
+			run(t, command, slices.Concat(stage.Env(), stage.variables(t, e), []string{"ECS_ENDPOINT=" + proxy.URL + "," + proxy.URL, "SSL_CERT_FILE=" + stage.CACert}))
 			status, body := proxy.lastAnswer()
 			if status == 0 || status >= 300 || e.first && status != e.status {
 				t.Fatalf("got status %d (0: no such call), want %d: %s\n%s", status, e.status, body, e.code)

@@ -41,7 +41,7 @@ func newStage(t *testing.T) *stage {
 	if err := images.EnsureDemo(t.Context(), harness.Engine); err != nil {
 		t.Fatal(err)
 	}
-	s := &stage{Cluster: harness.OwnWithDefaultStore(t, "--runtime", harness.Runtime("auto"), "--controls", "1", "--agents", "4", "--agent-cpus", "4", "--agent-memory", "4GiB", "--webhook-allow", "127.0.0.1")}
+	s := &stage{Cluster: harness.Own(t, "--controls", "1", "--agents", "4", "--agent-cpus", "4", "--agent-memory", "4GiB", "--webhook-allow", "127.0.0.1")}
 	for _, node := range spareNodes {
 		ask[api.Node](t, s, "POST /v2/nodes/"+node+"/drain", nil)
 	}
@@ -148,12 +148,8 @@ func (s *stage) sandbox(t *testing.T, call string) (id string) {
 func (s *stage) storedImage(t *testing.T) []string {
 	t.Helper()
 	layer, dir := layers.File("hello.txt", "hello"), t.TempDir()
-	client, err := api.New(s.Endpoints, s.Key, s.Secret)
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer client.Close()
-	_, _, err = layers.Push(t.Context(), client, "crawler:1", layer)
+	client := s.Client(t)
+	_, _, err := layers.Push(t.Context(), client, "crawler:1", layer)
 	if err = errors.Join(err, os.WriteFile(dir+"/layer", layer.Gzip, 0o600), os.WriteFile(dir+"/config", layers.Config(layer), 0o600)); err != nil {
 		t.Fatal(err)
 	}

@@ -19,7 +19,7 @@ import (
 func TestTheCodeInterpreterWorks(t *testing.T) {
 	install(t)
 	science := harness.Science(t)
-	c := harness.OwnWithDefaultStore(t, "--runtime", harness.Runtime("auto"), "--agents", "1", "--agent-cpus", "16", "--agent-memory", "8GiB")
+	c := harness.Own(t, "--agents", "1", "--agent-cpus", "16", "--agent-memory", "8GiB")
 	setEverywhere(t, c, "e2b_code_image="+science, "e2b_code_memory=600MiB", "e2b_memory=128MiB", "e2b_cpu_reservation=1",
 		"e2b_isolation="+cmp.Or(os.Getenv("ECS_TEST_ISOLATION"), "default"))
 	var beside sync.WaitGroup // that test mostly waits for code that ignores its interruption

@@ -21,7 +21,7 @@ const roomFor = 8
 
 func TestAFullClusterSaysSo(t *testing.T) {
 	install(t)
-	c := harness.Own(t, "--runtime", harness.Runtime("auto"), "--agents", "1", "--agent-cpus", "1", "--agent-memory", "540MiB")
+	c := harness.Own(t, "--agents", "1", "--agent-cpus", "1", "--agent-memory", "540MiB")
 	setEverywhere(t, c, "e2b_image="+harness.Busybox, "e2b_memory=64MiB")
 	if out, err := node(t, c, "e2b-new", "full.mjs", strconv.Itoa(roomFor)).CombinedOutput(); err != nil {
 		t.Fatalf("%v\n%s", err, out)

@@ -15,7 +15,7 @@ import (
 func TestSandboxesReachOnlyWhatTheirRulesAllow(t *testing.T) {
 	install(t)
 	in := internet.New(t)
-	c := harness.OwnWithDefaultStore(t, "--runtime", harness.Runtime("auto"), "--agents", "1", "--agent-cpus", "4")
+	c := harness.Own(t, "--agents", "1", "--agent-cpus", "4")
 	c.ReconfigureAgents(t, in.AgentSettings())
 	setEverywhere(t, c, "e2b_image="+harness.Busybox, "e2b_memory=64MiB", "e2b_cpu_reservation=0.25", "e2b_host_lists=true")
 	key := harness.DecodeJSON[api.Key](t, []byte(ecsctlSays(t, c, true, "", "keys", "create", "--hosts", internet.Site, "--json")))

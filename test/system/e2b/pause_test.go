@@ -15,7 +15,7 @@ func TestSandboxesArePausedAndForked(t *testing.T) {
 	install(t)
 	empty := httptest.NewServer(registry.New()) // a template that is missing would be pulled as an image
 	t.Cleanup(empty.Close)
-	c := harness.OwnWithDefaultStore(t, "--runtime", harness.Runtime("auto"), "--agents", "2", "--agent-cpus", "4", "--default-registry", empty.Listener.Addr().String())
+	c := harness.Own(t, "--agents", "2", "--agent-cpus", "4", "--default-registry", empty.Listener.Addr().String())
 	setEverywhere(t, c, "e2b_image="+harness.Busybox, "e2b_memory=64MiB")
 	runTests(t, c, "e2b-old", "pause")
 	runTests(t, c, "e2b-new", "pause")

@@ -25,7 +25,7 @@ func TestMain(m *testing.M) { os.Exit(harness.Main(m)) }
 
 func TestTheSDKWorksUnchanged(t *testing.T) {
 	install(t)
-	c := harness.Own(t, "--runtime", harness.Runtime("auto"), "--agents", "1", "--agent-cpus", "16")
+	c := harness.Own(t, "--agents", "1", "--agent-cpus", "16")
 	isolation := cmp.Or(os.Getenv("ECS_TEST_ISOLATION"), "default") // make test-runtimes asks for gvisor
 	// With the default reservation, the tasks of tests that run beside this one would leave its sandboxes hardly any CPU time.
 	configure(t, c, "e2b_image: "+harness.Busybox+"\ne2b_cpu_reservation: 0.25\ne2b_memory: 500MiB\ne2b_isolation: "+isolation+"\n")

@@ -29,7 +29,7 @@ import (
 func TestTheSDKBuildsTemplates(t *testing.T) {
 	install(t)
 	host, image := privateImage(t)
-	c := harness.Own(t, "--runtime", harness.Runtime("auto"), "--agents", "1", "--default-registry", host, "--object-store", "file://"+t.TempDir())
+	c := harness.Own(t, "--agents", "1", "--default-registry", host, "--object-store", "file://"+t.TempDir())
 	setEverywhere(t, c, "e2b_image="+harness.Busybox, "e2b_memory=128MiB", "e2b_isolation="+cmp.Or(os.Getenv("ECS_TEST_ISOLATION"), "default"))
 	var other struct{ ID, Secret string }
 	made := ecsctlSays(t, c, true, "", "keys", "create", "--json", "--team", "other", "--max-memory", "100MiB", "--networks", "none")

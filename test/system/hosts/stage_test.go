@@ -38,7 +38,7 @@ type stage struct {
 func newStage(t *testing.T) stage {
 	t.Helper()
 	s := stage{in: internet.New(t), image: images.Web}
-	s.Cluster = harness.OwnWithDefaultStore(t, "--runtime", harness.Runtime("auto"), "--controls", "1", "--agents", "1", "--agent-cpus", "8", "--warm-count", "1")
+	s.Cluster = harness.Own(t, "--controls", "1", "--agents", "1", "--agent-cpus", "8", "--warm-count", "1")
 	s.ReconfigureAgents(t, s.in.AgentSettings())
 	if node := s.ListNodes(t)[0]; node.Attributes["hosts"] != "true" {
 		t.Fatalf("the node offers no lists: %s", node.Attributes["hosts_why"])
@@ -128,9 +128,7 @@ func (s stage) openWith(t *testing.T, r api.TaskRequest) box {
 	r.Resources = api.Resources{CPU: 1000, Memory: 1 << 30, Pids: 2000}
 	r.Env = []string{fmt.Sprint("SITE=", s.in.Addr), fmt.Sprint("OTHER=", s.in.OtherAddr), fmt.Sprint("SITE6=", s.in.Addr6), fmt.Sprint("DNS=", s.in.NameServer.Addr()),
 		"CURL_CA_BUNDLE=/ca.pem", "GIT_SSL_CAINFO=/ca.pem", "PIP_CERT=/ca.pem", "NODE_EXTRA_CA_CERTS=/ca.pem"}
-	client, err := api.New(s.Endpoints, s.Key, s.Secret)
-	must(t, err)
-	t.Cleanup(client.Close)
+	client := s.Client(t)
 	b := box{client.Sandbox(s.Start(t, 0, r).ID)}
 	t.Cleanup(func() {
 		ctx, cancel := context.WithTimeout(context.Background(), time.Minute)

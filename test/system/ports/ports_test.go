@@ -18,7 +18,8 @@ func TestPortsInABrowser(t *testing.T) {
 	if out, err := exec.Command("../../scripts/setup/vite.sh").CombinedOutput(); err != nil {
 		t.Fatalf("install Vite: %v\n%s", err, out)
 	}
-	c := harness.Own(t, "--runtime", harness.Runtime("auto"), "--agents", "1", "--agent-cpus", "16")
+	// The cluster begins as the demo does, without TLS, and gets a certificate in onDomain.
+	c := harness.Own(t, "--tls=false", "--agents", "1", "--agent-cpus", "16")
 	if err := images.EnsureNode(t.Context(), harness.Engine, "../../../bin/tools/vite/node_modules"); err != nil {
 		t.Fatal(err)
 	}

@@ -18,9 +18,6 @@ import (
 )
 
 const (
-	// size has room for a control node's log, the copies of damaged ones, and the free space that it
-	// needs to start.
-	size = 4 << 30
 	// The files of the disk are in a file whose name is that of the mount point with imageSuffix.
 	imageSuffix = ".img"
 	ballastName = "ballast"
@@ -38,8 +35,8 @@ var ErrForeign = errors.New("it is not a disk of the test")
 // Disk is the directory at which a disk is mounted.
 type Disk string
 
-// Mount makes an empty disk and mounts it. Its loop device is released when it is unmounted.
-func (d Disk) Mount() error {
+// Mount makes an empty disk of size bytes and mounts it. Its loop device is released when it is unmounted.
+func (d Disk) Mount(size int64) error {
 	image := string(d) + imageSuffix
 	if err := errors.Join(os.MkdirAll(string(d), 0o700), os.WriteFile(image, nil, 0o600), os.Truncate(image, size)); err != nil {
 		return err
@@ -53,6 +50,14 @@ func (d Disk) Mount() error {
 		}
 	}
 	return errors.Join(os.Remove(filepath.Join(string(d), "lost+found")), os.Chmod(string(d), 0o700))
+}
+
+// Remove unmounts the disk and deletes it. It fails while a process uses the disk.
+func (d Disk) Remove() error {
+	if err := unix.Unmount(string(d), 0); err != nil {
+		return fmt.Errorf("unmount %s: %w", d, err)
+	}
+	return errors.Join(os.Remove(string(d)), os.Remove(string(d)+imageSuffix))
 }
 
 // with calls do with the descriptor of the disk's root, or returns ErrForeign.
@@ -79,7 +84,7 @@ func (d Disk) Fill() error {
 		}
 		defer unix.Close(ballast)
 		// A request that is too large may take nothing, so the requests become smaller.
-		for step := int64(size); step >= block; {
+		for step := int64(block << 20); step >= block; {
 			end, err := unix.Seek(ballast, 0, unix.SEEK_END)
 			if err == nil {
 				err = unix.Fallocate(ballast, 0, end, step)
