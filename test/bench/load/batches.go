@@ -119,7 +119,7 @@ func onNewPlane(ctx context.Context, o options, work func(*plane, *api.Client, *
 		return batchRun{}, err
 	}
 	defer undo()
-	caller := newCaller(p.status.Endpoints, p.status.Key, p.status.Secret, fakeTask)
+	caller := newCaller(p.status, p.status.Endpoints, fakeTask)
 	defer caller.close()
 	client, err := p.status.Client()
 	if err != nil {

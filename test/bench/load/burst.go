@@ -28,7 +28,7 @@ func measureBursts(ctx context.Context, o options, engine *client.Client) ([]bur
 	var all []burst
 	for _, mode := range []direct.Mode{direct.ModeDocker, direct.ModeDirect} {
 		for _, warm := range []int{0, 24, burstSize} {
-			err := withAgent(ctx, o, engine, mode, warm, func(c *cluster) error {
+			err := withCluster(ctx, engine, o.withAgents(1, string(mode), warm), func(c *cluster) error {
 				took, err := c.burst(ctx, o, warm)
 				all = append(all, burst{mode, warm, spreadOf(took)})
 				return err
@@ -43,7 +43,7 @@ func measureBursts(ctx context.Context, o options, engine *client.Client) ([]bur
 
 // burst returns the sorted times of the tasks in milliseconds.
 func (c *cluster) burst(ctx context.Context, o options, warm int) ([]float64, error) {
-	calls := newCaller(c.Endpoints, c.Key, c.Secret, fmt.Sprintf(`{"image":%q,"command":["sh","-c",%q]}`, o.burstImage, o.burstCommand+" >&2 && echo hi"))
+	calls := newCaller(c.Status, c.Endpoints, fmt.Sprintf(`{"image":%q,"command":["sh","-c",%q]}`, o.burstImage, o.burstCommand+" >&2 && echo hi"))
 	defer calls.close()
 	err := calls.one(ctx) // the image's files are in memory afterwards
 	if err == nil && warm > 0 {

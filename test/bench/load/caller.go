@@ -1,14 +1,10 @@
 package main
 
 import (
-	"bufio"
 	"context"
-	"encoding/base64"
 	"encoding/json"
 	"errors"
 	"fmt"
-	"io"
-	"net"
 	"net/http"
 	"path"
 	"slices"
@@ -18,21 +14,22 @@ import (
 	"sync/atomic"
 	"time"
 
+	"ecs/ops/devcluster"
 	"ecs/proto/api"
 )
 
 // caller submits tasks over HTTP and waits for their results, like many programs at the
-// same time, through all control nodes in turn. It has its own HTTP client, because
-// net/http passes each request through three goroutines, which took a quarter of the CPU
-// time of the service.
+// same time, through all control nodes in turn.
 type caller struct {
-	endpoints []*endpoint
+	http      *http.Client
+	endpoints []string
+	route     string
+	header    http.Header
+	body      func() string // returns the next task
 	next      atomic.Uint64
 	repeated  atomic.Int64 // tasks that needed more than one attempt
 	// read decodes a response, and reports whether the program has printed "hi" and ended.
 	read func(*http.Response, []byte) (answer, bool)
-	// vary returns the next request for an address; nil: each endpoint has one request for all tasks.
-	vary func(addr string) []byte
 
 	mu struct {
 		sync.Mutex
@@ -41,62 +38,28 @@ type caller struct {
 	}
 }
 
-// endpoint is one control node and the idle connections to it.
-type endpoint struct {
-	addr    string
-	request []byte
-	idle    chan *connection
-}
-
-type connection struct {
-	net.Conn
-	reader *bufio.Reader
-}
-
 // fakeTask is a task for the in-memory engine.
 const fakeTask = `{"image":"fake:1","command":["echo","hi"],"resources":{"memory":"64MiB"}}`
 
 const submitRoute = "/v2/tasks?wait=60s"
 
-func newCaller(endpoints []string, key, secret, body string) *caller {
-	c := &caller{read: readV2}
-	c.post(endpoints, submitRoute, key+":"+secret, body)
-	return c
+func newCaller(status *devcluster.Status, endpoints []string, body string) *caller {
+	return newVaryingCaller(status, endpoints, func() string { return body })
 }
 
 // newVaryingCaller returns a caller that calls body for each task.
-func newVaryingCaller(endpoints []string, key, secret string, body func() string) *caller {
-	c := newCaller(endpoints, key, secret, "")
-	c.vary = func(addr string) []byte { return postRequest(addr, submitRoute, key+":"+secret, body()) }
+func newVaryingCaller(status *devcluster.Status, endpoints []string, body func() string) *caller {
+	return &caller{http: newHTTPClient(status), endpoints: endpoints, route: submitRoute, header: jsonHeader(status.Key, status.Secret), body: body, read: readV2}
+}
+
+func newV1Caller(status *devcluster.Status, endpoints []string, body string) *caller {
+	c := newCaller(status, endpoints, body)
+	c.route, c.read = "/v1.1/tasks", readV1
 	return c
-}
-
-func newV1Caller(endpoints []string, key, secret, body string) *caller {
-	c := &caller{read: readV1}
-	c.post(endpoints, "/v1.1/tasks", key+":"+secret, body)
-	return c
-}
-
-// post sets the request that is sent for every task.
-func (c *caller) post(endpoints []string, route, credentials, body string) {
-	for _, e := range endpoints {
-		addr := strings.TrimPrefix(e, "http://")
-		c.endpoints = append(c.endpoints, &endpoint{addr: addr, idle: make(chan *connection, mostOpen), request: postRequest(addr, route, credentials, body)})
-	}
-}
-
-func postRequest(addr, route, credentials, body string) []byte {
-	return fmt.Appendf(nil, "POST %s HTTP/1.1\r\nHost: %s\r\nAuthorization: Basic %s\r\n"+
-		"Content-Type: application/json\r\nContent-Length: %d\r\n\r\n%s",
-		route, addr, base64.StdEncoding.EncodeToString([]byte(credentials)), len(body), body)
 }
 
 // close closes the connections.
-func (c *caller) close() {
-	for _, e := range c.endpoints {
-		e.close()
-	}
-}
+func (c *caller) close() { c.http.CloseIdleConnections() }
 
 // answer is the part of a task that is used.
 type answer struct {
@@ -168,11 +131,7 @@ func (c *caller) one(ctx context.Context) error {
 // ask is like one and returns the answer.
 func (c *caller) ask(ctx context.Context) (answer, error) {
 	e := c.endpoints[c.next.Add(1)%uint64(len(c.endpoints))]
-	request := e.request
-	if c.vary != nil {
-		request = c.vary(e.addr)
-	}
-	resp, text, err := e.send(ctx, request)
+	resp, text, err := post(ctx, c.http, e+c.route, c.header, c.body())
 	if err != nil {
 		return answer{}, err
 	}
@@ -197,66 +156,6 @@ type refused struct {
 }
 
 func (r *refused) Error() string { return "refused for " + r.after.String() + ": " + r.text }
-
-// send sends a request over an idle connection, or a new one. The body of the answer is
-// returned separately.
-func (e *endpoint) send(ctx context.Context, request []byte) (*http.Response, []byte, error) {
-	conn, err := e.connection(ctx)
-	if err != nil {
-		return nil, nil, err
-	}
-	if err := conn.SetDeadline(time.Now().Add(answerWithin)); err != nil {
-		return nil, nil, err
-	}
-	resp, text, err := conn.exchange(request)
-	if err != nil {
-		conn.Close()
-		return nil, nil, fmt.Errorf("ask %s: %w", e.addr, err)
-	}
-	if resp.Close {
-		return resp, text, conn.Close()
-	}
-	select {
-	case e.idle <- conn:
-	default:
-		conn.Close()
-	}
-	return resp, text, nil
-}
-
-// close closes the idle connections.
-func (e *endpoint) close() {
-	for len(e.idle) > 0 {
-		(<-e.idle).Close()
-	}
-}
-
-func (e *endpoint) connection(ctx context.Context) (*connection, error) {
-	select {
-	case conn := <-e.idle:
-		return conn, nil
-	default:
-	}
-	var d net.Dialer
-	conn, err := d.DialContext(ctx, "tcp", e.addr)
-	if err != nil {
-		return nil, err
-	}
-	return &connection{conn, bufio.NewReader(conn)}, nil
-}
-
-// exchange sends a request and reads its answer.
-func (c *connection) exchange(request []byte) (resp *http.Response, body []byte, err error) {
-	if _, err := c.Write(request); err != nil {
-		return nil, nil, err
-	}
-	if resp, err = http.ReadResponse(c.reader, nil); err != nil {
-		return nil, nil, err
-	}
-	defer resp.Body.Close()
-	body, err = io.ReadAll(resp.Body)
-	return resp, body, err
-}
 
 // closed keeps a constant number of tasks in flight for the duration span. Callers that are
 // refused try again when the service says. It returns how long each task took in milliseconds,

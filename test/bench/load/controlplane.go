@@ -8,7 +8,6 @@ import (
 	"maps"
 	"os"
 	"os/exec"
-	"path/filepath"
 	"slices"
 	"strings"
 	"syscall"
@@ -130,12 +129,9 @@ func startPlane(ctx context.Context, o options, port int) (*plane, error) {
 		return nil, err
 	}
 	p := &plane{began: time.Now(), stop: func() { _ = os.RemoveAll(dir) }} // what is left is in the system's directory for such files
-	settings := devcluster.Options{Dir: filepath.Join(dir, "dev"), Agents: devcluster.NoAgents,
-		HTTPPort: port, Binaries: o.bin, Debug: true, CompareInterval: o.compareInterval}
-	if o.planeStore {
-		settings.ObjectStore = filepath.Join(dir, "objects")
-	}
-	if p.status, err = devcluster.Up(ctx, settings); err != nil {
+	settings := o.installation()
+	settings.Agents, settings.HTTPPort, settings.Debug, settings.CompareInterval = devcluster.NoAgents, port, true, o.compareInterval
+	if p.status, err = startNodes(ctx, dir, settings); err != nil {
 		p.stop()
 		return nil, err
 	}
@@ -173,7 +169,7 @@ func measureControlPlane(ctx context.Context, o options) (_ *controlPlane, err e
 	defer func() { err = p.explain(err) }()
 	status, meter := p.status, cpuMeter{status: p.status, agents: p.agents}
 	defer devcluster.WaitTurns()() // as for all clusters here
-	caller := newCaller(status.Endpoints, status.Key, status.Secret, fakeTask)
+	caller := newCaller(status, status.Endpoints, fakeTask)
 	defer caller.close()
 	profiles := o.profile(status)
 	result := &controlPlane{Agents: o.agents}

@@ -55,7 +55,7 @@ type idlers struct {
 // measureDensity measures idle sandboxes, and then Docker's containers. Together they could use up the process ids.
 func measureDensity(ctx context.Context, o options, engine *client.Client) ([]density, error) {
 	ours, theirs := density{Count: o.sandboxes}, density{Name: "docker run -d", Count: o.detached}
-	settings := devcluster.Options{HTTPPort: o.port, Binaries: o.bin, Agents: 1, Runtime: devcluster.DefaultRuntime, WarmCount: devcluster.DefaultWarmCount}
+	settings := o.installation()
 	err := withCluster(ctx, engine, settings, func(c *cluster) error { return ours.measureSandboxes(ctx, o, c) })
 	if err != nil {
 		return nil, err
@@ -203,7 +203,7 @@ func (c *cluster) createE2B(ctx context.Context) (string, error) {
 	}
 	req.Header.Set("Content-Type", "application/json")
 	req.Header.Set("X-API-Key", fmt.Sprintf("e2b_%x", c.Key+":"+c.Secret))
-	resp, err := http.DefaultClient.Do(req)
+	resp, err := c.all.http.Do(req)
 	if err != nil {
 		return "", err
 	}

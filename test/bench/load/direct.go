@@ -9,9 +9,9 @@ import (
 
 	"github.com/docker/docker/client"
 
-	"ecs/agent/runtime/direct"
 	"ecs/internal/task"
 	"ecs/ops/devcluster"
+	"ecs/ops/package/shipped"
 	"ecs/test/images"
 )
 
@@ -47,9 +47,9 @@ func (v variant) raw() string {
 func (v variant) caller(c *cluster, endpoints ...string) *caller {
 	switch {
 	case v.v1:
-		return newV1Caller(endpoints, c.Key, c.Secret, `{"docker_image":"`+images.Busybox+`","cmd":["echo","hi"]}`)
+		return newV1Caller(c.Status, endpoints, `{"docker_image":"`+images.Busybox+`","cmd":["echo","hi"]}`)
 	case v.egress:
-		return newCaller(endpoints, c.Key, c.Secret, `{"image":"`+images.Busybox+`","command":["echo","hi"],"network":"egress"}`)
+		return newCaller(c.Status, endpoints, `{"image":"`+images.Busybox+`","command":["echo","hi"],"network":"egress"}`)
 	}
 	return busybox(c.Status, endpoints...)
 }
@@ -61,11 +61,6 @@ type ratios struct {
 	NewToRaw         float64 `json:"new_container_to_raw"`
 	WarmToBubblewrap float64 `json:"image_ran_before_to_bubblewrap"`
 	Hits             float64 `json:"hits"`
-}
-
-// withAgent calls do with a cluster that has one agent, as a machine does.
-func withAgent(ctx context.Context, o options, engine *client.Client, mode direct.Mode, warm int, do func(*cluster) error) error {
-	return withCluster(ctx, engine, devcluster.Options{HTTPPort: o.port, Binaries: o.bin, Agents: 1, Runtime: string(mode), WarmCount: warm}, do)
 }
 
 // withCluster calls do with a new cluster, and then removes that.
@@ -86,9 +81,9 @@ func withCluster(ctx context.Context, engine *client.Client, settings devcluster
 // measureDirect compares a new installation with the raw engine and with bubblewrap. The time for a new
 // container comes from a second cluster, which differs only in having no warm containers.
 func measureDirect(ctx context.Context, o options, rep *report, engine *client.Client) error {
-	return withAgent(ctx, o, engine, devcluster.DefaultRuntime, devcluster.DefaultWarmCount, func(installed *cluster) error {
+	return withCluster(ctx, engine, o.installation(), func(installed *cluster) error {
 		o.port += len(installed.Endpoints)
-		err := withAgent(ctx, o, engine, devcluster.DefaultRuntime, 0, func(cold *cluster) (err error) {
+		err := withCluster(ctx, engine, o.withAgents(1, shipped.Runtime(), 0), func(cold *cluster) (err error) {
 			rep.Direct, err = directTimes(ctx, o, cold, installed)
 			return err
 		})
@@ -109,7 +104,7 @@ func directTimes(ctx context.Context, o options, cold, installed *cluster) ([]ro
 		ending string
 	}{{cold, newContainer}, {installed, imageRanBefore}} {
 		for _, v := range variants {
-			calls := v.caller(on.cluster, on.leader.endpoints[0].addr)
+			calls := v.caller(on.cluster, on.leader.endpoints...)
 			defer calls.close()
 			w := calls.way(v.name+on.ending, nil)
 			if w.raw = v.raw(); v.v1 {

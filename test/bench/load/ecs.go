@@ -11,6 +11,7 @@ import (
 	"github.com/docker/docker/client"
 
 	"ecs/ops/devcluster"
+	"ecs/ops/package/shipped"
 	"ecs/proto/api"
 	"ecs/test/harness/leftovers"
 	"ecs/test/images"
@@ -29,16 +30,38 @@ type cluster struct {
 	machine          *leftovers.Machine
 }
 
+// ownStore, as the object store of a cluster, stands for a directory that is removed with the cluster.
+const ownStore = "own"
+
+// installation returns the settings of a new installation with TLS, an object store and one agent, as a machine has.
+func (o options) installation() devcluster.Options {
+	return o.withAgents(1, shipped.Runtime(), shipped.WarmCount())
+}
+
+// withAgents is installation with other agents.
+func (o options) withAgents(count int, runtime string, warm int) devcluster.Options {
+	return devcluster.Options{HTTPPort: o.port, Binaries: o.bin, TLS: true, ObjectStore: ownStore, Agents: count, Runtime: runtime, WarmCount: warm}
+}
+
+// startNodes starts a cluster below dir.
+func startNodes(ctx context.Context, dir string, o devcluster.Options) (_ *devcluster.Status, err error) {
+	if o.Dir = filepath.Join(dir, "dev"); o.ObjectStore == ownStore {
+		if o.ObjectStore, err = devcluster.OwnStore(o.Dir); err != nil {
+			return nil, err
+		}
+	}
+	return devcluster.Up(ctx, o)
+}
+
 func up(ctx context.Context, dir string, engine *client.Client, o devcluster.Options) (*cluster, error) {
 	if err := os.MkdirAll(dir, 0o700); err != nil {
 		return nil, err
 	}
-	o.Dir = filepath.Join(dir, "dev")
 	info, err := engine.Info(ctx)
 	if err != nil {
 		return nil, err
 	}
-	status, err := devcluster.Up(ctx, o)
+	status, err := startNodes(ctx, dir, o)
 	if err != nil {
 		return nil, err
 	}
@@ -67,7 +90,7 @@ func up(ctx context.Context, dir string, engine *client.Client, o devcluster.Opt
 }
 
 func busybox(status *devcluster.Status, endpoints ...string) *caller {
-	return newCaller(endpoints, status.Key, status.Secret, `{"image":"`+images.Busybox+`","command":["echo","hi"]}`)
+	return newCaller(status, endpoints, `{"image":"`+images.Busybox+`","command":["echo","hi"]}`)
 }
 
 func (c *cluster) down(ctx context.Context) {
@@ -113,7 +136,7 @@ func (c *cluster) removed(ctx context.Context, wantWarm int) func() {
 
 // callerEnv returns the environment in which ecsctl uses the cluster.
 func (c *cluster) callerEnv(home string) []string {
-	return []string{"HOME=" + home, "ECS_ENDPOINT=" + strings.Join(c.Endpoints, ","), "ECS_KEY=" + c.Key, "ECS_SECRET=" + c.Secret}
+	return []string{"HOME=" + home, "ECS_ENDPOINT=" + strings.Join(c.Endpoints, ","), "ECS_KEY=" + c.Key, "ECS_SECRET=" + c.Secret, "ECS_CA_CERT=" + c.CACert}
 }
 
 // peakMiB returns the most resident memory that a node with the role has had.

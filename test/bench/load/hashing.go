@@ -48,9 +48,9 @@ func measureHashing(ctx context.Context, o options) (*hashing, error) {
 	}
 	defer p.stop()
 	defer devcluster.WaitTurns()() // as for all clusters here
-	caller := newCaller(p.status.Endpoints, p.status.Key, p.status.Secret, fakeTask)
+	caller := newCaller(p.status, p.status.Endpoints, fakeTask)
 	defer caller.close()
-	client, err := api.New(p.status.Endpoints[:1], p.status.Key, p.status.Secret)
+	client, err := api.New(p.status.Endpoints[:1], p.status.Key, p.status.Secret, api.WithRoots(p.status.Roots()))
 	if err != nil {
 		return nil, err
 	}

@@ -12,6 +12,7 @@ import (
 	"github.com/docker/docker/client"
 
 	"ecs/ops/devcluster"
+	"ecs/ops/package/shipped"
 	"ecs/proto/api"
 	"ecs/test/harness/internet"
 	"ecs/test/images"
@@ -60,11 +61,11 @@ func measureHosts(ctx context.Context, o options, engine *client.Client) (*hostR
 	}
 	defer in.Close()
 	found := &hostResults{}
-	err = withAgent(ctx, o, engine, devcluster.DefaultRuntime, 0, func(c *cluster) error { return found.measureStarts(ctx, o, c, "new container") })
+	err = withCluster(ctx, engine, o.withAgents(1, shipped.Runtime(), 0), func(c *cluster) error { return found.measureStarts(ctx, o, c, "new container") })
 	if err != nil {
 		return nil, err
 	}
-	return found, withAgent(ctx, o, engine, devcluster.DefaultRuntime, devcluster.DefaultWarmCount, func(c *cluster) (err error) {
+	return found, withCluster(ctx, engine, o.installation(), func(c *cluster) (err error) {
 		if found.Runtime, err = c.runtime(ctx); err != nil {
 			return err
 		}
@@ -78,7 +79,7 @@ func measureHosts(ctx context.Context, o options, engine *client.Client) (*hostR
 func (h *hostResults) measureStarts(ctx context.Context, o options, c *cluster, name string) error {
 	var ways []way
 	for _, network := range []string{withEgress, withList} {
-		calls := newCaller([]string{c.leader.endpoints[0].addr}, c.Key, c.Secret, `{"image":"`+images.Busybox+`","command":["echo","hi"],`+network+`}`)
+		calls := newCaller(c.Status, c.leader.endpoints, `{"image":"`+images.Busybox+`","command":["echo","hi"],`+network+`}`)
 		defer calls.close()
 		ways = append(ways, calls.way(network, nil))
 	}

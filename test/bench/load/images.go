@@ -21,7 +21,6 @@ import (
 	"github.com/docker/docker/client"
 	"golang.org/x/sys/unix"
 
-	"ecs/ops/devcluster"
 	"ecs/proto/api"
 )
 
@@ -99,8 +98,8 @@ func (b *imageBench) run(ctx context.Context, o options, engineFlags []string) e
 		return err
 	}
 	defer engine.Close()
-	settings := devcluster.Options{HTTPPort: o.port, Binaries: o.bin, Agents: 1, Runtime: string(devcluster.DefaultRuntime),
-		ObjectStore: dir + "/objects", DockerHost: b.node.address()}
+	settings := o.installation()
+	settings.DockerHost = b.node.address()
 	return b.laptop.with(ctx, engineFlags, func() error {
 		return b.node.with(ctx, engineFlags, func() error {
 			return withCluster(ctx, engine, settings, func(c *cluster) error {
@@ -182,7 +181,7 @@ func (b *imageBench) withECS(ctx context.Context, version string, trip *imageTri
 	run := exec.CommandContext(ctx, b.ecsctl, "run", "--pull-timeout=30m", api.StoredImagePrefix+"app:"+version)
 	var sent atomic.Int64
 	if push.Env, run.Env = env, env; trip.small { // the proxy would slow a large push down
-		proxy := countingProxy(b.Endpoints[0], &sent)
+		proxy := b.countingProxy(&sent)
 		defer proxy.Close()
 		push.Args = append(push.Args, "--endpoint", proxy.URL)
 	}
@@ -224,9 +223,11 @@ func (b *imageBench) watchMemory(ecsctl *exec.Cmd) error {
 // that are too short to be watched.
 func loopbackBytes() int64 { return int64(field("/proc/net/dev", " lo: %f")) }
 
-// countingProxy adds up the bodies of the requests to an endpoint.
-func countingProxy(endpoint string, sum *atomic.Int64) *httptest.Server {
-	proxy := &httputil.ReverseProxy{Rewrite: func(r *httputil.ProxyRequest) { r.Out.URL.Scheme, r.Out.URL.Host, _ = strings.Cut(endpoint, "://") }}
+// countingProxy adds up the bodies of the requests to the first control node.
+func (c *cluster) countingProxy(sum *atomic.Int64) *httptest.Server {
+	proxy := &httputil.ReverseProxy{Transport: c.all.http.Transport, Rewrite: func(r *httputil.ProxyRequest) {
+		r.Out.URL.Scheme, r.Out.URL.Host, _ = strings.Cut(c.Endpoints[0], "://")
+	}}
 	return httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		body, _ := io.ReadAll(r.Body) // the cluster refuses an incomplete one
 		sum.Add(int64(len(body)))

@@ -20,7 +20,6 @@ import (
 	"golang.org/x/sync/errgroup"
 	"golang.org/x/sys/unix"
 
-	"ecs/ops/devcluster"
 	"ecs/proto/api"
 	"ecs/test/images"
 )
@@ -101,9 +100,7 @@ func withFilesBench(ctx context.Context, o options, engine *client.Client, do fu
 	if err := os.WriteFile(file, content, 0o644); err != nil {
 		return err
 	}
-	settings := devcluster.Options{HTTPPort: o.port, Binaries: o.bin, Agents: 1, Runtime: string(devcluster.DefaultRuntime),
-		WarmCount: devcluster.DefaultWarmCount, ObjectStore: filepath.Join(dir, "objects")}
-	return withCluster(ctx, engine, settings, func(c *cluster) error {
+	return withCluster(ctx, engine, o.installation(), func(c *cluster) error {
 		return do(&filesBench{cluster: c, ecsctl: filepath.Join(o.bin, "ecsctl"), file: file})
 	})
 }

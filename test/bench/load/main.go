@@ -57,7 +57,6 @@ type options struct {
 
 	batchItems   []int // of each batch in the parts batches and unread
 	fleetWatches bool  // see fleet.Config.Watches
-	planeStore   bool  // startPlane gives its cluster an object store
 
 	objectStore  string     // for the part store; empty: a server of its own
 	resultSizes  []api.Size // of the files in that part

@@ -9,12 +9,12 @@ import (
 
 	"github.com/docker/docker/client"
 
-	"ecs/ops/devcluster"
+	"ecs/ops/package/shipped"
 	"ecs/test/images"
 )
 
 // otherBatch is how many tasks of another kind run before each task that is measured after a batch.
-const otherBatch = 3 * devcluster.DefaultWarmCount
+var otherBatch = 3 * shipped.WarmCount()
 
 // mixedCases are the rows of the part mixed, each with the most time that it is meant to take, relative to bubblewrap.
 var mixedCases = []struct {
@@ -30,9 +30,9 @@ var mixedCases = []struct {
 // measureMixed measures one task at a time, between tasks of other kinds. The other kinds run on a second
 // cluster, so that they do not change the rows for an undisturbed agent.
 func measureMixed(ctx context.Context, o options, engine *client.Client) (rows []row, err error) {
-	err = withAgent(ctx, o, engine, devcluster.DefaultRuntime, devcluster.DefaultWarmCount, func(calm *cluster) error {
+	err = withCluster(ctx, engine, o.installation(), func(calm *cluster) error {
 		o.port += len(calm.Endpoints)
-		return withAgent(ctx, o, engine, devcluster.DefaultRuntime, devcluster.DefaultWarmCount, func(busy *cluster) (err error) {
+		return withCluster(ctx, engine, o.installation(), func(busy *cluster) (err error) {
 			rows, err = mixedTimes(ctx, o, calm, busy)
 			return err
 		})
@@ -45,9 +45,9 @@ func mixedTimes(ctx context.Context, o options, calm, busy *cluster) ([]row, err
 		return fmt.Sprintf(`{"image":%q,"command":["echo","hi"],"resources":{"memory":"%dMiB"}}`, images.Busybox, miB)
 	}
 	miB := 64
-	batch := newCaller(busy.Endpoints, busy.Key, busy.Secret, withMemory(miB))
+	batch := newCaller(busy.Status, busy.Endpoints, withMemory(miB))
 	defer batch.close()
-	oneOff := newVaryingCaller([]string{busy.leader.endpoints[0].addr}, busy.Key, busy.Secret, func() string {
+	oneOff := newVaryingCaller(busy.Status, busy.leader.endpoints, func() string {
 		miB += 5 // this misses the default, which is the limit of the task that repeats
 		return withMemory(miB)
 	})

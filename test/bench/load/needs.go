@@ -57,7 +57,9 @@ func measureNeeds(ctx context.Context, o options) (*needs, error) {
 		return nil, err
 	}
 	defer os.RemoveAll(dir)
-	status, err := devcluster.Up(ctx, devcluster.Options{Dir: filepath.Join(dir, "dev"), Agents: devcluster.NoAgents, HTTPPort: o.port + 300, Binaries: o.bin})
+	settings := o.installation()
+	settings.Agents, settings.HTTPPort = devcluster.NoAgents, o.port+300
+	status, err := startNodes(ctx, dir, settings)
 	if err != nil {
 		return nil, err
 	}
@@ -88,7 +90,7 @@ func measureNeeds(ctx context.Context, o options) (*needs, error) {
 	if err := agentsReady(ctx, status, o.agents, 0); err != nil {
 		return nil, err
 	}
-	caller := newCaller(status.Endpoints, status.Key, status.Secret, fakeTask)
+	caller := newCaller(status, status.Endpoints, fakeTask)
 	defer caller.close()
 	if err := errors.Join(
 		state(fmt.Sprintf("%d agents", o.agents), rest),
@@ -124,6 +126,8 @@ func fill(ctx context.Context, status *devcluster.Status, c *caller) error {
 
 // readPages reads the documentation from the leader, as a browser does.
 func readPages(ctx context.Context, status *devcluster.Status, span time.Duration) (pages int, err error) {
+	browser := newHTTPClient(status)
+	defer browser.CloseIdleConnections()
 	for began := time.Now(); time.Since(began) < span; pages++ {
 		for _, n := range status.Nodes {
 			if !n.Leader {
@@ -133,7 +137,7 @@ func readPages(ctx context.Context, status *devcluster.Status, span time.Duratio
 			if err != nil {
 				return pages, err
 			}
-			resp, err := http.DefaultClient.Do(req)
+			resp, err := browser.Do(req)
 			if err != nil {
 				return pages, err
 			}

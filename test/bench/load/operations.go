@@ -42,10 +42,12 @@ func (c *cluster) operations(ctx context.Context, rounds int) (map[string]latenc
 		defer mu.Unlock()
 		took[name] = append(took[name], float64(d)/float64(time.Millisecond))
 	}
+	calls := &http.Client{Transport: newTransport(c.Status)}
+	defer calls.CloseIdleConnections()
 	for round := range max(rounds/2, 1) {
 		var failed error
 		endpoint := c.Endpoints[round%len(c.Endpoints)]
-		err := verify.Run(ctx, verify.Target{Endpoint: endpoint, Key: c.Key, Secret: c.Secret, Image: images.Busybox, HTTP: http.DefaultClient, Drain: true, Saw: saw},
+		err := verify.Run(ctx, verify.Target{Endpoint: endpoint, Key: c.Key, Secret: c.Secret, Image: images.Busybox, HTTP: calls, Drain: true, Saw: saw},
 			func(r verify.Result) {
 				if failed == nil && r.Err != nil {
 					failed = r.Err

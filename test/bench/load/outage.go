@@ -60,7 +60,7 @@ func (p *plane) killLeader(ctx context.Context, joined []api.Node, o options) (f
 	}
 	// A load balancer would stop sending requests to the killed node.
 	others := slices.DeleteFunc(slices.Clone(p.status.Endpoints), func(e string) bool { return e == leader.HTTP })
-	c := newCaller(others, p.status.Key, p.status.Secret, fakeTask)
+	c := newCaller(p.status, others, fakeTask)
 	defer c.close()
 	const beforeKill = 2 * time.Second
 	var load errgroup.Group

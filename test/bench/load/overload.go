@@ -3,11 +3,11 @@ package main
 import (
 	"cmp"
 	"context"
-	"encoding/base64"
 	"encoding/json"
 	"errors"
 	"fmt"
 	"maps"
+	"net/http"
 	"slices"
 	"strconv"
 	"strings"
@@ -108,7 +108,7 @@ func measureOverload(ctx context.Context, o options) ([]overload, error) {
 // afterwards, because the speed of a machine changes.
 func (p *plane) overload(ctx context.Context, o options, bound, body string) (*overload, error) {
 	r := &overload{Bound: bound, InFlight: min(2*o.agents, 2*fullLoad)}
-	caller := newCaller(p.status.Endpoints, p.status.Key, p.status.Secret, body)
+	caller := newCaller(p.status, p.status.Endpoints, body)
 	defer caller.close()
 	meter := cpuMeter{status: p.status, agents: p.agents}
 	best := func() (float64, error) {
@@ -152,13 +152,13 @@ func (p *plane) overload(ctx context.Context, o options, bound, body string) (*o
 
 // crowd is many callers with several keys that do not care how busy the service is.
 type crowd struct {
-	p         *plane
-	body      string
-	keys      []*api.Key
-	endpoints []*endpoint
-	began     time.Time
-	ended     time.Time
-	results   []result
+	p       *plane
+	body    string
+	keys    []*api.Key
+	clients []*http.Client // one for each key
+	began   time.Time
+	ended   time.Time
+	results []result
 }
 
 // result is the answer to one submission.
@@ -185,23 +185,20 @@ func (p *plane) crowd(ctx context.Context, body string, quota int) (*crowd, erro
 		if err != nil {
 			return nil, fmt.Errorf("create a key: %w", err)
 		}
-		c.keys = append(c.keys, key)
-	}
-	for _, e := range p.status.Endpoints {
-		c.endpoints = append(c.endpoints, &endpoint{addr: strings.TrimPrefix(e, "http://"), idle: make(chan *connection, mostOpen)})
+		c.keys, c.clients = append(c.keys, key), append(c.clients, newHTTPClient(p.status))
 	}
 	return c, nil
 }
 
 func (c *crowd) close() {
-	for _, e := range c.endpoints {
-		e.close()
+	for _, client := range c.clients {
+		client.CloseIdleConnections()
 	}
 }
 
-var errNotSent = errors.New("all connections wait for an answer")
+var errNotSent = errors.New("too many requests wait for an answer")
 
-// offer submits tasks at a constant rate, every other one with ?wait, over up to mostOpen connections.
+// offer submits tasks at a constant rate, every other one with ?wait, with up to mostOpen requests in flight.
 func (c *crowd) offer(ctx context.Context, perSec float64, span time.Duration) error {
 	c.results = make([]result, int(perSec*span.Seconds()))
 	c.began = time.Now()
@@ -225,17 +222,16 @@ func (c *crowd) offer(ctx context.Context, perSec float64, span time.Duration) e
 }
 
 func (c *crowd) submit(ctx context.Context, i int) result {
-	e, key := c.endpoints[i%len(c.endpoints)], c.keys[i/2%len(c.keys)]
+	e, key := c.p.status.Endpoints[i%len(c.p.status.Endpoints)], c.keys[i/2%len(c.keys)]
 	r := result{key: i / 2 % len(c.keys), waited: i%2 == 0}
 	path := "/v2/tasks"
 	if r.waited {
 		path += "?wait=60s"
 	}
-	request := fmt.Appendf(nil, "POST %s HTTP/1.1\r\nHost: %s\r\nAuthorization: Basic %s\r\nIdempotency-Key: %d-%d\r\n"+
-		"Content-Type: application/json\r\nContent-Length: %d\r\n\r\n%s",
-		path, e.addr, base64.StdEncoding.EncodeToString([]byte(key.ID+":"+key.Secret)), c.began.UnixNano(), i, len(c.body), c.body)
+	header := jsonHeader(key.ID, key.Secret)
+	header.Set(api.HeaderIdempotencyKey, fmt.Sprintf("%d-%d", c.began.UnixNano(), i))
 	began := time.Now()
-	resp, text, err := e.send(ctx, request)
+	resp, text, err := post(ctx, c.clients[r.key], e+path, header, c.body)
 	r.ms = millis(began)
 	if err != nil {
 		r.failure = err
@@ -300,7 +296,7 @@ func (c *crowd) count(ctx context.Context, r *overload) error {
 func (c *crowd) follow(ctx context.Context, accepted []result) (inTime, lost int, err error) {
 	clients := make([]*api.Client, len(c.keys))
 	for i, key := range c.keys {
-		if clients[i], err = api.New(c.p.status.Endpoints, key.ID, key.Secret); err != nil {
+		if clients[i], err = api.New(c.p.status.Endpoints, key.ID, key.Secret, api.WithRoots(c.p.status.Roots())); err != nil {
 			return 0, 0, err
 		}
 		defer clients[i].Close()

@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"os"
 	"os/exec"
-	"path/filepath"
 	"slices"
 	"strings"
 
@@ -16,7 +15,6 @@ import (
 	"golang.org/x/sync/errgroup"
 	"golang.org/x/sys/unix"
 
-	"ecs/ops/devcluster"
 	"ecs/proto/api"
 	"ecs/test/bench/placement"
 	"ecs/test/images"
@@ -40,6 +38,9 @@ type pauses struct {
 	First  besideDocker `json:"first_pause_and_resume"`
 	Resume besideDocker `json:"pause_and_resume"`
 	Forks  besideDocker `json:"forks"`
+	// LargeFirst and Large are First and Resume with images.Large instead of busybox. They need root.
+	LargeFirst besideDocker `json:"large_first_pause_and_resume,omitzero"`
+	Large      besideDocker `json:"large_pause_and_resume,omitzero"`
 	// These are the placements per second without and with paused sandboxes.
 	Placements       float64 `json:"placements_per_s"`
 	PlacementsBeside float64 `json:"placements_per_s_beside_paused"`
@@ -54,15 +55,8 @@ type besideDocker struct {
 
 // measurePauses compares pauses and forks with Docker's commit, on one agent of a new installation.
 func measurePauses(ctx context.Context, o options, engine *client.Client) (*pauses, error) {
-	dir, err := os.MkdirTemp("", "ecs-bench-")
-	if err != nil {
-		return nil, err
-	}
-	defer os.RemoveAll(dir)
 	found := &pauses{}
-	settings := devcluster.Options{HTTPPort: o.port, Binaries: o.bin, Agents: 1, Runtime: string(devcluster.DefaultRuntime),
-		WarmCount: devcluster.DefaultWarmCount, ObjectStore: filepath.Join(dir, "objects")}
-	if err := withCluster(ctx, engine, settings, func(c *cluster) error { return found.compare(ctx, c, min(o.rounds, mostPauseRounds)) }); err != nil {
+	if err := withCluster(ctx, engine, o.installation(), func(c *cluster) error { return found.compare(ctx, c, min(o.rounds, mostPauseRounds)) }); err != nil {
 		return nil, err
 	}
 	return found, found.place()
@@ -72,21 +66,38 @@ func (p *pauses) compare(ctx context.Context, c *cluster, rounds int) (err error
 	if p.Runtime, err = c.runtime(ctx); err != nil {
 		return err
 	}
-	s := &changedSandbox{api: c.api}
-	// This sandbox stays, so the cluster keeps its image for the later ones.
-	if p.First, err = c.besideCommit(ctx, way{name: "the first pause", ready: s.open, do: s.pauseAndResume}, 1, 1); err != nil {
+	if p.First, p.Resume, err = c.pausesOf(ctx, images.Busybox, rounds); err != nil {
 		return err
 	}
-	if p.Resume, err = c.besideCommit(ctx, way{name: "pause and resume", ready: s.open, do: s.pauseAndResume, after: s.close}, 1, rounds); err != nil {
+	s, fewer := &changedSandbox{api: c.api, image: images.Busybox}, max(1, rounds/5)
+	p.Forks, err = c.besideCommit(ctx, s.image, way{name: "fork", ready: s.open, do: s.fork, after: s.close}, forks, fewer)
+	if err != nil {
 		return err
 	}
-	p.Forks, err = c.besideCommit(ctx, way{name: "fork", ready: s.open, do: s.fork, after: s.close}, forks, max(1, rounds/5))
+	if os.Geteuid() != 0 {
+		warn("no rows for the large image: only root can make it")
+		return nil
+	}
+	if err := images.EnsureLarge(ctx, c.engine); err != nil {
+		return err
+	}
+	p.LargeFirst, p.Large, err = c.pausesOf(ctx, images.Large, fewer)
 	return err
 }
 
+// pausesOf measures the first pause and resume of an image, and then later ones.
+func (c *cluster) pausesOf(ctx context.Context, base string, rounds int) (first, later besideDocker, err error) {
+	s := &changedSandbox{api: c.api, image: base}
+	// This sandbox stays, so the cluster keeps its image for the later ones.
+	if first, err = c.besideCommit(ctx, base, way{name: "the first pause", ready: s.open, do: s.pauseAndResume}, 1, 1); err == nil {
+		later, err = c.besideCommit(ctx, base, way{name: "pause and resume", ready: s.open, do: s.pauseAndResume, after: s.close}, 1, rounds)
+	}
+	return first, later, err
+}
+
 // besideCommit lets a way of ECS take turns with a commit from which Docker starts a number of containers.
-func (c *cluster) besideCommit(ctx context.Context, ecs way, containers, rounds int) (besideDocker, error) {
-	d := &changedContainer{detached: detached{engine: c.engine}, copies: containers}
+func (c *cluster) besideCommit(ctx context.Context, base string, ecs way, containers, rounds int) (besideDocker, error) {
+	d := &changedContainer{detached: detached{engine: c.engine}, base: base, copies: containers}
 	rows, err := oneAtATime(ctx, []way{ecs, {name: "docker commit", ready: d.open, do: d.commitAndRun, after: d.close}}, 0, rounds)
 	if err != nil {
 		return besideDocker{}, errors.Join(err, d.close(ctx))
@@ -116,6 +127,10 @@ func (p *pauses) print(w *strings.Builder) {
 	row("pause and resume", p.Resume, "1")
 	row("the same if the image is not stored yet", p.First, "")
 	row(fmt.Sprint(forks, " forks"), p.Forks, "0.33")
+	if p.Large.Rounds > 0 {
+		row("pause and resume with the large image", p.Large, "1")
+		row("the same if the image is not stored yet", p.LargeFirst, "")
+	}
 	t.end()
 	fmt.Fprintf(w, "%.0f placements per second without paused sandboxes, and %.0f beside %d, which is %.2f times as many.\n\n",
 		p.Placements, p.PlacementsBeside, pausedSandboxes, p.PlacementsBeside/p.Placements)
@@ -124,13 +139,14 @@ func (p *pauses) print(w *strings.Builder) {
 // changedSandbox is the sandbox of one round, and its forks. After an error they end with their cluster.
 type changedSandbox struct {
 	api   *api.Client
+	image string
 	box   *api.Sandbox
 	forks []*api.Sandbox
 }
 
 func (s *changedSandbox) open(ctx context.Context) (err error) {
 	defer unix.Sync() // so that no way pays for what was written before it
-	if s.box, err = s.api.OpenSandbox(ctx, api.TaskRequest{Image: images.Busybox}); err == nil {
+	if s.box, err = s.api.OpenSandbox(ctx, api.TaskRequest{Image: s.image}); err == nil {
 		_, err = s.box.Run(ctx, api.ExecRequest{Command: writeChanges})
 	}
 	return err
@@ -173,13 +189,14 @@ func (s *changedSandbox) close(ctx context.Context) error {
 // changedContainer is Docker's container of one round, and what is made from it.
 type changedContainer struct {
 	detached
+	base   string
 	copies int
 	image  string // empty before the commit
 }
 
 func (d *changedContainer) open(ctx context.Context) error {
 	defer unix.Sync()
-	if err := d.start(ctx); err != nil {
+	if err := d.startOf(ctx, d.base); err != nil {
 		return err
 	}
 	return exec.CommandContext(ctx, "docker", append([]string{"exec", d.last()}, writeChanges...)...).Run()

@@ -16,7 +16,6 @@ import (
 
 	"github.com/docker/docker/client"
 
-	"ecs/ops/devcluster"
 	"ecs/proto/api"
 	"ecs/test/images"
 )
@@ -59,11 +58,13 @@ func measurePorts(ctx context.Context, o options, engine *client.Client) (*portR
 	}
 	found := &portResults{Calls: []portCalls{{}, {IPython: true}}, Downloads: []portDownload{{MiB: 100}, {MiB: 1024}}}
 	with := func(image string, measure func(*webSandbox) error) error {
-		return withAgent(ctx, o, engine, devcluster.DefaultRuntime, devcluster.DefaultWarmCount, func(c *cluster) (err error) {
+		return withCluster(ctx, engine, o.installation(), func(c *cluster) (err error) {
 			if found.Runtime, err = c.runtime(ctx); err != nil {
 				return err
 			}
-			s := &webSandbox{cluster: c, http: &http.Client{Transport: &http.Transport{DialContext: c.dialFirst}}}
+			transport := newTransport(c.Status)
+			transport.DialContext = c.dialFirst
+			s := &webSandbox{cluster: c, http: &http.Client{Transport: transport}}
 			defer s.http.CloseIdleConnections()
 			if err := s.open(ctx, image); err != nil {
 				return err
@@ -132,7 +133,7 @@ func (p *portResults) print(w *strings.Builder) {
 
 // dialFirst connects to the first control node, whatever the name. Not every resolver knows the names below localhost.
 func (c *cluster) dialFirst(ctx context.Context, network, _ string) (net.Conn, error) {
-	return new(net.Dialer).DialContext(ctx, network, strings.TrimPrefix(c.Endpoints[0], "http://"))
+	return new(net.Dialer).DialContext(ctx, network, strings.TrimPrefix(c.Endpoints[0], "https://"))
 }
 
 // webSandbox is a sandbox of E2B that runs portServer. All calls go to one control node. It ends with its cluster.

@@ -10,7 +10,6 @@ import (
 
 	"github.com/docker/docker/client"
 
-	"ecs/ops/devcluster"
 	"ecs/test/images"
 )
 
@@ -32,14 +31,14 @@ func measureRates(ctx context.Context, o options, engine *client.Client) (rates 
 	if o.quick {
 		levels = levels[:1]
 	}
-	err = withAgent(ctx, o, engine, devcluster.DefaultRuntime, devcluster.DefaultWarmCount, func(c *cluster) (err error) {
+	err = withCluster(ctx, engine, o.installation(), func(c *cluster) (err error) {
 		ways := []way{{name: bubblewrapName, do: bubblewrap, batches: fasterBy}, newRaw(c.engine).way(), newBridgedRaw(c.engine).way()}
 		for _, v := range variants {
 			calls := v.caller(c, c.Endpoints...)
 			defer calls.close()
 			ways = append(ways, c.sustained(ctx, v.name, calls))
 		}
-		mix := newVaryingCaller(c.Endpoints, c.Key, c.Secret, mixOfTasks())
+		mix := newVaryingCaller(c.Status, c.Endpoints, mixOfTasks())
 		defer mix.close()
 		rates, err = saturate(ctx, append(ways, c.sustained(ctx, mixName, mix)), levels, o.batch)
 		return err

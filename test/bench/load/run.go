@@ -9,7 +9,6 @@ import (
 
 	"github.com/docker/docker/client"
 
-	"ecs/ops/devcluster"
 	"ecs/test/images"
 )
 
@@ -200,7 +199,7 @@ func measureECS(ctx context.Context, o options, rep *report, engine *client.Clie
 		return err
 	}
 	defer os.RemoveAll(dir)
-	c, err := up(ctx, filepath.Join(dir, "cold"), engine, devcluster.Options{HTTPPort: o.port, Binaries: o.bin})
+	c, err := up(ctx, filepath.Join(dir, "cold"), engine, o.withAgents(3, "docker", 0))
 	if err != nil {
 		return err
 	}
@@ -231,7 +230,8 @@ func measureECS(ctx context.Context, o options, rep *report, engine *client.Clie
 // measureSingle measures one task at a time. It also uses a second cluster with warm
 // containers, which is stopped afterwards.
 func measureSingle(ctx context.Context, o options, rep *report, cold *cluster, dir string) error {
-	warm, err := up(ctx, dir, cold.engine, devcluster.Options{HTTPPort: o.port + len(cold.Endpoints), Binaries: o.bin, WarmCount: warmEach})
+	o.port += len(cold.Endpoints)
+	warm, err := up(ctx, dir, cold.engine, o.withAgents(3, "docker", warmEach))
 	if err != nil {
 		return err
 	}

@@ -14,7 +14,7 @@ import (
 	"github.com/docker/docker/client"
 	"github.com/docker/docker/pkg/stdcopy"
 
-	"ecs/ops/devcluster"
+	"ecs/ops/package/shipped"
 	"ecs/proto/api"
 	"ecs/test/images"
 )
@@ -55,9 +55,9 @@ type sandboxes struct {
 // has the settings of a new installation, and a second one has no warm containers.
 func measureSandboxes(ctx context.Context, o options, engine *client.Client) (*sandboxes, error) {
 	found := &sandboxes{}
-	return found, withAgent(ctx, o, engine, devcluster.DefaultRuntime, devcluster.DefaultWarmCount, func(installed *cluster) error {
+	return found, withCluster(ctx, engine, o.installation(), func(installed *cluster) error {
 		o.port += len(installed.Endpoints)
-		return withAgent(ctx, o, engine, devcluster.DefaultRuntime, 0, func(cold *cluster) (err error) {
+		return withCluster(ctx, engine, o.withAgents(1, shipped.Runtime(), 0), func(cold *cluster) (err error) {
 			if found.Runtime, err = installed.runtime(ctx); err != nil {
 				return err
 			}
@@ -153,8 +153,10 @@ type detached struct {
 
 func (d *detached) last() string { return d.made[len(d.made)-1] }
 
-func (d *detached) start(ctx context.Context) error {
-	made, err := d.engine.ContainerCreate(ctx, &container.Config{Image: images.Busybox, Cmd: stayUp}, rawHost(network.NetworkNone), nil, nil, "")
+func (d *detached) start(ctx context.Context) error { return d.startOf(ctx, images.Busybox) }
+
+func (d *detached) startOf(ctx context.Context, image string) error {
+	made, err := d.engine.ContainerCreate(ctx, &container.Config{Image: image, Cmd: stayUp}, rawHost(network.NetworkNone), nil, nil, "")
 	if err != nil {
 		return fmt.Errorf("create: %w", err)
 	}

@@ -74,7 +74,7 @@ func rateWith(ctx context.Context, o options, agents int, disturb func(*plane, [
 	if err != nil {
 		return r, err
 	}
-	c := newCaller(p.status.Endpoints, p.status.Key, p.status.Secret, fakeTask)
+	c := newCaller(p.status, p.status.Endpoints, fakeTask)
 	defer c.close()
 	// The heaps of a large cluster grow for a while, and the first use of memory is slow.
 	if _, _, err := c.closed(ctx, fullLoad, 3*o.warmup); err != nil {

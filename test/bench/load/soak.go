@@ -16,7 +16,7 @@ import (
 
 	"github.com/docker/docker/client"
 
-	"ecs/ops/devcluster"
+	"ecs/ops/package/shipped"
 	"ecs/test/harness/internet"
 	"ecs/test/harness/leftovers"
 	"ecs/test/images"
@@ -57,7 +57,7 @@ func runSoak(ctx context.Context, args []string) error {
 	port := f.Int("port", 18548, "first `PORT` for the cluster")
 	f.IntVar(&s.tasks, "tasks", 20_000, "total `NUMBER` of tasks")
 	f.IntVar(&s.odd, "odd", 6, "every `N`th task has a different shape")
-	mode := f.String("runtime", "docker", "`RUNTIME` of the agents: docker or direct")
+	mode := f.String("runtime", shipped.Runtime(), "`RUNTIME` of the agents: docker, direct, or auto, which is direct for root")
 	f.StringVar(&s.network, "network", "none", "`NETWORK` of the tasks: none, egress or hosts; with a network, each fetches a file from a server on this machine")
 	f.DurationVar(&s.span, "span", time.Hour, "`DURATION` of the run, if the machine is fast enough")
 	f.IntVar(&s.parallel, "parallel", 4, "maximum `NUMBER` of concurrent tasks")
@@ -68,7 +68,7 @@ func runSoak(ctx context.Context, args []string) error {
 	if !slices.Contains([]string{"none", "egress", "hosts"}, s.network) {
 		return fmt.Errorf("-network %s: want none, egress or hosts", s.network)
 	}
-	s.direct = *mode == "direct"
+	s.direct = *mode == "direct" || *mode == "auto" && os.Geteuid() == 0
 	where, err := filepath.Abs(*bin)
 	if err != nil {
 		return err
@@ -93,7 +93,9 @@ func runSoak(ctx context.Context, args []string) error {
 		defer s.internet.Close()
 		s.internet.Mux.HandleFunc("/hi", func(w http.ResponseWriter, _ *http.Request) { fmt.Fprintln(w, "hi") })
 	}
-	s.cluster, err = up(ctx, dir, engine, devcluster.Options{HTTPPort: *port, Binaries: where, WarmCount: warmEach, Runtime: *mode, Debug: true})
+	settings := options{port: *port, bin: where}.withAgents(3, *mode, warmEach)
+	settings.Debug = true
+	s.cluster, err = up(ctx, dir, engine, settings)
 	if err != nil {
 		return err
 	}
@@ -196,7 +198,7 @@ func (s *soak) one(ctx context.Context, n int) error {
 	command, network := s.program()
 	body := fmt.Sprintf(`{"image":%q,"command":["sh","-c",%q],%s,"resources":{"cpu":0.1,"memory":"%dKiB"}}`, images.Busybox, command, network, memory)
 	at := s.cluster.Endpoints[n%len(s.cluster.Endpoints)]
-	c := newCaller([]string{at}, s.cluster.Key, s.cluster.Secret, body)
+	c := newCaller(s.cluster.Status, []string{at}, body)
 	defer c.close()
 	a, err := c.ask(ctx)
 	if err != nil {

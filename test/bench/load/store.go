@@ -79,7 +79,8 @@ func measureStore(ctx context.Context, o options, engine *client.Client) (found 
 		return nil, err
 	}
 	defer func() { err = errors.Join(err, plain.empty(ctx)) }()
-	settings := devcluster.Options{HTTPPort: o.port, Binaries: o.bin, Agents: 1, Runtime: string(devcluster.DefaultRuntime), ObjectStore: plain.at.String()}
+	settings := o.installation()
+	settings.ObjectStore = plain.at.String()
 	for _, size := range o.resultSizes {
 		// Each size has new daemons, so that their peaks are its own.
 		err := withCluster(ctx, engine, settings, func(c *cluster) error {
@@ -98,7 +99,6 @@ func measureStore(ctx context.Context, o options, engine *client.Client) (found 
 // echoWithAndWithout compares two new installations, of which one has the store.
 func echoWithAndWithout(ctx context.Context, o options, engine *client.Client, settings devcluster.Options) (rows []row, err error) {
 	const without = "ECS without a store"
-	settings.WarmCount = devcluster.DefaultWarmCount
 	err = withCluster(ctx, engine, settings, func(storing *cluster) error {
 		settings.HTTPPort, settings.ObjectStore = settings.HTTPPort+len(storing.Endpoints), ""
 		return withCluster(ctx, engine, settings, func(other *cluster) error {

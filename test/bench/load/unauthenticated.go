@@ -78,7 +78,8 @@ const distributedSources = 250
 // validKeyRequest is the measured request. Apart from authentication it does nothing.
 const validKeyRequest = "GET /v1.1/_noop HTTP/1.1\r\nHost: ecs\r\nAuthorization: Basic %s\r\n\r\n"
 
-// measureUnauthenticated measures one control node with the limits of a deployment.
+// measureUnauthenticated measures one control node with the limits of a deployment. It has no TLS, because
+// package attack writes to bare sockets so that it takes little of the machine's CPU time.
 func measureUnauthenticated(ctx context.Context, o options) (*unauthenticated, error) {
 	dir, err := os.MkdirTemp("", "ecs-bench-")
 	if err != nil {

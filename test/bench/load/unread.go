@@ -21,7 +21,7 @@ type unreadBatch struct {
 }
 
 func measureUnread(ctx context.Context, o options) (rows []unreadBatch, err error) {
-	o.planeStore, o.warmup = true, time.Second // the records of a longer warm-up would count in the peak
+	o.warmup = time.Second // the records of a longer warm-up would count in the peak
 	for _, items := range o.batchItems {
 		var row unreadBatch
 		if _, err := onNewPlane(ctx, o, func(p *plane, client *api.Client, _ *caller) (int, error) {

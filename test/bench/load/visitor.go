@@ -7,6 +7,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"io"
 	"net"
 	"net/http"
 	"os"
@@ -240,4 +241,22 @@ func runAttack(ctx context.Context, text string) error {
 		return err
 	}
 	return json.NewEncoder(os.Stdout).Encode(done)
+}
+
+type connection struct {
+	net.Conn
+	reader *bufio.Reader
+}
+
+// exchange sends a request and reads its answer.
+func (c *connection) exchange(request []byte) (resp *http.Response, body []byte, err error) {
+	if _, err := c.Write(request); err != nil {
+		return nil, nil, err
+	}
+	if resp, err = http.ReadResponse(c.reader, nil); err != nil {
+		return nil, nil, err
+	}
+	defer resp.Body.Close()
+	body, err = io.ReadAll(resp.Body)
+	return resp, body, err
 }

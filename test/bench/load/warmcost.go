@@ -11,7 +11,6 @@ import (
 
 	"github.com/docker/docker/client"
 
-	"ecs/ops/devcluster"
 	"ecs/test/images"
 )
 
@@ -56,7 +55,7 @@ func measureWarmCost(ctx context.Context, o options, rep *report, engine *client
 		return err
 	}
 	defer os.RemoveAll(dir)
-	c, err := up(ctx, dir, engine, devcluster.Options{HTTPPort: o.port, Binaries: o.bin, Agents: 1, WarmCount: warmTogether})
+	c, err := up(ctx, dir, engine, o.withAgents(1, "docker", warmTogether))
 	if err != nil {
 		return err
 	}
