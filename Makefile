@@ -76,8 +76,8 @@ test-all: ## the quick and the full tier, as root: also the race detector, a mac
 	@test/scripts/run all $(TEST)
 
 .PHONY: test-long
-test-long: ## what takes too long for CI, as root: chaos, clusters of machines, all upgrades, more of the race detector, and all seeds
-	@test/scripts/run long $(TEST)
+test-long: ## what takes too long for CI, as root; it skips the phases that have passed for this commit (PHASES=list, PHASES='chaos gce', AGAIN=yes)
+	@test/scripts/long $(TEST)
 
 # The linters are faster if they collect garbage less often.
 .PHONY: check
@@ -107,7 +107,7 @@ BENCH ?= -json docs/bench.json -svg docs/bench.svg
 
 .PHONY: bench
 bench: build bench-dashboard bench-gossip ## measure ECS beside the raw engine and its peers (BENCH='-quick -only ...', PEER_NOMAD=path)
-	@test/scripts/setup/tools.sh docker busybox crun bwrap curl docker-registry git ip procps python3
+	@test/scripts/setup/tools.sh docker busybox crun bwrap curl docker-registry git ip mmdebstrap procps python3
 	@test/scripts/setup/engine.sh up
 	$(GO) build -o bin/tools/ ./test/bench/load
 	bin/tools/load $(BENCH) $(if $(PEER_NOMAD),-nomad $(PEER_NOMAD))
