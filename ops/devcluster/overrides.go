@@ -1,8 +1,10 @@
 package devcluster
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
+	"path/filepath"
 	"slices"
 	"strings"
 
@@ -13,6 +15,9 @@ import (
 
 // targetFence is the target of a Setting for the fences of all agents.
 const targetFence = "fence"
+
+// daemonTargets are the targets that stand for all daemons of one kind.
+var daemonTargets = []string{roleControl, roleAgent, targetFence}
 
 // Setting is a value for the settings file of some daemons. It replaces the value that they would get otherwise.
 type Setting struct {
@@ -28,6 +33,8 @@ func managed(name string) string {
 	switch name {
 	case "http_addr":
 		return "choose the port with --http-port"
+	case "config":
+		return "pass each of your settings with --set"
 	case "zone":
 		return "use --zones"
 	case "name", "health_addr":
@@ -82,7 +89,7 @@ func (o overrides) value(n node, name string) string {
 
 // check returns an error for a setting that would have no effect, or that would make the nodes unreachable.
 func (o overrides) check(nodes []node, withTLS bool) error {
-	targets := []string{roleControl, roleAgent, targetFence}
+	targets := slices.Clone(daemonTargets)
 	for _, n := range nodes {
 		targets = append(targets, n.Name)
 	}
@@ -90,9 +97,15 @@ func (o overrides) check(nodes []node, withTLS bool) error {
 		if !slices.Contains(targets, s.Target) {
 			return fmt.Errorf("--set %s.%s: the cluster has no node %[1]s; choose one of %[3]s", s.Target, s.Name, strings.Join(targets, ", "))
 		}
-		if s.Name == "tls_cert" && (!withTLS || s.Target != roleControl || s.Value == "") {
-			return errors.New("for a certificate of your own, use --tls --set control.tls_cert=FILE --set control.tls_key=FILE")
+		if s.Name == "tls_cert" && (!withTLS || s.Target != roleControl || !filepath.IsAbs(s.Value)) {
+			return errors.New("for a certificate of your own, use --tls --set control.tls_cert=FILE --set control.tls_key=FILE, with absolute paths")
 		}
+		if (s.Name == "data_dir" || s.Name == "state_dir" || s.Name == "socket") && filepath.IsAbs(s.Value) && slices.Contains(daemonTargets, s.Target) {
+			return fmt.Errorf("--set %s.%s: the daemons cannot share this path; use a relative one, which starts in each node's directory", s.Target, s.Name)
+		}
+	}
+	if cert := o.value(nodes[0], "tls_cert"); cert != "" {
+		return checkOwnCert(cert, o.value(nodes[0], "tls_key"))
 	}
 	return nil
 }
@@ -102,10 +115,11 @@ func (o overrides) check(nodes []node, withTLS bool) error {
 func ignoredVariables(environment []string) (messages []string) {
 	for _, variable := range environment {
 		variable, _, _ = strings.Cut(variable, "=")
-		for _, target := range []string{roleControl, roleAgent, targetFence} {
+		for _, target := range daemonTargets {
 			if name, found := strings.CutPrefix(variable, "ECS_"+strings.ToUpper(target)+"_"); found {
-				messages = append(messages, fmt.Sprintf("The daemons do not get the variable %s. To pass that setting, use `ecsctl dev up --set %s.%s=VALUE`.",
-					variable, target, strings.ToLower(name)))
+				name = strings.ToLower(name)
+				remedy := cmp.Or(managed(name), fmt.Sprintf("to pass that setting, use `ecsctl dev up --set %s.%s=VALUE`", target, name))
+				messages = append(messages, fmt.Sprintf("The daemons do not get the variable %s; %s.", variable, remedy))
 			}
 		}
 	}

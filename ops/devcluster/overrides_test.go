@@ -2,14 +2,17 @@ package devcluster
 
 import (
 	"cmp"
+	"crypto/tls"
 	"fmt"
 	"os"
 	"path/filepath"
 	"strings"
 	"testing"
+	"time"
 
 	"go.yaml.in/yaml/v3"
 
+	"ecs/internal/pki"
 	"ecs/ops/package/shipped"
 )
 
@@ -56,7 +59,7 @@ func TestUselessSettingsAreRefusedWithARemedy(t *testing.T) {
 	for text, want := range map[string]string{
 		"hosts_dns=127.0.0.1": "TARGET.NAME=VALUE", "agents.team=a": "TARGET is", "agent.egress": "TARGET.NAME=VALUE",
 		"control.http-addr=:80": "--http-port", "a4.team=a": "no node a4", "control.tls_cert=/a": "--tls",
-		"a2.docker_host=unix:///no/such/engine": "/no/such/engine",
+		"a2.docker_host=unix:///no/such/engine": "/no/such/engine", "agent.data_dir=/data": "cannot share",
 	} {
 		o := options(t)
 		s, err := ParseSetting(text)
@@ -95,4 +98,26 @@ func FuzzParseSetting(f *testing.F) {
 			t.Errorf("%q became %+v", text, s)
 		}
 	})
+}
+
+func TestTheCertificateHasTheNamesThatClientsUse(t *testing.T) {
+	ca, err := pki.NewCA("test", time.Now())
+	if err != nil {
+		t.Fatal(err)
+	}
+	c := &cluster{dir: t.TempDir(), Nodes: []node{{Role: roleControl}}, Settings: parseAll(t, "control.port_domain=dev.localhost:8443")}
+	if err := cmp.Or(c.writeAPICert(ca), checkOwnCert(c.path(APICert), c.path(APIKey))); err != nil {
+		t.Fatal(err)
+	}
+	if pair, err := tls.LoadX509KeyPair(c.path(APICert), c.path(APIKey)); err != nil || pair.Leaf.VerifyHostname("80-task.dev.localhost") != nil {
+		t.Errorf("got %v, want a certificate for the chosen domain", err)
+	}
+	cert, key, err := ca.IssuePublic([]string{"localhost"}, time.Now(), time.Hour)
+	if err := cmp.Or(err, os.WriteFile(c.path("own"), append(cert, key...), 0o600)); err != nil {
+		t.Fatal(err)
+	}
+	own := overrides(parseAll(t, "control.tls_cert="+c.path("own"), "control.tls_key="+c.path("own")))
+	if err := own.check(c.Nodes, true); err == nil || !strings.Contains(err.Error(), "not valid for 127.0.0.1") {
+		t.Errorf("got %v, want the user's certificate refused", err)
+	}
 }

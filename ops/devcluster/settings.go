@@ -87,11 +87,11 @@ func (c *cluster) writeSettings(n node, expect int) error {
 	}
 	c.Store.addTo(settings, n.Role)
 	if c.fenced(n) {
-		settings["fence_socket"] = c.path(n.Name, fenceSocket)
 		fence := map[string]any{
 			"socket": c.path(n.Name, fenceSocket), "state_dir": c.path(n.Name, fenceState), "log_level": "info", "log": c.path(n.Name, fenceLog),
 		}
 		maps.Copy(fence, c.Settings.of(targetFence))
+		settings["fence_socket"] = fence["socket"]
 		if err := writeYAML(c.path(n.Name, fenceConfig), fence); err != nil {
 			return err
 		}

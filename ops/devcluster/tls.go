@@ -1,9 +1,11 @@
 package devcluster
 
 import (
+	"cmp"
 	"crypto/tls"
 	"crypto/x509"
 	"errors"
+	"fmt"
 	"net/http"
 	"os"
 	"time"
@@ -24,11 +26,27 @@ const tlsPortDomain = "ecs." + portdomain.Local
 
 // writeAPICert issues the certificate of the HTTP API. Control nodes that listen only on loopback sign none themselves.
 func (c *cluster) writeAPICert(ca *pki.CA) error {
-	cert, key, err := ca.IssuePublic([]string{"127.0.0.1", "localhost", "*." + tlsPortDomain}, time.Now(), certLifetime)
+	domain, err := portdomain.Parse(cmp.Or(c.Settings.value(c.Nodes[0], "port_domain"), tlsPortDomain))
+	if err != nil {
+		return fmt.Errorf("the setting port_domain: %w", err)
+	}
+	cert, key, err := ca.IssuePublic([]string{"127.0.0.1", "localhost", "*." + domain.Name}, time.Now(), certLifetime)
 	if err != nil {
 		return err
 	}
 	return errors.Join(os.WriteFile(c.path(APICert), cert, 0o600), os.WriteFile(c.path(APIKey), key, 0o600))
+}
+
+// checkOwnCert returns an error if clients would refuse the user's own certificate at the cluster's endpoints.
+func checkOwnCert(cert, key string) error {
+	pair, err := tls.LoadX509KeyPair(cert, key)
+	if err != nil {
+		return fmt.Errorf("read control.tls_cert and control.tls_key: %w", err)
+	}
+	if pair.Leaf.VerifyHostname("127.0.0.1") != nil {
+		return fmt.Errorf("the certificate %s is not valid for 127.0.0.1, at which clients reach the cluster; issue it for that address too", cert)
+	}
+	return nil
 }
 
 // caCert returns the value for Status.CACert.

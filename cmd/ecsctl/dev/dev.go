@@ -232,7 +232,7 @@ func printDev(e *cli.Env, s *devcluster.Status, json bool) error {
 	fmt.Fprintf(e.Stdout, "\nFiles are in %s. For other programs, such as curl:\n\n  export ECS_ENDPOINT=%s\n  export ECS_KEY=%s\n  export ECS_SECRET=%s\n",
 		s.Dir, strings.Join(s.Endpoints, ","), s.Key, s.Secret)
 	if s.CACert != "" {
-		fmt.Fprintf(e.Stdout, "  export ECS_CA_CERT=%s\n\ncurl needs --cacert \"$ECS_CA_CERT\". A browser warns until you add that file to its authorities.\n", shellescape.Quote(s.CACert))
+		fmt.Fprintf(e.Stdout, "  export ECS_CA_CERT=%s\n\ncurl needs --cacert \"$ECS_CA_CERT\". A browser does not know this authority, and asks you to confirm the page.\n", shellescape.Quote(s.CACert))
 	}
 	return nil
 }
