@@ -209,8 +209,9 @@ func (w *containerWitness) watch(ctx context.Context, id string) error {
 func (w *containerWitness) keep(id string, beats *os.File, life check.Life) {
 	if life.Attempt == 0 { // Only the agent's record says which attempt has got a warm container.
 		r, found := w.cluster.recordOf(id)
-		if !found { // A fault has just deleted the agent's disk.
-			beats.Close()
+		if !found { // A fault has just deleted the agent's disk, or ended the attempt.
+			fmt.Printf("The warm container %s has no record, so its heartbeats are not checked.\n", id)
+			w.open[id] = beats
 			return
 		}
 		life.Task, life.Attempt = string(r.attempt.Task), int(r.attempt.Attempt)
@@ -224,13 +225,13 @@ func (w *containerWitness) all() (lives []check.Life, err error) {
 	defer w.mu.Unlock()
 	err = w.err
 	for id, f := range w.open {
-		life := w.lives[id]
+		life, known := w.lives[id]
 		err = errors.Join(err, eachLine(f, func(line string) {
 			if uptime, err := time.ParseDuration(line + "s"); err == nil {
 				life.Beat(uptime)
 			}
 		}), f.Close())
-		if life.Last > 0 {
+		if known && life.Last > 0 {
 			lives = append(lives, life)
 		}
 	}

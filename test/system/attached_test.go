@@ -68,7 +68,7 @@ func TestAttachedClientGetsAllOutputOfAKilledAgent(t *testing.T) {
 
 func TestLogsAfterTheLossOfAnAgentShowWhatTheRecordHas(t *testing.T) {
 	t.Parallel()
-	c := ownCluster(t, "--controls", "1", "--agents", "1")
+	c := ownCluster(t, "--controls", "1", "--agents", "1", "--object-store", "none")
 	task := c.Run(t, 0, api.TaskRequest{Image: harness.Busybox, Command: harness.Sh("yes | head -c 20000; echo warning >&2")})
 	if err := syscall.Kill(c.Agents()[0].PID, syscall.SIGKILL); err != nil {
 		t.Fatal(err)

@@ -21,7 +21,7 @@ func TestBatchesPage(t *testing.T) {
 		}
 	}
 	commands := strings.ReplaceAll(strings.Join(script, "\n"), "ecs-demo/busybox:1", harness.Busybox)
-	got, err := ownCluster(t, "--runtime", "auto").shell(t.TempDir())(t.Context(), "", commands)
+	got, err := ownCluster(t).shell(t.TempDir())(t.Context(), "", commands)
 	if err != nil || len(want) == 0 || got != strings.Join(want, "\n")+"\n" {
 		t.Errorf("got %v with\n%s\nwant\n%s", err, got, strings.Join(want, "\n"))
 	}

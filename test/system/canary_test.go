@@ -12,6 +12,7 @@ import (
 	"net/http"
 	"os"
 	"path/filepath"
+	"regexp"
 	"slices"
 	"strings"
 	"syscall"
@@ -130,7 +131,9 @@ func TestSecretsAreNowhere(t *testing.T) {
 				t.Errorf("%s, the answer to %s contains %s", when, path, strings.Join(ways, ", "))
 			}
 		}
-		if places := all.inFiles(t, c.Dir); len(places) > 0 {
+		// docs/security.md says that the object store has uploaded files as they are.
+		uploaded := regexp.MustCompile(`/objects/.*/files-[^/]* contains sent files$`)
+		if places := slices.DeleteFunc(all.inFiles(t, c.Dir), uploaded.MatchString); len(places) > 0 {
 			t.Errorf("%s:\n%s", when, strings.Join(places, "\n"))
 		}
 		if len(open.inFiles(t, c.Dir)) == 0 {
@@ -138,7 +141,11 @@ func TestSecretsAreNowhere(t *testing.T) {
 		}
 	}
 	look("while it runs")
-	if ways := all.found(c.Description(t, c.ContainerID(t, task.ID))); len(ways) > 0 {
+	described := c.Description(t, c.ContainerID(t, task.ID))
+	if !bytes.Contains(described, []byte(task.ID)) {
+		t.Fatalf("got %.200s, want the description of the task's container", described)
+	}
+	if ways := all.found(described); len(ways) > 0 {
 		t.Errorf("the description of the container shows %s", strings.Join(ways, ", "))
 	}
 

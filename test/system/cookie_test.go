@@ -22,7 +22,7 @@ func TestDashboardCookieStaysBelowUI(t *testing.T) {
 			sentElsewhere.Store(true)
 		}
 		if cookie := r.Header.Get("Set-Cookie"); cookie != "" && earlierVersion.Load() {
-			r.Header.Set("Set-Cookie", strings.Replace(cookie, "Path=/ui/", "Path=/", 1))
+			r.Header.Set("Set-Cookie", strings.NewReplacer("Path=/ui/", "Path=/", "__Secure-", "__Host-").Replace(cookie))
 		}
 		return nil
 	}

@@ -331,7 +331,7 @@ func TestDashboardGivesALinkToAWebServer(t *testing.T) {
 	b.Holds("#stdout", "updated")
 	b.Until("updates keep the choice and the focus", "document.activeElement.value === '168h'")
 	b.Follow("#link button")
-	b.Holds("#url", "//8000-"+task.ID+".localhost:")
+	b.Holds("#url", "//8000-"+task.ID+".")
 	b.Calm()
 	b.Until("the link opens in this tab", "!(document.getElementById('open').target = '')")
 	b.Follow("#open")

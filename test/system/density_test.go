@@ -20,7 +20,7 @@ import (
 // The part density of the benchmark does this with a thousand sandboxes.
 func TestManySandboxesSurviveRestartsOfTheirAgent(t *testing.T) {
 	t.Parallel()
-	c := ownCluster(t, "--controls", "1", "--agents", "1", "--zones", "a", "--runtime", "auto", "--agent-memory", "16GiB")
+	c := ownCluster(t, "--controls", "1", "--agents", "1", "--zones", "a", "--agent-memory", "16GiB")
 	if most, _ := strconv.Atoi(c.ListNodes(t)[0].Attributes[task.AttributeMaxTasks]); most < 1000 || most > 1023 {
 		t.Errorf("the node says that it can run %d tasks, want at least 1,000 and at most the ports of a bridge", most)
 	}

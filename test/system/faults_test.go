@@ -73,15 +73,15 @@ var loads = map[string]string{
 	"saturating": `for i in 1 2 3 4; do (while :; do :; done) & done; while :; do : >/hb; usleep 20000; done`,
 }
 
-// rounds returns the number of faults to test: ECS_FAULT_ROUNDS, or each once.
+// rounds returns the number of faults to test: ECS_TEST_FAULT_ROUNDS, or each once.
 func rounds(t *testing.T) int {
-	text := os.Getenv("ECS_FAULT_ROUNDS")
+	text := os.Getenv("ECS_TEST_FAULT_ROUNDS")
 	if text == "" {
 		return len(strikes)
 	}
 	n, err := strconv.Atoi(text)
 	if err != nil || n <= 0 {
-		t.Fatalf("ECS_FAULT_ROUNDS=%q: want a number above 0", text)
+		t.Fatalf("ECS_TEST_FAULT_ROUNDS=%q: want a number above 0", text)
 	}
 	return n
 }

@@ -67,9 +67,9 @@ func TestPrivateImageServesOnlyWhoMayPull(t *testing.T) {
 	defer server.Close()
 	addr := strings.TrimPrefix(server.URL, "http://")
 	pushProg(t, hub, "team/app", "1")
+	t.Cleanup(func() { removeImage(t, addr+"/team/app") })
 	c := ownCluster(t, "--controls", "1", "--agents", "1", "--zones", "a")
 	image := addr + "/team/app:1"
-	t.Cleanup(func() { removeImage(t, addr+"/team/app") })
 
 	req := api.TaskRequest{Image: image, Command: []string{"/prog", "print", "mine"}, RegistryAuth: &api.RegistryAuth{Username: "alice", Password: "right"}}
 	mine := c.Run(t, 0, req)

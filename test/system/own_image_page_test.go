@@ -12,7 +12,7 @@ import (
 // TestOwnImagePage runs the commands of docs/own-image.md.
 func TestOwnImagePage(t *testing.T) {
 	t.Parallel()
-	c := ownCluster(t, "--runtime", "auto", "--controls", "1", "--agents", "1")
+	c := ownCluster(t, "--controls", "1", "--agents", "1")
 	t.Cleanup(func() { removeImage(t, "ecs.internal/square") })
 	r := runbook.NewRunner(t, runbook.Cluster, c.shell(t.TempDir()), "../../docs/own-image.md")
 	r.Names["busybox"] = harness.Busybox

@@ -18,7 +18,8 @@ func progImage(t *testing.T) registry.Image {
 	if err != nil {
 		t.Fatal(err)
 	}
-	return registry.Image{Files: map[string][]byte{"/prog": text}, Cmd: []string{"/prog"}}
+	// The variable gives the image an id of its own, so that no container of another test keeps it from being removed.
+	return registry.Image{Env: []string{"TEST=" + t.Name()}, Files: map[string][]byte{"/prog": text}, Cmd: []string{"/prog"}}
 }
 
 func pushProg(t *testing.T, hub *registry.Registry, repo, tag string) {
@@ -28,7 +29,7 @@ func pushProg(t *testing.T, hub *registry.Registry, repo, tag string) {
 	}
 }
 
-// removeImage removes all images of a repository from the engine.
+// removeImage removes all images of a repository from the engine. The cluster must have ended, because its templates use them.
 func removeImage(t *testing.T, repo string) {
 	t.Helper()
 	out, err := exec.Command("docker", "images", "-q", "--no-trunc", repo).Output()

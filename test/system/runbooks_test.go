@@ -21,7 +21,6 @@ import (
 // an order in which each finds the cluster as its page says. test/system/machine runs the others.
 func TestRunbooks(t *testing.T) {
 	t.Parallel()
-	c := ownCluster(t, "--agent-cpus", "1")
 	hub := registry.New()
 	hub.AddUser("crawler", "secret")
 	hub.Private("team/app", "crawler")
@@ -33,7 +32,8 @@ func TestRunbooks(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer server.Close()
-	defer removeImage(t, server.Host()+"/team/app")
+	t.Cleanup(func() { removeImage(t, server.Host()+"/team/app") })
+	c := ownCluster(t, "--agent-cpus", "1")
 
 	pages, err := filepath.Glob("../../ops/runbooks/*.md")
 	if err != nil {

@@ -136,7 +136,6 @@ func TestAStoredLoginIsUsedForItsOwnerAndItsRegistry(t *testing.T) {
 	passwords := map[string]string{"alice": "her-password"}
 	hub, other := registry.StartDistribution(t, passwords), registry.StartDistribution(t, passwords)
 	image := progImage(t)
-	image.Env = []string{"TEST=" + t.Name()}
 	for _, host := range []string{hub.Host, other.Host} {
 		if _, err := registry.PushTo(t.Context(), host+"/team/app:1", "alice", "her-password", image); err != nil {
 			t.Fatal(err)
