@@ -130,7 +130,8 @@ class Tasks(Case):
         key = self.dir / "my: key #1"
         key.write_text(f"{os.environ['ECS_KEY']}:{os.environ['ECS_SECRET']}\n")
         for command in (
-            ["ecsctl", "context", "add", "123", "--endpoint", os.environ["ECS_ENDPOINT"], "--credentials", key],
+            ["ecsctl", "context", "add", "123", "--endpoint", os.environ["ECS_ENDPOINT"], "--credentials", key]
+            + ["--ca-cert", os.environ["ECS_CA_CERT"]],
             [sys.executable, "-c", f"import ecs; ecs.Client().run({IMAGE!r}, ['true']).check()"],
         ):
             subprocess.run(command, env=variables, check=True, stdout=subprocess.DEVNULL)
