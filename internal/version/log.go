@@ -8,22 +8,22 @@ package version
 // and the HTTP API call this number "rules".
 //
 //	1  infrastructure retries pause from the second one on
-//	2  a key's quota for tasks that back off includes program failures only; the first release
+//	2  a key's quota for tasks that back off includes program failures only (release 1.0.0)
 //	3  a stopped task keeps the reason that was given; join tokens for several nodes
 //	4  an agent that leaves in order costs its tasks no retries; keys with the role backup
 //	5  tasks have more options, results keep the end of the output and the usage, and process
 //	   ids are reserved
-//	6  constraints, reserved nodes and gVisor; an agent that restarts can change its labels
+//	6  constraints, reserved nodes and gVisor; an agent that restarts can change its labels (release 1.1.0)
 //	7  tasks have a pull policy and a tar of files; the log decides on the ceilings of a new task;
 //	   batches; webhooks; links to the dashboard; tasks with exec or idle; deadlines can be moved;
-//	   results and files in an object store, with max_outputs and a ceiling on results
+//	   results and files in an object store, with max_outputs and a ceiling on results (release 1.2.0)
 //	8  settings of the cluster; usage by owner and day; a ceiling on stored bytes; revoking a key can
 //	   stop its work; fair shares of the queue; copies of a cluster; notes on the object store; an agent
 //	   that restarts can change its capacity; tasks that reserve less than their limits; results of
 //	   batches in the object store; batches with a rate, a rule for halting, or files for each item;
 //	   create_outputs; stored images, and logins for registries; paused sandboxes; builds of templates;
-//	   lists of hosts, for tasks and as a ceiling
+//	   lists of hosts, for tasks and as a ceiling (release 1.3.0)
 //
-// Those up to 7 are released, and so cannot change. Once the newest is released, a new stored field, a new
+// Those up to 8 are released, and so cannot change. Once the newest is released, a new stored field, a new
 // command or another effect of an entry needs the next number. The one in log_next.go then rises too.
 const Log = 8

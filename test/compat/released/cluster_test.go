@@ -5,6 +5,7 @@ package released
 import (
 	"bytes"
 	"context"
+	"flag"
 	"fmt"
 	"os"
 	"os/exec"
@@ -20,11 +21,14 @@ import (
 
 	"ecs/ops/devcluster"
 	"ecs/proto/api"
+	"ecs/test/compat/released/releases"
 	"ecs/test/harness/lock"
 	"ecs/test/harness/ports"
 	"ecs/test/harness/programs"
 	"ecs/test/images"
 )
+
+var everything = flag.Bool("all", false, "start the killed cluster of every release, and not only of the oldest and the latest")
 
 // The programs of this version must continue with the files of a released cluster that
 // was killed, and ecsctl must be able to manage it.
@@ -37,11 +41,16 @@ func TestKilledClusterGoesOn(t *testing.T) {
 	t.Cleanup(unlock)
 	demoImage(t.Context(), t)
 	programs := build(t)
-	each(t, func(t *testing.T, r release) { goOn(t, r, programs) })
+	all := releases.All()
+	for i, r := range all {
+		if *everything || i == 0 || i == len(all)-1 {
+			t.Run(r.Number, func(t *testing.T) { goOn(t, release(r), programs) })
+		}
+	}
 }
 
 func goOn(t *testing.T, r release, programs string) {
-	ctx, cancel := context.WithTimeout(t.Context(), 2*time.Minute)
+	ctx, cancel := context.WithTimeout(t.Context(), 3*time.Minute)
 	defer cancel()
 	events := receiveWebhooks(t)
 	c := revive(t, r, programs)
@@ -64,6 +73,18 @@ func goOn(t *testing.T, r release, programs string) {
 	if r.has(e2bFile) {
 		c.checkE2BToken(ctx, t)
 		c.checkE2B(t)
+	}
+	if r.has(pausedFile) {
+		c.checkMovedResults(ctx, t)
+		c.checkImages(ctx, t)
+		c.checkTemplate(ctx, t)
+		c.checkLogin(ctx, t)
+		c.checkPaused(ctx, t)
+		c.checkHosts(ctx, t)
+	}
+	if r.has(settingsFile) {
+		c.checkSettings(ctx, t)
+		c.checkUsage(ctx, t)
 	}
 	c.checkCopied(ctx, t)
 	c.ecsctl(t, "dev", "add", "--dir", c.dir, "--agents", "1")
@@ -102,6 +123,7 @@ type revived struct {
 	dir, programs     string
 	backup, backupKey string // paths
 	daemons           map[string]*exec.Cmd
+	endpoint          string // the URL of one control node
 	client            *api.Client
 }
 
@@ -142,6 +164,7 @@ func revive(t *testing.T, r release, programs string) *revived {
 			endpoints = append(endpoints, "http://"+n.HTTP)
 		}
 	}
+	c.endpoint = endpoints[0]
 	var err error
 	if c.client, err = api.New(endpoints, c.Key, c.Secret); err != nil {
 		t.Fatal(err)

@@ -17,7 +17,7 @@ const e2bFile = "e2b.json"
 func (c *revived) checkE2B(t *testing.T) {
 	t.Helper()
 	var got []any
-	if err := json.Unmarshal(python(t, c.from.read(t, e2bFile), "e2b_calls.py", c.Nodes[0].HTTP, c.Key+":"+c.Secret), &got); err != nil {
+	if err := json.Unmarshal(python(t, c.from.read(t, e2bFile), "e2b_calls.py", c.endpoint, c.Key+":"+c.Secret), &got); err != nil {
 		t.Fatal(err)
 	}
 	for i, want := range readJSON[[]map[string]any](t, c.from, e2bFile) {

@@ -13,7 +13,6 @@ import (
 	"net/http"
 	"os"
 	"path/filepath"
-	"regexp"
 	"strings"
 	"testing"
 	"time"
@@ -39,6 +38,9 @@ func (c *revived) checkTasks(ctx context.Context, t *testing.T) {
 				delete(task, field)
 			}
 		}
+		if task["idempotency_key"] == hostsSandbox { // it is paused once its loss is noticed
+			delete(task, "deadline")
+		}
 		if task["stored"] == false { // see checkCopied
 			delete(task, "stored")
 			delete(task, "not_stored_because")
@@ -47,28 +49,6 @@ func (c *revived) checkTasks(ctx context.Context, t *testing.T) {
 			t.Error(fault)
 		}
 	}
-}
-
-var moment = regexp.MustCompile(`"20\d\d-\d\d-\d\dT[0-9:.]+Z"`)
-
-func parseMoment(quoted []byte) (at time.Time) {
-	if err := at.UnmarshalJSON(quoted); err != nil {
-		panic(err) // the pattern matches only valid times
-	}
-	return at
-}
-
-// pastMoment leaves out deadlines, which lie in the future.
-var pastMoment = regexp.MustCompile(`"(?:submitted_at|started|finished_at)": *(` + moment.String() + `)`)
-
-// lastMoment returns the time of the latest event in a JSON text.
-func lastMoment(text []byte) (last time.Time) {
-	for _, match := range pastMoment.FindAllSubmatch(text, -1) {
-		if at := parseMoment(match[1]); at.After(last) {
-			last = at
-		}
-	}
-	return last
 }
 
 // moved adds a duration to every time in a JSON text.
@@ -105,12 +85,14 @@ func (c *revived) repeat(ctx context.Context, t *testing.T, path, mediaType, key
 // request sends exactly these bytes, which the Go client of this version might encode differently.
 func (c *revived) request(ctx context.Context, t *testing.T, method, path string, body []byte, header http.Header) (status int, answer []byte) {
 	t.Helper()
-	r, err := http.NewRequestWithContext(ctx, method, "http://"+c.Nodes[0].HTTP+path, bytes.NewReader(body))
+	r, err := http.NewRequestWithContext(ctx, method, c.endpoint+path, bytes.NewReader(body))
 	if err != nil {
 		t.Fatal(err)
 	}
-	r.Header = header
-	r.SetBasicAuth(c.Key, c.Secret)
+	r.Header, r.Host = header, header.Get("Host")
+	if r.Host == "" { // the visitor of a port has no key
+		r.SetBasicAuth(c.Key, c.Secret)
+	}
 	resp, err := http.DefaultClient.Do(r)
 	if err != nil {
 		t.Fatal(err)
@@ -165,14 +147,14 @@ func (c *revived) checkOutput(ctx context.Context, t *testing.T) {
 
 // checkUnfinished waits until the unfinished tasks of the killed cluster have changed:
 // those that were running were lost, and run again if they may; those that were waiting
-// run if there is capacity. Then it cancels all of them but those for checkWaiting.
+// run if there is capacity. Then it cancels all of them but those that later checks use.
 func (c *revived) checkUnfinished(ctx context.Context, t *testing.T) {
 	t.Helper()
 	want := make(map[string]string) // outcomes by task
 	ran := 0
 	for _, task := range readJSON[[]api.Task](t, c.from, "tasks.json") {
 		switch {
-		case task.State == api.StateFinished, task.Spec.Labels[printsLabel] != "":
+		case task.State == api.StateFinished, task.Spec.Labels[printsLabel] != "", task.Paused != nil, task.IdempotencyKey == hostsSandbox:
 			continue
 		case task.Spec.Delivery == "at_most_once":
 			want[task.ID] = "node_lost"

@@ -9,8 +9,10 @@ import (
 
 	"ecs/control/objects"
 	"ecs/control/replica"
+	"ecs/control/state"
 	"ecs/internal/objectstore"
 	"ecs/internal/objectstore/connect"
+	"ecs/internal/pki/seal"
 	"ecs/internal/task"
 	"ecs/proto/api"
 )
@@ -23,11 +25,7 @@ func TestObjectsOpenWhole(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		directory, err := connect.Open("file://"+filepath.Join(dir, "objects"), "")
-		if err != nil {
-			t.Fatal(err)
-		}
-		store := objects.NewStore(objects.Config{Store: directory}, still{sn}.Snapshot)
+		store := openStore(t, sn, dir, nil)
 		var longest int64
 		for _, want := range readJSON[[]api.Task](t, r, "tasks.json") {
 			if want.Stored == nil || !*want.Stored {
@@ -51,6 +49,16 @@ func TestObjectsOpenWhole(t *testing.T) {
 			t.Errorf("the longest stored stream has %d bytes, want one that takes several objects", longest)
 		}
 	})
+}
+
+// openStore opens the object store of the killed cluster in dir. Only the moved results of batches need box.
+func openStore(t *testing.T, sn *state.Snapshot, dir string, box *seal.Box) *objects.Store {
+	t.Helper()
+	directory, err := connect.Open("file://"+filepath.Join(dir, "objects"), "")
+	if err != nil {
+		t.Fatal(err)
+	}
+	return objects.NewStore(objects.Config{Store: directory, Seal: box}, still{sn}.Snapshot)
 }
 
 // checkContent reads and closes r, and compares its SHA-256.

@@ -25,7 +25,7 @@ func eachWith(t *testing.T, file string, test func(*testing.T, release)) {
 	t.Helper()
 	for _, r := range releases.All() {
 		if r := release(r); r.has(file) {
-			t.Run(r.Commit, func(t *testing.T) { test(t, r) })
+			t.Run(r.Number, func(t *testing.T) { test(t, r) })
 		}
 	}
 }

@@ -14,10 +14,12 @@ import (
 	"path/filepath"
 	"slices"
 	"testing"
+	"time"
 
 	"ecs/control/api"
 	"ecs/control/auth"
 	"ecs/control/batch"
+	"ecs/control/relay"
 	"ecs/control/replica"
 	"ecs/control/state"
 	"ecs/internal/access"
@@ -116,7 +118,7 @@ func (r release) checkRecord(t *testing.T, sn *state.Snapshot, dir string) {
 		answers = readJSON[map[string]any](t, r, answersFile)
 	}
 	answers["/v2/tasks?limit=1000&owner=*"] = map[string]any{"tasks": want}
-	get := serve(t, sn, dir)
+	get := serve(t, sn, dir, lastMoment(r.read(t, "tasks.json")))
 	for path, want := range answers {
 		for _, fault := range lost(path, want, get(path)) {
 			t.Error(fault)
@@ -124,12 +126,12 @@ func (r release) checkRecord(t *testing.T, sn *state.Snapshot, dir string) {
 	}
 }
 
-// answersFile has the release's answers about batches and webhooks, by the path of the request.
+// answersFile has the release's answers about batches, webhooks, images, logins and usage, by the path of the request.
 const answersFile = "answers.json"
 
 // serve returns a function that answers GET requests from a restored state, for the key in the
 // cluster's htpasswd file.
-func serve(t *testing.T, sn *state.Snapshot, dir string) func(path string) any {
+func serve(t *testing.T, sn *state.Snapshot, dir string, now time.Time) func(path string) any {
 	t.Helper()
 	file, err := auth.NewHtpasswd(filepath.Join(dir, "htpasswd"))
 	if err != nil {
@@ -143,10 +145,12 @@ func serve(t *testing.T, sn *state.Snapshot, dir string) func(path string) any {
 	if err != nil {
 		t.Fatal(err)
 	}
-	log := slog.New(slog.DiscardHandler)
+	log := slog.New(slog.NewTextHandler(t.Output(), &slog.HandlerOptions{Level: slog.LevelError}))
 	noTries := func(context.Context, []string) map[string]*ecsv1.DeliveryTries { return nil }
-	handler := api.New(api.Config{Reader: still{sn}, Auth: auth.NewKeyring(file, access.Admin, nil), Sealer: box,
-		Batches: batch.New(stillLog{sn: sn}, nil, box, log, batch.Keeping{}), Webhooks: api.Webhooks{Tries: noTries}, Log: log, Stats: telemetry.Discard()})
+	keeping := batch.Keeping{Store: openStore(t, sn, dir, box), Problem: func() error { return nil }, MaxFinished: func() int { return 1000 }}
+	handler := api.New(api.Config{Now: func() time.Time { return now }, Reader: still{sn}, Auth: auth.NewKeyring(file, access.Admin, nil), Sealer: box,
+		Outputs: relay.New(still{sn}, nil, keeping.Store, log),
+		Batches: batch.New(stillLog{sn: sn}, nil, box, log, keeping), Webhooks: api.Webhooks{Tries: noTries}, Log: log, Stats: telemetry.Discard()})
 	t.Cleanup(handler.Close)
 	cluster := readCluster(t, dir)
 	return func(path string) (answer any) {

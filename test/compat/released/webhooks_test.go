@@ -57,7 +57,9 @@ func (c *revived) checkWebhooks(ctx context.Context, t *testing.T, events *sync.
 		}
 	}
 	for _, b := range answerOf[api.BatchList](t, c.from, "/v2/batches").Batches {
-		want[b.ID] = map[string]any{"type": "batch.finished"}
+		if b.IdempotencyKey != movedBatch { // the script record has dropped its event
+			want[b.ID] = map[string]any{"type": "batch.finished"}
+		}
 	}
 	for _, d := range answerOf[api.WebhookList](t, c.from, "/v2/webhooks").Deliveries {
 		d.Event.Timestamp = d.Event.Timestamp.Add(c.by)

@@ -1,0 +1,120 @@
+//go:build full
+
+package released
+
+import (
+	"context"
+	"fmt"
+	"io"
+	"maps"
+	"net/http"
+	"net/url"
+	"os"
+	"path"
+	"slices"
+	"strings"
+	"testing"
+
+	"ecs/proto/api"
+	"ecs/test/compat/hostlist"
+	"ecs/test/images"
+)
+
+const (
+	// pausedFile has the id of the paused sandbox, its tokens, and a link to its port 8000.
+	pausedFile = "paused.json"
+	// hostsSandbox is the idempotency key of the running sandbox with a list of hosts.
+	hostsSandbox = "running-hosts"
+)
+
+// checkPaused resumes the paused sandbox, and reaches it in each way that the release has handed out.
+func (c *revived) checkPaused(ctx context.Context, t *testing.T) {
+	t.Helper()
+	old := readJSON[struct{ SandboxID, EnvdAccessToken, TrafficAccessToken, Link string }](t, c.from, pausedFile)
+	box := c.client.Sandbox(old.SandboxID)
+	hasFiles(ctx, t, box, map[string]string{"pushed": "pushed", "written": "paused", "later": "later"}) // it has auto_resume
+	installShell(ctx, t, box)
+	_, err := box.Run(ctx, api.ExecRequest{Command: []string{"/bin/sh", "-c", "cd /srv; printf $S >page; httpd -p 8000; httpd -p 8001"}})
+	must(t, "start two servers", err)
+	link, err := url.Parse(old.Link)
+	must(t, "parse the link", err)
+	for _, tt := range []struct {
+		name, path string
+		header     http.Header
+		opens      bool
+	}{
+		{"the link", link.Path + "page", http.Header{"Host": {link.Host}}, true},
+		{"no link", "/page", http.Header{"Host": {link.Host}}, false},
+		{"the public port", "/page", http.Header{"Host": {strings.Replace(link.Host, "8000", "8001", 1)}}, true},
+		{"the traffic token", "/page", http.Header{"Host": {link.Host}, "E2b-Traffic-Access-Token": {old.TrafficAccessToken}}, true},
+		{"the access token", "/files?path=/srv/page", http.Header{"E2b-Sandbox-Id": {box.ID()}, "X-Access-Token": {old.EnvdAccessToken}}, true},
+	} {
+		if status, answer := c.request(ctx, t, http.MethodGet, tt.path, nil, tt.header); (string(answer) == "secret") != tt.opens {
+			t.Errorf("with %s: got %d %s, want the sandbox's secret variable: %t", tt.name, status, answer, tt.opens)
+		}
+	}
+	must(t, "close the sandbox", box.Close(ctx))
+}
+
+// checkHosts resumes the sandbox that has lost its container with the cluster. It must have the files of its last
+// pause, and the list of hosts that it got after that.
+func (c *revived) checkHosts(ctx context.Context, t *testing.T) {
+	t.Helper()
+	hostlist.ServeNames(t, "127.0.0.2:8609") // the script record has put this address into the agent's settings
+	tasks := readJSON[[]api.Task](t, c.from, "tasks.json")
+	box := c.client.Sandbox(tasks[slices.IndexFunc(tasks, func(task api.Task) bool { return task.IdempotencyKey == hostsSandbox })].ID)
+	until(ctx, t, func() string {
+		if task, err := c.client.Get(ctx, box.ID()); err != nil || task.Paused == nil {
+			return fmt.Sprintf("got %v, want the lost sandbox to be paused: %v", asJSON(t, task), err)
+		}
+		return ""
+	})
+	_, err := box.Resume(ctx, 0)
+	must(t, "resume the lost sandbox", err)
+	hasFiles(ctx, t, box, map[string]string{"pushed": "pushed", "written": hostsSandbox})
+	installShell(ctx, t, box)
+	hostlist.Check(ctx, t, box, "a.listed.invalid", "dropped.invalid")
+	must(t, "close the sandbox", box.Close(ctx))
+	if out, err := c.try("--context", "listed", "run", "--allow-host", "dropped.invalid", images.Demo, "true"); err == nil || !strings.Contains(out, "*.listed.invalid") {
+		t.Errorf("got %v and %q for a host that the key may not reach, want a refusal that names its list", err, out)
+	}
+}
+
+// hasFiles compares all files in /srv, by their names.
+func hasFiles(ctx context.Context, t *testing.T, box *api.Sandbox, want map[string]string) {
+	t.Helper()
+	entries, err := box.ReadDir(ctx, "/srv")
+	must(t, "list /srv", err)
+	got := make(map[string]string)
+	for _, entry := range entries {
+		file, err := box.ReadFile(ctx, entry.Path)
+		must(t, "open "+entry.Path, err)
+		content, err := io.ReadAll(file)
+		file.Close()
+		must(t, "read "+entry.Path, err)
+		got[path.Base(entry.Path)] = string(content)
+	}
+	if !maps.Equal(got, want) {
+		t.Errorf("got the files %q in the sandbox %s, want %q", got, box.ID(), want)
+	}
+}
+
+// installShell replaces the /bin/sh of the recorded images, which does nothing, with this machine's busybox.
+func installShell(ctx context.Context, t *testing.T, box *api.Sandbox) {
+	t.Helper()
+	must(t, "install a shell", box.WriteFile(ctx, "/bin/sh", busybox(t)))
+}
+
+func busybox(t *testing.T) []byte {
+	t.Helper()
+	program, err := os.ReadFile("/bin/busybox")
+	must(t, "read busybox", err)
+	return program
+}
+
+func must(t *testing.T, what string, err error) {
+	t.Helper()
+	if err != nil {
+		t.Fatalf("%s: %v", what, err)
+	}
+}
