@@ -5,8 +5,11 @@ package released
 import (
 	"bytes"
 	"context"
+	"crypto/tls"
+	"errors"
 	"flag"
 	"fmt"
+	"net/http"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -21,6 +24,7 @@ import (
 
 	"ecs/ops/devcluster"
 	"ecs/proto/api"
+	"ecs/test/compat/installed"
 	"ecs/test/compat/released/releases"
 	"ecs/test/harness/lock"
 	"ecs/test/harness/ports"
@@ -124,6 +128,7 @@ type revived struct {
 	backup, backupKey string // paths
 	daemons           map[string]*exec.Cmd
 	endpoint          string // the URL of one control node
+	http              *http.Client
 	client            *api.Client
 }
 
@@ -157,16 +162,22 @@ func revive(t *testing.T, r release, programs string) *revived {
 			c.renewBackup(t, authority)
 		}
 	}
+	// The oldest cluster keeps its settings, to show that the files of an earlier `ecsctl dev up` work as they are.
+	scheme, transport := "http://", &http.Transport{ForceAttemptHTTP2: true}
+	if r.Number != releases.All()[0].Number {
+		scheme, transport.TLSClientConfig = "https://", c.makeInstallation(t, contexts)
+	}
+	c.http = &http.Client{Transport: transport}
 	var endpoints []string
 	for _, n := range c.Nodes {
 		if n.Role == api.NodeControl {
 			transplant(t, filepath.Join(c.dir, n.Name, "data"), c.by, addresses)
-			endpoints = append(endpoints, "http://"+n.HTTP)
+			endpoints = append(endpoints, scheme+n.HTTP)
 		}
 	}
 	c.endpoint = endpoints[0]
 	var err error
-	if c.client, err = api.New(endpoints, c.Key, c.Secret); err != nil {
+	if c.client, err = api.New(endpoints, c.Key, c.Secret, api.WithTransport(transport)); err != nil {
 		t.Fatal(err)
 	}
 	t.Cleanup(c.client.Close)
@@ -179,6 +190,19 @@ func revive(t *testing.T, r release, programs string) *revived {
 		c.start(t, n.Name, "ecs-"+n.Role, "config")
 	}
 	return c
+}
+
+// makeInstallation switches the cluster and the files with its contexts to TLS, and the agents to the shipped runtime.
+func (c *revived) makeInstallation(t *testing.T, contexts []string) *tls.Config {
+	t.Helper()
+	installed.UseShippedRuntime(t, c.dir)
+	trust := devcluster.Status{CACert: installed.UseTLS(t, c.dir)}
+	t.Setenv("SSL_CERT_FILE", trust.CACert) // for ecsctl and Python
+	for _, file := range contexts {
+		text, err := os.ReadFile(file)
+		must(t, "change the contexts", errors.Join(err, os.WriteFile(file, bytes.ReplaceAll(text, []byte("http://"), []byte("https://")), 0o600)))
+	}
+	return &tls.Config{RootCAs: trust.Roots()}
 }
 
 var address = regexp.MustCompile(`127\.0\.0\.1:\d+`)

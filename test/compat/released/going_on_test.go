@@ -93,7 +93,7 @@ func (c *revived) request(ctx context.Context, t *testing.T, method, path string
 	if r.Host == "" { // the visitor of a port has no key
 		r.SetBasicAuth(c.Key, c.Secret)
 	}
-	resp, err := http.DefaultClient.Do(r)
+	resp, err := c.http.Do(r)
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -16,7 +16,7 @@ import (
 // admit creates an API key and a join token through a control node, whatever the versions
 // of the node and of the leader.
 func (c *cluster) admit(ctx context.Context, n *node) error {
-	client, err := api.New([]string{n.HTTP}, c.Key, c.Secret) // it repeats requests during an election
+	client, err := api.New([]string{n.HTTP}, c.Key, c.Secret, api.WithRoots(c.Roots())) // it repeats requests during an election
 	if err != nil {
 		return err
 	}

@@ -20,7 +20,9 @@ import (
 	"time"
 
 	"ecs/ops/devcluster"
+	"ecs/ops/package/shipped"
 	"ecs/proto/api"
+	"ecs/test/compat/installed"
 	"ecs/test/harness/ports"
 )
 
@@ -77,7 +79,8 @@ func (p *process) end(ctx context.Context) error {
 	}
 }
 
-// start starts a cluster of a version, with further flags of `ecsctl dev up`. It is removed at the end of the test.
+// start starts a cluster of a version, which is removed at the end of the test. It is like an installation as far as that
+// version allows, unless further flags of `ecsctl dev up` say otherwise.
 func start(t *testing.T, p programs, flags ...string) *cluster {
 	t.Helper()
 	parent, err := os.MkdirTemp("", "ecs-up-") // short, because paths of sockets are limited
@@ -107,14 +110,10 @@ func start(t *testing.T, p programs, flags ...string) *cluster {
 			t.Error(err)
 		}
 	})
+	args := slices.Concat([]string{"dev", "up", "--json", "--dir", dir, "--agents", "2", "--warm-count", strconv.Itoa(shipped.WarmCount())},
+		p.ifKnown(t, "--tls"), p.ifKnown(t, "--runtime", shipped.Runtime()), p.ifKnown(t, "--object-store", filepath.Join(dir, "objects")))
 	for try := 0; ; try++ {
-		port := ports.For(t)
-		// The witness counts runs by the engine's events, which name no task for direct and warm containers.
-		args := []string{"dev", "up", "--json", "--dir", dir, "--agents", "2", "--http-port", strconv.Itoa(port), "--warm-count", "0"}
-		if help, _, _ := p.ecsctl(life, nil, "dev", "up", "--help"); strings.Contains(string(help), "--runtime") {
-			args = append(args, "--runtime", "docker")
-		}
-		out, said, err := p.ecsctl(life, nil, append(args, flags...)...)
+		out, said, err := p.ecsctl(life, nil, slices.Concat(args, []string{"--http-port", strconv.Itoa(ports.For(t))}, flags)...)
 		if err != nil && strings.Contains(said, "in use") && try < 5 {
 			continue
 		}
@@ -126,12 +125,37 @@ func start(t *testing.T, p programs, flags ...string) *cluster {
 		}
 		break
 	}
+	plain := c.CACert == "" // before 1.4.0, `ecsctl dev up` had no --tls
+	if plain {
+		c.CACert = installed.UseTLS(t, dir)
+	}
+	c.Endpoints = nil
 	for _, n := range c.Nodes {
+		if n.Role == roleControl {
+			n.HTTP = strings.Replace(n.HTTP, "http:", "https:", 1)
+			c.Endpoints = append(c.Endpoints, n.HTTP)
+		}
 		if err := c.adopt(n, p); err != nil {
 			t.Fatal(err)
 		}
 	}
+	if plain {
+		for _, n := range c.controls() {
+			must(t, "restart "+n.Name+" with TLS", n.install(life, p))
+		}
+	}
 	return c
+}
+
+// ifKnown returns a flag with its value if this version's `ecsctl dev up` has it.
+func (p programs) ifKnown(t *testing.T, flag ...string) []string {
+	t.Helper()
+	help, _, err := p.ecsctl(life, nil, "dev", "up", "--help")
+	must(t, "get the help of dev up", err)
+	if !strings.Contains(help, flag[0]+" ") {
+		return nil
+	}
+	return flag
 }
 
 func (c *cluster) adopt(d devcluster.Node, p programs) error {
@@ -149,7 +173,7 @@ func (c *cluster) adopt(d devcluster.Node, p programs) error {
 		n.fence = own(fence)
 	}
 	if d.Role == roleControl {
-		if n.client, err = api.New([]string{d.HTTP}, c.Key, c.Secret, api.WithPatience(0)); err != nil {
+		if n.client, err = api.New([]string{d.HTTP}, c.Key, c.Secret, api.WithPatience(0), api.WithRoots(c.Roots())); err != nil {
 			return err
 		}
 	}
@@ -174,7 +198,7 @@ func (p programs) ecsctl(ctx context.Context, c *cluster, args ...string) (stdou
 
 // callerEnv returns the environment in which a client uses the cluster.
 func (c *cluster) callerEnv() []string {
-	return append(os.Environ(), "ECS_ENDPOINT="+strings.Join(c.Endpoints, ","), "ECS_KEY="+c.Key, "ECS_SECRET="+c.Secret)
+	return append(os.Environ(), "ECS_ENDPOINT="+strings.Join(c.Endpoints, ","), "ECS_KEY="+c.Key, "ECS_SECRET="+c.Secret, "ECS_CA_CERT="+c.CACert)
 }
 
 func (c *cluster) controls() []*node { return c.withRole(true) }

@@ -59,7 +59,7 @@ func (c *cluster) runs(t *testing.T, members []newMember) {
 	t.Helper()
 	ctx, cancel := context.WithTimeout(life, stepWithin)
 	defer cancel()
-	client, err := api.New(c.Endpoints, c.Key, c.Secret)
+	client, err := c.Client()
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -18,17 +18,17 @@ import (
 )
 
 // lastWithoutPauses is the last release that cannot pause a sandbox.
-const lastWithoutPauses = "42028db9"
+const lastWithoutPauses = "1.2.0"
 
 func TestPausesBeginAfterAnUpgradeAndSuitOldClients(t *testing.T) {
 	all := releases.All()
-	old, err := builds.released(life, all[slices.IndexFunc(all, func(r releases.Release) bool { return r.Commit == lastWithoutPauses })], "...")
+	old, err := builds.released(life, all[slices.IndexFunc(all, func(r releases.Release) bool { return r.Number == lastWithoutPauses })], "...")
 	must(t, "build the release", err)
 	fresh := today(t)
-	c := start(t, old, "--controls", "1", "--object-store", t.TempDir())
+	c := start(t, old, "--controls", "1")
 	ctx, cancel := context.WithTimeout(life, 3*stepWithin)
 	defer cancel()
-	client, err := api.New(c.Endpoints, c.Key, c.Secret)
+	client, err := c.Client()
 	must(t, "make a client", err)
 	defer client.Close()
 	box, err := client.OpenSandbox(ctx, api.TaskRequest{Image: image})

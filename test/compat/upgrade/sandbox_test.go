@@ -13,6 +13,7 @@ import (
 
 	"ecs/proto/api"
 	"ecs/proto/api/attach"
+	"ecs/test/compat/hostlist"
 	"ecs/test/compat/released/releases"
 )
 
@@ -24,16 +25,23 @@ func TestASandboxKeepsItsOldHelper(t *testing.T) {
 		from = from[len(from)-1:]
 	}
 	for _, r := range from {
-		t.Run(r.Commit, func(t *testing.T) {
+		t.Run(r.Number, func(t *testing.T) {
 			old, fresh := withOldAgent(t, r), today(t)
 			for _, runtime := range []string{"docker", "direct"} {
 				t.Run(runtime, func(t *testing.T) {
-					upgradeUnderSandbox(t, start(t, old, "--controls", "1", "--agents", "1", "--runtime", runtime), r, fresh)
+					flags := []string{"--controls", "1", "--agents", "1", "--runtime", runtime}
+					if hasLists(r) {
+						flags = append(flags, "--set", "agent.hosts_dns="+hostlist.ServeNames(t, "127.0.0.1:0"))
+					}
+					upgradeUnderSandbox(t, start(t, old, flags...), r, fresh)
 				})
 			}
 		})
 	}
 }
+
+// hasLists reports whether the agent of a release enforces lists of hosts.
+func hasLists(r releases.Release) bool { return r.LogVersion >= 8 }
 
 // withOldAgent returns the current programs with the agent of a release. Its control node would take
 // minutes to compile, and knows nothing about the commands of a sandbox.
@@ -52,14 +60,22 @@ func withOldAgent(t *testing.T, r releases.Release) programs {
 func upgradeUnderSandbox(t *testing.T, c *cluster, r releases.Release, fresh programs) {
 	ctx, cancel := context.WithTimeout(life, stepWithin)
 	defer cancel()
-	client, err := api.New(c.Endpoints, c.Key, c.Secret)
+	client, err := c.Client()
 	must(t, "make a client", err)
 	defer client.Close()
 	if nodes, err := client.Nodes(ctx); err != nil || len(nodes) != 1 || nodes[0].Version != r.Commit {
 		t.Fatalf("got the agents %+v, want one of version %s: %v", nodes, r.Commit, err)
 	}
-	box, err := client.OpenSandbox(ctx, api.TaskRequest{Image: image})
+	request := api.TaskRequest{Image: image}
+	if hasLists(r) {
+		request.Network, request.AllowHosts = "hosts", []string{"dropped.invalid"}
+	}
+	box, err := client.OpenSandbox(ctx, request)
 	must(t, "open a sandbox", err)
+	if hasLists(r) {
+		_, err := box.SetAllowedHosts(ctx, []string{"listed.invalid"})
+		must(t, "change the list of hosts", err)
+	}
 	must(t, "write a file", box.WriteFile(ctx, "/tmp/old/file", []byte("kept")))
 	_, err = box.Run(ctx, api.ExecRequest{Command: []string{"httpd", "-p", "8080", "-h", "/tmp/old"}}) // it returns once it listens
 	must(t, "start a server", err)
@@ -76,6 +92,9 @@ func upgradeUnderSandbox(t *testing.T, c *cluster, r releases.Release, fresh pro
 
 	finishCommands(ctx, t, box)
 	useFiles(ctx, t, box)
+	if hasLists(r) {
+		hostlist.Check(ctx, t, box, "listed.invalid", "dropped.invalid")
+	}
 	port, err := attach.Dial(ctx, client, box.ID(), 8080)
 	must(t, "connect to the server", err)
 	defer port.Close()

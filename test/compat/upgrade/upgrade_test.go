@@ -29,7 +29,7 @@ func TestUpgrade(t *testing.T) {
 		from, orders = from[len(from)-1:], orders[:1]
 	}
 	for _, r := range from {
-		t.Run(r.Commit, func(t *testing.T) {
+		t.Run(r.Number, func(t *testing.T) {
 			old, err := builds.released(life, r, "...")
 			if err != nil {
 				t.Fatal(err)
@@ -59,7 +59,8 @@ func upgradeToTheNextLogVersion(t *testing.T) {
 func upgrade(t *testing.T, old, fresh programs, place int) {
 	began := time.Now()
 	defer func() { t.Logf("took %s", time.Since(began).Round(time.Second)) }()
-	c := start(t, old)
+	// The witness counts runs by the engine's events, which name no task for direct and warm containers.
+	c := start(t, old, append(old.ifKnown(t, "--runtime", "docker"), "--warm-count", "0")...)
 	for _, n := range c.agents() {
 		if err := n.install(life, old); err != nil { // with the test's settings
 			t.Fatal(err)
