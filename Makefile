@@ -1,6 +1,7 @@
 # Every target is one visible command. `make help` lists them.
 GO      ?= go
-VERSION ?= $(shell git describe --tags --always --dirty 2>/dev/null || echo dev)
+# VERSION=1.2.3 replaces the version that ops/package/version finds.
+VERSION ?=
 export VERSION
 
 # Checks, tools and tests are built with the settings of the programs. Go compiles all dependencies again
@@ -25,13 +26,13 @@ help: ## list the targets
 .PHONY: build
 build: ## build the programs into bin/
 	@test/scripts/setup/go.sh
-	$(GO) build -ldflags '-w -X ecs/internal/version.linked=$(VERSION)' -o bin/ ./cmd/...
+	$(GO) build -ldflags '-w -X ecs/internal/version.linked=$(or $(VERSION),$(shell ops/package/version --no-build-time))' -o bin/ ./cmd/...
 
 .PHONY: dist
 dist: ## make packages for Debian and Ubuntu, tar archives, container images, ecsctl for macOS and Windows, and the Python client in dist/
 	@test/scripts/setup/go.sh
 	@test/scripts/setup/tools.sh python3
-	@VERSION=$(if $(filter file,$(origin VERSION)),,$(VERSION)) ops/package/dist dist
+	@ops/package/dist dist
 
 # Where `make install` puts things: $(DESTDIR)$(PREFIX), settings in $(DESTDIR)/etc/ecs.
 PREFIX ?= /usr/local

@@ -36,7 +36,7 @@ func TestPythonClient(t *testing.T) {
 		"PATH="+harness.Binaries+":"+os.Getenv("PATH"), "PYTHONPATH=", "PYTHONDONTWRITEBYTECODE=1", "ECS_TEST_IMAGE="+harness.Busybox)}
 
 	// The repository is a new one, so that the test sees changes that are not committed.
-	p.run(t, "sh", "-ec", `mkdir -p clone/proto; cp -r "$1" clone/proto/; cd clone
+	p.run(t, "sh", "-ec", `mkdir -p clone/proto clone/internal; cp -r "$1" clone/proto/; cp -r "$1/../../internal/version" clone/internal/; cd clone
 		export GIT_CONFIG_GLOBAL=/dev/null; git init -q; git add .; git -c user.name=test -c user.email=test@example.com commit -qm client`, "sh", source)
 	fromGit := p.install(t, "from-git", "git+file://"+p.dir+"/clone#subdirectory=proto/python")
 	wheel := p.run(t, "python3", source+"/wheel_backend.py", ".", "1.2.3") // as ops/package/dist does

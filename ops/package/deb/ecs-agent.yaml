@@ -34,5 +34,6 @@ contents:
   - {src: usr/share/man/man8/ecs-helper.8.gz, dst: /usr/share/man/man8/ecs-helper.8.gz}
   - {src: usr/share/man/man8/ecs-init.8.gz, dst: /usr/share/man/man8/ecs-init.8.gz}
   - {src: deb/copyright, dst: /usr/share/doc/ecs-agent/copyright}
+  - {src: usr/share/doc/ecs/CHANGELOG.md.gz, dst: /usr/share/doc/ecs-agent/changelog.gz}
   - {src: usr/share/doc/ecs/notices.gz, dst: /usr/share/doc/ecs-agent/notices.gz}
   - {src: usr/share/doc/ecs/examples/agent.yaml, dst: /usr/share/doc/ecs-agent/examples/agent.yaml}

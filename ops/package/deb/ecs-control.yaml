@@ -25,5 +25,6 @@ contents:
   - {src: etc/ecs/control.yaml, dst: /etc/ecs/control.yaml, type: config}
   - {src: usr/share/man/man8/ecs-control.8.gz, dst: /usr/share/man/man8/ecs-control.8.gz}
   - {src: deb/copyright, dst: /usr/share/doc/ecs-control/copyright}
+  - {src: usr/share/doc/ecs/CHANGELOG.md.gz, dst: /usr/share/doc/ecs-control/changelog.gz}
   - {src: usr/share/doc/ecs/notices.gz, dst: /usr/share/doc/ecs-control/notices.gz}
   - {src: usr/share/doc/ecs/examples/control.yaml, dst: /usr/share/doc/ecs-control/examples/control.yaml}

@@ -20,4 +20,5 @@ contents:
   - {src: usr/share/zsh/vendor-completions/_ecsctl, dst: /usr/share/zsh/vendor-completions/_ecsctl}
   - {src: usr/share/fish/vendor_completions.d/ecsctl.fish, dst: /usr/share/fish/vendor_completions.d/ecsctl.fish}
   - {src: deb/copyright, dst: /usr/share/doc/ecsctl/copyright}
+  - {src: usr/share/doc/ecs/CHANGELOG.md.gz, dst: /usr/share/doc/ecsctl/changelog.gz}
   - {src: usr/share/doc/ecs/notices.gz, dst: /usr/share/doc/ecsctl/notices.gz}

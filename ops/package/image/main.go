@@ -61,8 +61,8 @@ func run(version, arch, root, to string) error {
 	}
 	for called, img := range images {
 		file := filepath.Join(to, fmt.Sprintf("%s-image_%s_%s.tar", called, version, arch))
-		// A version may contain a +, which a tag must not.
-		if err := img.write(file, called+":"+strings.ReplaceAll(version, "+", "-"), arch); err != nil {
+		// A version may contain + and ~, which a tag must not.
+		if err := img.write(file, called+":"+strings.NewReplacer("+", "-", "~", "-").Replace(version), arch); err != nil {
 			return fmt.Errorf("%s: %w", called, err)
 		}
 	}

@@ -22,6 +22,10 @@ class Wheel(Case):
     def test_versions_of_debian_become_those_of_python(self):
         for debian, python in {
             "1.2.3": "1.2.3",
+            "1.4.0~dev": "1.4.0.dev0",
+            "1.4.0~dev20270102030405+g0123abcd": "1.4.0.dev20270102030405+g0123abcd",
+            "1.4.0~dev20270102030405.1+g0123abcd.dirty": "1.4.0.dev20270102030405+1.g0123abcd.dirty",
+            "1.4.0+20270102030405+g0123abcd": "1.4.0+20270102030405.g0123abcd",
             "1.2~rc1": "1.2rc1",
             "1.2.3-4-gABC": "1.2.3+4.gabc",
             "0.20260102030405+g0123abc.dirty2026": "0.20260102030405+g0123abc.dirty2026",

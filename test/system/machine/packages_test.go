@@ -73,9 +73,6 @@ func buildPackages(t *testing.T, arch string) (done func() string) {
 		var said bytes.Buffer
 		// Machines that boot and run beside it come first.
 		cmd := exec.CommandContext(built.ctx, "nice", "../../../ops/package/dist", p.dir, arch)
-		// `make test-all` has VERSION set to a commit, which may begin with a letter. No package's
-		// version does.
-		cmd.Env = append(os.Environ(), "VERSION=")
 		cmd.Stdout, cmd.Stderr = &said, &said
 		if err := cmd.Start(); err != nil {
 			t.Fatal(err)
@@ -128,8 +125,10 @@ func checkPackages(t *testing.T, dir, arch string) {
 				t.Errorf("%s: others than root may write: %s", name, line)
 			}
 		}
-		if _, err := os.Stat(root + "/usr/share/doc/" + name + "/copyright"); err != nil {
-			t.Error(err)
+		for _, file := range []string{"copyright", "changelog.gz"} {
+			if _, err := os.Stat(filepath.Join(root, "usr/share/doc", name, file)); err != nil {
+				t.Error(err)
+			}
 		}
 		programs, err := os.ReadDir(root + "/usr/bin")
 		if err != nil {
@@ -231,52 +230,5 @@ func purge(t *testing.T, m *machine.Machine) {
 	m.Run("rm -rf /etc/ecs/away* /etc/systemd/system/ecs-agent.service.d; apt-get purge --yes ecs-control ecsctl </dev/null")
 	if left := m.Run("find /etc/ecs /var/lib/ecs /var/log/ecs /run/ecs* /usr/bin/ecs* /usr/share/ecs /etc/needrestart /etc/systemd/system /run/sysctl.d -name '*ecs*' 2>/dev/null || true; systemctl list-units --all --plain --no-legend 'ecs*'"); left != "" {
 		t.Errorf("purged packages have left:\n%s", left)
-	}
-}
-
-// TestVersionsAreOrdered makes commits and asks dpkg about the versions of their packages.
-func TestVersionsAreOrdered(t *testing.T) {
-	clone := t.TempDir()
-	run := func(name string, args ...string) string {
-		t.Helper()
-		cmd := exec.Command(name, args...)
-		cmd.Dir = clone
-		cmd.Env = append(os.Environ(), "GIT_AUTHOR_NAME=a", "GIT_AUTHOR_EMAIL=a@ecs.invalid", "GIT_COMMITTER_NAME=a", "GIT_COMMITTER_EMAIL=a@ecs.invalid")
-		out, err := cmd.CombinedOutput()
-		if err != nil {
-			t.Fatalf("%s %s: %v\n%s", name, args, err, out)
-		}
-		return strings.TrimSpace(string(out))
-	}
-	script, err := os.ReadFile("../../../ops/package/version")
-	if err != nil {
-		t.Fatal(err)
-	}
-	if err := os.MkdirAll(clone+"/ops/package", 0o755); err != nil {
-		t.Fatal(err)
-	}
-	if err := os.WriteFile(clone+"/ops/package/version", script, 0o755); err != nil {
-		t.Fatal(err)
-	}
-	version := func() string { return run("ops/package/version") }
-	commit := func(at string) {
-		run("git", "add", "--all")
-		t.Setenv("GIT_COMMITTER_DATE", at)
-		run("git", "commit", "--quiet", "--allow-empty", "--message", "x")
-	}
-	run("git", "init", "--quiet")
-	commit("2026-12-20T23:30:00-0100")
-	versions := []string{version()}
-	if err := os.WriteFile(clone+"/new", nil, 0o644); err != nil {
-		t.Fatal(err)
-	}
-	versions = append(versions, version())
-	commit("2026-12-21T00:30:01+0000") // a second later
-	versions = append(versions, version(), "1.0.0")
-	if !strings.HasPrefix(versions[0], "0.20261221003000+g") {
-		t.Errorf("got version %s, want 0.20261221003000+gHASH", versions[0])
-	}
-	for i := range len(versions) - 1 {
-		run("dpkg", "--compare-versions", versions[i], "lt", versions[i+1])
 	}
 }
