@@ -175,7 +175,7 @@ func New(cfg Config) *Handler {
 		&v1.Resource{Env: env, Output: output, Cluster: cfg.Cluster, Version: cfg.Version, Waiting: &h.v1Waiting},
 		sessions,
 	))
-	pages := &dashboard.Dashboard{API: own.findAndServe, Gate: gate, Sessions: sessions, Problems: env.Problems, Log: cfg.Log}
+	pages := &dashboard.Dashboard{API: own.findAndServe, Gate: gate, Sessions: sessions, Problems: env.Problems, Log: cfg.Log, Version: cfg.Version}
 	foreign := &e2b.Resource{Env: env, Tasks: cfg.Tasks, Saver: lifecycle, Hosts: networks, Meter: cfg.Meter, Dialer: dialer, Interpreter: code, Gate: gate, MAC: cfg.Sealer.MAC}
 
 	h.builder = &templates.Builder{Images: cfg.StoredImages, Agents: cfg.Saves, Change: cfg.Change, Log: cfg.Log, Stopping: env.State.Stopping}

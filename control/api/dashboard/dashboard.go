@@ -53,6 +53,7 @@ type Dashboard struct {
 	Sessions *session.Sessions
 	Problems *route.Problems
 	Log      *slog.Logger
+	Version  string // of this control node
 }
 
 // The Content-Security-Policy of every page: only files of this server, no inline scripts
@@ -94,8 +95,8 @@ type page struct {
 	Data  any
 
 	// set by render
-	Assets, Key, Role, CID string
-	Operates               bool
+	Assets, Key, Role, CID, Version string
+	Operates                        bool
 }
 
 // renderLive writes a page that updates itself from its own address.
@@ -106,7 +107,7 @@ func (t *request) renderLive(name string, p page) error {
 
 // render writes a page.
 func (t *request) render(status int, name string, p page) error {
-	p.Assets, p.CID = builtAssets().base, telemetry.CID(t.r.Context())
+	p.Assets, p.CID, p.Version = builtAssets().base, telemetry.CID(t.r.Context()), t.d.Version
 	if t.known {
 		p.Key, p.Role, p.Operates = t.r.Caller.Key, string(t.r.Caller.Role), t.operates()
 	}

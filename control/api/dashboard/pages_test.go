@@ -51,7 +51,7 @@ func TestSessionBeginsAndEnds(t *testing.T) {
 		t.Errorf("got cookie %q without TLS", cookie)
 	}
 	page := b.Get("/ui/cluster")
-	w.Shows(page, http.StatusOK, "olga", "(operate)", "Sign out")
+	w.Shows(page, http.StatusOK, "olga", "(operate)", "Sign out", "ECS 1.2.3")
 	for name, want := range map[string]string{"Cache-Control": "no-store", "X-Content-Type-Options": "nosniff", "Referrer-Policy": "same-origin", "Cross-Origin-Resource-Policy": "same-origin"} {
 		if got := page.Header.Get(name); got != want {
 			t.Errorf("%s: got %q, want %q", name, got, want)

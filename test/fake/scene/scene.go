@@ -72,7 +72,7 @@ func New(t testing.TB, agents int) *Scene {
 	log := slog.New(slog.DiscardHandler)
 	rest := surroundings{scene: s}
 	server := httptest.NewServer(api.New(api.Config{Reader: rest, Explainer: rest, Cluster: rest, Outputs: rest, Sealer: rest,
-		Batches: s.batches(time.Now()), History: s.history, Auth: auth.NewKeyring(nil, "", rest), Log: log}))
+		Batches: s.batches(time.Now()), History: s.history, Auth: auth.NewKeyring(nil, "", rest), Log: log, Version: s.info.Version}))
 	t.Cleanup(server.Close)
 	s.URL = server.URL
 	return s
