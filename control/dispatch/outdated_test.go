@@ -11,7 +11,7 @@ import (
 func TestAgentsOfOtherVersionsAreAcceptedWithinBounds(t *testing.T) {
 	for announced, older := range map[uint32]string{
 		version.FirstReleasedLog - 1: "newer version on the agent",
-		0:                            "", // an agent of the first release announces none
+		0:                            "", // an agent of release 1.0.0 announces none
 		version.FirstReleasedLog:     "",
 		version.Log:                  "",
 		version.Log + 1:              "",

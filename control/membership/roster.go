@@ -121,7 +121,7 @@ func (r *Roster) NameCluster(ctx context.Context) error {
 	}
 	// The identity comes last, because it tells later leaders that nothing is left to do.
 	if err := r.upgrades.Begin(ctx); err != nil && ctx.Err() == nil {
-		r.cfg.Log.Info("the cluster starts with the log version of the first release", "err", err)
+		r.cfg.Log.Info("the cluster starts with the log version of release 1.0.0", "err", err)
 	}
 	_, err := r.cfg.Peers.Propose(ctx, state.Found{Cluster: ulid.Make().String()}, "set the cluster's identity")
 	return err

@@ -26,7 +26,7 @@ func headerOf(t *testing.T, sn *state.Snapshot) *ecsv1.SnapshotHeader {
 	return first.GetHeader()
 }
 
-// The first release reads only format 1 and ignores unknown data. So that format is used
+// Release 1.0.0 reads only format 1 and ignores unknown data. So that format is used
 // only while the state contains nothing newer.
 func TestTheSnapshotFormatDependsOnTheLogVersion(t *testing.T) {
 	w := busy(t)
@@ -60,7 +60,7 @@ func TestASnapshotOfALaterLogVersionIsRefusedWithAnInstruction(t *testing.T) {
 	}
 }
 
-// TestStampKeepsToTheLogVersionInUse: a follower of the first release must be able to read all
+// TestStampKeepsToTheLogVersionInUse: a follower of release 1.0.0 must be able to read all
 // commands except the switch itself.
 func TestStampKeepsToTheLogVersionInUse(t *testing.T) {
 	for name, c := range map[string]struct {

@@ -21,7 +21,7 @@ import (
 	ecsv1 "ecs/proto/ecs/v1"
 )
 
-// The formats of a snapshot's stream. The first release reads only formatWithoutLogVersion, and
+// The formats of a snapshot's stream. Release 1.0.0 reads only formatWithoutLogVersion, and
 // does not look for a log version in a snapshot. The state of a newer log version is therefore
 // written in formatWithLogVersion, which that release refuses. Otherwise it would silently
 // drop what it does not know.

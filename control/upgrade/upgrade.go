@@ -250,7 +250,7 @@ func (up *Upgrader) CheckJoin(id string, req *ecsv1.JoinRequest) error {
 	if known >= sn.LogVersion() {
 		return nil
 	}
-	// The first release publishes its version only in gossip.
+	// Release 1.0.0 publishes its version only in gossip.
 	theirs := cmp.Or(req.GetVersion(), up.of(id).version, "an early one")
 	return &task.Error{Code: task.CodeMembership, Message: fmt.Sprintf("node %s runs version %s, which supports rules up to log version %d, but the cluster uses log version %d since version %s: install version %s on the node",
 		id, theirs, known, sn.LogVersion(), sn.LogVersionRelease(), up.cfg.Version)}

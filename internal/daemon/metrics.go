@@ -12,13 +12,13 @@ import (
 // Metrics are the settings for a daemon's metrics.
 type Metrics struct {
 	Addr string // where they are served without a key; empty: nowhere
-	Old  bool   // also under the names of the first release
+	Old  bool   // also under the names of release 1.0.0
 }
 
 // Define declares the settings.
 func (m *Metrics) Define(fs *flag.FlagSet) {
 	fs.StringVar(&m.Addr, "metrics-addr", "", "`HOST:PORT` for metrics without a key, at /metrics, for Prometheus; empty: none")
-	fs.BoolVar(&m.Old, "old-metrics", true, "also export metrics under the names of the first release")
+	fs.BoolVar(&m.Old, "old-metrics", true, "also export metrics under the names of release 1.0.0")
 }
 
 // Check returns an error if the settings can't be used.

@@ -23,8 +23,8 @@ type Member struct {
 	Founders    uint64
 	Incarnation uint64 // of the cluster that a control node belongs to
 	Recovery    string // the recovery that created this incarnation
-	// LogVersion is the newest log version that the member supports; see package version. Members of the first
-	// release publish none, which is read as 0.
+	// LogVersion is the newest log version that the member supports; see package version. Members of release 1.0.0
+	// publish none, which is read as 0.
 	LogVersion uint32
 	// The whole capacity of an agent. What is free is in the replicated state, not in gossip.
 	MilliCPU, Memory int64

@@ -25,7 +25,7 @@ type Field struct {
 // Phrase describes one node or many in the explanation of why a task waits. Detail follows both forms.
 type Phrase struct{ One, Many, Detail string }
 
-// Fields has an entry for each field that the first release lacks, or that only some nodes offer. If several entries apply
+// Fields has an entry for each field that release 1.0.0 lacks, or that only some nodes offer. If several entries apply
 // to a task, messages name the first. Applying the Raft log depends on Since and Attribute, so they must not change after
 // a release: a new value of an existing field gets its own entry. test/fields compares the table with the releases.
 var Fields = []Field{

@@ -21,7 +21,7 @@ type Metrics struct {
 }
 
 // NewMetrics returns the metrics of a program, Control or Agent, together with those of the
-// Go runtime and the process. With first they also have the names of the first release:
+// Go runtime and the process. With first they also have the names of release 1.0.0:
 // summaries, and the metrics of raft and memberlist. It sets go-metrics' global instance,
 // because these libraries use it: call it once, from main.
 func NewMetrics(program string, first bool) *Metrics {

@@ -96,7 +96,7 @@ type Token struct {
 	Node    string    `json:"node,omitempty"` // that used it
 	// Uses is how many nodes it admits, if more than 1. Nodes are those that have used
 	// it; nil: none. Nodes is a pointer because programs may compare tokens with ==, as
-	// they could in the first release.
+	// they could in release 1.0.0.
 	Uses  int       `json:"uses,omitempty"`
 	Nodes *[]string `json:"nodes,omitempty"`
 }

@@ -4250,7 +4250,7 @@ components:
       required: [rules, known, reversible, next, nodes]
       properties:
         rules: {type: integer, description: The log version that the cluster uses}
-        rules_version: {type: string, description: 'The version of ECS that introduced that log version; absent: the first release'}
+        rules_version: {type: string, description: 'The version of ECS that introduced that log version; absent: release 1.0.0'}
         known: {type: integer, description: The newest log version that every control node knows}
         reversible: {type: boolean, description: Control nodes can still go back to the previous version}
         finalize_at: {type: string, format: date-time, description: 'When the leader switches to the newer log version automatically, if it does'}

@@ -10,7 +10,7 @@ import (
 // its log is applied; newer rules are enabled once every control node knows them.
 type Upgrade struct {
 	Rules        uint32 `json:"rules"`                   // in use
-	RulesVersion string `json:"rules_version,omitempty"` // version that introduced them; absent: the first release
+	RulesVersion string `json:"rules_version,omitempty"` // version that introduced them; absent: release 1.0.0
 	Known        uint32 `json:"known"`                   // the newest that every control node knows
 	// Reversible: control nodes can still go back to the previous version.
 	Reversible bool `json:"reversible"`

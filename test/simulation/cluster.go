@@ -60,8 +60,8 @@ type Options struct {
 	Audit io.Writer
 	// FirstKey stores a control node's first admin key. Nil: none is created.
 	FirstKey func(node string) auth.FirstKey
-	// Released reports whether a control node announces only the log version of the first
-	// release. It is called at each start. Nil: none does.
+	// Released reports whether a control node announces only the log version of release 1.0.0.
+	// It is called at each start. Nil: none does.
 	Released func(node string) bool
 	// Gossip may change the configuration of a node's gossip at each start. Its Name is the node's host.
 	Gossip func(*gossip.Config)

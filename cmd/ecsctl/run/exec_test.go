@@ -127,7 +127,7 @@ func TestExecSaysThatAClusterIsTooOld(t *testing.T) {
 	s := clitest.NewService(t)
 	i := clitest.Commands(Exec)(s, before(t, s, func(w http.ResponseWriter, r *http.Request) bool {
 		unknown := strings.HasSuffix(r.URL.Path, "/exec")
-		if unknown { // the answer of the release 7d91bcc
+		if unknown { // the answer of release 1.1.0
 			w.Header().Set("Content-Type", "application/problem+json")
 			w.WriteHeader(http.StatusNotFound)
 			w.Write([]byte(`{"status":404,"code":"not_found","title":"Not found","detail":"there is no such path; see /docs"}`))

@@ -9076,7 +9076,7 @@ type Member struct {
 	Name            string                 `protobuf:"bytes,15,opt,name=name,proto3" json:"name,omitempty"`                                               // control: for people
 	Recovery        string                 `protobuf:"bytes,16,opt,name=recovery,proto3" json:"recovery,omitempty"`                                       // control: see SnapshotHeader
 	CertificateEnds int64                  `protobuf:"varint,17,opt,name=certificate_ends,json=certificateEnds,proto3" json:"certificate_ends,omitempty"` // Unix time in seconds; 0: unknown
-	Rules           uint32                 `protobuf:"varint,18,opt,name=rules,proto3" json:"rules,omitempty"`                                            // the newest rules that it knows; 0: those of the first release, 2
+	Rules           uint32                 `protobuf:"varint,18,opt,name=rules,proto3" json:"rules,omitempty"`                                            // the newest rules that it knows; 0: those of release 1.0.0, 2
 	Problem         string                 `protobuf:"bytes,19,opt,name=problem,proto3" json:"problem,omitempty"`                                         // agent: why it can't register yet
 	LowDisk         bool                   `protobuf:"varint,20,opt,name=low_disk,json=lowDisk,proto3" json:"low_disk,omitempty"`                         // control: its disk is nearly full
 	Damaged         bool                   `protobuf:"varint,21,opt,name=damaged,proto3" json:"damaged,omitempty"`                                        // control: it has damaged files, also if it has replaced them

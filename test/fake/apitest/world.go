@@ -48,7 +48,7 @@ func NewWorld(t *testing.T, changes ...func(*Config)) *World {
 	return NewWorldOn(t, func(*http.Server) {}, changes...)
 }
 
-// BeforeUpgrade makes a world begin with the log version of the first release, and not with the newest one.
+// BeforeUpgrade makes a world begin with the log version of release 1.0.0, and not with the newest one.
 func BeforeUpgrade(c *Config) { c.Reader.(*World).beforeUpgrade = true }
 
 // NewWorldOn is NewWorld with a changed server configuration.
