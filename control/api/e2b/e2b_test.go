@@ -2,13 +2,9 @@ package e2b_test
 
 import (
 	"context"
-	"crypto/tls"
 	"io"
 	"net"
-	"net/http"
-	"net/http/httptest"
 	"slices"
-	"strings"
 	"sync/atomic"
 	"testing"
 	"time"
@@ -155,37 +151,4 @@ func startThrough(t *testing.T, helper *away, want string) {
 	start := `{"process":{"cmd":"true"}}`
 	w.Want(200, want, "POST", "/process.Process/Start", "\x00\x00\x00\x00"+string(rune(len(start)))+start,
 		append([]string{"Content-Type", "application/connect+json"}, enter...)...)
-}
-
-func TestOnlyAnSDKThatLimitsItsStreamsGetsHTTP1(t *testing.T) {
-	s := httptest.NewUnstartedServer(http.NotFoundHandler())
-	other := httptest.NewTLSServer(nil) // for its certificate
-	other.Close()
-	s.Config.TLSConfig = &tls.Config{Certificates: other.TLS.Certificates, NextProtos: []string{"h2", "http/1.1"}}
-	e2b.OfferHTTP1(s.Config)
-	s.TLS, s.EnableHTTP2 = s.Config.TLSConfig, true
-	s.StartTLS()
-	defer s.Close()
-	for _, c := range []struct{ after, offers, want string }{
-		{"e2b-js-sdk/2.34.0", "http/1.1 h2", "h2"},
-		{"e2b-python-sdk/2.45.1", "http/1.1 h2", "h2"},
-		{"e2b-python-sdk/2.34.0", "http/1.1 h2", "http/1.1"},
-		{"e2b-python-sdk/2.34.0", "h2 http/1.1", "h2"},
-	} {
-		r, _ := http.NewRequest(http.MethodGet, s.URL, nil)
-		r.Header.Set("User-Agent", c.after)
-		a, err := s.Client().Do(r)
-		if err != nil {
-			t.Fatal(err)
-		}
-		a.Body.Close()
-		conn, err := tls.Dial("tcp", s.Listener.Addr().String(), &tls.Config{InsecureSkipVerify: true, NextProtos: strings.Fields(c.offers)})
-		if err != nil {
-			t.Fatal(err)
-		}
-		if got := conn.ConnectionState().NegotiatedProtocol; got != c.want {
-			t.Errorf("%+v: got %s", c, got)
-		}
-		conn.Close()
-	}
 }

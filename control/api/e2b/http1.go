@@ -2,8 +2,10 @@ package e2b
 
 import (
 	"crypto/tls"
+	"net"
 	"net/http"
 	"regexp"
+	"slices"
 	"sync"
 	"time"
 
@@ -14,17 +16,25 @@ const (
 	// An address is remembered for rememberCapped after its last request. At most maxCapped addresses are remembered.
 	rememberCapped = 10 * time.Minute
 	maxCapped      = 10_000
+	// maxHTTP1 is how many open connections of one address get HTTP/1.1 only because they prefer it. By default, the SDK for
+	// JavaScript opens at most 200 for its commands. One of them must get HTTP/2, or further commands would wait. That
+	// also holds if a load balancer spreads them over three control nodes.
+	maxHTTP1 = 64
 )
 
 // cappedSDK matches the User-Agent of the SDK for Python up to 2.34. Its library httpcore opens one HTTP/2
 // connection, and makes at most 100 calls over it whatever the server allows. Further ones wait for ever.
 var cappedSDK = regexp.MustCompile(`^e2b-python-sdk/2\.([12]\d|3[0-4])\.`)
 
-// OfferHTTP1 makes a TLS server choose HTTP/1.1 for the SDKs that cappedSDK matches, so that they open a connection for
-// each call. A TLS handshake does not identify the SDK. But an SDK creates or connects to its sandbox before it opens the
-// connection for commands, so its address is known by then. The server chooses HTTP/1.1 for clients at such an address
-// that list HTTP/1.1 first. The order alone is not enough, because the JavaScript SDK also lists HTTP/1.1 first, and can
-// make fewer concurrent calls with it.
+// OfferHTTP1 makes a TLS server choose HTTP/1.1 for clients that list it first, as E2B's SDKs do. They then open a
+// connection for each call. Browsers, curl and Go list HTTP/2 first, and get it.
+//
+// Node.js needs that for uploads. While more than 10 MB wait to be sent over one of its HTTP/2 connections, it rejects
+// every answer on that connection with ENHANCE_YOUR_CALM, and the SDK hands it each file in one piece.
+//
+// Beyond maxHTTP1, an address gets HTTP/2, unless it has an SDK that cappedSDK matches. A TLS handshake does not identify
+// the SDK. But an SDK creates or connects to its sandbox before it opens the connection for commands, so its address is
+// known by then.
 func OfferHTTP1(s *http.Server) {
 	capped := &addresses{seen: map[string]time.Time{}}
 	next := s.Handler
@@ -34,14 +44,56 @@ func OfferHTTP1(s *http.Server) {
 		}
 		next.ServeHTTP(w, r)
 	})
+	open := &http1Conns{addressOf: map[net.Conn]string{}, count: map[string]int{}}
+	track := s.ConnState
+	s.ConnState = func(c net.Conn, state http.ConnState) {
+		if secure, ok := c.(*tls.Conn); ok && (state == http.StateClosed || state == http.StateHijacked) {
+			open.remove(secure.NetConn())
+		}
+		if track != nil {
+			track(c, state)
+		}
+	}
 	http1 := s.TLSConfig.Clone()
 	http1.NextProtos = []string{"http/1.1"}
 	s.TLSConfig = s.TLSConfig.Clone()
 	s.TLSConfig.GetConfigForClient = func(hello *tls.ClientHelloInfo) (*tls.Config, error) {
-		if len(hello.SupportedProtos) > 0 && hello.SupportedProtos[0] == "http/1.1" && capped.has(hello.Conn.RemoteAddr().String()) {
+		prefers := slices.Index(hello.SupportedProtos, "http/1.1") == 0 && slices.Contains(hello.SupportedProtos, "h2")
+		if prefers && (capped.has(hello.Conn.RemoteAddr().String()) || open.add(hello.Conn)) {
 			return http1, nil
 		}
 		return nil, nil
+	}
+}
+
+// http1Conns is the set of open connections that count against maxHTTP1.
+type http1Conns struct {
+	mu        sync.Mutex
+	addressOf map[net.Conn]string
+	count     map[string]int // by address
+}
+
+// add adds a connection, unless its address has reached the limit.
+func (h *http1Conns) add(c net.Conn) (added bool) {
+	address := connlimit.Network(c.RemoteAddr().String())
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	if h.count[address] >= maxHTTP1 {
+		return false
+	}
+	h.addressOf[c] = address
+	h.count[address]++
+	return true
+}
+
+func (h *http1Conns) remove(c net.Conn) {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	if address, ok := h.addressOf[c]; ok {
+		delete(h.addressOf, c)
+		if h.count[address]--; h.count[address] == 0 {
+			delete(h.count, address)
+		}
 	}
 }
 
