@@ -141,7 +141,11 @@ func complete(rt route.Route) route.Route {
 			}
 			r.Body = io.NopCloser(bytes.NewReader(body))
 		}
-		return serve(w, r)
+		err := serve(w, r)
+		if err != nil && !rt.Body.ReadAtOnce {
+			r.DrainUpload()
+		}
+		return err
 	}
 	return rt
 }

@@ -184,6 +184,25 @@ func (r *Request) DrainBriefly(bytes int64, within time.Duration) {
 	}
 }
 
+// DrainUpload drains the body of a refused upload for as long as it keeps arriving, but at most for ReadTimeout. It also does
+// so for HTTP/2: Node.js drops an answer that comes while much of the body is unsent, and then the later ones on that connection.
+func (r *Request) DrainUpload() { r.Drain(arriving{r, time.Now().Add(ReadTimeout)}) }
+
+// arriving reads a body until it pauses for DrainTimeout, its time is over, or its request ends.
+type arriving struct {
+	request *Request
+	until   time.Time
+}
+
+// Read implements io.Reader.
+func (a arriving) Read(p []byte) (int, error) {
+	if a.request.Context().Err() != nil || !time.Now().Before(a.until) {
+		return 0, os.ErrDeadlineExceeded
+	}
+	a.request.setDeadline(time.Now().Add(DrainTimeout))
+	return a.request.Body.Read(p)
+}
+
 // RemoveDeadline lets a handler take longer than ReadTimeout. net/http keeps reading from the connection to notice
 // that the client disconnects, and ends the request's context when that read times out.
 func (r *Request) RemoveDeadline() { r.setDeadline(time.Time{}) }

@@ -188,3 +188,30 @@ func TestABodyIsDrainedOnlyIfItsClientSendsIt(t *testing.T) {
 		sendAll(u)
 	})
 }
+
+func TestARefusedUploadIsDrainedWhileItArrives(t *testing.T) {
+	const pause = route.DrainTimeout / 2
+	for pieces, want := range map[int]time.Duration{10: 10*pause + route.DrainTimeout, 100: route.ReadTimeout} {
+		refuse := func(r *route.Request) error {
+			r.DrainUpload()
+			if took := time.Since(r.Start); took != want {
+				t.Errorf("%d pieces were drained for %s, want %s", pieces, took, want)
+			}
+			return route.Refusal(api.CodeStale, "too late")
+		}
+		uploading(t, route.Tar, refuse, "Content-Length: 1000", func(u upload) {
+			for range min(pieces, int(route.ReadTimeout/pause)) {
+				time.Sleep(pause)
+				io.WriteString(u, "x")
+			}
+			u.want(409, "too late")
+		})
+	}
+	uploadOverHTTP2(t, route.Tar, func(r *route.Request) error {
+		r.DrainUpload()
+		if n, err := r.Body.Read(make([]byte, 1)); n > 0 || err != io.EOF {
+			t.Errorf("with HTTP/2, a part of the body is left: %v", err)
+		}
+		return nil
+	})
+}
