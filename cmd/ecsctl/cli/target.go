@@ -48,7 +48,7 @@ func (t *Target) Access() (urls []string, key, secret string, roots *x509.CertPo
 	if key == "" || secret == "" {
 		return nil, "", "", nil, Usagef("an API key and its secret are required: choose a cluster with `ecsctl context use NAME`, set ECS_KEY and ECS_SECRET, or use --api-key and --api-secret (`ecsctl dev status` prints those of a dev cluster on this machine)")
 	}
-	if file := cmp.Or(t.given(t.CACert, "ECS_CA_CERT"), t.context.CACert); file != "" {
+	if file := t.CAFile(); file != "" {
 		if roots, err = ReadRoots(file); err != nil {
 			return nil, "", "", nil, err
 		}
@@ -58,6 +58,9 @@ func (t *Target) Access() (urls []string, key, secret string, roots *x509.CertPo
 	}
 	return t.Endpoints(), key, secret, roots, nil
 }
+
+// CAFile returns the file from which Access has read the authorities, or "".
+func (t *Target) CAFile() string { return cmp.Or(t.given(t.CACert, "ECS_CA_CERT"), t.context.CACert) }
 
 // Client returns a client for the cluster. The caller closes it.
 func (t *Target) Client(options ...api.Option) (*api.Client, error) {

@@ -5,6 +5,7 @@ import (
 	"encoding/hex"
 	"fmt"
 	"net/url"
+	"path/filepath"
 	"strings"
 
 	"al.essio.dev/pkg/shellescape"
@@ -40,15 +41,28 @@ func printEnv(e *cli.Env) error {
 	if err != nil || address.Host == "" {
 		return cli.Usagef("the first endpoint must be a URL, such as https://ecs.example.com:8448")
 	}
-	var text strings.Builder
-	for _, v := range [][2]string{
+	vars := [][2]string{
 		{"E2B_API_URL", endpoint}, {"E2B_SANDBOX_URL", endpoint}, {"E2B_DOMAIN", address.Host},
 		{"E2B_API_KEY", "e2b_" + hex.EncodeToString([]byte(key+":"+secret))},
-	} {
-		fmt.Fprintf(&text, "export %s=%s\n", v[0], shellescape.Quote(v[1]))
+		// Over HTTP/2, Node.js fails calls during a large upload, and a load balancer may choose HTTP/2. Over HTTP/1.1 each
+		// command needs a connection, and the SDK's default of 200 is below the limit of a key.
+		{"E2B_HTTP_VERSION", e.Vars.Pick("", "E2B_HTTP_VERSION", "1.1")},
+		{"E2B_ENVD_RPC_CONNECTIONS", e.Vars.Pick("", "E2B_ENVD_RPC_CONNECTIONS", "4096")},
 	}
 	if roots != nil && address.Scheme == "https" {
-		e.Say("the SDK must trust the cluster's authority too: for Node.js, set NODE_EXTRA_CA_CERTS to a file with its certificate")
+		file, err := filepath.Abs(e.Target.CAFile())
+		if err != nil {
+			return err
+		}
+		if other := e.Vars.Get("NODE_EXTRA_CA_CERTS"); other != "" && other != file {
+			e.Say("NODE_EXTRA_CA_CERTS stays %s; make sure that this file also contains the cluster's authority, which is in %s", other, file)
+		} else {
+			vars = append(vars, [2]string{"NODE_EXTRA_CA_CERTS", file})
+		}
+	}
+	var text strings.Builder
+	for _, v := range vars {
+		fmt.Fprintf(&text, "export %s=%s\n", v[0], shellescape.Quote(v[1]))
 	}
 	_, err = fmt.Fprint(e.Stdout, text.String())
 	return err
