@@ -7,6 +7,7 @@ import (
 	"io"
 	"mime/multipart"
 	"net/http"
+	"strings"
 	"time"
 )
 
@@ -73,6 +74,8 @@ const tarType = "application/x-tar"
 
 // sendTar sends files to the task or batch at a path. to names it in errors.
 func (c *Client) sendTar(ctx context.Context, path, mediaType, to string, write func(io.Writer) error) error {
+	// A task's own timeouts end the wait for it. That bytes were sent says nothing, because a proxy may have taken them.
+	toTask := strings.HasPrefix(path, taskPath(""))
 	longest, since := int64(-1), time.Now() // the last progress
 	for round := 0; ; round++ {
 		endpoint := c.endpoints[c.last.Load()%uint32(len(c.endpoints))]
@@ -86,7 +89,7 @@ func (c *Client) sendTar(ctx context.Context, path, mediaType, to string, write 
 			return fmt.Errorf("send files to %s: %w", to, own.error)
 		case errors.As(err, &problem) && problem.Status < http.StatusInternalServerError && problem.Status != http.StatusTooManyRequests:
 			return err
-		case problem != nil && (problem.Code == CodeNotReady && sent == 0 || problem.Code == CodeBusy), sent > longest:
+		case problem != nil && (problem.Code == CodeNotReady && (toTask || sent == 0) || problem.Code == CodeBusy), sent > longest:
 			longest, since, round = max(longest, sent), time.Now(), 0
 		case time.Since(since) > c.timeout:
 			return err

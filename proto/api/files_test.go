@@ -5,6 +5,7 @@ import (
 	"io"
 	"net/http"
 	"net/http/httptest"
+	"slices"
 	"testing"
 )
 
@@ -46,4 +47,22 @@ func TestUploadsReachAServiceThatPrefersHTTP2(t *testing.T) {
 			expect(c.RemoveImage(t.Context(), "image", ""), "HTTP/2.0 ")
 		})
 	}
+}
+
+func TestFilesWaitForTheirTaskBehindAProxyThatTakesThemAtOnce(t *testing.T) {
+	answers := append(slices.Repeat([]string{"503 not_ready"}, 100), "{}")
+	write := func(w io.Writer) error {
+		_, err := io.WriteString(w, "tar")
+		return err
+	}
+	withSandboxScript(t, answers, func(t *testing.T, c *Client, _ *sandboxScript) {
+		if err := c.SendFiles(t.Context(), "t1", write); err != nil {
+			t.Error(err)
+		}
+	})
+	withSandboxScript(t, answers, func(t *testing.T, c *Client, _ *sandboxScript) {
+		if c.SendBatchFiles(t.Context(), "b1", write) == nil {
+			t.Error("the client has waited beyond its patience for an object store that fails")
+		}
+	})
 }

@@ -27,6 +27,9 @@ const (
 	// readyWithin is how long a request with files waits until the task is ready for them. It
 	// is shorter than common proxies allow.
 	readyWithin = 50 * time.Second
+	// readyWithinIfSending replaces readyWithin if a proxy such as nginx has answered "Expect: 100-continue" itself.
+	// Our clients are then sending already, and close a connection that has taken no data for 20 s.
+	readyWithinIfSending = 15 * time.Second
 )
 
 // attach serves GET /v2/tasks/{id}/attach, a WebSocket. See openapi.yaml.
@@ -123,7 +126,7 @@ func (h *Resource) forwardAndKeep(r *route.Request, t *task.Task, body *route.Bo
 
 // forward sends a tar to the task's attempt. tar is body, or a reader that wraps it.
 func (h *Resource) forward(r *route.Request, t *task.Task, body *route.Body, tar io.Reader) (err error) {
-	waiting, cancel := context.WithTimeout(r.Context(), readyWithin)
+	waiting, cancel := context.WithTimeout(r.Context(), patienceOf(r.Request))
 	defer cancel()
 	ctx, stop := context.WithCancel(r.Context())
 	defer stop()
@@ -158,6 +161,14 @@ func (h *Resource) forward(r *route.Request, t *task.Task, body *route.Body, tar
 			return r.Context().Err()
 		}
 	}
+}
+
+// patienceOf returns how long a request may wait before its files are read.
+func patienceOf(r *http.Request) time.Duration {
+	if ours := r.UserAgent() == "ecs-go" || r.UserAgent() == "ecs-python"; ours && r.Header.Get("Expect") == "" {
+		return readyWithinIfSending
+	}
+	return readyWithin
 }
 
 // placed waits until the task has a live attempt.
