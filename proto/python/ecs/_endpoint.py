@@ -20,7 +20,7 @@ import weakref
 from collections.abc import Iterator, Mapping
 from typing import IO, Any
 
-from . import _errors, _interrupt
+from . import _errors, _interrupt, _proxy
 from ._doubt import Doubt
 
 BROKEN = (OSError, http.client.HTTPException)
@@ -96,8 +96,8 @@ class Endpoint:
         reusable = False
         try:
             if response.status >= 300:
-                retry_after = response.getheader("Retry-After", "")
-                error = _errors.from_answer(response.status, response.reason, retry_after, response.read(1 << 20))
+                retry_after, body = response.getheader("Retry-After", ""), response.read(1 << 20)
+                error = _errors.from_answer(response.status, response.reason, retry_after, body, _proxy.blame(response))
                 if request.doubt and not response.getheader("Location"):  # which names a command that has started
                     request.doubt.answered(error)
                 raise error

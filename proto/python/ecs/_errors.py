@@ -168,14 +168,14 @@ def advise(error: Error, advice: str) -> None:
     error.args = (f"{error}; {advice}",)
 
 
-def from_answer(status: int, reason: str, retry_after: str, body: bytes) -> APIError:
-    """Return the error for an answer, which may also be that of a proxy."""
+def from_answer(status: int, reason: str, retry_after: str, body: bytes, otherwise: str = "") -> APIError:
+    """Return the error for an answer. `otherwise` is the detail if the body is no problem document."""
     try:
         problem = json.loads(body)
     except ValueError:
         problem = None
     if not isinstance(problem, dict) or not isinstance(problem.get("code"), str):
-        problem = {}
+        problem = {"detail": otherwise}
         if 300 <= status < 400:
             problem["detail"] = "the client follows no redirect, so give it the address of a control node itself"
     kind = _BY_CODE.get(problem.get("code", ""), _BY_STATUS.get(status, APIError))

@@ -70,6 +70,15 @@ class Repeating(Case):
         self.assertTrue(self.client(node, patience=1).task("t1").wait().ok)
         self.assertEqual(["wait" in seen.query for seen in node.seen], [True, False] * 30 + [True])
 
+    def test_the_error_of_a_proxy_names_it_and_the_remedy(self) -> None:
+        for status, remedy in {413: "client_max_body_size 0", 502: "control nodes run", 404: "endpoint"}.items():
+            with self.assertRaisesRegex(ecs.APIError, f"a proxy .*{remedy}"):
+                self.client(self.node(answer(b"<html>", status)), patience=0).submit("image")
+        for own in (problem(413, "too_large"), answer(b"", 413, **{"X-Correlation-ID": "c1"})):
+            with self.assertRaises(ecs.InvalidRequest) as raised:
+                self.client(self.node(own)).submit("image")
+            self.assertNotIn("proxy", str(raised.exception))
+
     def test_a_wait_has_a_timeout(self):
         with self.assertRaises(ecs.WaitTimeout) as raised:
             self.client(self.node(*[ACCEPTED] * 20)).task("t1").wait(timeout=3)

@@ -1,0 +1,44 @@
+package api
+
+import (
+	"net/http"
+	"regexp"
+)
+
+// serverName matches the product at the beginning of a Server header, as far as it is safe to print.
+var serverName = regexp.MustCompile(`^[\w./-]{1,40}`)
+
+// blameProxy explains an error that has no problem document, if a proxy has sent it. Otherwise it returns "".
+func blameProxy(resp *http.Response) string {
+	if resp.Header.Get(HeaderCID) != "" {
+		return "" // the answer of a control node, for example to HEAD
+	}
+	name, remedy := serverName.FindString(resp.Header.Get("Server")), proxyRemedy(resp.StatusCode)
+	switch {
+	case name != "" && remedy == "":
+		return "a proxy or another server (" + name + ") has answered instead of the cluster; check the endpoint and that server's log"
+	case name != "":
+		return "a proxy (" + name + ") has answered instead of the cluster; " + remedy
+	case remedy != "" && resp.StatusCode != http.StatusRequestHeaderFieldsTooLarge: // a control node sends a bare 431 too
+		return "a proxy has answered instead of the cluster; " + remedy
+	}
+	return ""
+}
+
+func proxyRemedy(status int) string {
+	switch status {
+	case http.StatusRequestEntityTooLarge:
+		return "raise its limit on the size of bodies (nginx: client_max_body_size 0)"
+	case http.StatusLengthRequired:
+		return "it must accept chunked bodies, which have no Content-Length"
+	case http.StatusRequestURITooLong, http.StatusRequestHeaderFieldsTooLarge:
+		return "raise its limit on the size of URLs and headers (nginx: large_client_header_buffers)"
+	case http.StatusRequestTimeout:
+		return "raise its timeout for requests (nginx: client_body_timeout)"
+	case http.StatusBadGateway, http.StatusServiceUnavailable:
+		return "check that the control nodes run, and that it reaches them and trusts their certificates"
+	case http.StatusGatewayTimeout:
+		return "check that it reaches the control nodes, and raise its timeout for answers (nginx: proxy_read_timeout)"
+	}
+	return ""
+}

@@ -1,0 +1,28 @@
+package api
+
+import (
+	"net/http"
+	"regexp"
+	"testing"
+)
+
+func TestTheErrorOfAProxyNamesItAndTheRemedy(t *testing.T) {
+	for _, c := range []struct {
+		status            int
+		server, cid, want string
+	}{
+		{413, "nginx/1.22.1", "", `a proxy \(nginx/1.22.1\).*client_max_body_size 0`},
+		{414, "nginx\x1b[2J", "", `a proxy \(nginx\).*large_client_header_buffers`},
+		{504, "", "", `a proxy has.*timeout`},
+		{404, "Apache", "", `another server \(Apache\).*endpoint`},
+		{503, "nginx", "c1", `^$`},
+		{400, "", "", `^$`},
+		{431, "", "", `^$`},
+	} {
+		resp := &http.Response{StatusCode: c.status, Header: http.Header{"Server": {c.server}}, Body: http.NoBody}
+		resp.Header.Set(HeaderCID, c.cid)
+		if got := ReadProblem(resp).(*Problem).Detail; !regexp.MustCompile(c.want).MatchString(got) {
+			t.Errorf("%+v: got %q", c, got)
+		}
+	}
+}
