@@ -13,7 +13,7 @@ present() {
 	chromium) command -v chromium || command -v google-chrome ;;
 	# The engine need not be a program of this machine. engine.sh reports one that does not answer.
 	docker) command -v docker && { command -v dockerd || remote_engine || refused_for_permission || timeout 15 docker version; } ;;
-	fonts-* | procps | python3-pip-whl) dpkg -s "$1" ;;
+	fonts-* | libatomic1 | procps | python3-pip-whl) dpkg -s "$1" ;;
 	gcc) command -v "${CC:-gcc}" ;;
 	python3) [ -x /usr/bin/python3 ] ;; # a test image is made from the system's own
 	python3-venv) python3 -c 'import ensurepip, venv' ;;
@@ -75,7 +75,7 @@ done
 
 # These packages start a server for the whole machine when they are new. Tests start their own.
 servers=()
-for package in docker-registry haproxy; do
+for package in docker-registry haproxy nginx; do
 	if wanted $package && ! dpkg -s $package >/dev/null 2>&1; then servers+=("$package"); fi
 done
 say "Installing, which may take a minute."
