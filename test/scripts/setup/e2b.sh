@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
 # Installs two versions of E2B's SDK into bin/tools/e2b, for test/system/e2b. The older one uses the
-# routes without /v2. The newer one asks for Node.js 22, and uses the built-in fetch of earlier versions.
+# routes without /v2. The newer one asks for Node.js 22 or later, which node.sh installs.
 # It also installs the code interpreter and two frameworks, which load the SDK under its own name. To save time, it names the peers that their
 # sandboxes need, and leaves the others out.
 set -euo pipefail
@@ -12,3 +12,4 @@ versions+=' e2b@2.62.1 @mastra/e2b@0.8.0 @mastra/core@1.85.0 @openai/agents-exte
 versions+=' @e2b/code-interpreter@2.9.1'
 # shellcheck disable=SC2086
 npm_tools e2b $versions
+test/scripts/setup/node.sh

@@ -36,7 +36,7 @@ func runCodeThroughEachNode(t *testing.T, c *harness.Cluster) {
 	defer c.Cancel(t, 0, id)
 	var boxes []*api.Sandbox
 	for _, endpoint := range c.Endpoints {
-		client, err := api.New([]string{endpoint}, c.Key, c.Secret)
+		client, err := api.New([]string{endpoint}, c.Key, c.Secret, api.WithRoots(c.Roots()))
 		if err != nil {
 			t.Fatal(err)
 		}

@@ -1,7 +1,7 @@
 // full_test.go runs this program on an empty cluster that has room for as many sandboxes as its argument says.
 import assert from 'node:assert/strict';
 
-assert.match(process.env.E2B_API_URL ?? '', /^http:\/\/127\.0\.0\.1:/);
+assert.match(process.env.E2B_API_URL ?? '', /^https?:\/\/127\.0\.0\.1:/);
 const { Sandbox } = await import(process.env.ECS_TEST_SDK);
 const room = Number(process.argv[2]);
 

@@ -67,12 +67,8 @@ func waitingWithEcsctl(t *testing.T, c *harness.Cluster) {
 func waitingWithGo(t *testing.T, c *harness.Cluster) {
 	ctx, giveUp := context.WithTimeout(t.Context(), time.Minute)
 	defer giveUp()
-	client, err := api.New(c.Endpoints, c.Key, c.Secret, api.WithWaitNotice(func(string, string) { giveUp() }))
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer client.Close()
-	_, err = client.OpenSandbox(ctx, api.TaskRequest{Image: harness.Busybox, Pull: "never"})
+	client := c.Client(t, api.WithWaitNotice(func(string, string) { giveUp() }))
+	_, err := client.OpenSandbox(ctx, api.TaskRequest{Image: harness.Busybox, Pull: "never"})
 	if !errors.Is(err, context.Canceled) || !strings.Contains(err.Error(), "has no room") {
 		t.Errorf("got %v", err)
 	}

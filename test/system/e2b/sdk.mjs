@@ -1,12 +1,11 @@
 // This module loads the version of E2B's SDK that sdk_test.go names.
 import assert from 'node:assert/strict';
 import { once } from 'node:events';
-import { get } from 'node:http';
 import { text } from 'node:stream/consumers';
 import { setTimeout as pause } from 'node:timers/promises';
 
 for (const name of ['E2B_API_URL', 'E2B_SANDBOX_URL', 'E2B_DOMAIN']) {
-  assert.match(process.env[name] ?? '', /^(http:\/\/)?127\.0\.0\.1:\d+$/, `${name} must name this machine, or the SDK would call E2B`);
+  assert.match(process.env[name] ?? '', /^(https?:\/\/)?127\.0\.0\.1:\d+$/, `${name} must name this machine, or the SDK would call E2B`);
 }
 export const { Sandbox, Template, CommandExitError, InvalidArgumentError, NotFoundError, TimeoutError } =
   await import(process.env.ECS_TEST_SDK);
@@ -43,6 +42,7 @@ export async function watch(box, path, options) {
 // visit requests an address below localhost. It connects to 127.0.0.1, because Node.js would ask a name server.
 export async function visit(host, path, headers) {
   assert.match(host, /\.localhost:\d+$/);
+  const { get } = await import(process.env.E2B_API_URL.startsWith('https:') ? 'node:https' : 'node:http');
   const [answer] = await once(get({ host: '127.0.0.1', port: host.split(':')[1], path, headers: { host, ...headers }, agent: false }), 'response');
   return [answer.statusCode, await text(answer)];
 }

@@ -25,8 +25,8 @@ func TestMain(m *testing.M) { os.Exit(harness.Main(m)) }
 
 func TestTheSDKWorksUnchanged(t *testing.T) {
 	install(t)
-	c := harness.Own(t, "--agents", "1", "--agent-cpus", "16")
-	isolation := cmp.Or(os.Getenv("ECS_TEST_ISOLATION"), "default") // make test-runtimes asks for gvisor
+	c := harness.Own(t, "--agents", "1", "--agent-cpus", "16", "--object-store", "none") // sdk.test.mjs expects that
+	isolation := cmp.Or(os.Getenv("ECS_TEST_ISOLATION"), "default")                      // make test-runtimes asks for gvisor
 	// With the default reservation, the tasks of tests that run beside this one would leave its sandboxes hardly any CPU time.
 	configure(t, c, "e2b_image: "+harness.Busybox+"\ne2b_cpu_reservation: 0.25\ne2b_memory: 500MiB\ne2b_isolation: "+isolation+"\n")
 
@@ -36,6 +36,7 @@ func TestTheSDKWorksUnchanged(t *testing.T) {
 		runTests(t, c, "e2b-new", name)
 	}
 	runTests(t, c, "e2b-new", "debian")
+	runTests(t, c, "e2b-new", "uploads")
 	t.Run("faults", func(t *testing.T) { withFaults(t, c) })
 }
 
@@ -80,7 +81,11 @@ func node(t *testing.T, c *harness.Cluster, sdk string, args ...string) *exec.Cm
 	}
 	ctx, cancel := context.WithTimeout(t.Context(), 6*time.Minute)
 	t.Cleanup(cancel)
-	script := exports + "export E2B_SANDBOX_URL=" + c.Endpoints[1] + "\nexec node \"$@\""
+	program := "../../../bin/tools/node/bin/node"
+	if sdk == "e2b-old" {
+		program = "node" // the system's, which is older
+	}
+	script := exports + "export E2B_SANDBOX_URL=" + c.Endpoints[1] + "\nexec " + program + ` "$@"`
 	cmd := exec.CommandContext(ctx, "sh", append([]string{"-ec", script, "sh"}, args...)...)
 	cmd.Env = []string{"PATH=" + os.Getenv("PATH"), "ECS_TEST_SDK=" + module, "ECS_TEST_IMAGE=" + harness.Busybox, "ECS_TEST_DEBIAN=" + harness.Debian(t),
 		"ECS_TEST_ISOLATION=" + os.Getenv("ECS_TEST_ISOLATION")}

@@ -37,7 +37,7 @@ func TestTheSDKBuildsTemplates(t *testing.T) {
 		t.Fatal(err)
 	}
 	balanced := *c
-	balanced.Endpoints = slices.Repeat([]string{inTurns(t, c.Endpoints)}, 2)
+	balanced.Endpoints = slices.Repeat([]string{inTurns(t, c)}, 2)
 	for _, run := range [][2]string{{"e2b-new", "."}, {"e2b-old", "Dockerfile"}} {
 		t.Run(run[0], func(t *testing.T) {
 			cmd := node(t, &balanced, run[0], "--test-reporter=tap", "--test-name-pattern="+run[1], "templates.test.mjs")
@@ -78,13 +78,12 @@ func privateImage(t *testing.T) (host, image string) {
 }
 
 // inTurns starts a load balancer that sends each request to the next control node, and returns its URL.
-func inTurns(t *testing.T, endpoints []string) string {
+func inTurns(t *testing.T, c *harness.Cluster) string {
 	var turn atomic.Int64
-	server := httptest.NewServer(&httputil.ReverseProxy{Rewrite: func(r *httputil.ProxyRequest) {
-		to, _ := url.Parse(endpoints[int(turn.Add(1))%len(endpoints)])
+	server := c.Serve(t, &httputil.ReverseProxy{Transport: c.HTTP.Transport, Rewrite: func(r *httputil.ProxyRequest) {
+		to, _ := url.Parse(c.Endpoints[int(turn.Add(1))%len(c.Endpoints)])
 		r.Out.URL.Scheme, r.Out.URL.Host = to.Scheme, to.Host
 	}})
-	t.Cleanup(server.Close)
 	return server.URL
 }
 
