@@ -361,7 +361,7 @@ func ReadProblem(resp *http.Response) error {
 	body, _ := io.ReadAll(io.LimitReader(resp.Body, most)) // a partial body is good enough
 	p := new(Problem)
 	if json.Unmarshal(body, p) != nil || p.Code == "" {
-		p = &Problem{Title: resp.Status, Detail: blameProxy(resp), CID: resp.Header.Get(HeaderCID)}
+		p = &Problem{Title: resp.Status, Detail: explainBare(resp), CID: resp.Header.Get(HeaderCID)}
 	}
 	p.Status = resp.StatusCode
 	p.RetryAfter = retryAfter(resp.Header.Get("Retry-After"), time.Now())

@@ -8,13 +8,15 @@ import (
 // serverName matches the product at the beginning of a Server header, as far as it is safe to print.
 var serverName = regexp.MustCompile(`^[\w./-]{1,40}`)
 
-// blameProxy explains an error that has no problem document, if a proxy has sent it. Otherwise it returns "".
-func blameProxy(resp *http.Response) string {
+// explainBare explains an error that has no problem document, which usually comes from a proxy. It returns "" if it knows no cause.
+func explainBare(resp *http.Response) string {
 	if resp.Header.Get(HeaderCID) != "" {
 		return "" // the answer of a control node, for example to HEAD
 	}
 	name, remedy := serverName.FindString(resp.Header.Get("Server")), proxyRemedy(resp.StatusCode)
 	switch {
+	case name == "" && resp.StatusCode == http.StatusBadRequest && resp.Proto == "HTTP/1.0": // how Go's server with TLS answers plain HTTP
+		return "the server expects TLS; begin the endpoint with https://"
 	case name != "" && remedy == "":
 		return "a proxy or another server (" + name + ") has answered instead of the cluster; check the endpoint and that server's log"
 	case name != "":

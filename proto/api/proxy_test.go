@@ -2,7 +2,9 @@ package api
 
 import (
 	"net/http"
+	"net/http/httptest"
 	"regexp"
+	"strings"
 	"testing"
 )
 
@@ -24,5 +26,18 @@ func TestTheErrorOfAProxyNamesItAndTheRemedy(t *testing.T) {
 		if got := ReadProblem(resp).(*Problem).Detail; !regexp.MustCompile(c.want).MatchString(got) {
 			t.Errorf("%+v: got %q", c, got)
 		}
+	}
+}
+
+func TestPlainHTTPToAServiceWithTLSNamesTheScheme(t *testing.T) {
+	service := httptest.NewTLSServer(nil)
+	defer service.Close()
+	c, err := New([]string{"http://" + service.Listener.Addr().String()}, "key", "secret")
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer c.Close()
+	if _, err := c.Cluster(t.Context()); err == nil || !strings.Contains(err.Error(), "begin the endpoint with https://") {
+		t.Errorf("got %v, want the remedy", err)
 	}
 }

@@ -14,12 +14,14 @@ _REMEDIES: dict[tuple[int, ...], str] = {
 
 
 def blame(response: http.client.HTTPResponse) -> str:
-    """Explain an error if a proxy has sent it. Otherwise return an empty string."""
+    """Explain an error if a proxy or a wrong scheme has caused it. Otherwise return an empty string."""
     if response.getheader("X-Correlation-ID"):
         return ""
     name = re.match(r"[\w./-]{1,40}", response.getheader("Server", ""), re.ASCII)
     remedy = next((text for statuses, text in _REMEDIES.items() if response.status in statuses), "")
     answered = "has answered instead of the cluster"
+    if not name and response.status == 400 and response.version == 10:  # how a node with TLS answers plain HTTP
+        return "the server expects TLS; begin the endpoint with https://"
     if name and not remedy:
         return f"a proxy or another server ({name[0]}) {answered}; check the endpoint and that server's log"
     if name:
