@@ -32,7 +32,7 @@ func taskWith(t *testing.T, l leaf, n int64) *task.Task {
 }
 
 // releasedSpec returns the message Spec as a release has it. Releases 1.0.0 and 1.1.0 recorded no
-// descriptor. Their message is that of the third, up to a field number.
+// descriptor. Their message is that of 1.2.0, up to a field number.
 func releasedSpec(t *testing.T, r releases.Release) protoreflect.MessageDescriptor {
 	last, early := map[string]int32{"3cfa8d8": 38, "7d91bcc": 102}[r.Commit]
 	if early {

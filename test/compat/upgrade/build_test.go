@@ -50,7 +50,7 @@ func (b *builder) released(ctx context.Context, r releases.Release, names ...str
 // today returns a copy of the programs of this working tree, which other tests have linked already.
 func today(t *testing.T) programs {
 	t.Helper()
-	p := programs{"dev", t.TempDir(), version.Log}
+	p := programs{version.String(), t.TempDir(), version.Log}
 	if err := current.Install(life, p.dir, current.All...); err != nil {
 		t.Fatal(err)
 	}
