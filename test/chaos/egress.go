@@ -56,15 +56,17 @@ func (c *cluster) beginLeftovers(ctx context.Context) error {
 
 // leftovers lists what directly started containers have left on the machine and in the agents' namespaces.
 func (c *cluster) leftovers() (left []string, err error) {
-	for _, n := range c.nodes {
-		if n.machine == nil {
-			continue
-		}
-		var warm []string
+	var warm []string // of all agents, because each Machine finds the mounts of the whole cluster
+	for _, n := range c.agents() {
 		for _, r := range n.records() {
 			if r.isWarm() && r.Direct != "" {
 				warm = append(warm, r.Direct)
 			}
+		}
+	}
+	for _, n := range c.nodes {
+		if n.machine == nil {
+			continue
 		}
 		found, failed := n.machine.Find([]int{n.pid()}, warm)
 		for _, text := range found {
