@@ -199,7 +199,8 @@ func uncertain(err error) bool {
 			p.Code != CodeNoAuthority && p.Code != CodeNotYet
 	}
 	var dial *net.OpError
-	return !errors.As(err, &dial) || dial.Op != "dial"
+	unconnected := errors.As(err, &dial) && dial.Op == "dial" || errors.As(err, new(*tls.CertificateVerificationError))
+	return !unconnected
 }
 
 // answerWithin is how long the service may take to answer in addition to call.wait.

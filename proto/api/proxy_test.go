@@ -1,6 +1,8 @@
 package api
 
 import (
+	"crypto/x509"
+	"errors"
 	"net/http"
 	"net/http/httptest"
 	"regexp"
@@ -39,5 +41,18 @@ func TestPlainHTTPToAServiceWithTLSNamesTheScheme(t *testing.T) {
 	defer c.Close()
 	if _, err := c.Cluster(t.Context()); err == nil || !strings.Contains(err.Error(), "begin the endpoint with https://") {
 		t.Errorf("got %v, want the remedy", err)
+	}
+}
+
+func TestACallToAnUntrustedServiceHasNotArrived(t *testing.T) {
+	service := httptest.NewTLSServer(nil)
+	defer service.Close()
+	c, err := New([]string{service.URL}, "key", "secret", WithRoots(x509.NewCertPool()))
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer c.Close()
+	if _, err := c.MakeKey(t.Context(), KeyRequest{}); err == nil || errors.As(err, new(*Uncertain)) {
+		t.Errorf("got %v, want an error that leaves no doubt", err)
 	}
 }
