@@ -99,6 +99,15 @@ end_process() {
 	while grep -qsz . "/proc/$1/cmdline"; do sleep 0.1; done
 }
 
+# end_engines RUN removes the engines of the run and of its interrupted tests, together with their containers.
+end_engines() {
+	local enter
+	test/scripts/setup/current-engine.sh down "$1/engine"
+	for enter in "$1"/t/*/{,e/,d/e/}enter; do
+		if [ -e "$enter" ]; then test/scripts/setup/current-engine.sh down "${enter%/enter}"; fi
+	done
+}
+
 # remove_run RUN removes its directory, and what an interrupted test has mounted there.
 remove_run() {
 	awk -v dir="$1/" 'index($5, dir) == 1 { print $5 }' /proc/self/mountinfo | tac | xargs -r umount -l
@@ -133,8 +142,8 @@ clear_killed_runs() {
 		if [ -L "$run" ] || [ ! -O "$run" ]; then continue; fi
 		pid=$(cat "$run/pid" 2>/dev/null) || continue
 		if grep -qsF test/scripts/run "/proc/$pid/cmdline"; then continue; fi
+		end_engines "$run"
 		for pid in $(processes "$run") $(processes "$run/sim"); do end_process "$pid"; done
-		test/scripts/setup/current-engine.sh down "$run/engine"
 		remove_run "$run"
 	done
 }
@@ -168,8 +177,9 @@ remember_machine() {
 leave_nothing() {
 	local left pid stuck
 	set +e
-	test/scripts/setup/current-engine.sh down "$own/engine"
+	trap '' INT TERM # A second signal must not cut this short.
 	left=$(find "$own/t" -mindepth 1 -maxdepth 1 ! -name '*.lock' ! -name 'go-build*')
+	end_engines "$own"
 	for pid in $(processes "$own") $(processes "$own/sim"); do
 		left+=$'\n'"process $pid: $(tr '\0' ' ' <"/proc/$pid/cmdline")"
 		end_process "$pid"

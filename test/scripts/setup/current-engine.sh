@@ -166,6 +166,9 @@ down() {
 	local pids sockets id
 	[ -e "$dir" ] || return 0
 	[ -e "$dir/enter" ] || [ -e "$dir/net" ] || stop "$dir is not the directory of an engine that $0 has started"
+	for id in $(containers); do # With cgroup v1, not even SIGKILL ends a paused container.
+		find /sys/fs/cgroup/freezer -path "*$id*/freezer.state" -exec sh -c 'echo THAWED >"$1"' sh {} \; 2>/dev/null || true
+	done
 	pids=$(members)
 	while [ -n "$pids" ]; do
 		if [ $SECONDS -ge 60 ]; then stop "These processes do not end: $(xargs <<<"$pids")"; fi
