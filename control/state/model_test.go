@@ -111,6 +111,9 @@ func (m *model) apply(before *state.Snapshot, commands []state.Command) []state.
 	after := m.w.sn()
 	for i, c := range commands {
 		m.learn(c, outcomes[i], after)
+		if set, ok := c.(state.SetNode); ok && set.Description != nil && i > 0 {
+			m.allowEarlierCapacity(before.Node(set.Node))
+		}
 	}
 	m.invariants(before, after, len(commands) == 1)
 	if len(commands) == 1 {
@@ -234,6 +237,13 @@ func (m *model) ended(id task.ID, now *task.Task) {
 	}
 	m.finished[id] = now
 	m.seen[string(now.Result.Outcome)]++
+}
+
+// allowEarlierCapacity is for an entry that may have placed attempts on a node before it reduced the node's capacity.
+func (m *model) allowEarlierCapacity(n *task.Node) {
+	if n != nil {
+		m.allowed[n.ID] = task.Capacity{MilliCPU: max(n.Capacity.MilliCPU, n.Reserved.MilliCPU), Memory: max(n.Capacity.Memory, n.Reserved.Memory)}
+	}
 }
 
 // capacity recomputes the reservations. A node that registers with less capacity than its
