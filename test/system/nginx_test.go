@@ -26,7 +26,7 @@ func (c *cluster) nginxConfig(t *testing.T, listen string) string {
 	if len(blocks) != 1 {
 		t.Fatalf("the manual has %d configurations for nginx, want 1: %v", len(blocks), err)
 	}
-	own := []string{"listen 443", "listen " + listen, "/etc/ecs/ca.crt", c.CACert,
+	own := []string{"listen 443", "listen " + listen, "/etc/ecs/ca.crt", c.CACert, "/var/log/nginx/error.log", "stderr",
 		"/etc/nginx/ecs.crt", filepath.Join(c.Dir, devcluster.APICert), "/etc/nginx/ecs.key", filepath.Join(c.Dir, devcluster.APIKey)}
 	for i, endpoint := range c.Endpoints {
 		own = append(own, fmt.Sprintf("10.0.0.%d:8448", i+1), strings.TrimPrefix(endpoint, "https://"))
@@ -114,18 +114,34 @@ func TestNginxPassesEverythingOnWithTheConfigurationOfTheManual(t *testing.T) {
 		c.Script(t, `id=$(ecsctl run -d -l $GROUP $IMAGE sh -c 'echo early; exec sleep 600')
 			ecsctl logs -f $id | { head -n 1; ecsctl kill $id >&2; }`, nginx...).Prints(t, "early\n")
 	})
+	// The first server sends a large header. The second one ends in the middle of its response, which must not make nginx avoid the control nodes.
+	t.Run("ports", func(t *testing.T) {
+		c.Script(t, withBox+`
+			serve() {
+				printf "HTTP/1.0 200 OK\r\n$2\r\n\r\n" | ecsctl exec -i $box sh -c "cat >/$1"
+				ecsctl exec -d $box nc -ll -p $1 -e sh -c "grep -q '^.$'; cat /$1" >&2
+				ecsctl exec $box sh -c "until netstat -ltn | grep -q :$1; do sleep 0.05; done"
+				ecsctl url $box $1
+			}
+			status() { curl -s --noproxy '*' --cacert $ECS_CA_CERT --connect-to ::${ECS_ENDPOINT#https://} -o /dev/null -w '%{http_code}\n' "$1"; }
+			large=$(serve 8000 "X-Large: $(printf %060000d 0)") broken=$(serve 8001 'Content-Length: 10')
+			for try in 1 2 3 4 5 6; do status $broken >&2; done
+			status $large`, nginx...).Prints(t, "200\n")
+	})
 }
 
 func TestNginxIsNamedWhenItRefusesALargeBody(t *testing.T) {
 	t.Parallel()
 	c := sharedCluster(t)
-	nginx := c.behindNginx(t, "client_max_body_size", "proxy_request_buffering")
-	for name, script := range largeUploads {
-		t.Run(name, func(t *testing.T) {
-			s := c.Script(t, withLargeFile+script, nginx...)
-			if err := s.Run(); err == nil || !regexp.MustCompile(`a proxy \(nginx.*client_max_body_size 0`).Match(s.Errors.Bytes()) {
-				t.Errorf("got %v, want an error that names the proxy and its setting:\n%s", err, &s.Errors)
-			}
-		})
+	for _, without := range [][]string{{"client_max_body_size"}, {"proxy_request_buffering", "client_max_body_size"}} {
+		nginx := c.behindNginx(t, without...)
+		for name, script := range largeUploads {
+			t.Run(without[0]+"/"+name, func(t *testing.T) {
+				s := c.Script(t, withLargeFile+script, nginx...)
+				if err := s.Run(); err == nil || !regexp.MustCompile(`a proxy \(nginx.*client_max_body_size 0`).Match(s.Errors.Bytes()) {
+					t.Errorf("got %v, want an error that names the proxy and its setting:\n%s", err, &s.Errors)
+				}
+			})
+		}
 	}
 }

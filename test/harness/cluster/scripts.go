@@ -26,7 +26,13 @@ type Script struct {
 
 func (c *Cluster) Script(t *testing.T, text string, env ...string) *Script {
 	t.Helper()
-	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+	return c.ScriptWithin(t, time.Minute, text, env...)
+}
+
+// ScriptWithin is Script with another time limit.
+func (c *Cluster) ScriptWithin(t *testing.T, limit time.Duration, text string, env ...string) *Script {
+	t.Helper()
+	ctx, cancel := context.WithTimeout(t.Context(), limit)
 	s := &Script{Cmd: exec.CommandContext(ctx, "bash", "-c", "PATH="+Binaries+":$PATH\n"+text), c: c, group: "script=" + rand.Text()}
 	s.Env = append(append(c.Env(), "IMAGE="+Busybox, "GROUP="+s.group), env...)
 	s.Dir, s.Stderr, s.SysProcAttr = t.TempDir(), &s.Errors, &syscall.SysProcAttr{Setpgid: true}
