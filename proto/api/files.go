@@ -72,10 +72,17 @@ func (c *Client) SendItemFiles(ctx context.Context, id string, first, count int,
 
 const tarType = "application/x-tar"
 
+// proxyBuffers is more than the bytes that a proxy and its sockets take before the control node reads any.
+const proxyBuffers = 32 << 20
+
 // sendTar sends files to the task or batch at a path. to names it in errors.
 func (c *Client) sendTar(ctx context.Context, path, mediaType, to string, write func(io.Writer) error) error {
-	// A task's own timeouts end the wait for it. That bytes were sent says nothing, because a proxy may have taken them.
-	toTask := strings.HasPrefix(path, taskPath(""))
+	// After at most this many bytes, not_ready means that the task still waits, which its own timeouts end.
+	// After more, it means that the transfer has broken.
+	var whileWaiting int64
+	if strings.HasPrefix(path, taskPath("")) {
+		whileWaiting = proxyBuffers
+	}
 	longest, since := int64(-1), time.Now() // the last progress
 	for round := 0; ; round++ {
 		endpoint := c.endpoints[c.last.Load()%uint32(len(c.endpoints))]
@@ -89,7 +96,7 @@ func (c *Client) sendTar(ctx context.Context, path, mediaType, to string, write 
 			return fmt.Errorf("send files to %s: %w", to, own.error)
 		case errors.As(err, &problem) && problem.Status < http.StatusInternalServerError && problem.Status != http.StatusTooManyRequests:
 			return err
-		case problem != nil && (problem.Code == CodeNotReady && (toTask || sent == 0) || problem.Code == CodeBusy), sent > longest:
+		case problem != nil && (problem.Code == CodeNotReady && sent <= whileWaiting || problem.Code == CodeBusy), sent > longest:
 			longest, since, round = max(longest, sent), time.Now(), 0
 		case time.Since(since) > c.timeout:
 			return err

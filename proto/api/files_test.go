@@ -2,11 +2,13 @@ package api
 
 import (
 	"crypto/x509"
+	"errors"
 	"io"
 	"net/http"
 	"net/http/httptest"
 	"slices"
 	"testing"
+	"time"
 )
 
 // A control node with TLS prefers HTTP/2, so a connection for uploads must not offer it.
@@ -63,6 +65,20 @@ func TestFilesWaitForTheirTaskBehindAProxyThatTakesThemAtOnce(t *testing.T) {
 	withSandboxScript(t, answers, func(t *testing.T, c *Client, _ *sandboxScript) {
 		if c.SendBatchFiles(t.Context(), "b1", write) == nil {
 			t.Error("the client has waited beyond its patience for an object store that fails")
+		}
+	})
+}
+
+func TestALargeTransferThatKeepsBreakingIsGivenUp(t *testing.T) {
+	tar := make([]byte, proxyBuffers+1)
+	withSandboxScript(t, []string{"503 not_ready", "503 not_ready", "{}"}, func(t *testing.T, c *Client, _ *sandboxScript) {
+		c.timeout = time.Nanosecond
+		err := c.SendFiles(t.Context(), "t1", func(w io.Writer) error {
+			_, err := w.Write(tar)
+			return err
+		})
+		if !errors.Is(err, &Problem{Code: CodeNotReady}) {
+			t.Errorf("got %v, want the second refusal", err)
 		}
 	})
 }
