@@ -82,6 +82,10 @@ func (a *admitter) drain(r *route.Request) {
 		defer end()
 		if end, err := a.draining.Take("all", limit.Bound{AtOnce: maxDiscards}, [2]string{}, time.Now()); err == nil {
 			defer end()
+			if r.Caller.Key != "" && r.Route.Body.DrainedWhole {
+				r.DrainUpload()
+				return
+			}
 			within = route.DrainTimeout
 		}
 	}

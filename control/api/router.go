@@ -96,7 +96,9 @@ func (t *router) serve(w http.ResponseWriter, r *route.Request) {
 		err = r.Route.Handle(w, r)
 	}
 	if err != nil {
-		if r.Route.Body.Drained {
+		if r.Caller.Key != "" && r.Route.Body.DrainedWhole {
+			r.DrainUpload()
+		} else if r.Route.Body.Drained {
 			r.DrainBriefly(math.MaxInt64, route.DrainTimeout)
 		}
 		t.Refuse(w, r, err)

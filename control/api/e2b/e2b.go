@@ -129,7 +129,7 @@ func complete(rt route.Route) route.Route {
 	serve := rt.Handle
 	rt.Role, rt.Query, rt.Name = access.Run, route.AnyQuery, strings.Replace(rt.Path, ":id", "{id}", 1)
 	rt.Body = cmp.Or(rt.Body, route.BodyLimit{Bytes: maxBody, ReadAtOnce: true})
-	rt.Body.Drained = true
+	rt.Body.Drained, rt.Body.DrainedWhole = true, true
 	rt.Handle = func(w http.ResponseWriter, r *route.Request) error {
 		if port := r.Header.Get(headerPort); port != "" && port != strconv.Itoa(portdomain.EnvdPort) && port != strconv.Itoa(portdomain.InterpreterPort) {
 			return invalid("the header %s must be the number of a port, and needs %s", headerPort, headerSandbox)
@@ -141,11 +141,7 @@ func complete(rt route.Route) route.Route {
 			}
 			r.Body = io.NopCloser(bytes.NewReader(body))
 		}
-		err := serve(w, r)
-		if err != nil && !rt.Body.ReadAtOnce {
-			r.DrainUpload()
-		}
-		return err
+		return serve(w, r)
 	}
 	return rt
 }

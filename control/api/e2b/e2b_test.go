@@ -1,10 +1,13 @@
 package e2b_test
 
 import (
+	"bufio"
 	"context"
+	"fmt"
 	"io"
 	"net"
 	"slices"
+	"strings"
 	"sync/atomic"
 	"testing"
 	"time"
@@ -151,4 +154,35 @@ func startThrough(t *testing.T, helper *away, want string) {
 	start := `{"process":{"cmd":"true"}}`
 	w.Want(200, want, "POST", "/process.Process/Start", "\x00\x00\x00\x00"+string(rune(len(start)))+start,
 		append([]string{"Content-Type", "application/connect+json"}, enter...)...)
+}
+
+// E2B's SDK sends a whole file before it reads the response.
+func TestAnUploadOverTheLimitOfItsKeyIsReadBeforeItIsRefused(t *testing.T) {
+	w := newE2BWorld(t, access.Key{ID: "ann", Limits: access.Limits{Concurrency: 1}})
+	_, enter := w.Create("ann", `{}`)
+	const size = 20 << 20
+	begin := func(path, header string) net.Conn {
+		conn, err := net.Dial("tcp", strings.TrimPrefix(w.URL, "http://"))
+		if err != nil {
+			t.Fatal(err)
+		}
+		t.Cleanup(func() { conn.Close() })
+		for pair := range slices.Chunk(enter, 2) {
+			header += "\r\n" + pair[0] + ": " + pair[1]
+		}
+		fmt.Fprintf(conn, "POST %s HTTP/1.1\r\nHost: ecs\r\n%s\r\n\r\n", path, header)
+		return conn
+	}
+	status := func(conn net.Conn) string {
+		line, _ := bufio.NewReader(conn).ReadString('\n')
+		return line
+	}
+	apitest.Eventually(t, "a call uses up the limit", func() bool {
+		return strings.Contains(status(begin("/filesystem.Filesystem/Stat", "Content-Length: 2\r\nExpect: 100-continue")), " 100 ")
+	})
+	upload := begin("/files?path=/f", fmt.Sprint("Content-Length: ", size))
+	_, err := upload.Write(make([]byte, size))
+	if got := status(upload); err != nil || !strings.Contains(got, " 429 ") {
+		t.Errorf("got %q after sending with the error %v, want 429 and no error", got, err)
+	}
 }

@@ -45,6 +45,8 @@ type BodyLimit struct {
 	ReadAtOnce bool
 	// Drained makes the router call DrainBriefly before it sends a refusal.
 	Drained bool
+	// DrainedWhole makes it call DrainUpload instead for a caller with a key, also if the key is over its limits.
+	DrainedWhole bool
 }
 
 // UpTo returns the limit for a body that is read into memory.
