@@ -163,7 +163,7 @@ test-upgrade: ## upgrade clusters of every release node by node, in every order,
 	@test/scripts/setup/go.sh
 	@test/scripts/setup/tools.sh docker busybox
 	@test/scripts/setup/engine.sh up
-	$(GO) test -tags full -v -timeout 3h $(UPGRADE) ./test/compat/upgrade ./test/compat/released -all
+	$(GO) test -tags full,long -v -timeout 3h $(UPGRADE) ./test/compat/upgrade ./test/compat/released -all
 
 .PHONY: test-damage
 test-damage: ## damage the files of control nodes with many more seeds than `make test`, in memory

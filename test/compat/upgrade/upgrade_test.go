@@ -9,23 +9,20 @@ import (
 	"os"
 	"path/filepath"
 	"regexp"
-	"slices"
 	"strings"
 	"testing"
 	"time"
 
-	"ecs/internal/version"
 	"ecs/proto/api"
 	"ecs/test/compat/released/releases"
 )
 
 // TestUpgrade upgrades a cluster of each release to the current programs. The order
 // determines whether an old or a new control node is the leader during the upgrade.
-// Compiling a release takes long, so without -all it takes only the latest one with an older log version.
+// Compiling a release takes long, so without -all it takes only the latest one.
 func TestUpgrade(t *testing.T) {
 	from, orders := releases.All(), []string{"leader first", "leader in the middle", "leader last"}
 	if !*everything {
-		from = slices.DeleteFunc(from, func(r releases.Release) bool { return r.LogVersion == version.Log })
 		from, orders = from[len(from)-1:], orders[:1]
 	}
 	for _, r := range from {

@@ -42,6 +42,7 @@ func TestExamplesRunAsPrinted(t *testing.T) {
 	_, _, page := stage.Get(0, "/docs")
 	examples := examplesOn(t, string(page))
 	goExamples, schemas := compileGo(t, examples), newSchemas(t)
+	bytecode := "PYTHONPYCACHEPREFIX=" + t.TempDir() // so that Python compiles the client only once
 	for i, e := range examples {
 		t.Run(strings.ReplaceAll(e.call, "/", "-")+"/"+e.language, func(t *testing.T) {
 			command := map[string][]string{
@@ -50,7 +51,7 @@ func TestExamplesRunAsPrinted(t *testing.T) {
 				"Go":     {goExamples, strconv.Itoa(i)},
 			}[e.language]
 			proxy := newRecorder(t, stage.Cluster, e.call)
-			run(t, command, slices.Concat(stage.Env(), stage.variables(t, e), []string{"ECS_ENDPOINT=" + proxy.URL + "," + proxy.URL, "SSL_CERT_FILE=" + stage.CACert}))
+			run(t, command, slices.Concat(stage.Env(), stage.variables(t, e), []string{"ECS_ENDPOINT=" + proxy.URL + "," + proxy.URL, "SSL_CERT_FILE=" + stage.CACert, bytecode}))
 			status, body := proxy.lastAnswer()
 			if status == 0 || status >= 300 || e.first && status != e.status {
 				t.Fatalf("got status %d (0: no such call), want %d: %s\n%s", status, e.status, body, e.code)
@@ -143,7 +144,7 @@ func run(t *testing.T, command, env []string) {
 	ctx, cancel := context.WithTimeout(t.Context(), 2*time.Minute)
 	defer cancel()
 	cmd := exec.CommandContext(ctx, command[0], command[1:]...)
-	cmd.Dir, cmd.Env, cmd.WaitDelay = t.TempDir(), append(env, "PYTHONPATH="+client, "PYTHONDONTWRITEBYTECODE=1"), 10*time.Second
+	cmd.Dir, cmd.Env, cmd.WaitDelay = t.TempDir(), append(env, "PYTHONPATH="+client), 10*time.Second
 	if out, err := cmd.CombinedOutput(); err != nil {
 		t.Fatalf("%s: %v\n%s", strings.Join(command, " "), err, out)
 	}
