@@ -102,9 +102,10 @@ func (s *stream) send(ctx context.Context, end int64) error {
 	if s.stored.Name == "" {
 		s.stored.Name = objectstore.NewName(s.kind)
 	}
+	sum := &hashOnce{sum: s.stored.sum()}
 	for {
 		patient := wait.IsClosed(s.ended) && s.exceedsSpool(ctx)
-		err := s.sendOnce(ctx, end, patient)
+		err := s.sendOnce(ctx, end, patient, sum)
 		switch {
 		case !errors.Is(err, objectstore.ErrStalled):
 			return err
@@ -123,8 +124,9 @@ func (s *stream) exceedsSpool(ctx context.Context) bool {
 	return end > kept
 }
 
-func (s *stream) sendOnce(ctx context.Context, end int64, patient bool) error {
-	to, sum := s.of.uploader.Writer(ctx, s.of.owner, s.of.folder, s.stored.Name, s.stored.Bytes), s.stored.sum()
+func (s *stream) sendOnce(ctx context.Context, end int64, patient bool, sum *hashOnce) error {
+	to := s.of.uploader.Writer(ctx, s.of.owner, s.of.folder, s.stored.Name, s.stored.Bytes)
+	sum.rewind()
 	defer to.Discard()
 	if patient {
 		to.Patience = streamPatience
@@ -135,7 +137,7 @@ func (s *stream) sendOnce(ctx context.Context, end int64, patient bool) error {
 	if err := to.Close(); err != nil {
 		return err
 	}
-	state, err := sum.(encoding.BinaryMarshaler).MarshalBinary()
+	state, err := sum.sum.(encoding.BinaryMarshaler).MarshalBinary()
 	if err != nil {
 		return err
 	}
