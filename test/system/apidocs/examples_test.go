@@ -144,7 +144,7 @@ func run(t *testing.T, command, env []string) {
 	ctx, cancel := context.WithTimeout(t.Context(), 2*time.Minute)
 	defer cancel()
 	cmd := exec.CommandContext(ctx, command[0], command[1:]...)
-	cmd.Dir, cmd.Env, cmd.WaitDelay = t.TempDir(), append(env, "PYTHONPATH="+client), 10*time.Second
+	cmd.Dir, cmd.Env, cmd.WaitDelay = t.TempDir(), append(env, "PYTHONPATH="+client, "PYTHONDONTWRITEBYTECODE="), 10*time.Second
 	if out, err := cmd.CombinedOutput(); err != nil {
 		t.Fatalf("%s: %v\n%s", strings.Join(command, " "), err, out)
 	}
