@@ -77,8 +77,8 @@ const proxyBuffers = 32 << 20
 
 // sendTar sends files to the task or batch at a path. to names it in errors.
 func (c *Client) sendTar(ctx context.Context, path, mediaType, to string, write func(io.Writer) error) error {
-	// After at most this many bytes, not_ready means that the task still waits, which its own timeouts end.
-	// After more, it means that the transfer has broken.
+	// If at most this many bytes were sent, not_ready means that the task still waits for a node or its image.
+	// The timeouts of the task limit that wait. If more were sent, the transfer has broken.
 	var whileWaiting int64
 	if strings.HasPrefix(path, taskPath("")) {
 		whileWaiting = proxyBuffers
