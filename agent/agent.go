@@ -71,6 +71,8 @@ type Config struct {
 	Runtime             runtime.Runtime
 	Images              images.Provider
 	Spool               *spool.Spool
+	// ImageCache, optional, looks after the images that Images fetches; see ImageNode.
+	ImageCache *images.Images
 	// OutputAge is how long the output of finished tasks is kept at most, even if their
 	// retention is longer. Default: spool.MaxAge.
 	OutputAge time.Duration
@@ -170,12 +172,12 @@ func New(cfg Config) *Agent {
 	a.prewarmer = warm.NewPrewarmer(cfg.Images, a.warm, cfg.Log)
 	a.lease = lease.New(cfg.Now, a.warm, a.journal, cfg.Log)
 	a.health = health.New(health.Config{Runtime: cfg.Runtime, Images: cfg.Images, Journal: a.journal, Dir: cfg.JournalDir,
-		Disks: cfg.disks, Unfit: cfg.Unfit, Removed: a.warm.Removed, Log: cfg.Log})
+		Cache: cfg.ImageCache, Disks: cfg.disks, Unfit: cfg.Unfit, Removed: a.warm.Removed, Log: cfg.Log})
 	a.uploads = upload.New(cfg.OpenStore, cfg.Metrics)
 	a.pressure = pressure.New(cfg.Capacity, cfg.Metrics)
 	a.runners = runner.NewFactory(runner.Config{Node: cfg.ID, OutputAddr: cfg.OutputAddr, FilesDir: cfg.FilesDir, Pressure: a.pressure,
 		Memory: cfg.Capacity.Memory, Removals: cfg.Removals, Runtime: cfg.Runtime, Images: cfg.Images, Warm: a.warm, Spool: cfg.Spool,
-		Uploads: a.uploads, Journal: a.journal, Lease: a.lease, Reporter: a.reporter, Health: a.health, Log: cfg.Log, Metrics: cfg.Metrics})
+		Surveyor: cfg.ImageCache.Surveyor(), Uploads: a.uploads, Journal: a.journal, Lease: a.lease, Reporter: a.reporter, Health: a.health, Log: cfg.Log, Metrics: cfg.Metrics})
 	a.supervisor = newSupervisor(a.runners, a.lease, a.reporter, a.journal, cfg.Spool, cfg.Metrics)
 	a.sender, a.receiver = handover.NewSender(cfg.Spool, cfg.Log), handover.NewReceiver(cfg.Spool, cfg.DialAgent, cfg.Log)
 	a.mover = &move.Mover{Leader: a.leader, Dial: cfg.Dial}

@@ -140,7 +140,7 @@ func TestOutcomesAreReported(t *testing.T) {
 			}},
 		{name: "create fails", spec: command("exit 0"), want: task.Interrupted, reason: "create the container: engine down",
 			set: func(e *engine) { e.fail("create", engineDown) }},
-		{name: "create hangs", spec: command("exit 0"), want: task.Interrupted, reason: "create the container: context deadline exceeded",
+		{name: "create hangs", spec: command("exit 0"), want: task.Interrupted, reason: "the node's engine or disk hangs, so the container was not started",
 			set: func(e *engine) { e.hang("create") }},
 		{name: "start fails", spec: command("exit 0"), want: task.Interrupted, reason: "start the container: engine down",
 			set: func(e *engine) { e.fail("start", engineDown) }},

@@ -196,8 +196,8 @@ func (c *container) CopyOut(context.Context, string) (io.ReadCloser, error) {
 }
 
 // Written returns what the steps "write BYTES" have added up to.
-func (c *container) Written(ctx context.Context) (int64, error) {
-	return c.written.Load(), c.engine.enter(ctx, "written")
+func (c *container) Written(ctx context.Context) (runtime.Written, error) {
+	return runtime.Written{Bytes: c.written.Load()}, c.engine.enter(ctx, "written")
 }
 
 type container struct {

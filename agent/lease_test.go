@@ -3,6 +3,7 @@ package agent
 import (
 	"context"
 	"errors"
+	"fmt"
 	"log/slog"
 	"os"
 	"path/filepath"
@@ -220,10 +221,15 @@ func TestStartIsTimedFromItsTurn(t *testing.T) {
 		c.connected(5 * time.Second)
 		c.engine.slow("turn", 2*startTimeout)
 		tok := c.assign("t1", command("exit 3"))
+		time.Sleep(time.Second)
+		c.engine.slow("turn", 0)
+		for i := range 12 { // the queue moves
+			c.assign(fmt.Sprint("other", i), command("exit 0"))
+			time.Sleep(10 * time.Second)
+		}
 		if got := c.result(tok, 3*startTimeout).result; got.Outcome != task.Exited {
 			t.Errorf("a start that waits long for the engine: got %s (%s), want exited", got.Outcome, got.Reason)
 		}
-		c.engine.slow("turn", 0)
 		c.engine.hang("start")
 		tok = c.assign("t2", command("exit 3"))
 		if got := c.result(tok, startTimeout+time.Second).result; got.Outcome != task.Interrupted || !strings.Contains(got.Reason, "did not start the container in time") {

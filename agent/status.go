@@ -57,20 +57,10 @@ func (a *Agent) Status() Status {
 	return s
 }
 
-// SpareDisk returns how many more bytes the engine can write; see health.Monitor.SpareDisk.
-func (a *Agent) SpareDisk() int64 { return a.health.SpareDisk() }
-
-// StoredImagesInUse returns, for each owner, the digests of the stored images that its unfinished attempts use.
-func (a *Agent) StoredImagesInUse() map[string][]string {
-	digests := make(map[string][]string)
-	_ = a.supervisor.do(func() { // do fails only when nothing runs any more
-		for _, m := range a.supervisor.attempts {
-			if digest := m.spec.Stored.Digest; digest != "" && !m.ended {
-				digests[m.Owner()] = append(digests[m.Owner()], digest)
-			}
-		}
-	})
-	return digests
+// EngineDirs returns the directories in which the engine keeps images and containers. Unknown ones are empty.
+func (a *Agent) EngineDirs() []string {
+	engine := a.health.Engine()
+	return []string{engine.Dir, engine.Layers}
 }
 
 func gauge[N int | int64](m *metrics.Metrics, name string, value N) {

@@ -8,7 +8,7 @@ import (
 	"time"
 )
 
-func TestAStoredImageIsInUseUntilItsAttemptEnds(t *testing.T) {
+func TestAnImageIsInUseUntilItsAttemptEnds(t *testing.T) {
 	inBubble(t, func(c *cluster) {
 		c.connected(5 * time.Second)
 		spec := command("sleep 2s")
@@ -16,12 +16,12 @@ func TestAStoredImageIsInUseUntilItsAttemptEnds(t *testing.T) {
 		spec.Stored.Digest = "sha256:" + strings.Repeat("a", 64)
 		stored := c.assignFor("ann", "t2", spec)
 		synctest.Wait()
-		if got, want := c.agent.StoredImagesInUse(), (map[string][]string{"ann": {spec.Stored.Digest}}); !reflect.DeepEqual(got, want) {
+		if got, want := (&ImageNode{c.agent}).Running(), (map[string][]string{"ann": {"sha256:" + spec.PinnedImage()}, "bob": {"sha256:program"}}); !reflect.DeepEqual(got, want) {
 			t.Errorf("got %v, want %v", got, want)
 		}
 		c.result(stored, 5*time.Second)
-		synctest.Wait()
-		if got := c.agent.StoredImagesInUse(); len(got) > 0 {
+		time.Sleep(time.Second) // its container is removed
+		if got := (&ImageNode{c.agent}).Running(); len(got) > 0 {
 			t.Errorf("got %v after the attempt has ended, want nothing", got)
 		}
 	})

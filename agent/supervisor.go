@@ -14,6 +14,7 @@ import (
 	"ecs/agent/lease"
 	"ecs/agent/move"
 	"ecs/agent/runner"
+	"ecs/agent/runtime"
 	"ecs/agent/session"
 	"ecs/agent/spool"
 	"ecs/internal/task"
@@ -298,7 +299,8 @@ func (s *supervisor) Programs() (map[task.AttemptID]*health.Program, error) {
 			kill := func(reason string) { // do fails only when nothing runs any more
 				_ = s.do(func() { m.Stop(&runner.Stopped{Outcome: task.Exited, Reason: reason}, 0) })
 			}
-			all[id] = &health.Program{Owner: m.Owner(), Container: m.Container(), DiskLimit: m.spec.Resources.Disk, Ended: m.ended, Kill: kill, Log: m.Log()}
+			all[id] = &health.Program{Owner: m.Owner(), Container: m.Container(), DiskLimit: m.spec.Resources.Disk, Ended: m.ended, Kill: kill, Log: m.Log(),
+				HasImage: m.Image() != runtime.Image{}, Layers: m.Layers()}
 			if t := m.Guarded(); t != nil && m.spec.Idle {
 				all[id].Sandbox = t
 			}

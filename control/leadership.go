@@ -14,7 +14,7 @@ import (
 	"ecs/internal/wait"
 )
 
-// restartPause is the time after which the leader's goroutines start again if one has failed.
+// restartPause is the time after which work of the leader that has failed starts again.
 const restartPause = 100 * time.Millisecond
 
 // terms runs the leader's goroutines while this node leads. Those of one term have ended
@@ -37,7 +37,7 @@ func (s *Server) terms(ctx context.Context) error {
 	}
 }
 
-// term runs the leader's goroutines until the term ends or one of them fails.
+// term runs the leader's goroutines until the term ends. It fails if they can't begin.
 func (s *Server) term(ctx context.Context, term uint64) error {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
@@ -72,30 +72,31 @@ func (s *Server) lead(ctx context.Context, term uint64) error {
 	s.cfg.Log.Info("leading", "term", term)
 	s.cfg.Audit.Note(ctx, "leading", slog.Uint64("term", term))
 	defer s.cfg.Log.Info("no longer leading", "term", term)
-	g, ctx := errgroup.WithContext(ctx)
-	g.Go(func() error { return s.sessions.Lead(ctx, term) })
-	g.Go(func() error { return s.scheduler.Schedule(ctx) })
-	g.Go(func() error { return s.batches.Feed(ctx) })
-	g.Go(func() error { return s.batches.Move(ctx) })
-	g.Go(func() error { return s.batches.Expire(ctx) })
-	g.Go(func() error { return s.images.Expire(ctx) })
-	g.Go(func() error { return s.pauses.Deadlines(ctx) })
-	g.Go(func() error { return inputs.NewSender(s.files, s.batches, s.relay).Run(ctx) })
-	g.Go(func() error { return s.Roster.KeepVoters(ctx) })
-	g.Go(func() error { return s.Roster.ForgetGone(ctx) })
-	g.Go(func() error { return s.Rotator.Lead(ctx) })
-	g.Go(func() error { return s.Keys.CreateFirst(ctx) })
-	g.Go(func() error { return s.upgrader.Lead(ctx) })
-	g.Go(func() error { return s.Membership.Undisputed(ctx, s.cleaner.Lead) })
-	following := func(run func(context.Context, *settings.Values) error, names ...string) {
-		g.Go(func() error { return s.settings.Follow(ctx, names, run) })
+	all := &duties{log: s.cfg.Log, metrics: s.cfg.Metrics}
+	defer all.running.Wait()
+	all.start(ctx, "sessions", func(ctx context.Context) error { return s.sessions.Lead(ctx, term) })
+	all.start(ctx, "place_tasks", s.scheduler.Schedule)
+	all.start(ctx, "feed_batches", s.batches.Feed)
+	all.start(ctx, "move_results", s.batches.Move)
+	all.start(ctx, "expire_batches", s.batches.Expire)
+	all.start(ctx, "expire_images", s.images.Expire)
+	all.start(ctx, "pause_sandboxes", s.pauses.Deadlines)
+	all.start(ctx, "send_files", func(ctx context.Context) error { return inputs.NewSender(s.files, s.batches, s.relay).Run(ctx) })
+	all.start(ctx, "keep_voters", s.Roster.KeepVoters)
+	all.start(ctx, "forget_nodes", s.Roster.ForgetGone)
+	all.start(ctx, "rotate_gossip_keys", s.Rotator.Lead)
+	all.start(ctx, "create_first_key", s.Keys.CreateFirst)
+	all.start(ctx, "finalize_upgrade", s.upgrader.Lead)
+	all.start(ctx, "clean_store", func(ctx context.Context) error { return s.Membership.Undisputed(ctx, s.cleaner.Lead) })
+	following := func(duty string, run func(context.Context, *settings.Values) error, names ...string) {
+		all.start(ctx, duty, func(ctx context.Context) error { return s.settings.Follow(ctx, names, run) })
 	}
-	following(func(ctx context.Context, v *settings.Values) error {
+	following("expire_tasks", func(ctx context.Context, v *settings.Values) error {
 		return s.scheduler.Reap(ctx, v.MaxFinished, s.batches.KeepsAll)
 	}, "max_finished")
-	following(func(ctx context.Context, v *settings.Values) error { return s.comparer.Lead(ctx, v.CompareInterval) }, "compare_interval")
-	following(func(ctx context.Context, v *settings.Values) error {
+	following("compare_states", func(ctx context.Context, v *settings.Values) error { return s.comparer.Lead(ctx, v.CompareInterval) }, "compare_interval")
+	following("call_webhooks", func(ctx context.Context, v *settings.Values) error {
 		return s.Membership.Undisputed(ctx, func(ctx context.Context) error { return s.webhooks.Lead(ctx, v.WebhookGuard, v.WebhookPause) })
 	}, "webhook_allow", "webhook_pause")
-	return g.Wait()
+	return nil
 }

@@ -26,6 +26,8 @@ const (
 var (
 	// ErrNotAwaited means that the attempt does not wait for files, or has stopped waiting.
 	ErrNotAwaited = errors.New("the attempt does not wait for files")
+	// ErrNeverReady means that the attempt has ended before it needed its files. The next one may need them.
+	ErrNeverReady = errors.New("the attempt has ended before it needed its files")
 	// ErrReplaced means that a later sender has taken over.
 	ErrReplaced = errors.New("another request sends the files of this task now")
 )
@@ -89,6 +91,9 @@ func (a *Arrival) Receive(ctx context.Context, dir string, begin func() error, n
 	case <-a.over:
 	case <-ctx.Done():
 		return context.Cause(ctx)
+	}
+	if wait.IsClosed(a.over) && !wait.IsClosed(a.ready) {
+		return ErrNeverReady
 	}
 	if wait.IsClosed(a.over) {
 		return ErrNotAwaited
@@ -204,5 +209,5 @@ func (a *Arrival) end(why string) (string, error) {
 	if a.problem != "" {
 		why += "; before that: " + a.problem
 	}
-	return "", &runtime.Failure{Outcome: task.StartFailed, Reason: "the files that the task waits for did not arrive: " + why}
+	return "", &runtime.Failure{Outcome: task.StartFailed, Cause: runtime.InTask, Reason: "the files that the task waits for did not arrive: " + why}
 }

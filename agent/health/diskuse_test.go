@@ -17,17 +17,16 @@ func TestMetricsDoNotDelayTheCountsThatProtectTheDisk(t *testing.T) {
 		program := &writer{Program: &Program{Container: slowToCount{}}}
 		w := &diskWatch{writers: map[task.AttemptID]*writer{{}: program}, short: time.Now()}
 		for _, want := range []int64{0, 7} {
-			q := &diskQuestion{answered: make(chan struct{})}
-			w.answer(t.Context(), q)
-			if q.used != want || !w.isDue(program) {
-				t.Errorf("the size is %d, want %d; a count for the full disk is due: %t", q.used, want, w.isDue(program))
+			used, _ := w.useOf(t.Context(), task.AttemptID{})
+			if used.Bytes != want || !w.isDue(program) {
+				t.Errorf("the size is %d, want %d; a count for the full disk is due: %t", used.Bytes, want, w.isDue(program))
 			}
 			w.running.Wait()
 		}
 	})
 }
 
-func (slowToCount) Written(ctx context.Context) (int64, error) {
+func (slowToCount) Written(ctx context.Context) (runtime.Written, error) {
 	<-ctx.Done()
-	return 7, ctx.Err()
+	return runtime.Written{Bytes: 7}, ctx.Err()
 }

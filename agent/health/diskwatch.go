@@ -1,16 +1,15 @@
 package health
 
 import (
-	"cmp"
 	"context"
 	"fmt"
 	"log/slog"
 	"maps"
 	"math"
-	"slices"
 	"sync"
 	"time"
 
+	"ecs/agent/images"
 	"ecs/agent/runtime"
 	"ecs/internal/task"
 	"ecs/proto/api"
@@ -20,14 +19,10 @@ const (
 	// The free space is checked every diskEvery. It is checked sooner if a program that writes
 	// diskSpeed bytes a second could fill the disk or reach its limit before then. The shortest
 	// interval is diskSoonest for the disk, and diskSoon for a limit.
-	diskEvery    = time.Second
-	diskSoon     = 100 * time.Millisecond
-	diskSoonest  = 20 * time.Millisecond
-	diskSpeed    = 4 << 30
-	diskEndsPart = 2 // see endsBelow
-	// A program is not ended for lack of space on the node if its owner's programs have written less than
-	// endsBelow divided by worthwhile.
-	worthwhile = 4
+	diskEvery   = time.Second
+	diskSoon    = 100 * time.Millisecond
+	diskSoonest = 20 * time.Millisecond
+	diskSpeed   = 4 << 30
 	// Counting a program's files may take firstCount. If that was not enough, the time limit
 	// grows up to longestCount.
 	firstCount   = time.Second
@@ -37,17 +32,9 @@ const (
 	// count is countShare times as long as the count took.
 	countEvery = 30 * time.Second
 	countShare = 20
-	// chooseAfter is how long endLargest waits for a new count of every program.
-	chooseAfter = 200 * time.Millisecond
 	// countSlots is how many programs' files are counted at the same time.
 	countSlots = 4
-	// removedWithin is how long endLargest expects an ended program's files to be removed soon.
-	removedWithin = 30 * time.Second
 )
-
-// endsBelow is the free space below which the program that wrote most is ended. It is less than
-// shortOfDisk wants, so a node that barely accepts a task has space for it.
-func endsBelow(d Disk) int64 { return min(leastFree, d.Size/smallDisk) / diskEndsPart }
 
 // Attempts is the supervisor of the node's attempts.
 type Attempts interface {
@@ -63,6 +50,8 @@ type Program struct {
 	Container runtime.Container // nil until the program runs
 	Sandbox   Sandbox           // nil unless the task is idle and runs
 	DiskLimit int64             // in bytes; 0 means no limit
+	HasImage  bool              // it no longer waits for its image
+	Layers    []images.Layer    // of that image, if the agent has fetched and measured it
 	Ended     bool
 	Kill      func(reason string) // kills the program because of what it has written
 	Log       *slog.Logger
@@ -72,22 +61,26 @@ type Program struct {
 // system call a second, and counts the files of programs with a limit every countEvery.
 type diskWatch struct {
 	attempts Attempts
-	disk     func() (Disk, bool) // measures the disk of the containers
+	node     *Monitor
 
-	free    int64     // the free space at the last check
-	shrunk  int64     // the sum of all decreases of the free space
-	short   time.Time // since when the disk is nearly full; zero: it is not
-	writers map[task.AttemptID]*writer
-	counts  chan counted
-	slots   chan struct{} // one for each count in progress
-	showing sync.Mutex    // held during a count for DiskUse
-	running sync.WaitGroup
+	free      images.Space // the free space at the last check
+	shrunk    int64        // the sum of all decreases of the free space
+	short     time.Time    // since when the disk is nearly full; zero: it is not
+	inodeSize int64        // see Disk.inodeSize; 0 unless inodes are scarcer than bytes
+	claim     images.Space // the room that an image is to get
+	claimEnds time.Time
+	writers   map[task.AttemptID]*writer
+	counts    chan counted
+	slots     chan struct{} // one for each count in progress
+	showing   sync.Mutex    // held during a count for DiskUse
+	running   sync.WaitGroup
 }
 
 // writer is an attempt whose program runs, or has run and still has its files.
 type writer struct {
 	*Program
 	bytes     int64 // the size of its files at the last count
+	inodes    int64 // their number
 	growing   bool  // that count was higher than the one before
 	restraint restraint
 	shown     shownSize
@@ -99,18 +92,21 @@ type writer struct {
 	over      time.Time     // since when it has ended, or is being ended; zero: it runs
 }
 
+// load is a size that grows with empty files too.
+func (t *writer) load() int64 { return t.bytes + t.inodes<<10 }
+
 // counted is the result of a count. It may be too low if err is not nil.
 type counted struct {
 	writer *writer
-	bytes  int64
-	took   time.Duration
-	err    error
+	runtime.Written
+	took time.Duration
+	err  error
 }
 
 // WatchDisk stops programs that write more than they may, and those that fill the node's disk,
 // until ctx ends.
 func (h *Monitor) WatchDisk(ctx context.Context, attempts Attempts) {
-	w := &diskWatch{attempts: attempts, disk: h.containerDisk, writers: map[task.AttemptID]*writer{},
+	w := &diskWatch{attempts: attempts, node: h, writers: map[task.AttemptID]*writer{},
 		counts: make(chan counted), slots: make(chan struct{}, countSlots)}
 	defer w.running.Wait()
 	look := time.NewTimer(diskEvery)
@@ -120,10 +116,10 @@ func (h *Monitor) WatchDisk(ctx context.Context, attempts Attempts) {
 		case <-look.C:
 			look.Reset(w.look(ctx))
 		case q := <-h.questions:
-			w.answer(ctx, q)
+			q(ctx, w)
 		case c := <-w.counts:
 			// look reads all programs, which is too much for each count of a thousand idle ones.
-			same := c.writer.bytes == c.bytes && c.writer.restraint.strikes == 0
+			same := c.writer.bytes == c.Bytes && c.writer.restraint.strikes == 0
 			if w.note(c); !same || !w.short.IsZero() {
 				look.Reset(w.look(ctx))
 			}
@@ -135,22 +131,31 @@ func (h *Monitor) WatchDisk(ctx context.Context, attempts Attempts) {
 
 // look measures the free space and acts on it. It returns the pause before the next check.
 func (w *diskWatch) look(ctx context.Context) time.Duration {
-	d, ok := w.disk()
+	d, ok := w.node.containerDisk()
 	if !ok {
 		return diskEvery
 	}
-	w.shrunk += max(0, w.free-d.Free)
-	w.free = d.Free
-	space := d.Free - endsBelow(d)
-	if space >= 0 {
+	free := d.free()
+	w.shrunk += max(0, w.free.Bytes-free.Bytes, w.free.Inodes-free.Inodes)
+	w.free = free
+	lacks := w.lack(d, d.wanted(w.node.closedForDisk()), images.Space{})
+	if w.claimed() {
+		lacks = w.lack(d, d.least()*5/4, w.claim)
+	}
+	if lacks <= 0 {
 		w.short = time.Time{}
 	} else if w.short.IsZero() {
 		w.short = time.Now()
 	}
-	if w.attempts.Running() == 0 && len(w.writers) == 0 {
-		return timeToFill(space, diskSoon)
+	// Images go before tasks do, as long as there is time for that.
+	relieved := d.room() < 2*d.least() && w.node.cfg.Cache.Reclaim() && !d.critical()
+	pause := timeToFill(-lacks, diskSoon)
+	if w.attempts.Running() > 0 || len(w.writers) > 0 {
+		pause = min(timeToFill(w.judge(ctx), diskSoon), timeToFill(-lacks, diskSoonest))
+		relieved = relieved || lacks > 0 && w.giveWay(ctx, d, lacks)
 	}
-	return min(timeToFill(w.judge(ctx, d), diskSoon), timeToFill(space, diskSoonest))
+	w.node.relieved.Store(relieved)
+	return pause
 }
 
 // timeToFill returns how long a fast program needs to write so many bytes, but at least soonest
@@ -161,7 +166,7 @@ func timeToFill(space int64, soonest time.Duration) time.Duration {
 
 // judge ends programs that have written too much. It returns how much the others may still write
 // before one of them reaches its limit.
-func (w *diskWatch) judge(ctx context.Context, d Disk) int64 {
+func (w *diskWatch) judge(ctx context.Context) int64 {
 	space := int64(math.MaxInt64)
 	if w.update() != nil {
 		return space // the supervisor has stopped
@@ -183,9 +188,6 @@ func (w *diskWatch) judge(ctx context.Context, d Disk) int64 {
 		if w.isDue(t) {
 			w.count(ctx, t, func() {})
 		}
-	}
-	if !w.short.IsZero() {
-		w.endLargest(ctx, d)
 	}
 	return space
 }
@@ -252,61 +254,26 @@ func (w *diskWatch) count(ctx context.Context, t *writer, before func()) {
 func (w *diskWatch) note(c counted) {
 	t := c.writer
 	if c.err != nil && t.restraint.strikes > 0 {
-		c.bytes = max(c.bytes, t.bytes) // an incomplete count must not free it
+		c.Bytes, c.Inodes = max(c.Bytes, t.bytes), max(c.Inodes, t.inodes) // an incomplete count must not free it
 	}
-	t.growing = !t.counted.IsZero() && c.bytes > t.bytes+diskSlack
-	t.restraint.counted(c.bytes)
-	t.counting, t.counted, t.bytes = false, time.Now(), c.bytes
+	before, first := t.load(), t.counted.IsZero()
+	t.counting, t.counted, t.bytes, t.inodes = false, time.Now(), c.Bytes, c.Inodes
+	t.growing = !first && t.load() > before+diskSlack
+	t.restraint.counted(t.load())
 	t.next = time.Now().Add(countShare * c.took)
 	if c.err != nil {
 		t.timeout = min(2*t.timeout, longestCount)
-		t.Log.Warn("could not count all that a program has written", "bytes", c.bytes, "err", c.err)
+		t.Log.Warn("could not count all that a program has written", "bytes", c.Bytes, "err", c.err)
 	}
-}
-
-// endLargest ends a program of the owner whose programs have written most, if that helps.
-func (w *diskWatch) endLargest(ctx context.Context, d Disk) {
-	var running []*writer
-	written := make(map[string]int64) // by owner
-	freed := int64(0)                 // what the programs that have ended will free soon
-	for _, t := range w.writers {
-		switch {
-		case !t.over.IsZero():
-			if time.Since(t.over) < removedWithin {
-				freed += t.bytes
-			}
-		case t.counting && t.counted.Before(w.short) && time.Since(w.short) < chooseAfter:
-			return
-		default:
-			running = append(running, t)
-			written[t.Owner] += t.bytes
-		}
-	}
-	if len(running) == 0 || d.Free+freed >= endsBelow(d) {
-		return
-	}
-	least := endsBelow(d) / worthwhile
-	largest := slices.MaxFunc(running, func(a, b *writer) int {
-		return cmp.Or(cmp.Compare(written[a.Owner], written[b.Owner]), cmp.Compare(a.unbounded(least), b.unbounded(least)), cmp.Compare(a.bytes, b.bytes))
-	})
-	if all := written[largest.Owner]; all >= least && !w.spare(ctx, largest, running, d) {
-		w.end(largest, fmt.Sprintf("the disk of its node was nearly full, and it had written most: %s of the %s of its key or team", rounded(largest.bytes), rounded(all)))
-	}
-}
-
-// unbounded returns what a program without a disk limit has written, or 0 if that is less than least. Such
-// programs are ended before the others of their owner, which stay within what they asked for.
-func (t *writer) unbounded(least int64) int64 {
-	if t.DiskLimit > 0 || t.bytes < least {
-		return 0
-	}
-	return t.bytes
 }
 
 // end kills a program at once.
 func (w *diskWatch) end(t *writer, why string) {
-	t.Log.Warn("ending a program because of what it has written", "bytes", t.bytes, "free", w.free)
+	t.Log.Warn("ending a program because of what it has written", "bytes", t.bytes, "inodes", t.inodes, "free", w.free.Bytes)
 	t.over = time.Now()
+	if w.inodeSize > 0 {
+		t.inodes += (w.shrunk - t.at) / w.inodeSize
+	}
 	t.bytes += w.shrunk - t.at // it may have written that since its files were counted
 	t.Kill("the program was killed: " + why)
 }

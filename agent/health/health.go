@@ -9,6 +9,7 @@ import (
 	"log/slog"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"ecs/agent/images"
@@ -40,6 +41,7 @@ type Config struct {
 	Disks   func(dirs ...string) []Disk // measures file systems; nil asks the kernel
 	Unfit   func() string               // optional; returns another reason to take no tasks
 	Removed func(refs []string)         // is called with images that were removed from the engine
+	Cache   *images.Images              // optional; removes images when the disk is short
 	Log     *slog.Logger
 }
 
@@ -52,7 +54,8 @@ type Monitor struct {
 	missing  chan struct{} // one slot: there is an image that is not in the list
 	failed   chan struct{} // one slot: an attempt was interrupted, so the engine may be down
 
-	questions chan *diskQuestion // see DiskUse
+	questions chan func(context.Context, *diskWatch) // see ask
+	relieved  atomic.Bool                            // the disk of the containers is short, but images or tasks are giving way
 
 	mu struct {
 		sync.Mutex
@@ -70,10 +73,10 @@ type Monitor struct {
 // New returns a Monitor. Run starts its checks.
 func New(cfg Config) *Monitor {
 	if cfg.Disks == nil {
-		cfg.Disks = disksOf
+		cfg.Disks = Disks
 	}
 	return &Monitor{cfg: cfg, changed: make(chan struct{}, 1), features: make(chan struct{}, 1),
-		missing: make(chan struct{}, 1), failed: make(chan struct{}, 1), questions: make(chan *diskQuestion)}
+		missing: make(chan struct{}, 1), failed: make(chan struct{}, 1), questions: make(chan func(context.Context, *diskWatch))}
 }
 
 // StateChanged receives a signal when State has changed, so that a heartbeat is due.
@@ -144,7 +147,7 @@ func (h *Monitor) SetEngine(engine runtime.Engine) {
 	before := h.mu.engine
 	h.mu.engine = engine
 	if before.Description != "" && (before.GVisor != engine.GVisor || before.Direct != engine.Direct || before.Hosts != engine.Hosts ||
-		before.DirectWhy != engine.DirectWhy || before.DirectEgressWhy != engine.DirectEgressWhy ||
+		before.Egress != engine.Egress || before.Exec != engine.Exec || (before.DirectWhy == "") != (engine.DirectWhy == "") || before.DirectEgressWhy != engine.DirectEgressWhy ||
 		(before.GVisorWhy == "") != (engine.GVisorWhy == "")) {
 		wait.Notify(h.features)
 	}

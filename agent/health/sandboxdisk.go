@@ -3,6 +3,7 @@ package health
 import (
 	"context"
 	"fmt"
+	"slices"
 	"time"
 
 	"ecs/proto/api"
@@ -16,10 +17,9 @@ const (
 	blockingStrike = 2
 	// defiance is how much a sandbox may write in spite of blocked writes before it is ended.
 	defiance = 1 << 30
-	// The sandbox that has filled the node's disk is ended if its owner has not made room within
-	// cleanUpWithin, or if less than endsBelow divided by lastPart is free.
-	cleanUpWithin = 5 * time.Minute
-	lastPart      = 8
+	// The sandbox that has filled the node's disk is ended if its owner has not made room within cleanUpWithin, or within
+	// cleanUpSoon if the node is closed or another owner has tasks on it.
+	cleanUpWithin, cleanUpSoon = 5 * time.Minute, 10 * time.Second
 )
 
 // Sandbox is an idle task. Its files are its owner's work, so it loses processes where another task is ended.
@@ -71,9 +71,9 @@ func (w *diskWatch) judgeSandbox(ctx context.Context, t *writer) {
 			sandbox := t.Sandbox
 			w.count(ctx, t, func() { sandbox.BlockWrites(false) })
 		}
-	case r.ceiling > 0 && t.bytes > r.ceiling:
+	case r.ceiling > 0 && t.load() > r.ceiling:
 		w.end(t, fmt.Sprintf("it had written %s into its container's files, and went on although it was stopped %d times", rounded(t.bytes), r.strikes))
-	case r.strikes > 0 && t.bytes <= r.tolerated+diskSlack:
+	case r.strikes > 0 && t.load() <= r.tolerated+diskSlack:
 	case beyond:
 		w.strike(ctx, t, fmt.Sprintf("this task has written %s into its container's files, and resources.disk allows %s", rounded(t.bytes), api.Size(t.DiskLimit)))
 	default:
@@ -100,6 +100,11 @@ func (w *diskWatch) strikeForNode(ctx context.Context, t *writer) {
 	if r.strikes = max(r.strikes, blockingStrike-1); r.forNode.IsZero() {
 		r.forNode = time.Now()
 	}
+	if w.inodeSize > 0 {
+		r.strikes = max(r.strikes, blockingStrike) // blocked writes do not stop empty files
+		w.strike(ctx, t, fmt.Sprintf("the disk of the node has nearly no inodes left, and this task has made %d files and may be ended for that", t.inodes))
+		return
+	}
 	w.strike(ctx, t, fmt.Sprintf("the disk of the node is nearly full, and this task has written %s and may be ended for that", rounded(t.bytes)))
 }
 
@@ -114,9 +119,13 @@ func (w *diskWatch) spare(ctx context.Context, largest *writer, running []*write
 			w.strikeForNode(ctx, t)
 		}
 	}
-	since := largest.restraint.forNode
-	if since.IsZero() || largest.restraint.settling { // killing its writers may free files that they had open
-		return d.Free >= endsBelow(d)/lastPart || time.Since(w.short) < firstCount
+	shared := slices.ContainsFunc(running, func(t *writer) bool { return t.Owner != largest.Owner })
+	since, bearable := largest.restraint.forNode, d.room() >= d.least()/16 && (!shared || !d.critical())
+	switch {
+	case since.IsZero() || largest.restraint.settling: // killing its writers may free files that they had open
+		return bearable || time.Since(w.short) < firstCount
+	case shared || d.critical():
+		return bearable && time.Since(since) < cleanUpSoon
 	}
-	return d.Free >= endsBelow(d)/lastPart && time.Since(since) < cleanUpWithin
+	return time.Since(since) < cleanUpWithin
 }

@@ -20,7 +20,9 @@ type loneSandbox struct {
 	blocked, ended atomic.Bool
 }
 
-func (s *loneSandbox) Written(context.Context) (int64, error)    { return s.bytes.Load(), nil }
+func (s *loneSandbox) Written(context.Context) (runtime.Written, error) {
+	return runtime.Written{Bytes: s.bytes.Load()}, nil
+}
 func (s *loneSandbox) KillWriters(context.Context, string, bool) {}
 func (s *loneSandbox) BlockWrites(block bool)                    { s.blocked.Store(block) }
 func (s *loneSandbox) WasTold() bool                             { return false }

@@ -1,5 +1,5 @@
 // Package images decides which image an attempt runs and whether its task may use it, and
-// pulls missing images.
+// pulls missing images. It removes those that it has fetched when the disk runs short or they are damaged.
 //
 // The rules are:
 //
@@ -30,7 +30,6 @@ import (
 	goruntime "runtime"
 	"slices"
 	"strings"
-	"sync"
 	"time"
 
 	"github.com/armon/go-metrics"
@@ -74,6 +73,10 @@ type Request struct {
 	Pull  task.PullPolicy
 	// Key is set for a stored image. Ref is then its task.Spec.PinnedImage.
 	Key task.ImageKey
+	// Task is empty for a prewarm request.
+	Task task.ID
+
+	returned bool // the task was turned away before, so no other node can take it
 }
 
 // Config holds the settings of New.
@@ -100,10 +103,12 @@ type Config struct {
 	MaxBytes int64
 	// StallAfter is how long a pull may go without receiving data. Default 60 s.
 	StallAfter time.Duration
-	// CacheBytes limits the size of the images that the agent has pulled: the least
-	// recently used ones are removed. 0: no limit. CacheFile stores which ones these are.
+	// CacheBytes limits the size of the pulled and stored images that are not in use. With 0, only the disks limit it.
 	CacheBytes int64
-	CacheFile  string
+	// CacheFile lists the pulled images, and SurveyFile keeps what the Surveyor has measured.
+	CacheFile, SurveyFile string
+	// Node is optional. Without it, the disks never run short.
+	Node Node
 	// Stored is for the images in the cluster's object store.
 	Stored StoredConfig
 	// AnswerWithin is how long a registry may take to answer. Default 10 s.
@@ -115,6 +120,9 @@ type Config struct {
 func (c Config) withDefaults() Config {
 	if c.DefaultRegistry == dockerHub {
 		c.DefaultRegistry = ""
+	}
+	if c.Node == nil {
+		c.Node = roomyNode{}
 	}
 	if c.Platform == "" {
 		c.Platform = "linux/" + goruntime.GOARCH
@@ -148,35 +156,42 @@ type Images struct {
 	checks sharedCalls[permissionKey, permission]
 	pulls  sharedCalls[string, pulled] // by repository@digest
 	turns  *turns
-	cache  *cache // nil: pulled images are never removed
+	pulled *pulledImages
 	stored *storedImages
+
+	collector  *collector
+	downloads  *downloads
+	surveyor   *Surveyor
+	turnedAway *lru.Cache[task.ID, struct{}] // the tasks that were sent to look for another node
 }
 
 // New makes an Images with empty caches.
 func New(cfg Config) *Images {
 	cfg = cfg.withDefaults()
-	turns := newTurns(cfg.Concurrency)
-	return &Images{
-		cfg:      cfg,
-		callers:  newCallers(),
-		hosts:    newHosts(cfg),
-		allowed:  newLRU[permissionKey, permission](permissions),
-		names:    newLRU[string, string](knownNames),
-		notLocal: newLRU[string, time.Time](knownNames),
-		turns:    turns,
-		stored:   newStoredImages(cfg, turns),
-		cache:    newCache(cfg),
+	i := &Images{
+		cfg:        cfg,
+		callers:    newCallers(),
+		hosts:      newHosts(cfg),
+		allowed:    newLRU[permissionKey, permission](permissions),
+		names:      newLRU[string, string](knownNames),
+		notLocal:   newLRU[string, time.Time](knownNames),
+		turnedAway: newLRU[task.ID, struct{}](permissions),
+		turns:      newTurns(cfg.Concurrency),
+		pulled:     openPulled(cfg.CacheFile, cfg.Log),
+		surveyor:   openSurveyor(cfg.SurveyFile, cfg.Log),
 	}
-}
-
-// Run removes images that are no longer needed, until ctx ends. It then ends the pulls that have outlived their callers.
-func (i *Images) Run(ctx context.Context) {
-	var loops sync.WaitGroup
-	loops.Go(func() { i.cache.run(ctx) })
-	loops.Go(func() { i.stored.tidy(ctx) })
-	loops.Wait()
-	i.pulls.close()
-	i.stored.loads.close()
+	i.collector = &collector{cfg: cfg, surveyor: i.surveyor, turn: make(chan struct{}, 1)}
+	i.downloads = &downloads{node: cfg.Node, collector: i.collector, wake: make(chan struct{}, 1)}
+	i.stored = &storedImages{cfg: cfg, turns: i.turns, downloads: i.downloads, surveyor: i.surveyor, loaded: openInventory(cfg.Stored.File, cfg.Log)}
+	i.pulled.gone = func(name string) {
+		for _, asked := range i.names.Keys() {
+			if digest, _ := i.names.Peek(asked); strings.HasSuffix(name, "@"+digest) {
+				i.names.Remove(asked)
+			}
+		}
+	}
+	i.collector.shelves = []shelf{i.pulled, i.stored}
+	return i
 }
 
 func newLRU[K comparable, V any](size int) *lru.Cache[K, V] {
@@ -197,6 +212,19 @@ func newLRU[K comparable, V any](size int) *lru.Cache[K, V] {
 // image_invalid, or pull_timed_out at ctx's deadline) whose reason names the image, the
 // registry and what to do. Any other error is ctx's if it was cancelled, or the engine's.
 func (i *Images) Ensure(ctx context.Context, q Request) (runtime.Image, error) {
+	q.returned = q.Task != "" && i.turnedAway.Contains(q.Task)
+	image, err := i.find(ctx, q)
+	if err == nil && len(i.surveyor.damagedWith(image.ID)) > 0 {
+		image, err = i.repair(ctx, q, image)
+	}
+	if errors.Is(err, errNoRoom) || errors.Is(err, ErrDamaged) {
+		i.turnedAway.Add(q.Task, struct{}{})
+	}
+	return image, err
+}
+
+// find is Ensure without the repair of a damaged image.
+func (i *Images) find(ctx context.Context, q Request) (runtime.Image, error) {
 	if q.Key != "" {
 		return i.stored.ensure(ctx, q)
 	}
@@ -260,7 +288,7 @@ func (i *Images) accept(ref reference, digest string, stored runtime.StoredImage
 		return runtime.Image{}, err
 	}
 	i.names.Add(ref.asked, digest)
-	i.cache.touch(ref.at(digest))
+	i.pulled.touch(ref.at(digest))
 	return runtime.Image{ID: stored.ID, Digest: digest}, nil
 }
 

@@ -1,18 +1,13 @@
 package images
 
 import (
-	"encoding/json"
-	"errors"
-	"io/fs"
 	"log/slog"
 	"maps"
-	"os"
 	"slices"
 	"strings"
 	"sync"
 	"time"
 
-	"ecs/internal/atomicfile"
 	"ecs/internal/task"
 	ecsv1 "ecs/proto/ecs/v1"
 )
@@ -27,9 +22,7 @@ const (
 
 // inventory knows the stored images that this agent has loaded into the engine. Its methods are safe for concurrent use.
 type inventory struct {
-	path   string
-	log    *slog.Logger
-	saving sync.Mutex
+	file *listFile
 
 	mu     sync.Mutex
 	images map[task.ImageKey]*loadedImage
@@ -51,17 +44,8 @@ type loadedLayer struct {
 }
 
 func openInventory(path string, log *slog.Logger) *inventory {
-	v := &inventory{path: path, log: log, images: make(map[task.ImageKey]*loadedImage)}
-	var saved map[task.ImageKey]loadedImage
-	text, err := os.ReadFile(path)
-	if err == nil {
-		err = json.Unmarshal(text, &saved)
-	}
-	if err != nil && !errors.Is(err, fs.ErrNotExist) {
-		log.Warn("the list of stored images can't be read, so they will be fetched again", "path", path, "err", err)
-		return v
-	}
-	for key, image := range saved {
+	v := &inventory{file: &listFile{path: path, log: log}, images: make(map[task.ImageKey]*loadedImage)}
+	for key, image := range readList[task.ImageKey, loadedImage](v.file, "stored images will be fetched again") {
 		v.images[key] = &image
 	}
 	return v
@@ -82,17 +66,23 @@ func (v *inventory) touch(key task.ImageKey, ref string) bool {
 	return true
 }
 
-// keep marks the images of running attempts as just used. running maps each owner to the digests of these images.
-func (v *inventory) keep(running map[string][]string) {
+// list is shelf.list for the complete images, with their keys as names.
+func (v *inventory) list(running map[string][]string) (all []cached) {
 	v.mu.Lock()
 	defer v.mu.Unlock()
-	for _, image := range v.images {
-		for _, ref := range image.Refs {
-			if _, digest, _ := strings.Cut(ref, "@"); slices.Contains(running[image.Owner], digest) {
-				image.Used = time.Now()
-			}
+	for key, image := range v.images {
+		inUse := slices.ContainsFunc(image.Refs, func(ref string) bool {
+			_, digest, _ := strings.Cut(ref, "@")
+			return slices.Contains(running[image.Owner], digest)
+		})
+		if inUse {
+			image.Used = time.Now()
+		}
+		if image.Complete {
+			all = append(all, cached{name: string(key), owner: image.Owner, used: image.Used, inUse: inUse, layers: image.Layers})
 		}
 	}
+	return all
 }
 
 // begin records that an image is being loaded, and returns how many of its lowest layers the engine has in another image.
@@ -161,46 +151,6 @@ func (v *inventory) refs() (all []string) {
 	return all
 }
 
-// nextToRemove looks at the images that no task has just asked for, except those that were tried. It returns the least
-// recently used one of the owner that has the most bytes, or "" if there is none, and the size of all these images.
-func (v *inventory) nextToRemove(tried map[task.ImageKey]bool) (next task.ImageKey, bytes int64) {
-	v.mu.Lock()
-	defer v.mu.Unlock()
-	byOwner := make(map[string][]task.ImageKey)
-	for _, key := range v.byUseLocked() {
-		if image := v.images[key]; !tried[key] && image.Complete && time.Since(image.Used) >= inUse {
-			byOwner[image.Owner] = append(byOwner[image.Owner], key)
-		}
-	}
-	var most int64
-	for _, keys := range byOwner {
-		own := v.bytesLocked(keys)
-		if bytes += own; own >= most {
-			next, most = keys[0], own
-		}
-	}
-	return next, bytes
-}
-
-// bytesLocked returns the size of some images. The engine shares a layer only between images that have the same layers below it.
-func (v *inventory) bytesLocked(keys []task.ImageKey) (total int64) {
-	type place struct {
-		below int
-		id    string
-	}
-	numbers := make(map[place]int)
-	for _, key := range keys {
-		var at place
-		for _, l := range v.images[key].Layers {
-			if at.id = l.ID; numbers[at] == 0 {
-				numbers[at], total = len(numbers)+1, total+l.Bytes
-			}
-			at.below = numbers[at]
-		}
-	}
-	return total
-}
-
 func (v *inventory) byUseLocked() []task.ImageKey {
 	return slices.SortedFunc(maps.Keys(v.images), func(a, b task.ImageKey) int { return v.images[a].Used.Compare(v.images[b].Used) })
 }
@@ -261,16 +211,4 @@ func (i *loadedImage) hold(held, gone map[string]bool) (added bool) {
 	return added
 }
 
-func (v *inventory) save() {
-	v.saving.Lock()
-	defer v.saving.Unlock()
-	v.mu.Lock()
-	text, err := json.Marshal(v.images)
-	v.mu.Unlock()
-	if err == nil {
-		err = atomicfile.Write(v.path, text, 0o600)
-	}
-	if err != nil {
-		v.log.Warn("can't save the list of stored images", "path", v.path, "err", err)
-	}
-}
+func (v *inventory) save() { v.file.write(&v.mu, v.images) }

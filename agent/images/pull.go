@@ -63,7 +63,9 @@ func (i *Images) fetch(ctx context.Context, ref reference, digest string, q Requ
 	began := time.Now()
 	corrupt := 0
 	err = retry(ctx, func() (again bool, err error) {
-		err = i.pullOnce(ctx, ref, name, q.Auth)
+		err = i.downloads.run(ctx, q, 0, func(ctx context.Context, expect func(int64)) error {
+			return i.pullOnce(ctx, ref, name, q.Auth, expect)
+		})
 		if errors.Is(err, errTooLarge) {
 			return false, tooLarge(ref, i.cfg.MaxBytes)
 		}
@@ -90,13 +92,14 @@ func (i *Images) fetch(ctx context.Context, ref reference, digest string, q Requ
 	if err != nil {
 		return runtime.StoredImage{}, fmt.Errorf("find %s after its pull: %w", name, err)
 	}
-	i.cache.add(name, stored)
+	i.surveyor.fetched(stored.ID, name, began)
+	i.pulled.add(name, q.Owner, stored)
 	return stored, nil
 }
 
 // pullOnce cancels a pull that receives no data for too long. The engine itself would
 // wait forever. It also cancels one whose layers exceed the limit, and then returns errTooLarge.
-func (i *Images) pullOnce(ctx context.Context, ref reference, name string, auth *task.RegistryAuth) error {
+func (i *Images) pullOnce(ctx context.Context, ref reference, name string, auth *task.RegistryAuth, expect func(int64)) error {
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
 	watch := time.AfterFunc(i.cfg.StallAfter, func() { cancel(errStalled) })
@@ -105,9 +108,12 @@ func (i *Images) pullOnce(ctx context.Context, ref reference, name string, auth 
 		auth = nil
 	}
 	err := i.cfg.Store.Pull(ctx, name, auth, func(size int64) {
-		watch.Reset(i.cfg.StallAfter)
+		watch.Stop() // making room takes time
+		defer watch.Reset(i.cfg.StallAfter)
 		if i.cfg.MaxBytes >= 0 && size > i.cfg.MaxBytes {
 			cancel(errTooLarge)
+		} else {
+			expect(2 * min(size, 1<<50)) // the engine has each layer packed and unpacked for a while
 		}
 	})
 	if err != nil && errors.Is(context.Cause(ctx), errTooLarge) {

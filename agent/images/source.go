@@ -7,6 +7,7 @@ import (
 	"net/http"
 	"net/url"
 	"strings"
+	"time"
 
 	"github.com/google/go-containerregistry/pkg/authn"
 	"github.com/google/go-containerregistry/pkg/name"
@@ -55,12 +56,14 @@ func (i *Images) ask(ctx context.Context, ref reference, auth *task.RegistryAuth
 	}
 	defer s.close()
 	return retry(ctx, func() (again bool, err error) {
+		began := time.Now()
 		if err = i.askOnce(ctx, s, q); err == nil {
 			return false, nil
 		}
 		if s.hides(ctx, err) {
 			i.cfg.Log.Info("no registry answers", "registry", ref.registry(), "err", cause{err})
-			return true, unavailable(ref, noRegistry, err)
+			// Waiting again would keep the task from other nodes, and the delay shows a timeout anyway.
+			return time.Since(began) < i.cfg.AnswerWithin, unavailable(ref, noRegistry, err)
 		}
 		f, again := classify(ref, trusted, err)
 		return again, f

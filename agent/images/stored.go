@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"io"
 	"strings"
-	"sync/atomic"
 	"time"
 
 	"ecs/agent/images/blobs"
@@ -22,10 +21,6 @@ type StoredConfig struct {
 	Load func(ctx context.Context, archive io.Reader) error
 	// Repository is where this agent tags the images; see docker.StoredRepository.
 	Repository string
-	// SpareDisk returns how many more bytes the engine can write without endangering tasks.
-	SpareDisk func() int64
-	// Running returns the digests of the stored images that unfinished attempts use, by owner.
-	Running func() map[string][]string
 	// File keeps the list of the loaded images for the agent's next process.
 	File string
 }
@@ -37,17 +32,15 @@ type Blobs interface {
 	Existing(ctx context.Context, ids []string) ([]string, error)
 }
 
-// storedImages loads stored images into the engine, and removes them again. Its methods are safe for concurrent use.
+// storedImages loads stored images into the engine. Its methods are safe for concurrent use.
 type storedImages struct {
-	cfg      Config
-	turns    *turns
-	loads    sharedCalls[task.ImageKey, runtime.StoredImage]
-	loaded   *inventory
-	arriving atomic.Int64 // the bytes of disk that the loads in progress need
-}
-
-func newStoredImages(cfg Config, turns *turns) *storedImages {
-	return &storedImages{cfg: cfg, turns: turns, loaded: openInventory(cfg.Stored.File, cfg.Log)}
+	cfg       Config
+	turns     *turns
+	loads     sharedCalls[task.ImageKey, runtime.StoredImage]
+	loaded    *inventory
+	downloads *downloads
+	surveyor  *Surveyor
+	listed    bool // the inventory has the engine's tags; used only by removeObsolete
 }
 
 func (s *storedImages) tag(key task.ImageKey) string {
@@ -93,9 +86,9 @@ func (s *storedImages) fetch(ctx context.Context, q Request, persist func()) (im
 	}
 	present := s.loaded.begin(q.Key, q.Owner, m.GetLayers())
 	defer func() { s.loaded.end(q.Key, q.Ref, err == nil) }()
-	fetched, err := s.load(ctx, q.Key, m, present)
+	fetched, err := s.load(ctx, q, m, present)
 	if errors.As(err, new(loadError)) && present > 0 && ctx.Err() == nil { // somebody may have removed those layers from the engine
-		fetched, err = s.load(ctx, q.Key, m, 0)
+		fetched, err = s.load(ctx, q, m, 0)
 	}
 	if err != nil {
 		return image, err
@@ -104,6 +97,7 @@ func (s *storedImages) fetch(ctx context.Context, q Request, persist func()) (im
 	if image, err = s.cfg.Store.Inspect(ctx, s.tag(q.Key)); err != nil {
 		return image, errors.New("the engine does not show the image that it has just loaded")
 	}
+	s.surveyor.fetched(image.ID, s.tag(q.Key), began)
 	return image, nil
 }
 
@@ -114,16 +108,17 @@ func (e loadError) Unwrap() error { return e.error }
 
 // load passes an image from the control nodes to the engine, except for its lowest layers, of which the engine has the
 // given number. It returns the size of what it has fetched.
-func (s *storedImages) load(ctx context.Context, key task.ImageKey, m *ecsv1.ImageManifest, present int) (fetched int64, err error) {
+func (s *storedImages) load(ctx context.Context, q Request, m *ecsv1.ImageManifest, present int) (fetched int64, err error) {
 	fetched = int64(len(m.GetConfig()))
 	var needed int64 // the engine keeps the compressed layers at least until it has unpacked them
 	for _, l := range m.GetLayers()[present:] {
 		fetched, needed = fetched+l.GetBytes(), needed+l.GetBytes()+l.GetUnpacked()
 	}
-	if err := s.reserve(ctx, needed); err != nil {
-		return 0, err
-	}
-	defer s.arriving.Add(-needed)
+	return fetched, s.downloads.run(ctx, q, needed, func(ctx context.Context, _ func(int64)) error { return s.send(ctx, q.Key, m, present) })
+}
+
+// send does the work of load once there is room.
+func (s *storedImages) send(ctx context.Context, key task.ImageKey, m *ecsv1.ImageManifest, present int) error {
 
 	writing, stop := context.WithCancel(ctx)
 	defer stop()
@@ -134,16 +129,16 @@ func (s *storedImages) load(ctx context.Context, key task.ImageKey, m *ecsv1.Ima
 		written <- err
 		_ = w.CloseWithError(err) // always nil
 	}()
-	err = s.cfg.Stored.Load(ctx, archive)
+	err := s.cfg.Stored.Load(ctx, archive)
 	stop()
 	_ = archive.Close() // always nil
 	if failed := <-written; errors.Is(failed, blobs.ErrLost) || errors.Is(failed, blobs.ErrUnavailable) {
-		return 0, failed
+		return failed
 	}
 	if err != nil {
-		return 0, loadError{err}
+		return loadError{err}
 	}
-	return fetched, nil
+	return nil
 }
 
 // explainStored converts an error for the task's owner.

@@ -28,6 +28,7 @@ import (
 type storedBench struct {
 	*Images
 	*store
+	roomyNode
 	t     *testing.T
 	cfg   Config
 	stop  func()
@@ -45,18 +46,21 @@ func withStored(t *testing.T, test func(*storedBench)) {
 	synctest.Test(t, func(t *testing.T) {
 		b := &storedBench{t: t, store: newStore(), spare: 1 << 50, stop: func() {}}
 		b.cfg = Config{Store: b.store, CacheBytes: 20 << 30, CacheFile: file + ".pulled", Log: slog.New(slog.DiscardHandler), Metrics: telemetry.Discard(),
-			Stored: StoredConfig{Blobs: b, Load: b.load, Repository: "ecs.internal/a", File: file, SpareDisk: func() (n int64) {
-				b.with(func() { n = b.spare - int64(len(b.images))<<30 })
-				return n
-			}}}
-		b.cfg.Stored.Running = func() (digests map[string][]string) {
-			b.with(func() { digests = b.running })
-			return digests
-		}
+			Stored: StoredConfig{Blobs: b, Load: b.load, Repository: "ecs.internal/a", File: file}, Node: b}
 		b.restart()
 		defer func() { b.stop() }()
 		test(b)
 	})
+}
+
+func (b *storedBench) Room() (r Room) {
+	b.with(func() { r.Spare.Bytes = b.spare - int64(len(b.images))<<30 })
+	return r
+}
+
+func (b *storedBench) Running() (digests map[string][]string) {
+	b.with(func() { digests = b.running })
+	return digests
 }
 
 func (b *storedBench) with(do func()) {

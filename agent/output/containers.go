@@ -32,7 +32,7 @@ type Program struct {
 
 // DiskMeter knows the size of the files of programs; see health.Monitor.
 type DiskMeter interface {
-	DiskUse(ctx context.Context, id task.AttemptID) (used, total int64)
+	DiskUse(ctx context.Context, id task.AttemptID) (used runtime.Written, total int64)
 }
 
 // Containers implements rpc.ContainersServer.
@@ -78,7 +78,7 @@ func (s *Containers) List(ctx context.Context, q *ecsv1.ContainersRequest) (*ecs
 	return answer, err
 }
 
-// look samples all containers, or only one and its files. Those are counted between two looks.
+// look samples all containers, or only one. Their files are counted between two looks.
 func (s *Containers) look(ctx context.Context, only *ecsv1.Token) (map[task.AttemptID]sample, error) {
 	programs, err := s.running()
 	if err != nil {
@@ -88,14 +88,11 @@ func (s *Containers) look(ctx context.Context, only *ecsv1.Token) (map[task.Atte
 	defer cancel()
 	samples := make(map[task.AttemptID]sample)
 	for id, p := range programs {
-		var disk *ecsv1.DiskUse
-		if only != nil {
-			if id != wire.ToAttemptID(only) {
-				continue
-			}
-			disk = new(ecsv1.DiskUse)
-			disk.Used, disk.Total = p.Disk.DiskUse(ctx, id)
+		if only != nil && id != wire.ToAttemptID(only) {
+			continue
 		}
+		used, total := p.Disk.DiskUse(ctx, id)
+		disk := &ecsv1.DiskUse{Used: used.Bytes, Inodes: used.Inodes, Total: total}
 		samples[id] = sample{at: time.Now(), Stats: p.Container.Stats(ctx), spec: p.Spec, disk: disk}
 	}
 	return samples, nil

@@ -23,12 +23,16 @@ func (b busy) Stats(context.Context) runtime.Stats {
 	return runtime.Stats{CPU: time.Duration(b.cores * float64(time.Since(b.started)))}
 }
 
+func (busy) DiskUse(context.Context, task.AttemptID) (runtime.Written, int64) {
+	return runtime.Written{}, 0
+}
+
 func TestCPUIsWhatWasUsedInTheLastSecond(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		asked := time.Now()
 		server := output.NewContainers(func() (map[task.AttemptID]output.Program, error) {
 			program := func(cores float64, started time.Duration) output.Program {
-				return output.Program{Spec: new(task.Spec), Container: busy{cores: cores, started: asked.Add(started)}}
+				return output.Program{Spec: new(task.Spec), Disk: busy{}, Container: busy{cores: cores, started: asked.Add(started)}}
 			}
 			all := map[task.AttemptID]output.Program{{Task: "old"}: program(1.5, -time.Hour)}
 			if time.Since(asked) == 0 {

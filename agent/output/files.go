@@ -41,6 +41,8 @@ func (s *AttachServer) SendFiles(stream grpc.ClientStreamingServer[ecsv1.FilesPi
 		return stream.SendAndClose(&ecsv1.FilesStored{})
 	case errors.Is(err, files.ErrNotAwaited):
 		return status.Error(codes.FailedPrecondition, err.Error())
+	case errors.Is(err, files.ErrNeverReady):
+		return status.Error(codes.NotFound, err.Error())
 	case errors.Is(err, files.ErrReplaced):
 		return status.Error(codes.Aborted, err.Error())
 	case errors.As(err, &refused):

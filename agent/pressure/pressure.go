@@ -1,4 +1,4 @@
-// Package pressure takes memory, process ids and disk space back from running tasks without ending them.
+// Package pressure takes memory, process ids, terminals and disk space back from running tasks without ending them.
 //
 // An overbooked task has reserved less than its limit, so the limits of a node's tasks can add up to more than
 // the node has. A Guard watches a few totals while there are such tasks. When one of them gets close to its
@@ -21,13 +21,15 @@ import (
 
 // Guard keeps overbooked tasks from exhausting a node. Its methods are safe for concurrent use.
 type Guard struct {
-	watches []*watch
-	metrics *metrics.Metrics
+	watches   []*watch
+	terminals *terminalWatch
+	metrics   *metrics.Metrics
 }
 
 // New returns the Guard of a node with that capacity.
 func New(capacity task.Capacity, m *metrics.Metrics) *Guard {
-	return &Guard{metrics: m, watches: []*watch{newWatch(memory, capacity.Memory), newWatch(pids, capacity.Pids)}}
+	return &Guard{metrics: m, watches: []*watch{newWatch(memory, capacity.Memory), newWatch(pids, capacity.Pids)},
+		terminals: &terminalWatch{wake: make(chan struct{}, 1), strikes: map[*Task]int{}}}
 }
 
 // Run guards the node until ctx ends.
@@ -36,26 +38,29 @@ func (g *Guard) Run(ctx context.Context) {
 	for _, w := range g.watches {
 		running.Go(func() { w.run(ctx) })
 	}
+	g.terminals.run(ctx)
 	running.Wait()
 }
 
 // Add counts a running container until Remove, whether its task is overbooked or not. It returns nil if the
 // container's processes are out of reach.
-func (g *Guard) Add(c runtime.Container, spec *task.Spec, log *slog.Logger) *Task {
+func (g *Guard) Add(c runtime.Container, owner string, spec *task.Spec, log *slog.Logger) *Task {
 	local, ok := c.(runtime.Local)
 	if !ok || local.Tenant().Cgroup() == "" {
 		return nil
 	}
 	tenant := local.Tenant()
-	t := &Task{container: tenant, cgroup: tenant.Cgroup(), spec: spec, log: log, metrics: g.metrics}
+	t := &Task{container: tenant, cgroup: tenant.Cgroup(), owner: owner, spec: spec, log: log, metrics: g.metrics}
 	for _, w := range g.watches {
 		w.add(t)
 	}
+	g.terminals.add(t)
 	return t
 }
 
 // Remove forgets a task that Add has returned.
 func (g *Guard) Remove(t *Task) {
+	g.terminals.remove(t)
 	for _, w := range g.watches {
 		w.remove(t)
 	}
@@ -65,6 +70,7 @@ func (g *Guard) Remove(t *Task) {
 type Task struct {
 	container runtime.Tenant
 	cgroup    string
+	owner     string
 	spec      *task.Spec
 	log       *slog.Logger
 	metrics   *metrics.Metrics

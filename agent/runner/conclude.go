@@ -31,6 +31,9 @@ func (r *Runner) conclude(exit runtime.Exit, err error) (result *task.Result, sp
 	if result.Outcome == task.Interrupted {
 		r.cfg.Health.AttemptInterrupted()
 	}
+	if result.Blame != "" && r.container.exists() {
+		r.container.state = ended // nothing of the program can run, so the next attempt need not wait for an engine that hangs
+	}
 	if result.Outcome.Infrastructure() {
 		r.container.ensureEnded(r.life.work)
 		if r.life.work.Err() != nil {

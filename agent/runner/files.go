@@ -24,6 +24,7 @@ func (l *launcher) awaitFiles() (err error) {
 	case l.arrival == nil:
 		return nil
 	}
+	defer l.stall.pause()()
 	l.endPreemption()
 	l.tar, err = l.arrival.Await(l.life.work)
 	if err != nil {
@@ -36,7 +37,7 @@ func (l *launcher) awaitFiles() (err error) {
 func storeTar(dir string, tar []byte) (string, error) {
 	path, err := files.Receive(dir, bytes.NewReader(tar), files.InputLimits())
 	if refused, ok := errors.AsType[*files.Refused](err); ok {
-		return "", &runtime.Failure{Outcome: task.StartFailed, Reason: "the files of the request (files_tar) can't be used: " + refused.Reason}
+		return "", &runtime.Failure{Outcome: task.StartFailed, Cause: runtime.InTask, Reason: "the files of the request (files_tar) can't be used: " + refused.Reason}
 	}
 	return path, err
 }
@@ -50,6 +51,7 @@ func (l *launcher) verifyFiles() error {
 	if l.tar == "" {
 		return nil
 	}
+	defer l.stall.pause()()
 	err := files.Verify(l.life.work, l.tar)
 	if stopped := context.Cause(l.life.work); stopped != nil {
 		return stopped

@@ -5,7 +5,9 @@ import (
 	"bytes"
 	"errors"
 	"log/slog"
+	"sync/atomic"
 	"testing"
+	"time"
 
 	"ecs/internal/task"
 )
@@ -21,6 +23,7 @@ func TestAStopEndsTheCheckOfInputFiles(t *testing.T) {
 		t.Fatal(err)
 	}
 	l := launcher{tar: path, log: slog.New(slog.DiscardHandler), life: newLifetime(t.Context(), task.AttemptID{}, nil)}
+	l.stall = newStallWatch(t.Context(), l.ID, new(atomic.Pointer[time.Time]), func() {})
 	if err := l.verifyFiles(); err != nil {
 		t.Fatal(err)
 	}

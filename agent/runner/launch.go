@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"sync/atomic"
 	"time"
 
 	"ecs/agent/files"
@@ -18,6 +19,8 @@ const (
 	// lease limits how long a start waits in the runtime's queue.
 	createTimeout = time.Minute
 	startTimeout  = time.Minute
+	// After slowImage, an attempt that waits for its image no longer holds up removals, which may free the room for it.
+	slowImage = 250 * time.Millisecond
 	// unpackRate is the lowest rate, in bytes per second, at which init unpacks files on a busy disk.
 	unpackRate = 8 << 20
 )
@@ -39,6 +42,8 @@ type launcher struct {
 	record        *recorder
 	times         *timeline
 	starts        *pendingStarts
+	stall         *stallWatch
+	held          *atomic.Pointer[runtime.Image] // see Runner.Image
 	arrival       *files.Arrival
 	sink          runtime.Sink
 	endPreemption func()
@@ -93,6 +98,7 @@ func (l *launcher) keepPace() error {
 	if l.AwaitTurn == nil {
 		return nil
 	}
+	defer l.stall.pause()()
 	l.endPreemption()
 	if err := l.AwaitTurn(l.life.work, l.ID); err != nil {
 		return err
@@ -113,6 +119,9 @@ func (l *launcher) fetch() (err error) {
 
 // pull makes sure that the image is available and that the task may use it.
 func (l *launcher) pull() (runtime.Image, error) {
+	defer l.stall.pause()()
+	defer time.AfterFunc(slowImage, l.endPreemption).Stop()
+	l.held.Store(nil)
 	ctx := l.life.work
 	if limit := l.Spec.Timeouts.Pull; limit > 0 {
 		limited, cancel := context.WithTimeoutCause(ctx, limit, errPullTime)
@@ -120,7 +129,7 @@ func (l *launcher) pull() (runtime.Image, error) {
 		ctx = limited
 	}
 	began := time.Now()
-	image, err := l.cfg.Images.Ensure(ctx, images.Request{Ref: l.Spec.PinnedImage(), Key: l.ImageKey, Owner: l.Owner, Auth: l.Secrets.Auth, Pull: l.Spec.Pull})
+	image, err := l.cfg.Images.Ensure(ctx, images.Request{Ref: l.Spec.PinnedImage(), Key: l.ImageKey, Owner: l.Owner, Auth: l.Secrets.Auth, Pull: l.Spec.Pull, Task: l.ID.Task})
 	l.times.Image += time.Since(began)
 	switch {
 	case err != nil && ctx.Err() != nil:
@@ -128,6 +137,7 @@ func (l *launcher) pull() (runtime.Image, error) {
 	case err != nil:
 		return image, fmt.Errorf("get image %s: %w", l.Spec.Image, err)
 	}
+	l.held.Store(&image)
 	l.record.base.Digest = image.Digest
 	l.cfg.Health.ImageUsed(l.Spec.PinnedImage())
 	return image, nil
@@ -145,7 +155,7 @@ func (l *launcher) request() runtime.StartRequest {
 func (l *launcher) create() error {
 	began := time.Now()
 	defer func() { l.times.Create += time.Since(began) }()
-	ctx, cancel := context.WithTimeout(l.life.attempt, createTimeout)
+	ctx, cancel := context.WithTimeout(l.stall.ctx, createTimeout)
 	defer cancel()
 	handle, err := l.cfg.Runtime.Create(ctx, l.request())
 	if err != nil {
@@ -166,7 +176,7 @@ func (l *launcher) start() error {
 	if err := l.life.check(); err != nil {
 		return err
 	}
-	ctx, cancel := context.WithCancelCause(l.life.attempt)
+	ctx, cancel := context.WithCancelCause(l.stall.ctx)
 	defer cancel(nil)
 	hung := time.AfterFunc(startTimeout, func() { cancel(errStartTime) })
 	defer hung.Stop()
@@ -213,7 +223,7 @@ func (l *launcher) checkStart() error {
 		return err
 	}
 	l.startTurn()
-	return nil
+	return l.stall.permit()
 }
 
 // takeWarm uses a warm container if the pool has one. If that fails, the attempt only
@@ -231,7 +241,7 @@ func (l *launcher) takeWarm() (taken bool, err error) {
 	}
 	began := time.Now()
 	defer func() { l.times.Create += time.Since(began) }()
-	ctx, cancel := context.WithTimeout(l.life.attempt, createTimeout)
+	ctx, cancel := context.WithTimeout(l.stall.ctx, createTimeout)
 	defer cancel()
 	handle, err := ready.Bind(ctx, l.request())
 	if f := new(runtime.Failure); errors.As(err, &f) && !errors.Is(err, runtime.ErrNoImage) {
@@ -255,6 +265,7 @@ func (l *launcher) takeWarm() (taken bool, err error) {
 
 // startCold replaces a warm container that ended before the program was started.
 func (l *launcher) startCold() error {
+	l.stall.revoke()
 	if err := l.life.check(); err != nil {
 		return err
 	}

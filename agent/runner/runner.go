@@ -72,6 +72,7 @@ type Config struct {
 	Removals             int
 	Runtime              runtime.Runtime
 	Images               images.Provider
+	Surveyor             *images.Surveyor // may be nil
 	Warm                 *warm.Pool
 	Pressure             *pressure.Guard
 	Spool                *spool.Spool
@@ -88,6 +89,7 @@ type Config struct {
 type Factory struct {
 	cfg       Config
 	starts    pendingStarts
+	lastStart atomic.Pointer[time.Time] // see stallWatch
 	adoptions adoptions
 	collector collector
 	remover   *remover
@@ -109,6 +111,7 @@ type Runner struct {
 	assigned  Assignment
 	cfg       *Config
 	starts    *pendingStarts
+	lastStart *atomic.Pointer[time.Time]
 	adoptions *adoptions
 	collector collector
 	remover   *remover
@@ -119,6 +122,7 @@ type Runner struct {
 	left      *journal.Record // the record of an earlier process; nil if the attempt is new
 
 	live          atomic.Pointer[runtime.Container]       // set once the program runs
+	image         atomic.Pointer[runtime.Image]           // set once the attempt has it
 	guarded       atomic.Pointer[pressure.Task]           // set before live, if at all
 	settled       chan struct{}                           // closed when the program runs, or when it is clear that it never will
 	cancelCollect atomic.Pointer[context.CancelCauseFunc] // set once files are being collected
@@ -140,7 +144,7 @@ func (f *Factory) New(ctx context.Context, a Assignment) *Runner {
 	if id := telemetry.TraceID(a.Trace); id != "" {
 		log = log.With("trace", id)
 	}
-	r := &Runner{assigned: a, cfg: &f.cfg, starts: &f.starts, adoptions: &f.adoptions, collector: f.collector, remover: f.remover, log: log,
+	r := &Runner{assigned: a, cfg: &f.cfg, starts: &f.starts, lastStart: &f.lastStart, adoptions: &f.adoptions, collector: f.collector, remover: f.remover, log: log,
 		life: newLifetime(ctx, a.ID, f.cfg.Lease), hosts: newHostKeeper(&a.Spec), settled: make(chan struct{})}
 	r.container = container{log: log, metrics: f.cfg.Metrics, beforeEnd: func() {
 		if !r.life.abandoned() { // the output of an abandoned attempt is not needed
@@ -197,8 +201,10 @@ func (r *Runner) execute() (runtime.Exit, error) {
 	release := func() {}
 	defer func() { release() }()
 	reserve := sync.OnceFunc(func() { release = r.cfg.Warm.Reserve(r.assigned.Spec.Resources.Reserved().Memory) })
-	begin := func() error { return r.launch(reserve) }
+	var begin func() error
 	if r.left == nil {
+		stall := newStallWatch(r.life.attempt, r.assigned.ID, r.lastStart, r.reportStall)
+		begin = func() error { return r.launch(stall, reserve) }
 		r.entry = r.cfg.Spool.Create(r.assigned.ID, r.maxSpooled())
 	} else {
 		r.endPreemption()
@@ -224,11 +230,18 @@ func (r *Runner) execute() (runtime.Exit, error) {
 // maxSpooled is how much of each stream the spool keeps. Only an object store keeps more.
 func (r *Runner) maxSpooled() int64 { return min(r.assigned.Spec.MaxOutput, task.MaxOutput) }
 
-func (r *Runner) launch(reserveMemory func()) error {
+// reportStall reports a start that hangs. The leader ignores the runner's own report, if that ever comes.
+func (r *Runner) reportStall() {
+	r.cfg.Health.AttemptInterrupted()
+	r.cfg.Reporter.Finished(r.assigned.ID, time.Time{}, resultOf(runtime.Exit{}, unstarted{errStalled, task.BlameNode}), task.Timings{}, time.Now())
+}
+
+func (r *Runner) launch(stall *stallWatch, reserveMemory func()) error {
 	l := launcher{Assignment: r.assigned, cfg: r.cfg, log: r.log, life: r.life, hosts: r.hosts, container: &r.container, record: &r.record,
-		times: &r.times, starts: r.starts, arrival: r.arrival, sink: r.sink(), endPreemption: r.endPreemption, reserveMemory: reserveMemory}
+		times: &r.times, starts: r.starts, arrival: r.arrival, sink: r.sink(), endPreemption: r.endPreemption, reserveMemory: reserveMemory,
+		stall: stall, held: &r.image}
 	defer l.dropFiles()
-	if err := l.launch(); err != nil {
+	if err := l.diagnose(l.launch()); err != nil {
 		return err
 	}
 	r.programRuns()
@@ -252,7 +265,7 @@ func (r *Runner) sink() runtime.Sink {
 // programRuns records that the program runs in the runner's container.
 func (r *Runner) programRuns() {
 	r.cfg.Lease.Bind(r.assigned.ID, r.container.handle.Renew)
-	r.guarded.Store(r.cfg.Pressure.Add(r.container.handle, &r.assigned.Spec, r.log))
+	r.guarded.Store(r.cfg.Pressure.Add(r.container.handle, r.assigned.Owner, &r.assigned.Spec, r.log))
 	r.hosts.started(r.container.handle)
 	r.live.Store(new(r.container.handle))
 }
@@ -282,6 +295,12 @@ func (r *Runner) Container() runtime.Container {
 	}
 	return nil
 }
+
+// Image returns the image that the attempt uses. It is zero before the attempt has one, and lacks its ID after an adoption.
+func (r *Runner) Image() runtime.Image { return *cmp.Or(r.image.Load(), &runtime.Image{}) }
+
+// Layers returns the layers of that image, or nil if they are not known.
+func (r *Runner) Layers() []images.Layer { return r.cfg.Surveyor.Layers(r.Image().ID) }
 
 // Hosts returns the keeper of the attempt's list of hosts.
 func (r *Runner) Hosts() *HostKeeper { return r.hosts }

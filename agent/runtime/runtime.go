@@ -170,10 +170,10 @@ type Container interface {
 	Stop(ctx context.Context) error
 	// Signal sends the program a signal.
 	Signal(ctx context.Context, signal syscall.Signal) error
-	// Written returns how many bytes the running program occupies on the node's disks, with
+	// Written returns what the running program occupies on the node's disks, with
 	// volumes and with deleted files that it has open. It reads all directories that the
-	// program has changed. With an error the bytes are those that were found until then.
-	Written(ctx context.Context) (int64, error)
+	// program has changed. With an error it returns what was found until then.
+	Written(ctx context.Context) (Written, error)
 	// Stats returns what the container uses now. It is called after Start has returned nil, or
 	// after Adopt. What it can't find out before ctx ends is 0.
 	Stats(ctx context.Context) Stats
@@ -188,6 +188,15 @@ type Container interface {
 	// Remove removes the container in any state, with its volumes and everything made for
 	// it. It is idempotent.
 	Remove(ctx context.Context) error
+}
+
+// Written is what files take on disks.
+type Written struct{ Bytes, Inodes int64 }
+
+// Layered is implemented by containers whose image may be unpacked in directories of this machine.
+type Layered interface {
+	// ImageDirs returns the directories of the image's layers, or nil. It is called after Start has returned.
+	ImageDirs(ctx context.Context) []string
 }
 
 // Tunneler is implemented by the containers of a runtime whose Engine has Exec.
@@ -267,7 +276,28 @@ type Failure struct {
 	Outcome task.Outcome
 	Reason  string // one sentence for the caller
 	Err     error  // what the engine or registry said, or nil
+	Cause   Cause
 }
+
+// Cause says where the cause of a Failure can lie.
+type Cause int
+
+// The causes.
+const (
+	Anywhere      Cause = iota
+	InTaskOrImage       // every node with a whole copy of the image would fail in the same way
+	InTask
+)
+
+// NotStarted is an error of Start after which the program has certainly not started and never will, although CheckStart has
+// permitted it.
+type NotStarted struct{ Err error }
+
+// Error returns the text of the cause.
+func (n NotStarted) Error() string { return n.Err.Error() }
+
+// Unwrap returns the cause.
+func (n NotStarted) Unwrap() error { return n.Err }
 
 // Error returns the reason and the cause.
 func (f *Failure) Error() string {

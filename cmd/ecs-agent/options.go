@@ -23,6 +23,8 @@ import (
 	"ecs/proto/api"
 )
 
+const defaultSpoolSize = 2 << 30
+
 // options holds an agent's settings and, once it has started, the agent itself.
 type options struct {
 	given
@@ -71,7 +73,7 @@ func (o *options) define(fs *flag.FlagSet) {
 	o.reserve = daemon.Reserve{CPUs: 100, Memory: 256 << 20}
 	o.localImages = daemon.Choice{Value: "allow", Allowed: []string{"allow", "deny"}}
 	o.runtime = daemon.Choice{Value: string(direct.ModeDocker), Allowed: []string{string(direct.ModeDocker), string(direct.ModeDirect), string(direct.ModeAuto)}}
-	o.spoolSize = 2 << 30
+	o.spoolSize = defaultSpoolSize
 	o.warmMemory = agent.DefaultWarmMemory
 	o.Place.Define(fs, "/var/lib/ecs/agent")
 	o.Trust.Define(fs)
@@ -94,8 +96,8 @@ func (o *options) define(fs *flag.FlagSet) {
 	fs.Var(&o.insecure, "insecure-registry", "`REGISTRIES` that may be used without TLS or a valid certificate, besides the engine's insecure-registries, which have to name them too")
 	fs.Var(&o.artifactRegistry, "artifact-registry", "`REPOSITORIES` of Artifact Registry, as LOCATION-docker.pkg.dev/PROJECT/REPOSITORY or gcr.io/PROJECT, that this Compute Engine instance reads with its service account for every task without credentials")
 	fs.Var(&o.localImages, "local-images", "`allow|deny`: whether tasks may run images that the engine has under the requested tag, without asking a registry")
-	fs.Var(&o.imageCache, "image-cache", "maximum `SIZE` of the images that the agent has pulled: those that were not used for longest are removed; images that you brought to the engine are not; 0: never remove any. Stored images have a separate cache of this size, or of 32GiB if it is 0")
-	fs.Var(&o.spoolSize, "spool-size", "maximum `SIZE` of output kept on disk; the oldest of the owner with the most is removed first")
+	fs.Var(&o.imageCache, "image-cache", "maximum `SIZE` of the pulled and stored images that no task uses; 0: no limit. They are also removed when the disk runs short, the least recently used first. Images that you brought to the engine are never removed")
+	fs.Var(&o.spoolSize, "spool-size", "maximum `SIZE` of output kept on disk; the oldest of the owner with the most is removed first. The default is at most a quarter of the disk")
 	fs.DurationVar(&o.spoolAge, "spool-age", spool.MaxAge, "`DURATION` after which the output of a finished task is removed, if it was not removed at the end of the task's retention")
 	fs.StringVar(&o.storeCredentials, "object-store-credentials", "", "`FILE` with which this agent creates objects in the store that the control nodes name: an AWS credentials file for s3://, or the JSON key of a service account for gs://; empty: the usual variables and files, or the instance's identity")
 	fs.IntVar(&o.starts, "starts", direct.DefaultStarts, "how many containers `N` are started at the same time, and how many are removed; agents that share an engine should divide this number")

@@ -19,6 +19,7 @@ import (
 	"ecs/agent"
 	"ecs/agent/artifactregistry"
 	"ecs/agent/fence"
+	"ecs/agent/health"
 	"ecs/agent/images"
 	"ecs/agent/images/blobs"
 	"ecs/agent/output"
@@ -53,7 +54,7 @@ func (o *options) run(ctx context.Context, log *slog.Logger, ring *telemetry.Rin
 	defer func() { err = errors.Join(err, data.Close()) }()
 	o.WarnOfCertificate(log, o.Name)
 	o.Locate(ctx, log)
-	outputs, err := spool.Open(data.Path("spool"), int64(o.spoolSize), log)
+	outputs, err := spool.Open(data.Path("spool"), o.spoolLimit(), log)
 	if err != nil {
 		return fmt.Errorf("open the spool: %w", err)
 	}
@@ -86,21 +87,20 @@ func (o *options) run(ctx context.Context, log *slog.Logger, ring *telemetry.Rin
 	ctx, leaving := withLeaving(ctx)
 	dial := node.Dialer(o.node, pki.RoleControl, rpc.AgentDialOptions()...)
 	controlAddrs := func() []string { addrs, _ := controls(members); return addrs }
-	var a *agent.Agent
+	host := new(agent.ImageNode)
 	download := node.Dialer(o.node, pki.RoleControl, rpc.DownloadDialOptions()...)
 	stored := images.StoredConfig{Blobs: &blobs.Client{Controls: controlAddrs, Dial: download}, Load: engine.Load, File: data.Path("stored-images.json"),
-		Repository: docker.StoredRepository(id.Cluster, id.ID), SpareDisk: func() int64 { return a.SpareDisk() },
-		Running: func() map[string][]string { return a.StoredImagesInUse() }}
-	pulled := images.New(images.Config{Store: engine, Stored: stored, DefaultRegistry: o.defaultRegistry, Insecure: o.insecure,
+		Repository: docker.StoredRepository(id.Cluster, id.ID)}
+	pulled := images.New(images.Config{Store: engine, Stored: stored, DefaultRegistry: o.defaultRegistry, Insecure: o.insecure, Node: host, SurveyFile: data.Path("image-layers.json"),
 		DenyLocal: o.localImages.Value == "deny", CacheBytes: int64(o.imageCache), CacheFile: data.Path("pulled-images.json"), Log: log, Metrics: measured})
 	files, err := emptyDir(data.Path("files"))
 	if err != nil {
 		return fmt.Errorf("make the directory for files of tasks: %w", err)
 	}
-	a = agent.New(agent.Config{
+	a := agent.New(agent.Config{
 		ID: task.NodeID(id.ID), Name: o.Name, Zone: o.Zone, Version: version.String(), NotReady: o.notReady(members),
 		Capacity: o.capacity, Attributes: o.attributes, OutputAddr: outputAddr, Runtime: engine, Spool: outputs, OutputAge: o.spoolAge,
-		Images:    artifactregistry.Wrap(pulled, o.repositories),
+		Images: artifactregistry.Wrap(pulled, o.repositories), ImageCache: pulled,
 		Controls:  func() ([]string, <-chan struct{}) { return controls(members) },
 		Dial:      func(_ context.Context, addr string) (*grpc.ClientConn, error) { return dial(addr) },
 		DialAgent: node.Dialer(o.node, pki.RoleAgent), HandOver: grace(o.handOver),
@@ -109,6 +109,8 @@ func (o *options) run(ctx context.Context, log *slog.Logger, ring *telemetry.Rin
 		Unfit: func() string { return errorText(outer.Healthy()) },
 		Leave: func() { leaving.begin(agent.ErrForGood) }, Preempted: leaving.notice, GossipAddr: members.Addr,
 	})
+	host.Agent = a
+	exported.Observe(telemetry.Node(version.String(), func() []string { return append([]string{o.DataDir}, a.EngineDirs()...) }))
 	o.running.Store(&runningAgent{a, leaving})
 	log.Info("serving", "node", id.ID, "name", o.Name, "cluster", id.Cluster, "zone", o.Zone, "output", outputAddr,
 		"milli_cpu", o.capacity.MilliCPU, "memory", o.capacity.Memory)
@@ -170,15 +172,22 @@ func (o *options) run(ctx context.Context, log *slog.Logger, ring *telemetry.Rin
 	return err
 }
 
+// spoolLimit lowers the default size of the spool on a small disk, which the output of one owner would otherwise fill.
+func (o *options) spoolLimit() int64 {
+	if disks := health.Disks(o.DataDir); o.spoolSize == defaultSpoolSize && len(disks) > 0 && disks[0].Size > 0 {
+		return min(defaultSpoolSize, disks[0].Size/4)
+	}
+	return int64(o.spoolSize)
+}
+
 // emptyDir makes an empty directory. What an earlier process has left there is of no use.
 func emptyDir(path string) (string, error) {
 	return path, errors.Join(os.RemoveAll(path), os.MkdirAll(path, 0o700))
 }
 
-// exported returns the metrics of this process and of its machine.
+// exported returns the metrics of this process.
 func (o *options) exported() *telemetry.Metrics {
 	m := telemetry.NewMetrics(telemetry.Agent, o.metrics.Old)
-	m.Observe(telemetry.Node(version.String(), o.DataDir))
 	m.Observe(func(set func(string, float64, ...string)) {
 		set("ecs_certificate_expiry_timestamp_seconds", float64(o.node.Expires().Unix()), "node")
 	})

@@ -115,7 +115,7 @@ func (o *options) run(ctx context.Context, log *slog.Logger, ring *telemetry.Rin
 		return err
 	}
 	measured.Observe(server.Health.Measure)
-	measured.Observe(telemetry.Node(version.String(), o.DataDir))
+	measured.Observe(telemetry.Node(version.String(), func() []string { return []string{o.DataDir} }))
 	// These goroutines return only when their context ends, so their errors say nothing.
 	var upkeep sync.WaitGroup
 	defer upkeep.Wait()

@@ -82,6 +82,11 @@ func supervise() int {
 	if err != nil {
 		return fault("set up", err)
 	}
+	// AppArmor permits the signal 0 even where it denies all others. The second stage ignores this one.
+	if err := syscall.Kill(p.reaper.pid, syscall.SIGURG); err == syscall.EPERM || err == syscall.EACCES {
+		complain("ecs-init may not send signals")
+		return initwire.ExitNoSignals
+	}
 	return p.run()
 }
 

@@ -56,6 +56,8 @@ func (k *Keys) PutKey(ctx context.Context, key access.Key, secret string) (err e
 		return state.ErrLogVersionPending("the ceiling " + access.FieldResult)
 	} else if logVersion < state.LogVersionUsage && key.Ceilings.Stored != 0 {
 		return state.ErrLogVersionPending("the ceiling " + access.FieldStored)
+	} else if logVersion < state.LogVersionDiskCeiling && key.Ceilings.Disk != 0 {
+		return state.ErrLogVersionPending("the ceiling " + access.FieldDisk)
 	} else if logVersion < state.LogVersionHosts && usesHosts(&key.Ceilings) {
 		return state.ErrLogVersionPending("the ceiling " + access.FieldHosts)
 	}
@@ -87,6 +89,8 @@ func (k *Keys) UpdateKey(ctx context.Context, key access.Key, fields []string) e
 		return state.ErrLogVersionPending("the ceiling " + access.FieldResult)
 	} else if logVersion < state.LogVersionUsage && slices.Contains(fields, access.FieldStored) {
 		return state.ErrLogVersionPending("the ceiling " + access.FieldStored)
+	} else if logVersion < state.LogVersionDiskCeiling && slices.Contains(fields, access.FieldDisk) {
+		return state.ErrLogVersionPending("the ceiling " + access.FieldDisk)
 	} else if logVersion < state.LogVersionHosts && (slices.Contains(fields, access.FieldHosts) || usesHosts(&key.Ceilings)) {
 		return state.ErrLogVersionPending("the ceiling " + access.FieldHosts)
 	}

@@ -82,6 +82,7 @@ func keyFields(o *strictjson.Fields) access.Key {
 		Run:      o.Duration(access.FieldRun, 0, task.MaxTimeout),
 		Result:   o.Size(access.FieldResult, 0, task.MaxResult),
 		Stored:   o.Size(access.FieldStored, 0, maxStored),
+		Disk:     o.Size(access.FieldDisk, 0, maxMemory),
 		Networks: names(o, access.FieldNetworks), Hosts: hostsCeiling(o), Registries: names(o, access.FieldRegistries),
 	}
 	c := &k.Ceilings
@@ -93,6 +94,9 @@ func keyFields(o *strictjson.Fields) access.Key {
 	}
 	if c.Result > 0 && c.Result < minResult {
 		o.Faults.Add(o.At(access.FieldResult), "", "must be at least %s, or 0 for the limit of the cluster", api.Size(minResult))
+	}
+	if c.Disk > 0 && c.Disk < minDisk {
+		o.Faults.Add(o.At(access.FieldDisk), "", "must be at least %s, or 0 for no limit", api.Size(minDisk))
 	}
 	if c.Stored > 0 && c.Stored < minStored {
 		o.Faults.Add(o.At(access.FieldStored), "", "must be at least %s, or 0 for no limit", api.Size(minStored))
@@ -128,7 +132,8 @@ func renderCeilings(c *access.Ceilings) *api.Ceilings {
 		return nil
 	}
 	return &api.Ceilings{MaxRunning: c.Running, MaxCPU: api.CPU(c.MilliCPU), MaxMemory: api.Size(c.Memory), MaxRun: api.Duration(c.Run),
-		MaxResult: api.Size(c.Result), MaxStored: api.Size(c.Stored), Networks: c.Networks, Hosts: c.Hosts, Registries: c.Registries, Capabilities: c.Capabilities, Weight: c.Weight}
+		MaxResult: api.Size(c.Result), MaxStored: api.Size(c.Stored), MaxDisk: api.Size(c.Disk),
+		Networks: c.Networks, Hosts: c.Hosts, Registries: c.Registries, Capabilities: c.Capabilities, Weight: c.Weight}
 }
 
 // keyLimit reads one limit of a key. Absent means the default, 0 means no limit.

@@ -3,6 +3,7 @@ package codec
 import (
 	"strings"
 
+	"ecs/internal/access"
 	"ecs/internal/task"
 	"ecs/proto/api"
 )
@@ -18,12 +19,42 @@ func RenderNode(n *task.Node, recent map[task.NodeID]api.RecentAttempts) api.Nod
 			attributes[name] = value
 		}
 	}
-	return api.Node{
+	v := api.Node{
 		ID: string(n.ID), Name: n.Name, Zone: n.Zone, Status: string(n.Status), Drain: n.Drain, Unfit: n.Unfit,
 		Capacity: renderCapacity(n.Capacity), Reserved: renderCapacity(n.Reserved), Free: renderCapacity(free),
 		Attempts: n.Attempts, Labels: labels, Team: n.Team(), Attributes: attributes, Engine: n.Engine, Version: n.Version, Epoch: n.Epoch,
 		RegisteredAt: n.RegisteredAt, Recent: recent[n.ID],
 	}
+	for _, s := range n.SetAside {
+		if n.Status != task.Lost && n.Status != task.Left {
+			v.SetAside = append(v.SetAside, api.SetAside{Owner: s.Owner, Work: workText(s.Work), Outcome: string(s.Outcome), Reason: s.Reason, Since: s.Since, TrialAt: s.TrialAt})
+		}
+	}
+	v.Recent.Suspect = len(v.SetAside) > 0
+	return v
+}
+
+// workText describes a kind of tasks to people.
+func workText(w task.Work) string {
+	text := "tasks of " + access.OwnerText(w.Owner)
+	switch {
+	case w.Registry == task.DefaultRegistry:
+		text += " with images of the default registry"
+	case w.Registry != "":
+		text += " with images of " + w.Registry
+	case w.Image != "":
+		text += " with the image " + w.Image
+	}
+	var fields []string
+	for i, f := range task.FeatureFields {
+		if w.Features&(1<<i) != 0 && f.Name != "image" {
+			fields = append(fields, f.Name)
+		}
+	}
+	if fields != nil {
+		text += " that use " + strings.Join(fields, " and ")
+	}
+	return text
 }
 
 func renderCapacity(c task.Capacity) api.Capacity {

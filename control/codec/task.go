@@ -86,7 +86,7 @@ func AddHint(v *api.Task, t *task.Task, stderr []byte) {
 
 func renderAttempt(t *task.Task, a *task.Attempt, sn *state.Snapshot) api.Attempt {
 	v := api.Attempt{Number: a.Number, Node: string(a.Node), NodeName: nodeName(sn, a.Node), Zone: a.Zone, Outcome: string(a.Outcome), Reason: a.Reason,
-		Placed: a.PlacedAt, Started: a.StartedAt, Ended: a.EndedAt, RetryAt: a.RetryAt}
+		Placed: a.PlacedAt, Started: a.StartedAt, Ended: a.EndedAt, RetryAt: a.RetryAt, PassedOn: a.PassedOn}
 	switch r := t.Result; {
 	case a.Outcome == task.Paused: // clients rely on the list of outcomes being closed
 		v.Outcome, v.Saved, v.RetryAt = api.OutcomeInterrupted, true, time.Time{}

@@ -19,6 +19,7 @@ import (
 
 	"ecs/control/images/login"
 	"ecs/control/objects"
+	"ecs/control/place"
 	"ecs/control/state"
 	"ecs/internal/pki"
 	"ecs/internal/task"
@@ -82,9 +83,10 @@ func New(cfg Config) *Server {
 // leadership is the state of a Server during one term as leader.
 type leadership struct {
 	*Server
-	term   uint64
-	ctx    context.Context
-	checks *checks
+	referee *place.Referee
+	term    uint64
+	ctx     context.Context
+	checks  *checks
 
 	mu struct {
 		sync.Mutex
@@ -106,7 +108,7 @@ type leadership struct {
 func (s *Server) Lead(ctx context.Context, term uint64) error {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
-	t := &leadership{Server: s, term: term, ctx: ctx, checks: newChecks(s.cfg.Log.VerifyAtNextBeat, func(took time.Duration) {
+	t := &leadership{Server: s, term: term, ctx: ctx, referee: place.NewReferee(), checks: newChecks(s.cfg.Log.VerifyAtNextBeat, func(took time.Duration) {
 		s.cfg.Logger.Warn("a leadership check was slow: this machine, or the network to the other control nodes, may be overloaded", "took", took)
 	})}
 	t.mu.leases = make(map[task.NodeID]*lease)

@@ -51,8 +51,8 @@ func (t *leadership) watchLeases(ctx context.Context) error {
 		for _, v := range due {
 			proposals.Go(func() error { return t.proposeLoss(ctx, v) })
 		}
-		if err := proposals.Wait(); err != nil {
-			return err
+		if err := proposals.Wait(); err != nil && ctx.Err() == nil { // returning would close the sessions of all other nodes
+			t.cfg.Logger.Warn("the loss of a node is not committed yet", "err", err)
 		}
 		if err := wait.Signal(ctx, again); err != nil {
 			return err
@@ -118,7 +118,7 @@ func (t *leadership) adoptLocked(sn *state.Snapshot, now time.Duration) {
 	}
 }
 
-// proposeLoss commits one loss. An error means that this node no longer leads. A refusal
+// proposeLoss commits one loss. After an error it is due again. A refusal
 // is ignored, because the node or attempt has already ended otherwise.
 func (t *leadership) proposeLoss(ctx context.Context, v loss) error {
 	t.cfg.Metrics.IncrCounter([]string{"dispatch", "verdicts"}, 1)

@@ -307,7 +307,7 @@ func (s *session) report(ctx context.Context, st *ecsv1.AttemptStatus, received 
 	} else {
 		cmd = state.Progress{AttemptID: attempt, Node: s.node, StartedAt: wire.ToTime(st.GetStartedAt())}
 	}
-	out, err := s.cfg.Log.Propose(ctx, cmd)
+	out, err := s.cfg.Log.Propose(ctx, s.referee.Complete(s.cfg.Snapshot(), cmd, time.Now()))
 	if err != nil {
 		return fmt.Errorf("commit the report on task %s: %w", attempt.Task, err)
 	}

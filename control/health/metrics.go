@@ -73,8 +73,24 @@ func measureState(sn *state.Snapshot, now time.Time, set func(name string, value
 			agents["ready"]++
 		}
 	}
+	measureSetAside(sn, set)
 	for status, n := range agents {
 		set("ecs_agents", float64(n), status)
+	}
+}
+
+// measureSetAside reports the agents that are set aside. Callers choose images and reasons, so the labels have only the outcome.
+func measureSetAside(sn *state.Snapshot, set func(name string, value float64, labels ...string)) {
+	records := make(map[[2]string]int) // two agents can have the same name
+	for n := range sn.Nodes() {
+		for _, s := range n.SetAside {
+			if n.Status == task.Ready {
+				records[[2]string{n.Name, string(s.Outcome)}]++
+			}
+		}
+	}
+	for labels, count := range records {
+		set("ecs_agent_set_aside", float64(count), labels[:]...)
 	}
 }
 

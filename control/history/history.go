@@ -31,11 +31,10 @@ const (
 type History struct {
 	now func() time.Time
 
-	mu        sync.Mutex
-	first     int64 // the oldest minute that is kept, since 1970
-	owners    map[string]*ledger
-	nodes     map[task.NodeID]nodeRecord
-	successes int // of all nodes, ever
+	mu     sync.Mutex
+	first  int64 // the oldest minute that is kept, since 1970
+	owners map[string]*ledger
+	nodes  map[task.NodeID]nodeRecord
 }
 
 // ledger is the history of one owner.

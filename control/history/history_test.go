@@ -5,6 +5,7 @@ import (
 	"math"
 	"math/rand/v2"
 	"slices"
+	"strings"
 	"testing"
 	"time"
 
@@ -80,18 +81,12 @@ func TestResourcesCountInTheMinutesInWhichTheyWereHeld(t *testing.T) {
 	}
 }
 
-func TestOnlyANodeThatFailsAloneIsSuspect(t *testing.T) {
-	// A letter is an attempt on that node, and a capital one has failed.
-	for attempts, want := range map[string]bool{
-		"AbAbAbAbAb": true, "aAbAcAbAcAb": true, "AbAbAbAbb": false, "AAAAAAAA": false, "bbbbbbAAAAAA": false,
-		"AbBAbBAbBAbBAbB": false, "AbAbAbAbAbaa": false, "ACbACbACbACbACb": true,
-	} {
-		h := New(func() time.Time { return noon })
-		for _, c := range attempts {
-			h.Finished([]*task.Task{finished("o", task.NodeID(c|' '), int(^c&' '), noon, 0, time.Second)})
-		}
-		if got := h.Nodes(); got["a"].Suspect != want || got["b"].Suspect {
-			t.Errorf("%s: got %+v, want a to be suspect: %t", attempts, got, want)
-		}
+func TestTheLastAttemptsOfEachNodeAreCounted(t *testing.T) {
+	h := New(func() time.Time { return noon })
+	for _, c := range "AAbA" + strings.Repeat("a", keptAttempts-1) { // A letter is an attempt on that node, and a capital one has failed.
+		h.Finished([]*task.Task{finished("o", task.NodeID(c|' '), int(^c&' '), noon, 0, time.Second)})
+	}
+	if got := h.Nodes(); got["a"].Ended != keptAttempts || got["a"].Failed != 1 || got["b"].Ended != 1 || got["b"].Failed != 0 {
+		t.Errorf("got %+v, want one failure among the last attempts of a, and one success of b", got)
 	}
 }

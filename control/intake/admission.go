@@ -218,6 +218,7 @@ func (a *Admission) specify(t *task.Task, s *Submission) error {
 			return err
 		}
 		t.Spec, t.Webhook = s.Spec, s.Retry.Of.Template.Webhook
+		t.Spec.Resources.Disk = state.WithinCeilings(t.Spec, ceilings).Resources.Disk
 		if t.Spec.MaxOutputs > MaxResult(a.Objects, ceilings) {
 			t.Spec.MaxOutputs = 0 // reapply the default: the old value may have been a default that has since been lowered
 		}

@@ -21,6 +21,7 @@ func fitDefaults(s *task.Spec, preset bool, c access.Ceilings) {
 	if preset {
 		s.Resources.Memory = min(s.Resources.Memory, cmp.Or(c.Memory, s.Resources.Memory))
 		s.Resources.MilliCPU = min(s.Resources.MilliCPU, cmp.Or(c.MilliCPU, s.Resources.MilliCPU))
+		s.Resources.Disk = min(s.Resources.Disk, cmp.Or(c.Disk, s.Resources.Disk))
 		if s.Network == "" {
 			s.Network, s.AllowHosts = widestNetwork(&c)
 		}
@@ -39,6 +40,7 @@ func fitDefaults(s *task.Spec, preset bool, c access.Ceilings) {
 			s.Timeouts.Run = max(min(task.MaxTimeout, longest), s.Timeouts.Total)
 		}
 	}
+	s.Resources.Disk = cmp.Or(s.Resources.Disk, c.Disk)
 	if s.Resources.MilliCPU == 0 && c.MilliCPU > 0 {
 		s.Resources.MilliCPU = min(s.DefaultCPU(), c.MilliCPU)
 	}
@@ -209,6 +211,8 @@ func ceilingFault(ceiling string, c *access.Ceilings, t *task.Task) task.Fault {
 		return fault("/resources/cpu", "max-cpus", "all tasks of %s together may reserve %s CPU, and this one alone asks for %s", who, api.CPU(c.MilliCPU), api.CPU(s.Resources.MilliCPU))
 	case access.FieldMemory:
 		return fault("/resources/memory", "max-memory", "all tasks of %s together may have %s of memory, and this one alone asks for %s", who, api.Size(c.Memory), api.Size(s.Resources.Memory))
+	case access.FieldDisk:
+		return fault("/resources/disk", "max-disk", "a task of %s may write at most %s, so its limit must be that or less", who, api.Size(c.Disk))
 	case access.FieldResult:
 		most, flag := c.LargestResult(), "max-result"
 		if most != c.Result {

@@ -41,7 +41,7 @@ type bin struct {
 }
 
 // capacities returns the most frequent capacity of the agents and the free capacity of those that
-// accept tasks.
+// accept all tasks.
 func capacities(sn *state.Snapshot) (usual task.Capacity, bins []bin) {
 	sizes, free := make(map[task.Capacity]int), make(map[task.Capacity]int)
 	for n := range sn.Nodes() {
@@ -50,7 +50,7 @@ func capacities(sn *state.Snapshot) (usual task.Capacity, bins []bin) {
 		}
 		size := task.Capacity{MilliCPU: n.Capacity.MilliCPU, Memory: n.Capacity.Memory, Pids: cmp.Or(n.Capacity.Pids, mostPids)}
 		sizes[size]++
-		if n.AcceptsTasks() && n.Attempts < n.MaxTasks() {
+		if n.AcceptsTasks() && len(n.SetAside) == 0 && n.Attempts < n.MaxTasks() {
 			left := n.Free()
 			left.Pids = max(size.Pids-n.Reserved.Pids, 0)
 			free[left]++

@@ -88,6 +88,7 @@ const (
 	draining   obstacle = "draining"
 	unfit      obstacle = "unfit"
 	suspected  obstacle = "suspect"
+	failing    obstacle = "failing"
 	keptFree   obstacle = "kept"
 	wrongZone  obstacle = "zoned"
 	reserved   obstacle = "reserved"
@@ -160,7 +161,8 @@ type tally struct {
 }
 
 func tallyNodes(sn *state.Snapshot, h Hints, t *task.Task) *tally {
-	found := &tally{constraints: t.Spec.Placement.Constraints}
+	found, d := &tally{constraints: t.Spec.Placement.Constraints}, detour{task: t, failed: t.PassedOn()}
+	best := d.best(sn)
 	for n := range sn.Nodes() {
 		if n.Status == task.Left {
 			continue
@@ -168,6 +170,9 @@ func tallyNodes(sn *state.Snapshot, h Hints, t *task.Task) *tally {
 		found.nodes++
 		found.own = found.own || h.Favours.Kept[n.ID] == t.ID
 		v := currentObstacle(n, h, t)
+		if v == "" && d.standingOf(n) > best {
+			v = failing
+		}
 		switch v {
 		case "":
 			found.able++
@@ -225,6 +230,7 @@ func (f *tally) sentence(s *task.Spec) string {
 		fmt.Sprintf(" (%s and %d process ids; only an agent of the current version reserves less than those)", size(s.Resources.Memory), s.Resources.Pids))
 	say(keptFree, "is kept free for a task that has waited long", "are kept free for tasks that have waited long", "")
 	say(tooSmall, "is too small", "are too small", fmt.Sprintf(" (it needs %s; the largest has %s)", amount(s.Resources.Whole()), amount(f.most[tooSmall])))
+	say(failing, "has failed to start it or a similar task", "have failed to start it or similar tasks", "")
 	say(draining, "is draining", "are draining", "")
 	say(lost, "is lost", "are lost", "")
 	say(suspected, "is out of contact", "are out of contact", "")

@@ -21,10 +21,15 @@ type queue struct {
 	// heads has, for each need for which there may be capacity, the first waiting task, in the order
 	// in which they are placed. It is read only after a task has found no capacity (split). Before
 	// that, the tasks are taken one after the other.
-	heads  []*task.Task
-	split  bool
-	misses misses
+	heads   []*task.Task
+	split   bool
+	misses  misses
+	detours int // how many tasks were kept away from nodes with room
 }
+
+// maxDetours is how many tasks of an owner may wait for certain nodes before those with the same need wait behind them. It also
+// keeps a broken node from going through the whole queue before the first of its tasks has started elsewhere.
+const maxDetours = 16
 
 // maxMisses limits the cost of constraints in one call of Place. A task with constraints may have to
 // be compared with every node. After this many different ones of an owner have found no node, the
@@ -101,7 +106,7 @@ func (p *Planner) next(q *queue) (*task.Task, state.Decision) {
 			continue
 		}
 		if name := p.reached(q.ceilings, q.claimed, t); name != "" {
-			if name == access.FieldRunning || name == access.FieldStored || !tooLarge(q.ceilings, t) && p.c.choose(t, p.c.shapeOf(t)) != nil {
+			if name == access.FieldRunning || name == access.FieldStored || !tooLarge(q.ceilings, t) && p.router().route(t, p.c.shapeOf(t)) != nil {
 				if p.passes.of[t.ID] != nil { // it did not fit in an earlier call
 					p.didNotFit(q, turn{task: t, share: q.share, atCeiling: true})
 				}
@@ -121,11 +126,26 @@ func (p *Planner) next(q *queue) (*task.Task, state.Decision) {
 		if p.takeOver(t) {
 			continue
 		}
-		p.didNotFit(q, turn{task: t, share: q.share})
-		p.capacityMatters = true
-		q.skipNeed(p.sn, t)
+		p.leaveWaiting(q, t)
 	}
 	return nil, state.Decision{}
+}
+
+// leaveWaiting goes on after a task that has found no node.
+func (p *Planner) leaveWaiting(q *queue, t *task.Task) {
+	p.capacityMatters = true
+	detoured := (len(p.c.aside) > 0 || len(p.doubts) > 0 || len(t.Attempts) > 0) && p.c.choose(t, 0, nil) != nil
+	if !detoured || q.detours == 0 {
+		p.didNotFit(q, turn{task: t, share: q.share})
+	}
+	if detoured {
+		p.detoured = true
+		if q.detours++; q.detours < maxDetours {
+			q.advance(p.sn, t)
+			return
+		}
+	}
+	q.skipNeed(p.sn, t)
 }
 
 // didNotFit records a task that others may now overtake. If it is overdue, it counts against its

@@ -67,6 +67,11 @@ func (s *host) fits(r task.Resources) bool {
 	return s.free.Fits(need) && need.Pids <= s.free.Pids && s.node.LargeEnough(r)
 }
 
+// takes reports whether the host can run the task now.
+func (s *host) takes(t *task.Task) bool {
+	return len(s.entries) > 0 && s.node.AcceptsTasks() && s.keptFor == "" && permanentObstacle(s.node, t) == "" && s.fits(t.Spec.Resources)
+}
+
 // query is a search for a node with capacity.
 type query struct {
 	need
@@ -74,6 +79,7 @@ type query struct {
 	pack      bool          // prefer the fullest node to the emptiest
 	shape     uint64        // hash of the task's shape; 0: there are no warm containers
 	avoid     []task.NodeID // nodes of earlier attempts; a short list
+	only      nodeFilter
 	// meet are the constraints. They are checked host by host and have no trees of their own,
 	// because callers could ask for more combinations than fit into memory.
 	meet []task.Constraint
@@ -216,7 +222,7 @@ func (b *hostTree) search(i int, q *query, best *host) *host {
 		return best
 	}
 	if i >= b.first {
-		if s := b.hosts[i-b.first]; !slices.Contains(q.avoid, s.node.ID) && s.node.Unmet(q.meet) == nil && s.fits(*q.resources) {
+		if s := b.hosts[i-b.first]; !slices.Contains(q.avoid, s.node.ID) && s.node.Unmet(q.meet) == nil && s.fits(*q.resources) && q.only.allows(s) {
 			return s
 		}
 		return best

@@ -38,13 +38,13 @@ func (p *Planner) mayKeepMore() bool {
 func (p *Planner) nodeToKeep(t *task.Task) *host {
 	var best *host
 	var least float64
-	r := t.Spec.Resources
+	r, only := t.Spec.Resources, p.router().filter(t)
 	for _, z := range p.c.zones {
 		for _, s := range z.nodes.hosts {
 			need := s.node.Reserves(r)
 			lack := max(share(need.MilliCPU-s.free.MilliCPU, s.node.Capacity.MilliCPU), share(need.Memory-s.free.Memory, s.node.Capacity.Memory))
 			better := best == nil || lack < least || lack == least && s.node.ID < best.node.ID
-			if better && s.keptFor == "" && permanentObstacle(s.node, t) == "" && p.fitsSoon(s, r) {
+			if better && s.keptFor == "" && only.allows(s) && permanentObstacle(s.node, t) == "" && p.fitsSoon(s, r) {
 				best, least = s, lack
 			}
 		}
@@ -99,7 +99,7 @@ func (p *Planner) takeOver(t *task.Task) bool {
 		return false
 	}
 	for i, k := range p.kept {
-		if s := p.c.hosts[k.node]; s != nil && k.task.Owner == t.Owner && k.task.Need() == t.Need() {
+		if s := p.c.hosts[k.node]; s != nil && k.task.Owner == t.Owner && k.task.Need() == t.Need() && p.router().filter(t).allows(s) {
 			p.passes.transfer(k.task.ID, t.ID)
 			p.kept[i].task, s.keptFor = t, t.ID
 			return true
@@ -130,7 +130,7 @@ func (p *Planner) reviewKept() {
 	p.stopKeeping(func(k keptNode) bool {
 		t, s := p.sn.Task(k.task.ID), p.c.hosts[k.node]
 		return t == nil || t.State != task.Pending || t.BackingOff || t.Paused != nil || s == nil || len(s.entries) == 0 || permanentObstacle(s.node, t) != "" ||
-			p.reached(p.sn.CeilingsOf(t.Owner), p.sn.WaitingOf(t.Owner), t) != ""
+			!p.router().filter(t).allows(s) || p.reached(p.sn.CeilingsOf(t.Owner), p.sn.WaitingOf(t.Owner), t) != ""
 	})
 	for _, k := range p.kept {
 		if s := p.c.hosts[k.node]; s.keptFor != k.task.ID {

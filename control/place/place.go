@@ -1,7 +1,7 @@
 // Package place chooses a node for each pending task, and explains why a task has to
 // wait.
 //
-// It is deterministic: the same snapshot and hints give the same result. It starts no
+// It is deterministic: the same snapshot, hints and time give the same result. It starts no
 // goroutine and does not use the clock, Raft or gRPC. Its decisions are proposals:
 // state.Place checks each of them again when it is applied.
 //
@@ -16,6 +16,7 @@
 //  1. The node must accept tasks, must be connected to the leader, must be in one of the
 //     task's zones, must have the features (task.Features) that the task needs, must meet
 //     its constraints, must not be reserved for another team, and must have enough free capacity.
+//     It must not have failed to start the task or its like, while another node is left (see router).
 //  2. Nodes where an attempt of the task was lost or failed are used last. Other nodes in
 //     a zone where a node was lost during an attempt come second to last.
 //  3. Among the remaining nodes, those that are reserved for the task's team come first.
@@ -55,6 +56,8 @@ const mostPids = 1 << 22
 type cluster struct {
 	zones    []*zone // by live attempts, then name
 	hosts    map[task.NodeID]*host
+	list     []*host // all hosts, by ID
+	aside    []*host // those that are set aside for some work
 	usedWarm usedWarm
 	pools    map[string]int32 // a number from 1 on for each owner that has reserved nodes
 	total    task.Capacity    // of the nodes that are not lost and have not left
@@ -139,7 +142,10 @@ func newCluster(sn *state.Snapshot, h Hints, steps *int) *cluster {
 		s := &host{node: n, zone: z, rank: len(hosts[z]), pool: c.poolOf(n), slots: n.MaxTasks() - n.Attempts,
 			features: task.AllFeatures &^ n.Lacks(task.AllFeatures), images: h.Images[n.ID]}
 		s.update()
-		c.hosts[n.ID] = s
+		c.hosts[n.ID], c.list = s, append(c.list, s)
+		if len(n.SetAside) > 0 {
+			c.aside = append(c.aside, s)
+		}
 		if n.Status != task.Lost && n.Status != task.Left {
 			c.total.MilliCPU += n.Capacity.MilliCPU
 			c.total.Memory += n.Capacity.Memory
@@ -169,9 +175,9 @@ func hasRoom(n *task.Node, r task.Resources) bool {
 }
 
 // choose returns the best node for a task of a shape, or nil.
-func (c *cluster) choose(t *task.Task, shape uint64) *host {
-	q := query{need: needOf(t), resources: &t.Spec.Resources, pack: t.Spec.Placement.Spread == task.BinPack, shape: shape, meet: t.Spec.Placement.Constraints}
-	if s := c.lastHost(t); s != nil {
+func (c *cluster) choose(t *task.Task, shape uint64, only nodeFilter) *host {
+	q := query{need: needOf(t), resources: &t.Spec.Resources, pack: t.Spec.Placement.Spread == task.BinPack, shape: shape, meet: t.Spec.Placement.Constraints, only: only}
+	if s := c.lastHost(t); s != nil && only.allows(s) {
 		return s
 	}
 	zones, nodes := previousPlaces(t)
@@ -195,7 +201,7 @@ func (c *cluster) lastHost(t *task.Task) *host {
 		return nil
 	}
 	s := c.hosts[t.Attempt(t.LastAttempt()).Node]
-	if s == nil || len(s.entries) == 0 || !s.node.AcceptsTasks() || s.keptFor != "" || permanentObstacle(s.node, t) != "" || !s.fits(t.Spec.Resources) {
+	if s == nil || !s.takes(t) {
 		return nil
 	}
 	return s
@@ -283,7 +289,7 @@ func (z *zone) search(image string, q query, left usedWarm) candidate {
 		return candidate{host: s, image: true}
 	}
 	s := z.nodes.best(q)
-	if s == nil && len(q.avoid) == 0 {
+	if s == nil && len(q.avoid) == 0 && q.only == nil {
 		if len(z.full) >= maxFull {
 			clear(z.full)
 		}
@@ -322,9 +328,15 @@ func (c *cluster) release(s *host, r task.Resources) {
 }
 
 // updateNode replaces a node's record by a newer one that differs only in the
-// reservations.
+// reservations and in what it is set aside for.
 func (c *cluster) updateNode(s *host, n *task.Node) {
 	more := n.Attempts - s.node.Attempts
+	if len(n.SetAside) != len(s.node.SetAside) {
+		c.aside, c.released = slices.DeleteFunc(c.aside, func(other *host) bool { return other == s }), true
+		if len(n.SetAside) > 0 {
+			c.aside = append(c.aside, s)
+		}
+	}
 	s.node = n
 	clear(s.zone.full)
 	c.reservationsChanged(s, more)

@@ -4,6 +4,7 @@ import (
 	"container/heap"
 	"maps"
 	"slices"
+	"time"
 
 	"ecs/control/state"
 	"ecs/internal/task"
@@ -30,9 +31,12 @@ type Planner struct {
 	// capacity. Tasks that wait only for their owner's ceiling do not count.
 	capacityMatters bool
 	// stuck is the snapshot in which no waiting task could be placed, if nothing was decided since.
-	stuck *state.Snapshot
-	hold  func(*task.Task) bool // see HoldBack
-	steps int
+	stuck    *state.Snapshot
+	hold     func(*task.Task) bool // see HoldBack
+	steps    int
+	now      time.Time // see SetTime
+	detoured bool      // see Detoured
+	doubts   doubts
 }
 
 // unsettledDecision is a decision that the snapshot may not contain yet.
@@ -52,7 +56,7 @@ const maxTrees = 256
 
 // NewPlanner returns a Planner without decisions.
 func NewPlanner(sn *state.Snapshot, h Hints) *Planner {
-	p := &Planner{sn: sn, hints: h, unsettled: make(map[task.ID]unsettledDecision), deciding: make(map[string]state.Held)}
+	p := &Planner{sn: sn, hints: h, doubts: doubts{}, unsettled: make(map[task.ID]unsettledDecision), deciding: make(map[string]state.Held)}
 	p.passes.of = make(map[task.ID]*passed)
 	p.c = newCluster(sn, h, &p.steps)
 	return p
@@ -61,6 +65,21 @@ func NewPlanner(sn *state.Snapshot, h Hints) *Planner {
 // Steps is the number of comparisons made so far. Tests use it to measure the cost of
 // decisions without a clock.
 func (p *Planner) Steps() int { return p.steps }
+
+// SetTime sets the leader's wall clock, on which only trials and the waits of tasks that have failed to start depend.
+func (p *Planner) SetTime(now time.Time) {
+	if now.Unix() != p.now.Unix() {
+		p.doubts.expire(now)
+	}
+	p.now = now
+}
+
+// Detoured reports whether the last call of Place has kept a task away from a node with room. A later time may change that.
+func (p *Planner) Detoured() bool { return p.detoured }
+
+func (p *Planner) router() router {
+	return router{cluster: p.c, sn: p.sn, now: p.now, doubts: p.doubts}
+}
 
 // SetHints replaces the hints. It reads every node.
 func (p *Planner) SetHints(h Hints) {
@@ -184,7 +203,7 @@ func (p *Planner) Place(max int) []state.Decision {
 		return nil
 	}
 	var decisions []state.Decision
-	p.served, p.capacityMatters = 0, false
+	p.served, p.capacityMatters, p.detoured = 0, false, false
 	turns := p.turns()
 	for turns.Len() > 0 && (max == 0 || len(decisions) < max) {
 		q := (*turns)[0]
@@ -213,7 +232,7 @@ func (p *Planner) Place(max int) []state.Decision {
 	switch {
 	case freed && len(decisions) == 0:
 		return p.Place(max) // without a decision the caller waits for the next change
-	case !freed && len(p.unsettled) == 0 && len(p.kept) == kept:
+	case !freed && !p.detoured && len(p.unsettled) == 0 && len(p.kept) == kept:
 		p.stuck = p.sn
 	}
 	return decisions
@@ -233,7 +252,7 @@ func (p *Planner) stillStuck() bool {
 	for _, owner := range slices.Compact(owners) {
 		var misses misses
 		for t := range p.sn.Heads(owner) {
-			if misses.tooMany(t) || p.keptFor(t) != nil || p.c.choose(t, 0) != nil {
+			if misses.tooMany(t) || p.keptFor(t) != nil || p.c.choose(t, 0, nil) != nil {
 				return false
 			}
 			misses.count(t)
@@ -266,7 +285,7 @@ func (p *Planner) decide(t *task.Task, submitted bool) (state.Decision, bool) {
 	shape := p.c.shapeOf(t)
 	s := p.keptFor(t)
 	if s == nil {
-		s = p.c.choose(t, shape)
+		s = p.router().route(t, shape)
 	}
 	if s == nil {
 		return state.Decision{}, false

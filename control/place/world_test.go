@@ -23,8 +23,12 @@ func newWorld(t testing.TB) *world { return &world{t: t, store: state.NewStore(s
 
 func (w *world) all(commands ...state.Command) []state.Outcome {
 	w.t.Helper()
+	return w.allAt(time.Unix(1_700_000_001+int64(w.index), 0), commands...)
+}
+
+func (w *world) allAt(now time.Time, commands ...state.Command) []state.Outcome {
+	w.t.Helper()
 	w.index++
-	now := time.Unix(1_700_000_000+int64(w.index), 0)
 	var m ecsv1.Entry
 	for _, c := range commands {
 		m.Commands = append(m.Commands, state.ToWire(c, now))

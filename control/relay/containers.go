@@ -99,7 +99,7 @@ func renderContainers(sn *state.Snapshot, n *task.Node, answer *ecsv1.Containers
 		id := wire.ToAttemptID(c.GetToken())
 		all = append(all, protoapi.Container{ID: c.GetId(), Node: string(n.ID), NodeName: n.Name, Task: string(id.Task), Attempt: id.Attempt,
 			Image: c.GetImage(), PID: int(c.GetPid()), CPU: protoapi.CPU(c.GetMilliCpu()), CPUTime: protoapi.Duration(c.GetCpuTime()),
-			Memory: c.GetMemory(), MemoryLimit: c.GetMemoryLimit(), StartedAt: startOf(sn, id)})
+			Memory: c.GetMemory(), MemoryLimit: c.GetMemoryLimit(), StartedAt: startOf(sn, id), Written: c.GetDisk().GetUsed(), Inodes: c.GetDisk().GetInodes()})
 	}
 	slices.SortFunc(all, func(a, b protoapi.Container) int {
 		return cmp.Or(cmp.Compare(a.Task, b.Task), cmp.Compare(a.Attempt, b.Attempt))

@@ -17,6 +17,9 @@ import (
 // since. Reading them costs time for every node.
 const hintsMaxAge = 100 * time.Millisecond
 
+// detourPause is how often tasks that are kept away from nodes with room are looked at while nothing changes.
+const detourPause = 500 * time.Millisecond
+
 // placer chooses nodes for tasks while this node leads. Submitted tasks are placed when
 // their log entry is made, so that most tasks need two log entries instead of three.
 // Tasks that can't be placed then wait for the scheduler. Both take into account
@@ -54,6 +57,7 @@ func newPlacer(snapshot func() *state.Snapshot, readHints func() dispatch.Hints)
 // connected or has new images.
 func (p *placer) updateLocked(changed bool) *state.Snapshot {
 	sn := p.snapshot()
+	p.mu.planner.SetTime(time.Now())
 	p.mu.planner.Update(sn)
 	if time.Since(p.mu.read) < hintsMaxAge && !(changed && wait.IsClosed(p.mu.hints.Changed)) {
 		return sn
@@ -90,6 +94,9 @@ func (p *placer) pending(most int) placements {
 	l.decisions, l.changed = p.mu.planner.Place(most), p.mu.hints.Changed
 	if u != nil {
 		l.nextRelease, l.lost = u.next, u.lost
+	}
+	if p.mu.planner.Detoured() {
+		l.nextRelease = time.Now().Add(detourPause)
 	}
 	return l
 }

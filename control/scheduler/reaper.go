@@ -33,6 +33,9 @@ func (s *Scheduler) Reap(ctx context.Context, maxFinished int, resultsMove func(
 		changed := sn.Watch()
 		if now := time.Now(); now.Sub(listed) >= maxReapInterval {
 			pauses, listed = backingOff(sn, now, pauses), now
+			if err := s.expireSetAside(ctx, sn, now); err != nil {
+				return err
+			}
 		}
 		next, err := s.due(ctx, sn, time.Now())
 		if err != nil {
@@ -114,6 +117,18 @@ func (s *Scheduler) due(ctx context.Context, sn *state.Snapshot, now time.Time) 
 		propose(1, state.Stop{Task: id, Outcome: task.DeadlineExceeded}, "end a task at its deadline")
 	}
 	return next, err
+}
+
+// expireSetAside lets nodes return for which no task has come as a trial.
+func (s *Scheduler) expireSetAside(ctx context.Context, sn *state.Snapshot, now time.Time) error {
+	for n := range sn.Nodes() {
+		if slices.ContainsFunc(n.SetAside, func(aside task.SetAside) bool { return now.After(aside.Expires()) }) {
+			if _, err := s.state.Propose(ctx, state.SetNode{Node: n.ID, ExpireSetAside: true}, "let node "+n.Name+" return"); err != nil {
+				return err
+			}
+		}
+	}
+	return nil
 }
 
 // heldBack reports whether a pending task is held back after a recovery.

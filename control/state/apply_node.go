@@ -14,7 +14,7 @@ func (cmd Register) apply(c *change) Outcome {
 	}
 	n.Epoch = c.nextSeq()
 	n.RegisteredAt = c.now
-	n.Reserved, n.Attempts = task.Capacity{}, 0
+	n.Reserved, n.Attempts, n.SetAside = task.Capacity{}, 0, nil
 	if old := c.node(n.ID); old != nil {
 		n.Drain = old.Drain
 		n.Reserved, n.Attempts = old.Reserved, old.Attempts
@@ -81,6 +81,9 @@ func (cmd LoseNode) apply(c *change) Outcome {
 }
 
 func (cmd SetNode) apply(c *change) Outcome {
+	if cmd.ExpireSetAside {
+		c.expireSetAside(cmd.Node)
+	}
 	old := c.node(cmd.Node)
 	if old == nil {
 		return refuse(task.CodeNotFound, "no such node")

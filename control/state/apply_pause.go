@@ -118,7 +118,7 @@ func (cmd ResumeSandbox) apply(c *change) Outcome {
 	return Outcome{Task: &next}
 }
 
-// WithinCeilings lowers the limits on time and results of a sandbox that is resumed or forked. By default these are the
+// WithinCeilings lowers the limits on time, disk and results of a sandbox that is resumed or forked. By default these are the
 // ceilings at the time of its submission, so it would otherwise be refused whenever one of those has been lowered. c may be nil.
 func WithinCeilings(s task.Spec, c *access.Ceilings) task.Spec {
 	if c == nil {
@@ -126,6 +126,9 @@ func WithinCeilings(s task.Spec, c *access.Ceilings) task.Spec {
 	}
 	if longest := LongestRun(c.Run, s.Timeouts); longest > 0 {
 		s.Timeouts.Run, s.Timeouts.Total = min(s.Timeouts.Run, longest), min(s.Timeouts.Total, longest)
+	}
+	if c.Disk > 0 {
+		s.Resources.Disk = min(cmp.Or(s.Resources.Disk, c.Disk), c.Disk)
 	}
 	if most := c.LargestResult(); most > 0 {
 		s.MaxOutput = min(s.MaxOutput, most)

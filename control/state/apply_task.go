@@ -108,6 +108,9 @@ func (c *change) assigned(t *task.Task, n *task.Node) *task.Task {
 
 // assign adds the next attempt, on the node, to a task that no snapshot shares.
 func (c *change) assign(t *task.Task, n *task.Node) {
+	if len(n.SetAside) > 0 {
+		c.beginTrial(t, n.ID)
+	}
 	t.State = task.Assigned
 	t.Attempts = append(slices.Clip(t.Attempts), task.Attempt{
 		Number:   t.LastAttempt() + 1,
@@ -142,6 +145,7 @@ func (cmd Progress) apply(c *change) Outcome {
 	if t.State == task.Running {
 		return Outcome{Task: t}
 	}
+	c.noteStart(t, cmd.Disproves)
 	next := *t
 	next.State = task.Running
 	next.Attempts = slices.Clone(t.Attempts)
@@ -173,7 +177,18 @@ func (cmd Finish) apply(c *change) Outcome {
 		ended.StartedAt = cmd.StartedAt
 	}
 	result := cmd.Result
-	result.Attempt = cmd.AttemptID.Attempt
+	result.Attempt, result.Blame = cmd.AttemptID.Attempt, ""
+	switch {
+	case c.logVersion >= LogVersionPassOn && cmd.Result.NeverStarted():
+		c.noteFailedStart(t, &cmd.Result)
+		if cmd.PassOn && c.passOn(next) {
+			c.put(t, next)
+			return Outcome{Task: next}
+		}
+		c.explainFailedStarts(&result, append(slices.Clip(t.PassedOn()), *next.Live()))
+	case t.State == task.Assigned && !cmd.StartedAt.IsZero():
+		c.noteStart(t, cmd.Disproves)
+	}
 	if !c.retry(next, &result) {
 		next.Timings = merged(next.Timings, cmd.Timings)
 		c.finish(next, finalResult(next, result))
@@ -259,6 +274,9 @@ func (cmd Expire) apply(c *change) Outcome {
 		next := *t
 		result := task.Result{Outcome: task.QueueExpired, Attempt: t.LastAttempt()}
 		switch {
+		case !cmd.Held && len(t.PassedOn()) > 0:
+			c.explainFailedStarts(&result, t.PassedOn())
+			result.Reason += fmt.Sprintf("; no other node had room for it within its queue limit of %v", t.Spec.Timeouts.Queue)
 		case !cmd.Held:
 			result.Reason = fmt.Sprintf("no node had room for it within its queue limit of %v", t.Spec.Timeouts.Queue)
 			if name := c.ceilingReached(t); name != "" {

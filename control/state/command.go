@@ -59,6 +59,8 @@ type Progress struct {
 	AttemptID task.AttemptID
 	Node      task.NodeID // the reporting node, which must be the attempt's own; empty: not checked
 	StartedAt time.Time   // the agent's clock
+	// Disproves has the numbers of attempts that were passed on, and whose nodes are set aside because of this start.
+	Disproves []int32
 }
 
 // Finish reports how an attempt ended.
@@ -70,6 +72,9 @@ type Finish struct {
 	// StartedAt is when the program started, by the agent's clock; zero if it never did.
 	// A short program can end before its Progress is reported.
 	StartedAt time.Time
+	Disproves []int32 // as in Progress
+	// PassOn queues a task whose program has not started for another node.
+	PassOn bool
 }
 
 // Stop asks for an unfinished task to end with the given outcome (Cancelled or
@@ -112,6 +117,8 @@ type SetNode struct {
 	Drain *bool
 	Unfit *string
 	Epoch uint64
+	// ExpireSetAside drops the records of Node.SetAside whose time is over.
+	ExpireSetAside bool
 }
 
 // Expire ends pending tasks whose queue limit has passed. With Held it ends tasks that

@@ -27,6 +27,7 @@ func Forbidding(c *access.Ceilings, t *task.Task) (ceilings []string) {
 	forbid(access.FieldRun, c.Run > 0 && s.Timeouts.Run > LongestRun(c.Run, s.Timeouts))
 	forbid(access.FieldCPU, c.MilliCPU > 0 && s.Resources.MilliCPU > c.MilliCPU)
 	forbid(access.FieldMemory, c.Memory > 0 && s.Resources.Memory > c.Memory)
+	forbid(access.FieldDisk, c.Disk > 0 && (s.Resources.Disk == 0 || s.Resources.Disk > c.Disk))
 	most := c.LargestResult()
 	forbid(access.FieldResult, most > 0 && (s.MaxOutput > most || len(s.Outputs) > 0 && s.OutputsLimit() > most))
 	forbid(access.FieldNetworks, !InNetworks(c, s.Network) || len(t.Webhook) > 0 && !MayUseWebhooks(c))

@@ -71,6 +71,12 @@ const LogVersionImages = 8
 // LogVersionHosts is the first log version with lists of hosts, for tasks and as a ceiling.
 const LogVersionHosts = 8
 
+// LogVersionPassOn is the first log version with Finish.PassOn, and with nodes that are set aside.
+const LogVersionPassOn = 9
+
+// LogVersionDiskCeiling is the first log version with a ceiling on what a task writes.
+const LogVersionDiskCeiling = 9
+
 // UseLogVersion switches the cluster to a newer log version, which can't be undone. The proposer
 // has checked that every control node supports it. A version that is not newer changes nothing.
 type UseLogVersion struct {
@@ -127,6 +133,9 @@ func Stamp(m *ecsv1.Command, inUse uint32) {
 	}
 	if r := m.GetFinish().GetResult(); r != nil && inUse < LogVersionHosts {
 		r.RefusedHosts = nil
+	}
+	if r := m.GetFinish().GetResult(); r != nil && inUse < LogVersionPassOn {
+		r.Blame = ""
 	}
 	if stop := m.GetStop(); stop != nil && inUse < logVersionGrace {
 		stop.Grace = 0

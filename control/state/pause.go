@@ -70,13 +70,15 @@ func (c *change) afterSave(t *task.Task) string {
 	return pausedAtDeadline
 }
 
-// failedStarts counts the attempts since the last move or resume.
+// failedStarts counts the attempts since the last move or resume, except those that were passed on.
 func failedStarts(t *task.Task) (n int) {
 	for _, a := range slices.Backward(t.Attempts) {
 		if a.Outcome == task.Paused || !a.RetryAt.IsZero() {
 			break
 		}
-		n++
+		if !a.PassedOn {
+			n++
+		}
 	}
 	return n
 }

@@ -31,6 +31,7 @@ func ToWire(c Command, now time.Time) *ecsv1.Command {
 		m.Kind = &ecsv1.Command_Place{Place: &ecsv1.Place{Decisions: fromDecisions(c.Decisions)}}
 	case Progress:
 		m.Kind = &ecsv1.Command_Progress{Progress: &ecsv1.Progress{
+			Disproves: c.Disproves,
 			Token:     wire.FromAttemptID(c.AttemptID),
 			Node:      string(c.Node),
 			StartedAt: wire.FromTime(c.StartedAt),
@@ -41,6 +42,8 @@ func ToWire(c Command, now time.Time) *ecsv1.Command {
 			Node:      string(c.Node),
 			Result:    wire.FromResult(&c.Result),
 			Bill:      wire.FromTimings(c.Timings),
+			Disproves: c.Disproves,
+			PassOn:    c.PassOn,
 			StartedAt: wire.FromTime(c.StartedAt),
 		}}
 	case SetHosts:
@@ -141,6 +144,7 @@ func FromWire(m *ecsv1.Command) (Command, time.Time, error) {
 			AttemptID: wire.ToAttemptID(k.Progress.GetToken()),
 			Node:      task.NodeID(k.Progress.GetNode()),
 			StartedAt: wire.ToTime(k.Progress.GetStartedAt()),
+			Disproves: k.Progress.GetDisproves(),
 		}, now, nil
 	case *ecsv1.Command_Finish:
 		c := Finish{
@@ -148,6 +152,8 @@ func FromWire(m *ecsv1.Command) (Command, time.Time, error) {
 			Node:      task.NodeID(k.Finish.GetNode()),
 			Timings:   wire.ToTimings(k.Finish.GetBill()),
 			StartedAt: wire.ToTime(k.Finish.GetStartedAt()),
+			Disproves: k.Finish.GetDisproves(),
+			PassOn:    k.Finish.GetPassOn(),
 		}
 		if r := wire.ToResult(k.Finish.GetResult()); r != nil {
 			c.Result = *r
@@ -262,7 +268,7 @@ func toDecisions(messages []*ecsv1.Decision) []Decision {
 }
 
 func fromSetNode(c SetNode) *ecsv1.SetNode {
-	m := &ecsv1.SetNode{Node: string(c.Node), Epoch: c.Epoch}
+	m := &ecsv1.SetNode{Node: string(c.Node), Epoch: c.Epoch, ExpireSetAside: c.ExpireSetAside}
 	if c.Description != nil {
 		m.Description = wire.FromNode(c.Description)
 	}
@@ -276,7 +282,7 @@ func fromSetNode(c SetNode) *ecsv1.SetNode {
 }
 
 func toSetNode(m *ecsv1.SetNode) SetNode {
-	c := SetNode{Node: task.NodeID(m.GetNode()), Epoch: m.GetEpoch()}
+	c := SetNode{Node: task.NodeID(m.GetNode()), Epoch: m.GetEpoch(), ExpireSetAside: m.GetExpireSetAside()}
 	if m.GetDescription() != nil {
 		c.Description = wire.ToNode(m.GetDescription())
 	}

@@ -17,6 +17,7 @@ type Ceilings struct {
 	Run          time.Duration
 	Result       int64    // bytes that a task may keep of each stream, and of its files
 	Stored       int64    // bytes that all tasks and batches may keep together
+	Disk         int64    // bytes that one task may write into its container
 	Networks     []string // that a task may use, besides none
 	Hosts        []string // that tasks and webhooks may reach, in the spelling of package hostlist
 	Registries   []string // from which it may run images
@@ -46,6 +47,7 @@ const (
 	FieldRun          = "max_run"
 	FieldResult       = "max_result"
 	FieldStored       = "max_stored"
+	FieldDisk         = "max_disk"
 	FieldNetworks     = "networks"
 	FieldHosts        = "hosts"
 	FieldRegistries   = "registries"
@@ -60,7 +62,7 @@ func (c *Ceilings) None() bool { return c.Equal(&Ceilings{}) }
 func (c *Ceilings) Equal(other *Ceilings) bool {
 	same := func(a, b []string) bool { return (a == nil) == (b == nil) && slices.Equal(a, b) }
 	return c.Running == other.Running && c.MilliCPU == other.MilliCPU && c.Memory == other.Memory && c.Run == other.Run && c.Weight == other.Weight &&
-		c.Result == other.Result && c.Stored == other.Stored && same(c.Networks, other.Networks) && same(c.Hosts, other.Hosts) &&
+		c.Result == other.Result && c.Stored == other.Stored && c.Disk == other.Disk && same(c.Networks, other.Networks) && same(c.Hosts, other.Hosts) &&
 		same(c.Registries, other.Registries) && same(c.Capabilities, other.Capabilities)
 }
 
@@ -93,6 +95,8 @@ func (k *Key) Set(field string, from *Key) bool {
 		k.Ceilings.Result = from.Ceilings.Result
 	case FieldStored:
 		k.Ceilings.Stored = from.Ceilings.Stored
+	case FieldDisk:
+		k.Ceilings.Disk = from.Ceilings.Disk
 	case FieldNetworks:
 		k.Ceilings.Networks = from.Ceilings.Networks
 	case FieldHosts:

@@ -40,6 +40,8 @@ type Node struct {
 	// Engine describes the container engine, for people.
 	Engine       string
 	RegisteredAt time.Time
+	// SetAside is the work that the node has failed to start, the oldest first. A new registration clears it.
+	SetAside []SetAside
 
 	// Reserved is the sum over running attempts, computed by the state machine.
 	Reserved Capacity

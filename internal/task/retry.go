@@ -79,11 +79,11 @@ func pause(first, most time.Duration, id ID, failures int) time.Duration {
 }
 
 // Failures returns the number of attempts that ended without being the task's last: those
-// lost to infrastructure and those whose program failed.
+// lost to infrastructure and those whose program failed. Those that were passed on are neither.
 func (t *Task) Failures() (infrastructure, program int) {
 	for i := range t.Attempts {
 		switch o := t.Attempts[i].Outcome; {
-		case o == "":
+		case o == "", t.Attempts[i].PassedOn:
 		case o.Infrastructure():
 			infrastructure++
 		default:

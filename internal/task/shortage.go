@@ -4,8 +4,9 @@ import "strings"
 
 // The reason of a task that has lost a process because its node ran short begins with one of these.
 const (
-	ShortOfMemory = shortOf + "memory"
-	ShortOfPids   = shortOf + "process ids"
+	ShortOfMemory    = shortOf + "memory"
+	ShortOfPids      = shortOf + "process ids"
+	ShortOfTerminals = shortOf + "terminals"
 
 	shortOf = "the node ran short of "
 )

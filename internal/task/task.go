@@ -260,6 +260,8 @@ type Attempt struct {
 	// RetryAt is when the next attempt may be placed, by the leader's wall clock. It is
 	// zero if that is at once or there is none.
 	RetryAt time.Time
+	// PassedOn means that the program never started, and that the task was queued for another node. That costs no retry.
+	PassedOn bool
 }
 
 // AttemptID returns the ID of this attempt of the given task.
@@ -299,6 +301,8 @@ type Result struct {
 	Usage      Usage    // zero: unknown, or the program never ran
 	// RefusedHosts has at most MaxRefusedHosts elements, the most recent one last.
 	RefusedHosts []RefusedHost
+	// Blame is set only in the report of an agent.
+	Blame Blame
 }
 
 // ExceededDisk means that the program wrote more into its container's files than it may, or than its node

@@ -69,8 +69,11 @@ func TestMeasurementsGetConventionalNamesAndUnits(t *testing.T) {
 // A value that is not defined must not hide the others.
 func TestUndefinedGaugeHidesNoOther(t *testing.T) {
 	m := NewMetrics(Agent, false)
-	m.Observe(func(set func(string, float64, ...string)) { set("ecs_unheard_of", 1); set("ecs_disk_free_bytes", 5) })
-	if text := exported(t, m); !strings.Contains(text, "ecs_disk_free_bytes 5") || strings.Contains(text, "unheard") {
+	m.Observe(func(set func(string, float64, ...string)) {
+		set("ecs_unheard_of", 1)
+		set("ecs_disk_free_bytes", 5, "/")
+	})
+	if text := exported(t, m); !strings.Contains(text, `ecs_disk_free_bytes{path="/"} 5`) || strings.Contains(text, "unheard") {
 		t.Errorf("got\n%s", text)
 	}
 }

@@ -2,6 +2,7 @@ package telemetry
 
 import (
 	"fmt"
+	"slices"
 
 	"github.com/prometheus/client_golang/prometheus"
 	"golang.org/x/sys/unix"
@@ -43,15 +44,25 @@ func (o observed) Collect(into chan<- prometheus.Metric) {
 	})
 }
 
-// Node returns a source for what every node has: its version, and the disk with its data.
-func Node(version, dataDir string) Source {
+// Node returns a source for what every node has: its version, and the disks with the directories that it needs.
+func Node(version string, dirs func() []string) Source {
 	return func(set func(string, float64, ...string)) {
 		set("ecs_build_info", 1, version)
-		var disk unix.Statfs_t
-		if err := unix.Statfs(dataDir, &disk); err == nil {
-			set("ecs_disk_free_bytes", float64(disk.Bavail)*float64(disk.Bsize))
+		var seen []unix.Stat_t
+		for _, dir := range dirs() {
+			var file unix.Stat_t
+			var disk unix.Statfs_t
+			if unix.Stat(dir, &file) != nil || unix.Statfs(dir, &disk) != nil || slices.ContainsFunc(seen, func(s unix.Stat_t) bool { return s.Dev == file.Dev }) {
+				continue
+			}
+			seen = append(seen, file)
+			set("ecs_disk_free_bytes", float64(disk.Bavail)*float64(disk.Bsize), dir)
 			usable := disk.Blocks - disk.Bfree + disk.Bavail // without what only root may use
-			set("ecs_disk_size_bytes", float64(usable)*float64(disk.Bsize))
+			set("ecs_disk_size_bytes", float64(usable)*float64(disk.Bsize), dir)
+			if disk.Files > 0 {
+				set("ecs_disk_free_inodes", float64(disk.Ffree), dir)
+				set("ecs_disk_size_inodes", float64(disk.Files), dir)
+			}
 		}
 	}
 }

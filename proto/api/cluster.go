@@ -35,6 +35,19 @@ type Node struct {
 	Sandboxes int `json:"sandboxes,omitzero"`
 	// NoRoomFor has the ids of those that no other node could take if all of them moved now. Only Client.Node sets it.
 	NoRoomFor []string `json:"no_room_for,omitempty"`
+	// SetAside is the work that the node does not get at present, the oldest first.
+	SetAside []SetAside `json:"set_aside,omitempty"`
+}
+
+// SetAside says that a node has failed to start a task which another node then started. The node gets one such task from
+// time to time as a trial, and all of them again once one has started.
+type SetAside struct {
+	Owner   string    `json:"owner"`
+	Work    string    `json:"work"` // describes the tasks to people
+	Outcome string    `json:"outcome"`
+	Reason  string    `json:"reason"`
+	Since   time.Time `json:"since"`
+	TrialAt time.Time `json:"trial_at"` // when the next trial is due
 }
 
 // Capacity is an amount of CPU and memory.

@@ -32,6 +32,10 @@ type Container struct {
 	Memory      int64     `json:"memory"`
 	MemoryLimit int64     `json:"memory_limit"`
 	StartedAt   time.Time `json:"started_at,omitzero"` // zero until the cluster has heard of the start
+	// Written is how many bytes the task's files take on the node's disk, and Inodes how many files and directories they are.
+	// Both are from the agent's last count, and 0 if it has none yet.
+	Written int64 `json:"written"`
+	Inodes  int64 `json:"inodes"`
 }
 
 // UnlistedNode is a node that did not list its containers.

@@ -44,6 +44,7 @@ type Ceilings struct {
 	MaxRun       Duration `json:"max_run,omitzero"`     // highest Timeouts.Run, with the part of Grace beyond 10s
 	MaxResult    Size     `json:"max_result,omitzero"`  // that a task may keep of each stream, and of its files
 	MaxStored    Size     `json:"max_stored,omitzero"`  // output and files that all tasks and batches keep together
+	MaxDisk      Size     `json:"max_disk,omitzero"`    // highest Resources.Disk of a task, and its default
 	Networks     []string `json:"networks,omitzero"`
 	Hosts        []string `json:"hosts,omitzero"`      // that tasks and webhooks may reach, as in TaskRequest.AllowHosts; empty: none
 	Registries   []string `json:"registries,omitzero"` // HOST[:PORT][/PATH] of images

@@ -3602,6 +3602,7 @@ components:
         exit_code: {type: integer, description: 'The program''s exit code; absent unless it ended by itself'}
         reason: {type: string, description: 'Why the attempt has this outcome, for people'}
         saved: {type: boolean, description: 'A pause or a move has ended the attempt and saved its files. Its outcome is `interrupted`.'}
+        passed_on: {type: boolean, description: 'The program never started, and the task was queued for another node. That costs no retry.'}
         placed: {type: string, format: date-time, description: 'When the attempt got its node, by the leader''s clock'}
         started: {type: string, format: date-time, description: 'When the program started, by the agent''s clock; absent if no start was reported'}
         ended: {type: string, format: date-time, description: 'When the end was recorded, by the leader''s clock; absent until then'}
@@ -3988,6 +3989,19 @@ components:
         status: {enum: [ready, draining, lost, left], description: '`ready`: registered. `draining`: continues its tasks and accepts no new ones. `lost`: its lease has expired. `left`: it ended its tasks and gave up its lease.'}
         drain: {type: boolean, description: An operator wants no new tasks on it}
         unfit: {type: string, description: Why it can accept no task now}
+        set_aside:
+          type: array
+          description: The work that the node does not get at present, because it has failed to start such a task and another node then started it.
+          items:
+            type: object
+            required: [owner, work, outcome, reason, since, trial_at]
+            properties:
+              owner: {type: string, description: The key or team whose tasks are affected}
+              work: {type: string, description: Describes the tasks to people}
+              outcome: {type: string, description: How the start has failed}
+              reason: {type: string, description: Why the start has failed}
+              since: {type: string, format: date-time, description: When the node was set aside}
+              trial_at: {type: string, format: date-time, description: When the node gets the next such task as a trial}
         capacity: {$ref: '#/components/schemas/Capacity', description: 'The CPU and memory that it offers to tasks'}
         reserved: {$ref: '#/components/schemas/Capacity', description: 'What its current attempts have reserved, whether they use it or not'}
         free: {$ref: '#/components/schemas/Capacity', description: '`capacity` minus `reserved`'}
@@ -4014,7 +4028,7 @@ components:
           properties:
             ended: {type: integer, description: 'Their number, without those that were cancelled, were lost with the node, or had a missing, denied or invalid image.'}
             failed: {type: integer, description: Those that did not exit with 0.}
-            suspect: {type: boolean, description: 'At least 5 and three quarters of them have failed, while the other nodes went on working and failed at most a quarter of theirs.'}
+            suspect: {type: boolean, description: 'The node has `set_aside`.'}
     NodeList:
       type: object
       additionalProperties: false
@@ -4077,7 +4091,7 @@ components:
         name: {type: string, description: The name of the zone.}
         agents: {type: integer, description: Its agents that have not left.}
         accepting: {type: integer, description: Those that accept new tasks.}
-        sick: {type: integer, description: 'Those that are lost or unfit, or whose `recent_attempts` are suspect.'}
+        sick: {type: integer, description: 'Those that are lost, unfit or set aside.'}
         capacity: {$ref: '#/components/schemas/Capacity', description: The total of the agents that are not lost.}
         reserved: {$ref: '#/components/schemas/Capacity', description: The reserved part of that.}
         nodes: {type: array, items: {$ref: '#/components/schemas/Node'}, description: 'Up to 4 agents: first the sick ones, then those that drain, then by name.'}
@@ -4123,6 +4137,8 @@ components:
         cpu_time: {$ref: '#/components/schemas/Duration', description: Processor time since the program's start}
         memory: {type: integer, description: 'Bytes in use, without cached files that were not used lately, as in `docker stats`'}
         memory_limit: {type: integer, description: Bytes}
+        written: {type: integer, description: 'Bytes that the files of the task take on the disk, by the last count. It is 0 if there is none yet.'}
+        inodes: {type: integer, description: How many files and directories these are}
         started_at: {type: string, format: date-time, description: Absent until the cluster has heard of the start}
     ImageList:
       type: object
@@ -4398,6 +4414,7 @@ components:
         max_cpu: &max_cpu {oneOf: [{type: number, minimum: 0}, {type: string}], description: 'CPU that the running tasks reserve together (`resources.cpu`)'}
         max_memory: &max_memory {oneOf: [{type: string}, {type: integer, minimum: 0}], description: 'Memory that the running tasks have together'}
         max_result: &max_result {oneOf: [{type: string}, {type: integer, minimum: 0}], description: 'How much a task may keep of each stream (`max_output`), and of its files (`max_outputs`)'}
+        max_disk: &max_disk {oneOf: [{type: string}, {type: integer, minimum: 0}], description: 'The highest `resources.disk` of a task, and its default.'}
         max_stored: &max_stored {oneOf: [{type: string}, {type: integer, minimum: 0}], description: 'How much output and files all tasks and batches may keep together. At this ceiling new ones are refused with 403, and waiting ones do not start.'}
         max_run: &max_run {type: string, description: 'The highest `timeouts.run` of a task. The part of `timeouts.grace` beyond 10s counts as run time.'}
         networks: &networks {type: array, maxItems: 100, items: {enum: [none, egress, hosts]}, description: 'That a task may use. `none` is always among them, and `egress` includes `hosts`. Without `egress`, `hosts` needs the ceiling `hosts`.'}
@@ -4418,6 +4435,7 @@ components:
         max_cpu: {type: [number, string, 'null'], description: 'Cores that the running tasks reserve together; null: no limit'}
         max_memory: {type: [string, integer, 'null'], description: 'Memory that the running tasks have together, in bytes or with a unit; null: no limit'}
         max_result: {type: [string, integer, 'null'], description: 'How much a task may keep of each stream, and of its files, in bytes or with a unit; null: as much as the cluster allows'}
+        max_disk: {type: [string, integer, 'null'], description: 'The highest `resources.disk` of a task, and its default; null: no limit'}
         max_stored: {type: [string, integer, 'null'], description: 'How much output and files all tasks and batches may keep together; null: no limit'}
         max_run: {type: [string, 'null'], description: 'The highest `timeouts.run` of a task, such as `10m`; null: no limit'}
         networks: {type: [array, 'null'], items: {enum: [none, egress, hosts]}, description: 'The networks that a task may use, always including `none`; null: no limit'}
@@ -4445,6 +4463,7 @@ components:
         max_cpu: *max_cpu
         max_memory: *max_memory
         max_result: *max_result
+        max_disk: *max_disk
         max_stored: *max_stored
         max_run: *max_run
         networks: *networks

@@ -16,7 +16,7 @@ type Overview struct {
 	Minutes []Period `json:"minutes"`
 	Hour    Period   `json:"hour"`
 
-	Waiting  int      `json:"waiting"`  // tasks that wait for a node or for a retry
+	Waiting  int      `json:"waiting"`  // tasks and items that wait for their turn, for a node or for a retry
 	Running  int      `json:"running"`  // tasks that are assigned to a node, or run there
 	Reserved Capacity `json:"reserved"` // by those
 	// Stuck is the oldest task that has waited for a node for more than 30 seconds. Items do not count
@@ -81,12 +81,11 @@ type Zone struct {
 type RecentAttempts struct {
 	Ended  int `json:"ended"`
 	Failed int `json:"failed"`
-	// Suspect is true if at least 5 and three quarters of them have failed, but at most a quarter of those
-	// on the other nodes, where at least 5 have succeeded in the meantime.
+	// Suspect is true while the node has Node.SetAside.
 	Suspect bool `json:"suspect"`
 }
 
-// Sick reports whether the node is lost, is unfit, or fails far more attempts than the others.
+// Sick reports whether the node is lost, is unfit, or is set aside for some work.
 func (n *Node) Sick() bool {
 	return n.Status != "left" && (n.Status == "lost" || n.Unfit != "" || n.Recent.Suspect)
 }

@@ -423,6 +423,8 @@ type Attempt struct {
 	RetryAt time.Time `json:"retry_at,omitzero"`
 	// Saved means that a pause or a move has ended the attempt, and kept its files. Outcome is then interrupted.
 	Saved bool `json:"saved,omitempty"`
+	// PassedOn means that the program never started, and that the task was queued for another node. That costs no retry.
+	PassedOn bool `json:"passed_on,omitempty"`
 }
 
 // TaskList is one page of tasks, newest first.

@@ -28,6 +28,7 @@ import (
 	"ecs/internal/telemetry"
 	"ecs/proto/ecs/v1/rpc"
 	"ecs/test/chaos/procs"
+	"ecs/test/fake/broken"
 )
 
 // The commands that make this program something other than the test.
@@ -109,9 +110,10 @@ func (o *processAgent) run(ctx context.Context, log *slog.Logger, _ *telemetry.R
 	if o.uploads {
 		openStore = func(url string) (objectstore.Store, error) { return connect.Open(url, "") }
 	}
+	node := broken.Node{Runtime: engine, Provider: fake.NewEngine().Images(), Fault: faultIn(o.attempts)}
 	a := agent.New(agent.Config{
 		ID: task.NodeID(id.ID), Name: o.Name, Zone: o.Zone, Version: "chaos", Capacity: capacity, OutputAddr: listener.Addr().String(),
-		Runtime: engine, Images: fake.NewEngine().Images(), Spool: files, OpenStore: openStore,
+		Runtime: node, Images: node, Spool: files, OpenStore: openStore,
 		Controls:  func() ([]string, <-chan struct{}) { return controlAddrs(members) },
 		Dial:      func(_ context.Context, addr string) (*grpc.ClientConn, error) { return dial(addr) },
 		DialAgent: identity.Dialer(o.node, pki.RoleAgent),

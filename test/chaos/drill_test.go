@@ -29,12 +29,12 @@ func TestOnlyLatenessMayBeTriedAgain(t *testing.T) {
 		for _, rule := range rules {
 			all = append(all, check.Violation{Rule: rule})
 		}
-		if got := broken(all); got != want {
+		if got := brokenPromise(all); got != want {
 			t.Errorf("%v: got %v, want %v", rules, got, want)
 		}
 	}
 	for _, rule := range []string{"fence", "L1"} {
-		if got := broken([]check.Violation{{Rule: rule}}); got != errViolated {
+		if got := brokenPromise([]check.Violation{{Rule: rule}}); got != errViolated {
 			t.Errorf("%s: got %v", rule, got)
 		}
 	}

@@ -187,8 +187,8 @@ var (
 	errLate     = errors.New("time limits or the minimum amount of work were missed")
 )
 
-// broken returns the error for some violations.
-func broken(violations []check.Violation) error {
+// brokenPromise returns the error for some violations.
+func brokenPromise(violations []check.Violation) error {
 	late := []string{"floor", "L2", "L3", "L4", "L5", "L6", "L9"} // not L1 and L8, because the task or its result may be lost
 	switch {
 	case len(violations) == 0:
@@ -275,7 +275,7 @@ func chaos(ctx context.Context, o options) (err error) {
 	if o.mistake != "" {
 		return found(o.mistake, violations, err)
 	}
-	if err := errors.Join(broken(violations), err); err != nil {
+	if err := errors.Join(brokenPromise(violations), err); err != nil {
 		return err
 	}
 	fmt.Println("no guarantee was violated")

@@ -186,15 +186,17 @@ var agentFaults = slices.Concat([]fault{
 	{kind: "an agent leaves and comes back", low: second, high: 5 * second, make: leave},
 }, diskFaults("an agent"), clockFaults("an agent"), journal.faults())
 
-// processFaults are for agents that run tasks as processes: all agentFaults, and damage to the
+// processFaults are for agents that run tasks as processes: all agentFaults, failing starts, and damage to the
 // spool. Tasks in containers write so little that their records hold all of it.
-var processFaults = slices.Concat(agentFaults, spoolFiles.faults())
+var processFaults = slices.Concat(agentFaults, spoolFiles.faults(), startFaults())
 
 // containerFaults are for agents that run tasks in real containers: all agentFaults, and
 // failures of the container engine.
 var containerFaults = append(slices.Clone(agentFaults), []fault{
 	{kind: "kill an engine", low: second, high: 6 * second, make: killEngine, engine: true},
 	{kind: "kill an engine", low: second, high: 6 * second, make: killEngine, engine: true},
+	{kind: "half-broken: an engine hangs", low: 3 * second, high: 25 * second, make: pauseEngine, engine: true},
+	{kind: "half-broken: an engine loses the image", low: 4 * second, high: 12 * second, make: hideImage, engine: true},
 }...)
 
 // selected returns the faults whose kind contains one of the words, which commas separate. The

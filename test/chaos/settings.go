@@ -87,6 +87,7 @@ func (n *node) write() error {
 	}
 	if n.engine != nil {
 		more["docker_host"] = n.engine.host()
+		more["default_registry"] = "127.0.0.1:1" // in the node's own namespace; see hideImage
 	}
 	maps.Copy(installed, settings)
 	maps.Copy(installed, more)

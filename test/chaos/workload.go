@@ -8,6 +8,7 @@ import (
 	"net"
 	"net/http/httptrace"
 	"slices"
+	"strings"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -204,6 +205,11 @@ func (c *cluster) draw(rng *rand.Rand, key string, contained bool, lasting int) 
 		want.Stdout = longestOutput[:size]
 	}
 	want.Length = length
+	for _, n := range c.nodes {
+		if !n.control && n.containers == contained {
+			want.Agents = append(want.Agents, n.name)
+		}
+	}
 	return r, want
 }
 
@@ -310,7 +316,7 @@ func recordOf(t *api.Task) check.Record {
 		return check.Record{}
 	}
 	r := check.Record{ID: t.ID, Key: t.Spec.Labels["key"], State: t.State, Stopping: t.Stopping != "", Outcome: t.Outcome, Exit: codeOf(t.ExitCode),
-		Submitted: t.SubmittedAt, Finished: t.FinishedAt}
+		Submitted: t.SubmittedAt, Finished: t.FinishedAt, Unstarted: strings.Contains(t.Reason, "(on node")}
 	if t.Stdout != nil {
 		r.Stdout = fmt.Sprintf("%d-%s", t.Stdout.Bytes, t.Stdout.SHA256)
 		r.Truncated, r.Kept = t.Stdout.Truncated, int(t.Stdout.Kept)
@@ -324,7 +330,7 @@ func recordOf(t *api.Task) check.Record {
 		}
 	}
 	for _, a := range t.Attempts {
-		r.Attempts = append(r.Attempts, check.Attempt{Number: a.Number, Node: a.Node, Outcome: a.Outcome, Exit: codeOf(a.ExitCode), Placed: a.Placed, Ended: a.Ended, Saved: a.Saved})
+		r.Attempts = append(r.Attempts, check.Attempt{Number: a.Number, Node: a.Node, Outcome: a.Outcome, Exit: codeOf(a.ExitCode), Placed: a.Placed, Ended: a.Ended, Saved: a.Saved, PassedOn: a.PassedOn})
 	}
 	return r
 }

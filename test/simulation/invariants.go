@@ -123,15 +123,16 @@ func (c *Cluster) Violations() []string {
 			continue
 		}
 		lost, failed := t.Failures()
+		counted := len(slices.DeleteFunc(slices.Clone(t.Attempts), func(a task.Attempt) bool { return a.PassedOn }))
 		moved := t.Moved() + t.StoreWaits()
-		if lost -= moved; len(t.Attempts) > 1+moved+t.Spec.InfrastructureRetries+t.Spec.ProgramRetries || lost > 1+t.Spec.InfrastructureRetries || failed > 1+t.Spec.ProgramRetries {
+		if lost -= moved; counted > 1+moved+t.Spec.InfrastructureRetries+t.Spec.ProgramRetries || lost > 1+t.Spec.InfrastructureRetries || failed > 1+t.Spec.ProgramRetries {
 			w.problem("S7: task %s had %d attempts, %d lost and %d ended otherwise; allowed were %d and %d again", id,
 				len(t.Attempts), lost, failed, t.Spec.InfrastructureRetries, t.Spec.ProgramRetries)
 		}
 		if t.Result.Attempt != len(t.Attempts) {
 			w.problem("S4: task %s has the result of attempt %d, its last is %d", id, t.Result.Attempt, len(t.Attempts))
 		}
-		if t.Spec.Delivery == task.AtMostOnce && len(t.Attempts) > 1 {
+		if t.Spec.Delivery == task.AtMostOnce && counted > 1 {
 			w.problem("S6: at-most-once task %s had %d attempts", id, len(t.Attempts))
 		}
 		c.output(t)

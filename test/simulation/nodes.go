@@ -39,6 +39,7 @@ import (
 	"ecs/internal/telemetry"
 	"ecs/internal/version"
 	"ecs/proto/ecs/v1/rpc"
+	"ecs/test/fake/broken"
 	"ecs/test/simulation/memnet"
 )
 
@@ -254,6 +255,7 @@ type Agent struct {
 	clock   func() time.Duration
 	agent   *agent.Agent
 	members *gossip.Members
+	fault   atomic.Pointer[broken.Fault]
 	only    *Control // if set, the agent joins this node instead of the cluster
 }
 
@@ -300,11 +302,12 @@ func (a *Agent) Start() {
 	members := gossip.New(cfg)
 	a.members = members
 	dial := dialer(h)
+	node := broken.Node{Runtime: a.engine.For(h.Name()), Provider: a.engine.Images(), Fault: func() broken.Fault { return *cmp.Or(a.fault.Load(), new(broken.Fault)) }}
 	a.agent = agent.New(agent.Config{
 		ID: a.ID(), Name: h.Name(), Zone: a.zone, Version: "test", Capacity: c.opts.Capacity,
 		GossipAddr: members.Addr,
 		OutputAddr: fmt.Sprintf("%s:%d", h.Name(), outputPort),
-		Runtime:    a.engine.For(h.Name()), Images: a.engine.Images(), Spool: files,
+		Runtime:    node, Images: node, Spool: files,
 		JournalDir: filepath.Join(a.dir, "journal"), BootID: strconv.Itoa(a.boot),
 		Controls: func() ([]string, <-chan struct{}) {
 			changed := members.ControlsChanged()
@@ -341,6 +344,9 @@ func (a *Agent) Start() {
 		return err
 	})
 }
+
+// Break gives the agent a fault that its heartbeats do not show. The empty one repairs it.
+func (a *Agent) Break(f broken.Fault) { a.fault.Store(&f) }
 
 // Crash ends the whole machine: engine, programs and agent.
 func (a *Agent) Crash() {

@@ -40,7 +40,7 @@ type Backend interface {
 	EndedWithEngine(ctx context.Context, e initwire.Exit) bool
 	// LayerSize measures the container's writable layer if its mounts don't show where that is.
 	// upperDir is the relative path that they show instead, or empty if the root is no overlay.
-	LayerSize(ctx context.Context, upperDir string) (int64, error)
+	LayerSize(ctx context.Context, upperDir string) (runtime.Written, error)
 	// Origin describes the container's image. It does not set Included.
 	Origin(ctx context.Context) (runtime.Origin, error)
 	// Layers returns the layers of that image. root is the overlay that the container has mounted at "/".

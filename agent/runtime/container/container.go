@@ -159,7 +159,7 @@ func (c *container) Signal(_ context.Context, signal syscall.Signal) error {
 }
 
 // Written implements runtime.Container.
-func (c *container) Written(ctx context.Context) (int64, error) {
+func (c *container) Written(ctx context.Context) (runtime.Written, error) {
 	n, err := c.procs.written(ctx)
 	if err != nil {
 		return n, fmt.Errorf("count what container %s has written: %w", c.procs, err)

@@ -5,10 +5,13 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
+	"math"
 	"os"
 	"path/filepath"
 
 	"golang.org/x/sys/unix"
+
+	"ecs/agent/runtime"
 )
 
 const (
@@ -18,15 +21,22 @@ const (
 	readAtOnce = 1024
 )
 
-// diskUse counts the bytes that files occupy on disks. Programs may change the files
+// diskUse counts the bytes and inodes that files occupy on disks. Programs may change the files
 // meanwhile.
-type diskUse struct{ bytes int64 }
+type diskUse struct {
+	bytes  int64
+	inodes float64
+}
 
-// DiskUse returns how many bytes the files below a directory occupy.
-func DiskUse(ctx context.Context, dir string) (int64, error) {
+func (u *diskUse) sum() runtime.Written {
+	return runtime.Written{Bytes: u.bytes, Inodes: int64(math.Round(u.inodes))}
+}
+
+// DiskUse returns what the files below a directory occupy.
+func DiskUse(ctx context.Context, dir string) (runtime.Written, error) {
 	var u diskUse
 	err := u.tree(ctx, dir, ".")
-	return u.bytes, err
+	return u.sum(), err
 }
 
 // add counts a file. The size of a file with hard links is divided among its names.
@@ -37,6 +47,7 @@ func (u *diskUse) add(st *unix.Stat_t) {
 		used = max(st.Size, used-st.Size)
 	}
 	u.bytes += used / max(1, int64(st.Nlink))
+	u.inodes += 1 / max(1, float64(st.Nlink))
 }
 
 // tree counts a file, or a directory with everything in it. name is relative to root. Links
@@ -78,7 +89,7 @@ func (u *diskUse) directory(ctx context.Context, top *os.Root, name string) (bel
 		u.add(&st)
 		return nil, nil
 	}
-	u.bytes += st.Blocks * blockSize
+	u.bytes, u.inodes = u.bytes+st.Blocks*blockSize, u.inodes+1
 	for {
 		if ctx.Err() != nil {
 			return nil, context.Cause(ctx)
@@ -115,7 +126,7 @@ func (u *diskUse) deletedFiles(ctx context.Context, pids []int) {
 			for _, name := range names {
 				path := filepath.Join(dir, name.Name())
 				var st unix.Stat_t
-				if unix.Stat(path, &st) != nil || st.Nlink > 0 || st.Blocks == 0 || st.Mode&unix.S_IFMT != unix.S_IFREG ||
+				if unix.Stat(path, &st) != nil || st.Nlink > 0 || st.Mode&unix.S_IFMT != unix.S_IFREG ||
 					counted[file{st.Dev, st.Ino}] || inMemory(path) {
 					continue
 				}

@@ -1,9 +1,11 @@
 package container
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"os"
+	"path/filepath"
 	"slices"
 	"strings"
 
@@ -99,4 +101,23 @@ func (f fileSystem) owners() (uids, gids layer.IDMap, err error) {
 	}
 	uids, gids = read("uid_map"), read("gid_map")
 	return uids, gids, err
+}
+
+// ImageDirs implements runtime.Layered.
+func (c *container) ImageDirs(ctx context.Context) (dirs []string) {
+	files, err := c.procs.fileSystem()
+	if err != nil || files.upperDir() == "" {
+		return nil
+	}
+	layers, err := c.backend.Layers(ctx, files.rootMount())
+	if err != nil || len(layers.Lower) == 0 {
+		return nil
+	}
+	for _, dir := range layers.Lower[1:] { // the engine makes the top one for each container
+		if !filepath.IsAbs(dir) {
+			dir = filepath.Join(layers.Base, dir)
+		}
+		dirs = append(dirs, dir)
+	}
+	return dirs
 }

@@ -49,17 +49,17 @@ func (i ImageConfig) merge(s task.Spec, secretEnv []string) (invocation, *runtim
 	}
 	in := invocation{argv: slices.Concat(entrypoint, cmd), workdir: cmp.Or(s.Workdir, i.Workdir), user: cmp.Or(s.User, i.User)}
 	if len(in.argv) == 0 {
-		return in, StartFailure("No command specified: neither the task nor its image has one")
+		return in, causedBy(runtime.InTask, "No command specified: neither the task nor its image has one")
 	}
 	if in.workdir != "" && !path.IsAbs(in.workdir) {
-		return in, StartFailure(fmt.Sprintf("the working directory '%s' is invalid, it needs to be an absolute path", in.workdir))
+		return in, causedBy(runtime.InTask, fmt.Sprintf("the working directory '%s' is invalid, it needs to be an absolute path", in.workdir))
 	}
 	if in.workdir != "" {
 		in.workdir = path.Clean(in.workdir)
 	}
 	for _, e := range slices.Concat(s.Env, secretEnv) {
 		if e == "" || e[0] == '=' {
-			return in, StartFailure(fmt.Sprintf("invalid environment variable: %q", e))
+			return in, causedBy(runtime.InTask, fmt.Sprintf("invalid environment variable: %q", e))
 		}
 	}
 	in.env = environment(s.TTY, slices.Concat(s.Env, secretEnv), i.Env)

@@ -90,17 +90,17 @@ func (p *processes) hadOOMKill() bool {
 // written does what runtime.Container.Written describes. It counts the files itself where it
 // can. The engine would count sparse files with their whole length, and would leave out volumes
 // and files that were deleted while they are open.
-func (p *processes) written(ctx context.Context) (int64, error) {
+func (p *processes) written(ctx context.Context) (runtime.Written, error) {
 	pids, err := cgroup.Pids(p.cgroup)
 	if err != nil {
-		return 0, err
+		return runtime.Written{}, err
 	}
 	files, err := p.fileSystemAmong(pids)
 	if errors.Is(err, runtime.ErrEnded) {
-		return 0, nil
+		return runtime.Written{}, nil
 	}
 	if err != nil {
-		return 0, err
+		return runtime.Written{}, err
 	}
 	var use diskUse
 	use.deletedFiles(ctx, pids)
@@ -110,13 +110,13 @@ func (p *processes) written(ctx context.Context) (int64, error) {
 			err = errors.Join(err, use.tree(ctx, upper, "."))
 		case m.Point == "/":
 			n, failed := p.backend.LayerSize(ctx, upper)
-			use.bytes, err = use.bytes+n, errors.Join(err, failed)
+			use.bytes, use.inodes, err = use.bytes+n.Bytes, use.inodes+float64(n.Inodes), errors.Join(err, failed)
 		case m.Point == initwire.Dir: // writable for the file server of gVisor, but not for the program
 		case m.Writable && filepath.IsAbs(m.Source): // volumes, and files of /etc
 			err = errors.Join(err, use.tree(ctx, files.path("root"), strings.TrimPrefix(m.Point, "/")))
 		}
 	}
-	return use.bytes, err
+	return use.sum(), err
 }
 
 // hasMounts reports whether the mounts of a process show the container's files. That is true

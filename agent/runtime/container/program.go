@@ -1,6 +1,7 @@
 package container
 
 import (
+	"bytes"
 	"crypto/sha256"
 	"encoding/hex"
 	"errors"
@@ -26,6 +27,7 @@ type program struct {
 	mu        sync.Mutex
 	installed string      // path of the current copy, or empty
 	copied    fs.FileInfo // the file it was copied from
+	written   fs.FileInfo // the copy, when it was known to be whole
 }
 
 // install returns the path of a current copy.
@@ -39,16 +41,22 @@ func (p *program) install() (string, error) {
 	if err != nil {
 		return "", fmt.Errorf("find %s: %w", p.role, err)
 	}
-	if _, gone := os.Stat(p.installed); gone == nil && os.SameFile(info, p.copied) &&
-		info.ModTime().Equal(p.copied.ModTime()) && info.Size() == p.copied.Size() {
+	if now, gone := os.Stat(p.installed); gone == nil && unchanged(info, p.copied) && unchanged(now, p.written) {
 		return p.installed, nil
 	}
 	path, err := p.copy()
+	if err == nil {
+		p.written, err = os.Stat(path)
+	}
 	if err != nil {
 		return "", fmt.Errorf("install %s: %w", p.role, err)
 	}
 	p.installed, p.copied = path, info
 	return path, nil
+}
+
+func unchanged(now, before fs.FileInfo) bool {
+	return os.SameFile(now, before) && now.ModTime().Equal(before.ModTime()) && now.Size() == before.Size() && now.Mode() == before.Mode()
 }
 
 func (p *program) copy() (string, error) {
@@ -61,8 +69,10 @@ func (p *program) copy() (string, error) {
 	}
 	sum := sha256.Sum256(text)
 	path := filepath.Join(p.root, p.prefix+hex.EncodeToString(sum[:8]))
-	if _, err = os.Stat(path); errors.Is(err, fs.ErrNotExist) {
+	if found, _ := os.ReadFile(path); !bytes.Equal(found, text) { // it is missing, or damaged as after a loss of power
 		err = atomicfile.Write(path, text, p.mode)
+	} else {
+		err = os.Chmod(path, p.mode)
 	}
 	if err != nil {
 		return "", err

@@ -30,20 +30,20 @@ const (
 // container is made for them.
 func checkArguments(o runtime.StartRequest) *runtime.Failure {
 	if len(o.Spec.Entrypoint) > 0 && len(o.Spec.Entrypoint[0]) >= maxPath {
-		return StartFailure(fmt.Sprintf("the command's path has %d bytes; it must have fewer than %d", len(o.Spec.Entrypoint[0]), maxPath))
+		return causedBy(runtime.InTask, fmt.Sprintf("the command's path has %d bytes; it must have fewer than %d", len(o.Spec.Entrypoint[0]), maxPath))
 	}
 	total := 0
 	for _, s := range slices.Concat(o.Spec.Entrypoint, o.Spec.Command, o.Spec.Env, o.SecretEnv) {
 		if len(s) > task.MaxArgBytes {
-			return StartFailure(fmt.Sprintf("an argument or variable has %d bytes; at most %d are possible", len(s), task.MaxArgBytes))
+			return causedBy(runtime.InTask, fmt.Sprintf("an argument or variable has %d bytes; at most %d are possible", len(s), task.MaxArgBytes))
 		}
 		if strings.ContainsRune(s, 0) {
-			return StartFailure("an argument or variable contains a zero byte")
+			return causedBy(runtime.InTask, "an argument or variable contains a zero byte")
 		}
 		total += len(s) + 1
 	}
 	if total > task.MaxArgsBytes {
-		return StartFailure(fmt.Sprintf("arguments and variables have %d bytes together; at most %d are possible", total, task.MaxArgsBytes))
+		return causedBy(runtime.InTask, fmt.Sprintf("arguments and variables have %d bytes together; at most %d are possible", total, task.MaxArgsBytes))
 	}
 	return nil
 }
@@ -68,7 +68,7 @@ func (m *Manager) initRequest(ctx context.Context, o runtime.StartRequest) (*ini
 	}
 	caps, err := initwire.CapSet(programCaps(o.Spec.Shape()))
 	if err != nil {
-		return nil, StartFailure(err.Error())
+		return nil, causedBy(runtime.InTask, err.Error())
 	}
 	if isTini(in.argv[0]) {
 		in.env = append(in.env, tiniVariable)
@@ -96,7 +96,7 @@ func (m *Manager) initRequest(ctx context.Context, o runtime.StartRequest) (*ini
 		request.Files = append(request.Files, initwire.File{Path: f.Path, Mode: f.Mode, Content: f.Content})
 	}
 	if n := len(initwire.AppendStartRequest(nil, *request)); n > initwire.MaxPayload {
-		return nil, StartFailure(fmt.Sprintf("arguments, variables, input and files have %d bytes together; at most %d are possible", n, initwire.MaxPayload))
+		return nil, causedBy(runtime.InTask, fmt.Sprintf("arguments, variables, input and files have %d bytes together; at most %d are possible", n, initwire.MaxPayload))
 	}
 	return request, nil
 }
@@ -126,6 +126,13 @@ func StartFailure(reason string) *runtime.Failure {
 	return &runtime.Failure{Outcome: task.StartFailed, Reason: runtime.Reason(reason)}
 }
 
+// causedBy returns a StartFailure whose cause is known.
+func causedBy(cause runtime.Cause, reason string) *runtime.Failure {
+	f := StartFailure(reason)
+	f.Cause = cause
+	return f
+}
+
 // LimitTooHigh returns the error for a ulimit that the kernel has refused.
 func LimitTooHigh(limit string) *runtime.Failure {
 	return StartFailure(fmt.Sprintf("the ulimit %s is higher than the engine of this node allows", limit))
@@ -140,9 +147,12 @@ func failedError(f initwire.Failed, program, user string, starved bool) error {
 	}
 	switch f.Reason {
 	case initwire.NoCommand, initwire.NotExecutable:
+		if errno == unix.ENOENT || errno == unix.ENOTDIR || errno == unix.EACCES || errno == unix.EISDIR {
+			return causedBy(runtime.InTaskOrImage, execReason(program, errno))
+		}
 		return StartFailure(execReason(program, errno))
 	case initwire.BadUser:
-		return StartFailure(userReason(user, f.Text))
+		return causedBy(runtime.InTaskOrImage, userReason(user, f.Text))
 	case initwire.BadLimit:
 		if limit, _, _ := strings.Cut(f.Text, ":"); errno == unix.EPERM {
 			return LimitTooHigh(limit)
@@ -151,10 +161,13 @@ func failedError(f initwire.Failed, program, user string, starved bool) error {
 	}
 	switch errno {
 	case unix.EAGAIN, unix.ENOMEM, unix.EMFILE, unix.ENFILE, unix.EIO, unix.ENOSPC, unix.EDQUOT:
-		return fmt.Errorf("execute the program: %s", f.Text) // the node's fault
+		return runtime.NotStarted{Err: fmt.Errorf("execute the program: %s", f.Text)} // the node's fault
 	}
 	if starved {
 		return StartFailure("the program was not executed because the container was out of memory")
+	}
+	if f.Reason != initwire.BadOther && errno != unix.EROFS {
+		return causedBy(runtime.InTaskOrImage, f.Text)
 	}
 	return StartFailure(f.Text)
 }

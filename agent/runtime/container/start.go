@@ -67,7 +67,7 @@ func (c *container) start(ctx context.Context) (phase, error) {
 	}
 	if err := c.checkAllowed(ctx); err != nil {
 		l.conn.Close()
-		return maybeRunning, err
+		return maybeRunning, runtime.NotStarted{Err: err}
 	}
 	if err := l.begin(ctx, initwire.Position{}, c.finalRequest(l)); err != nil {
 		l.close()

@@ -58,7 +58,7 @@ func (c tenant) Evict() {
 
 // shortageOf returns the value of exit.Shortage.
 func (c tenant) shortageOf(exit runtime.Exit) string {
-	if c.resources.MemoryReservation == 0 && c.resources.PidsReservation == 0 {
+	if c.resources.MemoryReservation == 0 && c.resources.PidsReservation == 0 && exit.Code == 0 {
 		return ""
 	}
 	why, at := c.dir.lastShortage()

@@ -244,7 +244,9 @@ func (c *container) startWarm(ctx context.Context) (phase, error) {
 	c.procs.countCPU() // init has used more processor time since it started, to renew its lease
 	err := c.lease.updateFence(ctx)
 	if err == nil {
-		err = c.checkAllowed(ctx)
+		if err = c.checkAllowed(ctx); err != nil {
+			err = runtime.NotStarted{Err: err}
+		}
 	}
 	// Checked last: if init ends after this, the attempt has started.
 	if err == nil && (!l.isAlive() || l.resume(ctx, initwire.Position{}, c.finalRequest(l)) != nil) {

@@ -62,12 +62,19 @@ func (c *choice) wanted() bool { return c.mode == ModeDirect || c.mode == ModeAu
 // startsDirectly reports whether a container is started without the engine. Only the engine can
 // give a container a disk quota or gVisor. If no probe has a result yet,
 // startsDirectly waits for one, and the next describe reports it.
-func (c *choice) startsDirectly(ctx context.Context, s task.Shape, engine docker.Facts) bool {
+// It returns an error if the container must be started directly and can't.
+func (c *choice) startsDirectly(ctx context.Context, s task.Shape, engine docker.Facts) (bool, error) {
 	if c.wanted() && c.probe.Last() == nil && c.trying.Load() != s.Image {
 		c.choose(ctx, engine.Info)
 	}
-	return (c.on.Load() || c.trying.Load() == s.Image) && hasPlainRuntime(engine.Info) &&
-		s.Isolation == "" && !engine.SetsQuota(s.Resources)
+	if !hasPlainRuntime(engine.Info) || s.Isolation != "" || engine.SetsQuota(s.Resources) {
+		return false, nil
+	}
+	works := c.on.Load() || c.trying.Load() == s.Image
+	if !works && c.mode == ModeDirect {
+		return false, errors.New("the agent's runtime is direct, and its probe of direct starts has not succeeded")
+	}
+	return works, nil
 }
 
 // startFailed passes the error of a failed start to the prober, except while this choice's own
@@ -124,11 +131,7 @@ func (c *choice) choose(ctx context.Context, engine system.Info) {
 		if err != nil && (ctx.Err() != nil || c.engine.Away(ctx)) {
 			return nil
 		}
-		// A probe can fail for a temporary reason, for example if ecs-tasks.service is stopped while it runs.
-		// ModeAuto therefore stops probing only after two probes in a row have failed.
-		before := c.probe.Last()
-		failedBefore := before != nil && before.Err != nil
-		return &docker.ProbeResult{Err: err, Final: err == nil || c.mode == ModeAuto && failedBefore}
+		return &docker.ProbeResult{Err: err, Urgent: c.mode == ModeDirect}
 	})
 }
 

@@ -58,7 +58,11 @@ func (d *driver) Build(ctx context.Context, p container.Plan) (container.Backend
 	if err != nil {
 		return nil, err
 	}
-	if d.choice.startsDirectly(ctx, p.Shape, engine) {
+	directly, err := d.choice.startsDirectly(ctx, p.Shape, engine)
+	if err != nil {
+		return nil, err
+	}
+	if directly {
 		b, err := d.build(ctx, p, engine.Info)
 		if !errors.As(err, new(oci.Unsupported)) {
 			return b, err
@@ -187,6 +191,12 @@ func (b *backend) Remove(ctx context.Context) error {
 func (b *backend) Launch(ctx context.Context) (mayRun bool, err error) {
 	ctx, cancel := context.WithTimeout(ctx, launchTimeout)
 	defer cancel()
+	defer func() {
+		// The template's files or its bridge may be the cause. So may the task, which must not cost others a new template each time.
+		if err != nil && ctx.Err() == nil && time.Since(b.template.made) > templateDoubted {
+			b.driver.templates.retire(b.template)
+		}
+	}()
 	if err := b.Start(ctx, b.driver.choice.program()); err != nil || b.template.bridge == nil {
 		return true, err
 	}
@@ -228,7 +238,9 @@ func (b *backend) KilledFromOutside(ctx context.Context, _ int, reported contain
 func (*backend) EndedWithEngine(context.Context, initwire.Exit) bool { return false }
 
 // LayerSize is never needed, because the container's overlay mount names its layer with a full path.
-func (*backend) LayerSize(context.Context, string) (int64, error) { return 0, errors.ErrUnsupported }
+func (*backend) LayerSize(context.Context, string) (runtime.Written, error) {
+	return runtime.Written{}, errors.ErrUnsupported
+}
 
 // Origin asks for the image of the template, which is kept as long as the container is.
 func (b *backend) Origin(ctx context.Context) (runtime.Origin, error) {

@@ -220,7 +220,7 @@ func (s *saving) checkAgentsFilesStayOut() {
 	s.layers = append(s.layers, link)
 	s.open(s.load(origin), false)
 	s.sh("test -e /elsewhere/init; head -c 20000000 /dev/zero >/written")
-	if n, err := s.container.Written(s.t.Context()); n < 20e6 || err != nil {
+	if n, err := s.container.Written(s.t.Context()); n.Bytes < 20e6 || err != nil {
 		s.t.Errorf("got %d written bytes and %v, want at least 20 MB", n, err)
 	}
 	var changes bytes.Buffer

@@ -24,6 +24,8 @@ const (
 	// maxIdleTemplates other unused ones were used more recently.
 	templateIdle     = 5 * time.Minute
 	maxIdleTemplates = 16
+	// templateDoubted is the age from which a template is replaced if one of its copies does not start.
+	templateDoubted = 30 * time.Second
 )
 
 // template is a container of the engine in which no program runs. Containers that are started directly
@@ -33,6 +35,7 @@ type template struct {
 	shape     task.Shape // a result of docker.TemplateShape
 	attached  attachment
 	attemptID task.AttemptID
+	made      time.Time
 	ready     chan struct{} // closed when the next fields are set
 
 	*oci.Template
@@ -47,6 +50,12 @@ type template struct {
 	users   int
 	used    time.Time
 	retired bool // new containers don't use it: it has failed or ended
+	// retryAt is when another template is tried, if this one has shown that only the engine can start its containers.
+	retryAt time.Time
+}
+
+func (t *template) usable() bool {
+	return !t.retired && (t.retryAt.IsZero() || time.Now().Before(t.retryAt))
 }
 
 // templates makes templates when they are needed, counts their users, and removes them again.
@@ -71,10 +80,10 @@ type templates struct {
 func (ts *templates) use(s task.Shape, to attachment, id string) (t *template, isNew bool) {
 	ts.mu.Lock()
 	defer ts.mu.Unlock()
-	if i := slices.IndexFunc(ts.all, func(t *template) bool { return t.shape == s && t.attached == to && !t.retired }); i >= 0 {
+	if i := slices.IndexFunc(ts.all, func(t *template) bool { return t.shape == s && t.attached == to && t.usable() }); i >= 0 {
 		t = ts.all[i]
 	} else {
-		t, isNew = &template{shape: s, attached: to, attemptID: docker.NewTemplateID(), ready: make(chan struct{}), users: 1}, true
+		t, isNew = &template{shape: s, attached: to, made: time.Now(), attemptID: docker.NewTemplateID(), ready: make(chan struct{}), users: 1}, true
 		ts.all, ts.usedBy[string(t.attemptID.Task)] = append(ts.all, t), t
 	}
 	t.users++
@@ -126,7 +135,7 @@ func (ts *templates) takeUnused(also func(*template) bool) (taken []*template) {
 		if t.users > 0 {
 			return false
 		}
-		if !t.retired && idle < maxIdleTemplates && time.Since(t.used) < templateIdle && (also == nil || !also(t)) {
+		if t.usable() && idle < maxIdleTemplates && time.Since(t.used) < templateIdle && (also == nil || !also(t)) {
 			idle++
 			return false
 		}
@@ -149,6 +158,9 @@ func (ts *templates) acquire(ctx context.Context, s task.Shape, id string) (*tem
 			t.err = ts.make(ts.life, t)
 			if errors.As(t.err, new(oci.Unsupported)) {
 				ts.log.Info("containers of this kind can't be started directly, so the engine starts them", "image", s.Image, "network", s.Network, "why", t.err)
+				ts.mu.Lock()
+				t.retryAt = time.Now().Add(templateIdle)
+				ts.mu.Unlock()
 			} else if t.err != nil {
 				ts.retire(t)
 			}

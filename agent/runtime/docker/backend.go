@@ -16,6 +16,7 @@ import (
 	"github.com/docker/docker/api/types/filters"
 	"golang.org/x/sys/unix"
 
+	"ecs/agent/runtime"
 	"ecs/agent/runtime/container"
 	"ecs/agent/runtime/container/initwire"
 )
@@ -178,17 +179,17 @@ func (b *backend) EndedWithEngine(ctx context.Context, e initwire.Exit) bool {
 }
 
 // LayerSize asks the engine only if its storage driver does not use overlay mounts.
-func (b *backend) LayerSize(ctx context.Context, upperDir string) (int64, error) {
+func (b *backend) LayerSize(ctx context.Context, upperDir string) (runtime.Written, error) {
 	if upperDir != "" { // the path is relative if there are many layers (moby, overlay2.go, Driver.Get)
 		engine, err := b.engine.Facts(ctx)
 		if err != nil {
-			return 0, err
+			return runtime.Written{}, err
 		}
 		return container.DiskUse(ctx, filepath.Join(engine.DockerRootDir, engine.Driver, upperDir))
 	}
 	found, _, err := b.engine.client.ContainerInspectWithRaw(ctx, b.record.Container, true)
 	if err != nil || found.ContainerJSONBase == nil || found.SizeRw == nil {
-		return 0, err
+		return runtime.Written{}, err
 	}
-	return *found.SizeRw, nil
+	return runtime.Written{Bytes: *found.SizeRw}, nil
 }

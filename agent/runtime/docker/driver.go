@@ -76,11 +76,10 @@ func (d *Driver) ProbeNetwork(ctx context.Context, e *runtime.Engine) error {
 	case err == nil:
 		e.Egress = true
 	case d.egress.WasReady():
-		// The leader still sends tasks that need the network. If the node registered without
-		// it now, it would lack it until the agent is restarted, however short the fault.
+		// If no node offered the network, the leader would refuse tasks that need it. This way they wait, however short the fault.
 		return err
 	default:
-		e.EgressWhy = runtime.Reason(err.Error()) + "; once that is fixed, restart the agent"
+		e.EgressWhy = runtime.Reason(err.Error())
 	}
 	return nil
 }

@@ -97,7 +97,7 @@ func (p *Prober) ProbeGVisor(ctx context.Context, engine system.Info, mayTry boo
 	if name != "" && mayTry && p.gvisor.Needed() {
 		p.gvisor.Run(ctx, p.life, func(ctx context.Context) *ProbeResult {
 			err := p.tryStart(ctx, task.IsolationGVisor)
-			return &ProbeResult{Err: err, Final: err == nil || isEngineFault(err) && !always}
+			return &ProbeResult{Err: err, Urgent: always}
 		})
 	}
 	if found := p.gvisor.Last(); name != "" && found != nil && found.Err != nil {
@@ -110,7 +110,7 @@ func (p *Prober) ProbeGVisor(ctx context.Context, engine system.Info, mayTry boo
 		p.engine.forgetFacts() // the engine may get other settings at any time
 		return fmt.Errorf(`gVisor is the engine's default runtime, but %w; or set "default-runtime": "runc" in /etc/docker/daemon.json`, err)
 	default:
-		e.GVisorWhy = runtime.Reason(err.Error()) + "; once that is fixed, restart the agent"
+		e.GVisorWhy = runtime.Reason(err.Error())
 	}
 	return nil
 }

@@ -169,6 +169,7 @@ func (s *Images) Remove(ctx context.Context, ref string) error {
 		_, err := s.engine.client.ImageRemove(ctx, name.String(), image.RemoveOptions{PruneChildren: true})
 		return err
 	})
+	s.lookups.forget() // the engine's event may arrive after the next lookup
 	switch {
 	case errdefs.IsNotFound(err):
 		err = runtime.ErrNoImage

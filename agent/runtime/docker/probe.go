@@ -17,6 +17,7 @@ import (
 
 	"ecs/agent/runtime"
 	"ecs/agent/runtime/container"
+	"ecs/agent/runtime/container/initwire"
 	"ecs/internal/task"
 	"ecs/internal/wait"
 )
@@ -175,6 +176,10 @@ var remedies = []struct{ text, remedy string }{
 		"the network of this gVisor does not work with this kernel: install a later gVisor, or run `runsc install -- --host-uds=open --overlay2=none --network=host && systemctl reload docker`"},
 	{container.ErrSilentInit.Error(),
 		"containers run, but can't reach the agent's socket: check whether SELinux or another policy forbids it (ausearch -m avc)"},
+	// https://github.com/podman-container-tools/container-libs/issues/805
+	{container.Ended{Code: initwire.ExitNoSignals}.Error(),
+		"processes in containers may not send signals to each other, so no task could be stopped. AppArmor does this to containers of crun 1.14 and later: " +
+			`set "default-runtime": "runc" in /etc/docker/daemon.json, or check the engine's seccomp profile`},
 	{container.Ended{Code: initFault}.Error(),
 		"ecs-init lacks capabilities, /proc or system calls in containers: check the engine's settings and its OCI runtime"},
 }
@@ -205,9 +210,15 @@ type FeatureProbe struct {
 
 // ProbeResult is the result of a FeatureProbe.
 type ProbeResult struct {
-	Err   error
-	Final bool // no further probe is needed
+	Err    error
+	Urgent bool // the node takes no tasks, so a failed probe is repeated without a pause
+
+	pause time.Duration
+	ended time.Time
 }
+
+// longestProbePause limits the pause before a failed probe is repeated, which doubles from probeInterval on.
+const longestProbePause = time.Minute
 
 // Last returns the latest result, or nil.
 func (t *FeatureProbe) Last() *ProbeResult { return t.last.Load() }
@@ -215,7 +226,7 @@ func (t *FeatureProbe) Last() *ProbeResult { return t.last.Load() }
 // Needed reports whether another probe has to run.
 func (t *FeatureProbe) Needed() bool {
 	last := t.last.Load()
-	return last == nil || !last.Final
+	return last == nil || last.Err != nil && (last.Urgent || time.Since(last.ended) >= last.pause)
 }
 
 // Run calls try unless a probe is running already, and waits for the end of that probe or of ctx. try
@@ -225,7 +236,11 @@ func (t *FeatureProbe) Run(ctx context.Context, life *container.Lifetime, try fu
 	if t.done == nil && life.Err() == nil {
 		t.done = make(chan struct{})
 		life.Go(func() {
-			t.last.Store(try(life))
+			found := try(life)
+			if before := t.Last(); found != nil && before != nil && before.Err != nil {
+				found.ended, found.pause = time.Now(), min(max(2*before.pause, probeInterval), longestProbePause)
+			}
+			t.last.Store(found)
 			t.mu.Lock()
 			defer t.mu.Unlock()
 			close(t.done)

@@ -141,7 +141,7 @@ var pullRules = []struct {
 	is      func(error) bool // matches the status code, or nil
 	texts   []string
 }{
-	{"", "", nil, []string{"no space left on device", "failed to mount"}}, // the node's fault
+	{"", "", nil, []string{"no space left on device", "disk quota exceeded", "input/output error", "read-only file system", "failed to mount"}}, // the node's fault
 	{task.ImageUnavailable, "the registry has an internal error; try again later", nil, []string{"error parsing http"}},
 	{task.ImageInvalid, "it has nothing for this platform", nil, []string{
 		"no matching manifest for", "cannot be used on this platform", "does not match the specified platform", "no match for platform"}},

@@ -87,16 +87,16 @@ func (f *files) read(name string) ([]byte, error) {
 }
 
 // Written implements runtime.Container.
-func (h *handle) Written(ctx context.Context) (int64, error) {
+func (h *handle) Written(ctx context.Context) (runtime.Written, error) {
 	if err := h.call(ctx, 0); err != nil {
-		return 0, fmt.Errorf("what the container has written: %w", err)
+		return runtime.Written{}, fmt.Errorf("what the container has written: %w", err)
 	}
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	if h.mu.removed {
-		return 0, nil
+		return runtime.Written{}, nil
 	}
-	return h.files.size(), nil
+	return runtime.Written{Bytes: h.files.size()}, nil
 }
 
 // size returns the size of all files.

@@ -206,12 +206,12 @@ func writtenBytes(t *testing.T, h Harness) {
 		a.remove()
 		t.Skip("reading the engine's directories needs root")
 	}
-	if err != nil || n < size || n > 2*size {
-		t.Errorf("got %d bytes and %v, want the %d of the file and little more", n, err, size)
+	if err != nil || n.Bytes < size || n.Bytes > 2*size {
+		t.Errorf("got %d bytes and %v, want the %d of the file and little more", n.Bytes, err, size)
 	}
 	a.kill()
 	a.remove()
-	if n, err := a.c.Written(t.Context()); n != 0 || err != nil {
-		t.Errorf("after the removal: got %d bytes and %v, want none", n, err)
+	if n, err := a.c.Written(t.Context()); n.Bytes != 0 || err != nil {
+		t.Errorf("after the removal: got %d bytes and %v, want none", n.Bytes, err)
 	}
 }

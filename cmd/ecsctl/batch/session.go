@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"sync"
 	"sync/atomic"
+	"time"
 
 	"ecs/cmd/ecsctl/cli"
 	"ecs/proto/api"
@@ -71,7 +72,7 @@ func (s *session) printAll(ctx context.Context, b *api.Batch) error {
 	defer waiting.close()
 	large := make(map[int]*item) // by place; the backlog has an empty printout for each
 	seen := 0
-	for r, err := range s.results(ctx, b.ID) {
+	for r, err := range s.results(ctx, b.ID, time.Duration(b.Spec.Lease)) {
 		if err != nil {
 			return err
 		}

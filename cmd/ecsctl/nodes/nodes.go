@@ -64,6 +64,9 @@ func printLimitations(w io.Writer, nodes []api.Node) error {
 	}
 	for _, n := range nodes {
 		add(n, "No tasks for", n.Unfit)
+		for _, s := range n.SetAside {
+			add(n, "No "+cli.Cell(s.Work)+" for", s.Reason)
+		}
 		add(n, "No network on", n.Attributes[task.AttributeEgressWhy])
 		if why := n.Attributes[task.AttributeHostsWhy]; why != n.Attributes[task.AttributeEgressWhy] {
 			add(n, "No lists of hosts on", why)
@@ -162,7 +165,7 @@ func nodeNetwork(n api.Node) string {
 	return cmp.Or(strings.Join(offered, ","), string(task.NetworkNone))
 }
 
-// Status returns a node's status, and says if the node is draining or unfit.
+// Status returns a node's status, and says if the node is draining, unfit or set aside.
 func Status(n api.Node) string {
 	status := n.Status
 	if n.Drain && status == "ready" {
@@ -170,6 +173,9 @@ func Status(n api.Node) string {
 	}
 	if unfit(n) != "" {
 		status += ", unfit"
+	}
+	if len(n.SetAside) > 0 {
+		status += ", set aside"
 	}
 	return status
 }
@@ -202,6 +208,9 @@ func showNode(w io.Writer, n *api.Node, now time.Time) error {
 	s.Line("Reserved for the team", n.Team)
 	s.Line("Status", Status(*n))
 	s.Line("Accepts no tasks because", unfit(*n))
+	for _, aside := range n.SetAside {
+		s.Line("Set aside", fmt.Sprintf("since %s for %s: %s", cli.When(aside.Since, now), aside.Work, aside.Reason))
+	}
 	s.Line("Tasks", strconv.Itoa(n.Attempts))
 	if n.Sandboxes > 0 {
 		s.Line("Idle sandboxes", fmt.Sprintf("%d, of which %d have room on other nodes", n.Sandboxes, n.Sandboxes-len(n.NoRoomFor)))

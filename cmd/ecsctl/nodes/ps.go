@@ -19,13 +19,15 @@ the role operate.
 
 PID is the container's first process on its node, of which the task's program is a child. For a
 task in gVisor it is the sandbox. CPU is measured for one second, and 100% is one core. MEMORY
-does not include cached files that were not used lately. --json adds each container's id.
+does not include cached files that were not used lately. WRITTEN and FILES are the bytes and inodes
+that the task takes on the node's disk. A count of very many files shows at a later call.
+--json adds each container's id.
 
 The exit status is 1 if the containers of a node are missing, for example because its agent does
 not answer. Nodes that are lost or have left run no tasks, and are asked only if you name them.`
 
 func nodesPS(e *cli.Env) *cobra.Command {
-	c := &cobra.Command{Use: "ps [NODE]", Short: "List running containers with their process id, CPU and memory", Long: psHelp,
+	c := &cobra.Command{Use: "ps [NODE]", Short: "List running containers with their process id, CPU, memory and disk", Long: psHelp,
 		Example: "  ecsctl nodes ps\n  ecsctl nodes ps agent-1 --json",
 		Args: func(c *cobra.Command, args []string) error {
 			if len(args) == 0 {
@@ -73,7 +75,7 @@ func explainNotFound(ctx context.Context, client *api.Client, node string, err e
 }
 
 func containerTable(containers []api.Container, now time.Time) *cli.Table {
-	t := cli.NewTable("NODE", "TASK", "IMAGE", "PID", "CPU", "CPU TIME", "MEMORY", "LIMIT", "AGE")
+	t := cli.NewTable("NODE", "TASK", "IMAGE", "PID", "CPU", "CPU TIME", "MEMORY", "LIMIT", "AGE", "WRITTEN", "FILES")
 	for _, c := range containers {
 		pid, cpu, cpuTime, memory, age := "-", "-", "-", "-", "-"
 		if c.PID > 0 {
@@ -85,7 +87,11 @@ func containerTable(containers []api.Container, now time.Time) *cli.Table {
 		if !c.StartedAt.IsZero() {
 			age = cli.Age(c.StartedAt, now)
 		}
-		t.Add(c.NodeName, c.Task, c.Image, pid, cpu, cpuTime, memory, cli.BytesText(c.MemoryLimit), age)
+		written, files := "-", "-"
+		if c.Inodes > 0 {
+			written, files = cli.BytesText(c.Written), strconv.FormatInt(c.Inodes, 10)
+		}
+		t.Add(c.NodeName, c.Task, c.Image, pid, cpu, cpuTime, memory, cli.BytesText(c.MemoryLimit), age, written, files)
 	}
 	return t
 }

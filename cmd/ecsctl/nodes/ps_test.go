@@ -32,10 +32,10 @@ func ps(t *testing.T, answers map[string]any, args ...string) (stdout, stderr st
 func TestPSShowsContainersAsText(t *testing.T) {
 	list := api.ContainerList{Containers: []api.Container{
 		{NodeName: "a1", Task: "t1", Image: "x\x1b[2J\n", PID: 42, CPU: 1255, CPUTime: api.Duration(3 * time.Second), Memory: 3 << 20, MemoryLimit: 64 << 20,
-			StartedAt: time.Now().Add(-5 * time.Hour)},
+			Written: 5 << 20, Inodes: 7, StartedAt: time.Now().Add(-5 * time.Hour)},
 		{NodeName: "a1", Task: "t2", Image: "y", MemoryLimit: 64 << 20}}}
 	out, said, status := ps(t, map[string]any{"/v2/containers?node=a1": list}, "a1")
-	want := `NODE TASK IMAGE PID CPU CPU TIME MEMORY LIMIT AGE a1 t1 x\x1b[2J\n 42 125.5% 3.0s 3.0 MiB 64.0 MiB 5h a1 t2 y - - - - 64.0 MiB -`
+	want := `NODE TASK IMAGE PID CPU CPU TIME MEMORY LIMIT AGE WRITTEN FILES a1 t1 x\x1b[2J\n 42 125.5% 3.0s 3.0 MiB 64.0 MiB 5h 5.0 MiB 7 a1 t2 y - - - - 64.0 MiB - - -`
 	if got := strings.Join(strings.Fields(out), " "); got != want || said != "" || status != cli.ExitOK {
 		t.Errorf("got %q, %q and status %d, want %q", got, said, status, want)
 	}

@@ -125,7 +125,21 @@ func (s *session) attach(whole context.Context, id string, how attachment) error
 	if how.stdin {
 		parts.Go(func() { keyboard.pump(ctx, s.Stdin) })
 	}
-	_, err := typing.Run(ctx, func(e attach.Event) error { return s.show(id, e) })
+	outage := cli.Outage{Work: "the task", Say: s.Say}
+	var lease atomic.Int64
+	parts.Go(func() {
+		if t, err := s.client.Get(ctx, id); err == nil { // otherwise the attachment reports the cause
+			lease.Store(int64(t.Spec.Lease))
+		}
+	})
+	typing.RetryIf(func(err error) bool {
+		outage.Lasts = time.Duration(lease.Load())
+		return outage.Outlast(ctx, err)
+	})
+	_, err := typing.Run(ctx, func(e attach.Event) error {
+		outage.Over()
+		return s.show(id, e)
+	})
 	stop()
 	parts.Wait()
 	s.Raw.Store(false)

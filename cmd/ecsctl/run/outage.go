@@ -2,18 +2,12 @@ package run
 
 import (
 	"context"
-	"errors"
 	"iter"
-	"net/http"
 	"time"
 
 	"ecs/cmd/ecsctl/cli"
-	"ecs/internal/wait"
 	"ecs/proto/api"
 )
-
-// usualPatience is how long the client repeats a call by itself.
-const usualPatience = 20 * time.Second
 
 // events are the events of a task, or the error that ends them.
 type events = iter.Seq2[api.Event, error]
@@ -23,44 +17,29 @@ type events = iter.Seq2[api.Event, error]
 func outlastOutages(ctx context.Context, follow func(after string) events, say func(format string, args ...any)) events {
 	return func(yield func(api.Event, error) bool) {
 		var after string
-		var lease time.Duration
-		var giveUp time.Time // zero while events arrive
+		outage := cli.Outage{Work: "the task", Say: say}
 		for {
 			var e api.Event
 			var err error
-			began := time.Now()
 			for e, err = range follow(after) {
 				if err != nil {
 					break
 				}
 				if e.Task != nil {
-					lease = time.Duration(e.Task.Spec.Lease)
+					outage.Lasts = time.Duration(e.Task.Spec.Lease)
 				}
-				if after, giveUp = e.ID, (time.Time{}); !yield(e, nil) {
+				outage.Over()
+				if after = e.ID; !yield(e, nil) {
 					return
 				}
 			}
 			if err == nil {
 				return
 			}
-			if time.Since(began) > 3*usualPatience {
-				giveUp = time.Time{} // the cluster was back in between, and the task is just silent
-			}
-			passes := lease > usualPatience && ctx.Err() == nil && isOutage(err)
-			if passes && giveUp.IsZero() {
-				giveUp = time.Now().Add(lease)
-				say("the cluster does not answer; the task can go on without it for %s, so this command keeps trying: %s", api.Duration(lease), cli.Printable(err.Error()))
-			}
-			if !passes || time.Now().After(giveUp) || wait.Sleep(ctx, time.Second) != nil {
+			if !outage.Outlast(ctx, err) {
 				yield(api.Event{}, err)
 				return
 			}
 		}
 	}
-}
-
-// isOutage reports whether no control node could serve a request, as opposed to one having refused it.
-func isOutage(err error) bool {
-	refusal, answered := errors.AsType[*api.Problem](err)
-	return !answered || refusal.Status >= http.StatusBadGateway
 }

@@ -32,7 +32,7 @@ func TestRunOutlastsAnOutageThatItsTaskOutlasts(t *testing.T) {
 					if after == "" && !yield(api.Event{ID: "1", Task: &api.Task{Spec: api.Spec{Lease: api.Duration(c.lease)}}}, nil) {
 						return
 					}
-					if time.Sleep(usualPatience); time.Now().Before(back) {
+					if time.Sleep(20 * time.Second); time.Now().Before(back) {
 						yield(api.Event{}, c.cause)
 					} else {
 						yield(api.Event{ID: "2"}, nil)

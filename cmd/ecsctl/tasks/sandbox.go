@@ -58,8 +58,14 @@ func showSandbox(s cli.Sheet, t *api.Task, now time.Time) {
 }
 
 // sayIfPaused explains why a command that waits for the end of a task may wait for weeks.
-func sayIfPaused(ctx context.Context, console *cli.Console, client *api.Client, id string) {
-	if t, err := client.Get(ctx, id); err == nil && t.Paused != nil { // the next request reports an error
+// It returns the lease of the task, or 0 if that is unknown.
+func sayIfPaused(ctx context.Context, console *cli.Console, client *api.Client, id string) time.Duration {
+	t, err := client.Get(ctx, id)
+	if err != nil {
+		return 0 // the next request reports the error
+	}
+	if t.Paused != nil {
 		console.Say("task %s is paused, and expires in %s; `ecsctl resume` continues it, and `ecsctl kill` ends it", cli.Cell(id), timeLeft(t.Paused.Expires, time.Now()))
 	}
+	return time.Duration(t.Spec.Lease)
 }

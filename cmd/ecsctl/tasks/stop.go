@@ -141,8 +141,12 @@ func Wait(e *cli.Env) *cobra.Command {
 			slices.Reverse(ids)
 		}
 		for _, id := range ids {
-			sayIfPaused(ctx, e.Console, client, id)
+			lease := sayIfPaused(ctx, e.Console, client, id)
+			outage := cli.Outage{Work: "the task", Lasts: lease, Say: e.Say}
 			t, err := client.Wait(ctx, id)
+			for err != nil && outage.Outlast(ctx, err) {
+				t, err = client.Wait(ctx, id)
+			}
 			if err != nil {
 				return fmt.Errorf("wait for task %s: %w", id, cli.WithListHint(err, cli.ListsTasks))
 			}

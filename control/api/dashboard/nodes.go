@@ -2,7 +2,6 @@ package dashboard
 
 import (
 	"cmp"
-	"fmt"
 	"net/url"
 	"slices"
 	"strconv"
@@ -35,12 +34,12 @@ func (n nodeRow) condition() (badge, string) {
 		return badge{"lost", "bad"}, "has stopped answering; check its machine, or remove it with “ecsctl leave --force --node " + cmp.Or(n.Name, n.ID) + "”"
 	case n.Unfit != "":
 		return badge{"unfit", "bad"}, "can't run tasks: " + n.Unfit
-	case n.Recent.Suspect:
-		text := fmt.Sprintf("failed %d of its last %d attempts, far more than the other nodes", n.Recent.Failed, n.Recent.Ended)
-		if n.Drain {
-			return badge{"failing, drained", "warn"}, text + ", and is drained"
+	case len(n.SetAside) > 0 && !n.Drain:
+		s, more := n.SetAside[len(n.SetAside)-1], ""
+		if others := len(n.SetAside) - 1; others > 0 {
+			more = " (and for " + plural(others, "other kind") + " of tasks)"
 		}
-		return badge{"failing", "bad"}, text
+		return badge{"set aside", "bad"}, "is set aside for " + s.Work + more + ", which other nodes can start: " + s.Reason
 	case n.Drain && n.Attempts == 0:
 		return badge{"drained", "warn"}, "is drained: it runs nothing and gets no new tasks"
 	case n.Drain || n.Status == "draining":

@@ -20,6 +20,7 @@ const (
 type overviewView struct {
 	api.Overview
 	Concerns          []concern
+	Tone              string // "bad" only if an operator has to act
 	Charts            []chart
 	Now, Failures     []taskRow
 	BatchRows         []batchRow
@@ -51,7 +52,16 @@ func overviewPage(t *request) error {
 	if v.Cluster != nil {
 		v.addCluster()
 	}
+	urgent := len(v.Concerns) > 0
 	v.judgeTasks()
+	switch {
+	case urgent:
+		v.Tone = "bad"
+	case len(v.Concerns) > 0:
+		v.Tone = "warn"
+	default:
+		v.Tone = "good"
+	}
 	title := "Overview"
 	if n := len(v.Concerns); n > 0 {
 		title = fmt.Sprintf("(%d) %s", n, title)
@@ -82,7 +92,7 @@ func (v *overviewView) addCluster() {
 		v.Zones = append(v.Zones, zone)
 	}
 	if sick > named {
-		v.concern(fmt.Sprintf("altogether, %s nodes are lost, unfit or failing", count(sick)), "See the nodes", "nodes")
+		v.concern(fmt.Sprintf("altogether, %s nodes are lost, unfit or set aside", count(sick)), "See the nodes", "nodes")
 	}
 	if v.Accepting == 0 {
 		v.concern("no node accepts tasks, so new tasks have to wait", "See the nodes", "nodes")

@@ -59,7 +59,7 @@ func taskPage(t *request) error {
 	}
 	v.SpecJSON = terminal.Plain(spec.String())
 	if v.Failed() && v.Operates && v.NodeName != "" && time.Since(v.FinishedAt) < blameNodeFor {
-		if n := new(nodeRow); t.v.Ask("/v2/nodes/"+url.PathEscape(v.Node), &n.Node) == nil && n.Sick() &&
+		if n := new(nodeRow); t.v.Ask("/v2/nodes/"+url.PathEscape(v.Node), &n.Node) == nil && (n.Status == "lost" || n.Unfit != "" || len(n.SetAside) > 0 && v.ExitCode == nil) && n.Sick() &&
 			(n.Status != "lost" || v.Outcome == api.OutcomeNodeLost) {
 			v.SickNode = n
 		}

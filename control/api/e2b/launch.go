@@ -66,6 +66,9 @@ func (h launcher) awaitLaunch(r *route.Request, l launch) (*task.Task, error) {
 		return nil, full
 	}
 	started, err := h.awaitStart(r, t, l.due)
+	if failed, ok := errors.AsType[*Error](err); ok && failed.Status == http.StatusServiceUnavailable && h.withdraw(r, t) {
+		return nil, failed
+	}
 	if err == nil {
 		err = h.started(r, started)
 	}
@@ -127,7 +130,7 @@ func (h launcher) noRoom(ctx context.Context, t *task.Task, waited time.Duration
 	return e
 }
 
-// withdraw cancels a sandbox that has found no room, and deletes its record. That frees its idempotency
+// withdraw cancels a sandbox that has found no room or no working node, and deletes its record. That frees its idempotency
 // key, so that a repeated request starts afresh. It reports whether the request may be repeated.
 func (h launcher) withdraw(r *route.Request, t *task.Task) bool {
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(r.Context()), 5*time.Second)
@@ -151,6 +154,9 @@ func (h launcher) awaitStart(r *route.Request, t *task.Task, due time.Time) (*ta
 		return nil, noTemplate(codeTemplate, ", and the image of the setting e2b_code_image cannot be pulled; name any image with Python instead: "+now.Result.Reason)
 	case lacksImage(now):
 		return nil, noTemplate(t.Spec.Image, ", and no such image can be pulled: "+now.Result.Reason)
+	case now != nil && now.Result != nil && (now.Result.Outcome.Infrastructure() || now.Result.Outcome == task.PullTimedOut):
+		return nil, &Error{Status: http.StatusServiceUnavailable, RetryAfter: time.Second,
+			Message: "the cluster has failed to start the sandbox, so try again: " + now.Result.Reason}
 	case now == nil || now.Ending():
 		return nil, invalid("the sandbox of the image %s could not be started: %s", t.Spec.Image, h.Dialer.NotRunning(t.ID, now).Detail)
 	case errors.Is(err, route.ErrTimeUp):

@@ -90,6 +90,11 @@ func (h *Resource) addQueue(ctx context.Context, v *api.Overview, sn *state.Snap
 	if owner == history.AllOwners {
 		v.Waiting = sn.Counts().Pending + sn.Counts().BackingOff
 	}
+	for b := range sn.Batches() {
+		if (owner == history.AllOwners || b.Template.Owner == owner) && b.StopAs == "" {
+			v.Waiting += b.Items - b.Started // these are no tasks yet
+		}
+	}
 	if first := firstStuck(sn, owner, v.Time); first != nil {
 		v.Stuck = new(codec.RenderTask(first, sn))
 		if v.HasLeader {
@@ -165,8 +170,8 @@ type rankedNode struct {
 	sick bool
 }
 
-func (z *zoneSummary) add(n *task.Node, recent api.RecentAttempts) {
-	sick := (&api.Node{Status: string(n.Status), Unfit: n.Unfit, Recent: recent}).Sick()
+func (z *zoneSummary) add(n *task.Node) {
+	sick := (&api.Node{Status: string(n.Status), Unfit: n.Unfit, Recent: api.RecentAttempts{Suspect: len(n.SetAside) > 0}}).Sick()
 	z.Agents++
 	if sick {
 		z.Sick++
@@ -192,7 +197,7 @@ func zonesOf(sn *state.Snapshot, recent map[task.NodeID]api.RecentAttempts) []ap
 		if zones[n.Zone] == nil {
 			zones[n.Zone] = &zoneSummary{Zone: api.Zone{Name: n.Zone}}
 		}
-		zones[n.Zone].add(n, recent[n.ID])
+		zones[n.Zone].add(n)
 	}
 	list := []api.Zone{}
 	for _, name := range slices.Sorted(maps.Keys(zones)) {

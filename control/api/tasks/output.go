@@ -294,6 +294,6 @@ func hasOutputs(t *task.Task) error {
 // mayHaveRun reports whether an attempt of the task may have started the program.
 func mayHaveRun(t *task.Task) bool {
 	return slices.ContainsFunc(t.Attempts, func(a task.Attempt) bool {
-		return a.Outcome.Infrastructure() || !a.StartedAt.IsZero() && a.Outcome != task.StartFailed
+		return a.Outcome.Infrastructure() && !a.PassedOn || !a.StartedAt.IsZero() && a.Outcome != task.StartFailed
 	})
 }

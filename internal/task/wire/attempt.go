@@ -22,6 +22,7 @@ func FromAttempt(a task.Attempt) *ecsv1.Attempt {
 		ExitCode:  int32(a.ExitCode),
 		HasExit:   a.HasExit,
 		RetryAt:   FromTime(a.RetryAt),
+		PassedOn:  a.PassedOn,
 	}
 }
 
@@ -40,6 +41,7 @@ func ToAttempt(m *ecsv1.Attempt) task.Attempt {
 		ExitCode:  int(m.GetExitCode()),
 		HasExit:   m.GetHasExit(),
 		RetryAt:   ToTime(m.GetRetryAt()),
+		PassedOn:  m.GetPassedOn(),
 	}
 }
 
@@ -69,6 +71,7 @@ func FromResult(r *task.Result) *ecsv1.Result {
 		Exceeded:     r.Exceeded,
 		RefusedHosts: FromRefusedHosts(r.RefusedHosts),
 		NotStored:    r.NotStored,
+		Blame:        string(r.Blame),
 	}
 }
 
@@ -98,6 +101,7 @@ func ToResult(m *ecsv1.Result) *task.Result {
 		Exceeded:     m.GetExceeded(),
 		RefusedHosts: ToRefusedHosts(m.GetRefusedHosts()),
 		NotStored:    m.GetNotStored(),
+		Blame:        task.Blame(m.GetBlame()),
 	}
 }
 

@@ -28,6 +28,7 @@ func FromNode(n *task.Node) *ecsv1.Node {
 		Version:      n.Version,
 		Engine:       n.Engine,
 		RegisteredAt: FromTime(n.RegisteredAt),
+		SetAside:     fromSetAside(n.SetAside),
 	}
 }
 
@@ -55,5 +56,23 @@ func ToNode(m *ecsv1.Node) *task.Node {
 		Version:      m.GetVersion(),
 		Engine:       m.GetEngine(),
 		RegisteredAt: ToTime(m.GetRegisteredAt()),
+		SetAside:     toSetAside(m.GetSetAside()),
 	}
+}
+
+func fromSetAside(all []task.SetAside) (list []*ecsv1.SetAside) {
+	for _, s := range all {
+		list = append(list, &ecsv1.SetAside{Owner: s.Owner, Registry: s.Registry, Image: s.Image, Features: uint32(s.Features),
+			Outcome: string(s.Outcome), Reason: s.Reason, Since: FromTime(s.Since), TrialAt: FromTime(s.TrialAt), Trials: int32(s.Trials)})
+	}
+	return list
+}
+
+func toSetAside(list []*ecsv1.SetAside) (all []task.SetAside) {
+	for _, m := range list {
+		work := task.Work{Owner: m.GetOwner(), Registry: m.GetRegistry(), Image: m.GetImage(), Features: task.Features(m.GetFeatures())}
+		all = append(all, task.SetAside{Work: work, Outcome: task.Outcome(m.GetOutcome()), Reason: m.GetReason(),
+			Since: ToTime(m.GetSince()), TrialAt: ToTime(m.GetTrialAt()), Trials: int(m.GetTrials())})
+	}
+	return all
 }

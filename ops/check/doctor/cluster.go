@@ -140,9 +140,16 @@ func agents(nodes []api.Node) []Finding {
 		case n.Status == "lost":
 			found = append(found, warn("See \"An agent is lost\" in the runbooks. If the machine is gone for good: ecsctl leave --force --role agent --node "+n.Name, "agent %s is lost", n.Name))
 		case n.Unfit != "":
-			found = append(found, warn("See \"An agent takes no tasks\" in the runbooks, and run `ecsctl doctor` on it.", "agent %s takes no tasks: %s", n.Name, n.Unfit))
+			severity := fault
+			if n.Drain || strings.HasPrefix(n.Unfit, task.Leaving) { // the operator expects no work of it
+				severity = warn
+			}
+			found = append(found, severity("See \"An agent takes no tasks\" in the runbooks, and run `ecsctl doctor` on it.", "agent %s takes no tasks: %s", n.Name, n.Unfit))
 		case n.Status == "ready" && !n.Drain:
 			ready++
+			for _, s := range n.SetAside {
+				found = append(found, fault(`See "An agent is set aside" in the runbooks.`, "agent %s is set aside for %s, which other agents can start: %s", n.Name, s.Work, s.Reason))
+			}
 		}
 	}
 	if ready == 0 {

@@ -98,7 +98,8 @@ func TestClusterChecks(t *testing.T) {
 	mixed := good()
 	mixed.Members[0].Version = "1.0"
 	want(t, "mixed", versions(mixed), Warning, "1 run 1.0, 2 run 1.1")
-	want(t, "agents", agents([]api.Node{{Name: "a", Status: "ready"}, {Name: "b", Status: "lost"}, {Name: "c", Status: "ready", Unfit: "no engine"}}), Warning, "no engine")
+	want(t, "agents", agents([]api.Node{{Name: "a", Status: "ready"}, {Name: "b", Status: "lost"}, {Name: "c", Status: "ready", Unfit: "no engine"}}), Fault, "no engine")
+	want(t, "a drained agent", agents([]api.Node{{Status: "ready"}, {Status: "draining", Drain: true, Unfit: "no engine"}}), Warning, "no engine")
 	want(t, "scaler", scaler(&api.Cluster{Demand: api.Demand{ScalerError: "no quota"}}), Warning, "no quota")
 	want(t, "no agents", agents(nil), Fault, "no agent")
 }

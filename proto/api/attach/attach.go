@@ -45,6 +45,7 @@ type Session struct {
 	attempt int
 	offsets [2]int64
 	typed   typed
+	retry   func(error) bool // see RetryIf
 }
 
 // New returns a session for the task. Run connects it.
@@ -55,6 +56,10 @@ func New(c *api.Client, task string, from Start) *Session {
 	return s
 }
 
+// RetryIf makes Run call retry when no node has accepted a connection within the client's patience. Run tries again if
+// that returns true. RetryIf must be called before Run.
+func (s *Session) RetryIf(retry func(error) bool) { s.retry = retry }
+
 // Run passes all events to see, in order, until the task has finished, and returns the
 // finished task. The program waits while see is behind, but not for ever (Event.Gap). An error of see ends it. After a broken connection it continues at the
 // same position, through another node if there is one. Run may be called only once.
@@ -62,6 +67,9 @@ func (s *Session) Run(ctx context.Context, see func(Event) error) (*api.Task, er
 	defer s.typed.finish()
 	for again := s.client.Reconnection(s.task); ; {
 		c, err := s.connect(ctx)
+		if err != nil && s.retry != nil && !errors.Is(err, ErrNoWebSocket) && s.retry(err) {
+			continue
+		}
 		if err != nil {
 			return nil, err
 		}

@@ -54,7 +54,9 @@ type report struct {
 	Bursts           []burst       `json:"bursts,omitempty"`
 
 	ItemFiles *itemFilesResults `json:"item_files,omitempty"`
-	Images    []imageRow        `json:"images,omitempty"`
+	// Broken is a batch beside a half-broken agent.
+	Broken []brokenRun `json:"broken,omitempty"`
+	Images []imageRow  `json:"images,omitempty"`
 	// Parts has the origin of parts that were measured in a separate run, by name.
 	Parts map[string]origin `json:"parts,omitempty"`
 	// Notes contains the reasons for missing rows.
@@ -154,6 +156,8 @@ func (r *report) replace(part string, by *report) {
 		r.Density = by.Density
 	case "store":
 		r.Store = by.Store
+	case "broken":
+		r.Broken = by.Broken
 	case "itemfiles":
 		r.ItemFiles = by.ItemFiles
 	case "images":
@@ -221,6 +225,9 @@ func (r *report) text() string {
 	}
 	if r.Store != nil {
 		r.Store.print(w)
+	}
+	if r.Broken != nil {
+		printBroken(w, r.Broken)
 	}
 	if r.ItemFiles != nil {
 		r.ItemFiles.print(w)

@@ -79,7 +79,7 @@ func run(ctx context.Context, o options) error {
 		}
 		rep.Unauthenticated = found
 	}
-	if slices.ContainsFunc([]string{"single", "warmcost", "throughput", "operations", "idle", "swarm", "nomad", "direct", "mixed", "rates", "sandbox", "pause", "ports", "hosts", "density", "store", "itemfiles", "burst"}, o.wants) {
+	if slices.ContainsFunc([]string{"single", "warmcost", "throughput", "operations", "idle", "swarm", "nomad", "direct", "mixed", "rates", "sandbox", "pause", "ports", "hosts", "density", "store", "itemfiles", "broken", "burst"}, o.wants) {
 		if err := withEngine(ctx, o, rep); err != nil {
 			return err
 		}
@@ -164,6 +164,11 @@ func withEngine(ctx context.Context, o options, rep *report) error {
 	if o.wants("density") {
 		if rep.Density, err = measureDensity(ctx, o, engine); err != nil {
 			return fmt.Errorf("idle sandboxes: %w", err)
+		}
+	}
+	if o.wants("broken") {
+		if rep.Broken, err = measureBroken(ctx, o, engine); err != nil {
+			return err
 		}
 	}
 	if o.wants("itemfiles") {

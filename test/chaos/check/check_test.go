@@ -223,6 +223,19 @@ func TestEachBrokenPromiseIsNoticed(t *testing.T) {
 		{"S19", "damage was found on another node", func(h *History) {
 			h.Faults[1].Damages, h.Alarms = true, []Alarm{{Kind: FoundDamage, Node: "c2"}}
 		}},
+		{"S25", "a failed start beside a healthy agent", func(h *History) {
+			for _, records := range h.Finals {
+				records[0].Outcome = "image_unavailable"
+				want := h.Tasks[records[0].Key]
+				want.Agents = []string{"healthy"}
+				h.Tasks[records[0].Key] = want
+			}
+		}},
+		{"S25", "a program that has run was passed on", func(h *History) {
+			for _, records := range h.Finals {
+				records[0].Attempts[0].PassedOn = true
+			}
+		}},
 		{"L7", "a node did not come back", func(h *History) { h.Faults[1].Stranded = true }},
 		{"L7", "a node has no vote at the end", func(h *History) { h.AllVote = false }},
 		{"L1", "never settled", func(h *History) { h.Settled = 0 }},

@@ -58,6 +58,8 @@ type Record struct {
 	Files string
 	// Stored is Stored, NotStored or empty.
 	Stored, NotStoredBecause string
+	// Unstarted: the reason says that its agent has not started the program.
+	Unstarted bool
 }
 
 // Attempt is one recorded attempt. Times use wall clocks.
@@ -68,6 +70,7 @@ type Attempt struct {
 	Exit          int // -1: none
 	Placed, Ended time.Time
 	Saved         bool // it ended by a pause or a move
+	PassedOn      bool
 }
 
 // Files is the stream of a Fetch that has the content of a task's only file.
@@ -97,6 +100,8 @@ type Task struct {
 	Start   time.Duration
 	Length  time.Duration // duration of one run of the program
 	Backoff time.Duration // the pause before the program is run again for the first time
+	// Agents are those that can run it.
+	Agents []string
 }
 
 // Life is one program's run according to its own heartbeats.
@@ -243,6 +248,7 @@ func All(h *History, floor Floor) []Violation {
 	r.batches(h)
 	r.sandboxes(h, floor)
 	r.lives(h)
+	r.starts(h)
 	r.keys(h)
 	r.cancels(h)
 	r.liveness(h)

@@ -175,7 +175,7 @@ func (r *report) onceLost(h *History, f Fault, t Record, want Task) bool {
 func lossPause(attempts []Attempt) time.Duration {
 	lost := 0
 	for _, a := range attempts {
-		if infrastructure(a.Outcome) {
+		if infrastructure(a.Outcome) && !a.PassedOn {
 			lost++
 		}
 	}

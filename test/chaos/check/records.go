@@ -111,9 +111,11 @@ func (r *report) record(h *History, t Record) {
 	}
 	lost, failed := 0, 0
 	for i, a := range t.Attempts {
-		if infrastructure(a.Outcome) {
+		switch {
+		case a.PassedOn:
+		case infrastructure(a.Outcome):
 			lost++
-		} else {
+		default:
 			failed++
 		}
 		last := i == len(t.Attempts)-1
@@ -128,10 +130,10 @@ func (r *report) record(h *History, t Record) {
 			r.add("S4", "task %s: attempt %d was placed before attempt %d had ended", t.ID, a.Number+1, a.Number)
 		}
 	}
-	if lost > 1+want.Infrastructure || failed > 1+want.Program || len(t.Attempts) > 1+want.Infrastructure+want.Program {
+	if lost > 1+want.Infrastructure || failed > 1+want.Program || lost+failed > 1+want.Infrastructure+want.Program {
 		r.add("S7", "task %s: %d attempts lost and %d ended otherwise, want at most %d and %d repetitions", t.ID, lost, failed, want.Infrastructure, want.Program)
 	}
-	if want.AtMostOnce && len(t.Attempts) > 1 {
+	if want.AtMostOnce && lost+failed > 1 {
 		r.add("S6", "at-most-once task %s had %d attempts", t.ID, len(t.Attempts))
 	}
 	switch t.Outcome {
@@ -159,7 +161,9 @@ func (r *report) record(h *History, t Record) {
 			r.add("S11", "task %s ended as %s, but no jump of a clock explains that", t.ID, t.Outcome)
 		}
 	default:
-		r.add("S11", "task %s ended as %s, which this test can't cause", t.ID, t.Outcome)
+		if !slices.Contains(failedStarts, t.Outcome) { // see starts
+			r.add("S11", "task %s ended as %s, which this test can't cause", t.ID, t.Outcome)
+		}
 	}
 }
 

@@ -213,7 +213,7 @@ func (c *container) Input(context.Context, []byte, bool) error { return runtime.
 func (c *container) Resize(context.Context, uint16, uint16) error { return nil }
 
 // Written implements runtime.Container; the programs write next to nothing.
-func (c *container) Written(context.Context) (int64, error) { return 0, nil }
+func (c *container) Written(context.Context) (runtime.Written, error) { return runtime.Written{}, nil }
 
 // Stats implements runtime.Container; the programs have no cgroup.
 func (c *container) Stats(context.Context) runtime.Stats { return runtime.Stats{} }

@@ -227,3 +227,6 @@ func (Kill) Kind() Kind { return KindKill }
 
 // Kind implements Message.
 func (Done) Kind() Kind { return KindDone }
+
+// ExitNoSignals is the exit code of an init that may not send signals to the processes of its container.
+const ExitNoSignals = 71

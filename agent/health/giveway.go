@@ -1,0 +1,155 @@
+package health
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"slices"
+	"time"
+
+	"ecs/agent/images"
+)
+
+const (
+	// chooseAfter is how long a choice waits for a new count of every program.
+	chooseAfter = 200 * time.Millisecond
+	// removedWithin is how long the files of an ended program are expected to be removed soon.
+	removedWithin = 30 * time.Second
+	// claimLasts is how long a claim holds unless it is repeated, and claimCount how old a count may be that decides on one.
+	claimLasts, claimCount = time.Second, 10 * time.Second
+)
+
+// holdings is what the programs of a node take of one resource of a disk. Inodes are weighed as in Disk.inodeSize.
+type holdings struct {
+	running       []*writer
+	of            map[*writer]int64 // its files, and its share of its image
+	held, written map[string]int64  // by owner, with and without images
+	freed         int64             // what the programs that have ended will free soon
+}
+
+// weigh returns an amount in the resource that is scarcer.
+func (w *diskWatch) weigh(bytes, inodes int64) int64 {
+	if w.inodeSize > 0 {
+		return inodes * w.inodeSize
+	}
+	return bytes
+}
+
+func (w *diskWatch) holdings() holdings {
+	users := make(map[string]int64) // by layer
+	for _, t := range w.writers {
+		for _, l := range t.Layers {
+			users[l.Dir]++
+		}
+	}
+	h := holdings{of: map[*writer]int64{}, held: map[string]int64{}, written: map[string]int64{}}
+	for _, t := range w.writers {
+		own := w.weigh(t.bytes, t.inodes)
+		h.of[t] = own
+		for _, l := range t.Layers {
+			h.of[t] += w.weigh(l.Bytes, l.Inodes) / users[l.Dir]
+		}
+		if t.over.IsZero() {
+			h.running = append(h.running, t)
+			h.held[t.Owner] += h.of[t]
+			h.written[t.Owner] += own
+		} else if time.Since(t.over) < removedWithin {
+			h.freed += h.of[t]
+		}
+	}
+	return h
+}
+
+// largest returns the program that gives way first, or nil. It belongs to the owner who holds the most. Programs without a
+// disk limit that hold at least much come before the others, which stay within what they asked for.
+func (h holdings) largest(much int64) *writer {
+	if len(h.running) == 0 {
+		return nil
+	}
+	unbounded := func(t *writer) int64 {
+		if t.DiskLimit > 0 || h.of[t] < much {
+			return 0
+		}
+		return h.of[t]
+	}
+	return slices.MaxFunc(h.running, func(a, b *writer) int {
+		return cmp.Or(cmp.Compare(h.held[a.Owner], h.held[b.Owner]), cmp.Compare(unbounded(a), unbounded(b)), cmp.Compare(h.of[a], h.of[b]))
+	})
+}
+
+// giveWay stops a program of the owner who holds the most of a disk that lacks that much, if that helps. It reports whether
+// the tasks hold enough for the node to stay open.
+func (w *diskWatch) giveWay(ctx context.Context, d Disk, lacks int64) (open bool) {
+	for _, t := range w.writers {
+		if t.over.IsZero() && t.counting && t.counted.Before(w.short) && time.Since(w.short) < chooseAfter {
+			return true
+		}
+	}
+	h, most := w.holdings(), int64(0)
+	for _, n := range h.written {
+		most = max(most, n)
+	}
+	// If something else has filled the disk, the node closes, and its tasks may use half of what is left.
+	open = most >= d.least()/2 || w.claimed()
+	largest := h.largest(d.least() / 8)
+	if h.freed >= lacks || largest == nil || !open && (most < d.least()/8 || d.room() >= d.least()/2) || w.spare(ctx, largest, h.running, d) {
+		return open || h.freed >= lacks
+	}
+	what := fmt.Sprintf("the disk of its node was nearly full, and it had written most: %s of the %s of its key or team", rounded(largest.bytes), rounded(h.written[largest.Owner]))
+	if w.inodeSize > 0 {
+		what = fmt.Sprintf("the disk of its node had nearly no inodes left, and its key or team had the most files: %d, of which this task had %d", h.held[largest.Owner]/w.inodeSize, h.of[largest]/w.inodeSize)
+	} else if ofImages := h.held[largest.Owner] - h.written[largest.Owner]; ofImages > h.written[largest.Owner] {
+		what = fmt.Sprintf("the disk of its node was nearly full, and its key or team held the most: %s of images, and %s that its tasks had written", rounded(ofImages), rounded(h.written[largest.Owner]))
+	}
+	w.end(largest, what)
+	return open
+}
+
+// Claim does what images.Node.Claim describes.
+func (h *Monitor) Claim(ctx context.Context, c images.Claim) (hope bool) {
+	h.ask(ctx, func(ctx context.Context, w *diskWatch) { hope = w.judgeClaim(ctx, c) })
+	return hope
+}
+
+func (w *diskWatch) claimed() bool { return time.Now().Before(w.claimEnds) }
+
+func (w *diskWatch) judgeClaim(ctx context.Context, c images.Claim) (hope bool) {
+	d, ok := w.node.containerDisk()
+	if !ok || w.update() != nil || max(c.Need.Bytes, c.Need.Inodes) > d.Size {
+		return false
+	}
+	passing, unknown := false, false
+	for _, t := range w.writers {
+		passing = passing || t.HasImage && (t.Sandbox == nil || !t.over.IsZero())
+		if t.Container != nil && t.over.IsZero() && time.Since(t.next) > claimCount {
+			if unknown = true; !t.counting {
+				w.count(ctx, t, func() {})
+			}
+		}
+	}
+	if unknown {
+		return true
+	}
+	need := c.Need.Bytes
+	if w.lack(d, 0, c.Need); w.inodeSize > 0 {
+		need = c.Need.Inodes
+	}
+	h := w.holdings()
+	if largest := h.largest(0); largest == nil || h.held[largest.Owner] <= h.held[c.Owner]+max(need, d.least()/2) {
+		return passing
+	}
+	if c.Programs || c.Sandboxes && !passing {
+		w.claim, w.claimEnds = c.Need, time.Now().Add(claimLasts)
+	}
+	return true
+}
+
+// lack returns how much a disk lacks to have least and more free, and notes which of its resources lacks more.
+func (w *diskWatch) lack(d Disk, least int64, more images.Space) int64 {
+	free := d.free()
+	bytes, inodes := least+more.Bytes-free.Bytes, least+more.Inodes-free.Inodes
+	if w.inodeSize = 0; inodes > bytes {
+		w.inodeSize = d.inodeSize()
+	}
+	return max(bytes, inodes)
+}

@@ -1,0 +1,168 @@
+package images
+
+import (
+	"context"
+	"errors"
+	"slices"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"ecs/agent/runtime"
+	"ecs/internal/task"
+)
+
+const (
+	// justAsked is how long an image is safe after a task has asked for it, because Node.Running may not show that yet.
+	justAsked = time.Second
+	// idleAfter is how long an image must have been unused before it is removed although the disk is not short.
+	idleAfter = time.Minute
+	// stuckFor is how long an image is left alone after the engine has refused to remove it.
+	stuckFor = 10 * time.Second
+)
+
+// shelf is a list of images that this agent has brought to the engine.
+type shelf interface {
+	// list returns the images, and marks the running ones as just used. For running, see Node.Running.
+	list(running map[string][]string) []cached
+	forget(name string)
+}
+
+// cached is an image of a shelf at one moment.
+type cached struct {
+	shelf  shelf
+	name   string // on the engine
+	owner  string
+	used   time.Time
+	inUse  bool
+	layers []loadedLayer
+}
+
+// sizeOf returns the size of some images. The engine shares a layer only between images that have the same layers below it.
+func sizeOf(images []cached) (total int64) {
+	type place struct {
+		below int
+		id    string
+	}
+	numbers := make(map[place]int)
+	for _, image := range images {
+		var at place
+		for _, l := range image.layers {
+			if at.id = l.ID; numbers[at] == 0 {
+				numbers[at], total = len(numbers)+1, total+l.Bytes
+			}
+			at.below = numbers[at]
+		}
+	}
+	return total
+}
+
+// collector removes pulled and stored images from the engine. Its methods are safe for concurrent use.
+type collector struct {
+	cfg      Config
+	shelves  []shelf
+	surveyor *Surveyor
+	removed  atomic.Int64  // counts the images
+	stuck    sync.Map      // by name: when the engine has last refused to remove the image
+	turn     chan struct{} // one slot, held during removals
+}
+
+func (c *collector) list() (all []cached) {
+	running := c.cfg.Node.Running()
+	for _, s := range c.shelves {
+		all = append(all, s.list(running)...)
+	}
+	return all
+}
+
+// unused returns the images that can be removed and were not used for a time.
+func (c *collector) unused(age time.Duration) []cached {
+	return slices.DeleteFunc(c.list(), func(image cached) bool {
+		refused, ok := c.stuck.Load(image.name)
+		return image.inUse || time.Since(image.used).Abs() < age || ok && time.Since(refused.(time.Time)) < stuckFor
+	})
+}
+
+// nextOf returns the least recently used image of the owner who has the most, so that nobody displaces the few images of others.
+func nextOf(images []cached) (next cached) {
+	byOwner := make(map[string][]cached)
+	for _, image := range images {
+		byOwner[image.owner] = append(byOwner[image.owner], image)
+	}
+	most := int64(-1)
+	for _, own := range byOwner {
+		if size := sizeOf(own); size > most {
+			most, next = size, slices.MinFunc(own, func(a, b cached) int { return a.used.Compare(b.used) })
+		}
+	}
+	return next
+}
+
+// alone calls do while no other removal runs, unless ctx ends before.
+func (c *collector) alone(ctx context.Context, do func()) {
+	select {
+	case c.turn <- struct{}{}:
+		defer func() { <-c.turn }()
+		do()
+	case <-ctx.Done():
+	}
+}
+
+// removeWhile removes images that were not used for a time, as long as more returns true for the remaining ones.
+func (c *collector) removeWhile(ctx context.Context, age time.Duration, why string, more func(unused []cached) bool) {
+	c.alone(ctx, func() {
+		for unused := c.unused(age); len(unused) > 0 && ctx.Err() == nil && more(unused); unused = c.unused(age) {
+			c.remove(ctx, nextOf(unused), why)
+		}
+	})
+}
+
+// makeRoom removes images until the disks have that much to spare, or none is left.
+func (c *collector) makeRoom(ctx context.Context, need Space) {
+	if short := func([]cached) bool { return !c.cfg.Node.Room().Spare.covers(need) }; short(nil) {
+		c.removeWhile(ctx, justAsked, "the disk is short", short)
+	}
+}
+
+// trim removes idle images beyond Config.CacheBytes, and those that leave little room for what tasks write.
+func (c *collector) trim(ctx context.Context) {
+	c.removeWhile(ctx, idleAfter, "the cache is full", func(unused []cached) bool {
+		room := c.cfg.Node.Room()
+		return c.cfg.CacheBytes > 0 && sizeOf(unused) > c.cfg.CacheBytes || !room.Spare.covers(Space{room.Comfort, room.Comfort})
+	})
+}
+
+// removeDamaged removes the image with that id and all that share its damaged layers, because the engine would otherwise keep
+// those. It removes none while one is in use, and reports whether they are gone.
+func (c *collector) removeDamaged(ctx context.Context, id string) (gone bool) {
+	c.alone(ctx, func() {
+		names := c.surveyor.damagedWith(id)
+		group := slices.DeleteFunc(c.list(), func(image cached) bool { return !slices.Contains(names, image.name) })
+		gone = !slices.ContainsFunc(group, func(image cached) bool { return image.inUse }) &&
+			!slices.ContainsFunc(group, func(image cached) bool { return !c.remove(ctx, image, "it is damaged") })
+	})
+	return gone
+}
+
+// remove removes an image unless a container uses it. A pulled image that somebody has tagged is theirs from then on.
+// remove reports whether its shelf no longer has the image.
+func (c *collector) remove(ctx context.Context, image cached, why string) bool {
+	found, err := c.cfg.Store.Inspect(ctx, image.name)
+	if err == nil && (!found.Tagged || task.IsStoredImage(image.name)) {
+		c.cfg.Node.Release(ctx, found.ID)
+		if err = c.cfg.Store.Remove(ctx, image.name); err == nil {
+			c.cfg.Log.Info("image removed", "id", found.ID, "owner", image.owner, "bytes", found.Bytes, "why", why)
+		}
+	}
+	if err != nil && !errors.Is(err, runtime.ErrNoImage) {
+		if c.stuck.Store(image.name, time.Now()); !errors.Is(err, runtime.ErrImageInUse) && ctx.Err() == nil {
+			c.cfg.Log.Warn("an image can't be removed", "id", found.ID, "err", err)
+		}
+		return false
+	}
+	c.stuck.Delete(image.name)
+	c.removed.Add(1)
+	c.surveyor.forget(image.name)
+	image.shelf.forget(image.name)
+	return true
+}

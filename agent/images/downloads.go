@@ -1,0 +1,206 @@
+package images
+
+import (
+	"context"
+	"errors"
+	"math"
+	"slices"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"ecs/agent/runtime"
+	"ecs/internal/wait"
+)
+
+const (
+	// The disks are measured every calmPause, and every busyPause during a download or a shortage.
+	calmPause, busyPause = time.Second, 50 * time.Millisecond
+	// roomPause is how often a download that waits for room looks again.
+	roomPause = 250 * time.Millisecond
+	// A task that may find room on another node waits for firstPatience while no room is freed. One that has come back waits for
+	// lastPatience before programs are ended for it.
+	firstPatience, lastPatience = 5 * time.Second, 2 * time.Minute
+	// maxOverflows is how often a download is tried that turns out larger than the room.
+	maxOverflows = 4
+)
+
+var (
+	errNoRoom = errors.New("the node's disk has too little free space or too few free inodes for it")
+	// These are the reasons for which a download is cancelled and repeated.
+	errMustWait = errors.New("the download has to wait for room")
+	errOverflow = errors.New("the download has filled the disk")
+)
+
+// downloads shares the room on the disks among pulls and loads, and has images removed when that runs short. Its methods are
+// safe for concurrent use.
+type downloads struct {
+	node      Node
+	collector *collector
+	wake      chan struct{} // one slot
+	exhausted atomic.Bool   // the disks are short, and no image can be removed
+
+	mu     sync.Mutex
+	active []*download
+}
+
+// download is one pull or load. downloads.mu guards its fields while it is active.
+type download struct {
+	need   Space
+	alone  bool  // it has overflowed before, so it gets all the room that there is
+	room   Space // what was usable when it began
+	inodes bool  // they were scarcer than bytes at the last look
+	cancel context.CancelCauseFunc
+}
+
+// transfer brings an image to the engine. It calls expect whenever it learns that the image needs more bytes.
+type transfer func(ctx context.Context, expect func(bytes int64)) error
+
+// run calls do once the disks have room for so many bytes, and again if it needs more. A registry does not tell how large an
+// image is when it is unpacked. If there is no room, the error is errNoRoom.
+func (s *downloads) run(ctx context.Context, q Request, bytes int64, do transfer) error {
+	d := &download{need: Space{Bytes: bytes}}
+	for overflows := 0; overflows < maxOverflows; {
+		switch err := s.try(ctx, q, d, do); {
+		case err == nil || ctx.Err() != nil:
+			return err
+		case errors.Is(err, errMustWait):
+			continue
+		case !errors.Is(err, errOverflow):
+			return err
+		case !d.alone:
+			d.alone = true
+		case d.inodes:
+			d.need.Inodes = d.room.Inodes*3/2 + 1
+		default:
+			d.need.Bytes = d.room.Bytes*3/2 + 1
+		}
+		overflows++
+	}
+	return errNoRoom
+}
+
+func (s *downloads) try(ctx context.Context, q Request, d *download, do transfer) error {
+	ctx, d.cancel = context.WithCancelCause(ctx)
+	defer d.cancel(nil)
+	if err := s.await(ctx, q, d); err != nil {
+		return err
+	}
+	defer s.leave(d)
+	wait.Notify(s.wake)
+	err := do(ctx, func(bytes int64) { s.expect(ctx, d, bytes) })
+	switch _, known := errors.AsType[*runtime.Failure](err); {
+	case err != nil && ctx.Err() != nil:
+		return context.Cause(ctx)
+	case err != nil && !known && strings.Contains(err.Error(), "no space left on device"):
+		return errOverflow
+	}
+	return err
+}
+
+// await makes a download active as soon as it has room.
+func (s *downloads) await(ctx context.Context, q Request, d *download) error {
+	since, removed := time.Now(), s.collector.removed.Load()
+	for {
+		others, busy := s.reserved(d)
+		// The containerd image store also frees the compressed layers. An image that cannot fit must not displace all others.
+		unused := s.collector.unused(0)
+		mayFit := d.need.Bytes <= s.node.Room().usable().Bytes+others+2*sizeOf(unused)
+		if mayFit && d.alone && !busy {
+			s.collector.makeRoom(ctx, Space{Bytes: math.MaxInt64})
+		} else if mayFit {
+			s.collector.makeRoom(ctx, Space{d.need.Bytes + others, d.need.Inodes})
+		}
+		if s.enter(d) {
+			return nil
+		}
+		_, overtaken := s.reserved(d)
+		if now := s.collector.removed.Load(); now != removed && q.returned || mayFit && (busy || overtaken) {
+			since, removed = time.Now(), now
+		} else if waited := time.Since(since); !q.returned && waited > firstPatience {
+			return errNoRoom
+		} else if claim := (Claim{Owner: q.Owner, Need: d.need, Sandboxes: q.returned, Programs: waited > lastPatience}); (!mayFit || len(unused) == 0) &&
+			!s.node.Claim(ctx, claim) && len(s.collector.unused(0)) <= len(unused) {
+			return errNoRoom
+		}
+		if err := wait.Sleep(ctx, roomPause); err != nil {
+			return err
+		}
+	}
+}
+
+// reserved returns the bytes that the other active downloads need, and whether there are any. What they have written counts twice.
+func (s *downloads) reserved(except *download) (bytes int64, busy bool) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	for _, d := range s.active {
+		if d != except {
+			bytes, busy = bytes+d.need.Bytes, true
+		}
+	}
+	return bytes, busy
+}
+
+// enter makes a download active if it has room now.
+func (s *downloads) enter(d *download) bool {
+	room := s.node.Room().usable()
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	for _, other := range s.active {
+		if room.Bytes -= other.need.Bytes; other.alone && d.alone {
+			return false
+		}
+	}
+	if !room.covers(d.need) {
+		return false
+	}
+	d.room, s.active = room, append(s.active, d)
+	return true
+}
+
+func (s *downloads) leave(d *download) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.active = slices.DeleteFunc(s.active, func(other *download) bool { return other == d })
+}
+
+// expect raises the need of an active download, and cancels it if there is no room for that.
+func (s *downloads) expect(ctx context.Context, d *download, bytes int64) {
+	s.mu.Lock()
+	more := bytes - d.need.Bytes
+	d.need.Bytes = max(d.need.Bytes, bytes)
+	s.mu.Unlock()
+	others, _ := s.reserved(d)
+	if more <= 0 || s.node.Room().Spare.Bytes >= bytes+others {
+		return
+	}
+	if bytes <= d.room.Bytes+2*sizeOf(s.collector.unused(justAsked)) {
+		s.collector.makeRoom(ctx, Space{Bytes: bytes + others})
+	}
+	if others, _ = s.reserved(d); s.node.Room().usable().Bytes < more+others {
+		s.leave(d) // at once, so that two downloads do not give way to each other
+		d.cancel(errMustWait)
+	}
+}
+
+// guard removes images while the disks are short, until ctx ends. If that is not enough, it cancels the downloads before
+// they make tasks fail.
+func (s *downloads) guard(ctx context.Context) {
+	for wait.Sleep(ctx, busyPause) == nil {
+		s.collector.makeRoom(ctx, Space{})
+		room := s.node.Room()
+		s.mu.Lock()
+		busy := len(s.active) > 0
+		for _, d := range s.active {
+			if d.inodes = room.Spare.Inodes < room.Spare.Bytes; !room.usable().covers(Space{}) {
+				d.cancel(errOverflow)
+			}
+		}
+		s.mu.Unlock()
+		s.exhausted.Store(!busy && !room.Spare.covers(Space{}) && len(s.collector.unused(0)) == 0)
+		if !busy {
+			_ = wait.Either(ctx, calmPause, s.wake, nil) // the loop checks ctx
+		}
+	}
+}

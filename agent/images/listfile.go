@@ -1,0 +1,53 @@
+package images
+
+import (
+	"encoding/json"
+	"errors"
+	"io/fs"
+	"log/slog"
+	"os"
+	"sync"
+
+	"ecs/internal/atomicfile"
+)
+
+// listFile keeps a map as JSON for the agent's next process. It does nothing if its path is empty.
+type listFile struct {
+	path   string
+	log    *slog.Logger
+	saving sync.Mutex // several pulls may end at the same time
+}
+
+// readList returns the map in a file, or an empty one. loss tells the operator what follows if the file is damaged.
+func readList[K ~string, V any](f *listFile, loss string) map[K]V {
+	var list map[K]V
+	text, err := os.ReadFile(f.path)
+	if err == nil {
+		err = json.Unmarshal(text, &list)
+	}
+	if err != nil && !errors.Is(err, fs.ErrNotExist) {
+		f.log.Warn("a list of images can't be read", "path", f.path, "consequence", loss, "err", err)
+	}
+	if err != nil || list == nil {
+		return make(map[K]V)
+	}
+	return list
+}
+
+// write replaces the file by the list, which it reads under the lock.
+func (f *listFile) write(lock sync.Locker, list any) {
+	if f.path == "" {
+		return
+	}
+	f.saving.Lock()
+	defer f.saving.Unlock()
+	lock.Lock()
+	text, err := json.Marshal(list)
+	lock.Unlock()
+	if err == nil {
+		err = atomicfile.Write(f.path, text, 0o600)
+	}
+	if err != nil {
+		f.log.Warn("can't save a list of images", "path", f.path, "err", err)
+	}
+}

@@ -1,0 +1,81 @@
+package images
+
+import (
+	"log/slog"
+	"maps"
+	"slices"
+	"strings"
+	"sync"
+	"time"
+
+	"ecs/agent/runtime"
+)
+
+// pulledImages knows the images that this agent has pulled. Images that anybody else brought to the engine
+// are not among them. Its methods are safe for concurrent use.
+type pulledImages struct {
+	file *listFile
+	gone func(name string) // is called for each image that is forgotten
+
+	mu     sync.Mutex
+	images map[string]use // by repository@digest
+}
+
+// use is the last use of an image.
+type use struct {
+	Bytes int64     `json:"bytes"` // as the engine reports them, with layers that it shares with others
+	Used  time.Time `json:"used"`
+	Owner string    `json:"owner,omitempty"`
+}
+
+func openPulled(path string, log *slog.Logger) *pulledImages {
+	p := &pulledImages{file: &listFile{path: path, log: log}}
+	p.images = readList[string, use](p.file, "images that were pulled earlier will not be removed")
+	return p
+}
+
+// add records an image that was pulled.
+func (p *pulledImages) add(name, owner string, image runtime.StoredImage) {
+	p.mu.Lock()
+	p.images[name] = use{Bytes: image.Bytes, Used: time.Now(), Owner: owner}
+	p.mu.Unlock()
+	p.save()
+}
+
+// touch records that a task uses an image.
+func (p *pulledImages) touch(name string) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if u, ok := p.images[name]; ok {
+		u.Used = time.Now()
+		p.images[name] = u
+	}
+}
+
+// list implements shelf.
+func (p *pulledImages) list(running map[string][]string) (all []cached) {
+	digests := slices.Concat(slices.Collect(maps.Values(running))...)
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	for name, u := range p.images {
+		_, digest, _ := strings.Cut(name, "@")
+		inUse := slices.Contains(digests, digest)
+		if inUse {
+			u.Used = time.Now()
+			p.images[name] = u
+		}
+		all = append(all, cached{shelf: p, name: name, owner: u.Owner, used: u.Used, inUse: inUse, layers: []loadedLayer{{ID: digest, Bytes: u.Bytes}}})
+	}
+	return all
+}
+
+// forget implements shelf.
+func (p *pulledImages) forget(name string) {
+	p.mu.Lock()
+	delete(p.images, name)
+	p.mu.Unlock()
+	p.gone(name)
+	p.save()
+}
+
+func (p *pulledImages) save() { p.file.write(&p.mu, p.images) }

@@ -1,0 +1,253 @@
+package images
+
+import (
+	"context"
+	"log/slog"
+	"maps"
+	"slices"
+	"sync"
+	"time"
+
+	"ecs/agent/runtime"
+	"ecs/internal/wait"
+)
+
+const (
+	// An image that tasks use is measured again after recheckAfter, plus recheckShare times as long as that has last taken.
+	recheckAfter, recheckShare = time.Minute, 200
+	// freshFor is how long after its download a layer is taken to be whole.
+	freshFor = 5 * time.Minute
+	// maxCleared limits the failures that are remembered for an image.
+	maxCleared = 64
+)
+
+// Condition is what a Surveyor knows about the files of an image.
+type Condition int
+
+// The conditions.
+const (
+	Unknown Condition = iota
+	Whole
+	Damaged
+)
+
+// Layer is a directory in which the engine has unpacked a layer, as it was first measured.
+type Layer struct {
+	Dir    string `json:"dir"`
+	Bytes  int64  `json:"bytes"`
+	Inodes int64  `json:"inodes"`
+	Sum    uint64 `json:"sum"`   // over the names, modes, sizes and times of its files
+	Fresh  bool   `json:"fresh"` // it had just been downloaded then
+}
+
+// survey is the record of one image.
+type survey struct {
+	Name         string    `json:"name"` // on the engine
+	Began, Ended time.Time // of its download
+	Layers       []Layer   `json:"layers"`
+
+	dirs    []string      // of its layers; nil until a container has shown them
+	due     time.Time     // when it is measured again
+	next    chan struct{} // closed at the end of a measurement that has not begun yet; nil: none is wanted
+	cleared []string      // failures after which it was found unchanged
+}
+
+// Surveyor notices when the unpacked layers of the images that this agent has fetched lose or change files. The engine never
+// checks them, and does not fetch a layer that it believes it has. The Surveyor does not read the contents of files.
+// Its methods are safe for concurrent use. A nil Surveyor knows nothing.
+type Surveyor struct {
+	file *listFile
+	wake chan struct{} // one slot
+
+	mu      sync.Mutex
+	images  map[string]*survey // by id
+	damaged map[string]bool    // by Layer.Dir
+}
+
+func openSurveyor(path string, log *slog.Logger) *Surveyor {
+	s := &Surveyor{file: &listFile{path: path, log: log}, wake: make(chan struct{}, 1), images: map[string]*survey{}, damaged: map[string]bool{}}
+	for id, image := range readList[string, survey](s.file, "damage to images that were fetched earlier will not be noticed") {
+		for _, l := range image.Layers {
+			image.dirs = append(image.dirs, l.Dir)
+		}
+		s.images[id] = &image
+	}
+	return s
+}
+
+// fetched begins the record of an image whose download has just ended.
+func (s *Surveyor) fetched(id, name string, began time.Time) {
+	s.forget(name)
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.images[id] == nil {
+		s.images[id] = &survey{Name: name, Began: began, Ended: time.Now()}
+	}
+}
+
+// forget drops the record of an image that has left the engine.
+func (s *Surveyor) forget(name string) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	for id, image := range s.images {
+		if image.Name == name {
+			if delete(s.images, id); image.next != nil {
+				close(image.next)
+			}
+		}
+	}
+	maps.DeleteFunc(s.damaged, func(dir string, _ bool) bool { return s.layerLocked(dir) == nil })
+}
+
+// Use tells that a container of the image with that id has been started, or has failed to start. c may be nil. The image
+// is measured in the background if that is due.
+func (s *Surveyor) Use(ctx context.Context, id string, c runtime.Container) {
+	if s == nil {
+		return
+	}
+	s.mu.Lock()
+	image := s.images[id]
+	unseen := image != nil && image.dirs == nil
+	s.mu.Unlock()
+	var dirs []string
+	if layered, ok := c.(runtime.Layered); ok && unseen {
+		dirs = layered.ImageDirs(ctx)
+	}
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if image == nil || s.images[id] != image {
+		return
+	}
+	if image.dirs == nil {
+		image.dirs = dirs
+	}
+	if image.dirs != nil && time.Now().After(image.due) {
+		s.orderLocked(image)
+	}
+}
+
+func (s *Surveyor) orderLocked(image *survey) (done <-chan struct{}) {
+	if image.next == nil {
+		image.next, image.due = make(chan struct{}), time.Now().Add(recheckAfter)
+		wait.Notify(s.wake)
+	}
+	return image.next
+}
+
+// Examine returns the condition of an image after a start has failed with that text. It measures the image unless the same
+// failure has occurred while it was unchanged, and returns Unknown if ctx ends first.
+func (s *Surveyor) Examine(ctx context.Context, id, failure string) Condition {
+	if s == nil {
+		return Unknown
+	}
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	image := s.images[id]
+	if image == nil || image.dirs == nil {
+		return Unknown
+	}
+	if !slices.Contains(image.cleared, failure) && !s.damagedLocked(image) {
+		done := s.orderLocked(image)
+		s.mu.Unlock()
+		err := wait.Signal(ctx, done)
+		if s.mu.Lock(); err != nil || s.images[id] != image {
+			return Unknown
+		}
+		image.cleared = append(image.cleared[max(0, len(image.cleared)+1-maxCleared):], failure)
+	}
+	switch {
+	case s.damagedLocked(image):
+		return Damaged
+	case image.Layers == nil || slices.ContainsFunc(image.Layers, func(l Layer) bool { return !l.Fresh }):
+		return Unknown
+	}
+	return Whole
+}
+
+// Layers returns the layers of the image with that id, or nil if they are not known. The caller must not change them.
+func (s *Surveyor) Layers(id string) []Layer {
+	if s == nil {
+		return nil
+	}
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if image := s.images[id]; image != nil {
+		return image.Layers
+	}
+	return nil
+}
+
+func (s *Surveyor) damagedLocked(image *survey) bool {
+	return slices.ContainsFunc(image.dirs, func(dir string) bool { return s.damaged[dir] })
+}
+
+// damagedWith returns the names of the images that have a damaged layer of the one with that id.
+func (s *Surveyor) damagedWith(id string) (names []string) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if image := s.images[id]; image != nil && s.damagedLocked(image) {
+		for _, other := range s.images {
+			if slices.ContainsFunc(image.dirs, func(dir string) bool { return s.damaged[dir] && slices.Contains(other.dirs, dir) }) {
+				names = append(names, other.Name)
+			}
+		}
+	}
+	return names
+}
+
+// layerLocked returns the first measurement of a directory, or nil.
+func (s *Surveyor) layerLocked(dir string) *Layer {
+	for _, image := range s.images {
+		if i := slices.IndexFunc(image.Layers, func(l Layer) bool { return l.Dir == dir }); i >= 0 {
+			return &image.Layers[i]
+		}
+	}
+	return nil
+}
+
+// run measures images on demand, one at a time, until ctx ends.
+func (s *Surveyor) run(ctx context.Context) {
+	defer s.file.write(&s.mu, s.images)
+	for wait.Signal(ctx, s.wake) == nil {
+		s.mu.Lock()
+		wanted := make(map[*survey]chan struct{})
+		for _, image := range s.images {
+			if image.next != nil {
+				wanted[image], image.next = image.next, nil
+			}
+		}
+		s.mu.Unlock()
+		for image, done := range wanted {
+			first := s.measure(ctx, image)
+			if close(done); first {
+				s.file.write(&s.mu, s.images)
+			}
+		}
+	}
+}
+
+// measure compares the layers of an image with their first measurements, and reports whether this was its own first.
+func (s *Surveyor) measure(ctx context.Context, image *survey) (first bool) {
+	began := time.Now()
+	var layers []Layer
+	for _, dir := range image.dirs {
+		l, made, err := measureLayer(ctx, dir)
+		if err != nil {
+			return false
+		}
+		l.Fresh = made.After(image.Began.Add(-time.Second)) && began.Sub(image.Ended) < freshFor
+		layers = append(layers, l)
+	}
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	for i, now := range layers {
+		if before := s.layerLocked(now.Dir); before != nil {
+			if layers[i] = *before; before.Sum != now.Sum && !s.damaged[now.Dir] {
+				s.damaged[now.Dir] = true
+				s.file.log.Warn("a layer of an image is damaged, so the image will be fetched again", "dir", now.Dir, "files", now.Inodes, "before", before.Inodes)
+			}
+		}
+	}
+	first, image.Layers, image.due = image.Layers == nil, layers, time.Now().Add(recheckAfter+recheckShare*time.Since(began))
+	return first
+}

@@ -1,0 +1,47 @@
+package runner
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"time"
+
+	"ecs/agent/images"
+	"ecs/agent/runtime"
+	"ecs/internal/task"
+)
+
+// examineWithin is how long the result of a failed start waits for the check of its image.
+const examineWithin = 10 * time.Second
+
+// unstarted is the error of an attempt whose program has certainly not started, and never will.
+type unstarted struct {
+	error
+	blame task.Blame
+}
+
+func (u unstarted) Unwrap() error { return u.error }
+
+// diagnose ends a launch. It returns its error, as an unstarted if the program has not started and nobody has stopped the attempt.
+func (l *launcher) diagnose(err error) error {
+	permitted := l.stall.end()
+	ctx, cancel := context.WithTimeout(l.life.work, examineWithin)
+	defer cancel()
+	l.cfg.Surveyor.Use(ctx, l.image.ID, l.container.handle)
+	failure, known := errors.AsType[*runtime.Failure](err)
+	switch {
+	case err == nil, l.life.work.Err() != nil, permitted && !known && !errors.As(err, new(runtime.NotStarted)):
+		return err
+	case context.Cause(l.stall.ctx) == errStalled:
+		return unstarted{errStalled, task.BlameNode}
+	case known && failure.Cause == runtime.InTask:
+		return unstarted{err, task.BlameTask}
+	}
+	switch condition := l.cfg.Surveyor.Examine(ctx, l.image.ID, resultOf(runtime.Exit{}, err).Reason); {
+	case condition == images.Damaged:
+		return unstarted{fmt.Errorf("%w: %s", images.ErrDamaged, resultOf(runtime.Exit{}, err).Reason), task.BlameNode}
+	case condition == images.Whole && known && failure.Cause == runtime.InTaskOrImage:
+		return unstarted{err, task.BlameTask} // another node would have to fetch the image only to say the same
+	}
+	return unstarted{err, task.BlameNode}
+}

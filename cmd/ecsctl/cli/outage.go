@@ -1,0 +1,40 @@
+package cli
+
+import (
+	"context"
+	"errors"
+	"net/http"
+	"time"
+
+	"ecs/internal/wait"
+	"ecs/proto/api"
+)
+
+// usualPatience is how long the client repeats a call by itself.
+const usualPatience = 20 * time.Second
+
+// Outage lets a command wait for work that survives an outage of the control nodes.
+type Outage struct {
+	Work  string        // names the work in a message, as in "the task"
+	Lasts time.Duration // how long the work can go on without the control nodes
+	Say   func(format string, args ...any)
+
+	giveUp, tried time.Time
+}
+
+// Over tells that the cluster has answered.
+func (o *Outage) Over() { o.giveUp = time.Time{} }
+
+// Outlast is called with the error of a call. It reports whether the call should be repeated, and then pauses before it returns.
+func (o *Outage) Outlast(ctx context.Context, err error) bool {
+	if refusal, answered := errors.AsType[*api.Problem](err); answered && refusal.Status < http.StatusBadGateway || o.Lasts <= usualPatience || ctx.Err() != nil {
+		return false
+	}
+	// After a call that has taken so long, the cluster was back in between, and the work is just silent.
+	if o.giveUp.IsZero() || time.Since(o.tried) > 3*usualPatience {
+		o.giveUp = time.Now().Add(o.Lasts)
+		o.Say("the cluster does not answer; %s can go on without it for %s, so this command keeps trying: %s", o.Work, api.Duration(o.Lasts), Printable(err.Error()))
+	}
+	o.tried = time.Now()
+	return time.Now().Before(o.giveUp) && wait.Sleep(ctx, time.Second) == nil
+}

@@ -1,0 +1,219 @@
+package place_test
+
+import (
+	"cmp"
+	"fmt"
+	"math/rand/v2"
+	"slices"
+	"testing"
+	"time"
+
+	"ecs/control/place"
+	"ecs/control/state"
+	"ecs/internal/task"
+	"ecs/internal/version"
+	"ecs/test/harness/scale"
+)
+
+// fleet simulates agents for the real state machine, Planner and Referee.
+type fleet struct {
+	*world
+	now     time.Time
+	planner *place.Planner
+	referee *place.Referee
+	reports map[time.Time][]state.Command
+	// fails returns how and after what time a node fails to start a task. The outcome is empty if it starts.
+	fails func(task.NodeID, *task.Task) (task.Outcome, time.Duration)
+	runs  time.Duration
+	ids   []task.ID
+	aside map[task.NodeID]bool // at any time
+}
+
+const tick = 100 * time.Millisecond
+
+func nodeID(i int) task.NodeID { return task.NodeID(fmt.Sprintf("n%04d", i)) }
+
+// newFleet returns nodes that have room for two tasks each.
+func newFleet(t *testing.T, nodes int) *fleet {
+	f := &fleet{world: newWorld(t), now: time.Unix(2e9, 0), referee: place.NewReferee(), reports: map[time.Time][]state.Command{}, runs: 3 * time.Second, aside: map[task.NodeID]bool{}}
+	f.commit(state.UseLogVersion{LogVersion: version.Log})
+	for i := range nodes {
+		f.node(nodeID(i), fmt.Sprint(i%3))
+	}
+	f.planner = place.NewPlanner(f.store.Snapshot(), place.Hints{})
+	return f
+}
+
+func (f *fleet) commit(commands ...state.Command) { f.allAt(f.now, commands...) }
+
+func (f *fleet) add(owner, image string, n int) task.ID {
+	for range n {
+		t := aTask(task.ID(fmt.Sprint("t", len(f.ids))), func(s *task.Spec) { s.Image, s.Resources.MilliCPU, s.Delivery = image, 2000, task.AtMostOnce })
+		t.Owner, f.ids = owner, append(f.ids, t.ID)
+		f.commit(state.Submit{Task: t})
+	}
+	return f.ids[len(f.ids)-1]
+}
+
+func (f *fleet) later(d time.Duration, report state.Command) {
+	at := f.now.Add(d.Truncate(tick) + tick)
+	f.reports[at] = append(f.reports[at], report)
+}
+
+func (f *fleet) run(d time.Duration) {
+	for end := f.now.Add(d); f.now.Before(end); f.now = f.now.Add(tick) {
+		for _, report := range f.reports[f.now] {
+			f.commit(f.referee.Complete(f.store.Snapshot(), report, f.now))
+		}
+		f.planner.SetTime(f.now)
+		f.planner.Update(f.store.Snapshot())
+		for _, d := range f.planner.Place(0) {
+			f.commit(state.Place{Decisions: []state.Decision{d}})
+			id := task.AttemptID{Task: d.Task, Attempt: d.Attempt, Epoch: d.Epoch}
+			if outcome, after := f.fails(d.Node, f.task(d.Task)); outcome != "" {
+				f.later(after, state.Finish{AttemptID: id, Result: task.Result{Outcome: outcome, Blame: task.BlameNode}})
+			} else {
+				f.later(500*time.Millisecond, state.Progress{AttemptID: id, StartedAt: f.now})
+				f.later(f.runs, state.Finish{AttemptID: id, StartedAt: f.now, Result: task.Result{Outcome: task.Exited, HasExit: true}})
+			}
+		}
+		for n := range f.store.Snapshot().Nodes() {
+			if len(n.SetAside) > 0 {
+				f.aside[n.ID] = true
+			}
+		}
+	}
+}
+
+func (f *fleet) task(id task.ID) *task.Task { return f.store.Snapshot().Task(id) }
+
+func (f *fleet) want(id task.ID, want task.Outcome) {
+	f.t.Helper()
+	if got := f.task(id); cmp.Or(got.Result, &task.Result{}).Outcome != want {
+		for _, a := range got.Attempts {
+			f.t.Log(a.Node, a.Outcome, a.PlacedAt, a.EndedAt)
+		}
+		f.t.Fatalf("task %s is %s, want the outcome %q", id, got.State, want)
+	}
+}
+
+var startFailures = []task.Outcome{task.ImageUnavailable, task.StartFailed, task.Interrupted, task.ImageNotFound, task.PullTimedOut, task.ImageDenied, task.ImageInvalid}
+
+func TestAThousandNodesOfWhichFiftyAreBrokenBesideATeamWithBadTasks(t *testing.T) {
+	for seed := range uint64(scale.Of(1, 30)) {
+		rng, f := rand.New(rand.NewPCG(seed, 0)), newFleet(t, 1000)
+		order, faults := rng.Perm(1000), map[task.NodeID]int{}
+		if seed%2 == 0 {
+			slices.Sort(order) // placement prefers these among equal nodes
+		}
+		for _, i := range order[:50] {
+			faults[nodeID(i)] = rng.IntN(1000)
+		}
+		f.runs = time.Duration(1+rng.IntN(12)) * time.Second
+		f.fails = func(n task.NodeID, t *task.Task) (task.Outcome, time.Duration) {
+			if kind, broken := faults[n]; broken {
+				return startFailures[kind%len(startFailures)], []time.Duration{0, 0, time.Second, 20 * time.Second}[kind%4]
+			}
+			if t.Owner == "bad" {
+				return startFailures[t.Seq>>20%uint64(len(startFailures))], 0
+			}
+			return "", 0
+		}
+		// The cluster is nearly empty at first, and then has more tasks than room.
+		for _, n := range []int{1, 10, 100, 1500, 500, 100} {
+			f.add("bad", "r.test/app", 100)
+			f.add("ann", "r.test/app", n)
+			f.add("bob", fmt.Sprint("r.test/other:", n), n)
+			f.run(2 * time.Second)
+		}
+		f.run(150 * time.Second)
+		for _, id := range f.ids {
+			if got := f.task(id); got.Owner != "bad" {
+				f.want(id, task.Exited)
+			} else if !got.Failed() {
+				t.Fatalf("seed %d: a bad task has not ended: %+v", seed, got.Attempts)
+			}
+		}
+		for n := range f.aside {
+			if _, broken := faults[n]; !broken {
+				t.Errorf("seed %d: the healthy node %s was set aside", seed, n)
+			}
+		}
+		if len(f.aside) < 30 { // the others got only bad tasks
+			t.Errorf("seed %d: only %d nodes were set aside", seed, len(f.aside))
+		}
+	}
+}
+
+func TestWhatWaitsForTheOtherNodeWhenThatIsFull(t *testing.T) {
+	for name, tt := range map[string]struct {
+		owner       string // of the tasks that fill the other node
+		fails, want task.Outcome
+	}{
+		"a likely mistake":                    {"bob", task.StartFailed, task.StartFailed},
+		"the same, while its like runs there": {"ann", task.StartFailed, ""},
+		"a failure that is no likely mistake": {"bob", task.ImageUnavailable, ""},
+	} {
+		t.Run(name, func(t *testing.T) {
+			f := newFleet(t, 1)
+			f.runs, f.fails = time.Minute, func(n task.NodeID, t *task.Task) (task.Outcome, time.Duration) {
+				if n == "new" && t.Spec.Image == "app" {
+					return tt.fails, 0
+				}
+				return "", 0
+			}
+			f.add(tt.owner, "app", 2)
+			f.run(time.Second)
+			f.node("new", "0")
+			id := f.add("ann", "app", 1)
+			f.run(time.Second)
+			other := f.add("ann", "other", 1)
+			if f.run(time.Second); f.task(other).State != task.Running {
+				t.Error("the waiting task holds up the next one")
+			}
+			f.run(2 * time.Second)
+			f.want(id, tt.want)
+			f.run(3 * time.Minute)
+			f.want(id, cmp.Or(tt.want, task.Exited))
+		})
+	}
+}
+
+func TestTheEndOfASharedFaultSetsNoNodeAside(t *testing.T) {
+	for _, nodes := range []int{3, 200} {
+		f := newFleet(t, nodes)
+		over := f.now.Add(10 * time.Second)
+		f.fails = func(task.NodeID, *task.Task) (task.Outcome, time.Duration) {
+			if f.now.Before(over) {
+				return task.ImageUnavailable, time.Second
+			}
+			return "", 0
+		}
+		for range 20 {
+			f.add("ann", "app", 1)
+			f.run(time.Second)
+		}
+		if f.want("t9", task.Exited); len(f.aside) > 0 {
+			t.Errorf("of %d nodes, %v were set aside", nodes, f.aside)
+		}
+	}
+}
+
+func TestACallerWhoMakesANodeFailTakesItOnlyFromItself(t *testing.T) {
+	f := newFleet(t, 2)
+	f.fails = func(n task.NodeID, t *task.Task) (task.Outcome, time.Duration) {
+		if n == nodeID(0) && t.Owner == "bad" {
+			return task.Interrupted, 0
+		}
+		return "", 0
+	}
+	f.runs = time.Second
+	for i := range 3 {
+		f.add("bad", fmt.Sprint("app:", i), 1)
+		f.run(2 * time.Second)
+	}
+	own, other := f.add("bad", "new", 1), f.add("ann", "app:1", 1)
+	if f.run(time.Second); f.task(own).Attempts[0].Node != nodeID(1) || f.task(other).Attempts[0].Node != nodeID(0) {
+		t.Errorf("got %+v and %+v, want the node set aside for all images of one owner only", f.task(own).Attempts, f.task(other).Attempts)
+	}
+}

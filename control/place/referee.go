@@ -1,0 +1,221 @@
+package place
+
+import (
+	"maps"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/hashicorp/golang-lru/v2/simplelru"
+
+	"ecs/control/state"
+	"ecs/internal/task"
+)
+
+const (
+	// maxPassedOn limits the attempts of a task that cost no retry, over all its retries.
+	maxPassedOn = 2 * (usualTries + panelSize)
+	// sharedWithin is how long before an attempt the same failure of other nodes shows that they have shared its cause.
+	sharedWithin = 10 * time.Second
+	// A batch of which no item has started is hopeless once hopelessItems of them have failed on all their nodes. So is one that
+	// has failed on three quarters of the nodes, if those are at least hopelessNodes.
+	hopelessItems, hopelessNodes = 8, 20
+	// The limits of a Referee's memory.
+	rememberedFailures, rememberedBatches, rememberedReasons = 1 << 15, 1 << 10, 32
+)
+
+// Referee decides for the leader whether a task that has not started is passed on to another node, and whether its later start
+// is evidence against the nodes that have failed. Its memory only avoids needless attempts and false evidence, so each leader
+// begins with a new one. It is safe for concurrent use.
+type Referee struct {
+	mu       sync.Mutex
+	failures *simplelru.LRU[failureKey, *failure]
+	batches  *simplelru.LRU[task.ID, *batchRecord]
+}
+
+// failureKey names a kind of failed starts on a node. An empty node stands for tasks that no node could start.
+type failureKey struct {
+	node    task.NodeID
+	work    task.Work
+	outcome task.Outcome
+}
+
+func keyOf(t *task.Task, node task.NodeID, o task.Outcome) failureKey {
+	return failureKey{node, task.WorkOf(t, o), o}
+}
+
+// failure is the last one of its kind.
+type failure struct {
+	at     time.Time
+	start  uint64 // see startOf
+	healed bool   // the node has started the same since
+}
+
+// batchRecord has the failed starts of a batch.
+type batchRecord struct {
+	started bool
+	nodes   map[task.NodeID]bool
+	givenUp int
+	reasons map[string]task.Outcome // of the items that were given up
+}
+
+// NewReferee returns a Referee that remembers nothing.
+func NewReferee() *Referee {
+	failures, _ := simplelru.NewLRU[failureKey, *failure](rememberedFailures, nil) // it fails only for a size below 1
+	batches, _ := simplelru.NewLRU[task.ID, *batchRecord](rememberedBatches, nil)
+	return &Referee{failures: failures, batches: batches}
+}
+
+// Complete returns an agent's report, a state.Progress or a state.Finish, with the leader's decisions.
+func (f *Referee) Complete(sn *state.Snapshot, report state.Command, now time.Time) state.Command {
+	starting := func(id task.AttemptID) *task.Task {
+		if t := sn.UnfinishedTask(id.Task); t != nil && t.State == task.Assigned && t.IsLive(id.Attempt) && sn.LogVersion() >= state.LogVersionPassOn {
+			return t
+		}
+		return nil
+	}
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	switch c := report.(type) {
+	case state.Progress:
+		if t := starting(c.AttemptID); t != nil {
+			c.Disproves = f.started(t)
+		}
+		return c
+	case state.Finish:
+		switch t := starting(c.AttemptID); {
+		case t == nil, c.Result.Blame == task.BlameTask:
+		case c.Result.NeverStarted():
+			c.PassOn = f.failed(sn, t, &c.Result, now)
+		case !c.StartedAt.IsZero():
+			c.Disproves = f.started(t)
+		}
+		return c
+	}
+	return report
+}
+
+// failed notes that the live attempt of a task has not started, and reports whether another node should try.
+func (f *Referee) failed(sn *state.Snapshot, t *task.Task, r *task.Result, now time.Time) bool {
+	last := *t.Live()
+	last.Outcome, last.Reason = r.Outcome, r.Reason
+	d := detour{task: t, failed: append(slices.Clip(t.PassedOn()), last)}
+	f.failures.Add(keyOf(t, last.Node, r.Outcome), &failure{at: now, start: startOf(&t.Spec)})
+	batch := f.batchOf(sn, t)
+	if !batch.hopeless(sn, d, r) && worthPassingOn(sn, d, r) {
+		return true
+	}
+	if len(d.failed) > 1 {
+		f.failures.Add(keyOf(t, "", r.Outcome), &failure{at: now, start: startOf(&t.Spec)})
+		batch.giveUp(d)
+	}
+	return false
+}
+
+// worthPassingOn reports whether a further attempt may start the task. r is the result of the last failed one.
+func worthPassingOn(sn *state.Snapshot, d detour, r *task.Result) bool {
+	t, last := d.task, d.failed[len(d.failed)-1]
+	free := 0
+	for i := range t.Attempts {
+		if t.Attempts[i].PassedOn {
+			free++
+		}
+	}
+	repeated := slices.ContainsFunc(d.failed[:len(d.failed)-1], func(a task.Attempt) bool { return a.Node == last.Node && a.Outcome == last.Outcome })
+	mistake, retried := d.mistake(sn) != nil, !t.RunsOnce() && t.Spec.InfrastructureRetries > 0
+	// An attempt takes the files once it has its image. A caller who expects no retry does not send them again.
+	tookFiles := t.Spec.AwaitFiles && t.Batch == "" && t.StoredFiles == nil && r.ImageDigest != ""
+	if len(d.failed) >= usualTries+panelSize || free >= maxPassedOn || mistake && repeated || tookFiles && (mistake || !retried) {
+		return false
+	}
+	best := d.best(sn)
+	return best == untried || best != ruledOut && !mistake && (r.Outcome != task.Interrupted || !retried)
+}
+
+// failedStarts are the outcomes with which a task can be passed on.
+var failedStarts = []task.Outcome{task.ImageNotFound, task.ImageDenied, task.ImageUnavailable, task.ImageInvalid, task.PullTimedOut, task.StartFailed, task.Interrupted}
+
+// started notes the start of a task's live attempt, and returns the numbers of the earlier ones whose nodes are to blame.
+func (f *Referee) started(t *task.Task) (disproved []int32) {
+	live := t.Live()
+	if b, ok := f.batches.Peek(t.Batch); ok {
+		b.started = true
+		maps.DeleteFunc(b.reasons, func(_ string, o task.Outcome) bool { return o != task.StartFailed }) // items share their image, but not their program
+	}
+	if f.failures.Len() > 0 {
+		for _, o := range failedStarts {
+			if own, ok := f.failures.Peek(keyOf(t, live.Node, o)); ok && live.PlacedAt.After(own.at) && own.start == startOf(&t.Spec) {
+				own.healed = true
+			}
+		}
+	}
+	for _, a := range t.PassedOn() {
+		shared := func(node task.NodeID) bool {
+			other, ok := f.failures.Peek(keyOf(t, node, a.Outcome))
+			return ok && other.at.After(a.PlacedAt.Add(-sharedWithin)) && (a.Outcome != task.StartFailed || other.start == startOf(&t.Spec))
+		}
+		own, known := f.failures.Peek(keyOf(t, a.Node, a.Outcome))
+		excused := known && own.healed || t.Spec.Pull == task.PullNever && a.Outcome == task.ImageNotFound
+		if a.Node != live.Node && !excused && !shared(live.Node) && !shared("") {
+			disproved = append(disproved, int32(a.Number))
+		}
+	}
+	return disproved
+}
+
+// batchOf returns the record of a task's batch, or nil if it is no item.
+func (f *Referee) batchOf(sn *state.Snapshot, t *task.Task) *batchRecord {
+	batch := sn.Batch(t.Batch)
+	if batch == nil {
+		return nil
+	}
+	b, ok := f.batches.Get(t.Batch)
+	if !ok {
+		b = &batchRecord{started: batch.Succeeded > 0, nodes: map[task.NodeID]bool{}, reasons: map[string]task.Outcome{}}
+		f.batches.Add(t.Batch, b)
+	}
+	return b
+}
+
+// hopeless notes a failed start, and reports whether other items have shown that no node does better. b may be nil.
+func (b *batchRecord) hopeless(sn *state.Snapshot, d detour, r *task.Result) bool {
+	switch {
+	case b == nil:
+		return false
+	case b.reasons[r.Reason] == r.Outcome:
+		return true
+	case b.started:
+		return false
+	case b.givenUp >= hopelessItems:
+		// A broken node must not hide the mistake behind a failure of its own.
+		return slices.Contains(slices.Collect(maps.Values(b.reasons)), r.Outcome)
+	}
+	if b.nodes[d.task.Live().Node] = true; len(b.nodes) < hopelessNodes {
+		return false
+	}
+	all := 0
+	for n := range sn.Nodes() {
+		if d.mayWaitFor(n) {
+			all++
+		}
+	}
+	return 4*len(b.nodes) > 3*all
+}
+
+// giveUp notes the failures of an item that several attempts have not started, except those that seem to be one node's own. b may be nil.
+func (b *batchRecord) giveUp(d detour) {
+	if b == nil {
+		return
+	}
+	agreed := false
+	for i, a := range d.failed {
+		if slices.ContainsFunc(d.failed[:i], func(other task.Attempt) bool { return other.Outcome == a.Outcome }) || a.Outcome.LikelyMistake() {
+			if agreed = true; len(b.reasons) < rememberedReasons {
+				b.reasons[a.Reason] = a.Outcome
+			}
+		}
+	}
+	if agreed {
+		b.givenUp++
+	}
+}

@@ -1,0 +1,74 @@
+// Package broken makes the starts of an agent fail while its probes and heartbeats succeed. It is for agents without a real
+// engine; test/system/nodes breaks real ones.
+package broken
+
+import (
+	"context"
+	"errors"
+	"time"
+
+	"ecs/agent/images"
+	"ecs/agent/runtime"
+	"ecs/internal/task"
+	"ecs/internal/wait"
+)
+
+// Fault is what is wrong with a node. The empty one is none.
+type Fault string
+
+// The faults. Their texts follow the words "an agent".
+const (
+	NoRegistry      Fault = "cannot reach the registry"
+	HangingRegistry Fault = "gets no answer from the registry"
+	LostFile        Fault = "has lost a file of the image"
+	Refusing        Fault = "cannot create containers"
+	Slow            Fault = "creates containers slowly"
+	Hanging         Fault = "hangs when it creates containers"
+)
+
+// Faults lists them all.
+var Faults = []Fault{NoRegistry, HangingRegistry, LostFile, Refusing, Slow, Hanging}
+
+// Node is a runtime and its images with a fault.
+type Node struct {
+	runtime.Runtime
+	images.Provider
+	Fault func() Fault // is called for each step of a start
+}
+
+// Ensure implements images.Provider.
+func (n Node) Ensure(ctx context.Context, q images.Request) (runtime.Image, error) {
+	switch n.Fault() {
+	case HangingRegistry:
+		_ = wait.Sleep(ctx, 10*time.Second) // as images.Config.AnswerWithin
+		fallthrough
+	case NoRegistry:
+		return runtime.Image{}, &runtime.Failure{Outcome: task.ImageUnavailable, Reason: "the registry can't be reached"}
+	}
+	return n.Provider.Ensure(ctx, q)
+}
+
+// Create implements runtime.Runtime.
+func (n Node) Create(ctx context.Context, o runtime.StartRequest) (runtime.Container, error) {
+	switch n.Fault() {
+	case LostFile:
+		return nil, &runtime.Failure{Outcome: task.StartFailed, Reason: "the program was not found"}
+	case Refusing:
+		return nil, errors.New("the engine refuses")
+	case Slow:
+		_ = wait.Sleep(ctx, 3*time.Second) // Create checks ctx
+	case Hanging:
+		for n.Fault() == Hanging { // it ignores ctx, as a frozen disk does
+			time.Sleep(time.Second)
+		}
+	}
+	return n.Runtime.Create(ctx, o)
+}
+
+// StartWarm implements runtime.Runtime.
+func (n Node) StartWarm(ctx context.Context, p runtime.WarmSpec) (runtime.WarmContainer, error) {
+	if n.Fault() != "" {
+		return nil, errors.New("the node is broken")
+	}
+	return n.Runtime.StartWarm(ctx, p)
+}

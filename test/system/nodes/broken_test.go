@@ -1,0 +1,65 @@
+//go:build full
+
+package nodes_test
+
+import (
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+	"time"
+
+	"ecs/proto/api"
+	harness "ecs/test/harness/cluster"
+	"ecs/test/harness/scale"
+)
+
+func TestANodeWithoutItsRegistryFailsNoTaskAndReturns(t *testing.T) {
+	s := newStage(t, 2)
+	s.cuts[0]()
+	s.batch(s.sleeps(scale.Of("1", "3")), scale.Of(30, 100))
+	s.contains(s.prints("nodes", "ls"), "ready, set aside", "images of "+s.hub+" for a1", "can't be reached")
+	found, _, code := s.Ecsctl("doctor", "--cluster")
+	if s.contains(found, "agent a1 is set aside", s.hub); code != 1 {
+		t.Errorf("doctor exits with %d, want 1", code)
+	}
+	_, _, metrics := s.Get(0, "/metrics")
+	s.contains(string(metrics), `ecs_agent_set_aside{agent="a1",cause="image_unavailable"} 1`)
+
+	// Each team finds the fault by itself. No node has these images, so the first one gets the tasks.
+	ann := s.team("ann")
+	ann.prints("kill", func(box string) string {
+		ann.prints("exec", box, "sleep", "0")
+		if got := ann.Task(0, box).Attempts; len(got) != 2 {
+			t.Errorf("the sandbox had the attempts %+v, want one on each node", got)
+		}
+		return box
+	}(ann.prints("run", "-d", "--idle", s.push("box", nil))))
+	large := filepath.Join(t.TempDir(), "large")
+	s.must(os.WriteFile(large, make([]byte, 5e6), 0o644))
+	s.contains(s.team("bob").prints("run", "--at-most-once", "--file", large+":/in", s.push("files", nil), "sh", "-c", "wc -c /in"), "5000000")
+	s.team("eve").Script(t, "echo hi | ecsctl run -i "+s.push("input", nil)+" sh -c cat").Prints(t, "hi\n")
+
+	s.engines[0].Reach(t, s.hub)
+	harness.Within(t, 2*time.Minute, "a1 gets such tasks again", func() bool { return s.Run(t, 0, s.sleeps("0")).NodeName == "a1" })
+	if text := s.prints("nodes", "ls"); strings.Contains(text, s.Key) {
+		t.Errorf("a1 is still set aside for the first key:\n%s", text)
+	}
+}
+
+func TestADamagedImageFailsNoTaskAndIsFetchedAgain(t *testing.T) {
+	s := newStage(t, 2)
+	for _, agent := range []string{"a1", "a2"} {
+		// A mistake makes the agent check the image, and needs no second node if that is whole.
+		got := s.Run(t, 0, api.TaskRequest{Image: s.app, Command: []string{"slep"}, Placement: api.Placement{Constraints: []string{"node.name==" + agent}}})
+		s.contains(got.Outcome+got.Reason, api.OutcomeStartFailed, "(on node "+agent+")")
+	}
+	if got := s.Run(t, 0, api.TaskRequest{Image: s.app, Command: []string{"slep"}}); got.Outcome != api.OutcomeStartFailed || len(got.Attempts) != 1 {
+		t.Errorf("a misspelled program got %s after %+v, want one attempt", got.Outcome, got.Attempts)
+	}
+	s.must(os.Remove(s.unpacked(s.engines[0], "bin/sleep")[0]))
+	s.batch(s.sleeps("0.2"), 60)
+	if !s.runsOn("a1") {
+		t.Error("a1 has not fetched the image again")
+	}
+}
