@@ -36,7 +36,10 @@ func RenderNode(n *task.Node, recent map[task.NodeID]api.RecentAttempts) api.Nod
 
 // workText describes a kind of tasks to people.
 func workText(w task.Work) string {
-	text := "tasks of " + access.OwnerText(w.Owner)
+	text := "tasks of the key " + w.Owner
+	if team, ok := access.TeamOf(w.Owner); ok {
+		text = "tasks of the team " + team
+	}
 	switch {
 	case w.Registry == task.DefaultRegistry:
 		text += " with images of the default registry"

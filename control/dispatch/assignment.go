@@ -27,7 +27,7 @@ func (s *session) assignment(sn *state.Snapshot, t *task.Task, attempt task.Atte
 	if err != nil {
 		s.cfg.Logger.Error("can't decrypt a task's secrets: check that all control nodes have the same seal key",
 			"task", t.ID, "attempt", attempt.Attempt, "cid", t.CID, "owner", t.Owner, "err", err)
-		return nil, &task.Result{Outcome: task.StartFailed, Reason: "its secrets, input or files could not be decrypted: the control nodes need the seal key with which it was submitted"}
+		return nil, &task.Result{Outcome: task.StartFailed, Blame: task.BlameTask, Reason: "its secrets, input or files could not be decrypted: the control nodes need the seal key with which it was submitted"}
 	}
 	a.ImageKey = string(sn.Images().Key(t.Owner, t.Spec.Stored.Digest))
 	sent.Spec.Timeouts.Run += t.Spec.PauseAllowance()
@@ -44,7 +44,7 @@ func (s *session) assignment(sn *state.Snapshot, t *task.Task, attempt task.Atte
 		sent.Spec = withListedFiles(sent.Spec)
 	}
 	if lacks := lacking(&sent, s.logVersion); lacks != "" {
-		return nil, &task.Result{Outcome: task.Interrupted, Reason: "the agent's version can't " + lacks + ": install a newer one on it"}
+		return nil, &task.Result{Outcome: task.Interrupted, Blame: task.BlameNode, Reason: "the agent's version can't " + lacks + ": install a newer one on it"}
 	}
 	if t.Batch != "" { // nobody knows yet when the batch ends, so the agent is told later to delete the output
 		sent.Spec.Retention = task.MaxRetention

@@ -44,13 +44,14 @@ type bin struct {
 // accept all tasks.
 func capacities(sn *state.Snapshot) (usual task.Capacity, bins []bin) {
 	sizes, free := make(map[task.Capacity]int), make(map[task.Capacity]int)
+	avoided := avoidedNodes(sn)
 	for n := range sn.Nodes() {
 		if n.Status == task.Left || n.Team() != "" {
 			continue
 		}
 		size := task.Capacity{MilliCPU: n.Capacity.MilliCPU, Memory: n.Capacity.Memory, Pids: cmp.Or(n.Capacity.Pids, mostPids)}
 		sizes[size]++
-		if n.AcceptsTasks() && len(n.SetAside) == 0 && n.Attempts < n.MaxTasks() {
+		if n.AcceptsTasks() && len(n.SetAside) == 0 && !avoided[n.ID] && n.Attempts < n.MaxTasks() {
 			left := n.Free()
 			left.Pids = max(size.Pids-n.Reserved.Pids, 0)
 			free[left]++
@@ -64,6 +65,21 @@ func capacities(sn *state.Snapshot) (usual task.Capacity, bins []bin) {
 	}
 	slices.SortFunc(bins, func(a, b bin) int { return bigger(a.free, b.free) }) // the fullest first
 	return usual, bins
+}
+
+// avoidedNodes returns the nodes that have failed to start a waiting task, probably through no mistake of its caller.
+func avoidedNodes(sn *state.Snapshot) map[task.NodeID]bool {
+	avoided, seen := make(map[task.NodeID]bool), 0
+	for t := range sn.Pending() {
+		if seen++; seen > demandTasks {
+			break
+		}
+		// A task that several nodes have failed would hardly start on a new one.
+		if failed := t.PassedOn(); len(failed) > 0 && !slices.ContainsFunc(failed, func(a task.Attempt) bool { return a.Node != failed[0].Node || a.Outcome.LikelyMistake() }) {
+			avoided[failed[0].Node] = true
+		}
+	}
+	return avoided
 }
 
 func bigger(a, b task.Capacity) int {

@@ -19,10 +19,13 @@ const (
 	// mistakeWaits is how long a task that has probably failed by its caller's mistake waits for room on another node. An item
 	// waits longer, because its verdict may hold for its whole batch.
 	mistakeWaits, itemMistakeWaits = 3 * time.Second, 30 * time.Second
-	// oddRoomWaits replaces both if the node that has failed is likely to be broken; see hasOddRoom.
+	// oddRoomWaits replaces both if the node that has failed is likely to be broken; see hasOddRoom and contradicts.
 	oddRoomWaits = 5 * time.Minute
 	// repairTime is how long a node has to recover before it gets a task again whose start was interrupted there.
 	repairTime = 2 * time.Second
+	// firstReturn is how long a task waits for room on other nodes before a node that has failed it may try again, because
+	// that may have recovered. Each further failure makes the wait four times as long.
+	firstReturn = 10 * time.Second
 	// maxWitnesses limits the nodes whose tasks are read for signs that a failure is no mistake.
 	maxWitnesses = 64
 )
@@ -117,10 +120,12 @@ func (r router) filter(t *task.Task) nodeFilter {
 	switch mistake := d.mistake(r.sn); {
 	case best == ruledOut:
 		return nil
-	case mistake != nil && (best != untried || r.waitedEnough(d, mistake)):
+	case mistake != nil && (best > interruptedOnce || r.waitedEnough(d, mistake)):
 		return func(n *task.Node) bool { return !n.SetAsideFor(t) } // a second failure on the same node is final
 	case best == interruptedOnce && r.within(d.failed[len(d.failed)-1].EndedAt, repairTime):
 		return func(*task.Node) bool { return false }
+	case mistake == nil && r.mayReturn(d):
+		return func(n *task.Node) bool { return d.standingOf(n) <= best || !n.SetAsideFor(t) }
 	case len(d.failed) >= usualTries:
 		if panel := r.panel(d); len(panel) > 0 {
 			return func(n *task.Node) bool { return slices.Contains(panel, n) }
@@ -134,33 +139,63 @@ func (r router) within(since time.Time, limit time.Duration) bool {
 	return r.now.Sub(since).Abs() < limit
 }
 
+// mayReturn reports whether a task has waited so long for other nodes that those which have failed it get another try.
+func (r router) mayReturn(d detour) bool {
+	if len(d.failed) == 0 {
+		return false
+	}
+	last := d.failed[len(d.failed)-1]
+	if r.within(last.EndedAt, firstReturn<<(2*(len(d.failed)-1))+last.EndedAt.Sub(last.PlacedAt)) {
+		return false
+	}
+	// The choice would fall on the emptiest node, which is the one that has failed.
+	return len(d.failed) >= usualTries && len(r.list) > usualTries+panelSize ||
+		!slices.ContainsFunc(r.list, func(s *host) bool { return s.takes(d.task) && d.standingOf(s.node) == untried })
+}
+
 // waitedEnough reports whether the caller should now get the answer to a likely mistake, although other nodes have not been tried.
 func (r router) waitedEnough(d detour, mistake *task.Attempt) bool {
 	t, limit := d.task, mistakeWaits
 	if t.Batch != "" {
 		limit = itemMistakeWaits
 	}
-	if ended := d.failed[len(d.failed)-1].EndedAt; r.within(ended, limit) || r.within(ended, oddRoomWaits) && r.hasOddRoom(d, mistake.Node) {
+	ended := d.failed[len(d.failed)-1].EndedAt
+	patient := r.within(ended, oddRoomWaits)
+	if r.within(ended, limit) || patient && r.hasOddRoom(d, mistake.Node) {
 		return false
 	}
-	work, read := task.WorkOf(t, mistake.Outcome), 0
+	read := 0
 	for _, s := range r.list {
-		if d.standingOf(s.node) != untried || !d.mayWaitFor(s.node) {
+		if d.standingOf(s.node) > interruptedOnce || !d.mayWaitFor(s.node) {
 			continue
 		}
-		if mistake.Outcome == task.ImageNotFound && s.images[work.Image] {
+		if patient && mistake.Outcome == task.ImageNotFound && t.Spec.Pull != task.PullAlways && s.images[t.Spec.PinnedImage()] {
 			return false
 		}
 		if read++; read > maxWitnesses {
 			continue
 		}
 		for other := range r.sn.On(s.node.ID) {
-			if work.Includes(other) && mistake.Outcome != task.ImageDenied && (mistake.Outcome != task.StartFailed || startOf(&t.Spec) == startOf(&other.Spec)) {
+			if (patient || inOneBatch(t, other)) && contradicts(other, t, mistake.Outcome) {
 				return false
 			}
 		}
 	}
 	return true
+}
+
+func inOneBatch(a, b *task.Task) bool { return a.Batch != "" && a.Batch == b.Batch }
+
+// contradicts reports whether a task on another node would fail too if the outcome of t were the caller's mistake.
+func contradicts(other, t *task.Task, o task.Outcome) bool {
+	switch {
+	case !task.WorkOf(t, o).Includes(other):
+		return false
+	case o == task.StartFailed:
+		return startOf(&t.Spec) == startOf(&other.Spec)
+	}
+	// Other tasks may have other credentials, or an image that the registry has since deleted.
+	return inOneBatch(t, other) || o != task.ImageDenied && t.Spec.Pull != task.PullAlways
 }
 
 // hasOddRoom reports whether a node runs nothing although most of many others are full.

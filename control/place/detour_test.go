@@ -217,3 +217,48 @@ func TestACallerWhoMakesANodeFailTakesItOnlyFromItself(t *testing.T) {
 		t.Errorf("got %+v and %+v, want the node set aside for all images of one owner only", f.task(own).Attempts, f.task(other).Attempts)
 	}
 }
+
+func TestATaskReturnsToANodeThatHasRecoveredWhileTheOthersAreFull(t *testing.T) {
+	f := newFleet(t, 1)
+	over := f.now.Add(5 * time.Second)
+	f.runs, f.fails = time.Hour, func(n task.NodeID, _ *task.Task) (task.Outcome, time.Duration) {
+		if n == "new" && f.now.Before(over) {
+			return task.ImageUnavailable, 0
+		}
+		return "", 0
+	}
+	f.add("bob", "app", 2)
+	f.run(time.Second)
+	f.node("new", "0")
+	id := f.add("ann", "app", 1)
+	if f.run(time.Second); place.Demand(f.store.Snapshot()) != 1 {
+		t.Error("the room of the node that has failed keeps the cluster from growing")
+	}
+	if f.run(15 * time.Second); f.task(id).State != task.Running {
+		t.Errorf("the task is %s", f.task(id).State)
+	}
+}
+
+func TestAnInterruptionOfTheHealthyNodeDoesNotLeaveTheVerdictToTheBrokenOne(t *testing.T) {
+	f := newFleet(t, 2)
+	f.fails = func(n task.NodeID, t *task.Task) (task.Outcome, time.Duration) {
+		switch {
+		case len(t.Attempts) == 1:
+			return task.Interrupted, 0
+		case n != t.Attempts[0].Node:
+			return task.StartFailed, 0
+		}
+		return "", 0
+	}
+	id := f.add("ann", "app", 1)
+	f.run(10 * time.Second)
+	f.want(id, task.Exited)
+}
+
+func TestAnImageThatIsTooLargeIsNotPulledOnSixNodes(t *testing.T) {
+	f := newFleet(t, 10)
+	f.fails = func(task.NodeID, *task.Task) (task.Outcome, time.Duration) { return task.PullTimedOut, 5 * time.Minute }
+	id := f.add("ann", "app", 1)
+	f.run(11 * time.Minute)
+	f.want(id, task.PullTimedOut)
+}

@@ -15,6 +15,8 @@ import (
 const (
 	// maxPassedOn limits the attempts of a task that cost no retry, over all its retries.
 	maxPassedOn = 2 * (usualTries + panelSize)
+	// A task is given up once several pulls have timed out after maxPulling in all, because its image is probably too large.
+	maxPulling = 10 * time.Minute
 	// sharedWithin is how long before an attempt the same failure of other nodes shows that they have shared its cause.
 	sharedWithin = 10 * time.Second
 	// A batch of which no item has started is hopeless once hopelessItems of them have failed on all their nodes. So is one that
@@ -98,7 +100,7 @@ func (f *Referee) Complete(sn *state.Snapshot, report state.Command, now time.Ti
 // failed notes that the live attempt of a task has not started, and reports whether another node should try.
 func (f *Referee) failed(sn *state.Snapshot, t *task.Task, r *task.Result, now time.Time) bool {
 	last := *t.Live()
-	last.Outcome, last.Reason = r.Outcome, r.Reason
+	last.Outcome, last.Reason, last.EndedAt = r.Outcome, r.Reason, now
 	d := detour{task: t, failed: append(slices.Clip(t.PassedOn()), last)}
 	f.failures.Add(keyOf(t, last.Node, r.Outcome), &failure{at: now, start: startOf(&t.Spec)})
 	batch := f.batchOf(sn, t)
@@ -128,8 +130,37 @@ func worthPassingOn(sn *state.Snapshot, d detour, r *task.Result) bool {
 	if len(d.failed) >= usualTries+panelSize || free >= maxPassedOn || mistake && repeated || tookFiles && (mistake || !retried) {
 		return false
 	}
+	if n, took := d.timeOf(task.PullTimedOut); n > 1 && took >= maxPulling {
+		return false
+	}
 	best := d.best(sn)
-	return best == untried || best != ruledOut && !mistake && (r.Outcome != task.Interrupted || !retried)
+	if _, took := d.timeOf(task.Interrupted); mistake {
+		return best == untried || best == interruptedOnce && took < slowStart
+	}
+	// A task that has retries uses those for a second try on the same node, unless calls into it may be waiting for its start.
+	return best == untried || best != ruledOut && (r.Outcome != task.Interrupted || !retried || t.Spec.Exec)
+}
+
+// timeOf returns the number of the failed attempts with an outcome, and how long they have taken together.
+func (d detour) timeOf(o task.Outcome) (n int, took time.Duration) {
+	for _, a := range d.failed {
+		if a.Outcome == o {
+			n, took = n+1, took+a.EndedAt.Sub(a.PlacedAt)
+		}
+	}
+	return n, took
+}
+
+// StartedOffline notes that an attempt has started from its node's copy of the image, although that node could not reach
+// the registry either. It must be called before Complete.
+func (f *Referee) StartedOffline(sn *state.Snapshot, id task.AttemptID, now time.Time) {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	if t := sn.UnfinishedTask(id.Task); t != nil && t.IsLive(id.Attempt) {
+		for _, o := range []task.Outcome{task.ImageUnavailable, task.PullTimedOut} {
+			f.failures.Add(keyOf(t, t.Live().Node, o), &failure{at: now})
+		}
+	}
 }
 
 // failedStarts are the outcomes with which a task can be passed on.
@@ -209,7 +240,10 @@ func (b *batchRecord) giveUp(d detour) {
 	}
 	agreed := false
 	for i, a := range d.failed {
-		if slices.ContainsFunc(d.failed[:i], func(other task.Attempt) bool { return other.Outcome == a.Outcome }) || a.Outcome.LikelyMistake() {
+		confirms := func(other task.Attempt) bool {
+			return other.Outcome == a.Outcome && (other.Node != a.Node || !b.started)
+		}
+		if slices.ContainsFunc(d.failed[:i], confirms) || a.Outcome.LikelyMistake() && !b.started {
 			if agreed = true; len(b.reasons) < rememberedReasons {
 				b.reasons[a.Reason] = a.Outcome
 			}

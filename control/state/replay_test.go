@@ -88,6 +88,7 @@ func writeReplay(t *testing.T, name string) string {
 	addImages(m.w, 1)
 	addPauses(m.w, 1)
 	addHostChanges(m.w)
+	addFailedStarts(m.w)
 	var log bytes.Buffer
 	for _, e := range m.w.log {
 		log.Write(binary.AppendUvarint(nil, uint64(len(e))))

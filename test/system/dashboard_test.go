@@ -126,7 +126,7 @@ func TestDashboardShowsWhyATaskFailed(t *testing.T) {
 		Command: harness.Sh(hostile + "mkdir /tmp/out; seq 50000 >/tmp/out/1; echo small >'/tmp/out/" + markup + "'; seq 100000 >&2; " +
 			"echo 'KeyError: \x1b[1m\u202e" + markup + "' >&2; exit 3")})
 	b := signedIn(t, c, 1)
-	b.Holds("#verdict", "1 of 1 task failed")
+	b.Holds("#verdict.warn", "1 of 1 task failed")
 	staysText(t, b)
 	b.Follow("#failures .subject")
 	b.Holds("#why", "The program exited with code 3.")
@@ -306,7 +306,7 @@ func TestDashboardDrainsANodeAndSurvivesItsLeader(t *testing.T) {
 		t.Fatal(stderr)
 	}
 	history("3")
-	b.Holds("#verdict", "The control node "+leader.Name+" is unreachable.")
+	b.Holds("#verdict.bad", "The control node "+leader.Name+" is unreachable.")
 
 	// A page whose own node dies says so, and continues when that is back.
 	c.Restart(t, leader)

@@ -31,7 +31,8 @@ func symptomOf(it *item) symptom {
 	for i, input := range inputs {
 		inputs[i] = incidental().ReplaceAllString(input[:min(len(input), endBytes)], "")
 	}
-	message := strings.Join(slices.Concat([]string{it.Reason}, it.lastWords(), atMost(it.missing, maxLines)), "\n")
+	reason, _, _ := strings.Cut(it.Reason, " (on node") // the same mistake shows on many nodes
+	message := strings.Join(slices.Concat([]string{reason}, it.lastWords(), atMost(it.missing, maxLines)), "\n")
 	return symptom{ending(it.BatchResult), incidental().ReplaceAllString(message, ""), inputs}
 }
 

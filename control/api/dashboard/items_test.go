@@ -53,3 +53,11 @@ func TestASingleFailedInputIsFoundInALongScript(t *testing.T) {
 	w.Apply(state.Forget{Tasks: []task.ID{w.Item(b, 0).ID}})
 	w.Shows(w.SignedIn("alice").Get("/ui/batches/"+b.ID), http.StatusOK, "bad.csv")
 }
+
+func TestItemsThatAreNoTasksYetCountAsWaiting(t *testing.T) {
+	w := apitest.BatchWorld(t)
+	w.Batch(w.Do(http.MethodPost, "/v2/batches", apitest.BatchOf(285)))
+	if got := string(w.Do(http.MethodGet, "/v2/overview", "").Body); !strings.Contains(got, `"waiting":285`) {
+		t.Errorf("got %.500s, want 285 that wait", got)
+	}
+}

@@ -1,6 +1,7 @@
 package e2b_test
 
 import (
+	"context"
 	"net/http"
 	"strings"
 	"sync/atomic"
@@ -70,4 +71,23 @@ func TestASandboxWaitsForANewMachineAndIsThenRefused(t *testing.T) {
 		t.Errorf("got %d with %v, and the task %v", a.StatusCode, a.Header, left)
 	}
 	w.Want(429, "ceiling", "POST", "/v2/sandboxes", "{}", apitest.E2BKey("ann")...)
+}
+
+// hanging ends each submitted task as an agent does whose engine has timed out.
+type hanging struct{ *apitest.World }
+
+func (h hanging) Submit(ctx context.Context, t *task.Task, quota int) (*task.Task, bool, error) {
+	t, existed, err := h.World.Submit(ctx, t, quota)
+	id := task.AttemptID{Task: t.ID, Attempt: 1, Epoch: h.Snapshot().Node("a1").Epoch}
+	h.Apply(state.Place{Decisions: []state.Decision{{Task: t.ID, Attempt: 1, Node: "a1", Epoch: id.Epoch}}})
+	h.Apply(state.Finish{AttemptID: id, Result: task.Result{Outcome: task.Interrupted, Reason: "the engine hangs"}})
+	return t, existed, err
+}
+
+func TestACreateThatTheClusterHasFailedCanBeRepeated(t *testing.T) {
+	w := apitest.NewE2BWorldWith(t, func(c *apitest.Config) { c.Tasks = hanging{c.Reader.(*apitest.World)} }, access.Key{ID: "ann"})
+	w.Want(503, "the engine hangs", "POST", "/v2/sandboxes", "{}", append(apitest.E2BKey("ann"), api.HeaderIdempotencyKey, "once")...)
+	if left := w.Snapshot().ByKey("ann", "once"); left != nil {
+		t.Errorf("the idempotency key still belongs to %s", left.ID)
+	}
 }

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"net/http"
+	"slices"
 	"time"
 
 	"ecs/control/api/route"
@@ -66,7 +67,7 @@ func (h launcher) awaitLaunch(r *route.Request, l launch) (*task.Task, error) {
 		return nil, full
 	}
 	started, err := h.awaitStart(r, t, l.due)
-	if failed, ok := errors.AsType[*Error](err); ok && failed.Status == http.StatusServiceUnavailable && h.withdraw(r, t) {
+	if failed, ok := errors.AsType[*Error](err); ok && failed.Status == http.StatusServiceUnavailable && h.mayWithdraw(l) && h.withdraw(r, t) {
 		return nil, failed
 	}
 	if err == nil {
@@ -85,6 +86,12 @@ func (h launcher) awaitLaunch(r *route.Request, l launch) (*task.Task, error) {
 		return nil, final{err}
 	}
 	return started, nil
+}
+
+// mayWithdraw reports whether no caller can know a sandbox, and no other request waits for it.
+func (h launcher) mayWithdraw(l launch) bool {
+	now := h.State.Snapshot().Task(l.task.ID)
+	return now == nil || (l.isFirst || now.State == task.Finished) && !slices.ContainsFunc(now.Attempts, func(a task.Attempt) bool { return !a.StartedAt.IsZero() })
 }
 
 // awaitRoom waits until a sandbox has left the queue. As soon as more waiting is unlikely to help, it returns a
@@ -159,6 +166,8 @@ func (h launcher) awaitStart(r *route.Request, t *task.Task, due time.Time) (*ta
 			Message: "the cluster has failed to start the sandbox, so try again: " + now.Result.Reason}
 	case now == nil || now.Ending():
 		return nil, invalid("the sandbox of the image %s could not be started: %s", t.Spec.Image, h.Dialer.NotRunning(t.ID, now).Detail)
+	case errors.Is(err, route.ErrTimeUp) && now.State == task.Pending: // a node has passed it on, and the others are full
+		return nil, h.noRoom(r.Context(), now, startWithin)
 	case errors.Is(err, route.ErrTimeUp):
 		return nil, &Error{Status: http.StatusInternalServerError, Message: fmt.Sprintf(
 			"the sandbox has not started within %s: its image may be large; `ecsctl images warm` pulls it in advance", startWithin)}

@@ -16,7 +16,9 @@ func (s *Dialer) AwaitStart(ctx context.Context, t *task.Task) (*task.Task, erro
 	t, err := s.placed(ctx, t, time.Now().Add(s.Limits.Reply))
 	if err == nil && t.State != task.Running {
 		// The state learns of a start late, so a call that changes nothing finds out sooner.
-		_, err = s.Client(t).List(ctx)
+		if _, err = s.Client(t).List(ctx); err == nil {
+			t, err = s.placed(ctx, t, time.Now().Add(s.Limits.Reply)) // it may have been passed on to another node
+		}
 	}
 	return t, Problem(err)
 }

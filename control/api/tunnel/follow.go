@@ -14,7 +14,7 @@ import (
 	"ecs/internal/task"
 )
 
-// followingCall is the stream of one call. If a pause or a move ends the attempt before the request has reached the
+// followingCall is the stream of one call. If a pause, a move or a failed start ends the attempt before the request has reached the
 // container, the request goes to the next attempt.
 type followingCall struct {
 	dialer  *Dialer

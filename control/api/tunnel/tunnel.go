@@ -118,13 +118,14 @@ type helperCall struct {
 	asking  atomic.Bool   // connect waits for the agent's answer
 }
 
-// missed reports whether a pause or a move has ended the attempt, and the request has certainly not reached it.
+// missed reports whether a pause, a move or a failed start has ended the attempt, and the request has certainly not reached it.
 func (c *helperCall) missed() bool {
-	if c.sent {
+	now := c.State.Snapshot().Task(c.task.ID)
+	if now == nil || c.tunnel != nil {
 		return false
 	}
-	now := c.State.Snapshot().Task(c.task.ID)
-	return now != nil && now.EndedSaved(c.task.LastAttempt())
+	a := now.Attempt(c.task.LastAttempt())
+	return a != nil && (a.PassedOn || a.Outcome == task.Paused && !c.sent)
 }
 
 // watch ends the call when its attempt ends or the node shuts down.

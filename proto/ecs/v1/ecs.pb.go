@@ -9827,6 +9827,7 @@ type AttemptStatus struct {
 	StartedAt     int64                  `protobuf:"varint,2,opt,name=started_at,json=startedAt,proto3" json:"started_at,omitempty"` // running since
 	Result        *Result                `protobuf:"bytes,3,opt,name=result,proto3" json:"result,omitempty"`                         // set once, at the end
 	Bill          *Bill                  `protobuf:"bytes,4,opt,name=bill,proto3" json:"bill,omitempty"`                             // the durations that the agent measured
+	Offline       bool                   `protobuf:"varint,5,opt,name=offline,proto3" json:"offline,omitempty"`                      // it has started from the node's copy of an image whose source does not answer
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -9887,6 +9888,13 @@ func (x *AttemptStatus) GetBill() *Bill {
 		return x.Bill
 	}
 	return nil
+}
+
+func (x *AttemptStatus) GetOffline() bool {
+	if x != nil {
+		return x.Offline
+	}
+	return false
 }
 
 // HandOn asks the leader to move the output that this agent stores to other agents. The
@@ -16485,13 +16493,14 @@ const file_ecs_v1_ecs_proto_rawDesc = "" +
 	"spool_free\x18. \x01(\x03R\tspoolFree\"4\n" +
 	"\x06Parked\x12\x14\n" +
 	"\x05shape\x18\x01 \x01(\x04R\x05shape\x12\x14\n" +
-	"\x05count\x18\x02 \x01(\rR\x05count\"\x9d\x01\n" +
+	"\x05count\x18\x02 \x01(\rR\x05count\"\xb7\x01\n" +
 	"\rAttemptStatus\x12#\n" +
 	"\x05token\x18\x01 \x01(\v2\r.ecs.v1.TokenR\x05token\x12\x1d\n" +
 	"\n" +
 	"started_at\x18\x02 \x01(\x03R\tstartedAt\x12&\n" +
 	"\x06result\x18\x03 \x01(\v2\x0e.ecs.v1.ResultR\x06result\x12 \n" +
-	"\x04bill\x18\x04 \x01(\v2\f.ecs.v1.BillR\x04bill\"\b\n" +
+	"\x04bill\x18\x04 \x01(\v2\f.ecs.v1.BillR\x04bill\x12\x18\n" +
+	"\aoffline\x18\x05 \x01(\bR\aoffline\"\b\n" +
 	"\x06HandOn\"\x98\x01\n" +
 	"\x05Taken\x12#\n" +
 	"\x05token\x18\x01 \x01(\v2\r.ecs.v1.TokenR\x05token\x12\x18\n" +

@@ -67,7 +67,7 @@ func (w *workload) add(at time.Time, c state.Command) {
 }
 
 // Work adds about that many tasks over the last hour, and two batches. In a failing cluster, which needs
-// nine agents, one agent fails its tasks, one is unfit, one is lost, a control node is down, and a task is stuck.
+// nine agents, one agent is set aside, one is unfit, one is lost, a control node is down, and a task is stuck.
 func (s *Scene) Work(tasks int, failing bool) *Scene {
 	w := &workload{Scene: s, now: time.Now(), random: rand.New(rand.NewPCG(1, 2)), failing: failing}
 	s.archive = s.resultFiles()
@@ -132,23 +132,27 @@ func (w *workload) run(j job, id task.ID, at time.Time) {
 	r := task.Result{Outcome: task.Exited, HasExit: true, Stdout: streamOf(progress), Stderr: streamOf(""), OutputAddr: "agent",
 		Outputs: &task.Outputs{Bytes: int64(len(w.archive)), Entries: 2, SHA256: sha256.Sum256(w.archive)},
 		Usage:   task.Usage{CPU: times.Run * 6 / 10, MemoryPeak: 700<<20 + w.random.Int64N(1<<30)}}
-	page := "task-succeeded"
+	page, number := "task-succeeded", 1
 	switch luck := w.random.IntN(400); {
-	case broken && node == nodes[4]:
-		r.ExitCode, r.Stderr, page = 1, streamOf("fatal: can't write /tmp/cache: Input/output error\n"), "task-on-sick-node"
+	case broken && node == nodes[4] && j == jobs[0]:
+		w.add(at, state.Place{Decisions: []state.Decision{{Task: id, Attempt: 1, Node: node.ID, Epoch: node.Epoch}}})
+		at = at.Add(2 * time.Second)
+		w.add(at, state.Finish{AttemptID: task.AttemptID{Task: id, Attempt: 1, Epoch: node.Epoch}, PassOn: true,
+			Result: task.Result{Outcome: task.ImageUnavailable, Reason: "the registry can't be reached"}})
+		node, number, page = nodes[w.random.IntN(4)], 2, "task-passed-on"
 	case luck == 0:
 		r.Outcome, r.ExitCode, r.Usage.MemoryPeak, page = task.OOMKilled, 137, 2<<30, ""
 	case luck < 5:
 		r.ExitCode, r.Stderr, page = 1, streamOf(j.failure), "task-failed"
 	}
-	attempt, started := task.AttemptID{Task: id, Attempt: 1, Epoch: node.Epoch}, at.Add(times.Queued+times.Create)
-	w.add(at.Add(times.Queued), state.Place{Decisions: []state.Decision{{Task: id, Attempt: 1, Node: node.ID, Epoch: node.Epoch}}})
-	w.add(started, state.Progress{AttemptID: attempt, StartedAt: started})
+	attempt, started := task.AttemptID{Task: id, Attempt: number, Epoch: node.Epoch}, at.Add(times.Queued+times.Create)
+	w.add(at.Add(times.Queued), state.Place{Decisions: []state.Decision{{Task: id, Attempt: number, Node: node.ID, Epoch: node.Epoch}}})
+	w.add(started, state.Progress{AttemptID: attempt, StartedAt: started, Disproves: []int32{1}[:number-1]})
 	w.add(started.Add(times.Run), state.Finish{AttemptID: attempt, Result: r, Timings: times})
 	if started.Add(times.Run).After(w.now) {
 		page = "task-running"
 	}
-	if j == jobs[0] && page != "" && (w.Pages[page] == "" || page == "task-on-sick-node") {
+	if j == jobs[0] && page != "" && w.Pages[page] == "" {
 		w.Pages[page] = "tasks/" + string(id)
 	}
 }
