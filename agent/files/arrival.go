@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io/fs"
 	"os"
 	"sync"
 	"time"
@@ -36,21 +37,23 @@ var (
 // connect before the attempt is ready, and again after a broken connection. The newest sender
 // replaces the others.
 type Arrival struct {
-	ready chan struct{} // closed when the attempt is ready for its files
-	over  chan struct{} // closed when the attempt has stopped waiting
-	turn  chan struct{} // a semaphore, held by the sender whose files are being stored
+	makeRoom func(ctx context.Context, bytes int64)
+	ready    chan struct{} // closed when the attempt is ready for its files
+	over     chan struct{} // closed when the attempt has stopped waiting
+	turn     chan struct{} // a semaphore, held by the sender whose files are being stored
 
-	mu      sync.Mutex
-	replace context.CancelCauseFunc // ends the newest sender; nil: there was none
-	heard   time.Time               // when something arrived last
-	problem string                  // why the last sender failed
-	full    time.Time               // since when every sender has failed on a full disk; zero if the last one did not
-	path    string                  // the path of the tar, once it has arrived
+	mu         sync.Mutex
+	replace    context.CancelCauseFunc // ends the newest sender; nil: there was none
+	heard      time.Time               // when something arrived last
+	problem    string                  // why the last sender failed
+	full       time.Time               // since when every sender has failed on a full disk; zero if the last one did not
+	unwritable bool                    // the last sender has failed on another error of the disk
+	path       string                  // the path of the tar, once it has arrived
 }
 
-// NewArrival returns an Arrival whose attempt is not ready yet.
-func NewArrival() *Arrival {
-	return &Arrival{ready: make(chan struct{}), over: make(chan struct{}), turn: make(chan struct{}, 1)}
+// NewArrival returns an Arrival whose attempt is not ready yet. It calls makeRoom if the disk lacks so many bytes.
+func NewArrival(makeRoom func(ctx context.Context, bytes int64)) *Arrival {
+	return &Arrival{makeRoom: makeRoom, ready: make(chan struct{}), over: make(chan struct{}), turn: make(chan struct{}, 1)}
 }
 
 // Close ends the wait, and returns the path of the tar if it has arrived.
@@ -102,7 +105,13 @@ func (a *Arrival) Receive(ctx context.Context, dir string, begin func() error, n
 	if err := begin(); err != nil {
 		return err
 	}
-	path, err := Receive(dir, &pieceReader{ctx: ctx, to: a, next: next}, InputLimits())
+	limits := InputLimits()
+	limits.makeRoom = func(bytes int64) {
+		ctx, cancel := context.WithTimeout(ctx, silenceTimeout/3)
+		defer cancel()
+		a.makeRoom(ctx, bytes)
+	}
+	path, err := Receive(dir, &pieceReader{ctx: ctx, to: a, next: next}, limits)
 	if err == nil && !a.take(path) {
 		err = errors.Join(ErrNotAwaited, os.Remove(path))
 	}
@@ -116,7 +125,7 @@ func (a *Arrival) Receive(ctx context.Context, dir string, begin func() error, n
 func (a *Arrival) failed(err error) bool {
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	a.problem = problemOf(err)
+	a.problem, a.unwritable = problemOf(err), errors.As(err, new(*fs.PathError))
 	if !errors.Is(err, ErrDiskFull) {
 		a.full = time.Time{}
 		return false
@@ -205,6 +214,9 @@ func (a *Arrival) end(why string) (string, error) {
 	defer a.mu.Unlock()
 	if !a.full.IsZero() {
 		return "", ErrDiskFull // the node's fault, so the attempt is repeated
+	}
+	if a.unwritable {
+		return "", errors.New("the node can't store the files of the task: " + a.problem)
 	}
 	if a.problem != "" {
 		why += "; before that: " + a.problem

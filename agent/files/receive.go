@@ -20,10 +20,10 @@ import (
 )
 
 const (
-	// spare is what has to stay free on the disk, besides the space for the unpacked files.
-	spare = 1 << 30
-	// lookEvery is the number of bytes between two checks of the free space.
-	lookEvery = 64 << 20
+	// spare is what has to stay free on the disk, besides the space for the unpacked files, or 1/smallDisk of it if that is less.
+	spare, smallDisk = 1 << 30, 20
+	// looks is how often the free space is checked while that many bytes arrive.
+	looks = 16
 	// small is the size up to which a tar needs no spare space: a node that takes tasks has that much.
 	small   = 4 << 20
 	buffer  = 256 << 10
@@ -55,7 +55,7 @@ func Receive(dir string, from io.Reader, l Limits) (name string, err error) {
 		return "", err
 	}
 	sum := newChecksum()
-	out := bufio.NewWriterSize(io.MultiWriter(&file{File: f, nextLook: small}, sum), buffer)
+	out := bufio.NewWriterSize(io.MultiWriter(&file{File: f, nextLook: small, makeRoom: l.makeRoom}, sum), buffer)
 	arriving := &source{from: from, left: l.Bytes}
 	if err = store(out, arriving, l); err != nil {
 		err = cmp.Or(arriving.err, err) // the tar ended because of the sender's error
@@ -129,20 +129,35 @@ func (s *source) Read(p []byte) (int, error) {
 // file writes to the disk as long as there is space.
 type file struct {
 	*os.File
+	makeRoom func(bytes int64)
 	written  int64
 	nextLook int64 // the free space is checked before the file grows beyond this size
 }
 
+// look checks that the disk has the bytes which are needed to go on until the next look, and to unpack the tar.
+func (f *file) look() (need int64, err error) {
+	var disk unix.Statfs_t
+	if err := unix.Fstatfs(int(f.Fd()), &disk); err != nil {
+		return 0, fmt.Errorf("find the free space of the disk: %w", err)
+	}
+	keep := min(spare, int64(disk.Blocks)*disk.Bsize/smallDisk)
+	if need = f.written + 2*keep/looks; int64(disk.Bavail)*disk.Bsize < need+keep {
+		return need, ErrDiskFull
+	}
+	f.nextLook += keep / looks
+	return need, nil
+}
+
 func (f *file) Write(p []byte) (int, error) {
 	if f.written+int64(len(p)) > f.nextLook {
-		var disk unix.Statfs_t
-		if err := unix.Fstatfs(int(f.Fd()), &disk); err != nil {
-			return 0, fmt.Errorf("find the free space of the disk: %w", err)
+		need, err := f.look()
+		if errors.Is(err, ErrDiskFull) && f.makeRoom != nil {
+			f.makeRoom(need)
+			_, err = f.look()
 		}
-		if free := int64(disk.Bavail) * disk.Bsize; free < f.written+lookEvery+spare {
-			return 0, ErrDiskFull
+		if err != nil {
+			return 0, err
 		}
-		f.nextLook += lookEvery
 	}
 	n, err := f.File.Write(p)
 	f.written += int64(n)

@@ -15,7 +15,6 @@ import (
 // A disk is short while it has less than leastFree left, or a twentieth of its size if that is less. The same holds for its
 // inodes. In units of that amount, this happens as it fills:
 //
-//	4    images that have been idle for a while are removed
 //	2    all images that no task uses are removed, one after the other
 //	5/4  downloads of images wait
 //	1    the owner who holds the most gives way; the node takes no tasks if nobody holds much
@@ -23,7 +22,9 @@ import (
 const (
 	leastFree = 1 << 30
 	smallDisk = 20
-	unlimited = 1 << 60
+	// Idle images are removed earlier, to keep 1/comfortPart free. A full cache then does not fire the alert ECSDiskNearlyFull.
+	comfortPart = 6
+	unlimited   = 1 << 60
 )
 
 // Disk is a file system that tasks write to.
@@ -93,7 +94,7 @@ func (h *Monitor) Room() images.Room {
 	engine, room := h.Engine(), images.Room{Spare: images.Space{Bytes: unlimited, Inodes: unlimited}}
 	for _, d := range h.cfg.Disks(engine.Dir, engine.Layers) {
 		if d.room()-2*d.least() < min(room.Spare.Bytes, room.Spare.Inodes) {
-			room.Overdraft, room.Comfort = d.least()*3/4, 2*d.least()
+			room.Overdraft, room.Comfort = d.least()*3/4, d.Size/comfortPart-2*d.least()
 		}
 		room.Spare = images.Space{Bytes: min(room.Spare.Bytes, d.Free-2*d.least()), Inodes: min(room.Spare.Inodes, d.free().Inodes-2*d.least())}
 	}

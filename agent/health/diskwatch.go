@@ -4,7 +4,6 @@ import (
 	"context"
 	"fmt"
 	"log/slog"
-	"maps"
 	"math"
 	"sync"
 	"time"
@@ -69,6 +68,7 @@ type diskWatch struct {
 	inodeSize int64        // see Disk.inodeSize; 0 unless inodes are scarcer than bytes
 	claim     images.Space // the room that an image is to get
 	claimEnds time.Time
+	released  time.Time // when the container of a program that was ended here has last released its image
 	writers   map[task.AttemptID]*writer
 	counts    chan counted
 	slots     chan struct{} // one for each count in progress
@@ -85,6 +85,8 @@ type writer struct {
 	restraint restraint
 	shown     shownSize
 	counting  bool
+	cutOff    bool // the last count ran out of time
+	killed    bool
 	counted   time.Time     // when the last count ended; zero: there was none
 	at        int64         // the value of diskWatch.shrunk when the last count began
 	next      time.Time     // the earliest time of the next count
@@ -143,7 +145,7 @@ func (w *diskWatch) look(ctx context.Context) time.Duration {
 		lacks = w.lack(d, d.least()*5/4, w.claim)
 	}
 	if lacks <= 0 {
-		w.short = time.Time{}
+		w.short, w.claimEnds = time.Time{}, time.Time{} // the image that has claimed the room now fills it
 	} else if w.short.IsZero() {
 		w.short = time.Now()
 	}
@@ -198,7 +200,13 @@ func (w *diskWatch) update() error {
 	if err != nil {
 		return err
 	}
-	maps.DeleteFunc(w.writers, func(id task.AttemptID, _ *writer) bool { return programs[id] == nil })
+	for id, t := range w.writers {
+		if programs[id] == nil {
+			if delete(w.writers, id); t.killed && t.Layers != nil {
+				w.released = time.Now()
+			}
+		}
+	}
 	for id, p := range programs {
 		if w.writers[id] == nil {
 			w.writers[id] = &writer{at: w.shrunk, timeout: firstCount}
@@ -216,6 +224,8 @@ func (w *diskWatch) update() error {
 func (w *diskWatch) isDue(t *writer) bool {
 	limit, short := t.DiskLimit, !w.short.IsZero()
 	switch {
+	case !t.counting && short && w.outdated(t) && (t.cutOff || w.shrunk > t.at) && time.Since(w.short) < chooseAfter:
+		return true // an old count could make the wrong owner give way
 	case t.counting || time.Now().Before(t.next) || limit == 0 && !short:
 		return false
 	case t.counted.IsZero() && short, short && w.shrunk > t.at:
@@ -260,7 +270,7 @@ func (w *diskWatch) note(c counted) {
 	t.counting, t.counted, t.bytes, t.inodes = false, time.Now(), c.Bytes, c.Inodes
 	t.growing = !first && t.load() > before+diskSlack
 	t.restraint.counted(t.load())
-	t.next = time.Now().Add(countShare * c.took)
+	t.next, t.cutOff = time.Now().Add(countShare*c.took), c.err != nil && c.took >= t.timeout/2
 	if c.err != nil {
 		t.timeout = min(2*t.timeout, longestCount)
 		t.Log.Warn("could not count all that a program has written", "bytes", c.Bytes, "err", c.err)
@@ -270,7 +280,7 @@ func (w *diskWatch) note(c counted) {
 // end kills a program at once.
 func (w *diskWatch) end(t *writer, why string) {
 	t.Log.Warn("ending a program because of what it has written", "bytes", t.bytes, "inodes", t.inodes, "free", w.free.Bytes)
-	t.over = time.Now()
+	t.over, t.killed = time.Now(), true
 	if w.inodeSize > 0 {
 		t.inodes += (w.shrunk - t.at) / w.inodeSize
 	}

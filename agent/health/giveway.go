@@ -11,8 +11,10 @@ import (
 )
 
 const (
-	// chooseAfter is how long a choice waits for a new count of every program.
-	chooseAfter = 200 * time.Millisecond
+	// chooseAfter is how long a choice waits for a new and complete count of every program, and chooseSoon how long on a critical disk.
+	chooseAfter, chooseSoon = 10 * time.Second, 200 * time.Millisecond
+	// imageGoneWithin is how long the image of an ended program is expected to outlast its container.
+	imageGoneWithin = 3 * time.Second
 	// removedWithin is how long the files of an ended program are expected to be removed soon.
 	removedWithin = 30 * time.Second
 	// claimLasts is how long a claim holds unless it is repeated, and claimCount how old a count may be that decides on one.
@@ -36,10 +38,11 @@ func (w *diskWatch) weigh(bytes, inodes int64) int64 {
 }
 
 func (w *diskWatch) holdings() holdings {
-	users := make(map[string]int64) // by layer
+	users, owner, common := map[string]int64{}, map[string]string{}, map[string]bool{} // by layer
 	for _, t := range w.writers {
 		for _, l := range t.Layers {
-			users[l.Dir]++
+			common[l.Dir] = common[l.Dir] || users[l.Dir] > 0 && owner[l.Dir] != t.Owner
+			users[l.Dir], owner[l.Dir] = users[l.Dir]+1, t.Owner
 		}
 	}
 	h := holdings{of: map[*writer]int64{}, held: map[string]int64{}, written: map[string]int64{}}
@@ -47,7 +50,9 @@ func (w *diskWatch) holdings() holdings {
 		own := w.weigh(t.bytes, t.inodes)
 		h.of[t] = own
 		for _, l := range t.Layers {
-			h.of[t] += w.weigh(l.Bytes, l.Inodes) / users[l.Dir]
+			if !common[l.Dir] { // no owner could free such a layer
+				h.of[t] += w.weigh(l.Bytes, l.Inodes) / users[l.Dir]
+			}
 		}
 		if t.over.IsZero() {
 			h.running = append(h.running, t)
@@ -63,7 +68,8 @@ func (w *diskWatch) holdings() holdings {
 // largest returns the program that gives way first, or nil. It belongs to the owner who holds the most. Programs without a
 // disk limit that hold at least much come before the others, which stay within what they asked for.
 func (h holdings) largest(much int64) *writer {
-	if len(h.running) == 0 {
+	holders := slices.DeleteFunc(slices.Clone(h.running), func(t *writer) bool { return h.of[t] == 0 || t.Container == nil })
+	if len(holders) == 0 {
 		return nil
 	}
 	unbounded := func(t *writer) int64 {
@@ -72,16 +78,23 @@ func (h holdings) largest(much int64) *writer {
 		}
 		return h.of[t]
 	}
-	return slices.MaxFunc(h.running, func(a, b *writer) int {
-		return cmp.Or(cmp.Compare(h.held[a.Owner], h.held[b.Owner]), cmp.Compare(unbounded(a), unbounded(b)), cmp.Compare(h.of[a], h.of[b]))
+	return slices.MaxFunc(holders, func(a, b *writer) int {
+		return cmp.Or(cmp.Compare(h.held[a.Owner], h.held[b.Owner]), cmp.Compare(unbounded(a), unbounded(b)), cmp.Compare(h.of[a], h.of[b]),
+			cmp.Compare(a.restraint.strikes, b.restraint.strikes))
 	})
 }
 
 // giveWay stops a program of the owner who holds the most of a disk that lacks that much, if that helps. It reports whether
 // the tasks hold enough for the node to stay open.
 func (w *diskWatch) giveWay(ctx context.Context, d Disk, lacks int64) (open bool) {
+	patience := chooseAfter
+	if d.critical() {
+		patience = chooseSoon
+	} else if time.Since(w.released) < imageGoneWithin {
+		return true
+	}
 	for _, t := range w.writers {
-		if t.over.IsZero() && t.counting && t.counted.Before(w.short) && time.Since(w.short) < chooseAfter {
+		if t.over.IsZero() && t.counting && w.outdated(t) && time.Since(w.short) < patience {
 			return true
 		}
 	}
@@ -105,6 +118,9 @@ func (w *diskWatch) giveWay(ctx context.Context, d Disk, lacks int64) (open bool
 	return open
 }
 
+// outdated reports whether the files of a program have not been counted in full since the disk became short.
+func (w *diskWatch) outdated(t *writer) bool { return t.counted.Before(w.short) || t.cutOff }
+
 // Claim does what images.Node.Claim describes.
 func (h *Monitor) Claim(ctx context.Context, c images.Claim) (hope bool) {
 	h.ask(ctx, func(ctx context.Context, w *diskWatch) { hope = w.judgeClaim(ctx, c) })
@@ -119,8 +135,8 @@ func (w *diskWatch) judgeClaim(ctx context.Context, c images.Claim) (hope bool) 
 		return false
 	}
 	passing, unknown := false, false
-	for _, t := range w.writers {
-		passing = passing || t.HasImage && (t.Sandbox == nil || !t.over.IsZero())
+	for id, t := range w.writers {
+		passing = passing || id.Task != c.Task && t.HasImage && (t.Sandbox == nil || !t.over.IsZero())
 		if t.Container != nil && t.over.IsZero() && time.Since(t.next) > claimCount {
 			if unknown = true; !t.counting {
 				w.count(ctx, t, func() {})

@@ -126,18 +126,30 @@ func (c *collector) makeRoom(ctx context.Context, need Space) {
 
 // trim removes idle images beyond Config.CacheBytes, and those that leave little room for what tasks write.
 func (c *collector) trim(ctx context.Context) {
+	c.alone(ctx, func() {
+		for _, image := range c.unused(idleAfter) {
+			if len(image.layers) == 1 && image.layers[0].Bytes == 0 {
+				c.remove(ctx, image, "its pull has failed")
+			}
+		}
+	})
 	c.removeWhile(ctx, idleAfter, "the cache is full", func(unused []cached) bool {
-		room := c.cfg.Node.Room()
-		return c.cfg.CacheBytes > 0 && sizeOf(unused) > c.cfg.CacheBytes || !room.Spare.covers(Space{room.Comfort, room.Comfort})
+		room, size := c.cfg.Node.Room(), sizeOf(unused)
+		// A few images stay on a large disk that something else has filled, because their removal would hardly help.
+		lacks := room.Comfort - room.Spare.Bytes
+		return c.cfg.CacheBytes > 0 && size > c.cfg.CacheBytes || lacks > 0 && size > lacks/4 || room.Spare.Inodes < room.Comfort
 	})
 }
 
-// removeDamaged removes the image with that id and all that share its damaged layers, because the engine would otherwise keep
-// those. It removes none while one is in use, and reports whether they are gone.
-func (c *collector) removeDamaged(ctx context.Context, id string) (gone bool) {
+// removeDamaged removes those of the named images that are still damaged. It removes none while one is in use, and reports
+// whether they are gone.
+func (c *collector) removeDamaged(ctx context.Context, names []string) (gone bool) {
+	whole := func(name string) bool { // another task may have repaired it
+		found, err := c.cfg.Store.Inspect(ctx, name)
+		return !errors.As(err, new(*runtime.UnreadableImage)) && len(c.surveyor.damagedWith(found.ID)) == 0
+	}
 	c.alone(ctx, func() {
-		names := c.surveyor.damagedWith(id)
-		group := slices.DeleteFunc(c.list(), func(image cached) bool { return !slices.Contains(names, image.name) })
+		group := slices.DeleteFunc(c.list(), func(image cached) bool { return !slices.Contains(names, image.name) || whole(image.name) })
 		gone = !slices.ContainsFunc(group, func(image cached) bool { return image.inUse }) &&
 			!slices.ContainsFunc(group, func(image cached) bool { return !c.remove(ctx, image, "it is damaged") })
 	})
@@ -148,6 +160,9 @@ func (c *collector) removeDamaged(ctx context.Context, id string) (gone bool) {
 // remove reports whether its shelf no longer has the image.
 func (c *collector) remove(ctx context.Context, image cached, why string) bool {
 	found, err := c.cfg.Store.Inspect(ctx, image.name)
+	if errors.As(err, new(*runtime.UnreadableImage)) {
+		found.ID, err = c.surveyor.IDOf(image.name), nil
+	}
 	if err == nil && (!found.Tagged || task.IsStoredImage(image.name)) {
 		c.cfg.Node.Release(ctx, found.ID)
 		if err = c.cfg.Store.Remove(ctx, image.name); err == nil {

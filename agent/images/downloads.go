@@ -3,6 +3,7 @@ package images
 import (
 	"context"
 	"errors"
+	"fmt"
 	"math"
 	"slices"
 	"strings"
@@ -19,15 +20,19 @@ const (
 	calmPause, busyPause = time.Second, 50 * time.Millisecond
 	// roomPause is how often a download that waits for room looks again.
 	roomPause = 250 * time.Millisecond
-	// A task that may find room on another node waits for firstPatience while no room is freed. One that has come back waits for
-	// lastPatience before programs are ended for it.
+	// A task that may find room on another node waits for firstPatience. One that has come back waits until no room has
+	// been freed for lastPatience before programs are ended for it.
 	firstPatience, lastPatience = 5 * time.Second, 2 * time.Minute
+	// reservedFor is how long a download keeps new ones from the room that it has announced. Its registry may be slow on purpose.
+	reservedFor = 30 * time.Second
 	// maxOverflows is how often a download is tried that turns out larger than the room.
 	maxOverflows = 4
 )
 
 var (
 	errNoRoom = errors.New("the node's disk has too little free space or too few free inodes for it")
+	// errImpatient is errNoRoom for a task that has not waited for long.
+	errImpatient = fmt.Errorf("%w", errNoRoom)
 	// These are the reasons for which a download is cancelled and repeated.
 	errMustWait = errors.New("the download has to wait for room")
 	errOverflow = errors.New("the download has filled the disk")
@@ -43,6 +48,8 @@ type downloads struct {
 
 	mu     sync.Mutex
 	active []*download
+	// clean says that no download has failed since dropPartial, and cleaning that it runs.
+	clean, cleaning bool
 }
 
 // download is one pull or load. downloads.mu guards its fields while it is active.
@@ -51,7 +58,14 @@ type download struct {
 	alone  bool  // it has overflowed before, so it gets all the room that there is
 	room   Space // what was usable when it began
 	inodes bool  // they were scarcer than bytes at the last look
+	shared bool  // other downloads were active then
+	began  time.Time
 	cancel context.CancelCauseFunc
+}
+
+// heeds reports whether d leaves the room that another active download needs.
+func (d *download) heeds(other *download) bool {
+	return other != d && (d.alone || time.Since(other.began) < reservedFor)
 }
 
 // transfer brings an image to the engine. It calls expect whenever it learns that the image needs more bytes.
@@ -69,7 +83,7 @@ func (s *downloads) run(ctx context.Context, q Request, bytes int64, do transfer
 			continue
 		case !errors.Is(err, errOverflow):
 			return err
-		case !d.alone:
+		case !d.alone || d.shared:
 			d.alone = true
 		case d.inodes:
 			d.need.Inodes = d.room.Inodes*3/2 + 1
@@ -90,6 +104,9 @@ func (s *downloads) try(ctx context.Context, q Request, d *download, do transfer
 	defer s.leave(d)
 	wait.Notify(s.wake)
 	err := do(ctx, func(bytes int64) { s.expect(ctx, d, bytes) })
+	s.mu.Lock()
+	s.clean = s.clean && err == nil
+	s.mu.Unlock()
 	switch _, known := errors.AsType[*runtime.Failure](err); {
 	case err != nil && ctx.Err() != nil:
 		return context.Cause(ctx)
@@ -103,6 +120,9 @@ func (s *downloads) try(ctx context.Context, q Request, d *download, do transfer
 func (s *downloads) await(ctx context.Context, q Request, d *download) error {
 	since, removed := time.Now(), s.collector.removed.Load()
 	for {
+		if d.alone || !s.node.Room().Spare.covers(d.need) {
+			s.dropPartial(ctx)
+		}
 		others, busy := s.reserved(d)
 		// The containerd image store also frees the compressed layers. An image that cannot fit must not displace all others.
 		unused := s.collector.unused(0)
@@ -116,11 +136,11 @@ func (s *downloads) await(ctx context.Context, q Request, d *download) error {
 			return nil
 		}
 		_, overtaken := s.reserved(d)
-		if now := s.collector.removed.Load(); now != removed && q.returned || mayFit && (busy || overtaken) {
+		if now := s.collector.removed.Load(); q.returned && (now != removed || mayFit && (busy || overtaken)) {
 			since, removed = time.Now(), now
 		} else if waited := time.Since(since); !q.returned && waited > firstPatience {
-			return errNoRoom
-		} else if claim := (Claim{Owner: q.Owner, Need: d.need, Sandboxes: q.returned, Programs: waited > lastPatience}); (!mayFit || len(unused) == 0) &&
+			return errImpatient
+		} else if claim := (Claim{Owner: q.Owner, Task: q.Task, Need: d.need, Sandboxes: q.returned, Programs: waited > lastPatience}); (!mayFit || len(unused) == 0 && !busy && !overtaken) &&
 			!s.node.Claim(ctx, claim) && len(s.collector.unused(0)) <= len(unused) {
 			return errNoRoom
 		}
@@ -135,11 +155,11 @@ func (s *downloads) reserved(except *download) (bytes int64, busy bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	for _, d := range s.active {
-		if d != except {
+		if except.heeds(d) {
 			bytes, busy = bytes+d.need.Bytes, true
 		}
 	}
-	return bytes, busy
+	return bytes, busy || s.cleaning
 }
 
 // enter makes a download active if it has room now.
@@ -148,14 +168,17 @@ func (s *downloads) enter(d *download) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	for _, other := range s.active {
-		if room.Bytes -= other.need.Bytes; other.alone && d.alone {
+		if other.alone && d.alone {
 			return false
 		}
+		if d.heeds(other) {
+			room.Bytes -= other.need.Bytes
+		}
 	}
-	if !room.covers(d.need) {
+	if !room.covers(d.need) || s.cleaning {
 		return false
 	}
-	d.room, s.active = room, append(s.active, d)
+	d.room, d.began, s.active = room, time.Now(), append(s.active, d)
 	return true
 }
 
@@ -184,16 +207,36 @@ func (s *downloads) expect(ctx context.Context, d *download, bytes int64) {
 	}
 }
 
+// dropPartial has the engine free what failed downloads have left, unless one is active.
+func (s *downloads) dropPartial(ctx context.Context) {
+	cfg := &s.collector.cfg
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.clean || len(s.active) > 0 || cfg.DropPartial == nil {
+		return
+	}
+	s.clean, s.cleaning = true, true
+	s.mu.Unlock()
+	if err := cfg.DropPartial(ctx); err != nil && ctx.Err() == nil {
+		cfg.Log.Warn("the engine has not freed the layers of cancelled pulls", "err", err)
+	}
+	s.mu.Lock()
+	s.cleaning = false
+}
+
 // guard removes images while the disks are short, until ctx ends. If that is not enough, it cancels the downloads before
 // they make tasks fail.
 func (s *downloads) guard(ctx context.Context) {
 	for wait.Sleep(ctx, busyPause) == nil {
-		s.collector.makeRoom(ctx, Space{})
+		if !s.node.Room().Spare.covers(Space{}) {
+			s.dropPartial(ctx)
+			s.collector.makeRoom(ctx, Space{})
+		}
 		room := s.node.Room()
 		s.mu.Lock()
 		busy := len(s.active) > 0
 		for _, d := range s.active {
-			if d.inodes = room.Spare.Inodes < room.Spare.Bytes; !room.usable().covers(Space{}) {
+			if d.inodes, d.shared = room.Spare.Inodes < room.Spare.Bytes, len(s.active) > 1; !room.usable().covers(Space{}) {
 				d.cancel(errOverflow)
 			}
 		}

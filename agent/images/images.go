@@ -51,6 +51,8 @@ const (
 	// localRecheck is how long an image from a registry runs without checking again
 	// whether there is a local image of that name.
 	localRecheck = time.Second
+	// confirmWithin is how long the source of a present image may take to show that it answers, which then holds for confirmedFor.
+	confirmWithin, confirmedFor = 2 * time.Second, 250*time.Millisecond
 
 	permissions = 10_000 // size of the cache of permissions
 	knownNames  = 1_000  // size of the caches of image names
@@ -75,6 +77,8 @@ type Request struct {
 	Key task.ImageKey
 	// Task is empty for a prewarm request.
 	Task task.ID
+	// Again says that the task has had an attempt before. The result then tells whether the image's source answers.
+	Again bool
 
 	returned bool // the task was turned away before, so no other node can take it
 }
@@ -82,6 +86,8 @@ type Request struct {
 // Config holds the settings of New.
 type Config struct {
 	Store runtime.ImageStore
+	// DropPartial frees what cancelled pulls have left on the engine. It is optional.
+	DropPartial func(context.Context) error
 	// DefaultRegistry replaces Docker Hub for names without a registry: "xubuntu:latest"
 	// then means <DefaultRegistry>/xubuntu:latest, without the "library/" that only
 	// Docker Hub has. Empty: docker.io.
@@ -153,11 +159,11 @@ type Images struct {
 	names    *lru.Cache[string, string]    // by requested reference: the digest that it last meant on the engine
 	notLocal *lru.Cache[string, time.Time] // by requested reference: when the engine last had no local image of that name
 
-	checks sharedCalls[permissionKey, permission]
-	pulls  sharedCalls[string, pulled] // by repository@digest
-	turns  *turns
-	pulled *pulledImages
-	stored *storedImages
+	checks, confirms sharedCalls[permissionKey, permission]
+	pulls            sharedCalls[string, pulled] // by repository@digest
+	turns            *turns
+	pulled           *pulledImages
+	stored           *storedImages
 
 	collector  *collector
 	downloads  *downloads
@@ -214,8 +220,11 @@ func newLRU[K comparable, V any](size int) *lru.Cache[K, V] {
 func (i *Images) Ensure(ctx context.Context, q Request) (runtime.Image, error) {
 	q.returned = q.Task != "" && i.turnedAway.Contains(q.Task)
 	image, err := i.find(ctx, q)
-	if err == nil && len(i.surveyor.damagedWith(image.ID)) > 0 {
-		image, err = i.repair(ctx, q, image)
+	for q.returned && errors.Is(err, errImpatient) { // it has shared the download of a task that could go elsewhere
+		image, err = i.find(ctx, q)
+	}
+	if names := i.damaged(ctx, image, err); len(names) > 0 {
+		image, err = i.repair(ctx, q, image, names)
 	}
 	if errors.Is(err, errNoRoom) || errors.Is(err, ErrDamaged) {
 		i.turnedAway.Add(q.Task, struct{}{})
@@ -266,7 +275,21 @@ func (i *Images) ensure(ctx context.Context, ref reference, q Request) (runtime.
 			return runtime.Image{}, err
 		}
 	}
-	return i.obtain(ctx, ref, p.digest, key.caller, q)
+	offline := q.Again && !i.answers(ctx, ref, key, q.Auth)
+	image, err := i.obtain(ctx, ref, p.digest, key.caller, q)
+	image.Offline = offline
+	return image, err
+}
+
+// answers reports whether the registry of an image that the caller may use answers now.
+func (i *Images) answers(ctx context.Context, ref reference, key permissionKey, auth *task.RegistryAuth) bool {
+	if p, _ := i.allowed.Peek(key); time.Since(p.checked) < confirmedFor || time.Since(p.checked) > Fresh {
+		return time.Since(p.checked) < Fresh // an older permission is in use because the registry has just failed
+	}
+	ctx, cancel := context.WithTimeout(ctx, confirmWithin)
+	defer cancel()
+	_, err := i.confirms.do(ctx, key, func(ctx context.Context, _ func()) (permission, error) { return i.check(ctx, ref, key, auth) })
+	return err == nil
 }
 
 // obtain returns the image with a digest that the caller may use, and pulls it if necessary.
@@ -288,7 +311,7 @@ func (i *Images) accept(ref reference, digest string, stored runtime.StoredImage
 		return runtime.Image{}, err
 	}
 	i.names.Add(ref.asked, digest)
-	i.pulled.touch(ref.at(digest))
+	i.pulled.touch(ref.at(digest), stored)
 	return runtime.Image{ID: stored.ID, Digest: digest}, nil
 }
 

@@ -1,6 +1,10 @@
 package images
 
-import "context"
+import (
+	"context"
+
+	"ecs/internal/task"
+)
 
 // Node is what Images needs to know of the disks and the tasks of its node. Its methods are safe for concurrent use.
 type Node interface {
@@ -35,6 +39,7 @@ func (r Room) usable() Space { return Space{r.Spare.Bytes + r.Overdraft, r.Spare
 // Claim asks for the room that an owner's image needs. Only an owner who holds more than this one would with the image gives way.
 type Claim struct {
 	Owner string
+	Task  task.ID
 	Need  Space
 	// Sandboxes lets the claim end sandboxes if no program runs that will end by itself. Programs lets it end any task.
 	Sandboxes, Programs bool

@@ -60,6 +60,7 @@ func (i *Images) fetch(ctx context.Context, ref reference, digest string, q Requ
 	}
 	defer end()
 	persist()
+	defer i.pulled.begin(name, q.Owner)()
 	began := time.Now()
 	corrupt := 0
 	err = retry(ctx, func() (again bool, err error) {
@@ -92,8 +93,8 @@ func (i *Images) fetch(ctx context.Context, ref reference, digest string, q Requ
 	if err != nil {
 		return runtime.StoredImage{}, fmt.Errorf("find %s after its pull: %w", name, err)
 	}
-	i.surveyor.fetched(stored.ID, name, began)
-	i.pulled.add(name, q.Owner, stored)
+	i.surveyor.fetched(stored.ID, name, digest, began)
+	i.pulled.touch(name, stored)
 	return stored, nil
 }
 

@@ -23,9 +23,10 @@ type pulledImages struct {
 
 // use is the last use of an image.
 type use struct {
-	Bytes int64     `json:"bytes"` // as the engine reports them, with layers that it shares with others
+	Bytes int64     `json:"bytes"` // as the engine reports them, with layers that it shares with others; 0 until a pull has succeeded
 	Used  time.Time `json:"used"`
 	Owner string    `json:"owner,omitempty"`
+	pulls int       // that are under way
 }
 
 func openPulled(path string, log *slog.Logger) *pulledImages {
@@ -34,20 +35,26 @@ func openPulled(path string, log *slog.Logger) *pulledImages {
 	return p
 }
 
-// add records an image that was pulled.
-func (p *pulledImages) add(name, owner string, image runtime.StoredImage) {
-	p.mu.Lock()
-	p.images[name] = use{Bytes: image.Bytes, Used: time.Now(), Owner: owner}
-	p.mu.Unlock()
-	p.save()
+// begin records an image before its pull, because the engine may complete that although the agent has ended or given up.
+func (p *pulledImages) begin(name, owner string) (end func()) {
+	change := func(pulls int) {
+		p.mu.Lock()
+		u := p.images[name]
+		u.Used, u.Owner, u.pulls = time.Now(), owner, u.pulls+pulls
+		p.images[name] = u
+		p.mu.Unlock()
+		p.save()
+	}
+	change(1)
+	return func() { change(-1) }
 }
 
 // touch records that a task uses an image.
-func (p *pulledImages) touch(name string) {
+func (p *pulledImages) touch(name string, image runtime.StoredImage) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if u, ok := p.images[name]; ok {
-		u.Used = time.Now()
+		u.Used, u.Bytes = time.Now(), max(1, image.Bytes)
 		p.images[name] = u
 	}
 }
@@ -59,7 +66,7 @@ func (p *pulledImages) list(running map[string][]string) (all []cached) {
 	defer p.mu.Unlock()
 	for name, u := range p.images {
 		_, digest, _ := strings.Cut(name, "@")
-		inUse := slices.Contains(digests, digest)
+		inUse := u.pulls > 0 || slices.Contains(digests, digest)
 		if inUse {
 			u.Used = time.Now()
 			p.images[name] = u
@@ -72,7 +79,9 @@ func (p *pulledImages) list(running map[string][]string) (all []cached) {
 // forget implements shelf.
 func (p *pulledImages) forget(name string) {
 	p.mu.Lock()
-	delete(p.images, name)
+	if p.images[name].pulls == 0 {
+		delete(p.images, name)
+	}
 	p.mu.Unlock()
 	p.gone(name)
 	p.save()

@@ -25,10 +25,13 @@ func TestCacheRemovesWhatWasUnusedForLongestAfterARestart(t *testing.T) {
 		s.images["r@operators"] = runtime.StoredImage{Bytes: 1000}
 		for _, name := range []string{"r@busy", "r@tagged", "r@old", "r@used", "r@new"} {
 			s.images[name] = runtime.StoredImage{Bytes: 100, Tagged: name == "r@tagged"}
-			i.pulled.add(name, "ann", s.images[name])
+			i.pulled.begin(name, "ann")()
+			i.pulled.touch(name, s.images[name])
 			time.Sleep(time.Second)
 		}
-		i.pulled.touch("r@used")
+		i.pulled.touch("r@used", s.images["r@used"])
+		i.pulled.begin("r@unseen", "bob") // the agent ends before the engine has completed this pull
+		s.images["r@unseen"] = runtime.StoredImage{Bytes: 100}
 		i.pulled.save()
 		i = New(cfg)
 		ctx, cancel := context.WithTimeout(t.Context(), 2*idleAfter)
@@ -60,7 +63,7 @@ func TestPullsThatEndTogetherAreAllStored(t *testing.T) {
 	const pulls = 200
 	var pulling sync.WaitGroup
 	for i := range pulls {
-		pulling.Go(func() { p.add(strconv.Itoa(i), "ann", runtime.StoredImage{Bytes: 1}) })
+		pulling.Go(func() { p.begin(strconv.Itoa(i), "ann") })
 	}
 	pulling.Wait()
 	if got := len(openPulled(file, log).images); got != pulls {

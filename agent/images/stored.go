@@ -55,6 +55,7 @@ func (s *storedImages) ensure(ctx context.Context, q Request) (runtime.Image, er
 	if s.loaded.touch(q.Key, q.Ref) {
 		image, err = s.cfg.Store.Inspect(ctx, s.tag(q.Key))
 	}
+	offline := err == nil && q.Again && !s.answers(ctx, q.Key)
 	if errors.Is(err, runtime.ErrNoImage) {
 		if q.Pull == task.PullNever {
 			return runtime.Image{}, &runtime.Failure{Outcome: task.ImageNotFound,
@@ -67,7 +68,15 @@ func (s *storedImages) ensure(ctx context.Context, q Request) (runtime.Image, er
 	if err != nil {
 		return runtime.Image{}, explainStored(name, err)
 	}
-	return runtime.Image{ID: image.ID, Digest: digest}, nil
+	return runtime.Image{ID: image.ID, Digest: digest, Offline: offline}, nil
+}
+
+// answers reports whether the control nodes could send an image now.
+func (s *storedImages) answers(ctx context.Context, key task.ImageKey) bool {
+	ctx, cancel := context.WithTimeout(ctx, confirmWithin)
+	defer cancel()
+	_, err := s.cfg.Stored.Blobs.Manifest(ctx, string(key))
+	return err == nil
 }
 
 // fetch loads an image when it is the owner's turn.
@@ -97,7 +106,8 @@ func (s *storedImages) fetch(ctx context.Context, q Request, persist func()) (im
 	if image, err = s.cfg.Store.Inspect(ctx, s.tag(q.Key)); err != nil {
 		return image, errors.New("the engine does not show the image that it has just loaded")
 	}
-	s.surveyor.fetched(image.ID, s.tag(q.Key), began)
+	_, digest, _ := strings.Cut(q.Ref, "@")
+	s.surveyor.fetched(image.ID, s.tag(q.Key), digest, began)
 	return image, nil
 }
 

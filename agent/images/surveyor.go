@@ -15,6 +15,8 @@ import (
 const (
 	// An image that tasks use is measured again after recheckAfter, plus recheckShare times as long as that has last taken.
 	recheckAfter, recheckShare = time.Minute, 200
+	// failedShare replaces both after a program has failed.
+	failedShare = 20
 	// freshFor is how long after its download a layer is taken to be whole.
 	freshFor = 5 * time.Minute
 	// maxCleared limits the failures that are remembered for an image.
@@ -43,11 +45,13 @@ type Layer struct {
 // survey is the record of one image.
 type survey struct {
 	Name         string    `json:"name"` // on the engine
+	Digest       string    `json:"digest"`
 	Began, Ended time.Time // of its download
 	Layers       []Layer   `json:"layers"`
 
 	dirs    []string      // of its layers; nil until a container has shown them
 	due     time.Time     // when it is measured again
+	rested  time.Time     // from when a failed program has it measured again
 	next    chan struct{} // closed at the end of a measurement that has not begun yet; nil: none is wanted
 	cleared []string      // failures after which it was found unchanged
 }
@@ -76,12 +80,12 @@ func openSurveyor(path string, log *slog.Logger) *Surveyor {
 }
 
 // fetched begins the record of an image whose download has just ended.
-func (s *Surveyor) fetched(id, name string, began time.Time) {
+func (s *Surveyor) fetched(id, name, digest string, began time.Time) {
 	s.forget(name)
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.images[id] == nil {
-		s.images[id] = &survey{Name: name, Began: began, Ended: time.Now()}
+		s.images[id] = &survey{Name: name, Digest: digest, Began: began, Ended: time.Now()}
 	}
 }
 
@@ -101,13 +105,13 @@ func (s *Surveyor) forget(name string) {
 
 // Use tells that a container of the image with that id has been started, or has failed to start. c may be nil. The image
 // is measured in the background if that is due.
-func (s *Surveyor) Use(ctx context.Context, id string, c runtime.Container) {
+func (s *Surveyor) Use(ctx context.Context, id string, c runtime.Container, failed bool) {
 	if s == nil {
 		return
 	}
 	s.mu.Lock()
 	image := s.images[id]
-	unseen := image != nil && image.dirs == nil
+	unseen := image != nil && (image.dirs == nil || failed || time.Now().After(image.due))
 	s.mu.Unlock()
 	var dirs []string
 	if layered, ok := c.(runtime.Layered); ok && unseen {
@@ -120,6 +124,9 @@ func (s *Surveyor) Use(ctx context.Context, id string, c runtime.Container) {
 	}
 	if image.dirs == nil {
 		image.dirs = dirs
+	} else if dirs != nil && !slices.Equal(dirs, image.dirs) && image.next == nil { // somebody else has fetched it again
+		image = &survey{Name: image.Name, Digest: image.Digest, dirs: dirs}
+		s.images[id] = image
 	}
 	if image.dirs != nil && time.Now().After(image.due) {
 		s.orderLocked(image)
@@ -162,6 +169,38 @@ func (s *Surveyor) Examine(ctx context.Context, id, failure string) Condition {
 		return Unknown
 	}
 	return Whole
+}
+
+// Recheck has the image of a failed program measured, unless that has just been done. The returned function waits for the
+// measurement until its context ends, and reports whether the image is damaged.
+func (s *Surveyor) Recheck(id string) (damaged func(context.Context) bool) {
+	if s == nil {
+		return func(context.Context) bool { return false }
+	}
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	var done <-chan struct{}
+	if image := s.images[id]; image != nil && image.dirs != nil && time.Now().After(image.rested) {
+		done = s.orderLocked(image)
+	}
+	return func(ctx context.Context) bool {
+		return (done == nil || wait.Signal(ctx, done) == nil) && len(s.damagedWith(id)) > 0
+	}
+}
+
+// IDOf returns the id of the image with that name or digest, or "".
+func (s *Surveyor) IDOf(ref string) string {
+	if s == nil || ref == "" {
+		return ""
+	}
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	for id, image := range s.images {
+		if image.Name == ref || image.Digest == ref {
+			return id
+		}
+	}
+	return ""
 }
 
 // Layers returns the layers of the image with that id, or nil if they are not known. The caller must not change them.
@@ -249,5 +288,6 @@ func (s *Surveyor) measure(ctx context.Context, image *survey) (first bool) {
 		}
 	}
 	first, image.Layers, image.due = image.Layers == nil, layers, time.Now().Add(recheckAfter+recheckShare*time.Since(began))
+	image.rested = time.Now().Add(failedShare * time.Since(began))
 	return first
 }

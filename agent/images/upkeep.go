@@ -3,6 +3,7 @@ package images
 import (
 	"context"
 	"errors"
+	"slices"
 	"sync"
 	"time"
 
@@ -56,18 +57,38 @@ func (i *Images) Reclaim() bool {
 	return !i.downloads.exhausted.Load()
 }
 
+// MakeRoom frees so many bytes for the files of a task, in the same way as for an image. It returns when they are free, when
+// there is no hope of that, or when ctx ends. i may be nil.
+func (i *Images) MakeRoom(ctx context.Context, owner string, id task.ID, bytes int64) {
+	if i != nil {
+		_ = i.downloads.run(ctx, Request{Owner: owner, Task: id, returned: true}, bytes, func(context.Context, func(int64)) error { return nil }) // the caller measures the disk
+	}
+}
+
+// damaged returns the names of the fetched images that must be removed to repair what find has returned. The engine
+// keeps a layer as long as any image has it.
+func (i *Images) damaged(ctx context.Context, image runtime.Image, err error) []string {
+	lost, ok := errors.AsType[*runtime.UnreadableImage](err)
+	if !ok || !slices.ContainsFunc(i.collector.list(), func(own cached) bool { return own.name == lost.Ref }) {
+		return i.surveyor.damagedWith(image.ID)
+	}
+	id := i.surveyor.IDOf(lost.Ref)
+	i.surveyor.Examine(ctx, id, lost.Error())
+	return append(i.surveyor.damagedWith(id), lost.Ref)
+}
+
 // repair fetches a damaged image again. If containers hold it, a task that has found no other node gets it as it is, because
 // it may not need the damaged files.
-func (i *Images) repair(ctx context.Context, q Request, damaged runtime.Image) (runtime.Image, error) {
+func (i *Images) repair(ctx context.Context, q Request, damaged runtime.Image, names []string) (runtime.Image, error) {
 	for began := time.Now(); q.Pull != task.PullNever && time.Since(began) < repairWithin; {
-		if i.collector.removeDamaged(ctx, damaged.ID) {
+		if i.collector.removeDamaged(ctx, names) {
 			return i.find(ctx, q)
 		}
 		if err := wait.Sleep(ctx, roomPause); err != nil {
 			return runtime.Image{}, err
 		}
 	}
-	if q.returned {
+	if q.returned && damaged.ID != "" {
 		return damaged, nil
 	}
 	return runtime.Image{}, ErrDamaged

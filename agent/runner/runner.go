@@ -55,6 +55,7 @@ type Assignment struct {
 // Reporter sends the statuses of attempts to the leader. It is implemented by *session.Reporter.
 type Reporter interface {
 	Running(id task.AttemptID, startedAt time.Time)
+	RunningOffline(id task.AttemptID, startedAt time.Time)
 	Finished(id task.AttemptID, startedAt time.Time, result *task.Result, timings task.Timings, endedAt time.Time) <-chan struct{}
 }
 
@@ -72,7 +73,7 @@ type Config struct {
 	Removals             int
 	Runtime              runtime.Runtime
 	Images               images.Provider
-	Surveyor             *images.Surveyor // may be nil
+	Cache                *images.Images // may be nil
 	Warm                 *warm.Pool
 	Pressure             *pressure.Guard
 	Spool                *spool.Spool
@@ -154,7 +155,7 @@ func (f *Factory) New(ctx context.Context, a Assignment) *Runner {
 	r.record = recorder{journal: f.cfg.Journal, log: log, times: &r.times,
 		base: journal.Record{AttemptID: a.ID, Spec: a.Spec, CID: a.CID, Owner: a.Owner, StoreURL: a.Store.URL, StoreFolder: a.Store.Folder}}
 	if a.Spec.AwaitFiles {
-		r.arrival = files.NewArrival()
+		r.arrival = files.NewArrival(func(ctx context.Context, bytes int64) { f.cfg.Cache.MakeRoom(ctx, a.Owner, a.ID.Task, bytes) })
 	}
 	return r
 }
@@ -233,7 +234,9 @@ func (r *Runner) maxSpooled() int64 { return min(r.assigned.Spec.MaxOutput, task
 // reportStall reports a start that hangs. The leader ignores the runner's own report, if that ever comes.
 func (r *Runner) reportStall() {
 	r.cfg.Health.AttemptInterrupted()
-	r.cfg.Reporter.Finished(r.assigned.ID, time.Time{}, resultOf(runtime.Exit{}, unstarted{errStalled, task.BlameNode}), task.Timings{}, time.Now())
+	result := resultOf(runtime.Exit{}, unstarted{errStalled, task.BlameNode})
+	result.ImageDigest = r.Image().Digest
+	r.cfg.Reporter.Finished(r.assigned.ID, time.Time{}, result, task.Timings{}, time.Now())
 }
 
 func (r *Runner) launch(stall *stallWatch, reserveMemory func()) error {
@@ -245,6 +248,9 @@ func (r *Runner) launch(stall *stallWatch, reserveMemory func()) error {
 		return err
 	}
 	r.programRuns()
+	if l.image.Offline {
+		r.cfg.Reporter.RunningOffline(r.assigned.ID, r.times.startedAt)
+	}
 	return nil
 }
 
@@ -296,11 +302,11 @@ func (r *Runner) Container() runtime.Container {
 	return nil
 }
 
-// Image returns the image that the attempt uses. It is zero before the attempt has one, and lacks its ID after an adoption.
+// Image returns the image that the attempt uses. It is zero before the attempt has one, and may lack its ID after an adoption.
 func (r *Runner) Image() runtime.Image { return *cmp.Or(r.image.Load(), &runtime.Image{}) }
 
 // Layers returns the layers of that image, or nil if they are not known.
-func (r *Runner) Layers() []images.Layer { return r.cfg.Surveyor.Layers(r.Image().ID) }
+func (r *Runner) Layers() []images.Layer { return r.cfg.Cache.Surveyor().Layers(r.Image().ID) }
 
 // Hosts returns the keeper of the attempt's list of hosts.
 func (r *Runner) Hosts() *HostKeeper { return r.hosts }

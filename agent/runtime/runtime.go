@@ -117,7 +117,18 @@ var ErrGone = errors.New("the attempt has no container on this engine")
 type Image struct {
 	ID     string // the engine's full id, "sha256:..."; what Create runs
 	Digest string // the registry's manifest digest, or ID for a local image
+	// Offline says that the node has used its copy because the image's source does not answer. Only a task's later attempts find that out.
+	Offline bool
 }
+
+// UnreadableImage is the error of an engine that lists an image but has lost files of it.
+type UnreadableImage struct {
+	Ref string // as the caller has given it
+	Err error
+}
+
+// Error implements error.
+func (e *UnreadableImage) Error() string { return e.Err.Error() }
 
 // Sink receives the program's output. Its writers block only while an attached reader is behind,
 // and only for a limited time. When they are full they don't fail, but drop and count the bytes.
@@ -337,7 +348,7 @@ var ErrImageInUse = errors.New("a container uses the image")
 // which tasks may use them.
 type ImageStore interface {
 	// Inspect finds an image by its canonical reference (never by id). It returns
-	// ErrNoImage if there is none.
+	// ErrNoImage if there is none, and may return an *UnreadableImage.
 	Inspect(ctx context.Context, ref string) (StoredImage, error)
 	// Pull fetches repository@digest with the task's own credentials until ctx ends. It
 	// creates no tag. progress is called whenever bytes have arrived, with the total size of the

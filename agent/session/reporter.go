@@ -32,6 +32,7 @@ type report struct {
 	attemptID task.AttemptID
 	startedAt time.Time
 	result    *task.Result // nil while the program runs
+	offline   bool
 	timings   task.Timings
 	endedAt   time.Time // when the output was complete; Timings.Reported starts then
 
@@ -52,6 +53,11 @@ func (r *Reporter) Running(id task.AttemptID, startedAt time.Time) {
 	r.put(&report{attemptID: id, startedAt: startedAt})
 }
 
+// RunningOffline is Running for an attempt whose image has runtime.Image.Offline.
+func (r *Reporter) RunningOffline(id task.AttemptID, startedAt time.Time) {
+	r.put(&report{attemptID: id, startedAt: startedAt, offline: true})
+}
+
 // Finished reports an attempt's end. The returned channel is closed once the leader has
 // acknowledged it.
 func (r *Reporter) Finished(id task.AttemptID, startedAt time.Time, res *task.Result, timings task.Timings, endedAt time.Time) <-chan struct{} {
@@ -65,6 +71,8 @@ func (r *Reporter) put(rep *report) {
 	defer r.mu.Unlock()
 	if old := r.mu.reports[rep.attemptID]; old != nil && old.result != nil {
 		return // the end is final
+	} else if old != nil && old.offline {
+		rep.offline = true
 	}
 	r.mu.reports[rep.attemptID] = rep
 	r.mu.queue = append(r.mu.queue, rep)
@@ -89,7 +97,7 @@ func (r *Reporter) take() *report {
 
 // wire returns the message for a status, with the time it took until now.
 func (rep *report) wire() *ecsv1.AttemptStatus {
-	m := &ecsv1.AttemptStatus{Token: wire.FromAttemptID(rep.attemptID)}
+	m := &ecsv1.AttemptStatus{Token: wire.FromAttemptID(rep.attemptID), Offline: rep.offline}
 	if !rep.startedAt.IsZero() {
 		m.StartedAt = rep.startedAt.UnixNano()
 	}

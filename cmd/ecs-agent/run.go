@@ -91,7 +91,7 @@ func (o *options) run(ctx context.Context, log *slog.Logger, ring *telemetry.Rin
 	download := node.Dialer(o.node, pki.RoleControl, rpc.DownloadDialOptions()...)
 	stored := images.StoredConfig{Blobs: &blobs.Client{Controls: controlAddrs, Dial: download}, Load: engine.Load, File: data.Path("stored-images.json"),
 		Repository: docker.StoredRepository(id.Cluster, id.ID)}
-	pulled := images.New(images.Config{Store: engine, Stored: stored, DefaultRegistry: o.defaultRegistry, Insecure: o.insecure, Node: host, SurveyFile: data.Path("image-layers.json"),
+	pulled := images.New(images.Config{Store: engine, DropPartial: engine.DropPartial, Stored: stored, DefaultRegistry: o.defaultRegistry, Insecure: o.insecure, Node: host, SurveyFile: data.Path("image-layers.json"),
 		DenyLocal: o.localImages.Value == "deny", CacheBytes: int64(o.imageCache), CacheFile: data.Path("pulled-images.json"), Log: log, Metrics: measured})
 	files, err := emptyDir(data.Path("files"))
 	if err != nil {

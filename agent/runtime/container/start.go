@@ -71,7 +71,7 @@ func (c *container) start(ctx context.Context) (phase, error) {
 	}
 	if err := l.begin(ctx, initwire.Position{}, c.finalRequest(l)); err != nil {
 		l.close()
-		return running, err
+		return running, runtime.NotStarted{Err: err} // init has at most a part of the request
 	}
 	return running, c.awaitProgram(ctx, l)
 }

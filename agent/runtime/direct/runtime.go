@@ -227,6 +227,8 @@ func (r *Runtime) Remove(ctx context.Context, ref string) error {
 	if r.choice.wanted() {
 		if found, err := r.LookUp(ctx, ref); err == nil {
 			r.templates.dropImage(ctx, found.ID)
+		} else if !errors.Is(err, runtime.ErrNoImage) { // the engine does not tell the id of a damaged image
+			r.templates.drop(ctx, func(*template) bool { return true })
 		}
 	}
 	return r.Images.Remove(ctx, ref)

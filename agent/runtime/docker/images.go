@@ -9,6 +9,7 @@ import (
 
 	"github.com/containerd/errdefs"
 	"github.com/distribution/reference"
+	"github.com/docker/docker/api/types/filters"
 	"github.com/docker/docker/api/types/image"
 
 	"ecs/agent/runtime"
@@ -84,6 +85,8 @@ func (s *Images) Inspect(ctx context.Context, ref string) (runtime.StoredImage, 
 	}
 	if found, err = s.LookUp(ctx, name.String()); err == nil {
 		s.lookups.put(name.String(), found, version)
+	} else if errdefs.IsInternal(err) && strings.HasSuffix(err.Error(), "no such file or directory") {
+		err = &runtime.UnreadableImage{Ref: ref, Err: err}
 	}
 	return found, err
 }
@@ -158,6 +161,15 @@ func (s *Images) listImages(ctx context.Context) (found []image.Summary, err err
 // isTag reports whether an entry of RepoTags is a tag. The containerd image store has
 // references with digests there, too.
 func isTag(ref string) bool { return ref != "<none>:<none>" && !strings.Contains(ref, "@") }
+
+// DropPartial frees the layers that cancelled pulls have left, which the containerd image store keeps for eight hours. Any
+// prune does that, and the filter of this one matches no image. It may make a running pull fail.
+func (s *Images) DropPartial(ctx context.Context) error {
+	return s.engine.call(ctx, "image_remove", removeImage, func(ctx context.Context) error {
+		_, err := s.engine.client.ImagesPrune(ctx, filters.NewArgs(filters.Arg("label", "ecs.no-image-has-this-label")))
+		return err
+	})
+}
 
 // Remove implements runtime.ImageStore.
 func (s *Images) Remove(ctx context.Context, ref string) error {

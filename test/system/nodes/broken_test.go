@@ -62,4 +62,11 @@ func TestADamagedImageFailsNoTaskAndIsFetchedAgain(t *testing.T) {
 	if !s.runsOn("a1") {
 		t.Error("a1 has not fetched the image again")
 	}
+
+	// A shell starts although its program is missing, so this costs a retry.
+	onA1 := api.Placement{Constraints: []string{"node.name==a1"}}
+	s.Run(t, 0, api.TaskRequest{Image: s.app, Command: []string{"slep"}, Placement: onA1})
+	s.prints("run", s.app, "sleep", "0")
+	s.must(os.Remove(s.unpacked(s.engines[0], "bin/sleep")[0]))
+	s.batch(api.TaskRequest{Image: s.app, Command: harness.Sh("sleep 1; /bin/sleep 0"), Placement: onA1}, 6)
 }

@@ -4,6 +4,8 @@ package nodes_test
 
 import (
 	"fmt"
+	"os"
+	"path/filepath"
 	"regexp"
 	"strings"
 	"testing"
@@ -34,6 +36,9 @@ func TestImagesLeaveAFullDiskButTheOperatorsStay(t *testing.T) {
 	if s.contains(left, "ecs-test/busybox", "/team/new"); strings.Contains(left, "/team/large0") {
 		t.Errorf("the oldest image is still there:\n%s", left)
 	}
+	large := filepath.Join(t.TempDir(), "large")
+	s.must(os.WriteFile(large, make([]byte, 200e6), 0o644))
+	ann.prints("run", "--at-most-once", "--file", large+":/in", s.app, "sleep", "0")
 	s.contains(s.metrics(s.Agents()[0]), "ecs_disk_free_inodes{path=")
 }
 

@@ -60,6 +60,7 @@ var needs = map[string]func(*stage, *engine.Engine) (repair func()){
 	},
 	"the directory of a layer": func(s *stage, e *engine.Engine) func() {
 		s.must(os.RemoveAll(filepath.Dir(s.layer(e))))
+		s.prints("run", "--constraint", "node.name==a1", s.push("event", nil), "sleep", "0") // makes the agent ask the engine for the image again
 		return nil
 	},
 	"the content of a program": func(s *stage, e *engine.Engine) func() {
@@ -174,6 +175,28 @@ func TestDirectStartsReturnAfterAShortageOfInodes(t *testing.T) {
 	})
 }
 
+func TestCommandsWaitWhileTheControlNodeIsAway(t *testing.T) {
+	s := newStage(t, 1)
+	var running sync.WaitGroup
+	defer running.Wait()
+	for _, text := range []string{
+		"ecsctl wait $(ecsctl run -d --at-most-once $APP sleep 40) >&2",
+		"echo | ecsctl run -i --at-most-once $APP sleep 40",
+		"echo 40 | ecsctl batch run --at-most-once $APP sleep >&2",
+	} {
+		script := s.ScriptWithin(t, 2*time.Minute, text, "APP="+s.app)
+		running.Go(func() {
+			if err := script.Run(); err != nil || !strings.Contains(script.Errors.String(), "keeps trying") {
+				t.Errorf("%s: got %v: %s", text, err, &script.Errors)
+			}
+		})
+	}
+	harness.Within(t, time.Minute, "the tasks run", func() bool { return s.node("a1").Attempts == 3 && s.runsOn("a1") })
+	control := s.KillLeader(t)
+	time.Sleep(35 * time.Second) // The outage lasts longer than the client repeats a call.
+	s.Restart(t, control)
+}
+
 // A seccomp profile stands in for the stacked profiles of AppArmor, which also let the signal 0 through.
 func TestANodeWhoseContainersCannotSendSignalsTakesNoTasks(t *testing.T) {
 	profile := filepath.Join(t.TempDir(), "seccomp.json")
@@ -185,4 +208,15 @@ func TestANodeWhoseContainersCannotSendSignalsTakesNoTasks(t *testing.T) {
 	e.Load(t, images.Busybox)
 	s.prints("run", "-d", images.Busybox, "true")
 	harness.Within(t, time.Minute, "a1 says why it is unfit", func() bool { return strings.Contains(s.node("a1").Unfit, "may not send signals") })
+}
+
+func TestARegistryThatIsDownSetsNoNodeAsideThoughOneHasTheImage(t *testing.T) {
+	s := newStage(t, 2)
+	s.prints("run", "--constraint", "node.name==a2", s.app, "sleep", "0")
+	s.cuts[0]()
+	s.cuts[1]()
+	s.batch(s.sleeps("1"), 20)
+	if n := s.node("a1"); len(n.SetAside) > 0 {
+		t.Errorf("a1 is set aside: %+v", n.SetAside)
+	}
 }
