@@ -58,6 +58,13 @@ groups:
         annotations:
           summary: '{{ $value }} agents run but take no tasks.'
           runbook: ops/runbooks/README.md#an-agent-takes-no-tasks
+      - alert: ECSAgentSetAside
+        expr: max by (cluster, agent, cause) (ecs_agent_set_aside) > 0
+        for: 5m
+        labels: {severity: ticket}
+        annotations:
+          summary: 'Tasks that other agents can start end as {{ $labels.cause }} on {{ $labels.agent }}.'
+          runbook: ops/runbooks/README.md#an-agent-is-set-aside
       - alert: ECSCertificateExpires
         expr: ecs_certificate_expiry_timestamp_seconds - time() < 7 * 86400
         for: 10m
@@ -66,11 +73,11 @@ groups:
           summary: The {{ $labels.certificate }} certificate of {{ $labels.instance }} expires in {{ $value | humanizeDuration }} and was not renewed.
           runbook: ops/runbooks/keys-and-certificates.md
       - alert: ECSDiskNearlyFull
-        expr: ecs_disk_free_bytes / ecs_disk_size_bytes < 0.1
+        expr: ecs_disk_free_bytes / ecs_disk_size_bytes < 0.1 or ecs_disk_free_inodes / ecs_disk_size_inodes < 0.1
         for: 10m
         labels: {severity: ticket}
         annotations:
-          summary: '{{ $value | humanizePercentage }} of the disk of {{ $labels.instance }} is free. A control node that can not write stops.'
+          summary: '{{ $value | humanizePercentage }} of the bytes or inodes of {{ $labels.path }} on {{ $labels.instance }} are free. A control node that can not write stops.'
           runbook: ops/runbooks/README.md#a-disk-is-full
       - alert: ECSReplicasDiffer
         expr: max by (cluster) (ecs_comparison_nodes{result=~"different|undecided"}) > 0

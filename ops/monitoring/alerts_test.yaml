@@ -153,6 +153,31 @@ tests:
       - expr: count(ALERTS{alertname='ECSCertificateExpires',alertstate='firing'}) or vector(0)
         eval_time: 20m
         exp_samples: [{value: 0}]
+  - name: ECSAgentSetAside fires
+    interval: 1m
+    input_series:
+      - {series: "ecs_agent_set_aside{agent='a1',cause='image_unavailable'}", values: "1x20"}
+    promql_expr_test:
+      - expr: count(ALERTS{alertname='ECSAgentSetAside',alertstate='firing'}) or vector(0)
+        eval_time: 20m
+        exp_samples: [{value: 1}]
+  - name: ECSAgentSetAside healthy
+    interval: 1m
+    input_series:
+      - {series: "ecs_agent_set_aside{agent='a1',cause='image_unavailable'}", values: "_x17 1x3"}
+    promql_expr_test:
+      - expr: count(ALERTS{alertname='ECSAgentSetAside',alertstate='firing'}) or vector(0)
+        eval_time: 20m
+        exp_samples: [{value: 0}]
+  - name: ECSDiskNearlyFull fires for inodes
+    interval: 1m
+    input_series:
+      - {series: "ecs_disk_free_inodes{instance='a',path='/var/lib/docker'}", values: "5x20"}
+      - {series: "ecs_disk_size_inodes{instance='a',path='/var/lib/docker'}", values: "100x20"}
+    promql_expr_test:
+      - expr: count(ALERTS{alertname='ECSDiskNearlyFull',alertstate='firing'}) or vector(0)
+        eval_time: 20m
+        exp_samples: [{value: 1}]
   - name: ECSDiskNearlyFull fires
     interval: 1m
     input_series:

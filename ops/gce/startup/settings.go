@@ -33,8 +33,8 @@ const (
 // bucketFiles are the files that control nodes get from the control bucket.
 var bucketFiles = []string{"tls.crt", "tls.key", "docs.crt", "docs.key", "port.crt", "port.key", "htpasswd", "signalfx.token"}
 
-// imageCache limits the images to less than half of an instance's 50 GB disk. An agent whose
-// disk is nearly full takes no tasks, and nobody cleans up these machines by hand.
+// imageCache limits the unused images to less than half of an instance's 50 GB disk, so that tasks which write fast need not
+// wait for their removal.
 const imageCache = "20GiB"
 
 // privateNetworks are closed to tasks. They have to be listed because an instance has a /32

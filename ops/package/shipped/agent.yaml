@@ -22,7 +22,7 @@
 # What tasks may not use: it is for the system, Docker Engine and the agent.
 #reserve: cpu=0.1,memory=256MiB
 
-# How much disk the images may take that the agent pulls; none is removed without it.
+# How much disk unused images may take. Without it, they are removed when the disk runs short.
 #image_cache: 20GiB
 
 # Credentials for the cluster's object store, if the machine has none of its own. They need only
