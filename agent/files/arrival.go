@@ -105,13 +105,12 @@ func (a *Arrival) Receive(ctx context.Context, dir string, begin func() error, n
 	if err := begin(); err != nil {
 		return err
 	}
-	limits := InputLimits()
-	limits.makeRoom = func(bytes int64) {
+	makeRoom := func(bytes int64) {
 		ctx, cancel := context.WithTimeout(ctx, silenceTimeout/3)
 		defer cancel()
 		a.makeRoom(ctx, bytes)
 	}
-	path, err := Receive(dir, &pieceReader{ctx: ctx, to: a, next: next}, limits)
+	path, err := receiveWithRoom(dir, &pieceReader{ctx: ctx, to: a, next: next}, InputLimits(), makeRoom)
 	if err == nil && !a.take(path) {
 		err = errors.Join(ErrNotAwaited, os.Remove(path))
 	}

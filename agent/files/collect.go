@@ -56,8 +56,6 @@ type CrowdSink interface {
 type Limits struct {
 	Bytes   int64
 	Entries int
-
-	makeRoom func(bytes int64) // optional; asks for free space when a tar that arrives lacks it
 }
 
 // OutputLimits returns the limits of a task's outputs in a cluster without an object store.

@@ -50,12 +50,17 @@ func InputLimits() Limits { return Limits{Bytes: task.MaxSentBytes, Entries: tas
 // After an error there is no file. The error is a *Refused or ErrDiskFull, or comes from the
 // reader or the disk.
 func Receive(dir string, from io.Reader, l Limits) (name string, err error) {
+	return receiveWithRoom(dir, from, l, nil)
+}
+
+// receiveWithRoom is Receive, but calls makeRoom if the disk lacks so many bytes. That may be nil.
+func receiveWithRoom(dir string, from io.Reader, l Limits, makeRoom func(bytes int64)) (name string, err error) {
 	f, err := os.CreateTemp(dir, "files-")
 	if err != nil {
 		return "", err
 	}
 	sum := newChecksum()
-	out := bufio.NewWriterSize(io.MultiWriter(&file{File: f, nextLook: small, makeRoom: l.makeRoom}, sum), buffer)
+	out := bufio.NewWriterSize(io.MultiWriter(&file{File: f, nextLook: small, makeRoom: makeRoom}, sum), buffer)
 	arriving := &source{from: from, left: l.Bytes}
 	if err = store(out, arriving, l); err != nil {
 		err = cmp.Or(arriving.err, err) // the tar ended because of the sender's error

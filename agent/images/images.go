@@ -52,7 +52,7 @@ const (
 	// whether there is a local image of that name.
 	localRecheck = time.Second
 	// confirmWithin is how long the source of a present image may take to show that it answers, which then holds for confirmedFor.
-	confirmWithin, confirmedFor = 2 * time.Second, 250*time.Millisecond
+	confirmWithin, confirmedFor = 2 * time.Second, 250 * time.Millisecond
 
 	permissions = 10_000 // size of the cache of permissions
 	knownNames  = 1_000  // size of the caches of image names
