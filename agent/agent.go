@@ -178,7 +178,7 @@ func New(cfg Config) *Agent {
 	a.runners = runner.NewFactory(runner.Config{Node: cfg.ID, OutputAddr: cfg.OutputAddr, FilesDir: cfg.FilesDir, Pressure: a.pressure,
 		Memory: cfg.Capacity.Memory, Removals: cfg.Removals, Runtime: cfg.Runtime, Images: cfg.Images, Warm: a.warm, Spool: cfg.Spool,
 		Cache: cfg.ImageCache, Uploads: a.uploads, Journal: a.journal, Lease: a.lease, Reporter: a.reporter, Health: a.health, Log: cfg.Log, Metrics: cfg.Metrics})
-	a.supervisor = newSupervisor(a.runners, a.lease, a.reporter, a.journal, cfg.Spool, cfg.Metrics)
+	a.supervisor = newSupervisor(a.runners, a.lease, a.reporter, a.journal, cfg.Spool, cfg.ImageCache.Surveyor(), cfg.Metrics)
 	a.sender, a.receiver = handover.NewSender(cfg.Spool, cfg.Log), handover.NewReceiver(cfg.Spool, cfg.DialAgent, cfg.Log)
 	a.mover = &move.Mover{Leader: a.leader, Dial: cfg.Dial}
 	var spoolFree func() int64

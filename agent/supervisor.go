@@ -10,6 +10,7 @@ import (
 	"github.com/armon/go-metrics"
 
 	"ecs/agent/health"
+	"ecs/agent/images"
 	"ecs/agent/journal"
 	"ecs/agent/lease"
 	"ecs/agent/move"
@@ -33,6 +34,7 @@ type supervisor struct {
 	reporter *session.Reporter
 	journal  *journal.Journal
 	spool    *spool.Spool
+	surveyor *images.Surveyor
 	metrics  *metrics.Metrics
 
 	calls     chan func()
@@ -74,8 +76,8 @@ type waiter struct {
 	done  chan struct{}
 }
 
-func newSupervisor(f *runner.Factory, l *lease.Lease, r *session.Reporter, j *journal.Journal, sp *spool.Spool, m *metrics.Metrics) *supervisor {
-	return &supervisor{factory: f, lease: l, reporter: r, journal: j, spool: sp, metrics: m,
+func newSupervisor(f *runner.Factory, l *lease.Lease, r *session.Reporter, j *journal.Journal, sp *spool.Spool, sv *images.Surveyor, m *metrics.Metrics) *supervisor {
+	return &supervisor{factory: f, lease: l, reporter: r, journal: j, spool: sp, surveyor: sv, metrics: m,
 		calls: make(chan func()), stopped: make(chan struct{}), leftovers: make(chan struct{}, 1), erasing: make(chan struct{}, DefaultRemovals),
 		attempts: map[task.AttemptID]*attempt{}, recent: newRecent()}
 }
@@ -300,7 +302,7 @@ func (s *supervisor) Programs() (map[task.AttemptID]*health.Program, error) {
 				_ = s.do(func() { m.Stop(&runner.Stopped{Outcome: task.Exited, Reason: reason}, 0) })
 			}
 			all[id] = &health.Program{Owner: m.Owner(), Container: m.Container(), DiskLimit: m.spec.Resources.Disk, Ended: m.ended, Kill: kill, Log: m.Log(),
-				HasImage: m.Image() != runtime.Image{}, Layers: m.Layers()}
+				HasImage: m.Image() != runtime.Image{}, Layers: s.surveyor.Layers(m.Image().ID)}
 			if t := m.Guarded(); t != nil && m.spec.Idle {
 				all[id].Sandbox = t
 			}

@@ -48,12 +48,12 @@ func (l *launcher) diagnose(err error) error {
 
 // unlessDamaged has the image of a failed program checked. A shell or the dynamic loader exits with 126 or 127 if it misses a
 // file. On a damaged image that is the node's failure, so unlessDamaged returns a result after which the task's retries apply.
-func (r *Runner) unlessDamaged(result *task.Result) *task.Result {
+func unlessDamaged(ctx context.Context, s *images.Surveyor, image runtime.Image, result *task.Result) *task.Result {
 	if result.Outcome != task.Exited || result.ExitCode == 0 {
 		return result
 	}
-	damaged := r.cfg.Cache.Surveyor().Recheck(r.Image().ID)
-	ctx, cancel := context.WithTimeout(r.life.work, examineWithin)
+	damaged := s.Recheck(image.ID)
+	ctx, cancel := context.WithTimeout(ctx, examineWithin)
 	defer cancel()
 	if code := result.ExitCode; (code == 126 || code == 127) && damaged(ctx) {
 		return &task.Result{Outcome: task.Interrupted, Reason: fmt.Sprintf("the program exited with %d, and %s", code, images.ErrDamaged)}

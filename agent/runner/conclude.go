@@ -27,7 +27,7 @@ const (
 // never reported before the engine has confirmed the end. Other outcomes are final: after
 // confirmTimeout they are reported without the confirmation.
 func (r *Runner) conclude(exit runtime.Exit, err error) (result *task.Result, spooled, repeatable bool) {
-	result = r.unlessDamaged(resultOf(exit, err))
+	result = unlessDamaged(r.life.work, r.cfg.Cache.Surveyor(), r.Image(), resultOf(exit, err))
 	if result.Outcome == task.Interrupted {
 		r.cfg.Health.AttemptInterrupted()
 	}

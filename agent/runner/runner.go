@@ -204,7 +204,7 @@ func (r *Runner) execute() (runtime.Exit, error) {
 	reserve := sync.OnceFunc(func() { release = r.cfg.Warm.Reserve(r.assigned.Spec.Resources.Reserved().Memory) })
 	var begin func() error
 	if r.left == nil {
-		stall := newStallWatch(r.life.attempt, r.assigned.ID, r.lastStart, r.reportStall)
+		stall := newStallWatch(r.life.attempt, r.assigned.ID, r.lastStart, func() { reportStall(r.cfg, r.assigned.ID, r.Image()) })
 		begin = func() error { return r.launch(stall, reserve) }
 		r.entry = r.cfg.Spool.Create(r.assigned.ID, r.maxSpooled())
 	} else {
@@ -230,14 +230,6 @@ func (r *Runner) execute() (runtime.Exit, error) {
 
 // maxSpooled is how much of each stream the spool keeps. Only an object store keeps more.
 func (r *Runner) maxSpooled() int64 { return min(r.assigned.Spec.MaxOutput, task.MaxOutput) }
-
-// reportStall reports a start that hangs. The leader ignores the runner's own report, if that ever comes.
-func (r *Runner) reportStall() {
-	r.cfg.Health.AttemptInterrupted()
-	result := resultOf(runtime.Exit{}, unstarted{errStalled, task.BlameNode})
-	result.ImageDigest = r.Image().Digest
-	r.cfg.Reporter.Finished(r.assigned.ID, time.Time{}, result, task.Timings{}, time.Now())
-}
 
 func (r *Runner) launch(stall *stallWatch, reserveMemory func()) error {
 	l := launcher{Assignment: r.assigned, cfg: r.cfg, log: r.log, life: r.life, hosts: r.hosts, container: &r.container, record: &r.record,
@@ -304,9 +296,6 @@ func (r *Runner) Container() runtime.Container {
 
 // Image returns the image that the attempt uses. It is zero before the attempt has one, and may lack its ID after an adoption.
 func (r *Runner) Image() runtime.Image { return *cmp.Or(r.image.Load(), &runtime.Image{}) }
-
-// Layers returns the layers of that image, or nil if they are not known.
-func (r *Runner) Layers() []images.Layer { return r.cfg.Cache.Surveyor().Layers(r.Image().ID) }
 
 // Hosts returns the keeper of the attempt's list of hosts.
 func (r *Runner) Hosts() *HostKeeper { return r.hosts }

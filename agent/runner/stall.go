@@ -7,6 +7,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"ecs/agent/runtime"
 	"ecs/internal/task"
 )
 
@@ -93,4 +94,12 @@ func (w *stallWatch) revoke() {
 func (w *stallWatch) end() (permitted bool) {
 	w.watch(false)
 	return w.permitted // only the caller's goroutine sets it
+}
+
+// reportStall reports a start that hangs. The leader ignores the runner's own report, if that ever comes.
+func reportStall(cfg *Config, id task.AttemptID, image runtime.Image) {
+	cfg.Health.AttemptInterrupted()
+	result := resultOf(runtime.Exit{}, unstarted{errStalled, task.BlameNode})
+	result.ImageDigest = image.Digest
+	cfg.Reporter.Finished(id, time.Time{}, result, task.Timings{}, time.Now())
 }

@@ -19,7 +19,6 @@ import (
 
 	"ecs/control/images/login"
 	"ecs/control/objects"
-	"ecs/control/place"
 	"ecs/control/state"
 	"ecs/internal/pki"
 	"ecs/internal/task"
@@ -37,11 +36,19 @@ type Log interface {
 	VerifyAtNextBeat(ctx context.Context) error
 }
 
+// Referee adds the leader's decisions on failed starts to the reports of agents. The package place implements it.
+type Referee interface {
+	Complete(sn *state.Snapshot, report state.Command, now time.Time) state.Command
+	StartedOffline(sn *state.Snapshot, id task.AttemptID, now time.Time)
+}
+
 // Config configures a Server. All fields but Election and Objects are required.
 type Config struct {
 	Log      Log
 	Snapshot func() *state.Snapshot
 	Batches  Batches
+	// NewReferee returns the Referee for one term as leader.
+	NewReferee func() Referee
 	// LeaderAddr returns the ID and gRPC address of the leader, or "".
 	LeaderAddr func() (id, addr string)
 	// Election lets agents wait for a new leader. If it is nil, they are redirected at once.
@@ -83,7 +90,7 @@ func New(cfg Config) *Server {
 // leadership is the state of a Server during one term as leader.
 type leadership struct {
 	*Server
-	referee *place.Referee
+	referee Referee
 	term    uint64
 	ctx     context.Context
 	checks  *checks
@@ -108,7 +115,7 @@ type leadership struct {
 func (s *Server) Lead(ctx context.Context, term uint64) error {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
-	t := &leadership{Server: s, term: term, ctx: ctx, referee: place.NewReferee(), checks: newChecks(s.cfg.Log.VerifyAtNextBeat, func(took time.Duration) {
+	t := &leadership{Server: s, term: term, ctx: ctx, referee: s.cfg.NewReferee(), checks: newChecks(s.cfg.Log.VerifyAtNextBeat, func(took time.Duration) {
 		s.cfg.Logger.Warn("a leadership check was slow: this machine, or the network to the other control nodes, may be overloaded", "took", took)
 	})}
 	t.mu.leases = make(map[task.NodeID]*lease)

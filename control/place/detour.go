@@ -2,8 +2,10 @@ package place
 
 import (
 	"cmp"
+	"crypto/sha256"
+	"encoding/binary"
+	"fmt"
 	"hash/maphash"
-	"math/rand/v2"
 	"slices"
 	"time"
 
@@ -229,9 +231,9 @@ func startOf(s *task.Spec) uint64 {
 // because it may be one that the operator has brought to only a few.
 func (r router) panel(d detour) (members []*task.Node) {
 	before, image := detour{task: d.task, failed: d.failed[:usualTries]}, d.task.Spec.PinnedImage()
-	lot := rand.New(rand.NewPCG(d.task.Seq, uint64(d.failed[0].Number)))
+	lot := sha256.Sum256(fmt.Append(nil, d.task.ID, d.failed[0].Number))
 	draw := func(withImage bool) bool {
-		from := lot.IntN(len(r.list))
+		from := int(binary.LittleEndian.Uint32(lot[4*len(members):]) % uint32(len(r.list)))
 		for i := range r.list {
 			s := r.list[(from+i)%len(r.list)]
 			if (!withImage || s.images[image]) && !slices.Contains(members, s.node) && before.standingOf(s.node) == untried && d.mayWaitFor(s.node) {

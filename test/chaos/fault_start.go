@@ -8,6 +8,7 @@ import (
 
 	engineimage "github.com/docker/docker/api/types/image"
 
+	"ecs/test/chaos/check"
 	"ecs/test/fake/broken"
 )
 
@@ -29,7 +30,7 @@ func faultIn(attempts string) func() broken.Fault {
 // startFaults returns the faults with which an agent of processes stays ready, but fails to start tasks.
 func startFaults() (all []fault) {
 	for _, kind := range broken.Faults {
-		f := fault{kind: "half-broken: an agent " + string(kind), low: 4 * second, high: 12 * second}
+		f := fault{kind: check.StartFault + string(kind), low: 4 * second, high: 12 * second}
 		if kind == broken.Hanging {
 			f.low, f.high = 22*second, 28*second // longer than the agent waits for a start
 		}

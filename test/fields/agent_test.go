@@ -17,6 +17,7 @@ import (
 	"ecs/control/batch"
 	"ecs/control/codec"
 	"ecs/control/dispatch"
+	"ecs/control/place"
 	"ecs/control/state"
 	"ecs/internal/pki"
 	"ecs/internal/task"
@@ -106,9 +107,10 @@ func checkAssignment(t *testing.T, log *memLog, id task.ID, want task.Spec, secr
 	synctest.Test(t, func(t *testing.T) {
 		log.restart(t) // the store's channels have to belong to the bubble
 		server := dispatch.New(dispatch.Config{Log: log, Snapshot: log.Snapshot, OpenSecrets: openSecrets, Batches: batch.New(nil, nil, nil, nil, batch.Keeping{}),
-			Peer:   func(context.Context) (pki.Identity, error) { return pki.Identity{Role: pki.RoleAgent, ID: "a1"}, nil },
-			Now:    func() time.Duration { return time.Hour },
-			Logger: slog.New(slog.DiscardHandler), Metrics: telemetry.Discard()})
+			NewReferee: func() dispatch.Referee { return place.NewReferee() },
+			Peer:       func(context.Context) (pki.Identity, error) { return pki.Identity{Role: pki.RoleAgent, ID: "a1"}, nil },
+			Now:        func() time.Duration { return time.Hour },
+			Logger:     slog.New(slog.DiscardHandler), Metrics: telemetry.Discard()})
 		agent := &fakeAgent{ctx: t.Context(), hello: &ecsv1.Hello{Node: wire.FromNode(node), Rules: version.Log}}
 		go func() { _ = server.Lead(t.Context(), 1) }()
 		synctest.Wait()

@@ -114,7 +114,7 @@ func TestFilesWaitForRoomOnTheNode(t *testing.T) {
 	})
 	defer freeCapacity()
 	for _, dir := range dirs {
-		if err := syscall.Mount("tmpfs", dir, "tmpfs", 0, "size=16m"); err != nil {
+		if err := syscall.Mount("tmpfs", dir, "tmpfs", 0, "size=8m"); err != nil {
 			t.Fatal(err)
 		}
 	}

@@ -10,6 +10,7 @@ package check
 
 import (
 	"fmt"
+	"strings"
 	"time"
 )
 
@@ -290,7 +291,9 @@ func (r *report) enough(h *History, floor Floor) {
 	}
 	for _, f := range h.Faults {
 		if f.Bit == "" {
-			r.add("floor", "%s of %s at %s had no effect", f.Kind, f.Target, f.Begin)
+			if !strings.HasPrefix(f.Kind, StartFault) {
+				r.add("floor", "%s of %s at %s had no effect", f.Kind, f.Target, f.Begin)
+			}
 			continue
 		}
 		bit++

@@ -2,6 +2,10 @@ package check
 
 import "slices"
 
+// StartFault begins the kinds of faults that only a start meets. They may have no effect, because their agent can still be set
+// aside after an earlier one.
+const StartFault = "half-broken: an agent "
+
 // failedStarts are the outcomes of a task whose program has not started although its node has answered.
 var failedStarts = []string{"image_not_found", "image_denied", "image_unavailable", "image_invalid", "pull_timed_out", "start_failed"}
 
