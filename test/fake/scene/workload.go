@@ -83,6 +83,7 @@ func (s *Scene) Work(tasks int, failing bool) *Scene {
 	w.storeImages()
 	if failing {
 		w.breakDown()
+		w.passOn()
 	}
 	slices.SortStableFunc(w.events, func(a, b event) int { return a.at.Compare(b.at) })
 	for _, e := range w.events {
@@ -132,22 +133,16 @@ func (w *workload) run(j job, id task.ID, at time.Time) {
 	r := task.Result{Outcome: task.Exited, HasExit: true, Stdout: streamOf(progress), Stderr: streamOf(""), OutputAddr: "agent",
 		Outputs: &task.Outputs{Bytes: int64(len(w.archive)), Entries: 2, SHA256: sha256.Sum256(w.archive)},
 		Usage:   task.Usage{CPU: times.Run * 6 / 10, MemoryPeak: 700<<20 + w.random.Int64N(1<<30)}}
-	page, number := "task-succeeded", 1
+	page := "task-succeeded"
 	switch luck := w.random.IntN(400); {
-	case broken && node == nodes[4] && j == jobs[0]:
-		w.add(at, state.Place{Decisions: []state.Decision{{Task: id, Attempt: 1, Node: node.ID, Epoch: node.Epoch}}})
-		at = at.Add(2 * time.Second)
-		w.add(at, state.Finish{AttemptID: task.AttemptID{Task: id, Attempt: 1, Epoch: node.Epoch}, PassOn: true,
-			Result: task.Result{Outcome: task.ImageUnavailable, Reason: "the registry can't be reached"}})
-		node, number, page = nodes[w.random.IntN(4)], 2, "task-passed-on"
 	case luck == 0:
 		r.Outcome, r.ExitCode, r.Usage.MemoryPeak, page = task.OOMKilled, 137, 2<<30, ""
 	case luck < 5:
 		r.ExitCode, r.Stderr, page = 1, streamOf(j.failure), "task-failed"
 	}
-	attempt, started := task.AttemptID{Task: id, Attempt: number, Epoch: node.Epoch}, at.Add(times.Queued+times.Create)
-	w.add(at.Add(times.Queued), state.Place{Decisions: []state.Decision{{Task: id, Attempt: number, Node: node.ID, Epoch: node.Epoch}}})
-	w.add(started, state.Progress{AttemptID: attempt, StartedAt: started, Disproves: []int32{1}[:number-1]})
+	attempt, started := task.AttemptID{Task: id, Attempt: 1, Epoch: node.Epoch}, at.Add(times.Queued+times.Create)
+	w.add(at.Add(times.Queued), state.Place{Decisions: []state.Decision{{Task: id, Attempt: 1, Node: node.ID, Epoch: node.Epoch}}})
+	w.add(started, state.Progress{AttemptID: attempt, StartedAt: started})
 	w.add(started.Add(times.Run), state.Finish{AttemptID: attempt, Result: r, Timings: times})
 	if started.Add(times.Run).After(w.now) {
 		page = "task-running"
@@ -185,6 +180,25 @@ func (w *workload) breakDown() {
 	large.Spec.Resources.Memory = 48 << 30
 	w.add(at, state.Submit{Task: large})
 	w.Pages["task-waiting"], w.Pages["node"] = "tasks/"+string(large.ID), "nodes/"+w.nodes[4].Name
+}
+
+// passOn adds a small task that starts on its second node, which sets the first one aside.
+func (w *workload) passOn() {
+	at := w.now.Add(-time.Minute)
+	t := jobs[0].task(at, 2)
+	t.Spec.Image, t.Spec.Resources.MilliCPU, t.Spec.Resources.Memory = "mirror.example/tools:1", 100, 64<<20
+	place := func(number, node int) task.AttemptID {
+		n := w.nodes[node]
+		w.add(at, state.Place{Decisions: []state.Decision{{Task: t.ID, Attempt: number, Node: n.ID, Epoch: n.Epoch}}})
+		at = at.Add(time.Second)
+		return task.AttemptID{Task: t.ID, Attempt: number, Epoch: n.Epoch}
+	}
+	w.add(at, state.Submit{Task: t})
+	first := place(1, 4)
+	w.add(at, state.Finish{AttemptID: first, PassOn: true, Result: task.Result{Outcome: task.ImageUnavailable, Reason: "the registry can't be reached"}})
+	second := place(2, 3)
+	w.add(at, state.Finish{AttemptID: second, StartedAt: at, Disproves: []int32{1}, Result: task.Result{Outcome: task.Exited, HasExit: true}})
+	w.Pages["task-passed-on"] = "tasks/" + string(t.ID)
 }
 
 func (s *Scene) resultFiles() []byte {
