@@ -18,6 +18,10 @@ import (
 const (
 	// The disks are measured every calmPause, and every busyPause during a download or a shortage.
 	calmPause, busyPause = time.Second, 50 * time.Millisecond
+	// watchPause is how often a download checks that it has not filled the disk.
+	watchPause = 10 * time.Millisecond
+	// During a download, images are removed until aheadShare times Room.Overdraft is spare.
+	aheadShare = 5
 	// roomPause is how often a download that waits for room looks again.
 	roomPause = 250 * time.Millisecond
 	// A task that may find room on another node waits for firstPatience. One that has come back waits until no room has
@@ -97,12 +101,15 @@ func (s *downloads) run(ctx context.Context, q Request, bytes int64, do transfer
 
 func (s *downloads) try(ctx context.Context, q Request, d *download, do transfer) error {
 	ctx, d.cancel = context.WithCancelCause(ctx)
+	var watching sync.WaitGroup
+	defer watching.Wait()
 	defer d.cancel(nil)
 	if err := s.await(ctx, q, d); err != nil {
 		return err
 	}
 	defer s.leave(d)
 	wait.Notify(s.wake)
+	watching.Go(func() { s.watch(ctx, d) })
 	err := do(ctx, func(bytes int64) { s.expect(ctx, d, bytes) })
 	s.mu.Lock()
 	s.clean = s.clean && err == nil
@@ -224,26 +231,35 @@ func (s *downloads) dropPartial(ctx context.Context) {
 	s.cleaning = false
 }
 
-// guard removes images while the disks are short, until ctx ends. If that is not enough, it cancels the downloads before
-// they make tasks fail.
+// guard removes images while the disks are short, until ctx ends. During a download it works ahead, because an engine unpacks
+// faster than it removes.
 func (s *downloads) guard(ctx context.Context) {
 	for wait.Sleep(ctx, busyPause) == nil {
-		if !s.node.Room().Spare.covers(Space{}) {
+		room, want := s.node.Room(), Space{}
+		_, busy := s.reserved(&download{alone: true})
+		if busy {
+			want = Space{aheadShare * room.Overdraft, aheadShare * room.Overdraft}
+		}
+		if !room.Spare.covers(want) {
 			s.dropPartial(ctx)
-			s.collector.makeRoom(ctx, Space{})
+			s.collector.makeRoom(ctx, want)
 		}
-		room := s.node.Room()
-		s.mu.Lock()
-		busy := len(s.active) > 0
-		for _, d := range s.active {
-			if d.inodes, d.shared = room.Spare.Inodes < room.Spare.Bytes, len(s.active) > 1; !room.usable().covers(Space{}) {
-				d.cancel(errOverflow)
-			}
-		}
-		s.mu.Unlock()
-		s.exhausted.Store(!busy && !room.Spare.covers(Space{}) && len(s.collector.unused(0)) == 0)
+		s.exhausted.Store(!busy && !s.node.Room().Spare.covers(Space{}) && len(s.collector.unused(0)) == 0)
 		if !busy {
 			_ = wait.Either(ctx, calmPause, s.wake, nil) // the loop checks ctx
+		}
+	}
+}
+
+// watch cancels a download before it makes tasks fail, and returns when it has ended. It must not wait for removals, which can take seconds.
+func (s *downloads) watch(ctx context.Context, d *download) {
+	for wait.Sleep(ctx, watchPause) == nil {
+		room := s.node.Room()
+		s.mu.Lock()
+		d.inodes, d.shared = room.Spare.Inodes < room.Spare.Bytes, len(s.active) > 1
+		s.mu.Unlock()
+		if !room.usable().covers(Space{}) {
+			d.cancel(errOverflow)
 		}
 	}
 }

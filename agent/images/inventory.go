@@ -118,7 +118,7 @@ func (v *inventory) end(key task.ImageKey, ref string, complete bool) {
 	image.loading, image.Complete, image.Used = false, complete, time.Now()
 	v.mu.Unlock()
 	v.touch(key, ref)
-	v.save()
+	v.file.writeSoon(&v.mu, v.images)
 }
 
 // adopt adds an image as incomplete, unless it is known.

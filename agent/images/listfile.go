@@ -1,21 +1,24 @@
 package images
 
 import (
+	"context"
 	"encoding/json"
 	"errors"
 	"io/fs"
 	"log/slog"
 	"os"
 	"sync"
+	"time"
 
 	"ecs/internal/atomicfile"
 )
 
 // listFile keeps a map as JSON for the agent's next process. It does nothing if its path is empty.
 type listFile struct {
-	path   string
-	log    *slog.Logger
-	saving sync.Mutex // several pulls may end at the same time
+	path    string
+	log     *slog.Logger
+	saving  sync.Mutex     // several pulls may end at the same time
+	writing sync.WaitGroup // see writeSoon
 }
 
 // readList returns the map in a file, or an empty one. loss tells the operator what follows if the file is damaged.
@@ -50,4 +53,14 @@ func (f *listFile) write(lock sync.Locker, list any) {
 	if err != nil {
 		f.log.Warn("can't save a list of images", "path", f.path, "err", err)
 	}
+}
+
+// writeSoon is write, but goes on in the background after a second, so that a disk which hangs does not hold a task.
+func (f *listFile) writeSoon(lock sync.Locker, list any) {
+	written, done := context.WithTimeout(context.Background(), time.Second)
+	f.writing.Go(func() {
+		defer done()
+		f.write(lock, list)
+	})
+	<-written.Done()
 }

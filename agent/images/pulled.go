@@ -43,7 +43,7 @@ func (p *pulledImages) begin(name, owner string) (end func()) {
 		u.Used, u.Owner, u.pulls = time.Now(), owner, u.pulls+pulls
 		p.images[name] = u
 		p.mu.Unlock()
-		p.save()
+		p.file.writeSoon(&p.mu, p.images)
 	}
 	change(1)
 	return func() { change(-1) }

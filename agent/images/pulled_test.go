@@ -66,6 +66,7 @@ func TestPullsThatEndTogetherAreAllStored(t *testing.T) {
 		pulling.Go(func() { p.begin(strconv.Itoa(i), "ann") })
 	}
 	pulling.Wait()
+	p.file.writing.Wait()
 	if got := len(openPulled(file, log).images); got != pulls {
 		t.Errorf("got %d images in the stored list, want %d", got, pulls)
 	}

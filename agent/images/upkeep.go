@@ -35,6 +35,8 @@ func (i *Images) Run(ctx context.Context) {
 	loops.Wait()
 	i.pulls.close()
 	i.stored.loads.close()
+	i.pulled.file.writing.Wait()
+	i.stored.loaded.file.writing.Wait()
 	i.pulled.save()
 	i.stored.loaded.save()
 }

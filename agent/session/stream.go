@@ -92,7 +92,9 @@ func (l *leaderStream) welcome(m *ecsv1.ControlMessage, resumed uint64, sent tim
 		return errVoid
 	}
 	l.term, l.epoch = m.GetTerm(), m.GetEpoch()
-	l.cfg.Lease.Save()
+	if l.epoch != resumed || len(forget) > 0 { // otherwise a disk that hangs would keep the agent from handing its tasks back
+		l.cfg.Lease.Save()
+	}
 	l.cfg.Metrics.IncrCounter([]string{"agent", "sessions"}, 1)
 	if resumed == 0 {
 		l.cfg.Metrics.IncrCounter([]string{"agent", "registrations"}, 1)

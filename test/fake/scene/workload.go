@@ -137,7 +137,7 @@ func (w *workload) run(j job, id task.ID, at time.Time) {
 	switch luck := w.random.IntN(400); {
 	case luck == 0:
 		r.Outcome, r.ExitCode, r.Usage.MemoryPeak, page = task.OOMKilled, 137, 2<<30, ""
-	case luck < 5:
+	case luck < 5, broken && luck < 65:
 		r.ExitCode, r.Stderr, page = 1, streamOf(j.failure), "task-failed"
 	}
 	attempt, started := task.AttemptID{Task: id, Attempt: 1, Epoch: node.Epoch}, at.Add(times.Queued+times.Create)

@@ -69,6 +69,7 @@ func TestARestingSandboxDoesNotCloseItsNode(t *testing.T) {
 		d := s.disk()
 		return fmt.Sprintf("fallocate -l %d /large", int64(d.Bavail-d.Blocks*37/1000)*d.Bsize)
 	})
+	time.Sleep(6 * time.Second) // The sandbox rests for several checks of the disk.
 	if text := s.prints("nodes", "ps"); !regexp.MustCompile(box + `.* [89]\d\d(\.\d)? ?MiB`).MatchString(text) {
 		t.Errorf("nodes ps does not show what the sandbox has written:\n%s", text)
 	}
