@@ -94,7 +94,7 @@ func (h *Monitor) Room() images.Room {
 	engine, room := h.Engine(), images.Room{Spare: images.Space{Bytes: unlimited, Inodes: unlimited}}
 	for _, d := range h.cfg.Disks(engine.Dir, engine.Layers) {
 		if d.room()-2*d.least() < min(room.Spare.Bytes, room.Spare.Inodes) {
-			room.Overdraft, room.Comfort = d.least()*3/4, d.Size/comfortPart-2*d.least()
+			room.Size, room.Overdraft, room.Comfort = d.Size, d.least()*3/4, d.Size/comfortPart-2*d.least()
 		}
 		room.Spare = images.Space{Bytes: min(room.Spare.Bytes, d.Free-2*d.least()), Inodes: min(room.Spare.Inodes, d.free().Inodes-2*d.least())}
 	}

@@ -131,9 +131,10 @@ func (s *downloads) await(ctx context.Context, q Request, d *download) error {
 			s.dropPartial(ctx)
 		}
 		others, busy := s.reserved(d)
-		// The containerd image store also frees the compressed layers. An image that cannot fit must not displace all others.
-		unused := s.collector.unused(0)
-		mayFit := d.need.Bytes <= s.node.Room().usable().Bytes+others+2*sizeOf(unused)
+		// An image that is larger than the disk must not displace all others. The sizes of those prove nothing more, because
+		// the containerd image store may report only the compressed ones.
+		unused, room := s.collector.unused(0), s.node.Room()
+		mayFit := d.need.Bytes <= room.usable().Bytes+others || len(unused) > 0 && d.need.Bytes <= room.Size
 		if mayFit && d.alone && !busy {
 			s.collector.makeRoom(ctx, Space{Bytes: math.MaxInt64})
 		} else if mayFit {
@@ -205,7 +206,7 @@ func (s *downloads) expect(ctx context.Context, d *download, bytes int64) {
 	if more <= 0 || s.node.Room().Spare.Bytes >= bytes+others {
 		return
 	}
-	if bytes <= d.room.Bytes+2*sizeOf(s.collector.unused(justAsked)) {
+	if bytes <= s.node.Room().Size {
 		s.collector.makeRoom(ctx, Space{Bytes: bytes + others})
 	}
 	if others, _ = s.reserved(d); s.node.Room().usable().Bytes < more+others {

@@ -31,6 +31,8 @@ type Room struct {
 	Overdraft int64
 	// Comfort is the value of Spare below which images that are not needed at present are removed.
 	Comfort int64
+	// Size is the size of the disk that has the least to spare.
+	Size int64
 }
 
 // usable is the most that downloads may take.

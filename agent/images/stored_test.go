@@ -54,6 +54,7 @@ func withStored(t *testing.T, test func(*storedBench)) {
 }
 
 func (b *storedBench) Room() (r Room) {
+	r.Size = 25 << 30
 	b.with(func() { r.Spare.Bytes = b.spare - int64(len(b.images))<<30 })
 	return r
 }

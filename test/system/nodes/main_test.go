@@ -31,6 +31,7 @@ type stage struct {
 	engines []*engine.Engine
 	cuts    []func() // each takes the registry from an engine
 	hub     string
+	stopHub func()
 	app     string
 }
 
@@ -39,7 +40,8 @@ const diskSize = 1 << 30
 // newStage starts agents with disks of diskSize. ECS_TEST_CURRENT_ENGINE selects engines with the containerd image store.
 func newStage(t *testing.T, agents int, flags ...string) *stage {
 	t.Helper()
-	s := &stage{t: t, hub: registry.StartDistribution(t, nil).Host}
+	hub := registry.StartDistribution(t, nil)
+	s := &stage{t: t, hub: hub.Host, stopHub: hub.Stop}
 	s.app = s.push("app", nil)
 	for range agents {
 		e := engine.Start(t, engine.Options{Disk: diskSize, Current: os.Getenv("ECS_TEST_CURRENT_ENGINE") != ""})

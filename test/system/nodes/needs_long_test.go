@@ -213,8 +213,7 @@ func TestANodeWhoseContainersCannotSendSignalsTakesNoTasks(t *testing.T) {
 func TestARegistryThatIsDownSetsNoNodeAsideThoughOneHasTheImage(t *testing.T) {
 	s := newStage(t, 2)
 	s.prints("run", "--constraint", "node.name==a2", s.app, "sleep", "0")
-	s.cuts[0]()
-	s.cuts[1]()
+	s.stopHub()
 	s.batch(s.sleeps("1"), 20)
 	if n := s.node("a1"); len(n.SetAside) > 0 {
 		t.Errorf("a1 is set aside: %+v", n.SetAside)
