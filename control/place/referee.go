@@ -76,8 +76,6 @@ func (f *Referee) Complete(sn *state.Snapshot, report state.Command, now time.Ti
 		}
 		return nil
 	}
-	f.mu.Lock()
-	defer f.mu.Unlock()
 	switch c := report.(type) {
 	case state.Progress:
 		if t := starting(c.AttemptID); t != nil {
@@ -99,6 +97,8 @@ func (f *Referee) Complete(sn *state.Snapshot, report state.Command, now time.Ti
 
 // failed notes that the live attempt of a task has not started, and reports whether another node should try.
 func (f *Referee) failed(sn *state.Snapshot, t *task.Task, r *task.Result, now time.Time) bool {
+	f.mu.Lock()
+	defer f.mu.Unlock()
 	last := *t.Live()
 	last.Outcome, last.Reason, last.EndedAt = r.Outcome, r.Reason, now
 	d := detour{task: t, failed: append(slices.Clip(t.PassedOn()), last)}
@@ -168,6 +168,8 @@ var failedStarts = []task.Outcome{task.ImageNotFound, task.ImageDenied, task.Ima
 
 // started notes the start of a task's live attempt, and returns the numbers of the earlier ones whose nodes are to blame.
 func (f *Referee) started(t *task.Task) (disproved []int32) {
+	f.mu.Lock()
+	defer f.mu.Unlock()
 	live := t.Live()
 	if b, ok := f.batches.Peek(t.Batch); ok {
 		b.started = true
