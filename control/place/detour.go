@@ -42,7 +42,7 @@ const (
 	ruledOut
 )
 
-// detour is a task with the attempts in a row that have failed to start it. There may be none.
+// detour holds a task and its most recent consecutive failed starts. Most tasks have no failed starts.
 type detour struct {
 	task    *task.Task
 	failed  []task.Attempt

@@ -97,7 +97,7 @@ func (s *stage) prints(args ...string) string {
 	return strings.TrimSpace(out)
 }
 
-// sleeps returns a task that may not run twice.
+// sleeps returns the request for an at_most_once task that sleeps for that many seconds.
 func (s *stage) sleeps(seconds string) api.TaskRequest {
 	return api.TaskRequest{Image: s.app, Command: []string{"sleep", seconds}, Delivery: api.DeliveryAtMostOnce}
 }

@@ -24,7 +24,8 @@ import (
 	"ecs/test/images"
 )
 
-// needs breaks each thing that a start needs of a1, and returns the repair if that takes an operator.
+// needs lists what a start needs of its node. Each function breaks one of these things on the agent a1. It returns a function
+// that repairs it, or nil if the agent must repair it by itself.
 var needs = map[string]func(*stage, *engine.Engine) (repair func()){
 	"an engine that answers": func(s *stage, e *engine.Engine) func() {
 		return s.stop(s.find("dockerd", e.Dir))
