@@ -62,18 +62,19 @@ type diskWatch struct {
 	attempts Attempts
 	node     *Monitor
 
-	free      images.Space // the free space at the last check
-	shrunk    int64        // the sum of all decreases of the free space
-	short     time.Time    // since when the disk is nearly full; zero: it is not
-	inodeSize int64        // see Disk.inodeSize; 0 unless inodes are scarcer than bytes
-	claim     images.Space // the room that an image is to get
-	claimEnds time.Time
-	released  time.Time // when the container of a program that was ended here has last released its image
-	writers   map[task.AttemptID]*writer
-	counts    chan counted
-	slots     chan struct{} // one for each count in progress
-	showing   sync.Mutex    // held during a count for DiskUse
-	running   sync.WaitGroup
+	free         images.Space // the free space at the last check
+	shrunk       int64        // the sum of all decreases of the free space
+	shrunkBefore int64        // that sum at the check before the last one
+	short        time.Time    // since when the disk is nearly full; zero: it is not
+	inodeSize    int64        // see Disk.inodeSize; 0 unless inodes are scarcer than bytes
+	claim        images.Space // the room that an image is to get
+	claimEnds    time.Time
+	released     time.Time // when the container of a program that was ended here has last released its image
+	writers      map[task.AttemptID]*writer
+	counts       chan counted
+	slots        chan struct{} // one for each count in progress
+	showing      sync.Mutex    // held during a count for DiskUse
+	running      sync.WaitGroup
 }
 
 // writer is an attempt whose program runs, or has run and still has its files.
@@ -89,6 +90,7 @@ type writer struct {
 	killed    bool
 	counted   time.Time     // when the last count ended; zero: there was none
 	at        int64         // the value of diskWatch.shrunk when the last count began
+	atStart   int64         // its value before the program started
 	next      time.Time     // the earliest time of the next count
 	timeout   time.Duration // for the next count
 	over      time.Time     // since when it has ended, or is being ended; zero: it runs
@@ -138,6 +140,7 @@ func (w *diskWatch) look(ctx context.Context) time.Duration {
 		return diskEvery
 	}
 	free := d.free()
+	w.shrunkBefore = w.shrunk
 	w.shrunk += max(0, w.free.Bytes-free.Bytes, w.free.Inodes-free.Inodes)
 	w.free = free
 	lacks := w.lack(d, d.wanted(w.node.closedForDisk()), images.Space{})
@@ -209,7 +212,7 @@ func (w *diskWatch) update() error {
 	}
 	for id, p := range programs {
 		if w.writers[id] == nil {
-			w.writers[id] = &writer{at: w.shrunk, timeout: firstCount}
+			w.writers[id] = &writer{at: w.shrunk, atStart: w.shrunkBefore, timeout: firstCount}
 		}
 		t := w.writers[id]
 		t.Program = p
@@ -263,8 +266,10 @@ func (w *diskWatch) count(ctx context.Context, t *writer, before func()) {
 
 func (w *diskWatch) note(c counted) {
 	t := c.writer
-	if c.err != nil && t.restraint.strikes > 0 {
-		c.Bytes, c.Inodes = max(c.Bytes, t.bytes), max(c.Inodes, t.inodes) // an incomplete count must not free it
+	// An incomplete count must not free a sandbox. After a program has exited, a count misses files that are still on the disk.
+	exited := !t.over.IsZero() || c.Inodes == 0 && t.inodes > 0 // a running container has at least its root directory
+	if exited || c.err != nil && t.restraint.strikes > 0 {
+		c.Bytes, c.Inodes = max(c.Bytes, t.bytes), max(c.Inodes, t.inodes)
 	}
 	before, first := t.load(), t.counted.IsZero()
 	t.counting, t.counted, t.bytes, t.inodes = false, time.Now(), c.Bytes, c.Inodes

@@ -11,7 +11,8 @@ import (
 )
 
 const (
-	// chooseAfter is how long a choice waits for a new and complete count of every program, and chooseSoon how long on a critical disk.
+	// chooseAfter is how long a choice waits for a new and complete count of every program. It waits only for
+	// chooseSoon if the disk is critical, and it is already clear who fills it.
 	chooseAfter, chooseSoon = 10 * time.Second, 200 * time.Millisecond
 	// imageGoneWithin is how long the image of an ended program is expected to outlast its container.
 	imageGoneWithin = 3 * time.Second
@@ -87,24 +88,19 @@ func (h holdings) largest(much int64) *writer {
 // giveWay stops a program of the owner who holds the most of a disk that lacks that much, if that helps. It reports whether
 // the tasks hold enough for the node to stay open.
 func (w *diskWatch) giveWay(ctx context.Context, d Disk, lacks int64) (open bool) {
-	patience := chooseAfter
-	if d.critical() {
-		patience = chooseSoon
-	} else if time.Since(w.released) < imageGoneWithin {
+	if !d.critical() && time.Since(w.released) < imageGoneWithin {
 		return true
-	}
-	for _, t := range w.writers {
-		if t.over.IsZero() && t.counting && w.outdated(t) && time.Since(w.short) < patience {
-			return true
-		}
 	}
 	h, most := w.holdings(), int64(0)
 	for _, n := range h.written {
 		most = max(most, n)
 	}
+	largest := h.largest(d.least() / 8)
+	if w.tooEarlyToChoose(d, h, largest) {
+		return true
+	}
 	// If something else has filled the disk, the node closes, and its tasks may use half of what is left.
 	open = most >= d.least()/2 || w.claimed()
-	largest := h.largest(d.least() / 8)
 	if h.freed >= lacks || largest == nil || !open && (most < d.least()/8 || d.room() >= d.least()/2) || w.spare(ctx, largest, h.running, d) {
 		return open || h.freed >= lacks
 	}
@@ -116,6 +112,33 @@ func (w *diskWatch) giveWay(ctx context.Context, d Disk, lacks int64) (open bool
 	}
 	w.end(largest, what)
 	return open
+}
+
+// tooEarlyToChoose reports whether files that have not been counted may show that another owner holds more than the
+// owner of largest, which may be nil. The program with the most files is always the last one to be counted.
+func (w *diskWatch) tooEarlyToChoose(d Disk, h holdings, largest *writer) bool {
+	patience, held := chooseAfter, int64(0)
+	if largest != nil {
+		held = h.held[largest.Owner]
+		stillFills := largest.growing && h.written[largest.Owner] >= d.least()/2
+		if d.critical() && (stillFills || held > d.Size/2) {
+			patience = chooseSoon
+		}
+	}
+	if time.Since(w.short) >= patience {
+		return false
+	}
+	for _, t := range w.writers {
+		if t.over.IsZero() && t.counting && w.outdated(t) {
+			return true
+		}
+		// The files of a program that has exited stay until its container is removed, but a count no longer finds them.
+		exited := t.Container != nil && !t.killed && (!t.over.IsZero() || t.load() == 0)
+		if exited && largest != nil && t.Owner != largest.Owner && w.shrunk-t.atStart > held {
+			return true
+		}
+	}
+	return false
 }
 
 // outdated reports whether the files of a program have not been counted in full since the disk became short.
