@@ -80,20 +80,22 @@ type diskWatch struct {
 // writer is an attempt whose program runs, or has run and still has its files.
 type writer struct {
 	*Program
-	bytes     int64 // the size of its files at the last count
-	inodes    int64 // their number
-	growing   bool  // that count was higher than the one before
-	restraint restraint
-	shown     shownSize
-	counting  bool
-	cutOff    bool // the last count ran out of time
-	killed    bool
-	counted   time.Time     // when the last count ended; zero: there was none
-	at        int64         // the value of diskWatch.shrunk when the last count began
-	atStart   int64         // its value before the program started
-	next      time.Time     // the earliest time of the next count
-	timeout   time.Duration // for the next count
-	over      time.Time     // since when it has ended, or is being ended; zero: it runs
+	bytes        int64 // the size of its files at the last count
+	inodes       int64 // their number
+	growing      bool  // that count was higher than the one before
+	gained       int64 // how much its files have grown between the counts of one shortage, as weigh returns it
+	restraint    restraint
+	shown        shownSize
+	counting     bool
+	cutOff       bool // the last count ran out of time
+	foundNothing bool // the last count found no files, as happens after the program has exited
+	killed       bool
+	counted      time.Time     // when the last count ended; zero: there was none
+	at           int64         // the value of diskWatch.shrunk when the last count began
+	atStart      int64         // the value of diskWatch.shrunk before the program started
+	next         time.Time     // the earliest time of the next count
+	timeout      time.Duration // for the next count
+	over         time.Time     // since when it has ended, or is being ended; zero: it runs
 }
 
 // load is a size that grows with empty files too.
@@ -266,10 +268,20 @@ func (w *diskWatch) count(ctx context.Context, t *writer, before func()) {
 
 func (w *diskWatch) note(c counted) {
 	t := c.writer
-	// An incomplete count must not free a sandbox. After a program has exited, a count misses files that are still on the disk.
-	exited := !t.over.IsZero() || c.Inodes == 0 && t.inodes > 0 // a running container has at least its root directory
-	if exited || c.err != nil && t.restraint.strikes > 0 {
+	if !t.over.IsZero() {
+		t.counting = false
+		return // this count may have missed files that are still on the disk
+	}
+	// An incomplete count must not free a sandbox. A running container has at least its root directory, so a
+	// program whose last inode has vanished has just exited.
+	t.foundNothing = c.Written == runtime.Written{}
+	if c.err != nil && t.restraint.strikes > 0 || t.foundNothing && t.inodes > 0 {
 		c.Bytes, c.Inodes = max(c.Bytes, t.bytes), max(c.Inodes, t.inodes)
+	}
+	if w.short.IsZero() || w.outdated(t) {
+		t.gained = 0
+	} else {
+		t.gained += w.weigh(c.Bytes-t.bytes, c.Inodes-t.inodes)
 	}
 	before, first := t.load(), t.counted.IsZero()
 	t.counting, t.counted, t.bytes, t.inodes = false, time.Now(), c.Bytes, c.Inodes

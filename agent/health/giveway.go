@@ -115,13 +115,12 @@ func (w *diskWatch) giveWay(ctx context.Context, d Disk, lacks int64) (open bool
 }
 
 // tooEarlyToChoose reports whether files that have not been counted may show that another owner holds more than the
-// owner of largest, which may be nil. The program with the most files is always the last one to be counted.
+// owner of largest, which may be nil. The program with the most files takes the longest to count.
 func (w *diskWatch) tooEarlyToChoose(d Disk, h holdings, largest *writer) bool {
 	patience, held := chooseAfter, int64(0)
 	if largest != nil {
 		held = h.held[largest.Owner]
-		stillFills := largest.growing && h.written[largest.Owner] >= d.least()/2
-		if d.critical() && (stillFills || held > d.Size/2) {
+		if d.critical() && (largest.gained >= d.least()/4 && !w.outdated(largest) || held > d.Size/2) {
 			patience = chooseSoon
 		}
 	}
@@ -129,12 +128,15 @@ func (w *diskWatch) tooEarlyToChoose(d Disk, h holdings, largest *writer) bool {
 		return false
 	}
 	for _, t := range w.writers {
+		if t == largest && d.critical() {
+			continue // the rest of its files can only confirm the choice
+		}
 		if t.over.IsZero() && t.counting && w.outdated(t) {
 			return true
 		}
 		// The files of a program that has exited stay until its container is removed, but a count no longer finds them.
-		exited := t.Container != nil && !t.killed && (!t.over.IsZero() || t.load() == 0)
-		if exited && largest != nil && t.Owner != largest.Owner && w.shrunk-t.atStart > held {
+		uncounted := t.Container != nil && (!t.over.IsZero() || t.foundNothing) && (!t.killed || t.cutOff)
+		if uncounted && largest != nil && t.Owner != largest.Owner && w.shrunk-t.atStart > held {
 			return true
 		}
 	}

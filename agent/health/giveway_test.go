@@ -165,12 +165,14 @@ func TestACountThatOutlastsItsProgramDoesNotForgetItsFiles(t *testing.T) {
 
 func TestSlowCountsDoNotProtectAProgramThatIsFillingTheDisk(t *testing.T) {
 	for name, hog := range map[string]*resident{
-		"it still writes":         {owner: "hog", written: 9000, perSecond: 100},
+		"it still writes":         {owner: "hog", written: 9000, perSecond: 2000},
 		"it has most of the disk": {owner: "hog", written: 60_000},
 	} {
 		synctest.Test(t, func(t *testing.T) {
 			hog.began = time.Now()
-			h := New(Config{Disks: func(...string) []Disk { return []Disk{{Free: 200<<20 - hog.growth(), Size: 100 << 30}} }})
+			h := New(Config{Disks: func(...string) []Disk {
+				return []Disk{{Free: max(0, 200<<20+hog.perSecond<<20*5/4-hog.growth()), Size: 100 << 30}}
+			}})
 			go h.WatchDisk(t.Context(), residents{hog, {owner: "ann", count: time.Hour}}) // the bubble waits for it
 			time.Sleep(diskEvery + 2*chooseSoon)
 			if !hog.killed.Load() {
@@ -178,4 +180,28 @@ func TestSlowCountsDoNotProtectAProgramThatIsFillingTheDisk(t *testing.T) {
 			}
 		})
 	}
+}
+
+func TestAChoiceWaitsOnlyForFilesThatCanChangeIt(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		now := time.Now()
+		for name, tt := range map[string]struct {
+			ann, other writer // ann's program has 900 MiB, and is the largest so far
+			waits      bool
+		}{
+			"her own count is incomplete":                 {ann: writer{counting: true, cutOff: true}},
+			"she writes a little during another count":    {ann: writer{growing: true, gained: 2 << 20}, other: writer{counting: true}, waits: true},
+			"another was killed after a partial count":    {other: writer{over: now, killed: true, cutOff: true}, waits: true},
+			"another was killed after a complete count":   {other: writer{over: now, killed: true}},
+			"another has exited since it was small":       {other: writer{bytes: 1, inodes: 1, foundNothing: true}, waits: true},
+			"another has exited, but began much too late": {other: writer{over: now, atStart: 8900 << 20}},
+		} {
+			tt.ann.Program, tt.other.Program = &Program{Owner: "ann", Container: &resident{}}, &Program{Owner: "other", Container: &resident{}}
+			tt.ann.bytes, tt.ann.counted = 900<<20, now
+			w := &diskWatch{writers: map[task.AttemptID]*writer{{}: &tt.ann, {Attempt: 1}: &tt.other}, short: now.Add(-time.Second), shrunk: 9000 << 20}
+			if got := w.tooEarlyToChoose(Disk{Free: 100 << 20, Size: 100 << 30}, w.holdings(), &tt.ann); got != tt.waits {
+				t.Errorf("%s: the choice waits: %t, want %t", name, got, tt.waits)
+			}
+		}
+	})
 }
