@@ -182,6 +182,9 @@ func (r *Runner) Run(over func(result *task.Result, spooled bool)) (leftover boo
 		// If the program will be run again, the task's record does not contain this attempt's
 		// output, so clients that follow the task read it from the spool.
 		again := r.assigned.Spec.ProgramRetries > 0 && r.assigned.Spec.ProgramFailed(result)
+		if !again && !spooled {
+			r.entry.EvictFirst()
+		}
 		over(result, again || spooled)
 		r.report(result, repeatable)
 	}

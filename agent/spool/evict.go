@@ -25,6 +25,17 @@ func (e *Entry) Owner() string {
 	return e.record.owner
 }
 
+// EvictFirst makes a finished entry the next one that its owner loses. It is for an entry that only waits for its
+// Release, for example because the object store has it. An older entry may be the only copy of a result.
+func (e *Entry) EvictFirst() {
+	r := e.record
+	r.spool.mu.Lock()
+	defer r.spool.mu.Unlock()
+	if r.place != nil && !r.inMemory {
+		r.spool.mu.files.change(r.owner, func(o *share) { o.finished.MoveToFront(r.place) })
+	}
+}
+
 // leavesRoomLocked reports whether n more bytes for a live record leave enough for other owners, who cannot
 // evict them. Live records may fill the first half of the spool freely, and owners share the second half.
 // An owner's only live record is exempt, so that a small spool can still take one large output.

@@ -20,7 +20,7 @@ type usage struct {
 type share struct {
 	bytes    int64     // including those of live records
 	live     int64     // the bytes that cannot be evicted
-	finished list.List // its records, in the order in which they finished
+	finished list.List // its records, in the order in which they finished; see also Entry.EvictFirst
 }
 
 func (o *share) oldest() *record { return o.finished.Front().Value.(*record) }

@@ -67,6 +67,19 @@ func eachLimit(t *testing.T, test func(t *testing.T, restart func() *Spool)) {
 	}
 }
 
+func TestUploadedOutputDoesNotDisplaceTheOnlyCopyOfAnOlderOne(t *testing.T) {
+	eachLimit(t, func(t *testing.T, restart func() *Spool) {
+		s := restart()
+		printing(s, "bob", "only", 1).Finish()
+		for i := range 6 {
+			e := printing(s, "bob", fmt.Sprint("uploaded", i), 1)
+			e.Finish()
+			e.EvictFirst()
+		}
+		wantTasks(t, s, "only", "uploaded0", "uploaded1", "uploaded5")
+	})
+}
+
 func TestTheOwnerWithTheMostLosesItsOldestOutput(t *testing.T) {
 	eachLimit(t, func(t *testing.T, restart func() *Spool) {
 		s := restart()
