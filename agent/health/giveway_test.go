@@ -185,7 +185,7 @@ func TestSlowCountsDoNotProtectAProgramThatIsFillingTheDisk(t *testing.T) {
 func TestAChoiceWaitsOnlyForFilesThatCanChangeIt(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		now := time.Now()
-		for name, tt := range map[string]struct {
+		for name, tt := range map[string]*struct {
 			ann, other writer // ann's program has 900 MiB, and is the largest so far
 			waits      bool
 		}{
