@@ -272,8 +272,8 @@ func (w *diskWatch) note(c counted) {
 		t.counting = false
 		return // this count may have missed files that are still on the disk
 	}
-	// An incomplete count must not free a sandbox. A running container has at least its root directory, so a
-	// program whose last inode has vanished has just exited.
+	// The earlier size stays in two cases. An incomplete count must not allow a blocked sandbox to write again. And a
+	// count that no longer finds even the root directory means that the program has exited, while its files are still there.
 	t.foundNothing = c.Written == runtime.Written{}
 	if c.err != nil && t.restraint.strikes > 0 || t.foundNothing && t.inodes > 0 {
 		c.Bytes, c.Inodes = max(c.Bytes, t.bytes), max(c.Inodes, t.inodes)

@@ -114,8 +114,8 @@ func (w *diskWatch) giveWay(ctx context.Context, d Disk, lacks int64) (open bool
 	return open
 }
 
-// tooEarlyToChoose reports whether files that have not been counted may show that another owner holds more than the
-// owner of largest, which may be nil. The program with the most files takes the longest to count.
+// tooEarlyToChoose reports whether files that have not been counted yet could change which program gives way. That is
+// likely at first, because the program with the most files takes the longest to count. largest is the choice so far, or nil.
 func (w *diskWatch) tooEarlyToChoose(d Disk, h holdings, largest *writer) bool {
 	patience, held := chooseAfter, int64(0)
 	if largest != nil {
