@@ -105,12 +105,12 @@ func TestShellInARealTerminal(t *testing.T) {
 	term := c.inTerminal(t, "run", "-it", "-e", "PS1=ready> ", harness.Busybox, "sh")
 	term.shows("the prompt", `ready>$`)
 	term.enter("echo $((6 * 7)) $(stty size)")
-	term.shows("the answer of the shell, and the size", `(?m)^42 24 80$`)
+	term.shows("the answer of the shell, and the size", `\n42 24 80\s+ready>$`)
 
 	term.tmux("resize-window", "-x", "100", "-y", "30")
-	term.shows("the larger terminal", `ready>$`)
-	term.enter("echo now $(stty size)")
-	term.shows("the new size", `(?m)^now 30 100$`)
+	// The size reaches ecsctl through a signal, so keys that are typed later can overtake it.
+	term.enter(`while [ "$(stty size)" = "24 80" ]; do sleep 0.1; done; echo now $(stty size)`)
+	term.shows("the new size", `\nnow 30 100\s+ready>$`)
 
 	// The program uses the whole screen, which is restored afterwards.
 	term.enter("seq 1 60 > /tmp/n; vi /tmp/n")
@@ -120,12 +120,14 @@ func TestShellInARealTerminal(t *testing.T) {
 	term.enter(":q!")
 	term.shows("the prompt again", `ready>$`)
 
-	term.enter("sleep 1000")
-	term.shows("what was typed", `ready> sleep 1000$`)
+	// The shell loses a Ctrl-C that arrives before it has handed the terminal to the command,
+	// so the test waits for output of the command itself.
+	term.enter("(echo asleep; exec sleep 1000)")
+	term.shows("that the command is running", `\nasleep$`)
 	term.press("C-c")
 	term.shows("the shell, which is still running", `\^C\s+ready>$`)
 	term.enter("echo code $?")
-	term.shows("that the sleep was interrupted", `(?m)^code 130$`)
+	term.shows("that the sleep was interrupted", `\ncode 130\s+ready>$`)
 	term.enter("(exit 9)")
 	term.shows("the prompt again", `\(exit 9\)\s+ready>$`)
 	term.press("C-d")
@@ -140,6 +142,7 @@ func TestTerminalOutlivesItsConnection(t *testing.T) {
 	term := c.inTerminal(t, "run", "-it", "-e", "PS1=ready> ", harness.Busybox, "sh")
 	term.shows("the prompt", `ready>$`)
 	term.enter("secret=$((40 + 2))")
+	term.shows("that the shell has run the line", `2\)\)\s+ready>$`)
 	ids := c.List(t)
 	if len(ids) != 1 {
 		t.Fatalf("got %d tasks, want the shell", len(ids))
