@@ -124,20 +124,25 @@ func (s *storedImages) load(ctx context.Context, q Request, m *ecsv1.ImageManife
 	for _, l := range m.GetLayers()[present:] {
 		fetched, needed = fetched+l.GetBytes(), needed+l.GetBytes()+l.GetUnpacked()
 	}
-	return fetched, s.downloads.run(ctx, q, needed, func(ctx context.Context, _ func(int64)) error { return s.send(ctx, q.Key, m, present) })
+	return fetched, s.downloads.run(ctx, q, needed, func(download context.Context, _ func(int64)) error {
+		return s.send(ctx, download, q.Key, m, present)
+	})
 }
 
 // send does the work of load once there is room.
-func (s *storedImages) send(ctx context.Context, key task.ImageKey, m *ecsv1.ImageManifest, present int) error {
+//
+// If the download fails or its context ends, the archive ends early, and the engine refuses it. The request to the engine
+// is cancelled only with ctx, because the containerd image store keeps the files of a cancelled load for 24 hours, and
+// no prune frees them.
+func (s *storedImages) send(ctx, download context.Context, key task.ImageKey, m *ecsv1.ImageManifest, present int) error {
 
-	writing, stop := context.WithCancel(ctx)
+	writing, stop := context.WithCancel(download)
 	defer stop()
 	archive, w := io.Pipe()
 	written := make(chan error, 1)
 	go func() {
-		err := writeArchive(w, s.tag(key), m, present, func(to io.Writer, id string) error { return s.cfg.Stored.Blobs.Copy(writing, to, id) })
-		written <- err
-		_ = w.CloseWithError(err) // always nil
+		written <- writeArchive(w, s.tag(key), m, present, func(to io.Writer, id string) error { return s.cfg.Stored.Blobs.Copy(writing, to, id) })
+		_ = w.Close() // always nil
 	}()
 	err := s.cfg.Stored.Load(ctx, archive)
 	stop()

@@ -300,3 +300,22 @@ func TestTheTagOfAStoredImageIsNoLocalImage(t *testing.T) {
 		wantFailure(t, err, task.ImageNotFound)
 	}
 }
+
+func TestAShortDiskEndsTheArchiveAndNotTheRequestToTheEngine(t *testing.T) {
+	withStored(t, func(b *storedBench) {
+		loads := 0
+		b.cfg.Stored.Load = func(ctx context.Context, archive io.Reader) error {
+			if loads++; loads > 1 {
+				return b.load(ctx, archive)
+			}
+			b.with(func() { b.spare = -1 })
+			defer b.with(func() { b.spare = 1 << 50 })
+			if _, err := io.Copy(io.Discard, archive); err != nil || ctx.Err() != nil {
+				b.t.Errorf("the archive ended with %v and the request with %v, want no errors", err, ctx.Err())
+			}
+			return &runtime.Failure{Outcome: task.ImageInvalid, Reason: "unexpected EOF"}
+		}
+		b.restart()
+		b.want("ab", "ab")
+	})
+}

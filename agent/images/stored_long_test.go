@@ -1,0 +1,100 @@
+//go:build full && long
+
+package images
+
+import (
+	"context"
+	"io"
+	"log/slog"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"github.com/docker/docker/client"
+	"golang.org/x/sys/unix"
+
+	"ecs/agent/images/blobs"
+	"ecs/agent/runtime/container"
+	"ecs/agent/runtime/docker"
+	"ecs/internal/task"
+	"ecs/internal/telemetry"
+	ecsv1 "ecs/proto/ecs/v1"
+	"ecs/test/harness/engine"
+	testimages "ecs/test/images"
+)
+
+const halfALayer = 100 << 20
+
+// interruptedSource sends half of a layer twice. The first time the disk runs short, and the second time the rest is lost.
+type interruptedSource struct {
+	Blobs
+	roomyNode
+	tries atomic.Int32
+	short atomic.Bool
+}
+
+func (s *interruptedSource) Room() Room {
+	if s.short.Load() {
+		return Room{Spare: Space{Bytes: -1}}
+	}
+	return s.roomyNode.Room()
+}
+
+func (*interruptedSource) Manifest(context.Context, string) (*ecsv1.ImageManifest, error) {
+	return &ecsv1.ImageManifest{Layers: []*ecsv1.ImageManifest_Layer{{Id: "a", Digest: "sha256:a", Bytes: 2 * halfALayer}}}, nil
+}
+
+func (s *interruptedSource) Copy(ctx context.Context, to io.Writer, _ string) error {
+	if _, err := to.Write(make([]byte, halfALayer)); err != nil {
+		return err
+	}
+	if s.tries.Add(1) > 1 {
+		return blobs.ErrLost
+	}
+	s.short.Store(true)
+	defer s.short.Store(false)
+	<-ctx.Done()
+	return ctx.Err()
+}
+
+func TestAnInterruptedLoadLeavesNothingOnTheDisk(t *testing.T) {
+	for name, current := range map[string]bool{"installed": false, "containerd": true} {
+		t.Run(name, func(t *testing.T) {
+			e := engine.Start(t, engine.Options{Current: current, Disk: 1 << 30})
+			free := func() int64 {
+				var fs unix.Statfs_t
+				if err := unix.Statfs(string(e.Disk), &fs); err != nil {
+					t.Fatal(err)
+				}
+				return int64(fs.Bavail) * fs.Bsize
+			}
+			c, err := client.NewClientWithOpts(client.WithHost(e.Host()), client.WithAPIVersionNegotiation())
+			if err != nil {
+				t.Fatal(err)
+			}
+			defer c.Close()
+			// containerd collects no garbage until it has stored its first blob.
+			if err := testimages.Ensure(t.Context(), c); err != nil {
+				t.Fatal(err)
+			}
+			log, life, source := slog.New(slog.DiscardHandler), container.NewLifetime(nil), new(interruptedSource)
+			defer life.End(context.Canceled)
+			store := docker.NewImages(docker.NewEngine(c, "images-test", "n1", log, telemetry.Discard()), life)
+			images := New(Config{Store: store, Node: source, Log: log, Metrics: telemetry.Discard(),
+				Stored: StoredConfig{Blobs: source, Load: store.Load, Repository: "ecs.internal/a", File: t.TempDir() + "/images.json"}})
+			defer images.stored.loaded.file.writing.Wait()
+
+			before := free()
+			_, err = images.Ensure(t.Context(), Request{Ref: "ecs.internal/app:1@a", Key: "a"})
+			wantFailure(t, err, task.ImageInvalid, "is missing or damaged")
+			if err := store.DropPartial(t.Context()); err != nil {
+				t.Fatal(err)
+			}
+			for began := time.Now(); before-free() > halfALayer/2; <-time.After(50 * time.Millisecond) {
+				if time.Since(began) > 20*time.Second {
+					t.Fatalf("the engine has kept %d MiB", (before-free())>>20)
+				}
+			}
+		})
+	}
+}
