@@ -97,7 +97,7 @@ check-python: ## flake8 on all Python code, and mypy on the client and the inter
 	@test/scripts/setup/tools.sh flake8 mypy
 	flake8 $$(git ls-files -co --exclude-standard '*.py')
 	cd proto/python && mypy --cache-dir /dev/null ecs wheel_backend.py tests/typed_use.py
-	mypy --cache-dir /dev/null --strict --python-version 3.9 control/interpreter/python
+	mypy --cache-dir /dev/null --strict --python-version 3.9 control/sandbox/interpreter/python
 
 .PHONY: check-js
 check-js: ## ESLint and TypeScript's checker on the scripts of the web pages

@@ -16,10 +16,10 @@ import (
 	"google.golang.org/grpc/credentials"
 
 	"ecs/control/auth"
-	"ecs/control/ca"
-	"ecs/control/objects"
+	"ecs/control/cluster/ca"
+	"ecs/control/observe/tracing"
 	"ecs/control/replica"
-	"ecs/control/tracing"
+	"ecs/control/store/objects"
 	"ecs/internal/access"
 	"ecs/internal/gossip"
 	"ecs/internal/pki"

@@ -9,8 +9,8 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
-	"ecs/control/inputs"
-	"ecs/control/settings"
+	"ecs/control/cluster/settings"
+	"ecs/control/store/inputs"
 	"ecs/internal/wait"
 )
 

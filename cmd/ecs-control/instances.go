@@ -6,7 +6,7 @@ import (
 	"fmt"
 	"strings"
 
-	"ecs/control/ca"
+	"ecs/control/cluster/ca"
 	"ecs/internal/gce/identity"
 )
 

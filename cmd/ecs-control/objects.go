@@ -6,7 +6,7 @@ import (
 	"fmt"
 	"os"
 
-	"ecs/control/objects"
+	"ecs/control/store/objects"
 	"ecs/internal/objectstore"
 	"ecs/internal/objectstore/connect"
 	"ecs/internal/objectstore/location"

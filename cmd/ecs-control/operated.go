@@ -8,8 +8,8 @@ import (
 	"strings"
 
 	"ecs/control"
-	"ecs/control/health"
-	"ecs/control/membership"
+	"ecs/control/cluster/health"
+	"ecs/control/cluster/membership"
 	"ecs/internal/daemon"
 	"ecs/internal/daemon/admin"
 	"ecs/internal/node"

@@ -10,10 +10,10 @@ import (
 	"time"
 
 	"ecs/control/auth"
-	"ecs/control/ca"
+	"ecs/control/cluster/ca"
+	"ecs/control/cluster/settings"
+	"ecs/control/observe/tracing"
 	"ecs/control/replica"
-	"ecs/control/settings"
-	"ecs/control/tracing"
 	"ecs/internal/access"
 	"ecs/internal/daemon"
 	"ecs/internal/node"

@@ -16,10 +16,10 @@ import (
 
 	"ecs/control"
 	"ecs/control/auth"
-	"ecs/control/membership"
+	"ecs/control/cluster/membership"
+	"ecs/control/cluster/settings"
+	"ecs/control/observe/tracing"
 	"ecs/control/replica"
-	"ecs/control/settings"
-	"ecs/control/tracing"
 	"ecs/internal/access"
 	"ecs/internal/daemon"
 	"ecs/internal/daemon/admin"

@@ -7,7 +7,7 @@ import (
 	"strings"
 	"testing"
 
-	"ecs/control/settings"
+	"ecs/control/cluster/settings"
 )
 
 func TestTheManualListsTheSettingsOfTheCluster(t *testing.T) {

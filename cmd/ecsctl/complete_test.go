@@ -4,7 +4,7 @@ import (
 	"strings"
 	"testing"
 
-	"ecs/cmd/ecsctl/cli/clitest"
+	"ecs/cmd/ecsctl/internal/cli/clitest"
 )
 
 func TestTabOffersValuesAndNodes(t *testing.T) {

@@ -7,8 +7,8 @@ import (
 	"strings"
 	"testing"
 
-	"ecs/cmd/ecsctl/cli"
-	"ecs/cmd/ecsctl/cli/clitest"
+	"ecs/cmd/ecsctl/internal/cli"
+	"ecs/cmd/ecsctl/internal/cli/clitest"
 	"ecs/proto/api"
 )
 

@@ -6,7 +6,7 @@ import (
 	"path/filepath"
 	"testing"
 
-	"ecs/cmd/ecsctl/cli"
+	"ecs/cmd/ecsctl/internal/cli"
 )
 
 func TestManualHasAPageForEachCommand(t *testing.T) {

@@ -10,7 +10,7 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"ecs/cmd/ecsctl/cli"
+	"ecs/cmd/ecsctl/internal/cli"
 )
 
 // TestPackagesAllocateLittleAtTheStart keeps every command quick. It counts bytes, which grow with the work

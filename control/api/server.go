@@ -10,7 +10,7 @@ import (
 
 	"ecs/control/api/connection"
 	"ecs/control/api/route"
-	"ecs/control/connlimit"
+	"ecs/control/limit/connlimit"
 	"ecs/internal/shares"
 	"ecs/proto/api"
 )

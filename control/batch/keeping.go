@@ -4,8 +4,8 @@ import (
 	"context"
 	"fmt"
 
-	"ecs/control/objects"
 	"ecs/control/state"
+	"ecs/control/store/objects"
 	"ecs/internal/task"
 )
 

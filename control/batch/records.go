@@ -3,8 +3,8 @@ package batch
 import (
 	"context"
 
-	"ecs/control/objects"
 	"ecs/control/state"
+	"ecs/control/store/objects"
 	"ecs/internal/task"
 )
 

@@ -6,8 +6,8 @@ import (
 	"maps"
 	"time"
 
-	"ecs/control/images/login"
 	"ecs/control/state"
+	"ecs/control/store/images/login"
 	"ecs/internal/task"
 	"ecs/internal/task/wire"
 	ecsv1 "ecs/proto/ecs/v1"

@@ -17,9 +17,9 @@ import (
 
 	"github.com/armon/go-metrics"
 
-	"ecs/control/images/login"
-	"ecs/control/objects"
 	"ecs/control/state"
+	"ecs/control/store/images/login"
+	"ecs/control/store/objects"
 	"ecs/internal/pki"
 	"ecs/internal/task"
 	"ecs/internal/version"

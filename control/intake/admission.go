@@ -12,10 +12,10 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"ecs/control/batch"
+	"ecs/control/cluster/settings"
 	"ecs/control/codec"
-	"ecs/control/objects"
-	"ecs/control/settings"
 	"ecs/control/state"
+	"ecs/control/store/objects"
 	"ecs/internal/access"
 	"ecs/internal/task"
 	"ecs/internal/task/wire"

@@ -6,10 +6,10 @@ import (
 	"slices"
 	"strings"
 
+	"ecs/control/cluster/settings"
 	"ecs/control/codec"
-	"ecs/control/objects"
-	"ecs/control/settings"
 	"ecs/control/state"
+	"ecs/control/store/objects"
 	"ecs/internal/access"
 	"ecs/internal/task"
 	"ecs/proto/api"

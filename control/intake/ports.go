@@ -4,7 +4,7 @@ import (
 	"slices"
 	"strings"
 
-	"ecs/control/settings"
+	"ecs/control/cluster/settings"
 	"ecs/internal/task"
 )
 

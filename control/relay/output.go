@@ -14,9 +14,9 @@ import (
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
-	"ecs/control/objects"
 	"ecs/control/peer"
 	"ecs/control/state"
+	"ecs/control/store/objects"
 	"ecs/internal/task"
 	"ecs/internal/task/wire"
 	ecsv1 "ecs/proto/ecs/v1"

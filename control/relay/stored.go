@@ -6,7 +6,7 @@ import (
 	"fmt"
 	"io"
 
-	"ecs/control/objects"
+	"ecs/control/store/objects"
 	"ecs/internal/objectstore"
 	"ecs/internal/task"
 )

@@ -10,7 +10,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
-	"ecs/control/connlimit"
+	"ecs/control/limit/connlimit"
 )
 
 // StreamLayer is the network that Raft uses: a listener and a dial function.

@@ -116,7 +116,7 @@ func TestImportsPointInward(t *testing.T) {
 		}
 	}
 	// These reach the replicated state through interfaces.
-	for _, from := range []string{"ecs/control/auth", "ecs/control/ca"} {
+	for _, from := range []string{"ecs/control/auth", "ecs/control/cluster/ca"} {
 		never(from, "ecs/control/peer", "ecs/control/replica")
 	}
 	never("ecs/control/peer", "ecs/control/dispatch", "ecs/control/place")

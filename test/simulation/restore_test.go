@@ -9,7 +9,7 @@ import (
 	"testing"
 	"time"
 
-	"ecs/control/membership"
+	"ecs/control/cluster/membership"
 	"ecs/proto/api"
 	"ecs/test/harness/scale"
 	"ecs/test/simulation"

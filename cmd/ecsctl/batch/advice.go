@@ -5,7 +5,7 @@ import (
 	"slices"
 	"time"
 
-	"ecs/cmd/ecsctl/cli"
+	"ecs/cmd/ecsctl/internal/cli"
 	"ecs/cmd/ecsctl/run"
 	"ecs/cmd/ecsctl/tasks"
 	"ecs/internal/task/hint"

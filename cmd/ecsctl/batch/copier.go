@@ -9,9 +9,9 @@ import (
 
 	"ecs/cmd/ecsctl/batch/folder"
 	"ecs/cmd/ecsctl/batch/pattern"
-	"ecs/cmd/ecsctl/cli"
-	"ecs/cmd/ecsctl/progress"
-	"ecs/cmd/ecsctl/results"
+	"ecs/cmd/ecsctl/internal/cli"
+	"ecs/cmd/ecsctl/internal/progress"
+	"ecs/cmd/ecsctl/internal/results"
 	"ecs/proto/api"
 )
 

@@ -6,7 +6,7 @@ import (
 	"slices"
 	"strings"
 
-	"ecs/cmd/ecsctl/cli"
+	"ecs/cmd/ecsctl/internal/cli"
 	"ecs/internal/task/hint"
 	"ecs/proto/api"
 )

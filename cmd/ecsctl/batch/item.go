@@ -10,7 +10,7 @@ import (
 	"syscall"
 	"unicode/utf8"
 
-	"ecs/cmd/ecsctl/output"
+	"ecs/cmd/ecsctl/internal/output"
 	"ecs/proto/api"
 )
 

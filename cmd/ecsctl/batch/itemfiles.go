@@ -13,8 +13,8 @@ import (
 	"strings"
 
 	"ecs/cmd/ecsctl/batch/pattern"
-	"ecs/cmd/ecsctl/cli"
-	"ecs/cmd/ecsctl/pack"
+	"ecs/cmd/ecsctl/internal/cli"
+	"ecs/cmd/ecsctl/internal/pack"
 	"ecs/proto/api"
 )
 

@@ -6,9 +6,9 @@ import (
 	"fmt"
 	"io"
 
-	"ecs/cmd/ecsctl/cli"
-	"ecs/cmd/ecsctl/output"
-	"ecs/cmd/ecsctl/progress"
+	"ecs/cmd/ecsctl/internal/cli"
+	"ecs/cmd/ecsctl/internal/output"
+	"ecs/cmd/ecsctl/internal/progress"
 	"ecs/proto/api"
 )
 

@@ -7,7 +7,7 @@ import (
 	"net/http"
 	"time"
 
-	"ecs/cmd/ecsctl/cli"
+	"ecs/cmd/ecsctl/internal/cli"
 	"ecs/internal/wait"
 	"ecs/proto/api"
 )

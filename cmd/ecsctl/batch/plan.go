@@ -13,7 +13,7 @@ import (
 
 	"ecs/cmd/ecsctl/batch/pattern"
 	"ecs/cmd/ecsctl/batch/table"
-	"ecs/cmd/ecsctl/cli"
+	"ecs/cmd/ecsctl/internal/cli"
 	"ecs/cmd/ecsctl/run"
 	"ecs/internal/task"
 	"ecs/proto/api"

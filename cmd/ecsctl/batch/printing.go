@@ -8,9 +8,9 @@ import (
 	"al.essio.dev/pkg/shellescape"
 	"github.com/spf13/pflag"
 
-	"ecs/cmd/ecsctl/cli"
-	"ecs/cmd/ecsctl/extract"
-	"ecs/cmd/ecsctl/results"
+	"ecs/cmd/ecsctl/internal/cli"
+	"ecs/cmd/ecsctl/internal/extract"
+	"ecs/cmd/ecsctl/internal/results"
 	"ecs/proto/api"
 )
 

@@ -6,8 +6,8 @@ import (
 	"strings"
 	"time"
 
-	"ecs/cmd/ecsctl/cli"
-	"ecs/cmd/ecsctl/progress"
+	"ecs/cmd/ecsctl/internal/cli"
+	"ecs/cmd/ecsctl/internal/progress"
 	"ecs/internal/wait"
 	"ecs/proto/api"
 )

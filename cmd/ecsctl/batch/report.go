@@ -5,7 +5,7 @@ import (
 	"context"
 	"slices"
 
-	"ecs/cmd/ecsctl/cli"
+	"ecs/cmd/ecsctl/internal/cli"
 	"ecs/proto/api"
 )
 

@@ -9,7 +9,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"ecs/cmd/ecsctl/batch/pattern"
-	"ecs/cmd/ecsctl/cli"
+	"ecs/cmd/ecsctl/internal/cli"
 	"ecs/cmd/ecsctl/run"
 	"ecs/proto/api"
 )

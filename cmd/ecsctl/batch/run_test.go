@@ -18,7 +18,7 @@ import (
 	"syscall"
 	"testing"
 
-	"ecs/cmd/ecsctl/cli/clitest"
+	"ecs/cmd/ecsctl/internal/cli/clitest"
 	"ecs/proto/api"
 )
 

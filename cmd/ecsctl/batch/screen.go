@@ -7,8 +7,8 @@ import (
 	"sync"
 	"sync/atomic"
 
-	"ecs/cmd/ecsctl/cli"
-	"ecs/cmd/ecsctl/terminal"
+	"ecs/cmd/ecsctl/internal/cli"
+	"ecs/cmd/ecsctl/internal/terminal"
 )
 
 // screen prints the items' output and this command's messages, and keeps a status line below them.

@@ -9,7 +9,7 @@ import (
 	"sync/atomic"
 	"time"
 
-	"ecs/cmd/ecsctl/cli"
+	"ecs/cmd/ecsctl/internal/cli"
 	"ecs/proto/api"
 )
 

@@ -17,8 +17,8 @@ import (
 
 	"ecs/cmd/ecsctl/batch/pattern"
 	"ecs/cmd/ecsctl/batch/table"
-	"ecs/cmd/ecsctl/cli"
-	"ecs/cmd/ecsctl/terminal"
+	"ecs/cmd/ecsctl/internal/cli"
+	"ecs/cmd/ecsctl/internal/terminal"
 	"ecs/proto/api"
 )
 

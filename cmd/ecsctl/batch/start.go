@@ -8,7 +8,7 @@ import (
 	"sync"
 	"time"
 
-	"ecs/cmd/ecsctl/cli"
+	"ecs/cmd/ecsctl/internal/cli"
 	"ecs/proto/api"
 )
 

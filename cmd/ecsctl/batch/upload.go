@@ -5,9 +5,9 @@ import (
 	"errors"
 	"fmt"
 
-	"ecs/cmd/ecsctl/cli"
-	"ecs/cmd/ecsctl/pack"
-	"ecs/cmd/ecsctl/progress"
+	"ecs/cmd/ecsctl/internal/cli"
+	"ecs/cmd/ecsctl/internal/pack"
+	"ecs/cmd/ecsctl/internal/progress"
 	"ecs/proto/api"
 )
 

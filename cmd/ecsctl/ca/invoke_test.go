@@ -1,7 +1,7 @@
 package ca
 
 import (
-	"ecs/cmd/ecsctl/cli/clitest"
+	"ecs/cmd/ecsctl/internal/cli/clitest"
 )
 
 var invoke = clitest.Commands(Command)

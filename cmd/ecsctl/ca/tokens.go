@@ -9,8 +9,8 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"ecs/cmd/ecsctl/cli"
-	"ecs/cmd/ecsctl/local"
+	"ecs/cmd/ecsctl/internal/cli"
+	"ecs/cmd/ecsctl/internal/local"
 	"ecs/cmd/ecsctl/nodes"
 	"ecs/internal/pki/clusterfiles"
 	"ecs/ops/enroll"

@@ -11,8 +11,8 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"ecs/cmd/ecsctl/cli"
-	"ecs/cmd/ecsctl/local"
+	"ecs/cmd/ecsctl/internal/cli"
+	"ecs/cmd/ecsctl/internal/local"
 	"ecs/control/state"
 	"ecs/internal/daemon/admin"
 	"ecs/ops/backup"

@@ -12,8 +12,8 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"ecs/cmd/ecsctl/cli"
-	"ecs/cmd/ecsctl/local"
+	"ecs/cmd/ecsctl/internal/cli"
+	"ecs/cmd/ecsctl/internal/local"
 	"ecs/internal/daemon/admin"
 	"ecs/internal/pki/clusterfiles"
 	"ecs/ops/enroll"

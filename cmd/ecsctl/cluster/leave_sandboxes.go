@@ -9,7 +9,7 @@ import (
 	"net/http"
 	"slices"
 
-	"ecs/cmd/ecsctl/cli"
+	"ecs/cmd/ecsctl/internal/cli"
 	"ecs/internal/task"
 	"ecs/ops/drain"
 	"ecs/proto/api"

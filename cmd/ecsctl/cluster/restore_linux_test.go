@@ -10,7 +10,7 @@ import (
 	"testing"
 	"time"
 
-	"ecs/cmd/ecsctl/cli"
+	"ecs/cmd/ecsctl/internal/cli"
 	"ecs/control/state"
 	"ecs/internal/pki"
 	"ecs/internal/pki/clusterfiles"

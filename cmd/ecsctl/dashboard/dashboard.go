@@ -12,7 +12,7 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"ecs/cmd/ecsctl/cli"
+	"ecs/cmd/ecsctl/internal/cli"
 	"ecs/proto/api"
 )
 

@@ -7,7 +7,7 @@ import (
 	"strings"
 	"testing"
 
-	"ecs/cmd/ecsctl/cli"
+	"ecs/cmd/ecsctl/internal/cli"
 	"ecs/internal/gce"
 	gcefake "ecs/test/fake/gce"
 )

@@ -5,8 +5,8 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"ecs/cmd/ecsctl/cli"
-	"ecs/cmd/ecsctl/local"
+	"ecs/cmd/ecsctl/internal/cli"
+	"ecs/cmd/ecsctl/internal/local"
 	"ecs/internal/daemon/admin"
 	"ecs/ops/enroll"
 	"ecs/ops/gce"

@@ -14,9 +14,9 @@ import (
 	"al.essio.dev/pkg/shellescape"
 	"github.com/spf13/cobra"
 
-	"ecs/cmd/ecsctl/cli"
 	"ecs/cmd/ecsctl/contexts"
-	"ecs/cmd/ecsctl/local"
+	"ecs/cmd/ecsctl/internal/cli"
+	"ecs/cmd/ecsctl/internal/local"
 	"ecs/internal/objectstore/location"
 	"ecs/ops/devcluster"
 	"ecs/ops/package/shipped"

@@ -5,7 +5,7 @@ import (
 	"strings"
 	"testing"
 
-	"ecs/cmd/ecsctl/cli"
+	"ecs/cmd/ecsctl/internal/cli"
 	"ecs/ops/devcluster"
 )
 

@@ -9,10 +9,10 @@ import (
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 
-	"ecs/cmd/ecsctl/cli"
 	"ecs/cmd/ecsctl/images/archive"
 	"ecs/cmd/ecsctl/images/docker"
 	"ecs/cmd/ecsctl/images/push"
+	"ecs/cmd/ecsctl/internal/cli"
 	"ecs/proto/api"
 )
 

@@ -6,7 +6,7 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"ecs/cmd/ecsctl/cli"
+	"ecs/cmd/ecsctl/internal/cli"
 	"ecs/cmd/ecsctl/tasks"
 	"ecs/proto/api"
 )

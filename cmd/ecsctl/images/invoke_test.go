@@ -1,7 +1,7 @@
 package images
 
 import (
-	"ecs/cmd/ecsctl/cli/clitest"
+	"ecs/cmd/ecsctl/internal/cli/clitest"
 )
 
 var invoke = clitest.Commands(Command, Build, Commit)

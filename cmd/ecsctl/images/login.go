@@ -14,9 +14,9 @@ import (
 	"golang.org/x/text/encoding/unicode"
 	"golang.org/x/text/transform"
 
-	"ecs/cmd/ecsctl/cli"
-	"ecs/cmd/ecsctl/dockerlogin"
-	"ecs/cmd/ecsctl/terminal"
+	"ecs/cmd/ecsctl/internal/cli"
+	"ecs/cmd/ecsctl/internal/dockerlogin"
+	"ecs/cmd/ecsctl/internal/terminal"
 	"ecs/proto/api"
 )
 

@@ -4,7 +4,7 @@ import (
 	"os"
 	"testing"
 
-	"ecs/cmd/ecsctl/cli"
+	"ecs/cmd/ecsctl/internal/cli"
 	"ecs/proto/api"
 )
 

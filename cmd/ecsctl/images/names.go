@@ -5,8 +5,8 @@ import (
 	"slices"
 	"strings"
 
-	"ecs/cmd/ecsctl/cli"
-	"ecs/cmd/ecsctl/dockerlogin"
+	"ecs/cmd/ecsctl/internal/cli"
+	"ecs/cmd/ecsctl/internal/dockerlogin"
 	"ecs/internal/lazy"
 	"ecs/proto/api"
 )

@@ -11,8 +11,8 @@ import (
 	"github.com/google/go-containerregistry/pkg/v1/random"
 	"github.com/google/go-containerregistry/pkg/v1/tarball"
 
-	"ecs/cmd/ecsctl/cli"
-	"ecs/cmd/ecsctl/cli/clitest"
+	"ecs/cmd/ecsctl/internal/cli"
+	"ecs/cmd/ecsctl/internal/cli/clitest"
 )
 
 func must[T any](value T, err error) T {

@@ -9,11 +9,11 @@ import (
 	"slices"
 	"strings"
 
-	"ecs/cmd/ecsctl/cli"
 	"ecs/cmd/ecsctl/images/archive"
 	"ecs/cmd/ecsctl/images/docker"
-	"ecs/cmd/ecsctl/progress"
-	"ecs/cmd/ecsctl/terminal"
+	"ecs/cmd/ecsctl/internal/cli"
+	"ecs/cmd/ecsctl/internal/progress"
+	"ecs/cmd/ecsctl/internal/terminal"
 	"ecs/proto/api"
 )
 

@@ -7,8 +7,8 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"ecs/cmd/ecsctl/cli"
 	"ecs/cmd/ecsctl/images/push"
+	"ecs/cmd/ecsctl/internal/cli"
 	"ecs/proto/api"
 )
 

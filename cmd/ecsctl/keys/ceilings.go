@@ -11,7 +11,7 @@ import (
 
 	"github.com/spf13/pflag"
 
-	"ecs/cmd/ecsctl/cli"
+	"ecs/cmd/ecsctl/internal/cli"
 	"ecs/internal/access"
 	"ecs/internal/hostlist"
 	"ecs/proto/api"

@@ -5,7 +5,7 @@ import (
 	"strings"
 	"testing"
 
-	"ecs/cmd/ecsctl/cli/clitest"
+	"ecs/cmd/ecsctl/internal/cli/clitest"
 	"ecs/proto/api"
 )
 

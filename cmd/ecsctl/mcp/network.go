@@ -9,7 +9,7 @@ import (
 	"sync"
 	"time"
 
-	"ecs/cmd/ecsctl/cli"
+	"ecs/cmd/ecsctl/internal/cli"
 	"ecs/cmd/ecsctl/tasks"
 	"ecs/internal/task/hint"
 	"ecs/proto/api"

@@ -15,7 +15,7 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"ecs/cmd/ecsctl/cli"
+	"ecs/cmd/ecsctl/internal/cli"
 	"ecs/internal/task"
 	"ecs/ops/enroll"
 	"ecs/proto/api"

@@ -9,11 +9,11 @@ import (
 	"sync/atomic"
 	"time"
 
-	"ecs/cmd/ecsctl/terminal"
+	"ecs/cmd/ecsctl/internal/terminal"
 
 	"github.com/spf13/cobra"
 
-	"ecs/cmd/ecsctl/cli"
+	"ecs/cmd/ecsctl/internal/cli"
 	"ecs/cmd/ecsctl/tasks"
 	"ecs/proto/api"
 	"ecs/proto/api/attach"

@@ -14,8 +14,8 @@ import (
 	"golang.org/x/sys/unix"
 	"golang.org/x/term"
 
-	"ecs/cmd/ecsctl/cli"
-	"ecs/cmd/ecsctl/cli/clitest"
+	"ecs/cmd/ecsctl/internal/cli"
+	"ecs/cmd/ecsctl/internal/cli/clitest"
 	"ecs/proto/api"
 )
 

@@ -6,7 +6,7 @@ import (
 	"sync"
 	"time"
 
-	"ecs/cmd/ecsctl/cli"
+	"ecs/cmd/ecsctl/internal/cli"
 )
 
 // canceller turns the signals that run gets into requests for its task: the first one cancels

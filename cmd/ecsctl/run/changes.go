@@ -9,8 +9,8 @@ import (
 
 	"github.com/spf13/pflag"
 
-	"ecs/cmd/ecsctl/cli"
-	"ecs/cmd/ecsctl/pack"
+	"ecs/cmd/ecsctl/internal/cli"
+	"ecs/cmd/ecsctl/internal/pack"
 	"ecs/cmd/ecsctl/tasks"
 	"ecs/proto/api"
 )

@@ -11,8 +11,8 @@ import (
 	"syscall"
 	"time"
 
-	"ecs/cmd/ecsctl/cli"
-	"ecs/cmd/ecsctl/terminal"
+	"ecs/cmd/ecsctl/internal/cli"
+	"ecs/cmd/ecsctl/internal/terminal"
 	"ecs/proto/api"
 )
 

@@ -11,10 +11,10 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"ecs/cmd/ecsctl/cli"
-	"ecs/cmd/ecsctl/envfile"
+	"ecs/cmd/ecsctl/internal/cli"
+	"ecs/cmd/ecsctl/internal/envfile"
+	"ecs/cmd/ecsctl/internal/terminal"
 	"ecs/cmd/ecsctl/tasks"
-	"ecs/cmd/ecsctl/terminal"
 	"ecs/proto/api"
 )
 

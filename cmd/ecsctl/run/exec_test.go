@@ -9,8 +9,8 @@ import (
 	"sync"
 	"testing"
 
-	"ecs/cmd/ecsctl/cli"
-	"ecs/cmd/ecsctl/cli/clitest"
+	"ecs/cmd/ecsctl/internal/cli"
+	"ecs/cmd/ecsctl/internal/cli/clitest"
 	"ecs/proto/api"
 )
 

@@ -5,7 +5,7 @@ import (
 	"io"
 	"time"
 
-	"ecs/cmd/ecsctl/cli"
+	"ecs/cmd/ecsctl/internal/cli"
 	"ecs/cmd/ecsctl/tasks"
 	"ecs/internal/task/hint"
 	"ecs/proto/api"

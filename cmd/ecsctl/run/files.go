@@ -11,9 +11,9 @@ import (
 	"sync"
 	"time"
 
-	"ecs/cmd/ecsctl/cli"
-	"ecs/cmd/ecsctl/pack"
-	"ecs/cmd/ecsctl/progress"
+	"ecs/cmd/ecsctl/internal/cli"
+	"ecs/cmd/ecsctl/internal/pack"
+	"ecs/cmd/ecsctl/internal/progress"
 	"ecs/cmd/ecsctl/tasks"
 	"ecs/internal/wait"
 	"ecs/proto/api"

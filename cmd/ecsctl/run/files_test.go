@@ -18,9 +18,9 @@ import (
 	"testing"
 	"time"
 
-	"ecs/cmd/ecsctl/cli"
-	"ecs/cmd/ecsctl/cli/clitest"
-	"ecs/cmd/ecsctl/pack"
+	"ecs/cmd/ecsctl/internal/cli"
+	"ecs/cmd/ecsctl/internal/cli/clitest"
+	"ecs/cmd/ecsctl/internal/pack"
 	"ecs/proto/api"
 )
 

@@ -10,9 +10,9 @@ import (
 
 	"github.com/spf13/pflag"
 
-	"ecs/cmd/ecsctl/cli"
-	"ecs/cmd/ecsctl/envfile"
-	"ecs/cmd/ecsctl/results"
+	"ecs/cmd/ecsctl/internal/cli"
+	"ecs/cmd/ecsctl/internal/envfile"
+	"ecs/cmd/ecsctl/internal/results"
 	"ecs/cmd/ecsctl/tasks"
 	"ecs/internal/task"
 	"ecs/proto/api"

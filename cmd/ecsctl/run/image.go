@@ -8,8 +8,8 @@ import (
 
 	"github.com/distribution/reference"
 
-	"ecs/cmd/ecsctl/cli"
-	"ecs/cmd/ecsctl/dockerlogin"
+	"ecs/cmd/ecsctl/internal/cli"
+	"ecs/cmd/ecsctl/internal/dockerlogin"
 	"ecs/proto/api"
 )
 

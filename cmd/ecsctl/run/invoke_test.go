@@ -1,7 +1,7 @@
 package run
 
 import (
-	"ecs/cmd/ecsctl/cli/clitest"
+	"ecs/cmd/ecsctl/internal/cli/clitest"
 	"ecs/cmd/ecsctl/tasks"
 )
 

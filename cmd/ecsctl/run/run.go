@@ -10,11 +10,11 @@ import (
 	"slices"
 	"strings"
 
-	"ecs/cmd/ecsctl/terminal"
+	"ecs/cmd/ecsctl/internal/terminal"
 
 	"github.com/spf13/cobra"
 
-	"ecs/cmd/ecsctl/cli"
+	"ecs/cmd/ecsctl/internal/cli"
 	"ecs/proto/api"
 )
 

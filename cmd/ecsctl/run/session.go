@@ -10,8 +10,8 @@ import (
 
 	"ecs/internal/wait"
 
-	"ecs/cmd/ecsctl/cli"
-	"ecs/cmd/ecsctl/output"
+	"ecs/cmd/ecsctl/internal/cli"
+	"ecs/cmd/ecsctl/internal/output"
 	"ecs/cmd/ecsctl/tasks"
 	"ecs/proto/api"
 	"ecs/proto/api/attach"

@@ -7,8 +7,8 @@ import (
 
 	"github.com/spf13/pflag"
 
-	"ecs/cmd/ecsctl/cli"
-	"ecs/cmd/ecsctl/pack"
+	"ecs/cmd/ecsctl/internal/cli"
+	"ecs/cmd/ecsctl/internal/pack"
 	"ecs/proto/api"
 )
 

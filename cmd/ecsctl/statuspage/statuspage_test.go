@@ -9,7 +9,7 @@ import (
 	"testing"
 	"time"
 
-	"ecs/cmd/ecsctl/cli"
+	"ecs/cmd/ecsctl/internal/cli"
 	pagefake "ecs/test/fake/statuspage"
 )
 

@@ -9,9 +9,9 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"ecs/cmd/ecsctl/cli"
-	"ecs/cmd/ecsctl/livecopy"
-	"ecs/cmd/ecsctl/results"
+	"ecs/cmd/ecsctl/internal/cli"
+	"ecs/cmd/ecsctl/internal/livecopy"
+	"ecs/cmd/ecsctl/internal/results"
 	"ecs/proto/api"
 )
 

@@ -7,7 +7,7 @@ import (
 	"strconv"
 	"strings"
 
-	"ecs/cmd/ecsctl/cli"
+	"ecs/cmd/ecsctl/internal/cli"
 	"ecs/proto/api"
 )
 

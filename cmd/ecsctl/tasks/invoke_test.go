@@ -1,7 +1,7 @@
 package tasks
 
 import (
-	"ecs/cmd/ecsctl/cli/clitest"
+	"ecs/cmd/ecsctl/internal/cli/clitest"
 )
 
 var invoke = clitest.Commands(Command, Logs, PS, Stop, Kill, Inspect, Wait, Network)

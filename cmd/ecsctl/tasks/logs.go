@@ -10,11 +10,11 @@ import (
 	"strings"
 	"time"
 
-	"ecs/cmd/ecsctl/output"
+	"ecs/cmd/ecsctl/internal/output"
 
 	"github.com/spf13/cobra"
 
-	"ecs/cmd/ecsctl/cli"
+	"ecs/cmd/ecsctl/internal/cli"
 	"ecs/proto/api"
 )
 

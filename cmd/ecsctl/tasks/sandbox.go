@@ -6,7 +6,7 @@ import (
 	"strings"
 	"time"
 
-	"ecs/cmd/ecsctl/cli"
+	"ecs/cmd/ecsctl/internal/cli"
 	"ecs/internal/task/hint"
 	"ecs/proto/api"
 )

@@ -7,7 +7,7 @@ import (
 	"testing"
 	"time"
 
-	"ecs/cmd/ecsctl/cli/clitest"
+	"ecs/cmd/ecsctl/internal/cli/clitest"
 	"ecs/proto/api"
 )
 

@@ -11,9 +11,9 @@ import (
 	"testing"
 
 	"ecs/control/batch"
+	"ecs/control/cluster/settings"
 	"ecs/control/codec"
 	"ecs/control/place"
-	"ecs/control/settings"
 	"ecs/control/state"
 	"ecs/internal/access"
 	"ecs/internal/pki/seal"

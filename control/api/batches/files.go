@@ -9,8 +9,8 @@ import (
 
 	"ecs/control/api/route"
 	"ecs/control/codec"
-	"ecs/control/inputs"
 	"ecs/control/state"
+	"ecs/control/store/inputs"
 	"ecs/internal/task"
 	"ecs/proto/api"
 )

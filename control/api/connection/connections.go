@@ -9,7 +9,7 @@ import (
 	"net/http"
 	"sync"
 
-	"ecs/control/connlimit"
+	"ecs/control/limit/connlimit"
 	"ecs/internal/shares"
 )
 

@@ -7,7 +7,7 @@ import (
 	"testing"
 	"time"
 
-	"ecs/control/connlimit"
+	"ecs/control/limit/connlimit"
 	"ecs/internal/shares"
 )
 

@@ -6,7 +6,7 @@ import (
 	"net/netip"
 	"testing"
 
-	"ecs/control/connlimit"
+	"ecs/control/limit/connlimit"
 )
 
 func TestWhereARequestComesFromBehindProxies(t *testing.T) {

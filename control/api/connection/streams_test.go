@@ -15,7 +15,7 @@ import (
 
 	"golang.org/x/net/http2"
 
-	"ecs/control/connlimit"
+	"ecs/control/limit/connlimit"
 	"ecs/internal/shares"
 )
 

@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"ecs/control/api/route"
-	"ecs/control/interpreter"
+	"ecs/control/sandbox/interpreter"
 )
 
 // codeRoutes returns the routes of E2B's code interpreter.

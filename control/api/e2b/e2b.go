@@ -24,7 +24,7 @@ import (
 	"ecs/control/api/porttoken"
 	"ecs/control/api/route"
 	"ecs/control/api/tunnel"
-	"ecs/control/interpreter"
+	"ecs/control/sandbox/interpreter"
 	"ecs/control/state"
 	"ecs/internal/access"
 	"ecs/internal/portdomain"

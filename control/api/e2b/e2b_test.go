@@ -14,7 +14,7 @@ import (
 
 	"ecs/control/api/e2b"
 	"ecs/control/api/tunnel"
-	"ecs/control/settings"
+	"ecs/control/cluster/settings"
 	"ecs/control/state"
 	"ecs/internal/access"
 	"ecs/internal/sandbox"

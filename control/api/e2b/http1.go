@@ -9,7 +9,7 @@ import (
 	"sync"
 	"time"
 
-	"ecs/control/connlimit"
+	"ecs/control/limit/connlimit"
 )
 
 const (

@@ -12,8 +12,8 @@ import (
 	"ecs/control/api/route"
 	"ecs/control/api/tunnel"
 	"ecs/control/place"
+	"ecs/control/sandbox/templates"
 	"ecs/control/state"
-	"ecs/control/templates"
 	"ecs/internal/task"
 )
 

@@ -7,8 +7,8 @@ import (
 	"strings"
 
 	"ecs/control/api/route"
+	"ecs/control/cluster/settings"
 	"ecs/control/codec"
-	"ecs/control/settings"
 	"ecs/control/state"
 	"ecs/internal/task"
 	"ecs/proto/api"

@@ -5,8 +5,8 @@ import (
 	"io"
 	"strings"
 
+	"ecs/control/sandbox/templates"
 	"ecs/control/state"
-	"ecs/control/templates"
 	"ecs/internal/task"
 )
 

@@ -6,7 +6,7 @@ import (
 
 	"ecs/control/api/route"
 	"ecs/control/api/tunnel"
-	"ecs/control/templates"
+	"ecs/control/sandbox/templates"
 	"ecs/internal/task"
 )
 

@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"ecs/control/api/route"
-	"ecs/control/templates"
+	"ecs/control/sandbox/templates"
 	"ecs/internal/access"
 )
 

@@ -11,8 +11,8 @@ import (
 
 	"ecs/control/api/route"
 	"ecs/control/intake"
+	"ecs/control/sandbox/templates"
 	"ecs/control/state"
-	"ecs/control/templates"
 	"ecs/proto/api"
 )
 

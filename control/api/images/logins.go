@@ -8,9 +8,9 @@ import (
 
 	"ecs/control/api/route"
 	"ecs/control/codec"
-	"ecs/control/history"
-	"ecs/control/images/login"
+	"ecs/control/observe/history"
 	"ecs/control/state"
+	"ecs/control/store/images/login"
 	"ecs/internal/access"
 	"ecs/proto/api"
 )

@@ -10,9 +10,9 @@ import (
 
 	"ecs/control/api/route"
 	"ecs/control/codec"
-	"ecs/control/history"
-	"ecs/control/images"
+	"ecs/control/observe/history"
 	"ecs/control/state"
+	"ecs/control/store/images"
 	"ecs/internal/access"
 	"ecs/proto/api"
 )

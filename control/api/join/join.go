@@ -12,7 +12,7 @@ import (
 
 	"ecs/control/api/route"
 	"ecs/control/auth"
-	"ecs/control/ca"
+	"ecs/control/cluster/ca"
 	"ecs/control/codec/strictjson"
 	"ecs/control/limit"
 	"ecs/internal/access"

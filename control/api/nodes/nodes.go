@@ -7,7 +7,7 @@ import (
 
 	"ecs/control/api/route"
 	"ecs/control/codec"
-	"ecs/control/history"
+	"ecs/control/observe/history"
 	"ecs/control/place"
 	"ecs/internal/access"
 	"ecs/internal/task"

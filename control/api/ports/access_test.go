@@ -7,7 +7,7 @@ import (
 	"testing"
 	"time"
 
-	"ecs/control/settings"
+	"ecs/control/cluster/settings"
 	"ecs/internal/access"
 	"ecs/internal/task"
 	"ecs/proto/api"

@@ -16,7 +16,7 @@ import (
 	"ecs/control/api/porttoken"
 	"ecs/control/api/route"
 	"ecs/control/api/tunnel"
-	"ecs/control/settings"
+	"ecs/control/cluster/settings"
 	"ecs/internal/access"
 	"ecs/internal/portdomain"
 	"ecs/internal/task"

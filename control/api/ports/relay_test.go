@@ -12,7 +12,7 @@ import (
 
 	"github.com/coder/websocket"
 
-	"ecs/control/settings"
+	"ecs/control/cluster/settings"
 	"ecs/control/state"
 	"ecs/internal/access"
 	"ecs/internal/objectstore/storetest"

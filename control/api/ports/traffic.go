@@ -5,8 +5,8 @@ import (
 	"time"
 
 	"ecs/control/api/route"
+	"ecs/control/cluster/settings"
 	"ecs/control/limit"
-	"ecs/control/settings"
 	"ecs/internal/sandbox"
 )
 

@@ -12,7 +12,7 @@ import (
 	"testing"
 	"time"
 
-	"ecs/control/settings"
+	"ecs/control/cluster/settings"
 	"ecs/internal/access"
 	"ecs/internal/sandbox"
 	"ecs/internal/task"

@@ -12,9 +12,9 @@ import (
 	"sync/atomic"
 	"time"
 
+	"ecs/control/cluster/settings"
 	"ecs/control/codec"
 	"ecs/control/limit"
-	"ecs/control/settings"
 	"ecs/internal/access"
 	"ecs/internal/sandbox"
 	"ecs/internal/task"

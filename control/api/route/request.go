@@ -14,7 +14,7 @@ import (
 	"time"
 	"unicode"
 
-	"ecs/control/connlimit"
+	"ecs/control/limit/connlimit"
 	"ecs/internal/access"
 	"ecs/internal/task"
 	"ecs/proto/api"

@@ -8,8 +8,8 @@ import (
 	"net/http"
 	"time"
 
+	"ecs/control/cluster/settings"
 	"ecs/control/limit"
-	"ecs/control/settings"
 	"ecs/control/state"
 	"ecs/internal/access"
 )

@@ -12,7 +12,7 @@ import (
 
 	"ecs/control/batch"
 	"ecs/control/codec"
-	"ecs/control/history"
+	"ecs/control/observe/history"
 	"ecs/control/place"
 	"ecs/control/state"
 	"ecs/internal/task"

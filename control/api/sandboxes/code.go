@@ -8,7 +8,7 @@ import (
 
 	"ecs/control/api/route"
 	"ecs/control/codec"
-	"ecs/control/interpreter"
+	"ecs/control/sandbox/interpreter"
 	"ecs/internal/sandbox"
 	"ecs/proto/api"
 )

@@ -11,7 +11,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"ecs/control/api/route"
-	"ecs/control/images"
+	"ecs/control/store/images"
 	"ecs/internal/task"
 )
 

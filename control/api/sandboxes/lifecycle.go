@@ -9,10 +9,10 @@ import (
 
 	"ecs/control/api/route"
 	"ecs/control/api/tunnel"
-	"ecs/control/images"
-	"ecs/control/pause"
 	"ecs/control/relay"
+	"ecs/control/sandbox/pause"
 	"ecs/control/state"
+	"ecs/control/store/images"
 	"ecs/internal/access"
 	"ecs/internal/task"
 	"ecs/proto/api"

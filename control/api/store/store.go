@@ -9,7 +9,7 @@ import (
 
 	"ecs/control/api/route"
 	"ecs/control/intake"
-	"ecs/control/objects"
+	"ecs/control/store/objects"
 	"ecs/internal/access"
 	"ecs/internal/task"
 	"ecs/proto/api"

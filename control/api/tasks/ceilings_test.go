@@ -7,8 +7,8 @@ import (
 	"testing"
 	"time"
 
+	"ecs/control/cluster/settings"
 	"ecs/control/codec"
-	"ecs/control/settings"
 	"ecs/internal/access"
 	"ecs/proto/api"
 	"ecs/test/fake/apitest"

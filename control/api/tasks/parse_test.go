@@ -7,7 +7,7 @@ import (
 	"testing"
 
 	"ecs/control/api/route"
-	"ecs/control/connlimit"
+	"ecs/control/limit/connlimit"
 	"ecs/control/state"
 	"ecs/internal/telemetry"
 	"ecs/proto/api"

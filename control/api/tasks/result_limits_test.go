@@ -7,8 +7,8 @@ import (
 	"strings"
 	"testing"
 
-	"ecs/control/objects"
 	"ecs/control/state"
+	"ecs/control/store/objects"
 	"ecs/internal/access"
 	"ecs/internal/task"
 	"ecs/internal/version"

@@ -12,7 +12,7 @@ import (
 
 	"ecs/control/api/route"
 	"ecs/control/codec"
-	"ecs/control/history"
+	"ecs/control/observe/history"
 	"ecs/control/state"
 	"ecs/internal/access"
 	"ecs/internal/task/wire"

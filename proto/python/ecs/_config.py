@@ -1,4 +1,4 @@
-"""Chooses the cluster and the API key by the rules of ecsctl (cmd/ecsctl/cli/target.go)."""
+"""Chooses the cluster and the API key by the rules of ecsctl (cmd/ecsctl/internal/cli/target.go)."""
 
 from __future__ import annotations
 

@@ -7,9 +7,9 @@ import (
 	"path/filepath"
 	"testing"
 
-	"ecs/control/objects"
 	"ecs/control/replica"
 	"ecs/control/state"
+	"ecs/control/store/objects"
 	"ecs/internal/objectstore"
 	"ecs/internal/objectstore/connect"
 	"ecs/internal/pki/seal"

@@ -14,9 +14,9 @@ import (
 
 	"ecs/control/auth"
 	"ecs/control/batch"
-	"ecs/control/ca"
+	"ecs/control/cluster/ca"
 	"ecs/control/dispatch"
-	"ecs/control/history"
+	"ecs/control/observe/history"
 	"ecs/control/place"
 	"ecs/control/relay"
 	"ecs/control/state"

@@ -7,9 +7,9 @@ import (
 	"sync"
 	"testing"
 
-	"ecs/control/images"
-	"ecs/control/inputs"
-	"ecs/control/objects"
+	"ecs/control/store/images"
+	"ecs/control/store/inputs"
+	"ecs/control/store/objects"
 	"ecs/internal/objectstore/storetest"
 	"ecs/internal/task"
 	"ecs/proto/api"

@@ -17,7 +17,7 @@ import (
 
 	"ecs/cmd/ecsctl/batch/pattern"
 	"ecs/cmd/ecsctl/batch/table"
-	"ecs/cmd/ecsctl/cli"
+	"ecs/cmd/ecsctl/internal/cli"
 	"ecs/internal/lazy"
 )
 

@@ -8,7 +8,7 @@ import (
 	"slices"
 	"strings"
 
-	"ecs/cmd/ecsctl/cli"
+	"ecs/cmd/ecsctl/internal/cli"
 	"ecs/internal/lazy"
 	"ecs/internal/text"
 )

@@ -12,9 +12,9 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
-	"ecs/cmd/ecsctl/cli"
 	"ecs/cmd/ecsctl/images/archive"
-	"ecs/cmd/ecsctl/progress"
+	"ecs/cmd/ecsctl/internal/cli"
+	"ecs/cmd/ecsctl/internal/progress"
 	"ecs/proto/api"
 )
 

@@ -1,0 +1,128 @@
+package output
+
+import (
+	"cmp"
+	"context"
+	"io"
+	"time"
+
+	"ecs/cmd/ecsctl/internal/cli"
+	"ecs/cmd/ecsctl/internal/progress"
+	"ecs/internal/task/hint"
+	"ecs/proto/api"
+)
+
+// logsTimeout is how long logs waits for an agent that can't be reached. Unlike run, it can
+// simply be repeated.
+const logsTimeout = 3 * time.Second
+
+// Logs prints the last lines of a task's output, and with follow all later ones. If only is not
+// empty, it prints only that stream.
+func (p *Printer) Logs(ctx context.Context, id, only string, lines int, follow bool) error {
+	if only != "" {
+		p.to = map[string]io.Writer{only: p.to[only]}
+	}
+	task, err := p.client.Get(ctx, id)
+	if err != nil {
+		return err
+	}
+	switch {
+	case task.Finished():
+		p.timeout = logsTimeout
+	case !follow:
+		p.timeout = logsTimeout
+		return p.printSoFar(ctx, task, lines)
+	default:
+		if err := p.skipEarlierLines(ctx, task, lines); err != nil {
+			return err
+		}
+		lines = AllLines // the earlier lines are skipped already
+		err := p.Events(p.client.Events(ctx, id, ""), func(*api.Task) {})
+		if cli.IsWriteError(err) {
+			return err
+		}
+		if task, err = p.FinalTask(ctx, id, err); err != nil {
+			return err
+		}
+	}
+	if err := p.Rest(ctx, task, lines); err != nil {
+		return err
+	}
+	if task.Outcome != api.OutcomeExited {
+		p.say("the task ended as %s: %s", cli.Cell(task.Outcome), cli.Printable(hint.WithoutFields(task.Reason))) // the program could not say so
+	}
+	if task.Outcome == api.OutcomeNodeLost {
+		p.say("output that had not been read by then was lost with the node")
+		p.incomplete = true
+	}
+	return nil
+}
+
+// printSoFar prints the last lines that an unfinished task has written.
+func (p *Printer) printSoFar(ctx context.Context, task *api.Task, lines int) error {
+	for _, stream := range streams {
+		if p.to[stream] == nil {
+			continue
+		}
+		if err := p.printWritten(ctx, task, stream, lines); err != nil {
+			return err
+		}
+		if task.Spec.MaxOutput > 0 && p.shown[stream] >= int64(task.Spec.MaxOutput) {
+			p.say("%s has reached the %s that the task keeps, so newer output is missing here; %s", stream, task.Spec.MaxOutput, keepMore)
+			p.incomplete = true
+		}
+	}
+	return nil
+}
+
+// printWritten is printSoFar for one stream. After an error it prints what has arrived.
+func (p *Printer) printWritten(ctx context.Context, task *api.Task, stream string, lines int) error {
+	if lines < 0 {
+		return progress.Copy(p.displayFor(stream), "receiving "+stream, 0, streamWriter{p, stream}, func(w io.Writer) error {
+			return p.written(ctx, w, task, stream, soFar)
+		})
+	}
+	last := &lastLines{n: lines}
+	err := p.written(ctx, last, task, stream, soFar)
+	p.shown[stream] = last.start()
+	if text, ok := last.text(); ok || err != nil {
+		return cmp.Or(p.Write(stream, text), err)
+	}
+	// The lines are too long for memory, so they are read again.
+	if err := p.sameAttempt(ctx, task); err != nil {
+		return err
+	}
+	return p.written(ctx, &rereader{streamWriter: streamWriter{p, stream}}, task, stream, last.at)
+}
+
+// rereader gets a stream from its beginning, and prints what has not been printed or skipped.
+type rereader struct {
+	streamWriter
+	at int64
+}
+
+// Write implements io.Writer.
+func (r *rereader) Write(p []byte) (int, error) {
+	err := r.writeAt(r.stream, r.at, p)
+	r.at += int64(len(p))
+	return len(p), err
+}
+
+// AllLines, as a number of lines, means the whole output.
+const AllLines = -1
+
+// skipEarlierLines makes a printer begin with the last n lines of each stream of an unfinished task.
+func (p *Printer) skipEarlierLines(ctx context.Context, task *api.Task, n int) error {
+	if n < 0 {
+		return nil
+	}
+	p.attempt = task.LastAttempt()
+	for stream := range p.to {
+		last := &lastLines{n: n}
+		if err := p.written(ctx, last, task, stream, soFar); err != nil {
+			return err
+		}
+		p.shown[stream] = last.start()
+	}
+	return nil
+}

@@ -1,9 +1,0 @@
-package results_test
-
-import (
-	"ecs/cmd/ecsctl/cli/clitest"
-	"ecs/cmd/ecsctl/run"
-	"ecs/cmd/ecsctl/tasks"
-)
-
-var invoke = clitest.Commands(run.Command, tasks.Command, tasks.Copy)

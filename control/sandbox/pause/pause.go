@@ -1,0 +1,130 @@
+// Package pause saves the files of sandboxes and ends their containers: on request, at their deadlines, and when they move.
+//
+// The agent keeps the container frozen from before it reads the files until the end. It kills the container only when it
+// is told that the log has those files, and thaws it if its caller goes away first. So the agent alone decides between
+// the two, no write can be answered after the save, and a control node that fails halfway leaves the sandbox running.
+package pause
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"log/slog"
+	"strings"
+	"time"
+
+	"ecs/control/relay"
+	"ecs/control/state"
+	"ecs/control/store/images"
+	"ecs/internal/task"
+	"ecs/internal/wait"
+)
+
+const (
+	// reportWithin is how long an agent may take to report the end of a container that it has agreed to end.
+	reportWithin = 30 * time.Second
+	// verdictWithin is how long a failed pause waits to learn that something else has ended the attempt.
+	verdictWithin = time.Second
+	// maxReason limits task.Task.PauseError, which can contain names of files, in characters.
+	maxReason = 1000
+)
+
+var errUnreported = &task.Error{Code: task.CodeUnknown, Message: "the files of the sandbox are saved, but its machine has not confirmed the end of its processes; repeat the request"}
+
+// Agents freezes sandboxes; see relay.Saves.
+type Agents interface {
+	images.Agents
+	Suspend(ctx context.Context, t *task.Task) (relay.Suspension, error)
+}
+
+// Service pauses sandboxes. It works on any control node, and is safe for concurrent use.
+type Service struct {
+	State  interface{ Snapshot() *state.Snapshot }
+	Change func(ctx context.Context, cmd state.Command, what string) error // see peer.Client
+	Images *images.Service
+	Agents Agents
+	Log    *slog.Logger
+}
+
+// Pause saves and ends the live attempt of an idle task. It returns the task once this node knows that the attempt has ended
+// with its files saved, which a concurrent call with another cause may have done. After an error the sandbox goes on, unless
+// something else has ended it or the error has task.CodeUnknown. Errors are *task.Error, relay.ErrSaveBroken or ctx.Err().
+func (s *Service) Pause(ctx context.Context, t *task.Task, cause task.PauseCause) (*task.Task, error) {
+	attempt, began := t.Live().AttemptID(t.ID), time.Now()
+	log := s.Log.With("task", t.ID, "attempt", attempt.Attempt, "cid", t.CID, "owner", t.Owner, "cause", cause)
+	err := s.Images.Ready()
+	if err == nil {
+		err = images.Retry(func() error { return s.suspend(ctx, t, cause) })
+	}
+	var patience time.Duration
+	switch {
+	case err == nil:
+		patience, err = reportWithin, errUnreported
+	case errors.Is(err, relay.ErrSaveBroken), errors.Is(err, errUnreported):
+		patience = verdictWithin
+	}
+	if now := s.awaitEnd(ctx, attempt, patience); now != nil && now.EndedSaved(attempt.Attempt) {
+		log.Info("sandbox saved", "took", time.Since(began))
+		return now, nil
+	}
+	if ctx.Err() != nil {
+		return nil, ctx.Err()
+	}
+	log.Info("a sandbox could not be saved", "err", err)
+	if cause != task.PauseRequested && !errors.Is(err, &task.Error{Code: task.CodeStale}) {
+		s.noteError(ctx, t, Reason(err))
+	}
+	return nil, err
+}
+
+// noteError sets the PauseError of a task with a live attempt, if it can. Its callers have a more important error to return.
+func (s *Service) noteError(ctx context.Context, t *task.Task, reason string) {
+	if reason != t.PauseError && s.State.Snapshot().LogVersion() >= state.LogVersionImages {
+		_ = s.Change(ctx, state.NotePauseError{AttemptID: t.Live().AttemptID(t.ID), Reason: reason}, "record why a sandbox was not saved")
+	}
+}
+
+// suspend returns nil if the agent has agreed to end the attempt.
+func (s *Service) suspend(ctx context.Context, t *task.Task, cause task.PauseCause) error {
+	ctx, thaw := context.WithCancel(ctx)
+	defer thaw()
+	frozen, err := s.Agents.Suspend(ctx, t)
+	if err != nil {
+		return err
+	}
+	committer := images.Committer{Images: s.Images, Agents: s.Agents}
+	image, err := committer.Store(ctx, t, frozen.Base(), frozen)
+	if err != nil {
+		return err
+	}
+	saved := state.NoteSaved{AttemptID: t.Live().AttemptID(t.ID), Digest: image.Digest, Cause: cause, Freeze: frozen.Freeze()}
+	if err := s.Change(ctx, saved, "record the saved files of task "+string(t.ID)); err != nil {
+		thaw()
+		s.Images.DropUnused(ctx, t.Owner, image.Digest)
+		return err
+	}
+	if err = frozen.End(); errors.Is(err, relay.ErrSaveBroken) {
+		return errUnreported
+	}
+	return err
+}
+
+// awaitEnd returns the task when an attempt has ended or the time is over, or nil if the task has been deleted.
+func (s *Service) awaitEnd(ctx context.Context, attempt task.AttemptID, within time.Duration) *task.Task {
+	ctx, cancel := context.WithTimeout(ctx, within)
+	defer cancel()
+	for {
+		t, changed := s.State.Snapshot().WatchTask(attempt.Task)
+		if t == nil || !t.IsLive(attempt.Attempt) || wait.Signal(ctx, changed) != nil {
+			return t
+		}
+	}
+}
+
+// Reason returns an error of Pause as a sentence for the sandbox's owner.
+func Reason(err error) string {
+	if refused, ok := errors.AsType[*task.Error](err); ok {
+		return strings.ToValidUTF8(fmt.Sprintf("%.*s", maxReason, refused.Message), "?")
+	}
+	return "its machine did not send its files, because it does not answer or the container does not run"
+}

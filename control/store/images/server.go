@@ -1,0 +1,110 @@
+package images
+
+import (
+	"context"
+	"slices"
+
+	"google.golang.org/grpc"
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/status"
+
+	"ecs/control/state"
+	"ecs/control/store/objects"
+	"ecs/internal/pki"
+	"ecs/internal/shares"
+	ecsv1 "ecs/proto/ecs/v1"
+	"ecs/proto/ecs/v1/rpc"
+)
+
+// allDownloads is how many blobs this node sends at once for all owners; see package shares. Each needs about 1 MiB,
+// and more of them would only share the node's network.
+const allDownloads = 64
+
+// Server implements rpc.BlobsServer, which describes its methods and errors.
+type Server struct {
+	rpc.UnimplementedBlobsServer
+	state     State
+	blobs     *blobStore
+	peer      func(context.Context) (pki.Identity, error)
+	downloads *shares.Pool
+}
+
+// NewServer returns the Server for the images of s. peer returns the identity in the certificate of a call's client.
+func NewServer(s *Service, peer func(context.Context) (pki.Identity, error)) *Server {
+	return &Server{state: s.state, blobs: s.blobs, peer: peer, downloads: shares.NewPool(allDownloads)}
+}
+
+// Manifest implements rpc.BlobsServer.
+func (s *Server) Manifest(ctx context.Context, q *ecsv1.BlobRequest) (*ecsv1.ImageManifest, error) {
+	var text []byte
+	all, err := s.read(ctx, q.GetId(), 0, true, func(data []byte) error {
+		text = append(text, data...)
+		return nil
+	})
+	if err != nil {
+		return nil, err
+	}
+	c, err := parseConfig(text)
+	if err != nil {
+		return nil, status.Error(codes.DataLoss, err.Error())
+	}
+	m := new(ecsv1.ImageManifest)
+	c.RootFS.DiffIDs = nil
+	for _, l := range all.Layers(all.BlobByID(q.GetId())) {
+		c.RootFS.DiffIDs = append(c.RootFS.DiffIDs, l.DiffID)
+		m.Layers = append(m.Layers, &ecsv1.ImageManifest_Layer{Id: l.ID, Bytes: l.Bytes, Digest: l.StoredDigest, DiffId: l.DiffID, Unpacked: l.Unpacked})
+	}
+	m.Config = c.encode()
+	return m, nil
+}
+
+// Read implements rpc.BlobsServer.
+func (s *Server) Read(q *ecsv1.BlobRequest, out grpc.ServerStreamingServer[ecsv1.BlobPiece]) error {
+	_, err := s.read(out.Context(), q.GetId(), q.GetOffset(), false, func(data []byte) error { return out.Send(&ecsv1.BlobPiece{Data: data}) })
+	return err
+}
+
+// read passes a layer or a configuration to take, and returns the state in which it has found it.
+func (s *Server) read(ctx context.Context, id string, offset int64, isConfig bool, take func([]byte) error) (state.Images, error) {
+	all, err := s.stateWith(ctx, id)
+	if err != nil {
+		return all, err
+	}
+	b := all.BlobByID(id)
+	switch {
+	case b == nil || b.Digest == "":
+		return all, status.Error(codes.NotFound, "the cluster has no such blob")
+	case offset < 0 || isConfig != (len(b.Layers) > 0):
+		return all, status.Error(codes.InvalidArgument, "the offset is negative, or the blob is of another kind")
+	case !awaitTurn(ctx, s.downloads, b.Owner):
+		return all, status.Error(codes.ResourceExhausted, "this node is sending too many layers at once")
+	}
+	defer s.downloads.Release(b.Owner, 1)
+	if err = s.blobs.read(ctx, b, offset, take); objects.IsLost(err) {
+		return all, status.Error(codes.DataLoss, "a part of the image is missing or damaged in the object store")
+	}
+	return all, err
+}
+
+// Existing implements rpc.BlobsServer.
+func (s *Server) Existing(ctx context.Context, q *ecsv1.BlobIDs) (*ecsv1.BlobIDs, error) {
+	all, err := s.stateWith(ctx, q.GetIds()...)
+	if err != nil {
+		return nil, err
+	}
+	return &ecsv1.BlobIDs{Ids: slices.DeleteFunc(q.GetIds(), func(id string) bool { return all.BlobByID(id) == nil })}, nil
+}
+
+// stateWith checks that the caller is an agent, and returns a state that has those of the blobs that exist. This node
+// may lag behind the leader, from which the agent has the ids.
+func (s *Server) stateWith(ctx context.Context, ids ...string) (state.Images, error) {
+	all := s.state.Snapshot().Images()
+	if peer, err := s.peer(ctx); err != nil || peer.Role != pki.RoleAgent {
+		return all, status.Error(codes.PermissionDenied, "only agents may read stored images")
+	}
+	if !slices.ContainsFunc(ids, func(id string) bool { b := all.BlobByID(id); return b == nil || b.Digest == "" }) {
+		return all, nil
+	}
+	err := s.state.Sync(ctx)
+	return s.state.Snapshot().Images(), err
+}
