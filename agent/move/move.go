@@ -16,6 +16,7 @@ import (
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
+	"ecs/internal/shares"
 	"ecs/internal/task"
 	"ecs/internal/task/wire"
 	"ecs/internal/wait"
@@ -83,12 +84,9 @@ func (m *Mover) Move(ctx context.Context, all []Sandbox, patience time.Duration)
 			end()
 		}
 	})
-	turns := make(map[string]chan struct{})
+	turns := shares.NewTurns(perOwner)
 	for _, s := range all {
-		if turns[s.Owner] == nil {
-			turns[s.Owner] = make(chan struct{}, perOwner)
-		}
-		r := &request{Sandbox: s, mover: m, turns: turns[s.Owner]}
+		r := &request{Sandbox: s, mover: m, turns: turns}
 		moving.Go(func() {
 			err := r.repeat(ctx, patience)
 			if !isSettled(err) {
@@ -133,7 +131,7 @@ func reason(err error) string {
 type request struct {
 	Sandbox
 	mover *Mover
-	turns chan struct{} // one slot for each call of its owner
+	turns *shares.Turns // limits the calls of each owner
 }
 
 // repeat asks for the move until there is a final answer, or no hope of one.
@@ -177,12 +175,11 @@ func (r *request) giveUp(ctx context.Context, why error) error {
 }
 
 func (r *request) call(ctx context.Context, givenUp string) error {
-	select {
-	case r.turns <- struct{}{}:
-		defer func() { <-r.turns }()
-	case <-ctx.Done():
-		return ctx.Err()
+	leave, err := r.turns.Await(ctx, r.Owner)
+	if err != nil {
+		return err
 	}
+	defer leave()
 	addr, _ := r.mover.Leader()
 	if addr == "" {
 		return errNoLeader

@@ -1,9 +1,9 @@
 // Package shares divides something scarce, such as memory or places in a queue, among owners.
 //
-// It has one rule: an owner may hold at most as much as it leaves free. An owner that is alone gets half
+// A Pool has one rule: an owner may hold at most as much as it leaves free. An owner that is alone gets half
 // of a pool, a second one half of the rest, and so on. As the pool fills, the owner that holds the most
 // is refused first, and owners that keep taking and releasing end up with equal parts. The rule needs no
-// list of owners, and never takes back what it has given.
+// list of owners, and never takes back what it has given. Turns instead gives each name a fixed number of places.
 package shares
 
 import (

@@ -8,6 +8,7 @@ import (
 	"ecs/control/cluster/settings"
 	"ecs/control/limit"
 	"ecs/internal/sandbox"
+	"ecs/internal/shares"
 )
 
 // The limits of one control node. An open WebSocket counts as a request in progress.
@@ -35,13 +36,13 @@ type Traffic struct {
 	policy                  func() *settings.Policy
 	rates, tasks            *limit.Limiter
 	inProgress              *limit.Budget
-	passed, passedSecondary *limit.Turns // by task
+	passed, passedSecondary *shares.Turns // by task
 }
 
 // NewTraffic returns a Traffic that has counted no request yet. It asks for the policy at each use.
 func NewTraffic(policy func() *settings.Policy) *Traffic {
 	return &Traffic{policy: policy, rates: limit.New(limit.MaxCallers), tasks: limit.New(limit.MaxCallers),
-		inProgress: limit.NewBudget(maxPerAccount), passed: limit.NewTurns(maxPassed), passedSecondary: limit.NewTurns(maxSecondary)}
+		inProgress: limit.NewBudget(maxPerAccount), passed: shares.NewTurns(maxPassed), passedSecondary: shares.NewTurns(maxSecondary)}
 }
 
 // count implements route.Protocol.Count.

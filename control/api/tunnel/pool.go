@@ -9,7 +9,7 @@ import (
 	"strconv"
 	"time"
 
-	"ecs/control/limit"
+	"ecs/internal/shares"
 	"ecs/internal/task"
 )
 
@@ -38,12 +38,12 @@ const (
 type Pool struct {
 	dialer    *Dialer
 	transport *http.Transport
-	opening   *limit.Turns
+	opening   *shares.Turns
 }
 
 // NewPool returns a Pool without connections.
 func NewPool(dialer *Dialer) *Pool {
-	p := &Pool{dialer: dialer, opening: limit.NewTurns(maxOpening)}
+	p := &Pool{dialer: dialer, opening: shares.NewTurns(maxOpening)}
 	p.transport = &http.Transport{DialContext: p.dial, DisableCompression: true, MaxResponseHeaderBytes: maxAnswerHeader,
 		MaxIdleConns: maxKept, MaxIdleConnsPerHost: maxKeptPerPort, IdleConnTimeout: keptFor}
 	return p

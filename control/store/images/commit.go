@@ -105,9 +105,9 @@ func (c *Committer) layersBelow(ctx context.Context, t *task.Task, base *ecsv1.S
 		}
 	}
 	// When a machine leaves, many sandboxes of one image are saved at once, and only the first has to send the image.
-	release, err := c.Images.bases.take(ctx, t.Owner+" "+flat[0])
+	release, err := c.Images.bases.Await(ctx, t.Owner+" "+flat[0])
 	if err != nil {
-		return nil, err
+		return nil, ctx.Err()
 	}
 	defer release()
 	if missing, err := c.Images.blobs.missing(ctx, t.Owner, flat); len(missing) == 0 {

@@ -17,6 +17,7 @@ import (
 	"ecs/control/store/images/layer"
 	"ecs/control/store/inputs"
 	"ecs/control/store/objects"
+	"ecs/internal/shares"
 	"ecs/internal/task"
 	"ecs/proto/api"
 )
@@ -35,12 +36,12 @@ var errNoStore = &task.Error{Code: task.CodeNoStore, Message: "images and the fi
 type Service struct {
 	state State
 	blobs *blobStore
-	bases turns // see Committer.layersBelow
+	bases *shares.Turns // see Committer.layersBelow
 }
 
 // New returns a Service. store may be nil if the cluster never has one.
 func New(s State, store *objects.Store, keeper *inputs.Keeper, log *slog.Logger) *Service {
-	return &Service{state: s, blobs: newBlobStore(s, store, keeper, log)}
+	return &Service{state: s, blobs: newBlobStore(s, store, keeper, log), bases: shares.NewTurns(1)}
 }
 
 // Ready returns nil if the cluster can store images. It must be called before each request that stores something, and
