@@ -113,7 +113,7 @@ func New(cfg Config) (*Server, error) {
 	s.intake = intake.New(s.peers, s.replica, s.store, cfg.Log)
 	s.scheduler = scheduler.New(s.peers, s.sessions, cfg.Log, cfg.Metrics)
 	s.files = inputs.NewKeeper(s.objects, s.peers, cfg.Log)
-	s.images = images.New(s.peers, s.objects, s.files, cfg.Log)
+	s.images = images.New(s.peers, s.objects, cfg.Log)
 	s.pauses = &pause.Service{State: s.peers, Change: s.peers.Change, Images: s.images, Agents: relay.Saves{Relay: s.relay}, Log: cfg.Log}
 	s.tasklog = tasklog.New(cfg.Log, cfg.Audit, cfg.Traces)
 	s.webhooks = webhook.New(webhook.Config{State: s.peers, Seal: cfg.Seal, Dial: cfg.DialWebhook, Log: cfg.Log, Metrics: cfg.Metrics})

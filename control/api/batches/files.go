@@ -10,7 +10,7 @@ import (
 	"ecs/control/api/route"
 	"ecs/control/codec"
 	"ecs/control/state"
-	"ecs/control/store/inputs"
+	"ecs/control/store/objects"
 	"ecs/internal/task"
 	"ecs/proto/api"
 )
@@ -48,7 +48,8 @@ func (h *Resource) sendItemFiles(w http.ResponseWriter, r *route.Request) error 
 	})
 }
 
-// receive lets keep store the body of a request for the caller's own batch, and answers with the batch.
+// receive serves an upload of files. It checks that the caller owns the batch, passes the request's body to the function
+// keep, which stores it, and then answers with the batch.
 func (h *Resource) receive(w http.ResponseWriter, r *route.Request, keep func(context.Context, *state.Batch, io.Reader) error) error {
 	b, err := h.findCurrent(r)
 	if err != nil {
@@ -79,9 +80,9 @@ func (h *Resource) receive(w http.ResponseWriter, r *route.Request, keep func(co
 // notKept returns the refusal of files that could not be stored.
 func (h *Resource) notKept(r *route.Request, b *state.Batch, err error) error {
 	switch {
-	case errors.Is(err, inputs.ErrEmpty):
+	case errors.Is(err, objects.ErrEmpty):
 		return route.Refusal(api.CodeBadRequest, err.Error())
-	case errors.Is(err, inputs.ErrBusy):
+	case errors.Is(err, objects.ErrBusy):
 		return &api.Problem{Code: api.CodeBusy, Detail: err.Error() + "; try again, or use another node", RetryAfter: storeRetry}
 	case errors.As(err, new(*task.Error)), errors.As(err, new(*api.Problem)):
 		return err

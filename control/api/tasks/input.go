@@ -14,7 +14,7 @@ import (
 	"ecs/control/codec"
 	"ecs/control/relay"
 	"ecs/control/state"
-	"ecs/control/store/inputs"
+	"ecs/control/store/objects"
 	"ecs/internal/task"
 	"ecs/internal/wait"
 	"ecs/proto/api"
@@ -118,7 +118,7 @@ func (h *Resource) forwardAndKeep(r *route.Request, t *task.Task, body *route.Bo
 	if err := h.forward(r, t, body, io.TeeReader(body, upload)); err != nil {
 		return err
 	}
-	if err := upload.Commit(); err != nil && !errors.Is(err, state.ErrFilesNotAwaited) && !errors.Is(err, inputs.ErrNoStore) {
+	if err := upload.Commit(); err != nil && !errors.Is(err, state.ErrFilesNotAwaited) && !errors.Is(err, objects.ErrNoStore) {
 		h.Log.WarnContext(r.Context(), "could not keep the files of a task in the object store", "task", t.ID, "err", err)
 	}
 	return nil

@@ -14,7 +14,6 @@ import (
 
 	"ecs/control/state"
 	"ecs/control/store/images/layer"
-	"ecs/control/store/inputs"
 	"ecs/control/store/objects"
 	"ecs/internal/objectstore"
 	"ecs/internal/shares"
@@ -38,7 +37,6 @@ var errBusy = &task.Error{Code: task.CodeBusy, Message: "this node is receiving 
 type blobStore struct {
 	state   State
 	store   *objects.Store
-	keeper  *inputs.Keeper
 	log     *slog.Logger
 	uploads *shares.Pool
 	// cores limits how many layers are being unpacked at the same moment. One owner gets half of the node's cores, so
@@ -46,9 +44,9 @@ type blobStore struct {
 	cores *shares.Pool
 }
 
-func newBlobStore(s State, store *objects.Store, keeper *inputs.Keeper, log *slog.Logger) *blobStore {
+func newBlobStore(s State, store *objects.Store, log *slog.Logger) *blobStore {
 	const twoOwners = 3 // the smallest pool in which each of two owners gets one
-	return &blobStore{state: s, store: store, keeper: keeper, log: log,
+	return &blobStore{state: s, store: store, log: log,
 		uploads: shares.NewPool(allUploads), cores: shares.NewPool(int64(max(twoOwners, runtime.GOMAXPROCS(0))))}
 }
 
@@ -69,22 +67,23 @@ func (s *blobStore) put(ctx context.Context, owner string, write func(io.Writer)
 			_ = s.state.Change(ctx, state.ForgetBlobs{IDs: []string{id}, OnlyUploads: true}, "remove a failed upload")
 		}
 	}()
-	var b state.Blob
-	size, err := s.keeper.KeepStream(ctx, owner, task.ID(id), objects.BlobStream, func(w io.Writer) (err error) {
-		b, err = write(s.withinCeiling(w, owner))
-		return err
-	})
+	upload := s.store.Begin(ctx, owner, task.ID(id), objects.BlobStream)
+	defer upload.Close() // after an error, the objects are deleted with their folder
+	b, err := write(s.withinCeiling(upload, owner))
+	if err == nil {
+		err = upload.Finish()
+	}
 	switch {
-	case errors.Is(err, inputs.ErrBusy):
+	case errors.Is(err, objects.ErrBusy):
 		return "", errBusy
 	case errors.Is(err, objectstore.ErrStalled):
 		return "", s.storeFails(ctx, err)
-	case s.store.URL() != url || errors.Is(err, inputs.ErrNoStore):
+	case s.store.URL() != url || errors.Is(err, objects.ErrNoStore):
 		return "", &task.Error{Code: task.CodeBusy, Message: "the cluster's object store was changed during the upload; try again"}
 	case err != nil:
 		return "", err
 	}
-	b.ID, b.Owner, b.Bytes = id, owner, size
+	b.ID, b.Owner, b.Bytes = id, owner, upload.Size()
 	return b.Digest, s.state.Change(ctx, state.FinishBlob{Blob: b}, "finish the upload of an image")
 }
 

@@ -15,7 +15,6 @@ import (
 
 	"ecs/control/state"
 	"ecs/control/store/images/layer"
-	"ecs/control/store/inputs"
 	"ecs/control/store/objects"
 	"ecs/internal/shares"
 	"ecs/internal/task"
@@ -40,8 +39,8 @@ type Service struct {
 }
 
 // New returns a Service. store may be nil if the cluster never has one.
-func New(s State, store *objects.Store, keeper *inputs.Keeper, log *slog.Logger) *Service {
-	return &Service{state: s, blobs: newBlobStore(s, store, keeper, log), bases: shares.NewTurns(1)}
+func New(s State, store *objects.Store, log *slog.Logger) *Service {
+	return &Service{state: s, blobs: newBlobStore(s, store, log), bases: shares.NewTurns(1)}
 }
 
 // Ready returns nil if the cluster can store images. It must be called before each request that stores something, and

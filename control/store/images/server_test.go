@@ -11,7 +11,6 @@ import (
 
 	"ecs/control/state"
 	"ecs/control/store/images"
-	"ecs/control/store/inputs"
 	"ecs/control/store/objects"
 	"ecs/internal/objectstore/storetest"
 	"ecs/internal/pki"
@@ -26,7 +25,7 @@ func TestAnAgentNeedsTheKeyOfAnIntactImage(t *testing.T) {
 	log.Apply(state.UseLogVersion{LogVersion: version.Log})
 	log.Apply(state.Found{Cluster: "c"})
 	store, layer := objects.NewStore(objects.Config{Store: memory}, log.Snapshot), layers.File("a", "b")
-	service := images.New(log, store, inputs.NewKeeper(store, log, quiet), quiet)
+	service := images.New(log, store, quiet)
 	if err := service.PutLayer(t.Context(), "ann", layer.Digest, bytes.NewReader(layer.Gzip)); err != nil {
 		t.Fatal(err)
 	}

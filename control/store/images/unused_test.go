@@ -19,7 +19,7 @@ func TestWhatAKilledPushHasLeftExpires(t *testing.T) {
 			log.Apply(state.FinishBlob{Blob: b})
 		}
 		log.Apply(state.NameImage{ImageName: state.ImageName{Name: "app", Digest: "c"}})
-		go images.New(log, nil, nil, slog.New(slog.DiscardHandler)).Expire(t.Context())
+		go images.New(log, nil, slog.New(slog.DiscardHandler)).Expire(t.Context())
 		for _, want := range []string{"image layer unused upload ", "image layer "} {
 			time.Sleep(5 * time.Hour)
 			got := ""

@@ -8,6 +8,7 @@ import (
 	"iter"
 
 	"ecs/control/state"
+	"ecs/control/store/objects"
 	"ecs/internal/objectstore"
 	"ecs/internal/task"
 )
@@ -34,7 +35,7 @@ func (k *Keeper) KeepForItems(ctx context.Context, b *state.Batch, first int, ta
 			if err := u.add(tar, func(b *state.Batch) bool { return b.StopAs == "" }); err != nil {
 				return err
 			}
-			index.Add(u.size())
+			index.Add(u.stream.Size())
 		}
 		next++
 	}
@@ -42,7 +43,7 @@ func (k *Keeper) KeepForItems(ctx context.Context, b *state.Batch, first int, ta
 		return nil
 	}
 	_, _ = u.Write(index) // never fails
-	bundle.Name, bundle.Bytes, bundle.Count = u.files.Name, u.size(), index.Count()
+	bundle.Name, bundle.Bytes, bundle.Count = u.name, u.stream.Size(), index.Count()
 	if err := u.record(state.NoteItemFiles{Batch: b.ID(), Bundle: bundle}); err != nil {
 		return err
 	}
@@ -68,7 +69,7 @@ type itemTar struct {
 func (k *Keeper) openItemTar(ctx context.Context, holder task.ID, index int) (*itemTar, error) {
 	folder, ok := k.store.Folder(holder)
 	if !ok {
-		return nil, unreadable{ErrNoStore}
+		return nil, unreadable{objects.ErrNoStore}
 	}
 	bundle, ok := k.log.Snapshot().Batch(holder).FindItemFiles(index)
 	if !ok {

@@ -4,7 +4,6 @@ import (
 	"bytes"
 	"context"
 	"errors"
-	"fmt"
 	"io"
 	"log/slog"
 	"strings"
@@ -21,7 +20,6 @@ import (
 	"ecs/control/store/objects"
 	"ecs/internal/objectstore"
 	"ecs/internal/objectstore/storetest"
-	"ecs/internal/shares"
 	"ecs/internal/task"
 	"ecs/internal/version"
 	ecsv1 "ecs/proto/ecs/v1"
@@ -88,8 +86,8 @@ func TestRepeatedUploadsLeaveOnlyTheFirstCompleteOne(t *testing.T) {
 	if err := errors.Join(w.keep("t", content), w.keep("t", []byte("other"))); err != nil {
 		t.Fatal(err)
 	}
-	if names := w.objects.Names(); len(names) != 2 || w.keeper.memory.Used() != 0 {
-		t.Errorf("got the objects %q and %d bytes of memory, want two and none", names, w.keeper.memory.Used())
+	if names := w.objects.Names(); len(names) != 2 {
+		t.Errorf("got the objects %q, want two", names)
 	}
 	err := w.keeper.stored(w.Snapshot().Task("t")).read(t.Context(), func(r *storedReader) error {
 		got, err := io.ReadAll(r)
@@ -108,22 +106,6 @@ func TestRepeatedUploadsLeaveOnlyTheFirstCompleteOne(t *testing.T) {
 	if late.Close(); !errors.Is(err, state.ErrFilesNotAwaited) || len(w.objects.Names()) != 2 {
 		t.Errorf("for a finished task: got %v and the objects %q", err, w.objects.Names())
 	}
-}
-
-func TestSlowCallersHarmOnlyTheirOwner(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		w := newWorld(t)
-		w.keeper.memory = shares.NewPool(2 * 20 * firstRoom)
-		for i := range 20 { // more than the Uploader has buffers
-			defer w.begin(task.ID(fmt.Sprint("slow", i)), "bob", []byte("x")).Close()
-		}
-		excess := w.begin("excess", "bob", []byte("x"))
-		defer excess.Close()
-		began := time.Now()
-		if bob, ann := excess.Commit(), w.keep("t", []byte("tar")); !errors.Is(bob, ErrBusy) || ann != nil || time.Since(began) > 0 {
-			t.Errorf("after %s, the owner of the slow uploads got %v, and another one %v", time.Since(began), bob, ann)
-		}
-	})
 }
 
 // A store that has only the beginning of a tar must not displace a caller again and again.

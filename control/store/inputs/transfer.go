@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"ecs/control/state"
+	"ecs/control/store/objects"
 	"ecs/internal/objectstore"
 	"ecs/internal/task"
 	"ecs/internal/wait"
@@ -62,7 +63,7 @@ func (s *Sender) copy(ctx context.Context, b *state.Batch) {
 // files of its own fails alone, because those of the others may be right.
 func (s *Sender) gaveUp(ctx context.Context, item *task.Task, err error) bool {
 	why := lasting(err)
-	if b := s.keeper.log.Snapshot().Batch(item.Batch); why == "" || b == nil || b.ItemFilesOf == "" || errors.Is(err, ErrNoStore) {
+	if b := s.keeper.log.Snapshot().Batch(item.Batch); why == "" || b == nil || b.ItemFilesOf == "" || errors.Is(err, objects.ErrNoStore) {
 		return s.cancelled(ctx, item.Batch, err)
 	}
 	live := item.Live()
@@ -83,7 +84,7 @@ func lasting(err error) string {
 		return "its files were refused: " + refused.Message
 	case errors.Is(err, objectstore.ErrNotFound), errors.Is(err, objectstore.ErrDamaged):
 		return "its files are missing or damaged in the object store: submit it again"
-	case errors.Is(err, ErrNoStore):
+	case errors.Is(err, objects.ErrNoStore):
 		return "its files are in an object store, and the leader has none: give all control nodes the same object_store"
 	}
 	return ""
@@ -107,7 +108,7 @@ func (s stored) read(ctx context.Context, use func(*storedReader) error) error {
 
 func (s stored) readRange(ctx context.Context, offset, end int64, use func(*storedReader) error) error {
 	if s.folder.Store == nil {
-		return unreadable{ErrNoStore}
+		return unreadable{objects.ErrNoStore}
 	}
 	r := s.folder.Reader(ctx, s.Name, s.Bytes, offset, end)
 	defer r.Close()

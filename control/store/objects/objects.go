@@ -12,6 +12,7 @@ import (
 	"ecs/control/state"
 	"ecs/internal/objectstore"
 	"ecs/internal/pki/seal"
+	"ecs/internal/shares"
 	"ecs/internal/task"
 	"ecs/internal/wait"
 )
@@ -47,6 +48,9 @@ type Store struct {
 	cfg      Config
 	snapshot func() *state.Snapshot
 	uploader *objectstore.Uploader
+	memory   *shares.Pool // for the buffers of uploads
+	// parts are spare buffers for whole objects. The page faults of a new one cost more than filling it.
+	parts sync.Pool
 
 	mu        sync.Mutex
 	setting   *setting
@@ -55,7 +59,8 @@ type Store struct {
 
 // NewStore returns the Store of the cluster whose state snapshot returns.
 func NewStore(cfg Config, snapshot func() *state.Snapshot) *Store {
-	return &Store{cfg: cfg, snapshot: snapshot, uploader: objectstore.NewUploader(), setting: cfg.open(cfg.URL), maxResult: cfg.MaxResult}
+	return &Store{cfg: cfg, snapshot: snapshot, uploader: objectstore.NewUploader(), setting: cfg.open(cfg.URL), maxResult: cfg.MaxResult,
+		memory: shares.NewPool(allMemory), parts: sync.Pool{New: func() any { return new(wholePart) }}}
 }
 
 // Configure replaces Config.URL and Config.MaxResult. It does not block. A store that cannot be opened
@@ -136,6 +141,3 @@ func (s *Store) MaxResult() int64 {
 	defer s.mu.Unlock()
 	return cmp.Or(s.maxResult, task.DefaultMaxResult)
 }
-
-// Uploader returns the Uploader that all uploads of this control node share. The Store must not be nil.
-func (s *Store) Uploader() *objectstore.Uploader { return s.uploader }

@@ -107,7 +107,7 @@ func FuzzBundleOfRecords(f *testing.F) {
 		n := newNode(t, version.Log)
 		b, _ := n.movedBatch(2, rand.New(rand.NewPCG(1, 2)))
 		folder, _ := n.objects.Folder(batchID)
-		w := n.objects.Uploader().Writer(t.Context(), "", folder, "other", 0)
+		w := objectstore.NewUploader().Writer(t.Context(), "", folder, "other", 0)
 		_, err := w.Write(content)
 		n.must(err, w.Close())
 		r, err := n.objects.ReadRecords(b, task.Bundle{Name: "other", Bytes: int64(len(content)), Count: 2})

@@ -115,7 +115,7 @@ func (n *node) place(id task.ID) {
 // finish ends a task with output in the store.
 func (n *node) finish(id task.ID) {
 	folder, _ := n.objects.Folder(id)
-	w := n.objects.Uploader().Writer(n.t.Context(), "ann", folder, "stdout-a", 0)
+	w := objectstore.NewUploader().Writer(n.t.Context(), "ann", folder, "stdout-a", 0)
 	_, err := w.Write(make([]byte, outputBytes))
 	n.must(err, w.Close())
 	n.apply(state.Finish{AttemptID: n.Snapshot().Task(id).Live().AttemptID(id), Result: task.Result{Outcome: task.Exited, HasExit: true,

@@ -63,7 +63,7 @@ func KeepingFiles(store *storetest.Memory) func(*Config) {
 		w := c.Reader.(*World)
 		kept := objects.NewStore(objects.Config{Store: store}, w.Snapshot)
 		c.Files = inputs.NewKeeper(kept, w, c.Log)
-		c.StoredImages = images.New(w, kept, c.Files, c.Log)
+		c.StoredImages = images.New(w, kept, c.Log)
 	}
 }
 

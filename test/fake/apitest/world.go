@@ -68,7 +68,7 @@ func NewWorldOn(t *testing.T, server func(*http.Server), changes ...func(*Config
 		Log:     slog.New(slog.NewTextHandler(t.Output(), nil)), NewID: w.NewID, Version: "1.2.3", Stats: telemetry.Discard()}
 	cfg.Batches, cfg.Change = w.newBatches(cfg.Log), w.Change
 	cfg.Files = inputs.NewKeeper(nil, nil, cfg.Log)
-	cfg.StoredImages, cfg.Saves = images.New(w, nil, cfg.Files, cfg.Log), &w.Saves
+	cfg.StoredImages, cfg.Saves = images.New(w, nil, cfg.Log), &w.Saves
 	w.Saves.world = w
 	w.History = history.New(time.Now)
 	cfg.History, cfg.Policy = w.History, PolicyWith(limit.Limits{})
