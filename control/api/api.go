@@ -146,10 +146,10 @@ func New(cfg Config) *Handler {
 	pool := tunnel.NewPool(dialer)
 	h.pool = pool
 	code := &interpreter.Service{Commands: dialer.Client, Ports: pool.To, MAC: cfg.Sealer.MAC, Memory: env.Memory}
-	portTokens := porttoken.Signer{Keys: cfg.Auth, MAC: cfg.Sealer.MAC}
-	proxy := &ports.Proxy{Env: env, Gate: gate, Tokens: portTokens, Pool: pool, Traffic: ports.NewTraffic(cfg.Policy)}
+	tokens := auth.Signer{Keys: cfg.Auth, MAC: cfg.Sealer.MAC}
+	proxy := &ports.Proxy{Env: env, Gate: gate, Tokens: porttoken.Signer(tokens), Pool: pool, Traffic: ports.NewTraffic(cfg.Policy)}
 	networks := &network.Resource{Env: env, Agents: cfg.Networks}
-	sessions := &session.Sessions{Env: env, Keys: cfg.Auth, MAC: cfg.Sealer.MAC}
+	sessions := &session.Sessions{Env: env, Tokens: tokens}
 
 	// These are the resources of the API itself, which proto/api/openapi.yaml describes.
 	own := newRouter(ownProtocol(gate, env,
@@ -158,7 +158,7 @@ func New(cfg Config) *Handler {
 		&sandboxes.Resource{Env: env, Dialer: dialer, Interpreter: code, Attachments: h.attachments},
 		sandboxes.Saving{Lifecycle: lifecycle},
 		networks,
-		&ports.Links{Env: env, Tokens: portTokens, NotRunning: dialer.NotRunning},
+		&ports.Links{Env: env, Tokens: porttoken.Signer(tokens), NotRunning: dialer.NotRunning},
 		&batches.Resource{Env: env, Batches: cfg.Batches, Keeper: cfg.Files, Tries: cfg.Webhooks.Tries, Output: output},
 		&webhooks.Resource{Env: env, Backend: cfg.Webhooks},
 		&overview.Resource{Env: env, Cluster: cfg.Cluster, History: cfg.History},
@@ -176,7 +176,7 @@ func New(cfg Config) *Handler {
 		sessions,
 	))
 	pages := &dashboard.Dashboard{API: own.findAndServe, Gate: gate, Sessions: sessions, Problems: env.Problems, Log: cfg.Log, Version: cfg.Version}
-	foreign := &e2b.Resource{Env: env, Tasks: cfg.Tasks, Saver: lifecycle, Hosts: networks, Meter: cfg.Meter, Dialer: dialer, Interpreter: code, Gate: gate, MAC: cfg.Sealer.MAC}
+	foreign := &e2b.Resource{Env: env, Tasks: cfg.Tasks, Saver: lifecycle, Hosts: networks, Meter: cfg.Meter, Dialer: dialer, Interpreter: code, Gate: gate, Tokens: tokens}
 
 	h.builder = &templates.Builder{Images: cfg.StoredImages, Agents: cfg.Saves, Change: cfg.Change, Log: cfg.Log, Stopping: env.State.Stopping}
 	built := &e2b.Templates{Resource: foreign, Builder: h.builder}

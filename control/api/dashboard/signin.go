@@ -73,7 +73,7 @@ func submitSignIn(t *request) (err error) {
 	}
 	if err == nil {
 		t.r.Caller = who // for the audit record
-		err = t.d.Sessions.Begin(t.w, t.r, who.Key)
+		err = t.d.Sessions.Begin(t.w, t.r, who)
 	}
 	if err == nil {
 		t.redirect(s.Next)

@@ -1,7 +1,6 @@
 package e2b
 
 import (
-	"crypto/hmac"
 	"encoding/base64"
 	"encoding/hex"
 	"fmt"
@@ -9,6 +8,7 @@ import (
 
 	"ecs/control/api/porttoken"
 	"ecs/control/api/route"
+	"ecs/control/auth"
 	"ecs/internal/access"
 )
 
@@ -24,16 +24,12 @@ func (h *Resource) identify(r *route.Request) (access.Principal, error) {
 	}
 	// The SDK sends only the traffic token with its calls for contexts. That token must not run code, because visitors may have it.
 	if r.URL.Path == "/contexts" || strings.HasPrefix(r.URL.Path, "/contexts/") {
-		if who, _, ok := h.trafficTokens().Check(r.Header.Get(porttoken.HeaderToken), porttoken.Scope{Task: r.Header.Get(headerSandbox)}); ok {
+		if who, _, ok := porttoken.Signer(h.Tokens).Check(r.Header.Get(porttoken.HeaderToken), porttoken.Scope{Task: r.Header.Get(headerSandbox)}); ok {
 			return who, nil
 		}
 	}
-	token := r.Header.Get(headerToken)
-	name, _, _ := strings.Cut(token, ".")
-	if key, err := base64.RawURLEncoding.DecodeString(name); err == nil {
-		if want, who, ok := h.accessToken(string(key), r.Header.Get(headerSandbox)); hmac.Equal([]byte(token), []byte(want)) && ok {
-			return who, nil
-		}
+	if who, ok := h.Tokens.Check(r.Header.Get(headerToken), AccessTo(r.Header.Get(headerSandbox))); ok {
+		return who, nil
 	}
 	return access.Principal{}, h.Gate.Refuse(r, "the access token is missing or wrong, or its key was revoked; connect to the sandbox again")
 }
@@ -49,17 +45,9 @@ func parseKey(text string) (key, secret string, ok bool) {
 	return strings.Cut(string(both), ":")
 }
 
-// accessToken returns the token with which a key enters one sandbox. It has a MAC
-// made with the cluster's key, so it is valid on every control node until the key is revoked or its
-// secret changes. ok is false if the key is not valid.
-func (h *Resource) accessToken(key, sandbox string) (token string, who access.Principal, ok bool) {
-	who, stamp, ok := h.Gate.Keys.Holder(key)
-	encode := base64.RawURLEncoding.EncodeToString
-	sum := h.MAC(fmt.Appendf(nil, "ecs e2b access token v1\x00%q%q%q", key, stamp, sandbox))
-	return encode([]byte(key)) + "." + encode(sum), who, ok
-}
-
-// trafficTokens returns the signer of the tokens that open all ports of a sandbox.
-func (h *Resource) trafficTokens() porttoken.Signer {
-	return porttoken.Signer{Keys: h.Gate.Keys, MAC: h.MAC}
+// AccessTo returns the grant of an access token, which allows calls into one sandbox.
+func AccessTo(sandbox string) auth.Grant {
+	return func(mac auth.MAC, key, stamp string) string {
+		return base64.RawURLEncoding.EncodeToString(mac(fmt.Appendf(nil, "ecs e2b access token v1\x00%q%q%q", key, stamp, sandbox)))
+	}
 }

@@ -24,6 +24,7 @@ import (
 	"ecs/control/api/porttoken"
 	"ecs/control/api/route"
 	"ecs/control/api/tunnel"
+	"ecs/control/auth"
 	"ecs/control/sandbox/interpreter"
 	"ecs/control/state"
 	"ecs/internal/access"
@@ -61,7 +62,7 @@ type Resource struct {
 	Hosts  HostSetter
 	Dialer *tunnel.Dialer
 	Gate   *route.Gate
-	MAC    func([]byte) []byte // computes a MAC with the cluster's key
+	Tokens auth.Signer
 
 	Interpreter *interpreter.Service
 }

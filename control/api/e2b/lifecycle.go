@@ -98,14 +98,13 @@ func (h *Resource) findCurrent(r *route.Request, id string) (*task.Task, error) 
 	return h.find(r, id)
 }
 
-func (h *Resource) describeWithToken(r *route.Request, t *task.Task) (Sandbox, error) {
-	s, valid := h.describe(r, t), false
-	if s.Token, _, valid = h.accessToken(r.Caller.Key, s.ID); !valid || !h.Gate.Keys.StillValid(r.Caller) {
-		return Sandbox{}, route.WrongCredentials() // the key has changed since it was checked
+func (h *Resource) describeWithToken(r *route.Request, t *task.Task) (s Sandbox, err error) {
+	s = h.describe(r, t)
+	if s.Token, err = h.Tokens.Issue(r.Caller, AccessTo(s.ID)); err != nil {
+		return Sandbox{}, err
 	}
 	s.Network = describeNetwork(&t.Spec, h.Policy().Ports.AllowPublic)
-	var err error
-	s.TrafficToken, err = h.trafficTokens().Issue(r.Caller, porttoken.Scope{Task: s.ID}, time.Time{})
+	s.TrafficToken, err = porttoken.Signer(h.Tokens).Issue(r.Caller, porttoken.Scope{Task: s.ID}, time.Time{})
 	return s, err
 }
 

@@ -103,7 +103,7 @@ func (s *signers) identify(r *route.Request) (who access.Principal, err error) {
 func (s *signers) try(r *route.Request, signed *signature, candidates iter.Seq[signer]) (access.Principal, bool) {
 	named := r.Header.Get(headerSandbox)
 	for c := range candidates {
-		if token, who, valid := s.api.accessToken(c.key, c.sandbox); valid && signed.madeWith(token) && (named == "" || named == c.sandbox) {
+		if token, who, valid := s.api.Tokens.Expected(c.key, AccessTo(c.sandbox)); valid && signed.madeWith(token) && (named == "" || named == c.sandbox) {
 			s.recent.Add(token, c)
 			r.Header.Set(headerSandbox, c.sandbox)
 			return who, true
@@ -180,7 +180,7 @@ func (s *signers) matching(signed *signature, candidates iter.Seq[signer]) iter.
 					clear(s.computed) // most of them belong to sandboxes that have ended
 				}
 				its.stamp = stamps[c.key]
-				its.token, _, _ = s.api.accessToken(c.key, c.sandbox)
+				its.token, _, _ = s.api.Tokens.Expected(c.key, AccessTo(c.sandbox))
 				s.computed[c] = its
 			}
 			if signed.madeWith(its.token) && !yield(c) {

@@ -67,7 +67,7 @@ func (h *Templates) startBuild(w http.ResponseWriter, r *route.Request) error {
 	}
 	// The hash needs a key, because the credentials and the variables could otherwise be guessed from it.
 	inputs, _ := json.Marshal([]any{"ecs e2b recipe v1", b.Owner, req.Spec.Image, o.auth, o.recipe, b.Template.CPUs, b.Template.MemoryMB})
-	start := state.StartBuild{Owner: b.Owner, ID: b.ID, Recipe: hex.EncodeToString(h.MAC(inputs)), Runner: rand.Text(), Force: o.force}
+	start := state.StartBuild{Owner: b.Owner, ID: b.ID, Recipe: hex.EncodeToString(h.Tokens.MAC(inputs)), Runner: rand.Text(), Force: o.force}
 	r.Request = r.WithContext(context.WithoutCancel(r.Context())) // from here on, other builds may depend on this one
 	if err := h.Change(r.Context(), start, "start the build "+b.ID); err != nil {
 		return err

@@ -1,7 +1,6 @@
 package e2b
 
 import (
-	"crypto/hmac"
 	"fmt"
 	"net/http"
 	"net/url"
@@ -9,6 +8,7 @@ import (
 	"time"
 
 	"ecs/control/api/route"
+	"ecs/control/auth"
 	"ecs/control/sandbox/templates"
 	"ecs/internal/access"
 )
@@ -20,9 +20,9 @@ const (
 	uploadWithin = time.Hour
 )
 
-// signUpload returns the signature for the query of an upload. It is an access token for what cannot be the id of a sandbox.
-func (h *Templates) signUpload(q url.Values) (signature string, who access.Principal, ok bool) {
-	return h.accessToken(q.Get("key"), fmt.Sprintf("upload\n%q%q", q.Get("hash"), q.Get("expires")))
+// uploadGrant returns the grant for the query of an upload. It has the form of an access token, with an id that no sandbox can have.
+func uploadGrant(q url.Values) auth.Grant {
+	return AccessTo(fmt.Sprintf("upload\n%q%q", q.Get("hash"), q.Get("expires")))
 }
 
 // identifyBuilder is like identify, but attributes an upload to the key for which its URL was signed.
@@ -33,7 +33,7 @@ func (h *Templates) identifyBuilder(r *route.Request) (access.Principal, error) 
 	r.Action = r.Route.Name
 	q := r.URL.Query()
 	expires, _ := strconv.ParseInt(q.Get("expires"), 10, 64) // the signature covers it
-	if want, who, ok := h.signUpload(q); hmac.Equal([]byte(q.Get("signature")), []byte(want)) && ok && h.Now().Unix() < expires {
+	if who, ok := h.Tokens.Check(q.Get("signature"), uploadGrant(q)); ok && who.Key == q.Get("key") && h.Now().Unix() < expires {
 		return who, nil
 	}
 	return access.Principal{}, h.Gate.Refuse(r, "the URL of the upload is wrong or has expired, or its key was revoked; build the template again")
@@ -48,9 +48,9 @@ func (h *Templates) offerUpload(w http.ResponseWriter, r *route.Request) error {
 		return err
 	}
 	q := url.Values{"key": {r.Caller.Key}, "hash": {hash}, "expires": {strconv.FormatInt(h.Now().Add(uploadWithin).Unix(), 10)}}
-	signature, _, valid := h.signUpload(q)
-	if !valid || !h.Gate.Keys.StillValid(r.Caller) {
-		return route.WrongCredentials() // the key has changed since it was checked
+	signature, err := h.Tokens.Issue(r.Caller, uploadGrant(q))
+	if err != nil {
+		return err
 	}
 	q.Set("signature", signature)
 	to := url.URL{Scheme: "http", Host: r.Host, Path: uploadPath, RawQuery: q.Encode()}

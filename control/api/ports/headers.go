@@ -12,6 +12,7 @@ import (
 
 	"ecs/control/api/porttoken"
 	"ecs/control/api/route"
+	"ecs/control/auth"
 	"ecs/internal/task"
 	"ecs/proto/api"
 )
@@ -75,7 +76,7 @@ func (f headerFilter) removeCredentials(r *http.Request) {
 	if strings.HasPrefix(h.Get("X-Api-Key"), "e2b_") {
 		h.Del("X-Api-Key")
 	}
-	if f.tokens.NamesKey(h.Get("X-Access-Token")) {
+	if _, _, isKey := f.tokens.Keys.Holder(auth.KeyOf(h.Get("X-Access-Token"))); isKey {
 		h.Del("X-Access-Token")
 	}
 	cookies := slices.DeleteFunc(strings.Split(strings.Join(h.Values("Cookie"), "; "), ";"), ownCookie.MatchString)

@@ -113,6 +113,8 @@ func (h *Problems) problemFor(r *Request, err error) *api.Problem {
 	var p *api.Problem
 	switch {
 	case errors.As(err, &p):
+	case errors.Is(err, auth.ErrWrongSecret): // the answer does not tell whether the key exists
+		p = &api.Problem{Code: api.CodeUnauthorized, Detail: "the key or the secret is wrong, or the key was revoked or belongs to another cluster"}
 	case errors.As(err, &excess):
 		p = problemOfExcess(excess)
 	case errors.As(err, &refused):

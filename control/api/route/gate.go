@@ -50,19 +50,12 @@ func (g *Gate) Authenticate(r *Request, key, secret string) (access.Principal, e
 	switch {
 	case err == nil:
 		return who, nil
-	case errors.Is(err, auth.ErrWrongSecret):
-		return access.Principal{}, WrongCredentials()
 	case errors.Is(err, auth.ErrBehind):
 		return access.Principal{}, &api.Problem{Code: api.CodeNoLeader, Detail: "this node can't check the key now; try again or use another node"}
-	case ctx.Err() != nil && r.Context().Err() == nil:
+	case ctx.Err() != nil && r.Context().Err() == nil && !errors.Is(err, auth.ErrWrongSecret):
 		return access.Principal{}, &api.Problem{Code: api.CodeBusy, Detail: "too many requests wait for the check of their secret; try again"}
 	}
 	return access.Principal{}, err
-}
-
-// WrongCredentials is the answer to a wrong key or secret. It does not tell whether the key exists.
-func WrongCredentials() error {
-	return &api.Problem{Code: api.CodeUnauthorized, Detail: "the key or the secret is wrong, or the key was revoked or belongs to another cluster"}
 }
 
 // Refuse counts a request without valid credentials against the limits of its address, and returns the error for it.

@@ -27,7 +27,7 @@ func (s *Sessions) Routes() []route.Route {
 // createLink serves POST /v2/dashboard/links.
 func (s *Sessions) createLink(w http.ResponseWriter, r *route.Request) error {
 	key := r.Caller.Key
-	if _, _, ok := s.Keys.Holder(key); !ok {
+	if _, _, ok := s.Tokens.Keys.Holder(key); !ok {
 		return route.Refusal(api.CodeForbidden, "only an API key can sign in to the dashboard; create one with `ecsctl keys create`")
 	}
 	if err := s.State.Sync(r.Context()); err != nil {
@@ -55,7 +55,7 @@ func (s *Sessions) Redeem(ctx context.Context, secret string) (access.Principal,
 	if t == nil || t.Role != state.RoleLink || !t.SpentAt.IsZero() || !s.Now().Before(t.ExpiresAt) {
 		return access.Principal{}, invalid
 	}
-	who, _, ok := s.Keys.Holder(t.CreatedBy)
+	who, _, ok := s.Tokens.Keys.Holder(t.CreatedBy)
 	if !ok {
 		return access.Principal{}, invalid
 	}

@@ -2,12 +2,10 @@
 package session
 
 import (
-	"crypto/hmac"
 	"encoding/base64"
 	"encoding/binary"
 	"net/http"
 	"strconv"
-	"strings"
 	"time"
 
 	"ecs/control/api/route"
@@ -32,34 +30,31 @@ const (
 	maxToken = 1024
 )
 
-// Sessions signs browsers in to the dashboard. A session is a cookie with a MAC, made with
-// the cluster's key, over the API key, the expiry time and the stored hash of the secret. So
-// it is valid on every control node and after a restart, without stored state. It becomes
-// invalid when the key is revoked or its secret changes.
+// Sessions signs browsers in to the dashboard. A session is a cookie with a token of auth.Signer.
 type Sessions struct {
 	*route.Env
-	Keys auth.Authenticator
-	MAC  func([]byte) []byte
+	Tokens auth.Signer
 }
 
-func (s *Sessions) sign(key, stamp string, until int64) []byte {
-	text := []byte("ecs dashboard session v1\x00")
-	for _, part := range []string{key, stamp} {
-		text = binary.BigEndian.AppendUint64(text, uint64(len(part)))
-		text = append(text, part...)
+// grant is the grant of a session that ends at a Unix time.
+func grant(until int64) auth.Grant {
+	return func(mac auth.MAC, key, stamp string) string {
+		text := []byte("ecs dashboard session v1\x00")
+		for _, part := range []string{key, stamp} {
+			text = binary.BigEndian.AppendUint64(text, uint64(len(part)))
+			text = append(text, part...)
+		}
+		sum := mac(binary.BigEndian.AppendUint64(text, uint64(until)))
+		return strconv.FormatInt(until, 36) + "." + base64.RawURLEncoding.EncodeToString(sum)
 	}
-	return s.MAC(binary.BigEndian.AppendUint64(text, uint64(until)))
 }
 
-// Begin sets the cookie for a key whose secret was checked.
-func (s *Sessions) Begin(w http.ResponseWriter, r *route.Request, key string) error {
-	_, stamp, ok := s.Keys.Holder(key)
-	if !ok { // revoked since the check
-		return route.WrongCredentials()
+// Begin sets the cookie for a caller whose secret or link was checked.
+func (s *Sessions) Begin(w http.ResponseWriter, r *route.Request, who access.Principal) error {
+	token, err := s.Tokens.Issue(who, grant(s.Now().Add(sessionLifetime).Unix()))
+	if err != nil {
+		return err
 	}
-	until := s.Now().Add(sessionLifetime).Unix()
-	encode := base64.RawURLEncoding.EncodeToString
-	token := strings.Join([]string{encode([]byte(key)), strconv.FormatInt(until, 36), encode(s.sign(key, stamp, until))}, ".")
 	setSession(w, r, token, int(sessionLifetime/time.Second))
 	return nil
 }
@@ -105,23 +100,8 @@ func Sent(r *route.Request) bool {
 // Visitor returns the principal of the session in a request.
 func (s *Sessions) Visitor(r *route.Request) (access.Principal, bool) {
 	c, err := sessionCookie(r)
-	if err != nil || len(c.Value) > maxToken {
+	if err != nil || len(c.Value) > maxToken || s.Now().Unix() >= auth.ExpiryOf(c.Value) {
 		return access.Principal{}, false
 	}
-	parts := strings.Split(c.Value, ".")
-	if len(parts) != 3 {
-		return access.Principal{}, false
-	}
-	decode := base64.RawURLEncoding.Strict().DecodeString
-	key, badKey := decode(parts[0])
-	until, badEnd := strconv.ParseInt(parts[1], 36, 64)
-	sum, badSum := decode(parts[2])
-	if badKey != nil || badEnd != nil || badSum != nil {
-		return access.Principal{}, false
-	}
-	who, stamp, ok := s.Keys.Holder(string(key))
-	if !ok || !hmac.Equal(sum, s.sign(string(key), stamp, until)) || s.Now().Unix() >= until {
-		return access.Principal{}, false
-	}
-	return who, true
+	return s.Tokens.Check(c.Value, grant(auth.ExpiryOf(c.Value)))
 }

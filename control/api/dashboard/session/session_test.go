@@ -9,14 +9,16 @@ import (
 
 	"ecs/control/api/dashboard/session"
 	"ecs/control/api/route"
+	"ecs/control/auth"
+	"ecs/internal/access"
 	"ecs/test/fake/apitest"
 )
 
 func TestForgedSessionsAreRefused(t *testing.T) {
 	now := time.Now()
-	sessions := &session.Sessions{Env: &route.Env{Now: func() time.Time { return now }}, Keys: apitest.Pairs{apitest.Olga: "o-secret", apitest.Root: "r-secret"}, MAC: apitest.Seals{}.MAC}
+	sessions := &session.Sessions{Env: &route.Env{Now: func() time.Time { return now }}, Tokens: auth.Signer{Keys: apitest.Pairs{apitest.Olga: "o-secret", apitest.Root: "r-secret"}, MAC: apitest.Seals{}.MAC}}
 	rec := httptest.NewRecorder()
-	if err := sessions.Begin(rec, &route.Request{Request: httptest.NewRequest(http.MethodGet, "/", nil)}, apitest.Olga); err != nil {
+	if err := sessions.Begin(rec, &route.Request{Request: httptest.NewRequest(http.MethodGet, "/", nil)}, access.Principal{Key: apitest.Olga}); err != nil {
 		t.Fatal(err)
 	}
 	token := rec.Result().Cookies()[0].Value
@@ -49,5 +51,18 @@ func TestForgedSessionsAreRefused(t *testing.T) {
 	now = now.Add(time.Second)
 	if as(token) {
 		t.Error("the session did not end")
+	}
+}
+
+// replacing is a keyring in which a key gets a new secret just after the old one was checked.
+type replacing struct{ apitest.Pairs }
+
+func (replacing) StillValid(access.Principal) bool { return false }
+
+func TestASecretThatIsReplacedDuringTheSignInGetsNoSession(t *testing.T) {
+	w := apitest.NewWorld(t, func(c *apitest.Config) { c.Auth = replacing{c.Auth.(apitest.Pairs)} })
+	b := w.Browser()
+	if a := b.SignIn(apitest.Alice); a.Status == http.StatusSeeOther || len(b.CookiesFor(session.Path)) > 0 {
+		t.Errorf("got the status %d and the cookies %v, want a refusal", a.Status, b.CookiesFor(session.Path))
 	}
 }
