@@ -13,12 +13,12 @@ import (
 	"slices"
 	"strings"
 	"syscall"
-	"unicode"
 
 	regtransport "github.com/google/go-containerregistry/pkg/v1/remote/transport"
 
 	"ecs/agent/runtime"
 	"ecs/internal/task"
+	"ecs/internal/text"
 )
 
 // classify returns what a registry's refusal, or its lack of an answer, means for the
@@ -207,15 +207,9 @@ func (c cause) Error() string {
 
 // clean returns the first line of a foreign text, shortened and without unprintable
 // characters.
-func clean(text string) string {
-	text, _, _ = strings.Cut(text, "\n")
-	text = strings.Map(func(r rune) rune {
-		if !unicode.IsPrint(r) || r == unicode.ReplacementChar {
-			return -1
-		}
-		return r
-	}, text)
+func clean(foreign string) string {
 	const most = 300
-	runes := []rune(text)
+	first, _, _ := strings.Cut(foreign, "\n")
+	runes := []rune(text.Line(first, text.AllAs("")))
 	return string(runes[:min(most, len(runes))])
 }

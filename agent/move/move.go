@@ -7,10 +7,8 @@ import (
 	"errors"
 	"log/slog"
 	"slices"
-	"strings"
 	"sync"
 	"time"
-	"unicode"
 
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/codes"
@@ -19,6 +17,7 @@ import (
 	"ecs/internal/shares"
 	"ecs/internal/task"
 	"ecs/internal/task/wire"
+	"ecs/internal/text"
 	"ecs/internal/wait"
 	ecsv1 "ecs/proto/ecs/v1"
 	"ecs/proto/ecs/v1/rpc"
@@ -118,14 +117,7 @@ func (m *Mover) note(s Sandbox, err error) {
 }
 
 // reason returns the text of an error for an operator's terminal. It may contain the names of a sandbox's files.
-func reason(err error) string {
-	return strings.Map(func(r rune) rune {
-		if unicode.IsPrint(r) {
-			return r
-		}
-		return '?'
-	}, status.Convert(err).Message())
-}
+func reason(err error) string { return text.Line(status.Convert(err).Message(), text.AllAs("?")) }
 
 // request is the move of one sandbox.
 type request struct {

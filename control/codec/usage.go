@@ -11,6 +11,7 @@ import (
 	"unicode"
 
 	"ecs/control/state"
+	"ecs/internal/text"
 	"ecs/proto/api"
 )
 
@@ -86,12 +87,7 @@ func WriteUsageCSV(w io.Writer, owners iter.Seq[api.OwnerUsage], today string, t
 // textCell keeps a spreadsheet from taking a name for a formula, by an apostrophe before it. Some
 // spreadsheets begin a new cell at each semicolon, so those parts are protected too.
 func textCell(name string) string {
-	parts := strings.Split(strings.Map(func(r rune) rune {
-		if unicode.IsControl(r) {
-			return unicode.ReplacementChar
-		}
-		return r
-	}, name), ";")
+	parts := strings.Split(text.Line(name, text.ControlsAs("\uFFFD")), ";")
 	for i, part := range parts {
 		start := strings.TrimLeftFunc(part, func(r rune) bool { return unicode.IsSpace(r) || r == '"' })
 		if strings.IndexAny(start, "=+-@＝＋－＠") == 0 {

@@ -16,6 +16,7 @@ import (
 	"go.yaml.in/yaml/v3"
 
 	"ecs/internal/text"
+	"ecs/internal/text/textfile"
 )
 
 // settings reads a daemon's settings from flags, environment, its file and its cluster,
@@ -99,7 +100,7 @@ func (s *settings) parseYAML(path string, r io.Reader, take func(key string, val
 	if err != nil {
 		return fmt.Errorf("read %s: %w", path, err)
 	}
-	data, err := text.Decode(file)
+	data, err := textfile.Decode(file)
 	if err != nil {
 		return fmt.Errorf("%s: %w", path, err)
 	}

@@ -8,7 +8,8 @@ import (
 	"io"
 	"slices"
 	"strings"
-	"unicode"
+
+	"ecs/internal/text"
 )
 
 // A frame has one byte for its kind, four for the length of its payload (little-endian), and the payload.
@@ -146,16 +147,11 @@ func prefix(text string, most int) string {
 }
 
 // printable returns a short form of a message that has no control characters.
-func printable(text string) string {
-	if len(text) > maxMessage {
-		text = prefix(text, maxMessage-3) + "..."
+func printable(message string) string {
+	if len(message) > maxMessage {
+		message = prefix(message, maxMessage-3) + "..."
 	}
-	return strings.Map(func(r rune) rune {
-		if unicode.IsControl(r) {
-			return '?'
-		}
-		return r
-	}, text)
+	return text.Line(message, text.ControlsAs("?"))
 }
 
 // SendOutput sends at most MaxPiece bytes of standard output (stream 0) or standard error (1).

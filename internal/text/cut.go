@@ -1,3 +1,5 @@
+// Package text makes text printable, cuts it between characters, and finds the name that somebody probably meant.
+// It is a part of ecs-init, which must stay small, so whatever needs large imports belongs in package textfile.
 package text
 
 import "unicode/utf8"

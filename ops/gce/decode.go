@@ -11,6 +11,7 @@ import (
 	"strings"
 
 	"ecs/internal/text"
+	"ecs/internal/text/textfile"
 )
 
 // obsolete are keys of the earlier service that no longer apply, and why.
@@ -46,7 +47,7 @@ type rate *int
 
 // decode reads the file.
 func (d *Deployment) decode(data []byte) error {
-	plain, err := text.Decode(data)
+	plain, err := textfile.Decode(data)
 	if err != nil {
 		return err
 	}

@@ -19,7 +19,7 @@ import (
 
 	"go.yaml.in/yaml/v3"
 
-	"ecs/internal/text"
+	"ecs/internal/text/textfile"
 	"ecs/ops/statuspage/cachet"
 	"ecs/ops/statuspage/pingdom"
 )
@@ -74,7 +74,7 @@ func Load(path string) (*Settings, error) {
 
 func parse(data []byte) (*Settings, error) {
 	s := &Settings{Name: "ECS", Service: Service{Image: "busybox:latest", Threshold: 5 * time.Second}}
-	data, err := text.Decode(data)
+	data, err := textfile.Decode(data)
 	if err != nil {
 		return nil, err
 	}
@@ -89,7 +89,7 @@ func parse(data []byte) (*Settings, error) {
 	d := yaml.NewDecoder(bytes.NewReader(data))
 	d.KnownFields(true)
 	if err := d.Decode(s); err != nil && !errors.Is(err, io.EOF) {
-		return nil, text.WithoutValues(err)
+		return nil, textfile.WithoutValues(err)
 	}
 	if s.Name == "" {
 		return nil, errors.New("name must not be empty")

@@ -107,6 +107,10 @@ func TestImportsPointInward(t *testing.T) {
 	}
 	never("ecs/agent/runtime/container", "ecs/agent/runtime/docker", "ecs/agent/runtime/direct", "github.com/docker/docker/client")
 	never("ecs/agent/runtime/docker", "ecs/agent/runtime/direct")
+	// These start in every container, and for every call on files.
+	for _, small := range []string{"ecs/cmd/ecs-init", "ecs/cmd/ecs-helper"} {
+		never(small, "regexp", "golang.org/x/text")
+	}
 	siblings := []string{"ecs/control/dispatch", "ecs/control/place", "ecs/control/replica"}
 	for _, from := range siblings {
 		for _, to := range siblings {

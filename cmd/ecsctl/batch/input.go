@@ -8,7 +8,7 @@ import (
 	"io"
 
 	"ecs/internal/task"
-	"ecs/internal/text"
+	"ecs/internal/text/textfile"
 	"ecs/proto/api"
 )
 
@@ -23,7 +23,7 @@ type line struct {
 // byte, and only empty ones are left out.
 func readLines(from io.Reader, null bool) (lines []line, err error) {
 	const tooLong = "line %d is longer than the 128 KiB that an argument can have: the input must have one item on each line"
-	in := bufio.NewScanner(text.NewReader(from))
+	in := bufio.NewScanner(textfile.NewReader(from))
 	in.Buffer(nil, 2*task.MaxArgBytes)
 	if in.Split(splitLines); null {
 		in.Split(splitAtNUL)
@@ -35,7 +35,7 @@ func readLines(from io.Reader, null bool) (lines []line, err error) {
 		if bytes.IndexByte(content, 0) >= 0 {
 			return nil, fmt.Errorf("line %d has a NUL byte, which an argument can't have: the input must be text with one item on each line, in UTF-8, or in UTF-16 with a byte-order mark; use -0 if NUL bytes separate the items", number)
 		}
-		if err := text.CheckUTF8(content, number); err != nil {
+		if err := textfile.CheckUTF8(content, number); err != nil {
 			return nil, err
 		}
 		switch size += len(content); {

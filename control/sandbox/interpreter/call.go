@@ -15,10 +15,10 @@ import (
 	"net/http/httptrace"
 	"strings"
 	"sync/atomic"
-	"unicode"
 
 	"ecs/internal/portdomain"
 	"ecs/internal/sandbox"
+	"ecs/internal/text"
 	"ecs/proto/api"
 )
 
@@ -129,6 +129,6 @@ func refusedAs(err error, kind sandbox.Kind) bool {
 }
 
 // printable makes a text from the sandbox safe for a message.
-func printable(text string) string {
-	return strings.Join(strings.FieldsFunc(fmt.Sprintf("%.1000s", text), func(c rune) bool { return !unicode.IsPrint(c) }), " ")
+func printable(s string) string {
+	return strings.Join(strings.Fields(text.Line(fmt.Sprintf("%.1000s", s), text.AllAs(" "))), " ")
 }

@@ -5,9 +5,9 @@ import (
 	"fmt"
 	"io"
 	"strings"
-	"unicode"
 
 	"ecs/internal/sandbox"
+	"ecs/internal/text"
 )
 
 // Failure is an error that a template itself has caused. Its text is for the template's author.
@@ -52,11 +52,6 @@ func (t *tail) take(p sandbox.Piece) {
 func (t tail) String() string { return strings.TrimSpace(printable(string(t), maxTail)) }
 
 // printable returns the beginning of a text as valid UTF-8, without the characters that control a terminal.
-func printable(text string, most int) string {
-	return strings.Map(func(r rune) rune {
-		if unicode.IsControl(r) && r != '\n' && r != '\t' {
-			return -1
-		}
-		return r
-	}, strings.ToValidUTF8(text[:min(len(text), most)], "?"))
+func printable(s string, most int) string {
+	return text.Lines(s[:min(len(s), most)], text.ControlsAs(""))
 }

@@ -14,7 +14,7 @@ import (
 
 	"ecs/internal/objectstore"
 	"ecs/internal/objectstore/location"
-	"ecs/internal/text"
+	"ecs/internal/text/textfile"
 )
 
 // Open returns the store with a URL. credentials is the path of a file, or empty for the usual
@@ -70,7 +70,7 @@ func readCredentials(path string) (string, error) {
 	if err != nil {
 		return "", err
 	}
-	content, err = text.Decode(content)
+	content, err = textfile.Decode(content)
 	// Text that was copied from a web page has no-break spaces.
 	return strings.ReplaceAll(string(content), "\u00a0", " "), err
 }

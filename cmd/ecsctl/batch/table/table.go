@@ -15,7 +15,7 @@ import (
 
 	"golang.org/x/text/unicode/norm"
 
-	"ecs/internal/text"
+	"ecs/internal/text/textfile"
 )
 
 // Options say what to read from a table.
@@ -76,7 +76,7 @@ func decode(file []byte) (string, error) {
 	if at := bytes.IndexByte(file, 0); at == 0 || at == 1 {
 		return "", errors.New("line 1 has a NUL byte, so the file is probably UTF-16 without a byte-order mark: save it as UTF-8")
 	}
-	decoded, err := text.Decode(file)
+	decoded, err := textfile.Decode(file)
 	if err != nil {
 		return "", err
 	}

@@ -15,6 +15,7 @@ import (
 
 	"ecs/internal/atomicfile"
 	"ecs/internal/text"
+	"ecs/internal/text/textfile"
 )
 
 // Context is a saved cluster, which ecsctl can use without flags and variables.
@@ -76,7 +77,7 @@ func ReadContexts(vars Vars) (*Contexts, error) {
 	f, path := new(Contexts), contextsPath(vars)
 	data, err := os.ReadFile(path) // "" does not exist
 	if err == nil {
-		err = text.WithoutValues(yaml.Unmarshal(data, f))
+		err = textfile.WithoutValues(yaml.Unmarshal(data, f))
 	}
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return nil, fmt.Errorf("read the contexts in %s: %w", path, err)

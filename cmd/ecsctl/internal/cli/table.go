@@ -1,6 +1,7 @@
 package cli
 
 import (
+	"cmp"
 	"encoding/json"
 	"fmt"
 	"io"
@@ -8,8 +9,8 @@ import (
 	"strings"
 	"text/tabwriter"
 	"time"
-	"unicode"
-	"unicode/utf8"
+
+	"ecs/internal/text"
 )
 
 // BytesText formats a number of bytes for people.
@@ -76,35 +77,10 @@ func (t *Table) Print(w io.Writer) error {
 
 // Cell makes text safe for one line of a terminal, so that an image name, a label or a
 // reason from another user can't move the cursor or fake a row.
-func Cell(s string) string {
-	if s == "" {
-		return "-"
-	}
-	return escape(s, func(rune) bool { return false })
-}
+func Cell(s string) string { return text.Line(cmp.Or(s, "-"), text.Escaped) }
 
 // Printable is like Cell, for text with several lines.
-func Printable(s string) string {
-	return escape(s, func(r rune) bool { return r == '\n' || r == '\t' })
-}
-
-func escape(s string, allowed func(rune) bool) string {
-	plain := func(r rune) bool { return unicode.IsPrint(r) || allowed(r) }
-	var b strings.Builder
-	for len(s) > 0 {
-		r, size := utf8.DecodeRuneInString(s)
-		switch {
-		case r == utf8.RuneError && size == 1: // a byte that is not valid UTF-8
-			fmt.Fprintf(&b, `\x%02x`, s[0])
-		case plain(r):
-			b.WriteRune(r)
-		default:
-			b.WriteString(strings.Trim(strconv.QuoteToASCII(string(r)), `"`))
-		}
-		s = s[size:]
-	}
-	return b.String()
-}
+func Printable(s string) string { return text.Lines(s, text.Escaped) }
 
 // PrintJSON prints v as JSON.
 func PrintJSON(w io.Writer, v any) error {

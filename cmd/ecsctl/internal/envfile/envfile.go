@@ -9,7 +9,7 @@ import (
 	"strings"
 
 	"ecs/cmd/ecsctl/internal/cli"
-	"ecs/internal/text"
+	"ecs/internal/text/textfile"
 )
 
 // Read returns the variables in the files, each as NAME=value. A line with a name alone takes its
@@ -38,7 +38,7 @@ func (e *reader) read(path string) error {
 		return fmt.Errorf("--env-file %s: %w", path, failed.Err)
 	}
 	if err == nil {
-		file, err = text.Decode(file)
+		file, err = textfile.Decode(file)
 	}
 	if err != nil {
 		return fmt.Errorf("--env-file %s: %w", path, err)

@@ -1,5 +1,5 @@
-// Package text reads text as editors save it, cuts it between characters, and finds the name that somebody probably meant.
-package text
+// Package textfile reads text files as editors save them, and keeps their secrets out of errors.
+package textfile
 
 import (
 	"bytes"
