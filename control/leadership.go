@@ -65,7 +65,7 @@ func (s *Server) lead(ctx context.Context, term uint64) error {
 	if err := s.replica.Barrier(ctx); err != nil {
 		return fmt.Errorf("apply the entries before term %d: %w", term, err)
 	}
-	s.settings.Current() // the parts below must not begin with the settings of an older state
+	s.settings.Refresh() // the parts below must not begin with the settings of an older state
 	if err := s.Roster.NameCluster(ctx); err != nil {
 		return err
 	}
@@ -80,7 +80,7 @@ func (s *Server) lead(ctx context.Context, term uint64) error {
 	all.start(ctx, "move_results", s.batches.Move)
 	all.start(ctx, "expire_batches", s.batches.Expire)
 	all.start(ctx, "expire_images", s.images.Expire)
-	all.start(ctx, "pause_sandboxes", s.pauses.Deadlines)
+	all.start(ctx, "pause_sandboxes", s.sandboxes.Pauses.Deadlines)
 	all.start(ctx, "send_files", func(ctx context.Context) error { return inputs.NewSender(s.files, s.batches, s.relay).Run(ctx) })
 	all.start(ctx, "keep_voters", s.Roster.KeepVoters)
 	all.start(ctx, "forget_nodes", s.Roster.ForgetGone)

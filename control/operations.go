@@ -5,15 +5,14 @@ import (
 	"net/http"
 	"time"
 
-	"ecs/control/auth"
 	"ecs/control/state"
 	"ecs/internal/gossip"
 	"ecs/proto/api"
 )
 
-// Operator returns a handler of the HTTP API for whoever operates this machine: every
+// Operator returns the handler of the HTTP API for whoever operates this machine: every
 // caller is an admin and needs no key. It must only be served on the admin socket.
-func (s *Server) Operator() http.Handler { return s.handlerFor(auth.Operator{}) }
+func (s *Server) Operator() http.Handler { return s.operator }
 
 // Invite creates a join token for root on this machine. The token does not depend on an API
 // key, because root can also read the authority's key.

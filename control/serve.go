@@ -7,22 +7,16 @@ import (
 	"fmt"
 	"net"
 	"net/http"
-	"strings"
 	"sync"
 	"time"
 
-	"github.com/oklog/ulid/v2"
 	"google.golang.org/grpc"
 
 	"ecs/control/api"
 	"ecs/control/api/e2b"
-	"ecs/control/auth"
-	"ecs/control/cluster/settings"
 	"ecs/control/peer"
-	"ecs/control/relay"
 	"ecs/control/sandbox/pause"
 	"ecs/control/store/images"
-	"ecs/internal/task"
 	"ecs/internal/telemetry"
 	"ecs/proto/ecs/v1/rpc"
 )
@@ -40,41 +34,22 @@ func (s *Server) serveRPC(ctx context.Context) error {
 	rpc.RegisterLogsServer(server, telemetry.NewLogServer(s.cfg.Recent, peers.Authorize))
 	rpc.RegisterCertificatesServer(server, s.authority)
 	rpc.RegisterGossipKeysServer(server, s.Rotator)
-	rpc.RegisterMovesServer(server, &pause.Server{Service: s.pauses, Sync: s.peers.Sync, Peer: s.cfg.Peer})
+	rpc.RegisterMovesServer(server, &pause.Server{Service: s.sandboxes.Pauses, Sync: s.peers.Sync, Peer: s.cfg.Peer})
 	rpc.RegisterBlobsServer(server, images.NewServer(s.images, s.cfg.Peer))
 	return serve(ctx, func() error { return server.Serve(s.cfg.RPC) }, server.Stop)
 }
 
 func (s *Server) servePublic(ctx context.Context) error {
-	handler := s.handlerFor(s.cfg.Auth)
 	var watching sync.WaitGroup
 	defer watching.Wait()
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
-	watching.Go(func() { _ = handler.EndLapsed(ctx) }) // returns only when ctx ends
-	err := serveHTTP(ctx, handler.Paced(s.cfg.HTTP), s.cfg.TLS, handler, func(h *http.Server) { s.endPublic(h, handler) })
-	handler.Close() // needed if the server failed by itself
+	watching.Go(func() { _ = s.public.EndLapsed(ctx) }) // returns only when ctx ends
+	err := serveHTTP(ctx, s.public.Paced(s.cfg.HTTP), s.cfg.TLS, s.public, s.endPublic)
+	s.endWaits() // needed if the server failed by itself
+	s.public.Close()
+	s.sandboxes.Close()
 	return err
-}
-
-// handlerFor returns a handler of the HTTP API and the dashboard.
-func (s *Server) handlerFor(callers auth.Authenticator) *api.Handler {
-	cfg := api.Config{
-		Tasks: s.intake, Queue: s.intake, Batches: s.batches, Files: s.files, Reader: s.peers, Explainer: s.scheduler, Images: s.scheduler, Outputs: s.relay, Inputs: s.relay, Tunnels: s.relay, Agents: s.relay, Meter: s.relay,
-		Logs:    relay.NewLogs(s.cfg.ID, s.cfg.Recent, s.store.Snapshot, s.directory, s.controls, s.agents),
-		Cluster: s.Health, CanGrow: s.Health.CanGrow, Roster: s.Roster, Upgrader: s.upgrader, Rotate: s.Rotator.Rotate,
-		Keys: s.Keys, Authority: s.authority, Sealer: s.cfg.Seal, Auth: callers,
-		Metrics: s.cfg.MetricsHandler, Log: s.cfg.Log, Version: s.cfg.Version, Stats: s.cfg.Metrics, Audit: s.cfg.Audit,
-		Policy: func() *settings.Policy { return &s.settings.Current().Policy }, Settings: s.settings, CaughtUp: s.peers.CaughtUp, History: s.history, Change: s.peers.Change,
-		Discard: s.relay.Discard, Networks: s.relay,
-		Objects: s.objects, Monitor: s.monitor, Copier: s.copier, Cleaner: s.cleaner, StoredImages: s.images, Saves: relay.Saves{Relay: s.relay},
-		Webhooks: api.Webhooks{Tries: s.webhooks.LeadersTries(s.peers)},
-		NewID:    func() task.ID { return task.ID(strings.ToLower(ulid.Make().String())) },
-	}
-	if s.cfg.Traces != nil { // a nil pointer in an interface is not nil
-		cfg.Traces = s.cfg.Traces
-	}
-	return api.New(cfg)
 }
 
 func (s *Server) serveHealth(ctx context.Context) error {
@@ -122,16 +97,14 @@ func (c *Config) grace() time.Duration { return cmp.Or(c.ShutdownGrace, shutdown
 // endPublic shuts the API server down. Clients that wait for a task or are attached to
 // one are answered at once, and can continue on another node. Requests of API v1 may
 // continue for holdV1.
-func (s *Server) endPublic(h *http.Server, handler *api.Handler) {
-	var leaving sync.WaitGroup
-	leaving.Go(handler.Detach) // http.Server does not know about attached clients
-	defer leaving.Wait()
+func (s *Server) endPublic(h *http.Server) {
+	s.endWaits()
 	if finish(h, s.cfg.grace()) {
 		return
 	}
 	ctx, cancel := context.WithTimeout(context.Background(), holdV1)
 	defer cancel()
-	if handler.AwaitHeld(ctx) && finish(h, lastAnswers) {
+	if s.public.AwaitHeld(ctx) && finish(h, lastAnswers) {
 		return
 	}
 	_ = h.Close() // cancel the remaining requests

@@ -4,10 +4,14 @@ import (
 	"context"
 	"errors"
 	"path/filepath"
+	"strings"
+	"sync"
 	"time"
 
+	"github.com/oklog/ulid/v2"
 	"golang.org/x/sync/errgroup"
 
+	"ecs/control/api"
 	"ecs/control/auth"
 	"ecs/control/batch"
 	"ecs/control/cluster/ca"
@@ -19,18 +23,21 @@ import (
 	"ecs/control/cluster/upgrade"
 	"ecs/control/dispatch"
 	"ecs/control/intake"
+	"ecs/control/limit"
 	"ecs/control/observe/history"
 	"ecs/control/observe/tasklog"
 	"ecs/control/peer"
 	"ecs/control/place"
 	"ecs/control/relay"
 	"ecs/control/replica"
-	"ecs/control/sandbox/pause"
+	"ecs/control/sandbox"
+	"ecs/control/sandbox/tunnel"
 	"ecs/control/scheduler"
 	"ecs/control/state"
 	"ecs/control/store/images"
 	"ecs/control/store/inputs"
 	"ecs/control/store/objects"
+	"ecs/control/view"
 	"ecs/control/webhook"
 	"ecs/internal/access"
 	"ecs/internal/gossip"
@@ -69,7 +76,7 @@ type Server struct {
 	batches   *batch.Service
 	files     *inputs.Keeper
 	images    *images.Service
-	pauses    *pause.Service
+	sandboxes *sandbox.Service
 	history   *history.History
 	tasklog   *tasklog.Logger
 	webhooks  *webhook.Sender
@@ -82,6 +89,9 @@ type Server struct {
 
 	keyring   *auth.Keyring // nil if Config.Auth is set
 	authority *ca.Authority
+
+	public, operator *api.Handler // for the HTTP port and for the admin socket
+	endWaits         func()       // sends waiting and attached clients to other nodes
 }
 
 // New returns a control node. It does no I/O.
@@ -114,12 +124,12 @@ func New(cfg Config) (*Server, error) {
 	s.scheduler = scheduler.New(s.peers, s.sessions, cfg.Log, cfg.Metrics)
 	s.files = inputs.NewKeeper(s.objects, s.peers, cfg.Log)
 	s.images = images.New(s.peers, s.objects, cfg.Log)
-	s.pauses = &pause.Service{State: s.peers, Change: s.peers.Change, Images: s.images, Agents: relay.Saves{Relay: s.relay}, Log: cfg.Log}
 	s.tasklog = tasklog.New(cfg.Log, cfg.Audit, cfg.Traces)
 	s.webhooks = webhook.New(webhook.Config{State: s.peers, Seal: cfg.Seal, Dial: cfg.DialWebhook, Log: cfg.Log, Metrics: cfg.Metrics})
 
 	if cfg.Auth == nil {
 		s.keyring = auth.NewKeyring(cfg.Keys, access.Role(s.settings.Current().HtpasswdRole.Value), s.peers)
+		s.keyring.LogTo(cfg.Log)
 		s.cfg.Auth = s.keyring
 	}
 	s.upgrader = upgrade.New(upgrade.Config{Version: cfg.Version, FinalizeAfter: func() time.Duration { return s.settings.Current().FinalizeAfter },
@@ -143,7 +153,39 @@ func New(cfg Config) (*Server, error) {
 		Raft: s.replica, Gossip: s.Members, Peers: s.peers, Directory: s.directory, Draining: s.Departure.Draining,
 		Rotation: s.Rotator.Status, Comparison: s.comparer.Last, NotAfter: cfg.NotAfter, PublicNotAfter: cfg.PublicNotAfter, PortsNotAfter: cfg.PortsNotAfter,
 		Objects: s.objects, Monitor: s.monitor, Copier: s.copier, Settings: s.settings.Report})
+	s.createAPI()
 	return s, nil
+}
+
+// answerMemory limits the output in the answers that are being sent to one owner, in bytes. Requests beyond it get status 503.
+const answerMemory = 64 << 20
+
+// createAPI creates the services that act for callers, and the handlers in front of them.
+func (s *Server) createAPI() {
+	cfg, memory, stopping := &s.cfg, limit.NewBudget(answerMemory), make(chan struct{})
+	s.endWaits = sync.OnceFunc(func() { close(stopping) })
+	current := &view.View{Reader: s.peers, Explainer: s.scheduler, Batches: s.batches, ApplySettings: s.settings.Refresh,
+		CanGrow: s.Health.CanGrow, Stopping: stopping, Log: cfg.Log}
+	admission := &intake.Admission{State: current, Tasks: s.intake, Batches: s.batches, Sealer: cfg.Seal, Objects: s.objects,
+		Policy: func() *settings.Policy { return &s.settings.Current().Policy }, CaughtUp: s.peers.CaughtUp,
+		NewID: func() task.ID { return task.ID(strings.ToLower(ulid.Make().String())) }, Now: time.Now}
+	s.sandboxes = sandbox.New(sandbox.Config{State: current, Change: s.peers.Change, Admission: admission, Tasks: s.intake, Images: s.images,
+		Agents: s.relay, Saves: relay.Saves{Relay: s.relay}, Limits: tunnel.DefaultLimits, Memory: memory, Log: cfg.Log})
+
+	services := api.Services{
+		State: current, Change: s.peers.Change, Admission: admission, Tasks: s.intake, Queue: s.intake, Sandboxes: s.sandboxes,
+		Agents: s.relay, Images: s.scheduler, Memory: memory,
+		Files: s.files, StoredImages: s.images, Monitor: s.monitor, Copier: s.copier, Cleaner: s.cleaner,
+		Cluster: s.Health, Roster: s.Roster, Keys: s.Keys, Authority: s.authority, Upgrader: s.upgrader, Settings: s.settings,
+		Rotate: s.Rotator.Rotate, Version: cfg.Version,
+		History: s.history, Logs: relay.NewLogs(cfg.ID, cfg.Recent, s.store.Snapshot, s.directory, s.controls, s.agents),
+		Log: cfg.Log, Audit: cfg.Audit, Stats: cfg.Metrics, Metrics: cfg.MetricsHandler,
+	}
+	services.Webhooks.Tries = s.webhooks.LeadersTries(s.peers)
+	if cfg.Traces != nil { // a nil pointer in an interface is not nil
+		services.Traces = cfg.Traces
+	}
+	s.public, s.operator = api.New(services, cfg.Auth), api.New(services, auth.Operator{})
 }
 
 func (s *Server) replicaConfig() replica.Config {
@@ -267,6 +309,7 @@ func (s *Server) Run(ctx context.Context) error {
 		return nil
 	})
 	err := g.Wait()
+	s.operator.Close()
 	s.controls.Close()
 	s.agents.Close()
 	return s.Departure.End(err, ctx.Err() != nil)

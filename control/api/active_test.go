@@ -119,7 +119,7 @@ func TestRevokedKeyEndsItsRequests(t *testing.T) {
 	_, gone := open("gone")
 	id, stays := open("stays")
 	apitest.Eventually(t, "all requests to be in progress", func() bool {
-		return httpapi.InProgress(w.Handler) == len(gone)+len(stays)
+		return httpapi.InProgress(w.Handler.Handler) == len(gone)+len(stays)
 	})
 	w.Apply(state.RevokeKey{ID: "gone", By: "boss"})
 	late := time.After(10 * time.Second)
@@ -159,9 +159,9 @@ func TestKeyDeletedFromTheFileEndsItsRequests(t *testing.T) {
 		}
 		return p
 	}
-	left, release := httpapi.AddActive(t.Context(), w.Handler, who("gone"))
+	left, release := httpapi.AddActive(t.Context(), w.Handler.Handler, who("gone"))
 	defer release()
-	stays, release := httpapi.AddActive(t.Context(), w.Handler, who("keep"))
+	stays, release := httpapi.AddActive(t.Context(), w.Handler.Handler, who("keep"))
 	defer release()
 	text := strings.Join([]string{keep, "gone:" + hashed(t, "another"), ""}, "\n")
 	if err := os.WriteFile(path, []byte(text), 0o600); err != nil {
@@ -177,7 +177,7 @@ func TestKeyDeletedFromTheFileEndsItsRequests(t *testing.T) {
 	}
 	// This covers a key that became invalid after authentication and before the request
 	// was added.
-	if late, release := httpapi.AddActive(t.Context(), w.Handler, access.Principal{Key: "gone", Owner: "gone"}); late.Err() == nil {
+	if late, release := httpapi.AddActive(t.Context(), w.Handler.Handler, access.Principal{Key: "gone", Owner: "gone"}); late.Err() == nil {
 		t.Error("a request starts although its key is not valid")
 	} else {
 		release()
@@ -192,5 +192,5 @@ func TestAttachmentEndsWhenItsClientDisconnects(t *testing.T) {
 	c.TypeIn("x")
 	c.ReadUntil("the input to be read", func() bool { return c.Stdin().Taken == 1 })
 	_ = c.Conn.CloseNow()
-	apitest.Eventually(t, "the attachment to end after its client disconnected", func() bool { return httpapi.InProgress(w.Handler) == 0 })
+	apitest.Eventually(t, "the attachment to end after its client disconnected", func() bool { return httpapi.InProgress(w.Handler.Handler) == 0 })
 }

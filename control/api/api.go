@@ -2,7 +2,7 @@
 // records every request, and the list of the resources. Only package control imports it.
 //
 // Each resource is a package below this one, with its routes, its handlers and the interface that it needs. No
-// resource imports another. What they share is in the packages route, stream, tunnel, porttoken and connection.
+// resource imports another. What they share is in the packages route, stream, porttoken and connection.
 package api
 
 import (
@@ -11,7 +11,6 @@ import (
 	"log/slog"
 	"net"
 	"net/http"
-	"time"
 
 	"github.com/armon/go-metrics"
 
@@ -22,6 +21,10 @@ import (
 	"ecs/control/api/dashboard/session"
 	"ecs/control/api/docs"
 	"ecs/control/api/e2b"
+	"ecs/control/api/e2b/code"
+	"ecs/control/api/e2b/envd"
+	"ecs/control/api/e2b/lifecycle"
+	"ecs/control/api/e2b/templates"
 	"ecs/control/api/images"
 	"ecs/control/api/join"
 	"ecs/control/api/keys"
@@ -36,182 +39,131 @@ import (
 	"ecs/control/api/store"
 	"ecs/control/api/stream"
 	"ecs/control/api/tasks"
-	"ecs/control/api/tunnel"
 	"ecs/control/api/usage"
 	v1 "ecs/control/api/v1"
 	"ecs/control/api/webhooks"
 	"ecs/control/auth"
-	"ecs/control/batch"
-	"ecs/control/cluster/settings"
 	"ecs/control/intake"
 	"ecs/control/limit"
 	"ecs/control/observe/history"
-	"ecs/control/sandbox/interpreter"
-	"ecs/control/sandbox/pause"
-	"ecs/control/sandbox/templates"
+	"ecs/control/sandbox"
 	"ecs/control/state"
 	storedimages "ecs/control/store/images"
 	"ecs/control/store/inputs"
 	"ecs/control/store/objects"
+	"ecs/control/view"
 	"ecs/internal/task"
 	"ecs/internal/telemetry"
 )
 
-// Config is what New needs.
-type Config struct {
-	Reader    route.Reader
-	Explainer route.Explainer
-	Change    func(ctx context.Context, c state.Command, what string) error
-	Auth      auth.Authenticator
-	Sealer    intake.Sealer
-	Policy    func() *settings.Policy // the settings that are in effect now; nil: no limits
-	CaughtUp  func() bool             // whether the state has been up to date since the node started; nil: it has
-	CanGrow   func() bool             // whether a scaler can add a machine now; nil: there is none
-	Now       func() time.Time        // nil: time.Now
-	NewID     func() task.ID
-	Version   string
+// Agents calls the agents of tasks; see relay.Relay.
+type Agents interface {
+	stream.Outputs
+	tasks.Inputs
+	nodes.Agents
+	lifecycle.Meter
+	Discard(context.Context, *task.Task) error
+}
 
-	Tasks interface {
-		intake.Committer
-		tasks.Backend
-	}
-	Queue     route.Queue // nil: Tasks decides alone, and refusals have the default Retry-After
-	Batches   *batch.Service
-	Files     *inputs.Keeper
-	Outputs   stream.Outputs
-	Inputs    tasks.Inputs
-	Discard   func(context.Context, *task.Task) error
-	Tunnels   tunnel.Agents
-	Agents    nodes.Agents
-	Meter     e2b.Meter
-	Networks  network.Agents
-	Roster    nodes.Roster
-	History   *history.History
+// Services are the parts of a control node that the API calls. Package control creates them, and all its handlers share them.
+type Services struct {
+	State     *view.View
+	Change    func(ctx context.Context, c state.Command, what string) error
+	Admission *intake.Admission
+	Tasks     intake.Changer
+	Queue     route.Queue // nil: Admission decides alone, and refusals have the default Retry-After
+	Sandboxes *sandbox.Service
+	Agents    Agents
 	Images    images.Backend
-	Logs      logs.Backend
-	Webhooks  Webhooks
+	Webhooks  webhooks.Backend
+	Memory    *limit.Budget // for the answers that are being sent
+
+	Files        *inputs.Keeper
+	StoredImages *storedimages.Service
+	Monitor      *objects.Monitor
+	Copier       *objects.Copier
+	Cleaner      *objects.Cleaner
+
+	Cluster   cluster.Reporter
+	Roster    nodes.Roster
 	Keys      keys.Backend
 	Authority join.Authority
-	Cluster   cluster.Reporter
 	Upgrader  cluster.Upgrader
 	Settings  cluster.Settings
 	Rotate    func(ctx context.Context, by string) error
-	Objects   *objects.Store // nil: the cluster has no object store
-	Monitor   *objects.Monitor
-	Copier    *objects.Copier
-	Cleaner   *objects.Cleaner
+	Version   string
 
-	StoredImages *storedimages.Service
-	Saves        pause.Agents
-
+	History *history.History
+	Logs    logs.Backend
 	Log     *slog.Logger
 	Audit   *telemetry.Audit // nil: there is no audit log
 	Traces  Traces           // nil: a caller's trace context is passed on unchanged
 	Stats   *metrics.Metrics // receives the metrics of the HTTP API; may be nil
 	Metrics http.Handler     // serves /metrics
-
-	// OutputBudget limits the memory for output in the answers that are being sent to one owner, in
-	// bytes; see limit.NewBudget. The default is 64 MiB. Requests beyond it get status 503.
-	OutputBudget int64
-	CallLimits   tunnel.Limits // the zero value means tunnel.DefaultLimits
 }
 
-// Webhooks is what the API needs of the sender of webhooks.
-type Webhooks = webhooks.Backend
-
-// Handler serves the HTTP API of one control node.
+// Handler serves the HTTP API on one port or socket.
 type Handler struct {
 	middleware
 	attachments *stream.Attachments
-	builder     *templates.Builder
-	pool        *tunnel.Pool
 	v1Waiting   v1.Waiting
 }
 
-// New returns the handler for the HTTP port of a control node. It panics if the declaration of a route is not valid.
-func New(cfg Config) *Handler {
-	cfg.setDefaults()
-	if keyring, ok := cfg.Auth.(*auth.Keyring); ok {
-		keyring.LogTo(cfg.Log)
-	}
-	env := cfg.env()
-	output := stream.NewReader(env.State, cfg.Outputs, cfg.Log)
-	h := &Handler{attachments: stream.NewAttachments(env.State, output, cfg.Inputs, cfg.Log)}
-	env.State.Stopping = h.attachments.Closing()
-	gate := &route.Gate{Keys: cfg.Auth, Callers: limit.NewCallers(func() limit.Limits { return cfg.Policy().Limits })}
-	dialer := &tunnel.Dialer{State: env.State, Agents: cfg.Tunnels, Limits: cmp.Or(cfg.CallLimits, tunnel.DefaultLimits), Log: cfg.Log}
-	lifecycle := &sandboxes.Lifecycle{Env: env, Dialer: dialer,
-		Pauses: &pause.Service{State: env.State, Change: cfg.Change, Images: cfg.StoredImages, Agents: cfg.Saves, Log: cfg.Log}}
-	dialer.Resume = lifecycle.Resume
-	pool := tunnel.NewPool(dialer)
-	h.pool = pool
-	code := &interpreter.Service{Commands: dialer.Client, Ports: pool.To, MAC: cfg.Sealer.MAC, Memory: env.Memory}
-	tokens := auth.Signer{Keys: cfg.Auth, MAC: cfg.Sealer.MAC}
-	proxy := &ports.Proxy{Env: env, Gate: gate, Tokens: porttoken.Signer(tokens), Pool: pool, Traffic: ports.NewTraffic(cfg.Policy)}
-	networks := &network.Resource{Env: env, Agents: cfg.Networks}
+// New returns a handler that checks its callers with an Authenticator. It panics if the declaration of a route is not valid.
+func New(s Services, callers auth.Authenticator) *Handler {
+	s.Stats = cmp.Or(s.Stats, telemetry.Discard())
+	env := s.env()
+	output := stream.NewReader(s.State, s.Agents, s.Log)
+	h := &Handler{attachments: stream.NewAttachments(s.State, output, s.Agents, s.State.Stopping, s.Log)}
+	gate := &route.Gate{Keys: callers, Callers: limit.NewCallers(func() limit.Limits { return env.Policy().Limits })}
+	tokens := auth.Signer{Keys: callers, MAC: s.Admission.Sealer.MAC}
 	sessions := &session.Sessions{Env: env, Tokens: tokens}
 
 	// These are the resources of the API itself, which proto/api/openapi.yaml describes.
 	own := newRouter(ownProtocol(gate, env,
-		&docs.Resource{Version: cfg.Version, Dashboard: session.Path},
-		&tasks.Resource{Env: env, Tasks: cfg.Tasks, Inputs: cfg.Inputs, Agents: cfg.Outputs, Output: output, Attachments: h.attachments, Keeper: cfg.Files, Discard: cfg.Discard},
-		&sandboxes.Resource{Env: env, Dialer: dialer, Interpreter: code, Attachments: h.attachments},
-		sandboxes.Saving{Lifecycle: lifecycle},
-		networks,
-		&ports.Links{Env: env, Tokens: porttoken.Signer(tokens), NotRunning: dialer.NotRunning},
-		&batches.Resource{Env: env, Batches: cfg.Batches, Keeper: cfg.Files, Tries: cfg.Webhooks.Tries, Output: output},
-		&webhooks.Resource{Env: env, Backend: cfg.Webhooks},
-		&overview.Resource{Env: env, Cluster: cfg.Cluster, History: cfg.History},
+		&docs.Resource{Version: s.Version, Dashboard: session.Path},
+		&tasks.Resource{Env: env, Tasks: s.Tasks, Inputs: s.Agents, Agents: s.Agents, Output: output, Attachments: h.attachments, Keeper: s.Files, Discard: s.Agents.Discard},
+		&sandboxes.Resource{Env: env, Attachments: h.attachments},
+		sandboxes.Saving{Env: env},
+		&network.Resource{Env: env},
+		&ports.Links{Env: env, Tokens: porttoken.Signer(tokens)},
+		&batches.Resource{Env: env, Batches: s.State.Batches, Keeper: s.Files, Tries: s.Webhooks.Tries, Output: output},
+		&webhooks.Resource{Env: env, Backend: s.Webhooks},
+		&overview.Resource{Env: env, Cluster: s.Cluster, History: s.History},
 		&usage.Resource{Env: env},
-		&logs.Resource{Logs: cfg.Logs, Callers: gate.Callers},
-		&nodes.Resource{Env: env, Roster: cfg.Roster, Agents: cfg.Agents, Cluster: cfg.Cluster, History: cfg.History},
-		&images.Resource{Env: env, Images: cfg.Images},
-		&images.Stored{Env: env, Images: cfg.StoredImages},
-		&images.Logins{Env: env, Seal: cfg.Sealer.Seal},
-		&store.Resource{Env: env, Store: cfg.Objects, Monitor: cfg.Monitor, Copier: cfg.Copier, Cleaner: cfg.Cleaner},
-		&cluster.Resource{Env: env, Cluster: cfg.Cluster, Upgrader: cfg.Upgrader, Settings: cfg.Settings, Metrics: cfg.Metrics, Rotate: cfg.Rotate},
-		&keys.Resource{Env: env, Keys: cfg.Keys},
-		&join.Resource{Env: env, Authority: cfg.Authority, Cluster: cfg.Cluster, Guesses: limit.New(limit.MaxCallers)},
-		&v1.Resource{Env: env, Output: output, Cluster: cfg.Cluster, Version: cfg.Version, Waiting: &h.v1Waiting},
+		&logs.Resource{Logs: s.Logs, Callers: gate.Callers},
+		&nodes.Resource{Env: env, Roster: s.Roster, Agents: s.Agents, Cluster: s.Cluster, History: s.History},
+		&images.Resource{Env: env, Images: s.Images},
+		&images.Stored{Env: env, Images: s.StoredImages},
+		&images.Logins{Env: env, Seal: s.Admission.Sealer.Seal},
+		&store.Resource{Env: env, Store: s.Admission.Objects, Monitor: s.Monitor, Copier: s.Copier, Cleaner: s.Cleaner},
+		&cluster.Resource{Env: env, Cluster: s.Cluster, Upgrader: s.Upgrader, Settings: s.Settings, Metrics: s.Metrics, Rotate: s.Rotate},
+		&keys.Resource{Env: env, Keys: s.Keys},
+		&join.Resource{Env: env, Authority: s.Authority, Cluster: s.Cluster, Guesses: limit.New(limit.MaxCallers)},
+		&v1.Resource{Env: env, Output: output, Cluster: s.Cluster, Version: s.Version, Waiting: &h.v1Waiting},
 		sessions,
 	))
-	pages := &dashboard.Dashboard{API: own.findAndServe, Gate: gate, Sessions: sessions, Problems: env.Problems, Log: cfg.Log, Version: cfg.Version}
-	foreign := &e2b.Resource{Env: env, Tasks: cfg.Tasks, Saver: lifecycle, Hosts: networks, Meter: cfg.Meter, Dialer: dialer, Interpreter: code, Gate: gate, Tokens: tokens}
-
-	h.builder = &templates.Builder{Images: cfg.StoredImages, Agents: cfg.Saves, Change: cfg.Change, Log: cfg.Log, Stopping: env.State.Stopping}
-	built := &e2b.Templates{Resource: foreign, Builder: h.builder}
+	proxy := &ports.Proxy{Env: env, Gate: gate, Tokens: porttoken.Signer(tokens), Traffic: ports.NewTraffic(env.Policy)}
+	pages := &dashboard.Dashboard{API: own.findAndServe, Gate: gate, Sessions: sessions, Problems: env.Problems, Log: s.Log, Version: s.Version}
+	foreign := &e2b.Env{Env: env, Gate: gate, Tokens: tokens}
+	inside := &envd.Resource{Env: foreign}
+	boxes := &lifecycle.Resource{Env: foreign, Tasks: s.Tasks, Meter: s.Agents}
+	built := &templates.Resource{Env: foreign, Images: s.StoredImages}
 
 	h.middleware = middleware{env: env, admitter: newAdmitter(gate.Callers),
-		routers: []*router{newRouter(proxy.Protocol()), newRouter(foreign.Inside()), newRouter(pages.Protocol()),
-			newRouter(foreign.Lifecycle()), newRouter(built.Protocol()), own},
-		active:   &activeRequests{keys: cfg.Auth, log: cfg.Log, all: make(map[*activeRequest]struct{})},
-		observer: &observer{log: cfg.Log, refusals: route.NewSampler(), audit: env.Audit, stats: cfg.Stats, traces: cfg.Traces}}
+		routers: []*router{newRouter(proxy.Protocol()), newRouter(inside.Protocol(code.Routes(foreign))), newRouter(pages.Protocol()),
+			newRouter(boxes.Protocol()), newRouter(built.Protocol()), own},
+		active:   &activeRequests{keys: callers, log: s.Log, all: make(map[*activeRequest]struct{})},
+		observer: &observer{log: s.Log, refusals: route.NewSampler(), audit: env.Audit, stats: s.Stats, traces: s.Traces}}
 	return h
 }
 
-func (cfg *Config) setDefaults() {
-	if cfg.Now == nil {
-		cfg.Now = time.Now
-	}
-	if cfg.Policy == nil {
-		cfg.Policy = func() *settings.Policy { return &settings.Policy{E2B: settings.DefaultE2B()} }
-	}
-	if cfg.CanGrow == nil {
-		cfg.CanGrow = func() bool { return false }
-	}
-	cfg.Stats = cmp.Or(cfg.Stats, telemetry.Discard())
-}
-
-// env creates the parts that all resources share.
-func (cfg *Config) env() *route.Env {
-	view := &route.View{Reader: cfg.Reader, Explainer: cfg.Explainer, Batches: cfg.Batches, CanGrow: cfg.CanGrow, Log: cfg.Log}
-	audit := &route.Auditor{Stream: cfg.Audit, Policy: cfg.Policy, MAC: cfg.Sealer.MAC, Refused: route.NewSampler()}
-	admission := &intake.Admission{State: view, Tasks: cfg.Tasks, Batches: cfg.Batches, Sealer: cfg.Sealer, Objects: cfg.Objects,
-		Policy: cfg.Policy, CaughtUp: cfg.CaughtUp, NewID: cfg.NewID, Now: cfg.Now}
-	return &route.Env{State: view, Change: cfg.Change, Policy: cfg.Policy, Audit: audit, Now: cfg.Now, Log: cfg.Log,
-		Submitter: &route.Submitter{Admission: admission, Queue: cfg.Queue, Pressure: connection.NewBackpressure(), Audit: audit, Stats: cfg.Stats},
-		Problems:  &route.Problems{Queue: cfg.Queue, Log: cfg.Log},
-		Memory:    limit.NewBudget(cmp.Or(cfg.OutputBudget, 64<<20))}
+// env returns what all resources of one handler share.
+func (s *Services) env() *route.Env {
+	audit := &route.Auditor{Stream: s.Audit, Policy: s.Admission.Policy, MAC: s.Admission.Sealer.MAC, Refused: route.NewSampler()}
+	return &route.Env{State: &route.View{View: s.State}, Change: s.Change, Policy: s.Admission.Policy, Now: s.Admission.Now,
+		Submitter: &route.Submitter{Admission: s.Admission, Queue: s.Queue, Pressure: connection.NewBackpressure(), Audit: audit, Stats: s.Stats},
+		Sandboxes: s.Sandboxes, Problems: &route.Problems{Queue: s.Queue, Log: s.Log}, Memory: s.Memory, Audit: audit, Log: s.Log}
 }
 
 // Paced returns a listener that accepts connections slowly while the node is overloaded.
@@ -221,18 +173,13 @@ func (h *Handler) Paced(l net.Listener) net.Listener { return h.env.Submitter.Pr
 // no longer valid. It returns when ctx ends.
 func (h *Handler) EndLapsed(ctx context.Context) error { return h.active.watch(ctx) }
 
-// Detach closes all attachments, waits for their end, and ends the long polls. Clients then
-// use another node. http.Server.Shutdown does not do this, because it ignores WebSockets.
-func (h *Handler) Detach() { h.attachments.Close() }
-
 // AwaitHeld waits until no API v1 request waits for a task, or until ctx ends. It reports
 // whether there were any.
 func (h *Handler) AwaitHeld(ctx context.Context) (waited bool) { return h.v1Waiting.Await(ctx) }
 
-// Close calls Detach, ends the builds of this node, and writes how many audit records were left out. Call it last.
+// Close waits for the attachments, which http.Server.Shutdown ignores because they are WebSockets, and writes how many audit
+// records were left out. Call it last, after the channel Services.State.Stopping was closed.
 func (h *Handler) Close() {
-	h.Detach()
-	h.builder.Close()
-	h.pool.Close()
+	h.attachments.Close()
 	h.env.Audit.Flush(context.Background())
 }

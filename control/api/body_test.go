@@ -42,7 +42,7 @@ func withRawClients(t *testing.T, test func(t *testing.T, connect func() *rawCli
 		if err != nil {
 			t.Fatal(err)
 		}
-		s := httpapi.NewServer(httpapi.New(apitest.Config{Auth: apitest.Pairs{apitest.Alice: "a-secret"}, Sealer: apitest.Seals{}, Log: slog.New(slog.DiscardHandler)}))
+		s := httpapi.NewServer(apitest.NewHandler(apitest.Config{Auth: apitest.Pairs{apitest.Alice: "a-secret"}, Sealer: apitest.Seals{}, Services: apitest.Services{Log: slog.New(slog.DiscardHandler)}}))
 		ended := make(chan error)
 		go func() { ended <- s.Serve(l) }()
 		test(t, func() *rawClient {

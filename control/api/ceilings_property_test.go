@@ -16,7 +16,6 @@ import (
 
 	"google.golang.org/protobuf/proto"
 
-	httpapi "ecs/control/api"
 	"ecs/control/auth"
 	"ecs/control/codec"
 	"ecs/control/state"
@@ -62,7 +61,7 @@ type laggingNode struct {
 	t          *testing.T
 	rng        *rand.Rand
 	logVersion uint32
-	handler    *httpapi.Handler
+	handler    *apitest.Handler
 
 	leader, own *state.Store
 	log         [][]byte

@@ -38,7 +38,7 @@ func declare(t *testing.T, routes []route.Route, changes ...func(*apitest.Config
 			return nil
 		}
 	}
-	httpapi.ReplaceRoutes(d.Handler, routes)
+	httpapi.ReplaceRoutes(d.Handler.Handler, routes)
 	return d
 }
 

@@ -139,7 +139,7 @@ func TestOnlyAcceptedRequestsAuthenticateAConnection(t *testing.T) {
 	guess := dial(noop, apitest.Basic(apitest.Bob, "wrong"), http.StatusUnauthorized)
 	waits := dial("/v2/tasks/"+string(id)+"?wait=30s", apitest.Basic(apitest.Alice, "a-secret"), 0)
 	apitest.Eventually(t, "alice's request to be in progress", func() bool {
-		return httpapi.InProgress(w.Handler) == 1
+		return httpapi.InProgress(w.Handler.Handler) == 1
 	})
 	beyond := dial(noop, apitest.Basic(apitest.Alice, "a-secret"), http.StatusTooManyRequests)
 	time.Sleep(httpapi.AuthenticateWithin) // the server does not close a connection that is younger than this

@@ -93,7 +93,7 @@ func TestAnAddressIsLimitedOnlyWithoutAValidKey(t *testing.T) {
 			waits <- a.Status
 		}()
 	}
-	apitest.Eventually(t, "alice's requests to wait", func() bool { return len(waits) > 0 || httpapi.InProgress(w.Handler) == cap(waits) })
+	apitest.Eventually(t, "alice's requests to wait", func() bool { return len(waits) > 0 || httpapi.InProgress(w.Handler.Handler) == cap(waits) })
 	for range 5 {
 		if a := w.Do(http.MethodGet, "/v2/tasks", "", "Authorization", apitest.Basic(apitest.Bob, "b-secret")); a.Status != http.StatusOK {
 			t.Errorf("got %d %s for bob while alice waits at the same address", a.Status, a.Body)
@@ -125,7 +125,7 @@ func TestDefaultLimitsAllowHundredsOfWaits(t *testing.T) {
 		}()
 	}
 	apitest.Eventually(t, "all requests to wait", func() bool {
-		return len(waits) > 0 || httpapi.InProgress(w.Handler) == callers
+		return len(waits) > 0 || httpapi.InProgress(w.Handler.Handler) == callers
 	})
 	w.Finish(w.Start(id), apitest.Exited(0))
 	for range callers {
@@ -148,7 +148,7 @@ func TestRequestsInProgressAreBounded(t *testing.T) {
 	wait()
 	wait()
 	apitest.Eventually(t, "both requests to wait", func() bool {
-		return httpapi.InProgress(w.Handler) == 2
+		return httpapi.InProgress(w.Handler.Handler) == 2
 	})
 	w.Excess(w.Do(http.MethodGet, "/v2/tasks", ""), api.CodeRateLimited, "key_concurrency")
 	w.Finish(w.Start(id), apitest.Exited(0))
@@ -188,8 +188,8 @@ func TestAKeysOwnLimitsComeFirst(t *testing.T) {
 // BenchmarkRefusedGuess measures what it costs to refuse a client that has sent too many
 // wrong secrets.
 func BenchmarkRefusedGuess(b *testing.B) {
-	h := httpapi.New(apitest.Config{Auth: auth.NewKeyring(nil, access.Run, (&keysOnly{access.Key{ID: "good", Role: access.Run, Hash: auth.HashSecret("right")}}).record(b)),
-		Sealer: benchSealer{}, Log: telemetry.NewLogger(io.Discard, slog.LevelInfo), Policy: apitest.PolicyWith(limit.DefaultLimits())})
+	h := apitest.NewHandler(apitest.Config{Auth: auth.NewKeyring(nil, access.Run, (&keysOnly{access.Key{ID: "good", Role: access.Run, Hash: auth.HashSecret("right")}}).record(b)),
+		Sealer: benchSealer{}, Services: apitest.Services{Log: telemetry.NewLogger(io.Discard, slog.LevelInfo)}, Policy: apitest.PolicyWith(limit.DefaultLimits())})
 	b.ReportAllocs()
 	for b.Loop() {
 		r := httptest.NewRequest(http.MethodPost, "/v2/tasks", strings.NewReader("{}"))

@@ -26,7 +26,7 @@ func documentedName(rt route.Route) string {
 
 func TestDescriptionHasTheQueryParametersOfEveryRoute(t *testing.T) {
 	d := openAPI(t)
-	for _, rt := range httpapi.OwnRoutes(apitest.NewWorld(t).Handler) {
+	for _, rt := range httpapi.OwnRoutes(apitest.NewWorld(t).Handler.Handler) {
 		method, path, _ := strings.Cut(documentedName(rt), " ")
 		item, _ := d.Document["paths"].(map[string]any)[path].(map[string]any)
 		operation, _ := item[strings.ToLower(method)].(map[string]any)
@@ -52,7 +52,7 @@ func TestDescriptionHasTheQueryParametersOfEveryRoute(t *testing.T) {
 func TestDescriptionNamesEveryRouteAndNoOther(t *testing.T) {
 	d := openAPI(t)
 	routed := make(map[string]bool)
-	for _, rt := range httpapi.OwnRoutes(apitest.NewWorld(t).Handler) {
+	for _, rt := range httpapi.OwnRoutes(apitest.NewWorld(t).Handler.Handler) {
 		name := documentedName(rt)
 		routed[name] = true
 		if _, ok := d.Operations[name]; !ok {

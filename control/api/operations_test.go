@@ -299,7 +299,7 @@ func TestDocsShowEveryOperationWithItsRole(t *testing.T) {
 	if !strings.Contains(page, "</article>") {
 		t.Fatal("the page can't be built, for example because a route has no example; `go test ./control/api/docs` names the cause")
 	}
-	for _, rt := range httpapi.OwnRoutes(apitest.NewWorld(t).Handler) {
+	for _, rt := range httpapi.OwnRoutes(apitest.NewWorld(t).Handler.Handler) {
 		want := "Role: " + string(rt.Role)
 		if rt.Role == route.Anybody {
 			want = "Needs no key"

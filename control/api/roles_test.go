@@ -104,7 +104,7 @@ func (keyPerRole) StillValid(access.Principal) bool { return true }
 func TestRoutesNeedTheirRoles(t *testing.T) {
 	w := apitest.NewWorld(t, func(c *apitest.Config) { c.Auth, c.Log = keyPerRole{}, slog.New(slog.DiscardHandler) })
 	allowed := allowedCallers()
-	for _, rt := range httpapi.OwnRoutes(apitest.NewWorld(t).Handler) {
+	for _, rt := range httpapi.OwnRoutes(apitest.NewWorld(t).Handler.Handler) {
 		name := rt.Method + " " + rt.Path
 		callers, listed := allowed[name]
 		if !listed {

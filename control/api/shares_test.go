@@ -59,7 +59,7 @@ func TestOneTeamsAttachmentsLeaveRoomForOthers(t *testing.T) {
 		}
 		return conn, err
 	}
-	t.Cleanup(w.Handler.Detach)
+	t.Cleanup(w.Handler.Close)
 	ann, ben, other := key(access.Key{ID: "ann", Team: "a"}), key(access.Key{ID: "ben", Team: "a"}), key(access.Key{ID: "other"})
 	id := w.Task(w.Do(http.MethodPost, "/v2/tasks", apitest.Hello, ann...)).ID
 	var last *websocket.Conn

@@ -76,7 +76,8 @@ func benchmarkSubmit(b *testing.B, queue route.Queue, want string) {
 	stats := telemetry.NewMetrics(telemetry.Control, true).Sink
 	log, _ := telemetry.NewLoggerWithRing(io.Discard, slog.LevelInfo, slog.String("node", "c1"))
 	backend := instant{state.NewStore(state.Limits{})}
-	s := httpapi.NewServer(httpapi.New(apitest.Config{Tasks: backend, Reader: backend, Queue: queue, Sealer: apitest.Seals{}, Log: log, Stats: stats, NewID: func() task.ID { return "01kcsqymwz3x9a7v0e2r5t8b4c" },
+	s := httpapi.NewServer(apitest.NewHandler(apitest.Config{Tasks: backend, Reader: backend, Sealer: apitest.Seals{},
+		Services: apitest.Services{Queue: queue, Log: log, Stats: stats}, NewID: func() task.ID { return "01kcsqymwz3x9a7v0e2r5t8b4c" },
 		Auth:   auth.NewKeyring(nil, access.Run, (&keysOnly{access.Key{ID: "good", Role: access.Run, Hash: auth.HashSecret("right")}}).record(b)),
 		Policy: apitest.PolicyWith(limit.Limits{KeyRate: 1_000_000, AddressRate: 1_000_000, KeyConcurrency: 1000, AddressConcurrency: 1000})}))
 	l, err := net.Listen("tcp", "127.0.0.1:0")

@@ -39,3 +39,6 @@ func CompleteProblem(p *api.Problem, cid string) (retry, ok bool) {
 func NoSuchTask() error {
 	return &task.Error{Code: task.CodeNotFound, Message: "there is no such task"}
 }
+
+// NotReady returns the problem for a task that can't take a call or its files yet.
+func NotReady(why string) error { return &api.Problem{Code: api.CodeNotReady, Detail: why} }

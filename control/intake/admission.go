@@ -67,6 +67,12 @@ type Committer interface {
 	Submit(ctx context.Context, t *task.Task, quota int) (committed *task.Task, existed bool, err error)
 }
 
+// Changer stops tasks and moves their deadlines; see Intake.
+type Changer interface {
+	Stop(ctx context.Context, id task.ID, owner string, outcome task.Outcome, reason string, grace time.Duration) (*task.Task, error)
+	MoveDeadline(ctx context.Context, move state.MoveDeadline) (*task.Task, error)
+}
+
 // Sealer encrypts secrets that only agents may read, and computes keyed hashes.
 type Sealer interface {
 	Seal(plain, bound []byte) ([]byte, error)

@@ -2,6 +2,7 @@ package intake
 
 import (
 	"cmp"
+	"errors"
 	"fmt"
 	"maps"
 	"time"
@@ -63,4 +64,13 @@ func OpenSecrets(with Sealer, id task.ID, sealed []byte) (task.Secrets, error) {
 		return task.Secrets{}, fmt.Errorf("the decrypted secrets of task %s have an unexpected format", id)
 	}
 	return *wire.ToSecrets(&m), nil
+}
+
+// PermitStoredName refuses to store an image under a name that its owner would not be allowed to run.
+func (a *Admission) PermitStoredName(owner, name string) error {
+	err := PermitImage(a.Policy().Registries, a.State.Snapshot().CeilingsOf(owner), owner, name)
+	if refused, ok := errors.AsType[*task.Error](err); ok { // these requests have no member to which the fault could point
+		return &task.Error{Code: task.CodeForbidden, Message: refused.Faults[0].Detail + "; the entry ecs.internal allows stored images"}
+	}
+	return err
 }

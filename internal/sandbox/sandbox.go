@@ -16,6 +16,7 @@
 package sandbox
 
 import (
+	"errors"
 	"fmt"
 	"io/fs"
 	"strings"
@@ -230,6 +231,12 @@ type Error struct {
 
 // Error returns the message.
 func (e *Error) Error() string { return e.Message }
+
+// RefusedAs reports whether err is a refusal of that kind.
+func RefusedAs(err error, kind Kind) bool {
+	refused, ok := errors.AsType[*Error](err)
+	return ok && refused.Kind == kind
+}
 
 // Refuse returns an Error with a formatted message.
 func Refuse(kind Kind, format string, args ...any) *Error {

@@ -12,7 +12,7 @@ import (
 const httpLayer = "ecs/control/api"
 
 // sharedByResources are the packages of the HTTP layer that are not resources, so that any resource may import them.
-var sharedByResources = []string{"route", "stream", "tunnel", "porttoken", "connection"}
+var sharedByResources = []string{"route", "stream", "porttoken", "connection"}
 
 // partOf returns the folder of the HTTP layer that a package is in, or "".
 func partOf(path string) string {

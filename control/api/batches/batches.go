@@ -16,6 +16,7 @@ import (
 	"ecs/control/codec"
 	"ecs/control/state"
 	"ecs/control/store/inputs"
+	"ecs/control/view"
 	"ecs/internal/access"
 	"ecs/internal/task"
 	"ecs/proto/api"
@@ -76,14 +77,14 @@ func (h *Resource) findCurrent(r *route.Request) (*state.Batch, error) {
 // await waits until wanted is true for the batch, until limit has elapsed, or until this node shuts down. It
 // returns the batch's current state.
 func (h *Resource) await(ctx context.Context, id task.ID, limit time.Duration, wanted func(*state.Batch) bool) (b *state.Batch, err error) {
-	err = h.State.Await(ctx, route.Wait{Until: time.Now().Add(limit)}, func() (changed <-chan struct{}, over bool) {
+	err = h.State.Await(ctx, view.Wait{Until: time.Now().Add(limit)}, func() (changed <-chan struct{}, over bool) {
 		b, changed = h.State.Snapshot().WatchBatch(id)
 		return changed, b == nil || wanted(b)
 	})
 	switch {
 	case b == nil:
 		return nil, errNoSuchBatch // it was deleted in the meantime
-	case route.GaveUp(err):
+	case view.GaveUp(err):
 		return b, nil
 	}
 	return b, err

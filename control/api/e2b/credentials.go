@@ -12,11 +12,11 @@ import (
 	"ecs/internal/access"
 )
 
-// identify checks the credentials of a request. A call into a sandbox is attributed to the key for which the access token
+// Identify checks the credentials of a request. A call into a sandbox is attributed to the key for which the access token
 // was issued. The Authorization header of such a call names a user in the sandbox, and not a key.
-func (h *Resource) identify(r *route.Request) (access.Principal, error) {
+func (h *Env) Identify(r *route.Request) (access.Principal, error) {
 	r.Action = r.Route.Name // so that the record of a refusal names the call
-	if !enters(r.Request) {
+	if !Enters(r.Request) {
 		if key, secret, ok := parseKey(r.Header.Get(headerKey)); ok {
 			return h.Gate.Check(r, key, secret)
 		}
@@ -24,11 +24,11 @@ func (h *Resource) identify(r *route.Request) (access.Principal, error) {
 	}
 	// The SDK sends only the traffic token with its calls for contexts. That token must not run code, because visitors may have it.
 	if r.URL.Path == "/contexts" || strings.HasPrefix(r.URL.Path, "/contexts/") {
-		if who, _, ok := porttoken.Signer(h.Tokens).Check(r.Header.Get(porttoken.HeaderToken), porttoken.Scope{Task: r.Header.Get(headerSandbox)}); ok {
+		if who, _, ok := porttoken.Signer(h.Tokens).Check(r.Header.Get(porttoken.HeaderToken), porttoken.Scope{Task: r.Header.Get(HeaderSandbox)}); ok {
 			return who, nil
 		}
 	}
-	if who, ok := h.Tokens.Check(r.Header.Get(headerToken), AccessTo(r.Header.Get(headerSandbox))); ok {
+	if who, ok := h.Tokens.Check(r.Header.Get(HeaderToken), AccessTo(r.Header.Get(HeaderSandbox))); ok {
 		return who, nil
 	}
 	return access.Principal{}, h.Gate.Refuse(r, "the access token is missing or wrong, or its key was revoked; connect to the sandbox again")

@@ -12,9 +12,9 @@ import (
 	"testing"
 	"time"
 
-	"ecs/control/api/e2b"
-	"ecs/control/api/tunnel"
+	"ecs/control/api/e2b/lifecycle"
 	"ecs/control/cluster/settings"
+	"ecs/control/sandbox/tunnel"
 	"ecs/control/state"
 	"ecs/internal/access"
 	"ecs/internal/sandbox"
@@ -57,7 +57,7 @@ func TestASandboxGetsWhatItsCeilingsPermit(t *testing.T) {
 	w := newE2BWorld(t, access.Key{ID: "free"}, access.Key{ID: "ann",
 		Ceilings: access.Ceilings{Run: 2 * time.Minute, Memory: 100 << 20, Networks: []string{"none"}, Capabilities: []string{"CHOWN", "SYS_ADMIN"}}})
 	free, _ := w.Create("free", `{"envVars":{"TOKEN":"hunter2"}}`)
-	if s := free.Spec; s.Image != settings.DefaultE2B().Image || !s.DefaultCaps || s.Network != task.NetworkEgress || s.Timeouts.Total != e2b.DefaultTimeout || len(s.Env) > 0 {
+	if s := free.Spec; s.Image != settings.DefaultE2B().Image || !s.DefaultCaps || s.Network != task.NetworkEgress || s.Timeouts.Total != lifecycle.DefaultTimeout || len(s.Env) > 0 {
 		t.Errorf("without ceilings: %+v", s)
 	}
 	fitted, _ := w.Create("ann", `{}`)

@@ -2,7 +2,6 @@ package e2b
 
 import (
 	"cmp"
-	"context"
 	"errors"
 	"fmt"
 	"math"
@@ -14,10 +13,9 @@ import (
 	"connectrpc.com/connect"
 
 	"ecs/control/api/route"
-	"ecs/control/api/tunnel"
 	"ecs/control/limit"
+	"ecs/control/sandbox/tunnel"
 	"ecs/internal/sandbox"
-	"ecs/internal/task"
 	"ecs/proto/api"
 )
 
@@ -26,7 +24,7 @@ type Error struct {
 	Status     int           `json:"code"`
 	Message    string        `json:"message"`
 	RetryAfter time.Duration `json:"-"`
-	gone       bool
+	Gone       bool          `json:"-"` // the sandbox has ended, is paused or never existed
 }
 
 // Error returns the message.
@@ -35,14 +33,16 @@ func (e *Error) Error() string { return e.Message }
 // gone returns the error for a sandbox that has ended, is paused or never existed. Clients recognise it by
 // the words "was not found".
 func gone(why string) *Error {
-	return &Error{Status: http.StatusNotFound, Message: "the sandbox was not found: " + why, gone: true}
+	return &Error{Status: http.StatusNotFound, Message: "the sandbox was not found: " + why, Gone: true}
 }
 
-func invalid(format string, args ...any) *Error {
+// Invalid returns the error for a bad request.
+func Invalid(format string, args ...any) *Error {
 	return &Error{Status: http.StatusBadRequest, Message: fmt.Sprintf(format, args...)}
 }
 
-func unsupported(what string) *Error {
+// Unsupported returns the error for a feature of E2B that ECS lacks.
+func Unsupported(what string) *Error {
 	return &Error{Status: http.StatusNotImplemented, Message: "this server is ECS, which does not support " + what}
 }
 
@@ -68,19 +68,14 @@ var codeOfStatus = map[int]connect.Code{
 // final is an error that gets a status which clients do not retry, because a retry could create a second sandbox.
 type final struct{ error }
 
-// finalIfUnknown makes the error of a submission final if the task may have been accepted.
-func finalIfUnknown(err error) error {
-	if errors.Is(err, &task.Error{Code: task.CodeUnknown}) {
-		return final{err}
-	}
-	return err
-}
+// Final marks an error as one that clients must not retry.
+func Final(err error) error { return final{err} }
 
-// explain converts any error. Only the request's own goroutine may call it, because it aborts the handler with a panic
+// Explain converts any error. Only the request's own goroutine may call it, because it aborts the handler with a panic
 // if the client has disconnected.
-func (h *Resource) explain(r *route.Request, err error) Error {
+func (h *Env) Explain(r *route.Request, err error) Error {
 	if f, ok := errors.AsType[final](err); ok {
-		e := h.explain(r, f.error)
+		e := h.Explain(r, f.error)
 		if e.Status == http.StatusTooManyRequests || e.Status > http.StatusInternalServerError {
 			e.Status, e.RetryAfter = http.StatusInternalServerError, 0
 		}
@@ -98,15 +93,15 @@ func (h *Resource) explain(r *route.Request, err error) Error {
 		known = h.fromProblem(r, err)
 	}
 	e := *known
-	if e.gone && enters(r.Request) {
+	if e.Gone && Enters(r.Request) {
 		e.Status = http.StatusBadGateway // in a call into a sandbox, 404 would mean that a file or process is missing
 	}
 	return e
 }
 
 // fromProblem converts an error that the API itself would answer with a problem document.
-func (h *Resource) fromProblem(r *route.Request, err error) *Error {
-	if enters(r.Request) && !errors.As(err, new(*limit.Excess)) {
+func (h *Env) fromProblem(r *route.Request, err error) *Error {
+	if Enters(r.Request) && !errors.As(err, new(*limit.Excess)) {
 		err = tunnel.Problem(err)
 	}
 	p, _ := h.Problems.Describe(r, err)
@@ -115,23 +110,23 @@ func (h *Resource) fromProblem(r *route.Request, err error) *Error {
 		return gone(p.Detail)
 	case p.Code == api.CodePaused:
 		why := "it is paused, and Sandbox.connect resumes it (" + p.Detail + ")"
-		if enters(r.Request) {
+		if Enters(r.Request) {
 			return gone(why) // after this answer, Mastra connects and repeats its call
 		}
-		return invalid("the sandbox does not run: %s", why)
-	case p.Code == api.CodeNoExec, p.Status == http.StatusConflict && (enters(r.Request) || strings.HasSuffix(r.Route.Path, "/pause")):
+		return Invalid("the sandbox does not run: %s", why)
+	case p.Code == api.CodeNoExec, p.Status == http.StatusConflict && (Enters(r.Request) || strings.HasSuffix(r.Route.Path, "/pause")):
 		// Clients would report no error. They take 409 to mean that a directory exists, or that the sandbox is paused already.
 		p.Status = http.StatusInternalServerError
 	}
 	return &Error{Status: p.Status, Message: fieldNames.Replace(cmp.Or(p.Detail, p.Title)), RetryAfter: p.RetryAfter}
 }
 
-// rpcError converts the error of a call of Connect.
-func (h *Resource) rpcError(r *route.Request, err error) error {
+// RPCError converts the error of a call of Connect.
+func (h *Env) RPCError(r *route.Request, err error) error {
 	if _, ok := errors.AsType[*connect.Error](err); ok {
 		return err
 	}
-	e := h.explain(r, err)
+	e := h.Explain(r, err)
 	code, ok := codeOfStatus[e.Status]
 	if !ok {
 		code = connect.CodeInternal
@@ -139,18 +134,13 @@ func (h *Resource) rpcError(r *route.Request, err error) error {
 	return connect.NewError(code, &e)
 }
 
-// errTimeout ends a call at the time limit that its client has set.
-func errTimeout() error {
-	return connect.NewError(connect.CodeDeadlineExceeded, context.DeadlineExceeded)
-}
-
 // refuse answers a request with an error, in the form that its client expects.
-func (h *Resource) refuse(w http.ResponseWriter, r *route.Request, err error) {
-	if isRPC(r.Request) {
-		_ = connect.NewErrorWriter().Write(w, r.Request, h.rpcError(r, err)) // an error means that the client has disconnected
+func (h *Env) refuse(w http.ResponseWriter, r *route.Request, err error) {
+	if IsRPC(r.Request) {
+		_ = connect.NewErrorWriter().Write(w, r.Request, h.RPCError(r, err)) // an error means that the client has disconnected
 		return
 	}
-	e := h.explain(r, err)
+	e := h.Explain(r, err)
 	if e.RetryAfter > 0 {
 		w.Header().Set("Retry-After", strconv.Itoa(int(math.Ceil(e.RetryAfter.Seconds()))))
 	}

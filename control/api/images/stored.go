@@ -42,7 +42,6 @@ func (h *Stored) ready(r *route.Request) error {
 	if err := h.State.Sync(r.Context()); err != nil {
 		return err
 	}
-	h.Policy() // this puts an object store into effect that was set a moment ago
 	return h.Images.Ready()
 }
 
@@ -52,7 +51,7 @@ func (h *Stored) readyFor(r *route.Request, name string) error {
 	if err := h.ready(r); err != nil || name == "" {
 		return err
 	}
-	return h.PermitStoredName(r, name)
+	return h.Submitter.Admission.PermitStoredName(r.Caller.Owner, name)
 }
 
 // plan serves POST /v2/images/plan.

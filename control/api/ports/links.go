@@ -23,8 +23,6 @@ const linkPrefix = "/.ecs/"
 type Links struct {
 	*route.Env
 	Tokens porttoken.Signer
-	// NotRunning explains how a task has ended; see tunnel.Dialer.
-	NotRunning func(task.ID, *task.Task) *api.Problem
 }
 
 // Routes returns the routes of the resource.
@@ -78,7 +76,7 @@ func (h *Links) findTask(r *route.Request) (*task.Task, error) {
 		return nil, &api.Problem{Code: api.CodeNoExec, Task: string(t.ID), Detail: `the task takes no connections; submit it with "exec":true or "idle":true`}
 	}
 	if t.Ending() {
-		return nil, h.NotRunning(t.ID, t)
+		return nil, h.Sandboxes.Dialer.NotRunning(t.ID, t)
 	}
 	return t, nil
 }

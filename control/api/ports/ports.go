@@ -15,7 +15,6 @@ import (
 
 	"ecs/control/api/porttoken"
 	"ecs/control/api/route"
-	"ecs/control/api/tunnel"
 	"ecs/control/cluster/settings"
 	"ecs/internal/access"
 	"ecs/internal/portdomain"
@@ -31,7 +30,6 @@ type Proxy struct {
 	*route.Env
 	Gate    *route.Gate
 	Tokens  porttoken.Signer
-	Pool    *tunnel.Pool
 	Traffic *Traffic
 }
 
@@ -102,7 +100,7 @@ func (p *Proxy) serve(w http.ResponseWriter, r *route.Request) error {
 	leave, err := p.Traffic.awaitTurn(ctx, r)
 	if err == nil {
 		defer leave()
-		err = relay(ctx, w, r, p.Pool.To(t, v.Port), headerFilter{visit: v, request: r, tokens: p.Tokens, host: t.Spec.PortHost})
+		err = relay(ctx, w, r, p.Sandboxes.Ports.To(t, v.Port), headerFilter{visit: v, request: r, tokens: p.Tokens, host: t.Spec.PortHost})
 	}
 	if problem, ok := errors.AsType[*api.Problem](err); ok && problem.Code == api.CodePortClosed && t.Saved != nil {
 		problem.Detail += ". Servers that ran before the sandbox's last pause or move have to be started again"

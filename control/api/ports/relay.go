@@ -16,7 +16,7 @@ import (
 	"time"
 
 	"ecs/control/api/route"
-	"ecs/control/api/tunnel"
+	"ecs/control/sandbox/tunnel"
 	"ecs/internal/sandbox"
 	"ecs/internal/task"
 	"ecs/proto/api"

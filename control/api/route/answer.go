@@ -53,9 +53,6 @@ func BadCursor() error {
 	return BadParameter("cursor", "is not a valid cursor; use next_cursor from the previous page")
 }
 
-// NotReady returns the problem for a task that can't take a call or its files yet.
-func NotReady(why string) error { return &api.Problem{Code: api.CodeNotReady, Detail: why} }
-
 // NoSuchRoute answers a request that matches no route.
 func NoSuchRoute(w http.ResponseWriter, r *Request) error {
 	if r.Allowed == "" {

@@ -1,5 +1,5 @@
 // Package route has what the resources of the HTTP API share: the declaration of a route, the request with its caller,
-// parameters and body, problems, audit records, and the ways to submit, find and wait for a task.
+// parameters and body, problems, audit records, and the ways to submit and find a task.
 package route
 
 import (
@@ -10,6 +10,7 @@ import (
 
 	"ecs/control/cluster/settings"
 	"ecs/control/limit"
+	"ecs/control/sandbox"
 	"ecs/control/state"
 	"ecs/internal/access"
 )
@@ -66,6 +67,7 @@ type Env struct {
 	Change    func(ctx context.Context, c state.Command, what string) error
 	Policy    func() *settings.Policy
 	Submitter *Submitter
+	Sandboxes *sandbox.Service
 	Problems  *Problems
 	Audit     *Auditor
 	Memory    *limit.Budget // for the answers that are being sent

@@ -2,6 +2,7 @@ package route
 
 import (
 	"errors"
+	"log/slog"
 	"net/http"
 	"strings"
 	"time"
@@ -11,6 +12,7 @@ import (
 	"ecs/control/api/connection"
 	"ecs/control/codec"
 	"ecs/control/intake"
+	"ecs/control/sandbox"
 	"ecs/internal/task"
 	"ecs/proto/api"
 )
@@ -90,11 +92,18 @@ func (s *Submitter) ReportTimes(w http.ResponseWriter, t *task.Task, own *codec.
 	return times, overhead
 }
 
-// PermitStoredName refuses to store an image under a name that the caller would not be allowed to run.
-func (e *Env) PermitStoredName(r *Request, name string) error {
-	err := intake.PermitImage(e.Policy().Registries, e.State.Snapshot().CeilingsOf(r.Caller.Owner), r.Caller.Owner, name)
-	if refused, ok := errors.AsType[*task.Error](err); ok { // these requests have no member to which the fault could point
-		return Refusal(api.CodeForbidden, refused.Faults[0].Detail+"; the entry ecs.internal allows stored images")
+// Fork passes a request for copies of a sandbox to sandbox.Lifecycle.Fork, and notes their ids for the audit record.
+func (e *Env) Fork(r *Request, t *task.Task, count int, deadlineIn time.Duration) ([]*task.Task, error) {
+	key, err := r.IdempotencyKey()
+	if err != nil {
+		return nil, err
 	}
-	return err
+	q := sandbox.ForkRequest{Count: count, DeadlineIn: deadlineIn, Caller: r.Caller, Key: key, Trace: r.Trace}
+	copies, err := e.Sandboxes.Lifecycle.Fork(r.Context(), t, q)
+	ids := make([]string, len(copies))
+	for i, t := range copies {
+		ids[i] = string(t.ID)
+	}
+	r.Details = []slog.Attr{slog.Any("forks", ids)}
+	return copies, err
 }

@@ -2,7 +2,6 @@ package sandboxes
 
 import (
 	"cmp"
-	"errors"
 	"net/http"
 	"time"
 
@@ -23,15 +22,15 @@ func (h *Resource) runCode(w http.ResponseWriter, r *route.Request, box containe
 		Timeout: cmp.Or(time.Duration(q.Timeout), api.DefaultCodeTimeout)}
 	r.Details = h.Audit.CommandDetails(code.AsCommand())
 	h.Audit.Begun(r)
-	return h.Interpreter.In(box.task).Collect(r.Context(), code, func(result *api.CodeResult) error {
+	return h.Sandboxes.Interpreter.In(box.task).Collect(r.Context(), code, func(result *api.CodeResult) error {
 		return route.WriteJSON(w, http.StatusOK, result)
 	})
 }
 
 // removeCodeContext serves DELETE /v2/tasks/{id}/code/{context}.
 func (h *Resource) removeCodeContext(w http.ResponseWriter, r *route.Request, box container) error {
-	err := h.Interpreter.In(box.task).Remove(r.Context(), r.PathValue("context"))
-	if refused, ok := errors.AsType[*sandbox.Error](err); ok && refused.Kind == sandbox.NoCommand {
+	err := h.Sandboxes.Interpreter.In(box.task).Remove(r.Context(), r.PathValue("context"))
+	if sandbox.RefusedAs(err, sandbox.NoCommand) {
 		err = nil
 	}
 	return route.NoContent(w, err)

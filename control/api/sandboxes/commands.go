@@ -14,6 +14,7 @@ import (
 
 	"ecs/control/api/route"
 	"ecs/control/codec"
+	"ecs/control/view"
 	"ecs/internal/sandbox"
 	"ecs/internal/task"
 	"ecs/internal/task/signals"
@@ -73,7 +74,7 @@ func (h *Resource) starter(r *route.Request, box container, name string) (sandbo
 			return box.Client, err
 		}
 	}
-	return h.Dialer.Repeating(box.task, r.Start.Add(-elapsed)), nil
+	return h.Sandboxes.Dialer.Repeating(box.task, r.Start.Add(-elapsed)), nil
 }
 
 // commandOf reads the command of a request, and gives it a name if it has none.
@@ -141,7 +142,7 @@ func (h *Resource) answer(w http.ResponseWriter, r *route.Request, box container
 		}
 		kept, err = readKept(out, memory)
 	}
-	if errors.Is(err, route.ErrShuttingDown) && out.Status.Exit == nil {
+	if errors.Is(err, view.ErrShuttingDown) && out.Status.Exit == nil {
 		kept, err = [2]codec.Kept{}, nil // the caller continues to wait at another node
 	}
 	if err != nil {
@@ -301,7 +302,7 @@ func (h *Resource) signalProcess(w http.ResponseWriter, r *route.Request, box co
 
 // explainEarlierRelease explains the refusal of a helper that is too old to know the calls about processes.
 func explainEarlierRelease(err error) error {
-	if refused, ok := errors.AsType[*sandbox.Error](err); ok && refused.Kind == sandbox.Invalid {
+	if sandbox.RefusedAs(err, sandbox.Invalid) {
 		return route.Refusal(api.CodeBadRequest, "the task's container was started by an earlier release of ECS, which cannot list or signal processes; run ps or kill in it as a command")
 	}
 	return err

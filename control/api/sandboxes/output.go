@@ -12,8 +12,8 @@ import (
 	"time"
 
 	"ecs/control/api/route"
-	"ecs/control/api/tunnel"
 	"ecs/control/codec"
+	"ecs/control/sandbox/tunnel"
 	"ecs/internal/sandbox"
 	"ecs/internal/telemetry"
 	"ecs/internal/text"

@@ -12,9 +12,8 @@ import (
 
 	"ecs/control/api/route"
 	"ecs/control/api/stream"
-	"ecs/control/api/tunnel"
 	"ecs/control/limit"
-	"ecs/control/sandbox/interpreter"
+	"ecs/control/sandbox/tunnel"
 	"ecs/internal/access"
 	"ecs/internal/sandbox"
 	"ecs/internal/task"
@@ -24,8 +23,6 @@ import (
 // Resource serves the routes below /v2/tasks/{id} that call into the container.
 type Resource struct {
 	*route.Env
-	Dialer      *tunnel.Dialer
-	Interpreter *interpreter.Service
 	Attachments *stream.Attachments
 }
 
@@ -76,7 +73,7 @@ func (h *Resource) inside(serve func(http.ResponseWriter, *route.Request, contai
 				Detail: `the task takes no commands, files or connections while it runs; submit it with "exec":true or "idle":true`}
 		}
 		r.RemoveDeadline()
-		err = serve(w, r, container{h.Dialer.Client(t), t})
+		err = serve(w, r, container{h.Sandboxes.Dialer.Client(t), t})
 		if refused, ok := errors.AsType[*sandbox.Error](err); ok && refused.Kind == sandbox.NoCommand {
 			if now := h.State.Snapshot().Task(t.ID); now != nil && now.Saved != nil && now.LastAttempt() > 1 {
 				refused.Message += "; the sandbox was paused or moved, which has ended all earlier commands"
@@ -93,7 +90,7 @@ func (h *Resource) connect(w http.ResponseWriter, r *route.Request, box containe
 		return route.BadParameter("port", "must be a number between 1 and 65535")
 	}
 	return h.Attachments.ServePort(w, r.Request, r.Caller.Owner, func() (stream.Port, error) {
-		port, err := h.Dialer.DialPort(r.Context(), box.task, uint16(number))
+		port, err := h.Sandboxes.Dialer.DialPort(r.Context(), box.task, uint16(number))
 		if err == nil {
 			h.Audit.Begun(r)
 		}

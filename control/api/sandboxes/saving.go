@@ -2,21 +2,19 @@ package sandboxes
 
 import (
 	"errors"
-	"fmt"
 	"log/slog"
 	"net/http"
 	"time"
 
 	"ecs/control/api/route"
 	"ecs/control/codec"
-	"ecs/control/state"
 	"ecs/internal/access"
 	"ecs/internal/task"
 	"ecs/proto/api"
 )
 
 // Saving serves the routes that commit, pause, resume, fork and move a sandbox.
-type Saving struct{ *Lifecycle }
+type Saving struct{ *route.Env }
 
 // Routes returns the routes of the resource.
 func (h Saving) Routes() []route.Route {
@@ -53,7 +51,8 @@ func (h Saving) commit(w http.ResponseWriter, r *route.Request) error {
 	if !t.Spec.Exec {
 		return &api.Problem{Code: api.CodeNoExec, Task: string(t.ID), Detail: `only the files of a sandbox can be saved; submit the task with "idle":true or "exec":true`}
 	}
-	image, err := h.Commit(r, t, name)
+	r.Details = []slog.Attr{slog.String("image", name)}
+	image, err := h.Sandboxes.Lifecycle.Commit(r.Context(), t, name, r.Caller.Key)
 	if err != nil {
 		return err
 	}
@@ -65,7 +64,7 @@ func (h Saving) commit(w http.ResponseWriter, r *route.Request) error {
 func (h Saving) pause(w http.ResponseWriter, r *route.Request) error {
 	t, err := named(r, h.State.FindOwnTask)
 	if err == nil {
-		t, err = h.Pause(r.Context(), t)
+		t, err = h.Sandboxes.Lifecycle.Pause(r.Context(), t)
 	}
 	return h.answer(w, r, http.StatusOK, t, err)
 }
@@ -74,14 +73,13 @@ func (h Saving) pause(w http.ResponseWriter, r *route.Request) error {
 func (h Saving) move(w http.ResponseWriter, r *route.Request) error {
 	t, err := named(r, h.State.FindTask)
 	if err == nil {
-		t, err = h.Move(r.Context(), t)
+		t, err = h.Sandboxes.Lifecycle.Move(r.Context(), t)
 	}
 	return h.answer(w, r, http.StatusOK, t, err)
 }
 
 // resume serves POST /v2/tasks/{id}/resume.
 func (h Saving) resume(w http.ResponseWriter, r *route.Request) error {
-	ctx := r.Context()
 	in, err := route.Parse(r, codec.ParseResume)
 	if err != nil {
 		return err
@@ -92,30 +90,12 @@ func (h Saving) resume(w http.ResponseWriter, r *route.Request) error {
 	}
 	t, err := named(r, h.State.FindOwnTask)
 	if err == nil {
-		err = h.refuseBeyondRun(t, in)
+		t, err = h.Sandboxes.Lifecycle.ResumeAndWait(r.Context(), t, in, wait)
 	}
-	if err == nil {
-		t, err = h.Resume(ctx, t, in)
+	if err == nil && t.State != task.Running {
+		return h.answer(w, r, http.StatusAccepted, t, nil)
 	}
-	// A sandbox that was not paused gets the deadline too, unless it has the latest possible one already.
-	if err == nil && in > t.ResumeFor && (t.State != task.Running || t.Deadline().Sub(t.Live().PlacedAt) < t.Spec.Timeouts.Run) {
-		err = h.Change(ctx, state.MoveDeadline{Task: t.ID, Owner: t.Owner, In: in, OnlyLater: true}, "move the deadline of task "+string(t.ID))
-	}
-	if err != nil {
-		return err
-	}
-	now, err := h.State.AwaitTask(ctx, t, route.Wait{Until: time.Now().Add(wait)}, func(t *task.Task) bool { return t.State == task.Running || t.Paused != nil })
-	switch {
-	case err != nil && !route.GaveUp(err):
-		return err
-	case now.Ending():
-		return h.Dialer.NotRunning(t.ID, now)
-	case now.Paused != nil:
-		return state.ErrPaused(now)
-	case now.State == task.Running:
-		return h.answer(w, r, http.StatusOK, now, nil)
-	}
-	return h.answer(w, r, http.StatusAccepted, now, nil)
+	return h.answer(w, r, http.StatusOK, t, err)
 }
 
 // fork serves POST /v2/tasks/{id}/fork.
@@ -126,7 +106,7 @@ func (h Saving) fork(w http.ResponseWriter, r *route.Request) error {
 	}
 	t, err := named(r, h.State.FindOwnTask)
 	if err == nil {
-		err = h.refuseBeyondRun(t, time.Duration(q.DeadlineIn))
+		err = h.Sandboxes.Lifecycle.CheckDeadline(t, time.Duration(q.DeadlineIn))
 	}
 	if err != nil {
 		return err
@@ -144,15 +124,6 @@ func (h Saving) fork(w http.ResponseWriter, r *route.Request) error {
 		answer.Tasks = append(answer.Tasks, codec.RenderTask(t, h.State.Snapshot()))
 	}
 	return route.WriteJSON(w, http.StatusAccepted, answer)
-}
-
-// refuseBeyondRun refuses a deadline that a sandbox or its copy would not reach.
-func (h Saving) refuseBeyondRun(t *task.Task, in time.Duration) error {
-	run := state.WithinCeilings(t.Spec, h.State.Snapshot().CeilingsOf(t.Owner)).Timeouts.Run
-	if in <= run || !t.Spec.Idle {
-		return nil
-	}
-	return route.Refusal(api.CodeInvalidTask, fmt.Sprintf("the deadline can be at most %s from now, because of the sandbox's run limit or its owner's ceiling", api.Duration(run)))
 }
 
 func (h Saving) answer(w http.ResponseWriter, r *route.Request, status int, t *task.Task, err error) error {

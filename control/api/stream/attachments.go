@@ -11,6 +11,7 @@ import (
 
 	"ecs/control/limit"
 	"ecs/internal/task"
+	"ecs/internal/wait"
 	"ecs/proto/api"
 )
 
@@ -33,7 +34,7 @@ type Attachments struct {
 	output  *Reader
 	inputs  Inputs
 	log     *slog.Logger
-	closing chan struct{}
+	closing <-chan struct{}
 	running sync.WaitGroup
 	places  *limit.Budget
 
@@ -41,9 +42,9 @@ type Attachments struct {
 	closed bool
 }
 
-// NewAttachments returns an Attachments without clients.
-func NewAttachments(tasks Tasks, output *Reader, inputs Inputs, log *slog.Logger) *Attachments {
-	return &Attachments{tasks: tasks, output: output, inputs: inputs, log: log, places: limit.NewBudget(maxAttached), closing: make(chan struct{})}
+// NewAttachments returns an Attachments without clients. When closing is closed, it tells all clients to use another node.
+func NewAttachments(tasks Tasks, output *Reader, inputs Inputs, closing <-chan struct{}, log *slog.Logger) *Attachments {
+	return &Attachments{tasks: tasks, output: output, inputs: inputs, log: log, places: limit.NewBudget(maxAttached), closing: closing}
 }
 
 // Serve upgrades a request to a WebSocket that is attached to t, and returns when the attachment has ended. The
@@ -91,7 +92,7 @@ func (s *Attachments) enter(owner string) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	switch {
-	case s.closed:
+	case s.closed, wait.IsClosed(s.closing):
 		return &api.Problem{Code: api.CodeBusy, Detail: "this node is shutting down; use another one"}
 	case !s.places.Reserve(owner, 1):
 		return s.places.Refusal(owner, "places for attached clients and ports", "close some, or use another node")
@@ -105,17 +106,10 @@ func (s *Attachments) leave(owner string) {
 	s.running.Done()
 }
 
-// Closing returns a channel that is closed when Close is called.
-func (s *Attachments) Closing() <-chan struct{} { return s.closing }
-
-// Close tells all clients to attach over another node, refuses new ones, and waits until
-// the attachments have ended.
+// Close refuses new clients, and waits until the attachments have ended. Close the channel closing first.
 func (s *Attachments) Close() {
 	s.mu.Lock()
-	if !s.closed {
-		s.closed = true
-		close(s.closing)
-	}
+	s.closed = true
 	s.mu.Unlock()
 	s.running.Wait()
 }

@@ -11,10 +11,10 @@ import (
 	"testing"
 	"time"
 
-	"ecs/control/api/route"
 	"ecs/control/api/stream"
 	"ecs/control/relay"
 	"ecs/control/state"
+	"ecs/control/view"
 	"ecs/internal/task"
 	"ecs/proto/api"
 	"ecs/test/fake/apitest"
@@ -41,7 +41,7 @@ func startFollowing(w *apitest.World, id task.ID, outputs stream.Outputs) *follo
 	ctx, cancel := context.WithCancel(context.Background())
 	var running sync.WaitGroup
 	running.Go(func() {
-		r.done <- stream.NewReader(&route.View{Reader: w}, outputs, slog.New(slog.DiscardHandler)).Follow(ctx, id, api.Stdout, send)
+		r.done <- stream.NewReader(&view.View{Reader: w}, outputs, slog.New(slog.DiscardHandler)).Follow(ctx, id, api.Stdout, send)
 	})
 	w.T.Cleanup(func() { cancel(); running.Wait() })
 	return r

@@ -24,7 +24,7 @@ import (
 // Tasks reads tasks from the replicated state as this node has it.
 type Tasks interface {
 	Snapshot() *state.Snapshot
-	// WatchTask also finds items whose records have moved to the object store; see route.View.
+	// WatchTask also finds items whose records have moved to the object store; see view.View.
 	WatchTask(ctx context.Context, id task.ID) (*task.Task, <-chan struct{}, error)
 	// WhyPending returns why a task waits for a node, and its position in the queue. The
 	// reason is empty if the task is not pending or the leader does not answer.

@@ -199,7 +199,7 @@ func TestShutdownClosesAttachments(t *testing.T) {
 	c := w.Attach(id, "")
 	c.ReadUntil("the state of the task", func() bool { return c.Last(func(m *api.AttachMessage) bool { return m.State != nil }) != nil })
 	gone := make(chan struct{})
-	go func() { defer close(gone); w.Handler.Detach() }()
+	go func() { defer close(gone); w.Handler.Close() }()
 	if code := c.Closed(); code != api.CloseRestart {
 		t.Errorf("got code %d, want %d", code, api.CloseRestart)
 	}

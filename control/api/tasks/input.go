@@ -15,6 +15,7 @@ import (
 	"ecs/control/relay"
 	"ecs/control/state"
 	"ecs/control/store/objects"
+	"ecs/control/view"
 	"ecs/internal/task"
 	"ecs/internal/wait"
 	"ecs/proto/api"
@@ -153,9 +154,9 @@ func (h *Resource) forward(r *route.Request, t *task.Task, body *route.Body, tar
 			return r.Context().Err()
 		case body.Begun():
 			h.Log.InfoContext(r.Context(), "could not send files to a task", "task", t.ID, "err", err)
-			return route.NotReady("its node does not answer, or the attempt has ended")
+			return codec.NotReady("its node does not answer, or the attempt has ended")
 		case waiting.Err() != nil:
-			return route.NotReady("it waits for its image, or its node does not answer")
+			return codec.NotReady("it waits for its image, or its node does not answer")
 		}
 		if backoff.Wait(waiting) != nil && r.Context().Err() != nil {
 			return r.Context().Err()
@@ -173,11 +174,11 @@ func patienceOf(r *http.Request) time.Duration {
 
 // placed waits until the task has a live attempt.
 func (h *Resource) placed(ctx context.Context, t *task.Task) (*task.Task, error) {
-	t, err := h.State.AwaitTask(ctx, t, route.Wait{ThroughShutdown: true}, func(t *task.Task) bool { return t.Live() != nil })
+	t, err := h.State.AwaitTask(ctx, t, view.Wait{ThroughShutdown: true}, func(t *task.Task) bool { return t.Live() != nil })
 	switch {
 	case errors.Is(err, context.DeadlineExceeded):
 		why, _ := h.State.WhyPending(context.WithoutCancel(ctx), t)
-		return nil, route.NotReady("it waits for a node: " + why)
+		return nil, codec.NotReady("it waits for a node: " + why)
 	case err == nil && t.State == task.Finished:
 		return nil, route.Refusal(api.CodeStale, "the task has finished")
 	}

@@ -18,16 +18,11 @@ import (
 	"ecs/control/place"
 	"ecs/control/state"
 	"ecs/control/store/inputs"
+	"ecs/control/view"
 	"ecs/internal/access"
 	"ecs/internal/task"
 	"ecs/proto/api"
 )
-
-// Backend changes tasks; see intake.Intake. Errors that a caller can act on are *task.Error.
-type Backend interface {
-	Stop(ctx context.Context, id task.ID, owner string, outcome task.Outcome, reason string, grace time.Duration) (*task.Task, error)
-	MoveDeadline(ctx context.Context, move state.MoveDeadline) (*task.Task, error)
-}
 
 // Inputs sends running programs their standard input and their files; see relay.Relay.
 type Inputs interface {
@@ -38,13 +33,13 @@ type Inputs interface {
 // Resource serves /v2/tasks, apart from the calls into a running task.
 type Resource struct {
 	*route.Env
-	Tasks       Backend
+	Tasks       intake.Changer
 	Inputs      Inputs
 	Agents      stream.Outputs
 	Output      *stream.Reader
 	Attachments *stream.Attachments
 	Keeper      *inputs.Keeper
-	// Discard deletes the output of a finished task from the agent that has it. It may be nil.
+	// Discard deletes the output of a finished task from the agent that has it.
 	Discard func(context.Context, *task.Task) error
 }
 
@@ -213,11 +208,9 @@ func (h *Resource) remove(w http.ResponseWriter, r *route.Request) error {
 		return err
 	}
 	removed := api.RemovedTask{ID: string(t.ID), FreedBytes: state.StoredBytes(t)}
-	if h.Discard != nil {
-		if err := h.Discard(context.WithoutCancel(r.Context()), t); err != nil {
-			h.Log.WarnContext(r.Context(), "an agent keeps the output of a deleted task until its retention ends", "task", t.ID, "err", err)
-			removed.LeftOnAgent = true
-		}
+	if err := h.Discard(context.WithoutCancel(r.Context()), t); err != nil {
+		h.Log.WarnContext(r.Context(), "an agent keeps the output of a deleted task until its retention ends", "task", t.ID, "err", err)
+		removed.LeftOnAgent = true
 	}
 	return route.WriteJSON(w, http.StatusOK, removed)
 }
@@ -250,7 +243,7 @@ func (h *Resource) write(w http.ResponseWriter, r *route.Request, t *task.Task, 
 	if opts.wait > 0 {
 		r.RemoveDeadline()
 		var err error
-		if t, err = h.State.AwaitTask(r.Context(), t, route.Wait{Until: time.Now().Add(opts.wait)}, nil); err != nil && !route.GaveUp(err) {
+		if t, err = h.State.AwaitTask(r.Context(), t, view.Wait{Until: time.Now().Add(opts.wait)}, nil); err != nil && !view.GaveUp(err) {
 			return err
 		}
 	}

@@ -9,8 +9,8 @@ import (
 	"testing"
 	"time"
 
-	"ecs/control/api/route"
 	"ecs/control/state"
+	"ecs/control/view"
 	"ecs/internal/task"
 	"ecs/proto/api"
 	"ecs/test/fake/apitest"
@@ -361,11 +361,11 @@ func submitLike(w *apitest.World, t *task.Task) task.ID {
 func TestDeletedTaskEndsLongPolls(t *testing.T) {
 	w := apitest.NewWorld(t)
 	id := w.Submitted(apitest.Hello)
-	view := &route.View{Reader: w}
+	v := &view.View{Reader: w}
 	pending := w.Snapshot().Task(id)
 	w.Finish(w.Start(id), apitest.Exited(0))
 	w.Apply(state.Forget{Tasks: []task.ID{id}})
-	if _, err := view.AwaitTask(t.Context(), pending, route.Wait{}, nil); !errors.Is(err, &task.Error{Code: task.CodeNotFound}) {
+	if _, err := v.AwaitTask(t.Context(), pending, view.Wait{}, nil); !errors.Is(err, &task.Error{Code: task.CodeNotFound}) {
 		t.Errorf("got %v, want not_found", err)
 	}
 }
@@ -406,7 +406,7 @@ func TestOperatorsSeeAndStopTheTasksOfOthers(t *testing.T) {
 
 func TestOnlyOwnFinishedTasksAreDeleted(t *testing.T) {
 	w := apitest.NewWorld(t, func(c *apitest.Config) {
-		c.Discard = func(context.Context, *task.Task) error { return errors.New("unreachable") }
+		c.DiscardError = errors.New("unreachable")
 	})
 	w.Problem(w.Do(http.MethodDelete, "/v2/tasks/"+string(w.Submitted(apitest.Hello)), ""), http.StatusConflict, api.CodeNotFinished)
 	path := "/v2/tasks/" + string(w.RanBy())

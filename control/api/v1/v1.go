@@ -17,6 +17,7 @@ import (
 	"ecs/control/api/stream"
 	"ecs/control/codec"
 	"ecs/control/intake"
+	"ecs/control/view"
 	"ecs/internal/access"
 	"ecs/internal/task"
 	"ecs/internal/wait"
@@ -80,7 +81,7 @@ func (h *Resource) run(w http.ResponseWriter, r *route.Request) error {
 	if err != nil {
 		return err
 	}
-	t, err := h.State.AwaitTask(r.Context(), got.Task, route.Wait{ThroughShutdown: true}, nil)
+	t, err := h.State.AwaitTask(r.Context(), got.Task, view.Wait{ThroughShutdown: true}, nil)
 	if err != nil {
 		return err
 	}

@@ -74,6 +74,9 @@ func New(cfg Config) (*Source, error) {
 // Current returns the values for this node's current state. The caller must not change them.
 func (s *Source) Current() *Values { return s.current().values }
 
+// Refresh puts the settings of this node's current state into effect at once, instead of when Run notices them.
+func (s *Source) Refresh() { s.current() }
+
 func (s *Source) current() *inEffect {
 	if latest := s.latest.Load(); latest.from == s.cfg.State.Snapshot().Settings() {
 		return latest

@@ -49,7 +49,7 @@ func (c Client) call(ctx context.Context, q request, see func(e Event, more bool
 		return sandbox.Refuse(sandbox.Invalid, "the name of a context must be at most 128 letters, digits, '.', '_' and '-', and not begin with '.'")
 	}
 	answer, err := c.send(ctx, q)
-	for starts := 0; refusedAs(err, sandbox.PortClosed) && starts < maxStarts; starts++ {
+	for starts := 0; sandbox.RefusedAs(err, sandbox.PortClosed) && starts < maxStarts; starts++ {
 		if q.Op == "remove" {
 			return sandbox.Refuse(sandbox.NoCommand, "there is no context %s", q.Context)
 		}
@@ -121,11 +121,6 @@ func (c Client) broken(ctx context.Context, cause error) error {
 		why = p.Detail
 	}
 	return &api.Problem{Code: api.CodeUnreachable, Task: string(c.task.ID), Detail: "the call was cut off after it was sent: " + why}
-}
-
-func refusedAs(err error, kind sandbox.Kind) bool {
-	refusal, ok := errors.AsType[*sandbox.Error](err)
-	return ok && refusal.Kind == kind
 }
 
 // printable makes a text from the sandbox safe for a message.

@@ -79,7 +79,7 @@ func (c Client) start(ctx context.Context) error {
 		if err == nil {
 			return awaitExit(out)
 		}
-		if !refusedAs(err, sandbox.NoProgram) {
+		if !sandbox.RefusedAs(err, sandbox.NoProgram) {
 			return err
 		}
 	}

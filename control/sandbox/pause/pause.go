@@ -39,11 +39,11 @@ type Agents interface {
 
 // Service pauses sandboxes. It works on any control node, and is safe for concurrent use.
 type Service struct {
-	State  interface{ Snapshot() *state.Snapshot }
-	Change func(ctx context.Context, cmd state.Command, what string) error // see peer.Client
-	Images *images.Service
-	Agents Agents
-	Log    *slog.Logger
+	State     interface{ Snapshot() *state.Snapshot }
+	Change    func(ctx context.Context, cmd state.Command, what string) error // see peer.Client
+	Committer *images.Committer
+	Agents    Agents
+	Log       *slog.Logger
 }
 
 // Pause saves and ends the live attempt of an idle task. It returns the task once this node knows that the attempt has ended
@@ -52,7 +52,7 @@ type Service struct {
 func (s *Service) Pause(ctx context.Context, t *task.Task, cause task.PauseCause) (*task.Task, error) {
 	attempt, began := t.Live().AttemptID(t.ID), time.Now()
 	log := s.Log.With("task", t.ID, "attempt", attempt.Attempt, "cid", t.CID, "owner", t.Owner, "cause", cause)
-	err := s.Images.Ready()
+	err := s.Committer.Images.Ready()
 	if err == nil {
 		err = images.Retry(func() error { return s.suspend(ctx, t, cause) })
 	}
@@ -92,15 +92,14 @@ func (s *Service) suspend(ctx context.Context, t *task.Task, cause task.PauseCau
 	if err != nil {
 		return err
 	}
-	committer := images.Committer{Images: s.Images, Agents: s.Agents}
-	image, err := committer.Store(ctx, t, frozen.Base(), frozen)
+	image, err := s.Committer.Store(ctx, t, frozen.Base(), frozen)
 	if err != nil {
 		return err
 	}
 	saved := state.NoteSaved{AttemptID: t.Live().AttemptID(t.ID), Digest: image.Digest, Cause: cause, Freeze: frozen.Freeze()}
 	if err := s.Change(ctx, saved, "record the saved files of task "+string(t.ID)); err != nil {
 		thaw()
-		s.Images.DropUnused(ctx, t.Owner, image.Digest)
+		s.Committer.Images.DropUnused(ctx, t.Owner, image.Digest)
 		return err
 	}
 	if err = frozen.End(); errors.Is(err, relay.ErrSaveBroken) {

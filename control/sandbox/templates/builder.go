@@ -6,16 +6,19 @@
 package templates
 
 import (
+	"cmp"
 	"context"
+	"crypto/rand"
 	"errors"
 	"fmt"
 	"log/slog"
 	"sync"
 	"time"
 
+	"ecs/control/sandbox/tunnel"
 	"ecs/control/state"
 	"ecs/control/store/images"
-	"ecs/internal/sandbox"
+	"ecs/control/view"
 	"ecs/internal/task"
 	"ecs/internal/wait"
 	"ecs/proto/api"
@@ -40,30 +43,57 @@ var (
 type Job struct {
 	Build  *state.Build
 	Recipe Recipe
-	// Task is the build's sandbox, and Client makes the calls into it.
-	Task   *task.Task
-	Client sandbox.Client
-	// Running waits until the sandbox runs, and returns its current record. Its error says why the sandbox has ended.
-	Running func(context.Context) (*task.Task, error)
-	// Login returns the command that runs a login shell as the commands of clients do.
-	Login func(sandbox.Command) sandbox.Command
+	Task   *task.Task // the sandbox in which the steps run
 	// KeyIsValid reports whether the build's key may still be used.
 	KeyIsValid func() bool
 }
 
 // Builder runs builds. Its methods may be called concurrently.
 type Builder struct {
-	Images *images.Service
-	Agents images.Agents
-	Change func(ctx context.Context, cmd state.Command, what string) error
-	Log    *slog.Logger
-	// Stopping is closed when this node shuts down, which breaks the calls into sandboxes off.
-	Stopping <-chan struct{}
+	State     *view.View
+	Dialer    *tunnel.Dialer
+	Committer *images.Committer
+	Change    func(ctx context.Context, cmd state.Command, what string) error
+	Log       *slog.Logger
 
 	mu      sync.Mutex
 	closed  bool
 	cancels map[*Job]context.CancelCauseFunc
 	running sync.WaitGroup
+}
+
+// Claim records the recipe of a build. It returns the build if the caller has to run it, with Start or else Fail. It returns
+// nil if the build was claimed before, or shares the result of an equal one. Other builds may depend on this one from now
+// on, so a client must not be able to end ctx.
+func (b *Builder) Claim(ctx context.Context, start state.StartBuild) (*state.Build, error) {
+	start.Runner = rand.Text()
+	if err := b.Change(ctx, start, "start the build "+start.ID); err != nil {
+		return nil, err
+	}
+	if build := b.State.Snapshot().Images().Build(start.Owner, start.ID); build.Works() && build.Runner == start.Runner {
+		return build, nil
+	}
+	return nil, nil
+}
+
+// Status returns a build, and the build that does its work, which may be the same one or nil. It needs no leader while a
+// build runs, because clients give up if one of their frequent calls fails.
+func (b *Builder) Status(ctx context.Context, owner, id string, now time.Time) (build, worker *state.Build, err error) {
+	find := func() {
+		all := b.State.Snapshot().Images()
+		if build, worker = all.Build(owner, id), nil; build != nil {
+			worker = all.Build(owner, cmp.Or(build.Shares, id))
+		}
+	}
+	if find(); build == nil || build.Status == state.BuildWaiting {
+		err = b.State.Sync(ctx)
+	} else if worker.Works() && worker.Expired(now) {
+		err = b.Change(ctx, state.ExpireBuilds{Owner: owner}, "end a lost build")
+	}
+	if find(); build == nil && err == nil {
+		err = state.ErrNoBuild
+	}
+	return build, worker, err
 }
 
 // Start runs a job in the background, unless the Builder is closed.
@@ -100,7 +130,7 @@ func (b *Builder) Close() {
 
 func (b *Builder) run(ctx context.Context, cancel context.CancelCauseFunc, job *Job) {
 	defer time.AfterFunc(buildWithin, func() { cancel(errTooLong) }).Stop()
-	w := &work{Job: job, committer: images.Committer{Images: b.Images, Agents: b.Agents}, step: BaseStep}
+	w := &work{Job: job, client: b.Dialer.Client(job.Task), dialer: b.Dialer, committer: b.Committer, step: BaseStep}
 	var reporter sync.WaitGroup
 	reporter.Go(func() { cancel(b.keepReporting(ctx, w)) })
 	digest, err := w.build(ctx)
@@ -108,7 +138,7 @@ func (b *Builder) run(ctx context.Context, cancel context.CancelCauseFunc, job *
 		err = context.Cause(ctx)
 	}
 	select {
-	case <-b.Stopping:
+	case <-b.State.Stopping: // the shutdown has ended the calls into the sandbox
 		if err != nil {
 			err = errShutdown
 		}
@@ -126,7 +156,7 @@ func (b *Builder) run(ctx context.Context, cancel context.CancelCauseFunc, job *
 	}
 	b.end(end)
 	if err != nil {
-		b.Images.DropUnused(ctx, end.Owner, digest)
+		b.Committer.Images.DropUnused(ctx, end.Owner, digest)
 	}
 }
 

@@ -22,7 +22,7 @@ func (w *work) asStep(cmd sandbox.Command) sandbox.Command {
 }
 
 func (w *work) loginShell(script string) sandbox.Command {
-	return w.Login(sandbox.Command{Argv: []string{w.shell, "-l", "-c", script}})
+	return keepingPath(sandbox.Command{Argv: []string{w.shell, "-l", "-c", script}})
 }
 
 // run runs a command, whose output goes to the log.
@@ -56,8 +56,8 @@ func (w *work) follow(ctx context.Context, cmd sandbox.Command, take func(sandbo
 	cmd.Name = fmt.Sprint("build-", w.commands)
 	var last tail
 	var at sandbox.Offsets
-	out, err := w.Client.RunAndFollow(ctx, cmd)
-	for reached := time.Now(); ; out, err = w.Client.Follow(ctx, cmd.Name, "", at) {
+	out, err := w.client.RunAndFollow(ctx, cmd)
+	for reached := time.Now(); ; out, err = w.client.Follow(ctx, cmd.Name, "", at) {
 		if err == nil {
 			err = drain(out, func(p sandbox.Piece) {
 				at[p.Stream] = p.Offset + int64(len(p.Data))

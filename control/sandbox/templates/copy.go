@@ -115,7 +115,7 @@ func (w *work) copy(ctx context.Context, s Step) error {
 		return err
 	}
 	err = w.committer.Images.ReadUpload(ctx, w.Build.Owner, s.FilesHash, p.archive, func(archive io.Reader) error {
-		return w.Client.Unpack(ctx, sandbox.Place{Path: "/", User: rootUser}, archive)
+		return w.client.Unpack(ctx, sandbox.Place{Path: "/", User: rootUser}, archive)
 	})
 	if err != nil || owner == rootOwner {
 		return err
@@ -132,8 +132,8 @@ func (w *work) place(ctx context.Context, s Step) (p placement, isFile bool, err
 	source, hasWildcard := fixedPart(s.arg(0))
 	p = placement{source: source, destination: w.absolute(destination)}
 	p.mode, _ = s.mode() // Check has accepted it
-	there, err := w.Client.Stat(ctx, sandbox.Place{Path: p.destination, User: rootUser})
-	if err != nil && !refusedAs(err, sandbox.NoPath) {
+	there, err := w.client.Stat(ctx, sandbox.Place{Path: p.destination, User: rootUser})
+	if err != nil && !sandbox.RefusedAs(err, sandbox.NoPath) {
 		return p, false, err
 	}
 	p.intoDir = strings.HasSuffix(strings.TrimSuffix(destination, "."), "/") || there.Mode.IsDir() || there.LinksToDir

@@ -1,7 +1,6 @@
 package templates
 
 import (
-	"errors"
 	"fmt"
 	"io"
 	"strings"
@@ -17,11 +16,6 @@ type Failure string
 func (f Failure) Error() string { return string(f) }
 
 func failure(format string, args ...any) error { return Failure(fmt.Sprintf(format, args...)) }
-
-func refusedAs(err error, kind sandbox.Kind) bool {
-	refused, ok := errors.AsType[*sandbox.Error](err)
-	return ok && refused.Kind == kind
-}
 
 // drain passes all output to take, and closes it.
 func drain(out *sandbox.Output, take func(sandbox.Piece)) error {

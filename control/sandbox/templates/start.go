@@ -2,6 +2,7 @@ package templates
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"strconv"
 	"strings"
@@ -9,6 +10,7 @@ import (
 
 	"ecs/internal/lazy"
 	"ecs/internal/sandbox"
+	"ecs/internal/task"
 )
 
 // ReadyWithin is how long the ready command of a template may take to succeed. Clients wait 60 s for a new sandbox.
@@ -20,7 +22,7 @@ func AwaitReady(ctx context.Context, box sandbox.Client) error {
 	ctx, cancel := context.WithTimeout(ctx, 2*ReadyWithin) // the container can't be trusted to answer in time
 	defer cancel()
 	out, err := box.Result(ctx, sandbox.OnStartName, ReadyWithin)
-	if refusedAs(err, sandbox.NoCommand) {
+	if sandbox.RefusedAs(err, sandbox.NoCommand) {
 		return nil
 	} else if err != nil {
 		return err
@@ -33,6 +35,20 @@ func AwaitReady(ctx context.Context, box sandbox.Client) error {
 		return failure("the ready command has not succeeded within %s\n%s", ReadyWithin, last)
 	case out.Status.Exit.Code != 0:
 		return failure("the start has failed with the exit code %d\n%s", out.Status.Exit.Code, last)
+	}
+	return nil
+}
+
+// AwaitRestart is AwaitReady for a sandbox that a move or an automatic resume may just have given a new container. It
+// ignores a start command that has failed, so that the owner can enter the sandbox and find out why.
+func AwaitRestart(ctx context.Context, box sandbox.Client, t *task.Task, now time.Time) error {
+	a := t.Live()
+	settled := a != nil && (a.Number == 1 || !a.StartedAt.IsZero() && now.Sub(a.StartedAt) > ReadyWithin)
+	if settled || !task.IsStoredImage(t.Spec.Image) {
+		return nil
+	}
+	if err := AwaitReady(ctx, box); !errors.As(err, new(Failure)) {
+		return err
 	}
 	return nil
 }
@@ -105,10 +121,10 @@ func (w *work) tryStart(ctx context.Context, script string) error {
 		return nil
 	}
 	w.log.say("Trying the start command and the ready command.")
-	out, err := w.Client.Run(ctx, w.asStep(sandbox.OnStart(script)), 0)
+	out, err := w.client.Run(ctx, w.asStep(sandbox.OnStart(script)), 0)
 	if err != nil {
 		return err
 	}
 	out.Close()
-	return AwaitReady(ctx, w.Client)
+	return AwaitReady(ctx, w.client)
 }

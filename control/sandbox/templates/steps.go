@@ -9,6 +9,7 @@ import (
 	"strconv"
 	"strings"
 
+	"ecs/control/sandbox/tunnel"
 	"ecs/control/store/images"
 	"ecs/internal/lazy"
 	"ecs/internal/sandbox"
@@ -21,7 +22,9 @@ const maxVariables = 128 << 10
 // work is a job in progress. Only its log is used by more than one goroutine.
 type work struct {
 	*Job
-	committer images.Committer
+	client    sandbox.Client
+	dialer    *tunnel.Dialer
+	committer *images.Committer
 	log       buildLog
 	step      string // the current one, as clients name it
 	commands  int    // how many have been started
@@ -57,7 +60,7 @@ func (w *work) build(ctx context.Context) (digest string, err error) {
 
 // begin waits for the sandbox, finds its defaults, and adds E2B's user.
 func (w *work) begin(ctx context.Context) error {
-	if _, err := w.Running(ctx); err != nil {
+	if _, err := w.dialer.AwaitRunning(ctx, w.Task); err != nil {
 		return err
 	}
 	found, err := w.ask(ctx, `[ -x `+bash+` ] && printf bash; printf ':%s' "$PWD"`)
@@ -160,7 +163,7 @@ func (w *work) setUser(ctx context.Context, text string) (err error) {
 // save stores the files of the sandbox, with the settings that the steps have made.
 func (w *work) save(ctx context.Context, script string) (digest string, err error) {
 	w.log.say("Saving the files.")
-	now, err := w.Running(ctx)
+	now, err := w.dialer.AwaitRunning(ctx, w.Task)
 	if err != nil {
 		return "", err
 	}

@@ -16,7 +16,7 @@ import (
 	"testing"
 	"time"
 
-	"ecs/control/api"
+	"ecs/control/api/webhooks"
 	"ecs/control/auth"
 	"ecs/control/batch"
 	"ecs/control/relay"
@@ -25,9 +25,9 @@ import (
 	"ecs/internal/access"
 	"ecs/internal/pki/clusterfiles"
 	"ecs/internal/pki/seal"
-	"ecs/internal/telemetry"
 	"ecs/ops/backup"
 	ecsv1 "ecs/proto/ecs/v1"
+	"ecs/test/fake/apitest"
 )
 
 // fewestTasks is how many tasks every tasks.json has at least. It makes sure that an empty list
@@ -148,9 +148,9 @@ func serve(t *testing.T, sn *state.Snapshot, dir string, now time.Time) func(pat
 	log := slog.New(slog.NewTextHandler(t.Output(), &slog.HandlerOptions{Level: slog.LevelError}))
 	noTries := func(context.Context, []string) map[string]*ecsv1.DeliveryTries { return nil }
 	keeping := batch.Keeping{Store: openStore(t, sn, dir, box), Problem: func() error { return nil }, MaxFinished: func() int { return 1000 }}
-	handler := api.New(api.Config{Now: func() time.Time { return now }, Reader: still{sn}, Auth: auth.NewKeyring(file, access.Admin, nil), Sealer: box,
+	handler := apitest.NewHandler(apitest.Config{Now: func() time.Time { return now }, Reader: still{sn}, Auth: auth.NewKeyring(file, access.Admin, nil), Sealer: box,
 		Outputs: relay.New(still{sn}, nil, keeping.Store, log),
-		Batches: batch.New(stillLog{sn: sn}, nil, box, log, keeping), Webhooks: api.Webhooks{Tries: noTries}, Log: log, Stats: telemetry.Discard()})
+		Batches: batch.New(stillLog{sn: sn}, nil, box, log, keeping), Services: apitest.Services{Webhooks: webhooks.Backend{Tries: noTries}, Log: log}})
 	t.Cleanup(handler.Close)
 	cluster := readCluster(t, dir)
 	return func(path string) (answer any) {

@@ -12,7 +12,7 @@ import (
 	"testing"
 	"time"
 
-	"ecs/control/api/tunnel"
+	"ecs/control/sandbox/tunnel"
 	"ecs/control/state"
 	"ecs/internal/portdomain"
 	"ecs/internal/sandbox"

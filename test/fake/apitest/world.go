@@ -24,19 +24,15 @@ import (
 	"ecs/control/store/objects"
 	"ecs/internal/objectstore/storetest"
 	"ecs/internal/task"
-	"ecs/internal/telemetry"
 	"ecs/internal/version"
 	"ecs/proto/api"
 )
-
-// Config is the configuration of the API, which a test may change before its world starts.
-type Config = httpapi.Config
 
 // World is the HTTP port of a control node with a real state machine. The test plays everything else.
 type World struct {
 	*Agent
 	URL     string
-	Handler *httpapi.Handler
+	Handler *Handler
 	Saves   FakeSaves
 
 	beforeUpgrade bool
@@ -61,11 +57,11 @@ func NewWorldOn(t *testing.T, server func(*http.Server), changes ...func(*Config
 			Voters: []api.Voter{{ID: "c1", Addr: "c1:7449", Voter: true, Leader: true}, {ID: "c2", Addr: "c2:7449", Name: "dead-2"}}, Members: []api.Member{{ID: "c1", Role: "control", Zone: "a", Version: "1.2.3", HTTP: "c1:8448"}}}}
 	w := &World{Agent: &Agent{Backend: b, output: make(map[string]*Buffer)}}
 	w.OnExplain = func(context.Context) (string, int, error) { return "0 of 1 nodes can take it", 2, nil }
-	cfg := Config{Tasks: w, Reader: w, Explainer: w, Outputs: w, Inputs: &w.Inputs, Tunnels: &w.Helper, Cluster: w, Images: w, Logs: w, Agents: w, Keys: w, Authority: w, Sealer: Seals{}, Settings: someSettings{},
-		Roster: w, Networks: w, Upgrader: w, Rotate: w.RotateGossipKey,
-		Auth:    Pairs{Alice: "a-secret", Bob: "b-secret", Olga: "o-secret", Root: "r-secret"},
+	cfg := Config{Tasks: w, Reader: w, Explainer: w, Outputs: w, Inputs: &w.Inputs, Tunnels: &w.Helper, Backend: b, Sealer: Seals{}, NewID: w.NewID,
+		Auth: Pairs{Alice: "a-secret", Bob: "b-secret", Olga: "o-secret", Root: "r-secret"}}
+	cfg.Services = Services{Cluster: w, Images: w, Logs: w, Keys: w, Authority: w, Settings: someSettings{}, Roster: w, Upgrader: w, Rotate: w.RotateGossipKey,
 		Metrics: http.HandlerFunc(func(rw http.ResponseWriter, _ *http.Request) { io.WriteString(rw, "ecs_up 1\n") }),
-		Log:     slog.New(slog.NewTextHandler(t.Output(), nil)), NewID: w.NewID, Version: "1.2.3", Stats: telemetry.Discard()}
+		Log:     slog.New(slog.NewTextHandler(t.Output(), nil)), Version: "1.2.3"}
 	cfg.Batches, cfg.Change = w.newBatches(cfg.Log), w.Change
 	cfg.Files = inputs.NewKeeper(nil, nil, cfg.Log)
 	cfg.StoredImages, cfg.Saves = images.New(w, nil, cfg.Log), &w.Saves
@@ -76,7 +72,7 @@ func NewWorldOn(t *testing.T, server func(*http.Server), changes ...func(*Config
 		change(&cfg)
 	}
 	s := httptest.NewUnstartedServer(nil)
-	w.Handler = httpapi.New(cfg)
+	w.Handler = NewHandler(cfg)
 	s.Config = httpapi.NewServer(w.Handler)
 	server(s.Config)
 	s.Start()

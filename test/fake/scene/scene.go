@@ -14,7 +14,6 @@ import (
 
 	"google.golang.org/protobuf/proto"
 
-	"ecs/control/api"
 	"ecs/control/api/cluster"
 	"ecs/control/api/stream"
 	"ecs/control/auth"
@@ -27,6 +26,7 @@ import (
 	"ecs/internal/version"
 	protoapi "ecs/proto/api"
 	ecsv1 "ecs/proto/ecs/v1"
+	"ecs/test/fake/apitest"
 )
 
 // Key and Secret sign in to a scene, with the role operate.
@@ -71,8 +71,9 @@ func New(t testing.TB, agents int) *Scene {
 	s.Pages["node"] = "nodes/worker-1"
 	log := slog.New(slog.DiscardHandler)
 	rest := surroundings{scene: s}
-	server := httptest.NewServer(api.New(api.Config{Reader: rest, Explainer: rest, Cluster: rest, Outputs: rest, Sealer: rest,
-		Batches: s.batches(time.Now()), History: s.history, Auth: auth.NewKeyring(nil, "", rest), Log: log, Version: s.info.Version}))
+	server := httptest.NewServer(apitest.NewHandler(apitest.Config{Reader: rest, Explainer: rest, Outputs: rest, Sealer: rest,
+		Batches: s.batches(time.Now()), Auth: auth.NewKeyring(nil, "", rest),
+		Services: apitest.Services{Cluster: rest, History: s.history, Log: log, Version: s.info.Version}}))
 	t.Cleanup(server.Close)
 	s.URL = server.URL
 	return s

@@ -1,0 +1,167 @@
+// Package envd serves the calls that E2B's clients make to envd, the server for processes and files in E2B's own sandboxes. They
+// are Connect RPC, except for the contents of files.
+package envd
+
+import (
+	"bytes"
+	"context"
+	"encoding/json"
+	"errors"
+	"log/slog"
+	"math"
+	"net/http"
+	"slices"
+	"time"
+
+	"connectrpc.com/connect"
+
+	"ecs/control/api/e2b"
+	"ecs/control/api/route"
+	"ecs/internal/sandbox"
+	"ecs/internal/task"
+	"ecs/proto/api"
+)
+
+// Resource serves the calls.
+type Resource struct{ *e2b.Env }
+
+// Protocol returns the routes of envd, and those of other services inside a sandbox.
+func (h *Resource) Protocol(others []route.Route) route.Protocol {
+	const all = route.AnyMethod // Connect refuses the wrong methods by itself
+	return newSigners(h).accept(h.NewProtocol(e2b.Enters, slices.Concat(others, []route.Route{
+		{Method: "GET", Path: "/health", Handle: h.health},
+		{Method: "GET", Path: "/files", Handle: h.download, Audit: route.AuditAlways},
+		{Method: "POST", Path: "/files", Handle: h.upload, Body: route.BodyLimit{Bytes: math.MaxInt64, Within: time.Hour}},
+		{Method: all, Path: e2b.ProcessService + "Start", Handle: streaming(h, call.start)},
+		{Method: all, Path: e2b.ProcessService + "Connect", Handle: streaming(h, call.connect)},
+		{Method: all, Path: e2b.ProcessService + "List", Handle: unary(h, call.list), Frees: true},
+		{Method: all, Path: e2b.ProcessService + "SendSignal", Handle: unary(h, call.sendSignal), Frees: true},
+		{Method: all, Path: e2b.ProcessService + "SendInput", Handle: unary(h, call.sendInput), Audit: route.AuditNever},
+		{Method: all, Path: e2b.ProcessService + "Update", Handle: unary(h, call.update), Audit: route.AuditNever},
+		{Method: all, Path: e2b.ProcessService + "CloseStdin", Handle: unary(h, call.closeStdin)},
+		{Method: all, Path: e2b.FilesService + "Stat", Handle: unary(h, call.stat)},
+		{Method: all, Path: e2b.FilesService + "MakeDir", Handle: unary(h, call.makeDir)},
+		{Method: all, Path: e2b.FilesService + "Move", Handle: unary(h, call.move)},
+		{Method: all, Path: e2b.FilesService + "Remove", Handle: unary(h, call.remove)},
+		{Method: all, Path: e2b.FilesService + "ListDir", Handle: unary(h, call.listDir)},
+		{Method: all, Path: e2b.FilesService + "WatchDir", Handle: watching(h)},
+		{Method: all, Path: e2b.FilesService + "CreateWatcher", Handle: unary(h, call.createWatcher)},
+		{Method: all, Path: e2b.FilesService + "GetWatcherEvents", Handle: unary(h, call.getWatcherEvents), Audit: route.AuditNever},
+		{Method: all, Path: e2b.FilesService + "RemoveWatcher", Handle: unary(h, call.removeWatcher)},
+	})))
+}
+
+// maxPath is how many bytes of a path the kernel accepts.
+const maxPath = 4095
+
+// jsonCodec lets Connect carry plain Go types. E2B's clients always use JSON, so no code has to be
+// generated. Its value is its name in Content-Type.
+type jsonCodec string
+
+// Name implements connect.Codec.
+func (c jsonCodec) Name() string { return string(c) }
+
+// Marshal implements connect.Codec.
+func (jsonCodec) Marshal(message any) ([]byte, error) { return json.Marshal(message) }
+
+// Unmarshal refuses unknown members, so that no option of a newer client is ignored.
+func (jsonCodec) Unmarshal(text []byte, message any) error {
+	d := json.NewDecoder(bytes.NewReader(text))
+	d.DisallowUnknownFields()
+	return d.Decode(message)
+}
+
+func rpcOptions() connect.HandlerOption {
+	return connect.WithHandlerOptions(connect.WithCodec(jsonCodec("json")), connect.WithCodec(jsonCodec("json; charset=utf-8")),
+		connect.WithReadMaxBytes(e2b.MaxBody), connect.WithCompression("gzip", nil, nil))
+}
+
+// requestKey is the key of the HTTP request in the context of a call of Connect.
+type requestKey struct{}
+
+// empty is a message without members.
+type empty struct{}
+
+// call is one request into a sandbox.
+type call struct {
+	sandbox.Client
+	*e2b.Env
+	task    *task.Task
+	request *route.Request
+	user    string // the user in the sandbox; empty: the image's default user
+}
+
+// enter finds the sandbox that a request names.
+func (h *Resource) enter(r *route.Request) (call, error) {
+	t, err := h.Find(r, r.Header.Get(e2b.HeaderSandbox))
+	user, _, _ := r.BasicAuth() // clients name the user in this way, without a password
+	return call{Client: h.Sandboxes.Dialer.Client(t), Env: h.Env, task: t, request: r, user: user}, err
+}
+
+// health says whether a sandbox runs. It makes a call, because the cluster may not know yet that a machine is lost.
+// Like any call, that resumes a sandbox with autoResume. OpenAI's SDK for Python would otherwise start its session anew.
+func (h *Resource) health(w http.ResponseWriter, r *route.Request) error {
+	client, err := h.enter(r)
+	if err != nil {
+		return err
+	}
+	if !client.task.Moving() {
+		_, err = client.List(r.Context())
+	}
+	if errors.Is(err, &api.Problem{Code: api.CodeRestarted}) {
+		_, err = client.List(r.Context()) // this finds out whether it was paused or moved
+	}
+	if client.task.State == task.Running && errors.Is(err, &api.Problem{Code: api.CodeNotReady}) {
+		err = nil // its files are being saved, or it has begun to move
+	}
+	return route.NoContent(w, err)
+}
+
+// auditFile notes a file for the audit record. If a request has several files, each gets a record.
+func (c call) auditFile(at sandbox.Place) {
+	if c.request.Details != nil {
+		c.Audit.Begun(c.request)
+	}
+	c.request.Details = []slog.Attr{slog.String("file", at.Path[:min(len(at.Path), maxPath)]), slog.String("user", at.User[:min(len(at.User), maxPath)])}
+}
+
+// inSandbox enters the sandbox of a call, and converts the error of do.
+func (h *Resource) inSandbox(ctx context.Context, do func(call) error) error {
+	c, err := h.enter(ctx.Value(requestKey{}).(*route.Request))
+	if err == nil {
+		err = do(c)
+	}
+	switch {
+	case err == nil:
+		return nil
+	case errors.Is(ctx.Err(), context.DeadlineExceeded):
+		return errTimeout()
+	}
+	return h.RPCError(c.request, err)
+}
+
+// unary returns the handler of a procedure with one answer.
+func unary[Q, A any](h *Resource, serve func(call, context.Context, *Q) (*A, error)) route.Handler {
+	return procedure(connect.NewUnaryHandlerSimple("", func(ctx context.Context, q *Q) (answer *A, err error) {
+		err = h.inSandbox(ctx, func(c call) (err error) {
+			answer, err = serve(c, ctx, q)
+			return err
+		})
+		return answer, err
+	}, rpcOptions()))
+}
+
+// streaming returns the handler of a procedure that answers with the events of a process.
+func streaming[Q any](h *Resource, serve func(call, context.Context, *Q, *events) error) route.Handler {
+	return procedure(connect.NewServerStreamHandlerSimple("", func(ctx context.Context, q *Q, to *connect.ServerStream[eventMessage]) error {
+		return h.inSandbox(ctx, func(c call) error { return serve(c, ctx, q, &events{to: to}) })
+	}, rpcOptions()))
+}
+
+// procedure returns the handler of a route that Connect serves.
+func procedure(served *connect.Handler) route.Handler {
+	return func(w http.ResponseWriter, r *route.Request) error {
+		served.ServeHTTP(w, r.WithContext(context.WithValue(r.Context(), requestKey{}, r)))
+		return nil
+	}
+}

@@ -1,0 +1,225 @@
+package envd
+
+import (
+	"cmp"
+	"iter"
+	"net/http"
+	"slices"
+	"time"
+
+	lru "github.com/hashicorp/golang-lru/v2"
+
+	"ecs/control/api/e2b"
+	"ecs/control/api/route"
+	"ecs/control/auth"
+	"ecs/control/limit"
+	"ecs/control/state"
+	"ecs/internal/access"
+	"ecs/internal/task"
+	"ecs/internal/wait"
+	"ecs/proto/api"
+)
+
+const (
+	// recentSigners is how many tokens are tried before a search.
+	recentSigners = 256
+	// maxComputed is how many tokens are kept from one search to the next. Each takes about 300 bytes.
+	maxComputed = 50_000
+	// maxTeamPairs limits the product of a team's keys and sandboxes up to which a search tries every pair. Beyond it, only the
+	// key that has created each sandbox is tried, so that no team can make searches slow for the others.
+	maxTeamPairs = 20_000
+	// After a search, the next one waits searchRest times as long as it took. So searches use at most a quarter of a core.
+	searchRest = 3
+	// Of one address, maxSearches requests may wait for their turn, each for up to searchWait.
+	maxSearches, searchWait = 64, 10 * time.Second
+)
+
+// signer is what an access token stands for.
+type signer struct{ key, sandbox string }
+
+// signers finds out who has signed an address. At the API's own host, such an address names neither its key nor its sandbox, so
+// the only way is to try access tokens. Anybody can cause that, so searches run one at a time, and failed ones are limited by IP address.
+// Sandboxes in use need no search. The methods may be called concurrently.
+type signers struct {
+	api       *Resource
+	recent    *lru.Cache[string, signer] // by token, which may have become invalid
+	addresses *limit.Limiter
+	turn      chan time.Time          // unless a search runs, it holds the time at which the next may begin
+	computed  map[signer]stampedToken // belongs to the search that has the turn
+}
+
+// stampedToken is an access token, with the stamp that its key had; see auth.Authenticator.
+type stampedToken struct{ token, stamp string }
+
+func newSigners(h *Resource) *signers {
+	s := &signers{api: h, addresses: limit.New(limit.MaxCallers), turn: make(chan time.Time, 1), computed: map[signer]stampedToken{}}
+	s.recent, _ = lru.New[string, signer](recentSigners) // fails only for a size below 1
+	s.turn <- time.Time{}
+	return s
+}
+
+// accept makes a protocol accept signed addresses, and remembers the tokens of its other calls.
+func (s *signers) accept(p route.Protocol) route.Protocol {
+	p.Routes = append(p.Routes, route.Route{Method: "OPTIONS", Path: "/files", Role: route.Anybody, Handle: preflight, Query: route.AnyQuery, Audit: route.AuditNever})
+	byToken, refuse := p.Identify, p.Refuse
+	p.Refuse = func(w http.ResponseWriter, r *route.Request, err error) {
+		shareIfSigned(w, r)
+		refuse(w, r, err)
+	}
+	p.Identify = func(r *route.Request) (access.Principal, error) {
+		if r.Route.Role == route.Anybody {
+			return access.Principal{}, nil
+		}
+		if isSigned(r) {
+			return s.identify(r)
+		}
+		who, err := byToken(r)
+		if err == nil && (e2b.IsRPC(r.Request) || r.Route.Path == "/files") {
+			s.recent.Add(r.Header.Get(e2b.HeaderToken), signer{who.Key, r.Header.Get(e2b.HeaderSandbox)})
+		}
+		return who, err
+	}
+	return p
+}
+
+// identify checks the signature of a request, and sets the header that names its sandbox.
+func (s *signers) identify(r *route.Request) (who access.Principal, err error) {
+	r.Action = r.Route.Name
+	signed, err := parseSignature(r.Method, r.URL.Query(), s.api.Now())
+	if err != nil {
+		return who, s.api.Gate.Refuse(r, err.Error())
+	}
+	end, err := s.api.Gate.Callers.Address(r.Address(), time.Now())
+	if err != nil {
+		return who, err
+	}
+	defer func() { end(err == nil) }()
+	if who, ok := s.try(r, signed, s.likely(r, signed)); ok {
+		return who, nil
+	}
+	return s.search(r, signed)
+}
+
+// try returns the principal of the candidate whose present token has made the signature.
+func (s *signers) try(r *route.Request, signed *signature, candidates iter.Seq[signer]) (access.Principal, bool) {
+	named := r.Header.Get(e2b.HeaderSandbox)
+	for c := range candidates {
+		if token, who, valid := s.api.Tokens.Expected(c.key, e2b.AccessTo(c.sandbox)); valid && signed.madeWith(token) && (named == "" || named == c.sandbox) {
+			s.recent.Add(token, c)
+			r.Header.Set(e2b.HeaderSandbox, c.sandbox)
+			return who, true
+		}
+	}
+	return access.Principal{}, false
+}
+
+// likely yields the candidates that cost little to find.
+func (s *signers) likely(r *route.Request, signed *signature) iter.Seq[signer] {
+	return func(yield func(signer) bool) {
+		if t := s.api.State.Snapshot().UnfinishedTask(task.ID(r.Header.Get(e2b.HeaderSandbox))); t != nil && !yield(signer{t.Submitter(), string(t.ID)}) {
+			return
+		}
+		for _, token := range slices.Backward(s.recent.Keys()) {
+			if signed.madeWith(token) {
+				if c, ok := s.recent.Peek(token); ok {
+					yield(c)
+				}
+				return
+			}
+		}
+	}
+}
+
+// search waits for its turn, and tries all candidates.
+func (s *signers) search(r *route.Request, signed *signature) (nobody access.Principal, err error) {
+	mayGuess := func() error { return s.addresses.Check(r.Address(), auth.Guesses(), auth.LimitGuesses, time.Now()) }
+	if err := mayGuess(); err != nil {
+		return nobody, err
+	}
+	end, err := s.addresses.Take(r.Address(), limit.Bound{AtOnce: maxSearches}, [2]string{"", "signature_concurrency"}, time.Now())
+	if err != nil {
+		return nobody, err
+	}
+	defer end()
+	behind := s.api.State.Sync(r.Context()) // the sandbox may be new; those that this node knows need no leader
+	var next time.Time
+	select {
+	case next = <-s.turn:
+		defer func() { s.turn <- next }()
+	case <-time.After(searchWait):
+		return nobody, &e2b.Error{Status: http.StatusServiceUnavailable, Message: "too many signed addresses wait to be checked; try again", RetryAfter: time.Second}
+	case <-r.Context().Done():
+		return nobody, r.Context().Err()
+	}
+	if who, ok := s.try(r, signed, s.likely(r, signed)); ok { // an earlier turn may have found the same sandbox
+		return who, nil
+	}
+	if err := cmp.Or(wait.Sleep(r.Context(), time.Until(next)), mayGuess()); err != nil {
+		return nobody, err
+	}
+	began := time.Now()
+	who, ok := s.try(r, signed, s.matching(signed, allSigners(s.api.State.Snapshot(), task.ID(r.Header.Get(e2b.HeaderSandbox)))))
+	if next = time.Now().Add(searchRest * time.Since(began)); ok {
+		return who, nil
+	}
+	s.addresses.Spend(r.Address(), auth.Guesses(), time.Now())
+	return nobody, cmp.Or[error](behind, route.Refusal(api.CodeUnauthorized, "the signature is wrong, or its sandbox has ended, or its key was revoked; make a new address"))
+}
+
+// matching yields the candidates whose token has made the signature. It keeps the tokens, because computing one takes
+// several times as long as trying it.
+func (s *signers) matching(signed *signature, candidates iter.Seq[signer]) iter.Seq[signer] {
+	return func(yield func(signer) bool) {
+		stamps := map[string]string{} // by key; empty if that is not valid
+		for c := range candidates {
+			if _, known := stamps[c.key]; !known {
+				_, stamps[c.key], _ = s.api.Gate.Keys.Holder(c.key)
+			}
+			its, known := s.computed[c]
+			if !known || its.stamp != stamps[c.key] {
+				if len(s.computed) == maxComputed {
+					clear(s.computed) // most of them belong to sandboxes that have ended
+				}
+				its.stamp = stamps[c.key]
+				its.token, _, _ = s.api.Tokens.Expected(c.key, e2b.AccessTo(c.sandbox))
+				s.computed[c] = its
+			}
+			if signed.madeWith(its.token) && !yield(c) {
+				return
+			}
+		}
+	}
+}
+
+// allSigners yields each sandbox with the key that has created it, and then with the other keys of its team.
+// If only is not empty, it names the one sandbox to consider.
+func allSigners(sn *state.Snapshot, only task.ID) iter.Seq[signer] {
+	return func(yield func(signer) bool) {
+		keys, sandboxes := map[string][]string{}, map[string][]*task.Task{} // by team
+		for k := range sn.Keys() {
+			if k.Team != "" && k.Counts() {
+				keys[k.Owner()] = append(keys[k.Owner()], k.ID)
+			}
+		}
+		for t := range sn.Unfinished() {
+			if t.Spec.Idle && (only == "" || only == t.ID) {
+				if !yield(signer{t.Submitter(), string(t.ID)}) {
+					return
+				}
+				sandboxes[t.Owner] = append(sandboxes[t.Owner], t)
+			}
+		}
+		for team, members := range keys {
+			if len(members)*len(sandboxes[team]) > maxTeamPairs {
+				continue
+			}
+			for _, t := range sandboxes[team] {
+				for _, key := range members {
+					if key != t.Submitter() && !yield(signer{key, string(t.ID)}) {
+						return
+					}
+				}
+			}
+		}
+	}
+}

@@ -1,0 +1,170 @@
+package envd
+
+import (
+	"compress/gzip"
+	"io"
+	"mime"
+	"mime/multipart"
+	"net/http"
+	"path"
+	"strings"
+
+	"ecs/control/api/e2b"
+	"ecs/control/api/route"
+	"ecs/internal/sandbox"
+)
+
+// maxUploaded limits the total length of the paths in one upload, in bytes, because the answer lists them all in memory.
+const maxUploaded = 1 << 20
+
+// placeOf returns the file that the query of a request names.
+func placeOf(r *route.Request) sandbox.Place {
+	return sandbox.Place{Path: r.Query.Get("path"), User: r.Query.Get("username")}
+}
+
+// shareIfSigned lets a page of any origin read the answer to a signed address. No cookie adds to the rights of such an address.
+func shareIfSigned(w http.ResponseWriter, r *route.Request) {
+	if isSigned(r) {
+		w.Header().Set("Access-Control-Allow-Origin", "*")
+	}
+}
+
+// preflight lets a browser send an upload of any type to a signed address. The signature is checked with the upload itself.
+func preflight(w http.ResponseWriter, r *route.Request) error {
+	shareIfSigned(w, r)
+	w.Header().Set("Access-Control-Allow-Headers", "Content-Type, Content-Encoding")
+	return route.NoContent(w, nil)
+}
+
+// markAsDownload keeps browsers from showing a file, and from using it as a script or a style. With a signed address, they
+// can load a hostile file at the dashboard's origin.
+func markAsDownload(header http.Header, name string) {
+	header.Set("Content-Type", "application/octet-stream")
+	header.Set("X-Content-Type-Options", "nosniff")
+	header.Set("Content-Security-Policy", "sandbox; default-src 'none'")
+	header.Set("Content-Disposition", mime.FormatMediaType("attachment", map[string]string{"filename": name}))
+}
+
+func (h *Resource) download(w http.ResponseWriter, r *route.Request) error {
+	shareIfSigned(w, r)
+	at := placeOf(r)
+	if at.Path == "" {
+		return e2b.Invalid("the parameter path is missing")
+	}
+	client, err := h.enter(r)
+	if err != nil {
+		return err
+	}
+	client.auditFile(at)
+	content, _, err := client.ReadFile(r.Context(), at)
+	if err != nil {
+		return err
+	}
+	defer content.Close()
+	markAsDownload(w.Header(), path.Base(at.Path))
+	w.WriteHeader(http.StatusOK)
+	if _, err := io.Copy(w, content); err != nil {
+		panic(http.ErrAbortHandler) // so that the client does not mistake a partial download for the whole file
+	}
+	return nil
+}
+
+// uploaded describes a file that was written.
+type uploaded struct {
+	Name string `json:"name"`
+	Type string `json:"type"`
+	Path string `json:"path"`
+}
+
+func (h *Resource) upload(w http.ResponseWriter, r *route.Request) error {
+	shareIfSigned(w, r)
+	client, err := h.enter(r)
+	if err != nil {
+		return err
+	}
+	body, err := uploadBody(r)
+	if err != nil {
+		return err
+	}
+	files, size := []uploaded{}, 0
+	err = eachFile(r.Header.Get("Content-Type"), body, placeOf(r), func(at sandbox.Place, content io.Reader) error {
+		if size > maxUploaded {
+			return e2b.Invalid("the request has too many files; the first %d were written", len(files))
+		}
+		client.auditFile(at)
+		e, err := client.WriteFile(r.Context(), at, 0, sent{content})
+		files, size = append(files, uploaded{Name: path.Base(e.Path), Type: "file", Path: e.Path}), size+len(e.Path)+1
+		return err
+	})
+	if err != nil {
+		return err
+	}
+	return route.WriteJSON(w, http.StatusOK, files)
+}
+
+// uploadBody returns the body without its compression. Only the sandbox's disk limits its size.
+func uploadBody(r *route.Request) (body io.Reader, err error) {
+	compressed := strings.EqualFold(r.Header.Get("Content-Encoding"), "gzip")
+	if compressed {
+		r.Header.Del("Content-Encoding")
+	}
+	body, err = r.OpenBody()
+	if err != nil || !compressed {
+		return body, err
+	}
+	if body, err = gzip.NewReader(body); err != nil {
+		return nil, unreadable(err)
+	}
+	return body, nil
+}
+
+// eachFile calls write for each file in the body of an upload. If at has no path, each part of a
+// form has its own.
+func eachFile(contentType string, body io.Reader, at sandbox.Place, write func(sandbox.Place, io.Reader) error) error {
+	kind, params, _ := mime.ParseMediaType(contentType)
+	switch {
+	case kind == "application/octet-stream" && at.Path == "":
+		return e2b.Invalid("the parameter path is missing")
+	case kind == "application/octet-stream":
+		return write(at, body)
+	case kind != "multipart/form-data":
+		return e2b.Invalid("the Content-Type must be multipart/form-data or application/octet-stream")
+	}
+	for form, first := multipart.NewReader(body, params["boundary"]), true; ; first = false {
+		part, err := form.NextRawPart()
+		if err == io.EOF {
+			return nil
+		}
+		if err != nil {
+			return unreadable(err)
+		}
+		name, isFile := fileName(part.Header.Get("Content-Disposition"), params["boundary"])
+		to := at
+		if at.Path == "" {
+			to.Path = name
+		}
+		switch {
+		case !isFile || to.Path == "":
+			return e2b.Invalid("each part of the form must have the name file, and a path as its file name")
+		case at.Path != "" && !first:
+			return e2b.Invalid("a form with several files must not have the parameter path")
+		}
+		if err := write(to, part); err != nil {
+			return err
+		}
+	}
+}
+
+// sent wraps the body of an upload. It reports read errors as the client's fault, and not as failures of the sandbox.
+type sent struct{ from io.Reader }
+
+// Read implements io.Reader.
+func (s sent) Read(p []byte) (int, error) {
+	n, err := s.from.Read(p)
+	if err != nil && err != io.EOF {
+		err = unreadable(err)
+	}
+	return n, err
+}
+
+func unreadable(err error) error { return e2b.Invalid("the body cannot be read: %v", err) }

@@ -1,0 +1,104 @@
+package lifecycle
+
+import (
+	"net/http"
+	"slices"
+
+	"ecs/control/api/e2b"
+	"ecs/control/api/route"
+	"ecs/control/state"
+	"ecs/internal/access"
+	"ecs/internal/hostlist"
+	"ecs/internal/task"
+)
+
+// networkInfo is the member network of a sandbox's description.
+type networkInfo struct {
+	Allow    []string `json:"allowOut,omitzero"`
+	Deny     []string `json:"denyOut,omitzero"`
+	Public   bool     `json:"allowPublicTraffic"`
+	PortHost string   `json:"maskRequestHost,omitempty"`
+}
+
+func describeNetwork(s *task.Spec, allowPublic bool) *networkInfo {
+	info := &networkInfo{Public: allowPublic && len(s.PublicPorts) > 0, PortHost: s.PortHost}
+	if s.Network == task.NetworkHosts {
+		q := rulesOf(s.AllowHosts)
+		info.Allow, info.Deny = q.Allow, q.Deny
+	}
+	return info
+}
+
+// firstNetwork returns the network and the list of a new sandbox. alwaysList is the setting e2b_host_lists.
+func firstNetwork(q rules, c *access.Ceilings, alwaysList bool) (task.Network, []string, error) {
+	hosts, err := hostsWithin(q, c)
+	switch {
+	case err != nil:
+		return "", nil, err
+	case len(hosts) == 0 && !state.InNetworks(c, task.NetworkHosts):
+		return task.NetworkNone, nil, nil
+	case alwaysList || q.hasEntries():
+		return task.NetworkHosts, hosts, nil
+	case len(hosts) == 0:
+		return task.NetworkNone, nil, nil
+	case len(c.Hosts) > 0:
+		return task.NetworkHosts, hosts, nil
+	case q.demandsInternet():
+		return task.NetworkEgress, nil, nil
+	}
+	return "", nil, nil // admission chooses the widest network that the key may use
+}
+
+// hostsWithin returns the list for some rules. Where they leave the internet open by default, it has only what the
+// ceilings allow. Whatever the caller has asked for explicitly stays in the list, so that the ceilings refuse it.
+func hostsWithin(q rules, c *access.Ceilings) ([]string, error) {
+	list, byDefault, err := q.hosts()
+	if err != nil || !byDefault {
+		return list.Strings(), err
+	}
+	hosts := list.Strings()
+	explicit := hosts[1:] // all but the entry *
+	switch offline := !state.InNetworks(c, task.NetworkHosts) || c.Hosts != nil && len(c.Hosts) == 0; {
+	case offline && !q.demandsInternet():
+		return slices.DeleteFunc(list[1:], hostlist.Entry.IsException).Strings(), nil
+	case offline, state.ForbiddenHost(c, hosts) == "":
+		return hosts, nil
+	case list.HasExceptions(): // the names of the ceiling would win over them
+		return nil, &e2b.Error{Status: http.StatusForbidden, Message: "your key is limited to a list of hosts, from which denyOut cannot take subnets away: " +
+			"leave denyOut out to get that list, or pass denyOut: ['" + allTraffic + "'] and name the hosts in allowOut"}
+	case state.ForbiddenHost(c, explicit) != "":
+		return explicit, nil
+	}
+	return c.Hosts, nil // also for allowInternetAccess: true, which frameworks send by themselves
+}
+
+// updateNetwork replaces all rules of a sandbox, and answers when they are enforced.
+func (h *Resource) updateNetwork(w http.ResponseWriter, r *route.Request) error {
+	q, err := parseRules(r.Body)
+	if err != nil {
+		return err
+	}
+	t, err := h.FindCurrent(r, r.PathValue("id"))
+	if err != nil {
+		return err
+	}
+	if t.Spec.Network != task.NetworkHosts {
+		return errNoList(t.Spec.Network)
+	}
+	hosts, err := hostsWithin(q, ceilingsOf(h.Env, r))
+	if err == nil {
+		r.Details = route.HostDetails(hosts)
+		_, err = h.Sandboxes.Network.SetHosts(r.Context(), t, hosts)
+	}
+	return route.NoContent(w, err)
+}
+
+// errNoList refuses to change a sandbox. It names the rule that gives a list with the same reach as the sandbox's network.
+func errNoList(network task.Network) *e2b.Error {
+	member := "allowOut"
+	if network == task.NetworkNone {
+		member = "denyOut"
+	}
+	return &e2b.Error{Status: http.StatusConflict, Message: "the network of this sandbox cannot be changed, because it has started without a list of hosts: " +
+		"create it with network: { " + member + ": ['" + allTraffic + "'] }, or have an admin give all new sandboxes a list with `ecsctl cluster set e2b_host_lists=true`"}
+}

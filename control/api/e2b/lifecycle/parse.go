@@ -1,0 +1,93 @@
+package lifecycle
+
+import (
+	"cmp"
+	"encoding/json"
+	"io"
+	"maps"
+	"slices"
+	"time"
+
+	"ecs/control/api/e2b"
+	"ecs/control/api/e2b/templates"
+	"ecs/control/codec"
+)
+
+// Spec describes a new sandbox.
+type Spec struct {
+	Template string
+	Timeout  time.Duration // counted from the start; 0: DefaultTimeout, capped at the key's ceiling
+	Env      []string      // KEY=value
+	Metadata map[string]string
+	rules
+
+	// These are left out of the JSON if they are false, so that the idempotency keys of earlier releases still match.
+	AutoPause, AutoResume, KeepMemory bool   `json:",omitzero"`
+	PortHost                          string `json:",omitzero"`
+	// Public is always left out, because earlier releases accepted and ignored it.
+	Public bool `json:"-"`
+}
+
+// DefaultTimeout is how long a sandbox lives unless its caller says otherwise.
+const DefaultTimeout = 5 * time.Minute
+
+// parseWithTimeout is like e2b.ParseMembers, and also returns the member timeout, or 0 if that is absent.
+func parseWithTimeout(body io.Reader, others map[string]any) (time.Duration, error) {
+	var seconds *int32
+	known := map[string]any{"timeout": &seconds}
+	maps.Copy(known, others)
+	if err := e2b.ParseMembers(body, known); err != nil || seconds == nil {
+		return 0, err
+	}
+	if *seconds < 1 {
+		return 0, e2b.Invalid("the timeout must be at least one second")
+	}
+	return time.Duration(*seconds) * time.Second, nil
+}
+
+// parseSpec parses the body that creates a sandbox.
+func parseSpec(body io.Reader) (s Spec, err error) {
+	var env map[string]string
+	var autoResume struct{ Enabled bool }
+	var network map[string]json.RawMessage
+	var secure bool // accepted but ignored, because every sandbox has an access token
+	s.Timeout, err = parseWithTimeout(body, map[string]any{"templateID": &s.Template, "envVars": &env,
+		"metadata": &s.Metadata, "allow_internet_access": &s.Internet, "allowInternetAccess": &s.Internet, "secure": &secure,
+		"autoPause": &s.AutoPause, "autoPauseMemory": &s.KeepMemory, "autoResume": &autoResume, "network": &network})
+	if err == nil {
+		err = s.readNetwork(network)
+	}
+	if err != nil {
+		return s, err
+	}
+	s.Template, s.AutoResume = cmp.Or(s.Template, templates.Base), autoResume.Enabled
+	s.Env, err = e2b.Variables(env)
+	return s, err
+}
+
+func (s *Spec) readNetwork(network map[string]json.RawMessage) error {
+	err := e2b.ReadMembers(network, map[string]any{"allowPublicTraffic": &s.Public, "maskRequestHost": &s.PortHost, "allowOut": &s.Allow, "denyOut": &s.Deny})
+	if err == nil && !codec.ValidPortHost(s.PortHost) {
+		return e2b.Invalid("maskRequestHost %s", codec.PortHostForm)
+	}
+	return err
+}
+
+// parseRules parses the body that changes a sandbox's network. It refuses a missing body, because a sandbox without rules reaches everything.
+func parseRules(body io.Reader) (q rules, err error) {
+	var members map[string]json.RawMessage
+	if text, err := io.ReadAll(body); err != nil || json.Unmarshal(text, &members) != nil || members == nil {
+		return q, e2b.Invalid("the body must be a JSON object")
+	}
+	known := map[string]any{"allowOut": &q.Allow, "denyOut": &q.Deny, "allow_internet_access": &q.Internet, "allowInternetAccess": &q.Internet}
+	if err := e2b.ReadMembers(members, known); err != nil || q.hasEntries() || q.Internet != nil {
+		return q, err
+	}
+	// An unknown member that says "off" is probably meant to close the network, and ignoring it would open that.
+	for _, name := range slices.Sorted(maps.Keys(members)) {
+		if known[name] == nil && e2b.LackingMembers[name] == "" && string(members[name]) != "null" {
+			return q, e2b.Invalid("the member %.64q is not a rule; send denyOut: ['%s'] to close the network, or {} to open it", name, allTraffic)
+		}
+	}
+	return q, nil
+}

@@ -1,0 +1,87 @@
+package lifecycle
+
+import (
+	"errors"
+	"log/slog"
+	"net/http"
+	"time"
+
+	"ecs/control/api/e2b"
+	"ecs/control/api/route"
+	"ecs/control/sandbox"
+	"ecs/internal/task"
+)
+
+func (h *Resource) pause(w http.ResponseWriter, r *route.Request) error {
+	var memory bool
+	if err := e2b.ParseMembers(r.Body, map[string]any{"memory": &memory}); err != nil {
+		return err
+	}
+	if memory && !sdkBefore(r.UserAgent(), explicitPauseMemory) {
+		return e2b.Unsupported(e2b.KeepingMemory)
+	}
+	t, err := h.FindCurrent(r, r.PathValue("id"))
+	if err != nil {
+		return err
+	}
+	if t.Paused != nil && t.Paused.Cause != task.PauseLost { // clients take 409 for a success
+		return &e2b.Error{Status: http.StatusConflict, Message: "the sandbox is paused already: " + t.Paused.Reason}
+	}
+	_, err = h.Sandboxes.Lifecycle.Pause(r.Context(), t)
+	return route.NoContent(w, err)
+}
+
+// connect resumes a paused sandbox. If the sandbox runs, it extends its deadline to the requested timeout.
+func (h *Resource) connect(w http.ResponseWriter, r *route.Request) error {
+	timeout, err := parseWithTimeout(r.Body, nil)
+	if err != nil {
+		return err
+	}
+	t, err := h.FindCurrent(r, r.PathValue("id"))
+	if err != nil {
+		return err
+	}
+	status := http.StatusOK
+	if t.Paused == nil && !sandbox.IsResuming(t) && timeout > 0 {
+		r.Details = []slog.Attr{slog.Duration("in", timeout)}
+		if t, err = h.Sandboxes.Launcher.Extend(r.Context(), t, timeout); errors.Is(err, &task.Error{Code: task.CodePaused}) {
+			t, err = h.FindCurrent(r, r.PathValue("id")) // it has been paused in the meantime
+		}
+	}
+	if err == nil && (t.Paused != nil || sandbox.IsResuming(t)) {
+		status = http.StatusCreated
+		t, err = h.wake(r, t, timeout)
+	}
+	if err != nil {
+		return err
+	}
+	return h.answer(w, r, status, t)
+}
+
+// resume is the call that early SDKs make instead of connect. They always send autoPause: false, which must not
+// switch off the pause at the timeout.
+func (h *Resource) resume(w http.ResponseWriter, r *route.Request) error {
+	var autoPause bool
+	timeout, err := parseWithTimeout(r.Body, map[string]any{"autoPause": &autoPause})
+	if err != nil {
+		return err
+	}
+	t, err := h.FindCurrent(r, r.PathValue("id"))
+	switch {
+	case err != nil:
+		return err
+	case autoPause && !t.Spec.PauseAtDeadline:
+		return e2b.Unsupported("switching autoPause on at a resume; set it when you create the sandbox")
+	case t.Paused == nil && !sandbox.IsResuming(t):
+		return &e2b.Error{Status: http.StatusConflict, Message: "the sandbox is running already"}
+	}
+	if t, err = h.wake(r, t, timeout); err != nil {
+		return err
+	}
+	return h.answer(w, r, http.StatusCreated, t)
+}
+
+func (h *Resource) wake(r *route.Request, t *task.Task, timeout time.Duration) (*task.Task, error) {
+	running, err := h.Sandboxes.Launcher.Wake(r.Context(), t, timeout)
+	return running, h.startError(t, err)
+}

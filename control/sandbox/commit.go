@@ -1,0 +1,70 @@
+package sandbox
+
+import (
+	"cmp"
+	"context"
+	"errors"
+
+	"ecs/control/relay"
+	"ecs/control/state"
+	"ecs/control/store/images"
+	"ecs/internal/task"
+	"ecs/proto/api"
+)
+
+// Commit stores the files of a running or paused sandbox as an image of its owner. name is the full name.
+func (l *Lifecycle) Commit(ctx context.Context, t *task.Task, name, byKey string) (image api.StoredImage, err error) {
+	if t, err = l.current(ctx, t); err != nil {
+		return image, err
+	}
+	if err := l.Admission.PermitStoredName(t.Owner, name); err != nil {
+		return image, err
+	}
+	err = images.Retry(func() error {
+		files, err := l.files(ctx, t.ID)
+		if err == nil {
+			defer l.Images.DropUnused(ctx, t.Owner, files.Digest)
+			image, err = l.Images.Name(ctx, state.ImageName{Owner: t.Owner, Name: name, Digest: files.Digest, CreatedBy: byKey, Task: t.ID})
+		}
+		return err
+	})
+	return image, err
+}
+
+// files returns an image with the present files of a sandbox. A new image expires unless it gets a name or a task.
+func (l *Lifecycle) files(ctx context.Context, id task.ID) (files task.StoredImage, err error) {
+	t, err := l.known(id)
+	if err != nil {
+		return files, err
+	}
+	saved, err := l.whileRunning(ctx, t, func(t *task.Task) (err error) {
+		files, err = l.committer.Save(ctx, t)
+		return err
+	})
+	if saved != nil {
+		return saved.Spec.Stored, nil
+	}
+	return files, err
+}
+
+// whileRunning calls save once a sandbox has started. If a pause or a move has saved the files already, it returns
+// the task instead, and the files are in that task's image.
+func (l *Lifecycle) whileRunning(ctx context.Context, t *task.Task, save func(*task.Task) error) (saved *task.Task, err error) {
+	if err := l.Images.Ready(); err != nil {
+		return nil, err
+	}
+	if atRest(t) {
+		return t, nil
+	}
+	running, err := l.dialer.AwaitStart(ctx, t)
+	if err == nil {
+		err = save(running)
+	}
+	if errors.Is(err, relay.ErrSaveBroken) || errors.Is(err, &task.Error{Code: task.CodeStale}) {
+		err = l.dialer.Broken(ctx, running, err)
+	}
+	if now, _ := l.known(t.ID); err != nil && now != nil && now.EndedSaved(cmp.Or(running, t).LastAttempt()) {
+		return now, nil
+	}
+	return nil, err
+}

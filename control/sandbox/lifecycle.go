@@ -1,0 +1,167 @@
+package sandbox
+
+import (
+	"context"
+	"fmt"
+	"time"
+
+	"ecs/control/sandbox/pause"
+	"ecs/control/sandbox/tunnel"
+	"ecs/control/state"
+	"ecs/control/store/images"
+	"ecs/control/view"
+	"ecs/internal/access"
+	"ecs/internal/task"
+	"ecs/proto/api"
+)
+
+// Lifecycle pauses, resumes, moves, commits and forks sandboxes. Each method acts on the current version of its task.
+type Lifecycle struct {
+	*Config
+	dialer    *tunnel.Dialer
+	pauses    *pause.Service
+	committer *images.Committer
+}
+
+// Pause pauses an idle task, and returns it when that is done. A sandbox that waits for a node after a resume or a move
+// has its files saved already, so it only leaves the queue.
+func (l *Lifecycle) Pause(ctx context.Context, t *task.Task) (*task.Task, error) {
+	t, err := l.currentIdle(ctx, t)
+	for err == nil && t.Paused == nil { // it may have been moved or placed meanwhile
+		if atRest(t) {
+			err = l.Change(ctx, state.PauseWaiting{Task: t.ID, After: t.LastAttempt()}, "pause task "+string(t.ID))
+		} else {
+			err = l.suspend(ctx, t, task.PauseRequested)
+		}
+		if err == nil {
+			t, err = l.known(t.ID)
+		}
+		// With auto_resume, a call that has waited for this pause may have ended it already.
+		if err == nil && t.Spec.AutoResume && t.ResumeFor > 0 && t.Saved.Cause == task.PauseRequested {
+			break
+		}
+	}
+	return unlessLost(t, err)
+}
+
+// unlessLost returns an error if a sandbox was paused by the loss of its node. Its latest files are gone, and a success
+// would tell the caller that they are saved.
+func unlessLost(t *task.Task, err error) (*task.Task, error) {
+	if err == nil && t.Paused != nil && t.Paused.Cause == task.PauseLost {
+		return nil, state.ErrPaused(t)
+	}
+	return t, err
+}
+
+// Move takes an idle task from its node, which must be drained or leaving. A task without a node stays as it is.
+func (l *Lifecycle) Move(ctx context.Context, t *task.Task) (*task.Task, error) {
+	t, err := l.currentIdle(ctx, t)
+	if err != nil || t.Live() == nil {
+		return unlessLost(t, err)
+	}
+	switch n := l.State.Snapshot().Node(t.Live().Node); {
+	case n != nil && (n.Drain || n.IsLeaving()):
+	case t.Moving(): // the request is a repetition
+		return t, nil
+	default:
+		return nil, &task.Error{Code: task.CodeStale, Message: "the sandbox runs on a node that is not drained, so it could return there: run `ecsctl nodes drain` first"}
+	}
+	if err := l.suspend(ctx, t, task.PauseMove); err != nil {
+		return nil, err
+	}
+	return l.known(t.ID)
+}
+
+func (l *Lifecycle) suspend(ctx context.Context, t *task.Task, cause task.PauseCause) error {
+	_, err := l.whileRunning(ctx, t, func(t *task.Task) error {
+		_, err := l.pauses.Pause(ctx, t, cause)
+		return err
+	})
+	return err
+}
+
+// Resume puts a paused task into the queue, and returns any other idle task as it is. The task's deadline is deadlineIn
+// after its new start, but within its run limit; 0 means its total limit.
+func (l *Lifecycle) Resume(ctx context.Context, t *task.Task, deadlineIn time.Duration) (*task.Task, error) {
+	t, err := l.currentIdle(ctx, t)
+	if err != nil || t.Paused == nil {
+		return t, err
+	}
+	if err := l.Admission.PermitAgain(t); err != nil {
+		return nil, err
+	}
+	resume := state.ResumeSandbox{Task: t.ID, After: t.LastAttempt(), For: deadlineIn, Repository: l.Admission.Policy().Registries.RepositoryOf(t.Spec.Image)}
+	var submitter access.Principal
+	if key := l.State.Snapshot().Key(t.Submitter()); key != nil {
+		submitter.Limits = key.Limits
+	}
+	resume.Quota = l.Admission.Policy().Limits.Quota(submitter)
+	if err := l.Change(ctx, resume, "resume task "+string(t.ID)); err != nil {
+		return nil, err
+	}
+	l.Log.InfoContext(ctx, "sandbox resumed", "task", t.ID, "owner", t.Owner)
+	return l.known(t.ID)
+}
+
+// ResumeAndWait is like Resume, but also extends the deadline of a sandbox that was not paused. It returns the task when
+// it runs, or as it is after the wait.
+func (l *Lifecycle) ResumeAndWait(ctx context.Context, t *task.Task, in, wait time.Duration) (*task.Task, error) {
+	if err := l.CheckDeadline(t, in); err != nil {
+		return nil, err
+	}
+	t, err := l.Resume(ctx, t, in)
+	// Nothing has to move if the resume has set the deadline, or the sandbox has the latest possible one already.
+	if err == nil && in > t.ResumeFor && (t.State != task.Running || t.Deadline().Sub(t.Live().PlacedAt) < t.Spec.Timeouts.Run) {
+		err = l.Change(ctx, state.MoveDeadline{Task: t.ID, Owner: t.Owner, In: in, OnlyLater: true}, "move the deadline of task "+string(t.ID))
+	}
+	if err != nil {
+		return nil, err
+	}
+	now, err := l.State.AwaitTask(ctx, t, view.Wait{Until: time.Now().Add(wait)}, func(t *task.Task) bool { return t.State == task.Running || t.Paused != nil })
+	switch {
+	case err != nil && !view.GaveUp(err):
+		return nil, err
+	case now.Ending():
+		return nil, l.dialer.NotRunning(t.ID, now)
+	case now.Paused != nil:
+		return nil, state.ErrPaused(now)
+	}
+	return now, nil
+}
+
+// CheckDeadline refuses a deadline that is beyond the run limit of a sandbox and its forks.
+func (l *Lifecycle) CheckDeadline(t *task.Task, in time.Duration) error {
+	run := state.WithinCeilings(t.Spec, l.State.Snapshot().CeilingsOf(t.Owner)).Timeouts.Run
+	if in <= run || !t.Spec.Idle {
+		return nil
+	}
+	return &task.Error{Code: task.CodeInvalidTask, Message: fmt.Sprintf("the deadline can be at most %s from now, because of the sandbox's run limit or its owner's ceiling", api.Duration(run))}
+}
+
+// atRest reports whether a sandbox has saved files and no container.
+func atRest(t *task.Task) bool { return t.State == task.Pending && t.Saved != nil }
+
+func (l *Lifecycle) currentIdle(ctx context.Context, t *task.Task) (*task.Task, error) {
+	if !t.Spec.Idle {
+		return nil, &task.Error{Code: task.CodeNotIdle, Task: t.ID, Message: "only a sandbox without a program can be paused, resumed, forked or moved, " +
+			"because processes are not saved: start one with `ecsctl run --detach --idle IMAGE`. `ecsctl commit` makes such an image from this task's files"}
+	}
+	return l.current(ctx, t)
+}
+
+// current is like known, but sees every change that was made before the request.
+func (l *Lifecycle) current(ctx context.Context, t *task.Task) (*task.Task, error) {
+	if err := l.State.Sync(ctx); err != nil {
+		return nil, err
+	}
+	return l.known(t.ID)
+}
+
+// known returns a task as this node knows it, or an error if it has ended.
+func (l *Lifecycle) known(id task.ID) (*task.Task, error) {
+	t := l.State.Snapshot().Task(id)
+	if t == nil || t.Ending() {
+		return nil, l.dialer.NotRunning(id, t)
+	}
+	return t, nil
+}

@@ -1,0 +1,152 @@
+package tunnel
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"ecs/control/codec"
+	"ecs/control/place"
+	"ecs/control/state"
+	"ecs/control/view"
+	"ecs/internal/task"
+)
+
+// followingCall is the stream of one call. If a pause, a move or a failed start ends the attempt before the request has reached the
+// container, the request goes to the next attempt.
+type followingCall struct {
+	dialer  *Dialer
+	ctx     context.Context
+	cancel  context.CancelFunc
+	due     time.Time // of the first reply
+	reached *reached
+
+	mu          sync.Mutex // keeps Close from missing a new helperCall
+	*helperCall            // changes only in the first Read
+}
+
+// reached says which attempt an earlier call of one client has reached. Its further calls continue
+// what that one has begun, such as a command, so they must not go to a later attempt.
+type reached struct {
+	attempt      atomic.Int64 // the number of the one that has answered, or 0
+	perhapsSince time.Time    // zero unless the client comes from Dialer.Repeating
+}
+
+// target returns the task once the call can go to its live attempt.
+func (c *followingCall) target(t *task.Task) (*task.Task, error) {
+	if now := c.dialer.State.Snapshot().Task(t.ID); now != nil && c.reached.hasEnded(now) {
+		return nil, c.dialer.NotRunning(t.ID, now)
+	}
+	now, err := c.dialer.placed(c.ctx, t, c.due)
+	if err == nil && c.reached.hasEnded(now) {
+		return nil, c.dialer.NotRunning(t.ID, now)
+	}
+	return now, err
+}
+
+// open waits until the task has an attempt, and returns a stream that connects to the attempt on the first Read.
+func (s *Dialer) open(ctx context.Context, t *task.Task, earlier *reached) (*followingCall, error) {
+	c := &followingCall{dialer: s, due: time.Now().Add(s.Limits.Reply), reached: earlier}
+	c.ctx, c.cancel = context.WithCancel(ctx)
+	t, err := c.target(t)
+	if err != nil {
+		c.cancel()
+		return nil, err
+	}
+	c.helperCall = s.callTo(c.ctx, t, c.due)
+	return c, nil
+}
+
+// Read implements io.Reader.
+func (c *followingCall) Read(p []byte) (int, error) {
+	for {
+		n, err := c.helperCall.Read(p)
+		if err == nil {
+			c.reached.attempt.Store(int64(c.task.LastAttempt()))
+		}
+		if err == nil || !c.missed() {
+			return n, err
+		}
+		if err := c.redirect(); err != nil {
+			return 0, err
+		}
+	}
+}
+
+func (c *followingCall) redirect() error {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	old := c.helperCall
+	old.Close()
+	t, err := c.target(old.task)
+	if err = cmp.Or(err, c.ctx.Err()); err != nil {
+		return err
+	}
+	c.helperCall = c.dialer.callTo(c.ctx, t, c.due)
+	_, err = old.request.WriteTo(c.helperCall)
+	return err
+}
+
+// Close abandons the call, and ends reads and writes that are in progress.
+func (c *followingCall) Close() error {
+	c.cancel()
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return c.helperCall.Close()
+}
+
+// hopelessAfter is how long a call waits for a pending task for which no capacity is expected. The task stays queued.
+const hopelessAfter = 2 * time.Second
+
+// placed returns the task once calls can go to its live attempt. It resumes a sandbox that has asked for that.
+func (s *Dialer) placed(ctx context.Context, t *task.Task, due time.Time) (*task.Task, error) {
+	now, err := s.awaitAttempt(ctx, t, due)
+	if err != nil || now.Paused == nil {
+		return now, err
+	}
+	if err := s.State.Sync(ctx); err != nil { // it may have been resumed through another node
+		return nil, err
+	}
+	// After a resume that has just failed, another one would keep a client that repeats its call from ever learning why.
+	if now = s.State.Snapshot().Task(t.ID); now != nil && now.ResumesOnCall() && (now.Paused.Cause != task.PauseResumeFailed || time.Since(now.Paused.Since) > s.Limits.Agent) {
+		if _, err := s.Resume(ctx, now, 0); err != nil {
+			return nil, err
+		}
+	}
+	if now, err = s.awaitAttempt(ctx, t, due); err == nil && now.Paused != nil {
+		return nil, state.ErrPaused(now)
+	}
+	return now, err
+}
+
+// awaitAttempt returns a task that takes calls or is paused.
+func (s *Dialer) awaitAttempt(ctx context.Context, t *task.Task, due time.Time) (*task.Task, error) {
+	began := time.Now()
+	now, err := s.State.AwaitTask(ctx, t, view.Wait{Until: due, Every: hopelessAfter}, func(t *task.Task) bool {
+		return t.Ending() || t.Paused != nil || takesCalls(t) ||
+			t.State == task.Pending && time.Since(began) >= hopelessAfter && s.State.Outlook(t) == place.NoHope
+	})
+	switch {
+	case now == nil || now.Ending():
+		return nil, s.NotRunning(t.ID, now)
+	case now.Paused != nil:
+		return now, nil
+	case takesCalls(now):
+		return now, s.machineLost(now)
+	case err != nil && !errors.Is(err, view.ErrTimeUp):
+		return nil, err
+	case now.Live() != nil:
+		return nil, codec.NotReady("it waits for its saved files, or its machine does not answer")
+	}
+	why, _ := s.State.WhyPending(ctx, now)
+	return nil, codec.NotReady("it waits for a node: " + cmp.Or(why, "the reason is not known"))
+}
+
+// takesCalls reports whether calls may go to a task's agent, which knows of the start before this node does. A resumed
+// sandbox gets none before its start is in the log, because until then a lost attempt is repeated as if nothing had happened.
+func takesCalls(t *task.Task) bool {
+	return t.State == task.Running || t.State == task.Assigned && t.Saved == nil
+}

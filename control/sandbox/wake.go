@@ -1,0 +1,76 @@
+package sandbox
+
+import (
+	"context"
+	"errors"
+	"time"
+
+	"ecs/control/state"
+	"ecs/control/view"
+	"ecs/internal/task"
+)
+
+// IsResuming reports whether a sandbox has been resumed, but does not run yet.
+func IsResuming(t *task.Task) bool { return t.Saved != nil && t.ResumeFor > 0 }
+
+// Wake resumes a sandbox, and waits until it runs. If there is no room, the sandbox stays paused. The errors are
+// those of Lifecycle.Resume, or a *StartError.
+func (l *Launcher) Wake(ctx context.Context, t *task.Task, timeout time.Duration) (*task.Task, error) {
+	id, due := t.ID, time.Now().Add(StartWithin)
+	atFirst := timeout
+	if timeout > 0 { // a short timeout must not end the sandbox, and delete its files, before it is ready
+		atFirst = max(timeout, StartWithin)
+	}
+	t, err := l.lifecycle.Resume(ctx, t, atFirst)
+	if err != nil {
+		return nil, err
+	}
+	defer l.leaveQueue(ctx, id)
+	if full := l.awaitRoom(ctx, t); full != nil && l.leaveQueue(ctx, id) {
+		return nil, full
+	}
+	t, err = l.State.AwaitTask(ctx, t, view.Wait{Until: due}, func(t *task.Task) bool { return t.Ending() || !IsResuming(t) })
+	switch {
+	case t == nil || t.Ending():
+		return nil, l.dialer.NotRunning(id, t)
+	case errors.Is(err, view.ErrTimeUp):
+		return nil, &StartError{Cause: SlowResume}
+	case err != nil:
+		return nil, err
+	case t.Paused != nil:
+		return nil, &StartError{Cause: StillPaused, Detail: t.Paused.Reason}
+	}
+	if err := l.awaitReady(ctx, t); err != nil { // a start command that fails must not keep the owner from the files
+		l.Log.InfoContext(ctx, "a resumed sandbox has not become ready", "task", id)
+	}
+	if timeout < min(atFirst, t.Spec.Timeouts.Run) {
+		// If this fails, the sandbox only lives a little longer.
+		_, _ = l.Tasks.MoveDeadline(ctx, state.MoveDeadline{Task: id, Owner: t.Owner, In: timeout})
+	}
+	return l.lifecycle.known(id)
+}
+
+// leaveQueue pauses a resumed sandbox again if it still waits for a node. Otherwise it would start when nobody expects
+// that, and its timeout might end it. It returns false if the sandbox has got a node.
+func (l *Launcher) leaveQueue(ctx context.Context, id task.ID) bool {
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), 5*time.Second)
+	defer cancel()
+	if t := l.State.Snapshot().Task(id); t != nil && t.State == task.Pending && IsResuming(t) {
+		if err := l.Change(ctx, state.PauseWaiting{Task: id, After: t.LastAttempt()}, "pause task "+string(id)); err != nil {
+			l.Log.WarnContext(ctx, "a sandbox whose resume was refused stays in the queue", "task", id, "err", err)
+		}
+	}
+	t := l.State.Snapshot().Task(id)
+	return t == nil || t.Live() == nil
+}
+
+// Extend moves a sandbox's deadline to a duration from now, unless it is later already. It caps the duration at the run
+// limit instead of failing, because E2B's clients send one whenever they connect.
+func (l *Launcher) Extend(ctx context.Context, t *task.Task, in time.Duration) (*task.Task, error) {
+	const margin = 5 * time.Second // allows for clock skew between machines
+	left := t.Spec.Timeouts.Run - margin
+	if a := t.Live(); a != nil && !a.StartedAt.IsZero() {
+		left -= l.Admission.Now().Sub(a.StartedAt)
+	}
+	return l.Tasks.MoveDeadline(ctx, state.MoveDeadline{Task: t.ID, Owner: t.Owner, In: min(in, max(time.Millisecond, left)), OnlyLater: true})
+}
