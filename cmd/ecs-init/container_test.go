@@ -92,7 +92,8 @@ func build() error {
 			return err
 		}
 	}
-	for _, name := range strings.Fields("sh cat echo id env sleep stty test true false ls kill yes head pwd setsid nohup seq tty hostname readlink grep printf trap dd umask") {
+	for _, name := range strings.Fields("sh cat echo id env sleep stty test true false ls kill yes head pwd setsid nohup seq tty hostname " +
+		"readlink grep printf trap dd umask stat sha256sum") {
 		if err := os.Symlink("busybox", filepath.Join(built.bin, name)); err != nil {
 			return err
 		}

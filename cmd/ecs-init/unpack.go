@@ -9,11 +9,11 @@ import (
 	"runtime/debug"
 	"strconv"
 	"syscall"
-	"time"
 
 	"golang.org/x/sys/unix"
 
 	"ecs/agent/runtime/container/initwire"
+	"ecs/internal/tarfile"
 )
 
 // unpackBuffer is how much of the tar is read, and of a file written, at once.
@@ -31,8 +31,7 @@ func (m maker) unpack() error {
 	defer syscall.Close(fd)
 	in := tar.NewReader(bufio.NewReaderSize(descriptor(fd), unpackBuffer))
 	buf := make([]byte, unpackBuffer)
-	// Creating a file changes the time of its directory, so directories are finished last.
-	var directories []sentDirectory
+	var directories []tarfile.Directory
 	for {
 		h, err := in.Next()
 		if errors.Is(err, io.EOF) {
@@ -42,33 +41,23 @@ func (m maker) unpack() error {
 			return badFile("read the files that were sent", err)
 		}
 		h.Name = filepath.Join("/", h.Name)
-		if h.Typeflag != tar.TypeReg && h.ModTime.Unix() == 0 {
-			h.ModTime = time.Time{} // the sender has set none
-		}
 		if h.Typeflag == tar.TypeDir && h.Name != "/" {
-			mode := uint32(h.Mode & 0o1777)
+			mode := tarfile.Mode(h)
 			if isDirectory(h.Name) { // other users of the image may depend on its mode, as with /etc and /tmp
 				mode = keepMode
 			}
-			directories = append(directories, sentDirectory{h.Name, mode, h.ModTime})
+			directories = append(directories, tarfile.Directory{Path: h.Name, Mode: mode, Changed: tarfile.Time(h)})
 		}
 		if err := m.entry(h, in, buf); err != nil {
 			return badFile("unpack "+strconv.Quote(h.Name), err)
 		}
 	}
 	for _, d := range directories {
-		if err := m.giveDirectory(d.path, d.mode, d.changed); err != nil {
-			return badFile("unpack "+strconv.Quote(d.path), err)
+		if err := m.giveDirectory(d.Path, d.Mode, d.Changed); err != nil {
+			return badFile("unpack "+strconv.Quote(d.Path), err)
 		}
 	}
 	return nil
-}
-
-// sentDirectory is what is kept of a directory's entry until its files exist.
-type sentDirectory struct {
-	path    string
-	mode    uint32
-	changed time.Time
 }
 
 // entry creates a file, directory or link.
@@ -91,7 +80,8 @@ func (m maker) entry(h *tar.Header, content io.Reader, buf []byte) error {
 	case tar.TypeLink:
 		return replace(h.Name, func() error { return syscall.Link(filepath.Join("/", h.Linkname), h.Name) })
 	}
-	return m.file(h.Name, uint32(h.Mode&0o777), h.ModTime, func(fd int) error {
+	// A regular file that is sent at the start keeps even the time 0, which reproducible builds use.
+	return m.file(h.Name, tarfile.Mode(h), h.ModTime, func(fd int) error {
 		_, err := io.CopyBuffer(descriptor(fd), content, buf)
 		return err
 	})
@@ -102,7 +92,7 @@ func (m maker) symlink(h *tar.Header) error {
 	if err == nil {
 		err = syscall.Lchown(h.Name, m.uid, m.gid)
 	}
-	if err != nil || h.ModTime.IsZero() {
+	if err != nil || tarfile.Time(h).IsZero() {
 		return err
 	}
 	return unix.UtimesNanoAt(unix.AT_FDCWD, h.Name, timesOf(h.ModTime), unix.AT_SYMLINK_NOFOLLOW)

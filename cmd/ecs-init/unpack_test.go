@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"ecs/agent/runtime/container/initwire"
+	"ecs/test/cases"
 )
 
 // sent puts a tar into the container's directory, as an agent does, and runs the script.
@@ -34,6 +35,11 @@ func sent(t *testing.T, script string, change func(*initwire.StartRequest), entr
 	if err := w.Close(); err != nil {
 		t.Fatal(err)
 	}
+	return sentTar(t, script, change, &b)
+}
+
+func sentTar(t *testing.T, script string, change func(*initwire.StartRequest), b *bytes.Buffer) *session {
+	t.Helper()
 	c := start(t)
 	if err := os.WriteFile(filepath.Join(c.dir, "ecs", initwire.Tar), b.Bytes(), 0o644); err != nil {
 		t.Fatal(err)
@@ -46,6 +52,16 @@ func sent(t *testing.T, script string, change func(*initwire.StartRequest), entr
 	s.finish()
 	c.done(s)
 	return s
+}
+
+func TestTreesAreUnpacked(t *testing.T) {
+	cases.EachTree(t, func(t *testing.T, tree cases.Tree) {
+		script, want := tree.Script()
+		s := sentTar(t, script, func(o *initwire.StartRequest) { o.Workdir = "/" }, tree.Tar(t))
+		if got := s.stdout.String(); got != want {
+			t.Errorf("got %+v, %q and\n%swant\n%s", s.failed, s.stderr.String(), got, want)
+		}
+	})
 }
 
 // TestUnpack: files, directories and links arrive as they were, and belong to the program's

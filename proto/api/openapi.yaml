@@ -424,8 +424,9 @@ paths:
         fails, the task gets its files all the same, and the answer lacks `files_stored`.
 
         Names are below the root directory, and not in /proc, /sys or /.ecs. There can be files,
-        directories, symbolic and hard links. They get their modes without set-user-ID,
-        set-group-ID and sticky bits, and belong to the program's user. Directories that exist
+        directories, symbolic and hard links. They get their modes without set-user-ID and
+        set-group-ID bits, and only directories keep the sticky bit.
+        They belong to the program's user. Directories that exist
         keep their mode and owner, and files are replaced. The entry of a file may have the PAX
         record `ECS.name`: if the entry's path is a directory in the container, the file is put
         into it under that name, as `docker cp` does.

@@ -55,8 +55,13 @@ ecsctl cp $box:/tmp/c - | tar t
 for args in "src $box:/tmp/b" "src/a $box:/tmp/b/" "$box:/tmp/b/ x" "$box:/none x" "$box:/tmp/c f" "none $box:/tmp" "-u 12 src/a $box:/etc"; do
 	ecsctl cp $args 2>err || echo -n "$? "
 done
-grep -c -e --user err`,
-	).Prints(t, "c/ d/ flat/ new/ new/a new/l new/src new/sys flat/a flat/l flat/sys c/a d/a\n750\na\na\na\na\na\nc/\nc/a\n1 1 1 1 1 1 1 1\n")
+grep -c -e --user err
+mkdir shared; chmod 3777 shared; ecsctl cp shared $box:/tmp; ecsctl exec $box stat -c %a /tmp/shared
+ecsctl exec $box chmod 7777 /tmp/shared; ecsctl cp $box:/tmp/shared returned; stat -c %a returned
+ecsctl cp $box:/proc/meminfo .; grep -c ^MemTotal meminfo
+ecsctl cp $box:/sys/devices/system/cpu/online .; wc -l <online`,
+	).Prints(t, "c/ d/ flat/ new/ new/a new/l new/src new/sys flat/a flat/l flat/sys c/a d/a\n750\na\na\na\na\na\nc/\nc/a\n1 1 1 1 1 1 1 1\n"+
+		"1777\n1777\n1\n1\n")
 }
 
 func TestEcsctlForwardsAPortUntilTheDeadline(t *testing.T) {

@@ -5,7 +5,6 @@ import (
 	"bufio"
 	"cmp"
 	"errors"
-	"fmt"
 	"io"
 	"io/fs"
 	"os"
@@ -17,6 +16,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"ecs/internal/sandbox"
+	"ecs/internal/tarfile"
 )
 
 // pack sends a tar of what is at a path. Like the results of a task, it has only files, directories and links.
@@ -79,37 +79,18 @@ func packEntry(out *tar.Writer, path, name string, e fs.DirEntry) error {
 	if err != nil {
 		return err
 	}
-	h := &tar.Header{Name: name, Mode: int64(info.Mode().Perm()), ModTime: info.ModTime(), Format: tar.FormatPAX}
-	switch {
-	case info.IsDir():
-		h.Typeflag, h.Name = tar.TypeDir, name+"/"
-	case info.Mode()&fs.ModeSymlink != 0:
-		h.Typeflag = tar.TypeSymlink
-		if h.Linkname, err = os.Readlink(path); err != nil {
+	target := ""
+	if info.Mode()&fs.ModeSymlink != 0 {
+		if target, err = os.Readlink(path); err != nil {
 			return err
 		}
-	case info.Mode().IsRegular():
-		return packFile(out, path, h)
-	default:
+	} else if !info.IsDir() && !info.Mode().IsRegular() {
 		return nil
 	}
-	return out.WriteHeader(h)
-}
-
-func packFile(out *tar.Writer, path string, h *tar.Header) error {
-	f, info, err := openRegular(path, os.O_RDONLY)
-	if err != nil {
-		return err
-	}
-	defer f.Close()
-	h.Typeflag, h.Size = tar.TypeReg, info.Size()
-	if err := out.WriteHeader(h); err != nil {
-		return err
-	}
-	if _, err = io.CopyN(out, f, h.Size); err == io.EOF {
-		return fmt.Errorf("%s became shorter while it was read", path)
-	}
-	return err
+	return tarfile.Write(out, tarfile.Header(name, info.Mode(), info.ModTime(), target), path, func(path string) (fs.File, error) {
+		f, _, err := openRegular(path, os.O_RDONLY)
+		return f, err
+	})
 }
 
 // unpack receives a tar and creates its files below a directory.
@@ -129,15 +110,8 @@ func (c call) unpack(dir string) error {
 	return c.conn.SendReply(sandbox.Reply{})
 }
 
-// madeDirectory is a directory that gets its mode and time when its files exist.
-type madeDirectory struct {
-	path    string
-	mode    fs.FileMode
-	changed time.Time
-}
-
 func unpackAll(in *tar.Reader, dir string) error {
-	var made []madeDirectory
+	var made []tarfile.Directory
 	for {
 		h, err := in.Next()
 		if err == io.EOF {
@@ -152,7 +126,7 @@ func unpackAll(in *tar.Reader, dir string) error {
 		case h.Typeflag != tar.TypeDir:
 			err = unpackEntry(in, h, dir, path)
 		case !isDirectory(path): // others may depend on the mode of one that exists, as with /tmp
-			made = append(made, madeDirectory{path, fs.FileMode(h.Mode).Perm(), h.ModTime})
+			made = append(made, tarfile.Directory{Path: path, Mode: tarfile.Mode(h), Changed: tarfile.Time(h)})
 			err = os.MkdirAll(path, 0o755)
 		}
 		if err != nil {
@@ -160,7 +134,7 @@ func unpackAll(in *tar.Reader, dir string) error {
 		}
 	}
 	for _, d := range slices.Backward(made) {
-		if err := cmp.Or(setTime(d.path, d.changed), os.Chmod(d.path, d.mode)); err != nil {
+		if err := cmp.Or(setTime(d.Path, d.Changed), os.NewSyscallError("chmod "+d.Path, syscall.Chmod(d.Path, d.Mode))); err != nil {
 			return err
 		}
 	}
@@ -193,12 +167,12 @@ func unpackEntry(in *tar.Reader, h *tar.Header, dir, path string) error {
 	case tar.TypeSymlink:
 		err = os.Symlink(h.Linkname, path)
 	default:
-		err = unpackFile(in, path, fs.FileMode(h.Mode).Perm())
+		err = unpackFile(in, path, fs.FileMode(tarfile.Mode(h)))
 	}
 	if err != nil {
 		return err
 	}
-	return setTime(path, h.ModTime)
+	return setTime(path, tarfile.Time(h))
 }
 
 func unpackFile(in *tar.Reader, path string, mode fs.FileMode) error {
@@ -216,7 +190,7 @@ func unpackFile(in *tar.Reader, path string, mode fs.FileMode) error {
 }
 
 func setTime(path string, t time.Time) error {
-	if t.Unix() == 0 { // the sender has set none
+	if t.IsZero() {
 		return nil
 	}
 	at := unix.Timespec{Sec: t.Unix(), Nsec: int64(t.Nanosecond())}

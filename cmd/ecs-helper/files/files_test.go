@@ -15,6 +15,7 @@ import (
 	"testing"
 
 	"ecs/internal/sandbox"
+	"ecs/test/cases"
 )
 
 // serving returns a client whose working directory is dir, and whose home is dir/home.
@@ -67,6 +68,37 @@ func TestFilesAreMadeMovedListedAndRemoved(t *testing.T) {
 	}
 	if _, err := c.Stat(ctx, sandbox.Place{Path: "x/y/b"}); kindOf(err) != sandbox.NoPath {
 		t.Errorf("after its removal: got %v", err)
+	}
+}
+
+// copyOut returns a new directory with a copy of what is at a path.
+func copyOut(t *testing.T, path string) string {
+	t.Helper()
+	archive, _, err := serving(t, "/").Pack(t.Context(), sandbox.Place{Path: path}, true)
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer archive.Close()
+	return cases.Unpack(t, archive)
+}
+
+func TestTreesAreUnpackedAndPacked(t *testing.T) {
+	cases.EachTree(t, func(t *testing.T, tree cases.Tree) {
+		dir := t.TempDir()
+		if err := serving(t, dir).Unpack(t.Context(), sandbox.Place{Path: "."}, tree.Tar(t)); err != nil {
+			t.Fatal(err)
+		}
+		tree.Check(t, dir)
+		tree.Check(t, copyOut(t, cases.Unpack(t, tree.Tar(t))+"/tree"))
+	})
+}
+
+func TestAFileWithAWrongSizeIsPackedWhole(t *testing.T) {
+	for _, path := range []string{"/proc/version", "/sys/devices/system/cpu/online"} {
+		want, err := os.ReadFile(path)
+		if got, _ := os.ReadFile(filepath.Join(copyOut(t, path), filepath.Base(path))); err != nil || !bytes.Equal(got, want) {
+			t.Errorf("%s: got %q, want %q, %v", path, got, want, err)
+		}
 	}
 }
 

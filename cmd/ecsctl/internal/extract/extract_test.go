@@ -17,6 +17,7 @@ import (
 	"time"
 
 	"ecs/cmd/ecsctl/internal/extract"
+	"ecs/test/cases"
 )
 
 // tarOf returns a tar in which the content of each file is "theirs".
@@ -170,6 +171,16 @@ func TestHostileTarsChangeNothingOutside(t *testing.T) {
 func copyOut(t *testing.T, dest string, headers ...tar.Header) error {
 	t.Helper()
 	return extract.CopyFrom(t, tarOf(t, headers...), &extract.Target{From: "/out", To: dest}, true)
+}
+
+func TestTreesAreExtracted(t *testing.T) {
+	cases.EachTree(t, func(t *testing.T, tree cases.Tree) {
+		dest := t.TempDir()
+		if err := extract.CopyFrom(t, tree.Tar(t).Bytes(), &extract.Target{From: "/tree", To: dest}, false); err != nil {
+			t.Fatal(err)
+		}
+		tree.Check(t, dest)
+	})
 }
 
 func TestNoLinkLeadsOutThroughALinkOfTheUser(t *testing.T) {

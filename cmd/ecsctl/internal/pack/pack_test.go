@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"ecs/proto/api"
+	"ecs/test/cases"
 )
 
 // project changes to a new directory with a checkout, repo, and a file beside it.
@@ -101,6 +102,29 @@ func TestAFileWithAWrongSizeIsSentWhole(t *testing.T) {
 	if got := listed(t, f); !slices.Equal(got, []string{"version=" + string(content)}) {
 		t.Errorf("got %q, want %q", got, content)
 	}
+}
+
+func TestTreesArePacked(t *testing.T) {
+	// A command with --key may be repeated with a newer ecsctl, so the digests must never change.
+	digests := map[string]string{
+		"modes": "sha256:a9a78eb48ce819ea7e080e47f1a397f5833f087c75ef16e95c7ed11b2050f792",
+		"links": "sha256:0fb4192869d6891725e8087e883d9dd6c393c23fe89144f11d6c5153f87682ab",
+		"sizes": "sha256:57b052645dbaebc00458663015abb1ce598a1197e847c32851d10c55d1f7741d",
+	}
+	cases.EachTree(t, func(t *testing.T, tree cases.Tree) {
+		var b bytes.Buffer
+		f, err := Named(cases.Unpack(t, tree.Tar(t))+"/tree", "tree")
+		if err == nil {
+			err = f.Write(&b)
+		}
+		if err != nil {
+			t.Fatal(err)
+		}
+		tree.Check(t, cases.Unpack(t, &b))
+		if got, err := f.Digest(); got != digests[tree.Name] {
+			t.Errorf("got the digest %s, %v, want %s", got, err, digests[tree.Name])
+		}
+	})
 }
 
 func TestWhichFilesArePlain(t *testing.T) {

@@ -3,8 +3,6 @@ package pack
 import (
 	"archive/tar"
 	"bufio"
-	"bytes"
-	"cmp"
 	"compress/gzip"
 	"crypto/sha256"
 	"errors"
@@ -16,13 +14,8 @@ import (
 	"strings"
 	"time"
 
+	"ecs/internal/tarfile"
 	"ecs/proto/api"
-)
-
-const (
-	sticky = 0o1000 // the bit in a tar's mode
-	// readAhead is how much of a file is read before its reported size is believed.
-	readAhead = 256 << 10
 )
 
 // Write writes the files as a tar whose names are below the root directory of the container.
@@ -85,59 +78,12 @@ func (f *Files) write(to io.Writer, withTimes bool) error {
 }
 
 func (e *entry) write(w *tar.Writer, withTime bool) error {
-	// Only this format keeps fractions of a second, and make compares them.
-	h := &tar.Header{Format: tar.FormatPAX, Name: strings.TrimPrefix(e.dst, "/"), Mode: int64(e.mode), ModTime: e.info.ModTime()}
-	var content io.Reader = strings.NewReader("")
-	switch {
-	case e.info.IsDir():
-		h.Typeflag, h.Name = tar.TypeDir, cmp.Or(h.Name, ".")+"/"
-		if e.info.Mode()&fs.ModeSticky != 0 {
-			h.Mode |= sticky
-		}
-	case e.link != "":
-		h.Typeflag, h.Linkname = tar.TypeSymlink, e.link
-	default:
-		file, err := os.Open(e.src)
-		if err != nil {
-			return err
-		}
-		defer file.Close()
-		if content, err = measure(file, h); err != nil {
-			return err
-		}
-	}
+	h := tarfile.Header(strings.TrimPrefix(e.dst, "/"), e.info.Mode()&^fs.ModePerm|e.mode, e.info.ModTime(), e.link)
 	if e.name != "" {
 		h.PAXRecords = map[string]string{api.TarNameRecord: e.name}
 	}
 	if !withTime {
 		h.ModTime = time.Time{}
 	}
-	if err := w.WriteHeader(h); err != nil {
-		return fmt.Errorf("%s: %w", e.src, err)
-	}
-	_, err := io.CopyN(w, content, h.Size)
-	if errors.Is(err, io.EOF) {
-		return fmt.Errorf("%s became shorter while it was sent", e.src)
-	}
-	return err
-}
-
-// measure sets the size and the time of a regular file's header, and returns the content. The files
-// in /proc and /sys report a wrong size, so it reads the beginning.
-func measure(file *os.File, h *tar.Header) (io.Reader, error) {
-	start, err := io.ReadAll(io.LimitReader(file, readAhead))
-	if err != nil {
-		return nil, err
-	}
-	info, err := file.Stat()
-	if err != nil {
-		return nil, err
-	}
-	h.Typeflag, h.Size, h.ModTime = tar.TypeReg, int64(len(start)), info.ModTime()
-	if h.Size == readAhead {
-		if h.Size = info.Size(); h.Size < readAhead {
-			return nil, fmt.Errorf("%s is longer than its size says: copy it to an ordinary file first", file.Name())
-		}
-	}
-	return io.MultiReader(bytes.NewReader(start), file), nil
+	return tarfile.Write(w, h, e.src, func(path string) (fs.File, error) { return os.Open(path) })
 }
