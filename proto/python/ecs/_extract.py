@@ -17,8 +17,10 @@ from collections.abc import Iterator
 from ._tar import Source, has_content, read
 from ._transport import store
 
-# Names that Windows takes for a device, a drive, a stream, a path, or another name.
-_SPECIAL_ON_WINDOWS = re.compile(r"(?i)^(con|prn|aux|nul|conin\$|conout\$|(com|lpt)[0-9¹²³]) *(\.|$)|[\\:]|[. ]$")
+# Names that Windows refuses, or takes for a device, a drive, a stream, a path, or another name.
+_SPECIAL_ON_WINDOWS = re.compile(
+    r'(?i)[\x00-\x1f\\:<>"|?*]|[. ]$|^(con|prn|aux|nul|conin\$|conout\$|(com|lpt)[0-9¹²³]) *(\.|$)'
+)
 
 
 def parts_of(path: str) -> list[str]:
@@ -123,7 +125,7 @@ class _Tree:
                 problems.append(f"{'/' + member.name!r} was not copied: it is a link that leads out of the destination")
         for local, member in reversed(self._directories):
             with contextlib.suppress(OSError, ValueError, OverflowError):
-                os.chmod(local, member.mode & 0o777 | 0o700)  # the next download must be able to write into it
+                os.chmod(local, member.mode & 0o1777 | 0o700)  # the next download must be able to write into it
                 os.utime(local, (member.mtime, member.mtime))
         return problems
 
@@ -148,6 +150,8 @@ class _Tree:
             new = os.path.join(scratch, "new")
             if member.issym():
                 os.symlink(self._link_target(member.linkname, parts), new)
+                with contextlib.suppress(NotImplementedError, OSError, ValueError, OverflowError):  # as on Windows
+                    os.utime(new, (member.mtime, member.mtime), follow_symlinks=False)
                 os.replace(new, local)
                 self._links.append((local, member))
             else:

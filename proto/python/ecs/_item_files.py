@@ -36,7 +36,8 @@ class ItemFiles:
     def add(self, index: int, files: Files) -> None:
         """Note the files of an item, or raise OSError if one can't be read."""
         for info, source in list_entries(files):
-            self.digest.update(ascii((index, info.name, info.mode, info.linkname, info.size, info.mtime)).encode())
+            mode = info.mode & 0o777  # without the sticky bit, as in write_tar
+            self.digest.update(ascii((index, info.name, mode, info.linkname, info.size, info.mtime)).encode())
             if isinstance(source, bytes):
                 self.digest.update(source)
             elif info.isreg():

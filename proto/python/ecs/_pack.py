@@ -21,6 +21,8 @@ from ._options import Files, LocalPath
 _MOST_BYTES = 4 << 30
 _MOST_ENTRIES = 1 << 20
 _MOST_PLAIN_FILES = 64
+_LARGEST_PAGE = 64 << 10
+_MOST_UNSIZED_BYTES = 16 << 20
 _TIME_OF_BYTES = 946684800  # 2000-01-01; it is fixed, so that a repeated request is the same
 
 Entry = tuple[tarfile.TarInfo, Union[bytes, str]]
@@ -80,7 +82,10 @@ def write_tar(to: IO[bytes], entries: list[Entry], digest: Callable[[bytes], Non
     TarFile could not be interrupted within a file, and would pad the tar of every item to 10 KiB.
     """
     for info, source in entries:
-        digest(ascii((info.name, info.type, info.mode, info.linkname, info.size)).encode())
+        if info.isreg() and isinstance(source, str) and (content := unsized_content(source)) is not None:
+            source, info.size = content, len(content)
+        # Releases up to 1.3.0 sent no sticky bit, and a repeated request must have the digest that they computed.
+        digest(ascii((info.name, info.type, info.mode & 0o777, info.linkname, info.size)).encode())
         to.write(info.tobuf(tarfile.PAX_FORMAT))
         if not info.isreg():
             continue
@@ -94,6 +99,23 @@ def write_tar(to: IO[bytes], entries: list[Entry], digest: Callable[[bytes], Non
                 left -= to.write(block)
         to.write(bytes(-info.size % tarfile.BLOCKSIZE))
     to.write(bytes(2 * tarfile.BLOCKSIZE))
+
+
+def unsized_content(path: LocalPath) -> bytes | None:
+    """Return the content of a file whose reported size can't be trusted, or None for an ordinary file.
+
+    The files in /proc and /sys take no blocks, and report the size 0 or that of a page.
+    """
+    status = os.stat(path)
+    if getattr(status, "st_blocks", 1) or status.st_size > _LARGEST_PAGE:
+        return None
+    content = bytearray()
+    with open(path, "rb") as file:
+        while block := file.read(_LARGEST_PAGE):
+            content += block
+            if len(content) > _MOST_UNSIZED_BYTES:
+                raise OSError(f"{os.fspath(path)!r} is longer than its size says: copy it to an ordinary file first")
+    return bytes(content)
 
 
 def _entries(path: str, source: bytes | LocalPath) -> Iterator[Entry]:
@@ -136,6 +158,7 @@ def _tree(name: str, local: str, status: os.stat_result) -> Iterator[tuple[tarfi
         yield info, local
     elif stat.S_ISDIR(status.st_mode) and not getattr(status, "st_reparse_tag", 0):  # not a junction of Windows
         info.type = tarfile.DIRTYPE
+        info.mode |= status.st_mode & stat.S_ISVTX
         yield info, local
         for child in sorted(os.listdir(local)):
             below = os.path.join(local, child)

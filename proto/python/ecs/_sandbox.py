@@ -32,7 +32,7 @@ from ._options import (
     MOST_REQUEST_BYTES, Argument, Duration, LocalPath, duration, encode, port_number, seconds, strings, variables,
 )
 from ._owning import abandon
-from ._pack import Archive
+from ._pack import Archive, unsized_content
 from ._task import Chunk, Task
 from ._transport import HOLD, Transport, key_header, store
 
@@ -292,7 +292,8 @@ class Sandbox:
                 headers = {"Content-Type": "application/x-tar"}
                 self._transport.send(dataclasses.replace(request, headers=headers, body=archive.file))
         elif stat.S_ISREG(status.st_mode):
-            with open(local, "rb") as file:
+            content = unsized_content(local)
+            with open(local, "rb") if content is None else io.BytesIO(content) as file:
                 to += os.path.basename(local) if to.endswith("/") else ""
                 self._write(to, file, 0o755 if os.name == "nt" else status.st_mode & 0o777, user)
         else:

@@ -178,14 +178,16 @@ def _rows(lines: list[str], header: Record, file: str) -> list[dict[str, str]]:
     names = _numbered(spelt, header.line, notes)
     if "".join(lines[:header.line - 1]).strip():
         notes["is the header, and the lines above it are left out"] = header.line
-    aligned = lines[header.line - 1].count(header.separator + " ") >= max(1, header.filled - 1)
+    aligned = _is_aligned(lines, header)
     rows: list[dict[str, str]] = []
     exact, long, above, record = 0, 0, header, header
     for record in itertools.islice(records(lines, header.line, header.separator, aligned), 1, None):
         cells = record.cells
-        if len(names) > 1 and [cell.strip() for cell in cells] == spelt:
-            notes.setdefault("repeats the header, and such rows are left out", record.line)
-            continue
+        if [cell.strip() for cell in cells] == spelt:
+            if len(names) > 1:  # a single word may well be data
+                notes.setdefault("repeats the header, and such rows are left out", record.line)
+                continue
+            notes.setdefault("repeats the header, but is a row like all others", record.line)
         # Some programs end every row with a separator. If only some rows have one more, their cells may have moved.
         exact, long = exact or len(cells) == len(names), record.line if len(cells) > len(names) else long
         if exact and long or "".join(cells[len(names):]).strip():
@@ -206,11 +208,17 @@ def _rows(lines: list[str], header: Record, file: str) -> list[dict[str, str]]:
             )
         above = record
         rows.append({name: cell for name, cell in zip(names, cells) if name})
-    if rows and _TOTALS.fullmatch(record.cells[0]):
+    if rows and _TOTALS.fullmatch(next(filter(str.strip, record.cells[:-1]), record.cells[0])):
         notes["looks like totals, but is a row like all others"] = record.line
     for note, line in notes.items():
         warnings.warn(f"{file}: line {line} {note}", stacklevel=3)
     return rows
+
+
+def _is_aligned(lines: list[str], header: Record) -> bool:
+    """Report whether a space follows each separator of the header. One inside a name does not count."""
+    gap, text = header.separator + " ", "".join(lines[header.line - 1:header.last_line])
+    return text.count(gap) - sum(cell.count(gap) for cell in header.cells) >= max(1, header.filled - 1)
 
 
 def _numbered(names: list[str], line: int, notes: dict[str, int]) -> list[str]:

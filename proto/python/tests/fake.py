@@ -22,6 +22,11 @@ PACKAGES = str(Path(ecs.__file__).parent.parent)
 Seen = collections.namedtuple("Seen", "method path query headers body")
 
 
+def shared_cases(file):
+    """Return the cases that the tests of ecsctl read too. test/cases/README.md describes them."""
+    return json.loads((Path(__file__).resolve().parents[3] / "test" / "cases" / file).read_bytes())
+
+
 def answer(body, status=200, length=None, **headers):
     """An answer. With a `length` beyond that of the body, it breaks off."""
     data = body if isinstance(body, bytes) else json.dumps(body).encode()

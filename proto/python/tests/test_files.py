@@ -4,13 +4,84 @@ import hashlib
 import io
 import json
 import os
+import subprocess
 import tarfile
+from pathlib import Path
 from unittest import mock
 
 import ecs
-from fake import ACCEPTED, CUT, Case, answer, finished, problem
+from ecs._extract import check_names, extract, parts_of
+from ecs._pack import Archive
+from fake import ACCEPTED, CUT, Case, answer, finished, problem, shared_cases
 
 FILE, DIRECTORY, LINK, HARD_LINK = tarfile.REGTYPE, tarfile.DIRTYPE, tarfile.SYMTYPE, tarfile.LNKTYPE
+
+
+class SharedCases(Case):
+    CHANGED = 1_000_000_000.25
+
+    def tar_of(self, tree):
+        packed = io.BytesIO()
+        with tarfile.open(fileobj=packed, mode="w") as tar:
+            for entry in tree["entries"]:
+                info = tarfile.TarInfo(entry["path"])
+                info.type = LINK if "link" in entry else DIRECTORY if entry["path"].endswith("/") else FILE
+                info.mode, info.mtime = int(entry["mode"], 8), self.CHANGED
+                info.size, info.linkname = entry.get("size", 0), entry.get("link", "")
+                tar.addfile(info, io.BytesIO(b"x" * info.size))
+        return packed.getvalue()
+
+    def unpacked(self, data, name):
+        (self.dir / name).mkdir()
+        subprocess.run(["tar", "xpf", "-"], input=data, cwd=self.dir / name, check=True, capture_output=True)
+        return self.dir / name
+
+    def sent(self, files, name):
+        archive = Archive(files)
+        archive.file.seek(0)
+        return self.unpacked(archive.file.read(), name)
+
+    def check(self, tree, directory):
+        for entry in tree["entries"]:
+            with self.subTest(entry["path"]):
+                path = directory / entry["path"]
+                self.assertEqual(f"{path.lstat().st_mode & 0o7777:o}", entry.get("arrives", entry["mode"]))
+                self.assertEqual(path.lstat().st_mtime, self.CHANGED)
+                if "link" in entry:
+                    self.assertEqual(os.readlink(path), entry["link"])
+                elif not entry["path"].endswith("/"):
+                    self.assertEqual(path.read_bytes(), b"x" * entry.get("size", 0))
+
+    def test_trees_are_packed(self):
+        for tree in shared_cases("trees.json"):
+            self.check(tree, self.sent({"/": self.unpacked(self.tar_of(tree), tree["name"])}, tree["name"] + "-sent"))
+
+    def test_trees_are_extracted(self):
+        for tree in shared_cases("trees.json"):
+            self.assertEqual(extract(lambda: (yield self.tar_of(tree)), "/", str(self.dir / tree["name"])), [])
+            self.check(tree, self.dir / tree["name"])
+
+    def test_a_file_with_a_wrong_size_is_sent_whole(self):
+        for path in Path("/proc/version"), Path("/sys/devices/system/cpu/online"):
+            with self.subTest(path):
+                self.assertEqual((self.sent({"/a": path}, path.name) / "a").read_bytes(), path.read_bytes())
+                node = self.node(answer({}))
+                self.client(node).find_sandbox("t1").upload(path, "/a")
+                self.assertEqual(node.seen[-1].body, path.read_bytes())
+
+    def test_the_digest_ignores_the_sticky_bit_as_in_earlier_releases(self):
+        before = Archive({"/a": self.dir}).digest
+        self.dir.chmod(self.dir.stat().st_mode | 0o1000)
+        self.assertEqual(Archive({"/a": self.dir}).digest, before)
+
+    def test_names_on_windows(self):
+        for case in shared_cases("windows_names.json"):
+            names = [name for name in parts_of(case["path"]) if name != ".."]  # that one is refused on every system
+            with self.subTest(case["path"]), mock.patch("os.name", "nt"):
+                if case["possible"]:
+                    check_names(names)
+                else:
+                    self.assertRaises(ValueError, check_names, names)
 
 
 class Sending(Case):

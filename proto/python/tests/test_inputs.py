@@ -15,7 +15,8 @@ from pathlib import Path
 from unittest import mock
 
 import ecs
-from fake import CUT, STORED, Case, answer, page, problem
+from ecs._pattern import for_cells
+from fake import CUT, STORED, Case, answer, page, problem, shared_cases
 
 
 class Planned(Case):
@@ -41,11 +42,19 @@ class Commands(Planned):
         self.assertEqual(self.commands([], io.StringIO("\ufeffa\r\n\n b \nc")), [["a"], [" b "], ["c"]])
         self.assertRaisesRegex(UserWarning, "line breaks", self.plan, [], ["a\n", "b\n", "c"])
 
+    def test_shared_patterns(self):
+        row = {"id": "7", "price": "{id}", "HOME": "h", "first name": "Ann"}
+        for case in shared_cases("patterns.json"):
+            with self.subTest(case["word"]):
+                if want := case.get("python", case["want"]):
+                    self.assertEqual(for_cells(case["word"], row, "").fill(row), want)
+                else:
+                    self.assertRaisesRegex(ValueError, "'id', 'price', 'HOME'", for_cells, case["word"], row, "")
+
     def test_columns(self):
         rows = csv.DictReader(io.StringIO("\ufeffid,Full name,private\n007,{id},x\n"))
-        text = ["${HOME} ${id}", "{print $1}", '{"a": 1}', "%{http_code}", "x{2}", "a={}"]
-        [item] = self.plan([*text, "{{id}}", "{id}-{full name}"], rows, env={"A": "{id}", "B": "b"})
-        self.assertEqual(item.command, [*text, "{id}", "007-{id}"])
+        [item] = self.plan(["{id}-{full name}"], rows, env={"A": "{id}", "B": "b"})
+        self.assertEqual(item.command, ["007-{id}"])
         self.assertEqual((item.env, item.cells), ({"A": "007"}, {"id": "007", "full name": "{id}"}))
         rows = [{0: value} for value in (None, float("nan"), 1.5, True, [1, "ä"])]
         self.assertEqual(self.commands(["{0}"], rows), [[""], [""], ["1.5"], ["true"], ['[1,"ä"]']])

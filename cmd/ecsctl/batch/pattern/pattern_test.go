@@ -1,9 +1,10 @@
 package pattern
 
 import (
-	"cmp"
 	"strings"
 	"testing"
+
+	"ecs/test/cases"
 )
 
 var (
@@ -11,29 +12,15 @@ var (
 	row     = NewValues("", map[string]string{"id": "7", "price": "{id}", "HOME": "h", "first name": "Ann"})
 )
 
-func TestOnlyColumnsAreReplaced(t *testing.T) {
-	const same = ""
-	for word, want := range map[string]string{
-		"{id}/{price}/{first name}": "7/{id}/Ann",
-		`{"a":{"id":{id}}}`:         `{"a":{"id":7}}`,
-		"${X:-{id}} %{id}%":         "${X:-7} %7%",
-		"{{id}} {{x}} {{1}}":        "{id} {x} {1}",
-		"${HOME} ${other} {}":       same,
-		"{print $1} {print} {id++}": same,
-		"{a,b} {1..3} [0-9]{3}":     same,
-		"f() { date; } {{.Name}}":   same,
-		`%{http_code} \p{L}`:        same,
-	} {
-		if p, err := ForCells(word, columns, columns); err != nil || p.Fill(row) != cmp.Or(want, word) {
-			t.Errorf("%s: got %q, %v", word, p.Fill(row), err)
-		}
-	}
-}
-
-func TestAMistypedColumnListsTheColumns(t *testing.T) {
-	for _, word := range []string{"{prize}", "x{last name}", "%{prize}%", "{1}", "{größe}", "{cost (net)}"} {
-		if _, err := ForCells(word, columns, columns); err == nil || !strings.Contains(err.Error(), "{id}, {price}, {HOME}, {first name}") {
-			t.Errorf("%s: got %v", word, err)
+func TestSharedCases(t *testing.T) {
+	for _, c := range cases.Read[struct{ Word, Want string }](t, "patterns.json") {
+		p, err := ForCells(c.Word, columns, columns)
+		if c.Want == "" {
+			if err == nil || !strings.Contains(err.Error(), "{id}, {price}, {HOME}, {first name}") {
+				t.Errorf("%s: got %v, want an error that lists the columns", c.Word, err)
+			}
+		} else if err != nil || p.Fill(row) != c.Want {
+			t.Errorf("%s: got %q, %v, want %q", c.Word, p.Fill(row), err, c.Want)
 		}
 	}
 }

@@ -9,18 +9,18 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"ecs/test/cases"
 )
 
 func TestNamesThatMeanSomethingElseOnWindows(t *testing.T) {
-	for _, name := range []string{`..\x`, `a\b`, "C:", "c:x", "a:stream", "d/a::$DATA", "NUL", "nul.txt", "d/CON/x", "Aux .tar.gz", "com1", "LPT¹", "conin$",
-		"a.", "a ", ".. ", "...", ".git./config", "a?", "a*", `a"`, "a<", "a|b", "a\nb"} {
-		if possibleOnWindows(name) {
-			t.Errorf("%q is accepted", name)
-		}
+	type example struct {
+		Path     string
+		Possible bool
 	}
-	for _, name := range []string{".", "../a", "a/./b", "/out/a b", ".git/config", "console", "null.txt", "com10", "a.nul", "zürich"} {
-		if !possibleOnWindows(name) {
-			t.Errorf("%q is refused", name)
+	for _, c := range cases.Read[example](t, "windows_names.json") {
+		if got := possibleOnWindows(c.Path); got != c.Possible {
+			t.Errorf("%q: got %v, want %v", c.Path, got, c.Possible)
 		}
 	}
 }
