@@ -110,3 +110,13 @@ func TestWhatEndsTheWaitForATask(t *testing.T) {
 		})
 	}
 }
+
+func TestSyncAppliesTheSettingsOfTheNewState(t *testing.T) {
+	f := &follower{Store: state.NewStore(state.Limits{}), t: t}
+	f.lag()
+	var applied uint64
+	v := &view.View{Reader: f, ApplySettings: func() { applied = f.Snapshot().Index() }}
+	if err := v.Sync(t.Context()); err != nil || applied != 1 {
+		t.Errorf("got %v and the settings of the index %d, want those of 1", err, applied)
+	}
+}

@@ -31,6 +31,10 @@ func whyNot(from, imported string) string {
 		return "only control/api may import a resource; move what both need to control/api/route, or to control/codec if it converts JSON"
 	case below(from, httpLayer) && (below(imported, "ecs/control/peer") || below(imported, "ecs/control/replica")):
 		return "the HTTP layer reaches Raft only through route.Env"
+	case from == "ecs/control/sandbox" && below(imported, "net/http"):
+		return "the life of a sandbox knows nothing of HTTP; return an error that each protocol translates"
+	case below(from, httpLayer) && imported == "ecs/control/sandbox/pause":
+		return "the HTTP layer pauses sandboxes only through sandbox.Lifecycle"
 	case from == httpLayer+"/dashboard" && (imported == "ecs/control/state" || imported == "ecs/internal/task"):
 		return "a page may show only the answers of the API, which checks what its visitor may see"
 	}
@@ -53,24 +57,30 @@ func TestTheRulesOfTheHTTPLayerFindWrongImports(t *testing.T) {
 		"ecs/control/scheduler": httpLayer, "ecs/control/webhook": httpLayer + "/route", "ecs/ops/gce": httpLayer + "/connection",
 		httpLayer + "/e2b": httpLayer + "/sandboxes", httpLayer + "/route": httpLayer + "/keys", httpLayer + "/docs": httpLayer + "/dashboard/session",
 		httpLayer + "/tasks": "ecs/control/peer", httpLayer + "/dashboard": "ecs/control/state",
+		"ecs/control/sandbox": "net/http", httpLayer + "/sandboxes": "ecs/control/sandbox/pause",
 	} {
-		if all[from].Dir == "" || all[imported].Dir == "" || whyNot(from, imported) == "" {
+		if all[from].Dir == "" || below(imported, "ecs") && all[imported].Dir == "" || whyNot(from, imported) == "" {
 			t.Errorf("%s may import %s, or one of them does not exist", from, imported)
 		}
 	}
 }
 
-func TestPackageAPIStaysSmall(t *testing.T) {
-	const most = 2500
-	p, lines := list(t)[httpLayer], 0
-	for _, name := range p.GoFiles {
-		content, err := os.ReadFile(path.Join(p.Dir, name))
-		if err != nil {
-			t.Fatal(err)
+func TestPackageAPIAndThoseOfE2BStaySmall(t *testing.T) {
+	const most = 2000
+	for name, p := range list(t) {
+		if name != httpLayer && partOf(name) != "e2b" {
+			continue
 		}
-		lines += bytes.Count(content, []byte("\n"))
-	}
-	if lines == 0 || lines > most {
-		t.Errorf("control/api has %d lines, want at most %d: handlers belong in the package of their resource", lines, most)
+		lines := 0
+		for _, file := range p.GoFiles {
+			content, err := os.ReadFile(path.Join(p.Dir, file))
+			if err != nil {
+				t.Fatal(err)
+			}
+			lines += bytes.Count(content, []byte("\n"))
+		}
+		if lines > most {
+			t.Errorf("%s has %d lines, want at most %d: each resource and each of E2B's services has its own package", name, lines, most)
+		}
 	}
 }

@@ -206,3 +206,16 @@ func TestNoPackageIsADrawer(t *testing.T) {
 		}
 	}
 }
+
+func TestControlHasFewFolders(t *testing.T) {
+	const most = 21
+	folders := make(map[string]bool)
+	for path := range list(t) {
+		if rest, ok := strings.CutPrefix(path, "ecs/control/"); ok {
+			folders[strings.Split(rest, "/")[0]] = true
+		}
+	}
+	if len(folders) > most {
+		t.Errorf("control/ has %d folders, want at most %d: put a new package into the group where it belongs", len(folders), most)
+	}
+}

@@ -2,6 +2,7 @@ package images_test
 
 import (
 	"bytes"
+	"context"
 	"errors"
 	"fmt"
 	"net/http"
@@ -11,6 +12,8 @@ import (
 
 	"ecs/control/relay"
 	"ecs/control/state"
+	"ecs/control/store/images"
+	"ecs/control/store/objects"
 	"ecs/internal/access"
 	"ecs/internal/objectstore/storetest"
 	"ecs/internal/task"
@@ -248,4 +251,27 @@ func TestAWarmRequestDoesNotReplaceThatForAnotherOwnersImage(t *testing.T) {
 	}
 	warm(olga)
 	w.ProblemSays(warm(root), http.StatusBadRequest, api.CodeBadRequest, "olga has requested")
+}
+
+func TestACommitWhoseNameIsRefusedLeavesNoLayers(t *testing.T) {
+	w := apitest.NewSandboxWorld(t, func(c *apitest.Config) {
+		w := c.Reader.(*apitest.World)
+		c.StoredImages = images.New(refusingNames{w}, objects.NewStore(objects.Config{Store: new(storetest.Memory)}, w.Snapshot), c.Log)
+	})
+	w.Apply(state.Found{Cluster: "c"})
+	id, _ := w.Sandbox()
+	_, err := w.Client().Sandbox(string(id)).Commit(t.Context(), "app")
+	wantRefusal(t, err, api.CodeForbidden, "no more names")
+	for b := range w.Snapshot().Images().Blobs() {
+		t.Errorf("the blob %s is left", b.Digest)
+	}
+}
+
+type refusingNames struct{ *apitest.World }
+
+func (r refusingNames) Change(ctx context.Context, cmd state.Command, what string) error {
+	if _, ok := cmd.(state.NameImage); ok {
+		return &task.Error{Code: task.CodeForbidden, Message: "no more names"}
+	}
+	return r.World.Change(ctx, cmd, what)
 }
