@@ -22,9 +22,9 @@ import (
 // earlier handover of the same agent, which is about to end.
 func (h *handover) register(p *outputMove) {
 	h.open[p.attemptID] = p
-	h.mu.Lock()
-	defer h.mu.Unlock()
-	h.mu.handovers[p.attemptID] = h
+	h.lead.mu.Lock()
+	defer h.lead.mu.Unlock()
+	h.lead.mu.handovers[p.attemptID] = h
 }
 
 // release is the inverse of register. It also ends the orders in progress.
@@ -35,23 +35,23 @@ func (h *handover) release(p *outputMove) {
 			h.end(o)
 		}
 	}
-	h.mu.Lock()
-	defer h.mu.Unlock()
+	h.lead.mu.Lock()
+	defer h.lead.mu.Unlock()
 	h.unregisterLocked(p.attemptID)
 }
 
 // unregister releases all remaining outputs when the handover ends.
 func (h *handover) unregister() {
-	h.mu.Lock()
-	defer h.mu.Unlock()
+	h.lead.mu.Lock()
+	defer h.lead.mu.Unlock()
 	for attempt := range h.open {
 		h.unregisterLocked(attempt)
 	}
 }
 
 func (h *handover) unregisterLocked(attempt task.AttemptID) {
-	if h.mu.handovers[attempt] == h {
-		delete(h.mu.handovers, attempt)
+	if h.lead.mu.handovers[attempt] == h {
+		delete(h.lead.mu.handovers, attempt)
 	}
 }
 
@@ -59,15 +59,15 @@ func (h *handover) unregisterLocked(attempt task.AttemptID) {
 func (s *session) handleTaken(ctx context.Context, g *errgroup.Group, m *ecsv1.Taken) {
 	attempt := wire.ToAttemptID(m.GetToken())
 	if m.GetProblem() == "" && !s.ordered(attempt, m.GetProof()) {
-		s.dropCopy(s.node, attempt)
+		s.lead.dropCopy(s.node, attempt)
 		return
 	}
-	s.mu.Lock()
-	h := s.mu.handovers[attempt]
+	s.lead.mu.Lock()
+	h := s.lead.mu.handovers[attempt]
 	if h != nil {
 		h.answers[orderKey{s.node, attempt}] = m
 	}
-	s.mu.Unlock()
+	s.lead.mu.Unlock()
 	switch {
 	case h != nil:
 		wait.Notify(h.answerReady)
@@ -109,7 +109,7 @@ func (s *session) settleCopy(ctx context.Context, attempt task.AttemptID) error 
 		return fmt.Errorf("decide about a copy of output on node %s: %w", s.node, err)
 	}
 	s.cfg.Logger.Info("decided about a copy of output that no handover waited for", "task", attempt.Task, "attempt", attempt.Attempt, "by", s.node, "needed", len(cmd.Moves) > 0)
-	s.dropCopy(s.node, attempt)
+	s.lead.dropCopy(s.node, attempt)
 	return nil
 }
 
@@ -143,7 +143,7 @@ func (t *leadership) dropCopy(node task.NodeID, attempt task.AttemptID) {
 // to copy the same output are executed after them. If a handover waits for the output,
 // that decides instead.
 func (s *session) sendDrops() error {
-	s.mu.Lock()
+	s.lead.mu.Lock()
 	// Read the snapshot after locking: it then contains every move on which a dropCopy
 	// was based.
 	sn := s.cfg.Snapshot()
@@ -151,12 +151,12 @@ func (s *session) sendDrops() error {
 	for attempt := range s.copiesToDrop {
 		t := sn.Task(attempt.Task)
 		holds := t != nil && t.Result != nil && t.Result.Attempt == attempt.Attempt && t.Result.Holder() == s.node
-		if !holds && s.mu.handovers[attempt] == nil {
+		if !holds && s.lead.mu.handovers[attempt] == nil {
 			drop = append(drop, attempt)
 		}
 	}
 	clear(s.copiesToDrop)
-	s.mu.Unlock()
+	s.lead.mu.Unlock()
 	for _, attempt := range drop {
 		if err := s.stream.Send(s.message(&ecsv1.ControlMessage{Kind: &ecsv1.ControlMessage_CallOff{CallOff: &ecsv1.CallOff{Token: wire.FromAttemptID(attempt)}}})); err != nil {
 			return err

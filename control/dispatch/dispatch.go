@@ -89,7 +89,7 @@ func New(cfg Config) *Server {
 
 // leadership is the state of a Server during one term as leader.
 type leadership struct {
-	*Server
+	cfg     *Config
 	referee Referee
 	term    uint64
 	ctx     context.Context
@@ -115,7 +115,7 @@ type leadership struct {
 func (s *Server) Lead(ctx context.Context, term uint64) error {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
-	t := &leadership{Server: s, term: term, ctx: ctx, referee: s.cfg.NewReferee(), checks: newChecks(s.cfg.Log.VerifyAtNextBeat, func(took time.Duration) {
+	t := &leadership{cfg: &s.cfg, term: term, ctx: ctx, referee: s.cfg.NewReferee(), checks: newChecks(s.cfg.Log.VerifyAtNextBeat, func(took time.Duration) {
 		s.cfg.Logger.Warn("a leadership check was slow: this machine, or the network to the other control nodes, may be overloaded", "took", took)
 	})}
 	t.mu.leases = make(map[task.NodeID]*lease)

@@ -60,7 +60,9 @@ type outputMove struct {
 // handover copies the output on an agent that leaves the cluster to others. All fields
 // belong to the goroutine of run, except answers.
 type handover struct {
-	*session
+	cfg           *Config
+	lead          *leadership
+	from          *session      // of the agent that leaves
 	queue         []*outputMove // waiting for an order
 	open          map[task.AttemptID]*outputMove
 	seen          map[task.AttemptID]bool
@@ -94,7 +96,7 @@ func (s *session) handOver(ctx context.Context) error {
 		return fmt.Errorf("hand over the output of node %s: %w", s.node, err)
 	}
 	s.cfg.Logger.Info("output handed over", "node", s.node, "results", h.progress.GetTotal(), "moved", h.progress.GetMoved(),
-		"lost", h.progress.GetLost(), "bytes", h.progress.GetMovedBytes(), "term", s.term)
+		"lost", h.progress.GetLost(), "bytes", h.progress.GetMovedBytes(), "term", s.lead.term)
 	return nil
 }
 
@@ -108,25 +110,25 @@ func (h *handover) finish() {
 			copies[orderKey{p.move.To, p.attemptID}] = true
 		}
 	}
-	h.mu.Lock()
+	h.lead.mu.Lock()
 	for key, answer := range h.answers {
 		if answer.GetProblem() == "" {
 			copies[key] = true
 		}
 	}
-	h.mu.Unlock()
+	h.lead.mu.Unlock()
 	if len(copies) == 0 {
 		return
 	}
-	h.leadership.active.Go(func() { // this session is still counted, so Wait has not returned
+	h.lead.active.Go(func() { // this session is still counted, so Wait has not returned
 		for key := range copies {
-			h.mu.Lock()
-			s := h.mu.sessions[key.node]
-			h.mu.Unlock()
+			h.lead.mu.Lock()
+			s := h.lead.mu.sessions[key.node]
+			h.lead.mu.Unlock()
 			if s == nil {
 				continue // the copy is deleted when it gets old
 			}
-			if err := s.settleCopy(h.leadership.ctx, key.attemptID); err != nil && h.leadership.ctx.Err() == nil {
+			if err := s.settleCopy(h.lead.ctx, key.attemptID); err != nil && h.lead.ctx.Err() == nil {
 				h.cfg.Logger.Warn("could not decide whether copies made by an interrupted handover are needed", "err", err)
 			}
 		}
@@ -134,7 +136,8 @@ func (h *handover) finish() {
 }
 
 func newHandover(s *session) *handover {
-	return &handover{session: s, open: map[task.AttemptID]*outputMove{}, seen: map[task.AttemptID]bool{}, orders: map[orderKey]*order{},
+	return &handover{cfg: s.cfg, lead: s.lead, from: s,
+		open: map[task.AttemptID]*outputMove{}, seen: map[task.AttemptID]bool{}, orders: map[orderKey]*order{},
 		assignedBytes: map[task.NodeID]int64{}, ordersOf: map[task.NodeID]int{}, backoffs: map[task.NodeID]backoff{}, full: map[spoolShare]spoolFull{},
 		progress: &ecsv1.HandedOn{}, commits: make(chan func()), answerReady: make(chan struct{}, 1), answers: map[orderKey]*ecsv1.Taken{}}
 }
@@ -147,7 +150,7 @@ func (h *handover) run(ctx context.Context) error {
 	var failed error
 	for {
 		// Get the channel before reading the sessions, so that no change is missed.
-		changed := h.sessionsChanged()
+		changed := h.lead.sessionsChanged()
 		h.reviewAt = time.Time{}
 		h.handleAnswers()
 		h.review()
@@ -206,7 +209,7 @@ func (h *handover) reviewBy(at time.Time) {
 // the handover nor maxOutputs before the others have had their turn.
 func (h *handover) findOutputs() (found bool) {
 	sn := h.cfg.Snapshot()
-	n := sn.Node(h.node)
+	n := sn.Node(h.from.node)
 	if n == nil {
 		return false
 	}
@@ -214,7 +217,7 @@ func (h *handover) findOutputs() (found bool) {
 	turns := map[string]int{}
 	for t := range sn.Spooled() {
 		r, turn := t.Result, turns[t.Owner]
-		if r.OutputAddr == "" || r.Holder() != h.node || r.UsesStore() && len(r.OnlyOnAgent()) == 0 || t.Attempt(r.Attempt) == nil {
+		if r.OutputAddr == "" || r.Holder() != h.from.node || r.UsesStore() && len(r.OnlyOnAgent()) == 0 || t.Attempt(r.Attempt) == nil {
 			continue
 		}
 		if turn == len(rounds) {
@@ -313,7 +316,7 @@ func (h *handover) commit(ctx context.Context, failed *error) {
 func (h *handover) committed(batch []*outputMove) {
 	sn := h.cfg.Snapshot()
 	for _, p := range batch {
-		if t := sn.Task(p.move.Task); t != nil && t.Result.Holder() == h.node && t.Result.OutputAddr != "" {
+		if t := sn.Task(p.move.Task); t != nil && t.Result.Holder() == h.from.node && t.Result.OutputAddr != "" {
 			h.assignedBytes[p.move.To] -= p.size
 			p.failed[p.move.To]++
 			p.move.To = "" // that agent no longer accepts tasks
@@ -327,7 +330,7 @@ func (h *handover) committed(batch []*outputMove) {
 		// can no longer become the holder through this handover.
 		for node := range p.asked {
 			if node != p.move.To {
-				h.dropCopy(node, p.attemptID)
+				h.lead.dropCopy(node, p.attemptID)
 			}
 		}
 	}
@@ -339,5 +342,5 @@ func (h *handover) reportProgress(ctx context.Context) error {
 		return nil
 	}
 	h.reported = proto.CloneOf(h.progress)
-	return h.send(ctx, &ecsv1.ControlMessage{Kind: &ecsv1.ControlMessage_HandedOn{HandedOn: h.reported}})
+	return h.from.send(ctx, &ecsv1.ControlMessage{Kind: &ecsv1.ControlMessage_HandedOn{HandedOn: h.reported}})
 }

@@ -26,7 +26,7 @@ func (s *session) receiveHeartbeat(h *ecsv1.Heartbeat) {
 		s.setSpool(h.GetSpoolFree())
 	}
 	s.describer.report(h.GetUnfit())
-	s.checks.ask(s.beats, h.GetNumber())
+	s.lead.checks.ask(s.beats, h.GetNumber())
 }
 
 // answerHeartbeat renews the lease and answers a heartbeat whose check has ended. Only write may call it.
@@ -34,7 +34,7 @@ func (s *session) answerHeartbeat(c check) error {
 	if c.err != nil {
 		return c.err
 	}
-	if !s.renewLease(s.node, s.epoch) {
+	if !s.lead.renewLease(s.node, s.epoch) {
 		return errors.Join(errLeaseOver, s.stream.Send(s.message(refused(true, "the lease has expired"))))
 	}
 	s.heartbeatAnswered()
@@ -54,32 +54,32 @@ func (s *session) heartbeatFirst() error {
 
 // addSession makes this the node's session and ends an older one.
 func (s *session) addSession() {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	if old := s.mu.sessions[s.node]; old != nil {
+	s.lead.mu.Lock()
+	defer s.lead.mu.Unlock()
+	if old := s.lead.mu.sessions[s.node]; old != nil {
 		old.cancel(errReplaced)
 	}
 	s.lastHeartbeat = s.cfg.Now()
-	s.mu.sessions[s.node] = s
-	s.notifyLocked()
+	s.lead.mu.sessions[s.node] = s
+	s.lead.notifyLocked()
 }
 
 func (s *session) removeSession() {
 	close(s.done)
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	if s.mu.sessions[s.node] == s {
-		delete(s.mu.sessions, s.node)
-		s.notifyLocked()
+	s.lead.mu.Lock()
+	defer s.lead.mu.Unlock()
+	if s.lead.mu.sessions[s.node] == s {
+		delete(s.lead.mu.sessions, s.node)
+		s.lead.notifyLocked()
 	}
 }
 
 func (s *session) heartbeatAnswered() {
-	s.mu.Lock()
-	defer s.mu.Unlock()
+	s.lead.mu.Lock()
+	defer s.lead.mu.Unlock()
 	now := s.cfg.Now()
 	if now-s.lastHeartbeat > silentAfter {
-		s.notifyLocked()
+		s.lead.notifyLocked()
 	}
 	s.lastHeartbeat = now
 }
@@ -89,10 +89,10 @@ func (s *session) setImages(images []string) {
 	for _, ref := range images {
 		set[ref] = true
 	}
-	s.mu.Lock()
-	defer s.mu.Unlock()
+	s.lead.mu.Lock()
+	defer s.lead.mu.Unlock()
 	s.images = set
-	s.notifyLocked()
+	s.lead.notifyLocked()
 }
 
 // maxWarm limits the shapes of warm containers that are stored for one agent.
@@ -103,11 +103,11 @@ func (s *session) setWarm(list []*ecsv1.Parked) {
 	for _, p := range list[:min(len(list), maxWarm)] {
 		warm[p.GetShape()] = int(p.GetCount())
 	}
-	s.mu.Lock()
-	defer s.mu.Unlock()
+	s.lead.mu.Lock()
+	defer s.lead.mu.Unlock()
 	if !maps.Equal(warm, s.warm) {
 		s.warm = warm
-		s.mu.warmVersion++
+		s.lead.mu.warmVersion++
 	}
 }
 
@@ -119,7 +119,7 @@ func (s *session) takeWarmLocked(shape uint64) {
 	warm := maps.Clone(s.warm) // Hints returns the old map
 	warm[shape]--
 	s.warm = warm
-	s.mu.warmVersion++
+	s.lead.mu.warmVersion++
 }
 
 // draining reports whether no tasks are to be placed on the node.

@@ -102,12 +102,12 @@ func (s *Server) withLeadership(do func(*leadership)) {
 // assignmentSent records when an assignment was sent, and counts the warm container that
 // it will use.
 func (s *session) assignmentSent(attempt task.AttemptID, spec *task.Spec) {
-	s.mu.Lock()
-	defer s.mu.Unlock()
+	s.lead.mu.Lock()
+	defer s.lead.mu.Unlock()
 	if len(s.warm) > 0 {
 		s.takeWarmLocked(spec.Shape().Hash())
 	}
-	if m := s.mu.times[attempt]; m != nil {
+	if m := s.lead.mu.times[attempt]; m != nil {
 		m.sent = time.Now()
 	}
 }

@@ -30,13 +30,13 @@ func (s *Server) AskToLeave(ctx context.Context, node task.NodeID) bool {
 
 // leave ends the lease of an agent that has ended all its attempts.
 func (s *session) leave(ctx context.Context) error {
-	s.expire(s.node)
+	s.lead.expire(s.node)
 	out, err := s.cfg.Log.Propose(ctx, state.LoseNode{Node: s.node, Epoch: s.epoch, Left: true, Lease: task.MaxLease})
 	if err != nil {
 		return fmt.Errorf("record that node %s leaves: %w", s.node, err)
 	}
 	if out.Err == nil {
-		s.cfg.Logger.Info("agent left", "node", s.node, "epoch", s.epoch, "term", s.term)
+		s.cfg.Logger.Info("agent left", "node", s.node, "epoch", s.epoch, "term", s.lead.term)
 	}
 	return context.Canceled
 }

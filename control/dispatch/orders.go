@@ -79,7 +79,7 @@ func (h *handover) dequeue(p *outputMove) {
 // order orders one agent to copy one output.
 func (h *handover) order(ctx context.Context, p *outputMove, to *session) error {
 	grant := &ecsv1.ControlMessage{Kind: &ecsv1.ControlMessage_Grant{Grant: &ecsv1.Grant{Token: p.take.GetToken(), Node: string(to.node)}}}
-	if err := h.send(ctx, grant); err != nil {
+	if err := h.from.send(ctx, grant); err != nil {
 		return err
 	}
 	if !to.trySend(&ecsv1.ControlMessage{Kind: &ecsv1.ControlMessage_Take{Take: p.take}}) {
@@ -114,7 +114,7 @@ func (h *handover) review() {
 	now := time.Now()
 	for _, o := range h.orders {
 		switch {
-		case isGone(o.to):
+		case wait.IsClosed(o.to.done):
 			h.end(o)
 			h.backOff(o.to.node)
 			o.failed[o.to.node]++
@@ -131,16 +131,12 @@ func (h *handover) review() {
 	}
 }
 
-func isGone(s *session) bool {
-	return wait.IsClosed(s.done)
-}
-
 // handleAnswers handles the answers that have arrived.
 func (h *handover) handleAnswers() {
-	h.mu.Lock()
+	h.lead.mu.Lock()
 	answers := h.answers
 	h.answers = map[orderKey]*ecsv1.Taken{}
-	h.mu.Unlock()
+	h.lead.mu.Unlock()
 	for key, answer := range answers {
 		h.answered(key, answer)
 	}
@@ -151,7 +147,7 @@ func (h *handover) handleAnswers() {
 func (h *handover) answered(key orderKey, a *ecsv1.Taken) {
 	p, o := h.open[key.attemptID], h.orders[key]
 	if p == nil {
-		h.dropCopy(key.node, key.attemptID) // another agent holds the output by now
+		h.lead.dropCopy(key.node, key.attemptID) // another agent holds the output by now
 		return
 	}
 	if a.GetProblem() == "" {
@@ -159,7 +155,7 @@ func (h *handover) answered(key orderKey, a *ecsv1.Taken) {
 		return
 	}
 	delete(p.asked, key.node)
-	h.cfg.Logger.Info("output not copied", "task", p.attemptID.Task, "attempt", p.attemptID.Attempt, "from", h.node, "by", key.node, "err", a.GetProblem())
+	h.cfg.Logger.Info("output not copied", "task", p.attemptID.Task, "attempt", p.attemptID.Attempt, "from", h.from.node, "by", key.node, "err", a.GetProblem())
 	if o == nil {
 		return // another agent was asked in the meantime
 	}
@@ -212,8 +208,8 @@ func (h *handover) backOff(node task.NodeID) {
 
 // noteFull records that an agent had no space for an order's output.
 func (h *handover) noteFull(o *order) {
-	h.mu.Lock()
-	defer h.mu.Unlock()
+	h.lead.mu.Lock()
+	defer h.lead.mu.Unlock()
 	share, f := spoolShare{o.to.node, o.take.GetOwner()}, spoolFull{least: o.size, free: o.to.spoolFree}
 	if before := h.full[share].least; before > 0 {
 		f.least = min(f.least, before)

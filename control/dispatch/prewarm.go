@@ -46,13 +46,13 @@ func (s *session) prewarmShare(sn *state.Snapshot) []state.Prewarm {
 	if len(of) == 0 {
 		return nil
 	}
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	if now := time.Now(); now.Sub(s.mu.shares.at) >= sharesMaxAge {
-		s.mu.shares = newPrewarmShares(sn, of)
-		s.mu.shares.at = now
+	s.lead.mu.Lock()
+	defer s.lead.mu.Unlock()
+	if now := time.Now(); now.Sub(s.lead.mu.shares.at) >= sharesMaxAge {
+		s.lead.mu.shares = newPrewarmShares(sn, of)
+		s.lead.mu.shares.at = now
 	}
-	return s.mu.shares.of(s.node)
+	return s.lead.mu.shares.of(s.node)
 }
 
 func newPrewarmShares(sn *state.Snapshot, of []state.Prewarm) prewarmShares {

@@ -7,8 +7,7 @@ import (
 
 // receiver is an agent that may copy an output.
 type receiver struct {
-	*session
-	zone     string
+	session  *session
 	free     int64 // bytes, without those already assigned to it
 	zoneLoad int64 // bytes assigned to its zone
 	busy     int   // orders in progress
@@ -38,7 +37,7 @@ func better(a, b receiver, size int64) bool {
 	if fits := a.free >= size; fits != (b.free >= size) {
 		return fits // a full agent would have to delete older output
 	}
-	return cmp.Or(cmp.Compare(a.zoneLoad, b.zoneLoad), cmp.Compare(b.free, a.free), cmp.Compare(a.node, b.node)) < 0
+	return cmp.Or(cmp.Compare(a.zoneLoad, b.zoneLoad), cmp.Compare(b.free, a.free), cmp.Compare(a.session.node, b.session.node)) < 0
 }
 
 // receiver returns the agent that should copy an output. If it returns none, wait says
@@ -53,13 +52,13 @@ func (h *handover) receiver(p *outputMove) (to *session, wait bool) {
 		}
 	}
 	var able []receiver
-	h.mu.Lock()
-	defer h.mu.Unlock()
+	h.lead.mu.Lock()
+	defer h.lead.mu.Unlock()
 	for n := range sn.Nodes() {
-		if n.ID == h.node || !n.AcceptsTasks() || n.OutputAddr == "" || h.orders[orderKey{n.ID, p.attemptID}] != nil {
+		if n.ID == h.from.node || !n.AcceptsTasks() || n.OutputAddr == "" || h.orders[orderKey{n.ID, p.attemptID}] != nil {
 			continue
 		}
-		other, pause := h.mu.sessions[n.ID], h.backoffs[n.ID].until
+		other, pause := h.lead.mu.sessions[n.ID], h.backoffs[n.ID].until
 		switch {
 		case other == nil || other.epoch != n.Epoch:
 			wait = true
@@ -73,7 +72,7 @@ func (h *handover) receiver(p *outputMove) (to *session, wait bool) {
 			wait = true
 			h.reviewBy(pause)
 		default:
-			able = append(able, receiver{session: other, zone: n.Zone, free: other.spoolFree - h.assignedBytes[n.ID],
+			able = append(able, receiver{session: other, free: other.spoolFree - h.assignedBytes[n.ID],
 				zoneLoad: zones[n.Zone], busy: h.ordersOf[n.ID], failed: p.failed[n.ID]})
 		}
 	}
@@ -94,10 +93,10 @@ func (t *leadership) sessionsChanged() <-chan struct{} {
 
 // setSpool records how much space an agent has for the output of others.
 func (s *session) setSpool(free int64) {
-	s.mu.Lock()
-	defer s.mu.Unlock()
+	s.lead.mu.Lock()
+	defer s.lead.mu.Unlock()
 	if !s.takesSpool {
-		s.notifyLocked()
+		s.lead.notifyLocked()
 	}
 	s.takesSpool, s.spoolFree = true, free
 }

@@ -26,7 +26,8 @@ const endWithin = 500 * time.Millisecond
 
 // session is an agent's connection in one epoch.
 type session struct {
-	*leadership
+	cfg        *Config
+	lead       *leadership
 	stream     rpc.Sessions_SessionServer
 	node       task.NodeID
 	epoch      uint64
@@ -66,7 +67,8 @@ func (t *leadership) serve(stream rpc.Sessions_SessionServer, hello *ecsv1.Hello
 	stop := context.AfterFunc(t.ctx, func() { cancel(context.Canceled) })
 	defer stop()
 
-	s := &session{leadership: t, stream: stream, node: task.NodeID(hello.GetNode().GetId()), logVersion: version.KnownLog(hello.GetRules()), cancel: cancel,
+	s := &session{cfg: t.cfg, lead: t, stream: stream, node: task.NodeID(hello.GetNode().GetId()),
+		logVersion: version.KnownLog(hello.GetRules()), cancel: cancel,
 		out: make(chan *ecsv1.ControlMessage, 64), beats: newBeats(),
 		hostsSent: make(map[task.AttemptID]uint64), supplied: make(map[task.AttemptID]bool), sent: make(map[task.AttemptID]bool), done: make(chan struct{}),
 		opened: time.Now(), copiesToDrop: make(map[task.AttemptID]bool), dropReady: make(chan struct{}, 1)}
@@ -129,7 +131,7 @@ func (s *session) open(ctx context.Context, hello *ecsv1.Hello) (*ecsv1.Welcome,
 	}
 	welcome, node := &ecsv1.Welcome{Lease: int64(task.DefaultLease)}, wire.ToNode(hello.GetNode())
 	if epoch := hello.GetEpoch(); epoch != 0 {
-		if !s.leaseValid(s.node, epoch) {
+		if !s.lead.leaseValid(s.node, epoch) {
 			return nil, s.stream.Send(refused(true, "the registration has ended: its lease expired, or the node has registered again"))
 		}
 		s.epoch = epoch
@@ -145,7 +147,7 @@ func (s *session) open(ctx context.Context, hello *ecsv1.Hello) (*ecsv1.Welcome,
 		if n := sn.Node(s.node); n != nil {
 			unfit = n.Unfit // it may have changed between two sessions
 		}
-		s.describer = newDescriber(&s.cfg, s.node, epoch, unfit, node)
+		s.describer = newDescriber(s.cfg, s.node, epoch, unfit, node)
 		return welcome, s.describer.describe(ctx) // tasks must not be placed by outdated labels
 	}
 
@@ -156,7 +158,7 @@ func (s *session) open(ctx context.Context, hello *ecsv1.Hello) (*ecsv1.Welcome,
 		return nil, s.stream.Send(&ecsv1.ControlMessage{Kind: &ecsv1.ControlMessage_Refused{
 			Refused: &ecsv1.Refused{Reason: "the node has a registration that this hello does not know", Replace: &last}}})
 	}
-	s.expire(s.node)
+	s.lead.expire(s.node)
 	out, err := s.cfg.Log.Propose(ctx, state.Register{Node: *node, Running: running})
 	if err != nil {
 		return nil, fmt.Errorf("register node %s: %w", s.node, err)
@@ -165,8 +167,8 @@ func (s *session) open(ctx context.Context, hello *ecsv1.Hello) (*ecsv1.Welcome,
 		return nil, refuse(s.stream, out.Err.Error())
 	}
 	s.epoch = out.Node.Epoch
-	s.startLease(s.node, s.epoch)
-	s.describer = newDescriber(&s.cfg, s.node, s.epoch, node.Unfit, nil)
+	s.lead.startLease(s.node, s.epoch)
+	s.describer = newDescriber(s.cfg, s.node, s.epoch, node.Unfit, nil)
 	for _, attempt := range running {
 		s.sent[attempt] = true
 	}
@@ -174,7 +176,7 @@ func (s *session) open(ctx context.Context, hello *ecsv1.Hello) (*ecsv1.Welcome,
 		delete(s.sent, attempt)
 		welcome.Forget = append(welcome.Forget, wire.FromAttemptID(attempt))
 	}
-	s.cfg.Logger.Info("agent registered", "node", s.node, "name", node.Name, "zone", node.Zone, "epoch", s.epoch, "term", s.term)
+	s.cfg.Logger.Info("agent registered", "node", s.node, "name", node.Name, "zone", node.Zone, "epoch", s.epoch, "term", s.lead.term)
 	return welcome, nil
 }
 
@@ -193,7 +195,7 @@ func live(sn *state.Snapshot, attempt task.AttemptID) bool {
 }
 
 func (s *session) message(m *ecsv1.ControlMessage) *ecsv1.ControlMessage {
-	m.Term, m.Epoch = s.term, s.epoch
+	m.Term, m.Epoch = s.lead.term, s.epoch
 	return m
 }
 
@@ -298,7 +300,7 @@ func (s *session) report(ctx context.Context, st *ecsv1.AttemptStatus, received 
 	final := st.GetResult() != nil
 	if final {
 		timings := wire.ToTimings(st.GetBill())
-		s.fillTimings(attempt, &timings)
+		s.lead.fillTimings(attempt, &timings)
 		result := *wire.ToResult(st.GetResult())
 		result.Attempt, result.Node = attempt.Attempt, s.node
 		result.RefusedHosts = wire.ToReportedHosts(st.GetResult().GetRefusedHosts())
@@ -308,9 +310,9 @@ func (s *session) report(ctx context.Context, st *ecsv1.AttemptStatus, received 
 		cmd = state.Progress{AttemptID: attempt, Node: s.node, StartedAt: wire.ToTime(st.GetStartedAt())}
 	}
 	if st.GetOffline() {
-		s.referee.StartedOffline(s.cfg.Snapshot(), attempt, time.Now())
+		s.lead.referee.StartedOffline(s.cfg.Snapshot(), attempt, time.Now())
 	}
-	out, err := s.cfg.Log.Propose(ctx, s.referee.Complete(s.cfg.Snapshot(), cmd, time.Now()))
+	out, err := s.cfg.Log.Propose(ctx, s.lead.referee.Complete(s.cfg.Snapshot(), cmd, time.Now()))
 	if err != nil {
 		return fmt.Errorf("commit the report on task %s: %w", attempt.Task, err)
 	}
