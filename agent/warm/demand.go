@@ -10,8 +10,8 @@ const (
 	// demandDecay is how long it takes demand to fall to 1/e. So roughly the requests of
 	// the last minute count.
 	demandDecay = time.Minute
-	// minDemand is the demand below which it is forgotten: 3 minutes after a single
-	// request, 7 minutes after one request per second.
+	// A demand is forgotten when it has decayed below minDemand. That happens 3 minutes after a single
+	// request, or 7 minutes after the end of a steady load of one request per second.
 	minDemand = 0.05
 	// maxWaiting limits the remembered demands for shapes that have no place. The owners share it equally.
 	maxWaiting = 256

@@ -37,7 +37,10 @@ var (
 
 // container implements runtime.Container. It is the container of one attempt, or a warm container.
 type container struct {
-	*hostFilter
+	runtime.HostFilter // the public side of hosts
+
+	hosts       *hostFilter
+	judge       *exitJudge
 	backend     Backend
 	procs       *processes
 	limits      *allowance
@@ -54,25 +57,21 @@ type container struct {
 	log         *slog.Logger // names the task and attempt, once the container has one
 
 	// assign sets these fields.
-	request     *initwire.StartRequest // nil once init has it
-	tar         string                 // see runtime.StartRequest
-	checkStart  func() error           // see runtime.StartRequest
-	argv0, user string                 // of the program; empty after an adoption
-	stopSignal  syscall.Signal
-	resources   task.Resources
-	idle        bool // see task.Spec
+	request    *initwire.StartRequest // nil once init has it
+	tar        string                 // see runtime.StartRequest
+	checkStart func() error           // see runtime.StartRequest
+	stopSignal syscall.Signal
+	resources  task.Resources
+	idle       bool // see task.Spec
 
 	stopping  atomic.Bool   // Stop was called
 	stopped   chan struct{} // closed by the first Kill or Remove
 	startDone chan struct{} // closed when Start has returned
-	ended     chan struct{} // closed when Backend.Wait has returned and end is set
-	end       Ended
 
 	mu struct {
 		sync.Mutex
 		phase   phase
 		removed bool
-		signals uint64 // those that the agent has sent, as a bit mask
 	}
 }
 
@@ -80,7 +79,7 @@ type container struct {
 func (c *container) assign(o runtime.StartRequest, request *initwire.StartRequest) {
 	c.lease.current, c.checkStart, c.request, c.tar = o.Deadline, o.CheckStart, request, o.Tar
 	if request != nil {
-		c.stopSignal, c.argv0, c.user = syscall.Signal(request.StopSignal), request.Argv[0], request.User
+		c.stopSignal, c.judge.argv0, c.judge.user = syscall.Signal(request.StopSignal), request.Argv[0], request.User
 	}
 	c.log = c.log.With("task", o.AttemptID.Task, "attempt", o.AttemptID.Attempt)
 	if o.CID != "" {
@@ -88,17 +87,10 @@ func (c *container) assign(o runtime.StartRequest, request *initwire.StartReques
 	}
 	c.weight.own, c.weight.start, c.idle = ownMilliCPU(o.Spec.Resources), StartMilliCPU(o.Spec.Resources), o.Spec.Idle
 	c.link.assign(o, c.log)
-	c.hostFilter.owner, c.hostFilter.initial = o.Owner, hostproxy.State{Version: o.Spec.HostsVersion, Allowed: o.Spec.AllowHosts}
+	c.hosts.owner, c.hosts.initial = o.Owner, hostproxy.State{Version: o.Spec.HostsVersion, Allowed: o.Spec.AllowHosts}
 	c.resources = o.Spec.Resources
 	c.limits.assign(o.Spec.Resources)
 	c.helper.wanted, c.helper.idle, c.helper.resources = o.Spec.Exec, o.Spec.Idle, o.Spec.Resources
-}
-
-// watch waits until the backend reports the container's end. As long as init reports, nothing
-// depends on it.
-func (c *container) watch() {
-	c.end.Code, c.end.Err = c.backend.Wait(c.life)
-	close(c.ended)
 }
 
 // Renew implements runtime.Container.
@@ -152,9 +144,7 @@ func (c *container) Signal(_ context.Context, signal syscall.Signal) error {
 	if signal <= 0 || signal > 64 {
 		return fmt.Errorf("signal the program: %w", unix.EINVAL)
 	}
-	c.mu.Lock()
-	c.mu.signals |= 1 << (signal - 1)
-	c.mu.Unlock()
+	c.judge.signals.Or(1 << (signal - 1))
 	return c.link.send(initwire.Signal{Number: int(signal)})
 }
 
@@ -185,10 +175,4 @@ func (c *container) phase() phase {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	return c.mu.phase
-}
-
-func (c *container) sentByUs(signal int) bool {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	return signal > 0 && signal <= 64 && c.mu.signals&(1<<(signal-1)) != 0
 }

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"sync/atomic"
 	"time"
 
 	"golang.org/x/sys/unix"
@@ -47,16 +48,16 @@ func (c *container) Wait(ctx context.Context) (runtime.Exit, error) {
 	if err != nil {
 		return runtime.Exit{}, fmt.Errorf("wait for container %s: %w", c.procs, err)
 	}
-	exit, err := c.exitOf(ctx)
+	exit, err := c.judge.exitOf(ctx)
 	if err != nil {
 		return exit, fmt.Errorf("wait for container %s: %w", c.procs, err)
 	}
-	c.drainHosts()
+	c.hosts.drain()
 	if lost != "" {
 		exit.Interrupted = lost
 	}
-	exit.Shortage = tenant{c}.shortageOf(exit)
-	exit.User, exit.Usage = c.user, c.procs.usage()
+	exit.Shortage = c.shortageOf(exit)
+	exit.User, exit.Usage = c.judge.user, c.procs.usage()
 	if exit.Usage == (task.Usage{}) { // init has ended too, and its cgroup is gone
 		exit.Usage = c.link.report.used
 	}
@@ -98,29 +99,55 @@ func (c *container) await(ctx context.Context) (lost string, err error) {
 	}
 }
 
+// exitJudge finds out how the program of a container has ended. It compares the report of init with
+// what the backend has seen, and with what the agent itself has done to the container.
+type exitJudge struct {
+	backend     Backend
+	procs       *processes
+	lease       *lease
+	link        *link
+	stopped     <-chan struct{} // see container
+	argv0, user string          // of the program; empty after an adoption
+
+	signals atomic.Uint64 // those that the agent has sent, as a bit mask
+	ended   chan struct{} // closed when Backend.Wait has returned and end is set
+	end     Ended
+}
+
+// watch waits until the backend reports the container's end. As long as init reports, nothing
+// depends on it.
+func (j *exitJudge) watch(life context.Context) {
+	j.end.Code, j.end.Err = j.backend.Wait(life)
+	close(j.ended)
+}
+
+func (j *exitJudge) sentByUs(signal int) bool {
+	return signal > 0 && signal <= 64 && j.signals.Load()&(1<<(signal-1)) != 0
+}
+
 // exitOf returns how the program ended.
-func (c *container) exitOf(ctx context.Context) (runtime.Exit, error) {
+func (j *exitJudge) exitOf(ctx context.Context) (runtime.Exit, error) {
 	switch {
-	case c.link.report.failed != nil:
-		return runtime.Exit{}, failedError(*c.link.report.failed, c.argv0, c.user, c.procs.hadOOMKill())
-	case c.link.report.exit != nil:
-		return c.exitReported(ctx, *c.link.report.exit), nil
+	case j.link.report.failed != nil:
+		return runtime.Exit{}, failedError(*j.link.report.failed, j.argv0, j.user, j.procs.hadOOMKill())
+	case j.link.report.exit != nil:
+		return j.exitReported(ctx, *j.link.report.exit), nil
 	}
-	if errors.Is(c.link.report.lost, errEnded) || errors.Is(c.link.report.lost, errLapsed) {
-		return c.exitUnreported(ctx)
+	if errors.Is(j.link.report.lost, errEnded) || errors.Is(j.link.report.lost, errLapsed) {
+		return j.exitUnreported(ctx)
 	}
-	return runtime.Exit{}, c.link.report.lost
+	return runtime.Exit{}, j.link.report.lost
 }
 
 // exitReported is the exit as reported by init. The backend is asked only about exit codes
 // that a signal from outside may have caused.
-func (c *container) exitReported(ctx context.Context, e initwire.Exit) runtime.Exit {
+func (j *exitJudge) exitReported(ctx context.Context, e initwire.Exit) runtime.Exit {
 	exit := runtime.Exit{
 		Code:     e.Code,
 		RunLimit: e.Cause == initwire.CauseRunLimit,
 		Lapsed:   e.Cause == initwire.CauseLease,
 		Run:      max(0, e.Ended-e.Started),
-		Output:   max(0, c.link.report.at-e.Ended),
+		Output:   max(0, j.link.report.at-e.Ended),
 	}
 	if e.StartedAt != 0 { // else the program was ended before it started
 		exit.StartedAt = time.Unix(0, int64(e.StartedAt))
@@ -129,13 +156,13 @@ func (c *container) exitReported(ctx context.Context, e initwire.Exit) runtime.E
 		exit.Signal = signals.Name(unix.Signal(e.Signal))
 	}
 	switch {
-	case e.Cause != initwire.CauseProgram, wait.IsClosed(c.stopped) && e.Signal == int(unix.SIGKILL):
-	case e.Code == KilledCode && c.procs.hadOOMKill():
+	case e.Cause != initwire.CauseProgram, wait.IsClosed(j.stopped) && e.Signal == int(unix.SIGKILL):
+	case e.Code == KilledCode && j.procs.hadOOMKill():
 		exit.OOMKilled, exit.Signal = true, "SIGKILL"
-	case c.backend.EndedWithEngine(ctx, e):
+	case j.backend.EndedWithEngine(ctx, e):
 		exit.Interrupted = engineLost
-	case e.Code > SignalCodes && !c.sentByUs(e.Code-SignalCodes):
-		if sig, _ := c.backend.KilledFromOutside(ctx, e.Code, Reported{Start: true, Exit: true}); sig != 0 {
+	case e.Code > SignalCodes && !j.sentByUs(e.Code-SignalCodes):
+		if sig, _ := j.backend.KilledFromOutside(ctx, e.Code, Reported{Start: true, Exit: true}); sig != 0 {
 			exit.Signal = signals.Name(sig)
 			exit.Interrupted = killedBy(sig)
 		}
@@ -150,25 +177,25 @@ func killedBy(sig unix.Signal) string {
 
 // exitUnreported is the exit of a container that ended without a report of init. If
 // nothing outside the container ended it, the program did.
-func (c *container) exitUnreported(ctx context.Context) (runtime.Exit, error) {
+func (j *exitJudge) exitUnreported(ctx context.Context) (runtime.Exit, error) {
 	exit := runtime.Exit{Code: KilledCode, Signal: "SIGKILL"}
-	if s := c.link.report.started; s != nil {
-		exit.StartedAt, exit.Run = time.Unix(0, int64(s.Unix)), max(0, c.link.report.at-s.Boottime)
+	if s := j.link.report.started; s != nil {
+		exit.StartedAt, exit.Run = time.Unix(0, int64(s.Unix)), max(0, j.link.report.at-s.Boottime)
 	}
 	switch {
-	case wait.IsClosed(c.stopped):
+	case wait.IsClosed(j.stopped):
 		return exit, nil
-	case c.link.report.at >= c.lease.end()-task.FenceAhead:
+	case j.link.report.at >= j.lease.end()-task.FenceAhead:
 		exit.Lapsed = true
 		return exit, nil
-	case errors.Is(c.link.report.lost, errLapsed):
+	case errors.Is(j.link.report.lost, errLapsed):
 		exit.Interrupted = errLapsed.Error()
 		return exit, nil
-	case c.link.report.used.OOMKills > 0:
+	case j.link.report.used.OOMKills > 0:
 		exit.OOMKilled = true
 		return exit, nil
 	}
-	state, err := c.finalState(ctx)
+	state, err := j.finalState(ctx)
 	switch {
 	case ctx.Err() != nil:
 		return exit, ctx.Err()
@@ -179,7 +206,7 @@ func (c *container) exitUnreported(ctx context.Context) (runtime.Exit, error) {
 	case state.OOMKilled:
 		exit.OOMKilled = true
 	default:
-		exit.Interrupted = c.interruptionOf(ctx)
+		exit.Interrupted = j.interruptionOf(ctx)
 		if !state.Running && state.ExitCode > 0 && state.ExitCode != KilledCode {
 			exit.Code, exit.Signal = state.ExitCode, ""
 		}
@@ -189,16 +216,16 @@ func (c *container) exitUnreported(ctx context.Context) (runtime.Exit, error) {
 
 // interruptionOf says what ended the container from outside, or returns "" if nothing
 // did.
-func (c *container) interruptionOf(ctx context.Context) string {
-	sig, err := c.backend.KilledFromOutside(ctx, KilledCode, Reported{Start: c.link.report.started != nil})
+func (j *exitJudge) interruptionOf(ctx context.Context) string {
+	sig, err := j.backend.KilledFromOutside(ctx, KilledCode, Reported{Start: j.link.report.started != nil})
 	switch {
 	case sig != 0:
 		return killedBy(sig)
 	case err != nil:
 		return engineLost
-	case c.link.report.started == nil:
+	case j.link.report.started == nil:
 		return unreported // an earlier process of the agent may have ended it
-	case wait.IsClosed(c.ended) && c.end.Err != nil:
+	case wait.IsClosed(j.ended) && j.end.Err != nil:
 		return engineLost // the engine was restarted, and has ended its containers
 	}
 	return ""
@@ -206,9 +233,9 @@ func (c *container) interruptionOf(ctx context.Context) string {
 
 // finalState returns the container's state, after waiting a short time for the backend
 // to notice that it has ended.
-func (c *container) finalState(ctx context.Context) (State, error) {
+func (j *exitJudge) finalState(ctx context.Context) (State, error) {
 	for deadline := time.Now().Add(finalStateTimeout); ; {
-		state, err := c.backend.State(ctx)
+		state, err := j.backend.State(ctx)
 		if err != nil || !state.Running || time.Now().After(deadline) || wait.Sleep(ctx, finalStatePause) != nil {
 			return state, err
 		}

@@ -30,7 +30,7 @@ func fakeContainer(t *testing.T, b fakeBackend, fence Fence) *container {
 func TestProgramThatEndsWithTheEngineIsInterrupted(t *testing.T) {
 	for engineEnded, want := range map[bool]string{false: "", true: engineLost} {
 		c := fakeContainer(t, fakeBackend{engineEnded: engineEnded}, nil)
-		if got := c.exitReported(t.Context(), initwire.Exit{Code: 3, Cause: initwire.CauseProgram}); got.Interrupted != want || got.Code != 3 {
+		if got := c.judge.exitReported(t.Context(), initwire.Exit{Code: 3, Cause: initwire.CauseProgram}); got.Interrupted != want || got.Code != 3 {
 			t.Errorf("got %+v, want code 3 and interrupted %q", got, want)
 		}
 	}

@@ -47,8 +47,8 @@ func (h *hostFilter) openSockets(ctx context.Context, open func(pid int) (*hostp
 	return nil
 }
 
-// serveHosts starts the proxy, which keeps its state in the container's record.
-func (h *hostFilter) serveHosts(dir Dir) {
+// serve starts the proxy, which keeps its state in the container's record.
+func (h *hostFilter) serve(dir Dir) {
 	if !h.wanted {
 		return
 	}
@@ -64,8 +64,8 @@ func (h *hostFilter) serveHosts(dir Dir) {
 	h.life.Go(func() { <-h.life.Done(); proxy.Close() })
 }
 
-// restoreHosts takes the state in the record of an adopted container, which is nil if it has never changed.
-func (h *hostFilter) restoreHosts(saved *hostproxy.State) {
+// restore takes the state in the record of an adopted container, which is nil if it has never changed.
+func (h *hostFilter) restore(saved *hostproxy.State) {
 	switch {
 	case saved == nil:
 	case saved.Version >= h.initial.Version:
@@ -82,8 +82,8 @@ func (h *hostFilter) reopenSockets(ctx context.Context, log *slog.Logger) {
 	}
 }
 
-// drainHosts is called when the program has ended.
-func (h *hostFilter) drainHosts() {
+// drain is called when the program has ended.
+func (h *hostFilter) drain() {
 	if p := h.proxy.Load(); p != nil {
 		p.Drain()
 	}

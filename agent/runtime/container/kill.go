@@ -63,7 +63,7 @@ func (c *container) markKilled() phase {
 func (c *container) killProgram(ctx context.Context) error {
 	c.weight.raise()
 	if l := c.link.conn.Load(); l != nil && l.send(initwire.Kill{}) == nil {
-		awaitClosed(ctx, c.link.done, killTimeout)
+		_ = wait.Either(ctx, killTimeout, c.link.done, nil)
 	}
 	if wait.IsClosed(c.link.done) && c.link.report.lost == nil {
 		return nil // init reports the exit only when no other process is left
@@ -108,7 +108,7 @@ func (c *container) Remove(ctx context.Context) error {
 		// Init now exits by itself. If the engine still believed that the container runs, the
 		// removal would cost one more call of the OCI runtime.
 		c.weight.raise()
-		awaitClosed(ctx, c.ended, exitNoticeTimeout)
+		_ = wait.Either(ctx, exitNoticeTimeout, c.judge.ended, nil)
 	}
 	err := c.backend.Remove(ctx)
 	c.life.End(errRemoved)
@@ -124,13 +124,4 @@ func (c *container) Remove(ctx context.Context) error {
 	}
 	c.warm.disown()
 	return nil
-}
-
-// awaitClosed waits until the channel is closed, the timeout has passed or ctx has ended.
-func awaitClosed(ctx context.Context, c <-chan struct{}, timeout time.Duration) {
-	select {
-	case <-c:
-	case <-time.After(timeout):
-	case <-ctx.Done():
-	}
 }

@@ -114,10 +114,12 @@ func (m *Manager) newContainer(p *processes, dir Dir, network task.Network) *con
 	limits := &allowance{procs: p}
 	helper := &helperLink{life: life, procs: p, limits: limits, dirs: m.cfg.Dirs, dir: dir.Path, ended: link.done, pause: pause,
 		unthrottler: newUnthrottler(func() { cgroup.RenewCPUQuota(p.cgroup) }), changed: make(chan struct{})}
+	hosts := &hostFilter{wanted: network == task.NetworkHosts, service: m.cfg.Hosts, procs: p, life: life}
+	stopped := make(chan struct{})
+	judge := &exitJudge{backend: p.backend, procs: p, lease: lease, link: link, stopped: stopped, ended: make(chan struct{})}
 	return &container{backend: p.backend, procs: p, limits: limits, lease: lease, link: link, helper: helper, pause: pause, dir: dir,
-		hostFilter: &hostFilter{wanted: network == task.NetworkHosts, service: m.cfg.Hosts, procs: p, life: life},
-		weight:     &weight{procs: p, node: &m.boosts}, starts: m.cfg.Starts, startFailed: m.cfg.StartFailed, life: life, log: m.cfg.Log,
-		stopped: make(chan struct{}), startDone: make(chan struct{}), ended: make(chan struct{})}
+		weight: &weight{procs: p, node: &m.boosts}, starts: m.cfg.Starts, startFailed: m.cfg.StartFailed, life: life, log: m.cfg.Log,
+		HostFilter: hosts, hosts: hosts, judge: judge, stopped: stopped, startDone: make(chan struct{})}
 }
 
 // Adopt does what runtime.Runtime.Adopt describes.
@@ -132,7 +134,7 @@ func (m *Manager) Adopt(ctx context.Context, a runtime.Adoption) (runtime.Contai
 	if err != nil {
 		return nil, fmt.Errorf("adopt container %s: %w", Name(a.AttemptID, a.Spec.Network), err)
 	}
-	c.serveHosts(c.dir)
+	c.hosts.serve(c.dir)
 	return c, nil
 }
 
@@ -166,7 +168,7 @@ func (m *Manager) find(ctx context.Context, a runtime.Adoption) (*container, err
 	c := m.newContainer(&processes{backend: backend, nonce: rec.Nonce, cgroup: rec.Cgroup, cpuBefore: rec.CPU, startWeight: rec.StartWeight,
 		earlyInit: !rec.LongPauses}, dir, a.Spec.Network)
 	c.assign(runtime.StartRequest{AttemptID: a.AttemptID, Owner: a.Owner, Spec: a.Spec, Output: a.Output, Deadline: a.Deadline}, nil)
-	c.restoreHosts(rec.Hosts)
+	c.hosts.restore(rec.Hosts)
 	c.stopSignal = stopSignal(a.Spec, backend.Record().StopSignal)
 	if isWarmAttemptID(builtAs) { // only the record says which attempt the warm container was bound to
 		c.warm = &warmState{attemptID: builtAs, owners: &m.owners}

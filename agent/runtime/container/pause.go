@@ -4,9 +4,11 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"log/slog"
 	"os"
 	"path/filepath"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"ecs/agent/fence"
@@ -124,7 +126,23 @@ func (p *pause) interrupt(why error) {
 //
 // Init is frozen too. Renewals of the lease are still sent, and wait in its connection, where it reads them before it
 // acts on the end of its lease. That also works if the agent is killed. The fence gets its renewals as always.
-type freezer struct{ *container }
+type freezer struct {
+	procs    *processes
+	lease    *lease
+	link     *link
+	helper   *helperLink
+	pause    *pause
+	life     *Lifetime
+	stopping *atomic.Bool // see container
+	dir      Dir
+	log      *slog.Logger
+}
+
+// newFreezer needs a container that has its attempt, because the directory and the logger change until then.
+func newFreezer(c *container) freezer {
+	return freezer{procs: c.procs, lease: c.lease, link: c.link, helper: c.helper, pause: c.pause, life: c.life,
+		stopping: &c.stopping, dir: c.dir, log: c.log}
+}
 
 // during calls do while the container is frozen. It thaws the container as soon as the context of do ends, even
 // if do is blocked, and then returns the cause.

@@ -17,10 +17,20 @@ import (
 
 // saver implements runtime.Saver. It reads the files itself, because the engine does not know containers that
 // were started directly, and its commit leaves out volumes.
-type saver struct{ *container }
+type saver struct {
+	backend Backend
+	procs   *processes
+	freezer freezer
+	dir     Dir
+	life    *Lifetime
+	stopped <-chan struct{} // see container
+	ended   <-chan struct{} // see link.done
+}
 
 // Saver implements runtime.Saveable.
-func (c *container) Saver() runtime.Saver { return saver{c} }
+func (c *container) Saver() runtime.Saver {
+	return saver{backend: c.backend, procs: c.procs, freezer: newFreezer(c), dir: c.dir, life: c.life, stopped: c.stopped, ended: c.link.done}
+}
 
 // Origin implements runtime.Saver.
 func (s saver) Origin(ctx context.Context) (origin runtime.Origin, err error) {
@@ -65,7 +75,7 @@ func (s saver) WriteBase(ctx context.Context, to io.Writer) error {
 // WriteChanges implements runtime.Saver.
 func (s saver) WriteChanges(ctx context.Context, to io.Writer) error {
 	return s.whileRunning(ctx, func(ctx context.Context) error {
-		return freezer(s).during(ctx, func(ctx context.Context) error { return s.writeFrozen(ctx, to) })
+		return s.freezer.during(ctx, func(ctx context.Context) error { return s.writeFrozen(ctx, to) })
 	})
 }
 
@@ -73,14 +83,14 @@ func (s saver) WriteChanges(ctx context.Context, to io.Writer) error {
 func (s saver) Suspend(ctx context.Context, to io.Writer, confirm func() error, ending func()) error {
 	var final bool
 	err := s.whileRunning(ctx, func(ctx context.Context) error {
-		return freezer(s).during(ctx, func(ctx context.Context) error {
+		return s.freezer.during(ctx, func(ctx context.Context) error {
 			// The files become those of the sandbox in confirm, so they are checked before, as those of WriteChanges are.
 			err := s.whileRunning(ctx, func(ctx context.Context) error { return s.writeFrozen(ctx, to) })
-			if err = cmp.Or(err, freezer(s).check(ctx)); err == nil {
+			if err = cmp.Or(err, s.freezer.check(ctx)); err == nil {
 				err = confirm()
 			}
-			if err = cmp.Or(err, freezer(s).check(ctx)); err == nil {
-				final = s.pause.makeFinal(ctx, ending)
+			if err = cmp.Or(err, s.freezer.check(ctx)); err == nil {
+				final = s.freezer.pause.makeFinal(ctx, ending)
 			}
 			return err
 		})
@@ -143,14 +153,14 @@ func (s saver) whileRunning(ctx context.Context, do func(context.Context) error)
 		defer cancel()
 		select {
 		case <-s.stopped:
-		case <-s.link.done:
+		case <-s.ended:
 		case <-ctx.Done():
 		}
 	})
 	switch err := do(ctx); {
 	case s.life.Err() != nil && !wait.IsClosed(s.stopped):
 		return fmt.Errorf("%w: %w", runtime.ErrSaveLater, context.Cause(s.life))
-	case wait.IsClosed(s.stopped), wait.IsClosed(s.link.done), cgroup.Empty(s.procs.cgroup):
+	case wait.IsClosed(s.stopped), wait.IsClosed(s.ended), cgroup.Empty(s.procs.cgroup):
 		return runtime.ErrEnded
 	default:
 		return err

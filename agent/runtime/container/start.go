@@ -99,7 +99,7 @@ func (c *container) startInit(ctx context.Context) (*initConn, phase, error) {
 	}
 	if err == nil {
 		if err = c.recordAndFence(ctx); err == nil {
-			err = c.openSockets(ctx, hostproxy.Open)
+			err = c.hosts.openSockets(ctx, hostproxy.Open)
 		}
 		if err != nil {
 			l.conn.Close()
@@ -116,9 +116,9 @@ func (c *container) awaitInit(ctx context.Context, listener *initListener) (*ini
 	ctx, fail := context.WithCancelCause(ctx)
 	defer fail(nil)
 	c.life.Go(func() {
-		c.watch()
+		c.judge.watch(c.life)
 		if c.life.Err() == nil {
-			fail(fmt.Errorf("its init has ended: %w", c.end)) // without effect once init has connected
+			fail(fmt.Errorf("its init has ended: %w", c.judge.end)) // without effect once init has connected
 		}
 	})
 	l, pid, err := listener.accept(ctx, c.procs)
@@ -160,7 +160,7 @@ func (c *container) checkAllowed(ctx context.Context) error {
 	if err := c.helper.provide(c.request.Helper, c.log); err != nil {
 		return err
 	}
-	c.serveHosts(c.dir)
+	c.hosts.serve(c.dir)
 	if err := c.weight.lower(); err != nil {
 		return err
 	}
@@ -199,7 +199,7 @@ func (c *container) awaitProgram(ctx context.Context, l *initConn) error {
 		}
 	}
 	if wait.IsClosed(c.link.done) && c.link.report.failed != nil {
-		return failedError(*c.link.report.failed, c.argv0, c.user, c.procs.hadOOMKill())
+		return failedError(*c.link.report.failed, c.judge.argv0, c.judge.user, c.procs.hadOOMKill())
 	}
 	return nil
 }
@@ -214,9 +214,9 @@ func (c *container) resumeAdopted(ctx context.Context, from initwire.Position) e
 	if err != nil && !errors.Is(err, fence.ErrEnded) && (c.procs.cgroup == "" || !cgroup.Empty(c.procs.cgroup)) {
 		return err
 	}
-	freezer{c}.thaw()
+	newFreezer(c).thaw()
 	_ = c.weight.lower() // the earlier process may have left a boost, which is no reason to lose the task
-	c.life.Go(c.watch)
+	c.life.Go(func() { c.judge.watch(c.life) })
 	l, err := c.link.awaitAdoptedInit(ctx)
 	if l == nil {
 		return err
@@ -234,6 +234,6 @@ func (c *container) resumeAdopted(ctx context.Context, from initwire.Position) e
 	}
 	c.life.Go(func() { c.link.follow(l) })
 	c.helper.adopt(c.log)
-	c.reopenSockets(ctx, c.log)
+	c.hosts.reopenSockets(ctx, c.log)
 	return nil
 }

@@ -1,8 +1,10 @@
 package container
 
 import (
+	"context"
 	"errors"
 	"fmt"
+	"io"
 	"os"
 	"path/filepath"
 	"strings"
@@ -22,42 +24,45 @@ const (
 	shortageExplains = 10 * time.Second
 )
 
-// tenant is a container as one of several that share a node.
-type tenant struct{ *container }
+// tenant implements runtime.Tenant, through which a node that is short of memory or processes restrains a container.
+type tenant struct{ c *container }
 
 // Tenant implements runtime.Local.
 func (c *container) Tenant() runtime.Tenant { return tenant{c} }
 
+// Tunnel implements runtime.Tenant.
+func (t tenant) Tunnel(ctx context.Context) (io.ReadWriteCloser, error) { return t.c.Tunnel(ctx) }
+
 // Cgroup implements runtime.Tenant.
-func (c tenant) Cgroup() string { return c.procs.cgroup }
+func (t tenant) Cgroup() string { return t.c.procs.cgroup }
 
 // HoldPids implements runtime.Tenant.
-func (c tenant) HoldPids(most int64) error { return c.limits.holdPids(most) }
+func (t tenant) HoldPids(most int64) error { return t.c.limits.holdPids(most) }
 
 // Tell implements runtime.Tenant.
-func (c tenant) Tell(why string) error {
-	c.pause.interrupt(fmt.Errorf("%w: %s", runtime.ErrSaveLater, why)) // under cgroup v1, frozen processes do not die
-	return c.dir.addShortage(why)
+func (t tenant) Tell(why string) error {
+	t.c.pause.interrupt(fmt.Errorf("%w: %s", runtime.ErrSaveLater, why)) // under cgroup v1, frozen processes do not die
+	return t.c.dir.addShortage(why)
 }
 
 // WasTold implements runtime.Tenant.
-func (c tenant) WasTold() bool {
-	_, at := c.dir.lastShortage()
+func (t tenant) WasTold() bool {
+	_, at := t.c.dir.lastShortage()
 	return !at.IsZero()
 }
 
 // Evict implements runtime.Tenant.
-func (c tenant) Evict() {
-	c.markKilled()
-	c.life.Go(func() {
-		if err := c.killContainer(c.life); err != nil && c.life.Err() == nil {
-			c.log.Warn("could not end a container for which the node has no room", "err", err)
+func (t tenant) Evict() {
+	t.c.markKilled()
+	t.c.life.Go(func() {
+		if err := t.c.killContainer(t.c.life); err != nil && t.c.life.Err() == nil {
+			t.c.log.Warn("could not end a container for which the node has no room", "err", err)
 		}
 	})
 }
 
 // shortageOf returns the value of exit.Shortage.
-func (c tenant) shortageOf(exit runtime.Exit) string {
+func (c *container) shortageOf(exit runtime.Exit) string {
 	if c.resources.MemoryReservation == 0 && c.resources.PidsReservation == 0 && exit.Code == 0 {
 		return ""
 	}

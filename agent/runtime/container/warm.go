@@ -35,13 +35,13 @@ type warmState struct {
 	owners    *warmOwners
 	conn      *initConn
 	gone      chan struct{} // closed when the container can't be bound any more
-	ended     chan struct{} // closed when watchWarm has ended
+	ended     chan struct{} // closed when watch has ended
 	lost      bool          // the container has ended; read after ended is closed
 
 	mu        sync.Mutex
 	used      bool // by a Bind, successful or not, or by Remove
 	bound     bool // it has an attempt
-	requested bool // watchWarm has to leave the connection to the attempt
+	requested bool // watch has to leave the connection to the attempt
 }
 
 // warmContainer implements runtime.WarmContainer.
@@ -87,10 +87,10 @@ func (c *container) prepareWarm(ctx context.Context, b *warmState) error {
 	go l.write()
 	c.link.conn.Store(l)
 	l.renew(c.lease.end() - task.FenceAhead)
-	c.life.Go(func() { c.watchWarm(b) })
+	c.life.Go(func() { b.watch(c.life, c.link) })
 	c.life.Go(func() { // if the engine ends, its containers end too, or it loses track of them
 		select {
-		case <-c.ended:
+		case <-c.judge.ended:
 			b.stopListening()
 		case <-b.ended:
 		case <-c.life.Done():
@@ -99,10 +99,10 @@ func (c *container) prepareWarm(ctx context.Context, b *warmState) error {
 	return nil
 }
 
-// watchWarm watches the connection of a waiting init, on which nothing arrives unless init
+// watch observes the connection of a waiting init, on which nothing arrives unless init
 // ends. It also returns when the attempt needs the connection or the container is removed.
-func (c *container) watchWarm(b *warmState) {
-	unwatch := context.AfterFunc(c.life, b.stopListening)
+func (b *warmState) watch(life context.Context, link *link) {
+	unwatch := context.AfterFunc(life, b.stopListening)
 	defer unwatch()
 	err := b.conn.awaitData()
 	b.mu.Lock()
@@ -111,7 +111,7 @@ func (c *container) watchWarm(b *warmState) {
 	b.mu.Unlock()
 	if lost {
 		b.markGone()
-		c.link.conn.Store(nil)
+		link.conn.Store(nil)
 		b.conn.close()
 	}
 	close(b.ended)
@@ -133,7 +133,7 @@ func (b *warmState) markGone() {
 	}
 }
 
-// stopListening ends watchWarm as if init had ended.
+// stopListening ends watch as if init had ended.
 func (b *warmState) stopListening() {
 	b.mu.Lock()
 	asked := b.requested

@@ -38,7 +38,8 @@ type boosts struct {
 	all []*weight
 }
 
-// weight changes the CPU weight of a container that has started with more than its own.
+// weight manages the CPU weight of a container with a small reservation. Such a container starts with a higher weight, so that
+// it starts quickly. It drops to the weight of its reservation before its program runs, and gets more after a call and at its end.
 type weight struct {
 	procs      *processes
 	node       *boosts

@@ -11,26 +11,26 @@ import (
 )
 
 // saver implements runtime.Saver. Every image has one file, /image, which contains its id.
-type saver struct{ *handle }
+type saver struct{ h *handle }
 
 // Saver implements runtime.Saveable.
 func (h *handle) Saver() runtime.Saver { return saver{h} }
 
 // Origin implements runtime.Saver.
 func (s saver) Origin(ctx context.Context) (runtime.Origin, error) {
-	return runtime.Origin{ID: s.image, Platform: "linux/" + goruntime.GOARCH, Config: []byte("{}")}, s.call(ctx, 0)
+	return runtime.Origin{ID: s.h.image, Platform: "linux/" + goruntime.GOARCH, Config: []byte("{}")}, s.h.call(ctx, 0)
 }
 
 // WriteBase implements runtime.Saver.
 func (s saver) WriteBase(ctx context.Context, to io.Writer) error {
 	var image files
-	image.put("/image", tar.Header{Typeflag: tar.TypeReg, Mode: 0o644}, []byte(s.image))
+	image.put("/image", tar.Header{Typeflag: tar.TypeReg, Mode: 0o644}, []byte(s.h.image))
 	return s.write(ctx, to, &image)
 }
 
 // WriteChanges implements runtime.Saver. It takes as long as SlowCopy sets.
 func (s saver) WriteChanges(ctx context.Context, to io.Writer) error {
-	return s.write(ctx, to, &s.files)
+	return s.write(ctx, to, &s.h.files)
 }
 
 // Suspend implements runtime.Saver. It leaves it to ending to have the container killed.
@@ -46,10 +46,10 @@ func (s saver) Suspend(ctx context.Context, to io.Writer, confirm func() error, 
 }
 
 func (s saver) write(ctx context.Context, to io.Writer, f *files) error {
-	if err := s.call(ctx, s.view.e.delays().copying); err != nil {
+	if err := s.h.call(ctx, s.h.view.e.delays().copying); err != nil {
 		return err
 	}
-	if wait.IsClosed(s.done) {
+	if wait.IsClosed(s.h.done) {
 		return runtime.ErrEnded
 	}
 	f.mu.Lock()
