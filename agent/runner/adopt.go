@@ -82,17 +82,5 @@ func (r *Runner) adoptOnce(stdout, stderr int64) (runtime.Container, error) {
 	ctx, cancel := context.WithTimeout(r.life.agent, startTimeout)
 	defer cancel()
 	return r.cfg.Runtime.Adopt(ctx, runtime.Adoption{AttemptID: r.assigned.ID, Owner: r.assigned.Owner, Spec: r.assigned.Spec, Deadline: r.life.deadline,
-		Output: r.sink(), Stdout: stdout, Stderr: stderr})
-}
-
-// reopen reopens the output, and returns how much of each stream has been received.
-func (r *Runner) reopen() (stdout, stderr int64) {
-	var err error
-	r.entry, stdout, stderr, err = r.cfg.Spool.Reopen(r.assigned.ID, r.left.Output, r.maxSpooled())
-	if err != nil {
-		r.log.Error("the output from before the restart is lost", "err", err)
-		r.entry = r.cfg.Spool.Create(r.assigned.ID, r.maxSpooled())
-		return 0, 0
-	}
-	return stdout, stderr
+		Output: r.output.sink(), Stdout: stdout, Stderr: stderr})
 }

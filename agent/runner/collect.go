@@ -3,6 +3,8 @@ package runner
 import (
 	"context"
 	"errors"
+	"log/slog"
+	"sync/atomic"
 	"time"
 
 	"ecs/agent/files"
@@ -29,61 +31,81 @@ var (
 	errUnconfirmed = errors.New("the engine has not confirmed that the program ended")
 )
 
+// collection copies the files that a task has asked for out of its container, once the program has ended.
+type collection struct {
+	assigned  *Assignment
+	collector collector
+	log       *slog.Logger
+	life      *lifetime
+	container *container
+	output    *output
+	times     *timeline
+	cancel    atomic.Pointer[context.CancelCauseFunc] // set once files are being collected
+}
+
 // collect stores the files that the task asked for. The outcome of the attempt does not
 // depend on it. It returns nil if the attempt is abandoned meanwhile, or if the program
-// never ran.
+// never ran. upload is nil if the cluster has no object store.
 //
 // If another process adopts the attempt, it collects the files again: the container
 // exists until the leader has the result.
-func (r *Runner) collect(outcome task.Outcome) *task.Outputs {
-	if len(r.assigned.Spec.Outputs) == 0 || r.container.handle == nil || r.times.startedAt.IsZero() || !isProgramEnd(outcome) {
+func (c *collection) collect(outcome task.Outcome, upload *storer) *task.Outputs {
+	if len(c.assigned.Spec.Outputs) == 0 || c.container.handle == nil || c.times.startedAt.IsZero() || !isProgramEnd(outcome) {
 		return nil
 	}
-	r.secure() // collecting may take some time
+	c.output.secure() // collecting may take some time
 	began := time.Now()
-	kept, err := r.collectUntilStopped()
+	kept, err := c.collectUntilStopped(upload)
 	took := time.Since(began)
-	r.times.addOutput()
+	c.times.addOutput()
 	switch {
-	case r.life.abandoned():
+	case c.life.abandoned():
 		return nil
 	case err != nil:
-		r.log.Warn("outputs are lost", "err", err, "took", took)
+		c.log.Warn("outputs are lost", "err", err, "took", took)
 		return &task.Outputs{Lost: runtime.Reason(lostReason(err))}
 	}
-	r.log.Info("outputs collected", "bytes", kept.Bytes, "entries", kept.Entries, "truncated", kept.Truncated,
+	c.log.Info("outputs collected", "bytes", kept.Bytes, "entries", kept.Entries, "truncated", kept.Truncated,
 		"left out", kept.LeftOutCount, "missing", len(kept.Missing), "took", took)
 	return &kept
 }
 
 // collectUntilStopped collects the files. If the node leaves or the task is stopped after the
 // program has ended, only the files are lost.
-func (r *Runner) collectUntilStopped() (task.Outputs, error) {
-	if r.container.state != ended {
+func (c *collection) collectUntilStopped(upload *storer) (task.Outputs, error) {
+	if c.container.state != ended {
 		return task.Outputs{}, errUnconfirmed
 	}
-	within := r.life.attempt
-	if r.life.work.Err() == nil {
-		within = r.life.work // otherwise a stop has ended the program, and must not end the collection too
+	within := c.life.attempt
+	if c.life.work.Err() == nil {
+		within = c.life.work // otherwise a stop has ended the program, and must not end the collection too
 	}
 	ctx, cut := context.WithCancelCause(within)
 	defer cut(nil)
-	r.cancelCollect.Store(&cut)
-	if r.upload != nil {
-		return r.upload.collect(ctx)
+	c.cancel.Store(&cut)
+	if upload != nil {
+		return upload.collect(ctx)
 	}
-	return r.collectToSpool(ctx, r.spoolLimits())
+	return c.collectToSpool(ctx, c.spoolLimits())
 }
 
 // spoolLimits returns the limits of the task's files in a cluster without an object store.
-func (r *Runner) spoolLimits() files.Limits {
+func (c *collection) spoolLimits() files.Limits {
 	limits := files.OutputLimits()
-	limits.Bytes = min(limits.Bytes, r.assigned.Spec.OutputsLimit())
+	limits.Bytes = min(limits.Bytes, c.assigned.Spec.OutputsLimit())
 	return limits
 }
 
-func (r *Runner) collectToSpool(ctx context.Context, limits files.Limits) (task.Outputs, error) {
-	return r.collector.collect(ctx, r.assigned.Owner, r.container.handle, r.assigned.Spec.Outputs, r.entry, limits)
+func (c *collection) collectToSpool(ctx context.Context, limits files.Limits) (task.Outputs, error) {
+	return c.collector.collect(ctx, c.assigned.Owner, c.container.handle, c.assigned.Spec.Outputs, c.output.entry, limits)
+}
+
+// collectLeast keeps the files that a cluster without an object store would keep. There they would be
+// in the spool by now, so a stop of the task does not end this, and a node that leaves gives it some time.
+func (c *collection) collectLeast() (task.Outputs, error) {
+	ctx, cancel := afterGrace(c.life.attempt, c.life.staying, LeaveGrace)
+	defer cancel()
+	return c.collectToSpool(ctx, c.spoolLimits())
 }
 
 // collector limits how many attempts of a node collect files at the same time.

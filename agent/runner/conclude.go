@@ -51,9 +51,9 @@ func (r *Runner) conclude(exit runtime.Exit, err error) (result *task.Result, sp
 	if r.upload != nil && !release() {
 		r.life.abandon(lease.ErrLapsed)
 	}
-	result.Outputs = r.collect(result.Outcome)
-	r.entry.KeepFor(r.assigned.Spec.Retention)
-	result.Stdout, result.Stderr = r.entry.Finish()
+	result.Outputs = r.collection.collect(result.Outcome, r.upload)
+	r.output.entry.KeepFor(r.assigned.Spec.Retention)
+	result.Stdout, result.Stderr = r.output.entry.Finish()
 	describeLimit(result, r.assigned.Spec.Timeouts)
 	if r.upload != nil && !r.life.abandoned() {
 		r.upload.finish(result)
@@ -74,7 +74,7 @@ func (r *Runner) conclude(exit runtime.Exit, err error) (result *task.Result, sp
 	if r.assigned.Spec.User == "" {
 		result.ImageUser = runtime.Reason(exit.User) // an image may name a very long one
 	}
-	if spooled = len(result.OnlyOnAgent()) > 0 || r.entry.HasWindow(); spooled {
+	if spooled = len(result.OnlyOnAgent()) > 0 || r.output.entry.HasWindow(); spooled {
 		result.Node, result.OutputAddr = r.cfg.Node, r.cfg.OutputAddr
 	}
 	// The container can repeat this exit and output for a process that adopts it. Usually the

@@ -2,6 +2,7 @@ package runner
 
 import (
 	"context"
+	"errors"
 	"sync/atomic"
 	"time"
 
@@ -45,6 +46,11 @@ func (l *lifetime) check() error {
 }
 
 func (l *lifetime) abandoned() bool { return l.attempt.Err() != nil }
+
+func (l *lifetime) saved() bool {
+	stop, ok := errors.AsType[*Stopped](context.Cause(l.work))
+	return ok && stop.Outcome == task.Paused
+}
 
 func (l *lifetime) deadline() time.Duration { return l.lease.End(l.id) }
 

@@ -2,8 +2,8 @@
 // its end, collects its files, uploads them if the cluster has an object store, reports the result and removes the container.
 //
 // A Runner takes these steps in one goroutine. Its lifetime says whether it may continue, a launcher
-// starts the program, its container tracks what the engine has confirmed, and its recorder writes
-// the journal. Its HostKeeper passes new lists of hosts to the container.
+// starts the program, a waiter sees it to its end, and its collection keeps the files. Its container tracks what the
+// engine has confirmed, and its recorder writes the journal. Its HostKeeper passes new lists of hosts to the container.
 // The runners of a node share a Factory, which limits how many of them collect files or
 // remove containers at the same time.
 package runner
@@ -11,7 +11,6 @@ package runner
 import (
 	"cmp"
 	"context"
-	"errors"
 	"log/slog"
 	"sync"
 	"sync/atomic"
@@ -32,12 +31,8 @@ import (
 	"ecs/internal/telemetry"
 )
 
-const (
-	// LeaveGrace is the longest time between a program's stop signal and its kill if the node leaves.
-	LeaveGrace = 5 * time.Second
-	// secureTimeout is how long the end of an attempt waits for its output to be written to disk.
-	secureTimeout = time.Second
-)
+// LeaveGrace is the longest time between a program's stop signal and its kill if the node leaves.
+const LeaveGrace = 5 * time.Second
 
 // Assignment is one attempt as the leader assigned it.
 type Assignment struct {
@@ -114,7 +109,6 @@ type Runner struct {
 	starts    *pendingStarts
 	lastStart *atomic.Pointer[time.Time]
 	adoptions *adoptions
-	collector collector
 	remover   *remover
 	log       *slog.Logger
 	life      *lifetime
@@ -122,20 +116,19 @@ type Runner struct {
 	arrival   *files.Arrival  // nil if the task does not wait for files
 	left      *journal.Record // the record of an earlier process; nil if the attempt is new
 
-	live          atomic.Pointer[runtime.Container]       // set once the program runs
-	image         atomic.Pointer[runtime.Image]           // set once the attempt has it
-	guarded       atomic.Pointer[pressure.Task]           // set before live, if at all
-	settled       chan struct{}                           // closed when the program runs, or when it is clear that it never will
-	cancelCollect atomic.Pointer[context.CancelCauseFunc] // set once files are being collected
+	live    atomic.Pointer[runtime.Container] // set once the program runs
+	image   atomic.Pointer[runtime.Image]     // set once the attempt has it
+	guarded atomic.Pointer[pressure.Task]     // set before live, if at all
+	settled chan struct{}                     // closed when the program runs, or when it is clear that it never will
 
-	// These fields belong to the goroutine of Run.
+	// These fields belong to the goroutine of Run, except for collection.cancel.
 	container     container
 	record        recorder
 	times         timeline
-	entry         *spool.Entry
-	upload        *storer        // nil if the cluster has no object store
-	securing      sync.WaitGroup // calls of entry.Secure
-	endPreemption func()         // lets the pool start warm containers again, and removals proceed
+	output        output
+	collection    collection
+	upload        *storer // nil if the cluster has no object store
+	endPreemption func()  // lets the pool start warm containers again, and removals proceed
 }
 
 // New returns the runner of a new attempt. ctx outlives the attempt. When it ends, the runner
@@ -145,13 +138,16 @@ func (f *Factory) New(ctx context.Context, a Assignment) *Runner {
 	if id := telemetry.TraceID(a.Trace); id != "" {
 		log = log.With("trace", id)
 	}
-	r := &Runner{assigned: a, cfg: &f.cfg, starts: &f.starts, lastStart: &f.lastStart, adoptions: &f.adoptions, collector: f.collector, remover: f.remover, log: log,
+	r := &Runner{assigned: a, cfg: &f.cfg, starts: &f.starts, lastStart: &f.lastStart, adoptions: &f.adoptions, remover: f.remover, log: log,
 		life: newLifetime(ctx, a.ID, f.cfg.Lease), hosts: newHostKeeper(&a.Spec), settled: make(chan struct{})}
 	r.container = container{log: log, metrics: f.cfg.Metrics, beforeEnd: func() {
 		if !r.life.abandoned() { // the output of an abandoned attempt is not needed
-			r.secure()
+			r.output.secure()
 		}
 	}}
+	r.output = output{spool: f.cfg.Spool, id: a.ID, limit: min(a.Spec.MaxOutput, task.MaxOutput)}
+	r.collection = collection{assigned: &r.assigned, collector: f.collector, log: log, life: r.life,
+		container: &r.container, output: &r.output, times: &r.times}
 	r.record = recorder{journal: f.cfg.Journal, log: log, times: &r.times,
 		base: journal.Record{AttemptID: a.ID, Spec: a.Spec, CID: a.CID, Owner: a.Owner, StoreURL: a.Store.URL, StoreFolder: a.Store.Folder}}
 	if a.Spec.AwaitFiles {
@@ -165,7 +161,7 @@ func (f *Factory) New(ctx context.Context, a Assignment) *Runner {
 // Run then removes the container, and returns true if it has left one to the sweeper.
 func (r *Runner) Run(over func(result *task.Result, spooled bool)) (leftover bool) {
 	defer r.life.abandon(nil) // frees the contexts
-	defer r.securing.Wait()
+	defer r.output.securing.Wait()
 	calm, started := r.cfg.Warm.Preempt(), r.remover.burst.enter()
 	r.endPreemption = func() { calm(); started() }
 	defer r.endPreemption()
@@ -183,7 +179,7 @@ func (r *Runner) Run(over func(result *task.Result, spooled bool)) (leftover boo
 		// output, so clients that follow the task read it from the spool.
 		again := r.assigned.Spec.ProgramRetries > 0 && r.assigned.Spec.ProgramFailed(result)
 		if !again && !spooled {
-			r.entry.EvictFirst()
+			r.output.entry.EvictFirst()
 		}
 		over(result, again || spooled)
 		r.report(result, repeatable)
@@ -209,17 +205,17 @@ func (r *Runner) execute() (runtime.Exit, error) {
 	if r.left == nil {
 		stall := newStallWatch(r.life.attempt, r.assigned.ID, r.lastStart, func() { reportStall(r.cfg, r.assigned.ID, r.Image()) })
 		begin = func() error { return r.launch(stall, reserve) }
-		r.entry = r.cfg.Spool.Create(r.assigned.ID, r.maxSpooled())
+		r.output.create()
 	} else {
 		r.endPreemption()
 		reserve()
-		stdout, stderr := r.reopen()
+		stdout, stderr := r.output.reopen(r.left.Output, r.log)
 		begin = func() error { return r.adopt(stdout, stderr) }
 	}
-	r.entry.ChargeTo(r.assigned.Owner)
-	r.record.base.Output = r.entry.Name()
-	r.upload = newStorer(r)
-	defer r.awaitReader()()
+	r.output.entry.ChargeTo(r.assigned.Owner)
+	r.record.base.Output = r.output.entry.Name()
+	r.upload = newStorer(&r.collection, r.cfg.Uploads)
+	defer r.output.awaitReader(r.life.attempt, r.assigned.Spec.AwaitReader)()
 	err := begin()
 	close(r.settled)
 	if t := r.Guarded(); t != nil {
@@ -228,15 +224,14 @@ func (r *Runner) execute() (runtime.Exit, error) {
 	if err != nil {
 		return runtime.Exit{}, err
 	}
-	return r.wait()
+	w := waiter{assigned: &r.assigned, cfg: r.cfg, log: r.log, life: r.life, left: r.left, container: &r.container,
+		output: &r.output, record: &r.record, times: &r.times, endPreemption: r.endPreemption}
+	return w.wait()
 }
-
-// maxSpooled is how much of each stream the spool keeps. Only an object store keeps more.
-func (r *Runner) maxSpooled() int64 { return min(r.assigned.Spec.MaxOutput, task.MaxOutput) }
 
 func (r *Runner) launch(stall *stallWatch, reserveMemory func()) error {
 	l := launcher{Assignment: r.assigned, cfg: r.cfg, log: r.log, life: r.life, hosts: r.hosts, container: &r.container, record: &r.record,
-		times: &r.times, starts: r.starts, arrival: r.arrival, sink: r.sink(), endPreemption: r.endPreemption, reserveMemory: reserveMemory,
+		times: &r.times, starts: r.starts, arrival: r.arrival, sink: r.output.sink(), endPreemption: r.endPreemption, reserveMemory: reserveMemory,
 		stall: stall, held: &r.image}
 	defer l.dropFiles()
 	if err := l.diagnose(l.launch()); err != nil {
@@ -249,38 +244,12 @@ func (r *Runner) launch(stall *stallWatch, reserveMemory func()) error {
 	return nil
 }
 
-// awaitReader makes the program wait for the reader that its task has announced. The waiting ends
-// when the attempt is abandoned, or when end is called.
-func (r *Runner) awaitReader() (end func()) {
-	if r.assigned.Spec.AwaitReader {
-		r.entry.AwaitReader()
-	}
-	unwatch := context.AfterFunc(r.life.attempt, func() { r.entry.Flow() })
-	return func() { unwatch(); r.entry.Flow() }
-}
-
-func (r *Runner) sink() runtime.Sink {
-	return runtime.Sink{Stdout: r.entry.Stdout(), Stderr: r.entry.Stderr()}
-}
-
 // programRuns records that the program runs in the runner's container.
 func (r *Runner) programRuns() {
 	r.cfg.Lease.Bind(r.assigned.ID, r.container.handle.Renew)
 	r.guarded.Store(r.cfg.Pressure.Add(r.container.handle, r.assigned.Owner, &r.assigned.Spec, r.log))
 	r.hosts.started(r.container.handle)
 	r.live.Store(new(r.container.handle))
-}
-
-// secure writes the output to disk. Until then the container has the only lasting copy of it.
-func (r *Runner) secure() {
-	done := make(chan struct{})
-	r.securing.Go(func() { defer close(done); r.entry.Secure() })
-	timeout := time.NewTimer(secureTimeout)
-	defer timeout.Stop()
-	select {
-	case <-done:
-	case <-timeout.C:
-	}
 }
 
 // Owner returns the owner of the task.
@@ -323,16 +292,13 @@ func (r *Runner) Abandoned() error { return context.Cause(r.life.attempt) }
 func (r *Runner) Stop(why *Stopped, grace time.Duration) { r.life.askToEnd(why, grace) }
 
 // Saved reports whether the attempt has been stopped with the outcome task.Paused, also by an earlier process.
-func (r *Runner) Saved() bool {
-	stop, ok := errors.AsType[*Stopped](context.Cause(r.life.work))
-	return ok && stop.Outcome == task.Paused
-}
+func (r *Runner) Saved() bool { return r.life.saved() }
 
 // EndForLeaving ends the attempt because the node leaves. There is no report, unless the
 // program has ended and only its files or their upload are missing.
 func (r *Runner) EndForLeaving() {
 	r.life.leave(errLeaving)
-	switch cut := r.cancelCollect.Load(); {
+	switch cut := r.collection.cancel.Load(); {
 	case cut != nil:
 		(*cut)(errLeaving)
 	case r.live.Load() == nil:

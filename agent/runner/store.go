@@ -25,48 +25,48 @@ const leastWait = 10 * time.Minute
 // storer brings the result of an attempt into the object store, and decides what happens if that fails.
 type storer struct {
 	*upload.Attempt
-	runner     *Runner
+	collection *collection
 	incomplete bool        // files were left out because the store failed
 	gaveUp     atomic.Bool // the attempt has waited in vain, and must run again
 }
 
 // newStorer starts to upload the output. It returns nil if the cluster has no object store.
-func newStorer(r *Runner) *storer {
-	if r.assigned.Store.URL == "" {
+func newStorer(c *collection, uploads *upload.Service) *storer {
+	if c.assigned.Store.URL == "" {
 		return nil
 	}
-	ctx, _ := afterGrace(r.life.attempt, r.life.staying, lastUpload) // it ends with the attempt
-	return &storer{runner: r, Attempt: r.cfg.Uploads.Begin(ctx, r.assigned.Store, r.entry, r.assigned.Spec.MaxOutput, r.log)}
+	ctx, _ := afterGrace(c.life.attempt, c.life.staying, lastUpload) // it ends with the attempt
+	return &storer{collection: c, Attempt: uploads.Begin(ctx, c.assigned.Store, c.output.entry, c.assigned.Spec.MaxOutput, c.log)}
 }
 
 // spares reports whether the attempt waits for a store that fails, instead of losing a part of its result or
 // displacing other results in the spool. Items do, because a batch could fill any spool before it is read.
 func (s *storer) spares() bool {
-	r := s.runner
-	return r.assigned.ID.Task.IsItem() && s.Usable() && r.container.state == ended && r.life.work.Err() == nil && r.life.staying.Err() == nil
+	c := s.collection
+	return c.assigned.ID.Task.IsItem() && s.Usable() && c.container.state == ended && c.life.work.Err() == nil && c.life.staying.Err() == nil
 }
 
 // waitsLonger reports whether such an attempt tries the store again. It keeps other tasks from its CPU and memory
 // meanwhile, so it waits only as long as it would take to run again, or leastWait. It then gives up, unless it may run only once.
 func (s *storer) waitsLonger() bool {
-	r := s.runner
-	if !s.gaveUp.Load() && time.Since(r.times.endedAt) < max(leastWait, r.times.Run) {
+	c := s.collection
+	if !s.gaveUp.Load() && time.Since(c.times.endedAt) < max(leastWait, c.times.Run) {
 		return true
 	}
-	s.gaveUp.Store(r.assigned.Spec.Delivery == task.AtLeastOnce)
+	s.gaveUp.Store(c.assigned.Spec.Delivery == task.AtLeastOnce)
 	return false
 }
 
 // collect uploads the task's files. If that fails, or soon after cut has ended, it keeps as many
 // as possible in the spool instead.
 func (s *storer) collect(cut context.Context) (task.Outputs, error) {
-	uploading, cancel := afterGrace(s.runner.life.attempt, cut, lastUpload)
+	uploading, cancel := afterGrace(s.collection.life.attempt, cut, lastUpload)
 	defer cancel()
 	for spares := s.spares(); ; {
-		s.runner.entry.SpareOthers(spares)
+		s.collection.output.entry.SpareOthers(spares)
 		s.incomplete = false
 		kept, stalled, err := s.try(cut, uploading)
-		if !spares || !stalled || s.runner.life.abandoned() {
+		if !spares || !stalled || s.collection.life.abandoned() {
 			return kept, err
 		}
 		if spares = s.spares() && cut.Err() == nil && s.waitsLonger(); s.gaveUp.Load() {
@@ -77,23 +77,23 @@ func (s *storer) collect(cut context.Context) (task.Outputs, error) {
 
 // try is one try of collect. stalled is true if files are missing because the store did not accept them in time.
 func (s *storer) try(cut, uploading context.Context) (kept task.Outputs, stalled bool, err error) {
-	r := s.runner
-	job := upload.Files{From: r.container.handle, Paths: r.assigned.Spec.Outputs, Silence: collectTimeout,
-		Bytes: r.assigned.Spec.OutputsLimit(), Room: r.cfg.Spool.TarRoom()}
+	c := s.collection
+	job := upload.Files{From: c.container.handle, Paths: c.assigned.Spec.Outputs, Silence: collectTimeout,
+		Bytes: c.assigned.Spec.OutputsLimit(), Room: c.output.spool.TarRoom()}
 	stored, final, err := s.Files(uploading, job)
 	switch {
-	case err == nil || r.life.abandoned():
+	case err == nil || c.life.abandoned():
 		return stored, false, err
 	case !errors.Is(err, objectstore.ErrStalled) && !errors.Is(err, upload.ErrUnusable) && uploading.Err() == nil:
-		r.entry.SpareOthers(false)
-		kept, err = r.collectLeast() // the container has failed, perhaps only for its many files
+		c.output.entry.SpareOthers(false)
+		kept, err = c.collectLeast() // the container has failed, perhaps only for its many files
 		return kept, false, err
 	}
-	limits := files.Limits{Bytes: min(job.Bytes, r.cfg.Spool.TarRoom()), Entries: task.MaxStoredEntries}
-	kept, err = r.collectToSpool(cut, limits)
+	limits := files.Limits{Bytes: min(job.Bytes, c.output.spool.TarRoom()), Entries: task.MaxStoredEntries}
+	kept, err = c.collectToSpool(cut, limits)
 	if err != nil {
-		limits = r.spoolLimits()
-		kept, err = r.collectLeast()
+		limits = c.spoolLimits()
+		kept, err = c.collectLeast()
 	}
 	if err == nil && (!kept.Truncated || limits.Bytes == job.Bytes && kept.Entries < limits.Entries) {
 		return kept, false, nil // the store would have no more
@@ -111,29 +111,21 @@ func (s *storer) try(cut, uploading context.Context) (kept task.Outputs, stalled
 	return kept, stalled, err
 }
 
-// collectLeast keeps the files that a cluster without an object store would keep. There they would be
-// in the spool by now, so a stop of the task does not end this, and a node that leaves gives it some time.
-func (r *Runner) collectLeast() (task.Outputs, error) {
-	ctx, cancel := afterGrace(r.life.attempt, r.life.staying, LeaveGrace)
-	defer cancel()
-	return r.collectToSpool(ctx, r.spoolLimits())
-}
-
 // finish waits until the store has the output of a result, and records that in the result. If the result
 // lacks something because the node leaves, or because the attempt has given up, the task runs again.
 func (s *storer) finish(result *task.Result) {
-	r := s.runner
+	c := s.collection
 	persist := func(fitsSpool bool) bool {
-		return s.spares() && (!fitsSpool || r.cfg.Spool.HalfFull()) && s.waitsLonger()
+		return s.spares() && (!fitsSpool || c.output.spool.HalfFull()) && s.waitsLonger()
 	}
 	whole := s.Finish(result, persist) && !s.incomplete
-	r.times.addOutput()
+	c.times.addOutput()
 	switch {
 	case s.gaveUp.Load():
 		*result = task.Result{Outcome: task.Interrupted, Reason: task.StoreFailedReason}
 	case whole:
-	case errors.Is(context.Cause(r.life.staying), errLeaving) && r.assigned.Spec.Delivery == task.AtLeastOnce:
-		r.life.abandon(errLeaving)
+	case errors.Is(context.Cause(c.life.staying), errLeaving) && c.assigned.Spec.Delivery == task.AtLeastOnce:
+		c.life.abandon(errLeaving)
 	case result.Reason == "":
 		result.Reason = reasonIncomplete
 	default:

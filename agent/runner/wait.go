@@ -4,8 +4,10 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"log/slog"
 	"time"
 
+	"ecs/agent/journal"
 	"ecs/agent/lease"
 	"ecs/agent/runtime"
 )
@@ -28,45 +30,60 @@ type waitResult struct {
 	err  error
 }
 
+// waiter waits for the end of a program that runs, and brings that end about if the attempt is stopped
+// or exceeds its time limit. It belongs to the runner's goroutine.
+type waiter struct {
+	assigned      *Assignment
+	cfg           *Config
+	log           *slog.Logger
+	life          *lifetime
+	left          *journal.Record // see Runner
+	container     *container
+	output        *output
+	record        *recorder
+	times         *timeline
+	endPreemption func()
+}
+
 // wait waits until the program has ended, its time limit is reached, or it is stopped or
 // abandoned.
-func (r *Runner) wait() (runtime.Exit, error) {
-	ctx, cancel := context.WithCancel(r.life.agent)
+func (w *waiter) wait() (runtime.Exit, error) {
+	ctx, cancel := context.WithCancel(w.life.agent)
 	defer cancel()
 	exits := make(chan waitResult, 1)
 	go func() { // all code below receives from exits
-		exit, err := r.container.handle.Wait(ctx)
+		exit, err := w.container.handle.Wait(ctx)
 		exits <- waitResult{exit, err}
 	}()
 	var limit <-chan time.Time
-	if r.assigned.Spec.Timeouts.Run > 0 {
-		timer := time.NewTimer(r.limitLeft())
+	if w.assigned.Spec.Timeouts.Run > 0 {
+		timer := time.NewTimer(w.limitLeft())
 		defer timer.Stop()
 		limit = timer.C
 	}
-	running := time.NewTimer(r.reportAfter())
+	running := time.NewTimer(w.reportAfter())
 	defer running.Stop()
 	for {
 		select {
 		case e := <-exits:
-			err := r.programEnded(e)
-			if r.Saved() { // the runtime has killed it
-				err = context.Cause(r.life.work)
+			err := w.programEnded(e)
+			if w.life.saved() { // the runtime has killed it
+				err = context.Cause(w.life.work)
 			}
 			return e.exit, err
 		case <-running.C:
-			r.endPreemption()
-			r.cfg.Reporter.Running(r.assigned.ID, r.times.startedAt)
-			r.securing.Go(r.entry.Secure) // the output then survives the loss of both agent and container
+			w.endPreemption()
+			w.cfg.Reporter.Running(w.assigned.ID, w.times.startedAt)
+			w.output.securing.Go(w.output.entry.Secure) // the output then survives the loss of both agent and container
 		case <-limit:
-			if r.entry.Flow() { // the program may have ended long ago, and its last output waited for a reader
+			if w.output.entry.Flow() { // the program may have ended long ago, and its last output waited for a reader
 				limit = time.After(limitSlack)
 				continue
 			}
-			return r.endProgram(exits, cancel, errRunTime), errRunTime
-		case <-r.life.work.Done():
-			why := context.Cause(r.life.work)
-			return r.endProgram(exits, cancel, why), why
+			return w.endProgram(exits, cancel, errRunTime), errRunTime
+		case <-w.life.work.Done():
+			why := context.Cause(w.life.work)
+			return w.endProgram(exits, cancel, why), why
 		}
 	}
 }
@@ -74,8 +91,8 @@ func (r *Runner) wait() (runtime.Exit, error) {
 // reportAfter returns how long the program runs before the leader is told so. A program with input
 // is reported at once, because control nodes send input only when they know that it runs. So is one that
 // accepts commands, for which callers wait.
-func (r *Runner) reportAfter() time.Duration {
-	if r.assigned.Spec.OpenStdin || r.assigned.Spec.Exec {
+func (w *waiter) reportAfter() time.Duration {
+	if w.assigned.Spec.OpenStdin || w.assigned.Spec.Exec {
 		return 0
 	}
 	return runningAfter
@@ -83,46 +100,46 @@ func (r *Runner) reportAfter() time.Duration {
 
 // limitLeft is how long the program may run before the runner ends it, in case init does
 // not do so at the run limit.
-func (r *Runner) limitLeft() time.Duration {
-	left := r.assigned.Spec.Timeouts.Run + r.assigned.Spec.Timeouts.AfterStop(0) + limitSlack - time.Since(r.times.startedAt)
-	if r.left != nil {
+func (w *waiter) limitLeft() time.Duration {
+	left := w.assigned.Spec.Timeouts.Run + w.assigned.Spec.Timeouts.AfterStop(0) + limitSlack - time.Since(w.times.startedAt)
+	if w.left != nil {
 		left = max(left, drainTimeout) // an adopted program may have ended long ago
 	}
 	return left
 }
 
 // programEnded handles an end that the runner did not cause.
-func (r *Runner) programEnded(e waitResult) error {
-	r.times.noteExit(e.exit)
+func (w *waiter) programEnded(e waitResult) error {
+	w.times.noteExit(e.exit)
 	if e.err != nil {
 		return fmt.Errorf("wait for the program: %w", e.err)
 	}
 	if e.exit.Interrupted == "" {
-		r.container.state = ended
+		w.container.state = ended
 	}
 	if e.exit.Lapsed {
-		r.cfg.Lease.Lapse(r.assigned.ID)
-		r.life.abandon(lease.ErrLapsed)
+		w.cfg.Lease.Lapse(w.assigned.ID)
+		w.life.abandon(lease.ErrLapsed)
 		return lease.ErrLapsed
 	}
 	return nil
 }
 
 // endProgram ends the program and waits for the rest of its output.
-func (r *Runner) endProgram(exits <-chan waitResult, giveUp context.CancelFunc, why error) runtime.Exit {
-	r.record.writeStop(why, r.life.killAt.Load())
-	r.entry.Flow()
-	e, over := r.awaitStopped(exits, why)
+func (w *waiter) endProgram(exits <-chan waitResult, giveUp context.CancelFunc, why error) runtime.Exit {
+	w.record.writeStop(why, w.life.killAt.Load())
+	w.output.entry.Flow()
+	e, over := w.awaitStopped(exits, why)
 	if errors.Is(why, errLeaving) {
-		r.life.abandon(why) // the task is run elsewhere
+		w.life.abandon(why) // the task is run elsewhere
 	}
 	if over {
-		_ = r.programEnded(e) // the attempt has its outcome
-		r.container.ensureEndedSoon(r.life.agent)
+		_ = w.programEnded(e) // the attempt has its outcome
+		w.container.ensureEndedSoon(w.life.agent)
 		return e.exit
 	}
-	r.container.ensureEndedSoon(r.life.agent)
-	if r.container.state != ended {
+	w.container.ensureEndedSoon(w.life.agent)
+	if w.container.state != ended {
 		giveUp()
 	}
 	drain := time.NewTimer(drainTimeout)
@@ -132,51 +149,51 @@ func (r *Runner) endProgram(exits <-chan waitResult, giveUp context.CancelFunc, 
 	case <-drain.C:
 		giveUp()
 		e = <-exits
-	case <-r.life.attempt.Done():
+	case <-w.life.attempt.Done():
 		giveUp() // the output of an abandoned attempt is not needed
 		e = <-exits
 	}
-	r.times.noteExit(e.exit)
+	w.times.noteExit(e.exit)
 	return e.exit
 }
 
 // awaitStopped sends the program its stop signal, and waits until it ends or its grace
 // period is over. At its run limit init has done that already.
-func (r *Runner) awaitStopped(exits <-chan waitResult, why error) (e waitResult, over bool) {
-	killAt := r.life.killAt.Load()
+func (w *waiter) awaitStopped(exits <-chan waitResult, why error) (e waitResult, over bool) {
+	killAt := w.life.killAt.Load()
 	if killAt == nil || errors.Is(why, errRunTime) {
 		return waitResult{}, false
 	}
 	// An earlier process has sent the signal right after it had written its record. A second
 	// signal makes many programs abort their clean-up.
-	sent := r.left != nil && r.left.Stop != nil
+	sent := w.left != nil && w.left.Stop != nil
 	pauses := retryPauses()
 	limit, again := time.NewTimer(time.Until(*killAt)), time.NewTimer(0)
 	defer limit.Stop()
 	defer again.Stop()
-	for time.Until(*r.life.killAt.Load()) > 0 {
+	for time.Until(*w.life.killAt.Load()) > 0 {
 		select {
 		case e := <-exits:
 			return e, true
 		case <-again.C:
-			if !sent && !r.sendStop() {
+			if !sent && !w.sendStop() {
 				again.Reset(pauses.Next())
 			}
-		case <-r.life.hastened:
-			limit.Reset(time.Until(*r.life.killAt.Load()))
+		case <-w.life.hastened:
+			limit.Reset(time.Until(*w.life.killAt.Load()))
 		case <-limit.C:
-		case <-r.life.attempt.Done():
+		case <-w.life.attempt.Done():
 			return waitResult{}, false
 		}
 	}
 	return waitResult{}, false
 }
 
-func (r *Runner) sendStop() bool {
-	ctx, cancel := context.WithTimeout(r.life.attempt, signalTimeout)
+func (w *waiter) sendStop() bool {
+	ctx, cancel := context.WithTimeout(w.life.attempt, signalTimeout)
 	defer cancel()
-	if err := r.container.handle.Stop(ctx); err != nil {
-		r.log.Warn("could not send the stop signal, retrying", "err", err)
+	if err := w.container.handle.Stop(ctx); err != nil {
+		w.log.Warn("could not send the stop signal, retrying", "err", err)
 		return false
 	}
 	return true
