@@ -33,7 +33,7 @@ const (
 // KeepVoters keeps 3 or 5 voters in distinct zones while this node leads, until ctx ends;
 // see chooseVoters. candidates returns the known control nodes by ID; it must not block.
 func (n *Node) KeepVoters(ctx context.Context, candidates func() map[string]Candidate) {
-	up := n.up.Load()
+	up := n.raft.up.Load()
 	if up == nil {
 		return
 	}

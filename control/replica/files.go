@@ -35,9 +35,12 @@ type files struct {
 	stores   *storage.Stores
 }
 
-// open returns the stores in cfg.Dir. If they are damaged, it calls waiting, and returns empty
+// open returns cfg.Stores if that is set, and otherwise the stores in cfg.Dir. If those are damaged, it calls waiting, and returns empty
 // stores and the leader's incarnation once the node was admitted. close must be called in any case.
 func (f *files) open(ctx context.Context, cfg *Config, fail func(error), waiting func()) (*Stores, *state.IncarnationID, error) {
+	if cfg.Stores != nil {
+		return new(*cfg.Stores), nil, nil
+	}
 	dir, err := storage.Lock(cfg.Dir, storage.Options{Log: cfg.Logger, RaftLog: newHCLogger(cfg.Logger), Fail: fail, SegmentSize: cfg.SegmentSize})
 	if err != nil {
 		return nil, nil, err
@@ -115,7 +118,7 @@ func (n *Node) Condemn(problem string) {
 	if dir := n.files.dir.Load(); dir != nil {
 		err = dir.Condemn(damage)
 	}
-	n.fail(errors.Join(damage, err))
+	n.failure.report(errors.Join(damage, err))
 }
 
 // SetAside returns the damaged files that this node has replaced, until an operator deletes them.

@@ -12,7 +12,7 @@ import (
 func TestHeartbeatsAreAnsweredButChangeNothingWhileRaftIsBusy(t *testing.T) {
 	bubbleWith(t, 3, withSlowLogs, func(t *testing.T, c *cluster) {
 		l := c.leader()
-		leader, f := l.node.up.Load(), c.follower(l)
+		leader, f := l.node.raft.up.Load(), c.follower(l)
 		term := leader.raft.CurrentTerm()
 		c.settled()
 		eachFollower := func(do func(*slowLog)) {
@@ -35,7 +35,7 @@ func TestHeartbeatsAreAnsweredButChangeNothingWhileRaftIsBusy(t *testing.T) {
 
 		newer := &raft.AppendEntriesRequest{Term: term + 1,
 			RPCHeader: raft.RPCHeader{ProtocolVersion: raft.ProtocolVersionMax, ID: []byte(l.name), Addr: []byte(leader.transport.LocalAddr())}}
-		follower := f.node.up.Load()
+		follower := f.node.raft.up.Load()
 		go func() {
 			done <- leader.transport.NetworkTransport.AppendEntries(follower.self, follower.transport.LocalAddr(), newer, new(raft.AppendEntriesResponse))
 		}()

@@ -22,39 +22,16 @@ type Voter struct {
 // when that may have changed. Leadership that was lost and won again in between shows
 // only as a higher term.
 func (n *Node) Leadership() (term uint64, leading bool, changed <-chan struct{}) {
-	changed = n.lead.wait()
-	if up := n.up.Load(); up != nil {
+	changed = n.raft.lead.wait()
+	if up := n.raft.up.Load(); up != nil {
 		term, leading = up.leadership()
 	}
 	return term, leading, changed
 }
 
-// watchLeadership forwards Raft's notifications about this node's leadership and about
-// the known leader.
-func (n *Node) watchLeadership(ctx context.Context, r *raft.Raft) {
-	leaders := make(chan raft.Observation, 1)
-	observer := raft.NewObserver(leaders, false, func(o *raft.Observation) bool {
-		_, ok := o.Data.(raft.LeaderObservation)
-		return ok
-	})
-	r.RegisterObserver(observer)
-	defer r.DeregisterObserver(observer)
-	for {
-		select {
-		case <-r.LeaderCh():
-			n.lead.fire()
-			n.leader.fire() // the change may have come before the observer was registered
-		case <-leaders:
-			n.leader.fire()
-		case <-ctx.Done():
-			return
-		}
-	}
-}
-
 // Term is the newest term that this node knows.
 func (n *Node) Term() uint64 {
-	if up := n.up.Load(); up != nil {
+	if up := n.raft.up.Load(); up != nil {
 		return up.raft.CurrentTerm()
 	}
 	return 0
@@ -62,7 +39,7 @@ func (n *Node) Term() uint64 {
 
 // Leader returns the leader that this node knows, or empty strings.
 func (n *Node) Leader() (id, raftAddr string) {
-	if up := n.up.Load(); up != nil {
+	if up := n.raft.up.Load(); up != nil {
 		addr, id := up.raft.LeaderWithID()
 		return string(id), string(addr)
 	}
@@ -71,12 +48,12 @@ func (n *Node) Leader() (id, raftAddr string) {
 
 // LeaderChanged returns a channel that closes when the result of Leader may have changed.
 // Call it before Leader.
-func (n *Node) LeaderChanged() <-chan struct{} { return n.leader.wait() }
+func (n *Node) LeaderChanged() <-chan struct{} { return n.raft.leader.wait() }
 
 // LastContact is the time since this node last heard from a leader, 0 if it leads itself.
 // Before the first contact it is the time since the node started.
 func (n *Node) LastContact() time.Duration {
-	up := n.up.Load()
+	up := n.raft.up.Load()
 	if up == nil {
 		return 0
 	}
@@ -88,7 +65,7 @@ func (n *Node) LastContact() time.Duration {
 
 // Voters are the members of the newest configuration this node knows, by ID.
 func (n *Node) Voters() []Voter {
-	up := n.up.Load()
+	up := n.raft.up.Load()
 	if up == nil {
 		return nil
 	}
@@ -104,7 +81,7 @@ func (n *Node) Voters() []Voter {
 // term alone does not count: an interrupted restore leaves one, and so does a leader
 // whose first entry never arrived. The result is valid only after Ready.
 func (n *Node) HasState() bool {
-	up := n.up.Load()
+	up := n.raft.up.Load()
 	return up != nil && up.hasState()
 }
 
@@ -112,7 +89,7 @@ func (n *Node) HasState() bool {
 // this node. Several nodes may do it, if all give the same servers. It fails if the node
 // HasState or has seen a term.
 func (n *Node) Bootstrap(servers map[string]string) error {
-	up := n.up.Load()
+	up := n.raft.up.Load()
 	switch {
 	case up == nil:
 		return errors.New("bootstrap: Raft has not started yet")
@@ -140,7 +117,7 @@ func (n *Node) Bootstrap(servers map[string]string) error {
 // returns when this node no longer leads. Proposals in the meantime fail with
 // ErrNotLeader.
 func (n *Node) TransferLeadership(ctx context.Context) error {
-	err := n.call(ctx, func(up *running) error { return up.raft.LeadershipTransfer().Error() })
+	err := n.raft.call(ctx, func(up *running) error { return up.raft.LeadershipTransfer().Error() })
 	if err != nil {
 		return fmt.Errorf("transfer leadership: %w", err)
 	}

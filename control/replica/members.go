@@ -25,7 +25,7 @@ func (n *Node) Admit(id state.IncarnationID) error {
 		}
 		return nil
 	}
-	if n.up.Load() == nil {
+	if n.raft.up.Load() == nil {
 		return nil
 	}
 	return n.gate.admit(id)
@@ -34,7 +34,7 @@ func (n *Node) Admit(id state.IncarnationID) error {
 // Admitted reports whether this node accepts connections from peers: it has state, or was
 // admitted.
 func (n *Node) Admitted() bool {
-	return n.up.Load() != nil && n.gate.open.Load()
+	return n.raft.up.Load() != nil && n.gate.open.Load()
 }
 
 // IncarnationID returns the incarnation that this node belongs to. It comes from the applied
@@ -55,7 +55,7 @@ type Turn struct {
 // Raft can make a change conditional on the configuration's index, but does not report
 // that index.
 func (n *Node) Reconfigure(ctx context.Context, f func(*Turn) error) error {
-	return n.call(ctx, func(up *running) error {
+	return n.raft.call(ctx, func(up *running) error {
 		select {
 		case up.turn <- struct{}{}:
 			defer func() { <-up.turn }()
@@ -133,7 +133,7 @@ func (c Contact) CaughtUp() bool { return c.Match > 0 && c.Match+maxTrailing >= 
 // Contact returns what a follower's answers in the current term say about it, and whether
 // there were any.
 func (n *Node) Contact(id string) (Contact, bool) {
-	up := n.up.Load()
+	up := n.raft.up.Load()
 	if up == nil {
 		return Contact{}, false
 	}

@@ -75,7 +75,7 @@ func TestOnlyTheLeaderMayReconfigure(t *testing.T) {
 func TestAutopilotChecksAgainBeforeEachChange(t *testing.T) {
 	bubble(t, 3, func(t *testing.T, c *cluster) {
 		l := c.leader()
-		r := &autopilotRaft{Raft: l.node.up.Load().raft, reconfigure: func(f func(*Turn) error) error { return l.node.Reconfigure(t.Context(), f) }}
+		r := &autopilotRaft{Raft: l.node.raft.up.Load().raft, reconfigure: func(f func(*Turn) error) error { return l.node.Reconfigure(t.Context(), f) }}
 		gone := c.follower(l)
 		addr := gone.node.cfg.Stream.Addr().String()
 		if err := r.DemoteVoter(raft.ServerID(gone.name), 0, 0).Error(); !errors.Is(err, errOutdated) {

@@ -13,7 +13,7 @@ import (
 // node. It fails with ErrNotLeader if this node does not lead, or stops leading in the
 // meantime.
 func (n *Node) Barrier(ctx context.Context) error {
-	err := n.call(ctx, func(up *running) error {
+	err := n.raft.call(ctx, func(up *running) error {
 		term, leading := up.leadership()
 		if !leading {
 			return ErrNotLeader
@@ -36,7 +36,7 @@ func (n *Node) Barrier(ctx context.Context) error {
 // Every node passes its state at that index to Config.Marked. Earlier releases apply the entry too.
 func (n *Node) Mark(ctx context.Context) (uint64, error) {
 	var index atomic.Uint64
-	err := n.call(ctx, func(up *running) error {
+	err := n.raft.call(ctx, func(up *running) error {
 		future := up.raft.Apply(nil, enqueueWithin)
 		if _, err := awaitEntry(future); err != nil {
 			return err
@@ -55,17 +55,17 @@ func (n *Node) Mark(ctx context.Context) (uint64, error) {
 // accepts answers to earlier requests. A process that was paused finds such answers when
 // it continues, although another node may lead by then.
 func (n *Node) Verify(ctx context.Context) error {
-	return n.verify(ctx, true)
+	return n.raft.verify(ctx, true)
 }
 
 // VerifyAtNextBeat is Verify without extra requests: it waits for the answers to the next
 // regular heartbeats.
 func (n *Node) VerifyAtNextBeat(ctx context.Context) error {
-	return n.verify(ctx, false)
+	return n.raft.verify(ctx, false)
 }
 
-func (n *Node) verify(ctx context.Context, sendNow bool) error {
-	err := n.call(ctx, func(up *running) error {
+func (a *raftAccess) verify(ctx context.Context, sendNow bool) error {
+	err := a.call(ctx, func(up *running) error {
 		begun := up.transport.requests.Load()
 		term, leading := up.leadership()
 		if !leading {
@@ -98,7 +98,7 @@ func (n *Node) verify(ctx context.Context, sendNow bool) error {
 // that any node acknowledged before the call. It fails with ErrNotLeader on nodes that do
 // not lead.
 func (n *Node) ReadIndex(ctx context.Context) (uint64, error) {
-	up := n.up.Load()
+	up := n.raft.up.Load()
 	if up == nil {
 		return 0, ErrNotLeader
 	}

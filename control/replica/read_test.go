@@ -80,7 +80,7 @@ func TestAnswersToEarlierRequestsDoNotConfirmLeadership(t *testing.T) {
 	bubble(t, 3, func(t *testing.T, c *cluster) {
 		l := c.leader()
 		term := l.node.Term()
-		up := l.node.up.Load()
+		up := l.node.raft.up.Load()
 		begun := up.transport.requests.Load()
 		if up.transport.confirmed(up.servers(), up.self, term, begun) {
 			t.Error("earlier answers confirmed the leadership")

@@ -11,7 +11,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"slices"
+	"log/slog"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -40,22 +40,17 @@ type Node struct {
 	cfg      Config
 	gate     *gate
 	proposer *proposer
-	calls    calls
+	raft     raftAccess
+	failure  failure
 	files    files
-	// up is set when Raft has started, and stays set after Run has returned.
-	up atomic.Pointer[running]
 
 	provisional atomic.Bool // see Provisional
 
 	applied signal // fires after each entry is applied
-	lead    signal // fires when this node's leadership may have changed
-	leader  signal // fires when the known leader may have changed
 
-	ready    chan struct{}
-	started  chan struct{} // closes when Raft runs
-	stopped  chan struct{} // closes when no more proposals will be answered
-	failOnce sync.Once
-	failed   chan error // receives the first fatal error
+	ready   chan struct{}
+	started chan struct{} // closes when Raft runs
+	stopped chan struct{} // closes when no more proposals will be answered
 }
 
 // New returns a node. It does no I/O; Run checks cfg.
@@ -67,8 +62,9 @@ func New(cfg Config) *Node {
 		started: make(chan struct{}),
 		stopped: make(chan struct{}),
 		files:   files{admitted: make(chan state.IncarnationID, 1)},
-		failed:  make(chan error, 1),
 	}
+	n.raft.log = n.cfg.Logger
+	n.failure = failure{log: n.cfg.Logger, fatal: n.cfg.Fatal, first: make(chan error, 1)}
 	n.proposer = newProposer(cfg.Store, cfg.Compose, cfg.Metrics, n.stopped)
 	return n
 }
@@ -89,7 +85,7 @@ func (n *Node) Run(ctx context.Context) error {
 	}
 	defer close(n.stopped)
 	ready := sync.OnceFunc(func() { close(n.ready) })
-	stores, admission, err := n.openStores(ctx, ready)
+	stores, admission, err := n.files.open(ctx, &n.cfg, n.failure.report, ready)
 	if err != nil {
 		_ = n.cfg.Stream.Close() // the error of the stores is more important
 		if ctx.Err() != nil && errors.Is(err, ctx.Err()) {
@@ -97,7 +93,8 @@ func (n *Node) Run(ctx context.Context) error {
 		}
 		return errors.Join(err, n.files.close())
 	}
-	log := newParallelLog(&guardedLog{LogStore: stores.Log, metrics: n.cfg.Metrics, fail: n.fail}, n.leadsVoters, n.fail)
+	guarded := &guardedLog{LogStore: stores.Log, metrics: n.cfg.Metrics, fail: n.failure.report}
+	log := newParallelLog(guarded, n.raft.leadsVoters, n.failure.report)
 	if stores.Log = log; n.cfg.Stores == nil {
 		stores.Log, _ = raft.NewLogCache(cachedEntries, log) // It fails only without a capacity.
 	}
@@ -114,17 +111,17 @@ func (n *Node) Run(ctx context.Context) error {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	var loops sync.WaitGroup
-	loops.Go(func() { n.watchLeadership(ctx, up.raft) })
-	loops.Go(func() { n.proposer.run(ctx, up.raft, n.calls.pending.Go) })
-	loops.Go(func() { watchDisk(ctx, &n.cfg, n.files.syncLength, n.fail) })
+	loops.Go(func() { n.raft.watchLeadership(ctx, up.raft) })
+	loops.Go(func() { n.proposer.run(ctx, up.raft, n.raft.calls.pending.Go) })
+	loops.Go(func() { watchDisk(ctx, &n.cfg, n.files.syncLength, n.failure.report) })
 
 	select {
 	case <-ctx.Done():
-	case err = <-n.failed:
+	case err = <-n.failure.first:
 	}
 	cancel()
 	loops.Wait()
-	n.stop(up)
+	n.raft.stop(up)
 	if errors.Is(err, errHung) {
 		return err // closing the stores would hang too
 	}
@@ -133,36 +130,21 @@ func (n *Node) Run(ctx context.Context) error {
 	return errors.Join(err, n.files.close())
 }
 
-// openStores returns Config.Stores, or the result of files.open.
-func (n *Node) openStores(ctx context.Context, waiting func()) (*Stores, *state.IncarnationID, error) {
-	if n.cfg.Stores != nil {
-		return new(*n.cfg.Stores), nil, nil
-	}
-	return n.files.open(ctx, &n.cfg, n.fail, waiting)
-}
-
-// leadsVoters reports whether this node is the leader and other nodes have a vote.
-func (n *Node) leadsVoters() bool {
-	up := n.up.Load()
-	return up != nil && up.raft.State() == raft.Leader &&
-		slices.ContainsFunc(up.servers(), func(s raft.Server) bool { return s.Suffrage == raft.Voter && s.ID != up.self })
-}
-
 // start starts Raft on the stores, which write their entries through log. admission is set if
 // the leader has admitted this node already.
 func (n *Node) start(stores *Stores, log *parallelLog, admission *state.IncarnationID) (*running, error) {
 	logger := newHCLogger(n.cfg.Logger)
 	up := &running{self: raft.ServerID(n.cfg.ID), started: time.Now(), turn: make(chan struct{}, 1)}
 	up.transport = newTransport(n.gate, n.cfg.Timing, logger, func(term uint64) bool {
-		up := n.up.Load()
+		up := n.raft.up.Load()
 		return up != nil && up.leads(term)
 	}, func(term uint64) bool {
-		up := n.up.Load()
+		up := n.raft.up.Load()
 		return up != nil && up.raft.State() == raft.Follower && up.raft.CurrentTerm() == term
 	})
 	up.transport.awaitDisk = log.awaitDisk
 	machine := &fsm{store: n.cfg.Store, gate: n.gate, transport: up.transport, changed: &n.applied, applied: n.cfg.Applied,
-		marked: n.cfg.Marked, restored: n.cfg.Restored, fail: n.fail}
+		marked: n.cfg.Marked, restored: n.cfg.Restored, fail: n.failure.report}
 	err := errors.Join(stores.dropOutdatedLog(n.cfg.Logger), n.gate.loadIncarnation(stores.Stable))
 	if err == nil {
 		up.raft, err = raft.NewRaft(n.cfg.forRaft(logger), machine, stores.Log, stores.Stable, stores.Snapshots, up.transport)
@@ -172,7 +154,7 @@ func (n *Node) start(stores *Stores, log *parallelLog, admission *state.Incarnat
 		return nil, fmt.Errorf("start raft on %s: %w", n.cfg.ID, err)
 	}
 	if err := n.loadProvisional(stores.Stable); err != nil {
-		n.stop(up)
+		n.raft.stop(up)
 		return nil, err
 	}
 	if !up.hasState() {
@@ -180,98 +162,35 @@ func (n *Node) start(stores *Stores, log *parallelLog, admission *state.Incarnat
 	}
 	if admission != nil {
 		if err := n.gate.admit(*admission); err != nil {
-			n.stop(up)
+			n.raft.stop(up)
 			return nil, err
 		}
 	}
 	if !n.cfg.Closed || up.hasState() {
 		n.gate.open.Store(true)
 	}
-	n.up.Store(up)
+	n.raft.up.Store(up)
 	close(n.started)
 	return up, nil
 }
 
-// stop shuts Raft down once its answers have arrived. Both steps are limited in time,
-// because the process may be ending due to a hanging disk.
-func (n *Node) stop(up *running) {
-	if !within(stopWithin, n.calls.closeAndWait) {
-		n.cfg.Logger.Warn("some requests to raft are unanswered; shutting raft down anyway")
-	}
-	down := up.raft.Shutdown()
-	// Close the connections first: otherwise Raft waits until pending requests time out.
-	up.transport.closeAll()
-	if !within(stopWithin, func() { _ = down.Error() }) { // it never returns an error
-		n.cfg.Logger.Warn("raft does not shut down in time; continuing without waiting")
-	}
-	n.lead.fire()
-	n.leader.fire()
+// failure lets any part of a node stop it with a fatal error.
+type failure struct {
+	log   *slog.Logger
+	fatal func(error) // Config.Fatal
+	once  sync.Once
+	first chan error // Run receives the error from it
 }
 
-// within reports whether f returns in time. If not, f continues in its goroutine.
-func within(d time.Duration, f func()) bool {
-	done := make(chan struct{})
-	go func() { defer close(done); f() }()
-	late := time.NewTimer(d)
-	defer late.Stop()
-	select {
-	case <-done:
-		return true
-	case <-late.C:
-		return false
-	}
-}
-
-// fail stops the node. Only the first error is reported.
-func (n *Node) fail(err error) {
-	n.failOnce.Do(func() {
-		n.cfg.Logger.Error("this control node can't continue", "err", err)
-		n.failed <- err
-		if n.cfg.Fatal != nil {
-			n.cfg.Fatal(err)
+// report stops the node. All errors but the first are ignored.
+func (f *failure) report(err error) {
+	f.once.Do(func() {
+		f.log.Error("this control node can't continue", "err", err)
+		f.first <- err
+		if f.fatal != nil {
+			f.fatal(err)
 		}
 	})
-}
-
-// call runs f, which waits for Raft, and returns its error, or that of ctx if it ends
-// first.
-func (n *Node) call(ctx context.Context, f func(*running) error) error {
-	up := n.up.Load()
-	answer := make(chan error, 1)
-	if up == nil || !n.calls.start(func() { answer <- f(up) }) {
-		return ErrNotLeader
-	}
-	select {
-	case err := <-answer:
-		return err
-	case <-ctx.Done():
-		return ctx.Err()
-	}
-}
-
-// calls tracks the goroutines that wait for an answer from Raft. After a shutdown Raft leaves
-// some requests unanswered, so the node shuts it down only when these goroutines are done.
-type calls struct {
-	pending sync.WaitGroup
-	mu      sync.Mutex
-	closed  bool
-}
-
-// start runs f in a goroutine. After closeAndWait it returns false instead.
-func (c *calls) start(f func()) bool {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	if !c.closed {
-		c.pending.Go(f)
-	}
-	return !c.closed
-}
-
-func (c *calls) closeAndWait() {
-	c.mu.Lock()
-	c.closed = true
-	c.mu.Unlock()
-	c.pending.Wait()
 }
 
 // signal notifies all waiting goroutines of a change.

@@ -348,7 +348,7 @@ func TestAnInvalidEntryStopsTheNode(t *testing.T) {
 	}, func(t *testing.T, c *cluster) {
 		l := c.leader()
 		l.mustSubmit("before")
-		err := l.node.up.Load().raft.Apply([]byte{0xff}, 0).Error()
+		err := l.node.raft.up.Load().raft.Apply([]byte{0xff}, 0).Error()
 		if err != nil {
 			t.Fatal(err)
 		}

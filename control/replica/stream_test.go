@@ -93,7 +93,7 @@ func serveReads(s *stream) (heard <-chan struct{}) {
 func TestAnIdleLeaderSendsFewHeartbeatsButAnswersAtOnce(t *testing.T) {
 	bubble(t, 3, func(t *testing.T, c *cluster) {
 		l := c.leader()
-		up := l.node.up.Load()
+		up := l.node.raft.up.Load()
 		time.Sleep(10 * time.Second)
 		before := up.transport.requests.Load()
 		time.Sleep(time.Minute)
@@ -121,7 +121,7 @@ func TestAnIdleLeaderSendsFewHeartbeatsButAnswersAtOnce(t *testing.T) {
 func TestVerifyAtNextBeatSendsNoRequests(t *testing.T) {
 	bubble(t, 3, func(t *testing.T, c *cluster) {
 		l := c.leader()
-		up := l.node.up.Load()
+		up := l.node.raft.up.Load()
 		asked := func(check bool) uint64 {
 			before, end := up.transport.requests.Load(), time.Now().Add(time.Minute)
 			for time.Now().Before(end) {
