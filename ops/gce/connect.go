@@ -128,7 +128,7 @@ func (m *Manager) AwaitCluster(ctx context.Context, within time.Duration) (Endpo
 		endpoint, err := m.Endpoint(ctx)
 		if err == nil {
 			state = "the cluster answers at " + endpoint.URL()
-			if err = endpoint.saveAuthority(ctx, m.d.AuthorityFile()); err == nil {
+			if err = endpoint.saveAuthority(ctx, m.d.Local().AuthorityFile); err == nil {
 				return endpoint, nil
 			}
 		} else if !errors.Is(err, errNotFormed) && ctx.Err() == nil {

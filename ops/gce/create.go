@@ -19,7 +19,7 @@ func (m *Manager) Create(ctx context.Context, p *Packages, dryRun bool) (address
 	if err != nil {
 		return "", err
 	}
-	if _, missing := os.Stat(m.d.AuthorityFile()); missing == nil && len(ofRole(all, roleControl)) == 0 {
+	if _, missing := os.Stat(m.d.Local().AuthorityFile); missing == nil && len(ofRole(all, roleControl)) == 0 {
 		m.project.say("all control nodes of the earlier cluster %s are gone, and its tasks with them: this creates a new cluster", m.d.Name)
 		m.project.say("results of the earlier cluster stay in the bucket %s until you delete them or remove the cluster", m.d.resultsBucket())
 	}
@@ -67,9 +67,9 @@ func (m *Manager) checkCreate(ctx context.Context, p *Packages) ([]*Instance, er
 // firstKey returns the first admin key. It draws one only for a new cluster.
 func (m *Manager) firstKey(all []*Instance, dryRun bool) (clusterfiles.Credentials, error) {
 	if dryRun || len(all) > 0 {
-		return m.d.FirstKey()
+		return m.d.Local().FirstKey()
 	}
-	return m.d.drawFirstKey()
+	return m.d.Local().drawFirstKey()
 }
 
 // Address returns the cluster's public address, or "" if there is none yet.

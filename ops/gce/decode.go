@@ -58,7 +58,7 @@ func (d *Deployment) decode(data []byte) error {
 	if _, ok := whole.(map[string]any); !ok {
 		return errors.New(`want an object such as {"project": "my-project", "region": "europe-west1"}`)
 	}
-	r := &reader{Deployment: d, text: plain}
+	r := &reader{warn: d.warn, text: plain}
 	return r.object(plain, 0, "", d.keys())
 }
 
@@ -84,7 +84,7 @@ func lineAt(text []byte, offset int) int {
 
 // reader reads valid JSON and knows the lines of its keys.
 type reader struct {
-	*Deployment
+	warn func(format string, args ...any)
 	text []byte
 }
 

@@ -13,21 +13,21 @@ import (
 	"ecs/internal/pki/clusterfiles"
 )
 
-// KeyFile returns the path of the file with the first admin key, as KEY:SECRET, beside
-// deployment.json.
-func (d *Deployment) KeyFile() string { return d.beside("admin-key") }
+// LocalFiles are the files beside deployment.json with which an operator reaches the cluster.
+type LocalFiles struct {
+	KeyFile       string // path of the first admin key, as KEY:SECRET
+	AuthorityFile string // path of the certificate of the cluster's authority
+}
 
-// AuthorityFile returns the path of the certificate of the cluster's authority, beside
-// deployment.json.
-func (d *Deployment) AuthorityFile() string { return d.beside("ca.crt") }
-
-func (d *Deployment) beside(name string) string {
-	return filepath.Join(filepath.Dir(d.Path), d.named(name))
+// Local returns the cluster's files on the operator's machine.
+func (d *Deployment) Local() LocalFiles {
+	dir := filepath.Dir(d.Path)
+	return LocalFiles{KeyFile: filepath.Join(dir, d.named("admin-key")), AuthorityFile: filepath.Join(dir, d.named("ca.crt"))}
 }
 
 // FirstKey reads the first admin key. Key is "" if there is no file.
-func (d *Deployment) FirstKey() (c clusterfiles.Credentials, err error) {
-	text, err := os.ReadFile(d.KeyFile())
+func (l LocalFiles) FirstKey() (c clusterfiles.Credentials, err error) {
+	text, err := os.ReadFile(l.KeyFile)
 	if errors.Is(err, fs.ErrNotExist) {
 		return c, nil
 	}
@@ -36,19 +36,19 @@ func (d *Deployment) FirstKey() (c clusterfiles.Credentials, err error) {
 	}
 	key, secret, ok := strings.Cut(strings.TrimSpace(string(text)), ":")
 	if !ok || key == "" || secret == "" {
-		return c, fmt.Errorf("%s does not contain KEY:SECRET: restore it, or use the key of another admin in ECS_KEY and ECS_SECRET", d.KeyFile())
+		return c, fmt.Errorf("%s does not contain KEY:SECRET: restore it, or use the key of another admin in ECS_KEY and ECS_SECRET", l.KeyFile)
 	}
 	return clusterfiles.Credentials{Key: key, Secret: secret}, nil
 }
 
 // drawFirstKey returns the first admin key, and creates it if there is none.
-func (d *Deployment) drawFirstKey() (clusterfiles.Credentials, error) {
-	c, err := d.FirstKey()
+func (l LocalFiles) drawFirstKey() (clusterfiles.Credentials, error) {
+	c, err := l.FirstKey()
 	if err != nil || c.Key != "" {
 		return c, err
 	}
 	c = clusterfiles.NewCredentials()
-	if err := atomicfile.WriteSync(d.KeyFile(), []byte(c.String()+"\n"), 0o600); err != nil {
+	if err := atomicfile.WriteSync(l.KeyFile, []byte(c.String()+"\n"), 0o600); err != nil {
 		return c, fmt.Errorf("keep the first admin key: %w", err)
 	}
 	return c, nil
@@ -63,8 +63,8 @@ func firstKeyAttribute(c clusterfiles.Credentials) string {
 }
 
 // Forget deletes the files beside deployment.json, which are of no use without the cluster.
-func (d *Deployment) Forget() error {
-	for _, path := range []string{d.KeyFile(), d.AuthorityFile()} {
+func (l LocalFiles) Forget() error {
+	for _, path := range []string{l.KeyFile, l.AuthorityFile} {
 		if err := os.Remove(path); err != nil && !errors.Is(err, fs.ErrNotExist) {
 			return fmt.Errorf("delete what belonged to the cluster: %w", err)
 		}

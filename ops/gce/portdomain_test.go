@@ -86,7 +86,7 @@ func TestTheWildcardCertificateReachesTheBucketAndIsRenewed(t *testing.T) {
 			t.Errorf("want only a renewal to ask for an upgrade:\n%s", said)
 		}
 	}
-	if got := d.Domains(); !slices.Equal(got, []string{"*.ports.test"}) {
+	if got := d.Public.Domains(); !slices.Equal(got, []string{"*.ports.test"}) {
 		t.Errorf("got DNS records for %q", got)
 	}
 }

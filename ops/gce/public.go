@@ -57,7 +57,7 @@ func (d *Deployment) PublicFiles(address string) (files map[string][]byte, err e
 		const name = "signalfx.token"
 		files[filesFolder+name], settings["sf_api_token"] = []byte(p.SignalFxToken+"\n"), path.Join(nodeFolder, name)
 	}
-	if err := errors.Join(d.checkTLS(), d.checkCredentials()); err != nil {
+	if err := errors.Join(certificateCheck{p, d.warn}.checkTLS(), p.checkCredentials()); err != nil {
 		return nil, err
 	}
 	// Without a name the certificate that a control node signs itself is for the address.
@@ -91,9 +91,15 @@ func (p *Public) settings(into map[string]any) {
 	}
 }
 
+// certificateCheck finds the faults of a deployment's certificates before a control node gets them.
+type certificateCheck struct {
+	public Public
+	warn   func(format string, args ...any)
+}
+
 // checkTLS opens the certificates as a control node does.
-func (d *Deployment) checkTLS() error {
-	p := d.Public
+func (c certificateCheck) checkTLS() error {
+	p := c.public
 	for _, pair := range [][4]string{{"api_cert", p.APICert, "api_key", p.APIKey}, {"docs_cert", p.DocsCert, "docs_key", p.DocsKey},
 		{"port_cert", p.PortCert, "port_key", p.PortKey}} {
 		if (pair[1] == "") != (pair[3] == "") {
@@ -121,16 +127,18 @@ func (d *Deployment) checkTLS() error {
 		cfg.Ports = &publictls.Pair{Cert: p.PortCert, Key: p.PortKey}
 	}
 	_, warnings, err := publictls.New(cfg)
-	d.Warnings = append(d.Warnings, warnings...)
+	for _, w := range warnings {
+		c.warn("%s", w)
+	}
 	if err != nil {
 		return err
 	}
-	return errors.Join(d.checkName("api_cert", p.APICert, p.APIKey, p.APIDomain), d.checkName("docs_cert", p.DocsCert, p.DocsKey, p.DocsDomain),
-		d.checkName("port_cert", p.PortCert, p.PortKey, ""), p.checkWildcard())
+	return errors.Join(c.checkName("api_cert", p.APICert, p.APIKey, p.APIDomain), c.checkName("docs_cert", p.DocsCert, p.DocsKey, p.DocsDomain),
+		c.checkName("port_cert", p.PortCert, p.PortKey, ""), p.checkWildcard())
 }
 
 // checkName warns of a certificate that clients would refuse.
-func (d *Deployment) checkName(which, cert, key, domain string) error {
+func (c certificateCheck) checkName(which, cert, key, domain string) error {
 	if cert == "" {
 		return nil
 	}
@@ -139,29 +147,29 @@ func (d *Deployment) checkName(which, cert, key, domain string) error {
 		return fmt.Errorf("%s: %w", which, err)
 	}
 	if domain != "" && pair.Leaf.VerifyHostname(domain) != nil {
-		d.warn("%s is not for the name %s but for %s", which, domain, strings.Join(pair.Leaf.DNSNames, ", "))
+		c.warn("%s is not for the name %s but for %s", which, domain, strings.Join(pair.Leaf.DNSNames, ", "))
 	}
 	if time.Now().After(pair.Leaf.NotAfter) {
-		d.warn("%s has expired on %s", which, pair.Leaf.NotAfter.Format(time.DateOnly))
+		c.warn("%s has expired on %s", which, pair.Leaf.NotAfter.Format(time.DateOnly))
 	}
 	return nil
 }
 
-func (d *Deployment) checkCredentials() error {
-	if d.Public.Credentials == "" {
+func (p *Public) checkCredentials() error {
+	if p.Credentials == "" {
 		return nil
 	}
-	if _, err := auth.NewHtpasswd(d.Public.Credentials); err != nil {
+	if _, err := auth.NewHtpasswd(p.Credentials); err != nil {
 		return fmt.Errorf("api_credentials: %w", err)
 	}
 	return nil
 }
 
 // Domains returns the names for which there should be DNS records.
-func (d *Deployment) Domains() []string {
-	names := slices.DeleteFunc([]string{d.Public.APIDomain, d.Public.DocsDomain}, func(name string) bool { return name == "" })
-	if d.Public.PortDomain != "" {
-		names = append(names, "*."+d.Public.PortDomain)
+func (p *Public) Domains() []string {
+	names := slices.DeleteFunc([]string{p.APIDomain, p.DocsDomain}, func(name string) bool { return name == "" })
+	if p.PortDomain != "" {
+		names = append(names, "*."+p.PortDomain)
 	}
 	return names
 }

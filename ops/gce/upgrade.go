@@ -66,7 +66,7 @@ func (m *Manager) checkUpgrade(ctx context.Context, p *Packages) (*release, erro
 	}
 	address, err := m.Address(ctx)
 	pf.add(err)
-	first, err := m.d.FirstKey()
+	first, err := m.d.Local().FirstKey()
 	pf.add(err)
 	current := func(*Instance) bool { return false }
 	next, err := newRelease(m.d, p, all, address, first)

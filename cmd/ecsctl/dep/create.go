@@ -86,7 +86,7 @@ func checkDeployment(ctx context.Context, e *cli.Env, d *gce.Deployment, m *gce.
 // explainDeployment prints how to use the cluster.
 func explainDeployment(e *cli.Env, d *gce.Deployment, address string) error {
 	var files []string // absolute paths, so that the commands work in any directory
-	for _, path := range []string{d.KeyFile(), d.AuthorityFile()} {
+	for _, path := range []string{d.Local().KeyFile, d.Local().AuthorityFile} {
 		whole, err := filepath.Abs(path)
 		if err != nil {
 			return err
@@ -101,7 +101,7 @@ func explainDeployment(e *cli.Env, d *gce.Deployment, address string) error {
 		trust = " ECS_CA_CERT=" + files[1]
 	}
 	fmt.Fprintf(e.Stdout, "\nThe cluster %s has the address %s.\n", d.Name, address)
-	if domains := d.Domains(); len(domains) > 0 {
+	if domains := d.Public.Domains(); len(domains) > 0 {
 		fmt.Fprint(e.Stdout, "\nMake these DNS records first:\n\n")
 		for _, name := range domains {
 			fmt.Fprintf(e.Stdout, "    %s. A %s\n", name, address)

@@ -72,9 +72,9 @@ func depKey(e *cli.Env, d *gce.Deployment) (key, secret string, err error) {
 	if key != "" && secret != "" {
 		return key, secret, nil
 	}
-	first, err := d.FirstKey()
+	first, err := d.Local().FirstKey()
 	if err == nil && first.Key == "" {
-		err = cli.Usagef("the file %s with the cluster's first admin key is missing: copy it from where the cluster was created, or set ECS_KEY and ECS_SECRET to another admin key", d.KeyFile())
+		err = cli.Usagef("the file %s with the cluster's first admin key is missing: copy it from where the cluster was created, or set ECS_KEY and ECS_SECRET to another admin key", d.Local().KeyFile)
 	}
 	return first.Key, first.Secret, err
 }
@@ -243,7 +243,7 @@ func depRemove(e *cli.Env) *cobra.Command {
 		if err := m.Remove(c.Context(), *dryRun); err != nil || *dryRun {
 			return err
 		}
-		if err := d.Forget(); err != nil {
+		if err := d.Local().Forget(); err != nil {
 			return err
 		}
 		return e.Done(fmt.Sprintf("the cluster %s is removed", d.Name))
