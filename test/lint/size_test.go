@@ -41,12 +41,13 @@ func TestFilesHoldOneIdea(t *testing.T) {
 }
 
 // TestTypesHaveFewMethods finds a type with many duties, whose methods can hide in many small
-// files. Any of them may touch any field, so nobody can know what a change affects.
+// files. Any of them may touch any field, so nobody can know what a change affects. Methods that are
+// promoted from a type of the same package count too, because embedding it hides none of its fields.
 func TestTypesHaveFewMethods(t *testing.T) {
 	const most = 40
 	// The replicated state has one method for each question, and its change one for each command.
 	exempt := []string{"ecs/control/state.Snapshot", "ecs/control/state.change"}
-	methods := make(map[string]int)
+	declared, embedded := make(map[string][]string), make(map[string][]string)
 	for path, p := range list(t) {
 		if below(path, "ecs/proto") || below(path, "ecs/test") {
 			continue
@@ -57,12 +58,21 @@ func TestTypesHaveFewMethods(t *testing.T) {
 				t.Fatal(err)
 			}
 			for _, declaration := range tree.Decls {
-				if f, ok := declaration.(*ast.FuncDecl); ok && f.Recv != nil {
-					receiver, _, _ := strings.Cut(types.ExprString(f.Recv.List[0].Type), "[")
-					methods[path+"."+strings.TrimPrefix(receiver, "*")]++
+				switch d := declaration.(type) {
+				case *ast.FuncDecl:
+					if d.Recv != nil {
+						receiver := typeName(path, d.Recv.List[0].Type)
+						declared[receiver] = append(declared[receiver], d.Name.Name)
+					}
+				case *ast.GenDecl:
+					addEmbedded(embedded, path, d)
 				}
 			}
 		}
+	}
+	methods := make(map[string]int)
+	for name := range embedded {
+		methods[name] = countMethods(name, declared, embedded)
 	}
 	for name, count := range methods {
 		if count > most && !slices.Contains(exempt, name) {
@@ -74,4 +84,46 @@ func TestTypesHaveFewMethods(t *testing.T) {
 			t.Errorf("%s has %d methods, so it needs no exception", name, methods[name])
 		}
 	}
+}
+
+// typeName qualifies a type with the path of the package that mentions it. The result for a type
+// of another package matches no declaration.
+func typeName(path string, expr ast.Expr) string {
+	name, _, _ := strings.Cut(types.ExprString(expr), "[")
+	return path + "." + strings.TrimPrefix(name, "*")
+}
+
+// addEmbedded adds an entry for each type in d, which lists the types that it embeds.
+func addEmbedded(embedded map[string][]string, path string, d *ast.GenDecl) {
+	for _, spec := range d.Specs {
+		outer, ok := spec.(*ast.TypeSpec)
+		if !ok {
+			continue
+		}
+		var inner []string
+		if s, ok := outer.Type.(*ast.StructType); ok {
+			for _, field := range s.Fields.List {
+				if len(field.Names) == 0 {
+					inner = append(inner, typeName(path, field.Type))
+				}
+			}
+		}
+		embedded[typeName(path, outer.Name)] = inner
+	}
+}
+
+// countMethods counts the distinct method names of a type and of the types that it embeds at any depth.
+func countMethods(name string, declared, embedded map[string][]string) int {
+	var methods []string
+	reached := []string{name}
+	for i := 0; i < len(reached); i++ {
+		methods = append(methods, declared[reached[i]]...)
+		for _, inner := range embedded[reached[i]] {
+			if !slices.Contains(reached, inner) {
+				reached = append(reached, inner)
+			}
+		}
+	}
+	slices.Sort(methods)
+	return len(slices.Compact(methods))
 }
