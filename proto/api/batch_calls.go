@@ -54,19 +54,19 @@ func (c *Client) SubmitBatchSeq(ctx context.Context, r BatchRequest, items iter.
 // therefore begins when that try has failed.
 func (c *Client) store(ctx context.Context, q call) (*Batch, error) {
 	q.method, q.wait, q.timeout = http.MethodPost, storeWithin, noTimeout
-	b, err := c.batch(ctx, q)
+	b, err := fetchOrNil[Batch](ctx, c, q)
 	if pause, again := worthRepeating(err); !again || pause >= c.timeout || sleep(ctx, pause) != nil {
 		return b, err
 	}
 	q.timeout = 0
-	return c.batch(ctx, q)
+	return fetchOrNil[Batch](ctx, c, q)
 }
 
 // Batch returns the current state of a batch. With wait, the service answers when the batch has
 // finished, or after that time at the latest. If the connection breaks, Batch may return earlier.
 func (c *Client) Batch(ctx context.Context, id string, wait time.Duration) (b *Batch, err error) {
 	request := func(wait, patience time.Duration) (news bool, err error) {
-		b, err = c.batch(ctx, call{method: http.MethodGet, path: batchPath(id), query: waiting(wait), wait: wait, timeout: patience})
+		b, err = fetchOrNil[Batch](ctx, c, call{method: http.MethodGet, path: batchPath(id), query: waiting(wait), wait: wait, timeout: patience})
 		return err == nil && b.Finished(), err
 	}
 	if wait > 0 {
@@ -86,16 +86,14 @@ type BatchListOptions struct {
 
 // Batches returns one page of batches, newest first.
 func (c *Client) Batches(ctx context.Context, o BatchListOptions) (*BatchList, error) {
-	list := new(BatchList)
 	query := ListOptions{Limit: o.Limit, Cursor: o.Cursor, Owner: o.Owner}.query()
-	_, err := c.do(ctx, call{method: http.MethodGet, path: "/v2/batches", query: query, into: list})
-	return list, err
+	return fetch[BatchList](ctx, c, call{method: http.MethodGet, path: "/v2/batches", query: query})
 }
 
 // CancelBatch cancels all unfinished items of a batch. Running programs get their grace period, so
 // the batch may finish later. Cancelling a finished batch changes nothing.
 func (c *Client) CancelBatch(ctx context.Context, id string) (*Batch, error) {
-	return c.batch(ctx, call{method: http.MethodPost, path: batchPath(id) + "/cancel"})
+	return fetchOrNil[Batch](ctx, c, call{method: http.MethodPost, path: batchPath(id) + "/cancel"})
 }
 
 // RetryBatch submits the items of a finished batch that did not succeed, or whose result is gone, as a new batch.
@@ -193,15 +191,6 @@ func (c *Client) FollowBatch(ctx context.Context, id string, o ResultOptions) it
 			}
 		}
 	}
-}
-
-func (c *Client) batch(ctx context.Context, q call) (*Batch, error) {
-	b := new(Batch)
-	q.into = b
-	if _, err := c.do(ctx, q); err != nil {
-		return nil, err
-	}
-	return b, nil
 }
 
 func batchPath(id string) string { return "/v2/batches/" + url.PathEscape(id) }

@@ -41,13 +41,14 @@ func (c *Client) Submit(ctx context.Context, r TaskRequest, o SubmitOptions) (*T
 		header.Set(HeaderAttached, "true")
 	}
 	began := time.Now()
-	t, err := c.task(ctx, call{method: http.MethodPost, path: "/v2/tasks", query: waiting(o.Wait), header: header, body: body, wait: o.Wait})
+	t, err := fetchOrNil[Task](ctx, c, call{method: http.MethodPost, path: "/v2/tasks", query: waiting(o.Wait),
+		header: header, body: body, wait: o.Wait})
 	for err == nil && !t.Finished() {
 		left := o.Wait - time.Since(began)
 		if left < earlier {
 			break
 		}
-		now, err := c.task(ctx, call{method: http.MethodGet, path: taskPath(t.ID), query: waiting(left), wait: left})
+		now, err := fetchOrNil[Task](ctx, c, call{method: http.MethodGet, path: taskPath(t.ID), query: waiting(left), wait: left})
 		if err != nil && ctx.Err() != nil {
 			return nil, err
 		}
@@ -64,19 +65,20 @@ const earlier = 100 * time.Millisecond
 
 // Get returns the current state of the task.
 func (c *Client) Get(ctx context.Context, id string) (*Task, error) {
-	return c.task(ctx, call{method: http.MethodGet, path: taskPath(id)})
+	return fetchOrNil[Task](ctx, c, call{method: http.MethodGet, path: taskPath(id)})
 }
 
 // Cancel asks for the task to stop and returns its state then: finished, or with Stopping
 // set. Cancelling a finished task changes nothing.
 func (c *Client) Cancel(ctx context.Context, id string) (*Task, error) {
-	return c.task(ctx, call{method: http.MethodPost, path: taskPath(id) + "/cancel"})
+	return fetchOrNil[Task](ctx, c, call{method: http.MethodPost, path: taskPath(id) + "/cancel"})
 }
 
 // Stop is like Cancel, but the program has that long after its stop signal; with 0 it is
 // killed at once. If it is being stopped already, Stop can shorten the time it still has.
 func (c *Client) Stop(ctx context.Context, id string, grace time.Duration) (*Task, error) {
-	return c.task(ctx, call{method: http.MethodPost, path: taskPath(id) + "/cancel", query: url.Values{"grace": {Duration(grace).String()}}})
+	return fetchOrNil[Task](ctx, c, call{method: http.MethodPost, path: taskPath(id) + "/cancel",
+		query: url.Values{"grace": {Duration(grace).String()}}})
 }
 
 // ListOptions select tasks. Zero: all of the caller's.
@@ -94,9 +96,7 @@ type ListOptions struct {
 
 // List returns one page of tasks, newest first.
 func (c *Client) List(ctx context.Context, o ListOptions) (*TaskList, error) {
-	list := new(TaskList)
-	_, err := c.do(ctx, call{method: http.MethodGet, path: "/v2/tasks", query: o.query(), into: list})
-	return list, err
+	return fetch[TaskList](ctx, c, call{method: http.MethodGet, path: "/v2/tasks", query: o.query()})
 }
 
 func (o ListOptions) query() url.Values {
@@ -123,16 +123,13 @@ func (o ListOptions) query() url.Values {
 
 // Nodes returns every node that the cluster knows.
 func (c *Client) Nodes(ctx context.Context) ([]Node, error) {
-	list := new(NodeList)
-	_, err := c.do(ctx, call{method: http.MethodGet, path: "/v2/nodes", into: list})
+	list, err := fetch[NodeList](ctx, c, call{method: http.MethodGet, path: "/v2/nodes"})
 	return list.Nodes, err
 }
 
 // Node returns one node, by id or by name.
 func (c *Client) Node(ctx context.Context, id string) (*Node, error) {
-	n := new(Node)
-	_, err := c.do(ctx, call{method: http.MethodGet, path: nodePath(id), into: n})
-	return n, err
+	return fetch[Node](ctx, c, call{method: http.MethodGet, path: nodePath(id)})
 }
 
 // Drain stops placing new tasks on a node, named by id or by name, or allows them again.
@@ -141,9 +138,7 @@ func (c *Client) Drain(ctx context.Context, id string, drain bool) (*Node, error
 	if drain {
 		verb = "/drain"
 	}
-	n := new(Node)
-	_, err := c.do(ctx, call{method: http.MethodPost, path: nodePath(id) + verb, into: n})
-	return n, err
+	return fetch[Node](ctx, c, call{method: http.MethodPost, path: nodePath(id) + verb})
 }
 
 // Images lists the images of all nodes, or of one, named by id or by name.
@@ -159,13 +154,7 @@ func (c *Client) Images(ctx context.Context, node string) (*ImageList, error) {
 
 // Warm requests warm containers of an image; see WarmRequest.
 func (c *Client) Warm(ctx context.Context, image string, count int) (*WarmAnswer, error) {
-	body, err := json.Marshal(WarmRequest{Image: image, Count: count})
-	if err != nil {
-		return nil, err
-	}
-	answer := new(WarmAnswer)
-	_, err = c.do(ctx, call{method: http.MethodPost, path: "/v2/images/warm", body: body, into: answer})
-	return answer, err
+	return fetch[WarmAnswer](ctx, c, call{method: http.MethodPost, path: "/v2/images/warm", from: WarmRequest{Image: image, Count: count}})
 }
 
 // Leave has a node, named by id or by name, leave the cluster in an orderly way. With
@@ -193,17 +182,13 @@ func (c *Client) Save(ctx context.Context, w io.Writer) error {
 
 // Cluster returns the cluster as one of its control nodes sees it.
 func (c *Client) Cluster(ctx context.Context) (*Cluster, error) {
-	cl := new(Cluster)
-	_, err := c.do(ctx, call{method: http.MethodGet, path: "/v2/cluster", into: cl})
-	return cl, err
+	return fetch[Cluster](ctx, c, call{method: http.MethodGet, path: "/v2/cluster"})
 }
 
 // RotateGossipKey starts a rotation of the key that encrypts gossip. Cluster returns its
 // progress.
 func (c *Client) RotateGossipKey(ctx context.Context) (*GossipKey, error) {
-	k := new(GossipKey)
-	_, err := c.do(ctx, call{method: http.MethodPost, path: "/v2/cluster/gossip-key", into: k})
-	return k, err
+	return fetch[GossipKey](ctx, c, call{method: http.MethodPost, path: "/v2/cluster/gossip-key"})
 }
 
 // RemovedTask is the answer to Remove.
@@ -218,18 +203,7 @@ type RemovedTask struct {
 // Remove deletes a finished task with its output and files, and frees its idempotency key. If the answer
 // is lost, the error is an *Uncertain.
 func (c *Client) Remove(ctx context.Context, id string) (*RemovedTask, error) {
-	removed := new(RemovedTask)
-	_, err := c.do(ctx, call{method: http.MethodDelete, path: taskPath(id), once: true, into: removed})
-	return removed, err
-}
-
-func (c *Client) task(ctx context.Context, q call) (*Task, error) {
-	t := new(Task)
-	q.into = t
-	if _, err := c.do(ctx, q); err != nil {
-		return nil, err
-	}
-	return t, nil
+	return fetch[RemovedTask](ctx, c, call{method: http.MethodDelete, path: taskPath(id), once: true})
 }
 
 func taskPath(id string) string { return "/v2/tasks/" + url.PathEscape(id) }
@@ -240,4 +214,26 @@ func waiting(d time.Duration) url.Values {
 		return nil
 	}
 	return url.Values{"wait": {Duration(d).String()}}
+}
+
+// caller is a Client or a Sandbox.
+type caller interface {
+	do(ctx context.Context, q call) (*http.Response, error)
+}
+
+// fetch makes a call and returns its JSON answer. The result is never nil, not even after an error.
+func fetch[T any](ctx context.Context, c caller, q call) (*T, error) {
+	answer := new(T)
+	q.into = answer
+	_, err := c.do(ctx, q)
+	return answer, err
+}
+
+// fetchOrNil is fetch for the methods that return nil with an error.
+func fetchOrNil[T any](ctx context.Context, c caller, q call) (*T, error) {
+	answer, err := fetch[T](ctx, c, q)
+	if err != nil {
+		return nil, err
+	}
+	return answer, nil
 }

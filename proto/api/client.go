@@ -12,6 +12,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"maps"
 	"math/big"
 	"net"
 	"net/http"
@@ -162,6 +163,8 @@ type call struct {
 	query        url.Values
 	header       http.Header
 	body         []byte
+	// from is encoded as JSON and becomes the body, unless it is nil.
+	from any
 	// wait is how long the service may delay the answer.
 	wait time.Duration
 	// timeout replaces that of the client, unless it is 0.
@@ -193,8 +196,7 @@ func (e *Uncertain) Unwrap() error { return e.Err }
 // uncertain reports whether a failed request may have changed something. It did not if no
 // connection was made or the service answered that it refused.
 func uncertain(err error) bool {
-	var p *Problem
-	if errors.As(err, &p) {
+	if p, ok := errors.AsType[*Problem](err); ok {
 		return p.Status >= http.StatusInternalServerError && p.Code != CodeNoLeader && p.Code != CodeBusy &&
 			p.Code != CodeNoAuthority && p.Code != CodeNotYet
 	}
@@ -209,6 +211,11 @@ const answerWithin = 30 * time.Second
 // do repeats the call until it is answered. The response's body is open only if call.into
 // is nil.
 func (c *Client) do(ctx context.Context, q call) (resp *http.Response, err error) {
+	if q.from != nil {
+		if q.body, err = json.Marshal(q.from); err != nil {
+			return nil, err
+		}
+	}
 	err = c.repeat(ctx, cmp.Or(q.timeout, c.timeout), func(endpoint string) error {
 		resp, err = c.once(ctx, endpoint, q)
 		if err != nil && q.once && uncertain(err) {
@@ -251,16 +258,13 @@ func (c *Client) round(ctx context.Context, try func(endpoint string) error) (pa
 			c.last.Store(n)
 			return 0, nil
 		}
-		var open *Uncertain
-		if ctx.Err() != nil || errors.As(err, &open) {
+		if ctx.Err() != nil || errors.As(err, new(*Uncertain)) {
 			return -1, err
 		}
-		var cert *tls.CertificateVerificationError
-		if errors.As(err, &cert) {
+		if _, ok := errors.AsType[*tls.CertificateVerificationError](err); ok {
 			untrusted++
 		}
-		var p *Problem
-		if errors.As(err, &p) {
+		if p, ok := errors.AsType[*Problem](err); ok {
 			switch {
 			case p.Status == http.StatusTooManyRequests || p.Code == CodeQueueFull:
 				return p.RetryAfter, err // the limit applies at every node, so the others are not tried
@@ -305,9 +309,7 @@ func (c *Client) send(ctx context.Context, endpoint string, q call) (*http.Respo
 	if err != nil {
 		return nil, err
 	}
-	for name, values := range q.header {
-		req.Header[name] = values
-	}
+	maps.Copy(req.Header, q.header)
 	if q.body != nil && req.Header.Get("Content-Type") == "" {
 		req.Header.Set("Content-Type", "application/json")
 	}

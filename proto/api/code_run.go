@@ -3,8 +3,6 @@ package api
 import (
 	"cmp"
 	"context"
-	"encoding/json"
-	"fmt"
 	"net/http"
 	"net/url"
 	"time"
@@ -62,16 +60,8 @@ type CodeError struct {
 // RunCode runs code as a notebook does, in a task whose image has Python. An exception of the code is no error of
 // the call. If ctx ends, the code is interrupted. A call that may have run is not repeated, and fails with *Uncertain.
 func (s *Sandbox) RunCode(ctx context.Context, r CodeRequest) (*CodeResult, error) {
-	body, err := json.Marshal(r)
-	if err != nil {
-		return nil, fmt.Errorf("encode code: %w", err)
-	}
-	result := new(CodeResult)
 	wait := cmp.Or(time.Duration(r.Timeout), DefaultCodeTimeout) + time.Minute // the interpreter may have to start first
-	if _, err := s.do(ctx, call{method: http.MethodPost, path: "/code", body: body, once: true, wait: wait, into: result}); err != nil {
-		return nil, err
-	}
-	return result, nil
+	return fetchOrNil[CodeResult](ctx, s, call{method: http.MethodPost, path: "/code", from: r, once: true, wait: wait})
 }
 
 // RemoveCodeContext ends a context of RunCode with its variables and processes. It succeeds if there is none.

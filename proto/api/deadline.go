@@ -2,8 +2,6 @@ package api
 
 import (
 	"context"
-	"encoding/json"
-	"fmt"
 	"net/http"
 	"time"
 )
@@ -16,9 +14,5 @@ type DeadlineRequest struct {
 // SetDeadline moves the deadline of an unfinished task, earlier or later, to the given time from now.
 // The deadline can't be moved beyond the task's Timeouts.Run or the ceiling of its key.
 func (c *Client) SetDeadline(ctx context.Context, id string, in time.Duration) (*Task, error) {
-	body, err := json.Marshal(DeadlineRequest{In: Duration(in)})
-	if err != nil {
-		return nil, fmt.Errorf("encode the deadline: %w", err)
-	}
-	return c.task(ctx, call{method: http.MethodPost, path: taskPath(id) + "/deadline", body: body})
+	return fetchOrNil[Task](ctx, c, call{method: http.MethodPost, path: taskPath(id) + "/deadline", from: DeadlineRequest{In: Duration(in)}})
 }

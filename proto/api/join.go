@@ -4,9 +4,7 @@ import (
 	"context"
 	"crypto/sha256"
 	"encoding/base64"
-	"encoding/json"
 	"errors"
-	"fmt"
 	"net/http"
 	"net/url"
 	"strings"
@@ -163,56 +161,35 @@ type RevocationList struct {
 // MakeToken creates a join token. If the answer is lost, the error is an *Uncertain. An
 // unused token may then exist; it expires.
 func (c *Client) MakeToken(ctx context.Context, r TokenRequest) (*IssuedToken, error) {
-	body, err := json.Marshal(r)
-	if err != nil {
-		return nil, fmt.Errorf("encode the request for a token: %w", err)
-	}
-	t := new(IssuedToken)
-	_, err = c.do(ctx, call{method: http.MethodPost, path: "/v2/join/tokens", body: body, once: true, into: t})
-	return t, err
+	return fetch[IssuedToken](ctx, c, call{method: http.MethodPost, path: "/v2/join/tokens", from: r, once: true})
 }
 
 // Tokens returns the stored join tokens. Used and expired ones are included until newer
 // ones replace them.
 func (c *Client) Tokens(ctx context.Context) ([]Token, error) {
-	list := new(TokenList)
-	_, err := c.do(ctx, call{method: http.MethodGet, path: "/v2/join/tokens", into: list})
+	list, err := fetch[TokenList](ctx, c, call{method: http.MethodGet, path: "/v2/join/tokens"})
 	return list.Tokens, err
 }
 
 // WithdrawToken makes a join token invalid. It is named by its ID or a unique prefix of
 // it.
 func (c *Client) WithdrawToken(ctx context.Context, id string) (*Token, error) {
-	t := new(Token)
-	_, err := c.do(ctx, call{method: http.MethodDelete, path: "/v2/join/tokens/" + url.PathEscape(id), into: t})
-	return t, err
+	return fetch[Token](ctx, c, call{method: http.MethodDelete, path: "/v2/join/tokens/" + url.PathEscape(id)})
 }
 
 // Admit gets a new node its first certificate. It may be repeated with the same request
 // while the token is valid. The caller must check the authority against the token's Pin.
 func (c *Client) Admit(ctx context.Context, r Admission) (*Admitted, error) {
-	a := new(Admitted)
-	return a, c.post(ctx, "/v2/join", r, a)
+	return fetch[Admitted](ctx, c, call{method: http.MethodPost, path: "/v2/join", from: r})
 }
 
 // RevokeCertificate revokes a certificate at every node.
 func (c *Client) RevokeCertificate(ctx context.Context, r RevocationRequest) (*Revocation, error) {
-	v := new(Revocation)
-	return v, c.post(ctx, "/v2/revocations", r, v)
+	return fetch[Revocation](ctx, c, call{method: http.MethodPost, path: "/v2/revocations", from: r})
 }
 
 // Revocations returns the revoked certificates.
 func (c *Client) Revocations(ctx context.Context) ([]Revocation, error) {
-	list := new(RevocationList)
-	_, err := c.do(ctx, call{method: http.MethodGet, path: "/v2/revocations", into: list})
+	list, err := fetch[RevocationList](ctx, c, call{method: http.MethodGet, path: "/v2/revocations"})
 	return list.Revocations, err
-}
-
-func (c *Client) post(ctx context.Context, path string, body, into any) error {
-	b, err := json.Marshal(body)
-	if err != nil {
-		return fmt.Errorf("encode the body of %s: %w", path, err)
-	}
-	_, err = c.do(ctx, call{method: http.MethodPost, path: path, body: b, into: into})
-	return err
 }

@@ -97,15 +97,12 @@ func (c *Client) MakeKey(ctx context.Context, r KeyRequest) (*Key, error) {
 	if err != nil {
 		return nil, fmt.Errorf("encode key: %w", err)
 	}
-	k := new(Key)
-	_, err = c.do(ctx, call{method: http.MethodPost, path: "/v2/keys", body: body, once: true, into: k})
-	return k, err
+	return fetch[Key](ctx, c, call{method: http.MethodPost, path: "/v2/keys", body: body, once: true})
 }
 
 // Keys returns every stored key, including revoked ones.
 func (c *Client) Keys(ctx context.Context) ([]Key, error) {
-	list := new(KeyList)
-	_, err := c.do(ctx, call{method: http.MethodGet, path: "/v2/keys", into: list})
+	list, err := fetch[KeyList](ctx, c, call{method: http.MethodGet, path: "/v2/keys"})
 	return list.Keys, err
 }
 
@@ -115,23 +112,18 @@ func (c *Client) UpdateKey(ctx context.Context, id string, change KeyChange) (*K
 	if err != nil {
 		return nil, fmt.Errorf("encode the change of a key: %w", err)
 	}
-	k := new(Key)
-	_, err = c.do(ctx, call{method: http.MethodPatch, path: "/v2/keys/" + url.PathEscape(id), body: body, into: k})
-	return k, err
+	return fetch[Key](ctx, c, call{method: http.MethodPatch, path: "/v2/keys/" + url.PathEscape(id), body: body})
 }
 
 // RevokeKey revokes a key at once. Revoking it again changes nothing.
 func (c *Client) RevokeKey(ctx context.Context, id string) (*Key, error) {
-	k := new(Key)
-	_, err := c.do(ctx, call{method: http.MethodDelete, path: "/v2/keys/" + url.PathEscape(id), into: k})
-	return k, err
+	return fetch[Key](ctx, c, call{method: http.MethodDelete, path: "/v2/keys/" + url.PathEscape(id)})
 }
 
 // RevokeKeyAndStop is RevokeKey, but also cancels the tasks and batches that the key has submitted, and
 // drops their webhooks. It works on a key that was revoked before, too.
 func (c *Client) RevokeKeyAndStop(ctx context.Context, id string) (*Key, error) {
-	k := new(Key)
-	_, err := c.do(ctx, call{method: http.MethodDelete, path: "/v2/keys/" + url.PathEscape(id), query: url.Values{"stop": {"true"}}, into: k})
+	k, err := fetch[Key](ctx, c, call{method: http.MethodDelete, path: "/v2/keys/" + url.PathEscape(id), query: url.Values{"stop": {"true"}}})
 	if err == nil && k.Stopped == nil { // older versions ignore the parameter
 		err = errors.New("the key is revoked, but the control node is too old to stop its work: cancel its tasks and batches yourself")
 	}

@@ -2,7 +2,6 @@ package api
 
 import (
 	"context"
-	"encoding/json"
 	"net/http"
 	"strconv"
 	"time"
@@ -40,13 +39,6 @@ type PortLink struct {
 // ends after expiresIn, where 0 means DefaultLinkLifetime, or when the client's key is revoked. The error has
 // CodeNoPortDomain if the cluster has no domain that this client could use.
 func (s *Sandbox) Link(ctx context.Context, port int, expiresIn time.Duration) (*PortLink, error) {
-	body, err := json.Marshal(PortLinkRequest{ExpiresIn: Duration(expiresIn)})
-	if err != nil {
-		return nil, err
-	}
-	var link PortLink
-	if _, err := s.do(ctx, call{method: http.MethodPost, path: "/ports/" + strconv.Itoa(port) + "/link", body: body, into: &link}); err != nil {
-		return nil, err
-	}
-	return &link, nil
+	return fetchOrNil[PortLink](ctx, s, call{method: http.MethodPost, path: "/ports/" + strconv.Itoa(port) + "/link",
+		from: PortLinkRequest{ExpiresIn: Duration(expiresIn)}})
 }

@@ -2,7 +2,6 @@ package api
 
 import (
 	"context"
-	"encoding/json"
 	"net/http"
 	"net/url"
 	"time"
@@ -26,20 +25,12 @@ func loginPath(registry string) string { return "/v2/images/logins/" + url.PathE
 // StoreLogin stores the login of the caller's team or key for a registry, HOST[:PORT], in place of an earlier one. Its
 // tasks use it from their next attempt on, unless they have a RegistryAuth. The cluster does not try it before that.
 func (c *Client) StoreLogin(ctx context.Context, registry string, auth RegistryAuth) (*Login, error) {
-	body, err := json.Marshal(auth)
-	if err != nil {
-		return nil, err
-	}
-	login := new(Login)
-	_, err = c.do(ctx, call{method: http.MethodPut, path: loginPath(registry), body: body, into: login})
-	return login, err
+	return fetch[Login](ctx, c, call{method: http.MethodPut, path: loginPath(registry), from: auth})
 }
 
 // Logins lists the registries for which an owner has stored a login. Only an admin may name an owner, or "*" for all; empty means the caller's.
 func (c *Client) Logins(ctx context.Context, owner string) (*LoginList, error) {
-	list := new(LoginList)
-	_, err := c.do(ctx, call{method: http.MethodGet, path: "/v2/images/logins", query: ListOptions{Owner: owner}.query(), into: list})
-	return list, err
+	return fetch[LoginList](ctx, c, call{method: http.MethodGet, path: "/v2/images/logins", query: ListOptions{Owner: owner}.query()})
 }
 
 // RemoveLogin removes a login. owner is as for Logins. If there is no such login, the error has the code CodeNotFound.

@@ -44,7 +44,5 @@ func (c *Client) Logs(ctx context.Context, cid string, limit int) (*LogList, err
 	if limit > 0 {
 		query.Set("limit", strconv.Itoa(limit))
 	}
-	list := new(LogList)
-	_, err := c.do(ctx, call{method: http.MethodGet, path: "/v2/logs", query: query, wait: gatherWithin, into: list})
-	return list, err
+	return fetch[LogList](ctx, c, call{method: http.MethodGet, path: "/v2/logs", query: query, wait: gatherWithin})
 }

@@ -2,7 +2,6 @@ package api
 
 import (
 	"context"
-	"encoding/json"
 	"net/http"
 	"time"
 )
@@ -36,23 +35,12 @@ type Network struct {
 
 // Network returns the network of a task in any state.
 func (s *Sandbox) Network(ctx context.Context) (*Network, error) {
-	var n Network
-	if _, err := s.do(ctx, call{method: http.MethodGet, path: "/network", into: &n}); err != nil {
-		return nil, err
-	}
-	return &n, nil
+	return fetchOrNil[Network](ctx, s, call{method: http.MethodGet, path: "/network"})
 }
 
 // SetAllowedHosts replaces the list of an unfinished task that has the network "hosts". An empty list closes its
 // network. When it returns without an error, the connections that the new list forbids are closed.
 func (s *Sandbox) SetAllowedHosts(ctx context.Context, hosts []string) (*Network, error) {
-	body, err := json.Marshal(NetworkChange{AllowHosts: append([]string{}, hosts...)})
-	if err != nil {
-		return nil, err
-	}
-	var n Network
-	if _, err := s.do(ctx, call{method: http.MethodPut, path: "/network", body: body, into: &n}); err != nil {
-		return nil, err
-	}
-	return &n, nil
+	return fetchOrNil[Network](ctx, s, call{method: http.MethodPut, path: "/network",
+		from: NetworkChange{AllowHosts: append([]string{}, hosts...)}})
 }

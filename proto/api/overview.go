@@ -92,9 +92,7 @@ func (n *Node) Sick() bool {
 
 // Overview returns the overview of an owner's tasks. owner is as in ListOptions.
 func (c *Client) Overview(ctx context.Context, owner string) (*Overview, error) {
-	o := new(Overview)
-	_, err := c.do(ctx, call{method: http.MethodGet, path: "/v2/overview", query: ListOptions{Owner: owner}.query(), into: o})
-	return o, err
+	return fetch[Overview](ctx, c, call{method: http.MethodGet, path: "/v2/overview", query: ListOptions{Owner: owner}.query()})
 }
 
 // DashboardLink signs a browser in to the dashboard. It works once, on any control node.

@@ -2,7 +2,6 @@ package api
 
 import (
 	"context"
-	"encoding/json"
 	"net/http"
 	"time"
 )
@@ -78,23 +77,16 @@ type Forks struct {
 // Pause saves the files of an idle task and ends its processes. The task then holds no CPU or memory until Resume. If the
 // files cannot be saved, the task keeps running. Pausing a paused task changes nothing.
 func (s *Sandbox) Pause(ctx context.Context) (*Task, error) {
-	t := new(Task)
-	if _, err := s.do(ctx, call{method: http.MethodPost, path: "/pause", wait: commitWithin, into: t}); err != nil {
-		return nil, err
-	}
-	return t, nil
+	return fetchOrNil[Task](ctx, s, call{method: http.MethodPost, path: "/pause", wait: commitWithin})
 }
 
 // Resume starts a paused sandbox from its files, and waits until it runs. Its deadline is deadlineIn after that, or its
 // Timeouts.Total if deadlineIn is 0. The deadline of a sandbox that runs already can only become later. If the sandbox
 // cannot be started, it stays paused, and the error has CodePaused or CodeForbidden.
 func (s *Sandbox) Resume(ctx context.Context, deadlineIn time.Duration) (*Task, error) {
-	body, err := json.Marshal(ResumeRequest{DeadlineIn: Duration(deadlineIn)})
-	if err != nil {
-		return nil, err
-	}
 	const brief = time.Second
-	t, err := s.client.task(ctx, call{method: http.MethodPost, path: taskPath(s.id) + "/resume", query: waiting(brief), wait: brief, body: body})
+	t, err := fetchOrNil[Task](ctx, s.client, call{method: http.MethodPost, path: taskPath(s.id) + "/resume", query: waiting(brief),
+		wait: brief, from: ResumeRequest{DeadlineIn: Duration(deadlineIn)}})
 	if err != nil || t.State == StateRunning {
 		return t, err
 	}
@@ -116,13 +108,9 @@ func (s *Sandbox) Resume(ctx context.Context, deadlineIn time.Duration) (*Task, 
 // Fork submits independent copies of an idle task, which have its present files and its settings, but none of its
 // processes. If only some of them are accepted, it returns those together with the error.
 func (s *Sandbox) Fork(ctx context.Context, r ForkRequest) ([]*Sandbox, error) {
-	body, err := json.Marshal(r)
-	if err != nil {
-		return nil, err
-	}
 	var forks Forks
 	header := http.Header{HeaderIdempotencyKey: {newKey()}}
-	if _, err := s.do(ctx, call{method: http.MethodPost, path: "/fork", header: header, body: body, wait: commitWithin, into: &forks}); err != nil {
+	if _, err := s.do(ctx, call{method: http.MethodPost, path: "/fork", header: header, from: r, wait: commitWithin, into: &forks}); err != nil {
 		return nil, err
 	}
 	copies := make([]*Sandbox, len(forks.Tasks))
@@ -138,5 +126,5 @@ func (s *Sandbox) Fork(ctx context.Context, r ForkRequest) ([]*Sandbox, error) {
 // Move saves an idle task whose node is drained or leaving, ends its processes, and queues it for another node. It needs
 // the role operate. A task that has no node stays as it is. If the files cannot be saved, the task keeps running.
 func (c *Client) Move(ctx context.Context, id string) (*Task, error) {
-	return c.task(ctx, call{method: http.MethodPost, path: taskPath(id) + "/move", wait: commitWithin})
+	return fetchOrNil[Task](ctx, c, call{method: http.MethodPost, path: taskPath(id) + "/move", wait: commitWithin})
 }

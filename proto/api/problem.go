@@ -1,6 +1,7 @@
 package api
 
 import (
+	"cmp"
 	"fmt"
 	"net/http"
 	"strings"
@@ -62,10 +63,7 @@ func (p *Problem) Error() string {
 		b.WriteString(": " + p.Detail)
 	}
 	for _, f := range p.Errors {
-		where := f.Pointer
-		if f.Parameter != "" {
-			where = f.Parameter
-		}
+		where := cmp.Or(f.Parameter, f.Pointer)
 		if fault := where + " " + f.Detail; fault != p.Detail {
 			b.WriteString("; " + fault)
 		}

@@ -29,8 +29,7 @@ type ProcessList struct {
 // Processes returns the task's processes in the order of their ids. Like SignalProcess, it also works
 // in a task that has used up its memory or its process ids.
 func (s *Sandbox) Processes(ctx context.Context) ([]Process, error) {
-	list := new(ProcessList)
-	_, err := s.do(ctx, call{method: http.MethodGet, path: "/processes", into: list})
+	list, err := fetch[ProcessList](ctx, s, call{method: http.MethodGet, path: "/processes"})
 	return list.Processes, err
 }
 

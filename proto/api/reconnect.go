@@ -67,7 +67,7 @@ const waitAtOnce = 50 * time.Second
 func (c *Client) Wait(ctx context.Context, id string) (t *Task, err error) {
 	for poll := (longPoll{hold: waitAtOnce}); ; {
 		err = poll.ask(ctx, func(wait, patience time.Duration) (news bool, err error) {
-			t, err = c.task(ctx, call{method: http.MethodGet, path: taskPath(id), query: waiting(wait), wait: wait, timeout: patience})
+			t, err = fetchOrNil[Task](ctx, c, call{method: http.MethodGet, path: taskPath(id), query: waiting(wait), wait: wait, timeout: patience})
 			return err == nil && t.Finished(), err
 		})
 		if err != nil || t.Finished() {
@@ -114,10 +114,8 @@ func worthRepeating(cause error) (pause time.Duration, ok bool) {
 
 // sleep returns after d, or with an error when ctx ends.
 func sleep(ctx context.Context, d time.Duration) error {
-	timer := time.NewTimer(d)
-	defer timer.Stop()
 	select {
-	case <-timer.C:
+	case <-time.After(d):
 		return nil
 	case <-ctx.Done():
 		return ctx.Err()

@@ -96,22 +96,13 @@ func starting(r ExecRequest) (call, error) {
 	return call{method: http.MethodPost, path: "/exec", body: body, doubt: &doubt{since: r.FirstTry}}, nil
 }
 
-func (s *Sandbox) command(ctx context.Context, q call) (*Exec, error) {
-	e := new(Exec)
-	q.into = e
-	if _, err := s.do(ctx, q); err != nil {
-		return nil, err
-	}
-	return e, nil
-}
-
 // Start starts a command and does not wait for its end. A command without a name gets a random one.
 func (s *Sandbox) Start(ctx context.Context, r ExecRequest) (*Exec, error) {
 	q, err := starting(r)
 	if err != nil {
 		return nil, err
 	}
-	return s.command(ctx, q)
+	return fetchOrNil[Exec](ctx, s, q)
 }
 
 // Run is like Start followed by Wait, but a short command takes a single request. An exit code other
@@ -134,7 +125,7 @@ func (s *Sandbox) await(ctx context.Context, q call) (e *Exec, err error) {
 	for poll := (longPoll{hold: waitAtOnce}); ; {
 		err = poll.ask(ctx, func(wait, patience time.Duration) (news bool, err error) {
 			q.query, q.wait, q.timeout = waiting(wait), wait, patience
-			e, err = s.command(ctx, q)
+			e, err = fetchOrNil[Exec](ctx, s, q)
 			return err == nil && e.Finished(), err
 		})
 		if err != nil || e.Finished() {
@@ -146,13 +137,12 @@ func (s *Sandbox) await(ctx context.Context, q call) (e *Exec, err error) {
 
 // Command returns a command with the end of its output so far. It does not wait for the command's end.
 func (s *Sandbox) Command(ctx context.Context, name string) (*Exec, error) {
-	return s.command(ctx, call{method: http.MethodGet, path: commandPath(name)})
+	return fetchOrNil[Exec](ctx, s, call{method: http.MethodGet, path: commandPath(name)})
 }
 
 // Commands returns the commands that run, oldest first and without their output.
 func (s *Sandbox) Commands(ctx context.Context) ([]Exec, error) {
-	list := new(ExecList)
-	_, err := s.do(ctx, call{method: http.MethodGet, path: "/exec", into: list})
+	list, err := fetch[ExecList](ctx, s, call{method: http.MethodGet, path: "/exec"})
 	return list.Commands, err
 }
 
@@ -192,11 +182,7 @@ func (s *Sandbox) Resize(ctx context.Context, name string, size TerminalSize) er
 }
 
 func (s *Sandbox) post(ctx context.Context, path string, request any) error {
-	body, err := json.Marshal(request)
-	if err != nil {
-		return err
-	}
-	return s.send(ctx, call{method: http.MethodPost, path: path, body: body})
+	return s.send(ctx, call{method: http.MethodPost, path: path, from: request})
 }
 
 // ErrOutputGap means that a command has overwritten some of its output before that was read.

@@ -64,17 +64,12 @@ func (s *Sandbox) Remove(ctx context.Context, path string) error {
 
 // Stat describes a file. If there is none, the error has the code CodeNoPath.
 func (s *Sandbox) Stat(ctx context.Context, path string) (*FileEntry, error) {
-	entry := new(FileEntry)
-	if _, err := s.do(ctx, call{method: http.MethodGet, path: "/stat", query: s.place(path), into: entry}); err != nil {
-		return nil, err
-	}
-	return entry, nil
+	return fetchOrNil[FileEntry](ctx, s, call{method: http.MethodGet, path: "/stat", query: s.place(path)})
 }
 
 // ReadDir returns what is in a directory, in the order of the names.
 func (s *Sandbox) ReadDir(ctx context.Context, path string) ([]FileEntry, error) {
-	list := new(FileList)
-	_, err := s.do(ctx, call{method: http.MethodGet, path: "/directory", query: s.place(path), into: list})
+	list, err := fetch[FileList](ctx, s, call{method: http.MethodGet, path: "/directory", query: s.place(path)})
 	return list.Entries, err
 }
 

@@ -2,8 +2,6 @@ package api
 
 import (
 	"context"
-	"encoding/json"
-	"fmt"
 	"net/http"
 	"time"
 )
@@ -53,9 +51,7 @@ type NodeSetting struct {
 
 // Settings returns the settings of the cluster. It needs the role operate.
 func (c *Client) Settings(ctx context.Context) (*ClusterSettings, error) {
-	s := new(ClusterSettings)
-	_, err := c.do(ctx, call{method: http.MethodGet, path: "/v2/cluster/settings", into: s})
-	return s, err
+	return fetch[ClusterSettings](ctx, c, call{method: http.MethodGet, path: "/v2/cluster/settings"})
 }
 
 // checkStoreWithin is how long the cluster may take to look for all its objects in a new store.
@@ -64,15 +60,9 @@ const checkStoreWithin = 30 * time.Minute
 // ChangeSettings sets values on all control nodes, by name. A nil value returns a setting to the value
 // in each node's file. If one value is refused, none is changed. It needs the role admin.
 func (c *Client) ChangeSettings(ctx context.Context, values map[string]*string) (*ClusterSettings, error) {
-	body, err := json.Marshal(values)
-	if err != nil {
-		return nil, fmt.Errorf("encode the settings: %w", err)
-	}
 	var wait time.Duration
 	if _, moves := values["object_store"]; moves {
 		wait = checkStoreWithin
 	}
-	s := new(ClusterSettings)
-	_, err = c.do(ctx, call{method: http.MethodPatch, path: "/v2/cluster/settings", body: body, wait: wait, into: s})
-	return s, err
+	return fetch[ClusterSettings](ctx, c, call{method: http.MethodPatch, path: "/v2/cluster/settings", from: values, wait: wait})
 }

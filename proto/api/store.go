@@ -26,17 +26,13 @@ type ObjectStore struct {
 // ObjectStore describes the cluster's object store. A cluster of an earlier release answers with
 // CodeNotFound.
 func (c *Client) ObjectStore(ctx context.Context) (*ObjectStore, error) {
-	s := new(ObjectStore)
-	_, err := c.do(ctx, call{method: http.MethodGet, path: "/v2/store", into: s})
-	return s, err
+	return fetch[ObjectStore](ctx, c, call{method: http.MethodGet, path: "/v2/store"})
 }
 
 // CheckObjectStore is like ObjectStore, but has a control node write, read and delete a test object
 // first. It needs the role operate.
 func (c *Client) CheckObjectStore(ctx context.Context) (*ObjectStore, error) {
-	s := new(ObjectStore)
-	_, err := c.do(ctx, call{method: http.MethodPost, path: "/v2/store/check", into: s})
-	return s, err
+	return fetch[ObjectStore](ctx, c, call{method: http.MethodPost, path: "/v2/store/check"})
 }
 
 // Sweep describes the folders in the object store that belong to no task, batch or image of the cluster.
@@ -52,15 +48,11 @@ const sweepWithin = time.Hour
 
 // PreviewSweep counts the folders that Sweep would delete. It needs the role operate.
 func (c *Client) PreviewSweep(ctx context.Context) (*Sweep, error) {
-	s := new(Sweep)
-	_, err := c.do(ctx, call{method: http.MethodGet, path: "/v2/cluster/sweep", wait: sweepWithin, into: s})
-	return s, err
+	return fetch[Sweep](ctx, c, call{method: http.MethodGet, path: "/v2/cluster/sweep", wait: sweepWithin})
 }
 
 // Sweep deletes the objects that the cluster does not know, and lets a restored cluster do that by itself
 // from now on. It needs the role admin.
 func (c *Client) Sweep(ctx context.Context) (*Sweep, error) {
-	s := new(Sweep)
-	_, err := c.do(ctx, call{method: http.MethodPost, path: "/v2/cluster/sweep", wait: sweepWithin, into: s})
-	return s, err
+	return fetch[Sweep](ctx, c, call{method: http.MethodPost, path: "/v2/cluster/sweep", wait: sweepWithin})
 }

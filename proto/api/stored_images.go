@@ -2,7 +2,6 @@ package api
 
 import (
 	"context"
-	"encoding/json"
 	"io"
 	"net/http"
 	"net/url"
@@ -84,13 +83,7 @@ type PrunedLayers struct {
 // PlanPush is the first step of a push, before PushLayer and StoreImage. It changes nothing. It fails if the cluster
 // has no object store, or would refuse the image for its name or its platform.
 func (c *Client) PlanPush(ctx context.Context, r PushRequest) (*PushPlan, error) {
-	body, err := json.Marshal(r)
-	if err != nil {
-		return nil, err
-	}
-	plan := new(PushPlan)
-	_, err = c.do(ctx, call{method: http.MethodPost, path: "/v2/images/plan", body: body, into: plan})
-	return plan, err
+	return fetch[PushPlan](ctx, c, call{method: http.MethodPost, path: "/v2/images/plan", from: r})
 }
 
 // PushLayer stores one layer. digest is that of the uncompressed tar, and write writes the tar compressed with gzip.
@@ -102,17 +95,13 @@ func (c *Client) PushLayer(ctx context.Context, digest string, write func(io.Wri
 // StoreImage stores an image under a name, in place of the one that had this name. config is its OCI configuration.
 // If one of its layers has not been pushed, the error is a *Problem with the code CodeLayersMissing.
 func (c *Client) StoreImage(ctx context.Context, name string, config []byte) (*StoredImage, error) {
-	image := new(StoredImage)
-	_, err := c.do(ctx, call{method: http.MethodPut, path: "/v2/images/stored", query: url.Values{"name": {name}}, body: config, into: image})
-	return image, err
+	return fetch[StoredImage](ctx, c, call{method: http.MethodPut, path: "/v2/images/stored", query: url.Values{"name": {name}}, body: config})
 }
 
 // StoredImages returns a page of stored images, by default those of the caller's team or key.
 func (c *Client) StoredImages(ctx context.Context, o StoredImageOptions) (*StoredImageList, error) {
-	list := new(StoredImageList)
 	query := ListOptions{Limit: o.Limit, Cursor: o.Cursor, Owner: o.Owner}.query()
-	_, err := c.do(ctx, call{method: http.MethodGet, path: "/v2/images/stored", query: query, into: list})
-	return list, err
+	return fetch[StoredImageList](ctx, c, call{method: http.MethodGet, path: "/v2/images/stored", query: query})
 }
 
 // RemoveImage removes the name of a stored image. Tasks and batches that were accepted with it still run. Only an admin
@@ -125,9 +114,7 @@ func (c *Client) RemoveImage(ctx context.Context, name, owner string) error {
 
 // PruneLayers removes the caller's layers that belong to no image. They would otherwise go after six hours.
 func (c *Client) PruneLayers(ctx context.Context) (*PrunedLayers, error) {
-	pruned := new(PrunedLayers)
-	_, err := c.do(ctx, call{method: http.MethodDelete, path: "/v2/images/layers", into: pruned})
-	return pruned, err
+	return fetch[PrunedLayers](ctx, c, call{method: http.MethodDelete, path: "/v2/images/layers"})
 }
 
 // commitWithin is how long the cluster may take to save the files of a task.
@@ -137,13 +124,7 @@ const commitWithin = time.Hour
 // sandbox are paused while its changed files are copied, and then go on. The image gets the task's user, working
 // directory and variables, but not its secret variables.
 func (s *Sandbox) Commit(ctx context.Context, name string) (*StoredImage, error) {
-	body, err := json.Marshal(CommitRequest{Name: name})
-	if err != nil {
-		return nil, err
-	}
-	image := new(StoredImage)
-	_, err = s.do(ctx, call{method: http.MethodPost, path: "/commit", body: body, wait: commitWithin, into: image})
-	return image, err
+	return fetch[StoredImage](ctx, s, call{method: http.MethodPost, path: "/commit", from: CommitRequest{Name: name}, wait: commitWithin})
 }
 
 // withoutAnswer makes a call whose answer has no body.

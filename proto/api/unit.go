@@ -77,17 +77,7 @@ func (s Size) String() string {
 func (s Size) MarshalJSON() ([]byte, error) { return quoted(s.String()), nil }
 
 // UnmarshalJSON reads the string form or a number of bytes.
-func (s *Size) UnmarshalJSON(b []byte) error {
-	text := string(b)
-	if len(b) > 0 && b[0] == '"' {
-		if err := json.Unmarshal(b, &text); err != nil {
-			return err
-		}
-	}
-	n, err := ParseSize(text)
-	*s = Size(n)
-	return err
-}
+func (s *Size) UnmarshalJSON(b []byte) error { return unmarshalAmount(s, b, ParseSize) }
 
 // ParseSize reads a number of bytes with or without a unit (KiB, MiB, GiB, TiB, KB, MB,
 // GB, TB, B). It accepts negative numbers; the caller checks the limits.
@@ -123,17 +113,7 @@ func (c CPU) String() string { return strconv.FormatFloat(float64(c)/1000, 'f', 
 func (c CPU) MarshalJSON() ([]byte, error) { return []byte(c.String()), nil }
 
 // UnmarshalJSON reads a number of cores or a string.
-func (c *CPU) UnmarshalJSON(b []byte) error {
-	text := string(b)
-	if len(b) > 0 && b[0] == '"' {
-		if err := json.Unmarshal(b, &text); err != nil {
-			return err
-		}
-	}
-	n, err := ParseCPU(text)
-	*c = CPU(n)
-	return err
-}
+func (c *CPU) UnmarshalJSON(b []byte) error { return unmarshalAmount(c, b, ParseCPU) }
 
 // maxMilliCPU is more than any machine has, and small enough that sums do not overflow.
 const maxMilliCPU = 1e9
@@ -178,4 +158,17 @@ func quote(s string) string {
 		return strconv.QuoteToASCII(s[:most]) + "..."
 	}
 	return strconv.QuoteToASCII(s)
+}
+
+// unmarshalAmount parses a JSON string or number.
+func unmarshalAmount[T ~int64](to *T, b []byte, parse func(string) (int64, error)) error {
+	text := string(b)
+	if len(b) > 0 && b[0] == '"' {
+		if err := json.Unmarshal(b, &text); err != nil {
+			return err
+		}
+	}
+	n, err := parse(text)
+	*to = T(n)
+	return err
 }

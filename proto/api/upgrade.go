@@ -33,16 +33,12 @@ type UpgradeNode struct {
 // Upgrade returns the progress of an upgrade of the cluster. It requires the role
 // operate.
 func (c *Client) Upgrade(ctx context.Context) (*Upgrade, error) {
-	u := new(Upgrade)
-	_, err := c.do(ctx, call{method: http.MethodGet, path: "/v2/cluster/upgrade", into: u})
-	return u, err
+	return fetch[Upgrade](ctx, c, call{method: http.MethodGet, path: "/v2/cluster/upgrade"})
 }
 
 // FinalizeUpgrade enables the newest rules that every control node knows. After that no
 // control node can go back to an older version. It requires the role admin. An error with
 // CodeUpgrade names the node that prevents it.
 func (c *Client) FinalizeUpgrade(ctx context.Context) (*Upgrade, error) {
-	u := new(Upgrade)
-	_, err := c.do(ctx, call{method: http.MethodPost, path: "/v2/cluster/upgrade", into: u})
-	return u, err
+	return fetch[Upgrade](ctx, c, call{method: http.MethodPost, path: "/v2/cluster/upgrade"})
 }

@@ -66,9 +66,7 @@ func (o UsageOptions) query() url.Values {
 
 // Usage returns what owners have used.
 func (c *Client) Usage(ctx context.Context, o UsageOptions) (*UsageReport, error) {
-	report := new(UsageReport)
-	_, err := c.do(ctx, call{method: http.MethodGet, path: "/v2/usage", query: o.query(), into: report})
-	return report, err
+	return fetch[UsageReport](ctx, c, call{method: http.MethodGet, path: "/v2/usage", query: o.query()})
 }
 
 // UsageCSV writes the same figures as CSV. After an error what was written is incomplete.

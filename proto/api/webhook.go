@@ -82,10 +82,8 @@ type WebhookListOptions struct {
 
 // Webhooks returns one page of the deliveries that wait, oldest first.
 func (c *Client) Webhooks(ctx context.Context, o WebhookListOptions) (*WebhookList, error) {
-	list := new(WebhookList)
 	query := ListOptions{Limit: o.Limit, Cursor: o.Cursor, Owner: o.Owner}.query()
-	_, err := c.do(ctx, call{method: http.MethodGet, path: "/v2/webhooks", query: query, into: list})
-	return list, err
+	return fetch[WebhookList](ctx, c, call{method: http.MethodGet, path: "/v2/webhooks", query: query})
 }
 
 // RemovedWebhooks is the answer to DELETE /v2/webhooks.
