@@ -80,8 +80,7 @@ func (p *provider) withLogin(ctx context.Context, q images.Request, from gce.Rep
 // withoutLogin lets local and public images run although the metadata server has failed.
 func (p *provider) withoutLogin(ctx context.Context, q images.Request, why error) (runtime.Image, error) {
 	image, err := p.Puller.Ensure(ctx, q)
-	var f *runtime.Failure
-	if errors.As(err, &f) && f.Outcome == task.ImageNotFound { // Private images look like missing ones.
+	if f, ok := errors.AsType[*runtime.Failure](err); ok && f.Outcome == task.ImageNotFound { // Private images look like missing ones.
 		return image, &runtime.Failure{Outcome: task.ImageUnavailable, Err: why,
 			Reason: fmt.Sprintf("this node got no access token for image %s from its metadata server; try again later, "+
 				"or have the operator check that the machine has a service account and can reach that server", q.Ref)}
@@ -97,8 +96,7 @@ func hide(err error, token string) error {
 		return err
 	}
 	cut := func(text string) string { text, _, _ = strings.Cut(text, start); return text }
-	var f *runtime.Failure
-	if errors.As(err, &f) {
+	if f, ok := errors.AsType[*runtime.Failure](err); ok {
 		return &runtime.Failure{Outcome: f.Outcome, Reason: cut(f.Reason), Err: hide(f.Err, token)}
 	}
 	return errors.New(cut(err.Error()) + "(the access token)")

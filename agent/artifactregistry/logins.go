@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"ecs/internal/gce"
+	"ecs/internal/wait"
 )
 
 const (
@@ -47,12 +48,10 @@ func newLogins(ask func(context.Context) (login, error)) *logins {
 
 // get returns the newest login. If the metadata server fails, that is the previous one until it expires.
 func (c *logins) get(ctx context.Context) (login, error) {
-	select {
-	case c.turn <- struct{}{}:
-		defer func() { <-c.turn }()
-	case <-ctx.Done():
-		return login{}, ctx.Err()
+	if err := wait.Send(ctx, c.turn, struct{}{}); err != nil {
+		return login{}, err
 	}
+	defer func() { <-c.turn }()
 	if time.Until(c.newest.expires) < renewBefore && time.Since(c.asked) >= askEvery {
 		l, err := c.ask(ctx)
 		if ctx.Err() != nil { // That one task has ended must not fail the others.

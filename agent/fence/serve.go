@@ -109,7 +109,7 @@ func (s *Server) client(ctx context.Context, conn *net.UnixConn) {
 	defer cancel()
 	back := &replies{conn: conn}
 	back.mu.out = json.NewEncoder(conn)
-	peer, err := peerOf(conn)
+	peer, err := PeerOf(conn)
 	if err == nil && peer.Uid != 0 {
 		err = fmt.Errorf("only root may use the fence, not user %d", peer.Uid)
 	}
@@ -168,8 +168,8 @@ func (s *Server) reply(r request, err error) answer {
 	return a
 }
 
-// peerOf returns the process at the other end of a connection, according to the kernel.
-func peerOf(conn *net.UnixConn) (*unix.Ucred, error) {
+// PeerOf returns the process at the other end of a connection, according to the kernel.
+func PeerOf(conn *net.UnixConn) (*unix.Ucred, error) {
 	raw, err := conn.SyscallConn()
 	if err != nil {
 		return nil, err

@@ -83,12 +83,10 @@ func (a *Arrival) Receive(ctx context.Context, dir string, begin func() error, n
 	}
 	a.replace = cancel
 	a.mu.Unlock()
-	select {
-	case a.turn <- struct{}{}:
-		defer func() { <-a.turn }()
-	case <-ctx.Done():
+	if wait.Send(ctx, a.turn, struct{}{}) != nil {
 		return context.Cause(ctx)
 	}
+	defer func() { <-a.turn }()
 	select {
 	case <-a.ready:
 	case <-a.over:

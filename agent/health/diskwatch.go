@@ -11,6 +11,7 @@ import (
 	"ecs/agent/images"
 	"ecs/agent/runtime"
 	"ecs/internal/task"
+	"ecs/internal/wait"
 	"ecs/proto/api"
 )
 
@@ -249,20 +250,15 @@ func (w *diskWatch) count(ctx context.Context, t *writer, before func()) {
 	container, timeout := t.Container, t.timeout
 	w.running.Go(func() {
 		before()
-		select {
-		case w.slots <- struct{}{}:
-			defer func() { <-w.slots }()
-		case <-ctx.Done():
+		if wait.Send(ctx, w.slots, struct{}{}) != nil {
 			return
 		}
+		defer func() { <-w.slots }()
 		limited, cancel := context.WithTimeout(ctx, timeout)
 		defer cancel()
 		began := time.Now()
 		n, err := container.Written(limited)
-		select {
-		case w.counts <- counted{t, n, time.Since(began), err}:
-		case <-ctx.Done():
-		}
+		_ = wait.Send(ctx, w.counts, counted{t, n, time.Since(began), err})
 	})
 }
 

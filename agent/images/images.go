@@ -22,6 +22,7 @@
 package images
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -130,15 +131,11 @@ func (c Config) withDefaults() Config {
 	if c.Node == nil {
 		c.Node = roomyNode{}
 	}
-	if c.Platform == "" {
-		c.Platform = "linux/" + goruntime.GOARCH
-	}
+	c.Platform = cmp.Or(c.Platform, "linux/"+goruntime.GOARCH)
 	if c.Concurrency <= 0 {
 		c.Concurrency = 2
 	}
-	if c.MaxBytes == 0 {
-		c.MaxBytes = 16 << 30
-	}
+	c.MaxBytes = cmp.Or(c.MaxBytes, 16<<30)
 	if c.StallAfter <= 0 {
 		c.StallAfter = time.Minute
 	}
@@ -371,8 +368,7 @@ func (i *Images) explain(ctx context.Context, ref reference, q Request, err erro
 	if ctx.Err() != nil {
 		return fmt.Errorf("image %s: %w", ref.asked, context.Cause(ctx))
 	}
-	var f *runtime.Failure
-	if errors.As(err, &f) {
+	if f, ok := errors.AsType[*runtime.Failure](err); ok {
 		if f.Outcome == task.ImageDenied && anonymous(q.Auth) {
 			return missingOrPrivate(ref, f.Err)
 		}

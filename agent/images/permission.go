@@ -116,8 +116,7 @@ func (i *Images) lastAnswer(ctx context.Context, ref reference, key permissionKe
 
 // outcome returns the outcome of a *runtime.Failure, or "" for any other error.
 func outcome(err error) task.Outcome {
-	var f *runtime.Failure
-	if errors.As(err, &f) {
+	if f, ok := errors.AsType[*runtime.Failure](err); ok {
 		return f.Outcome
 	}
 	return ""

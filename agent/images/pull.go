@@ -123,8 +123,7 @@ func (i *Images) pullOnce(ctx context.Context, ref reference, name string, auth 
 	if err != nil && errors.Is(context.Cause(ctx), errStalled) {
 		return unavailable(ref, fmt.Sprintf("it sent no data for %s; try again later", i.cfg.StallAfter), errStalled)
 	}
-	var f *runtime.Failure
-	if errors.As(err, &f) {
+	if f, ok := errors.AsType[*runtime.Failure](err); ok {
 		return reword(ref, name, f)
 	}
 	return err

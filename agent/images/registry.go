@@ -50,8 +50,7 @@ func (i *Images) resolve(ctx context.Context, ref reference, auth *task.Registry
 // isFinal reports whether GET can't give another answer than HEAD: the network failed, or
 // the status is sufficient.
 func isFinal(err error) bool {
-	var answer *regtransport.Error
-	if errors.As(err, &answer) {
+	if answer, ok := errors.AsType[*regtransport.Error](err); ok {
 		switch answer.StatusCode {
 		case 401, 403, 404, 429:
 			return true

@@ -4,6 +4,8 @@ import (
 	"context"
 	"sync"
 	"time"
+
+	"ecs/internal/wait"
 )
 
 // sharedCalls lets callers that need the same result at the same time share one call. The
@@ -37,12 +39,7 @@ type sharedWork[V any] func(ctx context.Context, persist func()) (V, error)
 func (f *sharedCalls[K, V]) do(ctx context.Context, key K, work sharedWork[V]) (none V, _ error) {
 	for {
 		call, joined := f.join(ctx, key, work)
-		var ended error
-		select {
-		case <-call.done:
-		case <-ctx.Done():
-			ended = ctx.Err()
-		}
+		ended := wait.Signal(ctx, call.done)
 		if joined && f.leave(call) {
 			<-call.done
 		}

@@ -73,12 +73,7 @@ func (l *Lease) Save() {
 // SaveChanges stores the lease after every change until ctx ends, at most once per
 // heartbeat. It is separate from the session, which a slow disk must not delay.
 func (l *Lease) SaveChanges(ctx context.Context) {
-	for {
-		select {
-		case <-l.unsaved:
-			l.Save()
-		case <-ctx.Done():
-			return
-		}
+	for wait.Signal(ctx, l.unsaved) == nil {
+		l.Save()
 	}
 }

@@ -16,6 +16,7 @@ import (
 	"ecs/agent/runtime"
 	"ecs/internal/task"
 	"ecs/internal/task/wire"
+	"ecs/internal/wait"
 	ecsv1 "ecs/proto/ecs/v1"
 	"ecs/proto/ecs/v1/rpc"
 )
@@ -98,7 +99,7 @@ func (s *AttachServer) Attach(stream grpc.BidiStreamingServer[ecsv1.AttachInput,
 	defer giving.Wait()
 	defer cancel()
 	messages, over := make(chan *ecsv1.AttachInput), make(chan error, 2)
-	go receive(ctx, stream.Recv, messages, over)
+	go wait.Forward(ctx, stream.Recv, messages, over)
 	var first *ecsv1.AttachInput
 	select {
 	case first = <-messages:
@@ -119,24 +120,6 @@ func (s *AttachServer) Attach(stream grpc.BidiStreamingServer[ecsv1.AttachInput,
 		case m = <-messages:
 		case err := <-over:
 			return ended(err)
-		}
-	}
-}
-
-// receive forwards the received messages. Recv only ends with the stream's own context,
-// which gRPC cancels when the handler returns. So the handler does not wait for this
-// goroutine, which ends right after it.
-func receive[M any](ctx context.Context, recv func() (M, error), to chan<- M, over chan<- error) {
-	for {
-		m, err := recv()
-		if err != nil {
-			over <- err
-			return
-		}
-		select {
-		case to <- m:
-		case <-ctx.Done():
-			return
 		}
 	}
 }

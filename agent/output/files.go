@@ -12,6 +12,7 @@ import (
 	"ecs/agent/files"
 	"ecs/internal/task"
 	"ecs/internal/task/wire"
+	"ecs/internal/wait"
 	ecsv1 "ecs/proto/ecs/v1"
 )
 
@@ -67,7 +68,7 @@ func (s *AttachServer) countSender(id task.AttemptID, change int) int {
 // pieces returns a function that returns the next piece of a tar.
 func pieces(life context.Context, stream grpc.ClientStreamingServer[ecsv1.FilesPiece, ecsv1.FilesStored]) func(context.Context) ([]byte, error) {
 	received, over := make(chan *ecsv1.FilesPiece), make(chan error, 1)
-	go receive(life, stream.Recv, received, over)
+	go wait.Forward(life, stream.Recv, received, over)
 	return func(ctx context.Context) ([]byte, error) {
 		select {
 		case m := <-received:

@@ -12,6 +12,7 @@ import (
 
 	"ecs/agent/runtime"
 	"ecs/internal/task/wire"
+	"ecs/internal/wait"
 	ecsv1 "ecs/proto/ecs/v1"
 )
 
@@ -59,7 +60,7 @@ func (s *AttachServer) Tunnel(stream tunnelStream) error {
 // passToHelper ends without an error, because the other direction shows how the call has ended.
 func passToHelper(ctx context.Context, m *ecsv1.TunnelPiece, stream tunnelStream, helper io.Writer) {
 	received, over := make(chan *ecsv1.TunnelPiece), make(chan error, 1)
-	go receive(ctx, stream.Recv, received, over)
+	go wait.Forward(ctx, stream.Recv, received, over)
 	for {
 		if _, err := helper.Write(m.GetData()); err != nil {
 			return

@@ -144,8 +144,7 @@ func (c collector) collect(ctx context.Context, owner string, from files.Source,
 // lostReason returns the reason for the task's caller. Other errors contain paths of this
 // machine, so they are only logged.
 func lostReason(err error) string {
-	var stop *Stopped
-	if errors.As(err, &stop) {
+	if stop, ok := errors.AsType[*Stopped](err); ok {
 		return "the task was stopped before they were collected: " + stop.Reason
 	}
 	for _, known := range []error{errLeaving, files.ErrCollectTimeout, errCollectTurn, errUnconfirmed, files.ErrSpoolFull} {

@@ -104,12 +104,10 @@ func (r *Runner) report(result *task.Result, repeatable bool) {
 
 // await waits for an answer until the timeout or the end of the agent.
 func (r *Runner) await(answered <-chan struct{}, timeout time.Duration) bool {
-	timer := time.NewTimer(timeout)
-	defer timer.Stop()
 	select {
 	case <-answered:
 		return true
-	case <-timer.C:
+	case <-time.After(timeout):
 	case <-r.life.agent.Done():
 	}
 	return false

@@ -49,13 +49,11 @@ func (m *remover) remove(ctx context.Context, c *container) {
 }
 
 func (m *remover) removeInTurn(ctx context.Context, c *container) error {
-	select {
-	case m.slots <- struct{}{}:
-		defer func() { <-m.slots }()
-		return c.remove(ctx)
-	case <-ctx.Done():
-		return ctx.Err()
+	if err := wait.Send(ctx, m.slots, struct{}{}); err != nil {
+		return err
 	}
+	defer func() { <-m.slots }()
+	return c.remove(ctx)
 }
 
 // burst knows whether attempts are being started. Its methods are safe for concurrent use.

@@ -3,6 +3,8 @@ package runner
 import (
 	"context"
 	"sync"
+
+	"ecs/internal/wait"
 )
 
 // pendingStarts counts the programs that are being started: they are in the journal, but
@@ -52,8 +54,5 @@ func (b *pendingStarts) wait(ctx context.Context) {
 	}
 	closed := b.mu.closed
 	b.mu.Unlock()
-	select {
-	case <-closed:
-	case <-ctx.Done():
-	}
+	_ = wait.Signal(ctx, closed)
 }

@@ -142,11 +142,9 @@ func (w *waiter) endProgram(exits <-chan waitResult, giveUp context.CancelFunc, 
 	if w.container.state != ended {
 		giveUp()
 	}
-	drain := time.NewTimer(drainTimeout)
-	defer drain.Stop()
 	select {
 	case e = <-exits:
-	case <-drain.C:
+	case <-time.After(drainTimeout):
 		giveUp()
 		e = <-exits
 	case <-w.life.attempt.Done():

@@ -152,10 +152,7 @@ func (s *Session) choose(ctx context.Context) string {
 	}
 	addr, pause := s.targets.next(addrs, time.Now())
 	if addr == "" {
-		select {
-		case <-changed:
-		case <-ctx.Done():
-		}
+		_ = wait.Signal(ctx, changed)
 		return ""
 	}
 	s.conns.keep(ctx, append(slices.Clone(addrs), addr))

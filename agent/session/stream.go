@@ -1,10 +1,12 @@
 package session
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"io"
+	"maps"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -16,6 +18,7 @@ import (
 	"ecs/internal/task"
 	"ecs/internal/task/wire"
 	"ecs/internal/version"
+	"ecs/internal/wait"
 	ecsv1 "ecs/proto/ecs/v1"
 	"ecs/proto/ecs/v1/rpc"
 )
@@ -149,10 +152,8 @@ func (l *leaderStream) receive(ctx context.Context, in chan<- *ecsv1.ControlMess
 		if err != nil {
 			return err
 		}
-		select {
-		case in <- m:
-		case <-ctx.Done():
-			return ctx.Err()
+		if err := wait.Send(ctx, in, m); err != nil {
+			return err
 		}
 	}
 }
@@ -260,9 +261,7 @@ func stopFor(m *ecsv1.StopAttempt) *runner.Stopped {
 	if s.Reason == "" && s.Outcome == task.DeadlineExceeded {
 		s.Reason = "the task's total time limit was reached"
 	}
-	if s.Reason == "" {
-		s.Reason = "stopped on request"
-	}
+	s.Reason = cmp.Or(s.Reason, "stopped on request")
 	return s
 }
 
@@ -374,10 +373,6 @@ func (b *heartbeats) answered(number uint64) (sent time.Duration, known bool) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	sent, known = b.sent[number]
-	for n := range b.sent {
-		if n <= number {
-			delete(b.sent, n)
-		}
-	}
+	maps.DeleteFunc(b.sent, func(n uint64, _ time.Duration) bool { return n <= number })
 	return sent, known
 }

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"ecs/internal/task"
+	"ecs/internal/wait"
 )
 
 const (
@@ -135,12 +136,7 @@ func (s *stream) awaitReaders() {
 		if moved == nil {
 			return
 		}
-		timeout := time.NewTimer(time.Until(until))
-		select {
-		case <-moved:
-		case <-timeout.C:
-		}
-		timeout.Stop()
+		_ = wait.Either(context.Background(), time.Until(until), moved, nil)
 	}
 }
 

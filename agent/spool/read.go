@@ -4,6 +4,8 @@ import (
 	"context"
 	"errors"
 	"time"
+
+	"ecs/internal/wait"
 )
 
 // Chunk is a part of a stream.
@@ -75,10 +77,7 @@ func (r *reader) run(ctx context.Context, send func(Chunk) error) error {
 			}
 			continue
 		}
-		select {
-		case <-v.changed:
-		case <-ctx.Done():
-		}
+		_ = wait.Signal(ctx, v.changed)
 	}
 }
 

@@ -305,10 +305,7 @@ func (p *Pool) Shut() {
 
 // Emptied waits until a pool is empty after Shut.
 func (p *Pool) Emptied(ctx context.Context) error {
-	select {
-	case <-p.stopped:
-	case <-ctx.Done():
-	}
+	_ = wait.Signal(ctx, p.stopped)
 	if wait.IsClosed(p.empty) {
 		return nil
 	}

@@ -15,6 +15,7 @@ import (
 	"ecs/internal/node"
 	"ecs/internal/pki"
 	"ecs/internal/task"
+	"ecs/internal/wait"
 )
 
 // leaving tracks the agent's permanent departure from the cluster.
@@ -56,9 +57,7 @@ func (l *leaving) notices() node.Notices {
 // awaitStop stops the agent when the process is told to stop, unless ctx ends before. Compute Engine
 // shuts a preempted machine down without waiting for its notice to arrive, so the signal can come first.
 func (l *leaving) awaitStop(ctx context.Context, stop <-chan struct{}, log *slog.Logger) {
-	select {
-	case <-stop:
-	case <-ctx.Done():
+	if wait.Signal(ctx, stop) != nil {
 		return
 	}
 	if gce.Preempted(ctx) && l.begin(&agent.Preempt{Within: gce.PreemptedWithin}) {
@@ -69,10 +68,8 @@ func (l *leaving) awaitStop(ctx context.Context, stop <-chan struct{}, log *slog
 
 // notice returns the notice of preemption if one has come, also if the agent was stopped before.
 func (l *leaving) notice() (notice *agent.Preempt) {
-	select {
-	case <-l.begun:
+	if wait.IsClosed(l.begun) {
 		errors.As(l.reason, &notice)
-	default:
 	}
 	return notice
 }
@@ -85,12 +82,7 @@ func (l *leaving) ended(err error) {
 
 // left reports whether the agent has left for good. Call it after ended.
 func (l *leaving) left() bool {
-	select {
-	case <-l.begun:
-		return l.err == nil
-	default:
-		return false
-	}
+	return wait.IsClosed(l.begun) && l.err == nil
 }
 
 // preempted reports whether the agent has left because its machine is being switched off.
@@ -249,10 +241,8 @@ func (o *options) restart() (ready bool) {
 	if now == nil {
 		return true // no agent runs yet
 	}
-	select {
-	case <-now.leaving.begun:
+	if wait.IsClosed(now.leaving.begun) {
 		return false
-	default:
 	}
 	ctx, cancel := context.WithTimeout(context.Background(), restartWithin)
 	defer cancel()

@@ -214,12 +214,8 @@ func (o *options) measure() (task.Capacity, error) {
 		return given, nil
 	}
 	has, err := health.MeasureCapacity(task.Capacity{MilliCPU: int64(o.reserve.CPUs), Memory: int64(o.reserve.Memory)})
-	if given.MilliCPU != 0 {
-		has.MilliCPU = given.MilliCPU
-	}
-	if given.Memory != 0 {
-		has.Memory = given.Memory
-	}
+	has.MilliCPU = cmp.Or(given.MilliCPU, has.MilliCPU)
+	has.Memory = cmp.Or(given.Memory, has.Memory)
 	has.Pids = given.Pids
 	return has, err
 }

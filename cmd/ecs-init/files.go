@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"os"
 	"path/filepath"
 	"strconv"
@@ -16,9 +17,7 @@ import (
 // makeWorkdir enters the working directory, and creates it as root if it is missing.
 // entered is false if root may not enter it; the program's user may be able to.
 func makeWorkdir(dir string) (entered bool, err error) {
-	if dir == "" {
-		dir = "/"
-	}
+	dir = cmp.Or(dir, "/")
 	if !filepath.IsAbs(dir) {
 		return false, &failure{initwire.BadWorkdir, "working directory " + strconv.Quote(dir) + " is not absolute", nil}
 	}
@@ -49,10 +48,7 @@ type maker struct{ uid, gid int }
 // writeFiles writes the start request's files.
 func (m maker) writeFiles(files []initwire.File) error {
 	for _, f := range files {
-		mode := f.Mode & 0o777
-		if mode == 0 {
-			mode = 0o644
-		}
+		mode := cmp.Or(f.Mode&0o777, 0o644)
 		err := m.directory(filepath.Dir(f.Path))
 		if err == nil {
 			err = m.file(f.Path, mode, time.Time{}, func(fd int) error { return writeAll(fd, f.Content) })

@@ -95,12 +95,10 @@ func (l *line) await(ctx context.Context, sleepUntil func(time.Time) error) erro
 	arrived := time.Now()
 	l.count(1)
 	defer l.count(-1)
-	select {
-	case l.front <- struct{}{}:
-		defer func() { <-l.front }()
-	case <-ctx.Done():
-		return ctx.Err()
+	if err := wait.Send(ctx, l.front, struct{}{}); err != nil {
+		return err
 	}
+	defer func() { <-l.front }()
 	l.mu.Lock()
 	due := later(l.mu.next, arrived)
 	l.mu.Unlock()

@@ -55,8 +55,7 @@ func StepTimes(t *task.Task, own *NodeTimes) (api.Times, time.Duration) {
 
 // Millis converts to milliseconds, with three decimal places.
 func Millis(d time.Duration) *float64 {
-	f := math.Round(float64(d)/float64(time.Microsecond)) / 1000
-	return &f
+	return new(math.Round(float64(d)/float64(time.Microsecond)) / 1000)
 }
 
 // ServerTiming returns the value of the Server-Timing header: the known steps in chronological order.

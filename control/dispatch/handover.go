@@ -12,6 +12,7 @@ import (
 	"ecs/control/state"
 	"ecs/internal/task"
 	"ecs/internal/task/wire"
+	"ecs/internal/wait"
 	ecsv1 "ecs/proto/ecs/v1"
 )
 
@@ -305,10 +306,7 @@ func (h *handover) commit(ctx context.Context, failed *error) {
 				h.committed(batch)
 			}
 		}
-		select {
-		case h.commits <- act:
-		case <-ctx.Done():
-		}
+		_ = wait.Send(ctx, h.commits, act)
 	})
 }
 

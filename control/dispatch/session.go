@@ -13,6 +13,7 @@ import (
 	"ecs/internal/task"
 	"ecs/internal/task/wire"
 	"ecs/internal/version"
+	"ecs/internal/wait"
 	ecsv1 "ecs/proto/ecs/v1"
 	"ecs/proto/ecs/v1/rpc"
 )
@@ -104,24 +105,6 @@ func (t *leadership) serve(stream rpc.Sessions_SessionServer, hello *ecsv1.Hello
 	}
 }
 
-// receive forwards the agent's messages. Recv returns only when the stream's context
-// ends, and gRPC cancels that when the handler returns. So the session does not wait for
-// this goroutine, which ends right after it.
-func (s *session) receive(ctx context.Context, to chan<- *ecsv1.AgentMessage, failed chan<- error) {
-	for {
-		m, err := s.stream.Recv()
-		if err != nil {
-			failed <- err
-			return
-		}
-		select {
-		case to <- m:
-		case <-ctx.Done():
-			return
-		}
-	}
-}
-
 // open resumes or begins a registration. If welcome is nil, the agent was refused and has
 // been told why.
 func (s *session) open(ctx context.Context, hello *ecsv1.Hello) (*ecsv1.Welcome, error) {
@@ -201,12 +184,7 @@ func (s *session) message(m *ecsv1.ControlMessage) *ecsv1.ControlMessage {
 
 // send queues a message for write.
 func (s *session) send(ctx context.Context, m *ecsv1.ControlMessage) error {
-	select {
-	case s.out <- s.message(m):
-		return nil
-	case <-ctx.Done():
-		return ctx.Err()
-	}
+	return wait.Send(ctx, s.out, s.message(m))
 }
 
 // write is the only goroutine that sends. It sends the answers to heartbeats, assignments and stops
@@ -250,7 +228,7 @@ func (s *session) write(ctx context.Context, g *errgroup.Group) error {
 // read handles the agent's messages until the stream ends.
 func (s *session) read(ctx context.Context, g *errgroup.Group) error {
 	messages, failed := make(chan *ecsv1.AgentMessage), make(chan error, 1)
-	go s.receive(ctx, messages, failed)
+	go wait.Forward(ctx, s.stream.Recv, messages, failed)
 	slots := make(chan struct{}, reportsAtOnce)
 	handing := false
 	for {
@@ -274,10 +252,8 @@ func (s *session) read(ctx context.Context, g *errgroup.Group) error {
 			// goroutines.
 			received := time.Now()
 			g.Go(func() error {
-				select {
-				case slots <- struct{}{}:
-				case <-ctx.Done():
-					return ctx.Err()
+				if err := wait.Send(ctx, slots, struct{}{}); err != nil {
+					return err
 				}
 				defer func() { <-slots }()
 				return s.report(ctx, m.GetStatus(), received)

@@ -13,6 +13,7 @@ import (
 	"ecs/control/state"
 	"ecs/internal/task"
 	"ecs/internal/task/wire"
+	"ecs/internal/wait"
 	ecsv1 "ecs/proto/ecs/v1"
 )
 
@@ -74,10 +75,8 @@ func (f *forwarder) answer(c *forwarded, d Decision, err error) {
 // forward commits a command through the leader, once. ErrNoLeader means that nothing was
 // written. If ctx ends, only the wait ends.
 func (f *forwarder) forward(ctx context.Context, cmd state.Command) (Decision, error) {
-	select {
-	case <-f.stopped:
+	if wait.IsClosed(f.stopped) {
 		return Decision{}, ErrNoLeader
-	default:
 	}
 	ctx, cancel := context.WithTimeout(ctx, forwardTimeout)
 	defer cancel()

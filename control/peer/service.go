@@ -150,8 +150,7 @@ func fromProposed(cmd state.Command, result replica.Proposed) *ecsv1.Forwarded {
 	if result.Node != nil {
 		m.Node = wire.FromNode(result.Node)
 	}
-	var refusal *task.Error
-	if errors.As(result.Outcome.Err, &refusal) {
+	if refusal, ok := errors.AsType[*task.Error](result.Outcome.Err); ok {
 		m.Refusal = wire.FromError(refusal)
 	}
 	return m

@@ -67,14 +67,12 @@ func (f *files) open(ctx context.Context, cfg *Config, fail func(error), waiting
 }
 
 func (f *files) awaitAdmission(ctx context.Context, damage *storage.Damage) (*state.IncarnationID, error) {
-	late := time.NewTimer(admitWithin)
-	defer late.Stop()
 	select {
 	case id := <-f.admitted:
 		return &id, nil
 	case <-ctx.Done():
 		return nil, ctx.Err()
-	case <-late.C:
+	case <-time.After(admitWithin):
 		return nil, fmt.Errorf("%w. This node can't heal, because it found no intact majority of the control nodes within %v. "+
 			"It has kept its log and snapshots %s", damage, admitWithin, runbook)
 	}

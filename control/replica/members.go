@@ -9,6 +9,7 @@ import (
 	"github.com/hashicorp/raft"
 
 	"ecs/control/state"
+	"ecs/internal/wait"
 )
 
 // Admit lets this node accept connections from the cluster's peers. The leader has
@@ -56,12 +57,10 @@ type Turn struct {
 // that index.
 func (n *Node) Reconfigure(ctx context.Context, f func(*Turn) error) error {
 	return n.raft.call(ctx, func(up *running) error {
-		select {
-		case up.turn <- struct{}{}:
-			defer func() { <-up.turn }()
-		case <-ctx.Done():
-			return ctx.Err()
+		if err := wait.Send(ctx, up.turn, struct{}{}); err != nil {
+			return err
 		}
+		defer func() { <-up.turn }()
 		term, leading := up.leadership()
 		if !leading {
 			return ErrNotLeader

@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"runtime"
+	"slices"
 	"sync"
 
 	"github.com/hashicorp/raft"
@@ -110,12 +111,7 @@ func (a *parallelLog) StoreLogs(entries []*raft.Log) error {
 }
 
 func hasConfiguration(entries []*raft.Log) bool {
-	for _, e := range entries {
-		if e.Type == raft.LogConfiguration {
-			return true
-		}
-	}
-	return false
+	return slices.ContainsFunc(entries, func(e *raft.Log) bool { return e.Type == raft.LogConfiguration })
 }
 
 // drain waits until all entries that wait now are on disk.

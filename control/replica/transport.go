@@ -1,6 +1,7 @@
 package replica
 
 import (
+	"context"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -126,13 +127,7 @@ func (t *transport) pace(id raft.ServerID, term uint64) {
 	if due <= 0 {
 		return
 	}
-	timer := time.NewTimer(due)
-	defer timer.Stop()
-	select {
-	case <-timer.C:
-	case <-needed:
-	case <-t.closing:
-	}
+	_ = wait.Either(context.Background(), due, needed, t.closing)
 }
 
 // sendNow disables the delay of heartbeats until done is called.

@@ -1,11 +1,13 @@
 package state
 
-import "ecs/internal/task"
+import (
+	"cmp"
+
+	"ecs/internal/task"
+)
 
 func (cmd Found) apply(c *change) Outcome {
-	if c.cluster == "" {
-		c.cluster = cmd.Cluster
-	}
+	c.cluster = cmp.Or(c.cluster, cmd.Cluster)
 	return Outcome{}
 }
 

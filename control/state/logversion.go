@@ -1,6 +1,7 @@
 package state
 
 import (
+	"cmp"
 	"fmt"
 
 	"ecs/internal/task"
@@ -177,9 +178,7 @@ func dropStored(r *ecsv1.Result) {
 
 // errTooOld is the error of a release that does not support the cluster's log version.
 func errTooOld(logVersion uint32, by string) error {
-	if by == "" {
-		by = "the version that the other control nodes run"
-	}
+	by = cmp.Or(by, "the version that the other control nodes run")
 	return fmt.Errorf("the cluster uses one of the newer log versions (%d), and this version (%s) knows those up to %d: install %s or a later version on this node; "+
 		"its data stays as it is", logVersion, version.String(), version.Log, by)
 }

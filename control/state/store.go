@@ -12,6 +12,7 @@
 package state
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"sync/atomic"
@@ -52,12 +53,8 @@ type Store struct {
 
 // NewStore returns an empty store. Zero limits mean the defaults.
 func NewStore(lim Limits) *Store {
-	if lim.MaxPending == 0 {
-		lim.MaxPending = DefaultMaxPending
-	}
-	if lim.MaxPendingBytes == 0 {
-		lim.MaxPendingBytes = DefaultMaxPendingBytes
-	}
+	lim.MaxPending = cmp.Or(lim.MaxPending, DefaultMaxPending)
+	lim.MaxPendingBytes = cmp.Or(lim.MaxPendingBytes, DefaultMaxPendingBytes)
 	s := &Store{limits: lim, indexes: newIndexes()}
 	s.latest.Store(emptySnapshot(s.indexes))
 	return s

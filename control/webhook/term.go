@@ -150,10 +150,7 @@ func (t *term) startCalls(ctx context.Context, owner string) {
 				return // the receiver is not to blame
 			}
 			j.took = time.Since(began)
-			select {
-			case t.called <- j:
-			case <-ctx.Done():
-			}
+			_ = wait.Send(ctx, t.called, j)
 		})
 	}
 	if ls.idle() {

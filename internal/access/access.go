@@ -5,6 +5,7 @@
 package access
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 	"time"
@@ -68,13 +69,8 @@ type Limits struct {
 
 // Over replaces zero values with defaults.
 func (l Limits) Over(defaults Limits) Limits {
-	pick := func(own, otherwise int) int {
-		if own != 0 {
-			return own
-		}
-		return otherwise
-	}
-	return Limits{Rate: pick(l.Rate, defaults.Rate), Concurrency: pick(l.Concurrency, defaults.Concurrency), Quota: pick(l.Quota, defaults.Quota)}
+	return Limits{Rate: cmp.Or(l.Rate, defaults.Rate), Concurrency: cmp.Or(l.Concurrency, defaults.Concurrency),
+		Quota: cmp.Or(l.Quota, defaults.Quota)}
 }
 
 // Principal is an authenticated caller.

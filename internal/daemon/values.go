@@ -38,17 +38,7 @@ func (b *Bytes) String() string {
 }
 
 // Set parses a size.
-func (b *Bytes) Set(text string) error {
-	n, err := api.ParseSize(text)
-	if err == nil && n < 0 {
-		err = fmt.Errorf("%s must not be negative", text)
-	}
-	if err != nil {
-		return err
-	}
-	*b = Bytes(n)
-	return nil
-}
+func (b *Bytes) Set(text string) error { return setAmount(b, text, api.ParseSize) }
 
 // CPUs is an amount of CPU in thousandths of a core: 2, 0.5 or 500m.
 type CPUs int64
@@ -62,15 +52,17 @@ func (c *CPUs) String() string {
 }
 
 // Set parses an amount of CPU.
-func (c *CPUs) Set(text string) error {
-	n, err := api.ParseCPU(text)
-	if err == nil && n < 0 {
-		err = fmt.Errorf("%s must not be negative", text)
-	}
+func (c *CPUs) Set(text string) error { return setAmount(c, text, api.ParseCPU) }
+
+func setAmount[T ~int64](to *T, text string, parse func(string) (int64, error)) error {
+	n, err := parse(text)
 	if err != nil {
 		return err
 	}
-	*c = CPUs(n)
+	if n < 0 {
+		return fmt.Errorf("%s must not be negative", text)
+	}
+	*to = T(n)
 	return nil
 }
 

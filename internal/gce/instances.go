@@ -92,8 +92,7 @@ func Controls(ctx context.Context, cluster string) ([]Control, error) {
 
 // permission names the permission that is missing after a refusal.
 func permission(err error, name string) string {
-	var refused *APIError
-	if errors.As(err, &refused) && refused.Status == http.StatusForbidden {
+	if refused, ok := errors.AsType[*APIError](err); ok && refused.Status == http.StatusForbidden {
 		return ". The instance's service account needs the permission " + name + "; a new one takes some minutes to be effective"
 	}
 	return ""
@@ -112,8 +111,7 @@ func ParseAuthority(label string) *[32]byte {
 	if err != nil || len(raw) != 32 || Authority([32]byte(raw)) != label {
 		return nil
 	}
-	pin := [32]byte(raw)
-	return &pin
+	return new([32]byte(raw))
 }
 
 const (
@@ -147,8 +145,7 @@ func PublishAuthority(ctx context.Context, self Self, pin [32]byte) error {
 			}
 			labels[LabelAuthority] = Authority(pin)
 			_, err := call(ctx, http.MethodPost, at+"/setLabels", map[string]any{"labels": labels, "labelFingerprint": now.LabelFingerprint})
-			var refused *APIError
-			if errors.As(err, &refused) && refused.Status == http.StatusPreconditionFailed {
+			if refused, ok := errors.AsType[*APIError](err); ok && refused.Status == http.StatusPreconditionFailed {
 				continue // someone else has changed the labels
 			}
 			if err != nil {

@@ -14,8 +14,7 @@ import (
 func Object(ctx context.Context, bucket, name string) ([]byte, error) {
 	at := base("storage/v1", "https://storage.googleapis.com/storage/v1/") + fmt.Sprintf("b/%s/o/%s?alt=media", url.PathEscape(bucket), url.PathEscape(name))
 	text, err := call(ctx, http.MethodGet, at, nil)
-	var refused *APIError
-	if errors.As(err, &refused) && refused.Status == http.StatusNotFound {
+	if refused, ok := errors.AsType[*APIError](err); ok && refused.Status == http.StatusNotFound {
 		err = fs.ErrNotExist
 	}
 	if err != nil {

@@ -8,6 +8,7 @@
 package gossip
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -86,9 +87,7 @@ type Members struct {
 
 // New returns a member, which Run starts.
 func New(cfg Config) *Members {
-	if cfg.Name == "" {
-		cfg.Name = cfg.Self.ID
-	}
+	cfg.Name = cmp.Or(cfg.Name, cfg.Self.ID)
 	cfg.Self.LogVersion = version.Log
 	return &Members{view: newView(cfg.Name, cfg.Self), cfg: cfg, times: timingOf(cfg.Fast), ready: make(chan struct{}),
 		update: make(chan struct{}, 1), updated: make(chan struct{}, 1), reported: make(chan struct{}, 1), conflicts: make(chan conflict, 1)}

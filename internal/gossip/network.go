@@ -1,6 +1,7 @@
 package gossip
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -37,9 +38,7 @@ func (m *Members) openNetwork(life context.Context) (*network, error) {
 	if err != nil {
 		return nil, fmt.Errorf("address %q to listen on: %w", m.cfg.BindAddr, err)
 	}
-	if host == "" {
-		host = "0.0.0.0"
-	}
+	host = cmp.Or(host, "0.0.0.0")
 	if net.ParseIP(host) == nil {
 		return nil, fmt.Errorf("address %q to listen on: want an IP address and a port", m.cfg.BindAddr)
 	}

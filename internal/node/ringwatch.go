@@ -81,12 +81,10 @@ func (w *RingWatch) Join(ctx context.Context, addrs []string, join func() error)
 	if !errors.As(err, &noMember) {
 		return err
 	}
-	limit := time.NewTimer(catchUpWithin)
-	defer limit.Stop()
 	select {
 	case <-changed:
 		return join()
-	case <-limit.C:
+	case <-time.After(catchUpWithin):
 		return err
 	case <-ctx.Done():
 		return err

@@ -1,6 +1,7 @@
 package task
 
 import (
+	"cmp"
 	"encoding/binary"
 	"hash/fnv"
 	"slices"
@@ -57,10 +58,7 @@ func (s *Spec) InfrastructurePause(id ID, lost int) time.Duration {
 	if lost < 2 {
 		return 0
 	}
-	first := s.RetryBackoff
-	if first == 0 {
-		first = DefaultBackoff
-	}
+	first := cmp.Or(s.RetryBackoff, DefaultBackoff)
 	return pause(first, LongestInfrastructurePause, id, lost-1)
 }
 

@@ -1,6 +1,7 @@
 package telemetry
 
 import (
+	"cmp"
 	"strings"
 
 	"github.com/armon/go-metrics"
@@ -72,10 +73,7 @@ func (s *instruments) store(key []string, value float32, labels []metrics.Label)
 			}
 		}
 	}
-	scale := i.of.scale
-	if scale == 0 {
-		scale = 1
-	}
+	scale := cmp.Or(i.of.scale, 1)
 	i.add(values, float64(value)*scale)
 }
 

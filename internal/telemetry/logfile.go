@@ -2,6 +2,7 @@ package telemetry
 
 import (
 	"bufio"
+	"cmp"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -27,10 +28,7 @@ const usualParts = 16
 // part returns at which size and age of a file the next one begins. The limits hold
 // although only whole files are removed.
 func (k Keep) part() (bytes int64, age time.Duration) {
-	n := k.Files
-	if n == 0 {
-		n = usualParts
-	}
+	n := cmp.Or(k.Files, usualParts)
 	return k.Bytes / int64(n), k.Age / time.Duration(n)
 }
 

@@ -82,17 +82,9 @@ func member(cid string) []byte {
 
 func (r *Ring) matching(pattern []byte) [][]byte {
 	r.mu.Lock()
-	all := r.mu.kept[:len(r.mu.kept):len(r.mu.kept)]
-	copied := make([][]byte, len(all))
-	copy(copied, all)
+	copied := append([][]byte{}, r.mu.kept...)
 	r.mu.Unlock()
-	found := copied[:0]
-	for _, line := range copied {
-		if bytes.Contains(line, pattern) {
-			found = append(found, line)
-		}
-	}
-	return found
+	return slices.DeleteFunc(copied, func(line []byte) bool { return !bytes.Contains(line, pattern) })
 }
 
 // Search selects lines for Find.

@@ -16,6 +16,16 @@ func Signal[T any](ctx context.Context, c <-chan T) error {
 	}
 }
 
+// Send waits until c has accepted a value. It returns the context's error if the context ends first.
+func Send[T any](ctx context.Context, c chan<- T, value T) error {
+	select {
+	case c <- value:
+		return nil
+	case <-ctx.Done():
+		return ctx.Err()
+	}
+}
+
 // Either waits until a or b is closed, but for at most d. A nil channel is ignored. It returns
 // the context's error if the context ends first.
 func Either(ctx context.Context, d time.Duration, a, b <-chan struct{}) error {
@@ -44,5 +54,23 @@ func IsClosed(ch <-chan struct{}) bool {
 		return true
 	default:
 		return false
+	}
+}
+
+// Forward sends the results of recv to a channel, so that its caller can wait for other events too. It
+// returns after it has sent the first error to failed, which needs a buffer, or once ctx has ended.
+//
+// A gRPC handler must not wait for it: Recv returns only when the stream's context ends, and gRPC
+// cancels that when the handler returns.
+func Forward[M any](ctx context.Context, recv func() (M, error), to chan<- M, failed chan<- error) {
+	for {
+		m, err := recv()
+		if err != nil {
+			failed <- err
+			return
+		}
+		if Send(ctx, to, m) != nil {
+			return
+		}
 	}
 }

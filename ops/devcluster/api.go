@@ -1,6 +1,7 @@
 package devcluster
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -158,9 +159,7 @@ func (c clusterAPI) seesAgents(ctx context.Context, n node) error {
 	}
 	for _, a := range c.nodes {
 		if a.Role == roleAgent && seen[a.ID] != "ready" {
-			if seen[a.ID] == "" {
-				seen[a.ID] = "it has not registered"
-			}
+			seen[a.ID] = cmp.Or(seen[a.ID], "it has not registered")
 			return &notReady{a, errors.New(seen[a.ID])}
 		}
 	}

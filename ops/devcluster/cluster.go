@@ -225,9 +225,7 @@ func realDir(dir string) (string, error) {
 
 // open reads the cluster's record in dir.
 func open(dir string) (*cluster, error) {
-	if dir == "" {
-		dir = DefaultDir
-	}
+	dir = cmp.Or(dir, DefaultDir)
 	dir, err := realDir(dir)
 	if err != nil {
 		return nil, err

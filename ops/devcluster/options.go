@@ -8,6 +8,7 @@
 package devcluster
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"io"
@@ -91,15 +92,15 @@ const (
 const minAgentMemory = api.Size(256 << 20)
 
 func (o Options) withDefaults() (Options, error) {
-	setDefault(&o.Dir, DefaultDir)
-	setDefault(&o.Controls, 3)
-	setDefault(&o.Agents, 3)
+	o.Dir = cmp.Or(o.Dir, DefaultDir)
+	o.Controls = cmp.Or(o.Controls, 3)
+	o.Agents = cmp.Or(o.Agents, 3)
 	if o.Agents == NoAgents {
 		o.Agents = 0
 	}
-	setDefault(&o.HTTPPort, 8448)
-	setDefault(&o.Within, 60*time.Second)
-	setDefault(&o.DockerHost, os.Getenv("DOCKER_HOST"))
+	o.HTTPPort = cmp.Or(o.HTTPPort, 8448)
+	o.Within = cmp.Or(o.Within, 60*time.Second)
+	o.DockerHost = cmp.Or(o.DockerHost, os.Getenv("DOCKER_HOST"))
 	if len(o.Zones) == 0 {
 		o.Zones = []string{"a", "b", "c"}
 	}
@@ -121,13 +122,6 @@ func (o Options) withDefaults() (Options, error) {
 	return o, err
 }
 
-func setDefault[T comparable](field *T, value T) {
-	var zero T
-	if *field == zero {
-		*field = value
-	}
-}
-
 func (o *Options) shareMachine() error {
 	proc, err := procfs.NewDefaultFS()
 	if err != nil {
@@ -138,9 +132,9 @@ func (o *Options) shareMachine() error {
 		return fmt.Errorf("get this machine's memory: %w", err)
 	}
 	agents := max(o.Agents, 1)
-	setDefault(&o.AgentCPUs, api.CPU(max(1000, runtime.NumCPU()*1000/agents)))
+	o.AgentCPUs = cmp.Or(o.AgentCPUs, api.CPU(max(1000, runtime.NumCPU()*1000/agents)))
 	memory := int64(*machine.MemTotalBytes) / 4 * 3 / int64(agents)
-	setDefault(&o.AgentMemory, max(minAgentMemory, api.Size(memory>>20<<20)))
+	o.AgentMemory = cmp.Or(o.AgentMemory, max(minAgentMemory, api.Size(memory>>20<<20)))
 	return nil
 }
 

@@ -98,8 +98,7 @@ func (c *cluster) waitReady(ctx context.Context) error {
 			return nil
 		}
 		if wait.Sleep(ctx, 100*time.Millisecond) != nil {
-			var late *notReady
-			if errors.As(last, &late) {
+			if late, ok := errors.AsType[*notReady](last); ok {
 				return fmt.Errorf("timed out: %w; the end of its log:\n%s", last, c.daemon(late.node).logTail())
 			}
 			return fmt.Errorf("timed out: %w", last)

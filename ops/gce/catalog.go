@@ -1,6 +1,7 @@
 package gce
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -99,7 +100,7 @@ func (c *catalog) checkImage(ctx context.Context, t *compute.MachineType) error 
 		return nil
 	}
 	project, family, name := parts[1], parts[2] != "", parts[3]
-	setDefault(&project, c.d.Project)
+	project = cmp.Or(project, c.d.Project)
 	var image *compute.Image
 	err := c.project.request(ctx, "look for image "+name, func() (err error) {
 		if family {

@@ -1,6 +1,7 @@
 package gce
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -115,13 +116,13 @@ func (d *Deployment) warn(format string, args ...any) {
 
 // complete fills in the defaults and checks the values.
 func (d *Deployment) complete() error {
-	setDefault(&d.Name, defaultName)
-	setDefault(&d.MachineType, defaultMachineType)
+	d.Name = cmp.Or(d.Name, defaultName)
+	d.MachineType = cmp.Or(d.MachineType, defaultMachineType)
 	if d.architecture() == "arm64" {
-		setDefault(&d.Image, defaultImage+"-arm64")
+		d.Image = cmp.Or(d.Image, defaultImage+"-arm64")
 	}
-	setDefault(&d.Image, defaultImage)
-	setDefault(&d.Nodes, defaultNodes)
+	d.Image = cmp.Or(d.Image, defaultImage)
+	d.Nodes = cmp.Or(d.Nodes, defaultNodes)
 	if d.Region == "" && len(d.Zones) > 0 {
 		d.Region = regionOf(d.Zones[0])
 	}
@@ -153,13 +154,6 @@ func diskType(machineType string) string {
 		return "hyperdisk-balanced"
 	}
 	return "pd-balanced"
-}
-
-func setDefault[T comparable](value *T, otherwise T) {
-	var none T
-	if *value == none {
-		*value = otherwise
-	}
 }
 
 var (

@@ -1,10 +1,12 @@
 package gce
 
 import (
+	"cmp"
 	"context"
 	"crypto/sha256"
 	"encoding/hex"
 	"fmt"
+	"maps"
 	"os"
 	"path/filepath"
 	"slices"
@@ -42,9 +44,7 @@ func FindPackages(dir string) (*Packages, error) {
 		for _, path := range found {
 			parts := strings.Split(strings.TrimSuffix(filepath.Base(path), ".deb"), "_")
 			version, architecture := parts[1], parts[len(parts)-1]
-			if p.Version == "" {
-				p.Version = version
-			}
+			p.Version = cmp.Or(p.Version, version)
 			if version != p.Version {
 				return nil, fmt.Errorf("%s has packages of the versions %s and %s: remove those of one, or %s", dir, p.Version, version, remedy)
 			}
@@ -76,11 +76,7 @@ func (p *Packages) fit(d *Deployment) error {
 }
 
 func (p *Packages) names() []string {
-	var names []string
-	for name := range p.files {
-		names = append(names, name)
-	}
-	slices.Sort(names)
+	names := slices.Sorted(maps.Keys(p.files))
 	return names
 }
 

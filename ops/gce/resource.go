@@ -228,8 +228,7 @@ func unchangeable(r *resource, f *found) error {
 
 // nameTaken adds what to do when somebody else has the name.
 func (p *project) nameTaken(r *resource, err error) error {
-	fault := new(Fault)
-	if errors.As(err, &fault) && taken(err) {
+	if fault, ok := errors.AsType[*Fault](err); ok && taken(err) {
 		fault.Remedy = fmt.Sprintf("Set another name in %s (now %q), or remove the %s", p.d.Path, p.d.Name, r)
 	}
 	return err

@@ -128,8 +128,7 @@ func (r *Runner) copyPoints(ctx context.Context, feeds []feed, now time.Time) er
 		}
 		err := r.copyMetric(ctx, id, f, now)
 		failed = append(failed, err)
-		var e *rest.Error
-		if errors.As(err, &e) && e.After > 0 {
+		if e, ok := errors.AsType[*rest.Error](err); ok && e.After > 0 {
 			break // it wants no more requests now
 		}
 	}

@@ -128,8 +128,7 @@ func (r *Runner) publish(ctx context.Context) {
 // note reports a fault, and has publish respect the pause that the service asked for.
 func (r *Runner) note(ctx context.Context, about string, err error) {
 	r.faults.note(ctx, about, err)
-	var e *rest.Error
-	if errors.As(err, &e) && e.After > 0 {
+	if e, ok := errors.AsType[*rest.Error](err); ok && e.After > 0 {
 		r.resume = time.Now().Add(e.After)
 	}
 }

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"net/http"
 	"net/url"
+	"slices"
 	"time"
 
 	"ecs/ops/statuspage/cachet"
@@ -46,8 +47,7 @@ func Setup(ctx context.Context, s *Settings, transport http.RoundTripper, say fu
 
 // again adds what to do if it is unknown whether something was made.
 func again(err error) error {
-	var e *rest.Error
-	if errors.As(err, &e) && e.Unsure {
+	if e, ok := errors.AsType[*rest.Error](err); ok && e.Unsure {
 		return fmt.Errorf("%w; run the command again: it takes over what exists", err)
 	}
 	return err
@@ -95,15 +95,11 @@ func (s *Settings) setUpComponents(ctx context.Context, page *cachet.Client, say
 	if err != nil {
 		return err
 	}
-	there := make(map[string]bool)
-	for _, c := range components {
-		there[c.Name] = true
-	}
 	for _, w := range s.watches() {
 		if w.component == "" {
 			continue
 		}
-		if !there[w.component] {
+		if !slices.ContainsFunc(components, func(c cachet.Component) bool { return c.Name == w.component }) {
 			if err := page.CreateComponent(ctx, w.component, w.about); err != nil {
 				return err
 			}
@@ -223,12 +219,8 @@ func (s *Settings) removeMetrics(ctx context.Context, page *cachet.Client, say f
 	if err != nil {
 		return err
 	}
-	ours := make(map[string]bool)
-	for _, m := range s.metrics() {
-		ours[m.name] = true
-	}
 	for _, m := range metrics {
-		if !ours[m.Name] {
+		if !slices.ContainsFunc(s.metrics(), func(ours metric) bool { return ours.name == m.Name }) {
 			continue
 		}
 		if err := page.DeleteMetric(ctx, m.ID); err != nil {

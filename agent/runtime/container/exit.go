@@ -1,6 +1,7 @@
 package container
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -53,9 +54,7 @@ func (c *container) Wait(ctx context.Context) (runtime.Exit, error) {
 		return exit, fmt.Errorf("wait for container %s: %w", c.procs, err)
 	}
 	c.hosts.drain()
-	if lost != "" {
-		exit.Interrupted = lost
-	}
+	exit.Interrupted = cmp.Or(lost, exit.Interrupted)
 	exit.Shortage = c.shortageOf(exit)
 	exit.User, exit.Usage = c.judge.user, c.procs.usage()
 	if exit.Usage == (task.Usage{}) { // init has ended too, and its cgroup is gone

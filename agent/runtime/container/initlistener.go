@@ -9,8 +9,6 @@ import (
 	"os"
 	"time"
 
-	"golang.org/x/sys/unix"
-
 	"ecs/agent/fence"
 	"ecs/agent/runtime/container/initwire"
 	"ecs/internal/wait"
@@ -156,15 +154,8 @@ func verifyPeer(conn *net.UnixConn, procs *processes) (*initConn, int, error) {
 
 // PeerPID returns the process at the other end of a connection.
 func PeerPID(conn *net.UnixConn) (int, error) {
-	raw, err := conn.SyscallConn()
+	peer, err := fence.PeerOf(conn)
 	if err != nil {
-		return 0, err
-	}
-	var peer *unix.Ucred
-	outer := raw.Control(func(fd uintptr) {
-		peer, err = unix.GetsockoptUcred(int(fd), unix.SOL_SOCKET, unix.SO_PEERCRED)
-	})
-	if err = errors.Join(outer, err); err != nil {
 		return 0, err
 	}
 	return int(peer.Pid), nil

@@ -37,12 +37,10 @@ func (u *unthrottler) assist(ctx context.Context) {
 	if wait.Sleep(ctx, stalledAfter) != nil {
 		return
 	}
-	select {
-	case u.turn <- struct{}{}:
-		defer func() { <-u.turn }()
-	case <-ctx.Done():
+	if wait.Send(ctx, u.turn, struct{}{}) != nil {
 		return
 	}
+	defer func() { <-u.turn }()
 	for wait.Sleep(ctx, renewalPause) == nil && u.budget.Wait(ctx) == nil {
 		u.renew()
 	}

@@ -2,6 +2,7 @@ package docker
 
 import (
 	"regexp"
+	"slices"
 	"strconv"
 	"strings"
 
@@ -99,10 +100,5 @@ var callerFaultTexts = []*regexp.Regexp{
 }
 
 func callersFault(text string) bool {
-	for _, f := range callerFaultTexts {
-		if f.MatchString(text) {
-			return true
-		}
-	}
-	return false
+	return slices.ContainsFunc(callerFaultTexts, func(f *regexp.Regexp) bool { return f.MatchString(text) })
 }

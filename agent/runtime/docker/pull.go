@@ -1,6 +1,7 @@
 package docker
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -120,9 +121,7 @@ func eachMessage(stream io.Reader, take func(pullMessage)) error {
 			return fmt.Errorf("read the engine's progress: %w", err)
 		}
 		if text := m.ErrorDetail.Message; text != "" || m.Error != "" {
-			if text == "" {
-				text = m.Error
-			}
+			text = cmp.Or(text, m.Error)
 			return errStream{text}
 		}
 		take(m)

@@ -118,12 +118,10 @@ type Offer struct {
 // Ensure creates the network and its rules if they are missing. It returns an error if tasks can't
 // use the network.
 func (w *Network) Ensure(ctx context.Context) (Offer, error) {
-	select {
-	case w.lock <- struct{}{}:
-		defer func() { <-w.lock }()
-	case <-ctx.Done():
-		return Offer{}, ctx.Err()
+	if err := wait.Send(ctx, w.lock, struct{}{}); err != nil {
+		return Offer{}, err
 	}
+	defer func() { <-w.lock }()
 	err := w.buildIfDue(ctx)
 	if err == nil {
 		err = checkForwarding() // this is cheap enough for every call
@@ -270,12 +268,10 @@ func (w *Network) checkOwner(n network.Inspect) error {
 
 // Forget makes the next Ensure check again.
 func (w *Network) Forget(ctx context.Context) error {
-	select {
-	case w.lock <- struct{}{}:
-		defer func() { <-w.lock }()
-	case <-ctx.Done():
-		return ctx.Err()
+	if err := wait.Send(ctx, w.lock, struct{}{}); err != nil {
+		return err
 	}
+	defer func() { <-w.lock }()
 	w.checked = time.Time{}
 	return nil
 }

@@ -106,9 +106,4 @@ func list(ctx context.Context, client *api.Client, owner string, limit int, keep
 func ended(c api.BatchCounts) int { return c.Succeeded + c.Failed + c.Cancelled }
 
 // items writes a number of items.
-func items(n int) string {
-	if n == 1 {
-		return "1 item"
-	}
-	return fmt.Sprintf("%d items", n)
-}
+func items(n int) string { return cli.Count(n, "item") }

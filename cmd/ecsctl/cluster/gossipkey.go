@@ -71,9 +71,7 @@ func rotationStep(k api.GossipKey) string {
 		api.RotationUse:    "step 2 of 3: every node encrypts with the new key",
 		api.RotationRemove: "step 3 of 3: every node deletes the old key",
 	}[k.Step]
-	if text == "" {
-		text = "step " + k.Step
-	}
+	text = cmp.Or(text, "step "+k.Step)
 	if len(k.Waiting) == 0 {
 		return text
 	}

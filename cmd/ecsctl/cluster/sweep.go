@@ -34,20 +34,13 @@ func clusterSweep(e *cli.Env) *cobra.Command {
 		if found.Folders == 0 && !found.Awaited {
 			return e.Done("there is nothing to delete")
 		}
-		if err := confirm(e, fmt.Sprintf(sweepWarning, folders(found.Folders)), yes); err != nil {
+		if err := confirm(e, fmt.Sprintf(sweepWarning, cli.Count(found.Folders, "folder")), yes); err != nil {
 			return err
 		}
 		deleted, err := client.Sweep(ctx)
 		if err != nil {
 			return fmt.Errorf("delete the unknown objects: %w", err)
 		}
-		return e.Done("deleted " + folders(deleted.Folders))
+		return e.Done("deleted " + cli.Count(deleted.Folders, "folder"))
 	})
-}
-
-func folders(n int) string {
-	if n == 1 {
-		return "1 folder"
-	}
-	return fmt.Sprintf("%d folders", n)
 }

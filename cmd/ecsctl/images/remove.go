@@ -7,7 +7,6 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"ecs/cmd/ecsctl/images/push"
 	"ecs/cmd/ecsctl/internal/cli"
 	"ecs/proto/api"
 )
@@ -47,6 +46,6 @@ func imagesPrune(e *cli.Env) *cobra.Command {
 		}
 		return pruned, nil
 	}, func(pruned *api.PrunedLayers) error {
-		return e.Done(fmt.Sprintf("removed %s (%s)", push.Layers(pruned.Layers), cli.BytesText(pruned.Bytes)))
+		return e.Done(fmt.Sprintf("removed %s (%s)", cli.Count(pruned.Layers, "layer"), cli.BytesText(pruned.Bytes)))
 	})
 }

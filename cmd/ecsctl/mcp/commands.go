@@ -124,21 +124,12 @@ func (s *commands) find(id string) (*command, error) {
 }
 
 func (c *command) ended() bool {
-	select {
-	case <-c.done:
-		return true
-	default:
-		return false
-	}
+	return wait.IsClosed(c.done)
 }
 
 // await reports whether the command ends before a time and before ctx.
 func (c *command) await(ctx context.Context, until time.Time) bool {
-	select {
-	case <-c.done:
-	case <-ctx.Done():
-	case <-time.After(time.Until(until)):
-	}
+	_ = wait.Either(ctx, time.Until(until), c.done, nil)
 	return c.ended()
 }
 

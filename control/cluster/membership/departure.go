@@ -99,12 +99,7 @@ func (d *Departure) End(err error, toldToStop bool) error {
 // Left reports, after End, whether this node has left the cluster. Its log
 // is then no longer needed.
 func (d *Departure) Left() bool {
-	select {
-	case <-d.done:
-		return d.left
-	default:
-		return false
-	}
+	return wait.IsClosed(d.done) && d.left
 }
 
 // Draining reports whether this node is about to stop.

@@ -9,6 +9,7 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"slices"
 	"sync/atomic"
 	"time"
 
@@ -108,12 +109,7 @@ func (n *Node) joinOrForm(ctx context.Context) error {
 // established reports whether any of the members belongs to a cluster that is not just
 // being formed.
 func established(members []gossip.Member) bool {
-	for _, m := range members {
-		if m.Role == roleControl && m.Bootstrapped && m.Founders == 0 {
-			return true
-		}
-	}
-	return false
+	return slices.ContainsFunc(members, func(m gossip.Member) bool { return m.Role == roleControl && m.Bootstrapped && m.Founders == 0 })
 }
 
 // stayMember asks to be admitted again whenever Raft's configuration does not have this

@@ -147,10 +147,7 @@ var (
 
 // userOf returns the user that the program ran as, or "" for root.
 func userOf(t *api.Task) string {
-	user := t.Spec.User
-	if user == "" {
-		user = t.ImageUser
-	}
+	user := cmp.Or(t.Spec.User, t.ImageUser)
 	name, _, _ := strings.Cut(user, ":")
 	if name == "root" || name == "0" {
 		return ""

@@ -8,6 +8,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"maps"
 	"net/http"
 	"strings"
 	"time"
@@ -26,9 +27,7 @@ type taskChecks struct {
 // body returns the JSON of a task that has this run's label.
 func (s *taskChecks) body(more map[string]any, command ...string) string {
 	task := map[string]any{"image": s.Image, "command": command, "labels": map[string]string{"verify": s.mark}, "retention": "10m"}
-	for name, value := range more {
-		task[name] = value
-	}
+	maps.Copy(task, more)
 	text, err := json.Marshal(task)
 	if err != nil {
 		panic(err) // these values can always be encoded

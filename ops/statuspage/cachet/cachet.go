@@ -8,6 +8,7 @@ import (
 	"context"
 	"encoding/json"
 	"fmt"
+	"maps"
 	"net/http"
 	"net/url"
 	"strconv"
@@ -140,9 +141,7 @@ func (c *Client) Metrics(ctx context.Context) ([]Metric, error) {
 func (c *Client) CreateMetric(ctx context.Context, name, suffix, description string) error {
 	body := map[string]any{"name": name, "suffix": suffix, "description": description,
 		"calc_type": 1, "places": 0, "threshold": EachMinute}
-	for field, value := range c.dialect.metric {
-		body[field] = value
-	}
+	maps.Copy(body, c.dialect.metric)
 	return c.api.Do(ctx, http.MethodPost, "/metrics", nil, body, nil)
 }
 
@@ -181,9 +180,7 @@ func (c *Client) list(ctx context.Context, path string, filter url.Values) ([]it
 	var all []item
 	for number := 1; ; number++ {
 		query := url.Values{"per_page": {strconv.Itoa(most)}, "page": {strconv.Itoa(number)}}
-		for name, values := range filter {
-			query[name] = values
-		}
+		maps.Copy(query, filter)
 		var answer page
 		if err := c.api.Do(ctx, http.MethodGet, path, query, nil, &answer); err != nil {
 			return nil, err

@@ -9,6 +9,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"maps"
 	"net/http"
 	"net/url"
 	"strings"
@@ -136,9 +137,7 @@ func (c *Client) once(ctx context.Context, method, target string, body []byte, o
 		failed.Text, failed.Cause = err.Error(), err
 		return failed
 	}
-	for name, values := range c.Header {
-		req.Header[name] = values
-	}
+	maps.Copy(req.Header, c.Header)
 	req.Header.Set("Accept", "application/json")
 	req.Header.Set("User-Agent", "ecsctl")
 	if len(body) > 0 {
@@ -174,8 +173,7 @@ func (c *Client) once(ctx context.Context, method, target string, body []byte, o
 // broken describes a request without a complete answer.
 func (c *Client) broken(failed *Error, err error) *Error {
 	failed.Cause, failed.Unsure = err, true
-	var wrapped *url.Error
-	if errors.As(err, &wrapped) {
+	if wrapped, ok := errors.AsType[*url.Error](err); ok {
 		err = wrapped.Err // without the URL, which Request has
 	}
 	failed.Text = err.Error()

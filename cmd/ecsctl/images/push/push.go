@@ -54,20 +54,12 @@ func Image(ctx context.Context, console *cli.Console, client *api.Client, image 
 		stored, err := client.StoreImage(ctx, name, image.Config)
 		if err == nil {
 			all := len(slices.Compact(slices.Sorted(slices.Values(request.Layers))))
-			console.Say("sent %s (%s); the cluster already had %d", Layers(len(t.sent)), cli.BytesText(t.bytes.Load()), all-len(t.sent))
+			console.Say("sent %s (%s); the cluster already had %d", cli.Count(len(t.sent), "layer"), cli.BytesText(t.bytes.Load()), all-len(t.sent))
 		}
 		if round == rounds || !errors.Is(err, &api.Problem{Code: api.CodeLayersMissing}) {
 			return stored, err
 		}
 	}
-}
-
-// Layers returns a number of layers in words.
-func Layers(n int) string {
-	if n == 1 {
-		return "1 layer"
-	}
-	return fmt.Sprintf("%d layers", n)
 }
 
 func (t *transfer) sendAll(ctx context.Context, digests []string) error {
@@ -86,7 +78,7 @@ func (t *transfer) sendAll(ctx context.Context, digests []string) error {
 		t.sent[digest] = true
 	}
 	slices.SortStableFunc(layers, func(a, b archive.Layer) int { return cmp.Compare(b.Size(), a.Size()) }) // the largest decides when the push ends
-	what := "sending " + Layers(len(layers))
+	what := "sending " + cli.Count(len(layers), "layer")
 	if !t.console.ShowsStatus() {
 		t.console.Say("%s", what)
 	}

@@ -91,3 +91,11 @@ func IsWriteError(err error) bool { return errors.As(err, new(*writeError)) }
 
 // SayWaiting says why a task has no node.
 func (c *Console) SayWaiting(id, because string) { c.Say("task %s waits: %s", id, Printable(because)) }
+
+// Count returns a number with a noun whose plural ends in s, such as "1 item" or "2 items".
+func Count(n int, noun string) string {
+	if n == 1 {
+		return "1 " + noun
+	}
+	return fmt.Sprintf("%d %ss", n, noun)
+}

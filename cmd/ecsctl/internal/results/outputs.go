@@ -71,8 +71,7 @@ func (o *Outputs) TakeStdout(console *cli.Console) {
 // and how to get the rest. ended is the result of run so far. Fetch returns it, but turns a
 // success into a failure if an output has not arrived.
 func (o *Outputs) Fetch(ctx context.Context, console *cli.Console, client *api.Client, id string, ended error) error {
-	var exit *cli.ExitError
-	if errors.As(ended, &exit) && exit.Err != nil || ended != nil && ctx.Err() != nil {
+	if exit, ok := errors.AsType[*cli.ExitError](ended); ok && exit.Err != nil || ended != nil && ctx.Err() != nil {
 		return ended // the task may still be running, or it never ran
 	}
 	kept, err := fetch(ctx, client, id, o.requests, console.Status)
