@@ -31,7 +31,7 @@ func (l *Lifecycle) Commit(ctx context.Context, t *task.Task, name, byKey string
 	return image, err
 }
 
-// files returns an image with the present files of a sandbox. A new image expires unless it gets a name or a task.
+// files returns an image with the current files of a sandbox. A new image expires unless it is given a name or a task uses it.
 func (l *Lifecycle) files(ctx context.Context, id task.ID) (files task.StoredImage, err error) {
 	t, err := l.known(id)
 	if err != nil {

@@ -14,13 +14,13 @@ import (
 	"ecs/internal/task"
 )
 
-// forksAtOnce is how many copies are submitted together, so that they share log entries.
+// forksAtOnce is how many copies are submitted concurrently, so that they share Raft log entries.
 const forksAtOnce = 10
 
 // ForkRequest asks for copies of a sandbox.
 type ForkRequest struct {
 	Count      int
-	DeadlineIn time.Duration // the copies' total limit, which is capped at the run limit; 0: that of the original
+	DeadlineIn time.Duration // the copies' total timeout, capped at the run timeout; 0 means the original's total timeout
 	Caller     access.Principal
 	Key, Trace string // as in intake.Submission
 }
@@ -43,7 +43,7 @@ func (l *Lifecycle) Fork(ctx context.Context, t *task.Task, q ForkRequest) (copi
 		return nil, err
 	}
 	defer l.Images.DropUnused(ctx, t.Owner, files.Digest)
-	// The copies get the newest list of hosts. The owner may have closed the network during the save, and then written secrets.
+	// The copies get the latest host allowlist, because the owner may have restricted it during the save and then written secrets.
 	if err := l.State.Sync(ctx); err != nil {
 		return nil, err
 	}

@@ -29,13 +29,13 @@ var patience = map[place.Outlook]time.Duration{
 }
 
 const (
-	// judgeEvery is how often the outlook of a waiting sandbox is judged.
+	// judgeEvery is how often the place.Outlook of a waiting sandbox is recomputed.
 	judgeEvery = time.Second
-	// withdrawn is the reason of a sandbox that is cancelled because it has found no room.
+	// withdrawn is the reason that is recorded when a sandbox is cancelled for lack of capacity.
 	withdrawn = "cancelled because there was no room for it"
 )
 
-// Launcher is for callers who want a running sandbox or none. It waits for the start, and undoes a start that fails.
+// Launcher waits for sandboxes to start. It undoes a failed start, so that its caller gets either a running sandbox or none.
 type Launcher struct {
 	*Config
 	dialer    *tunnel.Dialer
@@ -107,8 +107,8 @@ func (l *Launcher) mayWithdraw(s Launch) bool {
 	return now == nil || (s.Created || now.State == task.Finished) && !slices.ContainsFunc(now.Attempts, func(a task.Attempt) bool { return !a.StartedAt.IsZero() })
 }
 
-// awaitRoom waits until a sandbox has left the queue. As soon as more waiting is unlikely to help, it returns
-// the reason. It returns nil if the request or this node ends first.
+// awaitRoom waits until a sandbox has left the queue, and returns nil. As soon as more waiting is unlikely to help, it returns the reason
+// instead. It also returns nil if ctx ends or this node shuts down first.
 func (l *Launcher) awaitRoom(ctx context.Context, t *task.Task) *StartError {
 	began := l.Admission.Now()
 	now, err := l.State.AwaitTask(ctx, t, view.Wait{Every: judgeEvery}, func(t *task.Task) bool {
@@ -167,7 +167,7 @@ func (l *Launcher) awaitStart(ctx context.Context, t *task.Task, due time.Time) 
 		return nil, &StartError{Cause: NodeFailed, Detail: now.Result.Reason}
 	case now == nil || now.Ending():
 		return nil, &StartError{Cause: Ended, Detail: l.dialer.NotRunning(t.ID, now).Detail}
-	case errors.Is(err, view.ErrTimeUp) && now.State == task.Pending: // a node has passed it on, and the others are full
+	case errors.Is(err, view.ErrTimeUp) && now.State == task.Pending: // its node gave it back, and the other nodes are full
 		return nil, l.noRoom(ctx, now, StartWithin)
 	case errors.Is(err, view.ErrTimeUp):
 		return nil, &StartError{Cause: SlowStart}
@@ -175,8 +175,8 @@ func (l *Launcher) awaitStart(ctx context.Context, t *task.Task, due time.Time) 
 	return now, err
 }
 
-// lacksImage reports whether a task has ended because no registry has given it its image. Many registries deny the
-// access to an image that does not exist, and a cluster may be unable to reach any. t may be nil.
+// lacksImage reports whether a task has ended because its image could not be pulled. Denied and unavailable images count as missing: many
+// registries deny access to an image that does not exist, and a cluster may reach no registry at all. t may be nil.
 func lacksImage(t *task.Task) bool {
 	if t == nil || t.State != task.Finished || task.IsStoredImage(t.Spec.Image) {
 		return false

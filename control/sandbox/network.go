@@ -19,17 +19,17 @@ const (
 	agentWithin = 10 * time.Second
 	// askAgainAfter is the pause after a call to the agent has failed.
 	askAgainAfter = 250 * time.Millisecond
-	// commitTries is how often a change may be overtaken by others before its caller has to wait.
+	// commitTries is how many times a change is tried while concurrent changes conflict with it. Then the caller is told to retry.
 	commitTries = 5
 )
 
 // Network shows and changes the hosts that a task may reach.
 //
-// A change only goes into the log. The leader sends it to the agent, and does so again in each new session, so the
-// list arrives even if the request fails. The request only waits until the agent confirms that it enforces the list.
+// A request only writes the new allowlist to the Raft log, and waits until the agent confirms that it enforces the list. The leader sends
+// the list to the agent, and resends it in each new session, so the list arrives even if the request fails.
 type Network struct{ *Config }
 
-// Show returns the network of a task, with the hosts that it was refused.
+// Show returns the network configuration of a task, including the hosts to which the task was denied access.
 func (n *Network) Show(ctx context.Context, t *task.Task) (api.Network, error) {
 	shown, ok := n.describe(ctx, t, 0)
 	if !ok {
@@ -38,8 +38,8 @@ func (n *Network) Show(ctx context.Context, t *task.Task) (api.Network, error) {
 	return shown, nil
 }
 
-// SetHosts replaces the list of a task, and returns when none of its programs can use the old list. allowed must be
-// spelled as package hostlist stores it.
+// SetHosts replaces the host allowlist of a task, and returns when none of the task's programs can use the old list. The new entries must be
+// in the canonical form of package hostlist.
 func (n *Network) SetHosts(ctx context.Context, t *task.Task, allowed []string) (api.Network, error) {
 	if t.Spec.Network != task.NetworkHosts {
 		return api.Network{}, &api.Problem{Code: api.CodeNoHostList, Task: string(t.ID), Detail: fmt.Sprintf(
@@ -57,7 +57,7 @@ func (n *Network) SetHosts(ctx context.Context, t *task.Task, allowed []string) 
 	return shown, nil
 }
 
-// commit writes a list to the log, and returns the task with that list or a later one.
+// commit writes an allowlist to the Raft log, and returns the task, which has this list or a newer one.
 func (n *Network) commit(ctx context.Context, id task.ID, allowed []string) (*task.Task, error) {
 	for range commitTries {
 		if err := n.State.Sync(ctx); err != nil {
@@ -67,7 +67,7 @@ func (n *Network) commit(ctx context.Context, id task.ID, allowed []string) (*ta
 		if err != nil {
 			return nil, err
 		}
-		if t.State == task.Finished { // the state may no longer have the item of a batch
+		if t.State == task.Finished { // a finished batch item may already have been removed from the state
 			return nil, state.ErrHostsFinal(t)
 		}
 		if err := intake.PermitHosts(n.State.Snapshot().CeilingsOf(t.Owner), t.Owner, allowed); err != nil {
@@ -84,8 +84,8 @@ func (n *Network) commit(ctx context.Context, id task.ID, allowed []string) (*ta
 	return nil, &api.Problem{Code: api.CodeBusy, Task: string(id), Detail: "other requests keep changing the task's list of hosts; try again"}
 }
 
-// describe waits until the task's agent enforces at least that version of the list, and returns the network. A task without
-// a live attempt needs no wait, because its next one gets the newest list. ok is false if the agent does not answer in time.
+// describe waits until the task's agent enforces at least the given version of the allowlist, and returns the network. Without a live
+// attempt it does not wait, because the next attempt gets the newest list. ok is false if the agent does not answer in time.
 func (n *Network) describe(ctx context.Context, t *task.Task, version uint64) (_ api.Network, ok bool) {
 	ctx, cancel := context.WithTimeout(ctx, agentWithin)
 	defer cancel()

@@ -36,7 +36,7 @@ func (l *Lifecycle) Pause(ctx context.Context, t *task.Task) (*task.Task, error)
 		if err == nil {
 			t, err = l.known(t.ID)
 		}
-		// With auto_resume, a call that has waited for this pause may have ended it already.
+		// With auto_resume, a call that was blocked by this pause may already have resumed the sandbox.
 		if err == nil && t.Spec.AutoResume && t.ResumeFor > 0 && t.Saved.Cause == task.PauseRequested {
 			break
 		}
@@ -61,7 +61,7 @@ func (l *Lifecycle) Move(ctx context.Context, t *task.Task) (*task.Task, error) 
 	}
 	switch n := l.State.Snapshot().Node(t.Live().Node); {
 	case n != nil && (n.Drain || n.IsLeaving()):
-	case t.Moving(): // the request is a repetition
+	case t.Moving(): // an earlier request has already started the move
 		return t, nil
 	default:
 		return nil, &task.Error{Code: task.CodeStale, Message: "the sandbox runs on a node that is not drained, so it could return there: run `ecsctl nodes drain` first"}
@@ -80,8 +80,8 @@ func (l *Lifecycle) suspend(ctx context.Context, t *task.Task, cause task.PauseC
 	return err
 }
 
-// Resume puts a paused task into the queue, and returns any other idle task as it is. The task's deadline is deadlineIn
-// after its new start, but within its run limit; 0 means its total limit.
+// Resume puts a paused task into the queue, and returns any other idle task unchanged. deadlineIn is the time from the task's new start to
+// its deadline, and is capped at the run timeout. If deadlineIn is 0, the task's total timeout is used.
 func (l *Lifecycle) Resume(ctx context.Context, t *task.Task, deadlineIn time.Duration) (*task.Task, error) {
 	t, err := l.currentIdle(ctx, t)
 	if err != nil || t.Paused == nil {
@@ -103,14 +103,14 @@ func (l *Lifecycle) Resume(ctx context.Context, t *task.Task, deadlineIn time.Du
 	return l.known(t.ID)
 }
 
-// ResumeAndWait is like Resume, but also extends the deadline of a sandbox that was not paused. It returns the task when
-// it runs, or as it is after the wait.
+// ResumeAndWait is like Resume, but also extends the deadline of a sandbox that was not paused. It returns the task as soon as the task
+// runs. If the duration in the parameter wait passes first, it returns the task in its current state.
 func (l *Lifecycle) ResumeAndWait(ctx context.Context, t *task.Task, in, wait time.Duration) (*task.Task, error) {
 	if err := l.CheckDeadline(t, in); err != nil {
 		return nil, err
 	}
 	t, err := l.Resume(ctx, t, in)
-	// Nothing has to move if the resume has set the deadline, or the sandbox has the latest possible one already.
+	// The deadline stays if Resume has just set it, or if it is already as late as the run timeout allows.
 	if err == nil && in > t.ResumeFor && (t.State != task.Running || t.Deadline().Sub(t.Live().PlacedAt) < t.Spec.Timeouts.Run) {
 		err = l.Change(ctx, state.MoveDeadline{Task: t.ID, Owner: t.Owner, In: in, OnlyLater: true}, "move the deadline of task "+string(t.ID))
 	}
@@ -157,7 +157,7 @@ func (l *Lifecycle) current(ctx context.Context, t *task.Task) (*task.Task, erro
 	return l.known(t.ID)
 }
 
-// known returns a task as this node knows it, or an error if it has ended.
+// known returns a task from this node's copy of the state, or an error if the task has ended or is being stopped.
 func (l *Lifecycle) known(id task.ID) (*task.Task, error) {
 	t := l.State.Snapshot().Task(id)
 	if t == nil || t.Ending() {

@@ -1,5 +1,5 @@
-// Package sandbox owns the life of a sandbox: its launch, pause, resume, move, commit and fork, and its network. It knows nothing
-// of the HTTP API, whose protocols only translate. They must have checked that their caller may use the task.
+// Package sandbox launches, pauses, resumes, moves, commits and forks sandboxes, and manages their networks. It is independent of the HTTP
+// API, whose handlers only translate requests and responses. A handler must first check that its caller may use the task.
 //
 // All methods may be called concurrently on any control node. Errors that a caller can act on are *task.Error, *api.Problem
 // or *StartError. The package internal/sandbox has the protocol of the calls into a container.
@@ -27,7 +27,7 @@ type Agents interface {
 	AwaitHosts(ctx context.Context, t *task.Task, version uint64) ([]task.RefusedHost, error)
 }
 
-// Config is what sandboxes need of their control node.
+// Config holds the parts of the control node that this package depends on.
 type Config struct {
 	State     *view.View
 	Change    func(ctx context.Context, c state.Command, what string) error // see peer.Client
@@ -37,7 +37,7 @@ type Config struct {
 	Agents    Agents
 	Saves     pause.Agents
 	Limits    tunnel.Limits
-	Memory    *limit.Budget // for the results of code
+	Memory    *limit.Budget // limits the memory for results of the code interpreter
 	Log       *slog.Logger
 }
 

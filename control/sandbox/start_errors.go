@@ -4,7 +4,7 @@ package sandbox
 type StartError struct {
 	Cause  Cause
 	Detail string // may be empty
-	// Repeatable says that the same request cannot lead to a second sandbox. Only Launcher.Await sets it.
+	// Repeatable is true if retrying the request cannot create a second sandbox. Only Launcher.Await sets it.
 	Repeatable bool
 	WaitedLong bool // the wait for room has taken nearly all of StartWithin
 }

@@ -40,7 +40,7 @@ func (l *Launcher) Wake(ctx context.Context, t *task.Task, timeout time.Duration
 	case t.Paused != nil:
 		return nil, &StartError{Cause: StillPaused, Detail: t.Paused.Reason}
 	}
-	if err := l.awaitReady(ctx, t); err != nil { // a start command that fails must not keep the owner from the files
+	if err := l.awaitReady(ctx, t); err != nil { // the owner must be able to reach the files even if the start command fails
 		l.Log.InfoContext(ctx, "a resumed sandbox has not become ready", "task", id)
 	}
 	if timeout < min(atFirst, t.Spec.Timeouts.Run) {
@@ -64,8 +64,8 @@ func (l *Launcher) leaveQueue(ctx context.Context, id task.ID) bool {
 	return t == nil || t.Live() == nil
 }
 
-// Extend moves a sandbox's deadline to a duration from now, unless it is later already. It caps the duration at the run
-// limit instead of failing, because E2B's clients send one whenever they connect.
+// Extend moves a sandbox's deadline to the given duration from now, unless the deadline is already later. It caps the duration at the run
+// timeout instead of failing, because E2B's clients send a timeout whenever they connect.
 func (l *Launcher) Extend(ctx context.Context, t *task.Task, in time.Duration) (*task.Task, error) {
 	const margin = 5 * time.Second // allows for clock skew between machines
 	left := t.Spec.Timeouts.Run - margin

@@ -56,9 +56,8 @@ func (v *View) Sync(ctx context.Context) error {
 	return &task.Error{Code: task.CodeNoLeader, Message: "this node can't read the current state now; try again or use another node"}
 }
 
-// WatchTask returns a task and a channel that closes when it changes. It also finds an item whose record has moved
-// to the object store, which takes requests to that store. The channel is nil then.
-// The error is codec.NoSuchTask, or that of batch.Records.Get.
+// WatchTask returns a task and a channel that is closed when the task changes. If the task is a batch item whose record has moved to the
+// object store, WatchTask fetches it from there and returns a nil channel. The error is codec.NoSuchTask or comes from batch.Records.Get.
 func (v *View) WatchTask(ctx context.Context, id task.ID) (t *task.Task, changed <-chan struct{}, err error) {
 	sn := v.Snapshot()
 	if t, changed = sn.WatchTask(id); t != nil {
@@ -85,7 +84,7 @@ type Wait struct {
 var (
 	// ErrTimeUp means that a wait has reached Wait.Until.
 	ErrTimeUp = errors.New("the time for waiting is over")
-	// ErrShuttingDown ends the waits of a node that shuts down. Await joins it with the problem for the caller.
+	// ErrShuttingDown ends all waits when the node shuts down. Await joins it with an *api.Problem for the client.
 	ErrShuttingDown = errors.New("this node is shutting down; use another one")
 )
 

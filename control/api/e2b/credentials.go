@@ -45,7 +45,7 @@ func parseKey(text string) (key, secret string, ok bool) {
 	return strings.Cut(string(both), ":")
 }
 
-// AccessTo returns the grant of an access token, which allows calls into one sandbox.
+// AccessTo returns the auth.Grant for access tokens that allow calls into the given sandbox.
 func AccessTo(sandbox string) auth.Grant {
 	return func(mac auth.MAC, key, stamp string) string {
 		return base64.RawURLEncoding.EncodeToString(mac(fmt.Appendf(nil, "ecs e2b access token v1\x00%q%q%q", key, stamp, sandbox)))

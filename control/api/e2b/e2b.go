@@ -1,8 +1,8 @@
 // Package e2b and the packages below it serve the clients of E2B, a service for sandboxes. A sandbox is an idle task, and its
 // metadata are the task's labels. This package has what all calls share: credentials, errors and the parsing of bodies.
 //
-// E2B's services share one address here, and each has a package. The calls of lifecycle and templates carry an API key. Those
-// of envd and code go into a sandbox, and carry its access token. docs/e2b.md lists what differs.
+// ECS serves all of E2B's services at one address, with a package for each. Requests for the packages lifecycle and templates carry an API
+// key. Requests for envd and code go into a sandbox, and carry its access token. docs/e2b.md lists the differences from E2B.
 package e2b
 
 import (
@@ -27,7 +27,7 @@ import (
 	"ecs/internal/task"
 )
 
-// The headers with the credentials of a request, and with the sandbox that it enters.
+// These headers carry the credentials of a request, and name the sandbox and the port that it is for.
 const (
 	headerKey     = "X-Api-Key"
 	HeaderToken   = "X-Access-Token"
@@ -100,8 +100,8 @@ func (h *Env) NewProtocol(owns func(*http.Request) bool, routes []route.Route) r
 		Unknown: complete(route.Route{Path: route.Unrouted, Handle: ServeUnknown})}
 }
 
-// complete adds what all routes have in common. Unless a route has a limit of its own, its whole body is read before
-// its handler is called, so that the time limit of the body does not apply to the call.
+// complete adds the settings that all routes share. Unless a route sets a body limit, the whole body is read before the handler is called,
+// so that the timeout for reading the body does not apply to the handler.
 func complete(rt route.Route) route.Route {
 	serve := rt.Handle
 	rt.Role, rt.Query, rt.Name = access.Run, route.AnyQuery, strings.Replace(rt.Path, ":id", "{id}", 1)
@@ -152,7 +152,7 @@ func Enters(r *http.Request) bool {
 	return r.Header.Get(HeaderSandbox) != "" || IsRPC(r) || slices.Contains([]string{"/files", "/health"}, r.URL.Path)
 }
 
-// IsRPC reports whether a request is a call of Connect.
+// IsRPC reports whether a request is a Connect RPC.
 func IsRPC(r *http.Request) bool {
 	return strings.HasPrefix(r.URL.Path, ProcessService) || strings.HasPrefix(r.URL.Path, FilesService)
 }

@@ -19,7 +19,7 @@ import (
 	"ecs/proto/api"
 )
 
-// Error is a refusal as E2B's clients get it.
+// Error is an error response in the format that E2B's clients expect.
 type Error struct {
 	Status     int           `json:"code"`
 	Message    string        `json:"message"`
@@ -46,7 +46,7 @@ func Unsupported(what string) *Error {
 	return &Error{Status: http.StatusNotImplemented, Message: "this server is ECS, which does not support " + what}
 }
 
-// statusOfKind has the statuses of the helper's refusals. Any other kind is a failure of the server.
+// statusOfKind maps the kinds of the helper's errors to HTTP statuses. Any other kind becomes 500.
 var statusOfKind = map[sandbox.Kind]int{
 	sandbox.NoCommand: http.StatusNotFound, sandbox.NoPath: http.StatusNotFound, sandbox.NoWatch: http.StatusNotFound,
 	sandbox.NoProgram: http.StatusBadRequest, sandbox.NotExecutable: http.StatusBadRequest, sandbox.BadUser: http.StatusBadRequest,
@@ -55,7 +55,7 @@ var statusOfKind = map[sandbox.Kind]int{
 	sandbox.NoSpace: http.StatusInsufficientStorage, sandbox.TooMany: http.StatusTooManyRequests,
 }
 
-// codeOfStatus has the codes of Connect for statuses. Any other status is an internal error.
+// codeOfStatus maps HTTP statuses to Connect codes. Any other status becomes an internal error.
 var codeOfStatus = map[int]connect.Code{
 	http.StatusBadRequest: connect.CodeInvalidArgument, http.StatusRequestEntityTooLarge: connect.CodeInvalidArgument,
 	http.StatusUnauthorized: connect.CodeUnauthenticated, http.StatusForbidden: connect.CodePermissionDenied,
@@ -115,13 +115,13 @@ func (h *Env) fromProblem(r *route.Request, err error) *Error {
 		}
 		return Invalid("the sandbox does not run: %s", why)
 	case p.Code == api.CodeNoExec, p.Status == http.StatusConflict && (Enters(r.Request) || strings.HasSuffix(r.Route.Path, "/pause")):
-		// Clients would report no error. They take 409 to mean that a directory exists, or that the sandbox is paused already.
+		// With 409, clients would report no error: they take it to mean that a directory exists, or that the sandbox is already paused.
 		p.Status = http.StatusInternalServerError
 	}
 	return &Error{Status: p.Status, Message: fieldNames.Replace(cmp.Or(p.Detail, p.Title)), RetryAfter: p.RetryAfter}
 }
 
-// RPCError converts the error of a call of Connect.
+// RPCError converts any error to the *connect.Error with which an RPC fails.
 func (h *Env) RPCError(r *route.Request, err error) error {
 	if _, ok := errors.AsType[*connect.Error](err); ok {
 		return err

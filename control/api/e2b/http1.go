@@ -16,9 +16,9 @@ const (
 	// An address is remembered for rememberCapped after its last request. At most maxCapped addresses are remembered.
 	rememberCapped = 10 * time.Minute
 	maxCapped      = 10_000
-	// maxHTTP1 is how many open connections of one address get HTTP/1.1 only because they prefer it. By default, the SDK for
-	// JavaScript opens at most 200 for its commands. One of them must get HTTP/2, or further commands would wait. That
-	// also holds if a load balancer spreads them over three control nodes.
+	// maxHTTP1 limits the open connections per IP address that get HTTP/1.1 merely because the client prefers it. By default, the JavaScript
+	// SDK opens at most 200 connections for commands, and further commands wait unless one of those uses HTTP/2. The limit is low enough for
+	// that even if a load balancer spreads the connections over three control nodes.
 	maxHTTP1 = 64
 )
 
@@ -29,8 +29,8 @@ var cappedSDK = regexp.MustCompile(`^e2b-python-sdk/2\.([12]\d|3[0-4])\.`)
 // OfferHTTP1 makes a TLS server choose HTTP/1.1 for clients that list it first, as E2B's SDKs do. They then open a
 // connection for each call. Browsers, curl and Go list HTTP/2 first, and get it.
 //
-// Node.js needs that for uploads. While more than 10 MB wait to be sent over one of its HTTP/2 connections, it rejects
-// every answer on that connection with ENHANCE_YOUR_CALM, and the SDK hands it each file in one piece.
+// Node.js needs HTTP/1.1 for uploads. While more than 10 MB are queued on an HTTP/2 connection, Node.js rejects every response on that
+// connection with ENHANCE_YOUR_CALM, and the SDK queues each file in one piece.
 //
 // Beyond maxHTTP1, an address gets HTTP/2, unless it has an SDK that cappedSDK matches. A TLS handshake does not identify
 // the SDK. But an SDK creates or connects to its sandbox before it opens the connection for commands, so its address is

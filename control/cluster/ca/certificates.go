@@ -28,7 +28,7 @@ func (a *Authority) Revoke(ctx context.Context, r access.Revoked) error {
 	return a.cfg.State.Change(ctx, state.RevokeCertificate{Certificate: r}, "revoke a certificate")
 }
 
-// maxCertificateLife is the lifetime of the authority's own certificate, which no other outlasts.
+// maxCertificateLife is the lifetime of the CA certificate. No certificate that the CA issues is valid for longer.
 const maxCertificateLife = 10 * 366 * 24 * time.Hour
 
 // revoked reports whether the replicated state lists a certificate as revoked.
@@ -61,8 +61,8 @@ func (a *Authority) EnforceRevocations(ctx context.Context, guard *pki.Node) err
 	}
 }
 
-// Renew implements rpc.CertificatesServer. The new certificate has the identity of the one that the
-// caller showed in the handshake. That one is checked again, against an up-to-date list of revocations.
+// Renew implements rpc.CertificatesServer. The new certificate has the same identity as the caller's TLS client certificate. Renew first
+// checks the client certificate again, against an up-to-date list of revocations.
 func (a *Authority) Renew(ctx context.Context, req *ecsv1.RenewRequest) (*ecsv1.RenewAnswer, error) {
 	id, err := a.cfg.Peer(ctx)
 	if err != nil {

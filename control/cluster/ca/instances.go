@@ -16,9 +16,8 @@ import (
 // signed identity instead of a token: those of one project with one of two service accounts.
 type Instances struct {
 	Project string
-	// ControlAccount and AgentAccount are the email addresses of the accounts. Instances with
-	// the first may become control nodes and agents, those with the second only agents. An
-	// empty one admits nobody.
+	// ControlAccount and AgentAccount are the email addresses of the service accounts. Instances with ControlAccount may become control nodes
+	// or agents, and instances with AgentAccount only agents. An empty address admits nobody.
 	ControlAccount, AgentAccount string
 	// Verify checks an identity for an audience; see identity.Verifier.
 	Verify func(ctx context.Context, token, audience string) (identity.Instance, error)

@@ -27,10 +27,9 @@ import (
 const DefaultInterval = 5 * time.Minute
 
 const (
-	// soon is when a new leader compares if a comparison is due. It leaves the other nodes time to
-	// start and to catch up.
+	// soon is how long a new leader waits before a comparison that is due, so that the other nodes can start and catch up.
 	soon = 10 * time.Second
-	// again is the longest time until a comparison is repeated that did not find all nodes equal.
+	// again is the longest wait for the next comparison if the last comparison did not find all nodes equal.
 	again = time.Minute
 	// hashWithin is enough for a state of 5 GiB.
 	hashWithin = 30 * time.Minute
@@ -65,7 +64,7 @@ func New(cfg Config) *Comparer { return &Comparer{cfg: cfg, marked: make(chan *s
 // Marked keeps the state at a mark; see replica.Config. States are immutable, so nothing is copied.
 func (c *Comparer) Marked(sn *state.Snapshot) {
 	select {
-	case <-c.marked: // nobody has asked for the previous one
+	case <-c.marked: // drop the state at the previous mark, whose hash nobody has requested
 	default:
 	}
 	c.marked <- sn
@@ -81,7 +80,7 @@ func (c *Comparer) Last() *api.Comparison {
 		Different: last.GetDifferent(), Undecided: last.GetUndecided(), Skipped: last.GetSkipped()}
 }
 
-// Lead compares the states once in each interval while this node leads, or never if that is 0.
+// Lead compares the states once in each interval while this node leads. An interval of 0 disables comparisons.
 func (c *Comparer) Lead(ctx context.Context, interval time.Duration) error {
 	if interval == 0 {
 		return nil
@@ -181,8 +180,8 @@ func (c *Comparer) dial(id string) (rpc.PeersClient, error) {
 	return c.cfg.Peers.Dial(addr)
 }
 
-// judge sorts the members by their hashes, of which some may be nil. Only a hash that more than
-// half of the voters have can prove another one wrong.
+// judge classifies the members by their hashes, some of which may be nil. A member counts as different only if more than half of the voters
+// agree on another hash.
 func judge(members []replica.Voter, hashes [][]byte) *ecsv1.Comparison {
 	voters, votes := 0, make(map[string]int)
 	for i, m := range members {

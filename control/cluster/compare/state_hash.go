@@ -13,8 +13,8 @@ import (
 	ecsv1 "ecs/proto/ecs/v1"
 )
 
-// Hash answers the leader's request for the hash of this node's state at a mark. It refuses a
-// leader of another release, which may write the same state as other bytes.
+// Hash answers the leader's request for the hash of this node's state at a mark. It refuses a leader that runs another release, because that
+// release may serialize the same state differently.
 func (c *Comparer) Hash(ctx context.Context, req *ecsv1.HashRequest) ([]byte, error) {
 	if req.GetVersion() != c.cfg.Version {
 		return nil, fmt.Errorf("this node runs %s, and the leader %s", c.cfg.Version, req.GetVersion())

@@ -37,8 +37,8 @@ const (
 	skipSeenAfter = time.Minute
 	// holdersInterval is how often absent nodes are checked.
 	holdersInterval = time.Second
-	// gatherFor is the shortest time between two checks. Each reads all nodes, so one for every
-	// confirmation would cost the square of their number.
+	// gatherFor is the shortest time between two checks. Each check reads all nodes, so checking after every confirmation would take time
+	// quadratic in the number of nodes.
 	gatherFor = 100 * time.Millisecond
 )
 
@@ -169,8 +169,8 @@ func (r *Rotator) Status() api.GossipKey {
 		EndedAt: g.EndedAt, StartedBy: g.StartedBy, Waiting: r.unconfirmed(sn, g), Skipped: g.Skipped}
 }
 
-// overdue returns the nodes to skip, once every node that is behind has been absent for long
-// enough. Until then ok is false. missing records since when each node has been absent.
+// overdue returns the nodes to skip, once every node that has not confirmed the keys has been absent for long enough. Until then ok is
+// false. It updates the map missing, which records since when each node has been absent.
 func (r *Rotator) overdue(behind []api.KeyHolder, missing map[string]time.Time, now time.Time) (skipped []string, ok bool) {
 	shown, gone := byID(r.cfg.Gossip.Snapshot()), make(map[string]bool)
 	for _, h := range behind {

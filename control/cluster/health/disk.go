@@ -52,8 +52,8 @@ func tryWriting(dir string) error {
 	return errors.Join(err, f.Close(), os.Remove(f.Name()))
 }
 
-// damagedFiles warns as long as files are kept that this node has replaced. The node has healed,
-// but nobody has looked at the disk that damaged them.
+// damagedFiles returns a warning while the damaged files that this node has set aside still exist. The node has repaired its data, but an
+// operator has yet to check the disk.
 func (r *Reporter) damagedFiles() []string {
 	aside, ok := r.cfg.Raft.SetAside()
 	if !ok {
@@ -72,8 +72,8 @@ func (r *Reporter) damaged() bool {
 // publishEvery is how often a node updates what gossip says about its disk.
 const publishEvery = 5 * time.Second
 
-// Publish tells the other nodes about this node's disk until ctx ends, so that each of them can
-// warn: an operator's request reaches any one of them.
+// Publish gossips the condition of this node's disk until ctx ends. Every node must be able to warn about it, because an operator's request
+// may reach any node.
 func (r *Reporter) Publish(ctx context.Context) error {
 	for r.cfg.DataDir != "" {
 		if err := wait.Sleep(ctx, publishEvery); err != nil {

@@ -39,8 +39,8 @@ type Config struct {
 	Objects    *objects.Store // nil: there is no object store
 	Monitor    *objects.Monitor
 	Copier     *objects.Copier
-	// NotAfter, PublicNotAfter and PortsNotAfter return when the certificates of the node, of its HTTP API
-	// and of the addresses of ports expire. Each is nil if there is no such certificate.
+	// NotAfter, PublicNotAfter and PortsNotAfter return the expiry of the node certificate, the HTTP API's certificate, and the wildcard
+	// certificate for port URLs. Each is nil if there is no such certificate.
 	NotAfter, PublicNotAfter, PortsNotAfter func() time.Time
 }
 
@@ -187,8 +187,8 @@ func (r *Reporter) checkAgents() api.Check {
 // mostEnding limits how many certificates of other nodes the warnings name.
 const mostEnding = 20
 
-// checkCertificates fails if a certificate of this node has expired, and warns of those that
-// expire soon. If both have expired, it names the node's own.
+// checkCertificates fails if the node certificate or the HTTP API's certificate has expired, and names the node certificate if both have. It
+// warns about certificates that expire soon.
 func (r *Reporter) checkCertificates() (c api.Check, warnings []string) {
 	c = api.Check{Name: "certificate", OK: true}
 	now := time.Now()
@@ -208,7 +208,7 @@ func (r *Reporter) checkCertificates() (c api.Check, warnings []string) {
 		end := r.cfg.PublicNotAfter()
 		check(end, r.fileEnding("public", "--tls-cert and --tls-key", end, now))
 	}
-	// This one never fails the check. It expires on all nodes at once, and the API works without it.
+	// The wildcard certificate never fails the check, because it expires on all nodes at once, and the API works without it.
 	if r.cfg.PortsNotAfter != nil {
 		if end := r.cfg.PortsNotAfter(); end.Sub(now) <= pki.Soon {
 			warnings = append(warnings, r.fileEnding("wildcard", "--port-cert and --port-key", end, now))
@@ -217,7 +217,7 @@ func (r *Reporter) checkCertificates() (c api.Check, warnings []string) {
 	return c, warnings
 }
 
-// fileEnding describes the end of a certificate that the operator has to replace.
+// fileEnding describes the expiry of a certificate file that the operator has to replace.
 func (r *Reporter) fileEnding(kind, flags string, end, now time.Time) string {
 	verb := "expired"
 	if now.Before(end) {

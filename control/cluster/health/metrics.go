@@ -79,7 +79,7 @@ func measureState(sn *state.Snapshot, now time.Time, set func(name string, value
 	}
 }
 
-// measureSetAside reports the agents that are set aside. Callers choose images and reasons, so the labels have only the outcome.
+// measureSetAside reports the agents that are set aside. Metric labels have the outcome, but no image or reason, as users control those.
 func measureSetAside(sn *state.Snapshot, set func(name string, value float64, labels ...string)) {
 	records := make(map[[2]string]int) // two agents can have the same name
 	for n := range sn.Nodes() {

@@ -17,7 +17,7 @@ func deletedEarly(sn *state.Snapshot, now time.Time) (records int64) {
 	return records
 }
 
-// recordsGoEarly returns a warning if there are such records.
+// recordsGoEarly returns a warning if deletedEarly finds any records.
 func recordsGoEarly(sn *state.Snapshot, now time.Time) []string {
 	n := deletedEarly(sn, now)
 	if n == 0 {

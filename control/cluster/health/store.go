@@ -19,7 +19,7 @@ func (r *Reporter) checkObjectStore() (checks []api.Check, warnings []string) {
 		c.Detail = fmt.Sprintf("%d results wait on their agents", waiting)
 	}
 	if err := r.cfg.Monitor.Problem(); err != nil {
-		// The port for health checks needs no key, so the warning does not have the store's address.
+		// The health check port needs no API key, so the warning must not reveal the store's address.
 		warnings = []string{fmt.Sprintf("control node %s cannot use the object store, and %s (runbook: The object store fails)", r.cfg.Name, c.Detail)}
 		c.OK, c.Detail = false, err.Error()
 	}

@@ -30,9 +30,8 @@ var (
 	errStopping = errors.New("the node stopped before it could leave; it is still a member")
 )
 
-// Departure ends this node's service in order. The node either stops and stays a member, or
-// leaves the cluster for good. In both cases it drains first: its health check fails for a
-// while, so that load balancers send their clients elsewhere.
+// Departure shuts this node down gracefully. The node either stops and stays a member, or leaves the cluster for good. In both cases it
+// drains first: its health check fails for a while, so that load balancers send their clients elsewhere.
 type Departure struct {
 	cfg       Config
 	draining  atomic.Bool
@@ -41,7 +40,7 @@ type Departure struct {
 	asked     chan *leaveRequest // has one slot
 	done      chan struct{}      // closed by End
 
-	// Await sets these two. They may be read after done is closed.
+	// Await sets err and left. They may be read after done is closed.
 	err  error // why a forced leave did not remove the node from Raft's configuration
 	left bool  // the node is no longer a member
 }
@@ -59,9 +58,8 @@ func NewDeparture(cfg Config) *Departure {
 	return &Departure{cfg: cfg, asked: make(chan *leaveRequest, 1), done: make(chan struct{})}
 }
 
-// Await carries out requests to leave. It returns when ctx ends and the node has drained, or
-// when the node has left. The result is then true, and the caller shuts down in order. The result
-// is false if life ends first, which means that a part of the node has failed.
+// Await carries out requests to leave. It returns true when ctx has ended and the node has drained, or when the node has left; the caller
+// then shuts down gracefully. It returns false if the context life ends first, which means that a component has failed.
 func (d *Departure) Await(ctx, life context.Context) (orderly bool) {
 	for {
 		select {
@@ -160,9 +158,8 @@ func (d *Departure) Endangered(ctx context.Context, on bool) {
 // pending requests and leaves gossip. say is called with each step. Leave returns when
 // the node has stopped, or when it stays a member after all.
 //
-// If the cluster would lose its majority, the request is refused and nothing happens. If
-// that is so only after the node has drained, the node continues as before. With force
-// the node leaves anyway.
+// If the cluster would lose its majority, the request is refused and nothing happens. If the risk appears only after the drain, the node
+// goes back into service. If force is set, the node leaves anyway.
 func (d *Departure) Leave(ctx context.Context, force bool, say func(string)) error {
 	d.cfg.Audit.Note(ctx, "leave requested on this machine", slog.Bool("force", force))
 	if err := d.mayLeave(ctx); err != nil && !force {

@@ -115,7 +115,7 @@ func established(members []gossip.Member) bool {
 // stayMember asks to be admitted again whenever Raft's configuration does not have this
 // node at its address, or this node has no leader although a cluster exists.
 func (n *Node) stayMember(ctx context.Context) error {
-	logged := make(map[string]bool) // the IDs of foreign recoveries that are in the log already
+	logged := make(map[string]bool) // the IDs of other recoveries that have already been logged
 	for {
 		changed, elected := n.cfg.Gossip.ControlsChanged(), n.cfg.Raft.LeaderChanged()
 		n.announceRecovery()
@@ -130,7 +130,7 @@ func (n *Node) stayMember(ctx context.Context) error {
 			if _, err := n.askToJoin(ctx, false); err != nil {
 				n.logRefusal(err)
 			}
-			changed, elected = nil, nil // the request itself closes these channels, which would repeat it at once
+			changed, elected = nil, nil // the join request itself closes these channels, so the loop would retry at once
 		}
 		if err := wait.Either(ctx, checkInterval, changed, elected); err != nil {
 			return err

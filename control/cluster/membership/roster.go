@@ -29,7 +29,7 @@ type Sessions interface {
 // RequestLeave and Drain work on every node, and the other methods only on the leader.
 type Roster struct {
 	cfg       Config
-	departure *Departure // the leader's own, because it can be asked to leave too
+	departure *Departure // this node's Departure, because the leader can be asked to leave too
 	upgrades  Upgrades
 	sessions  Sessions
 }
@@ -70,8 +70,8 @@ func (r *Roster) mayJoin(id string, req *ecsv1.JoinRequest) error {
 	return nil
 }
 
-// addControl changes the configuration for Admit. A switch to a newer log version also needs
-// the Turn, so the version that a new node must support can't change in the meantime.
+// addControl changes Raft's configuration for Admit. A switch to a newer log version must also hold the replica.Turn, so the version that a
+// new node must support can't change in the meantime.
 func (r *Roster) addControl(t *replica.Turn, id string, req *ecsv1.JoinRequest) error {
 	if err := r.upgrades.CheckJoin(id, req); err != nil {
 		return err

@@ -49,9 +49,8 @@ func successor(members []gossip.Member, sn *state.Snapshot) (gossip.Member, bool
 	return gossip.Member{}, false
 }
 
-// compareRecoveries stops this node if the cluster was recovered without it. The claim of another
-// node is no proof of that, so this node's own cluster must have ceased to work too. If both
-// clusters work, only an operator can decide.
+// compareRecoveries stops this node if the cluster was recovered without it. Another node's claim of a recovery is not enough: the cluster
+// that this node belongs to must also have stopped working. If both clusters work, only an operator can decide.
 func (n *Node) compareRecoveries(members []gossip.Member, logged map[string]bool) error {
 	sn := n.cfg.Peers.Snapshot()
 	m, claimed := successor(members, sn)
@@ -101,8 +100,8 @@ func countAgents(sn *state.Snapshot) (present, lost int) {
 	return present, lost
 }
 
-// Undisputed runs work once this new leader has no reason to think that the real cluster is
-// another one. It is for work with effects outside the cluster, such as deleting objects.
+// Undisputed waits until this new leader has no sign that another incarnation is the real cluster, and then runs the callback. It is for
+// work with effects outside the cluster, such as deleting objects.
 func (n *Node) Undisputed(ctx context.Context, work func(context.Context) error) error {
 	for began := time.Now(); ; {
 		sn := n.cfg.Peers.Snapshot()

@@ -20,17 +20,17 @@ import (
 	ecsv1 "ecs/proto/ecs/v1"
 )
 
-// ErrStillRuns stops a restored or recovered node whose cluster does not need that.
+// ErrStillRuns stops a restored or recovered node whose original cluster still runs and has a majority.
 var ErrStillRuns = errors.New("this node was restored or recovered, but its cluster still runs and has a majority. " +
 	"For a drill, empty this node's data directory and use `ecsctl cluster restore --copy`. " +
 	"To replace the running cluster, stop all its control nodes and start this one again (runbook: Back up and restore)")
 
 const (
-	// takeoverAfter is how long another incarnation must have shown no leader before its nodes
-	// are accepted. It outlasts an election, and the restart of an only control node.
+	// takeoverAfter is how long another incarnation must have been without a leader before its nodes are accepted. It is longer than an
+	// election, and than the restart of a cluster's only control node.
 	takeoverAfter = task.DefaultLease
-	// gossipWithin is how long a node that calls may take to show in gossip. One that takes longer never
-	// will, for example because the gossip key was rotated after the backup.
+	// gossipWithin is how long to wait for a calling node to appear in gossip. A node that takes longer will never appear, for example because
+	// the gossip key was rotated after the backup.
 	gossipWithin = 30 * time.Second
 	// askEvery is how often rivals are asked for their leader, and askWithin limits one question.
 	askEvery, askWithin = time.Second, 2 * time.Second
@@ -38,12 +38,12 @@ const (
 	forgetAfter = 2 * time.Minute
 )
 
-// Takeover keeps a restored or recovered cluster from taking the nodes of one that still works.
-// It does so without their help, so that it also protects nodes of earlier releases.
+// Takeover keeps a restored or recovered cluster from taking nodes away from a cluster that still works. It needs no cooperation from those
+// nodes, so it also protects nodes of earlier releases.
 //
-// A rival is a control node of another incarnation. Nodes that this incarnation does not know are
-// refused while a rival may have a leader. Until the first one is accepted, the restored node is
-// provisional: it does not announce its incarnation, and ends if it finds a rival's leader.
+// A rival is a control node of another incarnation. Nodes that this incarnation does not know are refused while a rival may have a leader.
+// Until it has accepted its first node, the restored node is provisional: it does not announce its incarnation, and exits if it finds that a
+// rival has a leader.
 type Takeover struct {
 	cfg Config
 
@@ -53,7 +53,7 @@ type Takeover struct {
 	met      map[string]meeting // by ID
 }
 
-// meeting says when a node has first and last called or shown in gossip.
+// meeting records when a node was first and last seen, in a call or in gossip.
 type meeting struct{ first, last time.Time }
 
 // finding is what a rival's answer says about its cluster.
@@ -87,7 +87,7 @@ func (t *Takeover) Run(ctx context.Context) error {
 		}
 		var changed <-chan struct{}
 		if t.cfg.Raft.Provisional() {
-			changed = t.cfg.Gossip.ControlsChanged() // to end before this node has elected itself, if possible
+			changed = t.cfg.Gossip.ControlsChanged() // if possible, find a rival and exit before this node elects itself
 		}
 		if id.Recovery != "" {
 			if err := t.survey(ctx); err != nil {
@@ -145,9 +145,9 @@ func (t *Takeover) survey(ctx context.Context) error {
 	return nil
 }
 
-// askUnlisted returns ErrStillRuns if a control node that gossip does not list has a leader. The backup
-// names those of its time, which gossip misses if its key or all agents have been replaced since. It also
-// misses a running node whose certificate this one has.
+// askUnlisted returns ErrStillRuns if a control node that gossip does not list has a leader. It asks the control nodes that the backup
+// names, which gossip misses if the gossip key or all agents have been replaced since. It also asks any running node with the same
+// certificate as this node, which gossip does not list either.
 func (t *Takeover) askUnlisted(ctx context.Context, members []gossip.Member) error {
 	var unlisted []gossip.Member
 	if m, ok := t.cfg.Gossip.Namesake(); ok {
@@ -216,7 +216,7 @@ func (t *Takeover) ask(ctx context.Context, m gossip.Member) finding {
 	return unanswered
 }
 
-// meetLocked notes that a node is there, and returns for how long it has been.
+// meetLocked records that a node has been seen, and returns the time since it was first seen.
 func (t *Takeover) meetLocked(id string, now time.Time) time.Duration {
 	m, known := t.met[id]
 	if !known {

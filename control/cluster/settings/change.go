@@ -15,9 +15,8 @@ import (
 	"ecs/internal/text"
 )
 
-// Change sets values for the whole cluster, all or none. A nil value removes what was set, so that the
-// local values apply again. by is the API key that asks. A refusal is a *task.Error. This node's state
-// must be up to date.
+// Change sets cluster-wide values atomically. A nil value unsets a setting, so that the local values apply again. The parameter by names the
+// requesting API key. A refusal is a *task.Error. This node's state must be up to date.
 func (s *Source) Change(ctx context.Context, values map[string]*string, by string) error {
 	sn := s.cfg.State.Snapshot()
 	if sn.LogVersion() < state.LogVersionSettings {
@@ -30,13 +29,13 @@ func (s *Source) Change(ctx context.Context, values map[string]*string, by strin
 		return &task.Error{Code: task.CodeBadRequest, Message: "nothing was changed: " + err.Error()}
 	}
 	cmd.By = by
-	if slices.Contains(cmd.Unset, "audit_log") { // the request's own record would come too late for this file
+	if slices.Contains(cmd.Unset, "audit_log") { // the request's usual audit record is written after the file is closed
 		s.cfg.Audit.Note(ctx, "unsetting the audit log", slog.String("who", by))
 	}
 	return s.cfg.State.Change(ctx, cmd, "change the settings")
 }
 
-// command checks a change, and returns it with the usual spelling of its names and values.
+// command validates a change, and returns it as a command with canonical names and values.
 func (s *Source) command(ctx context.Context, now *state.Settings, values map[string]*string) (state.ChangeSettings, error) {
 	cmd := state.ChangeSettings{Set: make(map[string]string)}
 	after, named := &state.Settings{Set: make(map[string]state.Setting), Local: now.Local}, make(map[string]bool)
@@ -71,8 +70,8 @@ func (s *Source) command(ctx context.Context, now *state.Settings, values map[st
 	return cmd, err
 }
 
-// checkStore is Config.CheckStore, but also refuses to let the nodes use different stores. It returns
-// the URL with what this node's environment adds, so that all nodes use the same.
+// checkStore calls Config.CheckStore, and also refuses to let the nodes use different stores. It returns the URL completed from this node's
+// environment variables, so that all nodes use the same store.
 func (s *Source) checkStore(ctx context.Context, after *state.Settings, url string) (string, error) {
 	if differing := s.differing(after, s.nodes(after), "object_store"); differing != nil {
 		return "", fmt.Errorf("the control nodes would use different object stores (%s): make their files equal first", listValues(differing))

@@ -29,7 +29,7 @@ type Policy struct {
 // Ports has the settings for the HTTP addresses of tasks' ports.
 type Ports struct {
 	Domain      portdomain.Domain
-	AllowPublic bool // tasks may have ports that need no link
+	AllowPublic bool // tasks may have ports that are reachable without a signed link
 }
 
 // e2bPids is higher than the default of a task, because E2B's clients can't choose it, and run compilers and browsers.
@@ -37,7 +37,7 @@ const e2bPids = 1024
 
 // E2B describes the sandboxes that E2B's clients create. The fields have the form of those of a task.
 type E2B struct {
-	Image     string // of the template base
+	Image     string // the image of the template "base"
 	Isolation string
 	Memory    string
 	CPUs      string // the limit
@@ -47,10 +47,10 @@ type E2B struct {
 
 	CodeImage, CodeMemory string // of the template code-interpreter-v1
 
-	HostLists bool // sandboxes have the network hosts instead of egress and none
+	HostLists bool // sandboxes get the network mode "hosts" instead of "egress" or "none"
 }
 
-// DefaultE2B returns the default settings. The resources are those of E2B's own template base.
+// DefaultE2B returns the default settings. The resources match the template "base" of E2B's hosted service.
 func DefaultE2B() E2B {
 	return E2B{Image: "python:3.13-slim", Isolation: api.IsolationDefault, Memory: "512MiB", CPUs: "2",
 		CodeImage: "e2bdev/code-interpreter:latest", CodeMemory: "1GiB",

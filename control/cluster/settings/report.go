@@ -12,7 +12,7 @@ import (
 
 // Report returns all settings as this node uses them, and how the control nodes differ.
 func (s *Source) Report() api.ClusterSettings {
-	s.Current() // what is reported is in effect
+	s.Current() // apply pending changes, so that the report shows what is in effect
 	now := s.cfg.State.Snapshot().Settings()
 	nodes := s.nodes(now)
 	report := api.ClusterSettings{Node: cmp.Or(s.cfg.Name, s.cfg.ID)}
@@ -40,7 +40,7 @@ func (s *Source) Report() api.ClusterSettings {
 	return report
 }
 
-// nodes returns the local settings of the current control nodes that have noted theirs, by name.
+// nodes returns the local settings that the current control nodes have recorded in the state, sorted by node name.
 func (s *Source) nodes(now *state.Settings) (nodes []state.LocalSettings) {
 	for _, id := range s.cfg.Members() {
 		if local, ok := now.Local[id]; ok {

@@ -124,7 +124,7 @@ func (s *Source) update() *inEffect {
 	return next
 }
 
-// record logs the changed values. It comes before a change of the audit log, so that the old file says why it ends.
+// record logs the changed values. It runs before the audit log moves to another file, so that the old file records why it ends.
 func (s *Source) record(old, next *inEffect) {
 	for _, name := range Names() {
 		if value, by := next.texts[name], next.from.Set[name].By; value != old.texts[name] {
@@ -137,7 +137,7 @@ func (s *Source) record(old, next *inEffect) {
 
 // Run applies new settings, and keeps this node's local values in the replicated state, until ctx ends.
 func (s *Source) Run(ctx context.Context) error {
-	for ctx.Err() == nil { // which is also the error of the waits
+	for ctx.Err() == nil { // the waits below fail only with ctx.Err()
 		sn, caughtUp := s.cfg.State.Snapshot(), s.cfg.State.CaughtUp()
 		switch problem := s.update().problem; {
 		case !caughtUp:

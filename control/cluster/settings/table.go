@@ -93,7 +93,7 @@ func Given(fs *flag.FlagSet) map[string]string {
 	return given
 }
 
-// textOf returns the value of a flag in one spelling, which the flag accepts again.
+// textOf returns the value of a flag in a canonical form that the flag can parse.
 func textOf(f *flag.Flag) string {
 	switch v := f.Value.(type) {
 	case *daemon.List:

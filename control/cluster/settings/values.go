@@ -166,8 +166,8 @@ func (v *Values) checkRegistries() error {
 
 var flagInMessage = regexp.MustCompile(`--[a-z][a-z0-9-]*`)
 
-// parse reads settings by name, and ignores those that are not among the Values. texts has all Values,
-// including defaults, in the spelling of textOf.
+// parse parses settings by name, and ignores names that Values does not define. The returned map has the canonical text (see textOf) of
+// every setting in Values, including the defaults.
 func parse(given map[string]string) (v *Values, texts map[string]string, err error) {
 	v, fs := new(Values), flag.NewFlagSet("", flag.ContinueOnError)
 	v.Define(fs)

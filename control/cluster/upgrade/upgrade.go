@@ -133,7 +133,7 @@ func (up *Upgrader) Status() protoapi.Upgrade {
 			continue // it has left
 		}
 		agent := protoapi.UpgradeNode{ID: string(n.ID), Name: n.Name, Role: roleAgent, Version: n.Version, Seen: seen}
-		if seen { // the state has the version that registered, but a newer one may have resumed the session
+		if seen { // the state has the version at registration, but an upgraded agent may have resumed the session
 			agent.Version, agent.Rules = m.Version, version.KnownLog(m.LogVersion)
 		}
 		u.Nodes = append(u.Nodes, agent)

@@ -27,20 +27,19 @@ type place struct {
 	since time.Time
 }
 
-// New returns an empty set for limit connections, at least 1.
+// New returns an empty set with the given connection limit. A limit below 1 counts as 1.
 func New(limit int) *Set { return NewWithGrace(limit, limit, 0) }
 
-// NewWithGrace returns an empty set for limit connections, at least 1. The set may grow to most
-// when many clients connect together: until then, it evicts only connections older than grace.
+// NewWithGrace is like New, but tolerates bursts. Above the limit, the set evicts only connections that are older than the grace period,
+// until it reaches the hard maximum in the parameter most.
 func NewWithGrace(limit, most int, grace time.Duration) *Set {
 	limit = max(limit, 1)
 	return &Set{limit: limit, most: max(limit, most), grace: grace, conns: make(map[net.Conn]place), froms: make(map[string]*list.List)}
 }
 
-// Add adds a connection. If the set was full, it removes and returns the connections that
-// the caller must close, each the oldest one of the network with the most connections. So a
-// client that opens thousands of connections only displaces its own, and others have time
-// to authenticate.
+// Add adds a connection. If the set was full, Add evicts connections and returns them for the caller to close. It always evicts the oldest
+// connection of the network that has the most. So a client that opens thousands of connections displaces only its own connections, and other
+// clients have time to authenticate.
 func (s *Set) Add(c net.Conn) (evicted []net.Conn) {
 	from, now := Network(c.RemoteAddr().String()), time.Now()
 	s.mu.Lock()
@@ -62,8 +61,8 @@ func (s *Set) Add(c net.Conn) (evicted []net.Conn) {
 	return evicted
 }
 
-// oldestOfLargest checks every network; there are at most as many as connections. If several
-// have the same number, any of them is used.
+// oldestOfLargest returns the oldest connection of the network with the most connections; ties are broken arbitrarily. It scans all
+// networks, of which there are at most as many as connections.
 func (s *Set) oldestOfLargest() net.Conn {
 	var largest *list.List
 	for _, l := range s.froms {

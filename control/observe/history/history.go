@@ -48,7 +48,7 @@ type failure struct {
 	at time.Time
 }
 
-// New returns an empty history that reads the time from now.
+// New returns an empty history that uses the given function as its clock.
 func New(now func() time.Time) *History {
 	return &History{now: now, owners: make(map[string]*ledger), nodes: make(map[task.NodeID]nodeRecord)}
 }
@@ -130,8 +130,8 @@ type Report struct {
 	Failures []task.ID // the newest first; their tasks may have been deleted
 }
 
-// Report returns the hour up to now. running are the owner's tasks that are on nodes: what they have
-// reserved so far is added, because the history knows only of finished tasks.
+// Report returns an owner's last hour. The history knows only finished tasks, so the caller passes the owner's running tasks, and Report
+// adds the resources that they have reserved so far.
 func (h *History) Report(owner string, running iter.Seq[*task.Task]) Report {
 	now := h.now()
 	first := minuteOf(now) - Minutes + 1

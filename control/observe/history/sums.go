@@ -56,8 +56,8 @@ func (s *sums) countEnd(t *task.Task) {
 	}
 }
 
-// spread adds the resources of a task's attempts to the minutes in which they were on nodes, for the
-// hour up to until. Usage is only measured for a whole attempt, so it is spread evenly.
+// spread adds the resources of a task's attempts to the minutes in which they were on nodes, within the hour that ends at the given time.
+// Usage is only measured for a whole attempt, so it is spread evenly.
 func spread(t *task.Task, until time.Time, at func(minute int64) *sums) {
 	reserved := load{float64(t.Spec.Resources.MilliCPU), float64(t.Spec.Resources.Reserved().Memory)}
 	oldest := startOf(minuteOf(until) - Minutes + 1).UnixNano()

@@ -37,7 +37,7 @@ type request struct {
 // maxStarts is how often one call tries to start the interpreter.
 const maxStarts = 3
 
-// refusals has the reasons of the interpreter other than sandbox.Invalid.
+// refusals maps the interpreter's reasons for refusing a call to error kinds. Any other reason becomes sandbox.Invalid.
 var refusals = map[string]sandbox.Kind{"missing": sandbox.NoCommand, "too_many": sandbox.TooMany}
 
 func (c Client) key() string {
@@ -80,7 +80,7 @@ func (c Client) call(ctx context.Context, q request, see func(e Event, more bool
 	}
 }
 
-// send sends a signature and not the key, because another user's program may have taken the port.
+// send posts a request with a signature instead of the key itself, because another user's program may be listening on the port.
 func (c Client) send(ctx context.Context, q request) (*http.Response, error) {
 	body, _ := json.Marshal(q) // a request can always be encoded
 	signature := hmac.New(sha256.New, []byte(c.key()))
@@ -107,7 +107,7 @@ func (c Client) send(ctx context.Context, q request) (*http.Response, error) {
 func (c Client) broken(ctx context.Context, cause error) error {
 	p, explained := errors.AsType[*api.Problem](cause)
 	if !explained && ctx.Err() == nil {
-		// The end of a container can close the connection in good order, so another call has to find that out.
+		// The connection may close cleanly when the container exits, so make another call to find out whether the container is gone.
 		_, err := c.service.Commands(c.task).List(ctx)
 		p, explained = errors.AsType[*api.Problem](err)
 	}

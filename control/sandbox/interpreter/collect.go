@@ -12,12 +12,12 @@ const (
 	maxResults = 1000
 	// fieldOverhead is the memory of a field of a result apart from its text.
 	fieldOverhead = 128
-	// completeWithin is how long a call may take beyond its timeout, for the start and the interruption. Clients wait longer.
+	// completeWithin is the time a call gets beyond its timeout, to start the interpreter and interrupt the code. Clients wait longer.
 	completeWithin = 80 * time.Second
 )
 
-// Collect runs code that has a timeout, and calls use with all that it has produced. The result counts against the
-// owner's memory until use returns.
+// Collect runs code, which must have a timeout, and passes its complete output to the callback. The result counts against the owner's memory
+// budget until the callback returns.
 func (c Client) Collect(ctx context.Context, code Code, use func(*api.CodeResult) error) error {
 	ctx, cancel := context.WithTimeout(ctx, code.Timeout+completeWithin)
 	defer cancel()

@@ -43,8 +43,8 @@ var fieldsOf = map[Kind]int{Alive: 0, Begun: 1, Stdout: 1, Stderr: 1, Result: pa
 
 var errProtocol = errors.New("the answer of the interpreter is not valid")
 
-// Event is a part of an answer. It has the fields of its kind, in valid UTF-8. It is sent as a line with the kind and
-// the size of each field, and then the fields. Unlike with JSON, its memory is thus known before it is read.
+// Event is one message in the interpreter's response. Its fields depend on its kind, and are valid UTF-8. On the wire, a line with the kind
+// and the field sizes precedes the fields, so that, unlike with JSON, the memory it needs is known before it is read.
 type Event struct {
 	Kind   Kind
 	Fields []string
@@ -86,7 +86,7 @@ func readHead(from *bufio.Reader) (kind Kind, sizes []int, total int, err error)
 	return kind, sizes, total, nil
 }
 
-// readEvent returns the next event. It sets held to the memory that the event and its JSON need.
+// readEvent returns the next event. It resizes the reservation to the memory that the event and its JSON encoding need.
 func readEvent(from *bufio.Reader, held *reservation) (Event, error) {
 	held.resize(0)
 	kind, sizes, total, err := readHead(from)
@@ -114,7 +114,7 @@ func readEvent(from *bufio.Reader, held *reservation) (Event, error) {
 	return e, nil
 }
 
-// insteadOf replaces an event for which there is no memory. A refusal would make clients run the code again.
+// insteadOf returns a placeholder for an event that exceeds the memory budget. Failing the call would make clients rerun the code.
 func insteadOf(kind Kind) Event {
 	if kind == Failure {
 		return Failed("ErrorTooLarge", "the code has raised an error for whose text the control node has no memory at the moment")
@@ -122,7 +122,7 @@ func insteadOf(kind Kind) Event {
 	return Event{Kind: Omitted}
 }
 
-// Failed returns the event for an error that is no exception of the code.
+// Failed returns a Failure event for an error that ECS reports, as opposed to an exception that the code has raised.
 func Failed(name, why string) Event {
 	return Event{Failure, []string{name, why, name + ": " + why + "\n"}}
 }

@@ -1,11 +1,11 @@
 // Package interpreter runs code in a sandbox as a notebook does, for API v2 and for E2B's clients.
 //
-// The first call starts the program in the directory python with the image's own Python. That program is a server at
-// a loopback port, with one child process, the kernel, for each context. It has all the state, so any control node can
-// serve the next call. It outlives upgrades of ECS, so its protocol may only be extended.
+// The first call uses the image's Python to start the server whose source is in ./python. The server listens on a loopback port, and has one
+// child process, the kernel, for each context. It holds all the state, so any control node can serve the next call. It keeps running across
+// upgrades of ECS, so its protocol may only be extended.
 //
-// A request is JSON, signed with a key for that task, so that nothing else that reaches the port can run its own code.
-// The answer is a stream of events. The task can forge those, so they are checked and their memory is limited.
+// A request is JSON, signed with a per-task key so that no other program that reaches the port can run code. The response is a stream of
+// events. The task can forge events, so this package validates them and limits their memory.
 package interpreter
 
 import (
@@ -59,8 +59,8 @@ func (c Client) reservation() reservation {
 // Code is a piece of code to run.
 type Code struct {
 	Text     string
-	Language string // empty: that of the context, or else Python
-	Context  string // empty: the one with the name of the language
+	Language string // if empty, the context's language, or else Python
+	Context  string // if empty, the context that is named after the language
 	Create   bool   // a missing Context is created
 	Env      map[string]string
 	Timeout  time.Duration // 0 is no limit
@@ -86,8 +86,8 @@ func parseLanguage(name string) (string, error) {
 	return language, nil
 }
 
-// Run runs code, and calls see for each event. more says that the next one has begun to arrive. If ctx ends or see
-// fails, the code is interrupted. Once the code may have run, no error invites a client to repeat the call.
+// Run runs code, and passes each event to the callback, with more set if the next event has begun to arrive. If ctx ends or the callback
+// fails, the code is interrupted. Once the code may have run, Run returns no error that clients would retry.
 func (c Client) Run(ctx context.Context, code Code, see func(e Event, more bool) error) error {
 	language, err := parseLanguage(code.Language)
 	if err != nil {
@@ -112,7 +112,7 @@ func (c Client) Run(ctx context.Context, code Code, see func(e Event, more bool)
 type Context struct {
 	Name     string `json:"id"`
 	Language string `json:"language"`
-	Cwd      string `json:"cwd"` // where it starts
+	Cwd      string `json:"cwd"` // the initial working directory
 }
 
 // Contexts returns the contexts, oldest first.
@@ -136,7 +136,7 @@ func (c Client) Create(ctx context.Context, language, cwd string) (Context, erro
 	return made[0], nil
 }
 
-// Restart ends the processes and variables of a context. A missing one is refused as sandbox.NoCommand.
+// Restart kills the processes of a context and discards its variables. It fails with sandbox.NoCommand for an unknown context.
 func (c Client) Restart(ctx context.Context, name string) error {
 	_, err := c.manage(ctx, request{Op: "restart", Context: name})
 	return err

@@ -3,12 +3,12 @@ package interpreter
 import "ecs/control/limit"
 
 const (
-	// freeMemory is what a reservation may have without the budget, and memoryStep how much it takes at once.
+	// The first freeMemory bytes of a reservation are not charged to the budget. The rest is charged in units of memoryStep.
 	freeMemory = 16 << 10
 	memoryStep = 128 << 10
 )
 
-// reservation is a part of an owner's budget for answers.
+// reservation is the part of an owner's memory budget for responses that one call holds.
 type reservation struct {
 	budget      *limit.Budget
 	owner       string

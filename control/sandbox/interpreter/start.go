@@ -40,8 +40,8 @@ func (c Client) script() []byte {
 	return fmt.Appendf(nil, "%sboot(*%s)\n", sources["boot"], arguments)
 }
 
-// startOrAwait starts the interpreter. Concurrent calls share one start, because many Pythons at once could use up the
-// sandbox's memory. Between control nodes, the port decides which one stays.
+// startOrAwait starts the interpreter. Concurrent calls share one start, because many Python processes could exhaust the sandbox's memory.
+// If several control nodes start an interpreter, only the process that binds the port keeps running.
 func (c Client) startOrAwait(ctx context.Context) error {
 	own := &start{done: make(chan struct{})}
 	if found, busy := c.service.starting.LoadOrStore(c.task.ID, own); busy {
@@ -64,7 +64,7 @@ func (c Client) startOrAwait(ctx context.Context) error {
 	return err
 }
 
-// start is a start in progress. Those who wait for it get its refusal, and try again after any other error.
+// start is an interpreter start in progress. Waiting calls share its *sandbox.Error, and retry if it fails in any other way.
 type start struct {
 	done    chan struct{}
 	refusal *sandbox.Error

@@ -13,13 +13,13 @@ import (
 )
 
 const (
-	// checkEvery is how late a pause at a deadline may begin.
+	// checkEvery is how often deadlines are checked, and so how late a pause may begin.
 	checkEvery = 250 * time.Millisecond
-	// allPauses is how many pauses at deadlines the owners together may have in progress; see package shares.
+	// allPauses limits the concurrent pauses that deadlines trigger, across all owners; see package shares.
 	allPauses = 32
 )
 
-// Deadlines pauses the sandboxes that have asked for it at their deadlines, until ctx ends. The leader runs it.
+// Deadlines pauses each sandbox with PauseAtDeadline when its deadline passes. It runs on the leader until ctx ends.
 func (s *Service) Deadlines(ctx context.Context) error {
 	var working sync.WaitGroup
 	defer working.Wait()
@@ -50,7 +50,8 @@ func (s *Service) Deadlines(ctx context.Context) error {
 	}
 }
 
-// tryOverdue pauses a sandbox if it is still overdue when its turn comes. If that fails after its allowance, it stops the sandbox.
+// tryOverdue waits for a slot in the pool, and pauses a sandbox if it is still past its deadline. If pausing keeps failing after the grace
+// period (Spec.PauseAllowance), tryOverdue stops the sandbox.
 func (s *Service) tryOverdue(ctx context.Context, turns *shares.Pool, owner string, id task.ID) error {
 	if err := turns.Await(ctx, owner, 1); err != nil {
 		return err
@@ -61,7 +62,7 @@ func (s *Service) tryOverdue(ctx context.Context, turns *shares.Pool, owner stri
 		return nil
 	}
 	_, err := s.Pause(ctx, t, task.PauseDeadline)
-	// One failure is not enough, because there may have been no leader during the allowance.
+	// An earlier try must have failed too, because the cluster may have had no leader during the whole grace period.
 	if allowance := t.Spec.PauseAllowance(); err != nil && t.PauseError != "" && t.Overdue(time.Now().Add(-allowance)) {
 		reason := fmt.Sprintf("it could not be paused within %v after its deadline: %s", allowance, Reason(err))
 		return s.Change(ctx, state.Stop{Task: id, Outcome: task.DeadlineExceeded, Reason: reason}, "end a sandbox that cannot be paused")

@@ -71,7 +71,7 @@ func (s *Server) move(ctx context.Context, caller task.NodeID, id task.AttemptID
 	return nil
 }
 
-// codeOf says whether a move that has failed is worth repeating.
+// codeOf returns the gRPC code for a failed move, which tells the agent whether to retry.
 func codeOf(err error) codes.Code {
 	if refused, ok := errors.AsType[*task.Error](err); ok {
 		switch refused.Code {

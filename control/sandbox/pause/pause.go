@@ -1,8 +1,8 @@
 // Package pause saves the files of sandboxes and ends their containers: on request, at their deadlines, and when they move.
 //
-// The agent keeps the container frozen from before it reads the files until the end. It kills the container only when it
-// is told that the log has those files, and thaws it if its caller goes away first. So the agent alone decides between
-// the two, no write can be answered after the save, and a control node that fails halfway leaves the sandbox running.
+// The agent freezes the container before it reads the files, and keeps it frozen. It kills the container only when it is told that the Raft
+// log records the saved files, and thaws it if the caller disconnects first. So only the agent chooses between killing and thawing, no write
+// is acknowledged after the save, and a control node that fails halfway leaves the sandbox running.
 package pause
 
 import (
@@ -46,9 +46,9 @@ type Service struct {
 	Log       *slog.Logger
 }
 
-// Pause saves and ends the live attempt of an idle task. It returns the task once this node knows that the attempt has ended
-// with its files saved, which a concurrent call with another cause may have done. After an error the sandbox goes on, unless
-// something else has ended it or the error has task.CodeUnknown. Errors are *task.Error, relay.ErrSaveBroken or ctx.Err().
+// Pause saves the files of an idle task and ends its live attempt. It returns the task once this node sees both done, even if by a
+// concurrent call with another cause. After an error the sandbox keeps running, unless something else has ended it or the error has
+// task.CodeUnknown. Errors are *task.Error, relay.ErrSaveBroken or ctx.Err().
 func (s *Service) Pause(ctx context.Context, t *task.Task, cause task.PauseCause) (*task.Task, error) {
 	attempt, began := t.Live().AttemptID(t.ID), time.Now()
 	log := s.Log.With("task", t.ID, "attempt", attempt.Attempt, "cid", t.CID, "owner", t.Owner, "cause", cause)

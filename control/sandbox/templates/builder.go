@@ -29,7 +29,7 @@ const (
 	buildWithin = task.LongestBuild
 	// A build reports new lines after reportEvery, and otherwise renews its lease after renewEvery.
 	reportEvery, renewEvery = time.Second, state.BuildLease / 6
-	// endWithin is how long a build tries to record its end. If that fails, its lease ends it.
+	// endWithin is how long a build tries to record its result. If it cannot, the build fails when its lease expires.
 	endWithin = 10 * time.Second
 )
 
@@ -62,9 +62,9 @@ type Builder struct {
 	running sync.WaitGroup
 }
 
-// Claim records the recipe of a build. It returns the build if the caller has to run it, with Start or else Fail. It returns
-// nil if the build was claimed before, or shares the result of an equal one. Other builds may depend on this one from now
-// on, so a client must not be able to end ctx.
+// Claim records the recipe of a build. If it returns the build, the caller must call Start or Fail. It returns nil if the build was claimed
+// before, or shares the result of an identical build. Other builds may depend on a claimed build, so a client must not be able to cancel
+// ctx.
 func (b *Builder) Claim(ctx context.Context, start state.StartBuild) (*state.Build, error) {
 	start.Runner = rand.Text()
 	if err := b.Change(ctx, start, "start the build "+start.ID); err != nil {
@@ -76,8 +76,8 @@ func (b *Builder) Claim(ctx context.Context, start state.StartBuild) (*state.Bui
 	return nil, nil
 }
 
-// Status returns a build, and the build that does its work, which may be the same one or nil. It needs no leader while a
-// build runs, because clients give up if one of their frequent calls fails.
+// Status returns a build and its worker: the build itself, or the build whose result it shares, or nil. Status needs no leader while the
+// build runs, because clients poll often and give up at the first error.
 func (b *Builder) Status(ctx context.Context, owner, id string, now time.Time) (build, worker *state.Build, err error) {
 	find := func() {
 		all := b.State.Snapshot().Images()
@@ -149,7 +149,7 @@ func (b *Builder) run(ctx context.Context, cancel context.CancelCauseFunc, job *
 
 	ctx, stop := context.WithTimeout(context.Background(), endWithin)
 	defer stop()
-	_ = b.report(ctx, w) // the end matters more than the last lines
+	_ = b.report(ctx, w) // recording the result matters more than the last log lines
 	end := state.EndBuild{Owner: job.Build.Owner, ID: job.Build.ID, Digest: digest}
 	if err != nil {
 		end.Failure, end.FailedStep = printable(err.Error(), 2*maxTail), w.step

@@ -31,7 +31,7 @@ func (w *work) run(ctx context.Context, cmd sandbox.Command) error {
 	return w.follow(ctx, cmd, w.log.take)
 }
 
-// ask returns what a script prints in the place of a step.
+// ask runs a script with the user, directory and variables of the current step, and returns its standard output.
 func (w *work) ask(ctx context.Context, script string) (string, error) {
 	return w.output(ctx, w.asStep(sandbox.Command{Argv: []string{plainShell, "-c", script}}))
 }
@@ -49,7 +49,7 @@ func (w *work) output(ctx context.Context, cmd sandbox.Command) (string, error) 
 	return text.String(), err
 }
 
-// follow runs a command, and fails unless that succeeds. It outlasts a restart of the agent.
+// follow runs a command, passes its output to the callback, and fails if the command does. It survives a restart of the agent.
 func (w *work) follow(ctx context.Context, cmd sandbox.Command, take func(sandbox.Piece)) error {
 	const resumeWithin = time.Minute
 	w.commands++
@@ -85,7 +85,7 @@ func exitError(exit *sandbox.Exit, last tail) error {
 	return Failure(strings.TrimSpace(fmt.Sprintf("its command has ended with the exit code %d\n%s\n%s", exit.Code, last, exit.Shortage)))
 }
 
-// plainly reduces a problem of the API to its explanation.
+// plainly reduces an *api.Problem to its Detail, and returns other errors unchanged.
 func plainly(err error) error {
 	if p, ok := errors.AsType[*api.Problem](err); ok && p.Detail != "" {
 		return errors.New(p.Detail)
@@ -95,17 +95,17 @@ func plainly(err error) error {
 
 const rootOwner = "0:0"
 
-// numericOwner returns UID:GID for a user with an optional group. An empty user is that of the base image.
+// numericOwner resolves USER[:GROUP] to UID:GID. An empty string means the base image's user.
 func (w *work) numericOwner(ctx context.Context, user string) (string, error) {
 	cmd := asRoot(`while read -r field id _; do case $field in Uid:) printf %s: "$id" ;; Gid:) printf %s "$id" ;; esac; done </proc/self/status`)
 	cmd.User = user
 	return w.output(ctx, cmd)
 }
 
-// special matches an escaped $, the beginning of a variable, and what else has a meaning between double quotes.
+// special matches an escaped $, the start of a variable, and the other characters that a shell interprets inside double quotes.
 var special = lazy.Regexp(`\\\$|\$\$|\$\{?[A-Za-z_]|[$"\\` + "`]")
 
-// expandable returns a word in which a shell replaces only $NAME, and ${NAME} with its modifiers.
+// expandable quotes text as a shell word in which only $NAME and ${NAME}, with any modifiers, are expanded.
 func expandable(text string) string {
 	return `"` + special().ReplaceAllStringFunc(text, func(found string) string {
 		if found == "$$" {
@@ -117,7 +117,7 @@ func expandable(text string) string {
 	}) + `"`
 }
 
-// expand replaces variables, which clients leave to the server. Only the sandbox knows those of the base image.
+// expand expands variables, which clients leave to the server. It asks the sandbox, which alone knows the base image's variables.
 func (w *work) expand(ctx context.Context, text string) (string, error) {
 	if !strings.Contains(text, "$") {
 		return text, nil

@@ -44,7 +44,7 @@ func (p placement) target(name string, isDir bool) (string, error) {
 	return path.Join(p.destination, below), nil
 }
 
-// each calls see for the entries of a tar, with the names and modes that they get in the sandbox.
+// each passes every entry of a tar to the callback, with the name and mode that the entry gets in the sandbox.
 func (p placement) each(from io.Reader, see func(h *tar.Header, content io.Reader) error) error {
 	for entries := tar.NewReader(from); ; {
 		h, err := entries.Next()
@@ -85,7 +85,7 @@ func (p placement) archive(to io.Writer, from io.Reader) error {
 	return out.Close()
 }
 
-// headers writes a tar like that of archive, in which all files are empty.
+// headers is like placement.archive, but omits the contents of the files.
 func (p placement) headers(to io.Writer, from io.Reader) error {
 	out := tar.NewWriter(to)
 	return p.each(from, func(h *tar.Header, _ io.Reader) error {
@@ -153,7 +153,7 @@ func (w *work) place(ctx context.Context, s Step) (p placement, isFile bool, err
 	return p, isFile, err
 }
 
-// list calls see for the entries of an upload, until that returns an error. It does not pass io.EOF on.
+// list passes each entry of an upload to the callback, and stops at the first error. The callback returns io.EOF to stop cleanly.
 func (w *work) list(ctx context.Context, s Step, p placement, see func(*tar.Header) error) error {
 	return w.committer.Images.ReadUpload(ctx, w.Build.Owner, s.FilesHash, p.headers, func(headers io.Reader) error {
 		for entries := tar.NewReader(headers); ; {

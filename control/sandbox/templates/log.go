@@ -21,13 +21,13 @@ const (
 type buildLog struct {
 	mu       sync.Mutex
 	reported int
-	lines    []state.BuildLine // those after the reported ones
+	lines    []state.BuildLine // the lines that have not been reported yet
 	size     int64             // of all lines
 	begun    [2][]byte         // the incomplete line of each stream
 	cut      bool              // output is being left out
 }
 
-// say adds a line of the builder itself.
+// say logs a message from the builder, as opposed to the output of a command.
 func (l *buildLog) say(format string, args ...any) {
 	l.mu.Lock()
 	defer l.mu.Unlock()

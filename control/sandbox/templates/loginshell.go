@@ -13,7 +13,7 @@ import (
 const (
 	runLogin = `eval "$ECS_LOGIN"`
 	savePath = `unset ECS_LOGIN; export ECS_PATH="$PATH"; `
-	// The command stays on the first line, so that the shell's messages have its own line numbers.
+	// The command starts on the script's first line, so that line numbers in the shell's error messages match the command.
 	loginCommand       = `exec "$0" -l -c 'eval "$ECS_SETUP"; '"$3"`
 	loginBashTerminal  = `export PROMPT_COMMAND='${ECS_SETUP+eval "$ECS_SETUP"}'"${PROMPT_COMMAND:+;$PROMPT_COMMAND}"; exec "$0" -i -l`
 	loginPlainTerminal = `exec "$0" -l -c 'eval "$ECS_SETUP"; exec "$0" -i'`

@@ -17,7 +17,7 @@ func (f Failure) Error() string { return string(f) }
 
 func failure(format string, args ...any) error { return Failure(fmt.Sprintf(format, args...)) }
 
-// drain passes all output to take, and closes it.
+// drain passes each piece of a command's output to the callback, and then closes the output.
 func drain(out *sandbox.Output, take func(sandbox.Piece)) error {
 	defer out.Close()
 	for {

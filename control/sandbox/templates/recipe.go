@@ -14,7 +14,7 @@ const (
 	maxArgument, maxStartCommand = 100 << 10, 8 << 10
 )
 
-// Clients know the steps of a recipe by their numbers from 1 on, and what comes before and after them by these names.
+// Clients identify the steps of a recipe by number, starting at 1. These names identify the phases before and after the steps.
 const (
 	BaseStep  = "base"
 	finalStep = "finalize"
@@ -23,10 +23,10 @@ const (
 // Recipe says what a build does to its base image.
 type Recipe struct {
 	Steps []Step
-	// Start runs in the background in each new container, and Ready is repeated until it succeeds. If both are empty,
-	// those of the base image stay.
+	// Start is a command that runs in the background in each new container. Ready is a command that is repeated until it succeeds. If both are
+	// empty, the template inherits the base image's commands.
 	Start, Ready string
-	// KeepWorkdir is for a base that is a built template, whose author has chosen its working directory.
+	// KeepWorkdir keeps the base's working directory even if it is /. It is set if the base is a built template, whose author chose it.
 	KeepWorkdir bool
 }
 
@@ -125,7 +125,7 @@ func (s Step) check() error {
 	return nil
 }
 
-// keepMode is the mode of a COPY whose files keep their own.
+// keepMode means that a COPY step preserves the modes of its files.
 const keepMode = -1
 
 func (s Step) mode() (int64, error) {

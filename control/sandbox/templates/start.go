@@ -53,9 +53,9 @@ func AwaitRestart(ctx context.Context, box sandbox.Client, t *task.Task, now tim
 	return nil
 }
 
-// The parts of the script that each new container of a template runs. The start command may succeed before the
-// sandbox is ready, as one does that starts a daemon. The pauses grow, so that the ready command does not take the
-// processor from the start command. The loop gives up some time after ReadyWithin.
+// These are the parts of the script that each new container of a template runs. The start command may exit successfully before the sandbox
+// is ready, for example if it starts a daemon. The loop backs off so that the ready command does not take CPU time from the start command,
+// and gives up some time after ReadyWithin.
 const (
 	inBackground = `ecs_log=/tmp/ecs-start.log
 true 2>/dev/null >$ecs_log || ecs_log=/dev/null
@@ -76,8 +76,8 @@ done
 exit 1`
 )
 
-// fixedWait is the ready command that clients add to the CMD of a Dockerfile. E2B waits once, and then saves the
-// memory. Here it would delay every start.
+// fixedWait is the ready command that clients add to the CMD of a Dockerfile. E2B runs it only once, before it snapshots the memory. ECS
+// skips it, because it would delay every start.
 const fixedWait = "sleep 20"
 
 // waitForPort matches the shell command that the function waitForPort of E2B's SDK produces. That command needs the
@@ -114,8 +114,8 @@ func shellText(cmd sandbox.Command) string {
 	return strings.Join(words, " ")
 }
 
-// tryStart fails if the sandboxes of the template would not become ready. The files have been saved before, so that the
-// template has none that a running server leaves, such as its lock.
+// tryStart fails if sandboxes of the template would not become ready. It runs after the files have been saved, so that the template contains
+// nothing that a running server leaves behind, such as a lock file.
 func (w *work) tryStart(ctx context.Context, script string) error {
 	if script == "" {
 		return nil

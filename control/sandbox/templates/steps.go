@@ -26,12 +26,12 @@ type work struct {
 	dialer    *tunnel.Dialer
 	committer *images.Committer
 	log       buildLog
-	step      string // the current one, as clients name it
+	step      string // the current step, as clients name it
 	commands  int    // how many have been started
 
 	// These apply to the next step, and in the end to the template.
 	shell   string
-	user    string // empty: that of the base image
+	user    string // if empty, the base image's user
 	workdir string
 	env     []string
 }
@@ -98,7 +98,7 @@ func (w *work) do(ctx context.Context, s Step) error {
 
 // setVariables expands all values with the variables from before the step, as Docker does.
 func (w *work) setVariables(ctx context.Context, pairs []string) error {
-	const overhead = 64 // so that the limit also bounds their number
+	const overhead = 64 // charged for each variable, so that maxVariables also limits the number of variables
 	env := slices.Clone(w.env)
 	for pair := range slices.Chunk(pairs, 2) {
 		value, err := w.expand(ctx, pair[1])

@@ -15,7 +15,7 @@ import (
 func (s *Dialer) AwaitStart(ctx context.Context, t *task.Task) (*task.Task, error) {
 	t, err := s.placed(ctx, t, time.Now().Add(s.Limits.Reply))
 	if err == nil && t.State != task.Running {
-		// The state learns of a start late, so a call that changes nothing finds out sooner.
+		// The replicated state shows a start with a delay. A read-only call into the container detects the start sooner.
 		if _, err = s.Client(t).List(ctx); err == nil {
 			t, err = s.placed(ctx, t, time.Now().Add(s.Limits.Reply)) // it may have been passed on to another node
 		}

@@ -28,10 +28,10 @@ type followingCall struct {
 	*helperCall            // changes only in the first Read
 }
 
-// reached says which attempt an earlier call of one client has reached. Its further calls continue
-// what that one has begun, such as a command, so they must not go to a later attempt.
+// reached records which attempt a client's earlier call has reached. The client's later calls continue the work of that call, such as a
+// command, so they must not go to a later attempt.
 type reached struct {
-	attempt      atomic.Int64 // the number of the one that has answered, or 0
+	attempt      atomic.Int64 // the number of the attempt that has answered, or 0
 	perhapsSince time.Time    // zero unless the client comes from Dialer.Repeating
 }
 
@@ -101,7 +101,7 @@ func (c *followingCall) Close() error {
 // hopelessAfter is how long a call waits for a pending task for which no capacity is expected. The task stays queued.
 const hopelessAfter = 2 * time.Second
 
-// placed returns the task once calls can go to its live attempt. It resumes a sandbox that has asked for that.
+// placed returns the task once calls can go to its live attempt. It resumes a paused sandbox that has auto-resume enabled.
 func (s *Dialer) placed(ctx context.Context, t *task.Task, due time.Time) (*task.Task, error) {
 	now, err := s.awaitAttempt(ctx, t, due)
 	if err != nil || now.Paused == nil {
@@ -110,7 +110,7 @@ func (s *Dialer) placed(ctx context.Context, t *task.Task, due time.Time) (*task
 	if err := s.State.Sync(ctx); err != nil { // it may have been resumed through another node
 		return nil, err
 	}
-	// After a resume that has just failed, another one would keep a client that repeats its call from ever learning why.
+	// Do not resume again right after a resume has failed, or a client that retries its call would never see the reason.
 	if now = s.State.Snapshot().Task(t.ID); now != nil && now.ResumesOnCall() && (now.Paused.Cause != task.PauseResumeFailed || time.Since(now.Paused.Since) > s.Limits.Agent) {
 		if _, err := s.Resume(ctx, now, 0); err != nil {
 			return nil, err
@@ -122,7 +122,7 @@ func (s *Dialer) placed(ctx context.Context, t *task.Task, due time.Time) (*task
 	return now, err
 }
 
-// awaitAttempt returns a task that takes calls or is paused.
+// awaitAttempt waits until a task accepts calls or is paused, and returns the task.
 func (s *Dialer) awaitAttempt(ctx context.Context, t *task.Task, due time.Time) (*task.Task, error) {
 	began := time.Now()
 	now, err := s.State.AwaitTask(ctx, t, view.Wait{Until: due, Every: hopelessAfter}, func(t *task.Task) bool {
@@ -145,8 +145,8 @@ func (s *Dialer) awaitAttempt(ctx context.Context, t *task.Task, due time.Time) 
 	return nil, codec.NotReady("it waits for a node: " + cmp.Or(why, "the reason is not known"))
 }
 
-// takesCalls reports whether calls may go to a task's agent, which knows of the start before this node does. A resumed
-// sandbox gets none before its start is in the log, because until then a lost attempt is repeated as if nothing had happened.
+// takesCalls reports whether calls may go to a task's agent, which learns of the start before this node does. A resumed sandbox gets no
+// calls until its start is in the Raft log, because until then a lost attempt is retried as if it had never run.
 func takesCalls(t *task.Task) bool {
 	return t.State == task.Running || t.State == task.Assigned && t.Saved == nil
 }

@@ -14,7 +14,7 @@ import (
 )
 
 const (
-	// Each kept connection is a call in progress for its task, and its server can fill a window of gRPC on this node.
+	// Idle connections are limited, because each is an open call into its task, whose server can fill a gRPC window on this node.
 	maxKeptPerPort = 8
 	maxKept        = 512
 	// keptFor is below the 2 s after which Gunicorn closes an idle connection, and the 5 s of Node.js. If the server
@@ -24,9 +24,10 @@ const (
 	maxAnswerHeader = 64 << 10
 )
 
-// Over HTTP/2, a browser sends a hundred requests at once, but Python's http.server lets only five connections wait to be accepted.
-// TCP retries the others after ever longer pauses. So only maxOpening new connections to a port may be without an answer. One
-// counts as accepted after acceptedAfter, so that slow answers do not hold up the others, and a slow dial gives way after dialGivesWay.
+// Over HTTP/2, a browser sends a hundred requests at once, but Python's http.server has a listen backlog of five, and TCP retries the other
+// connections with growing delays. So at most maxOpening new connections to a port may be waiting for a first response. To keep slow
+// connections from blocking the rest, a connection stops counting once it has been open for acceptedAfter, or once its dial has taken
+// dialGivesWay.
 const (
 	maxOpening    = 5
 	acceptedAfter = 100 * time.Millisecond
@@ -58,7 +59,7 @@ func (p *Pool) To(t *task.Task, port uint16) http.RoundTripper {
 	return destination{pool: p, task: t, port: port}
 }
 
-// destination reaches dial through the context of a request.
+// destination is the http.RoundTripper for one port of a task. It passes itself to Pool.dial in the request's context.
 type destination struct {
 	pool    *Pool
 	task    *task.Task
@@ -72,13 +73,13 @@ type destinationKey struct{}
 // RoundTrip implements http.RoundTripper.
 func (d destination) RoundTrip(r *http.Request) (*http.Response, error) {
 	d.request, d.reached = r.Context(), new(reached)
-	// The transport repeats a GET whose kept connection breaks. If a pause was the cause, that must not resume the sandbox.
+	// The transport retries a GET if a reused connection breaks. If a pause broke it, the retry must not resume the sandbox.
 	ctx := httptrace.WithClientTrace(d.request, &httptrace.ClientTrace{GotConn: func(got httptrace.GotConnInfo) {
 		d.reached.attempt.Store(int64(got.Conn.(portConn).call.task.LastAttempt()))
 	}})
 	r = r.WithContext(context.WithValue(ctx, destinationKey{}, d))
 	r.URL = new(*r.URL)
-	r.URL.Scheme, r.URL.Host = "http", net.JoinHostPort(string(d.task.ID), strconv.Itoa(int(d.port))) // the key of kept connections
+	r.URL.Scheme, r.URL.Host = "http", net.JoinHostPort(string(d.task.ID), strconv.Itoa(int(d.port))) // the transport pools connections by host
 	return d.pool.transport.RoundTrip(r)
 }
 
@@ -105,7 +106,7 @@ func (p *Pool) dial(ctx context.Context, _, address string) (net.Conn, error) {
 	return portConn{Port: port, cancel: cancel, opened: opened}, nil
 }
 
-// portConn is a Port as http.Transport needs it. That uses neither addresses nor deadlines.
+// portConn adapts a Port to net.Conn for http.Transport, which uses neither the addresses nor the deadlines.
 type portConn struct {
 	Port
 	cancel context.CancelFunc

@@ -13,9 +13,9 @@ import (
 // repeatMargin allows for the travel time of a repeated request, and for the difference between this node's clock and the leader's.
 const repeatMargin = 2 * time.Second
 
-// Repeating is like Client, for a request that was already sent at an earlier time and may have arrived then. If a pause or
-// a move has ended a container since, its calls fail with api.CodeRestarted. The next container has the files that the
-// first request has changed, but would not recognise the second one.
+// Repeating is like Client, for the retry of a request that was first sent at the given time and may have arrived. If a pause or a move has
+// ended a container since then, the calls fail with api.CodeRestarted. The new container has the files that the original request changed,
+// but would not recognise the retry as a duplicate.
 func (s *Dialer) Repeating(t *task.Task, first time.Time) sandbox.Client {
 	earlier := &reached{perhapsSince: first.Add(-repeatMargin)}
 	return sandbox.Client{Open: func(ctx context.Context) (io.ReadWriteCloser, error) { return s.open(ctx, t, earlier) }}

@@ -81,7 +81,7 @@ func (s *Dialer) dialPort(ctx context.Context, t *task.Task, number uint16, earl
 // AwaitEnd implements stream.Port.
 func (p Port) AwaitEnd() { _, _ = p.call.tunnel.Read(make([]byte, 1)) }
 
-// callTo returns a stream to the live attempt of a task, whose first reply has to arrive by a time.
+// callTo returns a stream to the live attempt of a task. The first reply must arrive by the given deadline.
 func (s *Dialer) callTo(ctx context.Context, t *task.Task, due time.Time) *helperCall {
 	c := &helperCall{Dialer: s, task: t, watched: make(chan struct{})}
 	c.ctx, c.end = context.WithCancelCause(ctx)
@@ -239,7 +239,7 @@ func (c *helperCall) Close() error {
 	return nil
 }
 
-// refusalCodes has the code for each refusal of a helper. The others are bad requests.
+// refusalCodes maps the kinds of the helper's errors to API codes. Any other kind becomes api.CodeBadRequest.
 var refusalCodes = map[sandbox.Kind]api.Code{
 	sandbox.NoCommand: api.CodeNotFound, sandbox.Conflict: api.CodeKeyConflict, sandbox.TooMany: api.CodeTooMany,
 	sandbox.NoProgram: api.CodeNoProgram, sandbox.NotExecutable: api.CodeNotExecutable, sandbox.InputClosed: api.CodeInputClosed,
@@ -247,8 +247,8 @@ var refusalCodes = map[sandbox.Kind]api.Code{
 	sandbox.PortClosed: api.CodePortClosed, sandbox.Replaced: api.CodeUnreachable, sandbox.NoProcess: api.CodeNotFound,
 }
 
-// Problem converts the error of a call into a container. Nothing that a helper sends is an
-// internal error of this node.
+// Problem converts the error of a call into a container to an API error. It never reports anything that the helper has sent as an internal
+// error of this node.
 func Problem(err error) error {
 	var refused *sandbox.Error
 	switch {

@@ -24,7 +24,7 @@ import (
 const (
 	// allUploads is how many blobs the owners together may be sending to this node; see package shares.
 	allUploads = 64
-	// turnWithin is how long an upload or a download waits for others of its owner to end.
+	// turnWithin is how long an upload or a download waits for a slot while its owner's other transfers are in progress.
 	turnWithin = 10 * time.Second
 	// findsAtOnce and findWithin limit the check that the store has the blobs of one image.
 	findsAtOnce = 16
@@ -33,7 +33,7 @@ const (
 
 var errBusy = &task.Error{Code: task.CodeBusy, Message: "this node is receiving too many layers and files of the caller's team or key at once; try again"}
 
-// blobStore writes blobs to the object store and reads them, and keeps the state in step with that.
+// blobStore reads and writes blobs in the object store, and records them in the replicated state.
 type blobStore struct {
 	state   State
 	store   *objects.Store
@@ -45,13 +45,13 @@ type blobStore struct {
 }
 
 func newBlobStore(s State, store *objects.Store, log *slog.Logger) *blobStore {
-	const twoOwners = 3 // the smallest pool in which each of two owners gets one
+	const twoOwners = 3 // the smallest pool that gives each of two owners a core
 	return &blobStore{state: s, store: store, log: log,
 		uploads: shares.NewPool(allUploads), cores: shares.NewPool(int64(max(twoOwners, runtime.GOMAXPROCS(0))))}
 }
 
-// put stores what write writes as a blob of the owner, and returns its digest. write describes the content. After an
-// error the upload is removed, or expires if this node cannot reach the leader.
+// put stores a blob for the owner, and returns its digest. The callback writes the content and returns its metadata. After an error the
+// upload is removed, or expires if this node cannot reach the leader.
 func (s *blobStore) put(ctx context.Context, owner string, write func(io.Writer) (state.Blob, error)) (digest string, err error) {
 	if !awaitTurn(ctx, s.uploads, owner) {
 		return "", errBusy
@@ -87,8 +87,8 @@ func (s *blobStore) put(ctx context.Context, owner string, write func(io.Writer)
 	return b.Digest, s.state.Change(ctx, state.FinishBlob{Blob: b}, "finish the upload of an image")
 }
 
-// putLayer checks and stores a layer that is compressed with gzip. name gets the digest of its tar, and returns the
-// digest under which it is stored, or refuses it.
+// putLayer validates and stores a gzip-compressed layer. The callback receives the digest of the uncompressed tar, and returns the digest to
+// store the layer under, or an error to reject the layer.
 func (s *blobStore) putLayer(ctx context.Context, owner string, from io.Reader, name func(digest string) (string, error)) (string, error) {
 	return s.put(ctx, owner, func(to io.Writer) (state.Blob, error) {
 		paced := &pacedCopy{ctx: ctx, cores: s.cores, owner: owner, from: from, to: to}
@@ -109,15 +109,15 @@ func (s *blobStore) withinCeiling(to io.Writer, owner string) io.Writer {
 		return to
 	}
 	for b := range sn.Images().BlobsOf(owner) {
-		if b.Lost { // the upload may be the one that replaces it
+		if b.Lost { // this upload may replace the lost blob
 			room += b.Bytes
 		}
 	}
 	return &limitedWriter{to: to, room: room, refusal: refusal}
 }
 
-// missing returns those of the digests whose content the owner has to send, each once. It also asks the store, because a
-// state that was restored from a backup may name blobs that have been deleted since.
+// missing returns the digests whose content the owner has to upload, without duplicates. It checks the object store as well as the state,
+// because a state that was restored from a backup may list blobs that have since been deleted.
 func (s *blobStore) missing(ctx context.Context, owner string, digests []string) ([]string, error) {
 	ctx, cancel := context.WithTimeout(ctx, findWithin)
 	defer cancel()
@@ -160,7 +160,7 @@ func (s *blobStore) find(ctx context.Context, b *state.Blob) (bool, error) {
 	return true, nil
 }
 
-// read passes a blob from an offset on to take. The bytes are valid until take returns.
+// read passes a blob to the callback in chunks, starting at offset. A chunk is valid only until the callback returns.
 func (s *blobStore) read(ctx context.Context, b *state.Blob, offset int64, take func([]byte) error) error {
 	folder, ok := s.store.Folder(task.ID(b.ID))
 	if !ok {
@@ -195,7 +195,7 @@ func (s *blobStore) lose(ctx context.Context, b *state.Blob, why error) error {
 	return s.state.Change(ctx, state.LoseBlob{ID: b.ID}, "record that a part of an image is lost")
 }
 
-// storeFails logs an error of the store, and returns one for the caller. The store's own would reveal the blob's id.
+// storeFails logs an object store error, and returns a generic error for the client, because the original would reveal the blob's id.
 func (s *blobStore) storeFails(ctx context.Context, cause error) error {
 	if errors.Is(ctx.Err(), context.Canceled) {
 		return fmt.Errorf("use the object store: %w", ctx.Err())

@@ -14,11 +14,11 @@ import (
 	ecsv1 "ecs/proto/ecs/v1"
 )
 
-// flattenAt is the number of layers from which a commit merges those of the task's image into one. So any number of
-// commits in a row stays below api.MaxImageLayers.
+// If a task's image has flattenAt or more layers, a commit merges them into one layer. So an image stays below api.MaxImageLayers after any
+// number of commits.
 const flattenAt = 64
 
-// commitTries limits the calls of Retry.
+// commitTries is how many times Retry calls its callback at most.
 const commitTries = 3
 
 // Agents fetches files from the live attempts of tasks; see relay.Saves. Each reader has a layer that is compressed
@@ -34,7 +34,7 @@ type Committer struct {
 	Agents Agents
 }
 
-// Retry calls save again if it fails because a part of its image has gone with another image meanwhile.
+// Retry calls save, and calls it again if a blob that the new image needs was deleted together with another image in the meantime.
 func Retry(save func() error) (err error) {
 	for range commitTries {
 		if err = save(); !errors.Is(err, state.ErrLayersMissing) {
@@ -55,8 +55,8 @@ func (c *Committer) Save(ctx context.Context, t *task.Task) (task.StoredImage, e
 	return c.Store(ctx, t, base, changes)
 }
 
-// Store stores the files of a running task as an image of its owner, which expires unless it gets a name or a task. The image
-// does not depend on the registry or the node from which the task has its own. Service.Ready must have been called.
+// Store stores the files of a running task as an image of its owner. The image expires unless it is given a name or a task uses it. It does
+// not depend on the registry or the node that supplied the task's base image. Service.Ready must have been called.
 func (c *Committer) Store(ctx context.Context, t *task.Task, base *ecsv1.SavedBase, changes io.Reader) (stored task.StoredImage, err error) {
 	image, err := configFor(t, base)
 	if err != nil {
@@ -90,13 +90,13 @@ func configFor(t *task.Task, base *ecsv1.SavedBase) (image config, err error) {
 	return image, nil
 }
 
-// layersBelow returns stored layers with the files of the task's image. If the image's own cannot be used, it stores one
-// layer with all its files, which later commits of the owner share.
+// layersBelow returns the digests of stored layers that hold the task's base image. If that image has no stored layers that can be reused,
+// layersBelow stores all its files as one flattened layer, which the owner's later commits share.
 func (c *Committer) layersBelow(ctx context.Context, t *task.Task, base *ecsv1.SavedBase, top string) ([]string, error) {
 	if base.GetIncluded() {
 		return nil, nil
 	}
-	// The digest of that layer's content is not known before it has been fetched, so it is stored under this one.
+	// The flattened layer's real digest is unknown until it is fetched, so its key is derived from the base's id and platform.
 	flat := []string{digestOf([]byte("all files of " + base.GetId() + " for " + base.GetPlatform()))}
 	all := c.Images.state.Snapshot().Images()
 	if own := all.Blob(t.Owner, t.Spec.Stored.Digest); own != nil && hasRoomFor(all.Layers(own), all.Blob(t.Owner, top)) {
@@ -120,8 +120,8 @@ func (c *Committer) layersBelow(ctx context.Context, t *task.Task, base *ecsv1.S
 	return flat, err
 }
 
-// hasRoomFor reports whether another layer fits on top of these. Files that were replaced or deleted count as long as
-// their layers are kept, so merging the layers also helps against the limit on the size. top may be nil.
+// hasRoomFor reports whether the layer top, which may be nil, can be added within the limits on layer count and image size. Replaced and
+// deleted files count as long as their layers are kept, so flattening helps with the size limit too.
 func hasRoomFor(layers []*state.Blob, top *state.Blob) bool {
 	var unpacked int64
 	for _, l := range layers {

@@ -13,8 +13,8 @@ import (
 	"ecs/proto/api"
 )
 
-// config is the part of an OCI image configuration that reaches the agents. It is always encoded anew, so an engine
-// cannot read other layers from it than this node has checked, for example from a member that appears twice.
+// config is the part of an OCI image configuration that reaches the agents. It is always re-encoded, so that a container engine sees exactly
+// the layers that this node has validated, even if the original JSON had, for example, a duplicate key.
 type config struct {
 	OS           string    `json:"os"`
 	Architecture string    `json:"architecture"`

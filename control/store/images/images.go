@@ -1,8 +1,8 @@
 // Package images keeps the images of callers in the object store. On any control node, a Service stores what callers
 // push, a Committer makes images from the files of running tasks, and a Server sends images to agents.
 //
-// An image consists of blobs: its layers and its configuration. Each is in the store before the state has its digest, and
-// one log entry then gives the name to the new image. So a name means the old image or the whole new one, whatever fails.
+// An image consists of blobs: its layers and its configuration. Each blob is stored before the state records its digest, and a single log
+// entry then points the name at the new image. So after any failure, a name refers to either the old or the complete new image.
 package images
 
 import (
@@ -70,7 +70,7 @@ func (s *Service) Plan(ctx context.Context, owner string, r api.PushRequest) (pl
 	return plan, err
 }
 
-// PutLayer stores a layer that is compressed with gzip, unless its tar has another digest.
+// PutLayer stores a gzip-compressed layer. It fails if the uncompressed tar does not match the digest.
 func (s *Service) PutLayer(ctx context.Context, owner, digest string, content io.Reader) error {
 	_, err := s.blobs.putLayer(ctx, owner, content, func(actual string) (string, error) {
 		if actual != digest {
@@ -81,7 +81,7 @@ func (s *Service) PutLayer(ctx context.Context, owner, digest string, content io
 	return err
 }
 
-// Store stores the configuration of an image whose layers the owner has, and gives it the name n. n needs no Digest.
+// Store stores the configuration of an image whose layers the owner has already uploaded, and names the image. It ignores n.Digest.
 func (s *Service) Store(ctx context.Context, n state.ImageName, configuration []byte) (_ api.StoredImage, err error) {
 	if n.Digest, err = s.putConfig(ctx, n.Owner, configuration); err != nil {
 		return api.StoredImage{}, err
@@ -135,7 +135,7 @@ func (s *Service) putConfig(ctx context.Context, owner string, configuration []b
 	})
 }
 
-// Describe returns a named image as callers see it. all must have the image.
+// Describe returns the API representation of a named image. The image must exist in the given state.Images.
 func Describe(all state.Images, n *state.ImageName) api.StoredImage {
 	image := all.Blob(n.Owner, n.Digest)
 	v := api.StoredImage{Name: n.Name, Digest: n.Digest, Owner: n.Owner, Platform: image.Platform, Layers: len(image.Layers),

@@ -14,8 +14,8 @@ func awaitTurn(ctx context.Context, pool *shares.Pool, owner string) bool {
 	return pool.Await(ctx, owner, 1) == nil
 }
 
-// pacedCopy is both ends of a copy that unpacks each piece after it has written it. It holds one of the cores only
-// from a write to the next call, so that neither a slow caller nor a slow store keeps one from other uploads.
+// pacedCopy is the reader and the writer of a copy that decompresses each chunk after writing it. It holds a slot of the CPU pool only from
+// the end of a Write to the next call, so that a slow client or a slow store does not block other uploads.
 type pacedCopy struct {
 	ctx   context.Context
 	cores *shares.Pool
@@ -52,7 +52,7 @@ func (c *pacedCopy) release() {
 	}
 }
 
-// limitedWriter fails with refusal when it gets more than room bytes.
+// limitedWriter accepts a limited number of bytes, and then fails with the error in its field refusal.
 type limitedWriter struct {
 	to      io.Writer
 	room    int64

@@ -64,7 +64,7 @@ func (s *Server) Read(q *ecsv1.BlobRequest, out grpc.ServerStreamingServer[ecsv1
 	return err
 }
 
-// read passes a layer or a configuration to take, and returns the state in which it has found it.
+// read passes a layer or a configuration to the callback in chunks, and returns the state snapshot in which it found the blob.
 func (s *Server) read(ctx context.Context, id string, offset int64, isConfig bool, take func([]byte) error) (state.Images, error) {
 	all, err := s.stateWith(ctx, id)
 	if err != nil {
@@ -95,8 +95,8 @@ func (s *Server) Existing(ctx context.Context, q *ecsv1.BlobIDs) (*ecsv1.BlobIDs
 	return &ecsv1.BlobIDs{Ids: slices.DeleteFunc(q.GetIds(), func(id string) bool { return all.BlobByID(id) == nil })}, nil
 }
 
-// stateWith checks that the caller is an agent, and returns a state that has those of the blobs that exist. This node
-// may lag behind the leader, from which the agent has the ids.
+// stateWith checks that the caller is an agent, and returns a state that is recent enough to contain each given blob that exists. The agent
+// got the ids from the leader, and this node may lag behind the leader.
 func (s *Server) stateWith(ctx context.Context, ids ...string) (state.Images, error) {
 	all := s.state.Snapshot().Images()
 	if peer, err := s.peer(ctx); err != nil || peer.Role != pki.RoleAgent {

@@ -48,8 +48,8 @@ func (s *Service) PutUpload(ctx context.Context, owner, name string, content io.
 	}, put)
 }
 
-// ReadUpload passes the tar of an upload to convert, and what that writes to use. Unpacking and convert take turns
-// with other owners for this node's cores, whereas use may wait for as long as it likes.
+// ReadUpload streams the tar of an upload through the callback convert, and passes the result to the callback use. Decompression and
+// conversion share this node's cores fairly with other owners. The second callback holds no core, so it may block indefinitely.
 func (s *Service) ReadUpload(ctx context.Context, owner, name string, convert func(to io.Writer, tar io.Reader) error, use func(io.Reader) error) error {
 	b := s.state.Snapshot().Images().Blob(owner, uploadDigest(name))
 	if b == nil {
@@ -87,7 +87,7 @@ func (c pacedReads) Read(p []byte) (int, error) {
 	return n, cmp.Or(err, c.hold())
 }
 
-// pipe runs write and read at the same time, and returns the error of read. read gets the error of write from its reader.
+// pipe runs two callbacks concurrently, joined by an io.Pipe, and returns the reader's error. The writer's error arrives through Read.
 func pipe(write func(io.Writer) error, read func(io.Reader) error) error {
 	from, to := io.Pipe()
 	var writer sync.WaitGroup

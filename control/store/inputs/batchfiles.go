@@ -15,16 +15,16 @@ const (
 	// readsAtOnce is how many items of one batch get their files from the store at the same time. Each
 	// takes a connection and a buffer.
 	readsAtOnce = 64
-	// turnWithin is how long a call to an agent waits for its turn. An attempt gives up after a minute of
-	// silence, which begins again with each call.
+	// turnWithin is how long a call to an agent waits for one of the readsAtOnce slots. An attempt gives up after a minute without data, but
+	// each new call restarts that timer.
 	turnWithin = 20 * time.Second
 )
 
 var errNoTurn = errors.New("other items of the batch are getting their files")
 
-// batchFiles are the files for the items of a running batch. Each item gets those of the batch, then its own, and then
-// those that retries have added. No caller sends them to an item, so its agent is called even while the store is down.
-// That keeps the attempt waiting, where one item after the other would fail.
+// batchFiles are the files for the items of a running batch. Each item gets the batch's shared files, then its per-item files, and then the
+// files that retries have added. No client sends files to an item directly, so the item's agent is called even while the store is down. The
+// calls keep the attempt waiting; without them, one item after another would fail.
 type batchFiles struct {
 	keeper   *Keeper
 	batch    *state.Batch
@@ -73,7 +73,7 @@ func (f *batchFiles) offer(ctx context.Context, item task.ID, shared io.Reader, 
 	return send(queued)
 }
 
-// queuedReader takes a turn at its first Read, so that an attempt that waits for its image needs none.
+// queuedReader acquires the semaphore only at its first Read, so that an attempt holds no slot while it waits for its image.
 type queuedReader struct {
 	ctx     context.Context
 	from    io.Reader

@@ -13,9 +13,9 @@ import (
 	"ecs/internal/task"
 )
 
-// KeepForItems stores one tar for each item of a batch, from the index first on, as one bundle. It skips the tars
-// of items that have their files already. ctx is as for Begin. The errors are those of tars and of Upload.Commit,
-// or a *task.Error if the tars do not fit the items.
+// KeepForItems stores the tars of consecutive batch items as one bundle. The parameter first is the index of the first tar's item. Items
+// that already have their files are skipped. ctx is as for Begin. An error comes from the iterator or is as for Upload.Commit, or is a
+// *task.Error if the tars do not match the items.
 func (k *Keeper) KeepForItems(ctx context.Context, b *state.Batch, first int, tars iter.Seq2[io.Reader, error]) error {
 	bundle := task.Bundle{First: b.ItemFilesStored()}
 	if first > bundle.First {

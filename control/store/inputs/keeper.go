@@ -1,6 +1,5 @@
-// Package inputs keeps the files that callers send for tasks and batches, and gives them to each
-// attempt. On any control node, a Keeper writes them to the object store. On the leader, a Sender
-// does for the attempts what a caller would do otherwise.
+// Package inputs keeps the files that callers send for tasks and batches, and gives them to each attempt. On any control node, a Keeper
+// writes the files to the object store. On the leader, a Sender delivers them to the attempts, so that the caller need not.
 package inputs
 
 import (
@@ -53,8 +52,8 @@ func (k *Keeper) Begin(ctx context.Context, of *task.Task) *Upload {
 	return &Upload{keeper: k, ctx: ctx, of: of.ID, name: name, stream: k.store.Begin(ctx, of.Owner, of.ID, name)}
 }
 
-// KeepForBatch stores what tar has as the files of a batch. It stops early if the batch no longer waits
-// for them. ctx is as for Begin, and the errors are those of tar and of Upload.Commit.
+// KeepForBatch stores a tar as the shared files of a batch. It stops early if the batch no longer waits for files. ctx is as for Begin, and
+// an error comes from the reader or from Upload.Commit.
 func (k *Keeper) KeepForBatch(ctx context.Context, b *state.Batch, tar io.Reader) error {
 	u := k.Begin(ctx, b.Template)
 	defer u.Close()
@@ -68,7 +67,7 @@ func (k *Keeper) KeepForBatch(ctx context.Context, b *state.Batch, tar io.Reader
 	return err
 }
 
-// add copies a tar into the upload for a batch. It fails with state.ErrFilesNotAwaited as soon as wanted is false for the batch.
+// add copies a tar into the upload for a batch. It fails with state.ErrFilesNotAwaited as soon as the callback returns false.
 func (u *Upload) add(tar io.Reader, wanted func(*state.Batch) bool) error {
 	for {
 		if b := u.keeper.log.Snapshot().Batch(u.of); b == nil || !wanted(b) {
@@ -86,8 +85,8 @@ func (u *Upload) Write(p []byte) (int, error) {
 	return len(p), nil
 }
 
-// Commit returns nil when the store has the tar, or that of an earlier upload, and the state says so. The
-// error is state.ErrFilesNotAwaited, or one of objects.Upload.Finish or of the log.
+// Commit finishes the upload and records it in the state. It also returns nil if an earlier upload has already supplied the files. The error
+// is state.ErrFilesNotAwaited, or comes from objects.Upload.Finish or Log.Change.
 func (u *Upload) Commit() error {
 	files := task.StoredFiles{Name: u.name, Bytes: u.stream.Size()}
 	if err := u.record(state.NoteStoredFiles{Of: u.of, Files: files}); err != nil {

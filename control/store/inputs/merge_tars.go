@@ -27,11 +27,11 @@ type joined struct {
 	rest    []io.Reader      // the tars that have not been begun
 	plain   io.LimitedReader // the current tar; the limit is for all of them together
 	in      *tar.Reader      // nil: between two tars
-	head    bytes.Buffer     // what comes before the next content
-	content bool             // in is at the content of a file
+	head    bytes.Buffer     // headers and padding to emit before the next file content
+	content bool             // the tar reader is positioned in the content of a file
 	padding int64            // how many zeros must follow that content
 	entries int
-	err     error // what follows head
+	err     error // returned once the buffer head is empty
 }
 
 func join(ctx context.Context, tars ...io.Reader) io.Reader {

@@ -11,15 +11,14 @@ import (
 	"ecs/internal/wait"
 )
 
-// After each look at the state, the Sender rests for restFactor times as long as the look took, and for
-// at most longestRest.
+// After each scan of the state, the Sender sleeps for restFactor times the scan's duration, but for at most longestRest.
 const (
 	restFactor  = 9
 	longestRest = time.Second
 )
 
-// firstStartsWithin is how long the first attempt of a task is left alone. It has got its files from the
-// caller, and needs them again only if its agent restarts before the program does.
+// firstStartsWithin is how long the Sender waits before it offers files to a task's first attempt. That attempt gets its files from the
+// caller, and needs them again only if its agent restarts before the program starts.
 const firstStartsWithin = 5 * time.Second
 
 // Agents sends a tar to the live attempt of a task, unless a caller does so; see relay.Relay.
@@ -42,8 +41,8 @@ type Sender struct {
 	agents  Agents
 
 	sources map[task.ID]*batchFiles // of the running batches
-	// jobs are the transfers by attempt, and the copies by the ID of their batch. Each look at the state
-	// moves those that are still needed out of former.
+	// jobs holds the transfers, keyed by attempt, and the copies, keyed by batch ID. former holds the jobs of the previous scan. Each scan
+	// moves the entries that are still needed from former to jobs, and cancels the rest.
 	jobs, former map[task.AttemptID]context.CancelFunc
 	running      sync.WaitGroup
 }
@@ -53,7 +52,7 @@ func NewSender(keeper *Keeper, batches Batches, agents Agents) *Sender {
 	return &Sender{keeper: keeper, batches: batches, agents: agents}
 }
 
-// Run sends files until ctx ends. Tasks without such files never wake it.
+// Run sends files until ctx ends. Tasks without stored files never wake it.
 func (s *Sender) Run(ctx context.Context) error {
 	defer s.running.Wait()
 	ctx, cancel := context.WithCancel(ctx)

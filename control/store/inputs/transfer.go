@@ -18,11 +18,11 @@ type unreadable struct{ error }
 
 func (u unreadable) Unwrap() error { return u.error }
 
-// source calls send with a reader of the tar for one attempt, unless it knows that this can't be read now.
+// A source calls send with a reader of the tar for one attempt. If it knows that the tar can't be read now, it fails instead.
 type source func(ctx context.Context, send func(io.Reader) error) error
 
-// send tries until the attempt has its files or ctx ends. It goes on after a caller has taken over,
-// because that one may break off.
+// send retries until the attempt has its files or ctx ends. It keeps trying while a client sends the files itself, because the client may
+// disconnect.
 func (s *Sender) send(ctx context.Context, t *task.Task, from source) {
 	// The first try often arrives before the assignment, so the first pause is short.
 	backoff := wait.Backoff{First: 5 * time.Millisecond, Longest: 5 * time.Second}
@@ -41,7 +41,7 @@ func (s *Sender) send(ctx context.Context, t *task.Task, from source) {
 	}
 }
 
-// copy gives a retry the files of the batch that it repeats, whose folder may be deleted earlier.
+// copy copies the files of a batch to the batch that retries it, because the original's folder may be deleted first.
 func (s *Sender) copy(ctx context.Context, b *state.Batch) {
 	backoff := wait.Backoff{First: time.Second, Longest: 30 * time.Second}
 	for {
@@ -59,8 +59,8 @@ func (s *Sender) copy(ctx context.Context, b *state.Batch) {
 	}
 }
 
-// gaveUp ends an item or its whole batch if no further try can succeed, and reports whether it has. An item with
-// files of its own fails alone, because those of the others may be right.
+// gaveUp ends an item or its whole batch if the error is permanent, and reports whether it did. In a batch with per-item files only the item
+// fails, because the other items' files may be fine.
 func (s *Sender) gaveUp(ctx context.Context, item *task.Task, err error) bool {
 	why := lasting(err)
 	if b := s.keeper.log.Snapshot().Batch(item.Batch); why == "" || b == nil || b.ItemFilesOf == "" || errors.Is(err, objects.ErrNoStore) {
@@ -77,7 +77,7 @@ func (s *Sender) cancelled(ctx context.Context, batch task.ID, err error) bool {
 	return why != "" && s.batches.Cancel(ctx, batch, "the batch was cancelled because "+why) == nil
 }
 
-// lasting explains an error that every further try would meet too. It returns "" for other errors.
+// lasting returns the explanation of a permanent error, or "" if a retry may succeed.
 func lasting(err error) string {
 	switch refused, _ := errors.AsType[*task.Error](err); {
 	case refused != nil && refused.Code == task.CodeBadRequest:
@@ -101,7 +101,7 @@ func (k *Keeper) stored(of *task.Task) stored {
 	return stored{folder: folder, StoredFiles: *of.StoredFiles}
 }
 
-// read calls use with a reader of the tar, which makes no request before it is read.
+// read passes a reader of the tar to the callback. The reader sends no request to the store before its first Read.
 func (s stored) read(ctx context.Context, use func(*storedReader) error) error {
 	return s.readRange(ctx, 0, s.Bytes, use)
 }
@@ -130,8 +130,8 @@ func (r *storedReader) Read(p []byte) (int, error) {
 	return n, err
 }
 
-// taskFiles are the stored files for one attempt of a task. A call to an older agent displaces a caller who
-// sends them again, so it is made only if the store works.
+// taskFiles are the stored files for one attempt of a task. On an older agent, offering them interrupts a client that is resending the
+// files, so they are offered only after a test read from the store has succeeded.
 type taskFiles struct {
 	stored
 	doubtful int64 // the offset at which the store last failed, at first 0

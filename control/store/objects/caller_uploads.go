@@ -16,8 +16,8 @@ import (
 const (
 	// allMemory is the memory that the uploads of all owners share on this node.
 	allMemory = 256 << 20
-	// firstRoom is the memory with which an upload begins. It doubles up to smallRoom, and then becomes the
-	// size of an object at once. So the uploads that wait for memory hold little, and the others can end.
+	// An upload's buffer starts at firstRoom bytes, doubles up to smallRoom, and then grows to a whole object in one step. So uploads that wait
+	// for memory hold little of it, and the other uploads can finish.
 	firstRoom, smallRoom = 64 << 10, 512 << 10
 	// memoryWithin is how long an upload waits for others to free their memory.
 	memoryWithin = 10 * time.Second
@@ -79,8 +79,8 @@ func (u *Upload) Write(p []byte) (n int, err error) {
 	return n, u.err
 }
 
-// ReadOnce adds the result of one Read to the stream, without a copy, and reports whether the reader has ended.
-// The error is that of the reader or one of Write.
+// ReadOnce calls Read once, directly into the upload's buffer, and reports whether the reader has reached EOF. An error comes from the
+// reader, or is as for Write.
 func (u *Upload) ReadOnce(from io.Reader) (done bool, err error) {
 	room := u.room()
 	if u.err != nil {
@@ -93,7 +93,7 @@ func (u *Upload) ReadOnce(from io.Reader) (done bool, err error) {
 	return false, err
 }
 
-// room returns the unused end of part, which is empty only after an error.
+// room returns the free space at the end of u.part. The result is empty only after an error.
 func (u *Upload) room() []byte {
 	switch {
 	case u.err != nil:
@@ -143,7 +143,7 @@ func (u *Upload) flush() {
 	u.part = u.part[:0]
 }
 
-// Finish waits until the store has the whole stream. The error is ErrEmpty or one of Write.
+// Finish waits until the store has the whole stream. It fails with ErrEmpty, or with the same errors as Write.
 func (u *Upload) Finish() error {
 	if u.err != nil || u.Size() == 0 {
 		return cmp.Or(u.err, ErrEmpty)

@@ -29,7 +29,7 @@ func (s *Store) CheckChange(ctx context.Context, url string) error {
 
 func (s *Store) checkChange(ctx context.Context, from, to *setting) error {
 	unusable := checkCandidate(ctx, to, s.snapshot())
-	// For an empty directory, the results that it lacks give the better remedy.
+	// If only the cluster's directory is missing, continue: an error about the missing results gives the operator better advice.
 	if unusable != nil && !errors.Is(unusable, objectstore.ErrNoDirectory) || from.store != nil && from.url == to.url {
 		return unusable
 	}
@@ -99,7 +99,7 @@ func checkIdle(sn *state.Snapshot) error {
 	return nil
 }
 
-// checkBundle is checkMoved for a bundle of records, and for the streams that these refer to.
+// checkBundle calls checkMoved for a bundle of records, and for the streams that the records refer to.
 func (s *Store) checkBundle(ctx context.Context, from, to *setting, sn *state.Snapshot, b *state.Batch, m state.MovedResults) error {
 	if err := checkMoved(ctx, from, to, sn, storedStream{b.ID(), m.Name, m.Bytes}); err != nil || !m.HasObjects || to.store == nil {
 		return err

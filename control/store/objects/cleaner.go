@@ -62,7 +62,7 @@ func (c *Cleaner) Applied(sn *state.Snapshot) {
 	}
 }
 
-// take returns the queue and empties it. Later records are queued only while leading.
+// take returns the queue and empties it. The argument sets whether Applied adds to the queue from now on.
 func (c *Cleaner) take(leading bool) []task.ID {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -166,8 +166,8 @@ func (c *Cleaner) knows(id task.ID) bool {
 	return b != nil
 }
 
-// deleteItems deletes the folders of a deleted batch's items, whose names begin with prefix. The state has
-// not listed those whose records had moved to the store.
+// deleteItems finds the folders of a deleted batch's items by their prefix, and deletes them. It lists the store, because Snapshot.Forgotten
+// omits the items whose records had moved to the store.
 func (c *Cleaner) deleteItems(ctx context.Context, store objectstore.Store, prefix task.ID) error {
 	var ids []task.ID
 	for name, err := range (limited{store}).List(ctx, dirOf(c.state.Snapshot())) {

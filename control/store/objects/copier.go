@@ -40,8 +40,8 @@ type Agents interface {
 // ErrPartlyDamaged is the error of a Fetch that has met a damaged block.
 var ErrPartlyDamaged = errors.New("a part of the output is damaged on its agent")
 
-// Copier copies results to the store that their agents could not upload. It also copies those of
-// agents that are too old to upload, and those from before the cluster had a store.
+// Copier copies results from agents to the object store: results whose upload has failed, results on agents that are too old to upload, and
+// results from before the cluster had a store.
 type Copier struct {
 	store   *Store
 	monitor *Monitor
@@ -101,8 +101,8 @@ func (c *Copier) Run(ctx context.Context) error {
 	}
 }
 
-// find counts the results that wait, and returns those that are due. The oldest comes first, because a
-// full spool drops it first.
+// find counts the results that are only on an agent, and returns the tasks that are due for a copy. The oldest task comes first, because an
+// agent with a full spool drops the oldest result first.
 func (c *Copier) find() (due []task.ID) {
 	sn, waiting, retries := c.state.Snapshot(), 0, make(map[task.ID]retry)
 	for t := range sn.Spooled() {
@@ -125,7 +125,7 @@ func (c *Copier) find() (due []task.ID) {
 	return due
 }
 
-// copy copies one result, and records that.
+// copy copies one result to the store, and records the outcome.
 func (c *Copier) copy(ctx context.Context, at *setting, id task.ID) {
 	t := c.state.Snapshot().Task(id)
 	if t == nil {
@@ -140,7 +140,7 @@ func (c *Copier) copy(ctx context.Context, at *setting, id task.ID) {
 		return
 	}
 	if errors.Is(err, ErrPartlyDamaged) {
-		c.retries[id] = retry{at: time.Now().Add(task.MaxRetention)} // that is never
+		c.retries[id] = retry{at: time.Now().Add(task.MaxRetention)} // in effect, never
 		log.Warn("a result stays on its agent, where its intact parts can be read", "err", err)
 		return
 	}
@@ -182,8 +182,7 @@ func (c *Copier) copyStreams(ctx context.Context, at *setting, t *task.Task, log
 	return nil
 }
 
-// holderIsThere reports whether the agent with a result is in the cluster. One that is not may return
-// with its spool.
+// holderIsThere reports whether the agent that holds a result is in the cluster. An absent agent may still return with its spool.
 func (c *Copier) holderIsThere(t *task.Task) bool {
 	holder := c.state.Snapshot().Node(t.Result.Holder())
 	return holder != nil && holder.Status != task.Lost && holder.Status != task.Left

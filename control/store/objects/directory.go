@@ -11,8 +11,8 @@ import (
 	"ecs/internal/wait"
 )
 
-// In a shared directory, the cluster's own directory shows every node that the share is mounted. So it is
-// made only once, and by one node. Otherwise a node without the mount would make it on its own disk.
+// If the store is a shared file system, the cluster's directory in it proves to each node that the share is mounted. So only one node
+// creates the directory, and only once. Otherwise a node without the mount would create it on its local disk.
 
 const (
 	// leaderWithin is how long another node waits for the leader to make the directory, and lookEvery how
@@ -21,8 +21,8 @@ const (
 	lookEvery    = 100 * time.Millisecond
 )
 
-// preparedNote is what the state says once the directory exists. It includes the cluster, because a copy
-// has the notes of its original.
+// preparedNote returns the value of StoreNotes.Prepared that means that the directory exists. The value includes the cluster's ID, because a
+// cluster that was restored as a copy inherits the notes of the original.
 func preparedNote(at *setting, sn *state.Snapshot) string { return sn.Cluster() + " " + at.url }
 
 // isNew reports whether the cluster's directory is missing only because it has never been made.
@@ -36,12 +36,12 @@ func isNew(ctx context.Context, at *setting, sn *state.Snapshot) bool {
 	return true
 }
 
-// hasDirectory asks for an object that does not exist, because the error shows what is missing.
+// hasDirectory reports whether a cluster's directory exists. It reads a nonexistent object, whose error tells the two cases apart.
 func hasDirectory(ctx context.Context, store objectstore.Store, cluster string) bool {
 	return errors.Is(compare(ctx, store, cluster+"/"+objectstore.NewName(testObject), []byte{0}), objectstore.ErrNotFound)
 }
 
-// checkInside checks a store as an agent uses it, which never makes the cluster's directory.
+// checkInside tests a store in the way that an agent uses it, so it never creates the cluster's directory.
 func checkInside(ctx context.Context, store objectstore.Store, sn *state.Snapshot) error {
 	err := check(ctx, store, dirOf(sn)+objectstore.NewName(testObject)+"/"+testObject)
 	if errors.Is(err, objectstore.ErrNoDirectory) {
@@ -50,7 +50,7 @@ func checkInside(ctx context.Context, store objectstore.Store, sn *state.Snapsho
 	return err
 }
 
-// checkOrPrepare checks a store. In one that is new to the cluster, the leader makes the directory.
+// checkOrPrepare tests a store. If the store is new to the cluster, the leader creates the cluster's directory in it.
 func checkOrPrepare(ctx context.Context, at *setting, s State) error {
 	err := checkInside(ctx, at.store, s.Snapshot())
 	if !errors.Is(err, objectstore.ErrNoDirectory) || s.Sync(ctx) != nil {

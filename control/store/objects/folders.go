@@ -27,8 +27,8 @@ func folderIn(store objectstore.Store, sn *state.Snapshot, id task.ID) objectsto
 	return objectstore.Folder{Store: store, Path: dirOf(sn) + string(id)}
 }
 
-// inherited is the store as a copy of a cluster sees it. What the copy's directory lacks is read from that
-// of the original. No other method knows that directory, so the copy cannot change it.
+// inherited is the store of a cluster that was restored as a copy. Read falls back to the original cluster's directory for objects that the
+// copy lacks. No other method uses that directory, so the copy cannot change it.
 type inherited struct {
 	objectstore.Store
 	own, original string
@@ -42,7 +42,7 @@ func (s inherited) Read(ctx context.Context, name string, offset, length int64) 
 	}
 	content, err := s.Store.Read(ctx, s.original+strings.TrimPrefix(name, s.own), offset, length)
 	if absent(err) {
-		return nil, ownErr // the own directory shows whether the store is mounted
+		return nil, ownErr // the copy's directory shows whether the store is mounted
 	}
 	return content, err
 }

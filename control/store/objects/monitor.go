@@ -22,7 +22,7 @@ const (
 	recheckEvery = 2 * time.Second
 	// checkWithin limits one check.
 	checkWithin = 10 * time.Second
-	// testObject is the kind of the objects that checks write.
+	// testObject is the name prefix of the objects that checks write.
 	testObject = "test"
 )
 
@@ -34,7 +34,7 @@ type Monitor struct {
 	log   *slog.Logger
 
 	mu      sync.Mutex
-	checked *setting // which problem is about
+	checked *setting // the store that the field problem refers to
 	problem error
 }
 
@@ -53,8 +53,8 @@ func (m *Monitor) Problem() error {
 	return m.problem
 }
 
-// Run checks the store until ctx ends. It checks a new one at once, because agents cannot write to a
-// shared directory before that.
+// Run checks the store until ctx ends. It checks a newly configured store at once, because agents cannot write to a shared file system until
+// the first check has created the cluster's directory.
 func (m *Monitor) Run(ctx context.Context) error {
 	for {
 		at, err := m.store.awaitEnabled(ctx)
@@ -81,7 +81,7 @@ func (m *Monitor) Check(ctx context.Context) error {
 	defer cancel()
 	err := checkOrPrepare(within, at, m.state)
 	if ctx.Err() != nil {
-		return ctx.Err() // that says nothing about the store
+		return ctx.Err() // a cancelled check says nothing about the store
 	}
 	m.report(at, err)
 	if err != nil {

@@ -49,7 +49,7 @@ type Store struct {
 	snapshot func() *state.Snapshot
 	uploader *objectstore.Uploader
 	memory   *shares.Pool // for the buffers of uploads
-	// parts are spare buffers for whole objects. The page faults of a new one cost more than filling it.
+	// parts holds spare buffers for whole objects. The page faults of a new buffer cost more than filling it.
 	parts sync.Pool
 
 	mu        sync.Mutex
@@ -57,7 +57,7 @@ type Store struct {
 	maxResult int64
 }
 
-// NewStore returns the Store of the cluster whose state snapshot returns.
+// NewStore returns a Store. The callback returns the cluster's current state.
 func NewStore(cfg Config, snapshot func() *state.Snapshot) *Store {
 	return &Store{cfg: cfg, snapshot: snapshot, uploader: objectstore.NewUploader(), setting: cfg.open(cfg.URL), maxResult: cfg.MaxResult,
 		memory: shares.NewPool(allMemory), parts: sync.Pool{New: func() any { return new(wholePart) }}}
@@ -102,7 +102,7 @@ func (s *Store) usable(at *setting) bool {
 // awaitEnabled waits until the Store is enabled, or ctx ends. Once it is configured it polls, because a
 // snapshot cannot be watched for the cluster's identity or its log version.
 func (s *Store) awaitEnabled(ctx context.Context) (*setting, error) {
-	for ctx.Err() == nil { // which is also the error of the waits
+	for ctx.Err() == nil { // the waits below fail only with ctx.Err()
 		switch at := s.current(); {
 		case s.usable(at):
 			return at, nil

@@ -17,9 +17,9 @@ import (
 	ecsv1 "ecs/proto/ecs/v1"
 )
 
-// The records of finished items are stored in bundles; see state.MovedResults. An entry is the message Task, whose
-// spec has only what differs from that of the batch. It is encrypted, because it has the item's arguments and
-// variables, and because agents can write to some stores. Stored data depends on this format.
+// The records of finished items are stored in bundles; see state.MovedResults. Each entry is a protobuf Task whose spec holds only the
+// differences from the batch's spec. Entries are encrypted, because they contain the item's arguments and variables, and because agents can
+// write to some stores. Stored data depends on this format.
 
 // A RecordReader reads ahead, twice as much with each request, from firstWindow to largestWindow bytes.
 const firstWindow, largestWindow = 32 << 10, 512 << 10
@@ -39,7 +39,7 @@ type RecordWriter struct {
 	bundle    task.Bundle
 }
 
-// WriteRecords begins a bundle for a batch's records, from an index of its Ends on.
+// WriteRecords begins a bundle of a batch's records. The bundle starts with the item at b.Ends[first].
 func (s *Store) WriteRecords(ctx context.Context, b *state.Batch, first int) (*RecordWriter, error) {
 	at := s.current()
 	if !s.usable(at) {
@@ -49,7 +49,7 @@ func (s *Store) WriteRecords(ctx context.Context, b *state.Batch, first int) (*R
 	for _, variable := range b.Template.Spec.Env {
 		w.sharedEnv[variable] = true
 	}
-	// The buffer is not taken from the owner's share, whose uploads could otherwise delay the results of all batches.
+	// The buffer is not charged to the batch's owner, or that owner's uploads could delay the results of all batches.
 	w.to = s.uploader.Writer(ctx, "", folderIn(at.store, s.snapshot(), b.ID()), w.bundle.Name, 0)
 	return w, nil
 }
@@ -124,7 +124,7 @@ func IsLost(err error) bool {
 	return errors.Is(err, objectstore.ErrNotFound) || errors.Is(err, objectstore.ErrDamaged)
 }
 
-// Has reports whether the bundle is the one for an index of the batch's Ends. r may be nil.
+// Has reports whether the bundle covers the given index into Batch.Ends. r may be nil.
 func (r *RecordReader) Has(end int) bool {
 	return r != nil && r.bundle.First <= end && end < r.bundle.End()
 }

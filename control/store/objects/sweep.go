@@ -12,9 +12,8 @@ import (
 	"ecs/internal/task"
 )
 
-// AwaitsSweep reports whether the cluster keeps the objects that it does not know, because it was restored
-// or recovered and no operator has called for a sweep since. They may be the results of tasks that are newer
-// than the backup, and a cluster that knows them may still run.
+// AwaitsSweep reports whether the deletion of unknown objects is on hold, because the cluster was restored or recovered and no operator has
+// requested a sweep since. Such objects may be results that are newer than the backup, and the cluster that wrote them may still be running.
 func (s *Store) AwaitsSweep() bool { return s.Enabled() && awaitsSweep(s.snapshot()) }
 
 func awaitsSweep(sn *state.Snapshot) bool {
@@ -27,8 +26,8 @@ func (c *Cleaner) Unknown(ctx context.Context) (int, error) {
 	return len(unknown), err
 }
 
-// Sweep deletes those folders for an operator, and returns their number. It also lets the leader delete
-// such folders from now on. Any control node can do it, and it can be repeated.
+// Sweep deletes the folders that Unknown counts, at an operator's request, and returns their number. It also lets the leader delete such
+// folders from now on. It works on any control node, and can be repeated.
 func (c *Cleaner) Sweep(ctx context.Context) (int, error) {
 	if sn := c.state.Snapshot(); c.store.AwaitsSweep() && sn.CopyOf() == "" && !hasAgents(sn) {
 		return 0, &task.Error{Code: task.CodeStale, Message: "no agent has joined this cluster since it was restored, so the earlier cluster may still run " +
@@ -60,12 +59,12 @@ func hasAgents(sn *state.Snapshot) bool {
 	return false
 }
 
-// recoveryMark begins the name of an object that a restored or recovered cluster leaves in its directory.
-// The rest is the id of its recovery, and these sort by time. Control nodes from before, which return with
-// their old data, would otherwise delete all newer results before gossip tells them of the recovery.
+// recoveryMark is the name prefix of a marker object that a restored or recovered cluster writes to its directory. The recovery ID follows,
+// and such IDs sort by time. Without the marker, control nodes that return with data from before the recovery would delete all newer results
+// before gossip tells them of the recovery.
 const recoveryMark = "recovery-"
 
-// markRecovery writes that object, unless it exists or the cluster was never recovered.
+// markRecovery writes the marker object (see recoveryMark), unless it exists, or the cluster is a copy or was never recovered.
 func markRecovery(ctx context.Context, store objectstore.Store, sn *state.Snapshot) error {
 	if sn.Recovery() == "" || sn.CopyOf() != "" {
 		return nil

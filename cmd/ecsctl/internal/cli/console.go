@@ -43,7 +43,7 @@ func (c *Console) Done(text string) error {
 type checkedWriter struct {
 	name   string
 	to     io.Writer
-	status *statusLine // nil unless the stream shares a terminal with one
+	status *statusLine // nil unless the stream shares a terminal with the status line
 	failed atomic.Pointer[writeError]
 }
 

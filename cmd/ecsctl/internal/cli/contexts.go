@@ -34,8 +34,8 @@ type Context struct {
 	Unknown map[string]any `yaml:",inline"`
 }
 
-// checkSpelling returns an error if a setting that the context lacks seems to be misspelt. Without its
-// endpoints, the context's key would go to the default address.
+// checkSpelling returns an error if an unknown setting looks like a misspelling of a setting that the context lacks. With "endpoints"
+// misspelt, the context's key would be sent to the default address.
 func (c Context) checkSpelling() error {
 	for _, typed := range slices.Sorted(maps.Keys(c.Unknown)) {
 		lacks := map[string]bool{"endpoints": len(c.Endpoints) == 0, "key": c.Key == "", "secret": c.Secret == "", "credentials": c.Credentials == "", "ca_cert": c.CACert == ""}
@@ -55,8 +55,8 @@ type Contexts struct {
 	Contexts map[string]Context `yaml:"contexts"`
 }
 
-// contextsPath returns the path of that file, or "" if the user has no directory for settings.
-// Relative paths in the variables are ignored, as the XDG specification demands.
+// contextsPath returns the path of contexts.yaml, or "" if the user has no configuration directory. Relative paths in the environment
+// variables are ignored, as the XDG specification demands.
 func contextsPath(vars Vars) string {
 	dir := vars.Get("XDG_CONFIG_HOME")
 	switch {
@@ -75,7 +75,7 @@ func contextsPath(vars Vars) string {
 // ReadContexts reads the user's contexts. Without a file there are none.
 func ReadContexts(vars Vars) (*Contexts, error) {
 	f, path := new(Contexts), contextsPath(vars)
-	data, err := os.ReadFile(path) // "" does not exist
+	data, err := os.ReadFile(path) // an empty path gives fs.ErrNotExist
 	if err == nil {
 		err = textfile.WithoutValues(yaml.Unmarshal(data, f))
 	}
@@ -88,8 +88,7 @@ func ReadContexts(vars Vars) (*Contexts, error) {
 	return f, nil
 }
 
-// ChangeContexts reads the contexts, calls change, and saves them unless that fails. Only the
-// user can read the file.
+// ChangeContexts reads the contexts, passes them to the callback, and saves them if it succeeds. Only the user can read the file.
 func ChangeContexts(vars Vars, change func(*Contexts) error) error {
 	path := contextsPath(vars)
 	if path == "" {
@@ -122,7 +121,7 @@ func ChangeContexts(vars Vars, change func(*Contexts) error) error {
 	return nil
 }
 
-// Remove removes a context. If it was the current one, the one before it becomes current again.
+// Remove removes a context. If that context was current, the context named in its field Before becomes current again.
 func (f *Contexts) Remove(name string) {
 	before := f.Contexts[name].Before
 	delete(f.Contexts, name)

@@ -41,8 +41,8 @@ func (v Vars) Pick(flag, name, otherwise string) string {
 	return cmp.Or(flag, v.Get(name), otherwise)
 }
 
-// Call completes a command that works with the cluster: it connects, calls do, and closes the
-// client. Flags that should be checked before it connects belong in the command's PreRunE.
+// Call sets the RunE of a command that works with the cluster. RunE creates a client, runs the callback, and closes the client. Flag checks
+// that should come before connecting belong in the command's PreRunE.
 func Call(e *Env, c *cobra.Command, do func(ctx context.Context, client *api.Client, args []string) error) *cobra.Command {
 	c.RunE = func(c *cobra.Command, args []string) error {
 		client, err := e.Target.Client(api.WithWaitNotice(e.Console.SayWaiting))

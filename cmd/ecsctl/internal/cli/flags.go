@@ -11,7 +11,7 @@ import (
 	"github.com/spf13/pflag"
 )
 
-// Group returns a command that only has subcommands. It shows the first example of the first one.
+// Group returns a command that only has subcommands. Its help shows the first example of its first subcommand.
 func Group(use, short string, commands ...*cobra.Command) *cobra.Command {
 	c := &cobra.Command{Use: use, Short: short, Args: NoArgs,
 		RunE: func(c *cobra.Command, _ []string) error {
@@ -30,7 +30,7 @@ func NoArgs(c *cobra.Command, args []string) error {
 	return nil
 }
 
-// AtLeastOne requires one or more arguments; what describes them.
+// AtLeastOne requires one or more arguments. The given text describes them in the usage error.
 func AtLeastOne(what string) cobra.PositionalArgs {
 	return func(c *cobra.Command, args []string) error {
 		if len(args) == 0 {
@@ -40,7 +40,7 @@ func AtLeastOne(what string) cobra.PositionalArgs {
 	}
 }
 
-// ExactlyOne requires one argument; what describes it.
+// ExactlyOne requires one argument. The given text describes it in the usage error.
 func ExactlyOne(what string) cobra.PositionalArgs {
 	return func(c *cobra.Command, args []string) error {
 		if len(args) != 1 {
@@ -54,7 +54,7 @@ func ExactlyOne(what string) cobra.PositionalArgs {
 // flags of docker and kubectl take.
 type duration struct{ value *time.Duration }
 
-// Duration returns a flag's value that stores a duration in value.
+// Duration returns a pflag.Value that parses a duration, or a number of seconds, into the given variable.
 func Duration(value *time.Duration) pflag.Value { return duration{value} }
 
 // String implements pflag.Value.

@@ -8,7 +8,7 @@ import (
 	"ecs/proto/api"
 )
 
-// StoredName returns the name under which an image of Docker runs in the cluster, which leaves out its registry.
+// StoredName returns the name under which a local Docker image is stored in the cluster. The name omits the image's registry.
 func StoredName(local string) (string, error) {
 	named, err := reference.ParseNormalizedNamed(local)
 	if err != nil { // the text is not shown, because it may contain a password
@@ -25,7 +25,7 @@ func StoredName(local string) (string, error) {
 	return api.StoredImagePrefix + path + ":" + tagged.Tag(), nil
 }
 
-// StoredImages returns all pages of the caller's stored images, or of those that owner selects.
+// StoredImages fetches all pages of the list of stored images. An empty owner selects the caller's images.
 func StoredImages(ctx context.Context, client *api.Client, owner string) (*api.StoredImageList, error) {
 	all := &api.StoredImageList{Images: []api.StoredImage{}}
 	for {

@@ -34,7 +34,7 @@ func NewInterrupts(signals <-chan os.Signal, unguard func()) *Interrupts {
 	return &Interrupts{signals: signals, unguard: unguard}
 }
 
-// watch handles signals until stop is called, which returns the first one, or 0.
+// watch handles signals until the returned function is called. That function returns the first signal received, or 0.
 func (i *Interrupts) watch(cancel context.CancelCauseFunc) (stop func() syscall.Signal) {
 	ended := make(chan struct{})
 	var watching sync.WaitGroup
@@ -73,7 +73,7 @@ func (i *Interrupts) handle(s os.Signal, cancel context.CancelCauseFunc) bool {
 		i.received, _ = s.(syscall.Signal)
 	}
 	if i.diverted == nil {
-		cancel(ErrInterrupted) // under the lock, so that the caller of divert sees it
+		cancel(ErrInterrupted) // under the lock, so that the caller of Divert sees the cancellation
 		return true
 	}
 	select {
@@ -83,14 +83,14 @@ func (i *Interrupts) handle(s os.Signal, cancel context.CancelCauseFunc) bool {
 	return false
 }
 
-// Divert sends signals to a channel instead of cancelling the command; nil ends that.
+// Divert sends signals to a channel instead of cancelling the command. Divert(nil) restores the default.
 func (i *Interrupts) Divert(to chan os.Signal) {
 	i.mu.Lock()
 	defer i.mu.Unlock()
 	i.diverted = to
 }
 
-// Forget has the command end as if there had been no signal so far.
+// Forget discards the signals received so far, so that they do not affect the exit status.
 func (i *Interrupts) Forget() {
 	i.mu.Lock()
 	defer i.mu.Unlock()

@@ -10,7 +10,7 @@ import (
 	"ecs/proto/api"
 )
 
-// usualPatience is how long the client repeats a call by itself.
+// usualPatience is how long api.Client keeps retrying a call before it returns an error.
 const usualPatience = 20 * time.Second
 
 // Outage lets a command wait for work that survives an outage of the control nodes.
@@ -22,7 +22,7 @@ type Outage struct {
 	giveUp, tried time.Time
 }
 
-// Over tells that the cluster has answered.
+// Over records that the cluster has answered, which ends the outage.
 func (o *Outage) Over() { o.giveUp = time.Time{} }
 
 // Outlast is called with the error of a call. It reports whether the call should be repeated, and then pauses before it returns.
@@ -30,7 +30,7 @@ func (o *Outage) Outlast(ctx context.Context, err error) bool {
 	if refusal, answered := errors.AsType[*api.Problem](err); answered && refusal.Status < http.StatusBadGateway || o.Lasts <= usualPatience || ctx.Err() != nil {
 		return false
 	}
-	// After a call that has taken so long, the cluster was back in between, and the work is just silent.
+	// If the call lasted this long, the cluster was back for a while and the work merely sent nothing, so this is a new outage.
 	if o.giveUp.IsZero() || time.Since(o.tried) > 3*usualPatience {
 		o.giveUp = time.Now().Add(o.Lasts)
 		o.Say("the cluster does not answer; %s can go on without it for %s, so this command keeps trying: %s", o.Work, api.Duration(o.Lasts), Printable(err.Error()))

@@ -61,7 +61,7 @@ func (p Program) Run(e *Env, args []string) (status int, fatal syscall.Signal) {
 	c, err := root.ExecuteContextC(ctx)
 	received := stopWatching()
 	if err == nil && stdout.err() != nil {
-		if err = stdout.err(); c.CommandPath() == "ecsctl run" { // the status 1 would look like the program's
+		if err = stdout.err(); c.CommandPath() == "ecsctl run" { // the status 1 could be mistaken for the status of the task's program
 			err = Exit(ExitService, err)
 		}
 	}
@@ -100,8 +100,8 @@ func report(e *Env, err error, interrupted, readerGone bool) int {
 // Root builds the command ecsctl with all commands below it.
 func (p Program) Root(e *Env) *cobra.Command { return p.rootFor(e, nil) }
 
-// rootFor leaves out what args cannot reach, because building it would delay every command: if the
-// first argument names a command, the later commands and the completions are not needed.
+// rootFor builds only as much of the command tree as the arguments need, because building all of it would delay every command. If the first
+// argument names a command, the commands after it and the completions are left out.
 func (p Program) rootFor(e *Env, args []string) *cobra.Command {
 	root := &cobra.Command{
 		Use:           "ecsctl",

@@ -29,8 +29,8 @@ type unknownName struct {
 
 func (u *unknownName) Unwrap() error { return u.error }
 
-// UnknownName marks err as an error about a name that does not exist. Its message is followed by
-// lists, which says where to find the existing names.
+// UnknownName marks err as an error about a name that does not exist. The second argument is a hint, such as ListsTasks, that is printed
+// after the message and says where to find the existing names.
 func UnknownName(err error, lists string) error { return &unknownName{err, lists} }
 
 // IsUnknownRoute reports whether the cluster has answered that it has no route for a request.
@@ -39,7 +39,7 @@ func IsUnknownRoute(err error) bool {
 	return ok && p.Code == api.CodeNotFound && strings.HasPrefix(p.Detail, "there is no such path")
 }
 
-// IsUnknownMember reports whether the cluster has refused a member of a request because it is too old for it.
+// IsUnknownMember reports whether the cluster has refused a JSON member of a request because the cluster is too old to know it.
 func IsUnknownMember(f api.Fault) bool { return strings.HasPrefix(f.Detail, "is not a known member") }
 
 // WithListHint is UnknownName if the cluster answered "not found", and otherwise returns err.
@@ -68,8 +68,7 @@ func (t *Target) Remedy(err error) string {
 	return "\n(this is the cluster of the context " + t.contextName + ": " + advice + ")"
 }
 
-// Remedy returns what a person can do about an error, without duplicates if it consists
-// of several.
+// Remedy returns advice on what the user can do about an error. For joined errors, each piece of advice appears only once.
 func Remedy(err error) string {
 	joined, ok := err.(interface{ Unwrap() []error })
 	if !ok {

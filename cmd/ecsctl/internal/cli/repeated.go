@@ -7,8 +7,8 @@ import (
 	"github.com/spf13/pflag"
 )
 
-// warnOfRepeatedFiles makes each flag below c that takes one file or directory say so if it gets another. The
-// last one still wins, because aliases and scripts rely on that.
+// warnOfRepeatedFiles makes each single-valued file or directory flag of c and its subcommands warn if it is repeated with a different
+// value. The last value still wins, because aliases and scripts rely on that.
 func warnOfRepeatedFiles(console *Console, c *cobra.Command) {
 	watch := func(f *pflag.Flag) {
 		_, watched := f.Value.(oneFile)
@@ -29,7 +29,7 @@ type oneFile struct {
 	console *Console
 }
 
-// Set implements pflag.Value. The warning leaves out the values, in case one is a secret instead of its file.
+// Set implements pflag.Value. The warning omits the values, in case the user has passed a secret instead of a file name.
 func (v oneFile) Set(name string) error {
 	if v.flag.Changed && name != v.String() {
 		v.console.Say("warning: --%s takes one value, so only the last one is used", v.flag.Name)

@@ -24,7 +24,7 @@ type Target struct {
 
 	vars        Vars
 	contextFlag string
-	contextName string  // the name of context; empty if no context is used
+	contextName string  // the name of the loaded context; empty if no context is used
 	context     Context // set by useContext
 }
 

@@ -12,8 +12,8 @@ import (
 	"ecs/internal/text/textfile"
 )
 
-// Read returns the variables in the files, each as NAME=value. A line with a name alone takes its
-// value from here. Errors give the number of a line but never its text, which may be a secret.
+// Read returns the variables in the files, each as NAME=value. A line with only a name takes its value from the given environment. Errors
+// give the number of a line but never its text, which may be a secret.
 func Read(paths []string, here cli.Vars) (vars []string, err error) {
 	files := reader{here: here}
 	for _, path := range paths {
@@ -68,8 +68,7 @@ func (e *reader) parse(text string) (faults []error) {
 	return faults
 }
 
-// withUnixLines replaces the line ends of Windows, and those of old Macs in a file that has
-// no others.
+// withUnixLines converts CRLF line endings to LF. In a text without any LF, it converts the CR line endings of old Macs.
 func withUnixLines(text string) string {
 	if !strings.Contains(text, "\n") {
 		return strings.ReplaceAll(text, "\r", "\n")
@@ -115,8 +114,8 @@ func (e *reader) lookup(name string) (string, bool) {
 	return e.here(name)
 }
 
-// WithValues completes each variable that is only a name with its value from here, even an empty
-// one. It leaves out names that are not set there.
+// WithValues turns each bare NAME into NAME=value, with the value from the given environment, even if that value is empty. It drops names
+// that are not set.
 func WithValues(vars []string, here cli.Vars) []string {
 	var out []string
 	for _, v := range vars {

@@ -164,10 +164,10 @@ func (x *export) reference() error {
 	} else if x.text != "" && x.before("{([0123456789@*#?$!-") {
 		return errShellOnly
 	}
-	if strings.HasPrefix(x.text, "\\\n") && shellName().MatchString(x.text[2:]) { // the name would go on there
+	if strings.HasPrefix(x.text, "\\\n") && shellName().MatchString(x.text[2:]) { // a shell would continue the name on the next line
 		return errShellOnly
 	}
-	if x.value.WriteString(value); x.value.Len() > task.MaxArgBytes { // each line can double it
+	if x.value.WriteString(value); x.value.Len() > task.MaxArgBytes { // each line can double the value's size
 		return errors.New("the value is larger than a variable may be")
 	}
 	return nil

@@ -20,7 +20,7 @@ import (
 // maxLinks is how many links are followed for one path, as by Linux.
 const maxLinks = 40
 
-// The entries of an archive may take maxIndex bytes of memory. Each takes entrySize and its names.
+// The entries of an archive may take maxIndex bytes of memory. Each entry counts as entrySize plus the length of its names.
 const (
 	maxIndex  = 1 << 30
 	entrySize = 400
@@ -47,9 +47,9 @@ type entry struct {
 
 // content is the content of a regular file.
 type content struct {
-	index int // of the entry that it follows in the tar
+	index int // the index of the tar entry that carries the content
 	size  int64
-	held  bool // data has it; otherwise only the targets that have asked for it do
+	held  bool // the content is in the field data; otherwise it went only to the targets that asked for it
 	data  []byte
 }
 
@@ -98,8 +98,8 @@ func absolute(dir, name string) (string, error) {
 	return path.Join(dir, clean), nil
 }
 
-// linked gives a hard link the content of its file, so that it can be copied without that file. A
-// second name of a symbolic link becomes a symbolic link.
+// linked gives a hard link the content of its target, so that it can be copied without the target. A hard link to a symbolic link becomes a
+// symbolic link.
 func (a *Archive) linked(e entry) entry {
 	i, found := a.byName[e.Linkname]
 	if !found {
@@ -193,7 +193,7 @@ func (a *Archive) resolve(p string) string {
 // Within reports whether the absolute and clean path p is dir or is inside it.
 func Within(p, dir string) bool { return dir == "/" || strings.HasPrefix(p+"/", dir+"/") }
 
-// below returns a path relative to the directory top that it is within; "." for that itself.
+// below returns p relative to the directory top, which must contain it. It returns "." if the two are equal.
 func below(p, top string) string { return path.Join(".", strings.TrimPrefix(p, top)) }
 
 var errKind = errors.New("it is not a file, directory or link")

@@ -54,14 +54,14 @@ func namesDirectory(dest string) bool {
 	return last == "" || last == "."
 }
 
-// mayBeOfATask reports whether dest is a symbolic link to something beside it, which an earlier copy
-// into the directory around it may have created. A dest that ends with a separator is never a link.
+// mayBeOfATask reports whether dest is a symbolic link whose target stays within dest's parent directory. An earlier copy from a task may
+// have created such a link. A dest that ends with a separator is never a link.
 func mayBeOfATask(dest string) bool {
 	target, err := os.Readlink(dest)
 	return err == nil && filepath.IsLocal(target)
 }
 
-// refuseLink keeps the program of one task from deciding where the files of the next one go.
+// refuseLink refuses a destination for which mayBeOfATask is true, so that one task cannot decide where the next task's files go.
 func refuseLink(dest string) error {
 	if !mayBeOfATask(dest) {
 		return nil

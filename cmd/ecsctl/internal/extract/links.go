@@ -12,15 +12,15 @@ import (
 	"strings"
 )
 
-// ErrLeadsOut is in the error of CopyTo if a link was not created because of its target.
+// ErrLeadsOut is wrapped in the error of CopyTo if a link was skipped because it may point outside the copied files.
 var ErrLeadsOut = errors.New("may lead out of the copied files")
 
 func leadsOut(e entry) error {
 	return fmt.Errorf("it is a symbolic link to %q, which %w", e.Linkname, ErrLeadsOut)
 }
 
-// symlink creates a link that leads to one of the copied files. Any other link is an error, unless
-// the same one is there already, as when a directory comes back to where it was sent from.
+// symlink creates a link that points to one of the copied files. Any other link is an error, unless an identical link already exists, as
+// when a directory is copied back to where it was sent from.
 func (t *tree) symlink(to string, e entry) error {
 	if there, err := t.root.Readlink(to); err == nil && filepath.ToSlash(there) == e.Linkname {
 		return setLinkTime(t.root.Name()+"/"+to, e.ModTime)
@@ -47,8 +47,8 @@ func (s *Selection) localTarget(e entry) (target string, inside bool) {
 		leadsTo = "/"
 	}
 	for step := range strings.SplitSeq(e.Linkname, "/") {
-		// After a name that is a link, now or after a later copy, ".." can lead anywhere. The
-		// link's own directory is real, and so is each directory of the tar.
+		// ".." can lead anywhere if it follows a path element that is a symbolic link, or that a later copy turns into one. So it is allowed only
+		// after known directories: those that contain this link, and those in the tar.
 		if step == ".." && !Within(dir, leadsTo) && !s.archive.hasDirectory(leadsTo) {
 			return "", false
 		}
@@ -70,8 +70,8 @@ func (a *Archive) hasDirectory(p string) bool {
 	return found && a.entries[i].Typeflag == tar.TypeDir
 }
 
-// removeLinksThatLeadOut removes the new links that lead out through a link of the user. That is known
-// only after all entries, because one of them may replace the user's link.
+// removeLinksThatLeadOut removes the new links that escape the destination through a link that the user already had. It runs after all
+// entries have been written, because an entry may replace the user's link.
 func (t *tree) removeLinksThatLeadOut() {
 	for _, e := range t.links {
 		if to := t.local(e.Name); t.escapes(to) {
@@ -97,7 +97,7 @@ func (t *tree) escapes(link string) bool {
 			real = next
 			continue
 		}
-		target, err := os.Readlink(t.root.Name() + "/" + next) // the directories above it are real ones
+		target, err := os.Readlink(t.root.Name() + "/" + next) // none of its parent directories is a link
 		switch {
 		case errors.Is(err, fs.ErrNotExist):
 			return false

@@ -28,8 +28,8 @@ func possibleOnWindows(p string) bool {
 	})
 }
 
-// mayIgnoreCase says whether claim checks anything. On Linux it would mistake two hard links
-// whose names differ in case for one file. It is a variable for tests.
+// mayIgnoreCase enables the check in tree.claim. It is false on Linux, where the check would mistake two hard links whose names differ in
+// case for a collision. It is a variable for tests.
 var mayIgnoreCase = runtime.GOOS != "linux"
 
 // claim returns an error if an entry would replace an earlier one with another name. The usual file

@@ -13,8 +13,8 @@ import (
 	"sync"
 )
 
-// inMemory is how many bytes of its files an archive holds. The others go to their targets as they
-// arrive. It is a variable for tests.
+// inMemory is how many bytes of file content an archive keeps in memory. Files that do not fit go to their targets as they arrive. It is a
+// variable for tests.
 var inMemory int64 = 64 << 20
 
 const blockSize = 256 << 10
@@ -34,9 +34,9 @@ type Source struct {
 // Unknown is a value of Source.Size.
 const Unknown = -1
 
-// Receive reads a tar once. Large files of the targets are put beside their destinations, under
-// temporary names, so no file is replaced before the whole tar was checked. A stream can't wait for
-// that if the tar is large, but it gets its end only from CopyTo. The caller closes the archive.
+// Receive reads a tar once. It stages large files beside their destinations under temporary names, so no file is replaced before the whole
+// tar has been checked. If the tar is large, a stream target gets data before that, but its last bytes are held back until CopyTo. The
+// caller closes the archive.
 func Receive(ctx context.Context, source Source, targets ...*Target) (*Archive, error) {
 	a := &Archive{source: source, targets: targets, byName: make(map[string]int), placed: make(map[string]int), room: maxIndex, memory: inMemory}
 	var whole []io.Writer
@@ -47,7 +47,7 @@ func Receive(ctx context.Context, source Source, targets ...*Target) (*Archive, 
 		switch {
 		case t.isWholeTar():
 			whole = append(whole, t.stream)
-		case t.stream != nil && streaming: // two streams may have the same reader, so it has to wait for its turn
+		case t.stream != nil && streaming: // two streams may have the same reader, so later streams wait for CopyTo
 		case source.Size == Unknown || source.Size > inMemory:
 			early, streaming = append(early, t), streaming || t.stream != nil
 		}
@@ -77,7 +77,7 @@ func (a *Archive) Close() {
 	}
 }
 
-// read calls each for the entries of the tar while that arrives, and copies the whole tar to raw.
+// read passes each entry of the tar to the callback as it arrives, and also copies the whole tar to the given writer.
 func (s Source) read(ctx context.Context, raw io.Writer, each func(*tar.Header, io.Reader) error) error {
 	ctx, stop := context.WithCancel(ctx)
 	from, to := io.Pipe()
@@ -142,9 +142,8 @@ func offer(e entry, content io.Reader, block []byte, targets []*Target) (err err
 	return err
 }
 
-// complete gives a target the entries of the selection that it has not got from Receive. That reads
-// the tar again only if the selection was reached through a symbolic link, has a hard link to a large
-// file outside of it, or goes to a stream that is not the first.
+// complete gives a target the selected entries that Receive has not delivered. It reads the tar again only if the selection was reached
+// through a symbolic link, has a hard link to a large file outside the selection, or goes to a second stream target.
 func (s *Selection) complete(ctx context.Context, t *Target) error {
 	t.real = s.Path
 	block, targets := make([]byte, blockSize), []*Target{t}

@@ -11,9 +11,8 @@ import (
 	"strconv"
 )
 
-// stage keeps the files for a destination until the whole tar was checked. It is a directory on the
-// destination's file system, so that a file is written once and then renamed. The files are named by
-// their indexes, so the task has no say in that.
+// stage keeps the files for a destination until the whole tar has been checked. It is a directory on the destination's file system, so that
+// a file is written once and then renamed. The files are named by index, so the task cannot choose their names.
 type stage struct {
 	dest string
 	dir  string       // empty until the first file
@@ -44,7 +43,7 @@ func (s *stage) create() (err error) {
 		}
 	}
 	if s.dir, err = os.MkdirTemp(dir, temporaryPrefix); err != nil && dir == s.dest {
-		// The destination may be a read-only result of an earlier copy, which this one will make writable.
+		// The destination may be a read-only directory from an earlier copy, which this copy makes writable only later.
 		if beside, failed := os.MkdirTemp(filepath.Join(dir, ".."), temporaryPrefix); failed == nil {
 			s.dir, err = beside, nil
 		}
@@ -81,8 +80,8 @@ func (s *stage) put(e entry, root *os.Root, name string) error {
 	return file.Close()
 }
 
-// move renames a file to a name below root. That fails if another file system is mounted there. It
-// takes two steps, because only root's own methods guarantee that a path stays inside of it.
+// move renames a staged file to a name below root, and returns false if it cannot, as when another file system is mounted there. It renames
+// twice, because only the methods of os.Root guarantee that a path stays inside root.
 func (s *stage) move(e entry, root *os.Root, name string) bool {
 	step := temporaryPrefix + rand.Text()
 	if os.Rename(s.name(e), root.Name()+"/"+step) != nil {
@@ -91,7 +90,7 @@ func (s *stage) move(e entry, root *os.Root, name string) bool {
 	if root.Rename(step, name) == nil {
 		return true
 	}
-	_ = os.Rename(root.Name()+"/"+step, s.name(e)) // otherwise put finds that the file is gone
+	_ = os.Rename(root.Name()+"/"+step, s.name(e)) // if this fails too, stage.put reports the missing file
 	return false
 }
 

@@ -17,8 +17,8 @@ type Target struct {
 	From string
 	// To is a local path.
 	To string
-	// Tar, if it is set, replaces To. It gets a tar whose names begin with the last element of From, as
-	// docker cp writes it, or for "/" the original one. The symbolic links are as the program has left them.
+	// Tar, if set, is used instead of To. It receives a tar whose names begin with the last element of From, as with docker cp. If From is "/",
+	// it receives the original tar. Symbolic links are passed on as the task's program has left them.
 	Tar io.Writer
 	// Arrived, if it is set, gets the clean local path of each entry that was copied, or was the same already.
 	Arrived func(local string)
@@ -32,7 +32,7 @@ type Target struct {
 
 // receiver takes the entries for a target.
 type receiver interface {
-	// accept returns where the content of an entry at or below the path top goes, or nil if it is not needed.
+	// accept returns the writer for an entry's content, or nil if the content is not needed. top is the path that is being copied.
 	accept(e entry, top string) (io.WriteCloser, error)
 	// close ends the receiver, which may be incomplete. It can be called again.
 	close() error
@@ -66,8 +66,8 @@ func (t *Target) expects(e entry) bool {
 	return e.Typeflag != tar.TypeLink || t.got[e.content.index]
 }
 
-// CopyTo completes a target of Receive, whose From was selected. Missing directories above its
-// destination are created.
+// CopyTo finishes the copy to a target. The target must have been passed to Receive, and s must be the result of Select(t.From). Missing
+// parent directories of the destination are created.
 //
 // A file gets the name of the destination, or goes into it if that is a directory or ends with a
 // separator. A directory goes into the destination under its own name, or with contentOnly becomes the
@@ -125,7 +125,7 @@ func (h *heldBack) flush() error {
 	return err
 }
 
-// staysOpen is a writer that outlives the content of one entry.
+// staysOpen is a writer whose Close does nothing, so that it can be used after the entry has ended.
 type staysOpen struct{ io.Writer }
 
 // Close implements io.Closer.

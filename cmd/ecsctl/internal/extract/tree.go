@@ -17,7 +17,7 @@ import (
 	"syscall"
 )
 
-// maxNamed is how many files that were not copied an error names.
+// maxNamed limits how many failed files are named in an error.
 const maxNamed = 5
 
 // temporaryPrefix begins the names of the files and directories that exist only during a copy.
@@ -38,7 +38,7 @@ type tree struct {
 
 	real        map[string]bool   // directories below root that are known not to be links
 	files       map[string]string // where each regular file was written, by its first name in the tar
-	claimed     map[string]string // the first file or link with each name, by that name in folded form
+	claimed     map[string]string // maps each case-folded name to the first local name that had this form
 	directories []entry           // their modes and times are set last
 	links       []entry           // the symbolic links that were created
 	failed      []error
@@ -59,7 +59,7 @@ func (t *tree) write(ctx context.Context) error {
 	if ctx.Err() != nil {
 		return context.Cause(ctx)
 	}
-	removed := t.stage.close() // first, because it changes the time of the directory around it
+	removed := t.stage.close() // first, because it changes the modification time of the stage's parent
 	for _, e := range slices.Backward(t.directories) {
 		t.note(e, t.setAttributes(t.local(e.Name), e))
 	}
@@ -171,7 +171,7 @@ func (t *tree) setAttributes(name string, e entry) error {
 		mode |= there.Mode()&(fs.ModeSetgid|fs.ModeSticky) | e.FileInfo().Mode()&fs.ModeSticky
 	}
 	err := t.root.Chtimes(name, e.ModTime, e.ModTime)
-	if err == nil && !onWindows { // there a mode could only make the file read-only, and the next copy fail
+	if err == nil && !onWindows { // on Windows, a mode could only make the file read-only, which would break the next copy
 		err = t.root.Chmod(name, mode)
 	}
 	if errors.Is(err, syscall.EPERM) {
@@ -197,7 +197,7 @@ func (t *tree) replace(to string, create func(name string) error) error {
 	return err
 }
 
-// file writes a regular file. A further name of it is a hard link, only ever to a file of this tar.
+// file writes a regular file. Further names of the same file become hard links, which only ever point to files from this tar.
 func (t *tree) file(to string, e entry) error {
 	if first := t.files[e.firstName()]; e.Typeflag == tar.TypeLink && first != "" {
 		return t.hardLink(first, to)
@@ -218,9 +218,8 @@ func (t *tree) file(to string, e entry) error {
 	return err
 }
 
-// unchanged reports whether the local file is the entry's, as when a directory comes back to where it
-// was sent from. It is then left alone, because the tar has times in whole seconds, and make
-// compares the fractions too.
+// unchanged reports whether the local file already equals the entry, as when a directory is copied back to where it was sent from. Such a
+// file is left alone, because the tar has times in whole seconds, and make(1) compares fractions of a second too.
 func (t *tree) unchanged(to string, e entry) bool {
 	there, err := t.root.Lstat(to)
 	return err == nil && there.Mode().IsRegular() && (onWindows || there.Mode() == fs.FileMode(e.Mode).Perm()) &&
@@ -250,7 +249,7 @@ func (t *tree) hardLink(first, to string) error {
 	if err != nil {
 		return err
 	}
-	if !old.Mode().IsRegular() { // a later entry has replaced it, and a link would lead elsewhere from here
+	if !old.Mode().IsRegular() { // a later entry has replaced the file, and a symbolic link would resolve differently from here
 		return errKind
 	}
 	if there, err := t.root.Lstat(to); err == nil && os.SameFile(old, there) {

@@ -35,7 +35,7 @@ func From(ctx context.Context, console *cli.Console, box *api.Sandbox, from, to 
 	}
 	show := console.Status
 	if to == asTar && cli.MayReachTerminal(console.Stdout) || extract.IsStream(to) {
-		show = progress.Hidden // it would mix with what the reader prints
+		show = progress.Hidden // the progress would mix with what the stream's reader prints
 	}
 	write := func(ctx context.Context, w io.Writer) error {
 		body, err := box.Pack(ctx, at, true)
@@ -170,8 +170,8 @@ func ownName(local string) string {
 // namesDirectory reports whether a path in a task can only be that of a directory.
 func namesDirectory(p string) bool { return strings.HasSuffix(p, "/") || strings.HasSuffix(p, "/.") }
 
-// withRemedy explains a difference from docker cp, which always has the rights of root. A download
-// that fails after its first byte has no reason, so it names the likely ones.
+// withRemedy adds advice to an error. For a denied access, it explains that the copy does not run as root, unlike docker cp. For a download
+// that fails after its first byte, the cause is unknown, so it lists the likely causes.
 func withRemedy(err error) error {
 	if errors.Is(err, errIncomplete) {
 		return fmt.Errorf("%w\n(the task's user may not read one of the files, a file has changed, or the connection broke; --user chooses another user)", err)

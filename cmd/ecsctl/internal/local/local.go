@@ -16,8 +16,8 @@ import (
 	"ecs/ops/usage"
 )
 
-// Command completes a command that needs Linux, and says so in its help. On other systems it has
-// the same flags, but fails with a message that ends in hint, which may be empty.
+// Command sets the RunE of a command that needs Linux, and mentions the requirement in the help. On other systems the command has the same
+// flags, but fails with a message that ends with the given hint, which may be empty.
 func Command(c *cobra.Command, hint string, run func(ctx context.Context, args []string) error) *cobra.Command {
 	c.Long = cmp.Or(c.Long, c.Short+".") + "\n\nThis command needs Linux."
 	c.RunE = func(c *cobra.Command, args []string) error {

@@ -38,7 +38,7 @@ func (p *Printer) restOf(ctx context.Context, t *api.Task, stream string, kept *
 	var err error
 	if lines >= 0 {
 		last := &lastLines{n: lines, at: endsAt}
-		if last.Write(end); !last.found() { // the lines begin before the end
+		if last.Write(end); !last.found() { // the lines begin before the tail that the record holds
 			last, err = p.findLines(ctx, t, stream, min(kept.Kept, endsAt), end, lines)
 		}
 		if err != nil {
@@ -73,8 +73,8 @@ func (p *Printer) restOf(ctx context.Context, t *api.Task, stream string, kept *
 	return p.writeAt(stream, endsAt, end)
 }
 
-// findLines finds the last n lines of the first bytes of a stream and the end that follows them. It
-// reads ever longer parts before that end, so that the last lines of a huge stream take no time.
+// findLines finds the last n lines of a stream that consists of the stored bytes up to the offset first, followed by the slice end. It
+// downloads growing suffixes of the stored bytes, so that finding the last lines of a huge stream is fast.
 func (p *Printer) findLines(ctx context.Context, t *api.Task, stream string, first int64, end []byte, n int) (*lastLines, error) {
 	for length := int64(recentBytes); ; length *= 8 {
 		from := max(0, first-length)
@@ -101,7 +101,7 @@ func (l *limited) Write(p []byte) (int, error) {
 	return len(p), err
 }
 
-// download copies what is kept of a stream from an offset. to is only for showing the progress.
+// download copies the stored part of a stream to w, starting at an offset. The end offset is used only to show the progress.
 func (p *Printer) download(ctx context.Context, w io.Writer, t *api.Task, stream string, from, to int64) error {
 	o := api.DownloadOptions{Offset: from}
 	if !t.InStore() {

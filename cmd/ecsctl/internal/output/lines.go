@@ -2,7 +2,7 @@ package output
 
 import "bytes"
 
-// recentBytes is how much of its end a lastLines keeps at least.
+// recentBytes is the minimum number of trailing bytes that a lastLines keeps.
 const recentBytes = 1 << 20
 
 // lastLines finds the last n lines of a text of any length that is written to it. The last line need
@@ -12,7 +12,7 @@ type lastLines struct {
 	at      int64   // the offset of the next byte
 	starts  []int64 // of the latest lines; at least n+1 of them, if there are as many
 	midLine bool
-	recent  []byte // the bytes before at
+	recent  []byte // the most recently written bytes
 }
 
 // Write implements io.Writer.

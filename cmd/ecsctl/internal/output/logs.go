@@ -12,12 +12,12 @@ import (
 	"ecs/proto/api"
 )
 
-// logsTimeout is how long logs waits for an agent that can't be reached. Unlike run, it can
-// simply be repeated.
+// logsTimeout is how long `ecsctl logs` waits for an unreachable agent. It is short because, unlike `ecsctl run`, the command can simply be
+// repeated.
 const logsTimeout = 3 * time.Second
 
-// Logs prints the last lines of a task's output, and with follow all later ones. If only is not
-// empty, it prints only that stream.
+// Logs prints the last lines of a task's output. If follow is set, it also prints all later output. The parameter only names the single
+// stream to print, or is empty for both streams.
 func (p *Printer) Logs(ctx context.Context, id, only string, lines int, follow bool) error {
 	if only != "" {
 		p.to = map[string]io.Writer{only: p.to[only]}

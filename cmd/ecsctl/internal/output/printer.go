@@ -65,7 +65,7 @@ func (p *Printer) EndOfStderr() string { return string(p.stderr) }
 // SkipTo makes a stream go on at a later offset, without a message.
 func (p *Printer) SkipTo(stream string, offset int64) { p.shown[stream] = offset }
 
-// Events prints the output in a task's events, and passes the other events to changed.
+// Events prints the output in a task's events. For every other event, it passes the updated task to the callback.
 func (p *Printer) Events(events iter.Seq2[api.Event, error], changed func(*api.Task)) error {
 	for e, err := range events {
 		if err != nil {
@@ -157,7 +157,7 @@ func (p *Printer) written(ctx context.Context, w io.Writer, task *api.Task, stre
 	return nil
 }
 
-// sameAttempt returns an error if the task's attempt has ended, so that further output may be of another one.
+// sameAttempt returns an error if the task's attempt has ended, because further output could then belong to another attempt.
 func (p *Printer) sameAttempt(ctx context.Context, task *api.Task) error {
 	now, err := p.client.Get(ctx, task.ID)
 	if err == nil && (now.LastAttempt() > max(1, task.LastAttempt()) || now.State == api.StatePending) {
@@ -194,9 +194,8 @@ func (p *Printer) SkipToPrompt(ctx context.Context, task *api.Task) (start attac
 // askWithin is how long FinalTask waits for a service that has just failed.
 const askWithin = 2 * time.Second
 
-// FinalTask returns the record of a task after its events have ended with the error ended, which may
-// be nil. The task may have finished in spite of an error, for example if only its output can't be
-// reached. If it has not, FinalTask returns that error.
+// FinalTask returns the record of a task after its event stream has ended. The last argument is the stream's error, or nil. The task may
+// have finished despite an error, for example if only its output is unreachable. If it has not, FinalTask returns the error.
 func (p *Printer) FinalTask(ctx context.Context, id string, ended error) (*api.Task, error) {
 	if ended == nil {
 		return p.client.Get(ctx, id)

@@ -1,8 +1,7 @@
 // Package pack makes the tar of the local files that a task gets.
 //
-// There is one tar, whatever its size and however it travels. It has the times, modes, empty
-// directories and links of the files. No link inside a directory is followed unless the caller
-// asks for that, because a cloned repository must not be able to send other files of the user.
+// The tar is the same whatever its size and however it is sent. It preserves times, modes, empty directories and links. Links inside a
+// directory are followed only if the caller asks, because a cloned repository must not be able to send the user's other files.
 package pack
 
 import (
@@ -34,7 +33,7 @@ type Files struct {
 	followLinks bool
 	all         []entry
 	single      map[string]string // the source of each destination for which a single file was named
-	replaced    []string          // the single files whose destination a later one has too
+	replaced    []string          // the single files that have the same destination as a later file
 }
 
 // entry is a file, directory or link.
@@ -66,7 +65,7 @@ func (s Source) String() string {
 	return fmt.Sprintf("%s:%s:%04o", s.Src, s.Dst, uint32(s.Mode))
 }
 
-// New returns no files yet. followLinks is as for Find.
+// New returns an empty set of files. followLinks is as for Find.
 func New(followLinks bool) *Files {
 	return &Files{followLinks: followLinks, single: make(map[string]string)}
 }
@@ -117,8 +116,7 @@ func Named(src, name string) (*Files, error) {
 // Len returns the number of files, directories and links.
 func (f *Files) Len() int { return len(f.all) }
 
-// IsPlain reports whether there are at most that many regular files, and nothing else except the
-// directories that contain them.
+// IsPlain reports whether there are at most the given number of regular files, and nothing else except their parent directories.
 func (f *Files) IsPlain(most int) bool {
 	for i, e := range f.all {
 		if e.info.IsDir() && i+1 < len(f.all) && strings.HasPrefix(f.all[i+1].dst, strings.TrimSuffix(e.dst, "/")+"/") {
@@ -187,7 +185,7 @@ func (f *Files) addDirectory(src, dst string, mode fs.FileMode) error {
 	})
 }
 
-// readLink completes the entry of the link dir/below.
+// readLink fills in the entry for a symbolic link. The parameter below is the link's path relative to dir.
 func (f *Files) readLink(e *entry, dir, below string) (err error) {
 	if e.link, err = os.Readlink(e.src); err != nil {
 		return err

@@ -16,19 +16,18 @@ import (
 const (
 	showAfter = 2 * time.Second
 	showEvery = 500 * time.Millisecond
-	// The rate is that of the last rateOver. A transfer that has stood still for as long says so instead.
+	// The rate is averaged over the last rateOver. A transfer without progress for that long is shown as stalled instead.
 	rateOver = 5 * time.Second
 )
 
-// Display replaces a line of text, and removes it if the text is empty. cli.Console.Status is one.
+// A Display replaces a status line with the text, or removes the line if the text is empty. cli.Console.Status is an example.
 type Display func(text string)
 
 // Hidden is the Display of a transfer whose progress must not be shown.
 func Hidden(string) {}
 
-// Copy calls transfer with a writer that passes everything on to w. If that takes more than two
-// seconds, it shows the progress until transfer has returned. what begins the line, as in "sending
-// files". total is the expected number of bytes, or 0 if that is unknown.
+// Copy calls transfer with a writer that forwards to w. After two seconds, it shows the progress until transfer returns. The parameter what
+// is the line's label, such as "sending files". total is the expected number of bytes, or 0 if unknown.
 func Copy(show Display, what string, total int64, w io.Writer, transfer func(io.Writer) error) error {
 	m := &meter{what: what, total: total, to: w}
 	ctx, stop := context.WithCancel(context.Background())
@@ -39,7 +38,7 @@ func Copy(show Display, what string, total int64, w io.Writer, transfer func(io.
 	return transfer(m)
 }
 
-// Upload returns write with the progress of Copy. Each call is another try, and begins at 0.
+// Upload wraps a write function so that it shows its progress as Copy does. Each call of the wrapper is a new try that starts at 0.
 func Upload(show Display, total int64, write func(io.Writer) error) func(io.Writer) error {
 	return func(w io.Writer) error { return Copy(show, "sending files", total, w, write) }
 }

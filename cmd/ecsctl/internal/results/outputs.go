@@ -67,9 +67,8 @@ func (o *Outputs) TakeStdout(console *cli.Console) {
 	}
 }
 
-// Fetch copies the outputs of a task that has ended, even if it failed, and says what is missing
-// and how to get the rest. ended is the result of run so far. Fetch returns it, but turns a
-// success into a failure if an output has not arrived.
+// Fetch copies the outputs of a task that has ended, even if it failed, and says what is missing and how to get the rest. The last argument
+// is the result of `ecsctl run` so far. Fetch returns it, but turns a success into a failure if an output has not arrived.
 func (o *Outputs) Fetch(ctx context.Context, console *cli.Console, client *api.Client, id string, ended error) error {
 	if exit, ok := errors.AsType[*cli.ExitError](ended); ok && exit.Err != nil || ended != nil && ctx.Err() != nil {
 		return ended // the task may still be running, or it never ran
@@ -103,7 +102,7 @@ func fetch(ctx context.Context, client *api.Client, id string, all []request, sh
 	return fetchFrom(ctx, client, task, all, show)
 }
 
-// Locals returns each LOCAL.
+// Locals returns the LOCAL part of each --output PATH:LOCAL.
 func (o *Outputs) Locals() (locals []string) {
 	for _, f := range o.requests {
 		if f.copies() {
@@ -120,8 +119,8 @@ func (o *Outputs) CopiesFrom(kept string) bool {
 	})
 }
 
-// CopyTo copies the outputs of one of many finished tasks to places, which replace those of Locals. It
-// returns an error unless all outputs were kept and have arrived. It calls arrived with the clean path of each copy.
+// CopyTo copies the outputs of one of many finished tasks. The given paths replace the destinations that Locals returns, in the same order.
+// It fails unless all outputs were kept and copied. The callback arrived receives the clean path of each copy.
 func (o *Outputs) CopyTo(ctx context.Context, client *api.Client, task *api.Task, places []string, arrived func(local string), show progress.Display) error {
 	all := slices.Clone(o.requests)
 	for i, f := range all {

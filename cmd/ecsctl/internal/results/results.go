@@ -33,8 +33,8 @@ type request struct {
 func (f request) copies() bool      { return f.to != "" }
 func (f request) wantsStdout() bool { return f.to == toStdout }
 
-// Copy copies a path from the outputs of a finished task to a local path, or with "-" as a tar to
-// stdout. An empty from means all outputs, and one that ends with "/." a directory's content.
+// Copy copies a path from the outputs of a finished task to a local path, or as a tar to stdout if the destination is "-". An empty source
+// path means all outputs, and a source path that ends with "/." means a directory's content.
 func Copy(ctx context.Context, console *cli.Console, client *api.Client, task *api.Task, from, to string) error {
 	switch {
 	case len(task.Spec.Outputs) == 0 && !task.Finished():
@@ -65,7 +65,7 @@ type files struct {
 // closes their archive.
 func download(ctx context.Context, client *api.Client, task *api.Task, all []request, show progress.Display) (*files, error) {
 	if task.Outputs == nil {
-		// The service knows why there are none.
+		// Request the outputs anyway, because the service's error says why there are none.
 		in, err := client.Outputs(ctx, task.ID, 0)
 		if err != nil {
 			return nil, err
@@ -84,7 +84,7 @@ func download(ctx context.Context, client *api.Client, task *api.Task, all []req
 			r.targets[i].Tar = f.stdout
 		}
 		if f.wantsStdout() && cli.MayReachTerminal(f.stdout) || extract.IsStream(f.to) {
-			show = progress.Hidden // it would mix with what the reader prints
+			show = progress.Hidden // the progress would mix with what the stream's reader prints
 		}
 		wanted = append(wanted, r.targets[i])
 	}
@@ -132,7 +132,7 @@ func notKept(t *api.Task, at string) (err error) {
 	// The task's record may not name every file that was left out: it lists only the first ones,
 	// shortens a long name to its end, and has no names for what came after the tar was full.
 	const longestHeader = 16 << 10
-	// The limits of a cluster without an object store are the lowest that apply if the store fails.
+	// If the object store has failed, the task's limits may have been as low as those of a cluster without a store.
 	limit := cmp.Or(int64(t.Spec.MaxOutputs), api.MaxOutputs)
 	allNamed := o.LeftOutCount > 0 && o.LeftOutCount == len(o.LeftOut) &&
 		o.Entries+o.LeftOutCount < api.MaxOutputEntries && o.Bytes < min(limit, api.MaxOutputs)-longestHeader
@@ -147,7 +147,7 @@ func notKept(t *api.Task, at string) (err error) {
 	return errors.Join(err, errors.New(incomplete))
 }
 
-// whyIncomplete names the limits of a task whose tar could have limit bytes.
+// whyIncomplete describes the limits on a task's outputs. limit is the maximum size of its tar in bytes.
 func whyIncomplete(t *api.Task, limit int64) string {
 	const most = "the task could leave at most %s as a tar and %d files"
 	if t.Stored == nil && limit <= api.MaxOutputs {

@@ -9,8 +9,8 @@ import (
 	"golang.org/x/term"
 )
 
-// AskLogin asks for a password without showing it, and before that for the user, unless one is given.
-// stdin must be a terminal. It is restored also if the context ends.
+// AskLogin prompts for a user name, unless one is given, and then for a password without echo. stdin must be a terminal. The terminal's mode
+// is restored even if ctx ends.
 func AskLogin(ctx context.Context, stdin io.Reader, screen io.Writer, given string) (user, password string, err error) {
 	restore, err := Of(stdin).MakeRaw()
 	if err != nil {

@@ -45,7 +45,7 @@ func readFile(ctx context.Context, file *os.File, p []byte) (int, error) {
 	return file.Read(p)
 }
 
-// fileHasInput reads nothing, because the file may be the script that runs this command.
+// fileHasInput checks for input without consuming any, because the file may be the script that runs this command.
 func fileHasInput(ctx context.Context, file *os.File) bool {
 	fionread := uint(0x4004667f) // package unix does not have it for macOS
 	if runtime.GOOS == "linux" {

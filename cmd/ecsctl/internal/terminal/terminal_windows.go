@@ -38,8 +38,8 @@ func (t *Terminal) Watch(ctx context.Context, group *sync.WaitGroup, resized, _ 
 	})
 }
 
-// readFile leaves the read behind when ctx ends, because Windows cannot wait for input of every
-// kind of file. The read ends with the process.
+// readFile reads in a goroutine, which it abandons when ctx ends, because Windows cannot poll every kind of file for input. The abandoned
+// read ends with the process.
 func readFile(ctx context.Context, file *os.File, p []byte) (int, error) {
 	piece, done := make([]byte, len(p)), make(chan error, 1)
 	go func() {

@@ -76,7 +76,7 @@ func rpcOptions() connect.HandlerOption {
 		connect.WithReadMaxBytes(e2b.MaxBody), connect.WithCompression("gzip", nil, nil))
 }
 
-// requestKey is the key of the HTTP request in the context of a call of Connect.
+// requestKey is the context key under which a Connect handler finds the *route.Request.
 type requestKey struct{}
 
 // empty is a message without members.
@@ -98,8 +98,8 @@ func (h *Resource) enter(r *route.Request) (call, error) {
 	return call{Client: h.Sandboxes.Dialer.Client(t), Env: h.Env, task: t, request: r, user: user}, err
 }
 
-// health says whether a sandbox runs. It makes a call, because the cluster may not know yet that a machine is lost.
-// Like any call, that resumes a sandbox with autoResume. OpenAI's SDK for Python would otherwise start its session anew.
+// health reports whether a sandbox runs. It calls into the sandbox, because the cluster may not know yet that the machine is lost. Like any
+// call, this resumes a sandbox with autoResume; otherwise OpenAI's Python SDK would start a new session.
 func (h *Resource) health(w http.ResponseWriter, r *route.Request) error {
 	client, err := h.enter(r)
 	if err != nil {
@@ -125,7 +125,7 @@ func (c call) auditFile(at sandbox.Place) {
 	c.request.Details = []slog.Attr{slog.String("file", at.Path[:min(len(at.Path), maxPath)]), slog.String("user", at.User[:min(len(at.User), maxPath)])}
 }
 
-// inSandbox enters the sandbox of a call, and converts the error of do.
+// inSandbox finds the sandbox that an RPC is for, runs the callback, and converts any error to a Connect error.
 func (h *Resource) inSandbox(ctx context.Context, do func(call) error) error {
 	c, err := h.enter(ctx.Value(requestKey{}).(*route.Request))
 	if err == nil {

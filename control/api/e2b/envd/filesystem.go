@@ -64,7 +64,7 @@ func answerWith(e sandbox.Entry, err error) (*entryAnswer, error) {
 	return &entryAnswer{entryOf(e)}, err
 }
 
-// place returns the place of a path, and notes it for the audit log.
+// place returns the sandbox.Place for a path and the call's user, and notes it for the audit log.
 func (c call) place(name string) sandbox.Place {
 	at := sandbox.Place{Path: name, User: c.user}
 	c.auditFile(at)

@@ -58,7 +58,7 @@ func (e *events) send(next event) error {
 	return sendTo(e.to, &eventMessage{next})
 }
 
-// sendTo returns a *connect.Error if the client takes no more.
+// sendTo sends a message. It returns a *connect.Error if the client no longer receives.
 func sendTo[M any](stream *connect.ServerStream[M], message *M) error {
 	if err := stream.Send(message); err != nil {
 		return connect.NewError(connect.CodeCanceled, err)

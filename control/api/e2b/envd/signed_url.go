@@ -17,8 +17,8 @@ import (
 	"ecs/control/api/route"
 )
 
-// signature is the credential in an address from uploadUrl or downloadUrl. The SDK computes it without asking the server, as the
-// SHA-256 of PATH:OPERATION:USER:TOKEN, with :EXPIRY after that if the address expires. Only one goroutine may use it.
+// signature is the credential in a URL from uploadUrl or downloadUrl. The SDK computes it without asking the server, as the SHA-256 of
+// PATH:OPERATION:USER:TOKEN, followed by :EXPIRY if the URL expires. It is not safe for concurrent use.
 type signature struct {
 	sum    []byte
 	before []byte // the state of the hash before the token, so that a long path is hashed only once

@@ -21,31 +21,31 @@ import (
 )
 
 const (
-	// recentSigners is how many tokens are tried before a search.
+	// recentSigners is how many recently used tokens are tried before a full search.
 	recentSigners = 256
 	// maxComputed is how many tokens are kept from one search to the next. Each takes about 300 bytes.
 	maxComputed = 50_000
-	// maxTeamPairs limits the product of a team's keys and sandboxes up to which a search tries every pair. Beyond it, only the
-	// key that has created each sandbox is tried, so that no team can make searches slow for the others.
+	// A search tries every pair of a team's keys and sandboxes only if there are at most maxTeamPairs pairs. Otherwise it tries only the key
+	// that created each sandbox, so that no team can make searches slow for the others.
 	maxTeamPairs = 20_000
-	// After a search, the next one waits searchRest times as long as it took. So searches use at most a quarter of a core.
+	// The pause after a search is searchRest times the search's duration, so that searches use at most a quarter of a core.
 	searchRest = 3
-	// Of one address, maxSearches requests may wait for their turn, each for up to searchWait.
+	// At most maxSearches requests from one IP address may queue for a search, each for up to searchWait.
 	maxSearches, searchWait = 64, 10 * time.Second
 )
 
-// signer is what an access token stands for.
+// signer is the key and the sandbox for which an access token was issued.
 type signer struct{ key, sandbox string }
 
-// signers finds out who has signed an address. At the API's own host, such an address names neither its key nor its sandbox, so
-// the only way is to try access tokens. Anybody can cause that, so searches run one at a time, and failed ones are limited by IP address.
-// Sandboxes in use need no search. The methods may be called concurrently.
+// signers finds out who has signed a URL. A signed URL on the API's host names neither the key nor the sandbox, so the only way is to try
+// all access tokens. Anybody can trigger such a search, so searches run one at a time, and failures are rate-limited by IP address. Recently
+// used sandboxes need no search. The methods may be called concurrently.
 type signers struct {
 	api       *Resource
 	recent    *lru.Cache[string, signer] // by token, which may have become invalid
 	addresses *limit.Limiter
-	turn      chan time.Time          // unless a search runs, it holds the time at which the next may begin
-	computed  map[signer]stampedToken // belongs to the search that has the turn
+	turn      chan time.Time          // a lock: empty during a search, otherwise holds the earliest start of the next
+	computed  map[signer]stampedToken // guarded by the lock in the field turn
 }
 
 // stampedToken is an access token, with the stamp that its key had; see auth.Authenticator.
@@ -58,7 +58,7 @@ func newSigners(h *Resource) *signers {
 	return s
 }
 
-// accept makes a protocol accept signed addresses, and remembers the tokens of its other calls.
+// accept extends a protocol to accept signed URLs, and to remember the access tokens of unsigned requests as likely signers.
 func (s *signers) accept(p route.Protocol) route.Protocol {
 	p.Routes = append(p.Routes, route.Route{Method: "OPTIONS", Path: "/files", Role: route.Anybody, Handle: preflight, Query: route.AnyQuery, Audit: route.AuditNever})
 	byToken, refuse := p.Identify, p.Refuse
@@ -141,7 +141,7 @@ func (s *signers) search(r *route.Request, signed *signature) (nobody access.Pri
 		return nobody, err
 	}
 	defer end()
-	behind := s.api.State.Sync(r.Context()) // the sandbox may be new; those that this node knows need no leader
+	behind := s.api.State.Sync(r.Context()) // the sandbox may be new; without a leader, known sandboxes are still searched
 	var next time.Time
 	select {
 	case next = <-s.turn:
@@ -151,7 +151,7 @@ func (s *signers) search(r *route.Request, signed *signature) (nobody access.Pri
 	case <-r.Context().Done():
 		return nobody, r.Context().Err()
 	}
-	if who, ok := s.try(r, signed, s.likely(r, signed)); ok { // an earlier turn may have found the same sandbox
+	if who, ok := s.try(r, signed, s.likely(r, signed)); ok { // an earlier search may have found the same sandbox
 		return who, nil
 	}
 	if err := cmp.Or(wait.Sleep(r.Context(), time.Until(next)), mayGuess()); err != nil {
@@ -170,7 +170,7 @@ func (s *signers) search(r *route.Request, signed *signature) (nobody access.Pri
 // several times as long as trying it.
 func (s *signers) matching(signed *signature, candidates iter.Seq[signer]) iter.Seq[signer] {
 	return func(yield func(signer) bool) {
-		stamps := map[string]string{} // by key; empty if that is not valid
+		stamps := map[string]string{} // by key; the stamp of an invalid key is empty
 		for c := range candidates {
 			if _, known := stamps[c.key]; !known {
 				_, stamps[c.key], _ = s.api.Gate.Keys.Holder(c.key)
@@ -191,8 +191,8 @@ func (s *signers) matching(signed *signature, candidates iter.Seq[signer]) iter.
 	}
 }
 
-// allSigners yields each sandbox with the key that has created it, and then with the other keys of its team.
-// If only is not empty, it names the one sandbox to consider.
+// allSigners yields each sandbox with the key that has created it, and then with the other keys of its team. If a task ID is given, it
+// considers no other sandbox.
 func allSigners(sn *state.Snapshot, only task.ID) iter.Seq[signer] {
 	return func(yield func(signer) bool) {
 		keys, sandboxes := map[string][]string{}, map[string][]*task.Task{} // by team

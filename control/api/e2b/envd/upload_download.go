@@ -22,22 +22,22 @@ func placeOf(r *route.Request) sandbox.Place {
 	return sandbox.Place{Path: r.Query.Get("path"), User: r.Query.Get("username")}
 }
 
-// shareIfSigned lets a page of any origin read the answer to a signed address. No cookie adds to the rights of such an address.
+// shareIfSigned lets a page of any origin read the response to a signed URL. This is safe because cookies grant no extra access.
 func shareIfSigned(w http.ResponseWriter, r *route.Request) {
 	if isSigned(r) {
 		w.Header().Set("Access-Control-Allow-Origin", "*")
 	}
 }
 
-// preflight lets a browser send an upload of any type to a signed address. The signature is checked with the upload itself.
+// preflight answers a CORS preflight, so that a browser may upload any content type to a signed URL. The upload checks the signature.
 func preflight(w http.ResponseWriter, r *route.Request) error {
 	shareIfSigned(w, r)
 	w.Header().Set("Access-Control-Allow-Headers", "Content-Type, Content-Encoding")
 	return route.NoContent(w, nil)
 }
 
-// markAsDownload keeps browsers from showing a file, and from using it as a script or a style. With a signed address, they
-// can load a hostile file at the dashboard's origin.
+// markAsDownload keeps browsers from rendering a file, and from using it as a script or a stylesheet. Otherwise a signed URL could load a
+// hostile file at the dashboard's origin.
 func markAsDownload(header http.Header, name string) {
 	header.Set("Content-Type", "application/octet-stream")
 	header.Set("X-Content-Type-Options", "nosniff")
@@ -118,8 +118,7 @@ func uploadBody(r *route.Request) (body io.Reader, err error) {
 	return body, nil
 }
 
-// eachFile calls write for each file in the body of an upload. If at has no path, each part of a
-// form has its own.
+// eachFile calls write for each file in the body of an upload. If at.Path is empty, the file name of each form part is its path.
 func eachFile(contentType string, body io.Reader, at sandbox.Place, write func(sandbox.Place, io.Reader) error) error {
 	kind, params, _ := mime.ParseMediaType(contentType)
 	switch {

@@ -107,7 +107,7 @@ func (c call) watchDir(ctx context.Context, q *watchRequest, send func(watchMess
 	defer func() {
 		ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), unwatchWithin)
 		defer cancel()
-		_ = c.Unwatch(ctx, w.ID) // otherwise it expires
+		_ = c.Unwatch(ctx, w.ID) // if this fails, the watch expires later
 	}()
 	c.Audit.Begun(c.request)
 	err = send(watchMessage{Start: &empty{}})

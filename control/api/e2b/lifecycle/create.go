@@ -85,8 +85,8 @@ func (h *Resource) taskFor(r *route.Request, spec Spec) (req codec.Request, time
 	return req, timeout, err
 }
 
-// lifetime returns how long a new sandbox is to live after its start, and the total limit of its task. That
-// covers at least the startup, so that a short timeout can't end the sandbox before it runs.
+// lifetime returns how long a new sandbox is to live after its start, and the total timeout of its task. The total timeout covers at least
+// the startup, so that a short lifetime can't end the sandbox before it runs.
 func (h *Resource) lifetime(r *route.Request, requested time.Duration) (timeout, total time.Duration, err error) {
 	if requested > task.MaxTimeout {
 		return 0, 0, route.BadParameter("the timeout", fmt.Sprintf("must be at most %s", api.Duration(task.MaxTimeout)))

@@ -12,7 +12,7 @@ import (
 	"ecs/proto/api"
 )
 
-// forked is the result of one fork. It has one member.
+// forked is the result of one fork. Exactly one of its fields is set.
 type forked struct {
 	Sandbox *Sandbox   `json:"sandbox,omitempty"`
 	Error   *e2b.Error `json:"error,omitempty"`

@@ -5,8 +5,8 @@ import (
 	"strconv"
 )
 
-// ECS saves files, and not memory, so it refuses a request to keep memory. But older SDKs ask for it even if their user has
-// not. These are the first minor versions of the SDK 2 that send each member only on request.
+// ECS saves files but not memory, so it refuses a request to keep memory. Older SDKs, however, ask for this by default. Each constant is the
+// minor version of the first 2.x SDK that sends the JSON member only if its user asks for it.
 const (
 	explicitAutoPauseMemory = 42 // autoPauseMemory of a new sandbox
 	explicitPauseMemory     = 51 // memory of a pause

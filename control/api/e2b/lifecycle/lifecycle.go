@@ -73,7 +73,8 @@ type Sandbox struct {
 	EnvdVersion  string            `json:"e2b.EnvdVersion"`
 	Token        string            `json:"envdAccessToken,omitempty"`
 	TrafficToken string            `json:"trafficAccessToken,omitempty"`
-	// Domain is that of the ports' addresses. It also keeps a client without E2B_SANDBOX_URL from sending the token to E2B's own domain.
+	// Domain is the domain in the URLs of the sandbox's ports. It also keeps a client without E2B_SANDBOX_URL from sending the token to E2B's
+	// domain.
 	Domain string `json:"domain"`
 }
 
@@ -107,8 +108,8 @@ func (h *Resource) describe(r *route.Request, t *task.Task) Sandbox {
 	return s
 }
 
-// domain returns the API's own host if the cluster has no domain for this caller. A name below localhost would
-// send the caller's tokens to whatever listens on its own machine.
+// domain returns the domain for port URLs, or the API's host if the cluster has no such domain that this caller can reach. A subdomain of
+// localhost would send a remote caller's tokens to whatever listens on the caller's machine.
 func (h *Resource) domain(r *route.Request) string {
 	if domain := h.Policy().Ports.Domain; domain.Reaches(r.Host) {
 		return domain.For(r.Host)

@@ -98,7 +98,7 @@ func parseMetadata(text string) (map[string]string, error) {
 	return metadata, err
 }
 
-// position is a text by which sandboxes are sorted in the order of their starts.
+// position returns a sort key that orders sandboxes by start time.
 func position(s Sandbox) string { return fmt.Sprintf("%020d-%s", s.StartedAt.UnixNano(), s.ID) }
 
 // compare compares two positions in the order of the list.

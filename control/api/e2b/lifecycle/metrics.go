@@ -14,8 +14,8 @@ import (
 	"ecs/internal/task"
 )
 
-// sampleSlack is by how many seconds a requested period may miss the present and still get its sample. E2B takes one
-// that often, and a client that asks for the time until now names a moment that has passed.
+// sampleSlack is how many seconds a requested period may be away from now and still get the current sample. It equals E2B's sampling
+// interval. It is needed because a client's "until now" is already in the past when the request arrives.
 const sampleSlack = 5
 
 // Meter asks the agent of a running task what the task uses; see relay.Relay.

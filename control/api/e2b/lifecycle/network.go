@@ -12,7 +12,7 @@ import (
 	"ecs/internal/task"
 )
 
-// networkInfo is the member network of a sandbox's description.
+// networkInfo is the JSON member "network" in a sandbox's description.
 type networkInfo struct {
 	Allow    []string `json:"allowOut,omitzero"`
 	Deny     []string `json:"denyOut,omitzero"`
@@ -29,7 +29,7 @@ func describeNetwork(s *task.Spec, allowPublic bool) *networkInfo {
 	return info
 }
 
-// firstNetwork returns the network and the list of a new sandbox. alwaysList is the setting e2b_host_lists.
+// firstNetwork returns the network mode and the host allowlist of a new sandbox. alwaysList is the setting e2b_host_lists.
 func firstNetwork(q rules, c *access.Ceilings, alwaysList bool) (task.Network, []string, error) {
 	hosts, err := hostsWithin(q, c)
 	switch {
@@ -49,8 +49,8 @@ func firstNetwork(q rules, c *access.Ceilings, alwaysList bool) (task.Network, [
 	return "", nil, nil // admission chooses the widest network that the key may use
 }
 
-// hostsWithin returns the list for some rules. Where they leave the internet open by default, it has only what the
-// ceilings allow. Whatever the caller has asked for explicitly stays in the list, so that the ceilings refuse it.
+// hostsWithin translates rules to a host allowlist. If the rules leave the internet open by default, the list is narrowed to what the
+// ceilings allow. Hosts that the caller has named stay in the list, so that a forbidden host causes an error later.
 func hostsWithin(q rules, c *access.Ceilings) ([]string, error) {
 	list, byDefault, err := q.hosts()
 	if err != nil || !byDefault {
@@ -63,7 +63,7 @@ func hostsWithin(q rules, c *access.Ceilings) ([]string, error) {
 		return slices.DeleteFunc(list[1:], hostlist.Entry.IsException).Strings(), nil
 	case offline, state.ForbiddenHost(c, hosts) == "":
 		return hosts, nil
-	case list.HasExceptions(): // the names of the ceiling would win over them
+	case list.HasExceptions(): // the host names in the ceiling would override the denied subnets
 		return nil, &e2b.Error{Status: http.StatusForbidden, Message: "your key is limited to a list of hosts, from which denyOut cannot take subnets away: " +
 			"leave denyOut out to get that list, or pass denyOut: ['" + allTraffic + "'] and name the hosts in allowOut"}
 	case state.ForbiddenHost(c, explicit) != "":
@@ -93,7 +93,7 @@ func (h *Resource) updateNetwork(w http.ResponseWriter, r *route.Request) error 
 	return route.NoContent(w, err)
 }
 
-// errNoList refuses to change a sandbox. It names the rule that gives a list with the same reach as the sandbox's network.
+// errNoList refuses to change the network of a sandbox without an allowlist. It suggests a rule that gives an equivalent list.
 func errNoList(network task.Network) *e2b.Error {
 	member := "allowOut"
 	if network == task.NetworkNone {

@@ -62,7 +62,7 @@ func (q rules) hosts() (list hostlist.List, byDefault bool, err error) {
 func (q rules) denied() (exceptions []string, all bool, err error) {
 	for _, text := range q.Deny {
 		switch subnet, ok := parseSubnet(text); {
-		case !ok, subnet.String() == "0.0.0.0/32": // that would deny nothing, although its caller means everything
+		case !ok, subnet.String() == "0.0.0.0/32": // 0.0.0.0 alone would deny nothing, although the caller means everything
 			return nil, false, e2b.Invalid("the entry %.100q of denyOut must be a host's address, a subnet, or %s for all traffic; "+
 				"names can only be allowed, with allowOut", text, allTraffic)
 		case subnet.Addr().Is4(): // sandboxes have no IPv6
@@ -95,7 +95,7 @@ func allowedBy(text string, deniesAll bool) ([]string, error) {
 	return []string{text}, nil
 }
 
-// parseSubnet reads an address or a subnet. One of IPv6 that stands for one of IPv4 is returned as that one.
+// parseSubnet parses an address or a subnet. It converts an IPv4-mapped IPv6 value to IPv4.
 func parseSubnet(text string) (netip.Prefix, bool) {
 	text = strings.TrimSpace(text)
 	subnet, err := netip.ParsePrefix(text)
@@ -121,7 +121,7 @@ func rulesOf(hosts []string) rules {
 		switch subnet, isException := strings.CutPrefix(entry, "!"); {
 		case isException:
 			q.Deny = append(q.Deny, subnet)
-		case entry == hostlist.Everything && hasExceptions: // allTraffic would win over them
+		case entry == hostlist.Everything && hasExceptions: // allTraffic in Allow would override the exceptions
 		case entry == hostlist.Everything:
 			q.Allow = append(q.Allow, allTraffic)
 		case entry == anyHTTP && hasAnyName:

@@ -31,7 +31,7 @@ type Spec struct {
 // DefaultTimeout is how long a sandbox lives unless its caller says otherwise.
 const DefaultTimeout = 5 * time.Minute
 
-// parseWithTimeout is like e2b.ParseMembers, and also returns the member timeout, or 0 if that is absent.
+// parseWithTimeout is like e2b.ParseMembers, and also returns the JSON member "timeout", or 0 if the body has none.
 func parseWithTimeout(body io.Reader, others map[string]any) (time.Duration, error) {
 	var seconds *int32
 	known := map[string]any{"timeout": &seconds}
@@ -83,7 +83,7 @@ func parseRules(body io.Reader) (q rules, err error) {
 	if err := e2b.ReadMembers(members, known); err != nil || q.hasEntries() || q.Internet != nil {
 		return q, err
 	}
-	// An unknown member that says "off" is probably meant to close the network, and ignoring it would open that.
+	// An unknown member that says "off" is probably meant to close the network. Ignoring the member would open the network instead.
 	for _, name := range slices.Sorted(maps.Keys(members)) {
 		if known[name] == nil && e2b.LackingMembers[name] == "" && string(members[name]) != "null" {
 			return q, e2b.Invalid("the member %.64q is not a rule; send denyOut: ['%s'] to close the network, or {} to open it", name, allTraffic)

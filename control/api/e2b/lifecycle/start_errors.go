@@ -11,7 +11,7 @@ import (
 	"ecs/internal/task"
 )
 
-// launchError is startError for a new sandbox. It keeps clients from repeating a request that could create a second one.
+// launchError is like startError, for a new sandbox. It keeps clients from retrying if a retry could create a second sandbox.
 func (h *Resource) launchError(t *task.Task, err error) error {
 	if failed, ok := errors.AsType[*sandbox.StartError](err); ok && failed.Repeatable {
 		return h.startError(t, err)
@@ -19,7 +19,7 @@ func (h *Resource) launchError(t *task.Task, err error) error {
 	return e2b.Final(h.startError(t, err))
 }
 
-// finalIfUnknown makes the error of a submission final if the task may have been accepted.
+// finalIfUnknown marks the error of a submission as not retryable if the task may have been accepted.
 func finalIfUnknown(err error) error {
 	if errors.Is(err, &task.Error{Code: task.CodeUnknown}) {
 		return e2b.Final(err)

@@ -21,7 +21,7 @@ import (
 	"ecs/proto/api"
 )
 
-// roomWithin is how long the sandbox of a build waits for room.
+// roomWithin is how long the sandbox of a build waits for free capacity.
 const roomWithin = 10 * time.Minute
 
 // requestBuild gives a build its id. The client then uploads its files, and calls startBuild.
@@ -43,7 +43,7 @@ func (h *Resource) requestBuild(w http.ResponseWriter, r *route.Request) error {
 		"aliases": []string{id}, "names": []string{id}, "tags": tagsOf(b.Names...)})
 }
 
-// startBuild takes the recipe of a build, and runs it unless an equal build does or did. A repeated call has no effect.
+// startBuild receives the recipe of a build, and runs it unless an identical build is running or has run. The call is idempotent.
 func (h *Resource) startBuild(w http.ResponseWriter, r *route.Request) error {
 	o, err := parseOrder(r.Body)
 	if err != nil {
@@ -93,13 +93,14 @@ func (h *Resource) sandboxFor(r *route.Request, b *state.Build, o *order) (req c
 			return req, NotFound(o.fromTemplate, "")
 		}
 	}
-	// The base's start command does not run during the build. The variable is a secret one, so the new image keeps the base's value.
+	// An empty value turns off the base's start command during the build. It is passed as a secret variable, which is not saved, so the new
+	// image keeps the base's value.
 	if req, err = preset.Request(image, []string{sandbox.OnStartVariable + "="}, map[string]string{task.BuildLabel: b.ID}); err != nil {
 		return req, err
 	}
 	sn := h.State.Snapshot()
 	if base := sn.Images().Name(b.Owner, req.Spec.Image); base != nil {
-		req.Spec.Image += "@" + base.Digest // so that a build on a replaced base is not an equal one
+		req.Spec.Image += "@" + base.Digest // so that builds on different versions of the base do not count as identical
 	}
 	longest := cmp.Or(cmp.Or(sn.CeilingsOf(b.Owner), &access.Ceilings{}).Run, task.MaxTimeout)
 	req.Spec.Timeouts.Total, req.Spec.Timeouts.Queue = min(state.BuildLease, longest), roomWithin
@@ -109,7 +110,7 @@ func (h *Resource) sandboxFor(r *route.Request, b *state.Build, o *order) (req c
 
 // run submits the sandbox of a build, and hands the rest to the builder.
 func (h *Resource) run(r *route.Request, b *state.Build, recipe templates.Recipe, req codec.Request) error {
-	r.Header.Del(api.HeaderIdempotencyKey) // the build's id has that role
+	r.Header.Del(api.HeaderIdempotencyKey) // the build's id already makes the request idempotent
 	got, err := h.Submitter.Submit(r, intake.Submission{Request: req, Waiting: true, Preset: true})
 	if err != nil {
 		return err

@@ -15,7 +15,7 @@ import (
 	"ecs/proto/api"
 )
 
-// A name without a tag has the tag default in E2B, and latest in ECS.
+// A name without a tag has the tag "default" in E2B, and "latest" in ECS.
 const (
 	defaultTag = "default"
 	LatestTag  = "latest"
@@ -24,13 +24,13 @@ const (
 // Base is the template of a caller who names none.
 const Base = "base"
 
-// Code is the default template of E2B's code interpreter. Unlike with base, a caller's own template may have this name.
+// Code is the default template of E2B's code interpreter. Unlike Base, this name may also be given to a caller's template.
 const Code = "code-interpreter-v1"
 
 // IsBuiltIn reports whether the cluster's settings define a template.
 func IsBuiltIn(template string) bool { return template == Base || template == Code }
 
-// StoredName returns the full name of the stored image that a template or a snapshot is. As in E2B, the case of the name does not matter.
+// StoredName returns the full name of the stored image behind a template or a snapshot. As in E2B, names are case-insensitive.
 func StoredName(templateID string) (string, error) {
 	text := templateID
 	if !task.IsStoredImage(text) {
@@ -91,8 +91,8 @@ func PresetFor(env *e2b.Env, r *route.Request, template string) (settings.E2B, e
 	return preset, err
 }
 
-// withResources applies the resources of a template, and lowers the reservations to them. The settings were checked
-// when they were set.
+// withResources applies a template's CPU and memory limits to the preset, and caps the reservations at those limits. It ignores parse
+// errors, because the settings were validated when they were set.
 func withResources(preset settings.E2B, t state.Template) settings.E2B {
 	if t.CPUs > 0 {
 		preset.CPUs = strconv.FormatInt(t.CPUs, 10)

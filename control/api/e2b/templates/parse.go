@@ -11,7 +11,7 @@ import (
 	"ecs/internal/task"
 )
 
-// The ranges of a template's resources. Whether a node and the key's ceilings allow them shows when the build starts.
+// These bound a template's resources. The nodes' capacity and the key's ceilings are checked only when the build starts.
 const (
 	maxCPUs                  = 1024
 	minMemoryMB, maxMemoryMB = task.MinExecMemory >> 20, 1 << 24

@@ -112,7 +112,7 @@ func (h *Resource) getAlias(w http.ResponseWriter, r *route.Request) error {
 	return route.WriteJSON(w, http.StatusOK, map[string]any{"templateID": id, "public": IsBuiltIn(id)})
 }
 
-// removeTemplate removes one name. The other tags stay, because each of them is listed as a template or a snapshot of its own.
+// removeTemplate removes one tag of a template. Its other tags stay, because each is listed as a separate template or snapshot.
 func (h *Resource) removeTemplate(w http.ResponseWriter, r *route.Request) error {
 	n, err := h.existing(r, r.PathValue("id"))
 	if err != nil {
@@ -175,7 +175,7 @@ func asUUID(digits string) string {
 	return strings.Join([]string{d[:8], d[8:12], d[12:16], d[16:20], d[20:32]}, "-")
 }
 
-// buildIDOf derives an id from the digest if the image was pushed or committed.
+// buildIDOf returns the id of an image's build. A pushed or committed image has no build, so its id is derived from the digest.
 func buildIDOf(n *state.ImageName) string {
 	return cmp.Or(n.Template.Build, asUUID(strings.TrimPrefix(n.Digest, "sha256:")))
 }
@@ -227,7 +227,7 @@ func (h *Resource) listTags(w http.ResponseWriter, r *route.Request) error {
 	return route.WriteJSON(w, http.StatusOK, all)
 }
 
-// parseTags parses a body with tags, whose other member names the template.
+// parseTags parses a body with tags and a template. The parameter member is the JSON key under which the template is named.
 func parseTags(r *route.Request, member string) (template string, names []string, err error) {
 	var tags []string
 	if err := e2b.ParseMembers(r.Body, map[string]any{member: &template, "tags": &tags}); err != nil {

@@ -27,7 +27,7 @@ import (
 
 const (
 	tarBlock = 512
-	// diskBlock is the unit in which files are counted, and the least that an entry counts as.
+	// File sizes are rounded up to a multiple of diskBlock, and every tar entry counts as at least one block.
 	diskBlock = 4 << 10
 	// readAtOnce is how many compressed bytes are read at once. They can unpack to a thousand times as much.
 	readAtOnce = 64 << 10
@@ -41,8 +41,8 @@ type Layer struct {
 	Unpacked     int64  // about how many bytes its files need on a disk
 }
 
-// Copy copies a tar that is compressed with gzip, and appends the trailer. Its files may need up to limit bytes. It
-// returns the errors of to and from as they are, and a *task.Error as soon as it finds the layer damaged or too large.
+// Copy copies a gzip-compressed tar, and appends the trailer. limit is the maximum unpacked size in bytes. Copy returns read and write
+// errors unchanged, and returns a *task.Error as soon as it finds the layer damaged or too large.
 func Copy(to io.Writer, from io.Reader, limit int64) (Layer, error) {
 	stored := sha256.New()
 	to = io.MultiWriter(to, stored)
@@ -72,7 +72,7 @@ func Copy(to io.Writer, from io.Reader, limit int64) (Layer, error) {
 	return l, err
 }
 
-// trailer returns what follows a tar of that size. It begins with the marker of a tar's end, which some tools omit.
+// trailer returns the bytes to append to a tar of the given size. They begin with the end-of-archive marker, which some tools omit.
 func trailer(size int64) []byte {
 	b := make([]byte, roundUp(size, tarBlock)-size+3*tarBlock)
 	copy(b[len(b)-tarBlock:], rand.Text())
@@ -101,8 +101,8 @@ func measure(entries *tar.Reader, limit int64) (total int64, err error) {
 	}
 }
 
-// newParents counts the directories above name that are not also above previous. A tar need not list them, so
-// a single entry can create thousands.
+// newParents counts the parent directories of an entry that it does not share with the previous entry. A tar need not list parent
+// directories, so a single entry can create thousands.
 func newParents(previous, name string) int64 {
 	same := 0
 	for same < min(len(previous), len(name)) && previous[same] == name[same] {
@@ -137,7 +137,7 @@ func (w *watched) Read(p []byte) (int, error) {
 	return n, err
 }
 
-// hashed hashes what is read, and fails beyond a limit. That also limits the bytes which belong to no file.
+// hashed hashes what is read, and fails beyond a limit. The limit also covers bytes outside of files, such as headers and padding.
 type hashed struct {
 	from        io.Reader
 	sum         hash.Hash

@@ -19,7 +19,7 @@ import (
 // Cipher is Seal or Open of a seal.Box.
 type Cipher func(text, bound []byte) ([]byte, error)
 
-// boundTo keeps a login from being decrypted for another owner or registry.
+// boundTo returns the associated data for encryption, which keeps a login from being decrypted for another owner or registry.
 func boundTo(l *state.Login) []byte {
 	return fmt.Appendf(nil, "login of %q for %q", l.Owner, l.Registry)
 }
@@ -42,8 +42,8 @@ func For(open Cipher, sn *state.Snapshot, node task.NodeID, owner, image string)
 	if n == nil || len(sn.Images().Logins(owner)) == 0 {
 		return nil, nil
 	}
-	// The node's own setting decides where a name without a registry leads. An agent that is too old to
-	// report it gets no login for such a name, because it might send the password to another registry.
+	// The agent's default registry applies to an image name without a registry. An agent that is too old to report its default gets no login
+	// for such a name, because it might send the password to the wrong registry.
 	names := codec.Registries{Default: cmp.Or(n.Attributes[api.AttributeDefaultRegistry], "not known")}
 	registry, _, _ := strings.Cut(names.RepositoryOf(image), "/")
 	l := sn.Images().Login(owner, codec.LoginHost(registry))

@@ -18,7 +18,7 @@ type Service struct {
 	*httptest.Server
 	// Events are sent as the task's event stream, followed by the finished task.
 	Events []api.Event
-	// hold, if set, keeps the stream open after events until it is closed.
+	// Hold, if set, keeps the stream open after Events have been sent, until the channel is closed.
 	Hold chan struct{}
 	Task api.Task // the finished task
 	// Waiting is the reason why a pending task waits.

@@ -36,7 +36,7 @@ func WaitFor(t *testing.T, what string, cond func() bool) {
 	}
 }
 
-// Entries returns those of a tar as "name type+mode size target".
+// Entries returns the entries of a tar, each as "name type+mode size target".
 func Entries(t *testing.T, b []byte) (all []string) {
 	t.Helper()
 	for in := tar.NewReader(bytes.NewReader(b)); ; {

@@ -33,7 +33,7 @@ type program struct {
 	// Drops is how many connections are broken after their first input was accepted and
 	// before that was acknowledged.
 	Drops int
-	// Waiting is the reason why it has not started; empty: it has.
+	// Waiting is the reason why the program has not started, or empty if it has started.
 	Waiting string
 
 	mu      sync.Mutex
