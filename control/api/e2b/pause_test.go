@@ -183,3 +183,17 @@ func TestASnapshotHasTheResourcesOfItsTemplate(t *testing.T) {
 	snapshot("large", "later")
 	w.Want(201, `"cpuCount":8,"memoryMB":4096`, "POST", "/sandboxes", `{"allow_internet_access":false,"templateID":"later"}`, apitest.E2BKey("ann")...)
 }
+
+func TestAnswersHaveTheMembersThatClientsRequire(t *testing.T) {
+	w, ann := savingWorld(t, asItIs), apitest.E2BKey("ann")
+	box, _ := w.Create("ann", `{}`)
+	w.Want(201, "", "POST", "/sandboxes/"+string(box.ID)+"/snapshots", `{}`, ann...)
+	for path, members := range map[string]string{
+		"/v2/sandboxes": "sandboxID templateID clientID startedAt endAt cpuCount memoryMB diskSizeMB state envdVersion",
+		"/templates":    "templateID buildID buildStatus cpuCount memoryMB diskSizeMB public aliases names envdVersion",
+	} {
+		for member := range strings.FieldsSeq(members) {
+			w.Want(200, `"`+member+`":`, "GET", path, "", ann...)
+		}
+	}
+}

@@ -70,7 +70,7 @@ type Sandbox struct {
 	State        string            `json:"state"`
 	Lifecycle    lifecycle         `json:"lifecycle"`
 	ClientID     string            `json:"clientID"` // clients require it, but do not use it
-	EnvdVersion  string            `json:"e2b.EnvdVersion"`
+	EnvdVersion  string            `json:"envdVersion"`
 	Token        string            `json:"envdAccessToken,omitempty"`
 	TrafficToken string            `json:"trafficAccessToken,omitempty"`
 	// Domain is the domain in the URLs of the sandbox's ports. It also keeps a client without E2B_SANDBOX_URL from sending the token to E2B's

@@ -163,7 +163,7 @@ func (h *Resource) listTemplates(w http.ResponseWriter, r *route.Request) error 
 		all = append(all, map[string]any{"templateID": id, "aliases": []string{id}, "names": []string{id}, "buildID": buildIDOf(n),
 			"cpuCount": (milliCPU + 999) / 1000, "memoryMB": memory >> 20, "createdAt": n.CreatedAt, "updatedAt": n.CreatedAt,
 			// Clients require these too.
-			"buildStatus": state.BuildReady, "e2b.EnvdVersion": e2b.EnvdVersion, "public": false, "diskSizeMB": 0, "buildCount": 1, "spawnCount": 0,
+			"buildStatus": state.BuildReady, "envdVersion": e2b.EnvdVersion, "public": false, "diskSizeMB": 0, "buildCount": 1, "spawnCount": 0,
 			"createdBy": nil, "lastSpawnedAt": nil})
 	}
 	return route.WriteJSON(w, http.StatusOK, all)
