@@ -76,8 +76,7 @@ func (p *Packages) fit(d *Deployment) error {
 }
 
 func (p *Packages) names() []string {
-	names := slices.Sorted(maps.Keys(p.files))
-	return names
+	return slices.Sorted(maps.Keys(p.files))
 }
 
 // upload copies the packages into the bucket. An object appears there only when it is

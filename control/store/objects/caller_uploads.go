@@ -176,7 +176,7 @@ func (u *Upload) Discard() error {
 			err = u.folder.Store.Delete(ctx, u.folder.Path+"/"+name)
 		}
 		if err != nil {
-			return fmt.Errorf("delete %s: %w", u.name, err)
+			return fmt.Errorf("delete %s/%s: %w", u.folder.Path, u.name, err)
 		}
 		silence.Reset(deleteWithin)
 	}
