@@ -54,7 +54,7 @@ func Wanted(endpoint string, env func(string) string) (bool, error) {
 	return true, nil
 }
 
-// Tracer exports spans. Its methods are safe for concurrent use and do nothing on nil.
+// Tracer exports spans. Its methods are safe for concurrent use. Apart from Request, they do nothing on nil.
 type Tracer struct {
 	provider *sdktrace.TracerProvider
 	tracer   trace.Tracer
