@@ -80,6 +80,10 @@ type Request struct {
 	Task task.ID
 	// Again says that the task has had an attempt before. The result then tells whether the image's source answers.
 	Again bool
+	// Progress, if it is not nil, is called a few times a second while Ensure waits for a download, and never after Ensure
+	// has returned. Both numbers are compressed bytes of the layers that the node lacks. total is 0 while it is unknown,
+	// for example while the download waits for its turn or for room. Progress must not block.
+	Progress func(done, total int64)
 
 	returned bool // the task was turned away before, so no other node can take it
 }
