@@ -83,7 +83,7 @@ func (a *Agent) Saver(ctx context.Context, id task.AttemptID) (files runtime.Sav
 	if !ok {
 		return nil, "", runtime.ErrCannotSave
 	}
-	return c.Saver(), r.Owner(), nil
+	return a.cfg.ImageCache.Saver(c.Saver(), r.Owner(), r.Image().ID), r.Owner(), nil
 }
 
 // EndSaved implements save.Attempts.

@@ -10,6 +10,7 @@ import (
 
 	"github.com/google/go-containerregistry/pkg/v1/types"
 
+	"ecs/internal/tarfile"
 	ecsv1 "ecs/proto/ecs/v1"
 )
 
@@ -23,25 +24,43 @@ type descriptor struct {
 
 func (d descriptor) path() string { return "blobs/" + strings.Replace(d.Digest, ":", "/", 1) }
 
-// writeArchive writes an image as an archive that an engine can load. It leaves out the given number of the lowest
-// layers, and gets the others from fetch.
+// reuse says which layers of a stored image the engine has.
+type reuse struct {
+	layers   int      // so many of the lowest
+	borrowed []string // see loadedImage
+}
+
+// writeArchive writes an image as an archive that an engine can load. It leaves out the layers that the engine
+// has, and gets the others from fetch.
 //
 // The archive has two indexes, because each image store accepts missing layers in only one format. The classic store
 // reads manifest.json, and the containerd store reads index.json. They come last, so that a part of an archive is no image.
-func writeArchive(to io.Writer, tag string, m *ecsv1.ImageManifest, omit int, fetch func(to io.Writer, id string) error) error {
+func writeArchive(to io.Writer, tag string, m *ecsv1.ImageManifest, has reuse, fetch func(to io.Writer, id string) error) error {
 	w := archiveWriter{out: tar.NewWriter(to)}
 	var layers []descriptor
 	var paths []string
 	written := make(map[string]bool)
+	text := m.GetConfig()
+	var placeholder descriptor
+	if len(has.borrowed) > 0 {
+		// The containerd store wants a file for each layer, but neither store opens it if it has unpacked that layer.
+		var c imageConfig
+		w.err = json.Unmarshal(text, &c)
+		copy(c.RootFS.DiffIDs, has.borrowed)
+		text, placeholder = encode(c), w.blob(types.OCIUncompressedLayer, make([]byte, 2*tarfile.Block))
+	}
 	for i, l := range m.GetLayers() {
 		d := descriptor{MediaType: types.OCILayer, Digest: l.GetDigest(), Size: l.GetBytes()}
+		if i < len(has.borrowed) {
+			d = placeholder
+		}
 		layers, paths = append(layers, d), append(paths, d.path())
-		if i >= omit && !written[d.Digest] && w.begin(d.path(), d.Size) {
+		if i >= has.layers && !written[d.Digest] && w.begin(d.path(), d.Size) {
 			written[d.Digest], w.err = true, fetch(w.out, l.GetId())
 		}
 	}
 	type object = map[string]any
-	config := w.blob(types.OCIConfigJSON, m.GetConfig())
+	config := w.blob(types.OCIConfigJSON, text)
 	manifest := w.blob(types.OCIManifestSchema1, encode(object{"schemaVersion": 2, "mediaType": types.OCIManifestSchema1, "config": config, "layers": layers}))
 	manifest.Annotations = map[string]string{"io.containerd.image.name": tag}
 	w.file("oci-layout", encode(object{"imageLayoutVersion": "1.0.0"}))

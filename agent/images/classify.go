@@ -13,6 +13,7 @@ import (
 	"slices"
 	"strings"
 	"syscall"
+	"time"
 
 	regtransport "github.com/google/go-containerregistry/pkg/v1/remote/transport"
 
@@ -36,6 +37,8 @@ func classify(ref reference, trusted trust, err error) (f *runtime.Failure, agai
 	switch {
 	case errors.Is(err, http.ErrSchemeMismatch) && !trusted.plain:
 		why = "it does not speak TLS; the operator can add it to the engine's insecure-registries"
+	case errors.Is(err, errRedirected):
+		why, again = errRedirected.Error(), true
 	case errors.Is(err, errReserved):
 		why = "its address is link-local or that of a cloud's host service, which is not allowed for registries"
 	case errors.As(err, &dns) && dns.IsNotFound:
@@ -93,6 +96,8 @@ func classifyAnswer(ref reference, answer *regtransport.Error) (f *runtime.Failu
 		return denied(ref, answer), false
 	case status == http.StatusNotFound && strings.Contains(path, "/manifests/"):
 		return notFound(ref, answer), false
+	case status == http.StatusNotFound && strings.Contains(path, "/blobs/"):
+		return invalid(ref, "a part of it is missing in the registry", answer), false
 	case status == http.StatusTooManyRequests:
 		return unavailable(ref, "its rate limit is reached (429); try again later or pass registry credentials (creds / registry_auth)", answer), true
 	case status >= 500:
@@ -146,6 +151,10 @@ func unavailable(ref reference, why string, err error) *runtime.Failure {
 		Reason:  fmt.Sprintf("registry %s of image %s is not available: %s", ref.registry(), ref.asked, why),
 		Err:     cause{err},
 	}
+}
+
+func stalled(ref reference, after time.Duration) *runtime.Failure {
+	return unavailable(ref, fmt.Sprintf("it sent no data for %s; try again later", after), errStalled)
 }
 
 func invalid(ref reference, why string, err error) *runtime.Failure {

@@ -1,6 +1,7 @@
 package images
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"slices"
@@ -21,17 +22,19 @@ const (
 	stuckFor = 10 * time.Second
 )
 
-// shelf is a list of images that this agent has brought to the engine.
+// shelf is a list of images that this agent has fetched.
 type shelf interface {
 	// list returns the images, and marks the running ones as just used. For running, see Node.Running.
 	list(running map[string][]string) []cached
-	forget(name string)
+	// remove removes an image, or only forgets one that is gone or no longer the agent's. It returns runtime.ErrImageInUse
+	// if a container uses the image.
+	remove(ctx context.Context, name string) (removed bool, err error)
 }
 
 // cached is an image of a shelf at one moment.
 type cached struct {
 	shelf  shelf
-	name   string // on the engine
+	name   string // on its shelf
 	owner  string
 	used   time.Time
 	inUse  bool
@@ -57,7 +60,7 @@ func sizeOf(images []cached) (total int64) {
 	return total
 }
 
-// collector removes pulled and stored images from the engine. Its methods are safe for concurrent use.
+// collector removes pulled and stored images. Its methods are safe for concurrent use.
 type collector struct {
 	cfg      Config
 	shelves  []shelf
@@ -156,28 +159,57 @@ func (c *collector) removeDamaged(ctx context.Context, names []string) (gone boo
 	return gone
 }
 
-// remove removes an image unless a container uses it. A pulled image that somebody has tagged is theirs from then on.
-// remove reports whether its shelf no longer has the image.
+// remove removes an image unless a container uses it, and reports whether its shelf no longer has the image.
 func (c *collector) remove(ctx context.Context, image cached, why string) bool {
-	found, err := c.cfg.Store.Inspect(ctx, image.name)
-	if errors.As(err, new(*runtime.UnreadableImage)) {
-		found.ID, err = c.surveyor.IDOf(image.name), nil
-	}
-	if err == nil && (!found.Tagged || task.IsStoredImage(image.name)) {
-		c.cfg.Node.Release(ctx, found.ID)
-		if err = c.cfg.Store.Remove(ctx, image.name); err == nil {
-			c.cfg.Log.Info("image removed", "id", found.ID, "owner", image.owner, "bytes", found.Bytes, "why", why)
-		}
-	}
-	if err != nil && !errors.Is(err, runtime.ErrNoImage) {
+	id := cmp.Or(c.surveyor.IDOf(image.name), image.name)
+	removed, err := image.shelf.remove(ctx, image.name)
+	if err != nil {
 		if c.stuck.Store(image.name, time.Now()); !errors.Is(err, runtime.ErrImageInUse) && ctx.Err() == nil {
-			c.cfg.Log.Warn("an image can't be removed", "id", found.ID, "err", err)
+			c.cfg.Log.Warn("an image can't be removed", "id", id, "err", err)
 		}
 		return false
+	}
+	if removed {
+		c.cfg.Log.Info("image removed", "id", id, "owner", image.owner, "why", why)
 	}
 	c.stuck.Delete(image.name)
 	c.removed.Add(1)
 	c.surveyor.forget(image.name)
-	image.shelf.forget(image.name)
 	return true
+}
+
+// engineShelf is the shelf for a list of images of the engine.
+type engineShelf struct {
+	images interface {
+		list(running map[string][]string) []cached
+		forget(name string)
+	}
+	cfg      *Config
+	surveyor *Surveyor
+}
+
+func (s engineShelf) list(running map[string][]string) []cached {
+	all := s.images.list(running)
+	for i := range all {
+		all[i].shelf = s
+	}
+	return all
+}
+
+// remove implements shelf. A pulled image that somebody has tagged is theirs from then on.
+func (s engineShelf) remove(ctx context.Context, name string) (removed bool, err error) {
+	found, err := s.cfg.Store.Inspect(ctx, name)
+	if errors.As(err, new(*runtime.UnreadableImage)) {
+		found.ID, err = s.surveyor.IDOf(name), nil
+	}
+	if err == nil && (!found.Tagged || task.IsStoredImage(name)) {
+		s.cfg.Node.Release(ctx, found.ID)
+		err = s.cfg.Store.Remove(ctx, name)
+		removed = err == nil
+	}
+	if err != nil && !errors.Is(err, runtime.ErrNoImage) {
+		return false, err
+	}
+	s.images.forget(name)
+	return removed, nil
 }

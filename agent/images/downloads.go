@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"ecs/agent/runtime"
+	"ecs/agent/runtime/layerstore/unpack"
 	"ecs/internal/wait"
 )
 
@@ -72,12 +73,16 @@ func (d *download) heeds(other *download) bool {
 	return other != d && (d.alone || time.Since(other.began) < reservedFor)
 }
 
-// transfer brings an image to the engine. It calls expect whenever it learns that the image needs more bytes.
+// transfer brings an image to the node. It calls expect whenever it learns that the image needs more bytes.
 type transfer func(ctx context.Context, expect func(bytes int64)) error
 
-// run calls do once the disks have room for so many bytes, and again if it needs more. A registry does not tell how large an
+// fixed is the argument of run for a download that keeps nothing when it fails.
+func fixed(bytes int64) func() int64 { return func() int64 { return bytes } }
+
+// run calls do once the disks have room for the lacking bytes, and again if it needs more. A registry does not tell how large an
 // image is when it is unpacked. If there is no room, the error is errNoRoom.
-func (s *downloads) run(ctx context.Context, q Request, bytes int64, do transfer) error {
+func (s *downloads) run(ctx context.Context, q Request, lacking func() int64, do transfer) error {
+	bytes := lacking()
 	d := &download{need: Space{Bytes: bytes}}
 	for overflows := 0; overflows < maxOverflows; {
 		switch err := s.try(ctx, q, d, do); {
@@ -87,6 +92,9 @@ func (s *downloads) run(ctx context.Context, q Request, bytes int64, do transfer
 			continue
 		case !errors.Is(err, errOverflow):
 			return err
+		case lacking() < bytes: // the layers that are complete stay
+			bytes = lacking()
+			d.alone, d.need = true, Space{Bytes: bytes}
 		case !d.alone || d.shared:
 			d.alone = true
 		case d.inodes:
@@ -117,7 +125,7 @@ func (s *downloads) try(ctx context.Context, q Request, d *download, do transfer
 	switch _, known := errors.AsType[*runtime.Failure](err); {
 	case err != nil && ctx.Err() != nil:
 		return context.Cause(ctx)
-	case err != nil && !known && strings.Contains(err.Error(), "no space left on device"):
+	case err != nil && !known && !errors.Is(err, unpack.ErrInvalid) && strings.Contains(err.Error(), "no space left on device"):
 		return errOverflow
 	}
 	return err

@@ -25,7 +25,7 @@ type store struct {
 	pulls  []string
 	asked  []string
 	// onPull, if set, replaces a successful pull.
-	onPull func(ctx context.Context, ref string, auth *task.RegistryAuth, progress func(int64)) error
+	onPull func(ctx context.Context, ref string, auth *task.RegistryAuth, progress func(int64, int64)) error
 	broken error
 	busy   map[string]bool // images that a container uses
 	engine runtime.PullSettings
@@ -47,7 +47,7 @@ func (s *store) Inspect(_ context.Context, ref string) (runtime.StoredImage, err
 	return img, nil
 }
 
-func (s *store) Pull(ctx context.Context, ref string, auth *task.RegistryAuth, progress func(int64)) error {
+func (s *store) Pull(ctx context.Context, ref string, auth *task.RegistryAuth, progress func(int64, int64)) error {
 	s.mu.Lock()
 	s.pulls = append(s.pulls, ref)
 	onPull := s.onPull

@@ -34,11 +34,11 @@ func TestThePullOfATooLargeImageIsCancelled(t *testing.T) {
 	t.Parallel()
 	b := newHub(t)
 	b.push(t, "team/app", "1")
-	b.store.onPull = func(ctx context.Context, _ string, _ *task.RegistryAuth, progress func(int64)) error {
-		if progress(1 << 20); ctx.Err() != nil {
+	b.store.onPull = func(ctx context.Context, _ string, _ *task.RegistryAuth, progress func(int64, int64)) error {
+		if progress(0, 1<<20); ctx.Err() != nil {
 			t.Error("the pull was cancelled within the limit")
 		}
-		progress(1<<20 + 1)
+		progress(0, 1<<20+1)
 		return ctx.Err()
 	}
 	_, err := b.ensure(t, "o", "team/app:1", nil)
@@ -64,7 +64,7 @@ func TestTheManifestExplainsAFailedPullFromDockerHub(t *testing.T) {
 			t.Fatal(err)
 		}
 		b.store.engine.NoZstd = true
-		b.store.onPull = func(context.Context, string, *task.RegistryAuth, func(int64)) error {
+		b.store.onPull = func(context.Context, string, *task.RegistryAuth, func(int64, int64)) error {
 			return &runtime.Failure{Outcome: task.ImageInvalid, Reason: "corrupt data"}
 		}
 		_, err := b.ensure(t, "o", "team/app:1", nil)

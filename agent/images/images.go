@@ -16,27 +16,27 @@
 //   - A stored image comes from the control nodes, which have checked that it is the owner's. The
 //     engine has it under a tag that no task can name.
 //
-// Callers share pulls, each after its own check. Images are pulled by digest, which
+// For a container that is started directly, the agent downloads and unpacks the layers itself (package
+// layerstore). For the others, the engine does.
+//
+// Callers share pulls, each after its own check. The engine pulls by digest, which
 // leaves no tag in the engine. That distinguishes them from local images, even if the
 // agent has lost all its data.
 package images
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
-	"log/slog"
 	"maps"
-	goruntime "runtime"
 	"slices"
 	"strings"
 	"time"
 
-	"github.com/armon/go-metrics"
 	lru "github.com/hashicorp/golang-lru/v2"
 
 	"ecs/agent/runtime"
+	"ecs/internal/shares"
 	"ecs/internal/task"
 )
 
@@ -56,7 +56,7 @@ const (
 	confirmWithin, confirmedFor = 2 * time.Second, 250 * time.Millisecond
 
 	permissions = 10_000 // size of the cache of permissions
-	knownNames  = 1_000  // size of the caches of image names
+	knownNames  = 10_000 // size of the caches of image names
 )
 
 // Provider is what the users of *Images need of it.
@@ -64,7 +64,7 @@ type Provider interface {
 	// Ensure makes sure that an image is present which the owner may use. Errors are
 	// *runtime.Failure where the outcome is known. It ends with ctx.
 	Ensure(context.Context, Request) (runtime.Image, error)
-	// Present returns the images on the engine, which placement prefers.
+	// Present returns the images on the node, which placement prefers.
 	Present(context.Context) []string
 }
 
@@ -74,6 +74,8 @@ type Request struct {
 	Owner string // the task's owner
 	Auth  *task.RegistryAuth
 	Pull  task.PullPolicy
+	// Shape is that of the container, and decides whether the engine needs the image.
+	Shape task.Shape
 	// Key is set for a stored image. Ref is then its task.Spec.PinnedImage.
 	Key task.ImageKey
 	// Task is empty for a prewarm request.
@@ -85,68 +87,8 @@ type Request struct {
 	// for example while the download waits for its turn or for room. Progress must not block.
 	Progress func(done, total int64)
 
+	unpacked bool // its container can have an image that the agent has unpacked itself
 	returned bool // the task was turned away before, so no other node can take it
-}
-
-// Config holds the settings of New.
-type Config struct {
-	Store runtime.ImageStore
-	// DropPartial frees what cancelled pulls have left on the engine. It is optional.
-	DropPartial func(context.Context) error
-	// DefaultRegistry replaces Docker Hub for names without a registry: "xubuntu:latest"
-	// then means <DefaultRegistry>/xubuntu:latest, without the "library/" that only
-	// Docker Hub has. Empty: docker.io.
-	DefaultRegistry string
-	// Insecure are registries ("host" or "host:port") that need neither a valid certificate
-	// nor TLS, in addition to those on loopback addresses and the engine's
-	// insecure-registries.
-	Insecure []string
-	// DenyLocal disables the use of local images: the registry is asked for every image.
-	DenyLocal bool
-	// Platform is the platform that images must have. Default: linux/ and this machine's
-	// architecture.
-	Platform string
-	// Concurrency is how many pulls of one owner run at once. Default 2; more would only
-	// share the engine's disk. All owners together may have four times as many.
-	Concurrency int
-	// MaxBytes is the maximum total size of an image's compressed layers. Default 16 GiB;
-	// negative: no limit.
-	MaxBytes int64
-	// StallAfter is how long a pull may go without receiving data. Default 60 s.
-	StallAfter time.Duration
-	// CacheBytes limits the size of the pulled and stored images that are not in use. With 0, only the disks limit it.
-	CacheBytes int64
-	// CacheFile lists the pulled images, and SurveyFile keeps what the Surveyor has measured.
-	CacheFile, SurveyFile string
-	// Node is optional. Without it, the disks never run short.
-	Node Node
-	// Stored is for the images in the cluster's object store.
-	Stored StoredConfig
-	// AnswerWithin is how long a registry may take to answer. Default 10 s.
-	AnswerWithin time.Duration
-	Log          *slog.Logger
-	Metrics      *metrics.Metrics
-}
-
-func (c Config) withDefaults() Config {
-	if c.DefaultRegistry == dockerHub {
-		c.DefaultRegistry = ""
-	}
-	if c.Node == nil {
-		c.Node = roomyNode{}
-	}
-	c.Platform = cmp.Or(c.Platform, "linux/"+goruntime.GOARCH)
-	if c.Concurrency <= 0 {
-		c.Concurrency = 2
-	}
-	c.MaxBytes = cmp.Or(c.MaxBytes, 16<<30)
-	if c.StallAfter <= 0 {
-		c.StallAfter = time.Minute
-	}
-	if c.AnswerWithin <= 0 {
-		c.AnswerWithin = 10 * time.Second
-	}
-	return c
 }
 
 // Images is safe for concurrent use. The goroutines that Ensure starts end before the last
@@ -161,7 +103,10 @@ type Images struct {
 	notLocal *lru.Cache[string, time.Time] // by requested reference: when the engine last had no local image of that name
 
 	checks, confirms sharedCalls[permissionKey, permission]
-	pulls            sharedCalls[string, pulled] // by repository@digest
+	pulls            sharedCalls[downloadKey, pulled]
+	meters           meters
+	unpacker         *unpacker
+	unpacked         *unpackedImages
 	turns            *turns
 	pulled           *pulledImages
 	stored           *storedImages
@@ -189,7 +134,10 @@ func New(cfg Config) *Images {
 	}
 	i.collector = &collector{cfg: cfg, surveyor: i.surveyor, turn: make(chan struct{}, 1)}
 	i.downloads = &downloads{node: cfg.Node, collector: i.collector, wake: make(chan struct{}, 1)}
-	i.stored = &storedImages{cfg: cfg, turns: i.turns, downloads: i.downloads, surveyor: i.surveyor, loaded: openInventory(cfg.Stored.File, cfg.Log)}
+	i.unpacker = &unpacker{store: cfg.Direct.Layers(), turns: i.turns, downloads: i.downloads, surveyor: i.surveyor, meters: &i.meters, claims: shares.NewTurns(1)}
+	i.stored = &storedImages{cfg: cfg, unpacker: i.unpacker, meters: &i.meters,
+		turns: i.turns, downloads: i.downloads, surveyor: i.surveyor, loaded: openInventory(cfg.Stored.File, cfg.Log)}
+	i.stored.aborted, i.stored.abort = context.WithCancel(context.Background())
 	i.pulled.gone = func(name string) {
 		for _, asked := range i.names.Keys() {
 			if digest, _ := i.names.Peek(asked); strings.HasSuffix(name, "@"+digest) {
@@ -197,7 +145,8 @@ func New(cfg Config) *Images {
 			}
 		}
 	}
-	i.collector.shelves = []shelf{i.pulled, i.stored}
+	i.unpacked = &unpackedImages{store: cfg.Direct.Layers(), cfg: cfg, gone: i.pulled.gone}
+	i.collector.shelves = []shelf{i.unpacked, engineShelf{i.pulled, &cfg, i.surveyor}, engineShelf{i.stored, &cfg, i.surveyor}}
 	return i
 }
 
@@ -209,8 +158,8 @@ func newLRU[K comparable, V any](size int) *lru.Cache[K, V] {
 	return c
 }
 
-// Ensure returns an image that is on the engine and that the task may run, and pulls it
-// if necessary. It always checks that the engine still has the image. So if an image is
+// Ensure returns an image that is on the node and that the task may run, and pulls it
+// if necessary. It always checks that the node still has the image. So if an image is
 // removed before it runs, calling Ensure again pulls it again.
 //
 // If ctx is cancelled, a download that has begun goes on until ctx's deadline, for the caller's next try.
@@ -295,7 +244,7 @@ func (i *Images) answers(ctx context.Context, ref reference, key permissionKey, 
 
 // obtain returns the image with a digest that the caller may use, and pulls it if necessary.
 func (i *Images) obtain(ctx context.Context, ref reference, digest, caller string, q Request) (runtime.Image, error) {
-	stored, err := i.cfg.Store.Inspect(ctx, ref.at(digest))
+	stored, err := i.lookUp(ctx, ref.at(digest), &q)
 	if errors.Is(err, runtime.ErrNoImage) {
 		i.names.Remove(ref.asked)
 		stored, err = i.pull(ctx, ref, digest, caller, q)
@@ -306,7 +255,19 @@ func (i *Images) obtain(ctx context.Context, ref reference, digest, caller strin
 	return i.accept(ref, digest, stored)
 }
 
-// accept checks that an image on the engine can run here, and records its use.
+// lookUp finds repository@digest in a form that the request's container can have, and sets q.unpacked. Any container can
+// have an image that the engine has pulled, for example for an operator or for an earlier release.
+func (i *Images) lookUp(ctx context.Context, name string, q *Request) (image runtime.StoredImage, err error) {
+	if q.unpacked, err = i.cfg.Direct.RunsUnpacked(ctx, q.Shape); err != nil {
+		return image, err
+	}
+	if image, err = i.unpacker.find(name, *q); err == nil {
+		return image, nil
+	}
+	return i.cfg.Store.Inspect(ctx, name)
+}
+
+// accept checks that an image on the node can run here, and records its use.
 func (i *Images) accept(ref reference, digest string, stored runtime.StoredImage) (runtime.Image, error) {
 	if err := i.checkPlatform(ref, stored.Platform); err != nil {
 		return runtime.Image{}, err
@@ -353,7 +314,7 @@ func (i *Images) Present(ctx context.Context) []string {
 			names[ref.local[0]] = true
 		}
 	}
-	for _, asked := range slices.Concat(i.names.Keys(), i.stored.loaded.refs()) {
+	for _, asked := range slices.Concat(i.names.Keys(), i.stored.loaded.refs(), i.unpacked.refs()) {
 		names[asked] = true
 	}
 	return slices.Sorted(maps.Keys(names))

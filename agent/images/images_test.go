@@ -155,7 +155,7 @@ func TestTasksAtOnceShareCheckAndPull(t *testing.T) {
 	digest := b.push(t, "team/app", "1")
 	ref := b.host + "/team/app:1"
 	held := make(chan struct{})
-	b.store.onPull = func(context.Context, string, *task.RegistryAuth, func(int64)) error { <-held; return nil }
+	b.store.onPull = func(context.Context, string, *task.RegistryAuth, func(int64, int64)) error { <-held; return nil }
 	const owners, each = 5, 100
 	var all sync.WaitGroup
 	for n := range owners * each {
@@ -177,7 +177,7 @@ func TestACallersPullFailureIsHisOwn(t *testing.T) {
 	digest := b.push(t, "team/app", "1")
 	ref := b.host + "/team/app:1"
 	entered, release := make(chan struct{}), make(chan struct{})
-	b.store.onPull = func(_ context.Context, _ string, auth *task.RegistryAuth, _ func(int64)) error {
+	b.store.onPull = func(_ context.Context, _ string, auth *task.RegistryAuth, _ func(int64, int64)) error {
 		if auth.Username != "alice" {
 			return nil
 		}
@@ -205,7 +205,7 @@ func TestPullsAreFewAtOnce(t *testing.T) {
 	var mu sync.Mutex
 	now, most := 0, 0
 	two, release := make(chan struct{}), make(chan struct{})
-	b.store.onPull = func(context.Context, string, *task.RegistryAuth, func(int64)) error {
+	b.store.onPull = func(context.Context, string, *task.RegistryAuth, func(int64, int64)) error {
 		mu.Lock()
 		if now++; now == 2 && most < 2 {
 			close(two)
@@ -236,7 +236,7 @@ func TestPullsAreFewAtOnce(t *testing.T) {
 func TestEachOwnerHasPullsOfItsOwn(t *testing.T) {
 	b := newBench(t, nil)
 	slow, release := make(chan struct{}, 2), make(chan struct{})
-	b.store.onPull = func(_ context.Context, ref string, _ *task.RegistryAuth, _ func(int64)) error {
+	b.store.onPull = func(_ context.Context, ref string, _ *task.RegistryAuth, _ func(int64, int64)) error {
 		if strings.Contains(ref, "/slow") {
 			slow <- struct{}{}
 			<-release

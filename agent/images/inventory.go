@@ -35,6 +35,8 @@ type loadedImage struct {
 	Used     time.Time     `json:"used"`
 	Gone     time.Time     `json:"gone,omitzero"` // since when the cluster no longer has it
 	Complete bool          `json:"complete"`
+	// Borrowed are the engine's digests of the lowest layers, if it has them from an image that is not a stored one.
+	Borrowed []string `json:"borrowed,omitempty"`
 	loading  bool
 }
 
@@ -86,8 +88,9 @@ func (v *inventory) list(running map[string][]string) (all []cached) {
 }
 
 // begin records that an image is being loaded, and returns how many of its lowest layers the engine has in another image.
-func (v *inventory) begin(key task.ImageKey, owner string, layers []*ecsv1.ImageManifest_Layer) (present int) {
-	image := &loadedImage{Owner: owner, loading: true}
+// base has the digests of those that it has in an image from elsewhere.
+func (v *inventory) begin(key task.ImageKey, owner string, layers []*ecsv1.ImageManifest_Layer, base []string) reuse {
+	image, present := &loadedImage{Owner: owner, loading: true, Borrowed: base}, len(base)
 	for _, l := range layers {
 		image.Layers = append(image.Layers, loadedLayer{ID: l.GetId(), Bytes: l.GetUnpacked()})
 	}
@@ -100,7 +103,15 @@ func (v *inventory) begin(key task.ImageKey, owner string, layers []*ecsv1.Image
 		}
 	}
 	donor.Used, v.images[key] = time.Now(), image
-	return present
+	image.Borrowed = donor.Borrowed[:min(present, len(donor.Borrowed))]
+	return reuse{present, image.Borrowed}
+}
+
+// borrowNothing records that all layers of an image are being loaded after all.
+func (v *inventory) borrowNothing(key task.ImageKey) {
+	v.mu.Lock()
+	defer v.mu.Unlock()
+	v.images[key].Borrowed = nil
 }
 
 // shares returns how many of their lowest layers two images have in common.
@@ -169,16 +180,9 @@ func (v *inventory) blobs() (ids []string) {
 	return slices.Compact(ids)
 }
 
-// obsolete returns the images that should be removed, given which of the blobs that were asked for still exist. An image
+// obsolete returns the images that should be removed, given the blobs that are gone. An image
 // that the cluster no longer has stays for keepReplaced if it is the only one with a layer that can be used again.
-func (v *inventory) obsolete(asked, existing []string) (keys []task.ImageKey) {
-	gone := make(map[string]bool)
-	for _, id := range asked {
-		gone[id] = true
-	}
-	for _, id := range existing {
-		delete(gone, id)
-	}
+func (v *inventory) obsolete(gone map[string]bool) (keys []task.ImageKey) {
 	v.mu.Lock()
 	defer v.mu.Unlock()
 	held := make(map[string]bool)

@@ -6,14 +6,15 @@ import (
 	"fmt"
 
 	"ecs/agent/runtime"
+	"ecs/agent/runtime/layerstore"
 	"ecs/internal/task"
 )
 
-// withoutPull returns an image of a registry for a task with the policy never. That the engine
+// withoutPull returns an image of a registry for a task with the policy never. That the node
 // has the image is not enough, because it may have been pulled for another caller.
 func (i *Images) withoutPull(ctx context.Context, ref reference, q Request) (runtime.Image, error) {
 	last, ran := i.names.Peek(ref.asked)
-	if !ran {
+	if !ran && !i.unpacked.has(func(image layerstore.Image) bool { return image.Repository == ref.repository() }) {
 		held, err := i.cfg.Store.Holds(ctx, ref.repository())
 		if err != nil {
 			return runtime.Image{}, err
@@ -37,13 +38,13 @@ func (i *Images) withoutPull(ctx context.Context, ref reference, q Request) (run
 	return i.accept(ref, digest, stored)
 }
 
-// permitted looks on the engine for the image that the registry gives to this caller.
+// permitted looks on the node for the image that the registry gives to this caller.
 func (i *Images) permitted(ctx context.Context, ref reference, q Request) (digest string, stored runtime.StoredImage, err error) {
 	p, err := i.permit(ctx, ref, i.keyOf(ref, q), q.Auth)
 	if err != nil {
 		return "", runtime.StoredImage{}, err
 	}
-	stored, err = i.cfg.Store.Inspect(ctx, ref.at(p.digest))
+	stored, err = i.lookUp(ctx, ref.at(p.digest), &q)
 	return p.digest, stored, err
 }
 

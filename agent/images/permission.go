@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"ecs/agent/runtime"
+	"ecs/agent/runtime/layerstore"
 	"ecs/internal/task"
 )
 
@@ -96,14 +97,15 @@ func (i *Images) check(ctx context.Context, ref reference, key permissionKey, au
 }
 
 // lastAnswer returns an earlier permission of a registry that can't be reached, provided that
-// the image is on the engine. Otherwise it returns the error unreachable.
+// the image is on the node. Otherwise it returns the error unreachable.
 func (i *Images) lastAnswer(ctx context.Context, ref reference, key permissionKey, unreachable error) (permission, error) {
 	now := time.Now()
 	p, ok := i.allowed.Peek(key)
 	if !ok || now.Sub(p.checked) >= Stale {
 		return permission{}, unreachable
 	}
-	if _, missing := i.cfg.Store.Inspect(ctx, ref.at(p.digest)); missing != nil {
+	name := ref.at(p.digest)
+	if _, missing := i.cfg.Store.Inspect(ctx, name); missing != nil && !i.unpacked.has(func(image layerstore.Image) bool { return image.Name == name }) {
 		return permission{}, unreachable
 	}
 	i.cfg.Log.Warn("registry can't be reached, using its last answer", "image", ref.asked, "registry", ref.registry(),

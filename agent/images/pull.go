@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"sync/atomic"
 	"time"
 
 	"ecs/agent/runtime"
@@ -22,14 +23,30 @@ type pulled struct {
 	by    string // the caller whose credentials it used
 }
 
-// pull has the engine pull an image by its digest, which the caller may use. Callers that
+// pull gets an image by its digest, which the caller may use. Callers that
 // need the same image share a pull.
 func (i *Images) pull(ctx context.Context, ref reference, digest, caller string, q Request) (runtime.StoredImage, error) {
+	engine, err := i.cfg.Store.PullSettings(ctx)
+	if err != nil {
+		return runtime.StoredImage{}, err
+	}
+	key, fetch := downloadKey{ref.at(digest), q.unpacked && !onlyEngineReaches(engine, ref.registry())}, i.fetch
+	if key.unpacked {
+		fetch = directPuller{i}.fetch
+	}
+	defer i.meters.watch(key, q.Progress)()
 	for {
-		p, err := i.pulls.do(ctx, ref.at(digest), func(ctx context.Context, persist func()) (pulled, error) {
-			stored, err := i.fetch(ctx, ref, digest, q, persist)
+		p, err := i.pulls.do(ctx, key, func(ctx context.Context, persist func()) (pulled, error) {
+			stored, err := fetch(ctx, ref, digest, q, persist)
 			return pulled{image: stored, by: caller}, err
 		})
+		if key.unpacked && p.by != caller && ctx.Err() == nil {
+			// The other caller's result may depend on layers that only that caller has.
+			if image, err := i.unpacker.find(key.name, q); err == nil {
+				return image, nil
+			}
+			continue
+		}
 		// If another caller's pull failed, the cause may be that account, so this caller
 		// tries again. Only corrupt data affects everyone.
 		if err == nil || p.by == caller || ctx.Err() != nil || outcome(err) == task.ImageInvalid {
@@ -38,7 +55,7 @@ func (i *Images) pull(ctx context.Context, ref reference, digest, caller string,
 	}
 }
 
-// fetch pulls an image and looks it up on the engine. It calls persist when the download begins, so that pulls which
+// fetch has the engine pull an image. It calls persist when the download begins, so that pulls which
 // nobody wants any more do not queue up.
 func (i *Images) fetch(ctx context.Context, ref reference, digest string, q Request, persist func()) (runtime.StoredImage, error) {
 	name := ref.at(digest)
@@ -64,7 +81,7 @@ func (i *Images) fetch(ctx context.Context, ref reference, digest string, q Requ
 	began := time.Now()
 	corrupt := 0
 	err = retry(ctx, func() (again bool, err error) {
-		err = i.downloads.run(ctx, q, 0, func(ctx context.Context, expect func(int64)) error {
+		err = i.downloads.run(ctx, q, fixed(0), func(ctx context.Context, expect func(int64)) error {
 			return i.pullOnce(ctx, ref, name, q.Auth, expect)
 		})
 		if errors.Is(err, errTooLarge) {
@@ -108,7 +125,11 @@ func (i *Images) pullOnce(ctx context.Context, ref reference, name string, auth 
 	if anonymous(auth) {
 		auth = nil
 	}
-	err := i.cfg.Store.Pull(ctx, name, auth, func(size int64) {
+	var done, total atomic.Int64
+	defer i.meters.show(downloadKey{name: name}, func() (int64, int64) { return done.Load(), total.Load() })()
+	err := i.cfg.Store.Pull(ctx, name, auth, func(arrived, size int64) {
+		total.Store(size)
+		done.Store(arrived)
 		watch.Stop() // making room takes time
 		defer watch.Reset(i.cfg.StallAfter)
 		if i.cfg.MaxBytes >= 0 && size > i.cfg.MaxBytes {
@@ -121,7 +142,7 @@ func (i *Images) pullOnce(ctx context.Context, ref reference, name string, auth 
 		return errTooLarge
 	}
 	if err != nil && errors.Is(context.Cause(ctx), errStalled) {
-		return unavailable(ref, fmt.Sprintf("it sent no data for %s; try again later", i.cfg.StallAfter), errStalled)
+		return stalled(ref, i.cfg.StallAfter)
 	}
 	if f, ok := errors.AsType[*runtime.Failure](err); ok {
 		return reword(ref, name, f)

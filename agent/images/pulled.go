@@ -11,7 +11,7 @@ import (
 	"ecs/agent/runtime"
 )
 
-// pulledImages knows the images that this agent has pulled. Images that anybody else brought to the engine
+// pulledImages knows the images that this agent has had the engine pull. Images that anybody else brought to the engine
 // are not among them. Its methods are safe for concurrent use.
 type pulledImages struct {
 	file *listFile
@@ -59,7 +59,7 @@ func (p *pulledImages) touch(name string, image runtime.StoredImage) {
 	}
 }
 
-// list implements shelf.
+// list is shelf.list.
 func (p *pulledImages) list(running map[string][]string) (all []cached) {
 	digests := slices.Concat(slices.Collect(maps.Values(running))...)
 	p.mu.Lock()
@@ -71,12 +71,11 @@ func (p *pulledImages) list(running map[string][]string) (all []cached) {
 			u.Used = time.Now()
 			p.images[name] = u
 		}
-		all = append(all, cached{shelf: p, name: name, owner: u.Owner, used: u.Used, inUse: inUse, layers: []loadedLayer{{ID: digest, Bytes: u.Bytes}}})
+		all = append(all, cached{name: name, owner: u.Owner, used: u.Used, inUse: inUse, layers: []loadedLayer{{ID: digest, Bytes: u.Bytes}}})
 	}
 	return all
 }
 
-// forget implements shelf.
 func (p *pulledImages) forget(name string) {
 	p.mu.Lock()
 	if p.images[name].pulls == 0 {

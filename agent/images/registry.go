@@ -2,6 +2,7 @@ package images
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -24,6 +25,8 @@ const (
 	maxTries  = 3 // how often a request is tried if a retry may help
 	firstWait = 300 * time.Millisecond
 	waitGrows = 3
+
+	maxIndexes = 3 // how deeply the indexes of an image may be nested
 )
 
 // resolve asks the registry which digest the reference means for this caller.
@@ -66,30 +69,33 @@ func isFinal(err error) bool {
 // proves that the registry has the manifest: if an engine already has an image, perhaps
 // for another caller, it accepts that image from any registry that names its digest.
 func (i *Images) checkManifest(ctx context.Context, ref reference, digest string, auth *task.RegistryAuth) error {
-	desc, err := i.manifest(ctx, ref, digest, auth)
+	m, err := i.imageManifest(ctx, ref, digest, auth)
 	if err != nil {
-		return err
-	}
-	if desc.MediaType.IsIndex() {
-		child, err := i.choosePlatform(ref, desc.Manifest)
-		if err != nil || child == "" {
-			return err
-		}
-		if desc, err = i.manifest(ctx, ref, child, auth); err != nil {
-			return err
-		}
-	}
-	if !desc.MediaType.IsImage() {
-		return nil // the engine may support it
-	}
-	m, err := v1.ParseManifest(bytes.NewReader(desc.Manifest))
-	if err != nil {
-		return invalid(ref, "its manifest can't be read", err)
-	}
-	if err := i.checkSize(ref, m.Layers); err != nil {
 		return err
 	}
 	return i.checkCompression(ctx, ref, m.Layers)
+}
+
+// imageManifest returns the manifest for this node's platform, unless the image is too large.
+func (i *Images) imageManifest(ctx context.Context, ref reference, digest string, auth *task.RegistryAuth) (*v1.Manifest, error) {
+	for range maxIndexes + 1 {
+		desc, err := i.manifest(ctx, ref, digest, auth)
+		if err != nil {
+			return nil, err
+		}
+		if desc.MediaType.IsIndex() {
+			if digest, err = i.choosePlatform(ref, desc.Manifest); err != nil {
+				return nil, err
+			}
+			continue
+		}
+		m, err := v1.ParseManifest(bytes.NewReader(desc.Manifest))
+		if err != nil {
+			return nil, invalid(ref, "its manifest can't be read", err)
+		}
+		return m, i.checkSize(ref, m.Layers)
+	}
+	return nil, invalid(ref, "its index only leads to further indexes", nil)
 }
 
 // checkCompression rejects layers that the engine can't unpack. It would download them, and
@@ -135,25 +141,33 @@ func (i *Images) manifest(ctx context.Context, ref reference, digest string, aut
 	return desc, err
 }
 
-// choosePlatform returns the digest for this node's platform in an index, or "" if the
-// index does not name the platforms.
+// choosePlatform returns the digest for this node's platform in an index. It prefers the variant that every
+// processor can run, and takes an entry without a platform only if there is no better one.
 func (i *Images) choosePlatform(ref reference, index []byte) (digest string, err error) {
 	m, err := v1.ParseIndexManifest(bytes.NewReader(index))
 	if err != nil {
 		return "", invalid(ref, "its index can't be read", err)
 	}
 	var others []string
+	var unnamed string
 	for _, part := range m.Manifests {
 		if part.Platform == nil {
-			return "", nil
+			unnamed = cmp.Or(unnamed, part.Digest.String())
+			continue
 		}
 		platform := part.Platform.OS + "/" + part.Platform.Architecture
 		if samePlatform(platform, i.cfg.Platform) {
-			return part.Digest.String(), nil
+			if slices.Contains([]string{"", "v1", "v8"}, part.Platform.Variant) {
+				return part.Digest.String(), nil
+			}
+			digest = cmp.Or(digest, part.Digest.String())
 		}
 		if len(others) < 8 {
 			others = append(others, clean(platform))
 		}
+	}
+	if digest = cmp.Or(digest, unnamed); digest != "" {
+		return digest, nil
 	}
 	return "", invalid(ref, fmt.Sprintf("it has no variant for %s, only for %s", i.cfg.Platform, strings.Join(others, ", ")), nil)
 }
@@ -167,7 +181,7 @@ func (i *Images) checkPlatform(ref reference, platform string) error {
 	return invalid(ref, fmt.Sprintf("it is for %s and this node is %s", clean(platform), i.cfg.Platform), nil)
 }
 
-// samePlatform compares os and architecture. The engine handles variants.
+// samePlatform compares os and architecture.
 func samePlatform(a, b string) bool {
 	short := func(p string) string {
 		parts := strings.SplitN(p, "/", 3)

@@ -94,7 +94,7 @@ func (f *sharedCalls[K, V]) startLocked(ctx context.Context, key K, work sharedW
 	return call
 }
 
-// leave removes a caller, and reports whether that has cancelled the call.
+// leave removes a caller, and reports whether the caller has to wait for the call, which that has cancelled.
 func (f *sharedCalls[K, V]) leave(call *sharedCall[V]) bool {
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -107,7 +107,7 @@ func (f *sharedCalls[K, V]) leave(call *sharedCall[V]) bool {
 		})
 		return false
 	}
-	return call.cancelIfAbandoned()
+	return call.cancelIfAbandoned() && (!call.persists || f.closed) // a download may need long to clean up, and close waits for that
 }
 
 // close ends the calls that have no callers, and waits for them. From then on no work persists.

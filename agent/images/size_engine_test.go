@@ -48,7 +48,7 @@ func TestTheEngineTellsALayersSizeBeforeItHasTheLayer(t *testing.T) {
 	defer cancel()
 	ref := server.Listener.Addr().String() + "/large@" + digest
 	var told int64
-	err = e.Pull(ctx, ref, nil, func(n int64) {
+	err = e.Pull(ctx, ref, nil, func(_, n int64) {
 		if told = n; n >= size {
 			cancel()
 		}

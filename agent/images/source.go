@@ -156,7 +156,7 @@ func (s *source) hides(ctx context.Context, err error) bool {
 func (s *source) recognize(ctx context.Context) {
 	ctx, cancel := context.WithTimeout(ctx, connectWithin)
 	defer cancel()
-	unverified := s.transport.hosts.transport(s.transport.host, trust{tls: &tls.Config{InsecureSkipVerify: true}})
+	unverified := s.transport.hosts.transport(s.transport.host, trust{proxy: s.transport.http.Proxy, tls: &tls.Config{InsecureSkipVerify: true}})
 	defer unverified.http.CloseIdleConnections()
 	req, err := http.NewRequestWithContext(ctx, http.MethodGet, "https://"+s.transport.host+"/v2/", nil)
 	if err != nil {

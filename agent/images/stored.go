@@ -1,7 +1,9 @@
 package images
 
 import (
+	"cmp"
 	"context"
+	"encoding/json"
 	"errors"
 	"fmt"
 	"io"
@@ -10,9 +12,14 @@ import (
 
 	"ecs/agent/images/blobs"
 	"ecs/agent/runtime"
+	"ecs/agent/runtime/layerstore"
+	"ecs/agent/runtime/layerstore/unpack"
 	"ecs/internal/task"
 	ecsv1 "ecs/proto/ecs/v1"
 )
+
+// maxBorrowed limits the bytes that the paths of the engine's layers take of the one page for the options of a mount.
+const maxBorrowed = 2000
 
 // StoredConfig is what Images needs for stored images. It may be zero if no Request has a Key.
 type StoredConfig struct {
@@ -32,15 +39,20 @@ type Blobs interface {
 	Existing(ctx context.Context, ids []string) ([]string, error)
 }
 
-// storedImages loads stored images into the engine. Its methods are safe for concurrent use.
+// storedImages gets stored images, which it has unpacked or loads into the engine. Its methods are safe for concurrent use.
 type storedImages struct {
 	cfg       Config
 	turns     *turns
-	loads     sharedCalls[task.ImageKey, runtime.StoredImage]
+	loads     sharedCalls[downloadKey, runtime.StoredImage]
 	loaded    *inventory
 	downloads *downloads
 	surveyor  *Surveyor
-	listed    bool // the inventory has the engine's tags; used only by removeObsolete
+	unpacker  *unpacker
+	meters    *meters
+	// abort ends the engine's loads when the agent stops.
+	aborted context.Context
+	abort   context.CancelFunc
+	listed  bool // the inventory has the engine's tags; used only by removeObsolete
 }
 
 func (s *storedImages) tag(key task.ImageKey) string {
@@ -48,11 +60,14 @@ func (s *storedImages) tag(key task.ImageKey) string {
 }
 
 // ensure is Images.Ensure for a stored image.
-func (s *storedImages) ensure(ctx context.Context, q Request) (runtime.Image, error) {
+func (s *storedImages) ensure(ctx context.Context, q Request) (_ runtime.Image, err error) {
 	name, digest, _ := strings.Cut(q.Ref, "@")
+	if q.unpacked, err = s.cfg.Direct.RunsUnpacked(ctx, q.Shape); err != nil {
+		return runtime.Image{}, err
+	}
+	image, err := s.unpacker.find(string(q.Key), q)
 	// The containerd image store shows a tag before it has unpacked the image, so only the inventory says that a load is complete.
-	image, err := runtime.StoredImage{}, runtime.ErrNoImage
-	if s.loaded.touch(q.Key, q.Ref) {
+	if err != nil && s.loaded.touch(q.Key, q.Ref) {
 		image, err = s.cfg.Store.Inspect(ctx, s.tag(q.Key))
 	}
 	offline := err == nil && q.Again && !s.answers(ctx, q.Key)
@@ -61,7 +76,9 @@ func (s *storedImages) ensure(ctx context.Context, q Request) (runtime.Image, er
 			return runtime.Image{}, &runtime.Failure{Outcome: task.ImageNotFound,
 				Reason: fmt.Sprintf("the pull policy is never, and image %s is not on this node; use the policy missing", name)}
 		}
-		image, err = s.loads.do(ctx, q.Key, func(ctx context.Context, persist func()) (runtime.StoredImage, error) {
+		key := downloadKey{string(q.Key), q.unpacked}
+		defer s.meters.watch(key, q.Progress)()
+		image, err = s.loads.do(ctx, key, func(ctx context.Context, persist func()) (runtime.StoredImage, error) {
 			return s.fetch(ctx, q, persist)
 		})
 	}
@@ -79,81 +96,53 @@ func (s *storedImages) answers(ctx context.Context, key task.ImageKey) bool {
 	return err == nil
 }
 
-// fetch loads an image when it is the owner's turn.
+// fetch gets an image from the control nodes.
 func (s *storedImages) fetch(ctx context.Context, q Request, persist func()) (image runtime.StoredImage, err error) {
-	end, err := s.turns.take(ctx, q.Owner)
-	if err != nil {
-		return image, err
+	if image, err = s.unpacker.find(string(q.Key), q); err == nil {
+		return image, nil // an earlier download has just finished
 	}
-	defer end()
-	persist()
 	began := time.Now()
 	defer func() { s.cfg.measure(metricPull, began, err) }()
 	m, err := s.cfg.Stored.Blobs.Manifest(ctx, string(q.Key))
 	if err != nil {
 		return image, err
 	}
-	present := s.loaded.begin(q.Key, q.Owner, m.GetLayers())
-	defer func() { s.loaded.end(q.Key, q.Ref, err == nil) }()
-	fetched, err := s.load(ctx, q, m, present)
-	if errors.As(err, new(loadError)) && present > 0 && ctx.Err() == nil { // somebody may have removed those layers from the engine
-		fetched, err = s.load(ctx, q, m, 0)
+	var contents []string
+	for _, l := range m.GetLayers() {
+		contents = append(contents, contentOf(l))
 	}
-	if err != nil {
-		return image, err
+	get := s.loadIntoEngine
+	if q.unpacked {
+		get = s.unpack
 	}
-	s.cfg.Log.Info("stored image loaded", "image", q.Ref, "owner", q.Owner, "bytes", fetched, "took", time.Since(began).Round(time.Millisecond))
-	if image, err = s.cfg.Store.Inspect(ctx, s.tag(q.Key)); err != nil {
-		return image, errors.New("the engine does not show the image that it has just loaded")
+	image, fetched, err := get(ctx, q, m, s.unpacker.store.Bases.Below(q.Owner, contents), persist)
+	if err == nil {
+		s.cfg.Log.Info("stored image loaded", "image", q.Ref, "owner", q.Owner, "bytes", fetched+int64(len(m.GetConfig())), "took", time.Since(began).Round(time.Millisecond))
+	}
+	return image, err
+}
+
+// contentOf returns runtime.Layer.Content. Control nodes of earlier releases do not send it.
+func contentOf(l *ecsv1.ImageManifest_Layer) string { return cmp.Or(l.GetContent(), l.GetDiffId()) }
+
+// unpack is unpacker.fetch for a stored image. The engine has its lowest layers in base.
+func (s *storedImages) unpack(ctx context.Context, q Request, m *ecsv1.ImageManifest, base runtime.Origin, persist func()) (runtime.StoredImage, int64, error) {
+	var c imageConfig
+	if err := json.Unmarshal(m.GetConfig(), &c); err != nil {
+		return runtime.StoredImage{}, 0, err
 	}
 	_, digest, _ := strings.Cut(q.Ref, "@")
-	s.surveyor.fetched(image.ID, s.tag(q.Key), digest, began)
-	return image, nil
-}
-
-// loadError is the engine's refusal of an archive that it has received completely, or has stopped reading.
-type loadError struct{ error }
-
-func (e loadError) Unwrap() error { return e.error }
-
-// load passes an image from the control nodes to the engine, except for its lowest layers, of which the engine has the
-// given number. It returns the size of what it has fetched.
-func (s *storedImages) load(ctx context.Context, q Request, m *ecsv1.ImageManifest, present int) (fetched int64, err error) {
-	fetched = int64(len(m.GetConfig()))
-	var needed int64 // the engine keeps the compressed layers at least until it has unpacked them
-	for _, l := range m.GetLayers()[present:] {
-		fetched, needed = fetched+l.GetBytes(), needed+l.GetBytes()+l.GetUnpacked()
+	r := recipeOf(c, string(q.Key), q.Ref, digest)
+	if len(base.Layers) > 0 && len(base.Layers)*len(base.Layers[0].Dir) <= maxBorrowed {
+		r.Base, r.Layers = base.ID, base.Layers
 	}
-	return fetched, s.downloads.run(ctx, q, needed, func(download context.Context, _ func(int64)) error {
-		return s.send(ctx, download, q.Key, m, present)
-	})
-}
-
-// send does the work of load once there is room.
-//
-// If the download fails or its context ends, the archive ends early, and the engine refuses it. The request to the engine
-// is cancelled only with ctx, because the containerd image store keeps the files of a cancelled load for 24 hours, and
-// no prune frees them.
-func (s *storedImages) send(ctx, download context.Context, key task.ImageKey, m *ecsv1.ImageManifest, present int) error {
-
-	writing, stop := context.WithCancel(download)
-	defer stop()
-	archive, w := io.Pipe()
-	written := make(chan error, 1)
-	go func() {
-		written <- writeArchive(w, s.tag(key), m, present, func(to io.Writer, id string) error { return s.cfg.Stored.Blobs.Copy(writing, to, id) })
-		_ = w.Close() // always nil
-	}()
-	err := s.cfg.Stored.Load(ctx, archive)
-	stop()
-	_ = archive.Close() // always nil
-	if failed := <-written; errors.Is(failed, blobs.ErrLost) || errors.Is(failed, blobs.ErrUnavailable) {
-		return failed
+	for _, l := range m.GetLayers()[len(r.Layers):] {
+		read := func(ctx context.Context, to io.Writer) error { return s.cfg.Stored.Blobs.Copy(ctx, to, l.GetId()) }
+		r.add(part{Wanted: layerstore.Wanted{Content: contentOf(l), Blob: l.GetId()}, Source: unpack.Source{Copy: read, Digest: l.GetDigest()},
+			packed: l.GetBytes(), unpacked: l.GetUnpacked()})
+		r.limit += 2*l.GetUnpacked() + 1<<20 // that size was measured without following the layer's links
 	}
-	if err != nil {
-		return loadError{err}
-	}
-	return nil
+	return s.unpacker.fetch(ctx, q, r, persist)
 }
 
 // explainStored converts an error for the task's owner.
@@ -166,6 +155,8 @@ func explainStored(name string, err error) error {
 		return fail(task.ImageInvalid, "is missing or damaged in the cluster's object store: push or commit it again")
 	case errors.Is(err, blobs.ErrUnavailable):
 		return fail(task.ImageUnavailable, "could not be fetched: %v", err)
+	case errors.Is(err, unpack.ErrInvalid), errors.Is(err, unpack.ErrTooLarge):
+		return fail(task.ImageInvalid, "can't be run: %s", clean(err.Error()))
 	case known:
 		return fail(f.Outcome, "is refused by the node's Docker Engine: %s", f.Reason)
 	}

@@ -4,6 +4,7 @@ package images
 
 import (
 	"context"
+	"errors"
 	"io"
 	"log/slog"
 	"sync/atomic"
@@ -25,7 +26,7 @@ import (
 
 const halfALayer = 100 << 20
 
-// interruptedSource sends half of a layer twice. The first time the disk runs short, and the second time the rest is lost.
+// interruptedSource sends half of a layer each time. First the disk runs short, then the rest is lost, and then it is too slow.
 type interruptedSource struct {
 	Blobs
 	roomyNode
@@ -48,10 +49,10 @@ func (s *interruptedSource) Copy(ctx context.Context, to io.Writer, _ string) er
 	if _, err := to.Write(make([]byte, halfALayer)); err != nil {
 		return err
 	}
-	if s.tries.Add(1) > 1 {
+	if s.tries.Add(1) == 2 {
 		return blobs.ErrLost
 	}
-	s.short.Store(true)
+	s.short.Store(s.tries.Load() == 1)
 	defer s.short.Store(false)
 	<-ctx.Done()
 	return ctx.Err()
@@ -87,6 +88,12 @@ func TestAnInterruptedLoadLeavesNothingOnTheDisk(t *testing.T) {
 			before := free()
 			_, err = images.Ensure(t.Context(), Request{Ref: "ecs.internal/app:1@a", Key: "a"})
 			wantFailure(t, err, task.ImageInvalid, "is missing or damaged")
+			soon, cancel := context.WithTimeout(t.Context(), 5*time.Second)
+			defer cancel()
+			if _, err = images.Ensure(soon, Request{Ref: "ecs.internal/app:1@a", Key: "a"}); !errors.Is(err, context.DeadlineExceeded) {
+				t.Errorf("got %v, want the task's timeout", err)
+			}
+			images.stored.loads.close()
 			if err := store.DropPartial(t.Context()); err != nil {
 				t.Fatal(err)
 			}

@@ -281,7 +281,7 @@ func TestAPullFromARegistryOutlivesItsCaller(t *testing.T) {
 	digest, ref := b.push(t, "team/app", "1"), b.host+"/team/app:1"
 	ctx, giveUp := context.WithTimeout(t.Context(), time.Minute)
 	gone := make(chan struct{})
-	b.store.onPull = func(ctx context.Context, _ string, _ *task.RegistryAuth, _ func(int64)) error {
+	b.store.onPull = func(ctx context.Context, _ string, _ *task.RegistryAuth, _ func(int64, int64)) error {
 		giveUp()
 		return wait.Signal(ctx, gone)
 	}

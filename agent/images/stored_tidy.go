@@ -24,32 +24,46 @@ func (s *storedImages) removeObsolete(ctx context.Context, c *collector) {
 		return
 	}
 	s.listed = s.listed || s.adoptTags(ctx)
-	asked := s.loaded.blobs()
-	if len(asked) == 0 {
-		return
-	}
-	existing, err := s.cfg.Stored.Blobs.Existing(ctx, asked)
-	if err != nil {
-		s.cfg.Log.Debug("can't find out which stored images the cluster still has", "err", err)
+	gone, ok := s.cfg.goneBlobs(ctx, s.loaded.blobs())
+	if !ok {
 		return
 	}
 	c.alone(ctx, func() {
-		for _, key := range s.loaded.obsolete(asked, existing) {
-			c.remove(ctx, cached{shelf: s, name: s.tag(key)}, "the cluster no longer has it, or its load has failed")
+		for _, key := range s.loaded.obsolete(gone) {
+			c.remove(ctx, cached{shelf: engineShelf{s, &s.cfg, s.surveyor}, name: s.tag(key)}, "the cluster no longer has it, or its load has failed")
 		}
 	})
 }
 
-// list implements shelf.
+// list is shelf.list.
 func (s *storedImages) list(running map[string][]string) []cached {
 	all := s.loaded.list(running)
 	for i := range all {
-		all[i].shelf, all[i].name = s, s.tag(task.ImageKey(all[i].name))
+		all[i].name = s.tag(task.ImageKey(all[i].name))
 	}
 	return all
 }
 
-// forget implements shelf.
 func (s *storedImages) forget(name string) {
 	s.loaded.forget(task.ImageKey(strings.TrimPrefix(name, s.tag(""))))
+}
+
+// goneBlobs returns those of some blobs that the cluster no longer has. ok is false if it has not been asked or has not answered.
+func (c *Config) goneBlobs(ctx context.Context, ids []string) (gone map[string]bool, ok bool) {
+	if len(ids) == 0 {
+		return nil, false
+	}
+	gone = make(map[string]bool)
+	for _, id := range ids {
+		gone[id] = true
+	}
+	existing, err := c.Stored.Blobs.Existing(ctx, ids)
+	if err != nil {
+		c.Log.Debug("can't find out which stored images the cluster still has", "err", err)
+		return nil, false
+	}
+	for _, id := range existing {
+		delete(gone, id)
+	}
+	return gone, true
 }

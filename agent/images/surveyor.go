@@ -8,6 +8,8 @@ import (
 	"sync"
 	"time"
 
+	lru "github.com/hashicorp/golang-lru/v2"
+
 	"ecs/agent/runtime"
 	"ecs/internal/wait"
 )
@@ -33,7 +35,7 @@ const (
 	Damaged
 )
 
-// Layer is a directory in which the engine has unpacked a layer, as it was first measured.
+// Layer is a directory in which a layer is unpacked, as it was first measured.
 type Layer struct {
 	Dir    string `json:"dir"`
 	Bytes  int64  `json:"bytes"`
@@ -42,9 +44,15 @@ type Layer struct {
 	Fresh  bool   `json:"fresh"` // it had just been downloaded then
 }
 
+// recentLayer is the last measurement of a directory, and when the next is due.
+type recentLayer struct {
+	Layer
+	due time.Time
+}
+
 // survey is the record of one image.
 type survey struct {
-	Name         string    `json:"name"` // on the engine
+	Name         string    `json:"name"` // on its shelf
 	Digest       string    `json:"digest"`
 	Began, Ended time.Time // of its download
 	Layers       []Layer   `json:"layers"`
@@ -53,6 +61,7 @@ type survey struct {
 	due     time.Time     // when it is measured again
 	rested  time.Time     // from when a failed program has it measured again
 	next    chan struct{} // closed at the end of a measurement that has not begun yet; nil: none is wanted
+	urgent  bool          // a failure has ordered the next measurement, so no recent one of a layer counts
 	cleared []string      // failures after which it was found unchanged
 }
 
@@ -62,6 +71,8 @@ type survey struct {
 type Surveyor struct {
 	file *listFile
 	wake chan struct{} // one slot
+	// recent keeps a base from being walked for each of the many images that share it.
+	recent *lru.Cache[string, recentLayer]
 
 	mu      sync.Mutex
 	images  map[string]*survey // by id
@@ -69,7 +80,8 @@ type Surveyor struct {
 }
 
 func openSurveyor(path string, log *slog.Logger) *Surveyor {
-	s := &Surveyor{file: &listFile{path: path, log: log}, wake: make(chan struct{}, 1), images: map[string]*survey{}, damaged: map[string]bool{}}
+	s := &Surveyor{file: &listFile{path: path, log: log}, wake: make(chan struct{}, 1), images: map[string]*survey{}, damaged: map[string]bool{},
+		recent: newLRU[string, recentLayer](knownNames)}
 	for id, image := range readList[string, survey](s.file, "damage to images that were fetched earlier will not be noticed") {
 		for _, l := range image.Layers {
 			image.dirs = append(image.dirs, l.Dir)
@@ -89,7 +101,7 @@ func (s *Surveyor) fetched(id, name, digest string, began time.Time) {
 	}
 }
 
-// forget drops the record of an image that has left the engine.
+// forget drops the record of an image that has left the node.
 func (s *Surveyor) forget(name string) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -154,6 +166,7 @@ func (s *Surveyor) Examine(ctx context.Context, id, failure string) Condition {
 		return Unknown
 	}
 	if !slices.Contains(image.cleared, failure) && !s.damagedLocked(image) {
+		image.urgent = true
 		done := s.orderLocked(image)
 		s.mu.Unlock()
 		err := wait.Signal(ctx, done)
@@ -181,6 +194,7 @@ func (s *Surveyor) Recheck(id string) (damaged func(context.Context) bool) {
 	defer s.mu.Unlock()
 	var done <-chan struct{}
 	if image := s.images[id]; image != nil && image.dirs != nil && time.Now().After(image.rested) {
+		image.urgent = true
 		done = s.orderLocked(image)
 	}
 	return func(ctx context.Context) bool {
@@ -218,6 +232,12 @@ func (s *Surveyor) Layers(id string) []Layer {
 
 func (s *Surveyor) damagedLocked(image *survey) bool {
 	return slices.ContainsFunc(image.dirs, func(dir string) bool { return s.damaged[dir] })
+}
+
+func (s *Surveyor) damagedDirs() []string {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return slices.Collect(maps.Keys(s.damaged))
 }
 
 // damagedWith returns the names of the images that have a damaged layer of the one with that id.
@@ -269,13 +289,23 @@ func (s *Surveyor) run(ctx context.Context) {
 func (s *Surveyor) measure(ctx context.Context, image *survey) (first bool) {
 	began := time.Now()
 	var layers []Layer
+	s.mu.Lock()
+	urgent := image.urgent
+	image.urgent = false
+	s.mu.Unlock()
 	for _, dir := range image.dirs {
+		if recent, ok := s.recent.Get(dir); ok && !urgent && began.Before(recent.due) {
+			layers = append(layers, recent.Layer)
+			continue
+		}
+		walked := time.Now()
 		l, made, err := measureLayer(ctx, dir)
 		if err != nil {
 			return false
 		}
 		l.Fresh = made.After(image.Began.Add(-time.Second)) && began.Sub(image.Ended) < freshFor
 		layers = append(layers, l)
+		s.recent.Add(dir, recentLayer{l, time.Now().Add(recheckAfter + recheckShare*time.Since(walked))})
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()

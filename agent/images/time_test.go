@@ -138,10 +138,10 @@ func TestAnOutageIsBridgedForAnHourAndForTheSameCallerOnly(t *testing.T) {
 func TestAPullWithoutBytesIsGivenUp(t *testing.T) {
 	bubble(t, func(t *testing.T, b *bench) {
 		b.push(t, "team/app", "1")
-		b.store.onPull = func(ctx context.Context, _ string, _ *task.RegistryAuth, progress func(int64)) error {
+		b.store.onPull = func(ctx context.Context, _ string, _ *task.RegistryAuth, progress func(int64, int64)) error {
 			for range 5 { // slow, but not stalled
 				time.Sleep(50 * time.Second)
-				progress(0)
+				progress(0, 0)
 			}
 			<-ctx.Done()
 			return ctx.Err()
@@ -163,7 +163,7 @@ func TestAPullLivesAsLongAsSomebodyWaits(t *testing.T) {
 		digest := b.push(t, "team/app", "1")
 		ref := b.host + "/team/app:1"
 		var ended error
-		b.store.onPull = func(ctx context.Context, _ string, _ *task.RegistryAuth, _ func(int64)) error {
+		b.store.onPull = func(ctx context.Context, _ string, _ *task.RegistryAuth, _ func(int64, int64)) error {
 			select {
 			case <-time.After(30 * time.Second):
 			case <-ctx.Done():
@@ -199,13 +199,14 @@ func TestAPullLivesAsLongAsSomebodyWaits(t *testing.T) {
 			t.Errorf("got %d pulls, want 1", b.store.pulled())
 		}
 
-		// When all callers give up, the pull ends before they return.
+		// When all callers give up, the pull ends.
 		b.store.mu.Lock()
 		delete(b.store.images, b.host+"/team/app@"+digest)
 		b.store.mu.Unlock()
 		last, cancelLast := wait(10 * time.Second)
 		defer cancelLast()
 		wantFailure(t, <-last, task.PullTimedOut)
+		synctest.Wait()
 		if !errors.Is(ended, context.Canceled) {
 			t.Errorf("got the pull ended by %v, want its context", ended)
 		}

@@ -61,7 +61,7 @@ type transport struct {
 
 func (h *hosts) transport(host string, trusted trust) *transport {
 	return &transport{hosts: h, host: host, plain: trusted.plain, http: &http.Transport{
-		Proxy:                  http.ProxyFromEnvironment,
+		Proxy:                  trusted.proxy,
 		DialContext:            h.dial,
 		TLSClientConfig:        trusted.tls,
 		ForceAttemptHTTP2:      true,
@@ -72,9 +72,19 @@ func (h *hosts) transport(host string, trusted trust) *transport {
 	}}
 }
 
+// awaitSlowly leaves the time limit for responses to their contexts, because a mirror may fetch a whole layer before it
+// responds. Its first call must precede all requests.
+func (t *transport) awaitSlowly() {
+	if t.http.ResponseHeaderTimeout != 0 {
+		t.http.ResponseHeaderTimeout = 0
+	}
+}
+
 // RoundTrip implements http.RoundTripper.
 func (t *transport) RoundTrip(req *http.Request) (*http.Response, error) {
-	if req.URL.Scheme != "https" && !t.plain {
+	// Only registryBlob sets this header. It checks the size itself, and its digest makes TLS unnecessary where no login is sent.
+	isBlob := req.Header.Get("Accept-Encoding") == "identity"
+	if req.URL.Scheme != "https" && !t.plain && (!isBlob || req.Header.Get("Authorization") != "") {
 		return nil, errPlain
 	}
 	host := req.URL.Host
@@ -93,7 +103,9 @@ func (t *transport) RoundTrip(req *http.Request) (*http.Response, error) {
 	if resp.Header.Get("Docker-Distribution-Api-Version") != "" || strings.Contains(resp.Header.Get("Www-Authenticate"), ",service=") {
 		t.hosts.registries.Add(host, struct{}{})
 	}
-	resp.Body = &boundedBody{ReadCloser: resp.Body, left: maxAnswer}
+	if !isBlob || resp.StatusCode != http.StatusOK && resp.StatusCode != http.StatusPartialContent {
+		resp.Body = &boundedBody{ReadCloser: resp.Body, left: maxAnswer}
+	}
 	return resp, nil
 }
 

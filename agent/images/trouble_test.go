@@ -188,7 +188,7 @@ func TestACorruptPullIsTriedTwice(t *testing.T) {
 	b := newBench(t, nil)
 	digest := b.push(t, "team/app", "1")
 	bad := 1
-	b.store.onPull = func(context.Context, string, *task.RegistryAuth, func(int64)) error {
+	b.store.onPull = func(context.Context, string, *task.RegistryAuth, func(int64, int64)) error {
 		if bad--; bad < 0 {
 			return nil
 		}

@@ -8,7 +8,9 @@ import (
 	"fmt"
 	"io/fs"
 	"net"
+	"net/http"
 	"net/netip"
+	"net/url"
 	"os"
 	"path/filepath"
 	"slices"
@@ -24,14 +26,15 @@ type trust struct {
 	// plain allows HTTP without TLS.
 	plain bool
 	// dir is where the operator puts the registry's certificates. It need not exist.
-	dir string
+	dir   string
+	proxy func(*http.Request) (*url.URL, error)
 }
 
 // trustIn returns the trust in the registry at host, which may have a port. It reads the
 // certificates every time, as the engine does, so new ones need no restart.
 func (c Config) trustIn(ctx context.Context, engine runtime.PullSettings, host string) (trust, error) {
 	insecure := c.insecure(host) || insecureForEngine(ctx, engine, host)
-	t := trust{tls: &tls.Config{InsecureSkipVerify: insecure}, plain: insecure, dir: filepath.Join(engine.CertsDir, host)}
+	t := trust{tls: &tls.Config{InsecureSkipVerify: insecure}, plain: insecure, dir: filepath.Join(engine.CertsDir, host), proxy: proxyOf(engine)}
 	if engine.CertsDir == "" {
 		return t, nil
 	}

@@ -22,16 +22,25 @@ const (
 // ErrDamaged is the node's fault, so the task is tried again.
 var ErrDamaged = errors.New("the node's copy of the image is damaged, and will be fetched again once no container uses it")
 
-// Run looks after the images on the engine until ctx ends. It then ends the pulls that have outlived their callers.
+// Run looks after the images on the node until ctx ends. It then ends the pulls that have outlived their callers.
 func (i *Images) Run(ctx context.Context) {
 	var loops sync.WaitGroup
 	loops.Go(func() { i.downloads.guard(ctx) })
 	loops.Go(func() { i.surveyor.run(ctx) })
+	loops.Go(func() { i.unpacked.store.Run(ctx) })
+	loops.Go(func() {
+		if wait.Signal(ctx, i.unpacked.store.Opened()) == nil {
+			i.unpacked.removeUseless(ctx, i.collector) // an earlier process may have left partial layers
+		}
+	})
 	for wait.Sleep(ctx, tidyEvery) == nil {
 		i.collector.trim(ctx)
 		i.stored.removeObsolete(ctx, i.collector)
+		i.unpacked.removeObsolete(ctx, i.collector)
+		i.unpacked.removeUseless(ctx, i.collector)
 		i.pulled.save()
 	}
+	defer time.AfterFunc(stopGrace, i.stored.abort).Stop()
 	loops.Wait()
 	i.pulls.close()
 	i.stored.loads.close()
@@ -63,13 +72,16 @@ func (i *Images) Reclaim() bool {
 // there is no hope of that, or when ctx ends. i may be nil.
 func (i *Images) MakeRoom(ctx context.Context, owner string, id task.ID, bytes int64) {
 	if i != nil {
-		_ = i.downloads.run(ctx, Request{Owner: owner, Task: id, returned: true}, bytes, func(context.Context, func(int64)) error { return nil }) // the caller measures the disk
+		_ = i.downloads.run(ctx, Request{Owner: owner, Task: id, returned: true}, fixed(bytes), func(context.Context, func(int64)) error { return nil }) // the caller measures the disk
 	}
 }
 
 // damaged returns the names of the fetched images that must be removed to repair what find has returned. The engine
 // keeps a layer as long as any image has it.
 func (i *Images) damaged(ctx context.Context, image runtime.Image, err error) []string {
+	if i.unpacked.store.Has(image.ID) { // find has replaced its damaged layers
+		return nil
+	}
 	lost, ok := errors.AsType[*runtime.UnreadableImage](err)
 	if !ok || !slices.ContainsFunc(i.collector.list(), func(own cached) bool { return own.name == lost.Ref }) {
 		return i.surveyor.damagedWith(image.ID)

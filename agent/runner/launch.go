@@ -129,7 +129,7 @@ func (l *launcher) pull() (runtime.Image, error) {
 		ctx = limited
 	}
 	began := time.Now()
-	image, err := l.cfg.Images.Ensure(ctx, images.Request{Ref: l.Spec.PinnedImage(), Key: l.ImageKey, Owner: l.Owner, Auth: l.Secrets.Auth, Pull: l.Spec.Pull, Task: l.ID.Task, Again: l.ID.Attempt > 1})
+	image, err := l.cfg.Images.Ensure(ctx, images.Request{Ref: l.Spec.PinnedImage(), Key: l.ImageKey, Shape: l.Spec.Shape(), Owner: l.Owner, Auth: l.Secrets.Auth, Pull: l.Spec.Pull, Task: l.ID.Task, Again: l.ID.Attempt > 1})
 	l.times.Image += time.Since(began)
 	switch {
 	case err != nil && ctx.Err() != nil:

@@ -113,9 +113,9 @@ type Adoption struct {
 // ErrGone is returned by Adopt when there is no container to adopt.
 var ErrGone = errors.New("the attempt has no container on this engine")
 
-// Image is an image that is present on the engine and that the task may use.
+// Image is an image that is present on the node and that the task may use.
 type Image struct {
-	ID     string // the engine's full id, "sha256:..."; what Create runs
+	ID     string // its full id in the engine or in package layerstore, "sha256:..."; what Create runs
 	Digest string // the registry's manifest digest, or ID for a local image
 	// Offline says that the node has used its copy because the image's source does not answer. Only a task's later attempts find that out.
 	Offline bool
@@ -351,9 +351,9 @@ type ImageStore interface {
 	// ErrNoImage if there is none, and may return an *UnreadableImage.
 	Inspect(ctx context.Context, ref string) (StoredImage, error)
 	// Pull fetches repository@digest with the task's own credentials until ctx ends. It
-	// creates no tag. progress is called whenever bytes have arrived, with the total size of the
+	// creates no tag. progress is called whenever bytes have arrived, with their sum and the total size of the
 	// layers whose download has begun. Errors are *Failure where the outcome is known.
-	Pull(ctx context.Context, ref string, auth *task.RegistryAuth, progress func(size int64)) error
+	Pull(ctx context.Context, ref string, auth *task.RegistryAuth, progress func(arrived, size int64)) error
 	// PullSettings returns how the engine pulls at the moment.
 	PullSettings(ctx context.Context) (PullSettings, error)
 	// List returns every tagged reference on the engine.
@@ -378,6 +378,8 @@ type PullSettings struct {
 	// is none.
 	CertsDir string
 	Mirrors  []string // URLs that are tried before Docker Hub
+	// These are the engine's proxies, in the form of the usual variables. The engine replaces their logins by "xxxxx".
+	HTTPProxy, HTTPSProxy, NoProxy string
 }
 
 // StoredImage is an image in the engine's store.

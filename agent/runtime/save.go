@@ -17,6 +17,9 @@ type Saver interface {
 	Origin(ctx context.Context) (Origin, error)
 	// WriteBase writes all files of that image. It is not available if Origin.Included is set.
 	WriteBase(ctx context.Context, to io.Writer) error
+	// WriteLayer writes one of Origin.Layers, and returns about how many bytes its files need on a disk.
+	// The error wraps ErrCannotSave if only WriteBase can express its files.
+	WriteLayer(ctx context.Context, l Layer, to io.Writer) (onDisk int64, err error)
 	// WriteChanges writes what the container has changed. Its processes are paused until the call returns or ctx
 	// ends, so the writer should be fast. Calls for the same container wait for each other. Stop, Kill and Remove
 	// make the call fail.
@@ -29,11 +32,22 @@ type Saver interface {
 
 // Origin is the image from which a container was started.
 type Origin struct {
-	ID       string // the engine's full id
+	ID       string // a digest that only images with the same files have; the engine's id, if the image is the engine's
 	Platform string // "linux/amd64"
 	Config   []byte // the member "config" of its OCI configuration, as JSON
 	// Included means that the engine does not keep the container's changes apart, so WriteChanges writes all its files.
 	Included bool
+	// Layers begin with the lowest. They are nil if they cannot be read one by one.
+	Layers []Layer
+	// DiffIDs are the digests by which the engine knows these layers. They are nil if the image is not the engine's.
+	DiffIDs []string
+}
+
+// Layer is a layer of an image that is unpacked on this node.
+type Layer struct {
+	// Content is a digest that only layers with the same files have, on any node. An owner stores the layer under it.
+	Content string `json:"content"`
+	Dir     string `json:"dir"`
 }
 
 // The errors of a Saver. Their texts begin a message for the task's owner.

@@ -148,3 +148,7 @@ func TestOneOwnerLeavesPlacesForOthers(t *testing.T) {
 		calls.Wait()
 	})
 }
+
+func (f files) WriteLayer(ctx context.Context, _ runtime.Layer, to io.Writer) (int64, error) {
+	return 0, f.WriteBase(ctx, to)
+}

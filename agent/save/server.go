@@ -2,14 +2,11 @@
 package save
 
 import (
-	"bufio"
 	"context"
 	"errors"
 	"io"
-	"slices"
 	"strings"
 
-	"github.com/klauspost/compress/gzip"
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
@@ -110,10 +107,15 @@ func sendChanges(ctx context.Context, files runtime.Saver, send func(*ecsv1.Save
 		return err
 	}
 	base := &ecsv1.SavedBase{Id: origin.ID, Platform: origin.Platform, Config: origin.Config, Included: origin.Included}
+	for _, l := range origin.Layers {
+		base.Layers = append(base.Layers, l.Content)
+	}
 	if err := send(&ecsv1.SavedPiece{Base: base}); err != nil {
 		return err
 	}
-	return write(newCompressor(func(p []byte) error { return send(&ecsv1.SavedPiece{Data: p}) }))
+	zip := newCompressor(func(p []byte) error { return send(&ecsv1.SavedPiece{Data: p}) })
+	defer zip.abandon()
+	return write(zip)
 }
 
 // Base implements rpc.SavesServer.
@@ -121,6 +123,7 @@ func (s *Server) Base(q *ecsv1.SaveRequest, stream grpc.ServerStreamingServer[ec
 	ctx := stream.Context()
 	return s.serve(ctx, q, s.bases, func(files runtime.Saver) error {
 		zip := newCompressor(func(p []byte) error { return stream.Send(&ecsv1.BlobPiece{Data: p}) })
+		defer zip.abandon()
 		if err := files.WriteBase(ctx, zip); err != nil {
 			return err
 		}
@@ -155,37 +158,4 @@ func (s *Server) serve(ctx context.Context, q *ecsv1.SaveRequest, pool *shares.P
 		code = codes.ResourceExhausted
 	}
 	return status.Error(code, err.Error())
-}
-
-// compressor sends what is written to it. Without Close the stream lacks its end, so nobody can take it for a whole layer.
-type compressor struct {
-	*gzip.Writer
-	pieces *bufio.Writer
-}
-
-func newCompressor(send sender) compressor {
-	pieces := bufio.NewWriterSize(send, pieceSize)
-	zip, _ := gzip.NewWriterLevel(pieces, gzip.BestSpeed) // it fails only for an unknown level
-	return compressor{zip, pieces}
-}
-
-// Close sends the end of the stream.
-func (c compressor) Close() error {
-	if err := c.Writer.Close(); err != nil {
-		return err
-	}
-	return c.pieces.Flush()
-}
-
-// sender sends one message.
-type sender func([]byte) error
-
-func (send sender) Write(p []byte) (n int, err error) {
-	for piece := range slices.Chunk(p, pieceSize) {
-		if err := send(piece); err != nil {
-			return n, err
-		}
-		n += len(piece)
-	}
-	return n, nil
 }

@@ -35,8 +35,16 @@ type leaderRequest struct {
 	count int
 }
 
+// requestKey has all that decides which copy of an image a request gets.
+type requestKey struct {
+	owner string
+	shape task.Shape
+}
+
+func (r leaderRequest) id() requestKey { return requestKey{r.owner, r.spec.Shape()} }
+
 func (r leaderRequest) image() images.Request {
-	q := images.Request{Ref: r.spec.PinnedImage(), Owner: r.owner, Key: r.key}
+	q := images.Request{Ref: r.spec.PinnedImage(), Owner: r.owner, Key: r.key, Shape: r.spec.Shape()}
 	if r.login.Username != "" {
 		q.Auth = &r.login
 	}
@@ -87,12 +95,12 @@ func (w *Prewarmer) present() []leaderRequest {
 // Run handles the requests until ctx ends. A change cancels the work for earlier
 // requests.
 func (w *Prewarmer) Run(ctx context.Context) {
-	ids := map[string]string{}
+	ids := map[requestKey]string{}
 	for ctx.Err() == nil {
 		work, stop := context.WithCancel(ctx)
 		all := w.present()
-		maps.DeleteFunc(ids, func(image, _ string) bool {
-			return !slices.ContainsFunc(all, func(one leaderRequest) bool { return one.spec.PinnedImage() == image })
+		maps.DeleteFunc(ids, func(key requestKey, _ string) bool {
+			return !slices.ContainsFunc(all, func(one leaderRequest) bool { return one.id() == key })
 		})
 		done := make(chan struct{})
 		go func() { // the code below waits for it
@@ -129,12 +137,12 @@ func (w *Prewarmer) waitForWork(ctx context.Context, repeat bool, done <-chan st
 
 // prewarm requests containers at once for images whose ids are known, and for the others
 // as soon as they are pulled.
-func (w *Prewarmer) prewarm(ctx context.Context, all []leaderRequest, ids map[string]string) {
+func (w *Prewarmer) prewarm(ctx context.Context, all []leaderRequest, ids map[requestKey]string) {
 	var mu sync.Mutex // guards ids
 	tell := func() {
 		var found []PrewarmRequest
 		for _, one := range all {
-			if id := ids[one.spec.PinnedImage()]; id != "" {
+			if id := ids[one.id()]; id != "" {
 				found = append(found, PrewarmRequest{Spec: one.spec, Image: id, Count: one.count})
 			}
 		}
@@ -156,7 +164,7 @@ func (w *Prewarmer) prewarm(ctx context.Context, all []leaderRequest, ids map[st
 			}
 			mu.Lock()
 			defer mu.Unlock()
-			ids[one.spec.PinnedImage()] = image.ID // without an id there are no warm containers of it
+			ids[one.id()] = image.ID // without an id there are no warm containers of it
 			tell()
 		})
 	}

@@ -25,6 +25,7 @@ import (
 	"ecs/agent/output"
 	"ecs/agent/runtime/direct"
 	"ecs/agent/runtime/docker"
+	"ecs/agent/runtime/layerstore"
 	"ecs/agent/save"
 	"ecs/agent/spool"
 	"ecs/internal/daemon"
@@ -91,7 +92,7 @@ func (o *options) run(ctx context.Context, log *slog.Logger, ring *telemetry.Rin
 	download := node.Dialer(o.node, pki.RoleControl, rpc.DownloadDialOptions()...)
 	stored := images.StoredConfig{Blobs: &blobs.Client{Controls: controlAddrs, Dial: download}, Load: engine.Load, File: data.Path("stored-images.json"),
 		Repository: docker.StoredRepository(id.Cluster, id.ID)}
-	pulled := images.New(images.Config{Store: engine, DropPartial: engine.DropPartial, Stored: stored, DefaultRegistry: o.defaultRegistry, Insecure: o.insecure, Node: host, SurveyFile: data.Path("image-layers.json"),
+	pulled := images.New(images.Config{Store: engine, Direct: engine, DropPartial: engine.DropPartial, Stored: stored, DefaultRegistry: o.defaultRegistry, Insecure: o.insecure, Node: host, SurveyFile: data.Path("image-layers.json"),
 		DenyLocal: o.localImages.Value == "deny", CacheBytes: int64(o.imageCache), CacheFile: data.Path("pulled-images.json"), Log: log, Metrics: measured})
 	files, err := emptyDir(data.Path("files"))
 	if err != nil {
@@ -163,7 +164,7 @@ func (o *options) run(ctx context.Context, log *slog.Logger, ring *telemetry.Rin
 	end()
 	err = errors.Join(err, adminServer.Wait())
 	if leaving.left() {
-		err = errors.Join(err, data.Forget())
+		err = errors.Join(err, data.Forget(), layerstore.Destroy(engine.Layers().Dir())) // a node that joins again has another id
 	}
 	if err == nil && leaving.preempted() {
 		log.Info("waiting for the machine to be switched off")

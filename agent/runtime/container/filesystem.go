@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"os"
-	"path/filepath"
 	"slices"
 	"strings"
 
@@ -104,20 +103,14 @@ func (f fileSystem) owners() (uids, gids layer.IDMap, err error) {
 }
 
 // ImageDirs implements runtime.Layered.
-func (c *container) ImageDirs(ctx context.Context) (dirs []string) {
+func (c *container) ImageDirs(ctx context.Context) []string {
 	files, err := c.procs.fileSystem()
 	if err != nil || files.upperDir() == "" {
 		return nil
 	}
 	layers, err := c.backend.Layers(ctx, files.rootMount())
-	if err != nil || len(layers.Lower) == 0 {
+	if err != nil {
 		return nil
 	}
-	for _, dir := range layers.Lower[1:] { // the engine makes the top one for each container
-		if !filepath.IsAbs(dir) {
-			dir = filepath.Join(layers.Base, dir)
-		}
-		dirs = append(dirs, dir)
-	}
-	return dirs
+	return layers.ImageDirs()
 }

@@ -2,6 +2,7 @@ package container
 
 import (
 	"bytes"
+	"cmp"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -32,6 +33,9 @@ type Record struct {
 	Template   string `json:"template,omitempty"`
 	StopSignal string `json:"stop_signal,omitempty"`
 	Port       Port   `json:"port,omitzero"` // only if it has a network
+	// SharedTemplate replaces Template if the container's image is not that of its template. Earlier releases would
+	// save such a container with the template's image, and fail instead.
+	SharedTemplate string `json:"shared_template,omitempty"`
 	// StartWeight is the CPU weight for StartMilliCPU.
 	StartWeight int64 `json:"start_weight,omitempty"`
 	// LongPauses means that its init reads waiting renewals before it acts on the end of its lease. That of earlier
@@ -60,7 +64,7 @@ func (h *Dirs) owners(keep func(task.AttemptID) bool) (map[string]task.AttemptID
 // Templates returns the templates of the attempts for which keep returns true, or nil if they are not all known.
 func (h *Dirs) Templates(keep func(task.AttemptID) bool) map[string]bool {
 	found := map[string]bool{}
-	if damaged, err := h.eachRecord(keep, func(_ task.AttemptID, r Record) { found[r.Template] = true }); damaged || err != nil {
+	if damaged, err := h.eachRecord(keep, func(_ task.AttemptID, r Record) { found[cmp.Or(r.Template, r.SharedTemplate)] = true }); damaged || err != nil {
 		return nil
 	}
 	return found

@@ -3,6 +3,7 @@ package container
 import (
 	"cmp"
 	"context"
+	"crypto/sha256"
 	"fmt"
 	"io"
 	"os"
@@ -11,6 +12,7 @@ import (
 
 	"ecs/agent/runtime"
 	"ecs/agent/runtime/layer"
+	"ecs/agent/runtime/overlay"
 	"ecs/internal/cgroup"
 	"ecs/internal/wait"
 )
@@ -40,14 +42,46 @@ func (s saver) Origin(ctx context.Context) (origin runtime.Origin, err error) {
 			return err
 		}
 		origin, err = s.backend.Origin(ctx)
-		origin.Included = files.upperDir() == ""
+		if origin.Included = files.upperDir() == ""; err != nil || origin.Included || origin.Layers != nil {
+			return err
+		}
+		layers, err := s.backend.Layers(ctx, files.rootMount())
+		origin.Layers = engineLayers(origin.DiffIDs, layers.ImageDirs())
 		return err
 	})
 	return origin, err
 }
 
+// engineLayers pairs the digests of an image's layers with the engine's directories, which begin with the top one.
+//
+// Such a directory can depend on the layers below it: BuildKit leaves new directories marked as opaque, and containerd
+// copies the modes of parents that a tar does not list. So its content is named by its chain ID (OCI image specification).
+func engineLayers(diffIDs, dirs []string) (layers []runtime.Layer) {
+	if len(diffIDs) != len(dirs) {
+		return nil
+	}
+	for i, content := range diffIDs {
+		if i > 0 {
+			content = fmt.Sprintf("sha256:%x", sha256.Sum256([]byte(layers[i-1].Content+" "+content)))
+		}
+		layers = append(layers, runtime.Layer{Content: content, Dir: dirs[len(dirs)-1-i]})
+	}
+	return layers
+}
+
 // WriteBase implements runtime.Saver.
 func (s saver) WriteBase(ctx context.Context, to io.Writer) error {
+	return s.writeImage(ctx, to, layer.Source{Omit: generated}, overlay.Layers.Open)
+}
+
+// WriteLayer implements runtime.Saver.
+func (s saver) WriteLayer(ctx context.Context, l runtime.Layer, to io.Writer) (onDisk int64, err error) {
+	err = s.writeImage(ctx, to, layer.Source{Unpacked: true, OnDisk: &onDisk}, func(overlay.Layers) (*os.File, error) { return os.Open(l.Dir) })
+	return onDisk, err
+}
+
+// writeImage writes the directory of the container's image that open returns.
+func (s saver) writeImage(ctx context.Context, to io.Writer, from layer.Source, open func(overlay.Layers) (*os.File, error)) error {
 	return s.whileRunning(ctx, func(ctx context.Context) error {
 		files, err := s.procs.fileSystem()
 		if err != nil {
@@ -60,11 +94,11 @@ func (s saver) WriteBase(ctx context.Context, to io.Writer) error {
 		if err != nil {
 			return err
 		}
-		from := layer.Source{Omit: generated}
+		from.UserXattr = layers.UserXattr()
 		if from.UIDs, from.GIDs, err = files.owners(); err != nil {
 			return err
 		}
-		if from.Root, err = layers.Open(); err != nil {
+		if from.Root, err = open(layers); err != nil {
 			return fmt.Errorf("%w: its node cannot read its image: %w", runtime.ErrCannotSave, err)
 		}
 		defer from.Root.Close()

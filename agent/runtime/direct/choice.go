@@ -64,13 +64,14 @@ func (c *choice) wanted() bool { return c.mode == ModeDirect || c.mode == ModeAu
 // startsDirectly waits for one, and the next describe reports it.
 // It returns an error if the container must be started directly and can't.
 func (c *choice) startsDirectly(ctx context.Context, s task.Shape, engine docker.Facts) (bool, error) {
-	if c.wanted() && c.probe.Last() == nil && c.trying.Load() != s.Image {
+	isProbe := s.Image != "" && c.trying.Load() == s.Image
+	if c.wanted() && c.probe.Last() == nil && !isProbe {
 		c.choose(ctx, engine.Info)
 	}
 	if !hasPlainRuntime(engine.Info) || s.Isolation != "" || engine.SetsQuota(s.Resources) {
 		return false, nil
 	}
-	works := c.on.Load() || c.trying.Load() == s.Image
+	works := c.on.Load() || isProbe
 	if !works && c.mode == ModeDirect {
 		return false, errors.New("the agent's runtime is direct, and its probe of direct starts has not succeeded")
 	}

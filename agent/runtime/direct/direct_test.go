@@ -182,7 +182,8 @@ func ociConfig(t *testing.T, dir string, rlimits int) (config map[string]any) {
 	}
 	config["mounts"] = mounts
 	process := config["process"].(map[string]any)
-	process["rlimits"] = process["rlimits"].([]any)[:rlimits] // the program's view has the inherited ones
+	process["env"] = slices.DeleteFunc(process["env"].([]any), func(v any) bool { return strings.HasPrefix(v.(string), "PATH=") }) // the image's, which init does not use
+	process["rlimits"] = process["rlimits"].([]any)[:rlimits]                                                                      // the program's view has the inherited ones
 	return config
 }
 
@@ -229,8 +230,10 @@ func isolationIsTheEngines(t *testing.T, network task.Network) {
 	r := directRuntime(t, c, cluster, egress)
 	theirs, ours := startWaiting(t, newRuntime(t, c, cluster, "n2", egress), busybox, s, view), startWaiting(t, r, busybox, s, view)
 	compareConfigs(t, c, cluster, theirs, ours)
+	unpacked := startWaiting(t, r, unpackedCopy(t, r, images.Busybox), s, view) // its template has another image
+	compareConfigs(t, c, cluster, theirs, unpacked)
 	_, want := theirs.finish(t)
-	for _, w := range []*waiting{ours, startWaiting(t, r, busybox, s, view)} { // the second may get the compiled filter of the first
+	for _, w := range []*waiting{ours, startWaiting(t, r, busybox, s, view), unpacked} { // the second may get the compiled filter of the first
 		_, got := w.finish(t)
 		if diff := cmp.Diff(want, got); diff != "" || !strings.Contains(got, "Seccomp:\t2") || !strings.Contains(got, "50331648") {
 			t.Errorf("the program sees (-engine +direct):\n%s\n%s", diff, got)

@@ -47,6 +47,7 @@ type driver struct {
 	fallback  *docker.Driver
 	templates *templates
 	choice    *choice
+	unpacked  *unpackedImages
 	ports     *portRemover
 	dirName   string
 	used      atomic.Pointer[string] // the directory of the containers, once there were some
@@ -68,6 +69,9 @@ func (d *driver) Build(ctx context.Context, p container.Plan) (container.Backend
 			return b, err
 		}
 	}
+	if d.unpacked.store.Has(p.Shape.Image) { // the caller asks for the image again, and then gets one of the engine
+		return nil, imageGone(runtime.ErrNoImage)
+	}
 	return d.fallback.Build(ctx, p)
 }
 
@@ -83,17 +87,35 @@ func (d *driver) build(ctx context.Context, p container.Plan, engine system.Info
 		return nil, fmt.Errorf("replace an earlier container: %w", err)
 	}
 	id := filepath.Base(p.Dir.Path)
-	from, err := d.templates.acquire(ctx, p.Shape, id)
+	shape := p.Shape
+	own, err := d.unpacked.read(shape.Image)
 	if err != nil {
 		return nil, err
 	}
-	made, err := from.Create(filepath.Join(dir, id), oci.Init{Dir: p.Dir.Path, Nonce: p.Nonce}, limitsOf(p.Shape, engine))
+	if own != nil {
+		shape.Image = own.Base // a template of that image keeps the borrowed layers on the engine
+	}
+	from, err := d.templates.acquire(ctx, shape, id)
+	if err != nil {
+		return nil, own.withoutBase(err)
+	}
+	record := container.Record{Container: id, Direct: filepath.Join(dir, id)}
+	image := from.Image
+	if own == nil {
+		record.Template, record.StopSignal = string(from.attemptID.Task), from.stopSignal
+	} else {
+		record.SharedTemplate, record.StopSignal = string(from.attemptID.Task), own.settings.StopSignal
+		image, err = own.pin(record.Direct, from.Image)
+	}
+	var made *oci.Container
+	if err == nil {
+		made, err = from.Create(record.Direct, image, oci.Init{Dir: p.Dir.Path, Nonce: p.Nonce}, limitsOf(p.Shape, engine))
+	}
 	if err != nil {
 		d.templates.release(id)
-		return nil, err
+		return nil, errors.Join(err, os.RemoveAll(record.Direct))
 	}
-	return &backend{Container: made, driver: d, template: from,
-		record: container.Record{Container: id, Direct: made.Dir(), Template: string(from.attemptID.Task), StopSignal: from.stopSignal}}, nil
+	return &backend{Container: made, driver: d, template: from, record: record}, nil
 }
 
 func (d *driver) Find(ctx context.Context, r container.Record) (container.Backend, task.AttemptID, error) {
@@ -242,8 +264,11 @@ func (*backend) LayerSize(context.Context, string) (runtime.Written, error) {
 	return runtime.Written{}, errors.ErrUnsupported
 }
 
-// Origin asks for the image of the template, which is kept as long as the container is.
+// Origin describes the pinned image or that of the template. Both are kept as long as the container is.
 func (b *backend) Origin(ctx context.Context) (runtime.Origin, error) {
+	if b.record.SharedTemplate != "" {
+		return pinnedOrigin(b.Container)
+	}
 	return b.driver.engine.Origin(ctx, container.Name(task.AttemptID{Task: task.ID(b.record.Template)}, task.NetworkNone))
 }
 

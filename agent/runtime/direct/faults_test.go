@@ -262,7 +262,7 @@ func TestEngineThatIsNotThere(t *testing.T) {
 		if _, err := r.Inspect(t.Context(), "busybox"); err == nil || errors.Is(err, runtime.ErrNoImage) {
 			t.Errorf("%s: inspect: got %v, want an error of the engine's", host, err)
 		}
-		if err := r.Pull(t.Context(), "busybox@sha256:"+strings.Repeat("0", 64), nil, func(int64) {}); err == nil || errors.As(err, &f) {
+		if err := r.Pull(t.Context(), "busybox@sha256:"+strings.Repeat("0", 64), nil, func(_, _ int64) {}); err == nil || errors.As(err, &f) {
 			t.Errorf("%s: pull: got %v, want an error of the engine's", host, err)
 		}
 		if _, err := r.Reap(t.Context(), func(task.AttemptID) bool { return false }); err == nil {

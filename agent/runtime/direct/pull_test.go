@@ -59,7 +59,7 @@ func TestPullBringsTheImageAndTellsItsProgress(t *testing.T) {
 		t.Errorf("before: got %v, want ErrNoImage", err)
 	}
 	var steps atomic.Int32
-	if err := r.Pull(t.Context(), ref, nil, func(int64) { steps.Add(1) }); err != nil {
+	if err := r.Pull(t.Context(), ref, nil, func(_, _ int64) { steps.Add(1) }); err != nil {
 		t.Fatal(err)
 	}
 	if steps.Load() == 0 {
@@ -154,7 +154,7 @@ func TestPullsThatFailSayWhy(t *testing.T) {
 		t.Run(tt.name, func(t *testing.T) {
 			ctx, cancel := context.WithTimeout(t.Context(), 50*time.Second)
 			defer cancel()
-			err := r.Pull(ctx, tt.ref, tt.auth, func(int64) {})
+			err := r.Pull(ctx, tt.ref, tt.auth, func(_, _ int64) {})
 			var f *runtime.Failure
 			switch {
 			case tt.want == "" && err != nil:
@@ -178,7 +178,7 @@ func TestPullEndsWithItsContext(t *testing.T) {
 	ctx, cancel := context.WithTimeout(t.Context(), time.Second)
 	defer cancel()
 	began := time.Now()
-	err := r.Pull(ctx, ref, nil, func(int64) {})
+	err := r.Pull(ctx, ref, nil, func(_, _ int64) {})
 	var f *runtime.Failure
 	if !errors.As(err, &f) || f.Outcome != task.PullTimedOut {
 		t.Errorf("got %v, want pull_timed_out", err)
@@ -188,7 +188,7 @@ func TestPullEndsWithItsContext(t *testing.T) {
 	}
 	ctx, stop := context.WithCancel(t.Context())
 	time.AfterFunc(100*time.Millisecond, stop)
-	if err := r.Pull(ctx, ref, nil, func(int64) {}); !errors.Is(err, context.Canceled) {
+	if err := r.Pull(ctx, ref, nil, func(_, _ int64) {}); !errors.Is(err, context.Canceled) {
 		t.Errorf("cancelled: got %v, want the context's error", err)
 	}
 }

@@ -14,7 +14,7 @@ func TestHoldsFindsTheRepositoryOfAPulledImage(t *testing.T) {
 	r := newRuntime(t, c, newCluster(t, c), "n1", false)
 	reg, host := fakeRegistry(t)
 	ref := push(t, c, reg, host, "team/app", registry.Image{})
-	if err := r.Pull(t.Context(), ref, nil, func(int64) {}); err != nil {
+	if err := r.Pull(t.Context(), ref, nil, func(_, _ int64) {}); err != nil {
 		t.Fatal(err)
 	}
 	pulled, _, _ := strings.Cut(ref, "@")

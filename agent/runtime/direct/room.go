@@ -30,7 +30,7 @@ func maxContainers(network string) int {
 }
 
 // crowding returns why the node should take no tasks, if templates have taken ports of the bridge that placement counts as
-// free, and few are left. Each resumed sandbox has a template of its own. The margin is for the starts until the next check.
+// free, and few are left. Each local image has a template of its own. The margin is for the starts until the next check.
 func (ts *templates) crowding(ports int) string {
 	ts.mu.Lock()
 	defer ts.mu.Unlock()
@@ -43,5 +43,5 @@ func (ts *templates) crowding(ports int) string {
 	if inUse <= sparePorts || inUse+copies < ports-ports/16 {
 		return ""
 	}
-	return "its bridge is nearly full, because each image and each resumed sandbox with a network needs a further port"
+	return "its bridge is nearly full, because each local image whose tasks have a network needs a further port"
 }

@@ -1,6 +1,6 @@
 // Package direct is the runtime that the agent uses. Depending on its Mode, it starts the
 // containers of tasks directly, with crun or runc. It uses package docker for their templates,
-// for images and for the containers that only the engine can start.
+// for local images and for the containers that only the engine can start.
 //
 // In every mode it adopts and removes containers of both kinds, because an earlier process of the
 // agent may have had another mode.
@@ -26,6 +26,8 @@ import (
 	"ecs/agent/runtime/direct/oci"
 	"ecs/agent/runtime/docker"
 	"ecs/agent/runtime/egress"
+	"ecs/agent/runtime/layerstore"
+	"ecs/agent/runtime/layerstore/unpack"
 	"ecs/internal/task"
 )
 
@@ -105,13 +107,14 @@ func New(cfg Config) *Runtime {
 	starts, name := container.NewStartQueue(cfg.Starts), dirName(cfg.Cluster, cfg.Node)
 	r.Images = docker.NewImages(engine, r.life)
 	r.viaEngine = docker.NewDriver(engine, r.Images, r.dirs, network)
-	r.templates = &templates{engine: engine, driver: r.viaEngine, images: r.Images, dirs: r.dirs, starts: starts,
+	r.templates = &templates{engine: engine, driver: r.viaEngine, images: r.Images, empty: docker.NewEmptyImage(r.Images), dirs: r.dirs, starts: starts,
 		network: network, dirName: name, life: r.life, log: cfg.Log, usedBy: map[string]*template{}}
 	r.prober = docker.NewProber(engine, r.life, r.StartWarm, r.templates.dropImage)
 	r.choice = &choice{mode: cfg.Mode, engine: engine, prober: r.prober, templates: r.templates, life: r.life, log: cfg.Log}
 	r.driver = &driver{engine: engine, fallback: r.viaEngine, templates: r.templates, choice: r.choice, dirName: name,
-		ports: &portRemover{life: r.life, log: cfg.Log}}
-	r.containers = container.NewManager(container.Config{Driver: r.driver, Image: r.Images.Config, Dirs: r.dirs,
+		unpacked: &unpackedImages{store: layerstore.New(cfg.Log), dirName: layersName(cfg.Cluster, cfg.Node), engine: r.Images},
+		ports:    &portRemover{life: r.life, log: cfg.Log}}
+	r.containers = container.NewManager(container.Config{Driver: r.driver, Image: r.driver.unpacked.config, Dirs: r.dirs,
 		Starts: starts, Fence: cfg.Fence, Hosts: r.hosts.service, StartFailed: r.choice.startFailed, Life: r.life, Log: cfg.Log})
 	return r
 }
@@ -123,6 +126,7 @@ func New(cfg Config) *Runtime {
 func (r *Runtime) Close(ctx context.Context) error {
 	r.life.End(errors.New("the agent is shutting down"))
 	r.templates.drop(ctx, func(*template) bool { return true })
+	r.templates.empty.Remove(ctx)
 	r.driver.removeEmptyDir(ctx)
 	if r.ownClient != nil {
 		return r.ownClient.Close()
@@ -142,6 +146,7 @@ func (r *Runtime) Probe(ctx context.Context) (runtime.Engine, error) {
 	if err != nil {
 		return runtime.Engine{}, err
 	}
+	_ = r.openLayers(facts.Info) // in every mode, so that those of an earlier process are removed in time
 	if e.Direct != "" && e.Egress {
 		e.DirectEgressWhy = attachmentOf(r.templates.network.LastOffer()).obstacle()
 	}
@@ -178,6 +183,34 @@ func (r *Runtime) probeStarts(ctx context.Context, engine system.Info, e *runtim
 		return err
 	}
 	return r.prober.ProbeGVisor(ctx, engine, mayTry, e)
+}
+
+// Layers returns the store of the images that containers can have if RunsUnpacked says so.
+func (r *Runtime) Layers() *layerstore.Store { return r.driver.unpacked.store }
+
+func (r *Runtime) openLayers(engine system.Info) error {
+	if err := r.Layers().Open(filepath.Join(docker.DataDir(engine), r.driver.unpacked.dirName)); err != nil {
+		return fmt.Errorf("read the node's layers: %w", err)
+	}
+	return nil
+}
+
+// RunsUnpacked reports whether a container of that shape can have an image of Layers, whatever s.Image is. If so, it has the
+// container's template made while the caller gets the image. If that shows that only the engine can start the container,
+// Create returns runtime.ErrNoImage, and the next call returns false.
+func (r *Runtime) RunsUnpacked(ctx context.Context, s task.Shape) (bool, error) {
+	if !r.choice.wanted() || !unpack.Possible() || oci.CheckParent() != nil {
+		return false, nil
+	}
+	engine, err := r.driver.engine.Facts(ctx)
+	if err != nil {
+		return false, err
+	}
+	s.Image = ""
+	if directly, err := r.choice.startsDirectly(ctx, s, engine); !directly {
+		return false, err
+	}
+	return r.templates.expect(s), r.openLayers(engine.Info)
 }
 
 // Create implements runtime.Runtime.
@@ -235,7 +268,7 @@ func (r *Runtime) Remove(ctx context.Context, ref string) error {
 }
 
 // Cleanup removes everything that a cluster has on an engine: the containers of all its
-// agents with their directories, its stored images, its network and its firewall rules. It returns how many
+// agents with their directories and layers, its stored images, its network and its firewall rules. It returns how many
 // things it removed. Use it once the cluster is gone from this machine; containers of
 // agents that still run end as interrupted.
 func Cleanup(ctx context.Context, c *client.Client, cluster string) (removed int, err error) {
@@ -251,7 +284,7 @@ func Cleanup(ctx context.Context, c *client.Client, cluster string) (removed int
 	return removed, nil
 }
 
-// CleanupNode removes the containers of one agent of a cluster, with their directories.
+// CleanupNode removes the containers of one agent of a cluster, with their directories and layers.
 // Use it once that agent is gone from this machine.
 func CleanupNode(ctx context.Context, c *client.Client, cluster, node string) (removed int, err error) {
 	if cluster == "" || node == "" {
@@ -278,6 +311,13 @@ func removeDirect(ctx context.Context, c *client.Client, cluster, node string) (
 	for _, dir := range dirs {
 		n, failed := oci.RemoveAll(ctx, dir)
 		removed, err = removed+n, errors.Join(err, failed)
+	}
+	if err != nil {
+		return removed, err // containers may still use the layers
+	}
+	dirs, err = filepath.Glob(filepath.Join(docker.DataDir(engine), layersName(cluster, cmp.Or(node, "*"))))
+	for _, dir := range dirs {
+		err = errors.Join(err, layerstore.Destroy(dir))
 	}
 	return removed, err
 }

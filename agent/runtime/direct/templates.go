@@ -12,11 +12,14 @@ import (
 
 	"github.com/docker/docker/api/types/system"
 
+	"crypto/rand"
+
 	"ecs/agent/runtime/container"
 	"ecs/agent/runtime/direct/oci"
 	"ecs/agent/runtime/docker"
 	"ecs/agent/runtime/egress"
 	"ecs/internal/task"
+	"ecs/internal/wait"
 )
 
 const (
@@ -29,10 +32,10 @@ const (
 )
 
 // template is a container of the engine in which no program runs. Containers that are started directly
-// copy its configuration, put in their own limits, and use its layers. It keeps running, because
+// copy its configuration, put in their own limits, and use its layers or those of package layerstore. It keeps running, because
 // `docker system prune` removes stopped containers, and then their images and networks.
 type template struct {
-	shape     task.Shape // a result of docker.TemplateShape
+	shape     task.Shape // a result of docker.TemplateShape; without an image, the template has the empty one
 	attached  attachment
 	attemptID task.AttemptID
 	made      time.Time
@@ -63,6 +66,7 @@ type templates struct {
 	engine  *docker.Engine
 	driver  *docker.Driver
 	images  *docker.Images
+	empty   *docker.EmptyImage
 	network *egress.Network // nil if tasks can't have one
 	dirs    *container.Dirs
 	starts  *container.StartQueue
@@ -153,21 +157,8 @@ func (ts *templates) acquire(ctx context.Context, s task.Shape, id string) (*tem
 		return nil, err
 	}
 	t, isNew := ts.use(docker.TemplateShape(s), to, id)
-	if isNew { // others may wait for it too, so it does not end with ctx
-		ts.life.Go(func() {
-			t.err = ts.make(ts.life, t)
-			if errors.As(t.err, new(oci.Unsupported)) {
-				ts.log.Info("containers of this kind can't be started directly, so the engine starts them", "image", s.Image, "network", s.Network, "why", t.err)
-				ts.mu.Lock()
-				t.retryAt = time.Now().Add(templateIdle)
-				ts.mu.Unlock()
-			} else if t.err != nil {
-				ts.retire(t)
-			}
-			ts.release(string(t.attemptID.Task))
-			close(t.ready)
-			ts.drop(ts.life, nil)
-		})
+	if isNew {
+		ts.begin(t)
 	}
 	select {
 	case <-t.ready:
@@ -182,6 +173,45 @@ func (ts *templates) acquire(ctx context.Context, s task.Shape, id string) (*tem
 	return t, nil
 }
 
+// expect has the template of a shape made in the background, and reports false if it is known that the template is of no use.
+func (ts *templates) expect(s task.Shape) bool {
+	var to attachment
+	if s.Network == task.NetworkEgress {
+		if ts.network == nil || ts.network.LastOffer().Name == "" {
+			return ts.network != nil
+		}
+		to = attachmentOf(ts.network.LastOffer())
+	}
+	id := rand.Text()
+	t, isNew := ts.use(docker.TemplateShape(s), to, id)
+	defer ts.release(id)
+	if isNew {
+		ts.begin(t)
+	}
+	if !wait.IsClosed(t.ready) {
+		return to.obstacle() == ""
+	}
+	return !errors.As(t.err, new(oci.Unsupported))
+}
+
+// begin makes a new template in the background, because several containers may wait for it.
+func (ts *templates) begin(t *template) {
+	ts.life.Go(func() {
+		t.err = ts.make(ts.life, t)
+		if errors.As(t.err, new(oci.Unsupported)) {
+			ts.log.Info("containers of this kind can't be started directly, so the engine starts them", "image", t.shape.Image, "network", t.shape.Network, "why", t.err)
+			ts.mu.Lock()
+			t.retryAt = time.Now().Add(templateIdle)
+			ts.mu.Unlock()
+		} else if t.err != nil {
+			ts.retire(t)
+		}
+		ts.release(string(t.attemptID.Task))
+		close(t.ready)
+		ts.drop(ts.life, nil)
+	})
+}
+
 // make has the engine start a template, and reads its configuration.
 func (ts *templates) make(ctx context.Context, t *template) error {
 	if why := t.attached.obstacle(); why != "" {
@@ -191,7 +221,13 @@ func (ts *templates) make(ctx context.Context, t *template) error {
 	if err != nil {
 		return err
 	}
-	plan, err := ts.dirs.Plan(t.attemptID, t.shape)
+	shape := t.shape
+	if shape.Image == "" {
+		if shape.Image, err = ts.empty.ID(ctx); err != nil {
+			return fmt.Errorf("create the image of a template: %w", err)
+		}
+	}
+	plan, err := ts.dirs.Plan(t.attemptID, shape)
 	if err != nil {
 		return fmt.Errorf("create a template: %w", err)
 	}
@@ -206,7 +242,7 @@ func (ts *templates) make(ctx context.Context, t *template) error {
 		_, _ = t.original.Wait(t.watch)
 		ts.retire(t)
 	})
-	image, err := ts.images.Config(ctx, t.shape.Image)
+	image, err := ts.images.Config(ctx, shape.Image)
 	if err != nil {
 		return err
 	}

@@ -167,7 +167,7 @@ func FuzzPullStream(f *testing.F) {
 	f.Add(`{"status":1}`)
 	f.Add("")
 	f.Fuzz(func(t *testing.T, text string) {
-		err := follow(strings.NewReader(text), func(int64) {})
+		err := follow(strings.NewReader(text), func(_, _ int64) {})
 		var said errStream
 		if errors.As(err, &said) && said.text == "" {
 			t.Errorf("%q: got an error without a text", text)

@@ -23,7 +23,7 @@ func (e *Engine) Origin(ctx context.Context, name string) (origin runtime.Origin
 		if err != nil {
 			return fmt.Errorf("inspect the container's image: %w", err)
 		}
-		origin = runtime.Origin{ID: found.ID, Platform: path.Join(found.Os, found.Architecture, found.Variant), Config: []byte("{}")}
+		origin = runtime.Origin{ID: found.ID, Platform: path.Join(found.Os, found.Architecture, found.Variant), Config: []byte("{}"), DiffIDs: found.RootFS.Layers}
 		if found.Config != nil {
 			origin.Config, err = json.Marshal(found.Config)
 		}

@@ -1,8 +1,6 @@
 package docker
 
 import (
-	"archive/tar"
-	"bytes"
 	"context"
 	"errors"
 	"fmt"
@@ -122,7 +120,7 @@ func (p *Prober) StartAndRemove(ctx context.Context, s task.Shape) error {
 
 // WithEmptyImage calls do with a shape whose image exists only during that call.
 func (p *Prober) WithEmptyImage(ctx context.Context, do func(task.Shape) error) error {
-	id, err := p.importEmpty(ctx)
+	id, err := p.engine.importEmpty(ctx, "")
 	if err != nil {
 		return fmt.Errorf("import an empty image: %w", err)
 	}
@@ -134,25 +132,6 @@ func (p *Prober) WithEmptyImage(ctx context.Context, do func(task.Shape) error) 
 		p.engine.log.Warn("an image may be left behind", "image", id, "err", left)
 	}
 	return err
-}
-
-// importEmpty creates an image without files and name and returns its id, which is the
-// engine's last message. If the image is left behind, RemoveProbeImages finds it by its label.
-func (p *Prober) importEmpty(ctx context.Context) (id string, err error) {
-	var files bytes.Buffer
-	if err := tar.NewWriter(&files).Close(); err != nil {
-		return "", err
-	}
-	err = p.engine.call(ctx, "image_import", longCall, func(ctx context.Context) error {
-		stream, err := p.engine.client.ImageImport(ctx, image.ImportSource{Source: &files, SourceName: "-"}, "",
-			image.ImportOptions{Changes: []string{fmt.Sprintf("LABEL %s=%q", labelCluster, p.engine.cluster)}})
-		if err != nil {
-			return err
-		}
-		defer stream.Close()
-		return eachMessage(stream, func(m pullMessage) { id = m.Status })
-	})
-	return id, err
 }
 
 // isEngineFault reports whether a failed start may be the engine's fault, and not that of

@@ -25,7 +25,7 @@ func TestOnlyNewBytesAndStatesAreProgress(t *testing.T) {
 		{[]string{still, done, done}, 2},
 	} {
 		got := 0
-		if err := follow(strings.NewReader(strings.Join(tt.lines, "\n")), func(int64) { got++ }); err != nil || got != tt.want {
+		if err := follow(strings.NewReader(strings.Join(tt.lines, "\n")), func(_, _ int64) { got++ }); err != nil || got != tt.want {
 			t.Errorf("%s: got progress %d times and %v, want %d", tt.lines, got, err, tt.want)
 		}
 	}
@@ -39,7 +39,7 @@ func TestProgressCountsTheSizeOfEachLayerOnce(t *testing.T) {
 		{"status":"Downloading","progressDetail":{"current":7},"id":"of unknown size"}
 		{"status":"Extracting","progressDetail":{"current":900,"units":"s"},"id":"a"}`
 	var got []int64
-	err := follow(strings.NewReader(stream), func(size int64) { got = append(got, size) })
+	err := follow(strings.NewReader(stream), func(_, size int64) { got = append(got, size) })
 	if want := []int64{100, 100, 100, 100, 107, 107}; err != nil || !slices.Equal(got, want) {
 		t.Errorf("got %v, %v; want %v", got, err, want)
 	}

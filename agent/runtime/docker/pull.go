@@ -34,7 +34,7 @@ const (
 
 // Pull implements runtime.ImageStore. It has no time limit of its own, and the engine
 // waits forever for a registry that does not answer. So the caller watches progress.
-func (s *Images) Pull(ctx context.Context, ref string, auth *task.RegistryAuth, progress func(size int64)) error {
+func (s *Images) Pull(ctx context.Context, ref string, auth *task.RegistryAuth, progress func(arrived, size int64)) error {
 	name, err := canonical(ref)
 	if err != nil {
 		return fmt.Errorf("pull: %w", err)
@@ -90,21 +90,27 @@ func (e errStream) Error() string { return e.text }
 // follow reads a pull's stream to its end. Only a new state of a layer, or more bytes of
 // it, count as progress: with the containerd image store the engine repeats every layer's
 // position ten times a second, even if the registry sends nothing.
-func follow(stream io.Reader, progress func(size int64)) error {
+func follow(stream io.Reader, progress func(arrived, size int64)) error {
 	type state struct {
 		status string
 		bytes  int64
 	}
 	layers, sizes, total := map[string]state{}, map[string]int64{}, int64(0)
+	arrived, done := map[string]int64{}, int64(0)
 	return eachMessage(stream, func(m pullMessage) {
 		if size := max(m.Progress.Total, m.Progress.Current); m.Status == "Downloading" && size > sizes[m.ID] {
 			total += min(size-sizes[m.ID], math.MaxInt64-total) // a manifest may claim any size
 			sizes[m.ID] = size
 		}
+		if m.Status == "Downloading" {
+			done, arrived[m.ID] = done+m.Progress.Current-arrived[m.ID], m.Progress.Current
+		} else if m.Status == "Download complete" {
+			done, arrived[m.ID] = done+sizes[m.ID]-arrived[m.ID], sizes[m.ID]
+		}
 		now := state{m.Status, m.Progress.Current}
 		if before, known := layers[m.ID]; !known || before != now {
 			layers[m.ID] = now
-			progress(total)
+			progress(min(done, total), total)
 		}
 	})
 }
@@ -213,7 +219,8 @@ func (s *Images) PullSettings(ctx context.Context) (runtime.PullSettings, error)
 
 func pullSettingsOf(engine system.Info) runtime.PullSettings {
 	// The release that followed 20.10 is 23.0, which added zstd.
-	s := runtime.PullSettings{Version: engine.ServerVersion, NoZstd: strings.HasPrefix(engine.ServerVersion, "20."), CertsDir: certsDir}
+	s := runtime.PullSettings{Version: engine.ServerVersion, NoZstd: strings.HasPrefix(engine.ServerVersion, "20."), CertsDir: certsDir,
+		HTTPProxy: engine.HTTPProxy, HTTPSProxy: engine.HTTPSProxy, NoProxy: engine.NoProxy}
 	config := engine.RegistryConfig
 	if config == nil {
 		return s

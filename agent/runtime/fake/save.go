@@ -28,6 +28,11 @@ func (s saver) WriteBase(ctx context.Context, to io.Writer) error {
 	return s.write(ctx, to, &image)
 }
 
+// WriteLayer implements runtime.Saver. Origin names no layers.
+func (saver) WriteLayer(context.Context, runtime.Layer, io.Writer) (int64, error) {
+	return 0, runtime.ErrCannotSave
+}
+
 // WriteChanges implements runtime.Saver. It takes as long as SlowCopy sets.
 func (s saver) WriteChanges(ctx context.Context, to io.Writer) error {
 	return s.write(ctx, to, &s.h.files)

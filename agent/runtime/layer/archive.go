@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"io"
 	"os"
+	"path"
 	"strconv"
 	"strings"
 	"time"
@@ -14,6 +15,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"ecs/agent/runtime"
+	"ecs/internal/tarfile"
 )
 
 const (
@@ -29,6 +31,7 @@ type archive struct {
 	out    *tar.Writer
 	buffer []byte // at least maxXattrs
 	linked links
+	disk   tarfile.Footprint
 	size   total // unlike that of the survey, it includes extended attributes
 }
 
@@ -43,6 +46,11 @@ func (a *archive) add(ctx context.Context, e *entry) error {
 		return a.addOpened(ctx, e, h)
 	case unix.S_IFIFO:
 		h.Typeflag = tar.TypeFifo
+	case unix.S_IFCHR, unix.S_IFBLK:
+		h.Typeflag, h.Devmajor, h.Devminor = tar.TypeChar, int64(unix.Major(e.stat.Rdev)), int64(unix.Minor(e.stat.Rdev))
+		if e.kind() == unix.S_IFBLK {
+			h.Typeflag = tar.TypeBlock
+		}
 	case unix.S_IFLNK:
 		n, err := unix.Readlinkat(e.handle, "", a.buffer)
 		if err != nil {
@@ -56,6 +64,9 @@ func (a *archive) add(ctx context.Context, e *entry) error {
 func (a *archive) writeHeader(e *entry, h *tar.Header, xattrBytes int) error {
 	if err := a.size.add(e, max(h.Size, int64(xattrBytes))); err != nil {
 		return err
+	}
+	if a.from.OnDisk != nil {
+		*a.from.OnDisk += a.disk.Add("/"+e.path, h.Size)
 	}
 	return a.out.WriteHeader(h)
 }
@@ -84,6 +95,11 @@ func (a *archive) addOpened(ctx context.Context, e *entry, h *tar.Header) error 
 	if err == nil {
 		err = a.writeHeader(e, h, xattrBytes)
 	}
+	if err == nil && a.from.Unpacked && h.Typeflag == tar.TypeDir {
+		if n, _ := unix.Fgetxattr(fd, a.from.markPrefix()+"opaque", a.buffer[:1]); n == 1 && a.buffer[0] == 'y' {
+			return a.add(ctx, &entry{path: path.Join(e.path, opaqueMarker)})
+		}
+	}
 	for left := h.Size; left > 0 && err == nil; left -= int64(len(a.buffer)) {
 		piece := a.buffer[:min(left, int64(len(a.buffer)))]
 		if _, err := io.ReadFull(f, piece); err != nil {
@@ -108,7 +124,11 @@ func (a *archive) addXattrs(fd int, e *entry, h *tar.Header) (bytes int, err err
 	}
 	h.PAXRecords = map[string]string{}
 	for name := range strings.SplitSeq(string(a.buffer[:n]), "\x00") {
-		if name != capability && (!strings.HasPrefix(name, "user.") || strings.HasPrefix(name, "user.overlay.")) {
+		if marks := a.from.markPrefix(); a.from.Unpacked && (name == marks+"redirect" || name == marks+"metacopy") {
+			return 0, fmt.Errorf("%w: %s has its content in another layer of the image", runtime.ErrCannotSave, quoted(e.path))
+		}
+		isACL := a.from.Unpacked && a.from.UIDs == nil && strings.HasPrefix(name, "system.posix_acl_")
+		if name != capability && !isACL && (!strings.HasPrefix(name, "user.") || strings.HasPrefix(name, "user.overlay.")) {
 			continue
 		}
 		if n, err = unix.Fgetxattr(fd, name, a.buffer[:maxXattrs]); err != nil {

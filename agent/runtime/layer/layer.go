@@ -24,13 +24,18 @@ type Source struct {
 	Root *os.File
 	// Upper is the upper directory of the overlay at Root. If it is nil, the layer has all files.
 	Upper *os.File
+	// Unpacked means that Root is no overlay, but one of its lower directories. The layer then gets its marks of
+	// deletions, its devices and its ACLs too, so that it can stand for the layer that was unpacked there.
+	Unpacked bool
 	// UserXattr says whether that overlay has the option userxattr.
 	UserXattr bool
 	// Volumes are directories that are mounted below Root. They replace what the image has at their paths.
 	Volumes []string
-	// Omit are left out, with all that is below them. So are all devices and sockets.
+	// Omit are left out, with all that is below them. So are sockets and a container's devices.
 	Omit       []string
 	UIDs, GIDs IDMap
+	// OnDisk, unless it is nil, is raised by the tarfile.Footprint of what is written.
+	OnDisk *int64
 }
 
 // Write writes the layer as a tar. The files must not change meanwhile. If their names or sizes do not fit an image,
@@ -50,6 +55,9 @@ func Write(ctx context.Context, to io.Writer, from Source) error {
 // survey checks the limits without reading any content. It also has the walker include every name of the files
 // that it visits, because a hard link cannot lead into another layer.
 func survey(ctx context.Context, w *walker) error {
+	if w.from.Unpacked { // it has been a layer before
+		return nil
+	}
 	var size total
 	var linked links
 	err := w.walk(ctx, w.from.Upper, func(e *entry) error {
@@ -97,4 +105,12 @@ func quoted(path string) string {
 
 func unreadable(path string, err error) error {
 	return fmt.Errorf("%w: %s cannot be read: %w", runtime.ErrCannotSave, quoted(path), err)
+}
+
+// markPrefix begins the names of the attributes in which overlayfs keeps its marks.
+func (s *Source) markPrefix() string {
+	if s.UserXattr {
+		return "user.overlay."
+	}
+	return "trusted.overlay."
 }

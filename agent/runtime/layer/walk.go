@@ -28,7 +28,7 @@ const (
 	opaqueMarker   = whiteoutPrefix + whiteoutPrefix + ".opq"
 )
 
-// entry is a directory, regular file, symbolic link, named pipe or whiteout. It is valid during its visit.
+// entry is a directory, regular file, symbolic link, named pipe, device or whiteout. It is valid during its visit.
 type entry struct {
 	path   string
 	handle int         // opened with O_PATH, except for a whiteout
@@ -145,6 +145,10 @@ func (w *walker) child(ctx context.Context, d directory, name string) (err error
 		return w.descend(ctx, d, e)
 	case e.isRegular(), e.kind() == unix.S_IFLNK, e.kind() == unix.S_IFIFO:
 		return w.visit(e)
+	case w.from.Unpacked && e.kind() == unix.S_IFCHR && e.stat.Rdev == 0:
+		return w.visit(&entry{path: path.Join(d.path, whiteoutPrefix+name)})
+	case w.from.Unpacked && e.kind() != unix.S_IFSOCK:
+		return w.visit(e)
 	case d.depth == 0 || w.attribute(d.upper, "origin"):
 		// A socket or device may have replaced a file of the image. In a directory that the image does not have,
 		// Linux would list the whiteout as a name without a file.
@@ -190,11 +194,7 @@ func (w *walker) attribute(upper *os.File, name string) bool {
 	if upper == nil {
 		return false
 	}
-	prefix := "trusted.overlay."
-	if w.from.UserXattr {
-		prefix = "user.overlay."
-	}
-	_, err := unix.Fgetxattr(int(upper.Fd()), prefix+name, nil)
+	_, err := unix.Fgetxattr(int(upper.Fd()), w.from.markPrefix()+name, nil)
 	return !errors.Is(err, unix.ENODATA)
 }
 

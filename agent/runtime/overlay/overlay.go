@@ -48,6 +48,18 @@ func LayersOf(m mountinfo.Mount, driverDir string) Layers {
 	return l
 }
 
+// ImageDirs returns the full paths of the image's own layers, the top one first. It leaves out the layer that is put on
+// top of every image for the mount points.
+func (l Layers) ImageDirs() (dirs []string) {
+	for _, dir := range l.Lower[min(1, len(l.Lower)):] {
+		if !filepath.IsAbs(dir) {
+			dir = filepath.Join(l.Base, dir)
+		}
+		dirs = append(dirs, dir)
+	}
+	return dirs
+}
+
 // Isolated calls the function do on a thread with a mount namespace of its own, which ends with the call.
 func Isolated(do func() error) error {
 	done := make(chan error, 1)

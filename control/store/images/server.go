@@ -52,7 +52,7 @@ func (s *Server) Manifest(ctx context.Context, q *ecsv1.BlobRequest) (*ecsv1.Ima
 	c.RootFS.DiffIDs = nil
 	for _, l := range all.Layers(all.BlobByID(q.GetId())) {
 		c.RootFS.DiffIDs = append(c.RootFS.DiffIDs, l.DiffID)
-		m.Layers = append(m.Layers, &ecsv1.ImageManifest_Layer{Id: l.ID, Bytes: l.Bytes, Digest: l.StoredDigest, DiffId: l.DiffID, Unpacked: l.Unpacked})
+		m.Layers = append(m.Layers, &ecsv1.ImageManifest_Layer{Id: l.ID, Bytes: l.Bytes, Digest: l.StoredDigest, DiffId: l.DiffID, Unpacked: l.Unpacked, Content: l.Digest})
 	}
 	m.Config = c.encode()
 	return m, nil

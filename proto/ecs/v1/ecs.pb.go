@@ -15242,6 +15242,7 @@ func (x *ImageManifest) GetLayers() []*ImageManifest_Layer {
 type SaveRequest struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Token         *Token                 `protobuf:"bytes,1,opt,name=token,proto3" json:"token,omitempty"`
+	Layer         string                 `protobuf:"bytes,2,opt,name=layer,proto3" json:"layer,omitempty"` // for Saves.Layer: one of SavedBase.layers
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -15281,6 +15282,13 @@ func (x *SaveRequest) GetToken() *Token {
 		return x.Token
 	}
 	return nil
+}
+
+func (x *SaveRequest) GetLayer() string {
+	if x != nil {
+		return x.Layer
+	}
+	return ""
 }
 
 // SavedPiece is a message of Saves.Changes. The first one has only base, and the others only data.
@@ -15347,10 +15355,11 @@ func (x *SavedPiece) GetFreeze() int64 {
 // SavedBase describes the image from which a container was started.
 type SavedBase struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
-	Id            string                 `protobuf:"bytes,1,opt,name=id,proto3" json:"id,omitempty"`              // the engine's id of the image
+	Id            string                 `protobuf:"bytes,1,opt,name=id,proto3" json:"id,omitempty"`              // equal only for images with the same files
 	Platform      string                 `protobuf:"bytes,2,opt,name=platform,proto3" json:"platform,omitempty"`  // such as linux/amd64
 	Config        []byte                 `protobuf:"bytes,3,opt,name=config,proto3" json:"config,omitempty"`      // the member "config" of the image's OCI configuration, as JSON
 	Included      bool                   `protobuf:"varint,4,opt,name=included,proto3" json:"included,omitempty"` // the layer has all files of the container, and so needs no image below it
+	Layers        []string               `protobuf:"bytes,5,rep,name=layers,proto3" json:"layers,omitempty"`      // digests for the image's layers, the lowest first; none if only Saves.Base can send its files
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -15413,6 +15422,74 @@ func (x *SavedBase) GetIncluded() bool {
 	return false
 }
 
+func (x *SavedBase) GetLayers() []string {
+	if x != nil {
+		return x.Layers
+	}
+	return nil
+}
+
+// LayerPiece is a message of Saves.Layer. Only the last one has the fields that follow data.
+type LayerPiece struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Data          []byte                 `protobuf:"bytes,1,opt,name=data,proto3" json:"data,omitempty"`
+	DiffId        string                 `protobuf:"bytes,2,opt,name=diff_id,json=diffId,proto3" json:"diff_id,omitempty"` // as in ImageManifest.Layer
+	Unpacked      int64                  `protobuf:"varint,3,opt,name=unpacked,proto3" json:"unpacked,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *LayerPiece) Reset() {
+	*x = LayerPiece{}
+	mi := &file_ecs_v1_ecs_proto_msgTypes[192]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *LayerPiece) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*LayerPiece) ProtoMessage() {}
+
+func (x *LayerPiece) ProtoReflect() protoreflect.Message {
+	mi := &file_ecs_v1_ecs_proto_msgTypes[192]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use LayerPiece.ProtoReflect.Descriptor instead.
+func (*LayerPiece) Descriptor() ([]byte, []int) {
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{192}
+}
+
+func (x *LayerPiece) GetData() []byte {
+	if x != nil {
+		return x.Data
+	}
+	return nil
+}
+
+func (x *LayerPiece) GetDiffId() string {
+	if x != nil {
+		return x.DiffId
+	}
+	return ""
+}
+
+func (x *LayerPiece) GetUnpacked() int64 {
+	if x != nil {
+		return x.Unpacked
+	}
+	return 0
+}
+
 type NetworkRequest struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Token         *Token                 `protobuf:"bytes,1,opt,name=token,proto3" json:"token,omitempty"`
@@ -15423,7 +15500,7 @@ type NetworkRequest struct {
 
 func (x *NetworkRequest) Reset() {
 	*x = NetworkRequest{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[192]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[193]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15435,7 +15512,7 @@ func (x *NetworkRequest) String() string {
 func (*NetworkRequest) ProtoMessage() {}
 
 func (x *NetworkRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[192]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[193]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15448,7 +15525,7 @@ func (x *NetworkRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NetworkRequest.ProtoReflect.Descriptor instead.
 func (*NetworkRequest) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{192}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{193}
 }
 
 func (x *NetworkRequest) GetToken() *Token {
@@ -15474,7 +15551,7 @@ type NetworkAnswer struct {
 
 func (x *NetworkAnswer) Reset() {
 	*x = NetworkAnswer{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[193]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[194]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15486,7 +15563,7 @@ func (x *NetworkAnswer) String() string {
 func (*NetworkAnswer) ProtoMessage() {}
 
 func (x *NetworkAnswer) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[193]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[194]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15499,7 +15576,7 @@ func (x *NetworkAnswer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NetworkAnswer.ProtoReflect.Descriptor instead.
 func (*NetworkAnswer) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{193}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{194}
 }
 
 func (x *NetworkAnswer) GetRefusedHosts() []*RefusedHost {
@@ -15516,13 +15593,14 @@ type ImageManifest_Layer struct {
 	Digest        string                 `protobuf:"bytes,3,opt,name=digest,proto3" json:"digest,omitempty"`               // of these bytes, which are compressed with gzip
 	DiffId        string                 `protobuf:"bytes,4,opt,name=diff_id,json=diffId,proto3" json:"diff_id,omitempty"` // the digest of the tar
 	Unpacked      int64                  `protobuf:"varint,5,opt,name=unpacked,proto3" json:"unpacked,omitempty"`          // about how many bytes its files need on a disk
+	Content       string                 `protobuf:"bytes,6,opt,name=content,proto3" json:"content,omitempty"`             // the digest under which its owner has stored it
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *ImageManifest_Layer) Reset() {
 	*x = ImageManifest_Layer{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[203]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[204]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15534,7 +15612,7 @@ func (x *ImageManifest_Layer) String() string {
 func (*ImageManifest_Layer) ProtoMessage() {}
 
 func (x *ImageManifest_Layer) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[203]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[204]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15583,6 +15661,13 @@ func (x *ImageManifest_Layer) GetUnpacked() int64 {
 		return x.Unpacked
 	}
 	return 0
+}
+
+func (x *ImageManifest_Layer) GetContent() string {
+	if x != nil {
+		return x.Content
+	}
+	return ""
 }
 
 var File_ecs_v1_ecs_proto protoreflect.FileDescriptor
@@ -16878,28 +16963,36 @@ const file_ecs_v1_ecs_proto_rawDesc = "" +
 	"\tBlobPiece\x12\x12\n" +
 	"\x04data\x18\x01 \x01(\fR\x04data\"\x1b\n" +
 	"\aBlobIDs\x12\x10\n" +
-	"\x03ids\x18\x01 \x03(\tR\x03ids\"\xd8\x01\n" +
+	"\x03ids\x18\x01 \x03(\tR\x03ids\"\xf3\x01\n" +
 	"\rImageManifest\x12\x16\n" +
 	"\x06config\x18\x01 \x01(\fR\x06config\x123\n" +
-	"\x06layers\x18\x02 \x03(\v2\x1b.ecs.v1.ImageManifest.LayerR\x06layers\x1az\n" +
+	"\x06layers\x18\x02 \x03(\v2\x1b.ecs.v1.ImageManifest.LayerR\x06layers\x1a\x94\x01\n" +
 	"\x05Layer\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x14\n" +
 	"\x05bytes\x18\x02 \x01(\x03R\x05bytes\x12\x16\n" +
 	"\x06digest\x18\x03 \x01(\tR\x06digest\x12\x17\n" +
 	"\adiff_id\x18\x04 \x01(\tR\x06diffId\x12\x1a\n" +
-	"\bunpacked\x18\x05 \x01(\x03R\bunpacked\"2\n" +
+	"\bunpacked\x18\x05 \x01(\x03R\bunpacked\x12\x18\n" +
+	"\acontent\x18\x06 \x01(\tR\acontent\"H\n" +
 	"\vSaveRequest\x12#\n" +
-	"\x05token\x18\x01 \x01(\v2\r.ecs.v1.TokenR\x05token\"_\n" +
+	"\x05token\x18\x01 \x01(\v2\r.ecs.v1.TokenR\x05token\x12\x14\n" +
+	"\x05layer\x18\x02 \x01(\tR\x05layer\"_\n" +
 	"\n" +
 	"SavedPiece\x12%\n" +
 	"\x04base\x18\x01 \x01(\v2\x11.ecs.v1.SavedBaseR\x04base\x12\x12\n" +
 	"\x04data\x18\x02 \x01(\fR\x04data\x12\x16\n" +
-	"\x06freeze\x18\x03 \x01(\x03R\x06freeze\"k\n" +
+	"\x06freeze\x18\x03 \x01(\x03R\x06freeze\"\x83\x01\n" +
 	"\tSavedBase\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x1a\n" +
 	"\bplatform\x18\x02 \x01(\tR\bplatform\x12\x16\n" +
 	"\x06config\x18\x03 \x01(\fR\x06config\x12\x1a\n" +
-	"\bincluded\x18\x04 \x01(\bR\bincluded\"Z\n" +
+	"\bincluded\x18\x04 \x01(\bR\bincluded\x12\x16\n" +
+	"\x06layers\x18\x05 \x03(\tR\x06layers\"U\n" +
+	"\n" +
+	"LayerPiece\x12\x12\n" +
+	"\x04data\x18\x01 \x01(\fR\x04data\x12\x17\n" +
+	"\adiff_id\x18\x02 \x01(\tR\x06diffId\x12\x1a\n" +
+	"\bunpacked\x18\x03 \x01(\x03R\bunpacked\"Z\n" +
 	"\x0eNetworkRequest\x12#\n" +
 	"\x05token\x18\x01 \x01(\v2\r.ecs.v1.TokenR\x05token\x12#\n" +
 	"\rhosts_version\x18\x02 \x01(\x04R\fhostsVersion\"I\n" +
@@ -16918,7 +17011,7 @@ func file_ecs_v1_ecs_proto_rawDescGZIP() []byte {
 	return file_ecs_v1_ecs_proto_rawDescData
 }
 
-var file_ecs_v1_ecs_proto_msgTypes = make([]protoimpl.MessageInfo, 204)
+var file_ecs_v1_ecs_proto_msgTypes = make([]protoimpl.MessageInfo, 205)
 var file_ecs_v1_ecs_proto_goTypes = []any{
 	(*Task)(nil),                // 0: ecs.v1.Task
 	(*Saved)(nil),               // 1: ecs.v1.Saved
@@ -17112,18 +17205,19 @@ var file_ecs_v1_ecs_proto_goTypes = []any{
 	(*SaveRequest)(nil),         // 189: ecs.v1.SaveRequest
 	(*SavedPiece)(nil),          // 190: ecs.v1.SavedPiece
 	(*SavedBase)(nil),           // 191: ecs.v1.SavedBase
-	(*NetworkRequest)(nil),      // 192: ecs.v1.NetworkRequest
-	(*NetworkAnswer)(nil),       // 193: ecs.v1.NetworkAnswer
-	nil,                         // 194: ecs.v1.Spec.LabelsEntry
-	nil,                         // 195: ecs.v1.Node.AttributesEntry
-	nil,                         // 196: ecs.v1.BatchItem.CellsEntry
-	nil,                         // 197: ecs.v1.NoteStoredOutput.NamesEntry
-	nil,                         // 198: ecs.v1.ChangeSettings.SetEntry
-	nil,                         // 199: ecs.v1.LocalSettings.ValuesEntry
-	nil,                         // 200: ecs.v1.SnapshotHeader.SettingsEntry
-	nil,                         // 201: ecs.v1.SnapshotHeader.LocalSettingsEntry
-	nil,                         // 202: ecs.v1.TriesAnswer.TriesEntry
-	(*ImageManifest_Layer)(nil), // 203: ecs.v1.ImageManifest.Layer
+	(*LayerPiece)(nil),          // 192: ecs.v1.LayerPiece
+	(*NetworkRequest)(nil),      // 193: ecs.v1.NetworkRequest
+	(*NetworkAnswer)(nil),       // 194: ecs.v1.NetworkAnswer
+	nil,                         // 195: ecs.v1.Spec.LabelsEntry
+	nil,                         // 196: ecs.v1.Node.AttributesEntry
+	nil,                         // 197: ecs.v1.BatchItem.CellsEntry
+	nil,                         // 198: ecs.v1.NoteStoredOutput.NamesEntry
+	nil,                         // 199: ecs.v1.ChangeSettings.SetEntry
+	nil,                         // 200: ecs.v1.LocalSettings.ValuesEntry
+	nil,                         // 201: ecs.v1.SnapshotHeader.SettingsEntry
+	nil,                         // 202: ecs.v1.SnapshotHeader.LocalSettingsEntry
+	nil,                         // 203: ecs.v1.TriesAnswer.TriesEntry
+	(*ImageManifest_Layer)(nil), // 204: ecs.v1.ImageManifest.Layer
 }
 var file_ecs_v1_ecs_proto_depIdxs = []int32{
 	3,   // 0: ecs.v1.Task.spec:type_name -> ecs.v1.Spec
@@ -17133,7 +17227,7 @@ var file_ecs_v1_ecs_proto_depIdxs = []int32{
 	4,   // 4: ecs.v1.Task.stored_files:type_name -> ecs.v1.StoredFiles
 	1,   // 5: ecs.v1.Task.saved:type_name -> ecs.v1.Saved
 	2,   // 6: ecs.v1.Task.paused:type_name -> ecs.v1.Pause
-	194, // 7: ecs.v1.Spec.labels:type_name -> ecs.v1.Spec.LabelsEntry
+	195, // 7: ecs.v1.Spec.labels:type_name -> ecs.v1.Spec.LabelsEntry
 	7,   // 8: ecs.v1.Spec.files:type_name -> ecs.v1.File
 	6,   // 9: ecs.v1.Spec.ulimits:type_name -> ecs.v1.Ulimit
 	134, // 10: ecs.v1.Spec.tty_size:type_name -> ecs.v1.WindowSize
@@ -17144,7 +17238,7 @@ var file_ecs_v1_ecs_proto_depIdxs = []int32{
 	12,  // 15: ecs.v1.Result.usage:type_name -> ecs.v1.Usage
 	11,  // 16: ecs.v1.Result.refused_hosts:type_name -> ecs.v1.RefusedHost
 	14,  // 17: ecs.v1.Outputs.left_out:type_name -> ecs.v1.LeftOut
-	195, // 18: ecs.v1.Node.attributes:type_name -> ecs.v1.Node.AttributesEntry
+	196, // 18: ecs.v1.Node.attributes:type_name -> ecs.v1.Node.AttributesEntry
 	18,  // 19: ecs.v1.Node.set_aside:type_name -> ecs.v1.SetAside
 	20,  // 20: ecs.v1.Entry.commands:type_name -> ecs.v1.Command
 	22,  // 21: ecs.v1.Command.submit:type_name -> ecs.v1.Submit
@@ -17220,18 +17314,18 @@ var file_ecs_v1_ecs_proto_depIdxs = []int32{
 	43,  // 91: ecs.v1.MoveResults.bundle:type_name -> ecs.v1.Bundle
 	43,  // 92: ecs.v1.NoteItemFiles.bundle:type_name -> ecs.v1.Bundle
 	49,  // 93: ecs.v1.BatchItems.items:type_name -> ecs.v1.BatchItem
-	196, // 94: ecs.v1.BatchItem.cells:type_name -> ecs.v1.BatchItem.CellsEntry
+	197, // 94: ecs.v1.BatchItem.cells:type_name -> ecs.v1.BatchItem.CellsEntry
 	42,  // 95: ecs.v1.StoreBatch.begin:type_name -> ecs.v1.Batch
 	47,  // 96: ecs.v1.StoreBatch.pieces:type_name -> ecs.v1.BatchPiece
 	53,  // 97: ecs.v1.StartItems.items:type_name -> ecs.v1.StartedItem
 	57,  // 98: ecs.v1.Resume.waited:type_name -> ecs.v1.Waited
 	60,  // 99: ecs.v1.ForgetNodes.nodes:type_name -> ecs.v1.GoneNode
 	62,  // 100: ecs.v1.MoveOutputs.moves:type_name -> ecs.v1.MovedOutput
-	197, // 101: ecs.v1.NoteStoredOutput.names:type_name -> ecs.v1.NoteStoredOutput.NamesEntry
+	198, // 101: ecs.v1.NoteStoredOutput.names:type_name -> ecs.v1.NoteStoredOutput.NamesEntry
 	4,   // 102: ecs.v1.NoteStoredFiles.files:type_name -> ecs.v1.StoredFiles
-	198, // 103: ecs.v1.ChangeSettings.set:type_name -> ecs.v1.ChangeSettings.SetEntry
+	199, // 103: ecs.v1.ChangeSettings.set:type_name -> ecs.v1.ChangeSettings.SetEntry
 	69,  // 104: ecs.v1.NoteLocalSettings.settings:type_name -> ecs.v1.LocalSettings
-	199, // 105: ecs.v1.LocalSettings.values:type_name -> ecs.v1.LocalSettings.ValuesEntry
+	200, // 105: ecs.v1.LocalSettings.values:type_name -> ecs.v1.LocalSettings.ValuesEntry
 	83,  // 106: ecs.v1.PutKey.key:type_name -> ecs.v1.APIKey
 	83,  // 107: ecs.v1.UpdateKey.key:type_name -> ecs.v1.APIKey
 	86,  // 108: ecs.v1.PutToken.token:type_name -> ecs.v1.JoinToken
@@ -17266,12 +17360,12 @@ var file_ecs_v1_ecs_proto_depIdxs = []int32{
 	184, // 137: ecs.v1.SnapshotRecord.login:type_name -> ecs.v1.RegistryLogin
 	179, // 138: ecs.v1.SnapshotRecord.build:type_name -> ecs.v1.Build
 	65,  // 139: ecs.v1.SnapshotHeader.store_notes:type_name -> ecs.v1.NoteStore
-	200, // 140: ecs.v1.SnapshotHeader.settings:type_name -> ecs.v1.SnapshotHeader.SettingsEntry
-	201, // 141: ecs.v1.SnapshotHeader.local_settings:type_name -> ecs.v1.SnapshotHeader.LocalSettingsEntry
+	201, // 140: ecs.v1.SnapshotHeader.settings:type_name -> ecs.v1.SnapshotHeader.SettingsEntry
+	202, // 141: ecs.v1.SnapshotHeader.local_settings:type_name -> ecs.v1.SnapshotHeader.LocalSettingsEntry
 	93,  // 142: ecs.v1.Delivery.id:type_name -> ecs.v1.DeliveryID
 	94,  // 143: ecs.v1.Delivery.batch:type_name -> ecs.v1.ItemEnds
 	93,  // 144: ecs.v1.RemoveDeliveries.ids:type_name -> ecs.v1.DeliveryID
-	202, // 145: ecs.v1.TriesAnswer.tries:type_name -> ecs.v1.TriesAnswer.TriesEntry
+	203, // 145: ecs.v1.TriesAnswer.tries:type_name -> ecs.v1.TriesAnswer.TriesEntry
 	141, // 146: ecs.v1.TriesAnswer.refusal:type_name -> ecs.v1.Refusal
 	101, // 147: ecs.v1.AgentMessage.hello:type_name -> ecs.v1.Hello
 	102, // 148: ecs.v1.AgentMessage.heartbeat:type_name -> ecs.v1.Heartbeat
@@ -17350,7 +17444,7 @@ var file_ecs_v1_ecs_proto_depIdxs = []int32{
 	178, // 221: ecs.v1.Build.template:type_name -> ecs.v1.ImageTemplate
 	180, // 222: ecs.v1.Build.log:type_name -> ecs.v1.BuildLine
 	180, // 223: ecs.v1.ReportBuild.lines:type_name -> ecs.v1.BuildLine
-	203, // 224: ecs.v1.ImageManifest.layers:type_name -> ecs.v1.ImageManifest.Layer
+	204, // 224: ecs.v1.ImageManifest.layers:type_name -> ecs.v1.ImageManifest.Layer
 	24,  // 225: ecs.v1.SaveRequest.token:type_name -> ecs.v1.Token
 	191, // 226: ecs.v1.SavedPiece.base:type_name -> ecs.v1.SavedBase
 	24,  // 227: ecs.v1.NetworkRequest.token:type_name -> ecs.v1.Token
@@ -17489,7 +17583,7 @@ func file_ecs_v1_ecs_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_ecs_v1_ecs_proto_rawDesc), len(file_ecs_v1_ecs_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   204,
+			NumMessages:   205,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

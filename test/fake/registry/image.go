@@ -28,8 +28,11 @@ import (
 // executable by everyone.
 type Image struct {
 	Files map[string][]byte // by absolute path
-	Cmd   []string
-	Env   []string
+	// Layers are tars that lie above Files, the lowest first.
+	Layers  [][]byte
+	Volumes map[string]struct{}
+	Cmd     []string
+	Env     []string
 	// Platform is "os/architecture"; empty: linux/amd64.
 	Platform string
 	// Zstd compresses the layer with zstd instead of gzip, which needs the OCI format.
@@ -130,15 +133,15 @@ func (img Image) build() (v1.Image, error) {
 		options = []tarball.LayerOption{tarball.WithCompression(compression.ZStd), tarball.WithMediaType(types.OCILayerZStd)}
 		base = mutate.ConfigMediaType(mutate.MediaType(base, types.OCIManifestSchema1), types.OCIConfigJSON)
 	}
-	layer, err := tarball.LayerFromOpener(func() (io.ReadCloser, error) {
-		return io.NopCloser(bytes.NewReader(archive)), nil
-	}, options...)
-	if err != nil {
-		return nil, err
-	}
-	built, err := mutate.AppendLayers(base, layer)
-	if err != nil {
-		return nil, err
+	built := base
+	for _, plain := range append([][]byte{archive}, img.Layers...) {
+		layer, err := tarball.LayerFromOpener(func() (io.ReadCloser, error) { return io.NopCloser(bytes.NewReader(plain)), nil }, options...)
+		if err == nil {
+			built, err = mutate.AppendLayers(built, layer)
+		}
+		if err != nil {
+			return nil, err
+		}
 	}
 	p := img.platform()
 	config, err := built.ConfigFile()
@@ -147,7 +150,7 @@ func (img Image) build() (v1.Image, error) {
 	}
 	config = config.DeepCopy()
 	config.OS, config.Architecture = p.OS, p.Architecture
-	config.Config.Cmd, config.Config.Env = img.Cmd, img.Env
+	config.Config.Cmd, config.Config.Env, config.Config.Volumes = img.Cmd, img.Env, img.Volumes
 	return mutate.ConfigFile(built, config)
 }
 

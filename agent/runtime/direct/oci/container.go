@@ -29,6 +29,7 @@ type Container struct {
 	dir      string
 	parent   string    // of its cgroup; empty: plainParent
 	template *Template // nil unless this process has created it
+	image    Image     // the same
 	settings Init      // the same
 	limits   Limits    // the same
 
@@ -45,15 +46,15 @@ type Init struct {
 
 // Create makes a container without starting it. The last element of dir, a new directory, is its id, which no
 // other container of the machine may have.
-func (t *Template) Create(dir string, in Init, limits Limits) (*Container, error) {
-	c := &Container{dir: dir, template: t, settings: in, limits: limits, parent: t.config.parent}
+func (t *Template) Create(dir string, image Image, in Init, limits Limits) (*Container, error) {
+	c := &Container{dir: dir, template: t, image: image, settings: in, limits: limits, parent: t.config.parent}
 	if c.parent == "" {
 		var err error
 		if c.parent, err = cgroupParent(); err != nil {
 			return nil, err
 		}
 	}
-	layers, err := json.Marshal(t.layers)
+	layers, err := json.Marshal(image.Layers)
 	if err != nil {
 		return nil, err
 	}

@@ -89,7 +89,7 @@ func (c *Container) prepare(forCrun bool) error {
 	if err != nil {
 		return err
 	}
-	root, err := mount(c.template.layers, c.dir, true)
+	root, err := mount(c.image.Layers, c.dir, true)
 	if err != nil {
 		return err
 	}
@@ -103,7 +103,7 @@ func (c *Container) prepare(forCrun bool) error {
 	if err != nil {
 		return fmt.Errorf("mount a file system at %s: %w", c.state(), err)
 	}
-	return c.template.makeVolumes(c.path(rootDir))
+	return c.image.makeVolumes(c.path(rootDir))
 }
 
 // protect makes crun's file read-only in the thread's mount namespace. crun must not run from a file that a

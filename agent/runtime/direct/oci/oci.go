@@ -1,6 +1,6 @@
 // Package oci runs containers with an OCI runtime (crun or runc) alone, without the engine and its
-// shim. Each is a copy of a template: a container that the engine runs, and that keeps the image's
-// layers on the machine. So the isolation is that of the installed engine, whatever its
+// shim. Each is a copy of a template: a container that the engine runs, usually of an empty
+// image. So the isolation is that of the installed engine, whatever its
 // version and settings are. Package direct decides which templates exist.
 //
 // A container's root file system is mounted only in its own mount namespace, so the kernel removes the mount

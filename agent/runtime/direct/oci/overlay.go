@@ -7,6 +7,8 @@ import (
 	"path/filepath"
 	"strings"
 
+	securejoin "github.com/cyphar/filepath-securejoin"
+
 	"ecs/agent/runtime/overlay"
 )
 
@@ -17,6 +19,12 @@ const (
 	workDir    = "work"
 	layersFile = "layers.json"
 )
+
+// Image is what the root file system of a container is made of.
+type Image struct {
+	Layers  overlay.Layers
+	Volumes []string // they become plain directories
+}
 
 // mount mounts the root file system of the container in dir and opens it. It must be called in overlay.Isolated.
 func mount(l overlay.Layers, dir string, writable bool) (*os.File, error) {
@@ -42,24 +50,17 @@ func (c *Container) Layers() (l overlay.Layers, err error) {
 // Fits reports whether the layers can be mounted for containers with a directory of about that name.
 func (t *Template) Fits(dir string) bool {
 	const otherOptions = 200
-	return len(strings.Join(t.layers.Lower, ":"))+2*len(dir)+otherOptions < os.Getpagesize()
+	return len(strings.Join(t.Image.Layers.Lower, ":"))+2*len(dir)+otherOptions < os.Getpagesize()
 }
 
 // makeVolumes makes the directories of volumes that the image does not have.
-func (t *Template) makeVolumes(root string) error {
-	if len(t.volumes) == 0 {
-		return nil
-	}
-	inside, err := os.OpenRoot(root)
-	if err != nil {
-		return err
-	}
-	defer inside.Close()
-	for _, dir := range t.volumes { // the kernel names mount points without links
-		if _, err := inside.Lstat(dir[1:]); err == nil {
-			continue
+func (i Image) makeVolumes(root string) error {
+	for _, volume := range i.Volumes {
+		dir, err := securejoin.SecureJoin(root, volume) // no process can change the links yet
+		if err == nil {
+			err = os.MkdirAll(dir, 0o755)
 		}
-		if err := inside.MkdirAll(dir[1:], 0o755); err != nil {
+		if err != nil {
 			return fmt.Errorf("make the image's volume: %w", err)
 		}
 	}

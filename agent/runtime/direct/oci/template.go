@@ -44,13 +44,13 @@ type Template struct {
 	// Files has the content of Hosts, ResolvConf and the like if the template has a network. Every container gets
 	// copies that it may change. The map may be changed before the first container is made.
 	Files map[string]string
+	// Image is the template's own.
+	Image Image
 
 	config     *config
 	compiled   atomic.Pointer[config] // for crun, see keepFilter; nil: there is none
 	filterOnce sync.Once
-	layers     overlay.Layers
 	root       unix.Stat_t // of the root directory
-	volumes    []string    // the image's, which are plain directories in the copies
 }
 
 // object is a JSON object. The OCI configuration is kept in these and not in structs, which would drop the
@@ -126,12 +126,12 @@ func Learn(pid int, driverDir string, own Limits) (*Template, error) {
 	}
 	for _, m := range mountinfo.Parse(string(mounts)) {
 		if top, _, _ := strings.Cut(m.Point[1:], "/"); m.Point == "/" {
-			t.layers = overlay.LayersOf(m, driverDir)
+			t.Image.Layers = overlay.LayersOf(m, driverDir)
 		} else if m.Writable && top != "proc" && top != "dev" && top != "sys" && isDir(fmt.Sprintf("/proc/%d/root%s", pid, m.Point)) {
-			t.volumes = append(t.volumes, m.Point)
+			t.Image.Volumes = append(t.Image.Volumes, m.Point)
 		}
 	}
-	if len(t.layers.Lower) == 0 {
+	if len(t.Image.Layers.Lower) == 0 {
 		return nil, Unsupported("the engine's image store does not use overlay mounts")
 	}
 	return t, nil

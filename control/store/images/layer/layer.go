@@ -1,9 +1,6 @@
 // Package layer checks a layer of an image while it is being stored. It trusts nothing that the sender says about it.
 //
-// It also appends random bytes after the end of the layer's tar, where they change no file. Docker Engine shares layers
-// by their digests, and the containerd image store does not download a layer whose digest it knows. Without this
-// trailer, anybody who has learnt the digest of another owner's layer could name it in an image of their own registry,
-// and run it on a node that has it.
+// It also appends a tarfile.Trailer.
 package layer
 
 import (
@@ -21,17 +18,13 @@ import (
 
 	"github.com/klauspost/compress/gzip"
 
+	"ecs/internal/tarfile"
 	"ecs/internal/task"
 	"ecs/proto/api"
 )
 
-const (
-	tarBlock = 512
-	// File sizes are rounded up to a multiple of diskBlock, and every tar entry counts as at least one block.
-	diskBlock = 4 << 10
-	// readAtOnce is how many compressed bytes are read at once. They can unpack to a thousand times as much.
-	readAtOnce = 64 << 10
-)
+// readAtOnce is how many compressed bytes are read at once. They can unpack to a thousand times as much.
+const readAtOnce = 64 << 10
 
 // Layer describes what Copy has copied.
 type Layer struct {
@@ -64,7 +57,7 @@ func Copy(to io.Writer, from io.Reader, limit int64) (Layer, error) {
 	}
 	l := Layer{Digest: digestOf(plain.sum), Unpacked: max(unpacked, plain.size)}
 	zipped, _ := gzip.NewWriterLevel(to, gzip.StatelessCompression) // the level is valid
-	if _, err := io.MultiWriter(zipped, plain.sum).Write(trailer(plain.size)); err != nil {
+	if _, err := io.MultiWriter(zipped, plain.sum).Write(tarfile.Trailer(plain.size, rand.Text())); err != nil {
 		return Layer{}, err
 	}
 	err = zipped.Close()
@@ -72,17 +65,11 @@ func Copy(to io.Writer, from io.Reader, limit int64) (Layer, error) {
 	return l, err
 }
 
-// trailer returns the bytes to append to a tar of the given size. They begin with the end-of-archive marker, which some tools omit.
-func trailer(size int64) []byte {
-	b := make([]byte, roundUp(size, tarBlock)-size+3*tarBlock)
-	copy(b[len(b)-tarBlock:], rand.Text())
-	return b
-}
-
 // measure reads a tar to its end, and returns the space that it needs on a disk. A sparse file counts with its
 // whole length, because the engine fills its holes.
 func measure(entries *tar.Reader, limit int64) (total int64, err error) {
-	for previous := "/"; ; {
+	var footprint tarfile.Footprint
+	for {
 		h, err := entries.Next()
 		if err == io.EOF {
 			return total, nil
@@ -92,34 +79,19 @@ func measure(entries *tar.Reader, limit int64) (total int64, err error) {
 		if strings.HasPrefix(path.Clean(h.Name)+"/", "../") {
 			return 0, invalid(fmt.Sprintf("the layer has the file %.200q, which is outside of the image", h.Name))
 		}
-		name := path.Join("/", h.Name)
-		total += diskBlock*newParents(previous, name) + max(diskBlock, roundUp(min(h.Size, limit+1), diskBlock))
-		if total > limit {
+		if total += footprint.Add(path.Join("/", h.Name), h.Size); total > limit {
 			return 0, TooLarge(limit)
 		}
-		previous = name + "/"
 	}
-}
-
-// newParents counts the parent directories of an entry that it does not share with the previous entry. A tar need not list parent
-// directories, so a single entry can create thousands.
-func newParents(previous, name string) int64 {
-	same := 0
-	for same < min(len(previous), len(name)) && previous[same] == name[same] {
-		same++
-	}
-	return int64(strings.Count(name[same:], "/"))
 }
 
 // TooLarge returns the refusal of an image whose files need more than limit bytes.
 func TooLarge(limit int64) error {
 	return &task.Error{Code: task.CodeTooLarge, Message: fmt.Sprintf("the image unpacks to more than %s, which is the limit (each file and directory counts with at least %s): "+
-		"make it smaller, and send large data to the task as files", api.Size(limit), api.Size(diskBlock))}
+		"make it smaller, and send large data to the task as files", api.Size(limit), api.Size(tarfile.DiskBlock))}
 }
 
 func invalid(why string) error { return &task.Error{Code: task.CodeInvalidImage, Message: why} }
-
-func roundUp(n, unit int64) int64 { return (n + unit - 1) / unit * unit }
 
 func digestOf(h hash.Hash) string { return fmt.Sprintf("sha256:%x", h.Sum(nil)) }
 

@@ -70,11 +70,12 @@ const file_ecs_v1_rpc_rpc_proto_rawDesc = "" +
 	"\x05Blobs\x126\n" +
 	"\bManifest\x12\x13.ecs.v1.BlobRequest\x1a\x15.ecs.v1.ImageManifest\x120\n" +
 	"\x04Read\x12\x13.ecs.v1.BlobRequest\x1a\x11.ecs.v1.BlobPiece0\x01\x12,\n" +
-	"\bExisting\x12\x0f.ecs.v1.BlobIDs\x1a\x0f.ecs.v1.BlobIDs2\xa7\x01\n" +
+	"\bExisting\x12\x0f.ecs.v1.BlobIDs\x1a\x0f.ecs.v1.BlobIDs2\xdb\x01\n" +
 	"\x05Saves\x124\n" +
 	"\aChanges\x12\x13.ecs.v1.SaveRequest\x1a\x12.ecs.v1.SavedPiece0\x01\x126\n" +
 	"\aSuspend\x12\x13.ecs.v1.SaveRequest\x1a\x12.ecs.v1.SavedPiece(\x010\x01\x120\n" +
-	"\x04Base\x12\x13.ecs.v1.SaveRequest\x1a\x11.ecs.v1.BlobPiece0\x01B\x1aZ\x18ecs/proto/ecs/v1/rpc;rpcb\x06proto3"
+	"\x04Base\x12\x13.ecs.v1.SaveRequest\x1a\x11.ecs.v1.BlobPiece0\x01\x122\n" +
+	"\x05Layer\x12\x13.ecs.v1.SaveRequest\x1a\x12.ecs.v1.LayerPiece0\x01B\x1aZ\x18ecs/proto/ecs/v1/rpc;rpcb\x06proto3"
 
 var file_ecs_v1_rpc_rpc_proto_goTypes = []any{
 	(*v1.AgentMessage)(nil),        // 0: ecs.v1.AgentMessage
@@ -132,6 +133,7 @@ var file_ecs_v1_rpc_rpc_proto_goTypes = []any{
 	(*v1.ImageManifest)(nil),       // 52: ecs.v1.ImageManifest
 	(*v1.BlobPiece)(nil),           // 53: ecs.v1.BlobPiece
 	(*v1.SavedPiece)(nil),          // 54: ecs.v1.SavedPiece
+	(*v1.LayerPiece)(nil),          // 55: ecs.v1.LayerPiece
 }
 var file_ecs_v1_rpc_rpc_proto_depIdxs = []int32{
 	0,  // 0: ecs.v1.rpc.Sessions.Session:input_type -> ecs.v1.AgentMessage
@@ -165,39 +167,41 @@ var file_ecs_v1_rpc_rpc_proto_depIdxs = []int32{
 	27, // 28: ecs.v1.rpc.Saves.Changes:input_type -> ecs.v1.SaveRequest
 	27, // 29: ecs.v1.rpc.Saves.Suspend:input_type -> ecs.v1.SaveRequest
 	27, // 30: ecs.v1.rpc.Saves.Base:input_type -> ecs.v1.SaveRequest
-	28, // 31: ecs.v1.rpc.Sessions.Session:output_type -> ecs.v1.ControlMessage
-	29, // 32: ecs.v1.rpc.Sessions.AwaitTurn:output_type -> ecs.v1.TurnAnswer
-	30, // 33: ecs.v1.rpc.Moves.Move:output_type -> ecs.v1.MoveAnswer
-	31, // 34: ecs.v1.rpc.Peers.Forward:output_type -> ecs.v1.ForwardAnswer
-	32, // 35: ecs.v1.rpc.Peers.ReadIndex:output_type -> ecs.v1.ReadIndexAnswer
-	33, // 36: ecs.v1.rpc.Peers.Explain:output_type -> ecs.v1.ExplainAnswer
-	34, // 37: ecs.v1.rpc.Peers.Images:output_type -> ecs.v1.ImagesAnswer
-	35, // 38: ecs.v1.rpc.Peers.Tries:output_type -> ecs.v1.TriesAnswer
-	36, // 39: ecs.v1.rpc.Peers.Join:output_type -> ecs.v1.JoinAnswer
-	37, // 40: ecs.v1.rpc.Peers.Leave:output_type -> ecs.v1.LeaveAnswer
-	38, // 41: ecs.v1.rpc.Peers.Upgrade:output_type -> ecs.v1.UpgradeAnswer
-	39, // 42: ecs.v1.rpc.Peers.Go:output_type -> ecs.v1.GoAnswer
-	40, // 43: ecs.v1.rpc.Peers.Hash:output_type -> ecs.v1.HashAnswer
-	41, // 44: ecs.v1.rpc.Peers.Compared:output_type -> ecs.v1.ComparedAnswer
-	42, // 45: ecs.v1.rpc.Output.Read:output_type -> ecs.v1.OutputChunk
-	43, // 46: ecs.v1.rpc.Output.Discard:output_type -> ecs.v1.DiscardAnswer
-	44, // 47: ecs.v1.rpc.Attach.Attach:output_type -> ecs.v1.AttachAck
-	45, // 48: ecs.v1.rpc.Attach.SendFiles:output_type -> ecs.v1.FilesStored
-	18, // 49: ecs.v1.rpc.Attach.Tunnel:output_type -> ecs.v1.TunnelPiece
-	46, // 50: ecs.v1.rpc.Logs.Find:output_type -> ecs.v1.LogAnswer
-	47, // 51: ecs.v1.rpc.Containers.List:output_type -> ecs.v1.ContainersAnswer
-	48, // 52: ecs.v1.rpc.Networks.Await:output_type -> ecs.v1.NetworkAnswer
-	49, // 53: ecs.v1.rpc.Certificates.Renew:output_type -> ecs.v1.RenewAnswer
-	50, // 54: ecs.v1.rpc.Certificates.Revoked:output_type -> ecs.v1.RevokedCertificates
-	51, // 55: ecs.v1.rpc.GossipKeys.Ring:output_type -> ecs.v1.GossipRing
-	52, // 56: ecs.v1.rpc.Blobs.Manifest:output_type -> ecs.v1.ImageManifest
-	53, // 57: ecs.v1.rpc.Blobs.Read:output_type -> ecs.v1.BlobPiece
-	26, // 58: ecs.v1.rpc.Blobs.Existing:output_type -> ecs.v1.BlobIDs
-	54, // 59: ecs.v1.rpc.Saves.Changes:output_type -> ecs.v1.SavedPiece
-	54, // 60: ecs.v1.rpc.Saves.Suspend:output_type -> ecs.v1.SavedPiece
-	53, // 61: ecs.v1.rpc.Saves.Base:output_type -> ecs.v1.BlobPiece
-	31, // [31:62] is the sub-list for method output_type
-	0,  // [0:31] is the sub-list for method input_type
+	27, // 31: ecs.v1.rpc.Saves.Layer:input_type -> ecs.v1.SaveRequest
+	28, // 32: ecs.v1.rpc.Sessions.Session:output_type -> ecs.v1.ControlMessage
+	29, // 33: ecs.v1.rpc.Sessions.AwaitTurn:output_type -> ecs.v1.TurnAnswer
+	30, // 34: ecs.v1.rpc.Moves.Move:output_type -> ecs.v1.MoveAnswer
+	31, // 35: ecs.v1.rpc.Peers.Forward:output_type -> ecs.v1.ForwardAnswer
+	32, // 36: ecs.v1.rpc.Peers.ReadIndex:output_type -> ecs.v1.ReadIndexAnswer
+	33, // 37: ecs.v1.rpc.Peers.Explain:output_type -> ecs.v1.ExplainAnswer
+	34, // 38: ecs.v1.rpc.Peers.Images:output_type -> ecs.v1.ImagesAnswer
+	35, // 39: ecs.v1.rpc.Peers.Tries:output_type -> ecs.v1.TriesAnswer
+	36, // 40: ecs.v1.rpc.Peers.Join:output_type -> ecs.v1.JoinAnswer
+	37, // 41: ecs.v1.rpc.Peers.Leave:output_type -> ecs.v1.LeaveAnswer
+	38, // 42: ecs.v1.rpc.Peers.Upgrade:output_type -> ecs.v1.UpgradeAnswer
+	39, // 43: ecs.v1.rpc.Peers.Go:output_type -> ecs.v1.GoAnswer
+	40, // 44: ecs.v1.rpc.Peers.Hash:output_type -> ecs.v1.HashAnswer
+	41, // 45: ecs.v1.rpc.Peers.Compared:output_type -> ecs.v1.ComparedAnswer
+	42, // 46: ecs.v1.rpc.Output.Read:output_type -> ecs.v1.OutputChunk
+	43, // 47: ecs.v1.rpc.Output.Discard:output_type -> ecs.v1.DiscardAnswer
+	44, // 48: ecs.v1.rpc.Attach.Attach:output_type -> ecs.v1.AttachAck
+	45, // 49: ecs.v1.rpc.Attach.SendFiles:output_type -> ecs.v1.FilesStored
+	18, // 50: ecs.v1.rpc.Attach.Tunnel:output_type -> ecs.v1.TunnelPiece
+	46, // 51: ecs.v1.rpc.Logs.Find:output_type -> ecs.v1.LogAnswer
+	47, // 52: ecs.v1.rpc.Containers.List:output_type -> ecs.v1.ContainersAnswer
+	48, // 53: ecs.v1.rpc.Networks.Await:output_type -> ecs.v1.NetworkAnswer
+	49, // 54: ecs.v1.rpc.Certificates.Renew:output_type -> ecs.v1.RenewAnswer
+	50, // 55: ecs.v1.rpc.Certificates.Revoked:output_type -> ecs.v1.RevokedCertificates
+	51, // 56: ecs.v1.rpc.GossipKeys.Ring:output_type -> ecs.v1.GossipRing
+	52, // 57: ecs.v1.rpc.Blobs.Manifest:output_type -> ecs.v1.ImageManifest
+	53, // 58: ecs.v1.rpc.Blobs.Read:output_type -> ecs.v1.BlobPiece
+	26, // 59: ecs.v1.rpc.Blobs.Existing:output_type -> ecs.v1.BlobIDs
+	54, // 60: ecs.v1.rpc.Saves.Changes:output_type -> ecs.v1.SavedPiece
+	54, // 61: ecs.v1.rpc.Saves.Suspend:output_type -> ecs.v1.SavedPiece
+	53, // 62: ecs.v1.rpc.Saves.Base:output_type -> ecs.v1.BlobPiece
+	55, // 63: ecs.v1.rpc.Saves.Layer:output_type -> ecs.v1.LayerPiece
+	32, // [32:64] is the sub-list for method output_type
+	0,  // [0:32] is the sub-list for method input_type
 	0,  // [0:0] is the sub-list for extension type_name
 	0,  // [0:0] is the sub-list for extension extendee
 	0,  // [0:0] is the sub-list for field type_name

@@ -1874,6 +1874,7 @@ const (
 	Saves_Changes_FullMethodName = "/ecs.v1.rpc.Saves/Changes"
 	Saves_Suspend_FullMethodName = "/ecs.v1.rpc.Saves/Suspend"
 	Saves_Base_FullMethodName    = "/ecs.v1.rpc.Saves/Base"
+	Saves_Layer_FullMethodName   = "/ecs.v1.rpc.Saves/Layer"
 )
 
 // SavesClient is the client API for Saves service.
@@ -1892,6 +1893,8 @@ type SavesClient interface {
 	Suspend(ctx context.Context, opts ...grpc.CallOption) (grpc.BidiStreamingClient[v1.SaveRequest, v1.SavedPiece], error)
 	// Base sends all files of the image from which the attempt's container was started.
 	Base(ctx context.Context, in *v1.SaveRequest, opts ...grpc.CallOption) (grpc.ServerStreamingClient[v1.BlobPiece], error)
+	// Layer sends one layer of that image as it is to be stored, with its trailer, so that no control node has to unpack it.
+	Layer(ctx context.Context, in *v1.SaveRequest, opts ...grpc.CallOption) (grpc.ServerStreamingClient[v1.LayerPiece], error)
 }
 
 type savesClient struct {
@@ -1953,6 +1956,25 @@ func (c *savesClient) Base(ctx context.Context, in *v1.SaveRequest, opts ...grpc
 // This type alias is provided for backwards compatibility with existing code that references the prior non-generic stream type by name.
 type Saves_BaseClient = grpc.ServerStreamingClient[v1.BlobPiece]
 
+func (c *savesClient) Layer(ctx context.Context, in *v1.SaveRequest, opts ...grpc.CallOption) (grpc.ServerStreamingClient[v1.LayerPiece], error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	stream, err := c.cc.NewStream(ctx, &Saves_ServiceDesc.Streams[3], Saves_Layer_FullMethodName, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	x := &grpc.GenericClientStream[v1.SaveRequest, v1.LayerPiece]{ClientStream: stream}
+	if err := x.ClientStream.SendMsg(in); err != nil {
+		return nil, err
+	}
+	if err := x.ClientStream.CloseSend(); err != nil {
+		return nil, err
+	}
+	return x, nil
+}
+
+// This type alias is provided for backwards compatibility with existing code that references the prior non-generic stream type by name.
+type Saves_LayerClient = grpc.ServerStreamingClient[v1.LayerPiece]
+
 // SavesServer is the server API for Saves service.
 // All implementations must embed UnimplementedSavesServer
 // for forward compatibility.
@@ -1969,6 +1991,8 @@ type SavesServer interface {
 	Suspend(grpc.BidiStreamingServer[v1.SaveRequest, v1.SavedPiece]) error
 	// Base sends all files of the image from which the attempt's container was started.
 	Base(*v1.SaveRequest, grpc.ServerStreamingServer[v1.BlobPiece]) error
+	// Layer sends one layer of that image as it is to be stored, with its trailer, so that no control node has to unpack it.
+	Layer(*v1.SaveRequest, grpc.ServerStreamingServer[v1.LayerPiece]) error
 	mustEmbedUnimplementedSavesServer()
 }
 
@@ -1987,6 +2011,9 @@ func (UnimplementedSavesServer) Suspend(grpc.BidiStreamingServer[v1.SaveRequest,
 }
 func (UnimplementedSavesServer) Base(*v1.SaveRequest, grpc.ServerStreamingServer[v1.BlobPiece]) error {
 	return status.Error(codes.Unimplemented, "method Base not implemented")
+}
+func (UnimplementedSavesServer) Layer(*v1.SaveRequest, grpc.ServerStreamingServer[v1.LayerPiece]) error {
+	return status.Error(codes.Unimplemented, "method Layer not implemented")
 }
 func (UnimplementedSavesServer) mustEmbedUnimplementedSavesServer() {}
 func (UnimplementedSavesServer) testEmbeddedByValue()               {}
@@ -2038,6 +2065,17 @@ func _Saves_Base_Handler(srv interface{}, stream grpc.ServerStream) error {
 // This type alias is provided for backwards compatibility with existing code that references the prior non-generic stream type by name.
 type Saves_BaseServer = grpc.ServerStreamingServer[v1.BlobPiece]
 
+func _Saves_Layer_Handler(srv interface{}, stream grpc.ServerStream) error {
+	m := new(v1.SaveRequest)
+	if err := stream.RecvMsg(m); err != nil {
+		return err
+	}
+	return srv.(SavesServer).Layer(m, &grpc.GenericServerStream[v1.SaveRequest, v1.LayerPiece]{ServerStream: stream})
+}
+
+// This type alias is provided for backwards compatibility with existing code that references the prior non-generic stream type by name.
+type Saves_LayerServer = grpc.ServerStreamingServer[v1.LayerPiece]
+
 // Saves_ServiceDesc is the grpc.ServiceDesc for Saves service.
 // It's only intended for direct use with grpc.RegisterService,
 // and not to be introspected or modified (even as a copy)
@@ -2060,6 +2098,11 @@ var Saves_ServiceDesc = grpc.ServiceDesc{
 		{
 			StreamName:    "Base",
 			Handler:       _Saves_Base_Handler,
+			ServerStreams: true,
+		},
+		{
+			StreamName:    "Layer",
+			Handler:       _Saves_Layer_Handler,
 			ServerStreams: true,
 		},
 	},

@@ -1,0 +1,80 @@
+package images
+
+import (
+	"cmp"
+	"context"
+	"log/slog"
+	goruntime "runtime"
+	"time"
+
+	"github.com/armon/go-metrics"
+
+	"ecs/agent/runtime"
+	"ecs/agent/runtime/layerstore"
+)
+
+// Config holds the settings of New.
+type Config struct {
+	Store runtime.ImageStore
+	// Direct is optional. Without it, the engine gets all images.
+	Direct Direct
+	// DropPartial frees what cancelled pulls have left on the engine. It is optional.
+	DropPartial func(context.Context) error
+	// DefaultRegistry replaces Docker Hub for names without a registry: "xubuntu:latest"
+	// then means <DefaultRegistry>/xubuntu:latest, without the "library/" that only
+	// Docker Hub has. Empty: docker.io.
+	DefaultRegistry string
+	// Insecure are registries ("host" or "host:port") that need neither a valid certificate
+	// nor TLS, in addition to those on loopback addresses and the engine's
+	// insecure-registries.
+	Insecure []string
+	// DenyLocal disables the use of local images: the registry is asked for every image.
+	DenyLocal bool
+	// Platform is the platform that images must have. Default: linux/ and this machine's
+	// architecture.
+	Platform string
+	// Concurrency is how many pulls of one owner run at once. Default 2; more would only
+	// share the engine's disk. All owners together may have four times as many.
+	Concurrency int
+	// MaxBytes is the maximum total size of an image's compressed layers. Default 16 GiB;
+	// negative: no limit.
+	MaxBytes int64
+	// StallAfter is how long a pull may go without receiving data. Default 60 s.
+	StallAfter time.Duration
+	// CacheBytes limits the size of the pulled and stored images that are not in use. With 0, only the disks limit it.
+	CacheBytes int64
+	// CacheFile lists the pulled images, and SurveyFile keeps what the Surveyor has measured.
+	CacheFile, SurveyFile string
+	// Node is optional. Without it, the disks never run short.
+	Node Node
+	// Stored is for the images in the cluster's object store.
+	Stored StoredConfig
+	// AnswerWithin is how long a registry may take to answer. Default 10 s.
+	AnswerWithin time.Duration
+	Log          *slog.Logger
+	Metrics      *metrics.Metrics
+}
+
+func (c Config) withDefaults() Config {
+	if c.DefaultRegistry == dockerHub {
+		c.DefaultRegistry = ""
+	}
+	if c.Node == nil {
+		c.Node = roomyNode{}
+	}
+	if c.Direct == nil {
+		c.Direct = engineOnly{layerstore.New(c.Log)}
+	}
+	c.Platform = cmp.Or(c.Platform, "linux/"+goruntime.GOARCH)
+	if c.Concurrency <= 0 {
+		c.Concurrency = 2
+	}
+	c.MaxBytes = cmp.Or(c.MaxBytes, 16<<30)
+	if c.StallAfter <= 0 {
+		c.StallAfter = time.Minute
+	}
+	if c.AnswerWithin <= 0 {
+		c.AnswerWithin = 10 * time.Second
+	}
+	return c
+}

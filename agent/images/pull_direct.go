@@ -1,0 +1,114 @@
+package images
+
+import (
+	"bytes"
+	"context"
+	"crypto/sha256"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"slices"
+	"time"
+
+	v1 "github.com/google/go-containerregistry/pkg/v1"
+	"github.com/google/go-containerregistry/pkg/v1/types"
+
+	"ecs/agent/runtime"
+	"ecs/agent/runtime/layerstore"
+	"ecs/agent/runtime/layerstore/unpack"
+	"ecs/proto/api"
+)
+
+const (
+	// maxLayers is twice what Docker Engine's classic store allows. So many still fit into one mount.
+	maxLayers = 250
+	// maxUnpacked limits what the layers of one download may unpack to, in bytes.
+	maxUnpacked = 64 << 30
+	// leastGrowth is how many times its size a layer is expected to need on the disk. A registry does not tell.
+	leastGrowth = 2
+)
+
+// directPuller gets images from registries without the engine.
+type directPuller struct{ images *Images }
+
+// fetch is Images.fetch for a container that is started directly.
+func (p directPuller) fetch(ctx context.Context, ref reference, digest string, q Request, persist func()) (image runtime.StoredImage, err error) {
+	unpacker, cfg := p.images.unpacker, &p.images.cfg
+	if image, err = unpacker.find(ref.at(digest), q); err == nil {
+		return image, nil // an earlier pull has just finished
+	}
+	began := time.Now()
+	defer func() { cfg.measure(metricPull, began, err) }()
+	r, err := p.recipe(ctx, ref, digest, q)
+	if err != nil {
+		return image, err
+	}
+	image, fetched, err := unpacker.fetch(ctx, q, r, persist)
+	if errors.Is(err, unpack.ErrInvalid) { // perhaps in transit
+		image, fetched, err = unpacker.fetch(ctx, q, r, persist)
+	}
+	switch {
+	case errors.Is(err, unpack.ErrInvalid):
+		return image, invalid(ref, clean(err.Error()), nil)
+	case errors.Is(err, unpack.ErrTooLarge):
+		return image, invalid(ref, fmt.Sprintf("%v of %d GiB", unpack.ErrTooLarge, maxUnpacked>>30), nil)
+	case err == nil:
+		cfg.Log.Info("image pulled", "image", ref.asked, "digest", digest, "bytes", fetched, "took", time.Since(began).Round(time.Millisecond))
+	}
+	return image, err
+}
+
+// recipe reads the manifest and the configuration of an image.
+func (p directPuller) recipe(ctx context.Context, ref reference, digest string, q Request) (recipe, error) {
+	m, err := p.images.imageManifest(ctx, ref, digest, q.Auth)
+	if err != nil {
+		return recipe{}, err
+	}
+	if !slices.Contains([]types.MediaType{types.OCIConfigJSON, types.DockerConfigJSON, "application/octet-stream", "application/json", ""}, m.Config.MediaType) ||
+		m.Config.Digest.Hex == "" || m.Config.Size > maxAnswer {
+		return recipe{}, invalid(ref, fmt.Sprintf("it is no container image: its configuration has the type %.100q and %d bytes", m.Config.MediaType, m.Config.Size), nil)
+	}
+	blob := func(d v1.Descriptor) func(context.Context, io.Writer) error {
+		return registryBlob{images: p.images, ref: ref, auth: q.Auth, digest: d.Digest.String(), size: d.Size}.copy
+	}
+	var text bytes.Buffer
+	if err := blob(m.Config)(ctx, &text); err != nil {
+		return recipe{}, err
+	}
+	if fmt.Sprintf("sha256:%x", sha256.Sum256(text.Bytes())) != m.Config.Digest.String() {
+		return recipe{}, invalid(ref, "its configuration is corrupt", nil)
+	}
+	c, err := parseConfig(text.Bytes(), len(m.Layers))
+	if err != nil {
+		return recipe{}, invalid(ref, clean(err.Error()), nil)
+	}
+	r := recipeOf(c, ref.at(digest), ref.asked, digest)
+	r.Repository, r.limit = ref.repository(), maxUnpacked
+	for n, l := range m.Layers {
+		id := c.RootFS.DiffIDs[n]
+		r.add(part{Wanted: layerstore.Wanted{Content: id}, Source: unpack.Source{Copy: blob(l), DiffID: id}, packed: l.Size, unpacked: leastGrowth * l.Size})
+	}
+	return r, p.images.checkPlatform(ref, r.Platform)
+}
+
+// parseConfig parses the configuration of an image whose manifest has so many layers. Its errors are for the task's owner.
+func parseConfig(text []byte, layers int) (c imageConfig, err error) {
+	if err := json.Unmarshal(text, &c); err != nil {
+		return c, fmt.Errorf("its configuration can't be read (%w)", err)
+	}
+	switch {
+	case len(c.RootFS.DiffIDs) != layers:
+		return c, fmt.Errorf("its manifest has %d layers, but its configuration has %d", layers, len(c.RootFS.DiffIDs))
+	case layers > maxLayers:
+		return c, fmt.Errorf("it has %d layers, and at most %d are possible", layers, maxLayers)
+	case len(encode(c.Config)) > api.MaxImageConfig || len(c.OS)+len(c.Architecture) > 100:
+		return c, fmt.Errorf("its platform is invalid, or its settings have more than %s", api.Size(api.MaxImageConfig))
+	}
+	for _, id := range c.RootFS.DiffIDs {
+		if digest, err := v1.NewHash(id); err != nil || digest.Algorithm != "sha256" {
+			return c, fmt.Errorf("its configuration names the layer %.80q, which is no SHA-256 digest", id)
+		}
+	}
+	return c, nil
+}

@@ -1,0 +1,47 @@
+package images
+
+import (
+	"context"
+	"crypto/rand"
+	"fmt"
+	"io"
+
+	"ecs/agent/runtime"
+)
+
+// Saver wraps the saver of an owner's container whose image has that id. The node then remembers where it has the layers
+// that the owner stores, and does not store a damaged layer under the name of the whole one. i may be nil.
+func (i *Images) Saver(files runtime.Saver, owner, id string) runtime.Saver {
+	if i == nil {
+		return files
+	}
+	return saver{files, i, owner, id}
+}
+
+type saver struct {
+	runtime.Saver
+	images    *Images
+	owner, id string
+}
+
+// Origin implements runtime.Saver.
+func (s saver) Origin(ctx context.Context) (runtime.Origin, error) {
+	origin, err := s.Saver.Origin(ctx)
+	if len(s.images.surveyor.damagedWith(s.id)) > 0 {
+		origin.ID, origin.Layers = rand.Text(), nil
+	}
+	if err == nil {
+		s.images.unpacker.store.Bases.Note(s.owner, origin)
+	}
+	return origin, err
+}
+
+// WriteLayer implements runtime.Saver.
+func (s saver) WriteLayer(ctx context.Context, l runtime.Layer, to io.Writer) (int64, error) {
+	damaged := s.images.surveyor.Recheck(s.id)
+	onDisk, err := s.Saver.WriteLayer(ctx, l, to)
+	if damaged(ctx) {
+		return 0, fmt.Errorf("%w: its node has just found its image damaged: try again", runtime.ErrSaveLater)
+	}
+	return onDisk, err
+}

@@ -1,0 +1,103 @@
+package images
+
+import (
+	"context"
+	"errors"
+	"io"
+	"strings"
+	"time"
+
+	"ecs/agent/images/blobs"
+	"ecs/agent/runtime"
+	"ecs/internal/task"
+	ecsv1 "ecs/proto/ecs/v1"
+)
+
+// The engine may go on with a load for loadGrace after the download was cancelled, and for stopGrace after the agent has stopped.
+const loadGrace, stopGrace = 10 * time.Minute, 5 * time.Second
+
+// loadIntoEngine is like unpack, for a container that the engine starts.
+func (s *storedImages) loadIntoEngine(ctx context.Context, q Request, m *ecsv1.ImageManifest, base runtime.Origin, persist func()) (image runtime.StoredImage, fetched int64, err error) {
+	// Images with the same base wait for each other, because the engine reuses only the layers of complete images.
+	release, err := s.unpacker.claims.Await(ctx, m.GetLayers()[0].GetId())
+	if err != nil {
+		return image, 0, err
+	}
+	defer release()
+	end, err := s.turns.take(ctx, q.Owner)
+	if err != nil {
+		return image, 0, err
+	}
+	defer end()
+	persist()
+	began, has := time.Now(), s.loaded.begin(q.Key, q.Owner, m.GetLayers(), base.DiffIDs)
+	defer func() { s.loaded.end(q.Key, q.Ref, err == nil) }()
+	if has.layers > 0 && has.layers >= len(m.GetLayers())-1 {
+		release() // only its top layer is new, which others hardly share
+	}
+	fetched, err = s.load(ctx, q, m, has)
+	if errors.As(err, new(loadError)) && has.layers > 0 && ctx.Err() == nil { // somebody may have removed those layers from the engine
+		s.loaded.borrowNothing(q.Key)
+		fetched, err = s.load(ctx, q, m, reuse{})
+	}
+	if err != nil {
+		return image, 0, err
+	}
+	if image, err = s.cfg.Store.Inspect(context.WithoutCancel(ctx), s.tag(q.Key)); err != nil {
+		return image, 0, errors.New("the engine does not show the image that it has just loaded")
+	}
+	_, digest, _ := strings.Cut(q.Ref, "@")
+	s.surveyor.fetched(image.ID, s.tag(q.Key), digest, began)
+	return image, fetched, nil
+}
+
+// loadError is the engine's refusal of an archive that it has received completely, or has stopped reading.
+type loadError struct{ error }
+
+func (e loadError) Unwrap() error { return e.error }
+
+// load passes an image from the control nodes to the engine, except for the layers that it has.
+// It returns the size of what it has fetched.
+func (s *storedImages) load(ctx context.Context, q Request, m *ecsv1.ImageManifest, has reuse) (fetched int64, err error) {
+	var needed int64 // the engine keeps the compressed layers at least until it has unpacked them
+	for _, l := range m.GetLayers()[has.layers:] {
+		fetched, needed = fetched+l.GetBytes(), needed+l.GetBytes()+l.GetUnpacked()
+	}
+	return fetched, s.downloads.run(ctx, q, fixed(needed), func(download context.Context, _ func(int64)) error {
+		sent := new(counter)
+		defer s.meters.show(downloadKey{name: string(q.Key)}, func() (done, total int64) { return sent.Load(), fetched })()
+		return s.send(download, q.Key, m, has, sent)
+	})
+}
+
+// send does the work of load once there is room.
+//
+// If the download fails or its context ends, the archive ends early, and the engine refuses it. The request to the engine
+// is cancelled only as a last resort, because the containerd image store keeps the files of a cancelled load for 24 hours, and
+// no prune frees them.
+func (s *storedImages) send(download context.Context, key task.ImageKey, m *ecsv1.ImageManifest, has reuse, sent *counter) error {
+	ctx, cancel := context.WithCancel(s.aborted)
+	defer cancel()
+	defer context.AfterFunc(download, func() { time.AfterFunc(loadGrace, cancel) })()
+
+	writing, stop := context.WithCancel(download)
+	defer stop()
+	archive, w := io.Pipe()
+	written := make(chan error, 1)
+	go func() {
+		written <- writeArchive(w, s.tag(key), m, has, func(to io.Writer, id string) error {
+			return s.cfg.Stored.Blobs.Copy(writing, io.MultiWriter(to, sent), id)
+		})
+		_ = w.Close() // always nil
+	}()
+	err := s.cfg.Stored.Load(ctx, archive)
+	stop()
+	_ = archive.Close() // always nil
+	if failed := <-written; errors.Is(failed, blobs.ErrLost) || errors.Is(failed, blobs.ErrUnavailable) {
+		return failed
+	}
+	if err != nil {
+		return loadError{err}
+	}
+	return nil
+}

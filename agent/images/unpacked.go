@@ -1,0 +1,104 @@
+package images
+
+import (
+	"context"
+	"slices"
+	"sync"
+	"time"
+
+	"ecs/agent/runtime/layerstore"
+)
+
+// unpackedImages is the shelf of the node's layerstore.Store. The names on it are the ids of that store.
+type unpackedImages struct {
+	store *layerstore.Store
+	cfg   Config
+	gone  func(name string) // see pulledImages
+	// obsolete has the ids of the images that the cluster no longer has. Their successors may need their layers.
+	obsolete sync.Map
+}
+
+// list implements shelf.
+func (u *unpackedImages) list(running map[string][]string) (all []cached) {
+	users := make(map[string][]string)
+	for owner, digests := range running {
+		for _, digest := range digests {
+			users[digest] = append(users[digest], owner)
+		}
+	}
+	for _, item := range u.store.List() {
+		image := cached{shelf: u, name: item.ID, owner: item.Owner, used: item.Used}
+		if owners := users[item.Digest]; slices.Contains(owners, item.Owner) || item.Repository != "" && len(owners) > 0 {
+			image.inUse, image.used = true, time.Now()
+			u.store.Touch(item.ID)
+		}
+		for _, p := range item.Parts {
+			image.layers = append(image.layers, loadedLayer{ID: p.Dir, Bytes: max(1, p.Bytes)})
+		}
+		all = append(all, image)
+	}
+	return all
+}
+
+// remove implements shelf.
+func (u *unpackedImages) remove(ctx context.Context, id string) (removed bool, err error) {
+	image, unread := u.store.Read(id)
+	u.cfg.Node.Release(ctx, id)
+	_, obsolete := u.obsolete.Load(id)
+	if err := u.store.Remove(id, obsolete); err != nil {
+		return false, err
+	}
+	if u.obsolete.Delete(id); unread == nil {
+		u.gone(image.Name)
+	}
+	return true, nil
+}
+
+// has reports whether any usable image fulfils a condition.
+func (u *unpackedImages) has(matches func(layerstore.Image) bool) bool {
+	return slices.ContainsFunc(u.store.List(), func(item layerstore.Item) bool { return !item.Useless && matches(item.Image) })
+}
+
+// refs returns the entries for Images.Present.
+func (u *unpackedImages) refs() (all []string) {
+	for _, item := range u.store.List() {
+		if _, obsolete := u.obsolete.Load(item.ID); item.Ref != "" && !item.Useless && !obsolete {
+			all = append(all, item.Ref)
+		}
+	}
+	return all
+}
+
+// removeObsolete removes the stored images and layers that the cluster no longer has.
+func (u *unpackedImages) removeObsolete(ctx context.Context, c *collector) {
+	stored := slices.DeleteFunc(u.store.List(), func(item layerstore.Item) bool { return item.Name == "" || item.Repository != "" })
+	asked := u.store.Blobs()
+	for _, item := range stored {
+		asked = append(asked, item.Name)
+	}
+	gone, ok := u.cfg.goneBlobs(ctx, asked)
+	if !ok {
+		return
+	}
+	for id := range gone {
+		u.store.ForgetBlob(id)
+	}
+	for _, item := range stored {
+		if gone[item.Name] {
+			u.obsolete.Store(item.ID, true)
+			c.alone(ctx, func() {
+				c.remove(ctx, cached{shelf: u, name: item.ID, owner: item.Owner}, "the cluster no longer has it")
+			})
+		}
+	}
+}
+
+// removeUseless removes what is damaged or incomplete, and the layers that no image has had for keepReplaced.
+func (u *unpackedImages) removeUseless(ctx context.Context, c *collector) {
+	u.store.Retire(c.surveyor.damagedDirs()...)
+	for _, item := range u.store.List() {
+		if item.Useless || item.Name == "" && time.Since(item.Used) > keepReplaced {
+			c.alone(ctx, func() { c.remove(ctx, cached{shelf: u, name: item.ID, owner: item.Owner}, "no task can use it") })
+		}
+	}
+}

@@ -1,0 +1,114 @@
+package direct
+
+import (
+	"cmp"
+	"context"
+	"crypto/sha256"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"maps"
+	"os"
+	"path/filepath"
+	"slices"
+
+	"ecs/agent/runtime"
+	"ecs/agent/runtime/container"
+	"ecs/agent/runtime/direct/oci"
+	"ecs/agent/runtime/docker"
+	"ecs/agent/runtime/layerstore"
+	"ecs/agent/runtime/overlay"
+	"ecs/internal/task"
+)
+
+// pinFile is the link with which a container keeps its image; see layerstore.Store.Pin.
+const pinFile = "image.json"
+
+// layersName is the name of the directory of an agent's layerstore.Store, beside that of its containers.
+func layersName(cluster, node string) string { return "ecs-layers@" + cluster + "@" + node }
+
+// unpackedImages gives containers the images that the agent has unpacked itself.
+type unpackedImages struct {
+	store   *layerstore.Store
+	dirName string
+	engine  *docker.Images
+}
+
+// unpackedImage is one of them.
+type unpackedImage struct {
+	layerstore.Image
+	store    *layerstore.Store
+	settings layerstore.Settings
+}
+
+// read returns nil if the id is not that of an unpacked image.
+func (u *unpackedImages) read(id string) (*unpackedImage, error) {
+	if !u.store.Has(id) {
+		return nil, nil
+	}
+	r, err := u.store.Read(id)
+	if err != nil {
+		return nil, imageGone(err)
+	}
+	i := &unpackedImage{Image: r.Image, store: u.store}
+	return i, json.Unmarshal(r.Config, &i.settings)
+}
+
+// config returns the settings of an image, whether it is unpacked here or by the engine.
+func (u *unpackedImages) config(ctx context.Context, id string) (container.ImageConfig, error) {
+	i, err := u.read(id)
+	if err != nil {
+		return container.ImageConfig{}, err
+	}
+	if i == nil {
+		return u.engine.Config(ctx, id)
+	}
+	s := i.settings
+	return container.ImageConfig{Entrypoint: s.Entrypoint, Cmd: s.Cmd, Env: s.Env, Workdir: s.WorkingDir, User: s.User, StopSignal: s.StopSignal}, nil
+}
+
+// imageGone converts runtime.ErrNoImage as runtime.Runtime.Create describes it.
+func imageGone(err error) error {
+	if errors.Is(err, runtime.ErrNoImage) {
+		return &runtime.Failure{Outcome: task.ImageNotFound, Reason: "the image was removed from the node before it could be run", Err: runtime.ErrNoImage}
+	}
+	return err
+}
+
+// withoutBase handles the error of the image's template. If the image cannot use the layers that it has borrowed from the
+// engine, it is retired, so that it is fetched again. i may be nil.
+func (i *unpackedImage) withoutBase(err error) error {
+	if i == nil || i.Base == "" || !errors.Is(err, runtime.ErrNoImage) && !errors.As(err, new(oci.Unsupported)) {
+		return err
+	}
+	i.store.RetireBase(i.Base)
+	return imageGone(runtime.ErrNoImage)
+}
+
+// pin keeps the image for the container with that directory, and returns its files. template has those of its template.
+func (i *unpackedImage) pin(dir string, template oci.Image) (oci.Image, error) {
+	image := oci.Image{Layers: overlay.Layers{Base: i.store.Dir(), Lower: i.Lower(), Options: template.Layers.Options},
+		Volumes: slices.Sorted(maps.Keys(i.settings.Volumes))}
+	kept := template.Layers.ImageDirs()
+	if slices.ContainsFunc(image.Layers.Lower, func(dir string) bool { return filepath.IsAbs(dir) && !slices.Contains(kept, dir) }) {
+		return image, i.withoutBase(runtime.ErrNoImage)
+	}
+	return image, cmp.Or(os.MkdirAll(dir, 0o700), imageGone(i.store.Pin(i.ID, filepath.Join(dir, pinFile))))
+}
+
+// pinnedOrigin describes the unpacked image of a container.
+func pinnedOrigin(c *oci.Container) (runtime.Origin, error) {
+	r, err := layerstore.ReadRecord(filepath.Join(c.Dir(), pinFile))
+	mounted, unknown := c.Layers()
+	if err = cmp.Or(err, unknown); err != nil {
+		return runtime.Origin{}, fmt.Errorf("read the record of the container's image: %w", err)
+	}
+	files := sha256.New()
+	for n, l := range r.Layers {
+		fmt.Fprintln(files, l.Content)
+		if !filepath.IsAbs(l.Dir) {
+			r.Layers[n].Dir = filepath.Join(mounted.Base, l.Dir)
+		}
+	}
+	return runtime.Origin{ID: fmt.Sprintf("sha256:%x", files.Sum(nil)), Platform: r.Platform, Config: r.Config, Layers: r.Layers}, nil
+}

@@ -1,0 +1,59 @@
+package save
+
+import (
+	"fmt"
+	"hash"
+	"io"
+	"slices"
+
+	"google.golang.org/grpc"
+
+	"crypto/rand"
+	"crypto/sha256"
+
+	"ecs/agent/runtime"
+	"ecs/internal/tarfile"
+	ecsv1 "ecs/proto/ecs/v1"
+)
+
+// Layer implements rpc.SavesServer.
+func (s *Server) Layer(q *ecsv1.SaveRequest, stream grpc.ServerStreamingServer[ecsv1.LayerPiece]) error {
+	ctx := stream.Context()
+	return s.serve(ctx, q, s.bases, func(files runtime.Saver) error {
+		origin, err := files.Origin(ctx)
+		if err != nil {
+			return err
+		}
+		i := slices.IndexFunc(origin.Layers, func(l runtime.Layer) bool { return l.Content == q.GetLayer() })
+		if i < 0 { // it has been found damaged since the caller has learnt of it
+			return fmt.Errorf("%w: its node cannot send a layer of its image: try again", runtime.ErrSaveLater)
+		}
+		zip := newCompressor(func(p []byte) error { return stream.Send(&ecsv1.LayerPiece{Data: p}) })
+		defer zip.abandon()
+		plain := &measured{to: zip, sum: sha256.New()}
+		onDisk, err := files.WriteLayer(ctx, origin.Layers[i], plain)
+		if err == nil {
+			_, err = plain.Write(tarfile.Trailer(plain.size, rand.Text()))
+		}
+		if err == nil {
+			err = zip.Close()
+		}
+		if err != nil {
+			return err
+		}
+		return stream.Send(&ecsv1.LayerPiece{DiffId: fmt.Sprintf("sha256:%x", plain.sum.Sum(nil)), Unpacked: max(onDisk, plain.size)})
+	})
+}
+
+// measured is a writer that hashes and counts what it passes on.
+type measured struct {
+	to   io.Writer
+	sum  hash.Hash
+	size int64
+}
+
+func (m *measured) Write(p []byte) (int, error) {
+	m.sum.Write(p)
+	m.size += int64(len(p))
+	return m.to.Write(p)
+}
