@@ -52,6 +52,30 @@ func (s Saves) Base(ctx context.Context, t *task.Task) (io.Reader, error) {
 	return readPieces(call.Recv, saveError), nil
 }
 
+// Layer writes one layer of that image, and returns the last message, which describes it. It also returns the errors of to.
+func (s Saves) Layer(ctx context.Context, t *task.Task, digest string, to io.Writer) (*ecsv1.LayerPiece, error) {
+	client, request, err := s.to(t)
+	if err != nil {
+		return nil, err
+	}
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	request.Layer = digest
+	call, err := client.Layer(ctx, request)
+	if err != nil {
+		return nil, saveError(err)
+	}
+	for {
+		piece, err := call.Recv()
+		if err != nil {
+			return nil, saveError(err)
+		}
+		if _, err := to.Write(piece.GetData()); err != nil || piece.GetDiffId() != "" {
+			return piece, err
+		}
+	}
+}
+
 func (s Saves) to(t *task.Task) (rpc.SavesClient, *ecsv1.SaveRequest, error) {
 	conn, live, err := s.Relay.toLive(t)
 	if err != nil {

@@ -59,7 +59,7 @@ func TestRegistryWithPasswords(t *testing.T) {
 	run("the default registry", alices, "team/app:1", alice("first"), api.OutcomeExited)
 	run("by digest", alices, hub.Host+app+"@"+first.ImageDigest, alice("first"), api.OutcomeExited)
 	run("by digest without a password", bobs, hub.Host+app+"@"+first.ImageDigest, nil, api.OutcomeImageNotFound)
-	id, err := exec.Command("docker", "images", "-q", hub.Host+app).Output()
+	id, err := exec.Command("docker", "images", "-q", harness.Busybox).Output()
 	if err != nil || len(strings.Fields(string(id))) == 0 {
 		t.Fatalf("the image's id: got %q, %v", id, err)
 	}

@@ -56,7 +56,9 @@ func hasStoredImages(t *testing.T, e *engine.Engine) bool {
 	}
 	defer c.Close()
 	all, err := c.ImageList(t.Context(), image.ListOptions{})
-	return err != nil || slices.ContainsFunc(all, func(i image.Summary) bool { return slices.ContainsFunc(i.RepoTags, task.IsStoredImage) })
+	unpacked, _ := filepath.Glob(e.Dir + "/*/ecs-layers@*/*")
+	isStored := func(tag string) bool { return task.IsStoredImage(tag) && !strings.HasSuffix(tag, "/template:empty") }
+	return err != nil || len(unpacked) > 0 || slices.ContainsFunc(all, func(i image.Summary) bool { return slices.ContainsFunc(i.RepoTags, isStored) })
 }
 
 func progLayer(t *testing.T) layers.Layer {
@@ -67,7 +69,7 @@ func progLayer(t *testing.T) layers.Layer {
 func TestADockerfileBecomesABatchOnThreeEngines(t *testing.T) {
 	t.Parallel()
 	engines := []*engine.Engine{engine.Start(t, engine.Options{}), engine.Start(t, engine.Options{Current: true}), engine.Start(t, engine.Options{Current: true})}
-	c := &cluster{harness.OwnWithEngines(t, engines, "--controls", "1", "--runtime", "direct", "--set", "a3.runtime=docker")}
+	c := &cluster{harness.OwnWithEngines(t, engines, "--controls", "1", "--runtime", "direct", "--set", "a1.runtime=docker", "--set", "a2.runtime=docker")}
 	dir := t.TempDir()
 	runOnHost(t, `cd $1; printf 'FROM %s\nCOPY job /\nENTRYPOINT ["sh", "/job"]\n' $2 >Dockerfile; seq 3 >items`, dir, harness.Busybox)
 	t.Cleanup(func() { removeImage(t, "ecs.internal/job") })
@@ -106,7 +108,7 @@ func TestADockerfileBecomesABatchOnThreeEngines(t *testing.T) {
 			t.Fatal(err)
 		}
 		names = append(names, name)
-		for _, agent := range c.Agents()[:2] {
+		for _, agent := range c.Agents() {
 			got := c.Run(t, 0, api.TaskRequest{Image: stored.Name, Command: []string{"/prog", "print", "hi"}, Placement: api.Placement{Constraints: []string{"node.name==" + agent.Name}}})
 			if got.Outcome != image.outcome || regexp.MustCompile(`[0-9a-f]{64}|agents/`).MatchString(got.Reason) {
 				t.Errorf("%s on %s: got %s (%s), want %s without a digest or a tag of the engine", name, agent.Name, got.Outcome, got.Reason, image.outcome)

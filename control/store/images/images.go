@@ -35,7 +35,7 @@ var errNoStore = &task.Error{Code: task.CodeNoStore, Message: "images and the fi
 type Service struct {
 	state State
 	blobs *blobStore
-	bases *shares.Turns // see Committer.layersBelow
+	bases *shares.Turns // see baseImage.once
 }
 
 // New returns a Service. store may be nil if the cluster never has one.

@@ -16,16 +16,23 @@ import (
 
 // FakeSaves plays the agents from which a commit gets its layers. Each task has changed one file, which has its id.
 type FakeSaves struct {
-	Err     error        // returned by Changes and Suspend
-	Bases   atomic.Int32 // how often Base was called
-	OnBase  func()       // is called by Base, unless it is nil
-	world   *World
-	freezes atomic.Int64
+	Err    error        // returned by Changes and Suspend
+	Bases  atomic.Int32 // how often Base was called
+	OnBase func()       // is called by Base, unless it is nil
+	// Layers returns the contents of the layers of an image. If it is nil, the agents are of a release that names none.
+	Layers   func(image string) []string
+	LayerErr error        // returned by Layer for the content "odd"
+	Sent     atomic.Int32 // how many layers were sent
+	world    *World
+	freezes  atomic.Int64
 }
 
 // Changes implements images.Agents.
 func (s *FakeSaves) Changes(_ context.Context, t *task.Task) (*ecsv1.SavedBase, io.Reader, error) {
 	base := &ecsv1.SavedBase{Id: t.Spec.PinnedImage(), Platform: layers.Platform, Config: []byte(`{"Env":["A=image","B=image"],"Cmd":["sh"]}`)}
+	for _, content := range s.contents(t) {
+		base.Layers = append(base.Layers, layers.File("base", content).Digest)
+	}
 	return base, bytes.NewReader(layers.File("changed", string(t.ID)).Gzip), s.Err
 }
 
@@ -36,6 +43,25 @@ func (s *FakeSaves) Base(_ context.Context, t *task.Task) (io.Reader, error) {
 		s.OnBase()
 	}
 	return bytes.NewReader(layers.File("base", t.Spec.PinnedImage()).Gzip), nil
+}
+
+func (s *FakeSaves) contents(t *task.Task) []string {
+	if s.Layers == nil {
+		return nil
+	}
+	return s.Layers(t.Spec.Image)
+}
+
+// Layer implements images.Agents.
+func (s *FakeSaves) Layer(_ context.Context, t *task.Task, digest string, to io.Writer) (*ecsv1.LayerPiece, error) {
+	for _, content := range s.contents(t) {
+		if l := layers.File("base", content); l.Digest == digest && content != "odd" {
+			s.Sent.Add(1)
+			_, err := to.Write(l.Gzip)
+			return &ecsv1.LayerPiece{DiffId: digest, Unpacked: 4096}, err
+		}
+	}
+	return nil, s.LayerErr
 }
 
 // Suspend implements pause.Agents.
