@@ -196,6 +196,15 @@ func compileProg(ctx context.Context) ([]byte, error) {
 	return os.ReadFile(filepath.Join(dir, "prog"))
 }
 
+// BusyboxTar returns the files of Busybox.
+func BusyboxTar(ctx context.Context) ([]byte, error) {
+	files, err := busyboxFiles(ctx)
+	if err != nil {
+		return nil, err
+	}
+	return rootfs.Pack(files)
+}
+
 // busyboxFiles uses the machine's static busybox, with a link for each applet.
 func busyboxFiles(ctx context.Context) ([]rootfs.Entry, error) {
 	const hint = "busybox is missing; run: apt-get install -y busybox-static"

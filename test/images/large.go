@@ -33,7 +33,7 @@ func EnsureLarge(ctx context.Context, c *client.Client) error {
 		return err
 	}
 	defer unlock()
-	content := fmt.Sprintf("%.6x", sha256.Sum256(fmt.Appendf(nil, "%q", largeRecipe)))
+	content := largeContent()
 	if old, err := c.ImageInspect(ctx, Large); err == nil && old.Config != nil && old.Config.Labels[contentLabel] == content {
 		return nil
 	}
@@ -44,6 +44,20 @@ func EnsureLarge(ctx context.Context, c *client.Client) error {
 	_, _ = c.ImageRemove(ctx, Large, image.RemoveOptions{}) // it may be missing or in use
 	_, err = printedBy(ctx, "", "docker", "--host", c.DaemonHost(), "import", "-c", searchPath, "-c", `CMD ["bash"]`, "-c", "LABEL "+contentLabel+"="+content, archive, Large)
 	return err
+}
+
+func largeContent() string {
+	return fmt.Sprintf("%.6x", sha256.Sum256(fmt.Appendf(nil, "%q", largeRecipe)))
+}
+
+// LargeArchive returns the path of a tar with the files of Large. It needs no engine, but is otherwise like EnsureLarge.
+func LargeArchive(ctx context.Context) (string, error) {
+	unlock, err := lock.Take(ctx, "large")
+	if err != nil {
+		return "", err
+	}
+	defer unlock()
+	return largeArchive(ctx, largeContent())
 }
 
 // largeArchive returns the path of the image's files, and makes them unless an earlier run has.

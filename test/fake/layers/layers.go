@@ -1,4 +1,4 @@
-// Package layers makes small images without an engine, and pushes them to a cluster.
+// Package layers makes images without an engine, and pushes them to a cluster.
 package layers
 
 import (

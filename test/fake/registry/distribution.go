@@ -62,7 +62,7 @@ http: {addr: %q}
 	t.Cleanup(func() {
 		d.Stop()
 		if t.Failed() {
-			t.Logf("--- the registry's log\n%s", d.said.String())
+			t.Logf("--- the end of the registry's log\n%s", d.said.Bytes()[max(0, d.said.Len()-6000):])
 		}
 	})
 	for deadline := time.Now().Add(time.Minute); ; {

@@ -20,6 +20,9 @@ type Options struct {
 	Flags   []string // further flags of dockerd
 }
 
+// CurrentIsWanted reports whether ECS_TEST_CURRENT_ENGINE asks for Options.Current, in tests that suit both kinds of engines.
+func CurrentIsWanted() bool { return os.Getenv("ECS_TEST_CURRENT_ENGINE") != "" }
+
 // Engine is a running Docker Engine.
 type Engine struct {
 	Dir  string    // its state, as test/scripts/setup/current-engine.sh describes

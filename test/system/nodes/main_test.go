@@ -44,7 +44,7 @@ func newStage(t *testing.T, agents int, flags ...string) *stage {
 	s := &stage{t: t, hub: hub.Host, stopHub: hub.Stop}
 	s.app = s.push("app", nil)
 	for range agents {
-		e := engine.Start(t, engine.Options{Disk: diskSize, Current: os.Getenv("ECS_TEST_CURRENT_ENGINE") != ""})
+		e := engine.Start(t, engine.Options{Disk: diskSize, Current: engine.CurrentIsWanted()})
 		s.engines, s.cuts = append(s.engines, e), append(s.cuts, e.Reach(t, s.hub))
 	}
 	s.Cluster = harness.OwnWithEngines(t, s.engines, append([]string{"--controls", "1", "--set", "agent.cpus=2", "--set", "agent.default_registry=" + s.hub}, flags...)...)
