@@ -108,7 +108,7 @@ BENCH ?= -json docs/bench.json -svg docs/bench.svg
 
 .PHONY: bench
 bench: build bench-dashboard bench-gossip ## measure ECS beside the raw engine and its peers (BENCH='-quick -only ...', PEER_NOMAD=path)
-	@test/scripts/setup/tools.sh docker busybox crun bwrap curl docker-registry git ip mmdebstrap procps python3
+	@test/scripts/setup/tools.sh docker busybox crun bwrap curl docker-registry git ip mmdebstrap procps python3 zstd
 	@test/scripts/setup/engine.sh up
 	$(GO) build -o bin/tools/ ./test/bench/load
 	bin/tools/load $(BENCH) $(if $(PEER_NOMAD),-nomad $(PEER_NOMAD))

@@ -72,6 +72,14 @@ func (h imageHost) with(ctx context.Context, flags []string, do func() error) (e
 	return errors.New("docker-registry does not listen; install it with: test/scripts/setup/tools.sh docker-registry")
 }
 
+// withHosts runs several engines and their registries during do.
+func withHosts(ctx context.Context, hosts []imageHost, flags []string, do func() error) error {
+	if len(hosts) == 0 {
+		return do()
+	}
+	return hosts[0].with(ctx, flags, func() error { return withHosts(ctx, hosts[1:], flags, do) })
+}
+
 // imageSource is the directory of a Dockerfile with three large layers and a small one.
 type imageSource string
 
@@ -109,13 +117,11 @@ func (s imageSource) write(name string, content []byte) error {
 	return errors.Join(os.MkdirAll(filepath.Dir(path), 0o755), os.WriteFile(path, content, 0o755))
 }
 
-// change makes the image print a new version. With everything, no layer stays as it was.
-func (s imageSource) change(version string, everything bool) error {
+// change makes the image print a new version. No layer stays as it was.
+func (s imageSource) change(version string) error {
 	err := s.write("version", []byte(version))
 	for layer := range largeLayers {
-		if everything {
-			err = errors.Join(err, s.write(layer+"/version", []byte(version)))
-		}
+		err = errors.Join(err, s.write(layer+"/version", []byte(version)))
 	}
 	return err
 }

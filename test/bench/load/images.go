@@ -1,21 +1,15 @@
 package main
 
 import (
-	"bytes"
 	"cmp"
 	"context"
 	"fmt"
-	"io"
-	"net/http"
-	"net/http/httptest"
-	"net/http/httputil"
 	"os"
 	"os/exec"
 	"path/filepath"
 	"slices"
 	"strconv"
 	"strings"
-	"sync/atomic"
 	"time"
 
 	"github.com/docker/docker/client"
@@ -30,8 +24,7 @@ type imageRow struct {
 	Size   api.Size `json:"size"`
 	Rounds int      `json:"rounds"`
 
-	New     imageTrips `json:"new"`
-	Changed imageTrips `json:"changed,omitzero"` // after a change of one small file
+	New imageTrips `json:"new"`
 
 	CallerMiB  float64 `json:"ecsctl_peak_mib"`
 	ControlMiB float64 `json:"control_peak_mib"`
@@ -46,12 +39,8 @@ type imageTrips struct {
 
 // imageTrip is the way of an image from one engine to the end of its first container on another.
 type imageTrip struct {
-	Push      float64 `json:"push_s"`
-	Total     float64 `json:"total_s"`
-	ToCluster int64   `json:"bytes_to_cluster,omitempty"` // the bodies of all requests of the push
-	ToAgent   int64   `json:"bytes_to_agent,omitempty"`   // at most: all traffic between the nodes while the task runs
-
-	small bool // only one file is new; otherwise ToCluster is not counted
+	Push  float64 `json:"push_s"`
+	Total float64 `json:"total_s"`
 }
 
 // measureImages measures the first size on the installed engine and on a current one, and the others on the installed one.
@@ -100,12 +89,10 @@ func (b *imageBench) run(ctx context.Context, o options, engineFlags []string) e
 	defer engine.Close()
 	settings := o.installation()
 	settings.DockerHost = b.node.address()
-	return b.laptop.with(ctx, engineFlags, func() error {
-		return b.node.with(ctx, engineFlags, func() error {
-			return withCluster(ctx, engine, settings, func(c *cluster) error {
-				b.cluster, b.row.Engine = c, c.info.ServerVersion+" with "+c.info.Driver
-				return b.measure(ctx)
-			})
+	return withHosts(ctx, []imageHost{b.laptop, b.node}, engineFlags, func() error {
+		return withCluster(ctx, engine, settings, func(c *cluster) error {
+			b.cluster, b.row.Engine = c, c.info.ServerVersion+" with "+c.info.Driver
+			return b.measure(ctx)
 		})
 	})
 }
@@ -115,20 +102,16 @@ type imageWay func(ctx context.Context, version string, trip *imageTrip) (string
 
 func (b *imageBench) measure(ctx context.Context) error {
 	steps := []struct {
-		way        imageWay
-		everything bool
-		median     *imageTrip
-	}{
-		{b.withECS, true, &b.row.New.ECS}, {b.withECS, false, &b.row.Changed.ECS},
-		{b.withRegistry, true, &b.row.New.Registry}, {b.withRegistry, false, &b.row.Changed.Registry},
-	}
+		way    imageWay
+		median *imageTrip
+	}{{b.withECS, &b.row.New.ECS}, {b.withRegistry, &b.row.New.Registry}}
 	if !b.compares {
 		steps = steps[:1]
 	}
 	trips := make([][]imageTrip, len(steps))
 	for range b.row.Rounds {
 		for i, step := range steps {
-			trip, err := b.trip(ctx, step.way, step.everything)
+			trip, err := b.trip(ctx, step.way)
 			if err != nil {
 				return err
 			}
@@ -146,17 +129,16 @@ func (b *imageBench) measure(ctx context.Context) error {
 func benchImage(version string) string { return localRegistry + "/app:" + version }
 
 // trip builds a new version, which is not measured, and sends it on its way.
-func (b *imageBench) trip(ctx context.Context, way imageWay, everything bool) (trip imageTrip, err error) {
+func (b *imageBench) trip(ctx context.Context, way imageWay) (trip imageTrip, err error) {
 	b.versions++
 	version := strconv.Itoa(b.versions)
-	if err := b.source.change(version, everything); err != nil {
+	if err := b.source.change(version); err != nil {
 		return trip, err
 	}
 	if _, err := b.laptop.docker(ctx, "build", "-q", "-t", benchImage(version), string(b.source)); err != nil {
 		return trip, err
 	}
 	unix.Sync() // so that none pays for what an earlier one has written
-	trip.small = !everything
 	printed, err := way(ctx, version, &trip)
 	if err == nil && printed != version {
 		err = fmt.Errorf("version %s of the image has printed %q", version, printed)
@@ -179,21 +161,14 @@ func (b *imageBench) withECS(ctx context.Context, version string, trip *imageTri
 	env := append(b.callerEnv(string(b.laptop)), "PATH="+os.Getenv("PATH"), "DOCKER_HOST="+b.laptop.address())
 	push := exec.CommandContext(ctx, b.ecsctl, "images", "push", benchImage(version))
 	run := exec.CommandContext(ctx, b.ecsctl, "run", "--pull-timeout=30m", api.StoredImagePrefix+"app:"+version)
-	var sent atomic.Int64
-	if push.Env, run.Env = env, env; trip.small { // the proxy would slow a large push down
-		proxy := b.countingProxy(&sent)
-		defer proxy.Close()
-		push.Args = append(push.Args, "--endpoint", proxy.URL)
-	}
+	push.Env, run.Env = env, env
 	began := time.Now()
 	if err := b.watchMemory(push); err != nil {
 		return "", err
 	}
 	trip.Push = time.Since(began).Seconds()
-	before := loopbackBytes()
 	printed, err := outputOf(run)
 	trip.Total = time.Since(began).Seconds()
-	trip.ToCluster, trip.ToAgent = sent.Load(), loopbackBytes()-before
 	return printed, err
 }
 
@@ -219,39 +194,12 @@ func (b *imageBench) watchMemory(ecsctl *exec.Cmd) error {
 	}
 }
 
-// loopbackBytes returns all traffic on loopback so far. It bounds what the agent fetches, whose connections for
-// that are too short to be watched.
-func loopbackBytes() int64 { return int64(field("/proc/net/dev", " lo: %f")) }
-
-// countingProxy adds up the bodies of the requests to the first control node.
-func (c *cluster) countingProxy(sum *atomic.Int64) *httptest.Server {
-	proxy := &httputil.ReverseProxy{Transport: c.all.http.Transport, Rewrite: func(r *httputil.ProxyRequest) {
-		r.Out.URL.Scheme, r.Out.URL.Host, _ = strings.Cut(c.Endpoints[0], "://")
-	}}
-	return httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		body, _ := io.ReadAll(r.Body) // the cluster refuses an incomplete one
-		sum.Add(int64(len(body)))
-		r.Body = io.NopCloser(bytes.NewReader(body))
-		proxy.ServeHTTP(w, r)
-	}))
-}
-
 func printImages(w *strings.Builder, rows []imageRow) {
 	fmt.Fprint(w, "an image from one engine to the end of its container on another, in seconds; the target for a new image is a ratio of at most 1\n\n")
-	t := newTable(w, "engine", "size", "what is new", "ecsctl images push", "and run", "docker push", "and pull and run", "ratio")
+	t := newTable(w, "engine", "size", "ecsctl images push", "and run", "docker push", "and pull and run", "ratio")
 	for _, r := range rows {
-		for i, trips := range []imageTrips{r.New, r.Changed} {
-			if ecs, registry := trips.ECS, trips.Registry; registry.Total > 0 {
-				t.row("%s\t%s\t%s\t%.1f\t%.1f\t%.1f\t%.1f\t%.2f", r.Engine, r.Size, []string{"all layers", "one small file"}[i],
-					ecs.Push, ecs.Total, registry.Push, registry.Total, ecs.Total/registry.Total)
-			}
-		}
-	}
-	t.end()
-	t = newTable(w, "bytes that travel", "all layers, to the agent at most", "one small file, to the cluster", "and to the agent at most")
-	for _, r := range rows {
-		if r.Changed.ECS.Total > 0 {
-			t.row("%s\t%d\t%d\t%d", r.Engine, r.New.ECS.ToAgent, r.Changed.ECS.ToCluster, r.Changed.ECS.ToAgent)
+		if ecs, registry := r.New.ECS, r.New.Registry; registry.Total > 0 {
+			t.row("%s\t%s\t%.1f\t%.1f\t%.1f\t%.1f\t%.2f", r.Engine, r.Size, ecs.Push, ecs.Total, registry.Push, registry.Total, ecs.Total/registry.Total)
 		}
 	}
 	t.end()

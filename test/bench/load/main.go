@@ -65,13 +65,14 @@ type options struct {
 	itemFiles int // of the smaller batch in the part itemfiles
 
 	imageSizes []api.Size // in the part images
+	engines    []string   // in the part largeimage
 
 	attackRounds, attackRequests int            // of each attack, with and without it
 	attacks                      *regexp.Regexp // selects the attacks
 }
 
 // parts are the parts in the order in which they run.
-var parts = []string{"single", "warmcost", "throughput", "operations", "idle", "swarm", "nomad", "direct", "mixed", "rates", "sandbox", "pause", "ports", "hosts", "density", "store", "itemfiles", "broken", "images", "burst", "controlplane", "scale", "batches", "unread", "hashing", "overload", "needs", "unauthenticated"}
+var parts = []string{"single", "warmcost", "throughput", "operations", "idle", "swarm", "nomad", "direct", "mixed", "rates", "sandbox", "pause", "ports", "hosts", "density", "store", "itemfiles", "broken", "images", "largeimage", "burst", "controlplane", "scale", "batches", "unread", "hashing", "overload", "needs", "unauthenticated"}
 
 func main() {
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
@@ -82,6 +83,8 @@ func main() {
 		err = runFleet(ctx, os.Args[2])
 	} else if len(os.Args) == 3 && os.Args[1] == attackCommand {
 		err = runAttack(ctx, os.Args[2])
+	} else if len(os.Args) == 3 && os.Args[1] == largeImageCommand {
+		err = runLargeImage(ctx, os.Args[2])
 	} else if len(os.Args) > 1 && os.Args[1] == soakCommand {
 		err = runSoak(ctx, os.Args[2:])
 	} else if o, wrong := parse(os.Args[1:]); wrong != nil {
@@ -122,6 +125,8 @@ func parse(args []string) (options, error) {
 	f.IntVar(&o.resultRounds, "result-rounds", 3, "`NUMBER` of transfers of each size in each way")
 	f.IntVar(&o.itemFiles, "item-files", 200, "`NUMBER` of files in the part itemfiles, which also runs ten times as many")
 	imageSizes := f.String("image-sizes", "", "`SIZES` of the image in the part images, which compares the first with a registry; 400MiB,4GiB by default, and 40MiB,400MiB with -quick")
+	o.engines = []string{"installed", "current"}
+	f.Func("engine", "run the part largeimage only on this `KIND` of engine: installed, or current with the containerd store", o.keepEngine)
 	attacks := f.String("attacks", "", "regular `EXPRESSION` that selects the attacks; all by default")
 	_ = f.Parse(args) // it exits on errors
 	if *quick {
@@ -164,6 +169,14 @@ func parse(args []string) (options, error) {
 		}
 	}
 	return o, nil
+}
+
+func (o *options) keepEngine(kind string) error {
+	if !slices.Contains(o.engines, kind) {
+		return errors.New("want either installed or current")
+	}
+	o.engines = []string{kind}
+	return nil
 }
 
 // wants reports whether a part is selected.

@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"os"
 	"os/exec"
 	"slices"
 	"strings"
@@ -38,9 +37,6 @@ type pauses struct {
 	First  besideDocker `json:"first_pause_and_resume"`
 	Resume besideDocker `json:"pause_and_resume"`
 	Forks  besideDocker `json:"forks"`
-	// LargeFirst and Large are First and Resume with images.Large instead of busybox. They need root.
-	LargeFirst besideDocker `json:"large_first_pause_and_resume,omitzero"`
-	Large      besideDocker `json:"large_pause_and_resume,omitzero"`
 	// These are the placements per second without and with paused sandboxes.
 	Placements       float64 `json:"placements_per_s"`
 	PlacementsBeside float64 `json:"placements_per_s_beside_paused"`
@@ -66,38 +62,27 @@ func (p *pauses) compare(ctx context.Context, c *cluster, rounds int) (err error
 	if p.Runtime, err = c.runtime(ctx); err != nil {
 		return err
 	}
-	if p.First, p.Resume, err = c.pausesOf(ctx, images.Busybox, rounds); err != nil {
+	if p.First, p.Resume, err = c.firstAndLaterPauses(ctx, rounds); err != nil {
 		return err
 	}
-	s, fewer := &changedSandbox{api: c.api, image: images.Busybox}, max(1, rounds/5)
-	p.Forks, err = c.besideCommit(ctx, s.image, way{name: "fork", ready: s.open, do: s.fork, after: s.close}, forks, fewer)
-	if err != nil {
-		return err
-	}
-	if os.Geteuid() != 0 {
-		warn("no rows for the large image: only root can make it")
-		return nil
-	}
-	if err := images.EnsureLarge(ctx, c.engine); err != nil {
-		return err
-	}
-	p.LargeFirst, p.Large, err = c.pausesOf(ctx, images.Large, fewer)
+	s, fewer := &changedSandbox{api: c.api}, max(1, rounds/5)
+	p.Forks, err = c.besideCommit(ctx, way{name: "fork", ready: s.open, do: s.fork, after: s.close}, forks, fewer)
 	return err
 }
 
-// pausesOf measures the first pause and resume of an image, and then later ones.
-func (c *cluster) pausesOf(ctx context.Context, base string, rounds int) (first, later besideDocker, err error) {
-	s := &changedSandbox{api: c.api, image: base}
+// firstAndLaterPauses measures the first pause and resume of an image, and then later ones.
+func (c *cluster) firstAndLaterPauses(ctx context.Context, rounds int) (first, later besideDocker, err error) {
+	s := &changedSandbox{api: c.api}
 	// This sandbox stays, so the cluster keeps its image for the later ones.
-	if first, err = c.besideCommit(ctx, base, way{name: "the first pause", ready: s.open, do: s.pauseAndResume}, 1, 1); err == nil {
-		later, err = c.besideCommit(ctx, base, way{name: "pause and resume", ready: s.open, do: s.pauseAndResume, after: s.close}, 1, rounds)
+	if first, err = c.besideCommit(ctx, way{name: "the first pause", ready: s.open, do: s.pauseAndResume}, 1, 1); err == nil {
+		later, err = c.besideCommit(ctx, way{name: "pause and resume", ready: s.open, do: s.pauseAndResume, after: s.close}, 1, rounds)
 	}
 	return first, later, err
 }
 
 // besideCommit lets a way of ECS take turns with a commit from which Docker starts a number of containers.
-func (c *cluster) besideCommit(ctx context.Context, base string, ecs way, containers, rounds int) (besideDocker, error) {
-	d := &changedContainer{detached: detached{engine: c.engine}, base: base, copies: containers}
+func (c *cluster) besideCommit(ctx context.Context, ecs way, containers, rounds int) (besideDocker, error) {
+	d := &changedContainer{detached: detached{engine: c.engine}, copies: containers}
 	rows, err := oneAtATime(ctx, []way{ecs, {name: "docker commit", ready: d.open, do: d.commitAndRun, after: d.close}}, 0, rounds)
 	if err != nil {
 		return besideDocker{}, errors.Join(err, d.close(ctx))
@@ -127,10 +112,6 @@ func (p *pauses) print(w *strings.Builder) {
 	row("pause and resume", p.Resume, "1")
 	row("the same if the image is not stored yet", p.First, "")
 	row(fmt.Sprint(forks, " forks"), p.Forks, "0.33")
-	if p.Large.Rounds > 0 {
-		row("pause and resume with the large image", p.Large, "1")
-		row("the same if the image is not stored yet", p.LargeFirst, "")
-	}
 	t.end()
 	fmt.Fprintf(w, "%.0f placements per second without paused sandboxes, and %.0f beside %d, which is %.2f times as many.\n\n",
 		p.Placements, p.PlacementsBeside, pausedSandboxes, p.PlacementsBeside/p.Placements)
@@ -139,14 +120,13 @@ func (p *pauses) print(w *strings.Builder) {
 // changedSandbox is the sandbox of one round, and its forks. After an error they end with their cluster.
 type changedSandbox struct {
 	api   *api.Client
-	image string
 	box   *api.Sandbox
 	forks []*api.Sandbox
 }
 
 func (s *changedSandbox) open(ctx context.Context) (err error) {
 	defer unix.Sync() // so that no way pays for what was written before it
-	if s.box, err = s.api.OpenSandbox(ctx, api.TaskRequest{Image: s.image}); err == nil {
+	if s.box, err = s.api.OpenSandbox(ctx, api.TaskRequest{Image: images.Busybox}); err == nil {
 		_, err = s.box.Run(ctx, api.ExecRequest{Command: writeChanges})
 	}
 	return err
@@ -189,14 +169,13 @@ func (s *changedSandbox) close(ctx context.Context) error {
 // changedContainer is Docker's container of one round, and what is made from it.
 type changedContainer struct {
 	detached
-	base   string
 	copies int
 	image  string // empty before the commit
 }
 
 func (d *changedContainer) open(ctx context.Context) error {
 	defer unix.Sync()
-	if err := d.startOf(ctx, d.base); err != nil {
+	if err := d.start(ctx); err != nil {
 		return err
 	}
 	return exec.CommandContext(ctx, "docker", append([]string{"exec", d.last()}, writeChanges...)...).Run()

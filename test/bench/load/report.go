@@ -55,8 +55,9 @@ type report struct {
 
 	ItemFiles *itemFilesResults `json:"item_files,omitempty"`
 	// Broken is a batch beside a half-broken agent.
-	Broken []brokenRun `json:"broken,omitempty"`
-	Images []imageRow  `json:"images,omitempty"`
+	Broken     []brokenRun     `json:"broken,omitempty"`
+	Images     []imageRow      `json:"images,omitempty"`
+	LargeImage []largeImageRun `json:"large_image,omitempty"`
 	// Parts has the origin of parts that were measured in a separate run, by name.
 	Parts map[string]origin `json:"parts,omitempty"`
 	// Notes contains the reasons for missing rows.
@@ -162,6 +163,8 @@ func (r *report) replace(part string, by *report) {
 		r.ItemFiles = by.ItemFiles
 	case "images":
 		r.Images = by.Images
+	case "largeimage":
+		r.LargeImage = by.LargeImage
 	case "burst":
 		r.Bursts = by.Bursts
 	case "controlplane":
@@ -234,6 +237,9 @@ func (r *report) text() string {
 	}
 	if len(r.Images) > 0 {
 		printImages(w, r.Images)
+	}
+	for _, run := range r.LargeImage {
+		run.print(w)
 	}
 	if len(r.Bursts) > 0 {
 		printBursts(w, r.Bursts)

@@ -84,19 +84,32 @@ func run(ctx context.Context, o options) error {
 			return err
 		}
 	}
-	if o.wants("images") && os.Getuid() != 0 {
-		rep.note("no rows for stored images: only root can start the two engines")
-	} else if o.wants("images") {
-		found, err := measureImages(ctx, o)
-		if err != nil {
-			return fmt.Errorf("stored images: %w", err)
-		}
-		rep.Images = found
+	if err := withOwnEngines(ctx, o, rep); err != nil {
+		return err
 	}
 	setAgainstRaw(rep.Rows)
 	setAgainstRaw(rep.Direct)
 	fmt.Print(rep.text())
 	return rep.write(o)
+}
+
+// withOwnEngines measures the parts that need empty engines.
+func withOwnEngines(ctx context.Context, o options, rep *report) (err error) {
+	if (o.wants("images") || o.wants("largeimage")) && os.Getuid() != 0 {
+		rep.note("no rows for images: only root can start their engines")
+		return nil
+	}
+	if o.wants("images") {
+		if rep.Images, err = measureImages(ctx, o); err != nil {
+			return fmt.Errorf("stored images: %w", err)
+		}
+	}
+	if o.wants("largeimage") {
+		if rep.LargeImage, err = measureLargeImage(ctx, o); err != nil {
+			return fmt.Errorf("the large image: %w", err)
+		}
+	}
+	return nil
 }
 
 // withEngine measures the parts that run containers.

@@ -153,10 +153,8 @@ type detached struct {
 
 func (d *detached) last() string { return d.made[len(d.made)-1] }
 
-func (d *detached) start(ctx context.Context) error { return d.startOf(ctx, images.Busybox) }
-
-func (d *detached) startOf(ctx context.Context, image string) error {
-	made, err := d.engine.ContainerCreate(ctx, &container.Config{Image: image, Cmd: stayUp}, rawHost(network.NetworkNone), nil, nil, "")
+func (d *detached) start(ctx context.Context) error {
+	made, err := d.engine.ContainerCreate(ctx, &container.Config{Image: images.Busybox, Cmd: stayUp}, rawHost(network.NetworkNone), nil, nil, "")
 	if err != nil {
 		return fmt.Errorf("create: %w", err)
 	}

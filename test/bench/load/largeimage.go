@@ -1,0 +1,135 @@
+package main
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"os"
+	"path/filepath"
+	"strings"
+	"time"
+
+	"ecs/test/fake/layers"
+	"ecs/test/images"
+)
+
+// largeImageCommand makes this program measure one kind of engine. It runs in the network namespace of the caller's
+// engine, so that ecsctl and that engine share their loopback, as they do on a laptop.
+const largeImageCommand = "large-image"
+
+// largeImageRun is the result of the part largeimage on one kind of engine.
+type largeImageRun struct {
+	Engine    string          `json:"engine"`
+	Image     string          `json:"image"`
+	Rows      []largeImageRow `json:"rows"`
+	Downloads float64         `json:"downloads_of_each_image"`
+}
+
+// largeImageRow is one step of ECS beside its peer.
+type largeImageRow struct {
+	Name        string  `json:"name"`
+	ECS         cost    `json:"ecs"`
+	Peer        string  `json:"peer"`
+	PeerSeconds float64 `json:"peer_s"`
+	Wanted      float64 `json:"wanted_ratio,omitempty"`
+}
+
+// largeImageJob is the argument of largeImageCommand.
+type largeImageJob struct {
+	Bin, Dir string
+	Port     int
+	Laptop   imageHost
+	Nodes    [spreadNodes]imageHost
+
+	Image, Archive string // the name of the image, and its files as a tar
+	Packed, Digest string // that tar with gzip, and the digest of the tar
+
+	Rounds       int // of the short steps
+	SettleWithin time.Duration
+}
+
+// measureLargeImage measures each selected kind of engine, with new engines for the caller and the nodes.
+func measureLargeImage(ctx context.Context, o options) (runs []largeImageRun, err error) {
+	dir, err := os.MkdirTemp("", "ecs-bench-")
+	if err != nil {
+		return nil, err
+	}
+	defer os.RemoveAll(dir)
+	job := largeImageJob{Bin: o.bin, Port: o.port, Image: images.Large, Rounds: 5, SettleWithin: 10 * time.Second}
+	if o.quick {
+		job.Image, job.Rounds, job.SettleWithin = images.Busybox, 3, 0
+	}
+	if err := job.pack(ctx, dir); err != nil {
+		return nil, err
+	}
+	for _, kind := range o.engines {
+		var flags []string
+		if kind == "installed" {
+			flags = []string{"--installed"}
+		}
+		found, err := job.run(ctx, filepath.Join(dir, kind), flags)
+		if err != nil {
+			return nil, fmt.Errorf("on the %s engine: %w", kind, err)
+		}
+		runs = append(runs, found)
+	}
+	return runs, nil
+}
+
+// pack compresses the image once for all engines.
+func (j *largeImageJob) pack(ctx context.Context, dir string) (err error) {
+	if j.Image == images.Large {
+		j.Archive, err = images.LargeArchive(ctx)
+	} else {
+		j.Archive = filepath.Join(dir, "base.tar")
+		files, failed := images.BusyboxTar(ctx)
+		err = errors.Join(failed, os.WriteFile(j.Archive, files, 0o600))
+	}
+	if err != nil {
+		return err
+	}
+	base, err := layers.Read(j.Archive)
+	j.Packed, j.Digest = filepath.Join(dir, "base.tar.gz"), base.Digest
+	return errors.Join(err, os.WriteFile(j.Packed, base.Gzip, 0o600))
+}
+
+// run starts the engines below dir, and runs largeImageCommand.
+func (j *largeImageJob) run(ctx context.Context, dir string, engineFlags []string) (found largeImageRun, err error) {
+	defer os.RemoveAll(dir)
+	j.Dir, j.Laptop = dir, imageHost(dir+"/laptop")
+	for i := range j.Nodes {
+		j.Nodes[i] = imageHost(fmt.Sprint(dir, "/node", i))
+	}
+	self, errSelf := os.Executable()
+	text, err := json.Marshal(j)
+	if err := errors.Join(errSelf, err); err != nil {
+		return found, err
+	}
+	err = withHosts(ctx, append(j.Nodes[:], j.Laptop), engineFlags, func() error {
+		child := j.Laptop.command(ctx, self, largeImageCommand, string(text))
+		child.Stderr, child.Cancel = os.Stderr, func() error { return child.Process.Signal(os.Interrupt) } // so that it ends its cluster
+		out, err := child.Output()
+		if err != nil {
+			return err
+		}
+		return json.Unmarshal(out, &found)
+	})
+	return found, err
+}
+
+func (r largeImageRun) print(w *strings.Builder) {
+	fmt.Fprintf(w, "the image %s on Engine %s, with the growth of the node's disk and of the object store\n\n", r.Image, r.Engine)
+	t := newTable(w, "step", "rounds", "ECS s", "beside", "s", "ratio", "at most", "node MiB", "store MiB")
+	for _, row := range r.Rows {
+		wanted := ""
+		if row.Wanted > 0 {
+			wanted = fmt.Sprint(row.Wanted)
+		}
+		t.row("%s\t%d\t%.2f\t%s\t%.2f\t%.2f\t%s\t%.2f\t%.2f", row.Name, row.ECS.Rounds, row.ECS.Seconds, row.Peer, row.PeerSeconds,
+			row.ECS.Seconds/row.PeerSeconds, wanted, row.ECS.NodeMiB, row.ECS.StoreMiB)
+	}
+	t.end()
+	fmt.Fprintf(w, "With %d images and %d tasks of each on %d nodes, an image was downloaded %.2f times. The target is at most 1.5.\n\n",
+		spreadImages, spreadTasks, spreadNodes, r.Downloads)
+}
