@@ -21,10 +21,7 @@ import (
 const lastWithoutPauses = "1.2.0"
 
 func TestPausesBeginAfterAnUpgradeAndSuitOldClients(t *testing.T) {
-	all := releases.All()
-	old, err := builds.released(life, all[slices.IndexFunc(all, func(r releases.Release) bool { return r.Number == lastWithoutPauses })], "...")
-	must(t, "build the release", err)
-	fresh := today(t)
+	old, fresh := release(t, lastWithoutPauses), today(t)
 	c := start(t, old, "--controls", "1")
 	ctx, cancel := context.WithTimeout(life, 3*stepWithin)
 	defer cancel()
@@ -74,6 +71,15 @@ func TestPausesBeginAfterAnUpgradeAndSuitOldClients(t *testing.T) {
 	}
 	waiting.Wait()
 	c.oldClientsSee(ctx, t, old, map[string]string{box.ID(): api.StateFinished, fork.ID(): api.StateFinished})
+}
+
+// release builds all programs of the release with that number.
+func release(t *testing.T, number string) programs {
+	t.Helper()
+	all := releases.All()
+	p, err := builds.released(life, all[slices.IndexFunc(all, func(r releases.Release) bool { return r.Number == number })], "...")
+	must(t, "build the release", err)
+	return p
 }
 
 // refusesToSave checks that a pause and a fork are refused with a remedy, and that the sandbox's only command runs on.
