@@ -74,12 +74,18 @@ func configure(t *testing.T, c *harness.Cluster, settings string) {
 // sandboxes go to another control node than the one that has issued their tokens.
 func node(t *testing.T, c *harness.Cluster, sdk string, args ...string) *exec.Cmd {
 	t.Helper()
+	return nodeWithin(t, 6*time.Minute, c, sdk, args...)
+}
+
+// nodeWithin is node with another time limit.
+func nodeWithin(t *testing.T, limit time.Duration, c *harness.Cluster, sdk string, args ...string) *exec.Cmd {
+	t.Helper()
 	exports, stderr, code := c.Ecsctl("e2b", "env")
 	module, err := filepath.Abs("../../../bin/tools/e2b/node_modules/" + sdk + "/dist/index.mjs")
 	if code != 0 || err != nil {
 		t.Fatalf("ecsctl e2b env: %d %s %v", code, stderr, err)
 	}
-	ctx, cancel := context.WithTimeout(t.Context(), 6*time.Minute)
+	ctx, cancel := context.WithTimeout(t.Context(), limit)
 	t.Cleanup(cancel)
 	program := "../../../bin/tools/node/bin/node"
 	if sdk == "e2b-old" {
