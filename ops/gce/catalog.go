@@ -114,6 +114,8 @@ func (c *catalog) checkImage(ctx context.Context, t *compute.MachineType) error 
 	switch {
 	case missing(err):
 		return fmt.Errorf("there is no image %s. Correct image in %s; `gcloud compute images list` shows them", c.d.Image, c.d.Path)
+	case err == nil && image.DiskSizeGb > int64(c.d.DiskGB):
+		return fmt.Errorf("the image %s needs a disk of %d GB, but the machines would have %d GB. Raise disk_size_gb in %s", c.d.Image, image.DiskSizeGb, c.d.DiskGB, c.d.Path)
 	case err == nil && t != nil && known(image.Architecture) && known(t.Architecture) && image.Architecture != t.Architecture:
 		return fmt.Errorf("the image %s is for %s, but the machine type %s is %s. Correct image in %s", c.d.Image, image.Architecture, t.Name, t.Architecture, c.d.Path)
 	}

@@ -28,7 +28,7 @@ func (d *Deployment) keys() map[string]any {
 		"name": &d.Name, "project": &d.Project, "region": &d.Region, "zones": &d.Zones,
 		"number_of_nodes": &d.Nodes, "control_nodes": &d.ControlNodes,
 		"machine_type": &d.MachineType, "image": &d.Image, "spot": &d.Spot, "external_addresses": &d.ExternalAddresses,
-		"runtime": &d.Runtime, "artifact_registry": &d.ArtifactRegistry,
+		"disk_size_gb": (*gigabytes)(&d.DiskGB), "runtime": &d.Runtime, "artifact_registry": &d.ArtifactRegistry,
 		"api_domain": &p.APIDomain, "api_cert": &p.APICert, "api_key": &p.APIKey,
 		"docs_domain": &p.DocsDomain, "docs_cert": &p.DocsCert, "docs_key": &p.DocsKey,
 		"port_domain": &p.PortDomain, "port_cert": &p.PortCert, "port_key": &p.PortKey,
@@ -44,6 +44,9 @@ func (l *CallerLimits) keys() map[string]any {
 
 // rate is a number of requests a second, such as 10r/s.
 type rate *int
+
+// gigabytes is the size of a disk, such as 200 or 200GB.
+type gigabytes int
 
 // decode reads the file.
 func (d *Deployment) decode(data []byte) error {
@@ -178,6 +181,8 @@ func assign(target any, value json.RawMessage) error {
 	case **int:
 		*target = new(int)
 		return number(*target, text)
+	case *gigabytes:
+		return diskSize(target, text)
 	case *rate:
 		return perSecond(target, text)
 	}
@@ -197,6 +202,21 @@ func number(target *int, text string) error {
 		return fmt.Errorf("%q: want a whole number", text)
 	}
 	*target = n
+	return nil
+}
+
+// diskSize reads a number of gigabytes. Google's GB is a GiB, so both units mean the same.
+func diskSize(target *gigabytes, text string) error {
+	count := strings.ToUpper(text)
+	for _, unit := range []string{"GIB", "GB", "G"} {
+		if before, found := strings.CutSuffix(count, unit); found {
+			count = strings.TrimSpace(before)
+			break
+		}
+	}
+	if number((*int)(target), count) != nil || *target < minDiskGB || *target > maxDiskGB {
+		return fmt.Errorf("%q: want a whole number of GB from %d to %d, such as 200", text, minDiskGB, maxDiskGB)
+	}
 	return nil
 }
 

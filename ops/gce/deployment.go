@@ -26,6 +26,7 @@ type Deployment struct {
 	Nodes        int      // machines at first; `ecsctl dep scale` changes the number
 	ControlNodes int      // machines that also run a control node
 	MachineType  string
+	DiskGB       int    // the size of each machine's disk, which also has the images of tasks
 	Image        string // of the machines' disks: an image or an image family
 	Spot         bool   // machines without a control node are Spot machines
 	Runtime      string // the agents' setting; empty: see runtimeFor
@@ -122,6 +123,7 @@ func (d *Deployment) complete() error {
 		d.Image = cmp.Or(d.Image, defaultImage+"-arm64")
 	}
 	d.Image = cmp.Or(d.Image, defaultImage)
+	d.DiskGB = cmp.Or(d.DiskGB, gce.DefaultDiskGB)
 	d.Nodes = cmp.Or(d.Nodes, defaultNodes)
 	if d.Region == "" && len(d.Zones) > 0 {
 		d.Region = regionOf(d.Zones[0])
@@ -148,6 +150,9 @@ func (d *Deployment) architecture() string {
 	}
 	return "amd64"
 }
+
+// A disk below minDiskGB would leave little room for images beside the system. Google has none above maxDiskGB.
+const minDiskGB, maxDiskGB = 20, 64 << 10
 
 func diskType(machineType string) string {
 	if hyperdiskMachines().MatchString(machineType) {

@@ -108,6 +108,7 @@ func TestDescriptionsOfWindowsEditorsAreRead(t *testing.T) {
 // cluster needs.
 func FuzzParse(f *testing.F) {
 	f.Add([]byte(`{` + least + `}`))
+	f.Add([]byte(`{` + least + `, "disk_size_gb": "200 GB"}`))
 	f.Add([]byte(`{"project": "example.com:demo-project", "zones": ["europe-west1-b"], "control_nodes": 1, "spot": "true"}`))
 	f.Add([]byte(`{` + least + `, "api_rate_limiting": {"per_key": {"conn_limit": 5, "rate_limit": "60r/m"}}, "number_of_nodes": 4}`))
 	f.Fuzz(func(t *testing.T, text []byte) {
@@ -115,7 +116,7 @@ func FuzzParse(f *testing.F) {
 		if err != nil {
 			return
 		}
-		if d.Project == "" || d.Region == "" || d.ControlNodes%2 == 0 || d.ControlNodes > d.Nodes || len(d.named(roleControl)) > 30 || len(d.controlBucket()) > 63 || len(d.resultsBucket()) > len(d.packagesBucket()) {
+		if d.Project == "" || d.Region == "" || d.DiskGB < minDiskGB || d.ControlNodes%2 == 0 || d.ControlNodes > d.Nodes || len(d.named(roleControl)) > 30 || len(d.controlBucket()) > 63 || len(d.resultsBucket()) > len(d.packagesBucket()) {
 			t.Errorf("%q is accepted as %+v", text, d)
 		}
 	})

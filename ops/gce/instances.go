@@ -90,7 +90,7 @@ func instanceOf(i *compute.Instance) *Instance {
 			one.runtime = *item.Value
 		}
 	}
-	one.hardware = hardwareOf(i.MachineType, i.Scheduling, i.NetworkInterfaces)
+	one.hardware = hardwareOf(i.MachineType, i.Scheduling, i.NetworkInterfaces, i.Disks)
 	one.Spot, one.surplus = one.hardware.spot, i.Labels[labelLeaving] == asSurplus
 	return one
 }

@@ -34,6 +34,8 @@ func TestObstaclesAreFoundBeforeAnythingIsCreated(t *testing.T) {
 		want    []string
 	}{
 		"disks":        {nil, `, "number_of_nodes": 6`, []string{"SSD_TOTAL_GB", "300", "250", "iam-admin/quotas?project=demo-project"}},
+		"large disks":  {nil, `, "disk_size_gb": 200`, []string{"SSD_TOTAL_GB", "600", "disk_size_gb"}},
+		"large image":  {nil, `, "image": "projects/deeplearning-platform-release/global/images/family/common-gpu"`, []string{"100 GB", "Raise disk_size_gb"}},
 		"addresses":    {func(c *cloud) { c.SetQuota("IN_USE_ADDRESSES", 4) }, `, "number_of_nodes": 4`, []string{"IN_USE_ADDRESSES", `"external_addresses": false`}},
 		"a series":     {nil, `, "machine_type": "n2-standard-4"`, []string{"N2_CPUS"}},
 		"all regions":  {func(c *cloud) { c.SetQuota("CPUS_ALL_REGIONS", 4) }, "", []string{"CPUS_ALL_REGIONS"}},

@@ -14,17 +14,25 @@ import (
 // hardware is what decides how much of the quotas a machine uses.
 type hardware struct {
 	machineType    string
+	diskGB         int64
 	spot, external bool
 }
 
 func (d *Deployment) hardware(role string) hardware {
-	return hardware{machineType: d.MachineType, spot: d.Spot && role == roleAgent, external: d.ExternalAddresses}
+	return hardware{machineType: d.MachineType, diskGB: int64(d.DiskGB), spot: d.Spot && role == roleAgent, external: d.ExternalAddresses}
 }
 
 // hardwareOf describes an instance or a template by its fields.
-func hardwareOf(machineType string, s *compute.Scheduling, networks []*compute.NetworkInterface) hardware {
-	return hardware{machineType: last(machineType), spot: s != nil && s.ProvisioningModel == "SPOT",
+func hardwareOf(machineType string, s *compute.Scheduling, networks []*compute.NetworkInterface, disks []*compute.AttachedDisk) hardware {
+	h := hardware{machineType: last(machineType), spot: s != nil && s.ProvisioningModel == "SPOT",
 		external: len(networks) > 0 && len(networks[0].AccessConfigs) > 0}
+	if len(disks) > 0 { // the boot disk comes first
+		h.diskGB = disks[0].DiskSizeGb
+		if planned := disks[0].InitializeParams; planned != nil { // only templates have these
+			h.diskGB = planned.DiskSizeGb
+		}
+	}
+	return h
 }
 
 // change is a number of machines that are created, or deleted if it is negative.
@@ -106,7 +114,7 @@ func (q *quotas) check(ctx context.Context, changes []change, others amounts) er
 // be nil. The API does not list the CPU quotas of the newest series, so these get names that no
 // quota has.
 func (q *quotas) cost(h hardware, t *compute.MachineType) amounts {
-	used := amounts{"INSTANCES": 1, diskMetrics[diskType(h.machineType)]: diskGB}
+	used := amounts{"INSTANCES": 1, diskMetrics[diskType(h.machineType)]: float64(h.diskGB)}
 	if h.external {
 		used[addressMetric] = 1
 	}

@@ -84,6 +84,9 @@ func (p *project) howToGrant(role string) string {
 
 func (p *project) howToGetQuota(metric string) string {
 	text := fmt.Sprintf("Ask for a higher quota at https://console.cloud.google.com/iam-admin/quotas?project=%s, or use fewer or smaller machines", p.d.Project)
+	if strings.HasSuffix(metric, "_TOTAL_GB") {
+		text += ". The size of their disks is disk_size_gb in " + p.file()
+	}
 	if metric == addressMetric {
 		text += ". Machines need no addresses of their own with " + noAddresses + " in " + p.file()
 	}

@@ -9,6 +9,7 @@ import (
 	"fmt"
 	"maps"
 	"slices"
+	"strconv"
 	"strings"
 
 	"google.golang.org/api/compute/v1"
@@ -18,9 +19,6 @@ import (
 
 //go:embed startup.sh
 var startupScript string
-
-// diskGB is the size of a machine's disk, which also has the images of tasks.
-const diskGB = 50
 
 // machine is what distinguishes the instances of one template.
 type machine struct {
@@ -40,7 +38,7 @@ func (d *Deployment) template(of machine) (*compute.InstanceTemplate, error) {
 		Description: d.mark(), MachineType: d.MachineType, Labels: labels,
 		Tags: &compute.Tags{Items: []string{d.Prefix(), d.named(of.role)}},
 		Disks: []*compute.AttachedDisk{{Boot: true, AutoDelete: true, InitializeParams: &compute.AttachedDiskInitializeParams{
-			SourceImage: d.Image, DiskSizeGb: diskGB, DiskType: diskType(d.MachineType), Labels: d.labels()}}},
+			SourceImage: d.Image, DiskSizeGb: int64(d.DiskGB), DiskType: diskType(d.MachineType), Labels: d.labels()}}},
 		NetworkInterfaces:      []*compute.NetworkInterface{{Subnetwork: d.regional("subnetworks", d.named(d.Region))}},
 		ServiceAccounts:        []*compute.ServiceAccount{{Email: d.account(of.role), Scopes: []string{compute.CloudPlatformScope}}},
 		ShieldedInstanceConfig: &compute.ShieldedInstanceConfig{EnableSecureBoot: true, EnableVtpm: true, EnableIntegrityMonitoring: true},
@@ -52,6 +50,9 @@ func (d *Deployment) template(of machine) (*compute.InstanceTemplate, error) {
 	attributes := map[string]string{
 		"startup-script": startupScript, "block-project-ssh-keys": "TRUE",
 		"ecs-cluster": d.Name, "ecs-role": of.role, "ecs-packages": of.packages, attributeRuntime: of.runtime,
+	}
+	if d.DiskGB != gce.DefaultDiskGB { // the templates of existing clusters keep their hashes
+		attributes[gce.AttributeDiskGB] = strconv.Itoa(d.DiskGB)
 	}
 	var prefixes []string
 	for _, r := range d.repositories {
@@ -118,7 +119,7 @@ func (bp *blueprint) templateHardware(ctx context.Context, name string) (h hardw
 	err = bp.project.request(ctx, "read instance template "+name, func() error {
 		t, err := bp.project.Compute.InstanceTemplates.Get(bp.d.Project, name).Context(ctx).Do()
 		if err == nil {
-			h = hardwareOf(t.Properties.MachineType, t.Properties.Scheduling, t.Properties.NetworkInterfaces)
+			h = hardwareOf(t.Properties.MachineType, t.Properties.Scheduling, t.Properties.NetworkInterfaces, t.Properties.Disks)
 		}
 		return err
 	})

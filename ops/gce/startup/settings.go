@@ -33,9 +33,9 @@ const (
 // bucketFiles are the files that control nodes get from the control bucket.
 var bucketFiles = []string{"tls.crt", "tls.key", "docs.crt", "docs.key", "port.crt", "port.key", "htpasswd", "signalfx.token"}
 
-// imageCache limits the unused images to less than half of an instance's 50 GB disk, so that tasks which write fast need not
+// imageCachePercent limits the unused images to less than half of an instance's disk, so that tasks which write fast need not
 // wait for their removal.
-const imageCache = "20GiB"
+const imageCachePercent = 40
 
 // privateNetworks are closed to tasks. They have to be listed because an instance has a /32
 // address, from which the agent cannot derive the cluster's network.
@@ -52,7 +52,13 @@ func (in *instance) writeAgent() (changed bool, err error) {
 	settings := in.nodeSettings("agent")
 	settings["gossip_addr"] = ":7947" // a control node on the same machine uses 7946
 	settings["egress_deny"] = privateNetworks
-	settings["image_cache"] = imageCache
+	diskGB := gce.DefaultDiskGB
+	if in.diskGB != "" {
+		if diskGB, err = strconv.Atoi(in.diskGB); err != nil || diskGB < 1 {
+			return false, fmt.Errorf("the metadata %s is %q: want the size of the disk in GB, such as 200", gce.AttributeDiskGB, in.diskGB)
+		}
+	}
+	settings["image_cache"] = fmt.Sprintf("%dGiB", max(1, diskGB*imageCachePercent/100))
 	if in.runtime == "auto" { // otherwise the agent's defaults apply
 		settings["runtime"], settings["warm_count"] = in.runtime, shipped.WarmCount()
 	}

@@ -143,3 +143,17 @@ func TestAnInstanceCreatesOneClusterAtMost(t *testing.T) {
 		t.Errorf("got %v for instances of two clusters", err)
 	}
 }
+
+func TestTheImageCacheGrowsWithTheDisk(t *testing.T) {
+	in := onInstance(t, map[string]string{"ecs-cluster": "prod", "ecs-role": "agent", "ecs-disk-gb": "500"}, nil, nil)
+	if _, err := in.writeAgent(); err != nil {
+		t.Fatal(err)
+	}
+	if text, err := os.ReadFile(filepath.Join(in.etc, "agent.yaml")); err != nil || !strings.Contains(string(text), "image_cache: 200GiB") {
+		t.Errorf("got %s, %v, want a cache of 200GiB", text, err)
+	}
+	in.diskGB = "large"
+	if _, err := in.writeAgent(); err == nil || !strings.Contains(err.Error(), "ecs-disk-gb") {
+		t.Errorf("got %v, want an error that names the attribute", err)
+	}
+}

@@ -53,8 +53,9 @@ func (s *Server) addMachineTypes(place string) {
 
 // images are the families of public images by project, with the newest image of each.
 var images = map[string]map[string]string{
-	"debian-cloud":    {"debian-12": "debian-12-bookworm-v20261110", "debian-13": "debian-13-trixie-v20261110", "debian-13-arm64": "debian-13-trixie-arm64-v20261110"},
-	"ubuntu-os-cloud": {"ubuntu-2404-lts-amd64": "ubuntu-2404-noble-amd64-v20261112"},
+	"deeplearning-platform-release": {"common-gpu": "common-gpu-v20250101"},
+	"debian-cloud":                  {"debian-12": "debian-12-bookworm-v20261110", "debian-13": "debian-13-trixie-v20261110", "debian-13-arm64": "debian-13-trixie-arm64-v20261110"},
+	"ubuntu-os-cloud":               {"ubuntu-2404-lts-amd64": "ubuntu-2404-noble-amd64-v20261112"},
 }
 
 // addCatalog adds what Google offers to all projects.
@@ -74,6 +75,9 @@ func (s *Server) addCatalog() {
 			image := &record{path: place + name, body: map[string]any{"family": family, "status": "READY", "diskSizeGb": "10", "architecture": "X86_64"}}
 			if strings.HasSuffix(family, "-arm64") {
 				image.body["architecture"] = "ARM64"
+			}
+			if project == "deeplearning-platform-release" {
+				image.body["diskSizeGb"] = "100"
 			}
 			s.add(image, "Image")
 			// The family is another path of the same image.

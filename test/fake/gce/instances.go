@@ -237,6 +237,7 @@ func (s *Server) addDisk(r *record, i int, disk map[string]any) *apiError {
 	delete(disk, "initializeParams")
 	disk["source"] = link(made.path)
 	disk["index"] = i
+	disk["diskSizeGb"] = parameters["diskSizeGb"]
 	setDefaults(disk, map[string]any{"type": "PERSISTENT", "mode": "READ_WRITE", "autoDelete": false, "deviceName": fmt.Sprintf("persistent-disk-%d", i)})
 	return nil
 }
