@@ -138,3 +138,6 @@ func (a *Agent) program(id task.AttemptID) (runtime.Container, error) {
 	}
 	return nil, output.ErrNoAttempt
 }
+
+// Downloads returns the progress of the attempts that wait for the download of their image.
+func (a *Agent) Downloads() map[task.AttemptID]task.Download { return a.runners.Downloads() }

@@ -43,6 +43,7 @@ type launcher struct {
 	times         *timeline
 	starts        *pendingStarts
 	stall         *stallWatch
+	downloads     *downloads
 	held          *atomic.Pointer[runtime.Image] // see Runner.Image
 	arrival       *files.Arrival
 	sink          runtime.Sink
@@ -121,6 +122,8 @@ func (l *launcher) fetch() (err error) {
 func (l *launcher) pull() (runtime.Image, error) {
 	defer l.stall.pause()()
 	defer time.AfterFunc(slowImage, l.endPreemption).Stop()
+	progress, end := l.downloads.track(l.ID)
+	defer end()
 	l.held.Store(nil)
 	ctx := l.life.work
 	if limit := l.Spec.Timeouts.Pull; limit > 0 {
@@ -129,7 +132,8 @@ func (l *launcher) pull() (runtime.Image, error) {
 		ctx = limited
 	}
 	began := time.Now()
-	image, err := l.cfg.Images.Ensure(ctx, images.Request{Ref: l.Spec.PinnedImage(), Key: l.ImageKey, Shape: l.Spec.Shape(), Owner: l.Owner, Auth: l.Secrets.Auth, Pull: l.Spec.Pull, Task: l.ID.Task, Again: l.ID.Attempt > 1})
+	image, err := l.cfg.Images.Ensure(ctx, images.Request{Ref: l.Spec.PinnedImage(), Key: l.ImageKey, Owner: l.Owner, Auth: l.Secrets.Auth, Pull: l.Spec.Pull, Task: l.ID.Task, Again: l.ID.Attempt > 1,
+		Shape: l.Spec.Shape(), Progress: progress})
 	l.times.Image += time.Since(began)
 	switch {
 	case err != nil && ctx.Err() != nil:

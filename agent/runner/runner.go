@@ -87,6 +87,7 @@ type Factory struct {
 	starts    pendingStarts
 	lastStart atomic.Pointer[time.Time] // see stallWatch
 	adoptions adoptions
+	downloads downloads
 	collector collector
 	remover   *remover
 }
@@ -109,6 +110,7 @@ type Runner struct {
 	starts    *pendingStarts
 	lastStart *atomic.Pointer[time.Time]
 	adoptions *adoptions
+	downloads *downloads
 	remover   *remover
 	log       *slog.Logger
 	life      *lifetime
@@ -139,7 +141,7 @@ func (f *Factory) New(ctx context.Context, a Assignment) *Runner {
 		log = log.With("trace", id)
 	}
 	r := &Runner{assigned: a, cfg: &f.cfg, starts: &f.starts, lastStart: &f.lastStart, adoptions: &f.adoptions, remover: f.remover, log: log,
-		life: newLifetime(ctx, a.ID, f.cfg.Lease), hosts: newHostKeeper(&a.Spec), settled: make(chan struct{})}
+		downloads: &f.downloads, life: newLifetime(ctx, a.ID, f.cfg.Lease), hosts: newHostKeeper(&a.Spec), settled: make(chan struct{})}
 	r.container = container{log: log, metrics: f.cfg.Metrics, beforeEnd: func() {
 		if !r.life.abandoned() { // the output of an abandoned attempt is not needed
 			r.output.secure()
@@ -232,7 +234,7 @@ func (r *Runner) execute() (runtime.Exit, error) {
 func (r *Runner) launch(stall *stallWatch, reserveMemory func()) error {
 	l := launcher{Assignment: r.assigned, cfg: r.cfg, log: r.log, life: r.life, hosts: r.hosts, container: &r.container, record: &r.record,
 		times: &r.times, starts: r.starts, arrival: r.arrival, sink: r.output.sink(), endPreemption: r.endPreemption, reserveMemory: reserveMemory,
-		stall: stall, held: &r.image}
+		stall: stall, held: &r.image, downloads: r.downloads}
 	defer l.dropFiles()
 	if err := l.diagnose(l.launch()); err != nil {
 		return err

@@ -124,6 +124,7 @@ func (o *options) run(ctx context.Context, log *slog.Logger, ring *telemetry.Rin
 				rpc.RegisterAttachServer(server, output.NewAttach(a))
 				rpc.RegisterSavesServer(server, saves)
 				rpc.RegisterContainersServer(server, output.NewContainers(a.Programs))
+				rpc.RegisterDownloadsServer(server, output.NewDownloads(a.Downloads))
 				rpc.RegisterNetworksServer(server, output.NewNetworks(a))
 				rpc.RegisterLogsServer(server, telemetry.NewLogServer(ring, nil))
 			})

@@ -34,6 +34,7 @@ type Explainer interface {
 type View struct {
 	Reader
 	Explainer     Explainer
+	Downloads     *Downloads // may be nil
 	Batches       *batch.Service
 	ApplySettings func()          // puts the settings of the current state into effect
 	CanGrow       func() bool     // reports whether a scaler can add a machine now

@@ -41,7 +41,8 @@ type Client struct {
 	upgrades    *http.Client // HTTP/1.1 only, for WebSockets and uploads
 	timeout     time.Duration
 	waitNotice  func(task, because string) // may be nil
-	last        atomic.Uint32              // the endpoint that answered last
+	showImage   func(task string, p *ImageProgress)
+	last        atomic.Uint32 // the endpoint that answered last
 }
 
 // Option changes a Client.

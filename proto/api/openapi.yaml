@@ -3497,7 +3497,19 @@ components:
         waiting_because: {type: string, description: 'Why the task has not started, for people'}
         queue_position: {type: integer, minimum: 1, description: 'Position among the waiting tasks of its key; absent while the task waits for `not_before`.'}
         room_expected: {type: boolean, description: 'Set for a waiting `idle` task if its room is being freed, or the cluster can add a machine. Lists do not have it.'}
+        image_progress: {$ref: '#/components/schemas/ImageProgress'}
         spec: {$ref: '#/components/schemas/Spec'}
+
+    ImageProgress:
+      type: object
+      description: |
+        How much of its image the node of an `assigned` task has received, in compressed bytes of the layers that it has
+        to download. It appears about a second after the placement, and is absent if the node does not answer.
+        Meanwhile the task's events repeat `state` every second.
+      required: [done_bytes, total_bytes]
+      properties:
+        done_bytes: {type: integer, minimum: 0, description: 'What has arrived. It falls if a download is repeated.'}
+        total_bytes: {type: integer, minimum: 0, description: 'What is needed. It may grow, and is 0 while it is unknown, for example while the download waits for its turn.'}
 
     Pause:
       type: object

@@ -316,6 +316,8 @@ type Task struct {
 	QueuePosition  int       `json:"queue_position,omitempty"` // among the waiting tasks of its key; 1 is the next
 	// RoomExpected is set for a waiting idle task if its room is being freed, or the cluster can add a machine.
 	RoomExpected bool `json:"room_expected,omitempty"`
+	// ImageProgress is set while an assigned task waits for the download of its image, unless its agent does not answer.
+	ImageProgress *ImageProgress `json:"image_progress,omitempty"`
 
 	Spec Spec `json:"spec"`
 }

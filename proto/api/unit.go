@@ -172,3 +172,16 @@ func unmarshalAmount[T ~int64](to *T, b []byte, parse func(string) (int64, error
 	*to = T(n)
 	return err
 }
+
+// Rounded returns the size for people, such as "1.4 GiB".
+func (s Size) Rounded() string {
+	units := []string{"bytes", "KiB", "MiB", "GiB", "TiB"}
+	f, unit := float64(s), 0
+	for f >= 1024 && unit < len(units)-1 {
+		f, unit = f/1024, unit+1
+	}
+	if unit == 0 {
+		return fmt.Sprintf("%d bytes", s)
+	}
+	return fmt.Sprintf("%.1f %s", f, units[unit])
+}

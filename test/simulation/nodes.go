@@ -327,6 +327,7 @@ func (a *Agent) Start() {
 		rpc.RegisterAttachServer(server, output.NewAttach(a.agent))
 		rpc.RegisterSavesServer(server, save.NewServer(a.agent, a.dir))
 		rpc.RegisterContainersServer(server, output.NewContainers(a.agent.Programs))
+		rpc.RegisterDownloadsServer(server, output.NewDownloads(a.agent.Downloads))
 		rpc.RegisterNetworksServer(server, output.NewNetworks(a.agent))
 		rpc.RegisterLogsServer(server, telemetry.NewLogServer(recent, nil))
 		served := make(chan struct{})

@@ -135,6 +135,8 @@ func (r taskRow) Why() string {
 		return sentence("the task accepts commands on " + node + " until it is cancelled or reaches its deadline")
 	case r.State == api.StateRunning:
 		return sentence("the program is running on " + node)
+	case r.ImageProgress != nil:
+		return sentence("the node " + node + " is getting the image: " + r.ImageProgress.String())
 	case r.State == api.StateAssigned && r.Spec.AwaitFiles && !slices.ContainsFunc(r.Attempts, func(a api.Attempt) bool { return a.Saved }):
 		return sentence("the node " + node + " is getting the image and waits for the task's files")
 	case r.State == api.StateAssigned:

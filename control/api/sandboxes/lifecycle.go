@@ -132,5 +132,6 @@ func (h Saving) answer(w http.ResponseWriter, r *route.Request, status int, t *t
 	}
 	v := codec.RenderTask(t, h.State.Snapshot())
 	v.WaitingBecause, v.QueuePosition = h.State.WhyPending(r.Context(), t)
+	v.ImageProgress = h.State.ImageProgress(r.Context(), t)
 	return route.WriteJSON(w, status, v)
 }

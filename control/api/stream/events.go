@@ -23,6 +23,9 @@ import (
 // heartbeat is how often a comment is sent, so that proxies do not close an idle stream.
 const heartbeat = 15 * time.Second
 
+// progressEvery is how often the state of a task is repeated while it waits for the download of its image.
+const progressEvery = time.Second
+
 // Events answers a request with the changes of a task's state and with its output, as
 // server-sent events. The last event is the finished task. With all, the client also gets
 // the output that is not kept. An error means that the answer is incomplete.
@@ -52,6 +55,7 @@ func (r *Reader) streamEvents(ctx context.Context, id task.ID, s *eventStream) e
 	if err := s.heartbeat(); err != nil { // also sends the headers
 		return err
 	}
+	var progress <-chan time.Time
 	live, incomplete := len(s.at.streams), false
 	for watched := (&watch{tasks: r.tasks, id: id}); ; {
 		t, changed, err := watched.next(ctx)
@@ -69,7 +73,16 @@ func (r *Reader) streamEvents(ctx context.Context, id task.ID, s *eventStream) e
 				return err
 			}
 		}
+		if t.State != task.Assigned {
+			progress = nil
+		} else if progress == nil {
+			progress = time.Tick(progressEvery)
+		}
 		select {
+		case <-progress:
+			v := codec.RenderTask(t, r.tasks.Snapshot())
+			v.ImageProgress = r.tasks.ImageProgress(ctx, t)
+			err = s.state(t, v)
 		case p := <-pieces:
 			err = s.output(p)
 		case over := <-ended:
@@ -185,9 +198,9 @@ data: {"attempt":%d,"stream":%q,"offset":%d,"encoding":%q,"data":"`, s.at, api.E
 	return s.write(s.buffer)
 }
 
-// state sends the task if its state has changed.
+// state sends the task if its state has changed, or if v has the progress of its image.
 func (s *eventStream) state(t *task.Task, v api.Task) error {
-	if s.at.state == t.State && s.at.attempts == t.LastAttempt() && s.stopping == t.StopAs && s.paused == (t.Paused != nil) {
+	if s.at.state == t.State && s.at.attempts == t.LastAttempt() && s.stopping == t.StopAs && s.paused == (t.Paused != nil) && v.ImageProgress == nil {
 		return nil
 	}
 	if t.State == task.Finished {

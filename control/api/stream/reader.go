@@ -29,6 +29,8 @@ type Tasks interface {
 	// WhyPending returns why a task waits for a node, and its position in the queue. The
 	// reason is empty if the task is not pending or the leader does not answer.
 	WhyPending(ctx context.Context, t *task.Task) (because string, position int)
+	// ImageProgress returns nil unless the task is known to wait for the download of its image.
+	ImageProgress(ctx context.Context, t *task.Task) *api.ImageProgress
 }
 
 // Outputs reads the output of running attempts and finished tasks. For finished tasks it

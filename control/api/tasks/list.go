@@ -7,6 +7,7 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"sync"
 
 	"ecs/control/api/route"
 	"ecs/control/codec"
@@ -40,6 +41,7 @@ func (h *Resource) list(w http.ResponseWriter, r *route.Request) error {
 	page := api.TaskList{Tasks: make([]api.Task, 0, min(f.limit, api.DefaultList))}
 	examined, passed, last := 0, 0, uint64(0)
 	read, size := int64(0), int64(0)
+	starting := make(map[int]*task.Task) // by their place on the page
 	for t := range h.tasksOf(f) {
 		if len(page.Tasks) == f.limit || examined == maxScanned || read > maxReadBytes || size > route.MaxPageBytes {
 			page.Next = strconv.FormatUint(last, 36)
@@ -57,9 +59,17 @@ func (h *Resource) list(w http.ResponseWriter, r *route.Request) error {
 		read += cost
 		if f.matches(t) {
 			size += cost
+			if t.State == task.Assigned {
+				starting[len(page.Tasks)] = t
+			}
 			page.Tasks = append(page.Tasks, codec.RenderWithTimes(t, h.State.Snapshot()))
 		}
 	}
+	var asking sync.WaitGroup // all at once, so that the delays of silent agents do not add up
+	for i, t := range starting {
+		asking.Go(func() { page.Tasks[i].ImageProgress = h.State.ImageProgress(r.Context(), t) })
+	}
+	asking.Wait()
 	return route.WriteJSON(w, http.StatusOK, page)
 }
 

@@ -252,6 +252,7 @@ func (h *Resource) write(w http.ResponseWriter, r *route.Request, t *task.Task, 
 	}
 	v := codec.RenderTask(t, h.State.Snapshot())
 	v.WaitingBecause, v.QueuePosition = h.State.WhyPending(r.Context(), t)
+	v.ImageProgress = h.State.ImageProgress(r.Context(), t)
 	if t.State == task.Pending && t.Spec.Idle && t.Paused == nil { // computing the outlook for every pending task would cost too much
 		hope := h.State.Outlook(t)
 		v.RoomExpected = hope == place.RoomIsComing || hope == place.MachineMayCome

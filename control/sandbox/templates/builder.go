@@ -133,6 +133,7 @@ func (b *Builder) run(ctx context.Context, cancel context.CancelCauseFunc, job *
 	w := &work{Job: job, client: b.Dialer.Client(job.Task), dialer: b.Dialer, committer: b.Committer, step: BaseStep}
 	var reporter sync.WaitGroup
 	reporter.Go(func() { cancel(b.keepReporting(ctx, w)) })
+	reporter.Go(func() { b.logDownload(ctx, w) })
 	digest, err := w.build(ctx)
 	if err != nil && ctx.Err() != nil {
 		err = context.Cause(ctx)
@@ -170,6 +171,20 @@ func (b *Builder) end(end state.EndBuild) {
 	defer stop()
 	if err := b.Change(ctx, end, "end the build "+end.ID); err != nil {
 		b.Log.Warn("could not record the end of a build, so it fails when its lease is over", "owner", end.Owner, "build", end.ID, "err", err)
+	}
+}
+
+// logDownload adds the progress of the base image to the log until the sandbox has started. The pauses grow, because
+// each line takes an entry of the Raft log and room that the steps need.
+func (b *Builder) logDownload(ctx context.Context, w *work) {
+	for pause := 2 * time.Second; wait.Sleep(ctx, pause) == nil; pause = min(pause+time.Second, 30*time.Second) {
+		t := b.State.Snapshot().Task(w.Task.ID)
+		if t == nil || t.State == task.Running {
+			return
+		}
+		if p := b.State.ImageProgress(ctx, t); p != nil {
+			w.log.say("Getting the image: %s.", p)
+		}
 	}
 }
 

@@ -13422,6 +13422,148 @@ func (*ComparedAnswer) Descriptor() ([]byte, []int) {
 	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{160}
 }
 
+// DownloadsRequest asks an agent for the attempts that wait for the download of their image.
+type DownloadsRequest struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *DownloadsRequest) Reset() {
+	*x = DownloadsRequest{}
+	mi := &file_ecs_v1_ecs_proto_msgTypes[161]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *DownloadsRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*DownloadsRequest) ProtoMessage() {}
+
+func (x *DownloadsRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_ecs_v1_ecs_proto_msgTypes[161]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use DownloadsRequest.ProtoReflect.Descriptor instead.
+func (*DownloadsRequest) Descriptor() ([]byte, []int) {
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{161}
+}
+
+type DownloadsAnswer struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Downloads     []*AwaitedDownload     `protobuf:"bytes,320,rep,name=downloads,proto3" json:"downloads,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *DownloadsAnswer) Reset() {
+	*x = DownloadsAnswer{}
+	mi := &file_ecs_v1_ecs_proto_msgTypes[162]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *DownloadsAnswer) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*DownloadsAnswer) ProtoMessage() {}
+
+func (x *DownloadsAnswer) ProtoReflect() protoreflect.Message {
+	mi := &file_ecs_v1_ecs_proto_msgTypes[162]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use DownloadsAnswer.ProtoReflect.Descriptor instead.
+func (*DownloadsAnswer) Descriptor() ([]byte, []int) {
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{162}
+}
+
+func (x *DownloadsAnswer) GetDownloads() []*AwaitedDownload {
+	if x != nil {
+		return x.Downloads
+	}
+	return nil
+}
+
+// AwaitedDownload is the progress of an attempt's image, in compressed bytes.
+type AwaitedDownload struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Token         *Token                 `protobuf:"bytes,320,opt,name=token,proto3" json:"token,omitempty"`
+	Done          int64                  `protobuf:"varint,321,opt,name=done,proto3" json:"done,omitempty"`
+	Total         int64                  `protobuf:"varint,322,opt,name=total,proto3" json:"total,omitempty"` // 0 while it is unknown
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *AwaitedDownload) Reset() {
+	*x = AwaitedDownload{}
+	mi := &file_ecs_v1_ecs_proto_msgTypes[163]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *AwaitedDownload) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*AwaitedDownload) ProtoMessage() {}
+
+func (x *AwaitedDownload) ProtoReflect() protoreflect.Message {
+	mi := &file_ecs_v1_ecs_proto_msgTypes[163]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use AwaitedDownload.ProtoReflect.Descriptor instead.
+func (*AwaitedDownload) Descriptor() ([]byte, []int) {
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{163}
+}
+
+func (x *AwaitedDownload) GetToken() *Token {
+	if x != nil {
+		return x.Token
+	}
+	return nil
+}
+
+func (x *AwaitedDownload) GetDone() int64 {
+	if x != nil {
+		return x.Done
+	}
+	return 0
+}
+
+func (x *AwaitedDownload) GetTotal() int64 {
+	if x != nil {
+		return x.Total
+	}
+	return 0
+}
+
 // ContainersRequest asks an agent for the containers in which programs run.
 type ContainersRequest struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -13432,7 +13574,7 @@ type ContainersRequest struct {
 
 func (x *ContainersRequest) Reset() {
 	*x = ContainersRequest{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[161]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[164]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13444,7 +13586,7 @@ func (x *ContainersRequest) String() string {
 func (*ContainersRequest) ProtoMessage() {}
 
 func (x *ContainersRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[161]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[164]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13457,7 +13599,7 @@ func (x *ContainersRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ContainersRequest.ProtoReflect.Descriptor instead.
 func (*ContainersRequest) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{161}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{164}
 }
 
 func (x *ContainersRequest) GetOnly() *Token {
@@ -13476,7 +13618,7 @@ type ContainersAnswer struct {
 
 func (x *ContainersAnswer) Reset() {
 	*x = ContainersAnswer{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[162]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[165]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13488,7 +13630,7 @@ func (x *ContainersAnswer) String() string {
 func (*ContainersAnswer) ProtoMessage() {}
 
 func (x *ContainersAnswer) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[162]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[165]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13501,7 +13643,7 @@ func (x *ContainersAnswer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ContainersAnswer.ProtoReflect.Descriptor instead.
 func (*ContainersAnswer) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{162}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{165}
 }
 
 func (x *ContainersAnswer) GetContainers() []*RunningContainer {
@@ -13530,7 +13672,7 @@ type RunningContainer struct {
 
 func (x *RunningContainer) Reset() {
 	*x = RunningContainer{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[163]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[166]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13542,7 +13684,7 @@ func (x *RunningContainer) String() string {
 func (*RunningContainer) ProtoMessage() {}
 
 func (x *RunningContainer) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[163]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[166]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13555,7 +13697,7 @@ func (x *RunningContainer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RunningContainer.ProtoReflect.Descriptor instead.
 func (*RunningContainer) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{163}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{166}
 }
 
 func (x *RunningContainer) GetToken() *Token {
@@ -13633,7 +13775,7 @@ type DiskUse struct {
 
 func (x *DiskUse) Reset() {
 	*x = DiskUse{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[164]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[167]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13645,7 +13787,7 @@ func (x *DiskUse) String() string {
 func (*DiskUse) ProtoMessage() {}
 
 func (x *DiskUse) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[164]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[167]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13658,7 +13800,7 @@ func (x *DiskUse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DiskUse.ProtoReflect.Descriptor instead.
 func (*DiskUse) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{164}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{167}
 }
 
 func (x *DiskUse) GetUsed() int64 {
@@ -13695,7 +13837,7 @@ type LogRequest struct {
 
 func (x *LogRequest) Reset() {
 	*x = LogRequest{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[165]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[168]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13707,7 +13849,7 @@ func (x *LogRequest) String() string {
 func (*LogRequest) ProtoMessage() {}
 
 func (x *LogRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[165]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[168]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13720,7 +13862,7 @@ func (x *LogRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LogRequest.ProtoReflect.Descriptor instead.
 func (*LogRequest) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{165}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{168}
 }
 
 func (x *LogRequest) GetCid() string {
@@ -13762,7 +13904,7 @@ type LogAnswer struct {
 
 func (x *LogAnswer) Reset() {
 	*x = LogAnswer{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[166]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[169]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13774,7 +13916,7 @@ func (x *LogAnswer) String() string {
 func (*LogAnswer) ProtoMessage() {}
 
 func (x *LogAnswer) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[166]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[169]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13787,7 +13929,7 @@ func (x *LogAnswer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LogAnswer.ProtoReflect.Descriptor instead.
 func (*LogAnswer) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{166}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{169}
 }
 
 func (x *LogAnswer) GetLines() [][]byte {
@@ -13821,7 +13963,7 @@ type RenewRequest struct {
 
 func (x *RenewRequest) Reset() {
 	*x = RenewRequest{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[167]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[170]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13833,7 +13975,7 @@ func (x *RenewRequest) String() string {
 func (*RenewRequest) ProtoMessage() {}
 
 func (x *RenewRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[167]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[170]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13846,7 +13988,7 @@ func (x *RenewRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RenewRequest.ProtoReflect.Descriptor instead.
 func (*RenewRequest) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{167}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{170}
 }
 
 func (x *RenewRequest) GetRequest() []byte {
@@ -13866,7 +14008,7 @@ type RenewAnswer struct {
 
 func (x *RenewAnswer) Reset() {
 	*x = RenewAnswer{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[168]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[171]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13878,7 +14020,7 @@ func (x *RenewAnswer) String() string {
 func (*RenewAnswer) ProtoMessage() {}
 
 func (x *RenewAnswer) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[168]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[171]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13891,7 +14033,7 @@ func (x *RenewAnswer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RenewAnswer.ProtoReflect.Descriptor instead.
 func (*RenewAnswer) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{168}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{171}
 }
 
 func (x *RenewAnswer) GetCertificate() []byte {
@@ -13917,7 +14059,7 @@ type WatchRevoked struct {
 
 func (x *WatchRevoked) Reset() {
 	*x = WatchRevoked{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[169]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[172]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13929,7 +14071,7 @@ func (x *WatchRevoked) String() string {
 func (*WatchRevoked) ProtoMessage() {}
 
 func (x *WatchRevoked) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[169]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[172]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13942,7 +14084,7 @@ func (x *WatchRevoked) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WatchRevoked.ProtoReflect.Descriptor instead.
 func (*WatchRevoked) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{169}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{172}
 }
 
 // RevokedCertificates is the complete list as of a log entry. A list that is older than
@@ -13958,7 +14100,7 @@ type RevokedCertificates struct {
 
 func (x *RevokedCertificates) Reset() {
 	*x = RevokedCertificates{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[170]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[173]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13970,7 +14112,7 @@ func (x *RevokedCertificates) String() string {
 func (*RevokedCertificates) ProtoMessage() {}
 
 func (x *RevokedCertificates) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[170]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[173]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13983,7 +14125,7 @@ func (x *RevokedCertificates) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RevokedCertificates.ProtoReflect.Descriptor instead.
 func (*RevokedCertificates) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{170}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{173}
 }
 
 func (x *RevokedCertificates) GetCertificates() []*RevokedCertificate {
@@ -14018,7 +14160,7 @@ type GossipHeld struct {
 
 func (x *GossipHeld) Reset() {
 	*x = GossipHeld{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[171]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[174]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14030,7 +14172,7 @@ func (x *GossipHeld) String() string {
 func (*GossipHeld) ProtoMessage() {}
 
 func (x *GossipHeld) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[171]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[174]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14043,7 +14185,7 @@ func (x *GossipHeld) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GossipHeld.ProtoReflect.Descriptor instead.
 func (*GossipHeld) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{171}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{174}
 }
 
 func (x *GossipHeld) GetVersion() uint64 {
@@ -14066,7 +14208,7 @@ type GossipRing struct {
 
 func (x *GossipRing) Reset() {
 	*x = GossipRing{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[172]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[175]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14078,7 +14220,7 @@ func (x *GossipRing) String() string {
 func (*GossipRing) ProtoMessage() {}
 
 func (x *GossipRing) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[172]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[175]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14091,7 +14233,7 @@ func (x *GossipRing) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GossipRing.ProtoReflect.Descriptor instead.
 func (*GossipRing) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{172}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{175}
 }
 
 func (x *GossipRing) GetVersion() uint64 {
@@ -14125,7 +14267,7 @@ type DiscardRequest struct {
 
 func (x *DiscardRequest) Reset() {
 	*x = DiscardRequest{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[173]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[176]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14137,7 +14279,7 @@ func (x *DiscardRequest) String() string {
 func (*DiscardRequest) ProtoMessage() {}
 
 func (x *DiscardRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[173]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[176]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14150,7 +14292,7 @@ func (x *DiscardRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DiscardRequest.ProtoReflect.Descriptor instead.
 func (*DiscardRequest) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{173}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{176}
 }
 
 func (x *DiscardRequest) GetToken() *Token {
@@ -14168,7 +14310,7 @@ type DiscardAnswer struct {
 
 func (x *DiscardAnswer) Reset() {
 	*x = DiscardAnswer{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[174]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[177]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14180,7 +14322,7 @@ func (x *DiscardAnswer) String() string {
 func (*DiscardAnswer) ProtoMessage() {}
 
 func (x *DiscardAnswer) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[174]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[177]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14193,7 +14335,7 @@ func (x *DiscardAnswer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DiscardAnswer.ProtoReflect.Descriptor instead.
 func (*DiscardAnswer) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{174}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{177}
 }
 
 // Blob is a layer or the configuration of a stored image; see state.Blob. Since log version 8.
@@ -14216,7 +14358,7 @@ type Blob struct {
 
 func (x *Blob) Reset() {
 	*x = Blob{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[175]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[178]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14228,7 +14370,7 @@ func (x *Blob) String() string {
 func (*Blob) ProtoMessage() {}
 
 func (x *Blob) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[175]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[178]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14241,7 +14383,7 @@ func (x *Blob) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Blob.ProtoReflect.Descriptor instead.
 func (*Blob) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{175}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{178}
 }
 
 func (x *Blob) GetId() string {
@@ -14332,7 +14474,7 @@ type ForgetBlobs struct {
 
 func (x *ForgetBlobs) Reset() {
 	*x = ForgetBlobs{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[176]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[179]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14344,7 +14486,7 @@ func (x *ForgetBlobs) String() string {
 func (*ForgetBlobs) ProtoMessage() {}
 
 func (x *ForgetBlobs) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[176]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[179]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14357,7 +14499,7 @@ func (x *ForgetBlobs) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ForgetBlobs.ProtoReflect.Descriptor instead.
 func (*ForgetBlobs) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{176}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{179}
 }
 
 func (x *ForgetBlobs) GetIds() []string {
@@ -14390,7 +14532,7 @@ type ImageName struct {
 
 func (x *ImageName) Reset() {
 	*x = ImageName{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[177]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[180]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14402,7 +14544,7 @@ func (x *ImageName) String() string {
 func (*ImageName) ProtoMessage() {}
 
 func (x *ImageName) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[177]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[180]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14415,7 +14557,7 @@ func (x *ImageName) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ImageName.ProtoReflect.Descriptor instead.
 func (*ImageName) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{177}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{180}
 }
 
 func (x *ImageName) GetOwner() string {
@@ -14481,7 +14623,7 @@ type ImageTemplate struct {
 
 func (x *ImageTemplate) Reset() {
 	*x = ImageTemplate{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[178]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[181]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14493,7 +14635,7 @@ func (x *ImageTemplate) String() string {
 func (*ImageTemplate) ProtoMessage() {}
 
 func (x *ImageTemplate) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[178]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[181]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14506,7 +14648,7 @@ func (x *ImageTemplate) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ImageTemplate.ProtoReflect.Descriptor instead.
 func (*ImageTemplate) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{178}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{181}
 }
 
 func (x *ImageTemplate) GetBuild() string {
@@ -14566,7 +14708,7 @@ type Build struct {
 
 func (x *Build) Reset() {
 	*x = Build{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[179]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[182]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14578,7 +14720,7 @@ func (x *Build) String() string {
 func (*Build) ProtoMessage() {}
 
 func (x *Build) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[179]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[182]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14591,7 +14733,7 @@ func (x *Build) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Build.ProtoReflect.Descriptor instead.
 func (*Build) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{179}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{182}
 }
 
 func (x *Build) GetOwner() string {
@@ -14695,7 +14837,7 @@ type BuildLine struct {
 
 func (x *BuildLine) Reset() {
 	*x = BuildLine{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[180]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[183]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14707,7 +14849,7 @@ func (x *BuildLine) String() string {
 func (*BuildLine) ProtoMessage() {}
 
 func (x *BuildLine) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[180]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[183]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14720,7 +14862,7 @@ func (x *BuildLine) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BuildLine.ProtoReflect.Descriptor instead.
 func (*BuildLine) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{180}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{183}
 }
 
 func (x *BuildLine) GetAt() int64 {
@@ -14750,7 +14892,7 @@ type StartBuild struct {
 
 func (x *StartBuild) Reset() {
 	*x = StartBuild{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[181]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[184]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14762,7 +14904,7 @@ func (x *StartBuild) String() string {
 func (*StartBuild) ProtoMessage() {}
 
 func (x *StartBuild) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[181]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[184]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14775,7 +14917,7 @@ func (x *StartBuild) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StartBuild.ProtoReflect.Descriptor instead.
 func (*StartBuild) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{181}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{184}
 }
 
 func (x *StartBuild) GetOwner() string {
@@ -14826,7 +14968,7 @@ type ReportBuild struct {
 
 func (x *ReportBuild) Reset() {
 	*x = ReportBuild{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[182]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[185]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14838,7 +14980,7 @@ func (x *ReportBuild) String() string {
 func (*ReportBuild) ProtoMessage() {}
 
 func (x *ReportBuild) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[182]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[185]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14851,7 +14993,7 @@ func (x *ReportBuild) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReportBuild.ProtoReflect.Descriptor instead.
 func (*ReportBuild) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{182}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{185}
 }
 
 func (x *ReportBuild) GetOwner() string {
@@ -14902,7 +15044,7 @@ type EndBuild struct {
 
 func (x *EndBuild) Reset() {
 	*x = EndBuild{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[183]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[186]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14914,7 +15056,7 @@ func (x *EndBuild) String() string {
 func (*EndBuild) ProtoMessage() {}
 
 func (x *EndBuild) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[183]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[186]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14927,7 +15069,7 @@ func (x *EndBuild) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use EndBuild.ProtoReflect.Descriptor instead.
 func (*EndBuild) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{183}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{186}
 }
 
 func (x *EndBuild) GetOwner() string {
@@ -14979,7 +15121,7 @@ type RegistryLogin struct {
 
 func (x *RegistryLogin) Reset() {
 	*x = RegistryLogin{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[184]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[187]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14991,7 +15133,7 @@ func (x *RegistryLogin) String() string {
 func (*RegistryLogin) ProtoMessage() {}
 
 func (x *RegistryLogin) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[184]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[187]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15004,7 +15146,7 @@ func (x *RegistryLogin) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RegistryLogin.ProtoReflect.Descriptor instead.
 func (*RegistryLogin) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{184}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{187}
 }
 
 func (x *RegistryLogin) GetOwner() string {
@@ -15053,7 +15195,7 @@ type BlobRequest struct {
 
 func (x *BlobRequest) Reset() {
 	*x = BlobRequest{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[185]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[188]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15065,7 +15207,7 @@ func (x *BlobRequest) String() string {
 func (*BlobRequest) ProtoMessage() {}
 
 func (x *BlobRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[185]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[188]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15078,7 +15220,7 @@ func (x *BlobRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BlobRequest.ProtoReflect.Descriptor instead.
 func (*BlobRequest) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{185}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{188}
 }
 
 func (x *BlobRequest) GetId() string {
@@ -15105,7 +15247,7 @@ type BlobPiece struct {
 
 func (x *BlobPiece) Reset() {
 	*x = BlobPiece{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[186]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[189]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15117,7 +15259,7 @@ func (x *BlobPiece) String() string {
 func (*BlobPiece) ProtoMessage() {}
 
 func (x *BlobPiece) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[186]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[189]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15130,7 +15272,7 @@ func (x *BlobPiece) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BlobPiece.ProtoReflect.Descriptor instead.
 func (*BlobPiece) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{186}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{189}
 }
 
 func (x *BlobPiece) GetData() []byte {
@@ -15150,7 +15292,7 @@ type BlobIDs struct {
 
 func (x *BlobIDs) Reset() {
 	*x = BlobIDs{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[187]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[190]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15162,7 +15304,7 @@ func (x *BlobIDs) String() string {
 func (*BlobIDs) ProtoMessage() {}
 
 func (x *BlobIDs) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[187]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[190]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15175,7 +15317,7 @@ func (x *BlobIDs) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BlobIDs.ProtoReflect.Descriptor instead.
 func (*BlobIDs) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{187}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{190}
 }
 
 func (x *BlobIDs) GetIds() []string {
@@ -15196,7 +15338,7 @@ type ImageManifest struct {
 
 func (x *ImageManifest) Reset() {
 	*x = ImageManifest{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[188]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[191]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15208,7 +15350,7 @@ func (x *ImageManifest) String() string {
 func (*ImageManifest) ProtoMessage() {}
 
 func (x *ImageManifest) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[188]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[191]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15221,7 +15363,7 @@ func (x *ImageManifest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ImageManifest.ProtoReflect.Descriptor instead.
 func (*ImageManifest) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{188}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{191}
 }
 
 func (x *ImageManifest) GetConfig() []byte {
@@ -15249,7 +15391,7 @@ type SaveRequest struct {
 
 func (x *SaveRequest) Reset() {
 	*x = SaveRequest{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[189]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[192]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15261,7 +15403,7 @@ func (x *SaveRequest) String() string {
 func (*SaveRequest) ProtoMessage() {}
 
 func (x *SaveRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[189]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[192]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15274,7 +15416,7 @@ func (x *SaveRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SaveRequest.ProtoReflect.Descriptor instead.
 func (*SaveRequest) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{189}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{192}
 }
 
 func (x *SaveRequest) GetToken() *Token {
@@ -15303,7 +15445,7 @@ type SavedPiece struct {
 
 func (x *SavedPiece) Reset() {
 	*x = SavedPiece{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[190]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[193]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15315,7 +15457,7 @@ func (x *SavedPiece) String() string {
 func (*SavedPiece) ProtoMessage() {}
 
 func (x *SavedPiece) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[190]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[193]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15328,7 +15470,7 @@ func (x *SavedPiece) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SavedPiece.ProtoReflect.Descriptor instead.
 func (*SavedPiece) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{190}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{193}
 }
 
 func (x *SavedPiece) GetBase() *SavedBase {
@@ -15366,7 +15508,7 @@ type SavedBase struct {
 
 func (x *SavedBase) Reset() {
 	*x = SavedBase{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[191]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[194]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15378,7 +15520,7 @@ func (x *SavedBase) String() string {
 func (*SavedBase) ProtoMessage() {}
 
 func (x *SavedBase) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[191]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[194]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15391,7 +15533,7 @@ func (x *SavedBase) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SavedBase.ProtoReflect.Descriptor instead.
 func (*SavedBase) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{191}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{194}
 }
 
 func (x *SavedBase) GetId() string {
@@ -15441,7 +15583,7 @@ type LayerPiece struct {
 
 func (x *LayerPiece) Reset() {
 	*x = LayerPiece{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[192]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[195]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15453,7 +15595,7 @@ func (x *LayerPiece) String() string {
 func (*LayerPiece) ProtoMessage() {}
 
 func (x *LayerPiece) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[192]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[195]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15466,7 +15608,7 @@ func (x *LayerPiece) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LayerPiece.ProtoReflect.Descriptor instead.
 func (*LayerPiece) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{192}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{195}
 }
 
 func (x *LayerPiece) GetData() []byte {
@@ -15500,7 +15642,7 @@ type NetworkRequest struct {
 
 func (x *NetworkRequest) Reset() {
 	*x = NetworkRequest{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[193]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[196]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15512,7 +15654,7 @@ func (x *NetworkRequest) String() string {
 func (*NetworkRequest) ProtoMessage() {}
 
 func (x *NetworkRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[193]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[196]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15525,7 +15667,7 @@ func (x *NetworkRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NetworkRequest.ProtoReflect.Descriptor instead.
 func (*NetworkRequest) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{193}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{196}
 }
 
 func (x *NetworkRequest) GetToken() *Token {
@@ -15551,7 +15693,7 @@ type NetworkAnswer struct {
 
 func (x *NetworkAnswer) Reset() {
 	*x = NetworkAnswer{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[194]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[197]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15563,7 +15705,7 @@ func (x *NetworkAnswer) String() string {
 func (*NetworkAnswer) ProtoMessage() {}
 
 func (x *NetworkAnswer) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[194]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[197]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15576,7 +15718,7 @@ func (x *NetworkAnswer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NetworkAnswer.ProtoReflect.Descriptor instead.
 func (*NetworkAnswer) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{194}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{197}
 }
 
 func (x *NetworkAnswer) GetRefusedHosts() []*RefusedHost {
@@ -15600,7 +15742,7 @@ type ImageManifest_Layer struct {
 
 func (x *ImageManifest_Layer) Reset() {
 	*x = ImageManifest_Layer{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[204]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[207]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15612,7 +15754,7 @@ func (x *ImageManifest_Layer) String() string {
 func (*ImageManifest_Layer) ProtoMessage() {}
 
 func (x *ImageManifest_Layer) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[204]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[207]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15625,7 +15767,7 @@ func (x *ImageManifest_Layer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ImageManifest_Layer.ProtoReflect.Descriptor instead.
 func (*ImageManifest_Layer) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{188, 0}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{191, 0}
 }
 
 func (x *ImageManifest_Layer) GetId() string {
@@ -16823,7 +16965,14 @@ const file_ecs_v1_ecs_proto_rawDesc = "" +
 	"\tdifferent\x18\x04 \x03(\tR\tdifferent\x12\x1c\n" +
 	"\tundecided\x18\x05 \x03(\tR\tundecided\x12\x18\n" +
 	"\askipped\x18\x06 \x03(\tR\askipped\"\x10\n" +
-	"\x0eComparedAnswer\"6\n" +
+	"\x0eComparedAnswer\"\x12\n" +
+	"\x10DownloadsRequest\"I\n" +
+	"\x0fDownloadsAnswer\x126\n" +
+	"\tdownloads\x18\xc0\x02 \x03(\v2\x17.ecs.v1.AwaitedDownloadR\tdownloads\"c\n" +
+	"\x0fAwaitedDownload\x12$\n" +
+	"\x05token\x18\xc0\x02 \x01(\v2\r.ecs.v1.TokenR\x05token\x12\x13\n" +
+	"\x04done\x18\xc1\x02 \x01(\x03R\x04done\x12\x15\n" +
+	"\x05total\x18\xc2\x02 \x01(\x03R\x05total\"6\n" +
 	"\x11ContainersRequest\x12!\n" +
 	"\x04only\x18\x01 \x01(\v2\r.ecs.v1.TokenR\x04only\"L\n" +
 	"\x10ContainersAnswer\x128\n" +
@@ -17011,7 +17160,7 @@ func file_ecs_v1_ecs_proto_rawDescGZIP() []byte {
 	return file_ecs_v1_ecs_proto_rawDescData
 }
 
-var file_ecs_v1_ecs_proto_msgTypes = make([]protoimpl.MessageInfo, 205)
+var file_ecs_v1_ecs_proto_msgTypes = make([]protoimpl.MessageInfo, 208)
 var file_ecs_v1_ecs_proto_goTypes = []any{
 	(*Task)(nil),                // 0: ecs.v1.Task
 	(*Saved)(nil),               // 1: ecs.v1.Saved
@@ -17174,50 +17323,53 @@ var file_ecs_v1_ecs_proto_goTypes = []any{
 	(*HashAnswer)(nil),          // 158: ecs.v1.HashAnswer
 	(*Comparison)(nil),          // 159: ecs.v1.Comparison
 	(*ComparedAnswer)(nil),      // 160: ecs.v1.ComparedAnswer
-	(*ContainersRequest)(nil),   // 161: ecs.v1.ContainersRequest
-	(*ContainersAnswer)(nil),    // 162: ecs.v1.ContainersAnswer
-	(*RunningContainer)(nil),    // 163: ecs.v1.RunningContainer
-	(*DiskUse)(nil),             // 164: ecs.v1.DiskUse
-	(*LogRequest)(nil),          // 165: ecs.v1.LogRequest
-	(*LogAnswer)(nil),           // 166: ecs.v1.LogAnswer
-	(*RenewRequest)(nil),        // 167: ecs.v1.RenewRequest
-	(*RenewAnswer)(nil),         // 168: ecs.v1.RenewAnswer
-	(*WatchRevoked)(nil),        // 169: ecs.v1.WatchRevoked
-	(*RevokedCertificates)(nil), // 170: ecs.v1.RevokedCertificates
-	(*GossipHeld)(nil),          // 171: ecs.v1.GossipHeld
-	(*GossipRing)(nil),          // 172: ecs.v1.GossipRing
-	(*DiscardRequest)(nil),      // 173: ecs.v1.DiscardRequest
-	(*DiscardAnswer)(nil),       // 174: ecs.v1.DiscardAnswer
-	(*Blob)(nil),                // 175: ecs.v1.Blob
-	(*ForgetBlobs)(nil),         // 176: ecs.v1.ForgetBlobs
-	(*ImageName)(nil),           // 177: ecs.v1.ImageName
-	(*ImageTemplate)(nil),       // 178: ecs.v1.ImageTemplate
-	(*Build)(nil),               // 179: ecs.v1.Build
-	(*BuildLine)(nil),           // 180: ecs.v1.BuildLine
-	(*StartBuild)(nil),          // 181: ecs.v1.StartBuild
-	(*ReportBuild)(nil),         // 182: ecs.v1.ReportBuild
-	(*EndBuild)(nil),            // 183: ecs.v1.EndBuild
-	(*RegistryLogin)(nil),       // 184: ecs.v1.RegistryLogin
-	(*BlobRequest)(nil),         // 185: ecs.v1.BlobRequest
-	(*BlobPiece)(nil),           // 186: ecs.v1.BlobPiece
-	(*BlobIDs)(nil),             // 187: ecs.v1.BlobIDs
-	(*ImageManifest)(nil),       // 188: ecs.v1.ImageManifest
-	(*SaveRequest)(nil),         // 189: ecs.v1.SaveRequest
-	(*SavedPiece)(nil),          // 190: ecs.v1.SavedPiece
-	(*SavedBase)(nil),           // 191: ecs.v1.SavedBase
-	(*LayerPiece)(nil),          // 192: ecs.v1.LayerPiece
-	(*NetworkRequest)(nil),      // 193: ecs.v1.NetworkRequest
-	(*NetworkAnswer)(nil),       // 194: ecs.v1.NetworkAnswer
-	nil,                         // 195: ecs.v1.Spec.LabelsEntry
-	nil,                         // 196: ecs.v1.Node.AttributesEntry
-	nil,                         // 197: ecs.v1.BatchItem.CellsEntry
-	nil,                         // 198: ecs.v1.NoteStoredOutput.NamesEntry
-	nil,                         // 199: ecs.v1.ChangeSettings.SetEntry
-	nil,                         // 200: ecs.v1.LocalSettings.ValuesEntry
-	nil,                         // 201: ecs.v1.SnapshotHeader.SettingsEntry
-	nil,                         // 202: ecs.v1.SnapshotHeader.LocalSettingsEntry
-	nil,                         // 203: ecs.v1.TriesAnswer.TriesEntry
-	(*ImageManifest_Layer)(nil), // 204: ecs.v1.ImageManifest.Layer
+	(*DownloadsRequest)(nil),    // 161: ecs.v1.DownloadsRequest
+	(*DownloadsAnswer)(nil),     // 162: ecs.v1.DownloadsAnswer
+	(*AwaitedDownload)(nil),     // 163: ecs.v1.AwaitedDownload
+	(*ContainersRequest)(nil),   // 164: ecs.v1.ContainersRequest
+	(*ContainersAnswer)(nil),    // 165: ecs.v1.ContainersAnswer
+	(*RunningContainer)(nil),    // 166: ecs.v1.RunningContainer
+	(*DiskUse)(nil),             // 167: ecs.v1.DiskUse
+	(*LogRequest)(nil),          // 168: ecs.v1.LogRequest
+	(*LogAnswer)(nil),           // 169: ecs.v1.LogAnswer
+	(*RenewRequest)(nil),        // 170: ecs.v1.RenewRequest
+	(*RenewAnswer)(nil),         // 171: ecs.v1.RenewAnswer
+	(*WatchRevoked)(nil),        // 172: ecs.v1.WatchRevoked
+	(*RevokedCertificates)(nil), // 173: ecs.v1.RevokedCertificates
+	(*GossipHeld)(nil),          // 174: ecs.v1.GossipHeld
+	(*GossipRing)(nil),          // 175: ecs.v1.GossipRing
+	(*DiscardRequest)(nil),      // 176: ecs.v1.DiscardRequest
+	(*DiscardAnswer)(nil),       // 177: ecs.v1.DiscardAnswer
+	(*Blob)(nil),                // 178: ecs.v1.Blob
+	(*ForgetBlobs)(nil),         // 179: ecs.v1.ForgetBlobs
+	(*ImageName)(nil),           // 180: ecs.v1.ImageName
+	(*ImageTemplate)(nil),       // 181: ecs.v1.ImageTemplate
+	(*Build)(nil),               // 182: ecs.v1.Build
+	(*BuildLine)(nil),           // 183: ecs.v1.BuildLine
+	(*StartBuild)(nil),          // 184: ecs.v1.StartBuild
+	(*ReportBuild)(nil),         // 185: ecs.v1.ReportBuild
+	(*EndBuild)(nil),            // 186: ecs.v1.EndBuild
+	(*RegistryLogin)(nil),       // 187: ecs.v1.RegistryLogin
+	(*BlobRequest)(nil),         // 188: ecs.v1.BlobRequest
+	(*BlobPiece)(nil),           // 189: ecs.v1.BlobPiece
+	(*BlobIDs)(nil),             // 190: ecs.v1.BlobIDs
+	(*ImageManifest)(nil),       // 191: ecs.v1.ImageManifest
+	(*SaveRequest)(nil),         // 192: ecs.v1.SaveRequest
+	(*SavedPiece)(nil),          // 193: ecs.v1.SavedPiece
+	(*SavedBase)(nil),           // 194: ecs.v1.SavedBase
+	(*LayerPiece)(nil),          // 195: ecs.v1.LayerPiece
+	(*NetworkRequest)(nil),      // 196: ecs.v1.NetworkRequest
+	(*NetworkAnswer)(nil),       // 197: ecs.v1.NetworkAnswer
+	nil,                         // 198: ecs.v1.Spec.LabelsEntry
+	nil,                         // 199: ecs.v1.Node.AttributesEntry
+	nil,                         // 200: ecs.v1.BatchItem.CellsEntry
+	nil,                         // 201: ecs.v1.NoteStoredOutput.NamesEntry
+	nil,                         // 202: ecs.v1.ChangeSettings.SetEntry
+	nil,                         // 203: ecs.v1.LocalSettings.ValuesEntry
+	nil,                         // 204: ecs.v1.SnapshotHeader.SettingsEntry
+	nil,                         // 205: ecs.v1.SnapshotHeader.LocalSettingsEntry
+	nil,                         // 206: ecs.v1.TriesAnswer.TriesEntry
+	(*ImageManifest_Layer)(nil), // 207: ecs.v1.ImageManifest.Layer
 }
 var file_ecs_v1_ecs_proto_depIdxs = []int32{
 	3,   // 0: ecs.v1.Task.spec:type_name -> ecs.v1.Spec
@@ -17227,7 +17379,7 @@ var file_ecs_v1_ecs_proto_depIdxs = []int32{
 	4,   // 4: ecs.v1.Task.stored_files:type_name -> ecs.v1.StoredFiles
 	1,   // 5: ecs.v1.Task.saved:type_name -> ecs.v1.Saved
 	2,   // 6: ecs.v1.Task.paused:type_name -> ecs.v1.Pause
-	195, // 7: ecs.v1.Spec.labels:type_name -> ecs.v1.Spec.LabelsEntry
+	198, // 7: ecs.v1.Spec.labels:type_name -> ecs.v1.Spec.LabelsEntry
 	7,   // 8: ecs.v1.Spec.files:type_name -> ecs.v1.File
 	6,   // 9: ecs.v1.Spec.ulimits:type_name -> ecs.v1.Ulimit
 	134, // 10: ecs.v1.Spec.tty_size:type_name -> ecs.v1.WindowSize
@@ -17238,7 +17390,7 @@ var file_ecs_v1_ecs_proto_depIdxs = []int32{
 	12,  // 15: ecs.v1.Result.usage:type_name -> ecs.v1.Usage
 	11,  // 16: ecs.v1.Result.refused_hosts:type_name -> ecs.v1.RefusedHost
 	14,  // 17: ecs.v1.Outputs.left_out:type_name -> ecs.v1.LeftOut
-	196, // 18: ecs.v1.Node.attributes:type_name -> ecs.v1.Node.AttributesEntry
+	199, // 18: ecs.v1.Node.attributes:type_name -> ecs.v1.Node.AttributesEntry
 	18,  // 19: ecs.v1.Node.set_aside:type_name -> ecs.v1.SetAside
 	20,  // 20: ecs.v1.Entry.commands:type_name -> ecs.v1.Command
 	22,  // 21: ecs.v1.Command.submit:type_name -> ecs.v1.Submit
@@ -17280,20 +17432,20 @@ var file_ecs_v1_ecs_proto_depIdxs = []int32{
 	68,  // 57: ecs.v1.Command.note_local_settings:type_name -> ecs.v1.NoteLocalSettings
 	45,  // 58: ecs.v1.Command.move_results:type_name -> ecs.v1.MoveResults
 	46,  // 59: ecs.v1.Command.note_item_files:type_name -> ecs.v1.NoteItemFiles
-	175, // 60: ecs.v1.Command.begin_blob:type_name -> ecs.v1.Blob
-	175, // 61: ecs.v1.Command.finish_blob:type_name -> ecs.v1.Blob
-	176, // 62: ecs.v1.Command.forget_blobs:type_name -> ecs.v1.ForgetBlobs
-	177, // 63: ecs.v1.Command.name_image:type_name -> ecs.v1.ImageName
-	177, // 64: ecs.v1.Command.remove_image:type_name -> ecs.v1.ImageName
-	184, // 65: ecs.v1.Command.set_login:type_name -> ecs.v1.RegistryLogin
+	178, // 60: ecs.v1.Command.begin_blob:type_name -> ecs.v1.Blob
+	178, // 61: ecs.v1.Command.finish_blob:type_name -> ecs.v1.Blob
+	179, // 62: ecs.v1.Command.forget_blobs:type_name -> ecs.v1.ForgetBlobs
+	180, // 63: ecs.v1.Command.name_image:type_name -> ecs.v1.ImageName
+	180, // 64: ecs.v1.Command.remove_image:type_name -> ecs.v1.ImageName
+	187, // 65: ecs.v1.Command.set_login:type_name -> ecs.v1.RegistryLogin
 	32,  // 66: ecs.v1.Command.note_saved:type_name -> ecs.v1.NoteSaved
 	33,  // 67: ecs.v1.Command.note_pause_error:type_name -> ecs.v1.NotePauseError
 	34,  // 68: ecs.v1.Command.pause_waiting:type_name -> ecs.v1.PauseWaiting
 	35,  // 69: ecs.v1.Command.resume_sandbox:type_name -> ecs.v1.ResumeSandbox
-	179, // 70: ecs.v1.Command.request_build:type_name -> ecs.v1.Build
-	181, // 71: ecs.v1.Command.start_build:type_name -> ecs.v1.StartBuild
-	182, // 72: ecs.v1.Command.report_build:type_name -> ecs.v1.ReportBuild
-	183, // 73: ecs.v1.Command.end_build:type_name -> ecs.v1.EndBuild
+	182, // 70: ecs.v1.Command.request_build:type_name -> ecs.v1.Build
+	184, // 71: ecs.v1.Command.start_build:type_name -> ecs.v1.StartBuild
+	185, // 72: ecs.v1.Command.report_build:type_name -> ecs.v1.ReportBuild
+	186, // 73: ecs.v1.Command.end_build:type_name -> ecs.v1.EndBuild
 	31,  // 74: ecs.v1.Command.set_hosts:type_name -> ecs.v1.SetHosts
 	0,   // 75: ecs.v1.Submit.task:type_name -> ecs.v1.Task
 	17,  // 76: ecs.v1.Register.node:type_name -> ecs.v1.Node
@@ -17314,18 +17466,18 @@ var file_ecs_v1_ecs_proto_depIdxs = []int32{
 	43,  // 91: ecs.v1.MoveResults.bundle:type_name -> ecs.v1.Bundle
 	43,  // 92: ecs.v1.NoteItemFiles.bundle:type_name -> ecs.v1.Bundle
 	49,  // 93: ecs.v1.BatchItems.items:type_name -> ecs.v1.BatchItem
-	197, // 94: ecs.v1.BatchItem.cells:type_name -> ecs.v1.BatchItem.CellsEntry
+	200, // 94: ecs.v1.BatchItem.cells:type_name -> ecs.v1.BatchItem.CellsEntry
 	42,  // 95: ecs.v1.StoreBatch.begin:type_name -> ecs.v1.Batch
 	47,  // 96: ecs.v1.StoreBatch.pieces:type_name -> ecs.v1.BatchPiece
 	53,  // 97: ecs.v1.StartItems.items:type_name -> ecs.v1.StartedItem
 	57,  // 98: ecs.v1.Resume.waited:type_name -> ecs.v1.Waited
 	60,  // 99: ecs.v1.ForgetNodes.nodes:type_name -> ecs.v1.GoneNode
 	62,  // 100: ecs.v1.MoveOutputs.moves:type_name -> ecs.v1.MovedOutput
-	198, // 101: ecs.v1.NoteStoredOutput.names:type_name -> ecs.v1.NoteStoredOutput.NamesEntry
+	201, // 101: ecs.v1.NoteStoredOutput.names:type_name -> ecs.v1.NoteStoredOutput.NamesEntry
 	4,   // 102: ecs.v1.NoteStoredFiles.files:type_name -> ecs.v1.StoredFiles
-	199, // 103: ecs.v1.ChangeSettings.set:type_name -> ecs.v1.ChangeSettings.SetEntry
+	202, // 103: ecs.v1.ChangeSettings.set:type_name -> ecs.v1.ChangeSettings.SetEntry
 	69,  // 104: ecs.v1.NoteLocalSettings.settings:type_name -> ecs.v1.LocalSettings
-	200, // 105: ecs.v1.LocalSettings.values:type_name -> ecs.v1.LocalSettings.ValuesEntry
+	203, // 105: ecs.v1.LocalSettings.values:type_name -> ecs.v1.LocalSettings.ValuesEntry
 	83,  // 106: ecs.v1.PutKey.key:type_name -> ecs.v1.APIKey
 	83,  // 107: ecs.v1.UpdateKey.key:type_name -> ecs.v1.APIKey
 	86,  // 108: ecs.v1.PutToken.token:type_name -> ecs.v1.JoinToken
@@ -17355,17 +17507,17 @@ var file_ecs_v1_ecs_proto_depIdxs = []int32{
 	70,  // 132: ecs.v1.SnapshotRecord.usage:type_name -> ecs.v1.DailyUsage
 	44,  // 133: ecs.v1.SnapshotRecord.moved_results:type_name -> ecs.v1.MovedResults
 	43,  // 134: ecs.v1.SnapshotRecord.item_files:type_name -> ecs.v1.Bundle
-	175, // 135: ecs.v1.SnapshotRecord.blob:type_name -> ecs.v1.Blob
-	177, // 136: ecs.v1.SnapshotRecord.image_name:type_name -> ecs.v1.ImageName
-	184, // 137: ecs.v1.SnapshotRecord.login:type_name -> ecs.v1.RegistryLogin
-	179, // 138: ecs.v1.SnapshotRecord.build:type_name -> ecs.v1.Build
+	178, // 135: ecs.v1.SnapshotRecord.blob:type_name -> ecs.v1.Blob
+	180, // 136: ecs.v1.SnapshotRecord.image_name:type_name -> ecs.v1.ImageName
+	187, // 137: ecs.v1.SnapshotRecord.login:type_name -> ecs.v1.RegistryLogin
+	182, // 138: ecs.v1.SnapshotRecord.build:type_name -> ecs.v1.Build
 	65,  // 139: ecs.v1.SnapshotHeader.store_notes:type_name -> ecs.v1.NoteStore
-	201, // 140: ecs.v1.SnapshotHeader.settings:type_name -> ecs.v1.SnapshotHeader.SettingsEntry
-	202, // 141: ecs.v1.SnapshotHeader.local_settings:type_name -> ecs.v1.SnapshotHeader.LocalSettingsEntry
+	204, // 140: ecs.v1.SnapshotHeader.settings:type_name -> ecs.v1.SnapshotHeader.SettingsEntry
+	205, // 141: ecs.v1.SnapshotHeader.local_settings:type_name -> ecs.v1.SnapshotHeader.LocalSettingsEntry
 	93,  // 142: ecs.v1.Delivery.id:type_name -> ecs.v1.DeliveryID
 	94,  // 143: ecs.v1.Delivery.batch:type_name -> ecs.v1.ItemEnds
 	93,  // 144: ecs.v1.RemoveDeliveries.ids:type_name -> ecs.v1.DeliveryID
-	203, // 145: ecs.v1.TriesAnswer.tries:type_name -> ecs.v1.TriesAnswer.TriesEntry
+	206, // 145: ecs.v1.TriesAnswer.tries:type_name -> ecs.v1.TriesAnswer.TriesEntry
 	141, // 146: ecs.v1.TriesAnswer.refusal:type_name -> ecs.v1.Refusal
 	101, // 147: ecs.v1.AgentMessage.hello:type_name -> ecs.v1.Hello
 	102, // 148: ecs.v1.AgentMessage.heartbeat:type_name -> ecs.v1.Heartbeat
@@ -17432,31 +17584,33 @@ var file_ecs_v1_ecs_proto_depIdxs = []int32{
 	141, // 209: ecs.v1.LeaveAnswer.refusal:type_name -> ecs.v1.Refusal
 	141, // 210: ecs.v1.UpgradeAnswer.refusal:type_name -> ecs.v1.Refusal
 	141, // 211: ecs.v1.GoAnswer.refusal:type_name -> ecs.v1.Refusal
-	24,  // 212: ecs.v1.ContainersRequest.only:type_name -> ecs.v1.Token
-	163, // 213: ecs.v1.ContainersAnswer.containers:type_name -> ecs.v1.RunningContainer
-	24,  // 214: ecs.v1.RunningContainer.token:type_name -> ecs.v1.Token
-	164, // 215: ecs.v1.RunningContainer.disk:type_name -> ecs.v1.DiskUse
-	141, // 216: ecs.v1.RenewAnswer.refusal:type_name -> ecs.v1.Refusal
-	88,  // 217: ecs.v1.RevokedCertificates.certificates:type_name -> ecs.v1.RevokedCertificate
-	141, // 218: ecs.v1.GossipRing.refusal:type_name -> ecs.v1.Refusal
-	24,  // 219: ecs.v1.DiscardRequest.token:type_name -> ecs.v1.Token
-	178, // 220: ecs.v1.ImageName.template:type_name -> ecs.v1.ImageTemplate
-	178, // 221: ecs.v1.Build.template:type_name -> ecs.v1.ImageTemplate
-	180, // 222: ecs.v1.Build.log:type_name -> ecs.v1.BuildLine
-	180, // 223: ecs.v1.ReportBuild.lines:type_name -> ecs.v1.BuildLine
-	204, // 224: ecs.v1.ImageManifest.layers:type_name -> ecs.v1.ImageManifest.Layer
-	24,  // 225: ecs.v1.SaveRequest.token:type_name -> ecs.v1.Token
-	191, // 226: ecs.v1.SavedPiece.base:type_name -> ecs.v1.SavedBase
-	24,  // 227: ecs.v1.NetworkRequest.token:type_name -> ecs.v1.Token
-	11,  // 228: ecs.v1.NetworkAnswer.refused_hosts:type_name -> ecs.v1.RefusedHost
-	67,  // 229: ecs.v1.SnapshotHeader.SettingsEntry.value:type_name -> ecs.v1.Setting
-	69,  // 230: ecs.v1.SnapshotHeader.LocalSettingsEntry.value:type_name -> ecs.v1.LocalSettings
-	98,  // 231: ecs.v1.TriesAnswer.TriesEntry.value:type_name -> ecs.v1.DeliveryTries
-	232, // [232:232] is the sub-list for method output_type
-	232, // [232:232] is the sub-list for method input_type
-	232, // [232:232] is the sub-list for extension type_name
-	232, // [232:232] is the sub-list for extension extendee
-	0,   // [0:232] is the sub-list for field type_name
+	163, // 212: ecs.v1.DownloadsAnswer.downloads:type_name -> ecs.v1.AwaitedDownload
+	24,  // 213: ecs.v1.AwaitedDownload.token:type_name -> ecs.v1.Token
+	24,  // 214: ecs.v1.ContainersRequest.only:type_name -> ecs.v1.Token
+	166, // 215: ecs.v1.ContainersAnswer.containers:type_name -> ecs.v1.RunningContainer
+	24,  // 216: ecs.v1.RunningContainer.token:type_name -> ecs.v1.Token
+	167, // 217: ecs.v1.RunningContainer.disk:type_name -> ecs.v1.DiskUse
+	141, // 218: ecs.v1.RenewAnswer.refusal:type_name -> ecs.v1.Refusal
+	88,  // 219: ecs.v1.RevokedCertificates.certificates:type_name -> ecs.v1.RevokedCertificate
+	141, // 220: ecs.v1.GossipRing.refusal:type_name -> ecs.v1.Refusal
+	24,  // 221: ecs.v1.DiscardRequest.token:type_name -> ecs.v1.Token
+	181, // 222: ecs.v1.ImageName.template:type_name -> ecs.v1.ImageTemplate
+	181, // 223: ecs.v1.Build.template:type_name -> ecs.v1.ImageTemplate
+	183, // 224: ecs.v1.Build.log:type_name -> ecs.v1.BuildLine
+	183, // 225: ecs.v1.ReportBuild.lines:type_name -> ecs.v1.BuildLine
+	207, // 226: ecs.v1.ImageManifest.layers:type_name -> ecs.v1.ImageManifest.Layer
+	24,  // 227: ecs.v1.SaveRequest.token:type_name -> ecs.v1.Token
+	194, // 228: ecs.v1.SavedPiece.base:type_name -> ecs.v1.SavedBase
+	24,  // 229: ecs.v1.NetworkRequest.token:type_name -> ecs.v1.Token
+	11,  // 230: ecs.v1.NetworkAnswer.refused_hosts:type_name -> ecs.v1.RefusedHost
+	67,  // 231: ecs.v1.SnapshotHeader.SettingsEntry.value:type_name -> ecs.v1.Setting
+	69,  // 232: ecs.v1.SnapshotHeader.LocalSettingsEntry.value:type_name -> ecs.v1.LocalSettings
+	98,  // 233: ecs.v1.TriesAnswer.TriesEntry.value:type_name -> ecs.v1.DeliveryTries
+	234, // [234:234] is the sub-list for method output_type
+	234, // [234:234] is the sub-list for method input_type
+	234, // [234:234] is the sub-list for extension type_name
+	234, // [234:234] is the sub-list for extension extendee
+	0,   // [0:234] is the sub-list for field type_name
 }
 
 func init() { file_ecs_v1_ecs_proto_init() }
@@ -17583,7 +17737,7 @@ func file_ecs_v1_ecs_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_ecs_v1_ecs_proto_rawDesc), len(file_ecs_v1_ecs_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   205,
+			NumMessages:   208,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

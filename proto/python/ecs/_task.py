@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import contextlib
 import dataclasses
+import logging
 import time
 from collections.abc import Generator
 from typing import Any, Literal
@@ -18,6 +19,8 @@ from ._result import STREAMS, Result
 from ._transport import HOLD, Transport, backoff, deadline_in, path
 
 _LOOK_EVERY = 5.0  # seconds; a new attempt waits a minute for its files
+_LOG_EVERY = 10  # events with the progress of an image, which come once a second
+_LOG_FIRST = 3  # a shorter download is not worth a warning
 
 
 @dataclasses.dataclass(frozen=True)
@@ -50,7 +53,7 @@ class Task:
         return {**vars(self), "_files": None}  # they are in a temporary file of this process
 
     def status(self) -> dict[str, Any]:
-        """Return the task as the HTTP API describes it now, with members such as `state`, `paused` and `moves`."""
+        """Return the task as the HTTP API describes it now, with members such as `state` and `image_progress`."""
         return self._transport.call(Request("GET", self._path))
 
     def wait(self, timeout: float | None = None) -> Result:
@@ -102,7 +105,8 @@ class Task:
         self._transport.call(Request("POST", self._path + "/cancel", query))
 
     def _await_start(self) -> dict[str, Any]:
-        """Return the task when it runs, is paused or has finished."""
+        """Return the task when it runs, is paused or has finished. Log the progress of a slow image meanwhile."""
+        reports = 0
         with contextlib.closing(events(self._transport, self.id, attached=False)) as stream:
             for kind, event in stream:
                 if kind == "state" and event.get("paused"):
@@ -111,6 +115,10 @@ class Task:
                     return event
                 if kind == "state":
                     self._supply(event)
+                if kind == "state" and (progress := event.get("image_progress")):
+                    reports += 1
+                    if reports % _LOG_EVERY == _LOG_FIRST:
+                        _log_download(self.id, progress)
         return self.status()
 
     def _supply(self, task: dict[str, Any], deadline: float = NEVER) -> None:
@@ -156,3 +164,9 @@ class Task:
 def _last_attempt(task: dict[str, Any]) -> int:
     """Return the number of the latest attempt, or 0. A sandbox does not list all of its attempts."""
     return max((int(attempt["number"]) for attempt in task.get("attempts") or ()), default=0)
+
+
+def _log_download(id: str, progress: dict[str, int]) -> None:
+    done, total = progress["done_bytes"] / 2**20, progress["total_bytes"] / 2**20
+    text = f"{done:.1f} MiB of {total:.1f} MiB" if total else f"{done:.1f} MiB so far"
+    logging.getLogger("ecs").warning("the sandbox %s waits for its image: %s", id, text)

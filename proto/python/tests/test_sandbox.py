@@ -44,6 +44,16 @@ class Sandboxes(Case):
         self.server = self.node(*answers)
         return self.client(self.server, **options).find_sandbox("t1")
 
+    def test_the_progress_of_a_slow_image_is_logged_now_and_then(self):
+        states = [
+            {"state": "assigned", "image_progress": {"done_bytes": n << 20, "total_bytes": 20 << 20}} for n in range(20)
+        ] + [{"state": "running"}]
+        events = "".join(f"id: 1\nevent: state\ndata: {json.dumps(state)}\n\n" for state in states)
+        with self.assertLogs("ecs") as logs:
+            self.box(answer({"state": "assigned"}), answer(events.encode())).resume()
+        said = "WARNING:ecs:the sandbox t1 waits for its image: {}.0 MiB of 20.0 MiB"
+        self.assertEqual(logs.output, [said.format(2), said.format(12)])
+
     def test_a_repeated_start_has_the_same_name(self):
         box = self.box(CUT, problem(503, "unreachable"), RUNNING, ended(exit_code=3), ended())
         self.assertEqual(box.run("exit 3").exit_code, 3)

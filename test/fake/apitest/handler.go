@@ -33,6 +33,7 @@ type Config struct {
 	Sealer    intake.Sealer
 	Reader    view.Reader
 	Explainer view.Explainer
+	Downloads *view.Downloads
 	Tasks     interface {
 		intake.Committer
 		intake.Changer
@@ -88,7 +89,7 @@ func NewHandler(c Config) *Handler {
 	s, stopping := c.Services, make(chan struct{})
 	fakes := agents{c.Backend, c.Outputs, c.Inputs, c.Tunnels, c.Meter, c.DiscardError}
 	s.Tasks, s.Agents, s.Memory = c.Tasks, fakes, limit.NewBudget(cmp.Or(c.OutputBudget, 64<<20))
-	s.State = &view.View{Reader: c.Reader, Explainer: c.Explainer, Batches: c.Batches, ApplySettings: func() {},
+	s.State = &view.View{Reader: c.Reader, Explainer: c.Explainer, Downloads: c.Downloads, Batches: c.Batches, ApplySettings: func() {},
 		CanGrow: func() bool { return c.CanGrow != nil && c.CanGrow() }, Stopping: stopping, Log: c.Log}
 	s.Admission = &intake.Admission{State: s.State, Tasks: c.Tasks, Batches: c.Batches, Sealer: c.Sealer, Objects: c.Objects,
 		Policy: c.Policy, CaughtUp: c.CaughtUp, NewID: c.NewID, Now: c.Now}

@@ -21,6 +21,7 @@ import (
 	"ecs/control/observe/history"
 	"ecs/control/relay"
 	"ecs/control/state"
+	"ecs/control/view"
 	"ecs/internal/access"
 	"ecs/internal/task"
 	"ecs/internal/version"
@@ -43,7 +44,8 @@ type Scene struct {
 	history *history.History
 	nodes   []*task.Node
 	info    protoapi.Cluster
-	archive []byte // the result files of every task that has any
+	archive []byte         // the result files of every task that has any
+	pulling task.AttemptID // the attempt that waits for its image
 }
 
 var zones = []string{"europe-west4-a", "europe-west4-b", "europe-west4-c"}
@@ -72,7 +74,7 @@ func New(t testing.TB, agents int) *Scene {
 	log := slog.New(slog.DiscardHandler)
 	rest := surroundings{scene: s}
 	server := httptest.NewServer(apitest.NewHandler(apitest.Config{Reader: rest, Explainer: rest, Outputs: rest, Sealer: rest,
-		Batches: s.batches(time.Now()), Auth: auth.NewKeyring(nil, "", rest),
+		Downloads: view.NewDownloads(rest.Downloads), Batches: s.batches(time.Now()), Auth: auth.NewKeyring(nil, "", rest),
 		Services: apitest.Services{Cluster: rest, History: s.history, Log: log, Version: s.info.Version}}))
 	t.Cleanup(server.Close)
 	s.URL = server.URL
@@ -121,12 +123,16 @@ func (s surroundings) Explain(context.Context, task.ID) (string, int, error) {
 	return "0 of 9 nodes can run it: 9 are too small (it needs 1000m CPU and 48 GiB; the largest has 16000m CPU and 32 GiB)", 1, nil
 }
 
-func (s surroundings) Output(_ context.Context, _ *task.Task, name string, offset, limit int64, _ bool, send func(relay.Chunk) error) error {
+func (s surroundings) Downloads(context.Context, *task.Node) (map[task.AttemptID]task.Download, error) {
+	return map[task.AttemptID]task.Download{s.scene.pulling: {Done: 193 << 20, Total: 514 << 20}}, nil
+}
+
+func (s surroundings) Output(_ context.Context, t *task.Task, name string, offset, limit int64, _ bool, send func(relay.Chunk) error) error {
 	data := s.scene.archive
-	if name == "stdout" {
-		data = []byte(progress)
-	} else if name == "stderr" {
+	if name == "stderr" || t.State == task.Assigned {
 		data = nil
+	} else if name == "stdout" {
+		data = []byte(progress)
 	}
 	if data = data[offset:]; limit > 0 {
 		data = data[:min(limit, int64(len(data)))]

@@ -84,6 +84,7 @@ func (s *Scene) Work(tasks int, failing bool) *Scene {
 	if failing {
 		w.breakDown()
 		w.passOn()
+		w.pull()
 	}
 	slices.SortStableFunc(w.events, func(a, b event) int { return a.at.Compare(b.at) })
 	for _, e := range w.events {
@@ -199,6 +200,17 @@ func (w *workload) passOn() {
 	second := place(2, 3)
 	w.add(at, state.Finish{AttemptID: second, StartedAt: at, Disproves: []int32{1}, Result: task.Result{Outcome: task.Exited, HasExit: true}})
 	w.Pages["task-passed-on"] = "tasks/" + string(t.ID)
+}
+
+// pull adds a small task that waits for its image.
+func (w *workload) pull() {
+	at, n := w.now.Add(-10*time.Second), w.nodes[0]
+	t := jobs[0].task(at, 3)
+	t.Spec.Resources.MilliCPU, t.Spec.Resources.Memory = 100, 64<<20
+	w.add(at, state.Submit{Task: t})
+	w.add(at, state.Place{Decisions: []state.Decision{{Task: t.ID, Attempt: 1, Node: n.ID, Epoch: n.Epoch}}})
+	w.pulling = task.AttemptID{Task: t.ID, Attempt: 1, Epoch: n.Epoch}
+	w.Pages["task-pulling"] = "tasks/" + string(t.ID)
 }
 
 func (s *Scene) resultFiles() []byte {

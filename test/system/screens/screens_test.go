@@ -91,6 +91,9 @@ func TestEveryPageInLightDarkAndOnAPhone(t *testing.T) {
 			maps.Copy(pages, s.Pages)
 			for page, path := range pages {
 				b.Open("/ui/" + path)
+				if page == "task-pulling" {
+					b.Holds("#why", "193.0 MiB of 514.0 MiB (37%)")
+				}
 				look(t, b, name+"-"+page)
 			}
 			b.Calm()

@@ -58,7 +58,9 @@ const file_ecs_v1_rpc_rpc_proto_rawDesc = "" +
 	"\x04Find\x12\x12.ecs.v1.LogRequest\x1a\x11.ecs.v1.LogAnswer2I\n" +
 	"\n" +
 	"Containers\x12;\n" +
-	"\x04List\x12\x19.ecs.v1.ContainersRequest\x1a\x18.ecs.v1.ContainersAnswer2B\n" +
+	"\x04List\x12\x19.ecs.v1.ContainersRequest\x1a\x18.ecs.v1.ContainersAnswer2F\n" +
+	"\tDownloads\x129\n" +
+	"\x04List\x12\x18.ecs.v1.DownloadsRequest\x1a\x17.ecs.v1.DownloadsAnswer2B\n" +
 	"\bNetworks\x126\n" +
 	"\x05Await\x12\x16.ecs.v1.NetworkRequest\x1a\x15.ecs.v1.NetworkAnswer2\x82\x01\n" +
 	"\fCertificates\x122\n" +
@@ -99,41 +101,43 @@ var file_ecs_v1_rpc_rpc_proto_goTypes = []any{
 	(*v1.TunnelPiece)(nil),         // 18: ecs.v1.TunnelPiece
 	(*v1.LogRequest)(nil),          // 19: ecs.v1.LogRequest
 	(*v1.ContainersRequest)(nil),   // 20: ecs.v1.ContainersRequest
-	(*v1.NetworkRequest)(nil),      // 21: ecs.v1.NetworkRequest
-	(*v1.RenewRequest)(nil),        // 22: ecs.v1.RenewRequest
-	(*v1.WatchRevoked)(nil),        // 23: ecs.v1.WatchRevoked
-	(*v1.GossipHeld)(nil),          // 24: ecs.v1.GossipHeld
-	(*v1.BlobRequest)(nil),         // 25: ecs.v1.BlobRequest
-	(*v1.BlobIDs)(nil),             // 26: ecs.v1.BlobIDs
-	(*v1.SaveRequest)(nil),         // 27: ecs.v1.SaveRequest
-	(*v1.ControlMessage)(nil),      // 28: ecs.v1.ControlMessage
-	(*v1.TurnAnswer)(nil),          // 29: ecs.v1.TurnAnswer
-	(*v1.MoveAnswer)(nil),          // 30: ecs.v1.MoveAnswer
-	(*v1.ForwardAnswer)(nil),       // 31: ecs.v1.ForwardAnswer
-	(*v1.ReadIndexAnswer)(nil),     // 32: ecs.v1.ReadIndexAnswer
-	(*v1.ExplainAnswer)(nil),       // 33: ecs.v1.ExplainAnswer
-	(*v1.ImagesAnswer)(nil),        // 34: ecs.v1.ImagesAnswer
-	(*v1.TriesAnswer)(nil),         // 35: ecs.v1.TriesAnswer
-	(*v1.JoinAnswer)(nil),          // 36: ecs.v1.JoinAnswer
-	(*v1.LeaveAnswer)(nil),         // 37: ecs.v1.LeaveAnswer
-	(*v1.UpgradeAnswer)(nil),       // 38: ecs.v1.UpgradeAnswer
-	(*v1.GoAnswer)(nil),            // 39: ecs.v1.GoAnswer
-	(*v1.HashAnswer)(nil),          // 40: ecs.v1.HashAnswer
-	(*v1.ComparedAnswer)(nil),      // 41: ecs.v1.ComparedAnswer
-	(*v1.OutputChunk)(nil),         // 42: ecs.v1.OutputChunk
-	(*v1.DiscardAnswer)(nil),       // 43: ecs.v1.DiscardAnswer
-	(*v1.AttachAck)(nil),           // 44: ecs.v1.AttachAck
-	(*v1.FilesStored)(nil),         // 45: ecs.v1.FilesStored
-	(*v1.LogAnswer)(nil),           // 46: ecs.v1.LogAnswer
-	(*v1.ContainersAnswer)(nil),    // 47: ecs.v1.ContainersAnswer
-	(*v1.NetworkAnswer)(nil),       // 48: ecs.v1.NetworkAnswer
-	(*v1.RenewAnswer)(nil),         // 49: ecs.v1.RenewAnswer
-	(*v1.RevokedCertificates)(nil), // 50: ecs.v1.RevokedCertificates
-	(*v1.GossipRing)(nil),          // 51: ecs.v1.GossipRing
-	(*v1.ImageManifest)(nil),       // 52: ecs.v1.ImageManifest
-	(*v1.BlobPiece)(nil),           // 53: ecs.v1.BlobPiece
-	(*v1.SavedPiece)(nil),          // 54: ecs.v1.SavedPiece
-	(*v1.LayerPiece)(nil),          // 55: ecs.v1.LayerPiece
+	(*v1.DownloadsRequest)(nil),    // 21: ecs.v1.DownloadsRequest
+	(*v1.NetworkRequest)(nil),      // 22: ecs.v1.NetworkRequest
+	(*v1.RenewRequest)(nil),        // 23: ecs.v1.RenewRequest
+	(*v1.WatchRevoked)(nil),        // 24: ecs.v1.WatchRevoked
+	(*v1.GossipHeld)(nil),          // 25: ecs.v1.GossipHeld
+	(*v1.BlobRequest)(nil),         // 26: ecs.v1.BlobRequest
+	(*v1.BlobIDs)(nil),             // 27: ecs.v1.BlobIDs
+	(*v1.SaveRequest)(nil),         // 28: ecs.v1.SaveRequest
+	(*v1.ControlMessage)(nil),      // 29: ecs.v1.ControlMessage
+	(*v1.TurnAnswer)(nil),          // 30: ecs.v1.TurnAnswer
+	(*v1.MoveAnswer)(nil),          // 31: ecs.v1.MoveAnswer
+	(*v1.ForwardAnswer)(nil),       // 32: ecs.v1.ForwardAnswer
+	(*v1.ReadIndexAnswer)(nil),     // 33: ecs.v1.ReadIndexAnswer
+	(*v1.ExplainAnswer)(nil),       // 34: ecs.v1.ExplainAnswer
+	(*v1.ImagesAnswer)(nil),        // 35: ecs.v1.ImagesAnswer
+	(*v1.TriesAnswer)(nil),         // 36: ecs.v1.TriesAnswer
+	(*v1.JoinAnswer)(nil),          // 37: ecs.v1.JoinAnswer
+	(*v1.LeaveAnswer)(nil),         // 38: ecs.v1.LeaveAnswer
+	(*v1.UpgradeAnswer)(nil),       // 39: ecs.v1.UpgradeAnswer
+	(*v1.GoAnswer)(nil),            // 40: ecs.v1.GoAnswer
+	(*v1.HashAnswer)(nil),          // 41: ecs.v1.HashAnswer
+	(*v1.ComparedAnswer)(nil),      // 42: ecs.v1.ComparedAnswer
+	(*v1.OutputChunk)(nil),         // 43: ecs.v1.OutputChunk
+	(*v1.DiscardAnswer)(nil),       // 44: ecs.v1.DiscardAnswer
+	(*v1.AttachAck)(nil),           // 45: ecs.v1.AttachAck
+	(*v1.FilesStored)(nil),         // 46: ecs.v1.FilesStored
+	(*v1.LogAnswer)(nil),           // 47: ecs.v1.LogAnswer
+	(*v1.ContainersAnswer)(nil),    // 48: ecs.v1.ContainersAnswer
+	(*v1.DownloadsAnswer)(nil),     // 49: ecs.v1.DownloadsAnswer
+	(*v1.NetworkAnswer)(nil),       // 50: ecs.v1.NetworkAnswer
+	(*v1.RenewAnswer)(nil),         // 51: ecs.v1.RenewAnswer
+	(*v1.RevokedCertificates)(nil), // 52: ecs.v1.RevokedCertificates
+	(*v1.GossipRing)(nil),          // 53: ecs.v1.GossipRing
+	(*v1.ImageManifest)(nil),       // 54: ecs.v1.ImageManifest
+	(*v1.BlobPiece)(nil),           // 55: ecs.v1.BlobPiece
+	(*v1.SavedPiece)(nil),          // 56: ecs.v1.SavedPiece
+	(*v1.LayerPiece)(nil),          // 57: ecs.v1.LayerPiece
 }
 var file_ecs_v1_rpc_rpc_proto_depIdxs = []int32{
 	0,  // 0: ecs.v1.rpc.Sessions.Session:input_type -> ecs.v1.AgentMessage
@@ -157,51 +161,53 @@ var file_ecs_v1_rpc_rpc_proto_depIdxs = []int32{
 	18, // 18: ecs.v1.rpc.Attach.Tunnel:input_type -> ecs.v1.TunnelPiece
 	19, // 19: ecs.v1.rpc.Logs.Find:input_type -> ecs.v1.LogRequest
 	20, // 20: ecs.v1.rpc.Containers.List:input_type -> ecs.v1.ContainersRequest
-	21, // 21: ecs.v1.rpc.Networks.Await:input_type -> ecs.v1.NetworkRequest
-	22, // 22: ecs.v1.rpc.Certificates.Renew:input_type -> ecs.v1.RenewRequest
-	23, // 23: ecs.v1.rpc.Certificates.Revoked:input_type -> ecs.v1.WatchRevoked
-	24, // 24: ecs.v1.rpc.GossipKeys.Ring:input_type -> ecs.v1.GossipHeld
-	25, // 25: ecs.v1.rpc.Blobs.Manifest:input_type -> ecs.v1.BlobRequest
-	25, // 26: ecs.v1.rpc.Blobs.Read:input_type -> ecs.v1.BlobRequest
-	26, // 27: ecs.v1.rpc.Blobs.Existing:input_type -> ecs.v1.BlobIDs
-	27, // 28: ecs.v1.rpc.Saves.Changes:input_type -> ecs.v1.SaveRequest
-	27, // 29: ecs.v1.rpc.Saves.Suspend:input_type -> ecs.v1.SaveRequest
-	27, // 30: ecs.v1.rpc.Saves.Base:input_type -> ecs.v1.SaveRequest
-	27, // 31: ecs.v1.rpc.Saves.Layer:input_type -> ecs.v1.SaveRequest
-	28, // 32: ecs.v1.rpc.Sessions.Session:output_type -> ecs.v1.ControlMessage
-	29, // 33: ecs.v1.rpc.Sessions.AwaitTurn:output_type -> ecs.v1.TurnAnswer
-	30, // 34: ecs.v1.rpc.Moves.Move:output_type -> ecs.v1.MoveAnswer
-	31, // 35: ecs.v1.rpc.Peers.Forward:output_type -> ecs.v1.ForwardAnswer
-	32, // 36: ecs.v1.rpc.Peers.ReadIndex:output_type -> ecs.v1.ReadIndexAnswer
-	33, // 37: ecs.v1.rpc.Peers.Explain:output_type -> ecs.v1.ExplainAnswer
-	34, // 38: ecs.v1.rpc.Peers.Images:output_type -> ecs.v1.ImagesAnswer
-	35, // 39: ecs.v1.rpc.Peers.Tries:output_type -> ecs.v1.TriesAnswer
-	36, // 40: ecs.v1.rpc.Peers.Join:output_type -> ecs.v1.JoinAnswer
-	37, // 41: ecs.v1.rpc.Peers.Leave:output_type -> ecs.v1.LeaveAnswer
-	38, // 42: ecs.v1.rpc.Peers.Upgrade:output_type -> ecs.v1.UpgradeAnswer
-	39, // 43: ecs.v1.rpc.Peers.Go:output_type -> ecs.v1.GoAnswer
-	40, // 44: ecs.v1.rpc.Peers.Hash:output_type -> ecs.v1.HashAnswer
-	41, // 45: ecs.v1.rpc.Peers.Compared:output_type -> ecs.v1.ComparedAnswer
-	42, // 46: ecs.v1.rpc.Output.Read:output_type -> ecs.v1.OutputChunk
-	43, // 47: ecs.v1.rpc.Output.Discard:output_type -> ecs.v1.DiscardAnswer
-	44, // 48: ecs.v1.rpc.Attach.Attach:output_type -> ecs.v1.AttachAck
-	45, // 49: ecs.v1.rpc.Attach.SendFiles:output_type -> ecs.v1.FilesStored
-	18, // 50: ecs.v1.rpc.Attach.Tunnel:output_type -> ecs.v1.TunnelPiece
-	46, // 51: ecs.v1.rpc.Logs.Find:output_type -> ecs.v1.LogAnswer
-	47, // 52: ecs.v1.rpc.Containers.List:output_type -> ecs.v1.ContainersAnswer
-	48, // 53: ecs.v1.rpc.Networks.Await:output_type -> ecs.v1.NetworkAnswer
-	49, // 54: ecs.v1.rpc.Certificates.Renew:output_type -> ecs.v1.RenewAnswer
-	50, // 55: ecs.v1.rpc.Certificates.Revoked:output_type -> ecs.v1.RevokedCertificates
-	51, // 56: ecs.v1.rpc.GossipKeys.Ring:output_type -> ecs.v1.GossipRing
-	52, // 57: ecs.v1.rpc.Blobs.Manifest:output_type -> ecs.v1.ImageManifest
-	53, // 58: ecs.v1.rpc.Blobs.Read:output_type -> ecs.v1.BlobPiece
-	26, // 59: ecs.v1.rpc.Blobs.Existing:output_type -> ecs.v1.BlobIDs
-	54, // 60: ecs.v1.rpc.Saves.Changes:output_type -> ecs.v1.SavedPiece
-	54, // 61: ecs.v1.rpc.Saves.Suspend:output_type -> ecs.v1.SavedPiece
-	53, // 62: ecs.v1.rpc.Saves.Base:output_type -> ecs.v1.BlobPiece
-	55, // 63: ecs.v1.rpc.Saves.Layer:output_type -> ecs.v1.LayerPiece
-	32, // [32:64] is the sub-list for method output_type
-	0,  // [0:32] is the sub-list for method input_type
+	21, // 21: ecs.v1.rpc.Downloads.List:input_type -> ecs.v1.DownloadsRequest
+	22, // 22: ecs.v1.rpc.Networks.Await:input_type -> ecs.v1.NetworkRequest
+	23, // 23: ecs.v1.rpc.Certificates.Renew:input_type -> ecs.v1.RenewRequest
+	24, // 24: ecs.v1.rpc.Certificates.Revoked:input_type -> ecs.v1.WatchRevoked
+	25, // 25: ecs.v1.rpc.GossipKeys.Ring:input_type -> ecs.v1.GossipHeld
+	26, // 26: ecs.v1.rpc.Blobs.Manifest:input_type -> ecs.v1.BlobRequest
+	26, // 27: ecs.v1.rpc.Blobs.Read:input_type -> ecs.v1.BlobRequest
+	27, // 28: ecs.v1.rpc.Blobs.Existing:input_type -> ecs.v1.BlobIDs
+	28, // 29: ecs.v1.rpc.Saves.Changes:input_type -> ecs.v1.SaveRequest
+	28, // 30: ecs.v1.rpc.Saves.Suspend:input_type -> ecs.v1.SaveRequest
+	28, // 31: ecs.v1.rpc.Saves.Base:input_type -> ecs.v1.SaveRequest
+	28, // 32: ecs.v1.rpc.Saves.Layer:input_type -> ecs.v1.SaveRequest
+	29, // 33: ecs.v1.rpc.Sessions.Session:output_type -> ecs.v1.ControlMessage
+	30, // 34: ecs.v1.rpc.Sessions.AwaitTurn:output_type -> ecs.v1.TurnAnswer
+	31, // 35: ecs.v1.rpc.Moves.Move:output_type -> ecs.v1.MoveAnswer
+	32, // 36: ecs.v1.rpc.Peers.Forward:output_type -> ecs.v1.ForwardAnswer
+	33, // 37: ecs.v1.rpc.Peers.ReadIndex:output_type -> ecs.v1.ReadIndexAnswer
+	34, // 38: ecs.v1.rpc.Peers.Explain:output_type -> ecs.v1.ExplainAnswer
+	35, // 39: ecs.v1.rpc.Peers.Images:output_type -> ecs.v1.ImagesAnswer
+	36, // 40: ecs.v1.rpc.Peers.Tries:output_type -> ecs.v1.TriesAnswer
+	37, // 41: ecs.v1.rpc.Peers.Join:output_type -> ecs.v1.JoinAnswer
+	38, // 42: ecs.v1.rpc.Peers.Leave:output_type -> ecs.v1.LeaveAnswer
+	39, // 43: ecs.v1.rpc.Peers.Upgrade:output_type -> ecs.v1.UpgradeAnswer
+	40, // 44: ecs.v1.rpc.Peers.Go:output_type -> ecs.v1.GoAnswer
+	41, // 45: ecs.v1.rpc.Peers.Hash:output_type -> ecs.v1.HashAnswer
+	42, // 46: ecs.v1.rpc.Peers.Compared:output_type -> ecs.v1.ComparedAnswer
+	43, // 47: ecs.v1.rpc.Output.Read:output_type -> ecs.v1.OutputChunk
+	44, // 48: ecs.v1.rpc.Output.Discard:output_type -> ecs.v1.DiscardAnswer
+	45, // 49: ecs.v1.rpc.Attach.Attach:output_type -> ecs.v1.AttachAck
+	46, // 50: ecs.v1.rpc.Attach.SendFiles:output_type -> ecs.v1.FilesStored
+	18, // 51: ecs.v1.rpc.Attach.Tunnel:output_type -> ecs.v1.TunnelPiece
+	47, // 52: ecs.v1.rpc.Logs.Find:output_type -> ecs.v1.LogAnswer
+	48, // 53: ecs.v1.rpc.Containers.List:output_type -> ecs.v1.ContainersAnswer
+	49, // 54: ecs.v1.rpc.Downloads.List:output_type -> ecs.v1.DownloadsAnswer
+	50, // 55: ecs.v1.rpc.Networks.Await:output_type -> ecs.v1.NetworkAnswer
+	51, // 56: ecs.v1.rpc.Certificates.Renew:output_type -> ecs.v1.RenewAnswer
+	52, // 57: ecs.v1.rpc.Certificates.Revoked:output_type -> ecs.v1.RevokedCertificates
+	53, // 58: ecs.v1.rpc.GossipKeys.Ring:output_type -> ecs.v1.GossipRing
+	54, // 59: ecs.v1.rpc.Blobs.Manifest:output_type -> ecs.v1.ImageManifest
+	55, // 60: ecs.v1.rpc.Blobs.Read:output_type -> ecs.v1.BlobPiece
+	27, // 61: ecs.v1.rpc.Blobs.Existing:output_type -> ecs.v1.BlobIDs
+	56, // 62: ecs.v1.rpc.Saves.Changes:output_type -> ecs.v1.SavedPiece
+	56, // 63: ecs.v1.rpc.Saves.Suspend:output_type -> ecs.v1.SavedPiece
+	55, // 64: ecs.v1.rpc.Saves.Base:output_type -> ecs.v1.BlobPiece
+	57, // 65: ecs.v1.rpc.Saves.Layer:output_type -> ecs.v1.LayerPiece
+	33, // [33:66] is the sub-list for method output_type
+	0,  // [0:33] is the sub-list for method input_type
 	0,  // [0:0] is the sub-list for extension type_name
 	0,  // [0:0] is the sub-list for extension extendee
 	0,  // [0:0] is the sub-list for field type_name
@@ -220,7 +226,7 @@ func file_ecs_v1_rpc_rpc_proto_init() {
 			NumEnums:      0,
 			NumMessages:   0,
 			NumExtensions: 0,
-			NumServices:   12,
+			NumServices:   13,
 		},
 		GoTypes:           file_ecs_v1_rpc_rpc_proto_goTypes,
 		DependencyIndexes: file_ecs_v1_rpc_rpc_proto_depIdxs,

@@ -1311,6 +1311,114 @@ var Containers_ServiceDesc = grpc.ServiceDesc{
 }
 
 const (
+	Downloads_List_FullMethodName = "/ecs.v1.rpc.Downloads/List"
+)
+
+// DownloadsClient is the client API for Downloads service.
+//
+// For semantics around ctx use and closing/ending streaming RPCs, please refer to https://pkg.go.dev/google.golang.org/grpc/?tab=doc#ClientConn.NewStream.
+//
+// Downloads is served by every agent, on the port of Output. Only control nodes may call it. Agents of earlier releases
+// answer with Unimplemented.
+type DownloadsClient interface {
+	List(ctx context.Context, in *v1.DownloadsRequest, opts ...grpc.CallOption) (*v1.DownloadsAnswer, error)
+}
+
+type downloadsClient struct {
+	cc grpc.ClientConnInterface
+}
+
+func NewDownloadsClient(cc grpc.ClientConnInterface) DownloadsClient {
+	return &downloadsClient{cc}
+}
+
+func (c *downloadsClient) List(ctx context.Context, in *v1.DownloadsRequest, opts ...grpc.CallOption) (*v1.DownloadsAnswer, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(v1.DownloadsAnswer)
+	err := c.cc.Invoke(ctx, Downloads_List_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
+// DownloadsServer is the server API for Downloads service.
+// All implementations must embed UnimplementedDownloadsServer
+// for forward compatibility.
+//
+// Downloads is served by every agent, on the port of Output. Only control nodes may call it. Agents of earlier releases
+// answer with Unimplemented.
+type DownloadsServer interface {
+	List(context.Context, *v1.DownloadsRequest) (*v1.DownloadsAnswer, error)
+	mustEmbedUnimplementedDownloadsServer()
+}
+
+// UnimplementedDownloadsServer must be embedded to have
+// forward compatible implementations.
+//
+// NOTE: this should be embedded by value instead of pointer to avoid a nil
+// pointer dereference when methods are called.
+type UnimplementedDownloadsServer struct{}
+
+func (UnimplementedDownloadsServer) List(context.Context, *v1.DownloadsRequest) (*v1.DownloadsAnswer, error) {
+	return nil, status.Error(codes.Unimplemented, "method List not implemented")
+}
+func (UnimplementedDownloadsServer) mustEmbedUnimplementedDownloadsServer() {}
+func (UnimplementedDownloadsServer) testEmbeddedByValue()                   {}
+
+// UnsafeDownloadsServer may be embedded to opt out of forward compatibility for this service.
+// Use of this interface is not recommended, as added methods to DownloadsServer will
+// result in compilation errors.
+type UnsafeDownloadsServer interface {
+	mustEmbedUnimplementedDownloadsServer()
+}
+
+func RegisterDownloadsServer(s grpc.ServiceRegistrar, srv DownloadsServer) {
+	// If the following call panics, it indicates UnimplementedDownloadsServer was
+	// embedded by pointer and is nil.  This will cause panics if an
+	// unimplemented method is ever invoked, so we test this at initialization
+	// time to prevent it from happening at runtime later due to I/O.
+	if t, ok := srv.(interface{ testEmbeddedByValue() }); ok {
+		t.testEmbeddedByValue()
+	}
+	s.RegisterService(&Downloads_ServiceDesc, srv)
+}
+
+func _Downloads_List_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(v1.DownloadsRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(DownloadsServer).List(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: Downloads_List_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(DownloadsServer).List(ctx, req.(*v1.DownloadsRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
+// Downloads_ServiceDesc is the grpc.ServiceDesc for Downloads service.
+// It's only intended for direct use with grpc.RegisterService,
+// and not to be introspected or modified (even as a copy)
+var Downloads_ServiceDesc = grpc.ServiceDesc{
+	ServiceName: "ecs.v1.rpc.Downloads",
+	HandlerType: (*DownloadsServer)(nil),
+	Methods: []grpc.MethodDesc{
+		{
+			MethodName: "List",
+			Handler:    _Downloads_List_Handler,
+		},
+	},
+	Streams:  []grpc.StreamDesc{},
+	Metadata: "ecs/v1/rpc/rpc.proto",
+}
+
+const (
 	Networks_Await_FullMethodName = "/ecs.v1.rpc.Networks/Await"
 )
 
