@@ -138,8 +138,12 @@ func (s *session) attach(whole context.Context, id string, how attachment) error
 	})
 	_, err := typing.Run(ctx, func(e attach.Event) error {
 		outage.Over()
+		if e.State != nil || e.Data != nil {
+			s.watchImage(ctx, id, e.State != nil && e.State.State == api.StateAssigned)
+		}
 		return s.show(id, e)
 	})
+	s.watchImage(ctx, id, false)
 	stop()
 	parts.Wait()
 	s.Raw.Store(false)
@@ -163,6 +167,18 @@ func (s *session) attach(whole context.Context, id string, how attachment) error
 		}
 	}
 	return s.finish(whole, id, err)
+}
+
+// watchImage begins or ends showing the progress of the task's image. It has to end before the program's output is shown,
+// because the status line would break up a prompt.
+func (s *session) watchImage(ctx context.Context, id string, starting bool) {
+	if s.endWatch != nil {
+		s.endWatch()
+		s.endWatch = nil
+	}
+	if starting {
+		s.endWatch = s.client.WatchStart(ctx, id)
+	}
 }
 
 // takeTerminal sends the terminal's size to the program, now and after each change. With raw it

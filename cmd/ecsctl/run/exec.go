@@ -102,7 +102,7 @@ func (o *execOptions) run(ctx context.Context, e *cli.Env, args []string) error 
 	if err := o.complete(e, args); err != nil {
 		return err
 	}
-	client, err := e.Target.Client(api.WithWaitNotice(e.Console.SayWaiting))
+	client, err := e.Target.Client(api.WithWaitNotice(e.Console.SayWaiting), api.WithImageProgress(e.Console.ShowImage))
 	if err != nil {
 		return err
 	}

@@ -133,6 +133,7 @@ func (s *session) withFiles(ctx context.Context, id string, files *pack.Files, f
 
 // sendAndLeave sends files to a task that continues without this command.
 func (s *session) sendAndLeave(ctx context.Context, id string, files *fileFlags) error {
+	defer s.client.WatchStart(ctx, id)()
 	if err := s.sendOnce(ctx, id, files.later); err != nil {
 		return err
 	}

@@ -82,7 +82,7 @@ could not run it, or the program succeeded but its output or files did not all a
 			if err != nil {
 				return cli.Exit(cli.ExitService, err)
 			}
-			client, err := e.Target.Client()
+			client, err := e.Target.Client(api.WithImageProgress(e.Console.ShowImage))
 			if err != nil {
 				return cli.Exit(cli.ExitService, err)
 			}

@@ -33,6 +33,7 @@ type session struct {
 	state    atomic.Value // string; the last known state
 	waits    string       // the last printed reason why the task waits
 	saidLost bool         // a lost connection has been reported
+	endWatch func()       // see watchImage
 }
 
 func newSession(console *cli.Console, client *api.Client) *session {
@@ -74,7 +75,9 @@ func (s *session) follow(ctx context.Context, id string) error {
 	err := s.output.Events(outlastOutages(ctx, attached, s.Say), func(t *api.Task) {
 		s.state.Store(t.State)
 		s.attempted(t.LastAttempt())
+		s.ShowImage(id, t.ImageProgress)
 	})
+	s.ShowImage(id, nil)
 	stop()
 	waiting.Wait() // so that nothing is printed after the end
 	return s.finish(ctx, id, err)

@@ -11,9 +11,12 @@ import (
 	"ecs/proto/api"
 )
 
-// sandboxNote says in a few words what the owner of a sandbox should know. It is empty for most tasks.
-func sandboxNote(t api.Task, now time.Time) string {
+// taskNote says in a few words what the owner of a task should know. It is empty for most tasks.
+func taskNote(t api.Task, now time.Time) string {
 	var notes []string
+	if p := t.ImageProgress; p != nil {
+		notes = append(notes, "image: "+p.String())
+	}
 	if p := t.Paused; p != nil {
 		switch p.Cause {
 		case api.PauseLost:

@@ -95,6 +95,9 @@ func showTask(w io.Writer, t *api.Task, now time.Time) error {
 		s.Line("Queue position", strconv.Itoa(t.QueuePosition))
 	}
 	s.Line("Image", t.Spec.Image)
+	if p := t.ImageProgress; p != nil {
+		s.Line("Getting the image", p.String())
+	}
 	s.Line("Image digest", t.ImageDigest)
 	s.Line("Command", words(t.Spec.Command))
 	s.Line("Node", t.Node)

@@ -143,10 +143,12 @@ func Wait(e *cli.Env) *cobra.Command {
 		for _, id := range ids {
 			lease := sayIfPaused(ctx, e.Console, client, id)
 			outage := cli.Outage{Work: "the task", Lasts: lease, Say: e.Say}
+			endWatch := client.WatchStart(ctx, id)
 			t, err := client.Wait(ctx, id)
 			for err != nil && outage.Outlast(ctx, err) {
 				t, err = client.Wait(ctx, id)
 			}
+			endWatch()
 			if err != nil {
 				return fmt.Errorf("wait for task %s: %w", id, cli.WithListHint(err, cli.ListsTasks))
 			}

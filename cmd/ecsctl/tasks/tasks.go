@@ -50,7 +50,7 @@ func taskTable(tasks []api.Task, now time.Time) *cli.Table {
 	if named {
 		t.Header = slices.Insert(t.Header, 1, "NAME")
 	}
-	noted := slices.ContainsFunc(tasks, func(k api.Task) bool { return sandboxNote(k, now) != "" })
+	noted := slices.ContainsFunc(tasks, func(k api.Task) bool { return taskNote(k, now) != "" })
 	if noted {
 		t.Header = append(t.Header, "NOTE")
 	}
@@ -65,7 +65,7 @@ func taskTable(tasks []api.Task, now time.Time) *cli.Table {
 			row = slices.Insert(row, 1, k.Spec.Labels[api.NameLabel])
 		}
 		if noted {
-			row = append(row, sandboxNote(k, now))
+			row = append(row, taskNote(k, now))
 		}
 		t.Add(row...)
 	}

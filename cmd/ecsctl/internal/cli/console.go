@@ -17,7 +17,8 @@ type Console struct {
 	// Raw is set while the terminal is in raw mode, in which a line needs a carriage return.
 	Raw atomic.Bool
 
-	status *statusLine // nil unless stderr is a terminal
+	status    *statusLine // nil unless stderr is a terminal
+	downloads downloads
 }
 
 // Say prints a message for people to stderr.

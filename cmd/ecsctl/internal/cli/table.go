@@ -11,20 +11,11 @@ import (
 	"time"
 
 	"ecs/internal/text"
+	"ecs/proto/api"
 )
 
 // BytesText formats a number of bytes for people.
-func BytesText(n int64) string {
-	units := []string{"bytes", "KiB", "MiB", "GiB", "TiB"}
-	f, unit := float64(n), 0
-	for f >= 1024 && unit < len(units)-1 {
-		f, unit = f/1024, unit+1
-	}
-	if unit == 0 {
-		return fmt.Sprintf("%d bytes", n)
-	}
-	return fmt.Sprintf("%.1f %s", f, units[unit])
-}
+func BytesText(n int64) string { return api.Size(n).Rounded() }
 
 // Sheet prints names and values, one pair per line. It skips empty values.
 type Sheet struct{ w *tabwriter.Writer }

@@ -37,7 +37,8 @@ func (p *Printer) Logs(ctx context.Context, id, only string, lines int, follow b
 			return err
 		}
 		lines = AllLines // the earlier lines are skipped already
-		err := p.Events(p.client.Events(ctx, id, ""), func(*api.Task) {})
+		err := p.Events(p.client.Events(ctx, id, ""), func(t *api.Task) { p.image(id, t.ImageProgress) })
+		p.image(id, nil)
 		if cli.IsWriteError(err) {
 			return err
 		}

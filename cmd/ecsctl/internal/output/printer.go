@@ -25,6 +25,7 @@ type Printer struct {
 	to      map[string]io.Writer // by stream; other streams are left out
 	say     func(format string, args ...any)
 	show    progress.Display
+	image   func(task string, p *api.ImageProgress)
 	timeout time.Duration // how long to wait for an agent that can't be reached; 0: the client's default
 
 	attempt    int              // the attempt whose output is printed
@@ -39,7 +40,7 @@ var streams = []string{api.Stdout, api.Stderr}
 
 // NewPrinter returns a printer for the output of one task.
 func NewPrinter(console *cli.Console, client *api.Client) *Printer {
-	p := &Printer{client: client, say: console.Say, show: console.Status, shown: make(map[string]int64),
+	p := &Printer{client: client, say: console.Say, show: console.Status, image: console.ShowImage, shown: make(map[string]int64),
 		to: map[string]io.Writer{api.Stdout: console.Stdout, api.Stderr: console.Stderr}}
 	if console.ShowsStatus() && cli.MayReachTerminal(console.Stdout) {
 		p.show = progress.Hidden // the output itself shows the progress
