@@ -17,19 +17,21 @@ import (
 	"ecs/cmd/ecsctl/internal/cli"
 	"ecs/cmd/ecsctl/internal/dockerlogin"
 	"ecs/cmd/ecsctl/internal/terminal"
+	"ecs/internal/lazy"
 	"ecs/proto/api"
 )
 
 // maxPassword only keeps a wrong file out of the memory. The cluster has its own limit.
 const maxPassword = 1 << 20
 
-// shortLived are the user names that go with the temporary tokens of Google's and Amazon's registries.
-var shortLived = []string{"oauth2accesstoken", "_dcgcloud_token", "_dcgcr_token", "AWS"}
+// shortLived matches the user names that go with the temporary tokens of Google's and Amazon's registries.
+// Google's credential helper puts its version into the name.
+var shortLived = lazy.Regexp(`^(oauth2accesstoken|_dcgcloud_token|_dcgcr(_.*)?_token|AWS)$`)
 
 // loginOptions are the argument and the flags of images login.
 type loginOptions struct {
-	registry, user        string
-	fromStdin, fromDocker bool
+	registry, user                 string
+	fromStdin, fromDocker, noCheck bool
 }
 
 func imagesLogin(e *cli.Env) *cobra.Command {
@@ -39,14 +41,15 @@ func imagesLogin(e *cli.Env) *cobra.Command {
 and warm containers of your team, or of your key if it has no team, then use it unless they
 bring their own. Nobody can read it back. Prefer a token that can only pull.
 
-Without flags, the command asks for the user name and the password. The login is not tried
-until a task needs it, so a wrong one makes that task end as image_denied.`,
+Without flags, the command asks for the user name and the password. It stores the login, tries
+it from this machine, and warns if the registry refuses it or cannot be reached.`,
 		Example: `  ecsctl images login ghcr.io
   echo "$TOKEN" | ecsctl images login ghcr.io -u robot --password-stdin
   ecsctl images login docker.io --from-docker`}
 	c.Flags().StringVarP(&o.user, "username", "u", "", "the `USER` of the registry")
 	c.Flags().BoolVar(&o.fromStdin, "password-stdin", false, "read the password or token from stdin")
 	c.Flags().BoolVar(&o.fromDocker, "from-docker", false, "take the login that docker login has stored on this machine")
+	c.Flags().BoolVar(&o.noCheck, "no-check", false, "do not try the login, for a registry that only the nodes can reach")
 	c.Flags().StringP("password", "p", "", "")
 	c.Flags().Lookup("password").Hidden = true
 	c.PreRunE = func(c *cobra.Command, _ []string) error {
@@ -71,8 +74,13 @@ until a task needs it, so a wrong one makes that task end as image_denied.`,
 		if err != nil {
 			return nil, fmt.Errorf("store the login for %s: %w", o.registry, explained(err))
 		}
-		if slices.Contains(shortLived, auth.Username) {
+		if shortLived().MatchString(auth.Username) {
 			e.Say("warning: a token of this kind expires within hours, and the cluster cannot renew it")
+		}
+		if !o.noCheck {
+			if warning := checkLogin(ctx, o.registry, *auth); warning != "" {
+				e.Say("warning: %s", warning)
+			}
 		}
 		return login, nil
 	}, func(login *api.Login) error {

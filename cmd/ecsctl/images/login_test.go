@@ -1,11 +1,14 @@
 package images
 
 import (
+	"net/http"
+	"net/http/httptest"
 	"os"
 	"testing"
 
 	"ecs/cmd/ecsctl/internal/cli"
 	"ecs/proto/api"
+	"ecs/test/fake/registry"
 )
 
 func TestALoginArrivesAsItWasMeant(t *testing.T) {
@@ -20,19 +23,63 @@ func TestALoginArrivesAsItWasMeant(t *testing.T) {
 		{"registry-1.docker.io" + piped, " {\n} \n", "docker.io", " {\n} "},
 		{"https://index.docker.io/v1/ --from-docker", "", "docker.io", "saved"},
 	} {
-		c.expect(t, "images login "+l.args, l.stdin, 0, "", "DOCKER_CONFIG="+dir)
+		c.expect(t, "images login --no-check "+l.args, l.stdin, 0, "", "DOCKER_CONFIG="+dir)
 		if got := c.logins[l.registry]; got != (api.RegistryAuth{Username: "me", Password: l.password}) {
 			t.Errorf("%s: got %q and %q", l.args, got.Username, got.Password)
 		}
 	}
-	c.expect(t, "images login ghcr.io"+piped, "\n", 1, "empty")
-	c.expect(t, "images login ghcr.io"+piped, "p\xe4ss\n", 1, "UTF-8")
-	c.expect(t, "images login ghcr.io"+piped, "p\x00w\x00\n\x00", 1, "UTF-8")
-	c.expect(t, "images login ghcr.io --from-docker", "", 1, "docker login ghcr.io", "DOCKER_CONFIG="+dir)
+	c.expect(t, "images login --no-check ghcr.io"+piped, "\n", 1, "empty")
+	c.expect(t, "images login --no-check ghcr.io"+piped, "p\xe4ss\n", 1, "UTF-8")
+	c.expect(t, "images login --no-check ghcr.io"+piped, "p\x00w\x00\n\x00", 1, "UTF-8")
+	c.expect(t, "images login --no-check ghcr.io --from-docker", "", 1, "docker login ghcr.io", "DOCKER_CONFIG="+dir)
 	for args, says := range map[string]string{
 		"ghcr.io": "no terminal", "ghcr.io --password-stdin": "--username", "ghcr.io -u me -p s3cret": "--password-stdin",
 		"me:s3cret@ghcr.io": "not valid", "acme/app": "not valid", "ecs.internal": "need no login",
 	} {
-		c.expect(t, "images login "+args, "", cli.ExitUsage, says)
+		c.expect(t, "images login --no-check "+args, "", cli.ExitUsage, says)
+	}
+}
+
+func TestAShortLivedTokenGetsAWarning(t *testing.T) {
+	for _, user := range []string{"_dcgcr_2_1_32_token", "_dcgcr_token", "AWS"} {
+		newCluster(t).expect(t, "images login --no-check localhost --password-stdin -u "+user, "s3cret", 0, "expires within hours")
+	}
+}
+
+func TestALoginIsTriedAndStoredAnyway(t *testing.T) {
+	hub := registry.New()
+	hub.RequireTokens(http.StatusUnauthorized)
+	hub.AddUser("me", "s3cret")
+	basic := http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		if _, password, _ := r.BasicAuth(); password != "s3cret" {
+			w.Header().Set("WWW-Authenticate", `Basic realm="test"`)
+			http.Error(w, password, http.StatusUnauthorized)
+		}
+	})
+	for _, handler := range []http.Handler{hub, basic} {
+		c, server := newCluster(t), httptest.NewServer(handler)
+		host := server.Listener.Addr().String()
+		if warning := checkLogin(t.Context(), host, api.RegistryAuth{Username: "me", Password: "s3cret"}); warning != "" {
+			t.Errorf("got %q for the right password", warning)
+		}
+		login := "images login -u me --password-stdin " + host
+		if c.expect(t, login, "s3cret2", 0, "warning: "+host+" refuses"); c.logins[host].Password != "s3cret2" {
+			t.Error("the login was not stored")
+		}
+		server.Close()
+		c.expect(t, login, "s3cret", 0, "could not be tried")
+	}
+}
+
+func TestALoginNeedsTLSBeyondLoopback(t *testing.T) {
+	offline := onlyTLS{http.NewFileTransport(http.Dir(t.TempDir()))}
+	for address, want := range map[string]bool{"http://registry.invalid": false, "https://registry.invalid": true, "http://[::1]:5000": true} {
+		answer, err := offline.RoundTrip(httptest.NewRequest(http.MethodHead, address, nil))
+		if err == nil {
+			answer.Body.Close()
+		}
+		if (err == nil) != want {
+			t.Errorf("%s: got %v", address, err)
+		}
 	}
 }
