@@ -39,6 +39,10 @@ func TestLeadersPrewarmRequests(t *testing.T) {
 		wantWarm(20*time.Second, 3)
 		prewarm(1)
 		wantWarm(10*time.Second, 1)
+		c.settings(func() {
+			c.prewarms = append(c.prewarms, &ecsv1.Wish{Spec: c.prewarms[0].GetSpec(), Count: 2, Owner: "ben"})
+		})
+		wantWarm(10*time.Second, 3)
 		c.settings(func() { c.prewarms = nil })
 		wantWarm(10*time.Second, 0)
 	}, warmed)

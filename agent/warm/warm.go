@@ -223,7 +223,7 @@ func (p *Pool) Prewarm(prewarms []PrewarmRequest) {
 		if s == nil {
 			s = p.addShapeLocked(shape)
 		}
-		s.requested, s.ref = w.Count, asked.Image
+		s.requested, s.ref = s.requested+w.Count, asked.Image // several owners may request one shape
 		if hint := asked.Hash(); s.hint != hint {
 			s.hint = hint
 			p.mu.version++

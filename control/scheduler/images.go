@@ -72,11 +72,16 @@ func (s *Scheduler) ImagesAsLeader(node task.NodeID) (*ecsv1.ImagesAnswer, error
 			count(image).Nodes++
 		}
 	}
+	counted := map[uint64]bool{} // several owners may request the same containers
 	for w := range sn.Prewarms() {
 		_ = sn.Images().Resolve(w.Owner, &w.Spec) // no node has a stored image that was removed
 		c, shape := count(w.Spec.Image), w.Spec.Shape().Hash()
+		if counted[shape] {
+			continue
+		}
+		counted[shape] = true
 		if pinned := w.Spec.PinnedImage(); pinned != w.Spec.Image {
-			c.Nodes = counts[pinned].GetNodes()
+			c.Nodes = max(c.Nodes, counts[pinned].GetNodes())
 			delete(counts, pinned)
 		}
 		for id, warm := range hints.Warm {
@@ -87,7 +92,7 @@ func (s *Scheduler) ImagesAsLeader(node task.NodeID) (*ecsv1.ImagesAnswer, error
 	}
 	found := &ecsv1.ImagesAnswer{}
 	for _, image := range slices.Sorted(maps.Keys(counts)) {
-		if _, requested := sn.Prewarm(image); !requested && len(found.Images) >= maxImages {
+		if len(found.Images) >= maxImages && sn.PrewarmsOf(image) == nil {
 			found.More = true
 			continue
 		}

@@ -11,7 +11,7 @@ import (
 
 // Limits on prewarm requests: every agent receives its share with every heartbeat.
 const (
-	MaxPrewarms     = 64   // images
+	MaxPrewarms     = 64   // requests
 	MaxPrewarmCount = 4096 // containers of one image
 )
 
@@ -22,12 +22,15 @@ func (cmd Prewarm) apply(c *change) Outcome {
 	case cmd.Count < 0 || cmd.Count > MaxPrewarmCount:
 		return refuse(task.CodeBadRequest, fmt.Sprintf("%d containers of an image: want 0 to %d", cmd.Count, MaxPrewarmCount))
 	}
-	at, found := slices.BinarySearchFunc(c.prewarms, cmd.Spec.Image, byImage)
+	at, found := slices.BinarySearchFunc(c.prewarms, cmd, byImageAndOwner)
+	if c.logVersion < LogVersionOwnPrewarms {
+		at, found = slices.BinarySearchFunc(c.prewarms, cmd, byImage)
+	}
 	switch {
 	case cmd.Count == 0 && !found:
 		return Outcome{}
 	case !found && len(c.prewarms) >= MaxPrewarms:
-		return refuse(task.CodeTooLarge, fmt.Sprintf("there are prewarm requests for %d images already, which is the limit; cancel one first", MaxPrewarms))
+		return refuse(task.CodeTooLarge, fmt.Sprintf("there are %d prewarm requests already, which is the limit; cancel one first", MaxPrewarms))
 	}
 	prewarms := slices.Clone(c.prewarms) // snapshots share the old slice
 	switch {
@@ -42,16 +45,19 @@ func (cmd Prewarm) apply(c *change) Outcome {
 	return Outcome{}
 }
 
-func byImage(w Prewarm, image string) int { return cmp.Compare(w.Spec.Image, image) }
+func byImage(a, b Prewarm) int { return cmp.Compare(a.Spec.Image, b.Spec.Image) }
 
-// Prewarms iterates over the prewarm requests, by image.
+func byImageAndOwner(a, b Prewarm) int { return cmp.Or(byImage(a, b), cmp.Compare(a.Owner, b.Owner)) }
+
+// Prewarms iterates over the prewarm requests, by image and owner.
 func (sn *Snapshot) Prewarms() iter.Seq[Prewarm] { return slices.Values(sn.prewarms) }
 
-// Prewarm returns the prewarm request for an image.
-func (sn *Snapshot) Prewarm(image string) (Prewarm, bool) {
-	at, found := slices.BinarySearchFunc(sn.prewarms, image, byImage)
-	if !found {
-		return Prewarm{}, false
+// PrewarmsOf returns the prewarm requests of all owners for the name of an image.
+func (sn *Snapshot) PrewarmsOf(image string) (found []Prewarm) {
+	for i := range sn.prewarms {
+		if sn.prewarms[i].Spec.Image == image {
+			found = append(found, sn.prewarms[i])
+		}
 	}
-	return sn.prewarms[at], true
+	return found
 }

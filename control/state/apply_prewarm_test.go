@@ -7,8 +7,11 @@ import (
 	"slices"
 	"testing"
 
+	"google.golang.org/protobuf/proto"
+
 	"ecs/control/state"
 	"ecs/internal/task"
+	ecsv1 "ecs/proto/ecs/v1"
 )
 
 func prewarm(image string, count int) state.Prewarm {
@@ -45,8 +48,8 @@ func TestPrewarmRequestsReplaceEachOther(t *testing.T) {
 			t.Errorf("an earlier snapshot has changed: got %v, want %v", now, kept)
 		}
 	}
-	if got, ok := w.sn().Prewarm("b"); !ok || got.Count != 3 || got.Owner != "ann" {
-		t.Errorf("got %+v, %v; want 3 of b", got, ok)
+	if got := w.sn().PrewarmsOf("b"); len(got) != 1 || got[0].Count != 3 || got[0].Owner != "ann" {
+		t.Errorf("got %+v, want 3 of b", got)
 	}
 	var text bytes.Buffer
 	if err := w.sn().Write(&text); err != nil {
@@ -84,5 +87,28 @@ func TestPrewarmRequestsAreLimited(t *testing.T) {
 	w.do(prewarm("i000", 0))
 	if got := code(w.do(prewarm("one-more", 1))); got != "" {
 		t.Errorf("after one was removed: got %q", got)
+	}
+}
+
+func TestOwnersShareANameOnlyInTheNewerLogVersion(t *testing.T) {
+	for logVersion, want := range map[uint32]int{state.LogVersionOwnPrewarms - 1: 1, state.LogVersionOwnPrewarms: 2} {
+		w := newWorld(t)
+		w.must(state.UseLogVersion{LogVersion: logVersion})
+		for _, owner := range []string{"ben", "ann"} {
+			m := state.ToWire(state.Prewarm{Spec: task.Spec{Image: "a"}, Count: 1, Owner: owner}, w.now)
+			m.Rules = logVersion
+			text, _ := proto.Marshal(&ecsv1.Entry{Commands: []*ecsv1.Command{m}})
+			w.index++
+			if _, err := w.store.Apply(w.index, text); err != nil {
+				t.Fatal(err)
+			}
+		}
+		restored := state.NewStore(state.Limits{})
+		if err := restored.Restore(bytes.NewReader(written(t, w.sn()))); err != nil {
+			t.Fatal(err)
+		}
+		if got := restored.Snapshot().PrewarmsOf("a"); len(got) != want || got[0].Owner != "ann" {
+			t.Errorf("log version %d: got %+v, want %d requests", logVersion, got, want)
+		}
 	}
 }

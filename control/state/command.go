@@ -137,7 +137,7 @@ type Forget struct {
 }
 
 // Prewarm is a prewarm request: it asks for Count warm containers over the whole cluster,
-// and replaces the earlier request for the same image. Count 0 removes it. Spec is that
+// and replaces its owner's request for the same image. Count 0 removes it. Spec is that
 // of a task that sets nothing but the image.
 type Prewarm struct {
 	Spec  task.Spec

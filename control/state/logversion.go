@@ -72,6 +72,9 @@ const LogVersionImages = 8
 // LogVersionHosts is the first log version with lists of hosts, for tasks and as a ceiling.
 const LogVersionHosts = 8
 
+// LogVersionOwnPrewarms is the first log version in which several owners can have prewarm requests for one name.
+const LogVersionOwnPrewarms = 9
+
 // LogVersionPassOn is the first log version with Finish.PassOn, and with nodes that are set aside.
 const LogVersionPassOn = 9
 

@@ -257,7 +257,7 @@ func (c *change) readPrewarm(m *ecsv1.SnapshotRecord) error {
 		return fmt.Errorf("unexpected record %T", m.GetKind())
 	case w.Spec.Image == "" || w.Count == 0 || w.Count > MaxPrewarmCount:
 		return fmt.Errorf("%d containers of image %q", w.Count, w.Spec.Image)
-	case last >= 0 && w.Spec.Image <= c.prewarms[last].Spec.Image:
+	case last >= 0 && byImageAndOwner(w, c.prewarms[last]) <= 0:
 		return fmt.Errorf("image %q follows %q", w.Spec.Image, c.prewarms[last].Spec.Image)
 	}
 	c.prewarms = append(c.prewarms, w)

@@ -154,7 +154,13 @@ func (c *Client) Images(ctx context.Context, node string) (*ImageList, error) {
 
 // Warm requests warm containers of an image; see WarmRequest.
 func (c *Client) Warm(ctx context.Context, image string, count int) (*WarmAnswer, error) {
-	return fetch[WarmAnswer](ctx, c, call{method: http.MethodPost, path: "/v2/images/warm", from: WarmRequest{Image: image, Count: count}})
+	return c.WarmFor(ctx, "", image, count)
+}
+
+// WarmFor is like Warm, but names the owner of the request; "" is the caller. Another owner requires the role admin and a count of 0.
+func (c *Client) WarmFor(ctx context.Context, owner, image string, count int) (*WarmAnswer, error) {
+	return fetch[WarmAnswer](ctx, c, call{method: http.MethodPost, path: "/v2/images/warm", query: ListOptions{Owner: owner}.query(),
+		from: WarmRequest{Image: image, Count: count}})
 }
 
 // Leave has a node, named by id or by name, leave the cluster in an orderly way. With

@@ -4,7 +4,7 @@ package api
 type Image struct {
 	Image  string `json:"image"`
 	Nodes  int    `json:"nodes"`          // connected nodes that have it
-	Warm   int    `json:"warm,omitempty"` // requested warm containers in the whole cluster
+	Warm   int    `json:"warm,omitempty"` // the warm containers that all owners have requested
 	Parked int    `json:"parked"`         // of those, how many are ready
 }
 
@@ -20,7 +20,7 @@ type ImageList struct {
 
 // WarmRequest requests warm containers: Count in the whole cluster, for tasks that set
 // the image and leave every other fixed property of a container at its default. It
-// replaces the earlier request for the image; 0 removes it.
+// replaces its owner's earlier request for the image; 0 removes it.
 type WarmRequest struct {
 	Image string `json:"image"`
 	Count int    `json:"count"`

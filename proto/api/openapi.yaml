@@ -1941,13 +1941,16 @@ paths:
         Warm containers are started before tasks need them. The request is for
         `count` containers in the whole cluster, for tasks that set the image and leave
         every other fixed property of a container (resources, network, capabilities) at its
-        default. It replaces the earlier prewarm request for the image; 0 removes it. Nodes
+        default. It replaces its owner's earlier request for the image; 0 removes it. The requests
+        of several owners add up. Nodes
         pull the image if it is missing, with the caller's stored login. The containers are distributed
         evenly among the nodes that accept tasks, and each node stays within its own
-        `--warm-count` and `--warm-memory`. At most 64 images can have a request. A request
+        `--warm-count` and `--warm-memory`. A cluster has at most 64 requests. A request
         that can't be fulfilled at the moment is stored all the same, because nodes and
         images change; `notes` say what prevents it.
-      parameters: [{$ref: '#/components/parameters/cid'}]
+      parameters:
+        - {$ref: '#/components/parameters/cid'}
+        - {name: owner, in: query, description: 'A key without a team, or `team:NAME`. Another owner than the caller''s requires the role `admin` and a `count` of 0.', schema: {type: string}}
       requestBody:
         required: true
         content:

@@ -36,7 +36,7 @@ type Resource struct {
 func (h *Resource) Routes() []route.Route {
 	return []route.Route{
 		{Method: "GET", Path: "/v2/images", Role: access.Operate, Handle: h.list, Query: "node"},
-		{Method: "POST", Path: "/v2/images/warm", Role: access.Operate, Handle: h.warm, Body: route.UpTo(api.MaxBodyWarm)},
+		{Method: "POST", Path: "/v2/images/warm", Role: access.Operate, Handle: h.warm, Query: "owner", Body: route.UpTo(api.MaxBodyWarm)},
 	}
 }
 
@@ -55,8 +55,8 @@ func (h *Resource) list(w http.ResponseWriter, r *route.Request) error {
 		return err
 	}
 	for i, image := range list.Images {
-		if requested, ok := h.State.Snapshot().Prewarm(image.Image); ok {
-			list.Images[i].Warm = requested.Count
+		for _, requested := range h.State.Snapshot().PrewarmsOf(image.Image) {
+			list.Images[i].Warm += requested.Count
 		}
 	}
 	if node == "" {
@@ -71,17 +71,17 @@ func (h *Resource) warm(w http.ResponseWriter, r *route.Request) error {
 	if err != nil {
 		return err
 	}
-	prewarm.Owner = r.Caller.Owner
-	if prewarm.Count > 0 { // a count of 0 ends prewarming, which is allowed even if the image is now forbidden
-		if err := h.State.Sync(r.Context()); err != nil { // the ceilings may have been lowered a moment ago
-			return err
-		}
-		if err := intake.PermitImage(h.Policy().Registries, h.State.Snapshot().CeilingsOf(prewarm.Owner), prewarm.Owner, prewarm.Spec.Image); err != nil {
-			return err
-		}
-		if err := checkStoredPrewarm(h.State.Snapshot(), prewarm); err != nil {
-			return err
-		}
+	if prewarm.Owner, err = ownerIn(r); err != nil {
+		return err
+	}
+	if prewarm.Count > 0 && prewarm.Owner != r.Caller.Owner {
+		return route.Refusal(api.CodeBadRequest, "another owner's request can only be removed, with a count of 0")
+	}
+	if err := h.State.Sync(r.Context()); err != nil { // the ceilings or the requests may have changed a moment ago
+		return err
+	}
+	if err := h.permitPrewarm(h.State.Snapshot(), prewarm); err != nil {
+		return err
 	}
 	if err := h.Images.Prewarm(r.Context(), prewarm); err != nil {
 		return err
@@ -89,21 +89,34 @@ func (h *Resource) warm(w http.ResponseWriter, r *route.Request) error {
 	answer := api.WarmAnswer{Image: prewarm.Spec.Image, Count: prewarm.Count}
 	if prewarm.Count > 0 {
 		answer.Notes = h.notesFor(r.Context(), answer)
+	} else {
+		answer.Notes = remainingRequests(h.State.Snapshot(), answer.Image)
 	}
 	return route.WriteJSON(w, http.StatusOK, answer)
 }
 
-// checkStoredPrewarm refuses a request for a stored image that its owner does not have. It also refuses to replace another
-// owner's request for the same name, which is for another image. Only operators make these requests, and they see all names.
-func checkStoredPrewarm(sn *state.Snapshot, w state.Prewarm) error {
-	if err := sn.Images().Resolve(w.Owner, &w.Spec); err != nil || w.Spec.Stored.Digest == "" {
+// permitPrewarm refuses a request for an image that its owner may not use or does not have.
+func (h *Resource) permitPrewarm(sn *state.Snapshot, w state.Prewarm) error {
+	// An older log version has one request for each name, and another owner's stored image of that name is another image.
+	if others := sn.PrewarmsOf(w.Spec.Image); sn.LogVersion() < state.LogVersionOwnPrewarms &&
+		task.IsStoredImage(w.Spec.Image) && len(others) > 0 && others[0].Owner != w.Owner {
+		return state.ErrLogVersionPending(fmt.Sprintf("%s has requested warm containers of its own %s, and a second request for that name", others[0].Owner, w.Spec.Image))
+	}
+	if w.Count == 0 { // a request can be removed even if its image is now forbidden
+		return nil
+	}
+	if err := intake.PermitImage(h.Policy().Registries, sn.CeilingsOf(w.Owner), w.Owner, w.Spec.Image); err != nil {
 		return err
 	}
-	if other, ok := sn.Prewarm(w.Spec.Image); ok && other.Owner != w.Owner {
-		return route.Refusal(api.CodeBadRequest, fmt.Sprintf("%s has requested warm containers of its own %s: store yours under another name, or end that request with a count of 0",
-			other.Owner, w.Spec.Image))
+	return sn.Images().Resolve(w.Owner, &w.Spec)
+}
+
+// remainingRequests explains why a name still has warm containers. Only operators get these notes, and they see all names.
+func remainingRequests(sn *state.Snapshot, image string) (notes []string) {
+	for _, w := range sn.PrewarmsOf(image) {
+		notes = append(notes, fmt.Sprintf("%s still requests %d of %s; an admin can remove that with `ecsctl images warm %[3]s --count 0 --owner %[1]s`", w.Owner, w.Count, image))
 	}
-	return nil
+	return notes
 }
 
 // maxNamed is how many images one note names.

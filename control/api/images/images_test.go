@@ -19,9 +19,9 @@ func TestImagesAndPrewarmRequests(t *testing.T) {
 	if got := warm(`{"image":"busybox:1","count":3}`); got.Status != http.StatusOK {
 		t.Fatalf("got %d %s, want 200", got.Status, got.Body)
 	}
-	requested, ok := w.Snapshot().Prewarm("busybox:1")
+	requested := w.Snapshot().PrewarmsOf("busybox:1")[0]
 	plain := task.Spec{Image: "busybox:1"}.WithDefaults(task.V2, true)
-	if !ok || requested.Count != 3 || requested.Owner != apitest.Olga || requested.Spec.Shape() != plain.Shape() {
+	if requested.Count != 3 || requested.Owner != apitest.Olga || requested.Spec.Shape() != plain.Shape() {
 		t.Errorf("got %+v, want 3 containers with default settings for %s", requested, apitest.Olga)
 	}
 	list := apitest.DecodeAs[api.ImageList](t, w.Do(http.MethodGet, "/v2/images", ""))
@@ -36,7 +36,7 @@ func TestImagesAndPrewarmRequests(t *testing.T) {
 	if got := warm(`{"image":"busybox:1","count":0}`); got.Status != http.StatusOK {
 		t.Errorf("cancel the request: got %d %s", got.Status, got.Body)
 	}
-	if _, ok := w.Snapshot().Prewarm("busybox:1"); ok {
+	if w.Snapshot().PrewarmsOf("busybox:1") != nil {
 		t.Error("the prewarm request still exists")
 	}
 }

@@ -242,7 +242,7 @@ func TestACommitBeginsAgainIfALayerVanishes(t *testing.T) {
 	}
 }
 
-func TestAWarmRequestDoesNotReplaceThatForAnotherOwnersImage(t *testing.T) {
+func TestWarmRequestsBelongToTheirOwners(t *testing.T) {
 	w, _ := storeWorld(t)
 	warm := func(as []string) apitest.Answer {
 		w.Do("PUT", "/v2/images/layers/"+base.Digest, string(base.Gzip), as...)
@@ -250,7 +250,24 @@ func TestAWarmRequestDoesNotReplaceThatForAnotherOwnersImage(t *testing.T) {
 		return w.Do("POST", "/v2/images/warm", `{"image":"ecs.internal/app","count":1}`, as...)
 	}
 	warm(olga)
-	w.ProblemSays(warm(root), http.StatusBadRequest, api.CodeBadRequest, "olga has requested")
+	warm(root)
+	requested := func(want int) {
+		t.Helper()
+		all := apitest.DecodeAs[api.ImageList](t, w.Do("GET", "/v2/images", "", root...)).Images
+		if got := all[len(all)-1].Warm; got != want {
+			t.Errorf("got %d requested containers, want %d", got, want)
+		}
+	}
+	requested(2)
+	const none = `{"image":"ecs.internal/app","count":0}`
+	w.ProblemSays(w.Do("POST", "/v2/images/warm?owner=root", none, olga...), http.StatusForbidden, api.CodeForbidden, "admin")
+	w.ProblemSays(w.Do("POST", "/v2/images/warm?owner=olga", `{"image":"busybox:1","count":1}`, root...), http.StatusBadRequest, api.CodeBadRequest, "only be removed")
+	if notes := apitest.DecodeAs[api.WarmAnswer](t, w.Do("POST", "/v2/images/warm", none, root...)).Notes; len(notes) != 1 || !strings.Contains(notes[0], "--owner olga") {
+		t.Errorf("got %q, want a note on the other request", notes)
+	}
+	requested(1)
+	w.Do("POST", "/v2/images/warm?owner=olga", none, root...)
+	requested(0)
 }
 
 func TestACommitWhoseNameIsRefusedLeavesNoLayers(t *testing.T) {

@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"net/http"
-	"strings"
 
 	"ecs/proto/api"
 )
@@ -97,22 +96,13 @@ func (s *nodeChecks) images(ctx context.Context) error {
 	return err
 }
 
-// warm repeats the current prewarm request for the image, so that it changes nothing.
+// warm removes a prewarm request that nobody has made, so that it changes nothing.
 func (s *nodeChecks) warm(ctx context.Context) error {
-	var held api.ImageList
-	if _, err := s.want(ctx, http.StatusOK, &held, http.MethodGet, "/v2/images", ""); err != nil {
-		return err
-	}
-	count := 0
-	for _, i := range held.Images {
-		if i.Image == s.Image || strings.HasSuffix(i.Image, "/"+s.Image) {
-			count = i.Warm
-		}
-	}
+	const image = "ecs-verify/never-requested:1"
 	var got api.WarmAnswer
-	_, err := s.want(ctx, http.StatusOK, &got, http.MethodPost, "/v2/images/warm", fmt.Sprintf(`{"image":%q,"count":%d}`, s.Image, count))
-	if err == nil && (got.Image == "" || got.Count != count) {
-		return fmt.Errorf("got a prewarm request for %d of %q, want %d of %s", got.Count, got.Image, count, s.Image)
+	_, err := s.want(ctx, http.StatusOK, &got, http.MethodPost, "/v2/images/warm", fmt.Sprintf(`{"image":%q,"count":0}`, image))
+	if err == nil && (got.Image == "" || got.Count != 0) {
+		return fmt.Errorf("got a prewarm request for %d of %q, want 0 of %s", got.Count, got.Image, image)
 	}
 	return err
 }

@@ -4873,7 +4873,7 @@ func (x *Forget) GetEarly() bool {
 
 // Wish is a prewarm request: `count` warm containers in the whole cluster for tasks like
 // `spec`, of which only the fields that define a container's shape are used. It replaces
-// the earlier request for the image; 0 removes it. In an agent's session it is that
+// its owner's request for the image; 0 removes it. In an agent's session it is that
 // agent's share.
 type Wish struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
