@@ -147,7 +147,7 @@ func TestEachLibraryHasOneImporter(t *testing.T) {
 		"github.com/hashicorp/memberlist":     {"ecs/internal/gossip", "ecs/internal/gossip/gossiptest"},
 		// egress makes the engine's network for tasks, and direct hands the client to docker and egress.
 		// devcluster removes what a cluster created; test/images creates images.
-		"github.com/docker/docker/client": {"ecs/agent/runtime/docker", "ecs/agent/runtime/egress", "ecs/agent/runtime/direct",
+		"github.com/docker/docker/client": {"ecs/cmd/ecsctl/images/loopback", "ecs/agent/runtime/docker", "ecs/agent/runtime/egress", "ecs/agent/runtime/direct",
 			"ecs/cmd/ecs-agent", "ecs/ops/devcluster", "ecs/ops/check/doctor", "ecs/test/"},
 	}
 	for path, p := range list(t) {

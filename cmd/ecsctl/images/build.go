@@ -9,7 +9,6 @@ import (
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 
-	"ecs/cmd/ecsctl/images/archive"
 	"ecs/cmd/ecsctl/images/docker"
 	"ecs/cmd/ecsctl/images/push"
 	"ecs/cmd/ecsctl/internal/cli"
@@ -96,8 +95,8 @@ func (o *buildOptions) complete(c *cobra.Command, args []string) (err error) {
 }
 
 func (o *buildOptions) run(ctx context.Context, e *cli.Env, client *api.Client) (stored *api.StoredImage, err error) {
-	r := reader{Env: e, use: func(image *archive.Image) (err error) {
-		stored, err = o.store(ctx, e, client, image)
+	r := reader{Env: e, use: func(image push.Source) (err error) {
+		stored, err = push.Image(ctx, e.Console, client, image, o.names[0], o.names[1:]...)
 		return err
 	}}
 	var args []string
@@ -120,20 +119,6 @@ func (o *buildOptions) run(ctx context.Context, e *cli.Env, client *api.Client) 
 		output = file
 	}
 	err = program.Build(ctx, slices.Concat(args, o.forDocker, []string{"--", o.directory}), e.Stdin, output,
-		func(image docker.Image) error { return r.save(ctx, program, image) })
+		func(image docker.Image) error { return r.fromEngine(ctx, program, image) })
 	return stored, err
-}
-
-func (o *buildOptions) store(ctx context.Context, e *cli.Env, client *api.Client, image *archive.Image) (*api.StoredImage, error) {
-	stored, err := push.Image(ctx, e.Console, client, image, o.names[0])
-	if err != nil {
-		return nil, err
-	}
-	for _, name := range o.names[1:] {
-		if _, err := client.StoreImage(ctx, name, image.Config); err != nil {
-			return nil, fmt.Errorf("the image is stored, but not as %s: %w", name, err)
-		}
-		e.Say("it also runs as %s", name)
-	}
-	return stored, nil
 }

@@ -25,8 +25,10 @@ type faultyCluster struct {
 	plain   bool         // the key may not list the nodes' images
 	breaks  int          // how many uploads lose their connection
 	prunes  int          // how often a layer vanishes before an image is stored
+	shared  string       // a name that another push takes at once, so that the layers of its image go
 	layers  []string
 	uploads int
+	config  v1.ConfigFile // of the last stored image
 	logins  map[string]api.RegistryAuth
 }
 
@@ -80,6 +82,12 @@ func (c *faultyCluster) answer(r *http.Request) any {
 		if c.prunes--; c.prunes >= 0 {
 			c.layers = c.layers[1:]
 			return &api.Problem{Status: http.StatusConflict, Code: api.CodeLayersMissing, Detail: "a layer is missing"}
+		}
+		if len(c.layers) == 0 {
+			return &api.Problem{Status: http.StatusConflict, Code: api.CodeLayersMissing, Detail: "all layers are missing"}
+		}
+		if json.NewDecoder(r.Body).Decode(&c.config); r.FormValue("name") == c.shared {
+			c.layers = nil
 		}
 		return api.StoredImage{Name: r.FormValue("name")}
 	case "GET stored":

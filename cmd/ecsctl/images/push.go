@@ -7,7 +7,6 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"ecs/cmd/ecsctl/images/archive"
 	"ecs/cmd/ecsctl/images/push"
 	"ecs/cmd/ecsctl/internal/cli"
 	"ecs/proto/api"
@@ -28,8 +27,9 @@ An archive is the output of docker save or an OCI archive, and may be compressed
 zstd, bzip2 or xz. It needs no Docker. With --input, IMAGE chooses one of several images in
 the archive, or names its only one.
 
-Unless it is in an uncompressed file, the image is first copied to a temporary file in
-TMPDIR or /var/tmp.`,
+A Docker Engine on this machine hands over just the missing layers. Docker Desktop, Podman,
+and remote or rootless engines save the whole image if any layer is missing. Unless it is in
+an uncompressed file, what is read goes to a temporary file in TMPDIR or /var/tmp.`,
 		Example: `  ecsctl images push crawler:3
   ecsctl images push ghcr.io/acme/crawler:3 --tag crawler
   ecsctl images push crawler.tar.gz
@@ -76,7 +76,7 @@ func (o *pushOptions) run(ctx context.Context, e *cli.Env, client *api.Client) (
 	if err != nil {
 		return nil, err
 	}
-	r := reader{Env: e, platforms: platforms, use: func(image *archive.Image) (err error) {
+	r := reader{Env: e, platforms: platforms, use: func(image push.Source) (err error) {
 		if o.name == "" {
 			if o.name, err = nameFromArchive(image.Names); err != nil {
 				return err

@@ -113,6 +113,13 @@ func TestBuildPassesFlagsOnAndPushesItsOwnImage(t *testing.T) {
 	}
 }
 
+func TestABuildGetsAllNamesAlthoughAnotherTakesTheFirst(t *testing.T) {
+	fakeDocker(t, `image*) echo mine linux/amd64;; save*) cat `+clitest.FileWith(t, savedImage(t, "amd64")))
+	c := newCluster(t)
+	c.shared = "ecs.internal/app:latest"
+	c.expect(t, "build -t app -t app:a .", "", 0, "it also runs as ecs.internal/app:a")
+}
+
 func TestANameIsNotTakenForTheBeginningOfAnID(t *testing.T) {
 	fakeDocker(t, `image*" db") echo db0123 linux/amd64;; image*) echo No such image >&2; exit 1`)
 	newCluster(t).expect(t, "images push db", "", 1, "no such image")

@@ -75,20 +75,19 @@ func says(err error, phrases ...string) bool {
 	return err != nil && slices.ContainsFunc(phrases, func(p string) bool { return strings.Contains(strings.ToLower(err.Error()), p) })
 }
 
-// Image is an image of the caller's Docker.
-type Image struct {
-	ID       string
-	Platform string // such as "linux/amd64"; of several, the one that this engine would run
-}
-
 // Inspect finds an image by its name or id, or returns ErrNoImage.
 func (p Program) Inspect(ctx context.Context, name string, flags ...string) (Image, error) {
-	out, err := p.output(ctx, slices.Concat([]string{"image", "inspect", "--format", "{{.Id}} {{.Os}}/{{.Architecture}}"}, flags, []string{"--", name})...)
+	out, err := p.output(ctx, slices.Concat([]string{"image", "inspect", "--format", imageFormat}, flags, []string{"--", name})...)
 	if says(err, "no such image", "image not known") {
 		return Image{}, ErrNoImage
 	}
-	id, platform, _ := strings.Cut(out, " ")
-	return Image{id, platform}, err
+	return parseImage(out), err
+}
+
+// Host returns the address of the program's engine, or "" if the program does not tell it.
+func (p Program) Host(ctx context.Context) string {
+	host, _ := p.output(ctx, "context", "inspect", "--format", "{{.Endpoints.docker.Host}}") // Podman has no contexts
+	return host
 }
 
 // MayHave reports whether an image may exist for a platform. The containerd store keeps several platforms
