@@ -53,7 +53,7 @@ func (a *Agent) Status() Status {
 	s.Running, s.Removing = a.supervisor.Running(), int(a.supervisor.removals.Load())
 	p := a.health.State()
 	s.Handover, s.Moves = a.sender.Progress(), a.mover.Results()
-	s.Unfit, s.Images = p.Unfit, len(p.Images)
+	s.Unfit, s.Images = p.Unfit, len(p.ImageNames())
 	return s
 }
 

@@ -14,6 +14,7 @@ import (
 
 	"ecs/agent/images"
 	"ecs/agent/runtime"
+	"ecs/internal/task"
 	"ecs/internal/wait"
 )
 
@@ -29,7 +30,6 @@ const (
 	// uses. imagesPause is the minimum pause between two updates.
 	imagesEvery = 30 * time.Second
 	imagesPause = 5 * time.Second
-	maxImages   = 512
 )
 
 // Config holds what a Monitor examines.
@@ -215,14 +215,14 @@ func (h *Monitor) listImages(ctx context.Context) {
 	list = slices.Clone(list)
 	slices.Sort(list)
 	list = slices.Compact(list)
-	list = list[:min(len(list), maxImages)]
+	list = list[:min(len(list), task.MaxHoldings)]
 	h.mu.Lock()
 	same := h.mu.version > 0 && slices.Equal(list, h.mu.images)
 	var gone []string
 	if !same {
 		for _, ref := range h.mu.images {
 			// If the list is full, a missing image was not necessarily removed.
-			if _, found := slices.BinarySearch(list, ref); !found && len(list) < maxImages {
+			if _, found := slices.BinarySearch(list, ref); !found && len(list) < task.MaxHoldings {
 				gone = append(gone, ref)
 			}
 		}
@@ -242,7 +242,7 @@ func (h *Monitor) listImages(ctx context.Context) {
 func (h *Monitor) ImageUsed(ref string) {
 	h.mu.Lock()
 	_, known := slices.BinarySearch(h.mu.images, ref)
-	full := len(h.mu.images) == maxImages
+	full := len(h.mu.images) == task.MaxHoldings
 	h.mu.Unlock()
 	if !known && !full {
 		wait.Notify(h.missing)
@@ -256,8 +256,13 @@ func (h *Monitor) AttemptInterrupted() { wait.Notify(h.failed) }
 // State is the part of a heartbeat that describes the node.
 type State struct {
 	Unfit   string   // why the node takes no tasks; empty if it takes them
-	Images  []string // must not be modified
+	Images  []string // with stored layers, sorted; must not be modified
 	Version int      // increases whenever Images changes
+}
+
+// ImageNames returns Images without the stored layers.
+func (s State) ImageNames() []string {
+	return slices.DeleteFunc(slices.Clone(s.Images), task.IsStoredLayerRef)
 }
 
 // State returns the current state. It does not block.

@@ -46,6 +46,7 @@ type leaderStream struct {
 	term       uint64 // the highest known term, which is that of the leader after its Welcome
 	heartbeats heartbeats
 	lookout    *lookout
+	images     imageReport // after the Welcome, only send uses it
 	// leaving means that goodbye is being sent or was sent. If the leader then closes the
 	// stream without an error, that is its answer.
 	leaving atomic.Bool
@@ -95,6 +96,7 @@ func (l *leaderStream) welcome(m *ecsv1.ControlMessage, resumed uint64, sent tim
 		return errVoid
 	}
 	l.term, l.epoch = m.GetTerm(), m.GetEpoch()
+	l.images = imageReport{asChanges: w.GetImageChanges()}
 	if l.epoch != resumed || len(forget) > 0 { // otherwise a disk that hangs would keep the agent from handing its tasks back
 		l.cfg.Lease.Save()
 	}
@@ -313,17 +315,14 @@ func (l *leaderStream) send(ctx context.Context) error {
 
 // sentVersions are the versions that were sent in the heartbeats of this session.
 type sentVersions struct {
-	images int    // version of the list of images
-	warm   uint64 // version of the warm containers; 0: nothing was sent
+	warm uint64 // version of the warm containers; 0: nothing was sent
 }
 
 // beat sends a heartbeat, with everything that has changed since the last one.
 func (l *leaderStream) beat(sent *sentVersions) error {
 	p := l.cfg.Health.State()
 	h := &ecsv1.Heartbeat{Unfit: p.Unfit}
-	if p.Version != sent.images {
-		h.HasImages, h.Images, sent.images = true, p.Images, p.Version
-	}
+	l.images.fill(h, p)
 	if counts, version := l.cfg.Warm.Hints(); version != sent.warm {
 		sent.warm, h.HasParked = version, true
 		for shape, n := range counts {

@@ -9667,9 +9667,12 @@ type Heartbeat struct {
 	state  protoimpl.MessageState `protogen:"open.v1"`
 	Number uint64                 `protobuf:"varint,1,opt,name=number,proto3" json:"number,omitempty"`
 	Unfit  string                 `protobuf:"bytes,2,opt,name=unfit,proto3" json:"unfit,omitempty"`
-	// The engine's images, sent when the list has changed.
+	// The node's images, sent when the list has changed, unless the Welcome had image_changes.
 	HasImages bool     `protobuf:"varint,3,opt,name=has_images,json=hasImages,proto3" json:"has_images,omitempty"`
 	Images    []string `protobuf:"bytes,4,rep,name=images,proto3" json:"images,omitempty"`
+	// Changes of the node's images and stored layers (task.StoredLayerRef). A session begins with none of them.
+	ImagesAdded   []string `protobuf:"bytes,300,rep,name=images_added,json=imagesAdded,proto3" json:"images_added,omitempty"`
+	ImagesRemoved []string `protobuf:"bytes,301,rep,name=images_removed,json=imagesRemoved,proto3" json:"images_removed,omitempty"`
 	// The warm containers, sent when they have changed.
 	HasParked bool      `protobuf:"varint,5,opt,name=has_parked,json=hasParked,proto3" json:"has_parked,omitempty"`
 	Parked    []*Parked `protobuf:"bytes,6,rep,name=parked,proto3" json:"parked,omitempty"`
@@ -9734,6 +9737,20 @@ func (x *Heartbeat) GetHasImages() bool {
 func (x *Heartbeat) GetImages() []string {
 	if x != nil {
 		return x.Images
+	}
+	return nil
+}
+
+func (x *Heartbeat) GetImagesAdded() []string {
+	if x != nil {
+		return x.ImagesAdded
+	}
+	return nil
+}
+
+func (x *Heartbeat) GetImagesRemoved() []string {
+	if x != nil {
+		return x.ImagesRemoved
 	}
 	return nil
 }
@@ -10715,6 +10732,7 @@ type Welcome struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Forget        []*Token               `protobuf:"bytes,1,rep,name=forget,proto3" json:"forget,omitempty"`
 	Lease         int64                  `protobuf:"varint,2,opt,name=lease,proto3" json:"lease,omitempty"`
+	ImageChanges  bool                   `protobuf:"varint,300,opt,name=image_changes,json=imageChanges,proto3" json:"image_changes,omitempty"` // the leader understands Heartbeat.images_added and images_removed
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -10761,6 +10779,13 @@ func (x *Welcome) GetLease() int64 {
 		return x.Lease
 	}
 	return 0
+}
+
+func (x *Welcome) GetImageChanges() bool {
+	if x != nil {
+		return x.ImageChanges
+	}
+	return false
 }
 
 type HeartbeatAnswer struct {
@@ -16704,13 +16729,15 @@ const file_ecs_v1_ecs_proto_rawDesc = "" +
 	"\arunning\x18\x03 \x03(\v2\r.ecs.v1.TokenR\arunning\x12\x14\n" +
 	"\x05rules\x18\x04 \x01(\rR\x05rules\x12\x1f\n" +
 	"\breplaces\x18\x05 \x01(\x04H\x00R\breplaces\x88\x01\x01B\v\n" +
-	"\t_replaces\"\xf3\x01\n" +
+	"\t_replaces\"\xbf\x02\n" +
 	"\tHeartbeat\x12\x16\n" +
 	"\x06number\x18\x01 \x01(\x04R\x06number\x12\x14\n" +
 	"\x05unfit\x18\x02 \x01(\tR\x05unfit\x12\x1d\n" +
 	"\n" +
 	"has_images\x18\x03 \x01(\bR\thasImages\x12\x16\n" +
-	"\x06images\x18\x04 \x03(\tR\x06images\x12\x1d\n" +
+	"\x06images\x18\x04 \x03(\tR\x06images\x12\"\n" +
+	"\fimages_added\x18\xac\x02 \x03(\tR\vimagesAdded\x12&\n" +
+	"\x0eimages_removed\x18\xad\x02 \x03(\tR\rimagesRemoved\x12\x1d\n" +
 	"\n" +
 	"has_parked\x18\x05 \x01(\bR\thasParked\x12&\n" +
 	"\x06parked\x18\x06 \x03(\v2\x0e.ecs.v1.ParkedR\x06parked\x12\x1b\n" +
@@ -16782,10 +16809,11 @@ const file_ecs_v1_ecs_proto_rawDesc = "" +
 	"\vmoved_bytes\x18\x05 \x01(\x03R\n" +
 	"movedBytes\x12\x12\n" +
 	"\x04over\x18\x06 \x01(\bR\x04over\"\a\n" +
-	"\x05Leave\"F\n" +
+	"\x05Leave\"l\n" +
 	"\aWelcome\x12%\n" +
 	"\x06forget\x18\x01 \x03(\v2\r.ecs.v1.TokenR\x06forget\x12\x14\n" +
-	"\x05lease\x18\x02 \x01(\x03R\x05lease\"e\n" +
+	"\x05lease\x18\x02 \x01(\x03R\x05lease\x12$\n" +
+	"\rimage_changes\x18\xac\x02 \x01(\bR\fimageChanges\"e\n" +
 	"\x0fHeartbeatAnswer\x12\x16\n" +
 	"\x06number\x18\x01 \x01(\x04R\x06number\x12\x14\n" +
 	"\x05drain\x18\x02 \x01(\bR\x05drain\x12$\n" +
