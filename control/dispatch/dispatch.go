@@ -17,6 +17,7 @@ import (
 
 	"github.com/armon/go-metrics"
 
+	"ecs/control/inventory"
 	"ecs/control/state"
 	"ecs/control/store/images/login"
 	"ecs/control/store/objects"
@@ -94,6 +95,7 @@ type leadership struct {
 	term    uint64
 	ctx     context.Context
 	checks  *checks
+	images  *inventory.Index
 
 	mu struct {
 		sync.Mutex
@@ -118,6 +120,7 @@ func (s *Server) Lead(ctx context.Context, term uint64) error {
 	t := &leadership{cfg: &s.cfg, term: term, ctx: ctx, referee: s.cfg.NewReferee(), checks: newChecks(s.cfg.Log.VerifyAtNextBeat, func(took time.Duration) {
 		s.cfg.Logger.Warn("a leadership check was slow: this machine, or the network to the other control nodes, may be overloaded", "took", took)
 	})}
+	t.images = inventory.New()
 	t.mu.leases = make(map[task.NodeID]*lease)
 	t.mu.sessions = make(map[task.NodeID]*session)
 	t.mu.times = make(map[task.AttemptID]*attemptTimes)

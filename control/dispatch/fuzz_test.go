@@ -54,6 +54,7 @@ func FuzzAgentStream(f *testing.F) {
 	status := &ecsv1.AgentMessage{Kind: &ecsv1.AgentMessage_Status{Status: &ecsv1.AttemptStatus{Token: token,
 		Result: wire.FromResult(&task.Result{Outcome: task.Exited, HasExit: true})}}}
 	beat := &ecsv1.AgentMessage{Kind: &ecsv1.AgentMessage_Heartbeat{Heartbeat: &ecsv1.Heartbeat{Number: 1, HasImages: true, Images: []string{"i:1"},
+		ImagesAdded: []string{"i:2"}, ImagesRemoved: []string{"i:1"},
 		HasParked: true, Parked: []*ecsv1.Parked{{Shape: 7, Count: 2}}, HasSpool: true, SpoolFree: 1 << 30}}}
 	handOn := &ecsv1.AgentMessage{Kind: &ecsv1.AgentMessage_HandOn{HandOn: &ecsv1.HandOn{}}}
 	taken := &ecsv1.AgentMessage{Kind: &ecsv1.AgentMessage_Taken{Taken: &ecsv1.Taken{Token: token, Problem: "none"}}}

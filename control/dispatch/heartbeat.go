@@ -17,8 +17,9 @@ const silentAfter = 2500 * time.Millisecond
 // answered. It does not block.
 func (s *session) receiveHeartbeat(h *ecsv1.Heartbeat) {
 	if h.GetHasImages() {
-		s.setImages(h.GetImages())
+		s.images.Replace(h.GetImages())
 	}
+	s.images.Change(h.GetImagesAdded(), h.GetImagesRemoved())
 	if h.GetHasParked() {
 		s.setWarm(h.GetParked())
 	}
@@ -61,11 +62,13 @@ func (s *session) addSession() {
 	}
 	s.lastHeartbeat = s.cfg.Now()
 	s.lead.mu.sessions[s.node] = s
+	s.images = s.lead.images.Open(s.node) // under the lock, so that the newest session has the newest report
 	s.lead.notifyLocked()
 }
 
 func (s *session) removeSession() {
 	close(s.done)
+	s.images.Close()
 	s.lead.mu.Lock()
 	defer s.lead.mu.Unlock()
 	if s.lead.mu.sessions[s.node] == s {
@@ -82,17 +85,6 @@ func (s *session) heartbeatAnswered() {
 		s.lead.notifyLocked()
 	}
 	s.lastHeartbeat = now
-}
-
-func (s *session) setImages(images []string) {
-	set := make(map[string]bool, len(images))
-	for _, ref := range images {
-		set[ref] = true
-	}
-	s.lead.mu.Lock()
-	defer s.lead.mu.Unlock()
-	s.images = set
-	s.lead.notifyLocked()
 }
 
 // maxWarm limits the shapes of warm containers that are stored for one agent.

@@ -4,6 +4,7 @@ import (
 	"maps"
 	"time"
 
+	"ecs/control/inventory"
 	"ecs/control/state"
 	"ecs/internal/task"
 )
@@ -13,12 +14,13 @@ import (
 // better choices, but correctness must not depend on it.
 type Hints struct {
 	Connected map[task.NodeID]bool
-	Images    map[task.NodeID]map[string]bool
+	// Images is the same index for a whole term, and is always up to date.
+	Images *inventory.Index
 	// Warm is the number of warm containers by node and hash of their shape. WarmVersion
 	// changes when they may have changed.
 	Warm        map[task.NodeID]map[uint64]int
 	WarmVersion uint64
-	// Changed is closed when the hints may have changed, except for warm containers,
+	// Changed is closed when the hints may have changed, except for images and warm containers,
 	// because no task waits for those.
 	Changed <-chan struct{}
 }
@@ -36,11 +38,10 @@ func (s *Server) Hints() Hints {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	h := Hints{Connected: make(map[task.NodeID]bool, len(t.mu.sessions)),
-		Images: make(map[task.NodeID]map[string]bool, len(t.mu.sessions)), WarmVersion: t.mu.warmVersion, Changed: t.mu.changed}
+		Images: t.images, WarmVersion: t.mu.warmVersion, Changed: t.mu.changed}
 	for id, ses := range t.mu.sessions {
 		if now-ses.lastHeartbeat <= silentAfter {
 			h.Connected[id] = true
-			h.Images[id] = ses.images
 			if len(ses.warm) > 0 {
 				if h.Warm == nil {
 					h.Warm = make(map[task.NodeID]map[uint64]int)

@@ -9,6 +9,7 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
+	"ecs/control/inventory"
 	"ecs/control/state"
 	"ecs/internal/task"
 	"ecs/internal/task/wire"
@@ -37,12 +38,12 @@ type session struct {
 	cancel     context.CancelCauseFunc
 	out        chan *ecsv1.ControlMessage
 	beats      *beats
+	images     *inventory.Report
 	sent       map[task.AttemptID]bool   // attempts that the agent has; used only by write
 	supplied   map[task.AttemptID]bool   // the attempts that wait for files; only sync uses it
 	hostsSent  map[task.AttemptID]uint64 // the versions of the changed lists of hosts that were sent; only sync uses it
 
 	// guarded by leadership.mu
-	images        map[string]bool
 	warm          map[uint64]int // warm containers by the hash of their shape; immutable
 	lastHeartbeat time.Duration
 	// whether the agent accepts the output of others, and how many bytes
@@ -112,7 +113,7 @@ func (s *session) open(ctx context.Context, hello *ecsv1.Hello) (*ecsv1.Welcome,
 	for _, r := range hello.GetRunning() {
 		running = append(running, wire.ToAttemptID(r))
 	}
-	welcome, node := &ecsv1.Welcome{Lease: int64(task.DefaultLease)}, wire.ToNode(hello.GetNode())
+	welcome, node := &ecsv1.Welcome{Lease: int64(task.DefaultLease), ImageChanges: true}, wire.ToNode(hello.GetNode())
 	if epoch := hello.GetEpoch(); epoch != 0 {
 		if !s.lead.leaseValid(s.node, epoch) {
 			return nil, s.stream.Send(refused(true, "the registration has ended: its lease expired, or the node has registered again"))

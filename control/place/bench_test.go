@@ -5,7 +5,9 @@ import (
 	"math/rand/v2"
 	"testing"
 
+	"ecs/control/inventory"
 	"ecs/control/place"
+	"ecs/control/state"
 	"ecs/internal/task"
 )
 
@@ -37,13 +39,15 @@ func BenchmarkPlace(b *testing.B) {
 func large(b *testing.B, nodes, tasks int, spread task.Spread) (*world, place.Hints) {
 	rng := rand.New(rand.NewPCG(1, 1))
 	w := newWorld(b)
-	h := place.Hints{Images: make(map[task.NodeID]map[string]bool), Avoid: make(map[task.NodeID]bool)}
+	h := place.Hints{Images: inventory.New(), Avoid: make(map[task.NodeID]bool)}
 	for i := range nodes {
 		id := task.NodeID(fmt.Sprintf("node%05d", i))
 		w.node(id, fmt.Sprint("z", i%6), capacity(int64(1+rng.IntN(4))*1000, int64(1+rng.IntN(8))<<30))
-		h.Images[id] = make(map[string]bool)
+		report := h.Images.Open(id)
 		for j := range 10 {
-			h.Images[id][fmt.Sprint("i", j)] = rng.IntN(3) == 0
+			if rng.IntN(3) == 0 {
+				report.Change([]string{fmt.Sprint("i", j)}, nil)
+			}
 		}
 	}
 	for i := range tasks {
@@ -51,4 +55,18 @@ func large(b *testing.B, nodes, tasks int, spread task.Spread) (*world, place.Hi
 			image(fmt.Sprint("i", rng.IntN(20))), func(s *task.Spec) { s.Placement.Spread = spread })
 	}
 	return w, h
+}
+
+// BenchmarkManyImages places tasks of 10,000 images on 1,000 nodes that have 2,000 images each.
+func BenchmarkManyImages(b *testing.B) {
+	f := newFarm(b, 1000, 3)
+	for i := range 1000 {
+		for j := range 2000 {
+			f.has(task.NodeID(fmt.Sprint("n", i)), fmt.Sprint("i", (i*10+j)%10_000))
+		}
+		f.all(state.Submit{Task: f.next(image(fmt.Sprint("i", i*7919%10_000)))})
+	}
+	for b.Loop() {
+		place.Place(f.sn(), f.hints, 0)
+	}
 }

@@ -104,9 +104,10 @@ func (f nodeFilter) allows(s *host) bool { return f == nil || f(s.node) }
 // router keeps tasks away from the nodes that have failed to start them, or their like.
 type router struct {
 	*cluster
-	sn     *state.Snapshot
-	now    time.Time
-	doubts doubts
+	sn        *state.Snapshot
+	now       time.Time
+	doubts    doubts
+	downloads *downloads
 }
 
 // filter returns the nodes on which a task may be placed now.
@@ -171,7 +172,7 @@ func (r router) waitedEnough(d detour, mistake *task.Attempt) bool {
 		if d.standingOf(s.node) > interruptedOnce || !d.mayWaitFor(s.node) {
 			continue
 		}
-		if patient && mistake.Outcome == task.ImageNotFound && t.Spec.Pull != task.PullAlways && s.images[t.Spec.PinnedImage()] {
+		if patient && mistake.Outcome == task.ImageNotFound && t.Spec.Pull != task.PullAlways && r.images.Has(s.slot, t.Spec.PinnedImage()) {
 			return false
 		}
 		if read++; read > maxWitnesses {
@@ -236,7 +237,7 @@ func (r router) panel(d detour) (members []*task.Node) {
 		from := int(binary.LittleEndian.Uint32(lot[4*len(members):]) % uint32(len(r.list)))
 		for i := range r.list {
 			s := r.list[(from+i)%len(r.list)]
-			if (!withImage || s.images[image]) && !slices.Contains(members, s.node) && before.standingOf(s.node) == untried && d.mayWaitFor(s.node) {
+			if (!withImage || r.images.Has(s.slot, image)) && !slices.Contains(members, s.node) && before.standingOf(s.node) == untried && d.mayWaitFor(s.node) {
 				members = append(members, s.node)
 				return true
 			}
@@ -271,5 +272,13 @@ func (r router) route(t *task.Task, shape uint64) *host {
 	if s := r.trial(t); s != nil {
 		return s
 	}
-	return r.choose(t, shape, r.filter(t))
+	q := queryFor(t, shape, r.filter(t))
+	if s := r.lastHost(t); s != nil && q.only.allows(s) {
+		return s
+	}
+	usual := r.search(t, &q)
+	if usual == nil || r.images == nil || r.hasWarm(usual, shape) {
+		return usual
+	}
+	return r.nearImage(t, &q, usual)
 }

@@ -134,7 +134,7 @@ func (p *Planner) next(q *queue) (*task.Task, state.Decision) {
 // leaveWaiting goes on after a task that has found no node.
 func (p *Planner) leaveWaiting(q *queue, t *task.Task) {
 	p.capacityMatters = true
-	detoured := (len(p.c.aside) > 0 || len(p.doubts) > 0 || len(t.Attempts) > 0) && p.c.choose(t, 0, nil) != nil
+	detoured := (len(p.c.aside) > 0 || len(p.doubts) > 0 || len(t.Attempts) > 0) && p.c.choose(t, nil) != nil
 	if !detoured || q.detours == 0 {
 		p.didNotFit(q, turn{task: t, share: q.share})
 	}

@@ -5,6 +5,7 @@ import (
 	"math"
 	"slices"
 
+	"ecs/control/inventory"
 	"ecs/internal/task"
 )
 
@@ -14,15 +15,16 @@ type host struct {
 	zone     *zone
 	rank     int // position among the zone's nodes, by ID
 	features task.Features
-	pool     int32           // the same for the nodes that are reserved for one team; 0: not reserved
-	images   map[string]bool // on its engine
-	warm     map[uint64]int  // see Hints
-	decided  task.Capacity   // reserved by decisions that the node's record does not contain yet
-	slots    int             // how many more tasks it can run, after those decisions
-	free     task.Capacity   // zero without slots; Pids: math.MaxInt64 if the node reports none
-	share    float64         // reserved part of the capacity, of the scarcer resource
-	entries  []treeEntry     // in every tree that contains it
-	keptFor  task.ID         // the only task that may use it; see keptNode
+	pool     int32          // the same for the nodes that are reserved for one team; 0: not reserved
+	slot     inventory.Slot // in cluster.images
+	warm     map[uint64]int // see Hints
+	decided  task.Capacity  // reserved by decisions that the node's record does not contain yet
+	attempts int            // the live ones, after those decisions
+	slots    int            // how many more tasks it can run, after those decisions
+	free     task.Capacity  // zero without slots; Pids: math.MaxInt64 if the node reports none
+	share    float64        // reserved part of the capacity, of the scarcer resource
+	entries  []treeEntry    // in every tree that contains it
+	keptFor  task.ID        // the only task that may use it; see keptNode
 	// changed is true if the reservations have changed since the last call of Place. offered
 	// is then what was free at that call.
 	changed bool
@@ -75,14 +77,30 @@ func (s *host) takes(t *task.Task) bool {
 // query is a search for a node with capacity.
 type query struct {
 	need
-	resources *task.Resources
-	pack      bool          // prefer the fullest node to the emptiest
-	shape     uint64        // hash of the task's shape; 0: there are no warm containers
-	avoid     []task.NodeID // nodes of earlier attempts; a short list
-	only      nodeFilter
+	resources         *task.Resources
+	pack              bool          // prefer the fullest node to the emptiest
+	shape             uint64        // hash of the task's shape; 0: there are no warm containers
+	avoid             []task.NodeID // nodes of earlier attempts; a short list
+	zones, avoidZones []string      // if zones is empty, all are allowed
+	only              nodeFilter
 	// meet are the constraints. They are checked host by host and have no trees of their own,
 	// because callers could ask for more combinations than fit into memory.
 	meet []task.Constraint
+}
+
+func queryFor(t *task.Task, shape uint64, only nodeFilter) query {
+	p := &t.Spec.Placement
+	return query{need: needOf(t), resources: &t.Spec.Resources, pack: p.Spread == task.BinPack, shape: shape, zones: p.Zones, meet: p.Constraints, only: only}
+}
+
+func (q *query) allowsZone(z *zone) bool {
+	return (len(q.zones) == 0 || slices.Contains(q.zones, z.name)) && !slices.Contains(q.avoidZones, z.name)
+}
+
+// allows reports whether a host that accepts tasks meets the query, apart from its zone.
+func (q *query) allows(s *host) bool {
+	return s.keptFor == "" && s.pool == q.pool && q.features&^s.features == 0 && s.free.Fits(q.reserved) &&
+		!slices.Contains(q.avoid, s.node.ID) && s.node.Unmet(q.meet) == nil && s.fits(*q.resources) && q.only.allows(s)
 }
 
 // hostTree finds the best host with capacity in logarithmic time. It is a segment tree whose
@@ -213,7 +231,7 @@ func (b *hostTree) set(leaf int, to bound) {
 }
 
 // best returns the best host with capacity, or nil.
-func (b *hostTree) best(q query) *host { return b.search(1, &q, nil) }
+func (b *hostTree) best(q *query) *host { return b.search(1, q, nil) }
 
 // search returns the better of best and the best host below tree[i].
 func (b *hostTree) search(i int, q *query, best *host) *host {
@@ -222,7 +240,7 @@ func (b *hostTree) search(i int, q *query, best *host) *host {
 		return best
 	}
 	if i >= b.first {
-		if s := b.hosts[i-b.first]; !slices.Contains(q.avoid, s.node.ID) && s.node.Unmet(q.meet) == nil && s.fits(*q.resources) && q.only.allows(s) {
+		if s := b.hosts[i-b.first]; q.allows(s) {
 			return s
 		}
 		return best

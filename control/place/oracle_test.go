@@ -7,6 +7,7 @@ import (
 	"slices"
 	"testing"
 
+	"ecs/control/inventory"
 	"ecs/control/place"
 	"ecs/control/state"
 	"ecs/internal/access"
@@ -20,7 +21,7 @@ func draw(t testing.TB, seed uint64) (*world, place.Hints) {
 	w := newWorld(t)
 	nodes := 1 + rng.IntN(20)
 	inZones := 1 + rng.IntN(5)
-	h := place.Hints{Images: make(map[task.NodeID]map[string]bool), Avoid: make(map[task.NodeID]bool)}
+	h := place.Hints{Images: inventory.New(), Avoid: make(map[task.NodeID]bool)}
 	for i := range nodes {
 		id := task.NodeID(fmt.Sprint("n", i))
 		w.node(id, fmt.Sprint("z", rng.IntN(inZones)), capacity(int64(1+rng.IntN(4))*1000, int64(1+rng.IntN(4))<<30),
@@ -35,7 +36,12 @@ func draw(t testing.TB, seed uint64) (*world, place.Hints) {
 						task.AttributeHosts: oneOf(rng, "", "true")}
 				}
 			})
-		h.Images[id] = map[string]bool{"i0": rng.IntN(2) == 0, "i1": rng.IntN(8) == 0}
+		report := h.Images.Open(id)
+		for image, oneIn := range []int{2, 8} {
+			if rng.IntN(oneIn) == 0 {
+				report.Change([]string{fmt.Sprint("i", image)}, nil)
+			}
+		}
 		h.Avoid[id] = rng.IntN(10) == 0
 	}
 	owner := func(t *task.Task) { t.Owner = oneOf(rng, "o0", "o1", "o2", "team:x") }
@@ -143,7 +149,7 @@ func naive(sn *state.Snapshot, h place.Hints) []state.Decision {
 		taken[n.ID] = make(map[uint64]int)
 	}
 	var out []state.Decision
-	line := newLine(sn)
+	line, images := newLine(sn), newImageRule(sn, h)
 	for t := line.next(); t != nil; t = line.next() {
 		if c := sn.CeilingsOf(t.Owner); c != nil && over(c, line.running[t.Owner], line.held[t.Owner], t) {
 			fits := slices.ContainsFunc(nodes, func(n *task.Node) bool { return takes(n, h, t) })
@@ -155,21 +161,20 @@ func naive(sn *state.Snapshot, h place.Hints) []state.Decision {
 			continue
 		}
 		shape := t.Spec.Shape().Hash()
-		var best *task.Node
-		var bestRank []float64
+		var able []ranked
 		for _, n := range nodes {
 			if !takes(n, h, t) {
 				continue
 			}
 			ready := h.Warm[n.ID][shape] > taken[n.ID][shape]
-			if rank := rankOf(nodes, n, h, t, ready); best == nil || slices.Compare(rank, bestRank) < 0 {
-				best, bestRank = n, rank
-			}
+			able = append(able, ranked{n, rankOf(nodes, n, t, ready)})
 		}
-		if best == nil {
+		if len(able) == 0 {
 			line.unplaced(t)
 			continue
 		}
+		slices.SortStableFunc(able, func(a, b ranked) int { return slices.Compare(a.rank, b.rank) })
+		best := images.choose(t, able)
 		best.Reserved.MilliCPU += t.Spec.Resources.MilliCPU
 		best.Reserved.Memory += t.Spec.Resources.Memory
 		best.Reserved.Pids += t.Spec.Resources.Pids
@@ -278,7 +283,7 @@ func takes(n *task.Node, h place.Hints, t *task.Task) bool {
 
 // rankOf returns a node's rank; the smallest is the best. Nodes are checked by ID, so
 // that the first of several equal ones is chosen.
-func rankOf(nodes []*task.Node, n *task.Node, h place.Hints, t *task.Task, ready bool) []float64 {
+func rankOf(nodes []*task.Node, n *task.Node, t *task.Task, ready bool) []float64 {
 	shunned := 0.0
 	for _, a := range t.Attempts {
 		switch {
@@ -294,10 +299,7 @@ func rankOf(nodes []*task.Node, n *task.Node, h place.Hints, t *task.Task, ready
 			live += other.Attempts
 		}
 	}
-	missing := 2.0
-	if h.Images[n.ID][t.Spec.Image] {
-		missing = 1
-	}
+	missing := 1.0
 	if ready {
 		missing = 0
 	}
@@ -325,12 +327,13 @@ func TestPlaceFollowsItsRules(t *testing.T) {
 	}
 }
 
-// Every task that was not lost before is placed in an allowed zone that has the fewest
+// Apart from images, every task that was not lost before is placed in an allowed zone that has the fewest
 // live attempts of those with room, counted again for each placement.
 func TestZonesStayBalanced(t *testing.T) {
 	checked := 0
 	for seed := range uint64(80) {
 		w, h := draw(t, seed)
+		h.Images = nil
 		for {
 			decisions := place.Place(w.sn(), h, 1)
 			if len(decisions) == 0 {

@@ -21,9 +21,10 @@
 //     a zone where a node was lost during an attempt come second to last.
 //  3. Among the remaining nodes, those that are reserved for the task's team come first.
 //     Then the zone with the fewest live attempts is chosen.
-//  4. In that zone, and among equal zones: a node with a suitable warm container, then
-//     one that has the image, then the emptiest node (or the fullest, if the task asks
-//     for that), then the lowest ID.
+//  4. In that zone, and among equal zones: a node with a suitable warm container, then the
+//     emptiest node (or the fullest, if the task asks for that), then the lowest ID.
+//  5. If that node would have to download the image, another one that is as good by the rules 1 and 2 and by its team
+//     takes its place if it has less to download, and is not much busier (see imageSearch).
 package place
 
 import (
@@ -31,6 +32,7 @@ import (
 	"slices"
 	"strings"
 
+	"ecs/control/inventory"
 	"ecs/control/state"
 	"ecs/internal/access"
 	"ecs/internal/task"
@@ -38,8 +40,8 @@ import (
 
 // Hints are what the leader knows beyond the replicated state. They may be outdated.
 type Hints struct {
-	// Images are the image references that each node's engine has.
-	Images map[task.NodeID]map[string]bool
+	// Images has the images and stored layers of the nodes. If it is nil, placement ignores images.
+	Images *inventory.Index
 	// Warm is the number of warm containers by node and hash of their shape.
 	Warm map[task.NodeID]map[uint64]int
 	// Avoid are the nodes that are not connected to the leader. They get no new tasks.
@@ -59,6 +61,8 @@ type cluster struct {
 	list     []*host // all hosts, by ID
 	aside    []*host // those that are set aside for some work
 	usedWarm usedWarm
+	images   *inventory.Index // see Hints
+	bySlot   []*host          // those that accept tasks; the other elements are nil
 	pools    map[string]int32 // a number from 1 on for each owner that has reserved nodes
 	total    task.Capacity    // of the nodes that are not lost and have not left
 	released bool             // there may be more capacity than at the last call of Place
@@ -87,9 +91,6 @@ type zone struct {
 	name  string
 	live  int       // attempts on all nodes, including those that accept no new ones
 	nodes *hostTree // the nodes that accept tasks
-	// withImage has the nodes that have an image. A tree is created when its image is
-	// first needed.
-	withImage map[string]*hostTree
 	// warmHosts are the nodes with warm containers, withWarm those with one of a shape. A
 	// tree is created when its shape is first needed.
 	warmHosts []*host
@@ -134,13 +135,13 @@ func newCluster(sn *state.Snapshot, h Hints, steps *int) *cluster {
 	for n := range sn.Nodes() {
 		z := byName[n.Zone]
 		if z == nil {
-			z = &zone{name: n.Zone, withImage: make(map[string]*hostTree), withWarm: make(map[uint64]*hostTree), full: make(map[need]bool)}
+			z = &zone{name: n.Zone, withWarm: make(map[uint64]*hostTree), full: make(map[need]bool)}
 			byName[n.Zone] = z
 			c.zones = append(c.zones, z)
 		}
 		z.live += n.Attempts
-		s := &host{node: n, zone: z, rank: len(hosts[z]), pool: c.poolOf(n), slots: n.MaxTasks() - n.Attempts,
-			features: task.AllFeatures &^ n.Lacks(task.AllFeatures), images: h.Images[n.ID]}
+		s := &host{node: n, zone: z, rank: len(hosts[z]), pool: c.poolOf(n), attempts: n.Attempts, slots: n.MaxTasks() - n.Attempts,
+			features: task.AllFeatures &^ n.Lacks(task.AllFeatures)}
 		s.update()
 		c.hosts[n.ID], c.list = s, append(c.list, s)
 		if len(n.SetAside) > 0 {
@@ -160,6 +161,7 @@ func newCluster(sn *state.Snapshot, h Hints, steps *int) *cluster {
 	}
 	slices.SortFunc(c.zones, compareZones)
 	c.setWarm(h.Warm)
+	c.setImages(h.Images)
 	return c
 }
 
@@ -174,28 +176,27 @@ func hasRoom(n *task.Node, r task.Resources) bool {
 	return n.HasCapacity(r) && n.Attempts < n.MaxTasks()
 }
 
-// choose returns the best node for a task of a shape, or nil.
-func (c *cluster) choose(t *task.Task, shape uint64, only nodeFilter) *host {
-	q := query{need: needOf(t), resources: &t.Spec.Resources, pack: t.Spec.Placement.Spread == task.BinPack, shape: shape, meet: t.Spec.Placement.Constraints, only: only}
-	if s := c.lastHost(t); s != nil && only.allows(s) {
+// choose returns a node that can take a task, or nil. It ignores images and warm containers.
+func (c *cluster) choose(t *task.Task, only nodeFilter) *host {
+	q := queryFor(t, 0, only)
+	return c.search(t, &q)
+}
+
+// search returns the best node by the rules 1 to 4, or nil. It leaves in q what that node was chosen among.
+func (c *cluster) search(t *task.Task, q *query) *host {
+	q.avoidZones, q.avoid = previousPlaces(t)
+	if s := c.searchPools(t, q); s != nil || len(q.avoid) == 0 {
 		return s
 	}
-	zones, nodes := previousPlaces(t)
-	if len(nodes) == 0 {
-		return c.search(t, q, nil)
-	}
-	q.avoid = nodes
-	if s := c.search(t, q, zones); s != nil {
-		return s
-	}
-	if s := c.search(t, q, nil); s != nil {
+	q.avoidZones = nil
+	if s := c.searchPools(t, q); s != nil {
 		return s
 	}
 	q.avoid = nil
-	return c.search(t, q, nil)
+	return c.searchPools(t, q)
 }
 
-// lastHost returns the node on which a sandbox was paused, if it can resume there. That node has to load only the newest layer.
+// lastHost returns the node on which a sandbox was paused, if it can resume there. That node has its layers.
 func (c *cluster) lastHost(t *task.Task) *host {
 	if !t.EndedSaved(t.LastAttempt()) {
 		return nil
@@ -224,29 +225,28 @@ func previousPlaces(t *task.Task) (zones []string, nodes []task.NodeID) {
 	return zones, nodes
 }
 
-// search returns the best node outside the zones to avoid, or nil.
-func (c *cluster) search(t *task.Task, q query, avoid []string) *host {
+// searchPools returns the best node that q does not avoid, or nil. It sets q.pool.
+func (c *cluster) searchPools(t *task.Task, q *query) *host {
 	if q.pool = c.pools[t.Owner]; q.pool != 0 {
-		if s := c.searchPool(t, q, avoid); s != nil {
+		if s := c.searchPool(q); s != nil {
 			return s
 		}
 		q.pool = 0
 	}
-	return c.searchPool(t, q, avoid)
+	return c.searchPool(q)
 }
 
-// searchPool is search for the nodes of q.pool.
-func (c *cluster) searchPool(t *task.Task, q query, avoid []string) *host {
-	allowed := t.Spec.Placement.Zones
+// searchPool is searchPools for the nodes of q.pool.
+func (c *cluster) searchPool(q *query) *host {
 	var best candidate
 	for _, z := range c.zones {
 		if best.host != nil && z.live > best.host.zone.live {
 			break // zones are sorted by live attempts
 		}
-		if len(allowed) > 0 && !slices.Contains(allowed, z.name) || slices.Contains(avoid, z.name) {
+		if !q.allowsZone(z) {
 			continue
 		}
-		if found := z.search(t.Spec.PinnedImage(), q, c.usedWarm); found.host != nil && found.before(best, q.pack) {
+		if found := z.search(q, c.usedWarm); found.host != nil && found.before(best, q.pack) {
 			best = found
 		}
 	}
@@ -255,9 +255,8 @@ func (c *cluster) searchPool(t *task.Task, q query, avoid []string) *host {
 
 // candidate is the best node of one zone.
 type candidate struct {
-	host  *host
-	warm  bool // it has a suitable warm container
-	image bool // it has the image
+	host *host
+	warm bool // it has a suitable warm container
 }
 
 // before reports whether a is better than b, the best of an equally busy zone.
@@ -267,8 +266,6 @@ func (a candidate) before(b candidate, pack bool) bool {
 		return true
 	case a.warm != b.warm:
 		return a.warm
-	case a.image != b.image:
-		return a.image
 	case a.host.share != b.host.share:
 		return (a.host.share < b.host.share) != pack
 	}
@@ -276,17 +273,14 @@ func (a candidate) before(b candidate, pack bool) bool {
 }
 
 // search returns the zone's best node for a query.
-func (z *zone) search(image string, q query, left usedWarm) candidate {
+func (z *zone) search(q *query, left usedWarm) candidate {
 	if z.full[q.need] {
 		return candidate{}
 	}
 	if q.shape != 0 {
 		if s := z.hostsWithWarm(q.shape, left).best(q); s != nil {
-			return candidate{host: s, warm: true, image: true}
+			return candidate{host: s, warm: true}
 		}
-	}
-	if s := z.hostsWithImage(image).best(q); s != nil {
-		return candidate{host: s, image: true}
 	}
 	s := z.nodes.best(q)
 	if s == nil && len(q.avoid) == 0 && q.only == nil {
@@ -296,22 +290,6 @@ func (z *zone) search(image string, q query, left usedWarm) candidate {
 		z.full[q.need] = true
 	}
 	return candidate{host: s}
-}
-
-// hostsWithImage returns the zone's hosts that have the image.
-func (z *zone) hostsWithImage(image string) *hostTree {
-	b, ok := z.withImage[image]
-	if !ok {
-		var hosts []*host
-		for _, s := range z.nodes.hosts {
-			if s.images[image] {
-				hosts = append(hosts, s)
-			}
-		}
-		b = newHostTree(hosts, z.nodes.steps)
-		z.withImage[image] = b
-	}
-	return b
 }
 
 // reserve reserves the resources for a decision.
@@ -349,7 +327,7 @@ func (c *cluster) reservationsChanged(s *host, more int) {
 		s.changed, s.offered = true, s.free
 		c.changed = append(c.changed, s)
 	}
-	s.slots -= more
+	s.attempts, s.slots = s.attempts+more, s.slots-more
 	s.update()
 	for _, at := range s.entries {
 		at.tree.update(at.leaf)

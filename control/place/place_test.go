@@ -5,6 +5,7 @@ import (
 	"maps"
 	"testing"
 
+	"ecs/control/inventory"
 	"ecs/control/place"
 	"ecs/control/state"
 	"ecs/internal/task"
@@ -17,9 +18,9 @@ func warmOn(node task.NodeID, n int, edit ...func(*task.Spec)) map[task.NodeID]m
 
 func TestPlace(t *testing.T) {
 	images := func(nodes ...task.NodeID) place.Hints {
-		h := place.Hints{Images: make(map[task.NodeID]map[string]bool)}
+		h := place.Hints{Images: inventory.New()}
 		for _, n := range nodes {
-			h.Images[n] = map[string]bool{"img": true}
+			h.Images.Open(n).Replace([]string{"img"})
 		}
 		return h
 	}
@@ -152,12 +153,12 @@ func TestPlace(t *testing.T) {
 			w.submit("t", image("img"))
 			w.submit("u", image("other"))
 		}, images("n2"), where{"t": "n2", "u": "n1"}},
-		{"the image does not outweigh the zone", func(w *world) {
+		{"the image outweighs a small difference between zones", func(w *world) {
 			w.node("a1", "a")
 			w.node("b1", "b")
 			w.put("x", "b1")
 			w.submit("t", image("img"))
-		}, images("b1"), where{"t": "a1"}},
+		}, images("b1"), where{"t": "b1"}},
 		{"the image decides between equal zones", func(w *world) {
 			w.node("a1", "a")
 			w.node("b1", "b")

@@ -31,12 +31,13 @@ type Planner struct {
 	// capacity. Tasks that wait only for their owner's ceiling do not count.
 	capacityMatters bool
 	// stuck is the snapshot in which no waiting task could be placed, if nothing was decided since.
-	stuck    *state.Snapshot
-	hold     func(*task.Task) bool // see HoldBack
-	steps    int
-	now      time.Time // see SetTime
-	detoured bool      // see Detoured
-	doubts   doubts
+	stuck     *state.Snapshot
+	hold      func(*task.Task) bool // see HoldBack
+	steps     int
+	now       time.Time // see SetTime
+	detoured  bool      // see Detoured
+	doubts    doubts
+	downloads *downloads
 }
 
 // unsettledDecision is a decision that the snapshot may not contain yet.
@@ -50,7 +51,7 @@ type unsettledDecision struct {
 	long      bool // see Planner.fitsSoon
 }
 
-// maxTrees limits the images and shapes per zone that have a tree of their own. Clients
+// maxTrees limits the shapes per zone that have a tree of their own. Clients
 // choose those, so there may be many.
 const maxTrees = 256
 
@@ -59,6 +60,7 @@ func NewPlanner(sn *state.Snapshot, h Hints) *Planner {
 	p := &Planner{sn: sn, hints: h, doubts: doubts{}, unsettled: make(map[task.ID]unsettledDecision), deciding: make(map[string]state.Held)}
 	p.passes.of = make(map[task.ID]*passed)
 	p.c = newCluster(sn, h, &p.steps)
+	p.findDownloads()
 	return p
 }
 
@@ -66,10 +68,12 @@ func NewPlanner(sn *state.Snapshot, h Hints) *Planner {
 // decisions without a clock.
 func (p *Planner) Steps() int { return p.steps }
 
-// SetTime sets the leader's wall clock, on which only trials and the waits of tasks that have failed to start depend.
+// SetTime sets the leader's wall clock, on which only trials, the waits of tasks that have failed to start, and the
+// memory of downloads depend.
 func (p *Planner) SetTime(now time.Time) {
 	if now.Unix() != p.now.Unix() {
 		p.doubts.expire(now)
+		p.downloads.expire(now, p.progressOf)
 	}
 	p.now = now
 }
@@ -78,13 +82,17 @@ func (p *Planner) SetTime(now time.Time) {
 func (p *Planner) Detoured() bool { return p.detoured }
 
 func (p *Planner) router() router {
-	return router{cluster: p.c, sn: p.sn, now: p.now, doubts: p.doubts}
+	return router{cluster: p.c, sn: p.sn, now: p.now, doubts: p.doubts, downloads: p.downloads}
 }
 
 // SetHints replaces the hints. It reads every node.
 func (p *Planner) SetHints(h Hints) {
+	otherIndex := h.Images != p.hints.Images
 	p.hints = h
 	p.rebuild()
+	if otherIndex {
+		p.findDownloads()
+	}
 	p.countWarmAgain()
 }
 
@@ -121,7 +129,7 @@ func (p *Planner) Update(sn *state.Snapshot) {
 		p.c.updateNode(s, n)
 	}
 	for _, z := range p.c.zones {
-		if len(z.withImage)+len(z.withWarm) > maxTrees {
+		if len(z.withWarm) > maxTrees {
 			p.reload()
 			return
 		}
@@ -252,7 +260,7 @@ func (p *Planner) stillStuck() bool {
 	for _, owner := range slices.Compact(owners) {
 		var misses misses
 		for t := range p.sn.Heads(owner) {
-			if misses.tooMany(t) || p.keptFor(t) != nil || p.c.choose(t, 0, nil) != nil {
+			if misses.tooMany(t) || p.keptFor(t) != nil || p.c.choose(t, nil) != nil {
 				return false
 			}
 			misses.count(t)
@@ -296,6 +304,7 @@ func (p *Planner) decide(t *task.Task, submitted bool) (state.Decision, bool) {
 	p.c.reserve(s, t.Spec.Resources)
 	p.c.useWarm(s, shape)
 	d := state.Decision{Task: t.ID, Attempt: t.LastAttempt() + 1, Node: s.node.ID, Epoch: s.node.Epoch}
+	p.router().noteDownload(t, d.Attempt, s)
 	h := unsettledDecision{owner: t.Owner, node: d.Node, resources: t.Spec.Resources, shape: shape, attempt: d.Attempt, submitted: submitted,
 		long: t.Spec.Timeouts.Run > maxKept}
 	p.unsettled[t.ID] = h

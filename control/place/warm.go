@@ -53,9 +53,14 @@ func (c *cluster) shapeOf(t *task.Task) uint64 {
 	return t.Spec.Shape().Hash()
 }
 
+// hasWarm reports whether a node has a warm container of the shape left.
+func (c *cluster) hasWarm(s *host, shape uint64) bool {
+	return shape != 0 && len(s.warm) > 0 && c.usedWarm.available(s, shape) > 0
+}
+
 // useWarm counts a warm container of the shape as used, if the node has one left.
 func (c *cluster) useWarm(s *host, shape uint64) {
-	if shape == 0 || c.usedWarm.available(s, shape) <= 0 {
+	if !c.hasWarm(s, shape) {
 		return
 	}
 	c.usedWarm[warmKey{s.node.ID, shape}]++

@@ -64,13 +64,8 @@ func (s *Scheduler) ImagesAsLeader(node task.NodeID) (*ecsv1.ImagesAnswer, error
 		}
 		return counts[image]
 	}
-	for id, images := range hints.Images {
-		if node != "" && id != node {
-			continue
-		}
-		for image := range images { // the order does not matter
-			count(image).Nodes++
-		}
+	for image, nodes := range hints.Images.Images(node) { // the order does not matter
+		count(image).Nodes = uint32(nodes)
 	}
 	counted := map[uint64]bool{} // several owners may request the same containers
 	for w := range sn.Prewarms() {

@@ -54,11 +54,11 @@ func newPlacer(snapshot func() *state.Snapshot, readHints func() dispatch.Hints)
 
 // updateLocked gives the planner the newest snapshot, and new hints if the present ones are
 // older than hintsMaxAge. If changed is true, it also reads new hints when an agent has
-// connected or has new images.
+// connected.
 func (p *placer) updateLocked(changed bool) *state.Snapshot {
 	sn := p.snapshot()
-	p.mu.planner.SetTime(time.Now())
 	p.mu.planner.Update(sn)
+	p.mu.planner.SetTime(time.Now()) // after Update, because it looks for settled decisions in the snapshot
 	if time.Since(p.mu.read) < hintsMaxAge && !(changed && wait.IsClosed(p.mu.hints.Changed)) {
 		return sn
 	}
