@@ -72,7 +72,6 @@ require (
 	github.com/google/nftables v0.3.0
 	github.com/hashicorp/yamux v0.1.2
 	github.com/johannesboyne/gofakes3 v1.4.0
-	github.com/klauspost/pgzip v1.3.0
 	github.com/minio/minio-go/v7 v7.1.0
 	github.com/moby/sys/userns v0.1.0
 	github.com/ulikunitz/xz v0.5.18

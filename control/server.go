@@ -170,7 +170,8 @@ func (s *Server) createAPI() {
 		Policy: func() *settings.Policy { return &s.settings.Current().Policy }, CaughtUp: s.peers.CaughtUp,
 		NewID: func() task.ID { return task.ID(strings.ToLower(ulid.Make().String())) }, Now: time.Now}
 	s.sandboxes = sandbox.New(sandbox.Config{State: current, Change: s.peers.Change, Admission: admission, Tasks: s.intake, Images: s.images,
-		Agents: s.relay, Saves: relay.Saves{Relay: s.relay}, Limits: tunnel.DefaultLimits, Memory: memory, Log: cfg.Log})
+		Agents: s.relay, Saves: relay.Saves{Relay: s.relay, Zstd: func() bool { return s.peers.Snapshot().LogVersion() >= state.LogVersionZstd }},
+		Limits: tunnel.DefaultLimits, Memory: memory, Log: cfg.Log})
 
 	services := api.Services{
 		State: current, Change: s.peers.Change, Admission: admission, Tasks: s.intake, Queue: s.intake, Sandboxes: s.sandboxes,

@@ -30,12 +30,22 @@ type reuse struct {
 	borrowed []string // see loadedImage
 }
 
+// isPlain reports whether the engine gets a layer without its compression. Engines recognize that by the content.
+func isPlain(l *ecsv1.ImageManifest_Layer) bool { return l.GetDigest() == l.GetDiffId() }
+
+func sizeInArchive(l *ecsv1.ImageManifest_Layer) int64 {
+	if isPlain(l) {
+		return l.GetTarBytes()
+	}
+	return l.GetBytes()
+}
+
 // writeArchive writes an image as an archive that an engine can load. It leaves out the layers that the engine
 // has, and gets the others from fetch.
 //
 // The archive has two indexes, because each image store accepts missing layers in only one format. The classic store
 // reads manifest.json, and the containerd store reads index.json. They come last, so that a part of an archive is no image.
-func writeArchive(to io.Writer, tag string, m *ecsv1.ImageManifest, has reuse, fetch func(to io.Writer, id string) error) error {
+func writeArchive(to io.Writer, tag string, m *ecsv1.ImageManifest, has reuse, fetch func(to io.Writer, l *ecsv1.ImageManifest_Layer) error) error {
 	w := archiveWriter{out: tar.NewWriter(to)}
 	var layers []descriptor
 	var paths []string
@@ -50,13 +60,13 @@ func writeArchive(to io.Writer, tag string, m *ecsv1.ImageManifest, has reuse, f
 		text, placeholder = encode(c), w.blob(types.OCIUncompressedLayer, make([]byte, 2*tarfile.Block))
 	}
 	for i, l := range m.GetLayers() {
-		d := descriptor{MediaType: types.OCILayer, Digest: l.GetDigest(), Size: l.GetBytes()}
+		d := descriptor{MediaType: types.OCILayer, Digest: l.GetDigest(), Size: sizeInArchive(l)}
 		if i < len(has.borrowed) {
 			d = placeholder
 		}
 		layers, paths = append(layers, d), append(paths, d.path())
 		if i >= has.layers && !written[d.Digest] && w.begin(d.path(), d.Size) {
-			written[d.Digest], w.err = true, fetch(w.out, l.GetId())
+			written[d.Digest], w.err = true, fetch(w.out, l)
 		}
 	}
 	type object = map[string]any

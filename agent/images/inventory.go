@@ -35,6 +35,7 @@ type loadedImage struct {
 	Used     time.Time     `json:"used"`
 	Gone     time.Time     `json:"gone,omitzero"` // since when the cluster no longer has it
 	Complete bool          `json:"complete"`
+	Contents []string      `json:"contents,omitempty"` // of its layers, for placement
 	// Borrowed are the engine's digests of the lowest layers, if it has them from an image that is not a stored one.
 	Borrowed []string `json:"borrowed,omitempty"`
 	loading  bool
@@ -43,6 +44,8 @@ type loadedImage struct {
 type loadedLayer struct {
 	ID    string `json:"id"`
 	Bytes int64  `json:"bytes"` // unpacked
+	// Zstd tells the layer from the copy without compression that an earlier release has loaded.
+	Zstd bool `json:"zstd,omitempty"`
 }
 
 func openInventory(path string, log *slog.Logger) *inventory {
@@ -92,7 +95,8 @@ func (v *inventory) list(running map[string][]string) (all []cached) {
 func (v *inventory) begin(key task.ImageKey, owner string, layers []*ecsv1.ImageManifest_Layer, base []string) reuse {
 	image, present := &loadedImage{Owner: owner, loading: true, Borrowed: base}, len(base)
 	for _, l := range layers {
-		image.Layers = append(image.Layers, loadedLayer{ID: l.GetId(), Bytes: l.GetUnpacked()})
+		image.Layers = append(image.Layers, loadedLayer{ID: l.GetId(), Bytes: l.GetUnpacked(), Zstd: l.GetTarBytes() > 0})
+		image.Contents = append(image.Contents, contentOf(l))
 	}
 	v.mu.Lock()
 	defer v.mu.Unlock()
@@ -150,13 +154,19 @@ func (v *inventory) forget(key task.ImageKey) {
 	}
 }
 
-// refs returns the names of the images that tasks can still ask for. Leaving a name out also ends its warm containers.
+// refs returns the names of the images that tasks can still ask for, and those of all layers.
+// Leaving a name out also ends its warm containers.
 func (v *inventory) refs() (all []string) {
 	v.mu.Lock()
 	defer v.mu.Unlock()
 	for _, image := range v.images {
 		if image.Gone.IsZero() {
 			all = append(all, image.Refs...)
+		}
+		for _, content := range image.Contents {
+			if image.Complete {
+				all = append(all, task.StoredLayerRef(image.Owner, content))
+			}
 		}
 	}
 	return all

@@ -38,9 +38,8 @@ func (s saver) Origin(ctx context.Context) (runtime.Origin, error) {
 
 // WriteLayer implements runtime.Saver.
 func (s saver) WriteLayer(ctx context.Context, l runtime.Layer, to io.Writer) (int64, error) {
-	damaged := s.images.surveyor.Recheck(s.id)
 	onDisk, err := s.Saver.WriteLayer(ctx, l, to)
-	if damaged(ctx) {
+	if err == nil && s.images.surveyor.hasChanged(ctx, l.Dir) {
 		return 0, fmt.Errorf("%w: its node has just found its image damaged: try again", runtime.ErrSaveLater)
 	}
 	return onDisk, err

@@ -1,6 +1,7 @@
 package images
 
 import (
+	"bufio"
 	"context"
 	"errors"
 	"io"
@@ -9,6 +10,7 @@ import (
 
 	"ecs/agent/images/blobs"
 	"ecs/agent/runtime"
+	"ecs/internal/tarfile/packed"
 	"ecs/internal/task"
 	ecsv1 "ecs/proto/ecs/v1"
 )
@@ -18,6 +20,15 @@ const loadGrace, stopGrace = 10 * time.Minute, 5 * time.Second
 
 // loadIntoEngine is like unpack, for a container that the engine starts.
 func (s *storedImages) loadIntoEngine(ctx context.Context, q Request, m *ecsv1.ImageManifest, base runtime.Origin, persist func()) (image runtime.StoredImage, fetched int64, err error) {
+	engine, err := s.cfg.Store.PullSettings(ctx)
+	if err != nil {
+		return image, 0, err
+	}
+	for _, l := range m.GetLayers() {
+		if engine.NoZstd && l.GetTarBytes() > 0 {
+			l.Digest = l.GetDiffId()
+		}
+	}
 	// Images with the same base wait for each other, because the engine reuses only the layers of complete images.
 	release, err := s.unpacker.claims.Await(ctx, m.GetLayers()[0].GetId())
 	if err != nil {
@@ -61,7 +72,7 @@ func (e loadError) Unwrap() error { return e.error }
 func (s *storedImages) load(ctx context.Context, q Request, m *ecsv1.ImageManifest, has reuse) (fetched int64, err error) {
 	var needed int64 // the engine keeps the compressed layers at least until it has unpacked them
 	for _, l := range m.GetLayers()[has.layers:] {
-		fetched, needed = fetched+l.GetBytes(), needed+l.GetBytes()+l.GetUnpacked()
+		fetched, needed = fetched+l.GetBytes(), needed+sizeInArchive(l)+l.GetUnpacked()
 	}
 	return fetched, s.downloads.run(ctx, q, fixed(needed), func(download context.Context, _ func(int64)) error {
 		sent := new(counter)
@@ -85,9 +96,7 @@ func (s *storedImages) send(download context.Context, key task.ImageKey, m *ecsv
 	archive, w := io.Pipe()
 	written := make(chan error, 1)
 	go func() {
-		written <- writeArchive(w, s.tag(key), m, has, func(to io.Writer, id string) error {
-			return s.cfg.Stored.Blobs.Copy(writing, io.MultiWriter(to, sent), id)
-		})
+		written <- writeArchive(w, s.tag(key), m, has, func(to io.Writer, l *ecsv1.ImageManifest_Layer) error { return s.copyLayer(writing, to, l, sent) })
 		_ = w.Close() // always nil
 	}()
 	err := s.cfg.Stored.Load(ctx, archive)
@@ -100,4 +109,19 @@ func (s *storedImages) send(download context.Context, key task.ImageKey, m *ecsv
 		return loadError{err}
 	}
 	return nil
+}
+
+// copyLayer writes a layer in the form that its digest describes.
+func (s *storedImages) copyLayer(ctx context.Context, to io.Writer, l *ecsv1.ImageManifest_Layer, sent *counter) error {
+	download := func(to io.Writer) error { return s.cfg.Stored.Blobs.Copy(ctx, io.MultiWriter(to, sent), l.GetId()) }
+	if !isPlain(l) {
+		return download(to)
+	}
+	return packed.Pipe(download, func(from io.Reader) error {
+		plain, _, err := packed.NewReader(bufio.NewReader(from))
+		if err == nil {
+			_, err = io.Copy(to, plain)
+		}
+		return err
+	})
 }

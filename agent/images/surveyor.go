@@ -234,6 +234,17 @@ func (s *Surveyor) damagedLocked(image *survey) bool {
 	return slices.ContainsFunc(image.dirs, func(dir string) bool { return s.damaged[dir] })
 }
 
+// hasChanged measures one layer now, and reports whether that shows it to be damaged.
+func (s *Surveyor) hasChanged(ctx context.Context, dir string) bool {
+	now, _, err := measureLayer(ctx, dir)
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if before := s.layerLocked(dir); err == nil && before != nil && before.Sum != now.Sum {
+		s.damaged[dir] = true
+	}
+	return s.damaged[dir]
+}
+
 func (s *Surveyor) damagedDirs() []string {
 	s.mu.Lock()
 	defer s.mu.Unlock()

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"ecs/agent/runtime/layerstore"
+	"ecs/internal/task"
 )
 
 // unpackedImages is the shelf of the node's layerstore.Store. The names on it are the ids of that store.
@@ -66,6 +67,7 @@ func (u *unpackedImages) refs() (all []string) {
 			all = append(all, item.Ref)
 		}
 	}
+	u.store.EachOwned(func(owner, content string) { all = append(all, task.StoredLayerRef(owner, content)) })
 	return all
 }
 

@@ -12,6 +12,7 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
+	"ecs/agent/cores"
 	"ecs/agent/runtime"
 	"ecs/agent/runtime/layerstore"
 	"ecs/agent/runtime/layerstore/unpack"
@@ -147,6 +148,7 @@ func (u *unpacker) download(ctx context.Context, q Request, draft *layerstore.Dr
 		return bytes
 	}
 	return u.downloads.run(ctx, q, need, func(ctx context.Context, _ func(int64)) error {
+		defer cores.UseAll()()
 		layers, ctx := errgroup.WithContext(ctx)
 		layers.SetLimit(min(max(goruntime.GOMAXPROCS(0), leastLayersAtOnce), mostLayersAtOnce))
 		budget := &unpack.Budget{Bytes: limit}

@@ -13,6 +13,7 @@ import (
 
 	"ecs/agent/runtime"
 	"ecs/internal/tarfile"
+	"ecs/internal/tarfile/packed"
 	ecsv1 "ecs/proto/ecs/v1"
 )
 
@@ -28,8 +29,8 @@ func (s *Server) Layer(q *ecsv1.SaveRequest, stream grpc.ServerStreamingServer[e
 		if i < 0 { // it has been found damaged since the caller has learnt of it
 			return fmt.Errorf("%w: its node cannot send a layer of its image: try again", runtime.ErrSaveLater)
 		}
-		zip := newCompressor(func(p []byte) error { return stream.Send(&ecsv1.LayerPiece{Data: p}) })
-		defer zip.abandon()
+		zip := packed.NewWriter(packed.Sender(func(p []byte) error { return stream.Send(&ecsv1.LayerPiece{Data: p}) }), true)
+		defer zip.Abandon()
 		plain := &measured{to: zip, sum: sha256.New()}
 		onDisk, err := files.WriteLayer(ctx, origin.Layers[i], plain)
 		if err == nil {
@@ -41,7 +42,7 @@ func (s *Server) Layer(q *ecsv1.SaveRequest, stream grpc.ServerStreamingServer[e
 		if err != nil {
 			return err
 		}
-		return stream.Send(&ecsv1.LayerPiece{DiffId: fmt.Sprintf("sha256:%x", plain.sum.Sum(nil)), Unpacked: max(onDisk, plain.size)})
+		return stream.Send(&ecsv1.LayerPiece{DiffId: fmt.Sprintf("sha256:%x", plain.sum.Sum(nil)), Unpacked: max(onDisk, plain.size), TarBytes: plain.size})
 	})
 }
 

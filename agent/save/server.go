@@ -11,11 +11,13 @@ import (
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
+	"ecs/agent/cores"
 	"ecs/agent/fence"
 	"ecs/agent/health"
 	"ecs/agent/output"
 	"ecs/agent/runtime"
 	"ecs/internal/shares"
+	"ecs/internal/tarfile/packed"
 	"ecs/internal/task"
 	"ecs/internal/task/wire"
 	ecsv1 "ecs/proto/ecs/v1"
@@ -25,7 +27,7 @@ import (
 const (
 	// places is the size of the pool of each method. One owner can have half as many calls in progress, and its others wait.
 	places = 8
-	// pieceSize is how many bytes one message carries at most.
+	// pieceSize is how many bytes are written to the disk at once.
 	pieceSize = 256 << 10
 )
 
@@ -67,7 +69,7 @@ func (s *Server) Run(ctx context.Context) error {
 func (s *Server) Changes(q *ecsv1.SaveRequest, stream grpc.ServerStreamingServer[ecsv1.SavedPiece]) error {
 	ctx := stream.Context()
 	return s.serve(ctx, q, s.changes, func(files runtime.Saver) error {
-		return sendChanges(ctx, files, stream.Send, func(zip io.WriteCloser) error {
+		return sendChanges(ctx, q, files, stream.Send, func(zip io.WriteCloser) error {
 			if err := throughDisk(ctx, s.dir, s.spare, zip, files.WriteChanges); err != nil {
 				return err
 			}
@@ -84,7 +86,7 @@ func (s *Server) Suspend(stream grpc.BidiStreamingServer[ecsv1.SaveRequest, ecsv
 		return err
 	}
 	return s.serve(ctx, q, s.changes, func(files runtime.Saver) error {
-		return sendChanges(ctx, files, stream.Send, func(zip io.WriteCloser) error {
+		return sendChanges(ctx, q, files, stream.Send, func(zip io.WriteCloser) error {
 			confirm := func() error {
 				err := zip.Close()
 				if err == nil { // this clock does not go back, also not when the agent restarts
@@ -101,20 +103,22 @@ func (s *Server) Suspend(stream grpc.BidiStreamingServer[ecsv1.SaveRequest, ecsv
 }
 
 // sendChanges describes the image of a container, and then sends the layer that write writes and closes.
-func sendChanges(ctx context.Context, files runtime.Saver, send func(*ecsv1.SavedPiece) error, write func(io.WriteCloser) error) error {
+func sendChanges(ctx context.Context, q *ecsv1.SaveRequest, files runtime.Saver, send func(*ecsv1.SavedPiece) error, write func(io.WriteCloser) error) error {
 	origin, err := files.Origin(ctx)
 	if err != nil {
 		return err
 	}
 	base := &ecsv1.SavedBase{Id: origin.ID, Platform: origin.Platform, Config: origin.Config, Included: origin.Included}
 	for _, l := range origin.Layers {
-		base.Layers = append(base.Layers, l.Content)
+		if q.GetZstd() {
+			base.Layers = append(base.Layers, l.Content)
+		}
 	}
 	if err := send(&ecsv1.SavedPiece{Base: base}); err != nil {
 		return err
 	}
-	zip := newCompressor(func(p []byte) error { return send(&ecsv1.SavedPiece{Data: p}) })
-	defer zip.abandon()
+	zip := packed.NewWriter(packed.Sender(func(p []byte) error { return send(&ecsv1.SavedPiece{Data: p}) }), q.GetZstd())
+	defer zip.Abandon()
 	return write(zip)
 }
 
@@ -122,8 +126,8 @@ func sendChanges(ctx context.Context, files runtime.Saver, send func(*ecsv1.Save
 func (s *Server) Base(q *ecsv1.SaveRequest, stream grpc.ServerStreamingServer[ecsv1.BlobPiece]) error {
 	ctx := stream.Context()
 	return s.serve(ctx, q, s.bases, func(files runtime.Saver) error {
-		zip := newCompressor(func(p []byte) error { return stream.Send(&ecsv1.BlobPiece{Data: p}) })
-		defer zip.abandon()
+		zip := packed.NewWriter(packed.Sender(func(p []byte) error { return stream.Send(&ecsv1.BlobPiece{Data: p}) }), q.GetZstd())
+		defer zip.Abandon()
 		if err := files.WriteBase(ctx, zip); err != nil {
 			return err
 		}
@@ -139,6 +143,7 @@ func (s *Server) serve(ctx context.Context, q *ecsv1.SaveRequest, pool *shares.P
 	}
 	if err == nil {
 		defer pool.Release(owner, 1)
+		defer cores.UseAll()()
 		err = send(files)
 	}
 	code := codes.Unavailable

@@ -47,7 +47,7 @@ func TestAListThatChangesWhileItIsSentArrivesInSmallParts(t *testing.T) {
 // Such a leader would show the ids of layers in its list of images.
 func TestALeaderOfAnEarlierReleaseGetsAShortListWithoutLayers(t *testing.T) {
 	var h ecsv1.Heartbeat
-	new(imageReport).fill(&h, health.State{Images: append([]string{task.StoredLayerRef("id")}, numbered(0, 5000)...), Version: 1})
+	new(imageReport).fill(&h, health.State{Images: append([]string{task.StoredLayerRef("ann", "id")}, numbered(0, 5000)...), Version: 1})
 	if !h.HasImages || !slices.Equal(h.Images, numbered(0, 512)) {
 		t.Errorf("got %d references, want the first 512 names", len(h.Images))
 	}

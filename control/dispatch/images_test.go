@@ -26,7 +26,7 @@ func TestImagesAreKnownFromWholeListsAndFromChanges(t *testing.T) {
 			}
 		}
 		report(old, &ecsv1.Heartbeat{HasImages: true, Images: []string{"a", "b"}}, map[string]int{"a": 1, "b": 1})
-		report(current, &ecsv1.Heartbeat{ImagesAdded: []string{"a", "c", task.StoredLayerRef("id")}}, map[string]int{"a": 2, "b": 1, "c": 1})
+		report(current, &ecsv1.Heartbeat{ImagesAdded: []string{"a", "c", task.StoredLayerRef("ann", "id")}}, map[string]int{"a": 2, "b": 1, "c": 1})
 		report(old, &ecsv1.Heartbeat{HasImages: true, Images: []string{"a"}}, map[string]int{"a": 2, "c": 1})
 		report(current, &ecsv1.Heartbeat{ImagesRemoved: []string{"a"}}, map[string]int{"a": 1, "c": 1})
 		if wait.IsClosed(hints.Changed) {

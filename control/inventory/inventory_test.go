@@ -14,7 +14,7 @@ func FuzzReports(f *testing.F) {
 	f.Add([]byte{0, 8, 48, 56, 1, 1, 49, 18, 3, 4, 5, 0, 11, 12, 8})
 	f.Fuzz(func(t *testing.T, script []byte) {
 		x, nodes := New(), []task.NodeID{"a", "b"}
-		refs := []string{"i", "j", "layer:1", task.StoredLayerRef("1")}
+		refs := []string{"i", "j", "layer:1", task.StoredLayerRef("ann", "1")}
 		replaced, reports := []*Report{x.Open("a"), x.Open("b")}, []*Report{x.Open("a"), x.Open("b")}
 		want := []map[string]int{{}, {}}
 		for _, b := range script {

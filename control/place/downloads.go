@@ -136,7 +136,7 @@ func (r router) noteDownload(t *task.Task, attempt int, s *host) {
 	}
 	refs := []string{image.ref}
 	for _, layer := range image.layers(r.sn) {
-		refs = append(refs, task.StoredLayerRef(layer.ID))
+		refs = append(refs, task.StoredLayerRef(layer.Owner, layer.Digest))
 	}
 	r.downloads.add(download{owner: t.Owner, refs: refs, to: s.slot, node: s.node.ID, task: t.ID, attempt: attempt})
 }

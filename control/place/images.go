@@ -60,7 +60,7 @@ func lookUpImage(sn *state.Snapshot, view inventory.View, t *task.Task) wantedIm
 	}
 	if b := sn.Images().Blob(t.Owner, t.Spec.Stored.Digest); b != nil && len(b.Layers) > 0 {
 		top := sn.Images().Blob(t.Owner, b.Layers[len(b.Layers)-1])
-		image.stored, image.withTop = b, view.Holders(task.StoredLayerRef(top.ID))
+		image.stored, image.withTop = b, view.Holders(task.StoredLayerRef(top.Owner, top.Digest))
 	}
 	return image
 }
@@ -232,7 +232,7 @@ func (x *imageSearch) parts() (parts []part) {
 		parts = append(parts, part{bytes: bytes, holders: x.image.view.Holders(ref), loading: x.downloads.of(x.task.Owner, ref)})
 	}
 	for _, layer := range x.image.layers(x.sn) {
-		add(task.StoredLayerRef(layer.ID), max(1, layer.Bytes))
+		add(task.StoredLayerRef(layer.Owner, layer.Digest), max(1, layer.Bytes))
 	}
 	for _, ref := range x.downloads.relatives[repositoryOf(x.task.Owner, x.image.ref)] {
 		if ref != x.image.ref {

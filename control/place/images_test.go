@@ -216,9 +216,9 @@ func TestHowLongADownloadCounts(t *testing.T) {
 
 func TestAnEditedImageGoesToTheMostBytesOfItsLayers(t *testing.T) {
 	f := newFarm(t, 4, 3)
-	f.has("n1", task.StoredLayerRef("a"), task.StoredLayerRef("b"))
-	f.has("n2", task.StoredLayerRef("large"))
-	f.has("n3", task.StoredLayerRef("large"), task.StoredLayerRef("a"), task.StoredLayerRef("old"))
+	f.has("n1", task.StoredLayerRef("ann", "a"), task.StoredLayerRef("ann", "b"))
+	f.has("n2", task.StoredLayerRef("ann", "large"))
+	f.has("n3", task.StoredLayerRef("ann", "large"), task.StoredLayerRef("ann", "a"), task.StoredLayerRef("ann", "old"))
 	f.want("n3", f.next(f.push("app", "large", "a", "b", "new")))
 }
 
@@ -251,7 +251,7 @@ func TestPlacementShowsNothingOfAnotherOwnersImages(t *testing.T) {
 	f.fail(f.want("n0", f.next(image("private:1"))), task.Exited)
 
 	same := f.next(f.push("app", "anns"))
-	f.has("n1", same.Spec.PinnedImage(), task.StoredLayerRef("bobs"))
+	f.has("n1", same.Spec.PinnedImage(), task.StoredLayerRef("bob", "anns"))
 	f.want("n0", same)
 }
 

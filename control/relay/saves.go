@@ -20,7 +20,10 @@ var ErrSaveBroken = errors.New("the agent has not sent the files")
 
 // Saves fetches the files of running tasks from their agents, as rpc.SavesServer describes. The errors of its methods
 // and their readers are ErrSaveBroken, or a *task.Error with the agent's refusal. The end of ctx releases a reader.
-type Saves struct{ Relay *Relay }
+type Saves struct {
+	Relay *Relay
+	Zstd  func() bool // reports whether the cluster can store layers that are compressed with zstd
+}
 
 // Changes returns what the task's live attempt has changed, and a description of its image.
 func (s Saves) Changes(ctx context.Context, t *task.Task) (*ecsv1.SavedBase, io.Reader, error) {
@@ -81,7 +84,7 @@ func (s Saves) to(t *task.Task) (rpc.SavesClient, *ecsv1.SaveRequest, error) {
 	if err != nil {
 		return nil, nil, saveError(err)
 	}
-	return rpc.NewSavesClient(conn), &ecsv1.SaveRequest{Token: wire.FromAttemptID(live.AttemptID(t.ID))}, nil
+	return rpc.NewSavesClient(conn), &ecsv1.SaveRequest{Token: wire.FromAttemptID(live.AttemptID(t.ID)), Zstd: s.Zstd()}, nil
 }
 
 func saveError(err error) error {

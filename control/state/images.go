@@ -24,9 +24,11 @@ type Blob struct {
 	Lost      bool // its objects were found to be missing or damaged, so an upload of the same content replaces it
 
 	// These are for a layer. DiffID and StoredDigest are the digests of its tar and of its objects. Both cover a
-	// random trailer (see package control/store/images/layer), and only agents may learn them.
+	// random trailer (see tarfile.Trailer), and only agents may learn them.
 	Unpacked             int64 // bytes
 	DiffID, StoredDigest string
+	// TarBytes is the size of that tar if the objects are compressed with zstd. It is 0 for gzip.
+	TarBytes int64
 
 	// These are for a configuration.
 	Layers   []string // the Digest of each, the lowest first

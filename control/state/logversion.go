@@ -75,6 +75,9 @@ const LogVersionHosts = 8
 // LogVersionOwnPrewarms is the first log version in which several owners can have prewarm requests for one name.
 const LogVersionOwnPrewarms = 9
 
+// LogVersionZstd is the first log version with Blob.TarBytes.
+const LogVersionZstd = 9
+
 // LogVersionPassOn is the first log version with Finish.PassOn, and with nodes that are set aside.
 const LogVersionPassOn = 9
 

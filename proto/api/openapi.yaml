@@ -1694,7 +1694,7 @@ paths:
         - {name: digest, in: path, required: true, description: 'The SHA-256 of the uncompressed tar, as in `rootfs.diff_ids` of the configuration.', schema: {type: string}}
         - $ref: '#/components/parameters/cid'
       requestBody:
-        description: 'A tar that is compressed with gzip, with pauses of at most 30 s.'
+        description: 'A tar that is compressed with gzip, or with zstd if the plan allows that. It may have pauses of at most 30 s.'
         content: {application/gzip: {}}
       responses:
         '204': {description: The layer is stored}
@@ -4200,6 +4200,7 @@ components:
         name: {type: string, description: 'The name under which the image will run'}
         platforms: {type: array, items: {type: string}, description: 'The platforms of the nodes, the most common one first'}
         missing: {type: array, items: {type: string}, description: 'The layers that have to be sent'}
+        zstd: {type: boolean, description: 'Whether layers may be compressed with zstd instead of gzip, with a window of at most 2 MiB. Nodes unpack that faster.'}
 
     CommitRequest:
       type: object

@@ -67,6 +67,8 @@ type PushPlan struct {
 	// Platforms are those of the nodes, the most common one first. A cluster without agents has none, and accepts any that ECS supports.
 	Platforms []string `json:"platforms"`
 	Missing   []string `json:"missing"` // the layers that the caller's team or key has not stored, each once
+	// Zstd says that layers may be compressed with zstd, with a window of at most 2 MiB. Nodes unpack that faster than gzip.
+	Zstd bool `json:"zstd,omitempty"`
 }
 
 // CommitRequest names the image that the files of a task become.
@@ -86,7 +88,8 @@ func (c *Client) PlanPush(ctx context.Context, r PushRequest) (*PushPlan, error)
 	return fetch[PushPlan](ctx, c, call{method: http.MethodPost, path: "/v2/images/plan", from: r})
 }
 
-// PushLayer stores one layer. digest is that of the uncompressed tar, and write writes the tar compressed with gzip.
+// PushLayer stores one layer. digest is that of the uncompressed tar, and write writes the tar compressed with gzip,
+// or with zstd if PushPlan.Zstd is set.
 // It is called again if the layer has to be sent again, for example through another control node.
 func (c *Client) PushLayer(ctx context.Context, digest string, write func(io.Writer) error) error {
 	return c.sendTar(ctx, "/v2/images/layers/"+url.PathEscape(digest), "application/gzip", "the cluster", write)

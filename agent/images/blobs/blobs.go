@@ -48,7 +48,7 @@ type Client struct {
 // Manifest describes the image whose configuration has that id.
 func (c *Client) Manifest(ctx context.Context, config string) (m *ecsv1.ImageManifest, err error) {
 	err = c.repeat(ctx, func(t *try) (err error) {
-		m, err = t.Manifest(t.ctx, &ecsv1.BlobRequest{Id: config})
+		m, err = t.Manifest(t.ctx, &ecsv1.BlobRequest{Id: config, Zstd: true})
 		return err
 	})
 	return m, err
@@ -74,7 +74,7 @@ func (c *Client) Copy(ctx context.Context, to io.Writer, id string) error {
 	var offset int64
 	var unwritten error
 	err := c.repeat(ctx, func(t *try) error {
-		stream, err := t.Read(t.ctx, &ecsv1.BlobRequest{Id: id, Offset: offset})
+		stream, err := t.Read(t.ctx, &ecsv1.BlobRequest{Id: id, Offset: offset, Zstd: true})
 		for err == nil && unwritten == nil {
 			var piece *ecsv1.BlobPiece
 			if piece, err = stream.Recv(); err == nil {

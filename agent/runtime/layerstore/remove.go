@@ -2,6 +2,7 @@ package layerstore
 
 import (
 	"errors"
+	"maps"
 	"os"
 	"path/filepath"
 	"slices"
@@ -68,6 +69,19 @@ func (s *Store) Blobs() (ids []string) {
 		}
 	}
 	return ids
+}
+
+// EachOwned calls do for each layer that an owner need not download.
+func (s *Store) EachOwned(do func(owner, content string)) {
+	s.mu.Lock()
+	keys := slices.Collect(maps.Keys(s.byKey))
+	s.mu.Unlock()
+	for _, key := range keys {
+		if owned, ok := strings.CutPrefix(key, ownerPrefix); ok {
+			content, owner, _ := strings.Cut(owned, " ")
+			do(owner, content)
+		}
+	}
 }
 
 // ForgetBlob records that the object store no longer has a blob. Its layer becomes useless unless an image has it.

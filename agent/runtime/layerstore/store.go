@@ -82,9 +82,9 @@ func (i *image) whole() bool {
 	return !slices.ContainsFunc(i.own, func(l *layer) bool { return !l.whole })
 }
 
-const blobPrefix = "blob "
+const blobPrefix, ownerPrefix = "blob ", "owner "
 
-func ownerKey(owner, content string) string { return "owner " + owner + " " + content }
+func ownerKey(owner, content string) string { return ownerPrefix + content + " " + owner }
 func repositoryKey(repository, content string) string {
 	return "repository " + repository + " " + content
 }

@@ -78,7 +78,8 @@ func (b baseImage) storeLayers(ctx context.Context, layers []string) error {
 			return b.images.blobs.put(ctx, b.task.Owner, func(to io.Writer) (state.Blob, error) {
 				stored := sha256.New()
 				l, err := b.agents.Layer(ctx, b.task, digest, io.MultiWriter(to, stored))
-				return state.Blob{Digest: digest, Unpacked: l.GetUnpacked(), DiffID: l.GetDiffId(), StoredDigest: fmt.Sprintf("sha256:%x", stored.Sum(nil))}, err
+				return state.Blob{Digest: digest, Unpacked: l.GetUnpacked(), TarBytes: l.GetTarBytes(),
+					DiffID: l.GetDiffId(), StoredDigest: fmt.Sprintf("sha256:%x", stored.Sum(nil))}, err
 			})
 		})
 	}

@@ -83,11 +83,14 @@ func (s *blobStore) put(ctx context.Context, owner string, write func(io.Writer)
 	case err != nil:
 		return "", err
 	}
+	if b.TarBytes > 0 && s.state.Snapshot().LogVersion() < state.LogVersionZstd {
+		return "", state.ErrLogVersionPending("storing a layer that is compressed with zstd")
+	}
 	b.ID, b.Owner, b.Bytes = id, owner, upload.Size()
 	return b.Digest, s.state.Change(ctx, state.FinishBlob{Blob: b}, "finish the upload of an image")
 }
 
-// putLayer validates and stores a gzip-compressed layer. The callback receives the digest of the uncompressed tar, and returns the digest to
+// putLayer validates and stores a compressed layer. The callback receives the digest of the uncompressed tar, and returns the digest to
 // store the layer under, or an error to reject the layer.
 func (s *blobStore) putLayer(ctx context.Context, owner string, from io.Reader, name func(digest string) (string, error)) (string, error) {
 	return s.put(ctx, owner, func(to io.Writer) (state.Blob, error) {
@@ -97,7 +100,7 @@ func (s *blobStore) putLayer(ctx context.Context, owner string, from io.Reader, 
 		if err == nil {
 			l.Digest, err = name(l.Digest)
 		}
-		return state.Blob{Digest: l.Digest, Unpacked: l.Unpacked, DiffID: l.DiffID, StoredDigest: l.StoredDigest}, err
+		return state.Blob{Digest: l.Digest, Unpacked: l.Unpacked, DiffID: l.DiffID, StoredDigest: l.StoredDigest, TarBytes: l.TarBytes}, err
 	})
 }
 

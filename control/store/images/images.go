@@ -57,7 +57,7 @@ func (s *Service) Ready() error {
 
 // Plan says which layers an owner has to send for an image. It depends on nothing that other owners have stored.
 func (s *Service) Plan(ctx context.Context, owner string, r api.PushRequest) (plan api.PushPlan, err error) {
-	plan = api.PushPlan{Name: r.Name, Platforms: platformsOf(s.state.Snapshot())}
+	plan = api.PushPlan{Name: r.Name, Platforms: platformsOf(s.state.Snapshot()), Zstd: s.state.Snapshot().LogVersion() >= state.LogVersionZstd}
 	if len(r.Layers) > api.MaxImageLayers {
 		return plan, tooManyLayers(len(r.Layers))
 	}
@@ -70,7 +70,7 @@ func (s *Service) Plan(ctx context.Context, owner string, r api.PushRequest) (pl
 	return plan, err
 }
 
-// PutLayer stores a gzip-compressed layer. It fails if the uncompressed tar does not match the digest.
+// PutLayer stores a compressed layer. It fails if the uncompressed tar does not match the digest.
 func (s *Service) PutLayer(ctx context.Context, owner, digest string, content io.Reader) error {
 	_, err := s.blobs.putLayer(ctx, owner, content, func(actual string) (string, error) {
 		if actual != digest {

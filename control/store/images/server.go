@@ -2,6 +2,7 @@ package images
 
 import (
 	"context"
+	"io"
 	"slices"
 
 	"google.golang.org/grpc"
@@ -12,6 +13,7 @@ import (
 	"ecs/control/store/objects"
 	"ecs/internal/pki"
 	"ecs/internal/shares"
+	"ecs/internal/tarfile/packed"
 	ecsv1 "ecs/proto/ecs/v1"
 	"ecs/proto/ecs/v1/rpc"
 )
@@ -37,7 +39,7 @@ func NewServer(s *Service, peer func(context.Context) (pki.Identity, error)) *Se
 // Manifest implements rpc.BlobsServer.
 func (s *Server) Manifest(ctx context.Context, q *ecsv1.BlobRequest) (*ecsv1.ImageManifest, error) {
 	var text []byte
-	all, err := s.read(ctx, q.GetId(), 0, true, func(data []byte) error {
+	all, err := s.read(ctx, &ecsv1.BlobRequest{Id: q.GetId()}, true, func(data []byte) error {
 		text = append(text, data...)
 		return nil
 	})
@@ -52,20 +54,31 @@ func (s *Server) Manifest(ctx context.Context, q *ecsv1.BlobRequest) (*ecsv1.Ima
 	c.RootFS.DiffIDs = nil
 	for _, l := range all.Layers(all.BlobByID(q.GetId())) {
 		c.RootFS.DiffIDs = append(c.RootFS.DiffIDs, l.DiffID)
-		m.Layers = append(m.Layers, &ecsv1.ImageManifest_Layer{Id: l.ID, Bytes: l.Bytes, Digest: l.StoredDigest, DiffId: l.DiffID, Unpacked: l.Unpacked, Content: l.Digest})
+		sent := &ecsv1.ImageManifest_Layer{Id: l.ID, Bytes: l.Bytes, Digest: l.StoredDigest, DiffId: l.DiffID, Unpacked: l.Unpacked, Content: l.Digest, TarBytes: l.TarBytes}
+		if sendsPlain(l, q) {
+			sent.Bytes, sent.Digest = l.TarBytes, l.DiffID
+		}
+		m.Layers = append(m.Layers, sent)
 	}
 	m.Config = c.encode()
 	return m, nil
 }
 
+// sendsPlain reports whether a layer has to be sent without compression. An agent of an earlier release would pass zstd on
+// to its engine, which may not know that.
+func sendsPlain(layer *state.Blob, q *ecsv1.BlobRequest) bool {
+	return layer.TarBytes > 0 && !q.GetZstd()
+}
+
 // Read implements rpc.BlobsServer.
 func (s *Server) Read(q *ecsv1.BlobRequest, out grpc.ServerStreamingServer[ecsv1.BlobPiece]) error {
-	_, err := s.read(out.Context(), q.GetId(), q.GetOffset(), false, func(data []byte) error { return out.Send(&ecsv1.BlobPiece{Data: data}) })
+	_, err := s.read(out.Context(), q, false, func(data []byte) error { return out.Send(&ecsv1.BlobPiece{Data: data}) })
 	return err
 }
 
 // read passes a layer or a configuration to the callback in chunks, and returns the state snapshot in which it found the blob.
-func (s *Server) read(ctx context.Context, id string, offset int64, isConfig bool, take func([]byte) error) (state.Images, error) {
+func (s *Server) read(ctx context.Context, q *ecsv1.BlobRequest, isConfig bool, take func([]byte) error) (state.Images, error) {
+	id, offset := q.GetId(), q.GetOffset()
 	all, err := s.stateWith(ctx, id)
 	if err != nil {
 		return all, err
@@ -80,7 +93,18 @@ func (s *Server) read(ctx context.Context, id string, offset int64, isConfig boo
 		return all, status.Error(codes.ResourceExhausted, "this node is sending too many layers at once")
 	}
 	defer s.downloads.Release(b.Owner, 1)
-	if err = s.blobs.read(ctx, b, offset, take); objects.IsLost(err) {
+	if sendsPlain(b, q) {
+		err = s.blobs.unzip(ctx, b, packed.Sender(take), func(to io.Writer, tar io.Reader) error {
+			_, err := io.CopyN(io.Discard, tar, offset)
+			if err == nil {
+				_, err = io.Copy(to, tar)
+			}
+			return err
+		})
+	} else {
+		err = s.blobs.read(ctx, b, offset, take)
+	}
+	if objects.IsLost(err) {
 		return all, status.Error(codes.DataLoss, "a part of the image is missing or damaged in the object store")
 	}
 	return all, err

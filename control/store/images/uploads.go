@@ -6,12 +6,12 @@ import (
 	"cmp"
 	"context"
 	"io"
-	"sync"
 	"time"
 
 	"github.com/klauspost/compress/gzip"
 
 	"ecs/control/state"
+	"ecs/internal/tarfile/packed"
 	"ecs/internal/task"
 )
 
@@ -38,7 +38,7 @@ func (s *Service) PutUpload(ctx context.Context, owner, name string, content io.
 	if magic, _ := from.Peek(2); bytes.Equal(magic, []byte{0x1f, 0x8b}) {
 		return put(from)
 	}
-	return pipe(func(to io.Writer) error {
+	return packed.Pipe(func(to io.Writer) error {
 		zipped, _ := gzip.NewWriterLevel(to, gzip.StatelessCompression) // the level is valid
 		_, err := io.Copy(zipped, from)
 		if err != nil {
@@ -59,11 +59,11 @@ func (s *Service) ReadUpload(ctx context.Context, owner, name string, convert fu
 		return err
 	}
 	defer s.blobs.uploads.Release(owner, 1)
-	return pipe(func(to io.Writer) error { return s.blobs.unzip(ctx, b, to, convert) }, use)
+	return packed.Pipe(func(to io.Writer) error { return s.blobs.unzip(ctx, b, to, convert) }, use)
 }
 
 func (s *blobStore) unzip(ctx context.Context, b *state.Blob, to io.Writer, convert func(io.Writer, io.Reader) error) error {
-	return pipe(func(zipped io.Writer) error {
+	return packed.Pipe(func(zipped io.Writer) error {
 		return s.read(ctx, b, 0, func(data []byte) error {
 			_, err := zipped.Write(data)
 			return err
@@ -71,7 +71,7 @@ func (s *blobStore) unzip(ctx context.Context, b *state.Blob, to io.Writer, conv
 	}, func(zipped io.Reader) error {
 		paced := &pacedCopy{ctx: ctx, cores: s.cores, owner: b.Owner, from: zipped, to: to}
 		defer paced.release()
-		plain, err := gzip.NewReader(pacedReads{paced})
+		plain, _, err := packed.NewReader(bufio.NewReaderSize(pacedReads{paced}, 64<<10))
 		if err != nil {
 			return err
 		}
@@ -85,14 +85,4 @@ type pacedReads struct{ *pacedCopy }
 func (c pacedReads) Read(p []byte) (int, error) {
 	n, err := c.pacedCopy.Read(p)
 	return n, cmp.Or(err, c.hold())
-}
-
-// pipe runs two callbacks concurrently, joined by an io.Pipe, and returns the reader's error. The writer's error arrives through Read.
-func pipe(write func(io.Writer) error, read func(io.Reader) error) error {
-	from, to := io.Pipe()
-	var writer sync.WaitGroup
-	defer writer.Wait()
-	defer from.Close()
-	writer.Go(func() { to.CloseWithError(write(to)) })
-	return read(from)
 }

@@ -14377,6 +14377,7 @@ type Blob struct {
 	Platform      string                 `protobuf:"bytes,9,opt,name=platform,proto3" json:"platform,omitempty"`
 	ChangedAt     int64                  `protobuf:"varint,10,opt,name=changed_at,json=changedAt,proto3" json:"changed_at,omitempty"`
 	Lost          bool                   `protobuf:"varint,11,opt,name=lost,proto3" json:"lost,omitempty"`
+	TarBytes      int64                  `protobuf:"varint,12,opt,name=tar_bytes,json=tarBytes,proto3" json:"tar_bytes,omitempty"` // since log version 9
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -14486,6 +14487,13 @@ func (x *Blob) GetLost() bool {
 		return x.Lost
 	}
 	return false
+}
+
+func (x *Blob) GetTarBytes() int64 {
+	if x != nil {
+		return x.TarBytes
+	}
+	return 0
 }
 
 // ForgetBlobs removes blobs that nothing uses.
@@ -15214,6 +15222,7 @@ type BlobRequest struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Id            string                 `protobuf:"bytes,1,opt,name=id,proto3" json:"id,omitempty"`
 	Offset        int64                  `protobuf:"varint,2,opt,name=offset,proto3" json:"offset,omitempty"` // from which Blobs.Read sends it
+	Zstd          bool                   `protobuf:"varint,3,opt,name=zstd,proto3" json:"zstd,omitempty"`     // the agent knows zstd; others get such layers without compression
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -15260,6 +15269,13 @@ func (x *BlobRequest) GetOffset() int64 {
 		return x.Offset
 	}
 	return 0
+}
+
+func (x *BlobRequest) GetZstd() bool {
+	if x != nil {
+		return x.Zstd
+	}
+	return false
 }
 
 // BlobPiece is a part of a blob or of a layer that is being saved.
@@ -15410,6 +15426,7 @@ type SaveRequest struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Token         *Token                 `protobuf:"bytes,1,opt,name=token,proto3" json:"token,omitempty"`
 	Layer         string                 `protobuf:"bytes,2,opt,name=layer,proto3" json:"layer,omitempty"` // for Saves.Layer: one of SavedBase.layers
+	Zstd          bool                   `protobuf:"varint,3,opt,name=zstd,proto3" json:"zstd,omitempty"`  // the caller can store zstd, and so the results of Saves.Layer
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -15456,6 +15473,13 @@ func (x *SaveRequest) GetLayer() string {
 		return x.Layer
 	}
 	return ""
+}
+
+func (x *SaveRequest) GetZstd() bool {
+	if x != nil {
+		return x.Zstd
+	}
+	return false
 }
 
 // SavedPiece is a message of Saves.Changes. The first one has only base, and the others only data.
@@ -15602,6 +15626,7 @@ type LayerPiece struct {
 	Data          []byte                 `protobuf:"bytes,1,opt,name=data,proto3" json:"data,omitempty"`
 	DiffId        string                 `protobuf:"bytes,2,opt,name=diff_id,json=diffId,proto3" json:"diff_id,omitempty"` // as in ImageManifest.Layer
 	Unpacked      int64                  `protobuf:"varint,3,opt,name=unpacked,proto3" json:"unpacked,omitempty"`
+	TarBytes      int64                  `protobuf:"varint,4,opt,name=tar_bytes,json=tarBytes,proto3" json:"tar_bytes,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -15653,6 +15678,13 @@ func (x *LayerPiece) GetDiffId() string {
 func (x *LayerPiece) GetUnpacked() int64 {
 	if x != nil {
 		return x.Unpacked
+	}
+	return 0
+}
+
+func (x *LayerPiece) GetTarBytes() int64 {
+	if x != nil {
+		return x.TarBytes
 	}
 	return 0
 }
@@ -15757,10 +15789,11 @@ type ImageManifest_Layer struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Id            string                 `protobuf:"bytes,1,opt,name=id,proto3" json:"id,omitempty"`
 	Bytes         int64                  `protobuf:"varint,2,opt,name=bytes,proto3" json:"bytes,omitempty"`
-	Digest        string                 `protobuf:"bytes,3,opt,name=digest,proto3" json:"digest,omitempty"`               // of these bytes, which are compressed with gzip
-	DiffId        string                 `protobuf:"bytes,4,opt,name=diff_id,json=diffId,proto3" json:"diff_id,omitempty"` // the digest of the tar
-	Unpacked      int64                  `protobuf:"varint,5,opt,name=unpacked,proto3" json:"unpacked,omitempty"`          // about how many bytes its files need on a disk
-	Content       string                 `protobuf:"bytes,6,opt,name=content,proto3" json:"content,omitempty"`             // the digest under which its owner has stored it
+	Digest        string                 `protobuf:"bytes,3,opt,name=digest,proto3" json:"digest,omitempty"`                      // of these bytes
+	DiffId        string                 `protobuf:"bytes,4,opt,name=diff_id,json=diffId,proto3" json:"diff_id,omitempty"`        // the digest of the tar
+	Unpacked      int64                  `protobuf:"varint,5,opt,name=unpacked,proto3" json:"unpacked,omitempty"`                 // about how many bytes its files need on a disk
+	Content       string                 `protobuf:"bytes,6,opt,name=content,proto3" json:"content,omitempty"`                    // the digest under which its owner has stored it
+	TarBytes      int64                  `protobuf:"varint,7,opt,name=tar_bytes,json=tarBytes,proto3" json:"tar_bytes,omitempty"` // the size of the tar; 0 if the layer is compressed with gzip
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -15835,6 +15868,13 @@ func (x *ImageManifest_Layer) GetContent() string {
 		return x.Content
 	}
 	return ""
+}
+
+func (x *ImageManifest_Layer) GetTarBytes() int64 {
+	if x != nil {
+		return x.TarBytes
+	}
+	return 0
 }
 
 var File_ecs_v1_ecs_proto protoreflect.FileDescriptor
@@ -17051,7 +17091,7 @@ const file_ecs_v1_ecs_proto_rawDesc = "" +
 	"\arefusal\x18\x03 \x01(\v2\x0f.ecs.v1.RefusalR\arefusal\"5\n" +
 	"\x0eDiscardRequest\x12#\n" +
 	"\x05token\x18\x01 \x01(\v2\r.ecs.v1.TokenR\x05token\"\x0f\n" +
-	"\rDiscardAnswer\"\x9b\x02\n" +
+	"\rDiscardAnswer\"\xb8\x02\n" +
 	"\x04Blob\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x14\n" +
 	"\x05owner\x18\x02 \x01(\tR\x05owner\x12\x16\n" +
@@ -17065,7 +17105,8 @@ const file_ecs_v1_ecs_proto_rawDesc = "" +
 	"\n" +
 	"changed_at\x18\n" +
 	" \x01(\x03R\tchangedAt\x12\x12\n" +
-	"\x04lost\x18\v \x01(\bR\x04lost\"B\n" +
+	"\x04lost\x18\v \x01(\bR\x04lost\x12\x1b\n" +
+	"\ttar_bytes\x18\f \x01(\x03R\btarBytes\"B\n" +
 	"\vForgetBlobs\x12\x10\n" +
 	"\x03ids\x18\x01 \x03(\tR\x03ids\x12!\n" +
 	"\fonly_uploads\x18\x02 \x01(\bR\vonlyUploads\"\xd2\x01\n" +
@@ -17133,27 +17174,30 @@ const file_ecs_v1_ecs_proto_rawDesc = "" +
 	"\n" +
 	"created_at\x18\x04 \x01(\x03R\tcreatedAt\x12\x1d\n" +
 	"\n" +
-	"created_by\x18\x05 \x01(\tR\tcreatedBy\"5\n" +
+	"created_by\x18\x05 \x01(\tR\tcreatedBy\"I\n" +
 	"\vBlobRequest\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x16\n" +
-	"\x06offset\x18\x02 \x01(\x03R\x06offset\"\x1f\n" +
+	"\x06offset\x18\x02 \x01(\x03R\x06offset\x12\x12\n" +
+	"\x04zstd\x18\x03 \x01(\bR\x04zstd\"\x1f\n" +
 	"\tBlobPiece\x12\x12\n" +
 	"\x04data\x18\x01 \x01(\fR\x04data\"\x1b\n" +
 	"\aBlobIDs\x12\x10\n" +
-	"\x03ids\x18\x01 \x03(\tR\x03ids\"\xf3\x01\n" +
+	"\x03ids\x18\x01 \x03(\tR\x03ids\"\x90\x02\n" +
 	"\rImageManifest\x12\x16\n" +
 	"\x06config\x18\x01 \x01(\fR\x06config\x123\n" +
-	"\x06layers\x18\x02 \x03(\v2\x1b.ecs.v1.ImageManifest.LayerR\x06layers\x1a\x94\x01\n" +
+	"\x06layers\x18\x02 \x03(\v2\x1b.ecs.v1.ImageManifest.LayerR\x06layers\x1a\xb1\x01\n" +
 	"\x05Layer\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x14\n" +
 	"\x05bytes\x18\x02 \x01(\x03R\x05bytes\x12\x16\n" +
 	"\x06digest\x18\x03 \x01(\tR\x06digest\x12\x17\n" +
 	"\adiff_id\x18\x04 \x01(\tR\x06diffId\x12\x1a\n" +
 	"\bunpacked\x18\x05 \x01(\x03R\bunpacked\x12\x18\n" +
-	"\acontent\x18\x06 \x01(\tR\acontent\"H\n" +
+	"\acontent\x18\x06 \x01(\tR\acontent\x12\x1b\n" +
+	"\ttar_bytes\x18\a \x01(\x03R\btarBytes\"\\\n" +
 	"\vSaveRequest\x12#\n" +
 	"\x05token\x18\x01 \x01(\v2\r.ecs.v1.TokenR\x05token\x12\x14\n" +
-	"\x05layer\x18\x02 \x01(\tR\x05layer\"_\n" +
+	"\x05layer\x18\x02 \x01(\tR\x05layer\x12\x12\n" +
+	"\x04zstd\x18\x03 \x01(\bR\x04zstd\"_\n" +
 	"\n" +
 	"SavedPiece\x12%\n" +
 	"\x04base\x18\x01 \x01(\v2\x11.ecs.v1.SavedBaseR\x04base\x12\x12\n" +
@@ -17164,12 +17208,13 @@ const file_ecs_v1_ecs_proto_rawDesc = "" +
 	"\bplatform\x18\x02 \x01(\tR\bplatform\x12\x16\n" +
 	"\x06config\x18\x03 \x01(\fR\x06config\x12\x1a\n" +
 	"\bincluded\x18\x04 \x01(\bR\bincluded\x12\x16\n" +
-	"\x06layers\x18\x05 \x03(\tR\x06layers\"U\n" +
+	"\x06layers\x18\x05 \x03(\tR\x06layers\"r\n" +
 	"\n" +
 	"LayerPiece\x12\x12\n" +
 	"\x04data\x18\x01 \x01(\fR\x04data\x12\x17\n" +
 	"\adiff_id\x18\x02 \x01(\tR\x06diffId\x12\x1a\n" +
-	"\bunpacked\x18\x03 \x01(\x03R\bunpacked\"Z\n" +
+	"\bunpacked\x18\x03 \x01(\x03R\bunpacked\x12\x1b\n" +
+	"\ttar_bytes\x18\x04 \x01(\x03R\btarBytes\"Z\n" +
 	"\x0eNetworkRequest\x12#\n" +
 	"\x05token\x18\x01 \x01(\v2\r.ecs.v1.TokenR\x05token\x12#\n" +
 	"\rhosts_version\x18\x02 \x01(\x04R\fhostsVersion\"I\n" +

@@ -152,7 +152,7 @@ func unpack(l Layer) (string, error) {
 		return "omitted", nil
 	}
 	var sent bytes.Buffer
-	if err := l.WriteGzip(&sent, io.Discard); err != nil {
+	if err := l.WriteCompressed(&sent, io.Discard, false); err != nil {
 		return "", err
 	}
 	r, err := gzip.NewReader(&sent)
@@ -261,7 +261,7 @@ func TestTheCopyHasNoName(t *testing.T) {
 func TestABrokenConnectionIsNotBlamedOnTheArchive(t *testing.T) {
 	_, closed := io.Pipe()
 	closed.Close()
-	if err := (Layer{content: io.NewSectionReader(strings.NewReader("a"), 0, 1)}).WriteGzip(closed, io.Discard); err != io.ErrClosedPipe {
+	if err := (Layer{content: io.NewSectionReader(strings.NewReader("a"), 0, 1)}).WriteCompressed(closed, io.Discard, false); err != io.ErrClosedPipe {
 		t.Errorf("got %v, want the writer's error, after which the client tries again", err)
 	}
 }

@@ -1,14 +1,11 @@
 package archive
 
 import (
-	"bufio"
+	"cmp"
 	"io"
 
-	"github.com/klauspost/compress/gzip"
+	"ecs/internal/tarfile/packed"
 )
-
-// gzipLevel favours speed, because in a fast network the compression limits a push.
-const gzipLevel = 2
 
 // Layer is one layer of an Image.
 type Layer struct {
@@ -22,11 +19,11 @@ func (l Layer) Omitted() bool { return l.content == nil }
 // Size returns the number of bytes that the layer has in the archive.
 func (l Layer) Size() int64 { return l.content.Size() }
 
-// WriteGzip writes the layer as a tar that is compressed with gzip. progress gets the Size bytes of the archive
+// WriteCompressed writes the layer as a tar that is compressed with zstd or gzip. progress gets the Size bytes of the archive
 // as they are read. The digest is not checked, because the cluster has to do that anyway.
-func (l Layer) WriteGzip(to, progress io.Writer) error {
+func (l Layer) WriteCompressed(to, progress io.Writer, zstd bool) error {
 	from := io.TeeReader(io.NewSectionReader(l.content, 0, l.Size()), progress)
-	if compressionAt(l.content) == withGzip {
+	if !zstd && compressionAt(l.content) == withGzip {
 		_, err := io.Copy(to, from)
 		return err
 	}
@@ -35,13 +32,14 @@ func (l Layer) WriteGzip(to, progress io.Writer) error {
 		return damaged(err)
 	}
 	defer plain.Close()
-	buffered := bufio.NewWriterSize(to, bufferSize)           // the compressor writes a few hundred bytes at a time
-	compressor, _ := gzip.NewWriterLevel(buffered, gzipLevel) // the level is valid
+	var unwritten error
+	compressor := packed.NewWriter(packed.Sender(func(p []byte) error {
+		_, unwritten = to.Write(p)
+		return unwritten
+	}), zstd)
 	if _, err = io.Copy(compressor, plain); err == nil {
 		err = compressor.Close()
 	}
-	if unwritten := buffered.Flush(); unwritten != nil { // also the error of an earlier write
-		return unwritten
-	}
-	return damaged(err)
+	compressor.Abandon()
+	return cmp.Or(unwritten, damaged(err))
 }

@@ -49,6 +49,7 @@ type transfer struct {
 	console *cli.Console
 	client  *api.Client
 	image   Source
+	zstd    bool            // see api.PushPlan
 	sent    map[string]bool // by the digest of a layer
 	bytes   atomic.Int64    // compressed
 }
@@ -81,6 +82,7 @@ func (t *transfer) storeAs(ctx context.Context, name string) (*api.StoredImage, 
 		if err != nil {
 			return nil, err
 		}
+		t.zstd = plan.Zstd
 		if err := t.sendAll(ctx, plan.Missing); err != nil {
 			return nil, err
 		}
@@ -129,7 +131,7 @@ func (t *transfer) send(ctx context.Context, layer archive.Layer, meter io.Write
 	read, written := &tally{news: meter}, &tally{news: io.Discard}
 	err := t.client.PushLayer(ctx, layer.Digest, func(w io.Writer) error {
 		read.bytes, written.bytes = 0, 0
-		return layer.WriteGzip(io.MultiWriter(w, written), read)
+		return layer.WriteCompressed(io.MultiWriter(w, written), read, t.zstd)
 	})
 	if err != nil {
 		return fmt.Errorf("layer %.19s: %w", layer.Digest, err)

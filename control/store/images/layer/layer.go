@@ -16,14 +16,15 @@ import (
 	"path"
 	"strings"
 
-	"github.com/klauspost/compress/gzip"
+	"github.com/klauspost/compress/zstd"
 
 	"ecs/internal/tarfile"
+	"ecs/internal/tarfile/packed"
 	"ecs/internal/task"
 	"ecs/proto/api"
 )
 
-// readAtOnce is how many compressed bytes are read at once. They can unpack to a thousand times as much.
+// readAtOnce is how many compressed bytes are read at once. They can unpack to thousands of times as much.
 const readAtOnce = 64 << 10
 
 // Layer describes what Copy has copied.
@@ -32,22 +33,26 @@ type Layer struct {
 	DiffID       string // of the tar with the trailer
 	StoredDigest string // of all that was written
 	Unpacked     int64  // about how many bytes its files need on a disk
+	TarBytes     int64  // see state.Blob
 }
 
-// Copy copies a gzip-compressed tar, and appends the trailer. limit is the maximum unpacked size in bytes. Copy returns read and write
+// Copy copies a compressed tar, and appends the trailer. limit is the maximum unpacked size in bytes. Copy returns read and write
 // errors unchanged, and returns a *task.Error as soon as it finds the layer damaged or too large.
 func Copy(to io.Writer, from io.Reader, limit int64) (Layer, error) {
 	stored := sha256.New()
 	to = io.MultiWriter(to, stored)
 	source := &watched{Reader: io.TeeReader(from, to)}
-	unzipped, err := gzip.NewReader(bufio.NewReaderSize(source, readAtOnce))
+	unzipped, withZstd, err := packed.NewReader(bufio.NewReaderSize(source, readAtOnce))
 	if err != nil {
-		return Layer{}, cmp.Or(source.err, invalid("the layer is not compressed with gzip"))
+		return Layer{}, cmp.Or(source.err, invalid("the layer is not compressed with gzip or zstd"))
 	}
 	plain := &hashed{from: unzipped, sum: sha256.New(), limit: limit}
 	unpacked, err := measure(tar.NewReader(plain), limit)
 	if err == nil {
 		_, err = io.Copy(io.Discard, plain) // the digest covers the padding at the end
+	}
+	if errors.Is(err, zstd.ErrWindowSizeExceeded) || errors.Is(err, zstd.ErrDecoderSizeExceeded) {
+		err = invalid(fmt.Sprintf("the layer is compressed with a window of more than %s: use the default level of zstd, without --long", api.Size(packed.MaxWindow)))
 	}
 	if err != nil && !errors.As(err, new(*task.Error)) {
 		err = invalid(fmt.Sprintf("the layer is damaged, or is not a tar (%v): save or build the image again", err))
@@ -56,8 +61,12 @@ func Copy(to io.Writer, from io.Reader, limit int64) (Layer, error) {
 		return Layer{}, err
 	}
 	l := Layer{Digest: digestOf(plain.sum), Unpacked: max(unpacked, plain.size)}
-	zipped, _ := gzip.NewWriterLevel(to, gzip.StatelessCompression) // the level is valid
-	if _, err := io.MultiWriter(zipped, plain.sum).Write(tarfile.Trailer(plain.size, rand.Text())); err != nil {
+	zipped, trailer := packed.NewWriter(to, withZstd), tarfile.Trailer(plain.size, rand.Text())
+	defer zipped.Abandon()
+	if withZstd {
+		l.TarBytes = plain.size + int64(len(trailer))
+	}
+	if _, err := io.MultiWriter(zipped, plain.sum).Write(trailer); err != nil {
 		return Layer{}, err
 	}
 	err = zipped.Close()

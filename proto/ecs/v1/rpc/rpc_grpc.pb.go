@@ -1990,7 +1990,7 @@ const (
 // For semantics around ctx use and closing/ending streaming RPCs, please refer to https://pkg.go.dev/google.golang.org/grpc/?tab=doc#ClientConn.NewStream.
 //
 // Saves is served by every agent, on the port of Output. Only control nodes may call it. Each method sends one
-// layer of an image, as a tar that is compressed with gzip. The messages of these errors are for the task's owner:
+// layer of an image, as a tar that is compressed with gzip or zstd. The messages of these errors are for the task's owner:
 // NotFound if the attempt does not run here (yet), FailedPrecondition if its files cannot be saved, OutOfRange if
 // they are too large, and ResourceExhausted if the agent is too busy at the moment.
 type SavesClient interface {
@@ -2088,7 +2088,7 @@ type Saves_LayerClient = grpc.ServerStreamingClient[v1.LayerPiece]
 // for forward compatibility.
 //
 // Saves is served by every agent, on the port of Output. Only control nodes may call it. Each method sends one
-// layer of an image, as a tar that is compressed with gzip. The messages of these errors are for the task's owner:
+// layer of an image, as a tar that is compressed with gzip or zstd. The messages of these errors are for the task's owner:
 // NotFound if the attempt does not run here (yet), FailedPrecondition if its files cannot be saved, OutOfRange if
 // they are too large, and ResourceExhausted if the agent is too busy at the moment.
 type SavesServer interface {
