@@ -3,7 +3,9 @@ package health
 import (
 	"cmp"
 	"fmt"
+	"os"
 	"slices"
+	"time"
 
 	"golang.org/x/sys/unix"
 
@@ -143,4 +145,10 @@ func (h *Monitor) containerDisk() (Disk, bool) {
 		return Disk{}, false
 	}
 	return all[0], true
+}
+
+// TouchDisk makes a tiny write to the disk of images and containers, and so blocks while that hangs.
+func (h *Monitor) TouchDisk() {
+	engine := h.Engine()
+	_ = os.Chtimes(cmp.Or(engine.Layers, engine.Dir), time.Now(), time.Time{}) // a disk that refuses it does not hang
 }

@@ -97,7 +97,7 @@ func classifyAnswer(ref reference, answer *regtransport.Error) (f *runtime.Failu
 	case status == http.StatusNotFound && strings.Contains(path, "/manifests/"):
 		return notFound(ref, answer), false
 	case status == http.StatusNotFound && strings.Contains(path, "/blobs/"):
-		return invalid(ref, "a part of it is missing in the registry", answer), false
+		return invalid(ref, "a part of it is missing in the registry, or is a foreign layer that only another server has", answer), false
 	case status == http.StatusTooManyRequests:
 		return unavailable(ref, "its rate limit is reached (429); try again later or pass registry credentials (creds / registry_auth)", answer), true
 	case status >= 500:

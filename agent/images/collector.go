@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"path/filepath"
 	"slices"
 	"sync"
 	"sync/atomic"
@@ -54,7 +55,9 @@ func sizeOf(images []cached) (total int64) {
 			if at.id = l.ID; numbers[at] == 0 {
 				numbers[at], total = len(numbers)+1, total+l.Bytes
 			}
-			at.below = numbers[at]
+			if !filepath.IsAbs(l.ID) { // the agent's own directories fit on any base
+				at.below = numbers[at]
+			}
 		}
 	}
 	return total

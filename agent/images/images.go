@@ -19,7 +19,7 @@
 // For a container that is started directly, the agent downloads and unpacks the layers itself (package
 // layerstore). For the others, the engine does.
 //
-// Callers share pulls, each after its own check. The engine pulls by digest, which
+// Callers share the engine's pulls, each after its own check. The engine pulls by digest, which
 // leaves no tag in the engine. That distinguishes them from local images, even if the
 // agent has lost all its data.
 package images

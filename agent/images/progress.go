@@ -42,6 +42,16 @@ func (m *meters) watch(key downloadKey, report func(done, total int64)) (stop fu
 type downloadKey struct {
 	name     string // repository@digest, or the key of a stored image
 	unpacked bool   // see Request
+	// owner is set for an unpacked image. Its download depends on the owner's other layers and downloads, which others must
+	// neither see nor wait for.
+	owner string
+}
+
+func (q Request) download(name string) downloadKey {
+	if q.unpacked {
+		return downloadKey{name, true, q.Owner}
+	}
+	return downloadKey{name: name}
 }
 
 // counter is a writer that only counts bytes.

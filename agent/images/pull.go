@@ -24,13 +24,14 @@ type pulled struct {
 }
 
 // pull gets an image by its digest, which the caller may use. Callers that
-// need the same image share a pull.
+// need the same image share a pull; see downloadKey.
 func (i *Images) pull(ctx context.Context, ref reference, digest, caller string, q Request) (runtime.StoredImage, error) {
 	engine, err := i.cfg.Store.PullSettings(ctx)
 	if err != nil {
 		return runtime.StoredImage{}, err
 	}
-	key, fetch := downloadKey{ref.at(digest), q.unpacked && !onlyEngineReaches(engine, ref.registry())}, i.fetch
+	q.unpacked = q.unpacked && !onlyEngineReaches(engine, ref.registry())
+	key, fetch := q.download(ref.at(digest)), i.fetch
 	if key.unpacked {
 		fetch = directPuller{i}.fetch
 	}
@@ -40,13 +41,6 @@ func (i *Images) pull(ctx context.Context, ref reference, digest, caller string,
 			stored, err := fetch(ctx, ref, digest, q, persist)
 			return pulled{image: stored, by: caller}, err
 		})
-		if key.unpacked && p.by != caller && ctx.Err() == nil {
-			// The other caller's result may depend on layers that only that caller has.
-			if image, err := i.unpacker.find(key.name, q); err == nil {
-				return image, nil
-			}
-			continue
-		}
 		// If another caller's pull failed, the cause may be that account, so this caller
 		// tries again. Only corrupt data affects everyone.
 		if err == nil || p.by == caller || ctx.Err() != nil || outcome(err) == task.ImageInvalid {

@@ -69,11 +69,11 @@ func (p directPuller) recipe(ctx context.Context, ref reference, digest string, 
 		m.Config.Digest.Hex == "" || m.Config.Size > maxAnswer {
 		return recipe{}, invalid(ref, fmt.Sprintf("it is no container image: its configuration has the type %.100q and %d bytes", m.Config.MediaType, m.Config.Size), nil)
 	}
-	blob := func(d v1.Descriptor) func(context.Context, io.Writer) error {
-		return registryBlob{images: p.images, ref: ref, auth: q.Auth, digest: d.Digest.String(), size: d.Size}.copy
+	blob := func(d v1.Descriptor, limit int64) func(context.Context, io.Writer) error {
+		return registryBlob{images: p.images, ref: ref, auth: q.Auth, digest: d.Digest.String(), size: d.Size, limit: limit}.copy
 	}
 	var text bytes.Buffer
-	if err := blob(m.Config)(ctx, &text); err != nil {
+	if err := blob(m.Config, maxAnswer)(ctx, &text); err != nil {
 		return recipe{}, err
 	}
 	if fmt.Sprintf("sha256:%x", sha256.Sum256(text.Bytes())) != m.Config.Digest.String() {
@@ -87,7 +87,7 @@ func (p directPuller) recipe(ctx context.Context, ref reference, digest string, 
 	r.Repository, r.limit = ref.repository(), maxUnpacked
 	for n, l := range m.Layers {
 		id := c.RootFS.DiffIDs[n]
-		r.add(part{Wanted: layerstore.Wanted{Content: id}, Source: unpack.Source{Copy: blob(l), DiffID: id}, packed: l.Size, unpacked: leastGrowth * l.Size})
+		r.add(part{Wanted: layerstore.Wanted{Content: id}, Source: unpack.Source{Copy: blob(l, maxUnpacked), DiffID: id}, packed: l.Size, unpacked: leastGrowth * l.Size})
 	}
 	return r, p.images.checkPlatform(ref, r.Platform)
 }

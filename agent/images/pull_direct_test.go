@@ -1,5 +1,3 @@
-//go:build engine || full
-
 package images
 
 import (
@@ -10,6 +8,8 @@ import (
 	"net"
 	"net/http"
 	"net/http/httptest"
+	"path/filepath"
+	"slices"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -35,7 +35,7 @@ func directBench(t *testing.T) *bench {
 	}
 	b := newBench(t, func(c *Config) {
 		store := layerstore.New(c.Log)
-		if err := store.Open(t.TempDir()); err != nil {
+		if err := store.Open(t.TempDir(), false); err != nil {
 			t.Fatal(err)
 		}
 		c.Direct = directNode{engineOnly{store}}
@@ -105,6 +105,10 @@ func TestImagesAtOnceShareTheDownloadOfTheirBaseAndSeeItsProgress(t *testing.T) 
 	if tasks.Wait(); downloads.Load() != 1 || b.store.pulled() != 0 {
 		t.Errorf("got %d downloads of the base and %d pulls of the engine, want 1 and 0", downloads.Load(), b.store.pulled())
 	}
+	top := layers.Of(layers.Tar("one", nil)).Digest
+	if present := b.Present(ctx); !slices.Contains(present, task.StoredLayerRef("alice", top)) || !slices.Contains(present, host+"/two:1") {
+		t.Errorf("got %q as present, want the images and their layers", present)
+	}
 	if _, err := b.Ensure(ctx, Request{Ref: host + "/one:1", Owner: "alice", Shape: task.Shape{Isolation: task.IsolationGVisor}}); err != nil || b.store.pulled() != 1 {
 		t.Errorf("for gVisor: got %v and %d pulls of the engine, want one", err, b.store.pulled())
 	}
@@ -146,6 +150,7 @@ func TestARedirectGetsNoLoginAndRevealsNothing(t *testing.T) {
 	b.reg.Private("app", "alice")
 	var content atomic.Pointer[[]byte]
 	var works atomic.Bool
+	b.cfg.StallAfter = 5 * time.Second
 	bucket := serving(t, func(w http.ResponseWriter, req *http.Request) {
 		if req.Header.Get("Authorization") != "" || !works.Load() {
 			w.WriteHeader(http.StatusTeapot)
@@ -206,4 +211,33 @@ func FuzzParseConfig(f *testing.F) {
 			t.Errorf("accepted the layer %q", c.RootFS.DiffIDs[0])
 		}
 	})
+}
+
+func TestADownloadOutlastsAShortOutage(t *testing.T) {
+	b := directBench(t)
+	digest := b.pushOnBase(t, "app", "top")
+	b.reg.FailBlobs("app", registry.Broken, maxTries+1)
+	b.mustEnsure(t, "alice", b.host+"/app:1", nil, digest)
+}
+
+func TestOwnersDoNotWaitForEachOtherAndKeepOneCopy(t *testing.T) {
+	b := directBench(t)
+	digest, held, release := b.pushOnBase(t, "app", "top"), make(chan struct{}), make(chan struct{})
+	var downloads atomic.Int32
+	ref := b.behind(t, func(w http.ResponseWriter, _ *http.Request, base []byte) {
+		if downloads.Add(1) == 1 {
+			close(held)
+			<-release
+		}
+		w.Write(base)
+	}) + "/app:1"
+	var slow sync.WaitGroup
+	slow.Go(func() { b.mustEnsure(t, "bob", ref, nil, digest) })
+	<-held
+	b.mustEnsure(t, "alice", ref, nil, digest)
+	close(release)
+	slow.Wait()
+	if copies, _ := filepath.Glob(b.unpacked.store.Dir() + "/*/base"); len(copies) != 1 || downloads.Load() != 2 {
+		t.Errorf("got %d downloads and the copies %q, want 2 downloads and one copy", downloads.Load(), copies)
+	}
 }

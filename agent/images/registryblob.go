@@ -13,10 +13,12 @@ import (
 	regtransport "github.com/google/go-containerregistry/pkg/v1/remote/transport"
 
 	"ecs/internal/task"
+	"ecs/internal/wait"
 )
 
-// worthResuming is how many bytes a download that keeps breaking must gain for another round of tries.
-const worthResuming = 1 << 20
+// A failing download is tried again after each outagePause. It ends when 1/outagePart of Config.StallAfter has passed without a
+// try that has gained worthResuming bytes.
+const outagePause, outagePart, worthResuming = time.Second, 3, 1 << 20
 
 // errRedirected hides how the server failed, because a caller's own registry can redirect to any private address.
 var errRedirected = errors.New("the server to which it redirects downloads has not sent a part of the image; try again later")
@@ -27,14 +29,15 @@ type registryBlob struct {
 	ref    reference
 	auth   *task.RegistryAuth
 	digest string
-	size   int64
+	size   int64 // as the manifest says, which Docker Engine does not insist on
+	limit  int64 // more bytes are cut off
 }
 
 // copy writes the blob, but does not check its digest. A download that breaks continues where it was, also from another
 // source. The error is a *runtime.Failure unless ctx has ended or the engine does not tell its settings.
 func (b registryBlob) copy(ctx context.Context, to io.Writer) error {
 	var done counter
-	for {
+	for since := time.Now(); ; {
 		before := done.Load()
 		err := b.images.ask(ctx, b.ref, b.auth, func(soon context.Context, s *source) error {
 			s.transport.awaitSlowly()
@@ -48,7 +51,10 @@ func (b registryBlob) copy(ctx context.Context, to io.Writer) error {
 		if errors.Is(err, errStalled) {
 			return stalled(b.ref, b.images.cfg.StallAfter)
 		}
-		if outcome(err) != task.ImageUnavailable || ctx.Err() != nil || done.Load()-before < worthResuming {
+		if done.Load()-before >= worthResuming {
+			since = time.Now()
+		}
+		if outcome(err) != task.ImageUnavailable || time.Since(since) > b.images.cfg.StallAfter/outagePart || wait.Sleep(ctx, outagePause) != nil {
 			return err
 		}
 	}
@@ -105,7 +111,10 @@ func (b registryBlob) copyBody(resp *http.Response, body io.Reader, offset int64
 		_, err = io.CopyN(io.Discard, body, offset)
 	}
 	if err == nil {
-		_, err = io.CopyN(to, body, b.size-offset)
+		var n int64
+		if n, err = io.Copy(to, io.LimitReader(body, b.limit-offset)); err == nil && resp.ContentLength < 0 && offset+n < b.size {
+			err = io.ErrUnexpectedEOF
+		}
 	}
 	if err != nil {
 		return &net.OpError{Op: "download", Err: err}

@@ -76,7 +76,7 @@ func (s *storedImages) ensure(ctx context.Context, q Request) (_ runtime.Image, 
 			return runtime.Image{}, &runtime.Failure{Outcome: task.ImageNotFound,
 				Reason: fmt.Sprintf("the pull policy is never, and image %s is not on this node; use the policy missing", name)}
 		}
-		key := downloadKey{string(q.Key), q.unpacked}
+		key := q.download(string(q.Key))
 		defer s.meters.watch(key, q.Progress)()
 		image, err = s.loads.do(ctx, key, func(ctx context.Context, persist func()) (runtime.StoredImage, error) {
 			return s.fetch(ctx, q, persist)

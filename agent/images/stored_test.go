@@ -176,7 +176,7 @@ func TestImagesLeaveTheEngineWithTheirRecords(t *testing.T) {
 			b.images[b.tags[0]] = runtime.StoredImage{}
 		})
 		b.after(time.Hour, "ab") // the cluster still has the layer a, in a newer image
-		if present := b.Present(b.t.Context()); len(present) > 0 {
+		if present := slices.DeleteFunc(b.Present(b.t.Context()), task.IsStoredLayerRef); len(present) > 0 {
 			b.t.Errorf("got %q as present, want neither removed images nor tags", present)
 		}
 		b.want("ac", "c")

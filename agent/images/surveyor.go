@@ -278,6 +278,7 @@ func (s *Surveyor) layerLocked(dir string) *Layer {
 // run measures images on demand, one at a time, until ctx ends.
 func (s *Surveyor) run(ctx context.Context) {
 	defer s.file.write(&s.mu, s.images)
+	var nextWrite time.Time
 	for wait.Signal(ctx, s.wake) == nil {
 		s.mu.Lock()
 		wanted := make(map[*survey]chan struct{})
@@ -289,8 +290,10 @@ func (s *Surveyor) run(ctx context.Context) {
 		s.mu.Unlock()
 		for image, done := range wanted {
 			first := s.measure(ctx, image)
-			if close(done); first {
+			if close(done); first && time.Now().After(nextWrite) {
+				began := time.Now()
 				s.file.write(&s.mu, s.images)
+				nextWrite = time.Now().Add(recheckShare * time.Since(began)) // the file is large with thousands of images
 			}
 		}
 	}

@@ -63,8 +63,8 @@ func (u *unpackedImages) has(matches func(layerstore.Image) bool) bool {
 // refs returns the entries for Images.Present.
 func (u *unpackedImages) refs() (all []string) {
 	for _, item := range u.store.List() {
-		if _, obsolete := u.obsolete.Load(item.ID); item.Ref != "" && !item.Useless && !obsolete {
-			all = append(all, item.Ref)
+		if _, obsolete := u.obsolete.Load(item.ID); !item.Useless && !obsolete {
+			all = append(all, item.Refs...)
 		}
 	}
 	u.store.EachOwned(func(owner, content string) { all = append(all, task.StoredLayerRef(owner, content)) })

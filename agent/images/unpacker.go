@@ -86,7 +86,7 @@ func (u *unpacker) fetch(ctx context.Context, q Request, r recipe, persist func(
 			lacking = append(lacking, &claim{part: p, name: q.Owner + " " + p.Content})
 		}
 	}
-	defer u.meters.show(downloadKey{r.Name, true}, func() (done, total int64) { return u.progress(lacking) })()
+	defer u.meters.show(q.download(r.Name), func() (done, total int64) { return u.progress(lacking) })()
 	for _, c := range lacking {
 		var err error
 		if c.release, err = u.claims.Await(ctx, c.name); err != nil {
@@ -102,7 +102,7 @@ func (u *unpacker) fetch(ctx context.Context, q Request, r recipe, persist func(
 	if err := u.download(ctx, q, draft, own, r.limit, persist); err != nil {
 		return runtime.StoredImage{}, 0, err
 	}
-	image, err := draft.Commit(r.Record)
+	image, err := draft.Commit(ctx, r.Record)
 	if err == nil {
 		u.surveyor.fetched(image.ID, image.ID, image.Digest, began)
 	}
@@ -178,7 +178,7 @@ func (u *unpacker) unpack(ctx context.Context, draft *layerstore.Draft, c *claim
 func (u *unpacker) find(name string, q Request) (runtime.StoredImage, error) {
 	if q.unpacked {
 		u.store.Retire(u.surveyor.damagedDirs()...)
-		if image, ok := u.store.Find(name, q.Owner); ok {
+		if image, ok := u.store.Find(name, q.Owner, q.Ref); ok {
 			return runtime.StoredImage{ID: image.ID, Platform: image.Platform}, nil
 		}
 	}

@@ -120,12 +120,12 @@ func (l *launcher) fetch() (err error) {
 
 // pull makes sure that the image is available and that the task may use it.
 func (l *launcher) pull() (runtime.Image, error) {
-	defer l.stall.pause()()
+	defer l.stall.pauseAndProbe(l.cfg.Health.TouchDisk)()
 	defer time.AfterFunc(slowImage, l.endPreemption).Stop()
 	progress, end := l.downloads.track(l.ID)
 	defer end()
 	l.held.Store(nil)
-	ctx := l.life.work
+	ctx := l.stall.ctx
 	if limit := l.Spec.Timeouts.Pull; limit > 0 {
 		limited, cancel := context.WithTimeoutCause(ctx, limit, errPullTime)
 		defer cancel()

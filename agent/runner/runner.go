@@ -56,6 +56,7 @@ type Reporter interface {
 
 // Health is told what attempts learn about the engine. It is implemented by *health.Monitor.
 type Health interface {
+	TouchDisk()
 	ImageUsed(ref string)
 	AttemptInterrupted()
 }

@@ -9,11 +9,15 @@ import (
 
 	"ecs/agent/runtime"
 	"ecs/internal/task"
+	"ecs/internal/wait"
 )
 
 // A start is given up after firstStall, unless other programs on its node have started in that time. Later attempts get laterStall,
 // which is above the time limits of the steps, because the task itself may be slow to start.
 const firstStall, laterStall = 20 * time.Second, 90 * time.Second
+
+// probeEvery is how often the disk is checked while a start waits for its image.
+const probeEvery = 5 * time.Second
 
 var errStalled = errors.New("the node's engine or disk hangs, so the container was not started")
 
@@ -71,6 +75,27 @@ func (w *stallWatch) watch(on bool) {
 func (w *stallWatch) pause() (resume func()) {
 	w.watch(false)
 	return func() { w.watch(true) }
+}
+
+// pauseAndProbe is like pause for a step that would hang with the disk. It calls probe after each probeEvery, and watches that instead.
+func (w *stallWatch) pauseAndProbe(probe func()) (resume func()) {
+	w.watch(false)
+	ctx, cancel := context.WithCancel(w.ctx)
+	done := make(chan struct{})
+	probing := time.AfterFunc(probeEvery, func() {
+		defer close(done)
+		for ; ctx.Err() == nil; _ = wait.Sleep(ctx, probeEvery) {
+			w.watch(true)
+			probe()
+			w.watch(false)
+		}
+	})
+	return func() {
+		if cancel(); !probing.Stop() {
+			<-done
+		}
+		w.watch(true)
+	}
 }
 
 // permit lets the program start, unless the start was given up.

@@ -22,7 +22,7 @@ func TestEachAgentHasItsOwnEngineAndDisk(t *testing.T) {
 		t.Fatal(err)
 	}
 	first, second := engine.Start(t, engine.Options{Disk: 1 << 30}), engine.Start(t, engine.Options{Disk: 2 << 30})
-	c := harness.OwnWithEngines(t, []*engine.Engine{first, second}, "--controls", "1")
+	c := harness.OwnWithEngines(t, []*engine.Engine{first, second}, "--controls", "1", "--runtime", "docker")
 	runsOn := func(agent string) bool {
 		got := c.Run(t, 0, api.TaskRequest{Image: image, Command: []string{"/prog", "print", "hi"}, Placement: api.Placement{Constraints: []string{"node.name==" + agent}}})
 		t.Logf("on %s: %s %s", agent, got.Outcome, got.Reason)

@@ -189,7 +189,7 @@ func (r *Runtime) probeStarts(ctx context.Context, engine system.Info, e *runtim
 func (r *Runtime) Layers() *layerstore.Store { return r.driver.unpacked.store }
 
 func (r *Runtime) openLayers(engine system.Info) error {
-	if err := r.Layers().Open(filepath.Join(docker.DataDir(engine), r.driver.unpacked.dirName)); err != nil {
+	if err := r.Layers().Open(filepath.Join(docker.DataDir(engine), r.driver.unpacked.dirName), docker.UsesContainerd(engine)); err != nil {
 		return fmt.Errorf("read the node's layers: %w", err)
 	}
 	return nil

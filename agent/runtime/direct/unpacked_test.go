@@ -32,7 +32,7 @@ func unpackedCopy(t *testing.T, r *direct.Runtime, name string) runtime.Image {
 	if err != nil {
 		t.Fatal(err)
 	}
-	image, err := draft.Commit(layerstore.Record{Image: layerstore.Image{Layers: []runtime.Layer{{Content: name}}}, Config: config})
+	image, err := draft.Commit(t.Context(), layerstore.Record{Image: layerstore.Image{Layers: []runtime.Layer{{Content: name}}}, Config: config})
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -80,13 +80,14 @@ func DataDir(engine system.Info) string {
 // imageStore names the engine's image store: containerd's, as in new installations of
 // Engine 29, or that of a storage driver.
 func imageStore(engine system.Info) string {
-	if usesContainerd(engine) {
+	if UsesContainerd(engine) {
 		return "containerd image store"
 	}
 	return engine.Driver + " image store"
 }
 
-func usesContainerd(engine system.Info) bool {
+// UsesContainerd reports whether the engine has the containerd image store.
+func UsesContainerd(engine system.Info) bool {
 	return slices.ContainsFunc(engine.DriverStatus, func(status [2]string) bool {
 		return status[0] == "driver-type" && strings.HasPrefix(status[1], "io.containerd.snapshotter")
 	})
@@ -115,7 +116,7 @@ const containerdConfig = "/etc/containerd/config.toml"
 // there. Otherwise they are below the engine's own directory, and it returns "".
 // config is the path of containerd's settings, and machine is machineRoot.
 func layersDir(engine system.Info, config, machine string) string {
-	if c := engine.Containerd; c == nil || c.Address != "/run/containerd/containerd.sock" || !usesContainerd(engine) {
+	if c := engine.Containerd; c == nil || c.Address != "/run/containerd/containerd.sock" || !UsesContainerd(engine) {
 		return ""
 	}
 	root := "/var/lib/containerd"

@@ -15,6 +15,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"ecs/agent/runtime"
+	"ecs/agent/runtime/overlay"
 	"ecs/internal/tarfile"
 )
 
@@ -92,7 +93,7 @@ func (a *archive) addOpened(ctx context.Context, e *entry, h *tar.Header) error 
 	}
 	// A hard link needs them too, because engines set its owner, which removes the file's capabilities.
 	xattrBytes, err := a.addXattrs(fd, e, h)
-	if err == nil {
+	if err == nil && !(a.from.Unpacked && h.Typeflag == tar.TypeDir && isImplied(fd)) {
 		err = a.writeHeader(e, h, xattrBytes)
 	}
 	if err == nil && a.from.Unpacked && h.Typeflag == tar.TypeDir {
@@ -110,6 +111,12 @@ func (a *archive) addOpened(ctx context.Context, e *entry, h *tar.Header) error 
 		}
 	}
 	return err
+}
+
+// isImplied reports whether a directory's layer has not listed it, so that it must not be listed now either.
+func isImplied(fd int) bool {
+	_, err := unix.Fgetxattr(fd, overlay.ImpliedMark, nil)
+	return err == nil
 }
 
 // addXattrs puts the file's capabilities and its attributes "user.*" into its header, and returns their size. The

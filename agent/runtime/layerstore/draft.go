@@ -22,6 +22,8 @@ const nameLength = 10
 
 func isName(name string) bool { return len(name) == nameLength && !strings.ContainsAny(name, "./:,") }
 
+var errOvertaken = errors.New("another owner has got the layer from the same repository meanwhile")
+
 // Wanted is a layer that an image needs.
 type Wanted struct {
 	Content string // see runtime.Layer
@@ -78,11 +80,21 @@ func (d *Draft) Take(w Wanted) bool {
 // Unpack downloads a layer that Take has not found, and adds it to the Draft. The source must prove w.Content. The errors
 // are those of unpack.Layer.
 func (d *Draft) Unpack(ctx context.Context, w Wanted, from unpack.Source, budget *unpack.Budget) error {
-	return d.create(w.Content, d.allKeys(w), func(dir string) (int64, error) { return unpack.Layer(ctx, dir, from, budget) })
+	err := d.create(w.Content, d.allKeys(w), func(dir string) (unpack.Result, error) {
+		result, err := unpack.Layer(ctx, dir, from, budget)
+		if err == nil && d.Take(w) {
+			err = errOvertaken
+		}
+		return result, err
+	})
+	if err == errOvertaken {
+		return nil
+	}
+	return err
 }
 
 // create makes a directory, has it filled, and writes its record.
-func (d *Draft) create(content string, keys []string, fill func(dir string) (bytes int64, err error)) error {
+func (d *Draft) create(content string, keys []string, fill func(dir string) (unpack.Result, error)) error {
 	s, name := d.store, strings.ToLower(rand.Text()[:nameLength])
 	l := &layer{Keys: keys, Owner: d.owner, dir: filepath.Join(s.Dir(), name), users: 1}
 	if !filepath.IsAbs(l.dir) {
@@ -93,7 +105,7 @@ func (d *Draft) create(content string, keys []string, fill func(dir string) (byt
 	if err != nil {
 		return err
 	}
-	l.Bytes, err = fill(l.dir)
+	l.Result, err = fill(l.dir)
 	s.mu.Lock()
 	if l.Boot = s.boot; err == nil {
 		err = l.save()
@@ -112,20 +124,23 @@ func (d *Draft) create(content string, keys []string, fill func(dir string) (byt
 
 // Commit makes an image of the Draft's layers. It fills in r's ID, Owner, Repository and Top, and the directories of
 // those layers that have none.
-func (d *Draft) Commit(r Record) (Image, error) {
+func (d *Draft) Commit(ctx context.Context, r Record) (Image, error) {
 	s := d.store
 	r.ID, r.Owner, r.Repository, r.Layers = fmt.Sprintf("sha256:%x", sha256.Sum256([]byte(rand.Text()))), d.owner, d.repository, slices.Clone(r.Layers)
-	var below []string
+	var below []level
 	s.mu.Lock()
 	for i, part := range r.Layers {
-		if part.Dir == "" {
-			part.Dir = d.held[part.Content].dir
-			r.Layers[i].Dir = filepath.Base(part.Dir)
+		at := level{dir: part.Dir}
+		if l := d.held[part.Content]; part.Dir == "" {
+			at, r.Layers[i].Dir = level{l.dir, l.Implies && s.inherits}, filepath.Base(l.dir)
 		}
-		below = append(below, part.Dir)
+		below = slices.Insert(below, 0, at)
 	}
 	s.mu.Unlock()
-	if err := d.create(r.ID, nil, func(dir string) (int64, error) { return topBytes + int64(len(r.Config)), writeTop(dir, below) }); err != nil {
+	if err := d.create(r.ID, nil, func(dir string) (unpack.Result, error) {
+		bytes, err := writeTop(ctx, dir, below)
+		return unpack.Result{Bytes: bytes + int64(len(r.Config))}, err
+	}); err != nil {
 		return Image{}, err
 	}
 	s.mu.Lock()

@@ -99,7 +99,10 @@ func writeJSON(path string, value any) error {
 func (l *layer) save() error { return writeJSON(l.dir+layerSuffix, l) }
 
 // Open reads what earlier processes have left in dir, which need not exist. It does nothing if that directory is open.
-func (s *Store) Open(dir string) error {
+//
+// inherits says what becomes of a directory that a layer uses but does not list. With containerd it keeps the owner and the mode
+// that it has in lower layers, while Docker Engine's classic store gives it to root.
+func (s *Store) Open(dir string, inherits bool) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.dir == dir {
@@ -113,7 +116,7 @@ func (s *Store) Open(dir string) error {
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return err
 	}
-	s.dir, s.boot = dir, strings.TrimSpace(string(boot))
+	s.dir, s.inherits, s.boot = dir, inherits, strings.TrimSpace(string(boot))
 	s.resetLocked()
 	for _, e := range entries {
 		if err := s.loadLocked(e.Name()); err != nil {
@@ -184,6 +187,7 @@ func (s *Store) addImageLocked(i *image) {
 		l.users++
 		i.own = append(i.own, l)
 	}
+	i.refs = []string{i.Ref}
 	s.images[i.ID], s.byName[i.Name] = i, append(s.byName[i.Name], i)
 }
 

@@ -20,7 +20,8 @@ import (
 type Item struct {
 	Image
 	Used  time.Time
-	Parts []Part // the lowest first
+	Refs  []string // with which tasks have last asked for it
+	Parts []Part   // the lowest first
 	// Useless means that no task can get it any more, because it is damaged or incomplete.
 	Useless bool
 }
@@ -36,7 +37,7 @@ func (s *Store) List() (all []Item) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	for _, i := range s.images {
-		item := Item{Image: i.Image, Used: i.used, Useless: !i.whole()}
+		item := Item{Image: i.Image, Used: i.used, Refs: i.refs, Useless: !i.whole()}
 		for _, l := range i.own {
 			item.Parts = append(item.Parts, Part{l.dir, l.Bytes})
 		}

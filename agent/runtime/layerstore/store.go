@@ -20,6 +20,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"ecs/agent/runtime"
+	"ecs/agent/runtime/layerstore/unpack"
 )
 
 // Store is the directory of one agent. It is empty until Open. Its methods are safe for concurrent use.
@@ -31,20 +32,21 @@ type Store struct {
 	written chan struct{} // one slot: there are layers to flush
 	opened  chan struct{} // one slot
 
-	mu     sync.Mutex
-	dir    string
-	boot   string
-	layers map[string]*layer // by name
-	byKey  map[string]*layer
-	images map[string]*image // by id
-	byName map[string][]*image
+	mu       sync.Mutex
+	dir      string
+	boot     string
+	inherits bool              // see Open
+	layers   map[string]*layer // by name
+	byKey    map[string]*layer
+	images   map[string]*image // by id
+	byName   map[string][]*image
 }
 
 // layer is one directory. Its exported fields are its record.
 type layer struct {
 	Keys  []string `json:"keys"`
 	Owner string   `json:"owner"` // who has downloaded it
-	Bytes int64    `json:"bytes"`
+	unpack.Result
 	// Boot is the boot of the machine in which it was written, until it is known to be on the disk.
 	Boot string `json:"boot,omitempty"`
 
@@ -73,14 +75,19 @@ type Image struct {
 
 type image struct {
 	Image
-	file string
-	own  []*layer // with Top
-	used time.Time
+	file  string
+	own   []*layer  // with Top
+	refs  []string  // see Item
+	noted time.Time // the value of used that the file has
+	used  time.Time
 }
 
 func (i *image) whole() bool {
 	return !slices.ContainsFunc(i.own, func(l *layer) bool { return !l.whole })
 }
+
+// maxRefs limits Item.Refs.
+const maxRefs = 8
 
 const blobPrefix, ownerPrefix = "blob ", "owner "
 
@@ -94,15 +101,21 @@ func New(log *slog.Logger) *Store {
 	return &Store{log: log, written: make(chan struct{}, 1), opened: make(chan struct{}, 1)}
 }
 
-// Find returns an image with that name of which the owner may use every layer, and records its use. The caller must have
+// Find returns an image with that name of which the owner may use every layer, and records its use under the reference ref.
+// The caller must have
 // checked that the owner may use the name.
-func (s *Store) Find(name, owner string) (Image, bool) {
+func (s *Store) Find(name, owner, ref string) (Image, bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	for _, i := range s.byName[name] {
 		if s.checkLocked(i) && (i.Owner == owner || s.shareLocked(i, owner)) {
-			i.used = time.Now()
-			_ = os.Chtimes(i.file, i.used, i.used) // it only orders the removals of the agent's next process
+			if i.used = time.Now(); i.used.Sub(i.noted) > time.Minute {
+				i.noted = i.used
+				_ = os.Chtimes(i.file, i.used, i.used) // it only orders the removals of the agent's next process
+			}
+			if !slices.Contains(i.refs, ref) {
+				i.refs = slices.Concat(i.refs[max(0, len(i.refs)+1-maxRefs):], []string{ref})
+			}
 			return i.Image, true
 		}
 	}

@@ -1,5 +1,3 @@
-//go:build engine || full
-
 package layerstore
 
 import (
@@ -31,7 +29,7 @@ func open(t *testing.T, dir string) bench {
 		t.Skip("unpacking layers needs root")
 	}
 	b := bench{New(slog.New(slog.DiscardHandler)), t}
-	b.check(b.Open(dir))
+	b.check(b.Open(dir, true))
 	return b
 }
 
@@ -49,7 +47,7 @@ func add(ctx context.Context, d *Draft, w Wanted, l layers.Layer) error {
 // get makes an image with a layer for each letter, and checks which of them had to be downloaded.
 func (b bench) get(owner, repository, letters, want string) Image {
 	b.t.Helper()
-	image, found := b.Find(repository+letters, owner)
+	image, found := b.Find(repository+letters, owner, "")
 	got := ""
 	if !found {
 		d, r := b.Begin(owner, repository), Record{Image: Image{Name: repository + letters}}
@@ -65,7 +63,7 @@ func (b bench) get(owner, repository, letters, want string) Image {
 			}
 		}
 		var err error
-		image, err = d.Commit(r)
+		image, err = d.Commit(b.t.Context(), r)
 		b.check(err)
 	}
 	if got != want {
@@ -189,7 +187,7 @@ func FuzzOpen(f *testing.F) {
 		os.WriteFile(dir+"/aaaaaaaaaa.layer", []byte(layer), 0o600)
 		os.WriteFile(dir+"/aaaaaaaaaa.image", []byte(image), 0o600)
 		b := open(t, dir)
-		b.Find("n", "other")
+		b.Find("n", "other", "")
 		for _, item := range b.List() {
 			b.Remove(item.ID, false)
 		}

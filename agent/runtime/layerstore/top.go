@@ -2,20 +2,26 @@ package layerstore
 
 import (
 	"cmp"
+	"context"
+	"io"
+	"io/fs"
 	"os"
 	"path/filepath"
 	"slices"
 
+	"ecs/agent/runtime/overlay"
+	"ecs/internal/tarfile"
+
 	"golang.org/x/sys/unix"
 )
 
-// topBytes is about what writeTop and the records of an image take on a disk.
+// topBytes is about what the mount points and the records of an image take on a disk.
 const topBytes = 32 << 10
 
 // writeTop fills the directory that lies on top of an image's layers. As in Docker Engine (moby, daemon/initlayer), it
 // hides what the image has at the paths on which something is mounted, so that no link can redirect those mounts.
-// below has the directories of the layers, the lowest first.
-func writeTop(dir string, below []string) (err error) {
+// It returns about how many bytes that takes.
+func writeTop(ctx context.Context, dir string, below merged) (bytes int64, err error) {
 	const mode = 0o755
 	for _, name := range []string{"dev", "etc", "proc", "sys"} {
 		path := filepath.Join(dir, name)
@@ -27,16 +33,101 @@ func writeTop(dir string, below []string) (err error) {
 	}
 	etc := filepath.Join(dir, "etc")
 	err = cmp.Or(err, os.Symlink("/proc/mounts", filepath.Join(etc, "mtab")))
-	// An overlay shows the owner and the mode that a directory has in its highest layer.
-	for _, layer := range slices.Backward(below) {
-		var st unix.Stat_t
-		if unix.Lstat(filepath.Join(layer, "etc"), &st) != nil {
+	if theirs := below.child("etc"); len(theirs) > 0 {
+		err = cmp.Or(err, theirs.imitate(etc))
+	}
+	made, failed := below.restoreImplied(ctx, dir)
+	return topBytes + made*tarfile.DiskBlock, cmp.Or(err, failed)
+}
+
+// level is a directory of one layer.
+type level struct {
+	dir      string
+	inherits bool // the layer has directories with overlay.ImpliedMark, which are to look like those of lower layers
+}
+
+// merged has the directories that an overlay shows as one, the top one first. The overlay takes the owner and the mode from that one.
+type merged []level
+
+// child returns a subdirectory, which is empty if the overlay has none of that name. It follows no link.
+func (m merged) child(name string) (found merged) {
+	for _, l := range m {
+		l.dir = filepath.Join(l.dir, name)
+		info, err := os.Lstat(l.dir)
+		if err != nil {
 			continue
 		}
-		if st.Mode&unix.S_IFMT == unix.S_IFDIR {
-			err = cmp.Or(err, os.Chown(etc, int(st.Uid), int(st.Gid)), unix.Chmod(etc, st.Mode&0o7777))
+		if !info.IsDir() {
+			break
 		}
-		break
+		if found = append(found, l); l.has("trusted.overlay.opaque") {
+			break
+		}
+	}
+	return found
+}
+
+func (l level) has(attribute string) bool {
+	_, err := unix.Lgetxattr(l.dir, attribute, nil)
+	return err == nil
+}
+
+// listed returns the level whose owner and mode the directory should have.
+func (m merged) listed() level {
+	return m[max(0, slices.IndexFunc(m, func(l level) bool { return !l.inherits || !l.has(overlay.ImpliedMark) }))]
+}
+
+// imitate makes a directory that looks like m.
+func (m merged) imitate(dir string) error {
+	var st unix.Stat_t
+	if err := cmp.Or(unix.Lstat(m.listed().dir, &st), os.MkdirAll(dir, 0o755)); err != nil {
+		return err
+	}
+	return cmp.Or(os.Chown(dir, int(st.Uid), int(st.Gid)), unix.Chmod(dir, st.Mode&0o7777), unix.UtimesNano(dir, []unix.Timespec{st.Atim, st.Mtim}))
+}
+
+// restoreImplied covers the implied directories below m with their likes from lower layers, which it makes below top. It
+// returns how many directories that takes. The layers themselves can't be changed, because other images have them on other bases.
+func (m merged) restoreImplied(ctx context.Context, top string) (made int64, err error) {
+	seen := make(map[string]bool)
+	for _, l := range m[:max(0, len(m)-1)] {
+		if !l.inherits {
+			continue
+		}
+		err = cmp.Or(err, eachDirectory(ctx, l.dir, func(name string) error {
+			child, copied := m.child(name), filepath.Join(top, name)
+			if info, _ := os.Lstat(copied); seen[name] || len(child) < 2 || info != nil && !info.IsDir() {
+				return nil
+			}
+			seen[name] = true
+			below, err := child.restoreImplied(ctx, copied)
+			if err != nil || below == 0 && child.listed() == child[0] {
+				return err
+			}
+			made += below + 1
+			return child.imitate(copied)
+		}))
+	}
+	return made, err
+}
+
+// eachDirectory calls do with the names of the subdirectories of dir, until it fails or ctx ends.
+func eachDirectory(ctx context.Context, dir string, do func(name string) error) error {
+	f, err := os.Open(dir)
+	if err != nil {
+		return err
+	}
+	defer f.Close()
+	for err == nil {
+		var some []fs.DirEntry
+		if some, err = f.ReadDir(128); err == io.EOF {
+			return nil
+		}
+		for _, e := range some {
+			if err = cmp.Or(err, ctx.Err()); err == nil && e.IsDir() {
+				err = do(e.Name())
+			}
+		}
 	}
 	return err
 }

@@ -71,7 +71,9 @@ func (s *stack) fill(dir string, depth int) {
 		switch choice := s.random.IntN(14); {
 		case choice < 6 && depth > 0:
 			h.Typeflag = tar.TypeDir
-			if s.add(h); choice == 0 {
+			if choice > 3 && s.visible[h.Name] == tar.TypeDir { // some builders list no parents
+				s.add(s.header(h.Name+"/implied", tar.TypeReg))
+			} else if s.add(h); choice == 0 {
 				s.empty(h.Name)
 				s.layer = append(s.layer, tar.Header{Name: h.Name + "/.wh..wh..opq"})
 			}

@@ -15,7 +15,7 @@ import (
 )
 
 func TestANodeWithoutItsRegistryFailsNoTaskAndReturns(t *testing.T) {
-	s := newStage(t, 2)
+	s := newStage(t, 2, "--set", "a1.runtime=docker") // only an engine can be cut off
 	s.cuts[0]()
 	s.batch(s.sleeps(scale.Of("1", "3")), scale.Of(30, 100))
 	s.contains(s.prints("nodes", "ls"), "ready, set aside", "images of "+s.hub+" for a1", "can't be reached")
@@ -48,7 +48,12 @@ func TestANodeWithoutItsRegistryFailsNoTaskAndReturns(t *testing.T) {
 }
 
 func TestADamagedImageFailsNoTaskAndIsFetchedAgain(t *testing.T) {
-	s := newStage(t, 2)
+	for _, runtime := range []string{"direct", "docker"}[:scale.Of(1, 2)] {
+		t.Run(runtime, func(t *testing.T) { damageAnImage(t, newStage(t, 2, "--set", "a1.runtime="+runtime)) })
+	}
+}
+
+func damageAnImage(t *testing.T, s *stage) {
 	for _, agent := range []string{"a1", "a2"} {
 		// A mistake makes the agent check the image, and needs no second node if that is whole.
 		got := s.Run(t, 0, api.TaskRequest{Image: s.app, Command: []string{"slep"}, Placement: api.Placement{Constraints: []string{"node.name==" + agent}}})

@@ -33,6 +33,10 @@ func TestImagesLeaveAFullDiskButTheOperatorsStay(t *testing.T) {
 	}
 	s.team("bob").prints("run", s.pushLarge("new", 100, 0), "sleep", "0")
 	left := s.engines[0].Docker(t, "images", "--all", "--digests")
+	for _, file := range s.unpacked(s.engines[0], "name") {
+		name, _ := os.ReadFile(file)
+		left += "/team/" + string(name) + "\n"
+	}
 	if s.contains(left, "ecs-test/busybox", "/team/new"); strings.Contains(left, "/team/large0") {
 		t.Errorf("the oldest image is still there:\n%s", left)
 	}

@@ -135,12 +135,13 @@ func (s *stage) node(name string) api.Node {
 // unpacked returns the copies of a file of images on an engine's disk.
 func (s *stage) unpacked(e *engine.Engine, file string) []string {
 	s.t.Helper()
+	copies, _ := filepath.Glob(filepath.Join(e.Dir, "*/ecs-layers@*/*", file))
 	classic, _ := filepath.Glob(filepath.Join(e.Dir, "lib/overlay2/*/diff", file))
 	current, _ := filepath.Glob(filepath.Join(e.Dir, "*/*overlayfs/snapshots/*/fs", file))
-	if len(classic)+len(current) == 0 {
-		s.t.Fatalf("the engine has no %s", file)
+	if copies = slices.Concat(copies, classic, current); len(copies) == 0 {
+		s.t.Fatalf("the node has no %s", file)
 	}
-	return append(classic, current...)
+	return copies
 }
 
 func (s *stage) metrics(n harness.Node) string {

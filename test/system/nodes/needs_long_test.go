@@ -60,8 +60,7 @@ var needs = map[string]func(*stage, *engine.Engine) (repair func()){
 		return nil
 	},
 	"the directory of a layer": func(s *stage, e *engine.Engine) func() {
-		s.must(os.RemoveAll(filepath.Dir(s.layer(e))))
-		s.prints("run", "--constraint", "node.name==a1", s.push("event", nil), "sleep", "0") // makes the agent ask the engine for the image again
+		s.must(os.RemoveAll(s.layer(e)))
 		return nil
 	},
 	"the content of a program": func(s *stage, e *engine.Engine) func() {
@@ -114,7 +113,7 @@ func TestNoTaskFailsForWhatOneNodeLacks(t *testing.T) {
 	}
 }
 
-// layer returns the directory in which an engine has unpacked the image app.
+// layer returns the directory in which a node has unpacked the image app.
 func (s *stage) layer(e *engine.Engine) string {
 	names := s.unpacked(e, "name")
 	return filepath.Dir(names[slices.IndexFunc(names, func(path string) bool {

@@ -8,8 +8,10 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"io/fs"
 	"math"
 	"os"
+	"path"
 	"strings"
 	"sync"
 
@@ -39,7 +41,8 @@ type extraction struct {
 	from      io.Reader
 	budget    *Budget
 	footprint tarfile.Footprint
-	size      int64
+	result    Result
+	parent    string       // of the last entry
 	dirTimes  *gob.Encoder // of dirTime
 
 	memory int   // that the library holds for this part
@@ -53,11 +56,11 @@ type dirTime struct {
 	Time unix.Timespec
 }
 
-// extract writes the files of a tar into dir, and returns their footprint.
-func extract(ctx context.Context, dir string, from io.Reader, budget *Budget) (int64, error) {
+// extract writes the files of a tar into dir.
+func extract(ctx context.Context, dir string, from io.Reader, budget *Budget) (Result, error) {
 	silenceLibrary()
 	if !Possible() { // this also reads /proc for the library, which will not see it
-		return 0, fmt.Errorf("%w: it needs root", errSetUp)
+		return Result{}, fmt.Errorf("%w: it needs root", errSetUp)
 	}
 	times, err := os.CreateTemp(dir, "")
 	if err == nil {
@@ -65,7 +68,7 @@ func extract(ctx context.Context, dir string, from io.Reader, budget *Budget) (i
 		err = os.Remove(times.Name())
 	}
 	if err != nil {
-		return 0, fmt.Errorf("%w: %w", errSetUp, err)
+		return Result{}, fmt.Errorf("%w: %w", errSetUp, err)
 	}
 	x := &extraction{from: from, budget: budget, dirTimes: gob.NewEncoder(times)}
 	failed := overlay.Isolated(func() error {
@@ -78,15 +81,15 @@ func extract(ctx context.Context, dir string, from io.Reader, budget *Budget) (i
 		return nil
 	})
 	if failed != nil {
-		return 0, fmt.Errorf("%w: %w", errSetUp, failed)
+		return Result{}, fmt.Errorf("%w: %w", errSetUp, failed)
 	}
-	return x.size, err
+	return x.result, err
 }
 
 func (x *extraction) applyParts(ctx context.Context) error {
 	for {
 		x.memory, x.ending = 0, false
-		if _, err := archive.Apply(ctx, "/", x, archive.WithFilter(accept), archive.WithConvertWhiteout(x.admit)); err != nil || !x.ending {
+		if _, err := archive.Apply(ctx, "/", x, archive.WithFilter(x.accept), archive.WithConvertWhiteout(x.admit)); err != nil || !x.ending {
 			return err
 		}
 	}
@@ -105,14 +108,32 @@ func (x *extraction) Read(p []byte) (int, error) {
 }
 
 // accept implements archive.Filter.
-func accept(h *tar.Header) (bool, error) {
+func (x *extraction) accept(h *tar.Header) (bool, error) {
 	switch {
 	case strings.HasPrefix(h.Name+"/", "../"):
 		return false, fmt.Errorf("the file %.100q is outside of the image", h.Name)
 	case len(h.Name) > unix.PathMax || len(h.Linkname) > unix.PathMax:
 		return false, fmt.Errorf("the path or the link of the file %.100q is too long", h.Name)
+	case h.Typeflag == tar.TypeXGlobalHeader:
+		return false, nil
 	}
-	return h.Typeflag != tar.TypeXGlobalHeader, nil
+	if parent := path.Dir(path.Join("/", h.Name)); parent != x.parent {
+		x.parent = parent
+		return true, x.imply(parent)
+	}
+	return true, nil
+}
+
+// imply makes a missing directory and its parents, and marks them. It leaves links and other obstacles to the library.
+func (x *extraction) imply(dir string) error {
+	if _, err := os.Lstat(dir); dir == "/" || !errors.Is(err, fs.ErrNotExist) {
+		return nil
+	}
+	if err := x.imply(path.Dir(dir)); err != nil || os.Mkdir(dir, 0o755) != nil {
+		return err
+	}
+	x.result.Implies = true
+	return cmp.Or(os.Chmod(dir, 0o755), unix.Lsetxattr(dir, overlay.ImpliedMark, nil, 0))
 }
 
 // admit is called before each entry is written, with the path that results from the links on its way. It implements
@@ -123,7 +144,7 @@ func (x *extraction) admit(h *tar.Header, at string) (write bool, err error) {
 		content = h.Size
 	}
 	need := x.footprint.Add(at, content)
-	if x.size += need; x.budget.written.Add(need) > x.budget.Bytes {
+	if x.result.Bytes += need; x.budget.written.Add(need) > x.budget.Bytes {
 		return false, ErrTooLarge
 	}
 	if write, err = archive.OverlayConvertWhiteout(h, at); !write || err != nil {
@@ -148,6 +169,9 @@ func (x *extraction) admit(h *tar.Header, at string) (write bool, err error) {
 // keepDirectory notes the time of a directory. It also detaches the header, which the library keeps, from the text
 // that it was parsed from. That can be a megabyte long whatever the header contains.
 func (x *extraction) keepDirectory(h *tar.Header, at string) error {
+	if x.result.Implies {
+		_ = unix.Lremovexattr(at, overlay.ImpliedMark) // a tar may list a directory after its files
+	}
 	records := make(map[string]string)
 	for name, value := range h.PAXRecords {
 		records[strings.Clone(name)] = strings.Clone(value)

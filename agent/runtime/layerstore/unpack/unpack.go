@@ -8,11 +8,13 @@ import (
 	"bufio"
 	"bytes"
 	"cmp"
+	"compress/bzip2"
 	"context"
 	"crypto/sha256"
 	"errors"
 	"fmt"
 	"io"
+	"strings"
 	"sync"
 	"sync/atomic"
 
@@ -32,7 +34,7 @@ var (
 	ErrTooLarge = errors.New("its layers unpack to more than the limit")
 )
 
-// Source is a tar, which may be compressed with gzip or zstd.
+// Source is a tar, which may be compressed with gzip, zstd or bzip2.
 type Source struct {
 	// Copy writes the layer. It must return when ctx ends.
 	Copy func(ctx context.Context, to io.Writer) error
@@ -50,9 +52,15 @@ type Budget struct {
 	largeWindow   sync.Mutex // only one layer at a time may exceed usualWindow
 }
 
-// Layer unpacks a layer into an empty directory, and returns about how many bytes that takes. After an error the
+// Result describes an unpacked layer.
+type Result struct {
+	Bytes   int64 `json:"bytes"`             // about what it takes on the disk
+	Implies bool  `json:"implies,omitempty"` // it may have directories with overlay.ImpliedMark
+}
+
+// Layer unpacks a layer into an empty directory. After an error the
 // directory must not be used. The error wraps ErrInvalid or ErrTooLarge, or is that of Source.Copy, of ctx or of the disk.
-func Layer(ctx context.Context, dir string, from Source, budget *Budget) (size int64, err error) {
+func Layer(ctx context.Context, dir string, from Source, budget *Budget) (result Result, err error) {
 	ctx, stop := context.WithCancelCause(ctx)
 	p := &pipeline{ctx: ctx}
 	defer p.steps.Wait()
@@ -65,21 +73,24 @@ func Layer(ctx context.Context, dir string, from Source, budget *Budget) (size i
 		return err
 	}))
 	plain := p.checked(from.DiffID, p.step(func(to io.Writer) error { return decompress(budgeted{to, budget}, packed, budget) }))
-	if size, err = extract(ctx, dir, plain, budget); err == nil {
+	if result, err = extract(ctx, dir, plain, budget); err == nil {
 		_, err = io.Copy(io.Discard, plain) // the digests are compared at the end
 	}
 	switch {
 	case ctx.Err() != nil:
-		return 0, context.Cause(ctx)
-	case err == nil || errors.Is(err, ErrTooLarge) || isNodesFault(err):
-		return size, err
+		return result, context.Cause(ctx)
+	case err == nil || errors.Is(err, ErrTooLarge) || isNodesFault(err, dir):
+		return result, err
 	}
-	return 0, fmt.Errorf("%w (%v)", ErrInvalid, err)
+	return result, fmt.Errorf("%w (%v)", ErrInvalid, err)
 }
 
-func isNodesFault(err error) bool {
+func isNodesFault(err error, dir string) bool {
 	switch code, _ := errors.AsType[unix.Errno](err); code {
-	case unix.ENOSPC, unix.EDQUOT, unix.EIO, unix.EROFS, unix.EUCLEAN, unix.EBADMSG, unix.ENOMEM, unix.EMFILE, unix.ENFILE:
+	case unix.ENOSPC: // which is also the error for an attribute that is larger than a block
+		var disk unix.Statfs_t
+		return !strings.Contains(err.Error(), "failed to setxattr") || unix.Statfs(dir, &disk) != nil || disk.Bavail == 0
+	case unix.EDQUOT, unix.EIO, unix.EROFS, unix.EUCLEAN, unix.EBADMSG, unix.ENOMEM, unix.EMFILE, unix.ENFILE:
 		return true
 	}
 	return errors.Is(err, errSetUp)
@@ -104,7 +115,7 @@ func (p *pipeline) checked(digest string, from io.Reader) io.Reader {
 func decompress(to io.Writer, packed io.Reader, budget *Budget) error {
 	from := bufio.NewReaderSize(packed, 64<<10)
 	start, _ := from.Peek(zstd.HeaderMaxSize + 4) // the next read returns an error again
-	var plain io.WriterTo = from
+	var plain io.Reader = from
 	if frame := new(zstd.Header); frame.Decode(start) == nil {
 		window := uint64(usualWindow)
 		if frame.Skippable || cmp.Or(frame.WindowSize, frame.FrameContentSize) > window {
@@ -124,8 +135,12 @@ func decompress(to io.Writer, packed io.Reader, budget *Budget) error {
 			return err
 		}
 		plain = decoder
+	} else if bytes.HasPrefix(start, []byte("BZh")) && bytes.Index(start, []byte("1AY&SY")) == 4 {
+		plain = bzip2.NewReader(from)
+	} else if bytes.HasPrefix(start, []byte("\xfd7zXZ\x00")) { // its header could make a decoder take gigabytes
+		return errors.New("it is compressed with xz instead of gzip or zstd")
 	}
-	_, err := plain.WriteTo(to)
+	_, err := io.Copy(to, plain)
 	return err
 }
 

@@ -1,5 +1,3 @@
-//go:build engine || full
-
 package unpack
 
 import (
@@ -124,6 +122,7 @@ func TestFormatsAndRefusals(t *testing.T) {
 		"zstd with a huge window":  {withZstd(2 * maxWindow), ErrInvalid},
 		"cut off":                  {good.Gzip[:len(good.Gzip)-4], ErrInvalid},
 		"other content":            {layers.File("dir/file", "other").Gzip, ErrInvalid},
+		"a huge attribute":         {layers.Entries(tar.Header{Name: "a", PAXRecords: map[string]string{"SCHILY.xattr.user.a": strings.Repeat("x", 9000)}}), ErrInvalid},
 		"nothing":                  {nil, ErrInvalid},
 		"endless padding":          {layers.Of(make([]byte, 2<<20)).Gzip, ErrTooLarge},
 		"empty files":              {layers.Entries(empty...), ErrTooLarge},
