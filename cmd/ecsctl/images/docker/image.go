@@ -3,6 +3,8 @@ package docker
 import (
 	"encoding/json"
 	"strings"
+
+	ocispec "github.com/opencontainers/image-spec/specs-go/v1"
 )
 
 // imageFormat is what parseImage reads.
@@ -22,7 +24,7 @@ func parseImage(text string) (image Image) {
 	image.Platform, text, _ = strings.Cut(text, " ")
 	var described struct {
 		Os, Architecture string
-		Config           map[string]json.RawMessage
+		Config           *ocispec.ImageConfig // other fields vary with the version of Docker, and would change the digest
 		RootFS           struct{ Layers []string }
 	}
 	if json.Unmarshal([]byte(text), &described) != nil || described.Config == nil || len(described.RootFS.Layers) == 0 {

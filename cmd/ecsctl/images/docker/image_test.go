@@ -14,3 +14,13 @@ func FuzzAnImageIsDescribedFullyOrNotAtAll(f *testing.F) {
 		}
 	})
 }
+
+func TestTheConfigurationDoesNotDependOnDockersVersion(t *testing.T) {
+	configOf := func(fields string) string {
+		return string(parseImage(`id linux/amd64 {"Os":"linux","Config":{` + fields + `},"RootFS":{"Layers":["sha256:00"]}}`).Config)
+	}
+	older := configOf(`"Hostname":"","Tty":false,"Image":"sha256:11","User":"","Entrypoint":null,"Cmd":["a"]`)
+	if newer := configOf(`"Cmd":["a"]`); older != newer || newer == configOf(`"Cmd":["b"]`) {
+		t.Errorf("got %s and %s, want the same configuration with its command", older, newer)
+	}
+}
