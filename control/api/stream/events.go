@@ -82,7 +82,7 @@ func (r *Reader) streamEvents(ctx context.Context, id task.ID, s *eventStream) e
 		case <-progress:
 			v := codec.RenderTask(t, r.tasks.Snapshot())
 			v.ImageProgress = r.tasks.ImageProgress(ctx, t)
-			err = s.state(t, v)
+			err = s.progress(v)
 		case p := <-pieces:
 			err = s.output(p)
 		case over := <-ended:
@@ -145,6 +145,7 @@ type eventStream struct {
 	attached bool   // the client also gets output that is not kept, which may have gaps
 	stopping task.Outcome
 	paused   bool
+	loading  bool      // the last state event had the progress of an image
 	partial  [2][]byte // incomplete characters at the end of what was read of each stream
 }
 
@@ -198,9 +199,18 @@ data: {"attempt":%d,"stream":%q,"offset":%d,"encoding":%q,"data":"`, s.at, api.E
 	return s.write(s.buffer)
 }
 
-// state sends the task if its state has changed, or if v has the progress of its image.
+// progress repeats an assigned task while it waits for the download of its image, and once more after that.
+func (s *eventStream) progress(v api.Task) error {
+	if v.ImageProgress == nil && !s.loading {
+		return nil
+	}
+	s.loading = v.ImageProgress != nil
+	return s.event(api.EventState, v)
+}
+
+// state sends the task if its state has changed.
 func (s *eventStream) state(t *task.Task, v api.Task) error {
-	if s.at.state == t.State && s.at.attempts == t.LastAttempt() && s.stopping == t.StopAs && s.paused == (t.Paused != nil) && v.ImageProgress == nil {
+	if s.at.state == t.State && s.at.attempts == t.LastAttempt() && s.stopping == t.StopAs && s.paused == (t.Paused != nil) {
 		return nil
 	}
 	if t.State == task.Finished {
@@ -212,6 +222,7 @@ func (s *eventStream) state(t *task.Task, v api.Task) error {
 		}
 	}
 	s.at.state, s.at.attempts, s.stopping, s.paused = t.State, t.LastAttempt(), t.StopAs, t.Paused != nil
+	s.loading = false
 	return s.event(api.EventState, v)
 }
 

@@ -1,9 +1,13 @@
 package stream
 
 import (
+	"net/http"
+	"net/http/httptest"
+	"strings"
 	"testing"
 
 	"ecs/internal/task"
+	"ecs/proto/api"
 )
 
 func TestEventIDsAreParsedAsWritten(t *testing.T) {
@@ -34,4 +38,18 @@ func FuzzEventID(f *testing.F) {
 			t.Errorf("%q is parsed as %+v, which is written and parsed as %+v", lastEvent, m, again)
 		}
 	})
+}
+
+// A task that waits for its files stays assigned after the download.
+func TestTheEndOfADownloadIsSentOnce(t *testing.T) {
+	w := httptest.NewRecorder()
+	s := &eventStream{w: w, control: http.NewResponseController(w)}
+	for _, p := range []*api.ImageProgress{{DoneBytes: 1}, nil, nil} {
+		if err := s.progress(api.Task{ImageProgress: p}); err != nil {
+			t.Fatal(err)
+		}
+	}
+	if got := w.Body.String(); strings.Count(got, "event: state") != 2 || strings.Count(got, "image_progress") != 1 {
+		t.Errorf("got %s, want one event with progress and one without", got)
+	}
 }
