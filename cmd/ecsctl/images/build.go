@@ -104,8 +104,6 @@ func (o *buildOptions) run(ctx context.Context, e *cli.Env, client *api.Client) 
 		if r.platforms, err = platformsFor(ctx, client, name, o.platform); err != nil {
 			return nil, err
 		}
-		// If this machine is also a node, every team could run the image under any other tag.
-		args = append(args, "--tag="+name)
 	}
 	if o.platform == "" && len(r.platforms) > 0 {
 		args = append(args, "--platform="+r.platforms[0])
@@ -118,7 +116,8 @@ func (o *buildOptions) run(ctx context.Context, e *cli.Env, client *api.Client) 
 	if file := cli.FileOf(output); file != nil { // Docker draws its progress only if it sees the terminal
 		output = file
 	}
-	err = program.Build(ctx, slices.Concat(args, o.forDocker, []string{"--", o.directory}), e.Stdin, output,
+	// The tags are the stored names. If this machine is also a node, every team could run the image under any other tag.
+	err = program.Build(ctx, o.names, slices.Concat(args, o.forDocker, []string{"--", o.directory}), e.Stdin, output,
 		func(image docker.Image) error { return r.fromEngine(ctx, program, image) })
 	return stored, err
 }

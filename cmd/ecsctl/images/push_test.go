@@ -3,6 +3,7 @@ package images
 import (
 	"os"
 	"path/filepath"
+	"regexp"
 	"strings"
 	"testing"
 
@@ -107,10 +108,21 @@ func TestBuildPassesFlagsOnAndPushesItsOwnImage(t *testing.T) {
 	calls := fakeDocker(t, `*--help) echo "  --load  Load";; build*) echo step one;; image*ecsctl-build:*) echo mine linux/amd64;;
 		"save mine") cat `+clitest.FileWith(t, savedImage(t, "amd64")))
 	out := newCluster(t).expect(t, "build -t app -qf F --build-arg A=1,2 dir --ssh default -t ghcr.io/b:2 -- --new x", "", 0, "step one")
-	const want = " --load --tag=ecs.internal/app:latest --tag=ecs.internal/b:2 --platform=linux/amd64 --quiet=true --file=F --build-arg=A=1,2 --ssh=default --new x -- dir\n"
+	const want = " --load --platform=linux/amd64 --quiet=true --file=F --build-arg=A=1,2 --ssh=default --new x -- dir\n"
 	if out != "ecs.internal/app:latest\n" || !strings.Contains(calls(), want) || !strings.Contains(calls(), "\nrmi ") {
 		t.Errorf("got %q and the calls:\n%s", out, calls())
 	}
+}
+
+func TestABuildSucceedsAlthoughAnotherSetsItsTagInDocker(t *testing.T) {
+	calls := fakeDocker(t, `*app:latest*) echo 'AlreadyExists: image "app": already exists' >&2; exit 1;;
+		*app:full*) echo no space left >&2; exit 1;; image*) echo mine linux/amd64;; save*) cat `+clitest.FileWith(t, savedImage(t, "amd64")))
+	c := newCluster(t)
+	c.expect(t, "build -t app -t app:a .", "", 0, "it also runs as")
+	if !regexp.MustCompile(`\ntag \S+ ecs.internal/app:a\n`).MatchString(calls()) {
+		t.Errorf("got these calls, want one that sets the second tag:\n%s", calls())
+	}
+	c.expect(t, "build -t app:full .", "", 1, "no space left")
 }
 
 func TestABuildGetsAllNamesAlthoughAnotherTakesTheFirst(t *testing.T) {

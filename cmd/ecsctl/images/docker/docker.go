@@ -4,6 +4,7 @@ package docker
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"crypto/rand"
 	"errors"
@@ -14,6 +15,8 @@ import (
 	"slices"
 	"strings"
 	"time"
+
+	"golang.org/x/sync/errgroup"
 
 	"ecs/proto/api"
 )
@@ -125,8 +128,8 @@ func (p Program) Save(ctx context.Context, image Image, read func(io.Reader) err
 	return unread
 }
 
-// Build runs docker build with args, and calls use with the image that this very build has made.
-func (p Program) Build(ctx context.Context, args []string, stdin io.Reader, output io.Writer, use func(Image) error) error {
+// Build runs docker build with args, and calls use with the image that this very build has made. The image gets the tags meanwhile.
+func (p Program) Build(ctx context.Context, tags, args []string, stdin io.Reader, output io.Writer, use func(Image) error) error {
 	// Another build may take the caller's tag at any time. A tag of its own finds the image and keeps it from being
 	// collected. --iidfile would only do the former, and builders disagree on which digest they write there.
 	own := api.StoredImagePrefix + "ecsctl-build:" + strings.ToLower(rand.Text())
@@ -144,9 +147,22 @@ func (p Program) Build(ctx context.Context, args []string, stdin io.Reader, outp
 	if err := c.Run(); err != nil {
 		return failure(ctx, err, "")
 	}
+	var tagging errgroup.Group
+	for _, tag := range tags {
+		tagging.Go(func() error { return p.tag(ctx, own, tag) })
+	}
 	image, err := p.Inspect(ctx, own)
 	if err != nil {
-		return fmt.Errorf("look for the result of the build: %w", err)
+		return cmp.Or(fmt.Errorf("look for the result of the build: %w", err), tagging.Wait())
 	}
-	return use(image)
+	return cmp.Or(use(image), tagging.Wait())
+}
+
+// tag gives an image a further name. The containerd store fails if another build sets that name at the same
+// moment, and docker build would fail with it. Here the other build simply keeps the name.
+func (p Program) tag(ctx context.Context, image, name string) error {
+	if _, err := p.output(ctx, "tag", image, name); err != nil && !says(err, "already exists", "not found") {
+		return fmt.Errorf("tag the image as %s in Docker: %w", name, err)
+	}
+	return nil
 }
