@@ -75,6 +75,7 @@ func extract(ctx context.Context, dir string, from io.Reader, budget *Budget) (R
 		if err := cmp.Or(unix.Chroot(dir), unix.Chdir("/")); err != nil { // of this thread alone
 			return err
 		}
+		unix.Umask(0)
 		if err = x.applyParts(ctx); err == nil {
 			err = restoreTimes(io.NewSectionReader(times, 0, math.MaxInt64))
 		}
@@ -133,7 +134,7 @@ func (x *extraction) imply(dir string) error {
 		return err
 	}
 	x.result.Implies = true
-	return cmp.Or(os.Chmod(dir, 0o755), unix.Lsetxattr(dir, overlay.ImpliedMark, nil, 0))
+	return cmp.Or(os.Lchown(dir, 0, 0), unix.Lsetxattr(dir, overlay.ImpliedMark, nil, 0))
 }
 
 // admit is called before each entry is written, with the path that results from the links on its way. It implements
