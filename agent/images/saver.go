@@ -5,6 +5,7 @@ import (
 	"crypto/rand"
 	"fmt"
 	"io"
+	"slices"
 
 	"ecs/agent/runtime"
 )
@@ -37,9 +38,9 @@ func (s saver) Origin(ctx context.Context) (runtime.Origin, error) {
 }
 
 // WriteLayer implements runtime.Saver.
-func (s saver) WriteLayer(ctx context.Context, l runtime.Layer, to io.Writer) (int64, error) {
-	onDisk, err := s.Saver.WriteLayer(ctx, l, to)
-	if err == nil && s.images.surveyor.hasChanged(ctx, l.Dir) {
+func (s saver) WriteLayer(ctx context.Context, layers []runtime.Layer, count int, to io.Writer) (int64, error) {
+	onDisk, err := s.Saver.WriteLayer(ctx, layers, count, to)
+	if err == nil && slices.ContainsFunc(layers[len(layers)-count:], func(l runtime.Layer) bool { return s.images.surveyor.hasChanged(ctx, l.Dir) }) {
 		return 0, fmt.Errorf("%w: its node has just found its image damaged: try again", runtime.ErrSaveLater)
 	}
 	return onDisk, err

@@ -17,9 +17,10 @@ type Saver interface {
 	Origin(ctx context.Context) (Origin, error)
 	// WriteBase writes all files of that image. It is not available if Origin.Included is set.
 	WriteBase(ctx context.Context, to io.Writer) error
-	// WriteLayer writes one of Origin.Layers, and returns about how many bytes its files need on a disk.
+	// WriteLayer writes the last count of some layers as one, and returns about how many bytes its files need on a disk.
+	// The layers are the lowest of Origin.Layers.
 	// The error wraps ErrCannotSave if only WriteBase can express its files.
-	WriteLayer(ctx context.Context, l Layer, to io.Writer) (onDisk int64, err error)
+	WriteLayer(ctx context.Context, layers []Layer, count int, to io.Writer) (onDisk int64, err error)
 	// WriteChanges writes what the container has changed. Its processes are paused until the call returns or ctx
 	// ends, so the writer should be fast. Calls for the same container wait for each other. Stop, Kill and Remove
 	// make the call fail.

@@ -4,7 +4,6 @@ import (
 	"fmt"
 	"hash"
 	"io"
-	"slices"
 
 	"google.golang.org/grpc"
 
@@ -25,14 +24,14 @@ func (s *Server) Layer(q *ecsv1.SaveRequest, stream grpc.ServerStreamingServer[e
 		if err != nil {
 			return err
 		}
-		i := slices.IndexFunc(origin.Layers, func(l runtime.Layer) bool { return l.Content == q.GetLayer() })
-		if i < 0 { // it has been found damaged since the caller has learnt of it
+		from, to := int(q.GetFromLayer()), int(q.GetToLayer())
+		if from >= to || to > len(origin.Layers) { // it has been found damaged since the caller has learnt of it
 			return fmt.Errorf("%w: its node cannot send a layer of its image: try again", runtime.ErrSaveLater)
 		}
 		zip := packed.NewWriter(packed.Sender(func(p []byte) error { return stream.Send(&ecsv1.LayerPiece{Data: p}) }), true)
 		defer zip.Abandon()
 		plain := &measured{to: zip, sum: sha256.New()}
-		onDisk, err := files.WriteLayer(ctx, origin.Layers[i], plain)
+		onDisk, err := files.WriteLayer(ctx, origin.Layers[:to], to-from, plain)
 		if err == nil {
 			_, err = plain.Write(tarfile.Trailer(plain.size, rand.Text()))
 		}

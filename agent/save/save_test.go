@@ -149,6 +149,6 @@ func TestOneOwnerLeavesPlacesForOthers(t *testing.T) {
 	})
 }
 
-func (f files) WriteLayer(ctx context.Context, _ runtime.Layer, to io.Writer) (int64, error) {
+func (f files) WriteLayer(ctx context.Context, _ []runtime.Layer, _ int, to io.Writer) (int64, error) {
 	return 0, f.WriteBase(ctx, to)
 }

@@ -55,15 +55,15 @@ func (s Saves) Base(ctx context.Context, t *task.Task) (io.Reader, error) {
 	return readPieces(call.Recv, saveError), nil
 }
 
-// Layer writes one layer of that image, and returns the last message, which describes it. It also returns the errors of to.
-func (s Saves) Layer(ctx context.Context, t *task.Task, digest string, to io.Writer) (*ecsv1.LayerPiece, error) {
+// Layer writes the layers [first, end) of that image as one, and returns the last message, which describes it. It also returns the errors of to.
+func (s Saves) Layer(ctx context.Context, t *task.Task, first, end int, to io.Writer) (*ecsv1.LayerPiece, error) {
 	client, request, err := s.to(t)
 	if err != nil {
 		return nil, err
 	}
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
-	request.Layer = digest
+	request.FromLayer, request.ToLayer = uint32(first), uint32(end)
 	call, err := client.Layer(ctx, request)
 	if err != nil {
 		return nil, saveError(err)

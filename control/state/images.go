@@ -29,6 +29,8 @@ type Blob struct {
 	DiffID, StoredDigest string
 	// TarBytes is the size of that tar if the objects are compressed with zstd. It is 0 for gzip.
 	TarBytes int64
+	// Changes says that the layer has what a task has written. It is set since LogVersionZstd.
+	Changes bool
 
 	// These are for a configuration.
 	Layers   []string // the Digest of each, the lowest first
@@ -41,6 +43,9 @@ type Blob struct {
 
 // Unused reports whether nothing has used the blob yet, because its push has not finished.
 func (b *Blob) Unused() bool { return b.uses == 0 }
+
+// Shared reports whether several images have a layer.
+func (b *Blob) Shared() bool { return b.uses > 1 }
 
 func (b *Blob) isImage() bool { return b != nil && len(b.Layers) > 0 }
 

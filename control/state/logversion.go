@@ -75,7 +75,7 @@ const LogVersionHosts = 8
 // LogVersionOwnPrewarms is the first log version in which several owners can have prewarm requests for one name.
 const LogVersionOwnPrewarms = 9
 
-// LogVersionZstd is the first log version with Blob.TarBytes.
+// LogVersionZstd is the first log version with Blob.TarBytes and Blob.Changes.
 const LogVersionZstd = 9
 
 // LogVersionPassOn is the first log version with Finish.PassOn, and with nodes that are set aside.

@@ -46,6 +46,13 @@ func TestLayers(t *testing.T) {
 			c.sameTreeAsDocker(t, push(t, fmt.Sprint("random", seed), append(tars, tars[len(tars)-1])...))
 		}
 	})
+	t.Run("merged layers", func(t *testing.T) {
+		for seed := range scale.Of(1, 10) {
+			if saved := c.sameTreeAsDocker(t, push(t, fmt.Sprint("tall", seed), layers.RandomStack(uint64(seed), 63)...)); saved.Layers != 50 {
+				t.Errorf("the commit has %d layers, want 48, the merged one and the changes", saved.Layers)
+			}
+		}
+	})
 	t.Run("a resume fetches only the changes", func(t *testing.T) {
 		pulled := push(t, "resumed", layers.Tar("one", []byte("1")), layers.Tar("two", []byte("2")))
 		for _, node := range []string{"a1", "a3"} {
@@ -83,12 +90,12 @@ func (c *cluster) idleOn(t *testing.T, node, image string) box {
 
 // sameTreeAsDocker compares what docker run sees with a sandbox of the image. It also compares tasks of that sandbox's commit
 // on the other nodes, which get the layers as the first has packed them again.
-func (c *cluster) sameTreeAsDocker(t *testing.T, image string) {
+func (c *cluster) sameTreeAsDocker(t *testing.T, image string) *api.StoredImage {
 	b := c.idleOn(t, "a1", image)
 	defer b.Close(t.Context())
-	trees, saved := map[string]string{"a1": c.prints(t, "exec", b.ID(), "/prog", "tree")}, b.commit(t, "random").Name
+	trees, saved := map[string]string{"a1": c.prints(t, "exec", b.ID(), "/prog", "tree")}, b.commit(t, "random")
 	for _, node := range []string{"a2", "a3"} {
-		other := c.idleOn(t, node, saved)
+		other := c.idleOn(t, node, saved.Name)
 		trees[node] = c.prints(t, "exec", other.ID(), "/prog", "tree")
 		other.Close(t.Context())
 	}
@@ -99,4 +106,5 @@ func (c *cluster) sameTreeAsDocker(t *testing.T, image string) {
 		}
 	}
 	t.Logf("compared %d files", strings.Count(want, "\n"))
+	return saved
 }

@@ -8,11 +8,11 @@ import (
 	"io"
 	"os"
 	"path/filepath"
+	"slices"
 	"sync"
 
 	"ecs/agent/runtime"
 	"ecs/agent/runtime/layer"
-	"ecs/agent/runtime/overlay"
 	"ecs/internal/cgroup"
 	"ecs/internal/wait"
 )
@@ -71,17 +71,25 @@ func engineLayers(diffIDs, dirs []string) (layers []runtime.Layer) {
 
 // WriteBase implements runtime.Saver.
 func (s saver) WriteBase(ctx context.Context, to io.Writer) error {
-	return s.writeImage(ctx, to, layer.Source{Omit: generated}, overlay.Layers.Open)
+	return s.writeImage(ctx, to, layer.Source{Omit: generated})
 }
 
 // WriteLayer implements runtime.Saver.
-func (s saver) WriteLayer(ctx context.Context, l runtime.Layer, to io.Writer) (onDisk int64, err error) {
-	err = s.writeImage(ctx, to, layer.Source{Unpacked: true, OnDisk: &onDisk}, func(overlay.Layers) (*os.File, error) { return os.Open(l.Dir) })
+func (s saver) WriteLayer(ctx context.Context, layers []runtime.Layer, count int, to io.Writer) (onDisk int64, err error) {
+	var dirs []string
+	for _, l := range slices.Backward(layers) {
+		dirs = append(dirs, l.Dir)
+	}
+	from := layer.Source{Unpacked: dirs[:count], OnDisk: &onDisk}
+	if count > 1 {
+		from.Below = dirs[count:]
+	}
+	err = s.writeImage(ctx, to, from)
 	return onDisk, err
 }
 
-// writeImage writes the directory of the container's image that open returns.
-func (s saver) writeImage(ctx context.Context, to io.Writer, from layer.Source, open func(overlay.Layers) (*os.File, error)) error {
+// writeImage writes files of the container's image.
+func (s saver) writeImage(ctx context.Context, to io.Writer, from layer.Source) error {
 	return s.whileRunning(ctx, func(ctx context.Context) error {
 		files, err := s.procs.fileSystem()
 		if err != nil {
@@ -98,7 +106,10 @@ func (s saver) writeImage(ctx context.Context, to io.Writer, from layer.Source, 
 		if from.UIDs, from.GIDs, err = files.owners(); err != nil {
 			return err
 		}
-		if from.Root, err = open(layers); err != nil {
+		if from.Unpacked != nil {
+			return layer.Write(ctx, to, from)
+		}
+		if from.Root, err = layers.Open(); err != nil {
 			return fmt.Errorf("%w: its node cannot read its image: %w", runtime.ErrCannotSave, err)
 		}
 		defer from.Root.Close()

@@ -29,7 +29,7 @@ func (s saver) WriteBase(ctx context.Context, to io.Writer) error {
 }
 
 // WriteLayer implements runtime.Saver. Origin names no layers.
-func (saver) WriteLayer(context.Context, runtime.Layer, io.Writer) (int64, error) {
+func (saver) WriteLayer(context.Context, []runtime.Layer, int, io.Writer) (int64, error) {
 	return 0, runtime.ErrCannotSave
 }
 

@@ -7,7 +7,6 @@ import (
 	"fmt"
 	"io"
 	"os"
-	"path"
 	"strconv"
 	"strings"
 	"time"
@@ -15,7 +14,6 @@ import (
 	"golang.org/x/sys/unix"
 
 	"ecs/agent/runtime"
-	"ecs/agent/runtime/overlay"
 	"ecs/internal/tarfile"
 )
 
@@ -93,13 +91,8 @@ func (a *archive) addOpened(ctx context.Context, e *entry, h *tar.Header) error 
 	}
 	// A hard link needs them too, because engines set its owner, which removes the file's capabilities.
 	xattrBytes, err := a.addXattrs(fd, e, h)
-	if err == nil && !(a.from.Unpacked && h.Typeflag == tar.TypeDir && isImplied(fd)) {
+	if err == nil {
 		err = a.writeHeader(e, h, xattrBytes)
-	}
-	if err == nil && a.from.Unpacked && h.Typeflag == tar.TypeDir {
-		if n, _ := unix.Fgetxattr(fd, a.from.markPrefix()+"opaque", a.buffer[:1]); n == 1 && a.buffer[0] == 'y' {
-			return a.add(ctx, &entry{path: path.Join(e.path, opaqueMarker)})
-		}
 	}
 	for left := h.Size; left > 0 && err == nil; left -= int64(len(a.buffer)) {
 		piece := a.buffer[:min(left, int64(len(a.buffer)))]
@@ -111,12 +104,6 @@ func (a *archive) addOpened(ctx context.Context, e *entry, h *tar.Header) error 
 		}
 	}
 	return err
-}
-
-// isImplied reports whether a directory's layer has not listed it, so that it must not be listed now either.
-func isImplied(fd int) bool {
-	_, err := unix.Fgetxattr(fd, overlay.ImpliedMark, nil)
-	return err == nil
 }
 
 // addXattrs puts the file's capabilities and its attributes "user.*" into its header, and returns their size. The
@@ -131,10 +118,10 @@ func (a *archive) addXattrs(fd int, e *entry, h *tar.Header) (bytes int, err err
 	}
 	h.PAXRecords = map[string]string{}
 	for name := range strings.SplitSeq(string(a.buffer[:n]), "\x00") {
-		if marks := a.from.markPrefix(); a.from.Unpacked && (name == marks+"redirect" || name == marks+"metacopy") {
-			return 0, fmt.Errorf("%w: %s has its content in another layer of the image", runtime.ErrCannotSave, quoted(e.path))
+		if a.from.Unpacked != nil && name == a.from.markPrefix()+"metacopy" {
+			return 0, entangled(e.path)
 		}
-		isACL := a.from.Unpacked && a.from.UIDs == nil && strings.HasPrefix(name, "system.posix_acl_")
+		isACL := a.from.Unpacked != nil && a.from.UIDs == nil && strings.HasPrefix(name, "system.posix_acl_")
 		if name != capability && !isACL && (!strings.HasPrefix(name, "user.") || strings.HasPrefix(name, "user.overlay.")) {
 			continue
 		}

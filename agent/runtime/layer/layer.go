@@ -24,9 +24,10 @@ type Source struct {
 	Root *os.File
 	// Upper is the upper directory of the overlay at Root. If it is nil, the layer has all files.
 	Upper *os.File
-	// Unpacked means that Root is no overlay, but one of its lower directories. The layer then gets its marks of
-	// deletions, its devices and its ACLs too, so that it can stand for the layer that was unpacked there.
-	Unpacked bool
+	// Unpacked replaces Root by lower directories of an overlay, the top one first. The layer then gets their marks of
+	// deletions, their devices and their ACLs too, so that it can stand for them. If there are several, Below must have the
+	// directories below them.
+	Unpacked, Below []string
 	// UserXattr says whether that overlay has the option userxattr.
 	UserXattr bool
 	// Volumes are directories that are mounted below Root. They replace what the image has at their paths.
@@ -39,14 +40,17 @@ type Source struct {
 }
 
 // Write writes the layer as a tar. The files must not change meanwhile. If their names or sizes do not fit an image,
-// it writes nothing, and the error wraps runtime.ErrCannotSave or runtime.ErrTooLarge.
+// the error wraps runtime.ErrCannotSave or runtime.ErrTooLarge, and nothing of Root has been written.
 func Write(ctx context.Context, to io.Writer, from Source) error {
-	w := newWalker(from)
-	if err := survey(ctx, w); err != nil {
-		return err
-	}
 	a := archive{from: from, out: tar.NewWriter(to), buffer: make([]byte, 256<<10)}
-	if err := w.walk(ctx, from.Upper, func(e *entry) error { return a.add(ctx, e) }); err != nil {
+	add := func(e *entry) error { return a.add(ctx, e) }
+	var err error
+	if w := newWalker(from); from.Unpacked != nil {
+		err = unpackedWalker{&from, add}.content(ctx, ".", from.Unpacked, from.Below)
+	} else if err = survey(ctx, w); err == nil {
+		err = w.walk(ctx, from.Upper, add)
+	}
+	if err != nil {
 		return err
 	}
 	return a.out.Close()
@@ -55,9 +59,6 @@ func Write(ctx context.Context, to io.Writer, from Source) error {
 // survey checks the limits without reading any content. It also has the walker include every name of the files
 // that it visits, because a hard link cannot lead into another layer.
 func survey(ctx context.Context, w *walker) error {
-	if w.from.Unpacked { // it has been a layer before
-		return nil
-	}
 	var size total
 	var linked links
 	err := w.walk(ctx, w.from.Upper, func(e *entry) error {

@@ -145,10 +145,6 @@ func (w *walker) child(ctx context.Context, d directory, name string) (err error
 		return w.descend(ctx, d, e)
 	case e.isRegular(), e.kind() == unix.S_IFLNK, e.kind() == unix.S_IFIFO:
 		return w.visit(e)
-	case w.from.Unpacked && e.kind() == unix.S_IFCHR && e.stat.Rdev == 0:
-		return w.visit(&entry{path: path.Join(d.path, whiteoutPrefix+name)})
-	case w.from.Unpacked && e.kind() != unix.S_IFSOCK:
-		return w.visit(e)
 	case d.depth == 0 || w.attribute(d.upper, "origin"):
 		// A socket or device may have replaced a file of the image. In a directory that the image does not have,
 		// Linux would list the whiteout as a name without a file.

@@ -3,7 +3,6 @@ package layerstore
 import (
 	"cmp"
 	"context"
-	"io"
 	"io/fs"
 	"os"
 	"path/filepath"
@@ -52,29 +51,20 @@ type merged []level
 // child returns a subdirectory, which is empty if the overlay has none of that name. It follows no link.
 func (m merged) child(name string) (found merged) {
 	for _, l := range m {
-		l.dir = filepath.Join(l.dir, name)
-		info, err := os.Lstat(l.dir)
-		if err != nil {
-			continue
+		dirs, opaque := overlay.Subdirectory([]string{l.dir}, name, "trusted.overlay.")
+		if len(dirs) > 0 {
+			found = append(found, level{dirs[0], l.inherits})
 		}
-		if !info.IsDir() {
-			break
-		}
-		if found = append(found, l); l.has("trusted.overlay.opaque") {
+		if opaque {
 			break
 		}
 	}
 	return found
 }
 
-func (l level) has(attribute string) bool {
-	_, err := unix.Lgetxattr(l.dir, attribute, nil)
-	return err == nil
-}
-
 // listed returns the level whose owner and mode the directory should have.
 func (m merged) listed() level {
-	return m[max(0, slices.IndexFunc(m, func(l level) bool { return !l.inherits || !l.has(overlay.ImpliedMark) }))]
+	return m[max(0, slices.IndexFunc(m, func(l level) bool { return !l.inherits || !overlay.HasMark(l.dir, overlay.ImpliedMark) }))]
 }
 
 // imitate makes a directory that looks like m.
@@ -94,9 +84,13 @@ func (m merged) restoreImplied(ctx context.Context, top string) (made int64, err
 		if !l.inherits {
 			continue
 		}
-		err = cmp.Or(err, eachDirectory(ctx, l.dir, func(name string) error {
+		err = cmp.Or(err, overlay.EachEntry(ctx, l.dir, func(e fs.DirEntry) error {
+			name := e.Name()
+			if !e.IsDir() || seen[name] {
+				return nil
+			}
 			child, copied := m.child(name), filepath.Join(top, name)
-			if info, _ := os.Lstat(copied); seen[name] || len(child) < 2 || info != nil && !info.IsDir() {
+			if info, _ := os.Lstat(copied); len(child) < 2 || info != nil && !info.IsDir() {
 				return nil
 			}
 			seen[name] = true
@@ -109,25 +103,4 @@ func (m merged) restoreImplied(ctx context.Context, top string) (made int64, err
 		}))
 	}
 	return made, err
-}
-
-// eachDirectory calls do with the names of the subdirectories of dir, until it fails or ctx ends.
-func eachDirectory(ctx context.Context, dir string, do func(name string) error) error {
-	f, err := os.Open(dir)
-	if err != nil {
-		return err
-	}
-	defer f.Close()
-	for err == nil {
-		var some []fs.DirEntry
-		if some, err = f.ReadDir(128); err == io.EOF {
-			return nil
-		}
-		for _, e := range some {
-			if err = cmp.Or(err, ctx.Err()); err == nil && e.IsDir() {
-				err = do(e.Name())
-			}
-		}
-	}
-	return err
 }

@@ -15,10 +15,6 @@ import (
 	"ecs/agent/runtime/mountinfo"
 )
 
-// ImpliedMark is the attribute of a directory that the agent has made although its layer does not list it. Neither a layer
-// nor a container can set it.
-const ImpliedMark = "trusted.ecs.implied"
-
 // Layers are the layers of an image. They are stored as JSON for later processes of the agent.
 type Layers struct {
 	Base string `json:"base"`

@@ -35,3 +35,21 @@ func TestACommitStoresOnlyTheLayersThatItsOwnerLacks(t *testing.T) {
 		t.Errorf("got %+v and %v, want no unused layers", pruned, err)
 	}
 }
+
+func TestManyCommitsMergeOnlyTheirChanges(t *testing.T) {
+	w, _ := storeWorld(t)
+	image := w.Pushed("app", layers.File("base", "debian"), layers.File("base", "python"))
+	w.Saves.Layers = func(string) []string { return make([]string, image.Layers) }
+	for range 62 + 1 + 61 {
+		id := w.Submitted(`{"idle":true,"image":"` + image.Name + `"}`)
+		attempt := w.Start(id)
+		next, err := w.Client().Sandbox(string(id)).Commit(t.Context(), "app")
+		if image = next; err != nil {
+			t.Fatal(err)
+		}
+		w.Finish(attempt, task.Result{Outcome: task.Cancelled})
+	}
+	if image.Layers != 4 || w.Saves.Sent.Load() != 2 || w.Saves.Bases.Load() != 0 {
+		t.Errorf("got %d layers after %d merges and %d whole images, want the base's 2, the second merge and the changes", image.Layers, w.Saves.Sent.Load(), w.Saves.Bases.Load())
+	}
+}

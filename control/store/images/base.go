@@ -14,9 +14,12 @@ import (
 	ecsv1 "ecs/proto/ecs/v1"
 )
 
-// If a task's image has flattenAt or more layers, a commit merges them into one layer. So an image stays below api.MaxImageLayers after any
-// number of commits.
-const flattenAt = 64
+// If a task's image has mergeAt or more layers, a commit keeps at most mostKept of them and merges the others into one. So an
+// image stays below api.MaxImageLayers after any number of commits.
+const mergeAt, mostKept = 64, 48
+
+// smallLayer is the size in bytes up to which changes are merged although they are shared, as empty ones are by chance.
+const smallLayer = 1 << 20
 
 // baseImage is the image of a running task whose files are being stored.
 type baseImage struct {
@@ -34,25 +37,44 @@ func (b baseImage) layersBelow(ctx context.Context, top string) ([]string, error
 	}
 	// The flattened layer's real digest is unknown until it is fetched, so its key is derived from the base's id and platform.
 	flat := digestOf([]byte("all files of " + b.about.GetId() + " for " + b.about.GetPlatform()))
-	all, owner := b.images.state.Snapshot().Images(), b.task.Owner
-	switch own, layers := all.Blob(owner, b.task.Spec.Stored.Digest), b.about.GetLayers(); {
-	case own != nil && b.fit(own.Layers, top):
-		if missing, err := b.images.blobs.missing(ctx, owner, own.Layers); len(missing) == 0 {
+	all, owner, layers := b.images.state.Snapshot().Images(), b.task.Owner, b.about.GetLayers()
+	usable := len(layers) > 0 && all.Blob(owner, flat) == nil
+	if own := all.Blob(owner, b.task.Spec.Stored.Digest); own != nil {
+		missing, err := b.images.blobs.missing(ctx, owner, own.Layers)
+		if len(missing) == 0 && b.fit(own.Layers, top) {
 			return slices.Clone(own.Layers), err
 		}
-	case own == nil && len(layers) > 0 && b.fit(layers, top) && all.Blob(owner, flat) == nil:
-		err := b.storeLayers(ctx, layers)
-		if err == nil && b.fit(layers, top) {
-			return slices.Clone(layers), nil
+		// The node's copy of a lost layer does not replace it, because it may depend on the layers below it.
+		usable, layers = usable && len(missing) == 0 && len(layers) == len(own.Layers), own.Layers
+	}
+	if kept := b.kept(layers); usable && b.fit(kept, top) {
+		stored, err := b.storeLayers(ctx, layers, len(kept))
+		if err == nil && b.fit(stored, top) {
+			return stored, nil
 		}
 		if err != nil && !errors.Is(err, &task.Error{Code: task.CodeCannotCommit}) && !errors.Is(err, &task.Error{Code: task.CodeTooLarge}) {
 			return nil, err
 		}
-		for _, digest := range layers {
+		for _, digest := range slices.DeleteFunc(stored, func(digest string) bool { return all.Blob(owner, digest) != nil }) {
 			b.images.DropUnused(ctx, owner, digest)
 		}
 	}
 	return []string{flat}, b.storeFlattened(ctx, flat)
+}
+
+// kept returns the lowest layers, which are not merged. Of too many, these are the base and what other images share.
+func (b baseImage) kept(layers []string) []string {
+	if len(layers) < mergeAt {
+		return layers
+	}
+	all := b.images.state.Snapshot().Images()
+	for layers = layers[:mostKept]; len(layers) > 0; layers = layers[:len(layers)-1] {
+		top := layers[len(layers)-1]
+		if l := all.Blob(b.task.Owner, top); l == nil || !l.Changes || l.Shared() && l.Unpacked > smallLayer {
+			break
+		}
+	}
+	return layers
 }
 
 // fit reports whether the layer top can be added to others within the limits on layer count and image size, as far as their
@@ -64,26 +86,35 @@ func (b baseImage) fit(layers []string, top string) bool {
 			unpacked += l.Unpacked
 		}
 	}
-	return len(layers) < flattenAt && unpacked <= api.MaxImageBytes
+	return len(layers) < mergeAt && unpacked <= api.MaxImageBytes
 }
 
-// storeLayers stores those layers of the image that the owner lacks. The agent has packed and measured them itself.
-func (b baseImage) storeLayers(ctx context.Context, layers []string) error {
-	missing, err := b.images.blobs.missing(ctx, b.task.Owner, layers)
+// storeLayers stores what the owner lacks of an image: so many of its lowest layers as they are, and the others as one. It returns
+// the digests for all of them, also with an error. The agent packs and measures these layers itself.
+func (b baseImage) storeLayers(ctx context.Context, layers []string, kept int) (digests []string, _ error) {
+	if digests = slices.Clone(layers[:kept]); kept < len(layers) {
+		digests = append(digests, digestOf(fmt.Appendf(nil, "the layers from %d of %q", kept, layers)))
+	}
+	missing, err := b.images.blobs.missing(ctx, b.task.Owner, digests)
 	for _, digest := range missing {
-		if err != nil {
-			break
+		first := slices.Index(digests, digest)
+		end := first + 1
+		if first == kept {
+			end = len(layers)
 		}
-		err = b.once(ctx, digest, func() (string, error) {
+		err := b.once(ctx, digest, func() (string, error) {
 			return b.images.blobs.put(ctx, b.task.Owner, func(to io.Writer) (state.Blob, error) {
 				stored := sha256.New()
-				l, err := b.agents.Layer(ctx, b.task, digest, io.MultiWriter(to, stored))
-				return state.Blob{Digest: digest, Unpacked: l.GetUnpacked(), TarBytes: l.GetTarBytes(),
+				l, err := b.agents.Layer(ctx, b.task, first, end, io.MultiWriter(to, stored))
+				return state.Blob{Digest: digest, Unpacked: l.GetUnpacked(), TarBytes: l.GetTarBytes(), Changes: first == kept,
 					DiffID: l.GetDiffId(), StoredDigest: fmt.Sprintf("sha256:%x", stored.Sum(nil))}, err
 			})
 		})
+		if err != nil {
+			return digests, err
+		}
 	}
-	return err
+	return digests, err
 }
 
 // storeFlattened stores all files of the image as one layer. That is also the only way with agents of earlier releases.

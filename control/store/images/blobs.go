@@ -91,16 +91,17 @@ func (s *blobStore) put(ctx context.Context, owner string, write func(io.Writer)
 }
 
 // putLayer validates and stores a compressed layer. The callback receives the digest of the uncompressed tar, and returns the digest to
-// store the layer under, or an error to reject the layer.
+// store the layer under, or an error to reject the layer. It is nil for the changes of a task.
 func (s *blobStore) putLayer(ctx context.Context, owner string, from io.Reader, name func(digest string) (string, error)) (string, error) {
 	return s.put(ctx, owner, func(to io.Writer) (state.Blob, error) {
 		paced := &pacedCopy{ctx: ctx, cores: s.cores, owner: owner, from: from, to: to}
 		defer paced.release()
 		l, err := layer.Copy(paced, paced, api.MaxImageBytes)
-		if err == nil {
+		if err == nil && name != nil {
 			l.Digest, err = name(l.Digest)
 		}
-		return state.Blob{Digest: l.Digest, Unpacked: l.Unpacked, DiffID: l.DiffID, StoredDigest: l.StoredDigest, TarBytes: l.TarBytes}, err
+		return state.Blob{Digest: l.Digest, Unpacked: l.Unpacked, DiffID: l.DiffID, StoredDigest: l.StoredDigest, TarBytes: l.TarBytes,
+			Changes: name == nil && s.state.Snapshot().LogVersion() >= state.LogVersionZstd}, err
 	})
 }
 

@@ -16,11 +16,11 @@ import (
 const commitTries = 3
 
 // Agents fetches files from the live attempts of tasks; see relay.Saves. Each reader has a layer that is compressed
-// with gzip, and is released when its ctx ends.
+// with gzip or zstd, and is released when its ctx ends.
 type Agents interface {
 	Changes(ctx context.Context, t *task.Task) (*ecsv1.SavedBase, io.Reader, error)
 	Base(ctx context.Context, t *task.Task) (io.Reader, error)
-	Layer(ctx context.Context, t *task.Task, digest string, to io.Writer) (*ecsv1.LayerPiece, error)
+	Layer(ctx context.Context, t *task.Task, first, end int, to io.Writer) (*ecsv1.LayerPiece, error)
 }
 
 // Committer makes images from the files of running tasks. It is safe for concurrent use.
@@ -57,7 +57,7 @@ func (c *Committer) Store(ctx context.Context, t *task.Task, base *ecsv1.SavedBa
 	if err != nil {
 		return stored, err
 	}
-	top, err := c.Images.blobs.putLayer(ctx, t.Owner, changes, func(digest string) (string, error) { return digest, nil })
+	top, err := c.Images.blobs.putLayer(ctx, t.Owner, changes, nil)
 	if err != nil {
 		return stored, err
 	}

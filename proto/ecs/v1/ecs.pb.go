@@ -14378,6 +14378,7 @@ type Blob struct {
 	ChangedAt     int64                  `protobuf:"varint,10,opt,name=changed_at,json=changedAt,proto3" json:"changed_at,omitempty"`
 	Lost          bool                   `protobuf:"varint,11,opt,name=lost,proto3" json:"lost,omitempty"`
 	TarBytes      int64                  `protobuf:"varint,12,opt,name=tar_bytes,json=tarBytes,proto3" json:"tar_bytes,omitempty"` // since log version 9
+	Changes       bool                   `protobuf:"varint,13,opt,name=changes,proto3" json:"changes,omitempty"`                   // since log version 9
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -14494,6 +14495,13 @@ func (x *Blob) GetTarBytes() int64 {
 		return x.TarBytes
 	}
 	return 0
+}
+
+func (x *Blob) GetChanges() bool {
+	if x != nil {
+		return x.Changes
+	}
+	return false
 }
 
 // ForgetBlobs removes blobs that nothing uses.
@@ -15423,10 +15431,12 @@ func (x *ImageManifest) GetLayers() []*ImageManifest_Layer {
 
 // SaveRequest asks an agent for files of a running attempt.
 type SaveRequest struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Token         *Token                 `protobuf:"bytes,1,opt,name=token,proto3" json:"token,omitempty"`
-	Layer         string                 `protobuf:"bytes,2,opt,name=layer,proto3" json:"layer,omitempty"` // for Saves.Layer: one of SavedBase.layers
-	Zstd          bool                   `protobuf:"varint,3,opt,name=zstd,proto3" json:"zstd,omitempty"`  // the caller can store zstd, and so the results of Saves.Layer
+	state protoimpl.MessageState `protogen:"open.v1"`
+	Token *Token                 `protobuf:"bytes,1,opt,name=token,proto3" json:"token,omitempty"`
+	Zstd  bool                   `protobuf:"varint,2,opt,name=zstd,proto3" json:"zstd,omitempty"` // the caller can store zstd, and so the results of Saves.Layer
+	// These are for Saves.Layer: the first index in SavedBase.layers, and the one after the last.
+	FromLayer     uint32 `protobuf:"varint,3,opt,name=from_layer,json=fromLayer,proto3" json:"from_layer,omitempty"`
+	ToLayer       uint32 `protobuf:"varint,4,opt,name=to_layer,json=toLayer,proto3" json:"to_layer,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -15468,18 +15478,25 @@ func (x *SaveRequest) GetToken() *Token {
 	return nil
 }
 
-func (x *SaveRequest) GetLayer() string {
-	if x != nil {
-		return x.Layer
-	}
-	return ""
-}
-
 func (x *SaveRequest) GetZstd() bool {
 	if x != nil {
 		return x.Zstd
 	}
 	return false
+}
+
+func (x *SaveRequest) GetFromLayer() uint32 {
+	if x != nil {
+		return x.FromLayer
+	}
+	return 0
+}
+
+func (x *SaveRequest) GetToLayer() uint32 {
+	if x != nil {
+		return x.ToLayer
+	}
+	return 0
 }
 
 // SavedPiece is a message of Saves.Changes. The first one has only base, and the others only data.
@@ -17091,7 +17108,7 @@ const file_ecs_v1_ecs_proto_rawDesc = "" +
 	"\arefusal\x18\x03 \x01(\v2\x0f.ecs.v1.RefusalR\arefusal\"5\n" +
 	"\x0eDiscardRequest\x12#\n" +
 	"\x05token\x18\x01 \x01(\v2\r.ecs.v1.TokenR\x05token\"\x0f\n" +
-	"\rDiscardAnswer\"\xb8\x02\n" +
+	"\rDiscardAnswer\"\xd2\x02\n" +
 	"\x04Blob\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x14\n" +
 	"\x05owner\x18\x02 \x01(\tR\x05owner\x12\x16\n" +
@@ -17106,7 +17123,8 @@ const file_ecs_v1_ecs_proto_rawDesc = "" +
 	"changed_at\x18\n" +
 	" \x01(\x03R\tchangedAt\x12\x12\n" +
 	"\x04lost\x18\v \x01(\bR\x04lost\x12\x1b\n" +
-	"\ttar_bytes\x18\f \x01(\x03R\btarBytes\"B\n" +
+	"\ttar_bytes\x18\f \x01(\x03R\btarBytes\x12\x18\n" +
+	"\achanges\x18\r \x01(\bR\achanges\"B\n" +
 	"\vForgetBlobs\x12\x10\n" +
 	"\x03ids\x18\x01 \x03(\tR\x03ids\x12!\n" +
 	"\fonly_uploads\x18\x02 \x01(\bR\vonlyUploads\"\xd2\x01\n" +
@@ -17193,11 +17211,13 @@ const file_ecs_v1_ecs_proto_rawDesc = "" +
 	"\adiff_id\x18\x04 \x01(\tR\x06diffId\x12\x1a\n" +
 	"\bunpacked\x18\x05 \x01(\x03R\bunpacked\x12\x18\n" +
 	"\acontent\x18\x06 \x01(\tR\acontent\x12\x1b\n" +
-	"\ttar_bytes\x18\a \x01(\x03R\btarBytes\"\\\n" +
+	"\ttar_bytes\x18\a \x01(\x03R\btarBytes\"\x80\x01\n" +
 	"\vSaveRequest\x12#\n" +
-	"\x05token\x18\x01 \x01(\v2\r.ecs.v1.TokenR\x05token\x12\x14\n" +
-	"\x05layer\x18\x02 \x01(\tR\x05layer\x12\x12\n" +
-	"\x04zstd\x18\x03 \x01(\bR\x04zstd\"_\n" +
+	"\x05token\x18\x01 \x01(\v2\r.ecs.v1.TokenR\x05token\x12\x12\n" +
+	"\x04zstd\x18\x02 \x01(\bR\x04zstd\x12\x1d\n" +
+	"\n" +
+	"from_layer\x18\x03 \x01(\rR\tfromLayer\x12\x19\n" +
+	"\bto_layer\x18\x04 \x01(\rR\atoLayer\"_\n" +
 	"\n" +
 	"SavedPiece\x12%\n" +
 	"\x04base\x18\x01 \x01(\v2\x11.ecs.v1.SavedBaseR\x04base\x12\x12\n" +

@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"context"
 	"io"
+	"strings"
 	"sync/atomic"
 
 	"ecs/control/relay"
@@ -53,15 +54,14 @@ func (s *FakeSaves) contents(t *task.Task) []string {
 }
 
 // Layer implements images.Agents.
-func (s *FakeSaves) Layer(_ context.Context, t *task.Task, digest string, to io.Writer) (*ecsv1.LayerPiece, error) {
-	for _, content := range s.contents(t) {
-		if l := layers.File("base", content); l.Digest == digest && content != "odd" {
-			s.Sent.Add(1)
-			_, err := to.Write(l.Gzip)
-			return &ecsv1.LayerPiece{DiffId: digest, Unpacked: 4096}, err
-		}
+func (s *FakeSaves) Layer(_ context.Context, t *task.Task, first, end int, to io.Writer) (*ecsv1.LayerPiece, error) {
+	content := strings.Join(s.contents(t)[first:end], "")
+	if content == "odd" {
+		return nil, s.LayerErr
 	}
-	return nil, s.LayerErr
+	s.Sent.Add(1)
+	l := layers.File("base", content)
+	return &ecsv1.LayerPiece{DiffId: l.Digest, Unpacked: 4096}, l.Write(to)
 }
 
 // Suspend implements pause.Agents.

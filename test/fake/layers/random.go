@@ -30,8 +30,8 @@ func Entries(headers ...tar.Header) []byte {
 // other's files, directories and links.
 func RandomStack(seed uint64, count int) (tars [][]byte) {
 	s := &stack{random: rand.New(rand.NewPCG(seed, 0)), visible: map[string]byte{}}
-	for range count {
-		s.layer, s.file = nil, nil
+	for i := range count {
+		s.layer, s.file, s.sloppy = nil, nil, i < 10
 		s.add(s.header("etc", tar.TypeDir))
 		for _, top := range []string{"", "etc/"} {
 			s.fill(top, 3)
@@ -45,6 +45,7 @@ type stack struct {
 	random  *rand.Rand
 	visible map[string]byte // the types of the files that a container would see
 	layer   []tar.Header
+	sloppy  bool        // the layer may leave out parents, which those of commits never do
 	file    *tar.Header // the layer's last regular file
 }
 
@@ -71,7 +72,7 @@ func (s *stack) fill(dir string, depth int) {
 		switch choice := s.random.IntN(14); {
 		case choice < 6 && depth > 0:
 			h.Typeflag = tar.TypeDir
-			if choice > 3 && s.visible[h.Name] == tar.TypeDir { // some builders list no parents
+			if choice > 3 && s.sloppy && s.visible[h.Name] == tar.TypeDir { // some builders list no parents
 				s.add(s.header(h.Name+"/implied", tar.TypeReg))
 			} else if s.add(h); choice == 0 {
 				s.empty(h.Name)

@@ -2001,7 +2001,7 @@ type SavesClient interface {
 	Suspend(ctx context.Context, opts ...grpc.CallOption) (grpc.BidiStreamingClient[v1.SaveRequest, v1.SavedPiece], error)
 	// Base sends all files of the image from which the attempt's container was started.
 	Base(ctx context.Context, in *v1.SaveRequest, opts ...grpc.CallOption) (grpc.ServerStreamingClient[v1.BlobPiece], error)
-	// Layer sends one layer of that image as it is to be stored, with its trailer, so that no control node has to unpack it.
+	// Layer sends some layers of that image as one, with the trailer of a stored layer, so that no control node has to unpack it.
 	Layer(ctx context.Context, in *v1.SaveRequest, opts ...grpc.CallOption) (grpc.ServerStreamingClient[v1.LayerPiece], error)
 }
 
@@ -2099,7 +2099,7 @@ type SavesServer interface {
 	Suspend(grpc.BidiStreamingServer[v1.SaveRequest, v1.SavedPiece]) error
 	// Base sends all files of the image from which the attempt's container was started.
 	Base(*v1.SaveRequest, grpc.ServerStreamingServer[v1.BlobPiece]) error
-	// Layer sends one layer of that image as it is to be stored, with its trailer, so that no control node has to unpack it.
+	// Layer sends some layers of that image as one, with the trailer of a stored layer, so that no control node has to unpack it.
 	Layer(*v1.SaveRequest, grpc.ServerStreamingServer[v1.LayerPiece]) error
 	mustEmbedUnimplementedSavesServer()
 }
