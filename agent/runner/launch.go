@@ -125,7 +125,7 @@ func (l *launcher) pull() (runtime.Image, error) {
 	progress, end := l.downloads.track(l.ID)
 	defer end()
 	l.held.Store(nil)
-	ctx := l.stall.ctx
+	ctx := l.life.work
 	if limit := l.Spec.Timeouts.Pull; limit > 0 {
 		limited, cancel := context.WithTimeoutCause(ctx, limit, errPullTime)
 		defer cancel()
