@@ -94,7 +94,7 @@ func (f *sharedCalls[K, V]) startLocked(ctx context.Context, key K, work sharedW
 	return call
 }
 
-// leave removes a caller, and reports whether the caller has to wait for the call, which that has cancelled.
+// leave removes a caller, which may cancel the call. It reports whether the caller must wait until the cancelled call has ended.
 func (f *sharedCalls[K, V]) leave(call *sharedCall[V]) bool {
 	f.mu.Lock()
 	defer f.mu.Unlock()

@@ -66,8 +66,8 @@ type Image struct {
 	// Repository has served the image. It is empty for a stored image.
 	Repository string `json:"repository,omitempty"`
 	Platform   string `json:"platform"`
-	// Layers begin with the lowest. The directories of the Store are relative to it. The others are the lowest layers of
-	// the engine's image with the id Base.
+	// Layers begin with the lowest. A relative Dir is a directory of the Store. An absolute one is borrowed from the
+	// engine's image with the id Base.
 	Layers []runtime.Layer `json:"layers"`
 	Base   string          `json:"base,omitempty"`
 	Top    string          `json:"top"` // see writeTop

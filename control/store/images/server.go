@@ -65,7 +65,7 @@ func (s *Server) Manifest(ctx context.Context, q *ecsv1.BlobRequest) (*ecsv1.Ima
 }
 
 // sendsPlain reports whether a layer has to be sent without compression. An agent of an earlier release would pass zstd on
-// to its engine, which may not know that.
+// to its engine, which may be unable to decompress it.
 func sendsPlain(layer *state.Blob, q *ecsv1.BlobRequest) bool {
 	return layer.TarBytes > 0 && !q.GetZstd()
 }

@@ -33,7 +33,7 @@ var errSetUp = errors.New("prepare the directory of a layer")
 // Possible reports whether this process can unpack layers. The marks of overlayfs need the machine's own root.
 func Possible() bool { return os.Geteuid() == 0 && !userns.RunningInUserNS() }
 
-// silenceLibrary drops its warnings, of which a layer could cause one for each file.
+// silenceLibrary turns off containerd's warnings, because a layer could cause one for each of its files.
 var silenceLibrary = sync.OnceFunc(func() { log.L.Logger.SetLevel(log.PanicLevel) })
 
 // extraction writes the files of one layer. It is also the reader of the current part.
