@@ -63,17 +63,21 @@ func TestPrewarmRequestsStartContainers(t *testing.T) {
 	if _, err := client.Warm(t.Context(), harness.Busybox, 4); err != nil {
 		t.Fatal(err)
 	}
-	harness.Within(t, 60*time.Second, "there are as many warm containers as requested", func() bool {
+	allAreReady := func() bool {
 		list, err := client.Images(t.Context(), "")
 		if err != nil {
 			t.Fatal(err)
 		}
 		return slices.Contains(list.Images, api.Image{Image: harness.Busybox, Nodes: 2, Warm: 4, Parked: 4})
-	})
+	}
+	harness.Within(t, 60*time.Second, "there are as many warm containers as requested", allAreReady)
 	if n := len(c.WarmContainers(t)); n != 4 {
 		t.Errorf("warm containers: got %d, want 4", n)
 	}
 	for i := range 3 { // through each control node
+		// A heartbeat can still count the container that an assigned task is about to take. Without this wait,
+		// the leader might therefore send three tasks to a node that has two containers.
+		harness.Within(t, 60*time.Second, "the used warm containers have been replaced", allAreReady)
 		if got := c.Run(t, i, api.TaskRequest{Image: harness.Busybox, Command: harness.Sh("exit 4")}); got.Warm != "hit" || harness.CodeOf(got) != "4" {
 			t.Errorf("got %s, code %s; want a hit", got.Warm, harness.CodeOf(got))
 		}
