@@ -93,8 +93,11 @@ type BatchItem struct {
 	Args  []string `json:"args,omitempty"`  // appended to the task's Command
 	Env   []string `json:"env,omitempty"`   // KEY=value; replaces the task's variable of that name
 	Stdin *Content `json:"stdin,omitempty"` // replaces the task's Stdin
-	// Name is the input that the item was made from, such as a line of a file. Cells are the values
-	// of a table's row, by column. The cluster returns both with the result, and the program sees neither.
+	// SecretEnv has variables as KEY=value, which are stored encrypted and never returned. Each replaces the
+	// task's variable of that name, whether that is secret or not. A cluster before log version 9 refuses the batch.
+	SecretEnv []string `json:"secret_env,omitempty"`
+	// Name is the input that the item was made from, such as a line of a file. Cells are the values of a table's
+	// row, by column. The cluster returns both with the result, so leave secrets out. The program sees neither.
 	// They do not count when requests with the same idempotency key are compared.
 	Name  string            `json:"name,omitempty"`
 	Cells map[string]string `json:"cells,omitempty"`

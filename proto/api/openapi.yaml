@@ -3867,6 +3867,7 @@ components:
       properties:
         args: {type: array, items: {type: string}, description: 'The arguments that are appended to the task''s `command` for this item'}
         env: {type: array, items: {type: string}, description: 'Environment variables for this item, each written as `KEY=value`. Each replaces the variable of the same name in the task''s `env`.'}
+        secret_env: {type: array, items: {type: string, pattern: '^[^=]+='}, description: 'Secret environment variables for this item, each written as `KEY=value`. They are stored encrypted and never returned, and a retry keeps them. Each replaces the variable of the same name in the task''s `env` or `secret_env`. The item''s own `env` must not have the same name. Leave the values out of `name` and `cells`, because the result returns those. The field needs log version 9.'}
         stdin: {$ref: '#/components/schemas/Content', description: 'The standard input for this item, which replaces the task''s `stdin`'}
         name: {type: string, description: 'The input that the item was made from, such as a line of a file. The name is returned in the item''s result, and the program does not see it. The name is ignored when requests with the same `Idempotency-Key` are compared.'}
         cells: {type: object, additionalProperties: {type: string}, description: 'If the item was made from a row of a table, the values of that row by column. Like `name`, the cells are returned in the result, are hidden from the program, and are ignored when requests are compared.'}

@@ -5963,6 +5963,7 @@ type BatchItem struct {
 	Skipped       uint32                 `protobuf:"varint,5,opt,name=skipped,proto3" json:"skipped,omitempty"` // its index in the first of a series of retried batches, less its own
 	Name          string                 `protobuf:"bytes,6,opt,name=name,proto3" json:"name,omitempty"`
 	Cells         map[string]string      `protobuf:"bytes,7,rep,name=cells,proto3" json:"cells,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
+	SecretEnv     []string               `protobuf:"bytes,8,rep,name=secret_env,json=secretEnv,proto3" json:"secret_env,omitempty"` // since log version 9
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -6042,6 +6043,13 @@ func (x *BatchItem) GetName() string {
 func (x *BatchItem) GetCells() map[string]string {
 	if x != nil {
 		return x.Cells
+	}
+	return nil
+}
+
+func (x *BatchItem) GetSecretEnv() []string {
+	if x != nil {
+		return x.SecretEnv
 	}
 	return nil
 }
@@ -6219,13 +6227,14 @@ func (x *StartItems) GetItems() []*StartedItem {
 }
 
 type StartedItem struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Args          []string               `protobuf:"bytes,1,rep,name=args,proto3" json:"args,omitempty"`
-	Env           []string               `protobuf:"bytes,2,rep,name=env,proto3" json:"env,omitempty"`
-	Secrets       []byte                 `protobuf:"bytes,3,opt,name=secrets,proto3" json:"secrets,omitempty"` // encrypted Secrets with stdin
-	StdinSize     int64                  `protobuf:"varint,4,opt,name=stdin_size,json=stdinSize,proto3" json:"stdin_size,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	state          protoimpl.MessageState `protogen:"open.v1"`
+	Args           []string               `protobuf:"bytes,1,rep,name=args,proto3" json:"args,omitempty"`
+	Env            []string               `protobuf:"bytes,2,rep,name=env,proto3" json:"env,omitempty"`
+	Secrets        []byte                 `protobuf:"bytes,3,opt,name=secrets,proto3" json:"secrets,omitempty"` // encrypted Secrets with stdin, and since log version 9 with env
+	StdinSize      int64                  `protobuf:"varint,4,opt,name=stdin_size,json=stdinSize,proto3" json:"stdin_size,omitempty"`
+	SecretEnvNames []string               `protobuf:"bytes,5,rep,name=secret_env_names,json=secretEnvNames,proto3" json:"secret_env_names,omitempty"` // since log version 9
+	unknownFields  protoimpl.UnknownFields
+	sizeCache      protoimpl.SizeCache
 }
 
 func (x *StartedItem) Reset() {
@@ -6284,6 +6293,13 @@ func (x *StartedItem) GetStdinSize() int64 {
 		return x.StdinSize
 	}
 	return 0
+}
+
+func (x *StartedItem) GetSecretEnvNames() []string {
+	if x != nil {
+		return x.SecretEnvNames
+	}
+	return nil
 }
 
 type StopBatch struct {
@@ -17338,7 +17354,7 @@ const file_ecs_v1_ecs_proto_rawDesc = "" +
 	"\x06sealed\x18\x02 \x01(\fR\x06sealed\"5\n" +
 	"\n" +
 	"BatchItems\x12'\n" +
-	"\x05items\x18\x01 \x03(\v2\x11.ecs.v1.BatchItemR\x05items\"\x80\x02\n" +
+	"\x05items\x18\x01 \x03(\v2\x11.ecs.v1.BatchItemR\x05items\"\x9f\x02\n" +
 	"\tBatchItem\x12\x12\n" +
 	"\x04args\x18\x01 \x03(\tR\x04args\x12\x10\n" +
 	"\x03env\x18\x02 \x03(\tR\x03env\x12\x1b\n" +
@@ -17346,7 +17362,9 @@ const file_ecs_v1_ecs_proto_rawDesc = "" +
 	"\x05stdin\x18\x04 \x01(\fR\x05stdin\x12\x18\n" +
 	"\askipped\x18\x05 \x01(\rR\askipped\x12\x12\n" +
 	"\x04name\x18\x06 \x01(\tR\x04name\x122\n" +
-	"\x05cells\x18\a \x03(\v2\x1c.ecs.v1.BatchItem.CellsEntryR\x05cells\x1a8\n" +
+	"\x05cells\x18\a \x03(\v2\x1c.ecs.v1.BatchItem.CellsEntryR\x05cells\x12\x1d\n" +
+	"\n" +
+	"secret_env\x18\b \x03(\tR\tsecretEnv\x1a8\n" +
 	"\n" +
 	"CellsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
@@ -17363,13 +17381,14 @@ const file_ecs_v1_ecs_proto_rawDesc = "" +
 	"StartItems\x12\x14\n" +
 	"\x05batch\x18\x01 \x01(\tR\x05batch\x12\x14\n" +
 	"\x05first\x18\x02 \x01(\rR\x05first\x12)\n" +
-	"\x05items\x18\x03 \x03(\v2\x13.ecs.v1.StartedItemR\x05items\"l\n" +
+	"\x05items\x18\x03 \x03(\v2\x13.ecs.v1.StartedItemR\x05items\"\x96\x01\n" +
 	"\vStartedItem\x12\x12\n" +
 	"\x04args\x18\x01 \x03(\tR\x04args\x12\x10\n" +
 	"\x03env\x18\x02 \x03(\tR\x03env\x12\x18\n" +
 	"\asecrets\x18\x03 \x01(\fR\asecrets\x12\x1d\n" +
 	"\n" +
-	"stdin_size\x18\x04 \x01(\x03R\tstdinSize\"S\n" +
+	"stdin_size\x18\x04 \x01(\x03R\tstdinSize\x12(\n" +
+	"\x10secret_env_names\x18\x05 \x03(\tR\x0esecretEnvNames\"S\n" +
 	"\tStopBatch\x12\x14\n" +
 	"\x05batch\x18\x01 \x01(\tR\x05batch\x12\x18\n" +
 	"\aoutcome\x18\x02 \x01(\tR\aoutcome\x12\x16\n" +
