@@ -122,7 +122,7 @@ func New(cfg Config) (*Server, error) {
 		MaxFinished: func() int { return s.settings.Current().MaxFinished }, Agents: s.relay})
 	s.sessions = dispatch.New(dispatch.Config{Log: s.replica, Snapshot: s.store.Snapshot, Batches: s.batches, LeaderAddr: s.directory.Leader, Election: s.replica,
 		NewReferee: func() dispatch.Referee { return place.NewReferee() },
-		Peer:       cfg.Peer, OpenSecrets: s.openSecrets, OpenLogin: cfg.Seal.Open, Objects: s.objects, Now: cfg.Now, Logger: cfg.Log, Metrics: cfg.Metrics})
+		Peer:       cfg.Peer, OpenSecrets: s.openSecrets, Seal: cfg.Seal, Objects: s.objects, Now: cfg.Now, Logger: cfg.Log, Metrics: cfg.Metrics})
 	s.intake = intake.New(s.peers, s.replica, s.store, cfg.Log)
 	s.scheduler = scheduler.New(s.peers, s.sessions, cfg.Log, cfg.Metrics)
 	s.files = inputs.NewKeeper(s.objects, s.peers, cfg.Log)

@@ -36,6 +36,7 @@ import (
 	"ecs/control/api/porttoken"
 	"ecs/control/api/route"
 	"ecs/control/api/sandboxes"
+	"ecs/control/api/secrets"
 	"ecs/control/api/store"
 	"ecs/control/api/stream"
 	"ecs/control/api/tasks"
@@ -137,6 +138,7 @@ func New(s Services, callers auth.Authenticator) *Handler {
 		&images.Resource{Env: env, Images: s.Images},
 		&images.Stored{Env: env, Images: s.StoredImages},
 		&images.Logins{Env: env, Seal: s.Admission.Sealer.Seal},
+		&secrets.Resource{Env: env},
 		&store.Resource{Env: env, Store: s.Admission.Objects, Monitor: s.Monitor, Copier: s.Copier, Cleaner: s.Cleaner},
 		&cluster.Resource{Env: env, Cluster: s.Cluster, Upgrader: s.Upgrader, Settings: s.Settings, Metrics: s.Metrics, Rotate: s.Rotate, Backups: s.Backups},
 		&keys.Resource{Env: env, Keys: s.Keys},
@@ -162,7 +164,8 @@ func New(s Services, callers auth.Authenticator) *Handler {
 // env returns what all resources of one handler share.
 func (s *Services) env() *route.Env {
 	audit := &route.Auditor{Stream: s.Audit, Policy: s.Admission.Policy, MAC: s.Admission.Sealer.MAC, Refused: route.NewSampler()}
-	return &route.Env{State: &route.View{View: s.State}, Change: s.Change, Policy: s.Admission.Policy, Now: s.Admission.Now,
+	known := &route.View{View: s.State}
+	return &route.Env{State: known, Secrets: &route.Secrets{State: known, Change: s.Change, Box: s.Admission.Sealer}, Change: s.Change, Policy: s.Admission.Policy, Now: s.Admission.Now,
 		Submitter: &route.Submitter{Admission: s.Admission, Queue: s.Queue, Pressure: connection.NewBackpressure(), Audit: audit, Stats: s.Stats},
 		Sandboxes: s.Sandboxes, Problems: &route.Problems{Queue: s.Queue, Log: s.Log}, Memory: s.Memory, Audit: audit, Log: s.Log}
 }

@@ -169,6 +169,7 @@ func imageCallsOf(w *apitest.World) map[string]func() int {
 			w.Pushed("app", layer)
 			as := []string{"Authorization", apitest.Basic(apitest.Alice, "a-secret")}
 			w.Do(http.MethodPut, login, credentials, as...)
+			w.Do(http.MethodPut, "/v2/secrets/A", `{"value":"v"}`, as...)
 			return w.Do(method, path, body, as...).Status
 		}
 	}
@@ -179,6 +180,9 @@ func imageCallsOf(w *apitest.World) map[string]func() int {
 		"PUT /v2/images/stored":               call(http.MethodPut, "/v2/images/stored?name=app", string(layers.Config(layer))),
 		"GET /v2/images/stored":               call(http.MethodGet, "/v2/images/stored", ""),
 		"DELETE /v2/images/stored":            call(http.MethodDelete, "/v2/images/stored?name=app", ""),
+		"GET /v2/secrets":                     call(http.MethodGet, "/v2/secrets", ""),
+		"PUT /v2/secrets/{name}":              call(http.MethodPut, "/v2/secrets/B", `{"value":"v"}`),
+		"DELETE /v2/secrets/{name}":           call(http.MethodDelete, "/v2/secrets/A", ""),
 		"GET /v2/images/logins":               call(http.MethodGet, "/v2/images/logins", ""),
 		"PUT /v2/images/logins/{registry}":    call(http.MethodPut, login, credentials),
 		"DELETE /v2/images/logins/{registry}": call(http.MethodDelete, login, ""),

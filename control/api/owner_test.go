@@ -21,7 +21,7 @@ func TestAnOwnerMayBeTheNameOfAKey(t *testing.T) {
 			t.Errorf("%s: got %d tasks, want %s", owner, len(got), want)
 		}
 	}
-	for _, path := range []string{"/v2/tasks", "/v2/batches", "/v2/usage", "/v2/webhooks", "/v2/overview", "/v2/images/logins"} {
+	for _, path := range []string{"/v2/tasks", "/v2/batches", "/v2/usage", "/v2/webhooks", "/v2/overview", "/v2/images/logins", "/v2/secrets"} {
 		w.Problem(w.Do(http.MethodGet, path+"?owner=twin", "", operator...), http.StatusBadRequest, api.CodeBadRequest)
 		w.Problem(w.Do(http.MethodGet, path+"?owner=twin", "", other...), http.StatusForbidden, api.CodeForbidden)
 	}

@@ -203,7 +203,7 @@ func at(pointer string, i int) string { return pointer + "/" + strconv.Itoa(i) }
 var guesses = map[string]string{
 	"cmd": meant("command"), "args": meant("command"), "arguments": meant("command"), "script": meant("command"),
 	"dockerimage": meant("image"), "imagename": meant("image"), "container": meant("image"), "tag": `write the tag behind the image: "image":"name:tag"`,
-	"environment": meant("env"), "envs": meant("env"), "envvars": meant("env"), "variables": meant("env"), "secrets": meant("secret_env"),
+	"environment": meant("env"), "envs": meant("env"), "envvars": meant("env"), "variables": meant("env"), "secret": meant("secrets"),
 	"workingdir": meant("workdir"), "cwd": meant("workdir"), "dir": meant("workdir"), "runasuser": meant("user"),
 	"cpu": inside("resources", "cpu"), "cpus": inside("resources", "cpu"), "memory": inside("resources", "memory"), "mem": inside("resources", "memory"),
 	"hosts": meant("allow_hosts"), "allowedhosts": meant("allow_hosts"), "allowout": meant("allow_hosts"), "allowlist": meant("allow_hosts"),

@@ -31,11 +31,13 @@ const (
 
 // Request is the parsed body of a request that submits a task.
 type Request struct {
-	API       task.API
-	Spec      task.Spec
-	Secrets   task.Secrets
-	Webhook   *target.Target // nil: none
-	MaxInline int64          // how many bytes of each output stream the answer may contain
+	API     task.API
+	Spec    task.Spec
+	Secrets task.Secrets
+	// HeaderRules is not nil if the task is to have rules that add headers, now or later.
+	HeaderRules []HeaderRule
+	Webhook     *target.Target // nil: none
+	MaxInline   int64          // how many bytes of each output stream the answer may contain
 	// DefaultSaveEvery replaces Spec.SaveEvery if the cluster can save running sandboxes. It is 0 if the caller has chosen a value.
 	DefaultSaveEvery time.Duration
 	// Canonical returns equal bytes for equivalent bodies. It is a function because only
@@ -97,6 +99,7 @@ func parseSpec(o *strictjson.Fields, r *Request) {
 func renderSpec(s *task.Spec) api.Spec {
 	return api.Spec{
 		Image: s.Image, Pull: string(s.Pull), Command: s.Command, Entrypoint: s.Entrypoint, Env: s.Env, SecretEnv: s.SecretEnvNames,
+		Secrets: texts(s.StoredSecrets), HeaderHosts: s.HeaderHosts(),
 		Workdir: s.Workdir, User: s.User, Ulimits: texts(s.Ulimits), Capabilities: CapabilitySet(s), CapAdd: s.CapAdd, AllowSetuid: s.AllowSetuid,
 		Network: string(s.Network), AllowHosts: s.AllowHosts, Isolation: string(s.Isolation), StopSignal: s.StopSignal,
 		StdinBytes: s.StdinSize, OpenStdin: s.OpenStdin, TTY: s.TTY, Exec: s.Exec, Idle: s.Idle,
@@ -140,6 +143,7 @@ func parseProgram(o *strictjson.Fields, r *Request) {
 	}
 	s.Env = variables(o, "env")
 	r.Secrets.Env = variables(o, "secret_env")
+	s.StoredSecrets = secretUses(o)
 	checkArguments(o.Faults, o.At("command"), s.Command)
 	checkArguments(o.Faults, o.At("entrypoint"), s.Entrypoint)
 	checkEnv(o.Faults, o.At("env"), s.Env)

@@ -34,6 +34,9 @@ func (s *session) assignment(sn *state.Snapshot, t *task.Task, attempt task.Atte
 	if secrets != nil && t.Spec.Stored.Saved { // the saved files have replaced its first image and its input
 		secrets = &task.Secrets{Env: secrets.Env}
 	}
+	if secrets, err = s.withStored(sn, &sent, secrets, a); err != nil {
+		return nil, &task.Result{Outcome: task.StartFailed, Blame: task.BlameTask, Reason: err.Error()}
+	}
 	if secrets != nil {
 		sent.Spec.ShowInput(secrets)
 		a.Secrets = wire.FromSecrets(secrets)
@@ -61,7 +64,7 @@ func (s *session) withLogin(sn *state.Snapshot, secrets *ecsv1.Secrets, owner, i
 	if secrets.GetHasAuth() {
 		return secrets
 	}
-	auth, err := login.For(s.cfg.OpenLogin, sn, s.node, owner, image)
+	auth, err := login.For(s.cfg.Seal, sn, s.node, owner, image)
 	if err != nil {
 		s.cfg.Logger.Error("can't decrypt stored registry credentials: check that all control nodes have the same seal key", "owner", owner, "err", err)
 	}
@@ -74,7 +77,7 @@ func (s *session) withLogin(sn *state.Snapshot, secrets *ecsv1.Secrets, owner, i
 }
 
 // secretsOf decrypts the secrets of a task, or returns nil if it has none. An item has those of its
-// batch, and at most an input of its own.
+// batch, and may have an input and variables of its own.
 func (s *session) secretsOf(sn *state.Snapshot, t *task.Task) (shared *task.Secrets, err error) {
 	if b := sn.Batch(t.Batch); b != nil {
 		if shared, err = s.secretsOf(sn, b.Template); err != nil {
@@ -88,7 +91,10 @@ func (s *session) secretsOf(sn *state.Snapshot, t *task.Task) (shared *task.Secr
 	if shared == nil {
 		return &own, err
 	}
-	shared.Stdin = own.Stdin
+	if len(own.Stdin) > 0 || len(own.Env) == 0 { // an item that has only variables of its own keeps the input of its batch
+		shared.Stdin = own.Stdin
+	}
+	shared.Env = task.WithVariables(shared.Env, own.Env)
 	return shared, err
 }
 
@@ -123,10 +129,10 @@ func (s *session) sync(sn *state.Snapshot, stopped map[task.AttemptID]time.Durat
 			if err := s.stream.Send(s.message(assignment)); err != nil {
 				return nil, err
 			}
-			s.sent[attempt] = true
+			s.sent[attempt], s.hostsSent[attempt] = true, hostsOf(sn, t)
 			s.assignmentSent(attempt, &t.Spec)
 		}
-		if err := s.syncHosts(attempt, &t.Spec); err != nil {
+		if err := s.syncHosts(sn, t, attempt); err != nil {
 			return nil, err
 		}
 		if grace, sent := stopped[attempt]; t.StopAs != "" && (!sent || grace != t.StopGrace) {
@@ -148,21 +154,8 @@ func (s *session) sync(sn *state.Snapshot, stopped map[task.AttemptID]time.Durat
 	}
 	maps.DeleteFunc(s.sent, func(attempt task.AttemptID, _ bool) bool { return !present[attempt] })
 	maps.DeleteFunc(stopped, func(attempt task.AttemptID, _ time.Duration) bool { return !present[attempt] })
-	maps.DeleteFunc(s.hostsSent, func(attempt task.AttemptID, _ uint64) bool { return !present[attempt] })
+	maps.DeleteFunc(s.hostsSent, func(attempt task.AttemptID, _ sentHosts) bool { return !present[attempt] })
 	return failed, nil
-}
-
-// syncHosts sends a changed list of hosts once in each session, because an earlier session may have lost it.
-func (s *session) syncHosts(attempt task.AttemptID, spec *task.Spec) error {
-	if s.hostsSent[attempt] == spec.HostsVersion {
-		return nil
-	}
-	if err := s.heartbeatFirst(); err != nil {
-		return err
-	}
-	s.hostsSent[attempt] = spec.HostsVersion
-	return s.stream.Send(s.message(&ecsv1.ControlMessage{Kind: &ecsv1.ControlMessage_Hosts{Hosts: &ecsv1.HostList{
-		Token: wire.FromAttemptID(attempt), Version: spec.HostsVersion, AllowHosts: spec.AllowHosts}}}))
 }
 
 // stopWaiting stops an attempt that the leader may have ended because its files can't be sent. The agent would

@@ -25,8 +25,8 @@ import (
 	"github.com/armon/go-metrics"
 
 	"ecs/control/inventory"
+	"ecs/control/secrets"
 	"ecs/control/state"
-	"ecs/control/store/images/login"
 	"ecs/control/store/objects"
 	"ecs/internal/pki"
 	"ecs/internal/task"
@@ -65,8 +65,8 @@ type Config struct {
 	Peer func(context.Context) (pki.Identity, error)
 	// OpenSecrets decrypts the secrets of a task for its agent.
 	OpenSecrets func(id task.ID, sealed []byte) (task.Secrets, error)
-	// OpenLogin decrypts the login that an owner has stored for a registry.
-	OpenLogin login.Cipher
+	// Seal decrypts the secrets and the logins that owners have stored.
+	Seal secrets.Box
 	// Objects is the object store to which agents upload results, or nil.
 	Objects *objects.Store
 	// Now is a monotonic clock that also counts suspended time.

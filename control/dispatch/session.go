@@ -39,9 +39,9 @@ type session struct {
 	out        chan *ecsv1.ControlMessage
 	beats      *beats
 	images     *inventory.Report
-	sent       map[task.AttemptID]bool   // attempts that the agent has; used only by write
-	supplied   map[task.AttemptID]bool   // the attempts that wait for files; only sync uses it
-	hostsSent  map[task.AttemptID]uint64 // the versions of the changed lists of hosts that were sent; only sync uses it
+	sent       map[task.AttemptID]bool      // attempts that the agent has; used only by write
+	supplied   map[task.AttemptID]bool      // the attempts that wait for files; only sync uses it
+	hostsSent  map[task.AttemptID]sentHosts // used only by write
 
 	// guarded by leadership.mu
 	warm          map[uint64]int // warm containers by the hash of their shape; immutable
@@ -72,7 +72,7 @@ func (t *leadership) serve(stream rpc.Sessions_SessionServer, hello *ecsv1.Hello
 	s := &session{cfg: t.cfg, lead: t, stream: stream, node: task.NodeID(hello.GetNode().GetId()),
 		logVersion: version.KnownLog(hello.GetRules()), cancel: cancel,
 		out: make(chan *ecsv1.ControlMessage, 64), beats: newBeats(),
-		hostsSent: make(map[task.AttemptID]uint64), supplied: make(map[task.AttemptID]bool), sent: make(map[task.AttemptID]bool), done: make(chan struct{}),
+		hostsSent: make(map[task.AttemptID]sentHosts), supplied: make(map[task.AttemptID]bool), sent: make(map[task.AttemptID]bool), done: make(chan struct{}),
 		opened: time.Now(), copiesToDrop: make(map[task.AttemptID]bool), dropReady: make(chan struct{}, 1)}
 	welcome, err := s.open(ctx, hello)
 	if err != nil || welcome == nil {
@@ -203,6 +203,7 @@ func (s *session) write(ctx context.Context, g *errgroup.Group) error {
 		for attempt, result := range failed {
 			g.Go(func() error { return s.fail(ctx, attempt, result) })
 		}
+		secretsChanged := s.secretsChanged(sn)
 	answers:
 		for {
 			select {
@@ -219,6 +220,8 @@ func (s *session) write(ctx context.Context, g *errgroup.Group) error {
 					return err
 				}
 			case <-changed:
+				break answers
+			case <-secretsChanged:
 				break answers
 			case <-ctx.Done():
 				return context.Cause(ctx)

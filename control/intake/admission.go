@@ -14,6 +14,7 @@ import (
 	"ecs/control/batch"
 	"ecs/control/cluster/settings"
 	"ecs/control/codec"
+	"ecs/control/secrets"
 	"ecs/control/state"
 	"ecs/control/store/objects"
 	"ecs/internal/access"
@@ -139,7 +140,7 @@ func (a *Admission) needsCurrentState(s *Submission) bool {
 func mayBeOutdated(err error, t *task.Task) bool {
 	e, ok := errors.AsType[*task.Error](err)
 	return ok && (e.Code == task.CodeForbidden || e.Code == task.CodeUpgrade || e.Code == task.CodeNoImage || e.Code == task.CodeNoStore ||
-		e.Code == task.CodeInvalidTask && t.Key != "")
+		e.Code == task.CodeNoSecret || e.Code == task.CodeInvalidTask && t.Key != "")
 }
 
 // repeatedBatch returns the batch that has the idempotency key of t, if it was stored completely.
@@ -231,6 +232,9 @@ func (a *Admission) specify(t *task.Task, s *Submission) error {
 		if t.Spec.MaxOutputs > MaxResult(a.Objects, ceilings) {
 			t.Spec.MaxOutputs = 0 // reapply the default: the old value may have been a default that has since been lowered
 		}
+	}
+	if err := secrets.Admit(a.Sealer, sn.Secrets(), t, s.Secrets.Env, s.HeaderRules); err != nil {
+		return err
 	}
 	if err := fitResults(&t.Spec, s.SmallFiles, a.Objects, ceilings); err != nil {
 		return err

@@ -10,6 +10,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"ecs/control/codec"
+	"ecs/control/secrets"
 	"ecs/control/state"
 	"ecs/internal/task"
 	"ecs/internal/task/wire"
@@ -46,7 +47,7 @@ func (a *Admission) PermitAgain(t *task.Task) error {
 			faults[i].Detail += fmt.Sprintf("; `ecsctl commit %s NAME` saves the files of this sandbox as an image for a new one", t.ID)
 		}
 	}
-	return cmp.Or(permitReservation(policy, t.Spec.Resources), refusalFor(task.CodeForbidden, faults))
+	return cmp.Or(permitReservation(policy, t.Spec.Resources), refusalFor(task.CodeForbidden, faults), secrets.PermitResume(a.Sealer, a.State.Snapshot().Secrets(), t))
 }
 
 // ForkOf returns the submission for a copy of the sandbox t. The argument files is the copy's image, and total is its Timeouts.Total,

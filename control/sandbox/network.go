@@ -8,6 +8,7 @@ import (
 
 	"ecs/control/codec"
 	"ecs/control/intake"
+	"ecs/control/secrets"
 	"ecs/control/state"
 	"ecs/internal/task"
 	"ecs/internal/wait"
@@ -41,11 +42,32 @@ func (n *Network) Show(ctx context.Context, t *task.Task) (api.Network, error) {
 // SetHosts replaces the host allowlist of a task, and returns when none of the task's programs can use the old list. The new entries must be
 // in the canonical form of package hostlist.
 func (n *Network) SetHosts(ctx context.Context, t *task.Task, allowed []string) (api.Network, error) {
+	return n.set(ctx, t, state.SetHosts{Hosts: allowed})
+}
+
+// SetHostsAndRules is like SetHosts, and also replaces the task's rules that add headers. Only a task with a Spec.Authority can get
+// rules, because the programs of other tasks do not trust the agent's certificates.
+func (n *Network) SetHostsAndRules(ctx context.Context, t *task.Task, allowed []string, rules []codec.HeaderRule) (api.Network, error) {
+	if len(rules) > 0 && t.Spec.Authority == "" {
+		return api.Network{}, &api.Problem{Code: api.CodeNoHostList, Task: string(t.ID), Detail: "the sandbox was created without rules that add headers, so its programs " +
+			"would not trust the certificates that such rules need; create it with a rule for at least one host, whose list of headers may be empty"}
+	}
+	if err := n.State.Sync(ctx); err != nil { // a secret may just have been stored
+		return api.Network{}, err
+	}
+	sealed, err := secrets.SealRules(n.Admission.Sealer, n.State.Snapshot().Secrets(), t.Owner, rules)
+	if err != nil {
+		return api.Network{}, err
+	}
+	return n.set(ctx, t, state.SetHosts{Hosts: allowed, ReplaceRules: t.Spec.Authority != "", Rules: sealed})
+}
+
+func (n *Network) set(ctx context.Context, t *task.Task, change state.SetHosts) (api.Network, error) {
 	if t.Spec.Network != task.NetworkHosts {
 		return api.Network{}, &api.Problem{Code: api.CodeNoHostList, Task: string(t.ID), Detail: fmt.Sprintf(
 			"the task has the network %s, which can't be changed; submit a task with allow_hosts (--allow-host), or with the network hosts to begin with an empty list", t.Spec.Network)}
 	}
-	t, err := n.commit(ctx, t.ID, allowed)
+	t, err := n.commit(ctx, t.ID, change)
 	if err != nil {
 		return api.Network{}, err
 	}
@@ -58,7 +80,7 @@ func (n *Network) SetHosts(ctx context.Context, t *task.Task, allowed []string) 
 }
 
 // commit writes an allowlist to the Raft log, and returns the task, which has this list or a newer one.
-func (n *Network) commit(ctx context.Context, id task.ID, allowed []string) (*task.Task, error) {
+func (n *Network) commit(ctx context.Context, id task.ID, change state.SetHosts) (*task.Task, error) {
 	for range commitTries {
 		if err := n.State.Sync(ctx); err != nil {
 			return nil, err
@@ -70,10 +92,11 @@ func (n *Network) commit(ctx context.Context, id task.ID, allowed []string) (*ta
 		if t.State == task.Finished { // a finished batch item may already have been removed from the state
 			return nil, state.ErrHostsFinal(t)
 		}
-		if err := intake.PermitHosts(n.State.Snapshot().CeilingsOf(t.Owner), t.Owner, allowed); err != nil {
+		if err := intake.PermitHosts(n.State.Snapshot().CeilingsOf(t.Owner), t.Owner, change.Hosts); err != nil {
 			return nil, err
 		}
-		err = n.Change(ctx, state.SetHosts{Task: id, Owner: t.Owner, Hosts: allowed, After: t.Spec.HostsVersion}, "change the hosts of task "+string(id))
+		change.Task, change.Owner, change.After = id, t.Owner, t.Spec.HostsVersion
+		err = n.Change(ctx, change, "change the hosts of task "+string(id))
 		if err == nil {
 			t, _, err = n.State.WatchTask(ctx, id)
 		}

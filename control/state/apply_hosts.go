@@ -17,6 +17,9 @@ type SetHosts struct {
 	// After is the HostsVersion that the proposer has seen. With any other, the command is refused as stale,
 	// because a delayed command could otherwise open a network that has been closed since.
 	After uint64
+	// ReplaceRules makes Rules the task's HeaderRules. It has no effect unless the task has an Authority.
+	ReplaceRules bool
+	Rules        []task.HeaderRule
 }
 
 func (cmd SetHosts) apply(c *change) Outcome {
@@ -38,6 +41,9 @@ func (cmd SetHosts) apply(c *change) Outcome {
 	next := *t
 	// A plain count would go back when a backup is restored, and the agent would then ignore the next lists.
 	next.Spec.AllowHosts, next.Spec.HostsVersion = cmd.Hosts, max(cmd.After+1, uint64(max(0, wire.FromTime(c.now))))
+	if cmd.ReplaceRules && t.Spec.Authority != "" {
+		next.Spec.HeaderRules = cmd.Rules
+	}
 	if !c.mayGrow(t, Size(&next)-Size(t)) {
 		return refuse(task.CodeTooMany, fmt.Sprintf("the waiting or saved tasks of %s use too much memory for a longer list: end some with `ecsctl kill`", access.OwnerText(t.Owner)))
 	}

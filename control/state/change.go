@@ -123,7 +123,9 @@ func (c *change) commit() (*Snapshot, func()) {
 	wakeNodes := sn.nodesChanged.follow(c.before.nodesChanged, sn.nodes != c.before.nodes)
 	wakeDeliveries := sn.deliveriesChanged.follow(c.before.deliveriesChanged, sn.deliveries != c.before.deliveries)
 	wakeSettings := sn.settingsChanged.follow(c.before.settingsChanged, sn.settings != c.before.settings || sn.inUse != c.before.inUse)
+	wakeSecrets := sn.secrets.changed.follow(c.before.secrets.changed, sn.secrets.byName != c.before.secrets.byName)
 	return sn, func() {
+		wakeSecrets()
 		wakeSettings()
 		wakeDeliveries()
 		c.tasks.Notify()
@@ -362,7 +364,7 @@ func Size(t *task.Task) int64 {
 	const fixed = 2 << 10 // structs, indexes, short strings
 	n := fixed + len(t.CID) + len(t.Owner) + len(t.SubmittedBy) + len(t.Key) + len(t.BodyMAC) + 256*len(t.Attempts) + 8*len(t.Spec.RetryExitCodes)
 	s := &t.Spec
-	n += 8*len(s.PublicPorts) + len(s.PortHost)
+	n += 8*len(s.PublicPorts) + len(s.PortHost) + secretUsesSize(s)
 	n += len(s.Image) + len(s.Workdir) + len(s.User) + len(s.Secrets) + len(s.Stdin) + len(s.FilesTar) + len(t.Webhook)
 	for i := range s.Files {
 		n += 64 + len(s.Files[i].Path) + len(s.Files[i].Content)

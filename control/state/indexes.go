@@ -109,10 +109,12 @@ type indexes struct {
 
 	images  imageIndexes  // snapshots contain these too
 	backups backupIndexes // and these
+	secrets tree.Index[*Secret]
 }
 
 func newIndexes() *indexes {
 	return &indexes{
+		secrets:  tree.NewIndex(degree, (*Secret).isBefore),
 		packed:   tree.NewIndex(degree, packedTask.less),
 		accepted: tree.NewIndex(degree, seqEntry.less),
 		owners:   tree.NewIndex(degree, ownerEntry.less),

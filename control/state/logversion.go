@@ -90,6 +90,9 @@ const LogVersionRunningSaves = 9
 // LogVersionPortLinks is the first log version with RevokePortLinks.
 const LogVersionPortLinks = 9
 
+// LogVersionSecrets is the first log version with stored secrets, and with rules that add headers.
+const LogVersionSecrets = 9
+
 // LogVersionPassOn is the first log version with Finish.PassOn, and with nodes that are set aside.
 const LogVersionPassOn = 9
 

@@ -38,7 +38,7 @@ func (sn *Snapshot) format() uint32 {
 }
 
 // Write writes the whole state: a header, the nodes by ID, stored images and logins, the batches by ID, the tasks by Seq, the
-// prewarm requests by image, then keys, tokens, revoked certificates, deliveries, usage, backups, and the gossip key ring
+// prewarm requests by image, then keys, tokens, revoked certificates, deliveries, usage, backups, secrets, and the gossip key ring
 // with the nodes that confirmed it. Equal states give equal bytes. Write may run
 // concurrently with Apply.
 func (sn *Snapshot) Write(w io.Writer) error {
@@ -74,6 +74,7 @@ func (sn *Snapshot) Write(w io.Writer) error {
 
 		BackupRecords: uint64(len(sn.backups.All) + sn.held.Len()),
 		BackupFailure: sn.backups.Failure,
+		Secrets:       uint64(sn.secrets.byName.Len()),
 	}
 	sn.settings.writeTo(header)
 	if notes := sn.storeNotes; notes != (NoteStore{}) {
@@ -103,7 +104,7 @@ func (sn *Snapshot) Write(w io.Writer) error {
 	for _, w := range sn.prewarms {
 		records.write(&ecsv1.SnapshotRecord{Kind: &ecsv1.SnapshotRecord_Wish{Wish: FromPrewarm(w)}})
 	}
-	for _, part := range []iter.Seq[*ecsv1.SnapshotRecord]{sn.accessRecord.records(), sn.deliveries.records(), sn.usageRecords(), sn.backupRecords(), sn.gossipRecord.records()} {
+	for _, part := range []iter.Seq[*ecsv1.SnapshotRecord]{sn.accessRecord.records(), sn.deliveries.records(), sn.usageRecords(), sn.backupRecords(), sn.secrets.records(), sn.gossipRecord.records()} {
 		for m := range part {
 			records.write(m)
 		}
@@ -217,6 +218,7 @@ func (c *change) read(r *bufio.Reader) error {
 		{header.GetDeliveries(), "delivery", c.readDelivery},
 		{header.GetUsage(), "day of usage", c.readUsage},
 		{header.GetBackupRecords(), "record of a backup", c.readBackupRecord},
+		{header.GetSecrets(), "secret", c.readSecret},
 	} {
 		if err := readRecords(r, part.count, part.what, part.take); err != nil {
 			return err

@@ -49,6 +49,7 @@ type Snapshot struct {
 	stored       tree.Sorted[Stored]
 	usage        tree.Sorted[*Usage]
 	images       Images
+	secrets      Secrets
 	backups      Backups
 	held         tree.Sorted[heldFolder]
 
@@ -92,6 +93,8 @@ func emptySnapshot(x *indexes) *Snapshot {
 
 		deliveries:        noDeliveries(),
 		deliveriesChanged: make(treeWatch),
+
+		secrets: Secrets{changed: make(treeWatch)},
 	}
 	sn.publish(x)
 	return sn
@@ -99,6 +102,7 @@ func emptySnapshot(x *indexes) *Snapshot {
 
 func (sn *Snapshot) publish(x *indexes) {
 	sn.packed = x.packed.Publish()
+	sn.secrets.byName = x.secrets.Publish()
 	sn.accepted = x.accepted.Publish()
 	sn.pending = x.pending.Publish()
 	sn.owners = x.owners.Publish()

@@ -49,7 +49,10 @@ func ToWire(c Command, now time.Time) *ecsv1.Command {
 	case RevokePortLinks:
 		m.Kind = &ecsv1.Command_RevokePortLinks{RevokePortLinks: string(c.Task)}
 	case SetHosts:
-		m.Kind = &ecsv1.Command_SetHosts{SetHosts: &ecsv1.SetHosts{Task: string(c.Task), Owner: c.Owner, AllowHosts: c.Hosts, After: c.After}}
+		m.Kind = &ecsv1.Command_SetHosts{SetHosts: &ecsv1.SetHosts{Task: string(c.Task), Owner: c.Owner, AllowHosts: c.Hosts, After: c.After,
+			ReplaceRules: c.ReplaceRules, HeaderRules: wire.FromHeaderRules(c.Rules)}}
+	case SetSecret:
+		m.Kind = &ecsv1.Command_SetSecret{SetSecret: c.toWire()}
 	case MoveDeadline:
 		m.Kind = &ecsv1.Command_MoveDeadline{MoveDeadline: &ecsv1.MoveDeadline{Task: string(c.Task), Owner: c.Owner, In: int64(c.In), OnlyLater: c.OnlyLater}}
 	case Stop:
@@ -166,7 +169,10 @@ func FromWire(m *ecsv1.Command) (Command, time.Time, error) {
 		return RevokePortLinks{Task: task.ID(k.RevokePortLinks)}, now, nil
 	case *ecsv1.Command_SetHosts:
 		s := k.SetHosts
-		return SetHosts{Task: task.ID(s.GetTask()), Owner: s.GetOwner(), Hosts: s.GetAllowHosts(), After: s.GetAfter()}, now, nil
+		return SetHosts{Task: task.ID(s.GetTask()), Owner: s.GetOwner(), Hosts: s.GetAllowHosts(), After: s.GetAfter(),
+			ReplaceRules: s.GetReplaceRules(), Rules: wire.ToHeaderRules(s.GetHeaderRules())}, now, nil
+	case *ecsv1.Command_SetSecret:
+		return toSetSecret(k.SetSecret), now, nil
 	case *ecsv1.Command_MoveDeadline:
 		d := k.MoveDeadline
 		return MoveDeadline{Task: task.ID(d.GetTask()), Owner: d.GetOwner(), In: time.Duration(d.GetIn()), OnlyLater: d.GetOnlyLater()}, now, nil

@@ -37,6 +37,7 @@ const (
 	CodeNoStore       Code = "no_object_store"
 	CodeStoreFails    Code = "store_fails"
 	CodeNoImage       Code = "no_image"       // the owner has no stored image of that name
+	CodeNoSecret      Code = "no_secret"      // the owner has no stored secret of that name, or it cannot be used in that way
 	CodeInvalidImage  Code = "invalid_image"  // a layer or a configuration is damaged, or is for another platform
 	CodeLayersMissing Code = "layers_missing" // the owner has not stored all layers of an image
 	CodeCannotCommit  Code = "cannot_commit"  // the agent cannot save the files of the task

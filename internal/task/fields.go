@@ -36,6 +36,11 @@ var Fields = []Field{
 	{Name: "on_deadline", Since: 8, Used: func(t *Task) bool { return t.Spec.PauseAtDeadline },
 		OldAgentCannot: "pause a sandbox (on_deadline)", Attribute: AttributePause,
 		Without: Phrase{One: "can't pause a sandbox", Many: "can't pause a sandbox", Detail: " (that needs an agent of the current version that runs as root)"}},
+	{Name: "secrets", Since: 9, Used: func(t *Task) bool { return t.Spec.Authority != "" || len(t.Spec.HeaderRules) > 0 },
+		OldAgentCannot: "add a secret to a task's requests (secrets)", Attribute: AttributeHeaders,
+		Without: Phrase{One: "can't add secrets to requests", Many: "can't add secrets to requests",
+			Detail: " (that needs an agent of the current version that enforces allowlists, on a machine with the package ca-certificates)"}},
+	{Name: "secrets", Since: 9, Used: func(t *Task) bool { return len(t.Spec.StoredSecrets) > 0 }, AnyAgent: true},
 	{Name: "allow_hosts", Since: 8, Used: func(t *Task) bool {
 		return t.Spec.Network == NetworkHosts || len(t.Spec.AllowHosts) > 0 || t.Spec.HostsVersion > 0
 	},

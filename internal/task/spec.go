@@ -61,6 +61,13 @@ type Spec struct {
 	// the caller.
 	SecretEnvNames []string
 	HasAuth        bool // Secrets contains registry credentials
+	// StoredSecrets and HeaderRules name the owner's stored secrets, whose values each attempt gets anew. HeaderRules can
+	// change together with AllowHosts.
+	StoredSecrets []SecretUse
+	HeaderRules   []HeaderRule
+	// Authority is set if the task's agent may add headers to its requests, which needs NetworkHosts. It names the task for which the
+	// certificate authority was made. A fork keeps that of its original, because its files may have a copy of the certificate.
+	Authority ID
 	// DefaultCaps keeps Docker's default capabilities, as for all v1 tasks.
 	DefaultCaps bool
 	// AllowSetuid lets sudo and other setuid programs gain the privileges that root would have in this task.
@@ -144,6 +151,10 @@ func (s Spec) Wiped() Spec {
 	s.Files = slices.Clone(s.Files)
 	for i := range s.Files {
 		s.Files[i].Content = nil
+	}
+	s.HeaderRules = slices.Clone(s.HeaderRules)
+	for i := range s.HeaderRules {
+		s.HeaderRules[i].Sealed = nil
 	}
 	return s
 }

@@ -12,6 +12,11 @@ const (
 	RefusedNoName             = "no_name"              // a connection to port 80 or 443 did not say which name it wants
 	RefusedDeniedAddress      = "denied_address"       // the node lets no task reach the host's address
 	RefusedTooManyConnections = "too_many_connections" // the task or its owner has too many on the node
+
+	// These are for the hosts to whose requests a secret is added.
+	RefusedNoSecret       = "no_secret"       // the secret has been removed, or the task's node has not got it
+	RefusedNotTrusted     = "not_trusted"     // the program has not accepted the task's certificate authority
+	RefusedBadCertificate = "bad_certificate" // the node could not verify the server's certificate
 )
 
 // RefusedHost is a host that a task with the network "hosts" has tried to reach in vain.

@@ -23,6 +23,7 @@ tags:
   - {name: sandboxes, x-displayName: Sandboxes, description: 'Run commands, use files and connect to ports in a sandbox. Pause, resume and fork sandboxes.'}
   - {name: batches, x-displayName: Batches, description: 'A batch runs one task for each of many items, and keeps each item''s result.'}
   - {name: images, x-displayName: Images, description: 'Keep your own images in the cluster, and store registry credentials.'}
+  - {name: secrets, x-displayName: Secrets, description: 'Store tokens that tasks get as variables, or use without being able to read them.'}
   - {name: cluster, x-displayName: Cluster, description: 'List, add and remove nodes, and maintain the cluster.'}
   - {name: service, x-displayName: Keys and service, description: 'Manage API keys, and read logs, metrics and the description of the API.'}
   - {name: v1, x-displayName: Earlier API (v1), description: 'Routes for clients of an earlier service called ECS.'}
@@ -70,7 +71,7 @@ paths:
         '400': {$ref: '#/components/responses/BadTask'}
         '401': {$ref: '#/components/responses/Unauthorized'}
         '403': {$ref: '#/components/responses/NeedsRun', description: 'The key''s role, one of the key''s quotas or the allowed registries forbid the task (`forbidden`). The field `detail` gives the reason.'}
-        '404': {$ref: '#/components/responses/Problem', description: 'The caller has no stored image of that name (`no_image`).'}
+        '404': {$ref: '#/components/responses/Problem', description: 'The caller has no stored image (`no_image`) or no stored secret (`no_secret`) of a name that the request uses.'}
         '429': {$ref: '#/components/responses/Limited', description: 'The API key or the caller''s IP address sends too many requests (`rate_limited`), too many of the key''s tasks are queued (`quota_exceeded`), or too many of the key''s webhook calls wait for delivery (`no_room`).'}
         '409': {$ref: '#/components/responses/Problem', description: 'The `Idempotency-Key` was already used with a different request (`key_conflict`). The request needs a feature that an unfinished upgrade has not enabled yet (`upgrade_pending`). The task asks for a pause at its deadline, and the cluster has no object store (`no_object_store`).'}
         '408': {$ref: '#/components/responses/TooSlow'}
@@ -1322,7 +1323,7 @@ paths:
         '400': {$ref: '#/components/responses/BadTask'}
         '401': {$ref: '#/components/responses/Unauthorized'}
         '403': {$ref: '#/components/responses/NeedsRun', description: 'The key''s role, one of the key''s quotas or the allowed registries forbid the task (`forbidden`). The field `detail` gives the reason.'}
-        '404': {$ref: '#/components/responses/Problem', description: 'The caller has no stored image of that name (`no_image`).'}
+        '404': {$ref: '#/components/responses/Problem', description: 'The caller has no stored image (`no_image`) or no stored secret (`no_secret`) of a name that the request uses.'}
         '408': {$ref: '#/components/responses/TooSlow'}
         '409': {$ref: '#/components/responses/Problem', description: 'The `Idempotency-Key` was already used with a different request (`key_conflict`). The request needs a feature that an unfinished upgrade has not enabled yet (`upgrade_pending`).'}
         '413': {$ref: '#/components/responses/TooLarge'}
@@ -1973,6 +1974,83 @@ paths:
         '401': {$ref: '#/components/responses/Unauthorized'}
         '403': {$ref: '#/components/responses/NeedsRun', description: 'The key is not allowed to run tasks, or `owner` names another owner and the caller lacks the role `admin` (`forbidden`).'}
         '404': {$ref: '#/components/responses/Problem', description: 'The owner has no credentials for that registry (`not_found`).'}
+        '429': {$ref: '#/components/responses/Limited'}
+        '503': {$ref: '#/components/responses/Later'}
+
+  /v2/secrets:
+    get:
+      tags: [secrets]
+      operationId: listSecrets
+      summary: List secrets
+      description: |
+        Lists the secrets of the caller's team or key. No route returns a secret's value. With the owner `*`, an admin
+        gets the secrets of all owners.
+      parameters:
+        - {name: owner, in: query, description: 'The owner, which is an API key without a team, or `team:NAME`. You need the role `admin` to name an owner other than yourself.', schema: {type: string}}
+        - $ref: '#/components/parameters/cid'
+      responses:
+        '200':
+          description: The secrets, without their values
+          content:
+            application/json:
+              schema: {$ref: '#/components/schemas/SecretList'}
+        '400': {$ref: '#/components/responses/BadParameter'}
+        '401': {$ref: '#/components/responses/Unauthorized'}
+        '403': {$ref: '#/components/responses/NeedsRun', description: 'The key is not allowed to run tasks, or `owner` names another owner and the caller lacks the role `admin` (`forbidden`).'}
+        '429': {$ref: '#/components/responses/Limited'}
+        '503': {$ref: '#/components/responses/Later'}
+
+  /v2/secrets/{name}:
+    parameters:
+      - {name: name, in: path, required: true, description: 'The name of the secret, which has up to 128 letters, digits, underscores and hyphens. Names that differ only in case are the same.', schema: {type: string}}
+    put:
+      tags: [secrets]
+      operationId: setSecret
+      summary: Store a secret
+      description: |
+        Stores an encrypted value for the caller's team or key, or replaces the value of an existing secret. A task names
+        the secret in its field `secrets`. A secret without hosts is a variable, and each attempt gets the value that is
+        stored when the attempt starts. A secret with hosts never enters a container. The agent adds it to the task's
+        HTTPS requests to those hosts, and uses a new value at once.
+      parameters:
+        - $ref: '#/components/parameters/cid'
+      requestBody:
+        required: true
+        content:
+          application/json:
+            schema: {$ref: '#/components/schemas/SecretRequest'}
+            examples:
+              header: {value: {value: its-token, hosts: [api.example.com], header: 'Authorization: Bearer {}'}}
+      responses:
+        '200':
+          description: The secret is stored
+          content:
+            application/json:
+              schema: {$ref: '#/components/schemas/Secret'}
+        '400': {$ref: '#/components/responses/BadBody'}
+        '401': {$ref: '#/components/responses/Unauthorized'}
+        '403': {$ref: '#/components/responses/NeedsRun'}
+        '408': {$ref: '#/components/responses/TooSlow'}
+        '409': {$ref: '#/components/responses/Problem', description: 'The caller has no room for another secret (`too_many`), or an upgrade is not finalized (`upgrade_pending`).'}
+        '413': {$ref: '#/components/responses/TooLarge'}
+        '429': {$ref: '#/components/responses/Limited'}
+        '503': {$ref: '#/components/responses/Later'}
+    delete:
+      tags: [secrets]
+      operationId: removeSecret
+      summary: Remove a secret
+      description: |
+        Removes a secret. Requests of running tasks that need it in a header fail from then on, and so do later attempts
+        of tasks that name it. Programs that have it in a variable keep its value.
+      parameters:
+        - {name: owner, in: query, description: 'The owner, which is an API key without a team, or `team:NAME`. You need the role `admin` to name an owner other than yourself.', schema: {type: string}}
+        - $ref: '#/components/parameters/cid'
+      responses:
+        '204': {description: The secret is removed}
+        '400': {$ref: '#/components/responses/BadAction'}
+        '401': {$ref: '#/components/responses/Unauthorized'}
+        '403': {$ref: '#/components/responses/NeedsRun', description: 'The key is not allowed to run tasks, or `owner` names another owner and the caller lacks the role `admin` (`forbidden`).'}
+        '404': {$ref: '#/components/responses/Problem', description: 'The owner has no secret of that name (`not_found`).'}
         '429': {$ref: '#/components/responses/Limited'}
         '503': {$ref: '#/components/responses/Later'}
 
@@ -3123,6 +3201,14 @@ components:
         entrypoint: {type: array, items: {type: string}, description: 'Replaces the image''s ENTRYPOINT. An empty list removes the ENTRYPOINT.'}
         env: {type: array, items: {type: string, pattern: '^[^=]+='}, description: 'Environment variables, each written as `KEY=value`'}
         secret_env: {type: array, items: {type: string, pattern: '^[^=]+='}, description: 'Secret environment variables, each written as `KEY=value`. They are stored encrypted and never returned.'}
+        secrets:
+          type: array
+          items: {type: string}
+          maxItems: 100
+          description: |
+            The stored secrets that the task gets, each written as `NAME` or `VARIABLE=NAME`. The variable of a secret with
+            hosts has only a placeholder, and the task must be allowed to reach those hosts. For such a task, the network
+            `egress` becomes the allowlist `*`.
         workdir: {type: string, pattern: '^/', description: 'The program''s working directory. The path must be absolute, must not contain `..`, and must not be in /proc or /sys.'}
         user: {type: string, description: 'The user that runs the program, as a name or id, optionally with `:group` or `:gid`.'}
         stdin: {$ref: '#/components/schemas/Content', description: 'The program''s whole standard input. This field cannot be combined with `open_stdin` or `tty`.'}
@@ -3740,6 +3826,8 @@ components:
         entrypoint: {type: array, items: {type: string}, description: 'The entry point that replaces the image''s ENTRYPOINT. An empty list removes the ENTRYPOINT. If the field is absent, the image''s ENTRYPOINT applies.'}
         env: {type: array, items: {type: string}, description: 'Environment variables as `KEY=value`, without the secret ones'}
         secret_env: {type: array, items: {type: string}, description: 'The names of the secret environment variables, without their values'}
+        secrets: {type: array, items: {type: string}, description: 'The stored secrets of the task, each written as `NAME` or `VARIABLE=NAME`'}
+        header_hosts: {type: array, items: {type: string}, description: 'The hosts for whose HTTPS requests the task was given secrets or headers'}
         workdir: {type: string, description: 'The directory in which the program starts. If the field is absent, the image''s working directory applies.'}
         user: {type: string, description: 'The name or id of the program''s user, optionally with a group. If the field is absent, the image''s user applies.'}
         stdin_bytes: {type: integer, description: 'The size of the submitted `stdin`, in bytes'}
@@ -3968,7 +4056,10 @@ components:
             Why the connection was refused. `not_listed` means that the allowlist lacks the host. `no_name` means that a
             connection to port 80 or 443 did not say which host name it was for. `denied_address` means that the node
             lets no task reach the host's address. `too_many_connections` means that the task or its owner has too many
-            connections on the node. Adding the host to the allowlist helps only with the first two reasons. Later
+            connections on the node. Three reasons concern hosts that get a secret in a header. `no_secret` means that
+            the secret has been removed, or that the node has not got it. `not_trusted` means that the program has not
+            accepted the task's certificate authority. `bad_certificate` means that the node could not verify the
+            server's certificate. Adding the host to the allowlist helps only with the first two reasons. Later
             releases may add more reasons.
         last_at: {type: string, format: date-time, description: 'When a connection to the host was last refused, by the clock of the task''s node'}
     BatchResult:
@@ -4373,6 +4464,45 @@ components:
       required: [logins]
       properties:
         logins: {type: array, items: {$ref: '#/components/schemas/Login'}, description: 'The stored credentials, sorted by registry'}
+
+    SecretRequest:
+      type: object
+      additionalProperties: false
+      required: [value]
+      properties:
+        value: {type: string, minLength: 1, description: 'The secret itself, which may have up to 64 KiB, or 16 KiB in a header'}
+        hosts:
+          type: array
+          items: {type: string}
+          minItems: 1
+          maxItems: 20
+          description: |
+            The names of the hosts that get the secret in a header, such as `api.example.com`. No program can read a
+            secret that has hosts. If the field is absent, an existing secret keeps its hosts and its header.
+        header: {type: string, description: 'The header that carries the secret to its hosts, with `{}` in the place of the value, as in `Authorization: Bearer {}`'}
+        basic_user: {type: string, description: 'Sends the secret as the password of this user with Basic authentication, which git and pip need. This field replaces `header`.'}
+
+    Secret:
+      type: object
+      additionalProperties: false
+      required: [name, owner, version, created_at, updated_at, updated_by]
+      properties:
+        name: {type: string, description: 'The name of the secret, as it was first written'}
+        owner: {type: string, description: 'The API key that the secret belongs to, or `team:NAME` if it belongs to a team'}
+        hosts: {type: array, items: {type: string}, description: 'The hosts that get the secret in a header. If the field is absent, tasks get the secret as a variable.'}
+        header: {type: string, description: 'The header that carries the secret, with `{}` in the place of the value'}
+        basic_user: {type: string, description: 'The user whose password the secret is, if it is sent with Basic authentication'}
+        version: {type: integer, description: 'How many values the secret has had'}
+        created_at: {type: string, format: date-time, description: 'When the first value was stored'}
+        updated_at: {type: string, format: date-time, description: 'When the present value was stored'}
+        updated_by: {type: string, description: 'The API key that stored the present value'}
+
+    SecretList:
+      type: object
+      additionalProperties: false
+      required: [secrets]
+      properties:
+        secrets: {type: array, items: {$ref: '#/components/schemas/Secret'}, description: 'The secrets, sorted by owner and name'}
 
     WarmAnswer:
       type: object

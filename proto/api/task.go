@@ -16,6 +16,7 @@ type TaskRequest struct {
 	Entrypoint []string `json:"entrypoint,omitzero"`  // empty but not nil: none at all
 	Env        []string `json:"env,omitempty"`        // KEY=value
 	SecretEnv  []string `json:"secret_env,omitempty"` // KEY=value, encrypted and never returned
+	Secrets    []string `json:"secrets,omitempty"`    // NAME or VARIABLE=NAME of stored secrets; see Client.SetSecret
 	Workdir    string   `json:"workdir,omitempty"`
 	User       string   `json:"user,omitempty"`
 
@@ -206,6 +207,8 @@ type Spec struct {
 	Entrypoint      []string          `json:"entrypoint,omitzero"`
 	Env             []string          `json:"env,omitempty"`
 	SecretEnv       []string          `json:"secret_env,omitempty"` // names only
+	Secrets         []string          `json:"secrets,omitempty"`
+	HeaderHosts     []string          `json:"header_hosts,omitempty"` // the hosts for whose requests the task was given secrets
 	Workdir         string            `json:"workdir,omitempty"`
 	User            string            `json:"user,omitempty"`
 	StdinBytes      int64             `json:"stdin_bytes,omitempty"`

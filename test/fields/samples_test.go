@@ -18,7 +18,7 @@ func samples() []api.TaskRequest {
 	return []api.TaskRequest{
 		{
 			Image: "busybox:1", Pull: api.PullAlways, Command: []string{"date"}, Entrypoint: []string{"env"},
-			Env: []string{"A=1"}, SecretEnv: []string{"B=2"}, Workdir: "/tmp", User: "nobody", StopSignal: "SIGINT",
+			Env: []string{"A=1"}, SecretEnv: []string{"B=2"}, Secrets: []string{"C=stored"}, Workdir: "/tmp", User: "nobody", StopSignal: "SIGINT",
 			Stdin: new(api.NewContent([]byte("input"))), Exec: true, AwaitFiles: true,
 			Files:   []api.File{{Path: "/in", Mode: "0600", Content: api.NewContent([]byte("file"))}},
 			Outputs: []string{"/out"}, CreateOutputs: true, MaxOutputs: 2 << 20, MaxOutput: 3 << 20,
@@ -53,13 +53,15 @@ var (
 		Timeouts.Queue Timeouts.Pull Timeouts.Run Timeouts.Total Timeouts.Grace Timeouts.Idle
 		InfrastructureRetries ProgramRetries RetryExitCodes RetryBackoff Delivery Lease Priority Labels Retention
 		Placement.Zones Placement.Spread Placement.Constraints.Label Placement.Constraints.Values Placement.Constraints.Not
+		StoredSecrets.Variable StoredSecrets.Name StoredSecrets.Hosts HeaderRules.Host HeaderRules.Header HeaderRules.Secrets HeaderRules.Sealed Authority
 		Secrets SecretEnvNames HasAuth Stdin StdinSize OpenStdin TTY TTYSize.Rows TTYSize.Cols
 		Files.Path Files.Mode Files.Content Files.Size FilesTar FilesTarSize AwaitFiles
 		AwaitReader MaxOutput MaxOutputs Outputs CreateOutputs`)
 )
 
 // notParsed are the fields of task.Spec that a control node sets itself.
-var notParsed = strings.Fields("Stored.Digest Stored.Platform Stored.Saved Secrets SecretEnvNames HasAuth AwaitReader Resources.PidsReservation HostsVersion")
+var notParsed = strings.Fields("Stored.Digest Stored.Platform Stored.Saved Secrets SecretEnvNames HasAuth AwaitReader Resources.PidsReservation HostsVersion " +
+	"StoredSecrets.Hosts HeaderRules.Host HeaderRules.Header HeaderRules.Secrets HeaderRules.Sealed Authority")
 
 // notAnswered are the members of a request that the answer deliberately does not repeat.
 var notAnswered = strings.Fields("secret_env stdin files.content files_tar files_digest registry_auth webhook tty_size max_inline")

@@ -71,7 +71,7 @@ func (h *Resource) warm(w http.ResponseWriter, r *route.Request) error {
 	if err != nil {
 		return err
 	}
-	if prewarm.Owner, err = ownerIn(r); err != nil {
+	if prewarm.Owner, err = route.OwnerIn(r); err != nil {
 		return err
 	}
 	if prewarm.Count > 0 && prewarm.Owner != r.Caller.Owner {

@@ -35,7 +35,7 @@ func (h *Logins) Routes() []route.Route {
 
 // list serves GET /v2/images/logins.
 func (h *Logins) list(w http.ResponseWriter, r *route.Request) error {
-	owner, err := ownerIn(r)
+	owner, err := route.OwnerIn(r)
 	if err != nil {
 		return err
 	}
@@ -80,7 +80,7 @@ func (h *Logins) remove(w http.ResponseWriter, r *route.Request) error {
 		return err
 	}
 	if h.State.Snapshot().Images().Login(l.Owner, l.Registry) == nil {
-		return route.Refusal(api.CodeNotFound, fmt.Sprintf("%s has stored no credentials for %s", ownerText(r, l.Owner), l.Registry))
+		return route.Refusal(api.CodeNotFound, fmt.Sprintf("%s has stored no credentials for %s", route.OwnerText(r, l.Owner), l.Registry))
 	}
 	return route.NoContent(w, h.Change(r.Context(), state.SetLogin{Login: l}, "remove the credentials for "+l.Registry))
 }
@@ -90,7 +90,7 @@ func (h *Logins) named(r *route.Request) (l state.Login, err error) {
 	if l.Registry, err = codec.ParseLoginHost(r.PathValue("registry")); err != nil {
 		return l, route.BadParameter("registry", err.Error())
 	}
-	if l.Owner, err = ownerIn(r); err != nil {
+	if l.Owner, err = route.OwnerIn(r); err != nil {
 		return l, err
 	}
 	l.CreatedBy = r.Caller.Key

@@ -144,7 +144,7 @@ func (h *Stored) list(w http.ResponseWriter, r *route.Request) error {
 // remove serves DELETE /v2/images/stored.
 func (h *Stored) remove(w http.ResponseWriter, r *route.Request) error {
 	name, errName := nameIn(r)
-	owner, errOwner := ownerIn(r)
+	owner, errOwner := route.OwnerIn(r)
 	if err := cmp.Or(errName, errOwner); err != nil {
 		return err
 	}
@@ -153,7 +153,7 @@ func (h *Stored) remove(w http.ResponseWriter, r *route.Request) error {
 		return err
 	}
 	if h.State.Snapshot().Images().Name(owner, name) == nil {
-		return route.Refusal(api.CodeNotFound, fmt.Sprintf("%s has no image %s: `ecsctl images ls` lists its images", ownerText(r, owner), name))
+		return route.Refusal(api.CodeNotFound, fmt.Sprintf("%s has no image %s: `ecsctl images ls` lists its images", route.OwnerText(r, owner), name))
 	}
 	return route.NoContent(w, h.Change(r.Context(), state.RemoveImage{Owner: owner, Name: name}, "remove the image "+name))
 }
@@ -180,19 +180,3 @@ func nameIn(r *route.Request) (string, error) {
 }
 
 // ownerIn returns the owner in the query, or else the caller's. Admins may name another one, so that they can remove
-// what a revoked key has left.
-func ownerIn(r *route.Request) (string, error) {
-	owner := cmp.Or(r.Query.Get("owner"), r.Caller.Owner)
-	if owner != r.Caller.Owner && r.Caller.Role != access.Admin {
-		return "", route.Refusal(api.CodeForbidden, fmt.Sprintf("naming another owner needs the role %s", access.Admin))
-	}
-	return owner, nil
-}
-
-// ownerText names an owner in a message, where "this key" would mean the caller's.
-func ownerText(r *route.Request, owner string) string {
-	if owner == r.Caller.Owner {
-		return access.OwnerText(owner)
-	}
-	return fmt.Sprintf("the owner %.100q (the id of a key without a team, or team:NAME)", owner)
-}

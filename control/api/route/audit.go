@@ -140,6 +140,9 @@ func (a *Auditor) taskDetails(s *task.Spec) []slog.Attr {
 	if s.Network == task.NetworkHosts {
 		attrs = append(attrs, HostDetails(s.AllowHosts)...)
 	}
+	if names := s.SecretNames(); len(names) > 0 {
+		attrs = append(attrs, slog.Any("secrets", names))
+	}
 	if s.Isolation != "" {
 		attrs = append(attrs, slog.String("isolation", string(s.Isolation)))
 	}

@@ -84,6 +84,7 @@ type Env struct {
 	Policy    func() *settings.Policy
 	Submitter *Submitter
 	Sandboxes *sandbox.Service
+	Secrets   *Secrets
 	Problems  *Problems
 	Audit     *Auditor
 	Memory    *limit.Budget // for the answers that are being sent

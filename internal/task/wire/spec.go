@@ -79,6 +79,9 @@ func FromSpec(s task.Spec) *ecsv1.Spec {
 		PortHost:              s.PortHost,
 		AllowHosts:            s.AllowHosts,
 		HostsVersion:          s.HostsVersion,
+		StoredSecrets:         each(s.StoredSecrets, fromSecretUse),
+		HeaderRules:           FromHeaderRules(s.HeaderRules),
+		Authority:             string(s.Authority),
 		PausedTimeout:         int64(s.Timeouts.Paused),
 		ImageSaved:            s.Stored.Saved,
 	}
@@ -163,6 +166,9 @@ func ToSpec(m *ecsv1.Spec) task.Spec {
 		PortHost:        m.GetPortHost(),
 		AllowHosts:      m.GetAllowHosts(),
 		HostsVersion:    m.GetHostsVersion(),
+		StoredSecrets:   each(m.GetStoredSecrets(), toSecretUse),
+		HeaderRules:     ToHeaderRules(m.GetHeaderRules()),
+		Authority:       task.ID(m.GetAuthority()),
 	}
 	if s.Entrypoint == nil && m.GetHasEntrypoint() {
 		s.Entrypoint = []string{} // removes the image's, unlike nil

@@ -151,7 +151,7 @@ func (s *stage) sandbox(t *testing.T, call string) (id string) {
 	return id
 }
 
-// storedImage stores the image and the login that the examples name, and returns the variables with the image's files.
+// storedImage stores the image, the login and the secret that the examples name, and returns the variables with the image's files.
 func (s *stage) storedImage(t *testing.T) []string {
 	t.Helper()
 	layer, dir := layers.File("hello.txt", "hello"), t.TempDir()
@@ -161,6 +161,7 @@ func (s *stage) storedImage(t *testing.T) []string {
 		t.Fatal(err)
 	}
 	ask[api.Login](t, s, "PUT /v2/images/logins/registry.example.com", api.RegistryAuth{Username: "robot", Password: "its-token"})
+	ask[api.Secret](t, s, "PUT /v2/secrets/API_TOKEN", api.SecretRequest{Value: "its-token", Hosts: []string{"api.example.com"}, Header: "Authorization: Bearer {}"})
 	return []string{"LAYER_DIGEST=" + layer.Digest, "LAYER_FILE=" + dir + "/layer", "CONFIG_FILE=" + dir + "/config"}
 }
 

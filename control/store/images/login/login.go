@@ -16,8 +16,13 @@ import (
 	ecsv1 "ecs/proto/ecs/v1"
 )
 
-// Cipher is Seal or Open of a seal.Box.
+// Cipher is Seal of a seal.Box.
 type Cipher func(text, bound []byte) ([]byte, error)
+
+// Opener is a seal.Box.
+type Opener interface {
+	Open(sealed, bound []byte) ([]byte, error)
+}
 
 // boundTo returns the associated data for encryption, which keeps a login from being decrypted for another owner or registry.
 func boundTo(l *state.Login) []byte {
@@ -37,7 +42,7 @@ func Seal(seal Cipher, l *state.Login, auth *task.RegistryAuth) error {
 }
 
 // For returns the owner's credentials for the registry from which a node would pull an image, or nil if there are none.
-func For(open Cipher, sn *state.Snapshot, node task.NodeID, owner, image string) (*task.RegistryAuth, error) {
+func For(box Opener, sn *state.Snapshot, node task.NodeID, owner, image string) (*task.RegistryAuth, error) {
 	n := sn.Node(node)
 	if n == nil || len(sn.Images().Logins(owner)) == 0 {
 		return nil, nil
@@ -51,7 +56,7 @@ func For(open Cipher, sn *state.Snapshot, node task.NodeID, owner, image string)
 		return nil, nil
 	}
 	var m ecsv1.Secrets
-	plain, err := open(l.Sealed, boundTo(l))
+	plain, err := box.Open(l.Sealed, boundTo(l))
 	if err == nil {
 		err = proto.Unmarshal(plain, &m)
 	}

@@ -1,0 +1,102 @@
+package secrets
+
+import (
+	"cmp"
+	"fmt"
+	"net/http"
+	"slices"
+	"strings"
+
+	"ecs/control/codec"
+	"ecs/control/state"
+	"ecs/internal/access"
+	"ecs/internal/hostlist"
+	"ecs/internal/task"
+)
+
+// Admit checks the stored secrets that a new task names, and completes its spec. secretEnv has the task's own secret variables.
+// If rules is not nil, they become the task's rules, and the task can get others while it runs.
+//
+// A task that is to have headers gets an allowlist, because only then its connections pass through the agent. Refusals are *task.Error.
+func Admit(box Box, stored state.Secrets, t *task.Task, secretEnv []string, rules []codec.HeaderRule) (err error) {
+	s := &t.Spec
+	if rules != nil {
+		if s.HeaderRules, err = SealRules(box, stored, t.Owner, rules); err != nil {
+			return err
+		}
+	}
+	s.StoredSecrets = slices.Clone(s.StoredSecrets) // a retry or a fork shares them with its original
+	for i, use := range s.StoredSecrets {
+		secret := stored.Find(t.Owner, use.Name)
+		switch {
+		case secret == nil:
+			return errUnknown(t.Owner, i, use)
+		case len(secret.Hosts) > 0:
+			s.StoredSecrets[i].Hosts = secret.Hosts
+		case len(use.Hosts) > 0:
+			return refusal(task.CodeNoSecret, i, errLostHosts(use).Error())
+		case task.SetsVariable(slices.Concat(s.Env, secretEnv), use.Variable):
+			return refusal(task.CodeInvalidTask, i, fmt.Sprintf("the variable %s is given both as a stored secret and with a value; leave out one of them", use.Variable))
+		}
+	}
+	hosts := s.HeaderHosts()
+	if len(hosts) == 0 && rules == nil {
+		return nil
+	}
+	switch s.Network {
+	case task.NetworkEgress:
+		s.Network, s.AllowHosts = task.NetworkHosts, []string{hostlist.Everything}
+	case task.NetworkNone:
+		host := append(hosts, "HOST")[0]
+		return refusal(task.CodeInvalidTask, 0, fmt.Sprintf("a secret is added to requests to %s, but the task has no network; add the host to allow_hosts (--allow-host %[1]s)", host))
+	}
+	s.Authority = cmp.Or(s.Authority, t.ID)
+	return checkHeaders(values{box, stored, t})
+}
+
+// checkHeaders refuses a task of which a header cannot be added.
+func checkHeaders(v values) error {
+	if err := firstMissing(v.headers()); err != nil {
+		return &task.Error{Code: task.CodeNoSecret, Message: err.Error()}
+	}
+	return nil
+}
+
+func refusal(code task.Code, use int, text string) error {
+	return &task.Error{Code: code, Message: text, Faults: []task.Fault{{Pointer: fmt.Sprint("/secrets/", use), Detail: text, Code: code}}}
+}
+
+// errUnknown does not repeat what follows an equals sign, because a caller may have put a value there.
+func errUnknown(owner string, i int, use task.SecretUse) error {
+	if use.Variable != use.Name {
+		return refusal(task.CodeNoSecret, i, fmt.Sprintf("%s has no secret with the name that follows %s=; `ecsctl secrets ls` lists the names, "+
+			"and secret_env (--secret-env) passes a value", access.OwnerText(owner), use.Variable))
+	}
+	return refusal(task.CodeNoSecret, i, fmt.Sprintf("%s has no secret %s; `ecsctl secrets set %[2]s` stores it", access.OwnerText(owner), use.Name))
+}
+
+// SealRules encrypts rules for a task of an owner. It refuses a rule with a secret that does not exist, or that must not be
+// sent to the rule's host or in its header. Refusals are *task.Error.
+func SealRules(box Box, stored state.Secrets, owner string, rules []codec.HeaderRule) (sealed []task.HeaderRule, err error) {
+	uses := 0
+	for _, given := range rules {
+		if uses += len(given.Secrets); uses > task.MaxSecretUses || len(rules) > task.MaxHeaderRules {
+			return nil, &task.Error{Code: task.CodeInvalidTask,
+				Message: fmt.Sprintf("a task can have at most %d added headers, which name secrets at most %d times", task.MaxHeaderRules, task.MaxSecretUses)}
+		}
+		rule := task.HeaderRule{Host: given.Host, Header: http.CanonicalHeaderKey(given.Header), Secrets: given.Secrets}
+		if rule.Sealed, err = box.Seal([]byte(strings.Join(given.Texts, textsApart)), ruleBoundTo(owner, rule)); err != nil {
+			return nil, fmt.Errorf("encrypt the header %s: %w", rule.Header, err)
+		}
+		sealed = append(sealed, rule)
+	}
+	return sealed, checkHeaders(values{box, stored, &task.Task{Owner: owner, Spec: task.Spec{HeaderRules: sealed}}})
+}
+
+// PermitResume refuses to resume a sandbox whose next attempt would lack a variable. Refusals are *task.Error.
+func PermitResume(box Box, stored state.Secrets, t *task.Task) error {
+	if _, err := (values{box, stored, t}).variables(nil); err != nil {
+		return &task.Error{Code: task.CodeNoSecret, Task: t.ID, Message: fmt.Sprintf("the sandbox cannot be started again, and keeps its files: %v", err)}
+	}
+	return nil
+}

@@ -1,0 +1,186 @@
+package secrets
+
+import (
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+
+	"ecs/control/state"
+	"ecs/internal/task"
+	"ecs/proto/api"
+)
+
+// withheld is why the headers of a sandbox that has outlived a restore cannot be added any more.
+const withheld = "the cluster was restored while this sandbox ran, so it gives the sandbox's machine no secrets; pause and resume the sandbox"
+
+// ForAttempt returns a task's secret variables together with those of its stored secrets, and its headers, which are nil if it has
+// no Spec.Authority. The error says why the attempt cannot start. A sandbox with saved files starts even if a header is missing,
+// because removing a token must not lock its owner out. Only the requests that need the header fail then.
+func ForAttempt(box Box, stored state.Secrets, t *task.Task, secretEnv []string) (env []string, headers *task.Headers, err error) {
+	if env, err = (values{box, stored, t}).variables(secretEnv); err != nil {
+		return nil, nil, err
+	}
+	if headers = Headers(box, stored, t); headers != nil && !t.Spec.Stored.Saved {
+		err = firstMissing(headers.ByHost)
+	}
+	return slices.Concat(secretEnv, env), headers, err
+}
+
+// Headers returns the present headers of a task, or nil if it has no Spec.Authority. It withholds the values and the key from an
+// attempt that this cluster has not placed, because any agent can claim to run it.
+func Headers(box Box, stored state.Secrets, t *task.Task) *task.Headers {
+	if t.Spec.Authority == "" {
+		return nil
+	}
+	h := &task.Headers{ByHost: values{box, stored, t}.headers(), Key: box.MAC(fmt.Appendf(nil, "authority %q of %q", t.Spec.Authority, t.Owner))}
+	h.Sum = box.MAC(fmt.Appendf(nil, "headers of %q: %q", t.ID, h.ByHost)) // fmt sorts the keys of maps
+	if t.Recovery != "" {
+		h.Key = nil
+		for host := range h.ByHost {
+			h.ByHost[host] = task.HostHeaders{Missing: withheld}
+		}
+	}
+	return h
+}
+
+// Sources returns the stored secrets on which the Headers of a task depend, with nil for each that is missing. A change of one of them
+// changes its pointer.
+func Sources(stored state.Secrets, t *task.Task) (all []*state.Secret) {
+	for _, name := range t.Spec.SecretNames() {
+		all = append(all, stored.Find(t.Owner, name))
+	}
+	return all
+}
+
+// values decrypts the stored secrets of one task.
+type values struct {
+	box    Box
+	stored state.Secrets
+	*task.Task
+}
+
+// variables returns the variables of the task's stored secrets. A variable of the task's own replaces a placeholder, because some
+// programs check the format of their token.
+func (v values) variables(secretEnv []string) (env []string, _ error) {
+	size := 0
+	for _, use := range v.Spec.StoredSecrets {
+		value, secret := api.SecretPlaceholder, v.stored.Find(v.Owner, use.Name)
+		var err error
+		switch {
+		case task.SetsVariable(v.Spec.Env, use.Variable) || task.SetsVariable(secretEnv, use.Variable):
+			continue
+		case len(use.Hosts) > 0:
+		case secret == nil:
+			err = errMissing(use.Name)
+		case len(secret.Hosts) > 0:
+			err = fmt.Errorf("the secret %s has got hosts since the task was submitted, so no program may read it; submit the task again", use.Name)
+		default:
+			value, err = open(v.box, secret)
+		}
+		if size += len(value); size > task.MaxArgsBytes {
+			err = fmt.Errorf("its stored secrets have more than %s together", api.Size(task.MaxArgsBytes))
+		}
+		if err != nil {
+			return nil, err
+		}
+		env = append(env, use.Variable+"="+value)
+	}
+	return env, nil
+}
+
+// headers returns the headers of the task's stored secrets and rules.
+func (v values) headers() map[string]task.HostHeaders {
+	all := headerSet{byHost: map[string]task.HostHeaders{}}
+	for _, use := range v.Spec.StoredSecrets {
+		switch secret := v.stored.Find(v.Owner, use.Name); {
+		case len(use.Hosts) == 0:
+		case secret == nil:
+			all.add(use.Hosts, "", "", errMissing(use.Name))
+		case len(secret.Hosts) == 0:
+			all.add(use.Hosts, "", "", errLostHosts(use))
+		default:
+			value, err := open(v.box, secret)
+			all.add(secret.Hosts, headerName(secret.Binding), headerValue(secret.Binding, value), err)
+		}
+	}
+	for _, rule := range v.Spec.HeaderRules {
+		value, err := v.ruleValue(rule)
+		all.add([]string{rule.Host}, rule.Header, value, err)
+	}
+	return all.byHost
+}
+
+func (v values) ruleValue(rule task.HeaderRule) (string, error) {
+	plain, err := v.box.Open(rule.Sealed, ruleBoundTo(v.Owner, rule))
+	texts := strings.Split(string(plain), textsApart)
+	if err != nil || len(texts) != len(rule.Secrets)+1 {
+		return "", fmt.Errorf("the task has a rule for the header %s, but %w", rule.Header, errSealKey)
+	}
+	value := texts[0]
+	for i, name := range rule.Secrets {
+		secret := v.stored.Find(v.Owner, name)
+		if secret == nil {
+			return "", errMissing(name)
+		}
+		// A server may echo other headers than that for which the secret is meant.
+		if own := headerName(secret.Binding); len(secret.Hosts) > 0 && (!slices.Contains(secret.Hosts, rule.Host) || own != rule.Header) {
+			return "", fmt.Errorf("the secret %s may be sent only to %s, in the header %s", name, strings.Join(secret.Hosts, " and "), own)
+		}
+		part, err := open(v.box, secret)
+		if value += part + texts[i+1]; err != nil || checkHeaderValue(value) != nil {
+			return value, err // headerSet.add refuses it, and it must not grow without a limit
+		}
+	}
+	return value, nil
+}
+
+// headerSet collects the headers of one task.
+type headerSet struct {
+	byHost map[string]task.HostHeaders
+	size   int
+}
+
+// add adds a header for some hosts. If failure is not nil, or the header is not valid, it records why the hosts lack a header.
+func (s *headerSet) add(hosts []string, name, value string, failure error) {
+	if err := checkHeaderValue(value); failure == nil && err != nil {
+		failure = fmt.Errorf("a secret is sent in the header %s, but %w", name, err)
+	}
+	for _, host := range hosts {
+		h, err := s.byHost[host], failure
+		if other, twice := h.Values[name]; err == nil && twice && other != value {
+			err = fmt.Errorf("two secrets of the task set the header %s", name)
+		}
+		if s.size += len(name) + len(value); err == nil && s.size > task.MaxHeaderBytes {
+			err = fmt.Errorf("the added headers of the task have more than %s together", api.Size(task.MaxHeaderBytes))
+		}
+		switch {
+		case h.Missing != "":
+		case err != nil:
+			s.byHost[host] = task.HostHeaders{Missing: err.Error()}
+		case h.Values == nil:
+			s.byHost[host] = task.HostHeaders{Values: map[string]string{name: value}}
+		default:
+			h.Values[name] = value
+		}
+	}
+}
+
+// firstMissing returns why a header cannot be added, or nil if all can.
+func firstMissing(byHost map[string]task.HostHeaders) error {
+	for _, host := range slices.Sorted(maps.Keys(byHost)) {
+		if why := byHost[host].Missing; why != "" {
+			return errors.New("the headers for " + host + " cannot be added, because " + why)
+		}
+	}
+	return nil
+}
+
+func errMissing(name string) error {
+	return fmt.Errorf("there is no secret %s; `ecsctl secrets set %[1]s` stores it", name)
+}
+
+func errLostHosts(use task.SecretUse) error {
+	return fmt.Errorf("the secret %s has been replaced by one without hosts; store it with `ecsctl secrets set %[1]s --host %s`", use.Name, use.Hosts[0])
+}
