@@ -73,6 +73,7 @@ func (o *options) table() []flag {
 		{"user u", &r.User, "/user", "`USER`[:group], by name or number"},
 		{"workdir w", &r.Workdir, "/workdir", "working `DIRECTORY`"},
 		{"env e", &r.Env, "/env", "`NAME=value` for the program; NAME alone copies it from the environment"},
+		{"secret", &r.Secrets, "/secrets", "give the task the secret `NAME` of ecsctl secrets set; VARIABLE=NAME chooses another variable"},
 		{"secret-env", &r.SecretEnv, "/secret_env", "`NAME=value`, like --env, but stored encrypted and never shown"},
 		{"env-file", &o.envFiles, "", "`FILE` with a variable for the program on each line, like --env; a line with export is read as in a shell"},
 		{"file", &o.files.values, "/files_tar", "local file or directory for the program, `SRC:DST[:mode]`, up to 4GiB; mode is octal, by default that of SRC"},

@@ -101,7 +101,7 @@ could not run it, or the program succeeded but its output or files did not all a
 	})
 	o.declare(c.Flags())
 	GroupFlags(c,
-		FlagGroup{Title: "Common Flags", Names: "env secret-env file output network allow-host memory cpus timeout interactive tty detach name"},
+		FlagGroup{Title: "Common Flags", Names: "env secret secret-env file output network allow-host memory cpus timeout interactive tty detach name"},
 		FlagGroup{Title: "Sandbox Flags", Names: "idle exec idle-timeout on-deadline auto-resume save-every paused-timeout public-port port-host"})
 	return c
 }

@@ -33,6 +33,9 @@ func addCompletions(e *Env, c *cobra.Command) {
 		case f.Name == "role":
 			values = []string{api.NodeControl, api.NodeAgent}
 		}
+		if f.Name == "secret" && f.Value.Type() == "stringArray" {
+			_ = c.RegisterFlagCompletionFunc(f.Name, CompleteSecrets(e)) // fails only for an unknown flag
+		}
 		if values != nil {
 			_ = c.RegisterFlagCompletionFunc(f.Name, cobra.FixedCompletions(values, cobra.ShellCompDirectiveNoFileComp)) // fails only for an unknown flag
 		}
@@ -54,6 +57,25 @@ func completeNodes(e *Env) cobra.CompletionFunc {
 		for _, n := range nodes {
 			if strings.HasPrefix(n.Name, beginning) {
 				names = append(names, n.Name+"\t"+Printable(n.Zone+" "+n.Status))
+			}
+		}
+		return names, cobra.ShellCompDirectiveNoFileComp
+	}
+}
+
+// CompleteSecrets makes a shell offer the names of the caller's stored secrets, also after VARIABLE=.
+func CompleteSecrets(e *Env) cobra.CompletionFunc {
+	return func(c *cobra.Command, _ []string, beginning string) (names []string, _ cobra.ShellCompDirective) {
+		client, err := e.Target.Client()
+		if err != nil {
+			return nil, cobra.ShellCompDirectiveNoFileComp
+		}
+		defer client.Close()
+		if list, err := client.Secrets(c.Context(), ""); err == nil {
+			for _, s := range list.Secrets {
+				if name := beginning[:strings.IndexByte(beginning, '=')+1] + s.Name; strings.HasPrefix(name, beginning) {
+					names = append(names, name)
+				}
 			}
 		}
 		return names, cobra.ShellCompDirectiveNoFileComp
