@@ -18,11 +18,12 @@ import (
 
 // preview is what --dry-run prints for an item. It has none of the variables that all items share, which may be secret.
 type preview struct {
-	Index   int      `json:"index"`
-	Command []string `json:"command"`
-	Env     []string `json:"env,omitempty"`
-	Files   []string `json:"files,omitempty"`
-	Outputs []string `json:"outputs,omitempty"`
+	Index     int      `json:"index"`
+	Command   []string `json:"command"`
+	Env       []string `json:"env,omitempty"`
+	SecretEnv []string `json:"secret_env,omitempty"` // only the names
+	Files     []string `json:"files,omitempty"`
+	Outputs   []string `json:"outputs,omitempty"`
 }
 
 // printPreviews prints a line for each item.
@@ -33,6 +34,10 @@ func (p *plan) printPreviews(stdout io.Writer, t *api.TaskRequest, how *printing
 	for i, r := range p.records {
 		item := p.item(r)
 		v := preview{Index: i, Command: append([]string{}, slices.Concat(t.Entrypoint, t.Command, item.Args)...), Env: item.Env}
+		for _, variable := range item.SecretEnv {
+			name, _, _ := strings.Cut(variable, "=")
+			v.SecretEnv = append(v.SecretEnv, name)
+		}
 		if p.files != nil {
 			for _, flag := range p.files.flags {
 				v.Files = append(v.Files, flag.fill(r.Values).String())
@@ -53,7 +58,7 @@ func (p *plan) printPreviews(stdout io.Writer, t *api.TaskRequest, how *printing
 	return out.Flush()
 }
 
-// String returns the command as a shell reads it, with the item's files in a comment.
+// String returns the command as a shell reads it, with the item's secrets and files named in a comment.
 func (v preview) String() string {
 	var words, comment []string
 	for _, variable := range v.Env {
@@ -62,6 +67,9 @@ func (v preview) String() string {
 	}
 	for _, word := range v.Command {
 		words = append(words, quoteWord(word))
+	}
+	for _, name := range v.SecretEnv {
+		comment = append(comment, "gets the secret "+quoteWord(name))
 	}
 	for _, file := range v.Files {
 		comment = append(comment, "gets "+quoteWord(file))

@@ -46,7 +46,7 @@ func TestBadInputNamesItsLineAndRunsNothing(t *testing.T) {
 		inUTF16(unicode.LittleEndian, unicode.IgnoreBOM, "a\n"): "UTF-16 with a byte-order mark",
 		"a\n" + strings.Repeat("x", task.MaxArgBytes+1):         "line 2 is longer than",
 		"a\n" + strings.Repeat("x", 1<<20):                      "line 2 is longer than",
-		"\n\na\n" + strings.Repeat("\x01", 50_000):              "line 4 of the input: its arguments are longer than",
+		"\n\na\n" + strings.Repeat("\x01", 50_000):              "line 4 of the input: its arguments and variables are longer than",
 		strings.Repeat("x\n", api.MaxBatchItems+1):              "line 1000001 is one too many",
 	} {
 		s := newService(t, 0)

@@ -27,13 +27,14 @@ type plan struct {
 	common      int               // how many of them come before the first that varies
 	appends     bool              // the line is the last word, although the command has no place for it
 	env         []pattern.Pattern // the NAME=value that vary
+	secrets     []pattern.Pattern // the same for --secret-env
 	files       *itemFiles        // nil unless the items have files of their own
 }
 
 // newPlan reads the input, and leaves in the template only what all items share.
 func newPlan(ctx context.Context, e *cli.Env, from *source, template *run.Template, how *printing, command []string) (*plan, error) {
 	words := slices.Concat(command, template.Variables(), template.Files(), how.outputs.Locals())
-	in, err := from.read(ctx, e, pattern.Names(words...))
+	in, err := from.read(ctx, e, pattern.Names(words...), pattern.Names(template.Secrets()...))
 	if err != nil {
 		return nil, err
 	}
@@ -45,6 +46,11 @@ func newPlan(ctx context.Context, e *cli.Env, from *source, template *run.Templa
 		warnOfLiteralBraces(e, template.Files(), how.copier.folders.DropColumns())
 	}
 	err = p.divide(template, command)
+	if err == nil {
+		var shared []string
+		shared, err = p.divideSecrets(e, template.Secrets())
+		template.ShareSecrets(shared)
+	}
 	if err == nil && in.columns != nil {
 		err = p.checkColumns(from.flags, how)
 	}
@@ -123,19 +129,19 @@ func (p *plan) checkColumns(flags *pflag.FlagSet, how *printing) error {
 	}
 	fixed := [][2]string{{"the image", flags.Arg(0)}, {"the PATH of --output", strings.Join(how.outputs.Paths, " ")}}
 	flags.Visit(func(f *pflag.Flag) {
-		if !slices.Contains([]string{"env", "file", "output", "table"}, f.Name) {
+		if !slices.Contains([]string{"env", "secret-env", "file", "output", "table"}, f.Name) {
 			fixed = append(fixed, [2]string{"--" + f.Name, f.Value.String()})
 		}
 	})
 	for _, f := range fixed {
 		for _, name := range pattern.Names(f[1]) {
 			if table.Match(p.columns, name) != nil {
-				return fmt.Errorf("%s is the same for all items: {%s} can stand only in the command, --env, --file and the LOCAL of --output", f[0], name)
+				return fmt.Errorf("%s is the same for all items: {%s} can stand only in the command, --env, --secret-env, --file and the LOCAL of --output", f[0], name)
 			}
 		}
 	}
 	if len(p.used) == 0 {
-		return fmt.Errorf("nothing uses the table: write a column into the command, --env or --file; the columns are %s", pattern.List(p.columns))
+		return fmt.Errorf("nothing uses the table: write a column into the command, --env, --secret-env or --file; the columns are %s", pattern.List(p.columns))
 	}
 	return nil
 }
@@ -152,7 +158,7 @@ func (p *plan) commonCommand() []string { return fill(p.command[:p.common], patt
 
 // item returns the item for a record, without its name and cells.
 func (p *plan) item(r record) api.BatchItem {
-	return api.BatchItem{Args: fill(p.command[p.common:], r.Values), Env: fill(p.env, r.Values)}
+	return api.BatchItem{Args: fill(p.command[p.common:], r.Values), Env: fill(p.env, r.Values), SecretEnv: p.secretsOf(r)}
 }
 
 // labelledItem is like item, but adds the name and the cells if they fit. An item runs without them too.
@@ -163,7 +169,7 @@ func (p *plan) labelledItem(r record) api.BatchItem {
 	}
 	// Encoding is slow, and only a large item needs it: JSON has at most six bytes for each byte or end of a text.
 	size := len(r.Line)
-	for _, text := range slices.Concat(item.Args, item.Env, r.Columns, r.Cells) {
+	for _, text := range slices.Concat(item.Args, item.Env, item.SecretEnv, r.Columns, r.Cells) {
 		size += len(text) + 1
 	}
 	if size > api.MaxBodyV2/8 && encodedSize(item) > api.MaxBodyV2 {
@@ -191,9 +197,11 @@ func (p *plan) checkSizes() error {
 		size := encodedSize(item)
 		switch total += size; {
 		case size > api.MaxBodyV2:
-			return fmt.Errorf("%s: its arguments are longer than the 256 KiB that an item can have in JSON: send large data with --file", r)
+			return fmt.Errorf("%s: its arguments and variables are longer than the 256 KiB that an item can have in JSON: send large data with --file", r)
 		case slices.ContainsFunc(item.Args, func(word string) bool { return len(word) > task.MaxArgBytes }):
 			return fmt.Errorf("%s makes an argument longer than the 128 KiB that it can have: send large data with --file", r)
+		case slices.ContainsFunc(item.SecretEnv, func(variable string) bool { return len(variable) > task.MaxArgBytes }):
+			return fmt.Errorf("%s makes a variable of --secret-env longer than the 128 KiB that it can have", r)
 		case total > api.MaxBatchBody:
 			return fmt.Errorf("%s is beyond the 1 GiB that a batch can have: split the input, or move the first placeholder towards the end of the command, because each item repeats the words after it", r)
 		}
@@ -236,6 +244,9 @@ func (p *plan) explain(err error) error {
 		return fmt.Errorf("%w\n(--key continues a batch only with the same input, command, flags and files: use another key for a new batch)", err)
 	}
 	for _, f := range refusal.Errors {
+		if strings.HasPrefix(f.Pointer, "/items/") && strings.HasSuffix(f.Pointer, "/secret_env") && cli.IsUnknownMember(f) {
+			return errors.New("--secret-env: the cluster is too old for secrets that differ between the items, and has to be upgraded")
+		}
 		var index int
 		if _, err := fmt.Sscanf(f.Pointer, "/items/%d", &index); err == nil && index >= 0 && index < len(p.records) {
 			return fmt.Errorf("%s: %s", p.records[index], f.Detail)

@@ -89,7 +89,7 @@ func TestAFaultInTheInputRunsNothing(t *testing.T) {
 		"i echo":                        "nothing uses the table",
 		"-e A={idd} i":                  "--env A: there is no column",
 		"-e {id} i":                     "NAME={column}",
-		"--secret-env A={id} i {kind}":  "--secret-env is the same for all items",
+		"--label A={id} i {kind}":       "--label is the same for all items",
 		"--output /out/{id} i {kind}":   "the PATH of --output",
 		"--output /out:r/{} i {id}":     "--output: there is no column {}",
 		"--output /out:r/{kind} i {id}": "line 3 of t.csv: line 2 of t.csv has the same name",

@@ -30,6 +30,10 @@ With --table, each row of a CSV, TSV or JSON Lines file is an item, and {column}
 its cell in the command, --env, --file and --output. Other braces, as in ${HOME}, stay as
 they are. Write {{name}} to pass {name} to the program.
 
+--secret-env PASSWORD={password} gives each item the cell of its row as a secret. The cell
+is stored encrypted and appears in no result, unless the program prints it. In this flag,
+only the name of a column in single braces is replaced, and all other braces stay.
+
 --file {}:/in sends the file or directory that a line names only to its item, which needs
 an object store. The line is then not appended to the command. --output /out:results/{}
 names each item's results after its line.

@@ -29,6 +29,7 @@ type source struct {
 	placeholder    string
 	format         table.Options
 	flags          *pflag.FlagSet
+	secret         []string // those of format.Wanted that only --secret-env uses
 }
 
 // input is all that the items are made from.
@@ -37,13 +38,16 @@ type input struct {
 	isTable bool
 	columns []string // of the first table
 	used    []string // the columns that the command line names, in its spelling
+	// shown is how many of used stand outside of --secret-env. They come first.
+	shown int
 }
 
 // record is the line or row of one item.
 type record struct {
-	pattern.Values
-	file   string // for messages
-	number int    // of its line
+	pattern.Values          // without the cells that only --secret-env uses
+	row            []string // a cell for each of input.used
+	file           string   // for messages
+	number         int      // of its line
 }
 
 func (r record) String() string { return fmt.Sprintf("line %d of %s", r.number, r.file) }
@@ -97,10 +101,11 @@ func isDevice(stdin io.Reader) bool {
 	return err == nil && info.Mode()&fs.ModeCharDevice != 0
 }
 
-// read reads all files. Of a table it keeps the columns that have one of the wanted names.
-func (s *source) read(ctx context.Context, e *cli.Env, wanted []string) (*input, error) {
+// read reads all files. Of a table it keeps the columns that have one of the shown or secret names.
+func (s *source) read(ctx context.Context, e *cli.Env, shown, secret []string) (*input, error) {
 	in := &input{isTable: len(s.tables) > 0}
-	s.format.Wanted = wanted
+	s.secret = slices.DeleteFunc(secret, func(name string) bool { return slices.Contains(shown, name) })
+	s.format.Wanted = slices.Concat(shown, s.secret)
 	for _, name := range slices.Concat(s.inputs, s.tables) {
 		if err := s.readFile(ctx, e, name, in); err != nil {
 			return nil, err
@@ -146,7 +151,7 @@ func (s *source) addLines(in *input, file string, from io.Reader) (warnings []st
 	}
 	in.records = slices.Grow(in.records, len(lines))
 	for _, l := range lines {
-		in.records = append(in.records, record{pattern.Values{Line: l.text}, file, l.number})
+		in.records = append(in.records, record{Values: pattern.Values{Line: l.text}, file: file, number: l.number})
 	}
 	if s.null {
 		if len(lines) == 1 && strings.HasSuffix(lines[0].text, "\n") {
@@ -180,8 +185,11 @@ func (s *source) addRows(in *input, file string, from io.Reader) (warnings []str
 	switch {
 	case err != nil || len(t.Columns) == 0:
 		return nil, err
+	case len(t.Found) == 0 && slices.ContainsFunc(s.secret, pattern.LikeAName):
+		return nil, errNoHeader
 	case in.columns == nil:
 		in.columns, in.used = t.Columns, t.Found
+		in.shown = len(slices.DeleteFunc(slices.Clone(t.Found), func(name string) bool { return slices.Contains(s.secret, name) }))
 	case !slices.Equal(t.Found, in.used):
 		return nil, fmt.Errorf("every table needs all columns that you use, but this one has %s, and the first one has %s", pattern.List(t.Columns), pattern.List(in.columns))
 	}
@@ -194,8 +202,9 @@ func (s *source) addRows(in *input, file string, from io.Reader) (warnings []str
 				padded, warnings = true, append(warnings, fmt.Sprintf("{%s} in line %d begins or ends with white space, which stays, as it does in all cells", name, row.Line))
 			}
 		}
-		label := cli.Shorten(strings.Join(strings.Fields(strings.Join(row.Cells, " ")), " "), longestLabel)
-		in.records = append(in.records, record{pattern.Values{Line: label, Columns: t.Found, Cells: row.Cells}, file, row.Line})
+		cells := row.Cells[:in.shown]
+		label := cli.Shorten(strings.Join(strings.Fields(strings.Join(cells, " ")), " "), longestLabel)
+		in.records = append(in.records, record{pattern.Values{Line: label, Columns: t.Found[:in.shown], Cells: cells}, row.Cells, file, row.Line})
 	}
 	return warnings, nil
 }

@@ -26,6 +26,7 @@ var inBatch = map[string]string{
 	"detach":        "print the batch's id and exit",
 	"key":           "idempotency `KEY`: a repeated command with it continues the same batch",
 	"label":         "`NAME=value` for finding the items' tasks",
+	"secret-env":    "`NAME=value`, like --env, but stored encrypted and never shown; with {column} in the value, each item gets its own",
 	"file":          "local file or directory for every item, `SRC:DST[:mode]`, sent once, up to 32MiB compressed, or 4GiB if the cluster has an object store; with {} or {column} in SRC, each item gets its own; mode is octal, by default that of SRC",
 	"output":        "keep `PATH` when an item has ended; with PATH:LOCAL it is copied into LOCAL/000000 for the first item, and so on, or named after the item if LOCAL has {} or {column}",
 	"max-output":    "keep up to `SIZE` of each output stream of an item, and its end (default 64MiB; more needs an object store)",
@@ -55,6 +56,12 @@ func (t *Template) Outputs() []string { return t.options.outputs }
 
 // Variables returns the values of --env.
 func (t *Template) Variables() []string { return t.options.request.Env }
+
+// Secrets returns the values of --secret-env. A name alone has not got its value from the environment yet.
+func (t *Template) Secrets() []string { return t.options.request.SecretEnv }
+
+// ShareSecrets replaces the values of --secret-env with those that all items have in common.
+func (t *Template) ShareSecrets(variables []string) { t.options.request.SecretEnv = variables }
 
 // Files returns the values of --file.
 func (t *Template) Files() []string { return t.options.files.values }

@@ -105,6 +105,21 @@ func ForCells(word string, known, columns []string) (Pattern, error) {
 	return p, nil
 }
 
+// ForSecret is like ForCells, but leaves all other braces as they are, also double ones, because a secret may have any.
+func ForSecret(word string, known []string) Pattern {
+	p, from := Pattern{}, 0
+	for _, at := range braces().FindAllStringIndex(word, -1) {
+		if name := word[at[0]+1 : at[1]-1]; slices.Contains(known, name) {
+			p.texts, p.names, from = append(p.texts, word[from:at[0]]), append(p.names, name), at[1]
+		}
+	}
+	p.texts = append(p.texts, word[from:])
+	return p
+}
+
+// LikeAName reports whether a text in braces could be meant as the name of a column.
+func LikeAName(name string) bool { return likeAName().MatchString(name) }
+
 // seemsAColumn reports whether a name in braces, which follow the text before, was probably meant as a column.
 func seemsAColumn(name, before string, columns []string) bool {
 	// These are the braces of curl's %{http_code}, Ruby's #{x}, git's @{u} and ^{tree}, and \p{L} in a regular expression.
