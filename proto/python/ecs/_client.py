@@ -221,6 +221,11 @@ class Client:
         list. None and NaN become empty text, and lists, arrays, dictionaries and booleans become JSON. Braces that
         belong to scripts, such as `${HOME}` and `{print $1}`, stay as they are, and `{{name}}` gives the text `{name}`.
 
+        **Secrets for each item.** `secret_env={"PASSWORD": "{password}"}` gives each item the cell of its row. The cell
+        is stored encrypted and appears in no result, unless the program prints it. Only the name of a column in single
+        braces is replaced there, and all other braces stay. If a whole value is a column that you also use elsewhere,
+        the call raises ValueError. `Item(secret_env=...)` takes an item's secrets without any replacement.
+
         **Files for each item.** A local path in `files` with `{}` or `{column}` names a file or directory for one item.
         The input is then not appended to the command. For such files, the cluster needs an object store. The client
         checks all files before the submission. With a path such as `"data/{}"`, it refuses an input that leads out of

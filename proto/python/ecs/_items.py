@@ -22,7 +22,8 @@ class Item:
     """An input of a batch that has its own variables, standard input or files, in addition to its arguments.
 
     `env` and `files` are added to the variables and files of the batch, and `stdin` replaces the batch's standard
-    input. `name` is returned in the item's result, and is made from the arguments by default.
+    input. `name` is returned in the item's result, and is made from the arguments by default. `secret_env` is like
+    `env`, but is stored encrypted and never returned. Its values are used as they are, whatever braces they have.
     """
 
     args: Sequence[Argument] = ()
@@ -30,6 +31,7 @@ class Item:
     stdin: str | bytes | None = None
     files: Files = dataclasses.field(default_factory=dict)
     name: str | None = None
+    secret_env: Mapping[str, str] = dataclasses.field(default_factory=dict, repr=False)
 
 
 Input = Union[Argument, Sequence[Argument], Mapping[Any, object], Item]

@@ -65,6 +65,24 @@ def for_cells(word: str, columns: Collection[str], searched: str) -> Pattern:
     return Pattern(texts, names)
 
 
+def for_secret(word: str, columns: Collection[str]) -> Pattern:
+    """Like for_cells, but all other braces stay as they are, also double ones, because a secret may have any."""
+    parts = _BRACES.split(word)
+    texts, names = parts[:1], []
+    for found, after in zip(parts[1::2], parts[2::2]):
+        if find_column(found[1:-1], columns) is None:
+            texts[-1] += found + after
+        else:
+            names.append(found[1:-1])
+            texts.append(after)
+    return Pattern(texts, names)
+
+
+def likely_columns(word: str) -> list[str]:
+    """Return what stands in single braces in a word, and could be meant as the name of a column."""
+    return [found[1:-1] for found in _BRACES.findall(word) if _LIKE_A_NAME.fullmatch(found[1:-1])]
+
+
 def find_column(name: str, columns: Collection[str]) -> str | None:
     """Return the column for a name. Letter case and white space count only if a column has exactly that name."""
     if not name.strip():

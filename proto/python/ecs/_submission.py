@@ -8,7 +8,7 @@ import os
 import re
 import shutil
 import tempfile
-from collections.abc import Callable, Iterable, Sequence
+from collections.abc import Callable, Iterable, Mapping, Sequence
 from typing import IO, Any
 
 from . import _interrupt
@@ -88,6 +88,9 @@ class Submission:
         try:
             record = self._post(transport, headers, with_names=True)
         except InvalidRequest as error:
+            if any(_refuses_secrets(fault) for fault in error.errors):
+                error.args = ("secret_env: the cluster is too old for secrets that differ between items: upgrade it",)
+                raise
             # A cluster of an earlier release knows no names, and runs the same batch without them.
             unknown = any(re.fullmatch(r"/items/\d+/(name|cells)", fault.get("pointer", "")) for fault in error.errors)
             if not unknown or self._folders.paths:
@@ -108,7 +111,9 @@ class Submission:
         index = self._count
         try:
             item = template.item(value)
-            needed, line = _lines(item, item.command[len(template.command):], needs_name=bool(self._folders.paths))
+            secrets, args = template.secrets_of(value), item.command[len(template.command):]
+            needed, line = _lines(item, args, secrets, needs_name=bool(self._folders.paths))
+            item.secret_env = tuple(secrets)
             if self._folders.paths:
                 item.download = self._folders.places(index, item.name, item.cells)
             if item.files:
@@ -153,15 +158,22 @@ class Submission:
             return transport.submit(Request("POST", "/v2/batches", {}, headers, body, STORE_WITHIN))
 
 
+def _refuses_secrets(fault: Mapping[str, str]) -> bool:
+    is_unknown = fault.get("detail", "").startswith("is not a known member")
+    return is_unknown and re.fullmatch(r"/items/\d+/secret_env", fault.get("pointer", "")) is not None
+
+
 def _is_within(path: str, directory: str) -> bool:
     return f"{path}/".startswith(directory.rstrip("/") + "/")
 
 
-def _lines(item: PlannedItem, args: list[str], needs_name: bool) -> tuple[bytes, bytes]:
+def _lines(item: PlannedItem, args: list[str], secrets: Mapping[str, str], needs_name: bool) -> tuple[bytes, bytes]:
     """Return the shortest line of the request that will do for an item, and that with its name and cells."""
     members: dict[str, object] = {"args": args}
     if item.env:
         members["env"] = variables(item.env)
+    if secrets:
+        members["secret_env"] = variables(secrets)
     if item.stdin is not None:
         members["stdin"] = content(item.stdin)
     labels: dict[str, object] = {"cells": item.cells} if item.cells else {}

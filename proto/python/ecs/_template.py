@@ -14,6 +14,7 @@ from ._options import Files, LocalPath, argument, strings
 from ._pack import checked_files
 from ._pattern import Pattern, find_column, for_cells, for_input, listed
 from ._scripts import warn_about_braces, warn_about_scripts
+from ._secrets import Secrets
 
 
 @dataclasses.dataclass
@@ -21,6 +22,7 @@ class PlannedItem:
     """The command that one input would run, as `Client.dry_run` returns it.
 
     `env`, `stdin` and `files` have only the item's own values, and not the values that all items share.
+    `secret_env` has only the names of the item's own secret variables.
     """
 
     name: str
@@ -30,6 +32,7 @@ class PlannedItem:
     stdin: str | bytes | None
     files: Files
     download: Mapping[str, str] = dataclasses.field(default_factory=dict)
+    secret_env: Sequence[str] = ()
 
 
 class Template:
@@ -50,6 +53,8 @@ class Template:
             if self._columns is None:
                 self._columns, self._searched = all_columns([first]), " in the first row"
         self._used: dict[str, None] = {}  # the columns, in the order of their first use
+        self._secrets = Secrets(task.get("secret_env", ()), self._columns)
+        self._secrets.check_header(first, [*task.get("command", ()), *task.get("env", ()), *_local_paths(files)])
 
         # The cluster can only append arguments, so each item gets the command from the first place on as its own.
         words = [self._parse(word) for word in task.get("command", ())]
@@ -66,9 +71,13 @@ class Template:
         self._files: list[tuple[Pattern, Pattern]] = []
         self._divide_files(checked_files(files))
 
-        if self._columns is not None and not self._used:
+        if self._secrets.own:
+            self.task["secret_env"] = self._secrets.shared
+        self._secrets.check_shown([*self._used, *keep])
+
+        if self._columns is not None and not self._used and not self._secrets.own:
             raise ValueError(
-                "the inputs are dictionaries, but no {column} stands in the command, env or files: "
+                "the inputs are dictionaries, but no {column} stands in the command, env, secret_env or files: "
                 f"the columns are {listed(self._columns)}"
             )
         self._used.update(dict.fromkeys(keep))
@@ -97,6 +106,14 @@ class Template:
             return self._from_args(strings(value))
         return self._from_args([argument(value)])
 
+    def secrets_of(self, value: Input) -> Mapping[str, str]:
+        """Return the secret variables that the item for an input has of its own."""
+        if isinstance(value, Item):
+            return value.secret_env
+        if self._secrets.own and isinstance(value, Mapping):
+            return self._secrets.fill(self._cells(row_of(value), self._secrets.columns))
+        return {}
+
     def _parse(self, word: str) -> Pattern:
         if self._columns is None:
             pattern = for_input(word, self._placeholder)
@@ -120,14 +137,18 @@ class Template:
             else:
                 self.files[path] = local.fill({})
 
-    def _from_row(self, row: dict[str, object]) -> PlannedItem:
+    def _cells(self, row: dict[str, object], names: Iterable[str]) -> dict[str, str]:
         cells = {}
-        for name in self._used:
+        for name in names:
             if (column := find_column(name, row)) is None:
                 if find_column(name, self._columns or ()) is None:
                     raise ValueError(f"there is no column {{{name}}}: the columns of this row are {listed(row)}")
                 raise ValueError(f"the row lacks {{{name}}}, and has only {listed(row)}: add the cell, even if empty")
             cells[name] = cell_text(row[column])
+        return cells
+
+    def _from_row(self, row: dict[str, object]) -> PlannedItem:
+        cells = self._cells(row, self._used)
         command = self.command + [word.fill(cells) for word in self._words]
         env = {name: value.fill(cells) for name, value in self._env.items()}
         return PlannedItem(" ".join(cells.values()), command, cells, env, None, self._own_files(cells))
@@ -163,6 +184,10 @@ class Template:
                 _check_below(pattern, values)
             files[path.fill(values)] = local.fill(values)
         return files
+
+
+def _local_paths(files: Files) -> list[str]:
+    return [os.fspath(source) for source in checked_files(files).values() if not isinstance(source, bytes)]
 
 
 def _check_below(pattern: Pattern, values: Mapping[str, str]) -> None:
