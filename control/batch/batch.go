@@ -69,6 +69,9 @@ func (s *Service) Submit(ctx context.Context, b state.Batch, d *Draft) (*state.B
 	if b.ItemFilesOf != "" && s.log.Snapshot().LogVersion() < state.LogVersionWholeBatches {
 		return nil, state.ErrLogVersionPending("a batch with files for each item")
 	}
+	if d.hasSecrets && s.log.Snapshot().LogVersion() < state.LogVersionItemSecrets {
+		return nil, state.ErrLogVersionPending("a batch with secrets for each item")
+	}
 	if ok, because := s.possible(s.log.Snapshot(), t); !ok {
 		return nil, &task.Error{Code: task.CodeUnschedulable, Message: because}
 	}

@@ -6,8 +6,9 @@
 //
 // The receiving node parses the whole batch first. It packs up to 1,024 items into each compressed and encrypted piece.
 // The log entry that makes items tasks also counts them as started, so a new leader neither skips nor repeats an item.
-// That entry has only each item's own arguments, variables and input, because the state has the rest of the task. The
-// secrets stay in the batch, and the leader adds them to each assignment.
+// That entry has only each item's own arguments, variables and input, because the state has the rest of the task. An
+// item's input and secret variables are encrypted for its task. The secrets that all items share stay in the batch, and the
+// leader adds them to each assignment.
 //
 // The turns of a batch with a rate are not replicated, so a new leader first waits for one interval. Items become tasks
 // at most a second before their turns, so that they do not occupy nodes. A batch halts in the log entry that records

@@ -35,7 +35,8 @@ const (
 // Item is what one task of a batch has of its own.
 type Item struct {
 	Args, Env []string
-	Stdin     []byte // nil: that of the batch
+	SecretEnv []string // as KEY=value; no answer may contain it
+	Stdin     []byte   // nil: that of the batch
 	// Original is the item's index in the batch that a caller submitted. A retry keeps it.
 	Original int
 	// Name and Cells describe the input that the item was made from. The program sees neither.
@@ -63,6 +64,8 @@ type Draft struct {
 	pieces []piece
 	bytes  int64 // of pieces
 	sum    hash.Hash
+
+	hasSecrets bool // whether an item has SecretEnv
 
 	open       ecsv1.BatchItems // the items that are in no piece yet
 	openBytes  int
@@ -109,7 +112,9 @@ func (d *Draft) Add(item Item) error {
 			return err
 		}
 	}
-	m := &ecsv1.BatchItem{Args: item.Args, Env: item.Env, HasStdin: item.Stdin != nil, Stdin: item.Stdin, Skipped: uint32(item.Original - d.items)}
+	m := &ecsv1.BatchItem{Args: item.Args, Env: item.Env, SecretEnv: item.SecretEnv, HasStdin: item.Stdin != nil, Stdin: item.Stdin,
+		Skipped: uint32(item.Original - d.items)}
+	d.hasSecrets = d.hasSecrets || len(item.SecretEnv) > 0
 	// The encodings of two lists together are that of one list, so the sum does not depend on where pieces are cut.
 	work, err := proto.Marshal(&ecsv1.BatchItems{Items: []*ecsv1.BatchItem{m}})
 	if err != nil {
@@ -170,5 +175,6 @@ func (d *Draft) Complete(tars ...[]byte) error {
 }
 
 // Sum returns a hash of the items of a complete draft, without their names and cells. Stored batches depend on
-// it, because it decides whether a request with their idempotency key is a repetition.
+// it, because it decides whether a request with their idempotency key is a repetition. It covers their secrets, so
+// it may be stored only within a keyed hash.
 func (d *Draft) Sum() []byte { return d.sum.Sum(nil) }

@@ -73,7 +73,7 @@ func TestItemsAndFilesComeBackAsTheyWent(t *testing.T) {
 			case 0:
 				items[i].Stdin = noise(api.MaxBodyV2)
 			case 1, 2:
-				items[i] = Item{Env: []string{"A=1"}, Stdin: []byte{}, Original: 3 * i, Name: "a", Cells: map[string]string{"b": "c"}}
+				items[i] = Item{Env: []string{"A=1"}, SecretEnv: []string{"S=2"}, Stdin: []byte{}, Original: 3 * i, Name: "a", Cells: map[string]string{"b": "c"}}
 			}
 			if err := d.Add(items[i]); err != nil {
 				t.Fatal(err)

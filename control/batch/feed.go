@@ -3,6 +3,7 @@ package batch
 import (
 	"context"
 	"fmt"
+	"strings"
 	"time"
 
 	"golang.org/x/sync/errgroup"
@@ -163,7 +164,7 @@ func (f *feeder) start(b *state.Batch, items *Items, n int) state.Command {
 			return f.unreadable(b, err)
 		}
 		cmd.Items, size = append(cmd.Items, item), size+len(item.Secrets)
-		for _, list := range [][]string{item.Args, item.Env} {
+		for _, list := range [][]string{item.Args, item.Env, item.SecretEnvNames} {
 			for _, text := range list {
 				size += len(text) + 2
 			}
@@ -172,16 +173,23 @@ func (f *feeder) start(b *state.Batch, items *Items, n int) state.Command {
 	return cmd
 }
 
-// started returns an item as the log has it, with its input encrypted for its task.
+// started returns an item as the log has it, with its input and secret variables encrypted for its task.
 func (f *feeder) started(b *state.Batch, items *Items, index int) (state.StartedItem, error) {
 	item, err := items.Get(index)
 	started := state.StartedItem{Args: item.Args, Env: item.Env, StdinSize: int64(len(item.Stdin))}
-	if err != nil || item.Stdin == nil {
+	if err != nil || item.Stdin == nil && len(item.SecretEnv) == 0 {
 		return started, err
 	}
-	plain, err := proto.Marshal(wire.FromSecrets(&task.Secrets{Stdin: item.Stdin}))
+	if item.Stdin == nil {
+		started.StdinSize = b.Template.Spec.StdinSize
+	}
+	for _, variable := range item.SecretEnv {
+		name, _, _ := strings.Cut(variable, "=")
+		started.SecretEnvNames = append(started.SecretEnvNames, name)
+	}
+	plain, err := proto.Marshal(wire.FromSecrets(&task.Secrets{Env: item.SecretEnv, Stdin: item.Stdin}))
 	if err != nil {
-		return started, fmt.Errorf("encode the input of item %d: %w", index, err)
+		return started, fmt.Errorf("encode the secrets of item %d: %w", index, err)
 	}
 	started.Secrets, err = f.box.Seal(plain, []byte(b.ItemID(index)))
 	return started, err

@@ -43,7 +43,8 @@ func (r *Items) Get(index int) (Item, error) {
 		}
 	}
 	m := r.open[index-r.first]
-	item := Item{Args: m.GetArgs(), Env: m.GetEnv(), Original: index + int(m.GetSkipped()), Name: m.GetName(), Cells: m.GetCells()}
+	item := Item{Args: m.GetArgs(), Env: m.GetEnv(), SecretEnv: m.GetSecretEnv(), Original: index + int(m.GetSkipped()),
+		Name: m.GetName(), Cells: m.GetCells()}
 	if m.GetHasStdin() {
 		item.Stdin = append([]byte{}, m.GetStdin()...)
 	}

@@ -27,7 +27,7 @@ type BatchHead struct {
 
 // ParseBatchHead parses the first line of the body of POST /v2/batches.
 func ParseBatchHead(line []byte) (*BatchHead, error) {
-	h := &BatchHead{Request: Request{API: task.V2}, Parallel: api.MaxBatchParallel, secret: make(map[string]bool)}
+	h := &BatchHead{Request: Request{API: task.V2}, Parallel: api.MaxBatchParallel}
 	err := strictjson.Parse(line, func(o *strictjson.Fields) {
 		o.Guesses = guesses
 		if n, ok := o.Count("parallel", 1, api.MaxBatchParallel); ok {
@@ -49,14 +49,21 @@ func ParseBatchHead(line []byte) (*BatchHead, error) {
 		}
 		t.Done()
 		checkTemplate(t, &h.Spec)
-		for _, variable := range h.Secrets.Env {
-			name, _, _ := strings.Cut(variable, "=")
-			h.secret[name] = true
-		}
+		h.secret = namesOf(h.Secrets.Env)
 		ofTask, rest := h.Canonical, without(o.Value, "task")
 		h.Canonical = func() []byte { return slices.Concat(ofTask(), strictjson.Canonical("batch", rest)) }
 	})
 	return h, err
+}
+
+// namesOf returns the names of variables that are written as KEY=value.
+func namesOf(variables []string) map[string]bool {
+	names := make(map[string]bool, len(variables))
+	for _, variable := range variables {
+		name, _, _ := strings.Cut(variable, "=")
+		names[name] = true
+	}
+	return names
 }
 
 // checkTemplate refuses what the task of a batch can't have.
@@ -99,9 +106,14 @@ func (h *BatchHead) ParseItem(line []byte) (item batch.Item, err error) {
 		item.Name, item.Cells = o.Text("name"), parseCells(o)
 		checkArguments(o.Faults, "/args", item.Args)
 		checkEnv(o.Faults, "/env", item.Env)
+		item.SecretEnv = variables(o, "secret_env")
+		checkEnv(o.Faults, "/secret_env", item.SecretEnv)
+		ownSecret := namesOf(item.SecretEnv)
 		for i, variable := range item.Env {
 			if name, _, _ := strings.Cut(variable, "="); h.secret[name] {
 				o.Faults.Add(at("/env", i), "", "can't replace a variable of the task's secret_env")
+			} else if ownSecret[name] {
+				o.Faults.Add(at("/env", i), "", "has the same name as a secret variable of this item; remove one of the two")
 			}
 		}
 		if len(item.Args) > 0 && item.Args[0] == "" && len(h.Spec.Command)+len(h.Spec.Entrypoint) == 0 {

@@ -36,8 +36,11 @@ type StartItems struct {
 // StartedItem is what the task of an item has of its own.
 type StartedItem struct {
 	Args, Env []string
-	Secrets   []byte // its encrypted input; nil: that of the batch
-	StdinSize int64
+	// Secrets has its encrypted input and secret variables, or is nil if it has neither.
+	Secrets []byte
+	// StdinSize counts only with Secrets. If it is above 0 although they have no input, the item reads that of the batch.
+	StdinSize      int64
+	SecretEnvNames []string // of the variables in Secrets
 }
 
 // StopBatch ends the items of a batch that have not started, with the given outcome. With
@@ -193,12 +196,16 @@ func (b *Batch) taskOf(index int, item StartedItem) *task.Task {
 		API: from.API, Spec: from.Spec, State: task.Pending}
 	s := &t.Spec
 	s.Command = slices.Concat(s.Command, item.Args)
-	if len(item.Env) > 0 {
+	if len(item.Env)+len(item.SecretEnvNames) > 0 {
 		own := make(map[string]bool, len(item.Env))
-		for _, v := range item.Env {
+		for _, v := range slices.Concat(item.Env, item.SecretEnvNames) {
 			own[variableName(v)] = true
 		}
-		s.Env = append(slices.DeleteFunc(slices.Clone(s.Env), func(v string) bool { return own[variableName(v)] }), item.Env...)
+		replaced := func(v string) bool { return own[variableName(v)] }
+		s.Env = append(slices.DeleteFunc(slices.Clone(s.Env), replaced), item.Env...)
+		if len(item.SecretEnvNames) > 0 {
+			s.SecretEnvNames = append(slices.DeleteFunc(slices.Clone(s.SecretEnvNames), replaced), item.SecretEnvNames...)
+		}
 	}
 	if s.Secrets = item.Secrets; item.Secrets != nil {
 		s.StdinSize = item.StdinSize

@@ -160,10 +160,8 @@ func (b *Batch) ResultsGone() int {
 	return ended - b.Records.Count - b.Records.Moved
 }
 
-// ItemSpec returns the spec of a finished item with these arguments and variables.
-func (b *Batch) ItemSpec(args, env []string) task.Spec {
-	return b.taskOf(0, StartedItem{Args: args, Env: env}).Spec.Wiped()
-}
+// ItemSpec returns the spec of a finished item.
+func (b *Batch) ItemSpec(item StartedItem) task.Spec { return b.taskOf(0, item).Spec.Wiped() }
 
 // FinishedItems iterates over the records that the state has of a batch's finished items, by index.
 func (sn *Snapshot) FinishedItems(batch task.ID) iter.Seq[*task.Task] {

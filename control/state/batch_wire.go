@@ -24,7 +24,8 @@ func batchToWire(c Command, m *ecsv1.Command) {
 	case StartItems:
 		start := &ecsv1.StartItems{Batch: string(c.Batch), First: uint32(c.First)}
 		for _, item := range c.Items {
-			start.Items = append(start.Items, &ecsv1.StartedItem{Args: item.Args, Env: item.Env, Secrets: item.Secrets, StdinSize: item.StdinSize})
+			start.Items = append(start.Items, &ecsv1.StartedItem{Args: item.Args, Env: item.Env, Secrets: item.Secrets, StdinSize: item.StdinSize,
+				SecretEnvNames: item.SecretEnvNames})
 		}
 		m.Kind = &ecsv1.Command_StartItems{StartItems: start}
 	case StopBatch:
@@ -51,7 +52,8 @@ func batchFromWire(m *ecsv1.Command) Command {
 	case *ecsv1.Command_StartItems:
 		c := StartItems{Batch: task.ID(k.StartItems.GetBatch()), First: int(k.StartItems.GetFirst())}
 		for _, item := range k.StartItems.GetItems() {
-			c.Items = append(c.Items, StartedItem{Args: item.GetArgs(), Env: item.GetEnv(), Secrets: item.GetSecrets(), StdinSize: item.GetStdinSize()})
+			c.Items = append(c.Items, StartedItem{Args: item.GetArgs(), Env: item.GetEnv(), Secrets: item.GetSecrets(), StdinSize: item.GetStdinSize(),
+				SecretEnvNames: item.GetSecretEnvNames()})
 		}
 		return c
 	case *ecsv1.Command_StopBatch:

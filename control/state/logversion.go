@@ -87,6 +87,9 @@ const LogVersionZstd = 9
 // LogVersionRunningSaves is the first log version with NoteSaved.At, NoteSaved.Running, NoteSaveError and task.Rollback.
 const LogVersionRunningSaves = 9
 
+// LogVersionItemSecrets is the first log version in which an item can have secret variables of its own.
+const LogVersionItemSecrets = 9
+
 // LogVersionPortLinks is the first log version with RevokePortLinks.
 const LogVersionPortLinks = 9
 

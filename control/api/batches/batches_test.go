@@ -292,7 +292,8 @@ func TestAPageOfLongArgumentsIsShortened(t *testing.T) {
 }
 
 func FuzzBatchLines(f *testing.F) {
-	f.Add(apitest.BatchHead, `{"args":["a"],"env":["A=1"],"stdin":{"encoding":"base64","data":"AA=="}}`)
+	f.Add(apitest.BatchHead, `{"args":["a"],"env":["A=1"],"secret_env":["S=2"],"stdin":{"encoding":"base64","data":"AA=="}}`)
+	f.Add(apitest.BatchHead, `{"secret_env":["S=\u0000"]}`)
 	f.Add(`{"task":{"image":"a","tty":true},"parallel":3}`, `{"stdin":"x"}`)
 	f.Add(`{"task":{"image":"busybox"},"rate":0.5,"halt":{"percent":2.5,"now":true}}`, `{"name":"a","cells":{"b":"c"}}`)
 	f.Fuzz(func(t *testing.T, first, second string) {
@@ -304,7 +305,7 @@ func FuzzBatchLines(f *testing.F) {
 			t.Errorf("accepted %+v", head)
 		}
 		item, err := head.ParseItem([]byte(second))
-		if err == nil && strings.ContainsRune(strings.Join(slices.Concat(item.Args, item.Env), ""), 0) {
+		if err == nil && strings.ContainsRune(strings.Join(slices.Concat(item.Args, item.Env, item.SecretEnv), ""), 0) {
 			t.Errorf("accepted %+v, which no program can get", item)
 		}
 	})

@@ -60,6 +60,9 @@ func (w *RecordWriter) Add(t *task.Task) error {
 		own := *t
 		own.Spec = task.Spec{Command: t.Spec.Command[len(w.batch.Template.Spec.Command):], StdinSize: t.Spec.StdinSize,
 			Env: slices.DeleteFunc(slices.Clone(t.Spec.Env), func(v string) bool { return w.sharedEnv[v] })}
+		if !slices.Equal(t.Spec.SecretEnvNames, w.batch.Template.Spec.SecretEnvNames) {
+			own.Spec.SecretEnvNames = t.Spec.SecretEnvNames
+		}
 		if t.Spec.HostsVersion > 0 {
 			own.Spec.AllowHosts, own.Spec.HostsVersion = t.Spec.AllowHosts, t.Spec.HostsVersion
 		}
@@ -147,7 +150,7 @@ func (r *RecordReader) Get(ctx context.Context, end int) (*task.Task, error) {
 	}
 	t := wire.ToTask(&m)
 	own := t.Spec
-	t.Spec = r.batch.ItemSpec(own.Command, own.Env)
+	t.Spec = r.batch.ItemSpec(state.StartedItem{Args: own.Command, Env: own.Env, SecretEnvNames: own.SecretEnvNames})
 	t.Spec.StdinSize = own.StdinSize
 	if own.HostsVersion > 0 {
 		t.Spec.AllowHosts, t.Spec.HostsVersion = own.AllowHosts, own.HostsVersion

@@ -27,7 +27,8 @@ func (n *node) movedBatch(items int, rng *rand.Rand) (b *state.Batch, records []
 	n.apply(state.StoreBatch{ID: batchID, Pieces: []state.Piece{{}}, Begin: &state.Batch{Template: template, Items: items, Parallel: 1, PieceCount: 1}})
 	for i := range items {
 		id := n.Snapshot().Batch(batchID).ItemID(i)
-		n.apply(state.StartItems{Batch: batchID, First: i, Items: []state.StartedItem{{Args: []string{fmt.Sprint("private", i)}, Env: []string{"A=own"}}}})
+		n.apply(state.StartItems{Batch: batchID, First: i, Items: []state.StartedItem{{Args: []string{fmt.Sprint("private", i)}, Env: []string{"A=own"},
+			SecretEnvNames: []string{"S"}[:i%2]}}})
 		n.apply(state.Place{Decisions: []state.Decision{{Task: id, Attempt: 1, Node: "a1", Epoch: n.Snapshot().Node("a1").Epoch}}})
 		if size := 1 + rng.Int64N(task.HeadBytes); i == 0 {
 			n.finish(id)
