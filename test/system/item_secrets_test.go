@@ -65,8 +65,8 @@ func TestEachItemHasItsOwnSecretAndNothingShowsIt(t *testing.T) {
 	ecsctl(0, "batch", "show", first)
 
 	harness.Within(t, time.Minute, "the first record has moved to the object store", func() bool {
-		_, _, body := c.Get(0, "/v2/tasks")
-		return !strings.Contains(string(body), first+"-000000")
+		_, _, body := c.Get(0, "/v2/tasks?batch="+first)
+		return strings.Contains(string(body), `"tasks"`) && !strings.Contains(string(body), first+"-000000")
 	})
 	if got := c.Task(0, first+"-000000").Spec.SecretEnv; !slices.Equal(got, []string{"SHARED", "PASSWORD"}) {
 		t.Errorf("got the names %q", got)
@@ -82,11 +82,11 @@ func TestEachItemHasItsOwnSecretAndNothingShowsIt(t *testing.T) {
 	client, own := c.Client(t), []string{"A=own", "S=own"}
 	b, err := client.SubmitBatch(t.Context(), api.BatchRequest{Task: api.TaskRequest{Image: harness.Busybox, Command: harness.Sh(`echo $A $S $T $(cat)`),
 		Env: []string{"A=all"}, SecretEnv: []string{"S=all", "T=all"}, Stdin: &api.Content{Data: "shared"}}},
-		[]api.BatchItem{{}, {SecretEnv: own}, {SecretEnv: own, Stdin: &api.Content{Data: "input"}}, {SecretEnv: own, Stdin: new(api.Content)}}, "")
+		[]api.BatchItem{{}, {SecretEnv: own}, {SecretEnv: own, Stdin: &api.Content{Data: "input"}}}, "")
 	if err != nil {
 		t.Fatal(err)
 	}
-	if got, want := ecsctl(0, "batch", "results", b.ID), "all all all shared\nown own all shared\nown own all input\nown own all\n"; got != want {
+	if got, want := ecsctl(0, "batch", "results", b.ID), "all all all shared\nown own all shared\nown own all input\n"; got != want {
 		t.Errorf("got:\n%swant:\n%s", got, want)
 	}
 

@@ -166,6 +166,11 @@ class Batches(Case):
         results = self.client.map(IMAGE, sh('printf "<%s>" "$@" $V; cat') + ["{}", "end"], inputs, env={"V": "all"})
         self.assertEqual([r.text for r in results], ["<a  b; $(c)><end><all>", "<ä><><end><all>", "<x><end><own>input"])
 
+    def test_each_item_has_its_own_secret(self) -> None:
+        rows = [{"user": "ann", "password": "x"}, {"user": "bob", "password": "x{user}"}]
+        results = self.client.map(IMAGE, [*sh("echo ${#P}"), "{user}"], rows, secret_env={"P": "{password}"})
+        self.assertEqual([(r.name, r.text) for r in results], [("ann", "1\n"), ("bob", "7\n")])
+
     def test_an_empty_input_keeps_its_name(self):
         results = self.client.map(IMAGE, ["echo", "{}", "x"], ["", "a"])
         self.assertEqual([(result.name, result.cells) for result in results], [("", {}), ("a", {})])
