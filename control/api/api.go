@@ -24,6 +24,7 @@ import (
 	"ecs/control/api/e2b/code"
 	"ecs/control/api/e2b/envd"
 	"ecs/control/api/e2b/lifecycle"
+	e2bsecrets "ecs/control/api/e2b/secrets"
 	"ecs/control/api/e2b/templates"
 	"ecs/control/api/images"
 	"ecs/control/api/join"
@@ -152,10 +153,11 @@ func New(s Services, callers auth.Authenticator) *Handler {
 	inside := &envd.Resource{Env: foreign}
 	boxes := &lifecycle.Resource{Env: foreign, Tasks: s.Tasks, Meter: s.Agents}
 	built := &templates.Resource{Env: foreign, Images: s.StoredImages}
+	stored := &e2bsecrets.Resource{Env: foreign}
 
 	h.middleware = middleware{env: env, admitter: newAdmitter(gate.Callers),
 		routers: []*router{newRouter(proxy.Protocol()), newRouter(inside.Protocol(code.Routes(foreign))), newRouter(pages.Protocol()),
-			newRouter(boxes.Protocol()), newRouter(built.Protocol()), own},
+			newRouter(boxes.Protocol()), newRouter(built.Protocol()), newRouter(stored.Protocol()), own},
 		active:   &activeRequests{keys: callers, log: s.Log, all: make(map[*activeRequest]struct{})},
 		observer: &observer{log: s.Log, refusals: route.NewSampler(), audit: env.Audit, stats: s.Stats, traces: s.Traces}}
 	return h

@@ -25,6 +25,8 @@ const maxSecretName, maxSecretHosts, maxHeaderName = 128, 20, 256
 type HeaderRule struct {
 	Host, Header   string
 	Texts, Secrets []string
+	// Keep stands for the rule that the task already has for Host and Header. Texts and Secrets are empty then.
+	Keep bool
 }
 
 // CheckSecretName checks the name of a stored secret. Its error completes a sentence about the name, and does not repeat it.

@@ -55,7 +55,7 @@ func (n *Network) SetHostsAndRules(ctx context.Context, t *task.Task, allowed []
 	if err := n.State.Sync(ctx); err != nil { // a secret may just have been stored
 		return api.Network{}, err
 	}
-	sealed, err := secrets.SealRules(n.Admission.Sealer, n.State.Snapshot().Secrets(), t.Owner, rules)
+	sealed, err := secrets.SealRules(n.Admission.Sealer, n.State.Snapshot().Secrets(), t, rules)
 	if err != nil {
 		return api.Network{}, err
 	}

@@ -21,7 +21,7 @@ import (
 func Admit(box Box, stored state.Secrets, t *task.Task, secretEnv []string, rules []codec.HeaderRule) (err error) {
 	s := &t.Spec
 	if rules != nil {
-		if s.HeaderRules, err = SealRules(box, stored, t.Owner, rules); err != nil {
+		if s.HeaderRules, err = SealRules(box, stored, t, rules); err != nil {
 			return err
 		}
 	}
@@ -75,22 +75,40 @@ func errUnknown(owner string, i int, use task.SecretUse) error {
 	return refusal(task.CodeNoSecret, i, fmt.Sprintf("%s has no secret %s; `ecsctl secrets set %[2]s` stores it", access.OwnerText(owner), use.Name))
 }
 
-// SealRules encrypts rules for a task of an owner. It refuses a rule with a secret that does not exist, or that must not be
+// SealRules encrypts rules that are to replace those of t. It refuses a rule with a secret that does not exist, or that must not be
 // sent to the rule's host or in its header. Refusals are *task.Error.
-func SealRules(box Box, stored state.Secrets, owner string, rules []codec.HeaderRule) (sealed []task.HeaderRule, err error) {
+func SealRules(box Box, stored state.Secrets, t *task.Task, rules []codec.HeaderRule) (sealed []task.HeaderRule, err error) {
 	uses := 0
 	for _, given := range rules {
-		if uses += len(given.Secrets); uses > task.MaxSecretUses || len(rules) > task.MaxHeaderRules {
+		rule, err := sealRule(box, t, given)
+		if err != nil {
+			return nil, err
+		}
+		if uses += len(rule.Secrets); uses > task.MaxSecretUses || len(rules) > task.MaxHeaderRules {
 			return nil, &task.Error{Code: task.CodeInvalidTask,
 				Message: fmt.Sprintf("a task can have at most %d added headers, which name secrets at most %d times", task.MaxHeaderRules, task.MaxSecretUses)}
 		}
-		rule := task.HeaderRule{Host: given.Host, Header: http.CanonicalHeaderKey(given.Header), Secrets: given.Secrets}
-		if rule.Sealed, err = box.Seal([]byte(strings.Join(given.Texts, textsApart)), ruleBoundTo(owner, rule)); err != nil {
-			return nil, fmt.Errorf("encrypt the header %s: %w", rule.Header, err)
-		}
 		sealed = append(sealed, rule)
 	}
-	return sealed, checkHeaders(values{box, stored, &task.Task{Owner: owner, Spec: task.Spec{HeaderRules: sealed}}})
+	return sealed, checkHeaders(values{box, stored, &task.Task{Owner: t.Owner, Spec: task.Spec{HeaderRules: sealed}}})
+}
+
+// sealRule encrypts one rule, or returns the rule of t that it keeps.
+func sealRule(box Box, t *task.Task, given codec.HeaderRule) (rule task.HeaderRule, err error) {
+	rule = task.HeaderRule{Host: given.Host, Header: http.CanonicalHeaderKey(given.Header), Secrets: given.Secrets}
+	if given.Keep {
+		for _, old := range t.Spec.HeaderRules {
+			if old.Host == rule.Host && old.Header == rule.Header {
+				return old, nil
+			}
+		}
+		return rule, &task.Error{Code: task.CodeInvalidTask, Message: fmt.Sprintf(
+			"the header %s for %s has a hidden value, which works only for a sandbox that already has this header for this host; send the real value", rule.Header, rule.Host)}
+	}
+	if rule.Sealed, err = box.Seal([]byte(strings.Join(given.Texts, textsApart)), ruleBoundTo(t.Owner, rule)); err != nil {
+		return rule, fmt.Errorf("encrypt the header %s: %w", rule.Header, err)
+	}
+	return rule, nil
 }
 
 // PermitResume refuses to resume a sandbox whose next attempt would lack a variable. Refusals are *task.Error.

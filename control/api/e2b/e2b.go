@@ -1,8 +1,8 @@
 // Package e2b and the packages below it serve the clients of E2B, a service for sandboxes. A sandbox is an idle task, and its
 // metadata are the task's labels. This package has what all calls share: credentials, errors and the parsing of bodies.
 //
-// ECS serves all of E2B's services at one address, with a package for each. Requests for the packages lifecycle and templates carry an API
-// key. Requests for envd and code go into a sandbox, and carry its access token. docs/clients/e2b.md lists the differences from E2B.
+// ECS serves all of E2B's services at one address, with a package for each. Requests for the packages lifecycle, templates and secrets carry
+// an API key. Requests for envd and code go into a sandbox, and carry its access token. docs/clients/e2b.md lists the differences from E2B.
 package e2b
 
 import (
@@ -138,7 +138,6 @@ func complete(rt route.Route) route.Route {
 var lacking = map[string]string{
 	"volumes":       "volumes",
 	"volumecontent": "volumes",
-	"secrets":       "stored secrets; pass them in envs",
 }
 
 // Root returns the first element of a path, apart from a version.

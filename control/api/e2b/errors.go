@@ -23,6 +23,7 @@ import (
 type Error struct {
 	Status     int           `json:"code"`
 	Message    string        `json:"message"`
+	Kind       string        `json:"error_code,omitempty"` // E2B has one for only a few errors
 	RetryAfter time.Duration `json:"-"`
 	Gone       bool          `json:"-"` // the sandbox has ended, is paused or never existed
 }
@@ -114,6 +115,8 @@ func (h *Env) fromProblem(r *route.Request, err error) *Error {
 			return gone(why) // after this answer, Mastra connects and repeats its call
 		}
 		return Invalid("the sandbox does not run: %s", why)
+	case p.Code == api.CodeNoSecret:
+		p.Status = http.StatusBadRequest // clients take 404 to mean that the template or the sandbox is missing
 	case p.Code == api.CodeNoExec, p.Status == http.StatusConflict && (Enters(r.Request) || strings.HasSuffix(r.Route.Path, "/pause")):
 		// With 409, clients would report no error: they take it to mean that a directory exists, or that the sandbox is already paused.
 		p.Status = http.StatusInternalServerError

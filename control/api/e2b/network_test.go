@@ -16,7 +16,7 @@ import (
 func enforcingLists(w *apitest.E2BWorld) *apitest.E2BWorld {
 	node := *w.Snapshot().Node("a1")
 	node.Attributes = maps.Clone(node.Attributes)
-	node.Attributes[task.AttributeHosts] = "true"
+	node.Attributes[task.AttributeHosts], node.Attributes[task.AttributeHeaders] = "true", "true"
 	w.Apply(state.Register{Node: node})
 	return w
 }
@@ -45,6 +45,9 @@ func TestTheNetworkOfANewSandboxFollowsItsRulesItsKeyAndTheSetting(t *testing.T)
 		{"free", `{"network":{"allowOut":[],"denyOut":[],"rules":{},"egressProxy":null}}`, "egress", "hosts *"},
 		{"free", `{"network":{"allowOut":["0.0.0.0/0","::/0"]}}`, "hosts *", "hosts *"},
 		{"free", `{"network":{"denyOut":["192.0.2.1"]}}`, "hosts * !192.0.2.1", "hosts * !192.0.2.1"},
+		{"free", `{"network":{"rules":{"b.test":[]}}}`, "hosts *", "hosts *"},
+		{"free", `{"allow_internet_access":false,"network":{"rules":{"b.test":[]}}}`, "hosts", "hosts"},
+		{"listed", `{"network":{"rules":{"b.test":[]}}}`, "hosts *.a.test", "hosts *.a.test"},
 		{"listed", `{}`, "hosts *.a.test", "hosts *.a.test"},
 		{"listed", online, "hosts *.a.test", "hosts *.a.test"},
 		{"listed", offline, "none", "hosts"},
@@ -64,6 +67,7 @@ func TestTheNetworkOfANewSandboxFollowsItsRulesItsKeyAndTheSetting(t *testing.T)
 	for _, w := range []*apitest.E2BWorld{usual, listing} {
 		w.Want(403, "--networks", "POST", "/v2/sandboxes", online, apitest.E2BKey("offline")...)
 		w.Want(403, "--hosts", "POST", "/v2/sandboxes", online, apitest.E2BKey("empty")...)
+		w.Want(403, "leave out the rules", "POST", "/v2/sandboxes", `{"network":{"rules":{"b.test":[]}}}`, apitest.E2BKey("offline")...)
 	}
 }
 
@@ -88,7 +92,6 @@ func TestBadRulesAreRefusedAndChangeNothing(t *testing.T) {
 		{403, `{"allowOut":["192.0.2.1"]}`, "may not reach 192.0.2.1"},
 		{403, `{"denyOut":["192.0.2.1"]}`, "leave denyOut out"},
 		{501, `{"deny_out":["0.0.0.0/0"]}`, "the field deny_out"},
-		{501, `{"rules":{"x.a.test":[{"transform":{"headers":{"a":"b"}}}]}}`, "rules that add headers"},
 		{501, `{"egressProxy":{"address":"x.a.test:1080"}}`, "allow the proxy"},
 		{501, `{"dnsServers":["192.0.2.1"]}`, "name servers"},
 	} {

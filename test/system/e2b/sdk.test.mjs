@@ -167,7 +167,6 @@ describe('inside a sandbox', () => {
 
   test('what ECS lacks is refused', async () => {
     for (const [call, what] of [
-      [() => box.updateNetwork({ rules: { 'site.test': [{ transform: { headers: { a: 'b' } } }] } }), 'network rules that add headers'],
       [() => Sandbox.create({ network: { egressProxy: { address: '127.0.0.1:1080' } } }), 'egressProxy'],
       [() => Sandbox.create({ volumeMounts: { '/data': 'data' } }), 'volumes'],
     ]) {

@@ -82,6 +82,7 @@ func (h *Resource) taskFor(r *route.Request, spec Spec) (req codec.Request, time
 	if req.Spec.Network, req.Spec.AllowHosts, err = firstNetwork(spec.rules, ceilingsOf(h.Env, r), alwaysList); err != nil {
 		return req, 0, err
 	}
+	req.HeaderRules = spec.Headers
 	timeout, req.Spec.Timeouts.Total, err = h.lifetime(r, spec.Timeout)
 	return req, timeout, err
 }

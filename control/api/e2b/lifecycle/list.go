@@ -7,7 +7,6 @@ import (
 	"net/http"
 	"net/url"
 	"slices"
-	"strconv"
 	"strings"
 	"time"
 
@@ -29,30 +28,8 @@ type listing struct {
 
 func parseListing(rawQuery string) (listing, error) {
 	l := listing{limit: e2b.MaxPage, states: []string{stateRunning, statePaused}}
-	err := parseQuery(rawQuery, l.set)
+	err := e2b.ParseQuery(rawQuery, l.set)
 	return l, err
-}
-
-// parseQuery calls set for each parameter. It joins the values of a repeated one with commas.
-func parseQuery(rawQuery string, set func(name, text string) error) error {
-	q, err := url.ParseQuery(rawQuery)
-	if err != nil {
-		return e2b.Invalid("the query string cannot be read: %v", err)
-	}
-	for name, values := range q {
-		if err := set(name, strings.Join(values, ",")); err != nil {
-			return e2b.Invalid("the parameter %.64s %v", name, err)
-		}
-	}
-	return nil
-}
-
-func parseLimit(text string) (int, error) {
-	limit, err := strconv.Atoi(text)
-	if err != nil || limit < 1 || limit > e2b.MaxPage {
-		return 0, fmt.Errorf("must be a number between 1 and %d", e2b.MaxPage)
-	}
-	return limit, nil
 }
 
 func (l *listing) set(name, text string) (err error) {
@@ -75,7 +52,7 @@ func (l *listing) set(name, text string) (err error) {
 			return errors.New("must be asc or desc")
 		}
 	case "limit":
-		l.limit, err = parseLimit(text)
+		l.limit, err = e2b.ParseLimit(text)
 	case "template":
 		l.template = text
 	case "nextToken":

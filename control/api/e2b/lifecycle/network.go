@@ -1,11 +1,13 @@
 package lifecycle
 
 import (
+	"log/slog"
 	"net/http"
 	"slices"
 
 	"ecs/control/api/e2b"
 	"ecs/control/api/route"
+	"ecs/control/codec"
 	"ecs/control/state"
 	"ecs/internal/access"
 	"ecs/internal/hostlist"
@@ -14,14 +16,15 @@ import (
 
 // networkInfo is the JSON member "network" in a sandbox's description.
 type networkInfo struct {
-	Allow    []string `json:"allowOut,omitzero"`
-	Deny     []string `json:"denyOut,omitzero"`
-	Public   bool     `json:"allowPublicTraffic"`
-	PortHost string   `json:"maskRequestHost,omitempty"`
+	Allow    []string               `json:"allowOut,omitzero"`
+	Deny     []string               `json:"denyOut,omitzero"`
+	Public   bool                   `json:"allowPublicTraffic"`
+	PortHost string                 `json:"maskRequestHost,omitempty"`
+	Headers  map[string][]shownRule `json:"rules,omitempty"`
 }
 
 func describeNetwork(s *task.Spec, allowPublic bool) *networkInfo {
-	info := &networkInfo{Public: allowPublic && len(s.PublicPorts) > 0, PortHost: s.PortHost}
+	info := &networkInfo{Public: allowPublic && len(s.PublicPorts) > 0, PortHost: s.PortHost, Headers: describeHeaders(s.HeaderRules)}
 	if s.Network == task.NetworkHosts {
 		q := rulesOf(s.AllowHosts)
 		info.Allow, info.Deny = q.Allow, q.Deny
@@ -35,9 +38,11 @@ func firstNetwork(q rules, c *access.Ceilings, alwaysList bool) (task.Network, [
 	switch {
 	case err != nil:
 		return "", nil, err
+	case q.Headers != nil && !state.InNetworks(c, task.NetworkHosts):
+		return "", nil, &e2b.Error{Status: http.StatusForbidden, Message: "your key may not give a sandbox a network, so leave out the rules that add headers"}
 	case len(hosts) == 0 && !state.InNetworks(c, task.NetworkHosts):
 		return task.NetworkNone, nil, nil
-	case alwaysList || q.hasEntries():
+	case alwaysList || q.hasEntries() || q.Headers != nil:
 		return task.NetworkHosts, hosts, nil
 	case len(hosts) == 0:
 		return task.NetworkNone, nil, nil
@@ -82,15 +87,27 @@ func (h *Resource) updateNetwork(w http.ResponseWriter, r *route.Request) error 
 	if err != nil {
 		return err
 	}
-	if t.Spec.Network != task.NetworkHosts {
+	if t.Spec.Network != task.NetworkHosts && len(q.Headers) == 0 { // headers get a refusal with their own remedy
 		return errNoList(t.Spec.Network)
 	}
 	hosts, err := hostsWithin(q, ceilingsOf(h.Env, r))
 	if err == nil {
-		r.Details = route.HostDetails(hosts)
-		_, err = h.Sandboxes.Network.SetHosts(r.Context(), t, hosts)
+		r.Details = append(route.HostDetails(hosts), secretDetails(t, q.Headers)...)
+		_, err = h.Sandboxes.Network.SetHostsAndRules(r.Context(), t, hosts, q.Headers)
 	}
 	return route.NoContent(w, err)
+}
+
+// secretDetails describes the new headers of a sandbox for the audit record.
+func secretDetails(t *task.Task, headers []codec.HeaderRule) []slog.Attr {
+	if t.Spec.Authority == "" {
+		return nil
+	}
+	hosts, names := []string{}, []string{}
+	for _, rule := range headers[:min(len(headers), task.MaxHeaderRules)] { // more are refused
+		hosts, names = append(hosts, rule.Host), append(names, rule.Secrets...)
+	}
+	return []slog.Attr{slog.Any("header_hosts", slices.Compact(hosts)), slog.Any("secrets", names[:min(len(names), task.MaxSecretUses)])}
 }
 
 // errNoList refuses to change the network of a sandbox without an allowlist. It suggests a rule that gives an equivalent list.

@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	"ecs/control/api/e2b"
+	"ecs/control/codec"
 	"ecs/internal/hostlist"
 )
 
@@ -23,6 +24,8 @@ type rules struct {
 	Internet *bool    // false is the same as allTraffic in Deny
 	Allow    []string `json:",omitempty"` // addresses, subnets and names
 	Deny     []string `json:",omitempty"` // addresses and subnets
+	// Headers are added to requests, and allow no host. They are not nil if the caller has named a host for them, even without a header.
+	Headers []codec.HeaderRule `json:",omitzero"`
 }
 
 func (q rules) hasEntries() bool      { return len(q.Allow)+len(q.Deny) > 0 }

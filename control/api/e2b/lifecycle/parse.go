@@ -74,11 +74,17 @@ func parseSpec(body io.Reader) (s Spec, err error) {
 }
 
 func (s *Spec) readNetwork(network map[string]json.RawMessage) error {
+	var headers givenHeaders
 	s.networkOptions = len(network)
-	err := e2b.ReadMembers(network, map[string]any{"allowPublicTraffic": &s.Public, "maskRequestHost": &s.PortHost, "allowOut": &s.Allow, "denyOut": &s.Deny})
-	if err == nil && !codec.ValidPortHost(s.PortHost) {
+	err := e2b.ReadMembers(network, map[string]any{"allowPublicTraffic": &s.Public, "maskRequestHost": &s.PortHost, "allowOut": &s.Allow, "denyOut": &s.Deny,
+		"rules": &headers})
+	if err != nil {
+		return err
+	}
+	if !codec.ValidPortHost(s.PortHost) {
 		return e2b.Invalid("maskRequestHost %s", codec.PortHostForm)
 	}
+	s.Headers, err = headers.parse()
 	return err
 }
 
@@ -88,8 +94,12 @@ func parseRules(body io.Reader) (q rules, err error) {
 	if text, err := io.ReadAll(body); err != nil || json.Unmarshal(text, &members) != nil || members == nil {
 		return q, e2b.Invalid("the body must be a JSON object")
 	}
-	known := map[string]any{"allowOut": &q.Allow, "denyOut": &q.Deny, "allow_internet_access": &q.Internet, "allowInternetAccess": &q.Internet}
-	if err := e2b.ReadMembers(members, known); err != nil || q.hasEntries() || q.Internet != nil {
+	var headers givenHeaders
+	known := map[string]any{"allowOut": &q.Allow, "denyOut": &q.Deny, "allow_internet_access": &q.Internet, "allowInternetAccess": &q.Internet, "rules": &headers}
+	if err := e2b.ReadMembers(members, known); err != nil {
+		return q, err
+	}
+	if q.Headers, err = headers.parse(); err != nil || q.hasEntries() || q.Internet != nil {
 		return q, err
 	}
 	// An unknown member that says "off" is probably meant to close the network. Ignoring the member would open the network instead.

@@ -57,7 +57,7 @@ type snapshotListing struct {
 
 func parseSnapshotListing(rawQuery string) (snapshotListing, error) {
 	l := snapshotListing{limit: e2b.MaxPage}
-	err := parseQuery(rawQuery, l.set)
+	err := e2b.ParseQuery(rawQuery, l.set)
 	return l, err
 }
 
@@ -71,7 +71,7 @@ func (l *snapshotListing) set(name, text string) (err error) {
 		}
 		l.anyTag = !strings.Contains(text, ":")
 	case "limit":
-		l.limit, err = parseLimit(text)
+		l.limit, err = e2b.ParseLimit(text)
 	case "nextToken":
 		l.from = text
 	default:
