@@ -141,7 +141,7 @@ func (a *Auditor) taskDetails(s *task.Spec) []slog.Attr {
 		attrs = append(attrs, HostDetails(s.AllowHosts)...)
 	}
 	if names := s.SecretNames(); len(names) > 0 {
-		attrs = append(attrs, slog.Any("secrets", names))
+		attrs = append(attrs, slog.Any("secret_names", names))
 	}
 	if s.Isolation != "" {
 		attrs = append(attrs, slog.String("isolation", string(s.Isolation)))

@@ -51,6 +51,7 @@ func (s *Secrets) Remove(r *Request, owner, name string) (found bool, _ error) {
 	return true, s.Change(r.Context(), state.SetSecret{Secret: state.Secret{Owner: owner, Name: name}}, "remove the secret "+name)
 }
 
+// secretDetails avoids the attribute "secret", whose value no log shows.
 func secretDetails(owner, name string) []slog.Attr {
-	return []slog.Attr{slog.String("secret", name), slog.String("secret_owner", owner)}
+	return []slog.Attr{slog.String("secret_name", name), slog.String("secret_owner", owner)}
 }

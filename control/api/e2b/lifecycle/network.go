@@ -107,7 +107,7 @@ func secretDetails(t *task.Task, headers []codec.HeaderRule) []slog.Attr {
 	for _, rule := range headers[:min(len(headers), task.MaxHeaderRules)] { // more are refused
 		hosts, names = append(hosts, rule.Host), append(names, rule.Secrets...)
 	}
-	return []slog.Attr{slog.Any("header_hosts", slices.Compact(hosts)), slog.Any("secrets", names[:min(len(names), task.MaxSecretUses)])}
+	return []slog.Attr{slog.Any("header_hosts", slices.Compact(hosts)), slog.Any("secret_names", names[:min(len(names), task.MaxSecretUses)])}
 }
 
 // errNoList refuses to change the network of a sandbox without an allowlist. It suggests a rule that gives an equivalent list.
