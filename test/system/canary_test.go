@@ -5,10 +5,7 @@ package system
 import (
 	"archive/tar"
 	"bytes"
-	"crypto/rand"
-	"encoding/base64"
 	"io"
-	"io/fs"
 	"net/http"
 	"os"
 	"path/filepath"
@@ -20,48 +17,9 @@ import (
 	"time"
 
 	"ecs/proto/api"
+	"ecs/test/harness/canary"
 	harness "ecs/test/harness/cluster"
 )
-
-// canaries are random texts, by the way in which a caller hands them over.
-type canaries map[string]string
-
-// found returns the ways whose text is in b, as it is or in base64.
-func (all canaries) found(b []byte) (ways []string) {
-	for way, text := range all {
-		for shift := range 3 {
-			// The characters at both ends depend on what is around the text.
-			coded := base64.StdEncoding.EncodeToString([]byte(strings.Repeat("x", shift) + text))
-			if bytes.Contains(b, []byte(text)) || bytes.Contains(b, []byte(coded[4:len(coded)-4])) {
-				ways = append(ways, way)
-				break
-			}
-		}
-	}
-	return ways
-}
-
-// inFiles looks into every file of a directory, and returns where it has found what.
-func (all canaries) inFiles(t *testing.T, dir string) (places []string) {
-	t.Helper()
-	err := filepath.WalkDir(dir, func(path string, e fs.DirEntry, err error) error {
-		if err != nil || !e.Type().IsRegular() {
-			return nil // daemons remove files meanwhile
-		}
-		b, err := os.ReadFile(path)
-		if err != nil {
-			return nil
-		}
-		if ways := all.found(b); len(ways) > 0 {
-			places = append(places, path+" contains "+strings.Join(ways, ", "))
-		}
-		return nil
-	})
-	if err != nil {
-		t.Fatal(err)
-	}
-	return places
-}
 
 // logEverything restarts all nodes with the log level debug.
 func (c *cluster) logEverything(t *testing.T) {
@@ -97,11 +55,11 @@ func (c *cluster) logEverything(t *testing.T) {
 func TestSecretsAreNowhere(t *testing.T) {
 	c := ownCluster(t, "--controls", "1", "--agents", "1", "--zones", "a")
 	c.logEverything(t)
-	all := canaries{}
+	all := canary.Set{}
 	for _, way := range []string{"secret_env", "registry_auth", "stdin", "files", "sent files"} {
-		all[way] = "canary-" + rand.Text()
+		all[way] = canary.New()
 	}
-	open := canaries{"env": "canary-" + rand.Text()} // it is no secret
+	open := canary.Set{"env": canary.New()} // it is no secret
 	client := c.Client(t)
 	stdin := api.NewContent([]byte(all["stdin"]))
 	task := c.Start(t, 0, api.TaskRequest{Image: harness.Busybox, Retention: api.Duration(time.Second),
@@ -127,16 +85,16 @@ func TestSecretsAreNowhere(t *testing.T) {
 		t.Helper()
 		for _, path := range []string{"/v2/tasks/" + task.ID, "/v2/tasks", "/v2/tasks/" + task.ID + "/output"} {
 			_, _, body := c.Get(0, path)
-			if ways := all.found(body); len(ways) > 0 {
+			if ways := all.Found(body); len(ways) > 0 {
 				t.Errorf("%s, the answer to %s contains %s", when, path, strings.Join(ways, ", "))
 			}
 		}
 		// docs/operate/security.md says that the object store has uploaded files as they are.
 		uploaded := regexp.MustCompile(`/objects/.*/files-[^/]* contains sent files$`)
-		if places := slices.DeleteFunc(all.inFiles(t, c.Dir), uploaded.MatchString); len(places) > 0 {
+		if places := slices.DeleteFunc(all.InFiles(t, c.Dir), uploaded.MatchString); len(places) > 0 {
 			t.Errorf("%s:\n%s", when, strings.Join(places, "\n"))
 		}
-		if len(open.inFiles(t, c.Dir)) == 0 {
+		if len(open.InFiles(t, c.Dir)) == 0 {
 			t.Errorf("%s: an ordinary variable is not found either, want it in the Raft log", when)
 		}
 	}
@@ -145,7 +103,7 @@ func TestSecretsAreNowhere(t *testing.T) {
 	if !bytes.Contains(described, []byte(task.ID)) {
 		t.Fatalf("got %.200s, want the description of the task's container", described)
 	}
-	if ways := all.found(described); len(ways) > 0 {
+	if ways := all.Found(described); len(ways) > 0 {
 		t.Errorf("the description of the container shows %s", strings.Join(ways, ", "))
 	}
 

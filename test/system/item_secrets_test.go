@@ -3,7 +3,6 @@
 package system
 
 import (
-	"crypto/rand"
 	"crypto/sha256"
 	"fmt"
 	"net/http"
@@ -15,6 +14,7 @@ import (
 	"time"
 
 	"ecs/proto/api"
+	"ecs/test/harness/canary"
 	harness "ecs/test/harness/cluster"
 )
 
@@ -30,16 +30,16 @@ func TestEachItemHasItsOwnSecretAndNothingShowsIt(t *testing.T) {
 		}
 		return filepath.Join(dir, name)
 	}
-	all, open := canaries{}, canaries{"user": "canary-" + rand.Text()}
+	all, open := canary.Set{}, canary.Set{"user": canary.New()}
 	table, want := "user,password\n", ""
 	for i := range items {
-		password := "canary-" + rand.Text()
+		password := canary.New()
 		all[fmt.Sprint("password ", i)], table = password, table+fmt.Sprintf("%s-%d,%s\n", open["user"], i, password)
 		want += fmt.Sprintf("%x  -\n", sha256.Sum256([]byte(password+" {password}")))
 	}
 	look := func(where string, text []byte) {
 		t.Helper()
-		if ways := all.found(text); len(ways) > 0 {
+		if ways := all.Found(text); len(ways) > 0 {
 			t.Errorf("%s shows %s", where, strings.Join(ways, ", "))
 		}
 	}
@@ -90,10 +90,10 @@ func TestEachItemHasItsOwnSecretAndNothingShowsIt(t *testing.T) {
 		t.Errorf("got:\n%swant:\n%s", got, want)
 	}
 
-	if places := all.inFiles(t, c.Dir); len(places) > 0 {
+	if places := all.InFiles(t, c.Dir); len(places) > 0 {
 		t.Error(strings.Join(places, "\n"))
 	}
-	if len(open.inFiles(t, c.Dir)) == 0 {
+	if len(open.InFiles(t, c.Dir)) == 0 {
 		t.Error("an ordinary cell is not found either, want it in the Raft log")
 	}
 }
