@@ -10,6 +10,7 @@ import (
 	"testing"
 	"time"
 
+	"ecs/proto/api"
 	harness "ecs/test/harness/cluster"
 	"ecs/test/images"
 )
@@ -97,6 +98,9 @@ func TestABackupDoesNotDecay(t *testing.T) {
 	}
 	paused := commit("saved")
 	c.prints(t, "pause", paused)
+	if _, err := c.Client(t).SetSecret(t.Context(), "PASSWORD", api.SecretRequest{Value: "restored password"}); err != nil {
+		t.Fatal(err)
+	}
 	c.prints(t, "run", images.Busybox, "seq", "10000")
 	backup := files + " --key " + m.in("key")
 	m.must(fmt.Sprintf("cd %s; ecsctl cluster backup key key | grep -o 'age1[0-9a-z]*' >pub; ecsctl cluster backup --public-key pub --dir %s --data-dir %s/c1/data", m.dir, files, c.Dir))
@@ -120,5 +124,5 @@ func TestABackupDoesNotDecay(t *testing.T) {
 
 	c.kill(t, "c1")
 	use := printed(m.says(m.restore("--yes "+backup), "has 2 tasks", "with 2 tasks"), "export ECS_ENDPOINT") + " ECS_KEY=" + c.Key + " ECS_SECRET=" + c.Secret + "\n"
-	m.says(use+"ecsctl run ecs.internal/app cat /word", "saved")
+	m.says(use+"ecsctl run --secret PASSWORD ecs.internal/app sh -c 'cat /word; echo $PASSWORD'", "saved", "restored password")
 }
