@@ -101,6 +101,9 @@ func (a *Agent) describe() *task.Node {
 	} else if engine.HostsWhy != "" {
 		attributes[task.AttributeHostsWhy] = engine.HostsWhy
 	}
+	if engine.Headers {
+		attributes[task.AttributeHeaders] = "true"
+	}
 	if engine.GVisor {
 		attributes[task.AttributeGVisor] = "true"
 	} else if engine.GVisorWhy != "" {

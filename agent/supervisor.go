@@ -246,10 +246,10 @@ func (s *supervisor) Stop(id task.AttemptID, why *runner.Stopped, grace time.Dur
 }
 
 // SetHosts implements session.Attempts.
-func (s *supervisor) SetHosts(id task.AttemptID, version uint64, allowed []string) error {
+func (s *supervisor) SetHosts(id task.AttemptID, version uint64, allowed []string, headers *task.Headers) error {
 	return s.do(func() {
 		if m := s.attempts[id]; m != nil {
-			m.Hosts().Set(version, allowed)
+			m.Hosts().Set(version, allowed, headers)
 		}
 	})
 }

@@ -1,6 +1,7 @@
 package runner
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"log/slog"
@@ -13,7 +14,7 @@ import (
 
 var errConcluded = errors.New("the attempt has ended")
 
-// HostKeeper brings the newest list of hosts to the container of an attempt. Its methods are safe for concurrent use.
+// HostKeeper brings the newest list of hosts and the newest headers to the container of an attempt. Its methods are safe for concurrent use.
 type HostKeeper struct {
 	listed bool // the task has task.NetworkHosts
 
@@ -24,18 +25,19 @@ type HostKeeper struct {
 }
 
 type hostState struct {
-	allowed  []string
-	version  uint64             // of allowed
-	given    bool               // a container has been given a list
-	enforced uint64             // the attempt can use no list with a lower version
-	over     bool               // the attempt has ended
-	filter   runtime.HostFilter // nil until the program runs
-	changed  chan struct{}      // closed at the next update
+	allowed        []string
+	version        uint64             // of allowed
+	headers, inUse *task.Headers      // the newest ones, and those that the container has
+	given          bool               // a container has been given a list
+	enforced       uint64             // the attempt can use no list with a lower version
+	over           bool               // the attempt has ended
+	filter         runtime.HostFilter // nil until the program runs
+	changed        chan struct{}      // closed at the next update
 }
 
-func newHostKeeper(s *task.Spec) *HostKeeper {
+func newHostKeeper(s *task.Spec, headers *task.Headers) *HostKeeper {
 	k := &HostKeeper{listed: s.Network == task.NetworkHosts}
-	k.mu.hostState = hostState{allowed: s.AllowHosts, version: s.HostsVersion, enforced: s.HostsVersion, changed: make(chan struct{})}
+	k.mu.hostState = hostState{allowed: s.AllowHosts, version: s.HostsVersion, enforced: s.HostsVersion, headers: headers, changed: make(chan struct{})}
 	return k
 }
 
@@ -53,33 +55,51 @@ func (k *HostKeeper) update(change func(*hostState)) {
 	k.mu.changed = make(chan struct{})
 }
 
-// give puts the newest list into the spec of a container. Later lists hold only when follow has passed them on.
-func (k *HostKeeper) give(spec *task.Spec) {
-	k.update(func(s *hostState) { spec.AllowHosts, spec.HostsVersion, s.given = s.allowed, s.version, true })
+// give puts the newest list into the spec of a container, and returns the newest headers. Later ones hold only when follow has passed them on.
+func (k *HostKeeper) give(spec *task.Spec) (headers *task.Headers) {
+	k.update(func(s *hostState) {
+		spec.AllowHosts, spec.HostsVersion, s.given = s.allowed, s.version, true
+		headers, s.inUse = s.headers, s.headers
+	})
+	return headers
 }
 
 // follow passes each new list to a started container, until ctx ends.
 func (k *HostKeeper) follow(ctx context.Context, log *slog.Logger) {
 	for pauses := retryPauses(); ctx.Err() == nil; {
 		newest := k.state()
-		if newest.filter == nil || newest.enforced == newest.version {
+		if newest.filter == nil || newest.enforced == newest.version && newest.inUse == newest.headers {
 			_ = wait.Signal(ctx, newest.changed)
 			continue
 		}
-		if err := newest.filter.SetHosts(newest.version, newest.allowed); err != nil {
+		if err := newest.pass(); err != nil {
 			log.Warn("could not change the allowlist, retrying", "err", err)
 			_ = wait.Either(ctx, pauses.Next(), newest.changed, nil)
 			continue
 		}
 		pauses = retryPauses()
-		k.update(func(s *hostState) { s.enforced = newest.version })
-		log.Info("allowlist changed", "entries", len(newest.allowed))
+		k.update(func(s *hostState) { s.enforced, s.inUse = newest.version, newest.headers })
+		if newest.enforced != newest.version {
+			log.Info("allowlist changed", "entries", len(newest.allowed))
+		}
 	}
 }
 
-// Set replaces the attempt's list of hosts, unless that has a higher version. It does not block.
-func (k *HostKeeper) Set(version uint64, allowed []string) {
+// pass gives the container what it lacks. The headers come first, so that no request to a newly allowed host is without them.
+func (s hostState) pass() (err error) {
+	if s.inUse != s.headers {
+		err = s.filter.SetHeaders(s.headers)
+	}
+	if s.enforced != s.version { // a closed network must hold even if the headers could not be recorded
+		err = errors.Join(err, s.filter.SetHosts(s.version, s.allowed))
+	}
+	return err
+}
+
+// Set replaces the attempt's list of hosts, unless that has a higher version, and its headers, unless the new ones are nil. It does not block.
+func (k *HostKeeper) Set(version uint64, allowed []string, headers *task.Headers) {
 	k.update(func(s *hostState) {
+		s.headers = cmp.Or(headers, s.headers)
 		if version > s.version {
 			s.version, s.allowed = version, allowed
 		}
@@ -119,7 +139,8 @@ func (k *HostKeeper) Refused() []task.RefusedHost {
 // started is told the container in which the program runs.
 func (k *HostKeeper) started(c runtime.Container) {
 	if filter, ok := c.(runtime.HostFilter); ok && k.listed {
-		k.Set(filter.Hosts()) // an adopted container may have a newer list than its assignment
+		version, allowed := filter.Hosts() // an adopted container may have a newer list than its assignment
+		k.Set(version, allowed, nil)
 		k.update(func(s *hostState) { s.filter = filter })
 	}
 }

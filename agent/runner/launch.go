@@ -147,11 +147,11 @@ func (l *launcher) pull() (runtime.Image, error) {
 	return image, nil
 }
 
-// request returns the request for the attempt's container, with the newest list of hosts.
+// request returns the request for the attempt's container, with the newest list of hosts and the newest headers.
 func (l *launcher) request() runtime.StartRequest {
-	l.hosts.give(&l.Spec)
+	headers := l.hosts.give(&l.Spec)
 	l.record.base.Spec = l.Spec // an adoption must not bring an older list back
-	return runtime.StartRequest{AttemptID: l.ID, CID: l.CID, Owner: l.Owner, Spec: l.Spec, SecretEnv: l.Secrets.Env, Image: l.image,
+	return runtime.StartRequest{AttemptID: l.ID, CID: l.CID, Owner: l.Owner, Spec: l.Spec, SecretEnv: l.Secrets.Env, Headers: headers, Image: l.image,
 		Tar: l.tar, Output: l.sink, Deadline: l.life.deadline, CheckStart: l.checkStart}
 }
 

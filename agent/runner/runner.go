@@ -44,6 +44,7 @@ type Assignment struct {
 	ID         task.AttemptID
 	Spec       task.Spec
 	Secrets    task.Secrets
+	Headers    *task.Headers // set if the spec has an Authority
 	CID, Owner string
 	Trace      string // W3C traceparent, or empty
 	Store      upload.Place
@@ -148,7 +149,7 @@ func (f *Factory) New(ctx context.Context, a Assignment) *Runner {
 		log = log.With("trace", id)
 	}
 	r := &Runner{assigned: a, cfg: &f.cfg, starts: &f.starts, lastStart: &f.lastStart, adoptions: &f.adoptions, remover: f.remover, log: log,
-		downloads: &f.downloads, life: newLifetime(ctx, a.ID, f.cfg.Lease), hosts: newHostKeeper(&a.Spec), settled: make(chan struct{})}
+		downloads: &f.downloads, life: newLifetime(ctx, a.ID, f.cfg.Lease), hosts: newHostKeeper(&a.Spec, a.Headers), settled: make(chan struct{})}
 	r.container = container{log: log, metrics: f.cfg.Metrics, beforeEnd: func() {
 		if !r.life.abandoned() { // the output of an abandoned attempt is not needed
 			r.output.secure()

@@ -62,6 +62,7 @@ type Engine struct {
 	EgressWhy    string // why Egress is false
 	Hosts        bool   // tasks can have NetworkHosts
 	HostsWhy     string // why Hosts is false
+	Headers      bool   // tasks can have a Spec.Authority
 	GVisor       bool   // tasks can have IsolationGVisor
 	GVisorWhy    string // why GVisor is false although the engine has gVisor
 	Setuid       bool   // tasks with the default isolation can have Spec.AllowSetuid
@@ -83,6 +84,7 @@ type StartRequest struct {
 	Owner     string // of the task
 	Spec      task.Spec
 	SecretEnv []string
+	Headers   *task.Headers // set if the spec has an Authority
 	Image     Image
 	Output    Sink
 	// Tar is the path of a tar whose files Start creates in the container before it starts the

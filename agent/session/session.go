@@ -63,8 +63,9 @@ type Attempts interface {
 	Assign(runner.Assignment) error
 	// Stop ends an attempt at the leader's request. grace is that of the request, or zero.
 	Stop(id task.AttemptID, why *runner.Stopped, grace time.Duration) error
-	// SetHosts replaces an attempt's list of hosts, unless that has a higher version. It does not wait for the container.
-	SetHosts(id task.AttemptID, version uint64, allowed []string) error
+	// SetHosts replaces an attempt's list of hosts, unless that has a higher version, and its headers, unless the new ones are nil.
+	// It does not wait for the container.
+	SetHosts(id task.AttemptID, version uint64, allowed []string, headers *task.Headers) error
 	// Answered handles the leader's answer to a status. final means that the status was the
 	// attempt's end, and stale that the task does not wait for the attempt any more.
 	Answered(id task.AttemptID, final, stale bool) error

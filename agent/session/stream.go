@@ -230,7 +230,8 @@ func (l *leaderStream) handle(m *ecsv1.ControlMessage) (answered bool, err error
 	case *ecsv1.ControlMessage_Stop:
 		return false, l.cfg.Attempts.Stop(wire.ToAttemptID(kind.Stop.GetToken()), stopFor(kind.Stop), time.Duration(kind.Stop.GetGrace()))
 	case *ecsv1.ControlMessage_Hosts:
-		return false, l.cfg.Attempts.SetHosts(wire.ToAttemptID(kind.Hosts.GetToken()), kind.Hosts.GetVersion(), kind.Hosts.GetAllowHosts())
+		h := kind.Hosts
+		return false, l.cfg.Attempts.SetHosts(wire.ToAttemptID(h.GetToken()), h.GetVersion(), h.GetAllowHosts(), wire.ToHeaders(h.GetHeaders()))
 	case *ecsv1.ControlMessage_Take:
 		l.cfg.Receiver.Start(kind.Take)
 	case *ecsv1.ControlMessage_CallOff:
@@ -248,7 +249,7 @@ func (l *leaderStream) handle(m *ecsv1.ControlMessage) (answered bool, err error
 
 func (l *leaderStream) assign(a *ecsv1.Assignment) error {
 	o := runner.Assignment{ID: wire.ToAttemptID(a.GetToken()), Spec: wire.ToSpec(a.GetSpec()), CID: a.GetCid(), Owner: a.GetOwner(), Trace: a.GetTrace(),
-		Store: upload.Place{URL: a.GetObjectStore(), Folder: a.GetObjectFolder()}, ImageKey: task.ImageKey(a.GetImageKey())}
+		Store: upload.Place{URL: a.GetObjectStore(), Folder: a.GetObjectFolder()}, ImageKey: task.ImageKey(a.GetImageKey()), Headers: wire.ToHeaders(a.GetHeaders())}
 	if secrets := wire.ToSecrets(a.GetSecrets()); secrets != nil {
 		o.Secrets = *secrets
 	}

@@ -1,23 +1,45 @@
 package main
 
 import (
+	"crypto/x509"
 	"errors"
 	"fmt"
 	"net/netip"
+	"os"
 	"slices"
 
 	"ecs/internal/netguard"
+	"ecs/internal/text/textfile"
 )
 
 // checkNetwork reads the settings for the networks of tasks. It must be called after the node's certificate is loaded.
 func (o *options) checkNetwork() error {
-	var errPolicy, errServers error
+	var errPolicy, errServers, errCA error
 	o.reach, errPolicy = netguard.ParsePolicy(o.egressAllow, o.egressDeny, o.hostsPrivate)
 	if o.node != nil && o.node.ClosedByDefault() {
 		o.reach.Closed = true
 	}
 	o.nameServers, errServers = parseNameServers(o.hostsDNS)
-	return errors.Join(errPolicy, errServers)
+	o.hostsCA, errCA = readAuthorities(o.hostsCAFile)
+	return errors.Join(errPolicy, errServers, errCA)
+}
+
+// readAuthorities reads the file of the setting hosts-ca-file, if there is one.
+func readAuthorities(path string) ([]byte, error) {
+	if path == "" {
+		return nil, nil
+	}
+	text, err := os.ReadFile(path)
+	if err == nil {
+		text, err = textfile.Decode(text)
+	}
+	if err == nil && !x509.NewCertPool().AppendCertsFromPEM(text) {
+		err = fmt.Errorf("%s has no certificate in PEM, which begins with -----BEGIN CERTIFICATE-----; `openssl x509 -inform DER` converts a binary one", path)
+	}
+	if err != nil {
+		return nil, fmt.Errorf("--hosts-ca-file: %w", err)
+	}
+	return text, nil
 }
 
 // networkWarnings warns if egress_deny replaces the default and may thereby open the machine's subnets.

@@ -48,6 +48,8 @@ type given struct {
 	defaultRegistry        string
 	insecure, egressDeny   daemon.List
 	hostsPrivate, hostsDNS daemon.List
+	hostsCAFile            string
+	hostsCA                []byte
 	egressAllow            daemon.List
 	artifactRegistry       daemon.List
 	labels                 daemon.List
@@ -98,6 +100,7 @@ func (o *options) define(fs *flag.FlagSet) {
 	fs.Var(&o.egressDeny, "egress-deny", "additional IPv4 `NETWORKS` that tasks with egress or an allowlist can't reach. In a cluster that is older than --egress-allow, set that too, or these networks are closed instead of this machine's private subnets")
 	fs.Var(&o.hostsPrivate, "hosts-private", "private IPv4 `NETWORKS` that only tasks with an allowlist may reach, besides those of --egress-allow")
 	fs.Var(&o.hostsDNS, "hosts-dns", "`ADDRESSES` of one or two name servers that resolve the names on the allowlists of tasks, with optional ports (default: those of this machine)")
+	fs.StringVar(&o.hostsCAFile, "hosts-ca-file", "", "`FILE` with private certificate authorities in PEM, which are trusted besides those of this machine for the servers to whose requests a secret is added")
 	fs.Var(&o.insecure, "insecure-registry", "`REGISTRIES` that may be used without TLS or a valid certificate, besides the engine's insecure-registries, which have to name them too")
 	fs.Var(&o.artifactRegistry, "artifact-registry", "`REPOSITORIES` of Artifact Registry, as LOCATION-docker.pkg.dev/PROJECT/REPOSITORY or gcr.io/PROJECT, that this Compute Engine instance reads with its service account for every task without credentials")
 	fs.Var(&o.localImages, "local-images", "`allow|deny`: whether tasks may run images that the engine has under the requested tag, without asking a registry")

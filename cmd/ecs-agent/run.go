@@ -71,7 +71,7 @@ func (o *options) run(ctx context.Context, log *slog.Logger, ring *telemetry.Rin
 	exported := o.exported()
 	measured, scrape := exported.Sink, exported.Handler()
 	outer := o.outerFence(log)
-	engine := direct.New(direct.Config{Host: o.dockerHost, Cluster: id.Cluster, Node: id.ID, Egress: o.egress, Reach: o.reach, HostsDNS: o.nameServers,
+	engine := direct.New(direct.Config{Host: o.dockerHost, Cluster: id.Cluster, Node: id.ID, Egress: o.egress, Reach: o.reach, HostsDNS: o.nameServers, HostsCA: o.hostsCA,
 		Mode: direct.Mode(o.runtime.Value), InitBinary: o.init, StateDir: data.Path("containers"), Starts: o.starts, Fence: outer, Log: log, Metrics: measured})
 	peers, lookup := data.Peers(log), o.Lookup(id.ID, log)
 	gossiping, err := o.gossip(ctx, log, measured, func(ctx context.Context, members []gossip.Member) []string {

@@ -123,14 +123,20 @@ func prepare(o *initwire.StartRequest, known preparation, up *stageConn) error {
 	if err != nil {
 		return err
 	}
-	if o.Helper != nil && o.Helper.Idle { // there is no program to execute
+	idle := o.Helper != nil && o.Helper.Idle
+	if !idle || len(o.Bundles) > 0 {
+		if err := who.become(o.Caps, o.AllowSetuid); err != nil {
+			return err
+		}
+	}
+	if err := writeBundles(o.Bundles); err != nil {
+		return err
+	}
+	if idle { // there is no program to execute
 		if err := sendStarted(up); err != nil {
 			return err
 		}
 		os.Exit(exitDone)
-	}
-	if err := who.become(o.Caps, o.AllowSetuid); err != nil {
-		return err
 	}
 	if !entered {
 		if err := syscall.Chdir(o.Workdir); err != nil {

@@ -88,7 +88,8 @@ func (c *container) assign(o runtime.StartRequest, request *initwire.StartReques
 	}
 	c.weight.own, c.weight.start, c.idle = ownMilliCPU(o.Spec.Resources), StartMilliCPU(o.Spec.Resources), o.Spec.Idle
 	c.link.assign(o, c.log)
-	c.hosts.owner, c.hosts.initial = o.Owner, hostproxy.State{Version: o.Spec.HostsVersion, Allowed: o.Spec.AllowHosts}
+	c.hosts.owner, c.hosts.initial = o.Owner, hostproxy.State{Version: o.Spec.HostsVersion, Allowed: o.Spec.AllowHosts, AddsHeaders: o.Spec.Authority != ""}
+	c.hosts.headers = o.Headers
 	c.resources = o.Spec.Resources
 	c.limits.assign(o.Spec.Resources)
 	c.helper.wanted, c.helper.idle, c.helper.resources = o.Spec.Exec, o.Spec.Idle, o.Spec.Resources

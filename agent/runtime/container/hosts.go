@@ -21,6 +21,7 @@ type hostFilter struct {
 
 	owner   string
 	initial hostproxy.State
+	headers *task.Headers // the first ones; nil for an adopted container
 	sockets *hostproxy.Sockets
 	proxy   atomic.Pointer[hostproxy.Proxy]
 }
@@ -64,14 +65,28 @@ func (h *hostFilter) serve(dir Dir) {
 	h.life.Go(func() { <-h.life.Done(); proxy.Close() })
 }
 
+// prepareHeaders gives the proxy of a new container its headers, and the container the certificates that its programs must trust.
+func (h *hostFilter) prepareHeaders(dir Dir) error {
+	if !h.initial.AddsHeaders {
+		return nil
+	}
+	if h.headers == nil {
+		return errors.New("the leader has not sent the task's headers")
+	}
+	if err := h.SetHeaders(h.headers); err != nil {
+		return err
+	}
+	return dir.giveTrust(h.proxy.Load())
+}
+
 // restore takes the state in the record of an adopted container, which is nil if it has never changed.
 func (h *hostFilter) restore(saved *hostproxy.State) {
-	switch {
-	case saved == nil:
-	case saved.Version >= h.initial.Version:
-		h.initial = *saved
-	default:
-		h.initial.Refused = saved.Refused
+	if saved == nil {
+		return
+	}
+	h.initial.Refused, h.initial.HeaderHosts = saved.Refused, saved.HeaderHosts
+	if saved.Version >= h.initial.Version {
+		h.initial.Version, h.initial.Allowed = saved.Version, saved.Allowed
 	}
 }
 
@@ -93,6 +108,14 @@ func (h *hostFilter) drain() {
 func (h *hostFilter) SetHosts(version uint64, allowed []string) error {
 	if p := h.proxy.Load(); p != nil {
 		return p.SetHosts(version, allowed)
+	}
+	return errors.New("the container has no allowlist")
+}
+
+// SetHeaders implements runtime.HostFilter.
+func (h *hostFilter) SetHeaders(headers *task.Headers) error {
+	if p := h.proxy.Load(); p != nil {
+		return p.SetHeaders(headers)
 	}
 	return errors.New("the container has no allowlist")
 }

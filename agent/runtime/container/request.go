@@ -77,6 +77,9 @@ func (m *Manager) initRequest(ctx context.Context, o runtime.StartRequest) (*ini
 		StopSignal: int(stopSignal(o.Spec, image.StopSignal)), Grace: o.Spec.Timeouts.AfterStop(0),
 		Caps: caps, AllowSetuid: o.Spec.AllowSetuid, Umask: umask, Input: o.Spec.Stdin, Rlimits: rlimits(o.Spec.Ulimits),
 		Unpack: o.Tar != ""}
+	if o.Spec.Authority != "" {
+		request.Env, request.Bundles = withTrust(request.Env)
+	}
 	if o.Spec.CreateOutputs {
 		request.Directories = o.Spec.Outputs
 	}

@@ -161,6 +161,9 @@ func (c *container) checkAllowed(ctx context.Context) error {
 		return err
 	}
 	c.hosts.serve(c.dir)
+	if err := c.hosts.prepareHeaders(c.dir); err != nil {
+		return err
+	}
 	if err := c.weight.lower(); err != nil {
 		return err
 	}

@@ -10,12 +10,14 @@ import (
 	"ecs/agent/runtime/docker"
 	"ecs/agent/runtime/egress"
 	"ecs/agent/runtime/hostproxy"
+	"ecs/agent/runtime/hostproxy/authority"
 )
 
 // hostLists is the node's offer of task.NetworkHosts.
 type hostLists struct {
-	service *hostproxy.Service // nil if egress is off
-	works   atomic.Bool        // a probe of the kernel has succeeded
+	service  *hostproxy.Service // nil if egress is off
+	hasRoots bool
+	works    atomic.Bool // a probe of the kernel has succeeded
 }
 
 func newHostLists(cfg Config) *hostLists {
@@ -23,8 +25,9 @@ func newHostLists(cfg Config) *hostLists {
 		return &hostLists{}
 	}
 	guard := &egress.Guard{Policy: cfg.Reach}
-	return &hostLists{service: hostproxy.NewService(hostproxy.Config{Resolver: hostproxy.NewResolver(cfg.HostsDNS),
-		Permits: guard.Permits, Metrics: cfg.Metrics})}
+	roots := authority.LoadRoots(cfg.HostsCA)
+	return &hostLists{hasRoots: roots != nil, service: hostproxy.NewService(hostproxy.Config{Resolver: hostproxy.NewResolver(cfg.HostsDNS),
+		Permits: guard.Permits, Roots: roots, Metrics: cfg.Metrics})}
 }
 
 // describe records in e whether tasks can have a list. e.GVisor must be set.
@@ -42,4 +45,5 @@ func (h *hostLists) describe(engine system.Info, e *runtime.Engine) {
 	if e.Hosts = err == nil; !e.Hosts {
 		e.HostsWhy = runtime.Reason(err.Error())
 	}
+	e.Headers = e.Hosts && h.hasRoots
 }

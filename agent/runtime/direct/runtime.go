@@ -51,6 +51,8 @@ type Config struct {
 	Reach netguard.Policy
 	// HostsDNS are the name servers for tasks with a list of hosts. Empty: those of the machine.
 	HostsDNS []netip.AddrPort
+	// HostsCA has authorities as PEM, which are trusted for the servers that get added headers besides those of the machine.
+	HostsCA []byte
 	// Mode says what starts the containers of tasks.
 	Mode Mode
 	// InitBinary is the path of ecs-init, which is PID 1 of every container. Tasks can accept

@@ -65,6 +65,9 @@ func (h *handle) SetHosts(version uint64, allowed []string) error {
 	return e.mu.down
 }
 
+// SetHeaders implements runtime.HostFilter. The programs of the fake make no requests.
+func (h *handle) SetHeaders(*task.Headers) error { return nil }
+
 // Hosts implements runtime.HostFilter.
 func (h *handle) Hosts() (version uint64, allowed []string) {
 	h.hosts.mu.Lock()

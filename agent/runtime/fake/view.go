@@ -50,7 +50,7 @@ func (v view) Probe(ctx context.Context) (runtime.Engine, error) {
 	if err := v.call(ctx, 0); err != nil {
 		return runtime.Engine{}, err
 	}
-	return runtime.Engine{Description: "fake engine", Version: "1", APIVersion: "1", MilliCPU: 64_000, Memory: 64 << 30, Egress: true, Hosts: true, Exec: true, Setuid: true, Saves: true}, nil
+	return runtime.Engine{Description: "fake engine", Version: "1", APIVersion: "1", MilliCPU: 64_000, Memory: 64 << 30, Egress: true, Hosts: true, Headers: true, Exec: true, Setuid: true, Saves: true}, nil
 }
 
 func (v view) Create(ctx context.Context, o runtime.StartRequest) (runtime.Container, error) {

@@ -19,16 +19,21 @@ const nameTimeout = time.Minute
 // connection finds out which host a program's connection is for, and sends the program's data there.
 type connection struct {
 	*dialer
-	inner *side
-	spend spender
-	to    netip.AddrPort // that the program has asked for
-	host  *upstream      // nil as long as there is none
+	connections *share
+	headers     *headerTable // nil if the task cannot have added headers
+	inner       *side
+	spend       spender
+	to          netip.AddrPort // that the program has asked for
+	host        *upstream      // nil as long as there is none
 }
 
 // send returns when the program has stopped sending, or was refused. It reads before it connects only on the
 // ports of the web, because in other protocols the server may speak first.
 func (c *connection) send(ctx context.Context) error {
 	switch {
+	case c.to.Port() == hostlist.PortHTTPS && c.headers != nil: // whatever its address is, it may be for a host with headers
+		defer c.headers.forget(c.inner)
+		return c.sendTLS(ctx)
 	case c.policy.current().AllowsAddress(c.to):
 		return c.sendAll(ctx, "", nil)
 	case c.to.Port() == hostlist.PortHTTPS:
@@ -61,9 +66,14 @@ func (c *connection) sendTLS(ctx context.Context) (err error) {
 	c.limitReads(nameTimeout)
 	name, hello := readHello(c.inner, c.spend)
 	c.limitReads(0)
-	if name == "" {
+	switch {
+	case name != "" && c.headers != nil && c.headers.claim(ctx, name, c.inner):
+		err = c.open(ctx, name, hello)
+	case c.headers != nil && c.policy.current().AllowsAddress(c.to):
+		err = c.sendAll(ctx, "", hello)
+	case name == "":
 		err = c.refuseUnnamed(len(hello) == 0)
-	} else {
+	default:
 		err = c.sendAll(ctx, name, hello)
 	}
 	if errors.As(err, new(refusedError)) && len(hello) > 0 {

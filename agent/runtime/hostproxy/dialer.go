@@ -23,12 +23,13 @@ const dialCheck = 1500 * time.Millisecond
 
 // dialer makes the outgoing connections of one task.
 type dialer struct {
-	service *Service
-	owner   string
-	policy  *policy
-	names   *names
-	wide    share
-	steps   *rate.Limiter
+	service    *Service
+	owner      string
+	policy     *policy
+	names      *names
+	wide       share
+	steps      *rate.Limiter
+	handshakes *rate.Limiter
 }
 
 // spend waits until both the task and its owner may take a number of steps.
@@ -61,8 +62,32 @@ func (d *dialer) addressesOf(ctx context.Context, t target) (all []netip.Addr, e
 }
 
 // connect makes the counterpart of a program's connection, if the list allows its target.
-func (d *dialer) connect(ctx context.Context, inner *side, t target) (u *upstream, _ error) {
+func (d *dialer) connect(ctx context.Context, inner *side, t target) (*upstream, error) {
 	addresses, err := d.addressesOf(ctx, t)
+	if err != nil {
+		return nil, err
+	}
+	return d.dialFirst(ctx, inner, t, addresses)
+}
+
+// connectByName is like connect for a connection whose TLS the agent makes. It waits for the task's turn to make a handshake. It
+// ignores the address that the program has asked for, and so also works if the list allows the name only with the entry *.
+func (d *dialer) connectByName(ctx context.Context, inner *side, t target) (*upstream, error) {
+	addresses, err := d.names.resolve(ctx, t.name)
+	if err == nil {
+		err = d.handshakes.Wait(ctx)
+	}
+	if err == nil {
+		err = d.service.paces.awaitHandshake(ctx, d.owner)
+	}
+	if err != nil {
+		return nil, err
+	}
+	return d.dialFirst(ctx, inner, t, addresses)
+}
+
+// dialFirst connects to the first of a target's addresses that accepts. There must be at least one.
+func (d *dialer) dialFirst(ctx context.Context, inner *side, t target, addresses []netip.Addr) (u *upstream, err error) {
 	for i, addr := range addresses {
 		timeout := nextAddressAfter
 		if i == len(addresses)-1 {

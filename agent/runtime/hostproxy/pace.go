@@ -7,14 +7,18 @@ import (
 
 	lru "github.com/hashicorp/golang-lru/v2"
 	"golang.org/x/time/rate"
+
+	"ecs/internal/hostlist"
 )
 
 // These rates, per second, limit the processor time that a task costs the agent. Beyond them it has to wait.
 const (
 	connectionRate = 200
 	queryRate      = 500
-	// A step is the reading of a line of HTTP, of a further KiB of that line, or of a record of a ClientHello. With one
-	// write, a program can give the agent thousands of them.
+	// These are for the connections whose TLS is opened, each of which takes two handshakes.
+	handshakeRate, handshakeBurst = 100, 200
+	// A step is the reading of a line of HTTP, of a further KiB of that line, of a record of TLS or of a part of a frame of
+	// HTTP/2. With one write, a program can give the agent thousands of them.
 	stepRate = 10_000
 )
 
@@ -27,7 +31,7 @@ type spender func(steps int) error
 
 type ownerAndHost struct {
 	owner string
-	host  netip.AddrPort // zero for the owner's steps
+	host  netip.AddrPort // zero for the owner's steps, and only a port for its handshakes
 }
 
 // ownerPaces holds the rates that all tasks of an owner share. It remembers only the recently used ones, among
@@ -58,4 +62,9 @@ func (p ownerPaces) awaitDial(ctx context.Context, owner string, host netip.Addr
 // awaitSteps is like awaitDial. An owner has the rate of one task for each core, and at least that of two.
 func (p ownerPaces) awaitSteps(ctx context.Context, owner string, steps int) error {
 	return p.of(ownerAndHost{owner: owner}, stepRate*max(2, runtime.NumCPU())).WaitN(ctx, steps)
+}
+
+// awaitHandshake is like awaitSteps.
+func (p ownerPaces) awaitHandshake(ctx context.Context, owner string) error {
+	return p.of(ownerAndHost{owner, netip.AddrPortFrom(netip.Addr{}, hostlist.PortHTTPS)}, handshakeRate*max(2, runtime.NumCPU())).Wait(ctx)
 }

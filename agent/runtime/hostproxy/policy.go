@@ -19,6 +19,10 @@ type State struct {
 	Version uint64    `json:"version"`
 	Allowed []string  `json:"allowed"`
 	Refused []Refusal `json:"refused,omitempty"`
+	// HeaderHosts are the hosts that get added headers, or nil if that is not known. The headers themselves are never stored.
+	HeaderHosts []string `json:"header_hosts,omitzero"`
+	// AddsHeaders says that the task has a task.Spec.Authority.
+	AddsHeaders bool `json:"-"`
 }
 
 // Refusal is the stored form of a task.RefusedHost.
@@ -76,7 +80,7 @@ func (p *policy) current() hostlist.List {
 func (p *policy) state() State {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	return State{p.version, p.list.Strings(), slices.Clone(p.refused)}
+	return State{Version: p.version, Allowed: p.list.Strings(), Refused: slices.Clone(p.refused)}
 }
 
 // replace takes a newer list, and resets the connections that it forbids.
@@ -140,8 +144,11 @@ type refusedError struct {
 }
 
 func (e refusedError) Error() string {
-	if e.reason == task.HostDenied {
+	switch e.reason {
+	case task.HostDenied:
 		return e.host + " leads to an address that this node lets no task reach"
+	case task.HostTooManyConnections:
+		return "the task has too many connections and requests at once"
 	}
 	return e.host + " is not on the task's allowlist; --allow-host " + e.host + " would allow it"
 }

@@ -25,10 +25,13 @@ const (
 	savePause = time.Second
 )
 
+var errNoAuthority = errors.New("the task has no certificate authority")
+
 // Proxy serves one attempt. It is safe for concurrent use.
 type Proxy struct {
 	sockets     *Sockets
 	policy      *policy
+	headers     *headerTable // nil unless State.AddsHeaders
 	dialer      *dialer
 	nameServer  *nameServer
 	connections share
@@ -49,8 +52,11 @@ func (s *Service) Serve(sockets *Sockets, owner string, state State, save func(S
 	names := newNames(&s.cfg, policy)
 	p := &Proxy{sockets: sockets, policy: policy, stop: stop, save: save, connections: share{pool: s.pools.connections, owner: owner},
 		dialer: &dialer{service: s, owner: owner, steps: rate.NewLimiter(stepRate, maxConnections),
-			policy: policy, names: names, wide: share{pool: s.pools.wide, owner: owner}},
+			handshakes: rate.NewLimiter(handshakeRate, handshakeBurst), policy: policy, names: names, wide: share{pool: s.pools.wide, owner: owner}},
 		nameServer: &nameServer{names: names, policy: policy, lookups: share{pool: s.pools.lookups, owner: owner}, pace: rate.NewLimiter(queryRate, 2*maxConnections)}}
+	if state.AddsHeaders {
+		p.headers = newHeaderTable(state.HeaderHosts)
+	}
 	if sockets == nil {
 		return p
 	}
@@ -96,7 +102,7 @@ func (p *Proxy) serve(ctx context.Context, inner *net.TCPConn, to netip.AddrPort
 	}
 	ctx, giveUp := context.WithCancel(ctx)
 	defer giveUp()
-	c := connection{dialer: p.dialer, inner: &side{TCPConn: inner, web: hostlist.IsWebPort(to.Port())}, to: to,
+	c := connection{dialer: p.dialer, connections: &p.connections, headers: p.headers, inner: &side{TCPConn: inner, web: hostlist.IsWebPort(to.Port())}, to: to,
 		spend: func(steps int) error { return p.dialer.spend(ctx, steps) }}
 	unwatch := watch(sendCheck, c.inner.isClosed, giveUp)
 	err := c.send(ctx)
@@ -124,13 +130,40 @@ func (p *Proxy) saveState() error {
 	if p.save == nil {
 		return errors.New("the agent no longer serves the container")
 	}
-	return p.save(p.policy.state())
+	state := p.policy.state()
+	if p.headers != nil {
+		state.AddsHeaders, state.HeaderHosts = true, p.headers.hosts()
+	}
+	return p.save(state)
 }
 
 // SetHosts does what runtime.HostFilter describes.
 func (p *Proxy) SetHosts(version uint64, allowed []string) error {
 	p.policy.replace(version, hostlist.Stored(allowed))
 	return p.saveState()
+}
+
+// SetHeaders does what runtime.HostFilter describes.
+func (p *Proxy) SetHeaders(h *task.Headers) error {
+	if p.headers == nil {
+		return errNoAuthority
+	}
+	if err := p.headers.replace(h); err != nil {
+		return err
+	}
+	return p.saveState()
+}
+
+// Trust returns the certificate of the task's authority and the node's roots, as PEM. It fails before SetHeaders.
+func (p *Proxy) Trust() (authority, roots []byte, _ error) {
+	if p.headers == nil {
+		return nil, nil, errNoAuthority
+	}
+	_, ca := p.headers.of("")
+	if ca == nil || p.dialer.service.cfg.Roots == nil {
+		return nil, nil, errors.New("the node lacks the task's key or the roots of public authorities, and so cannot add headers")
+	}
+	return ca.PEM(), p.dialer.service.cfg.Roots.PEM, nil
 }
 
 // Hosts does what runtime.HostFilter describes.

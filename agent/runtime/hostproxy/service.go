@@ -3,15 +3,22 @@
 // The container has only a loopback interface, so no packet can leave it. The agent opens two sockets inside its
 // network namespace. They receive its DNS queries and all its TCP connections, and the agent makes those that the
 // list allows from the machine's own namespace. If a socket, a rule or the agent is missing, the task reaches nothing.
+//
+// The agent does not look into TLS, except for the hosts to whose requests a secret is added. There it verifies the server,
+// shows the program a certificate of package authority, and passes on each request with the header. The server name in the
+// program's handshake alone chooses the host, so the secret reaches no other one.
 package hostproxy
 
 import (
 	"context"
+	"crypto/x509"
 	"net"
 	"net/netip"
 	"sync/atomic"
 
 	"github.com/armon/go-metrics"
+
+	"ecs/agent/runtime/hostproxy/authority"
 )
 
 // Resolver looks up names. It is implemented by *net.Resolver.
@@ -51,20 +58,30 @@ type Config struct {
 	Resolver Resolver
 	// Permits reports whether any task may reach an address. It is asked right before each connection.
 	Permits func(netip.Addr) bool
+	Roots   *authority.Roots // nil if the node adds no headers
 	Metrics *metrics.Metrics // may be nil
 }
 
 // Service is what the proxies of one node share. It is safe for concurrent use.
 type Service struct {
-	cfg   Config
-	pools pools
-	paces ownerPaces
-	dial  func(context.Context, *net.Dialer, netip.AddrPort) (*net.TCPConn, error)
+	cfg     Config
+	pools   pools
+	paces   ownerPaces
+	buffers buffers
+	dial    func(context.Context, *net.Dialer, netip.AddrPort) (*net.TCPConn, error)
 }
 
 // NewService returns a Service whose limits suit this machine.
 func NewService(cfg Config) *Service {
 	return &Service{cfg: cfg, pools: poolsOfMachine(), paces: newOwnerPaces(), dial: dialTCP}
+}
+
+// roots returns the authorities with which servers are verified.
+func (s *Service) roots() *x509.CertPool {
+	if s.cfg.Roots == nil { // an adopted task may need them although the node no longer offers headers
+		return x509.NewCertPool()
+	}
+	return s.cfg.Roots.Pool()
 }
 
 // dialTCP does not use d.DialTCP, which binds the socket first and so takes its port away from all other hosts.

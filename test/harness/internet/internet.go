@@ -46,6 +46,7 @@ type Internet struct {
 	// Requests has the URL of each request, such as https://site.test/path.
 	Requests Log
 
+	caFile    string
 	namespace netns.NsHandle
 	closers   []func() error
 	servers   sync.WaitGroup
@@ -54,7 +55,7 @@ type Internet struct {
 // Start makes an internet. Close it after the agents that use it have ended.
 func Start() (*Internet, error) {
 	in := &Internet{}
-	for _, step := range []func() error{in.makeNamespace, in.connect, in.serveNames, in.serveWeb} {
+	for _, step := range []func() error{in.makeNamespace, in.connect, in.serveNames, in.serveWeb, in.writeCA} {
 		if err := step(); err != nil {
 			return nil, errors.Join(fmt.Errorf("make an internet for tests: %w", err), in.Close())
 		}
@@ -89,10 +90,21 @@ func (in *Internet) Close() (err error) {
 	return err
 }
 
+// writeCA writes the file for AgentSettings.
+func (in *Internet) writeCA() error {
+	f, err := os.CreateTemp("", "ecs-internet-*.pem")
+	if err != nil {
+		return err
+	}
+	in.caFile, in.closers = f.Name(), append(in.closers, func() error { return os.Remove(f.Name()) })
+	_, err = f.Write(in.CA)
+	return errors.Join(err, f.Close())
+}
+
 // AgentSettings returns lines for an agent's file of settings, with which tasks reach this internet. Those with a list
-// of hosts also use its name server.
+// of hosts also use its name server, and the agent trusts its authority when it adds headers.
 func (in *Internet) AgentSettings() string {
-	return fmt.Sprintf("egress_allow: [%q]\nhosts_dns: [%q]\n", in.Subnet, in.NameServer)
+	return fmt.Sprintf("egress_allow: [%q]\nhosts_dns: [%q]\nhosts_ca_file: %q\n", in.Subnet, in.NameServer, in.caFile)
 }
 
 // Listen opens another TCP port, whose connections are recorded too. The caller closes it.

@@ -73,6 +73,10 @@ const (
 	// Tar has the files that were sent for the program, see StartRequest.Unpack. It exists until the
 	// program runs.
 	Tar = "files.tar"
+	// Authority is a file in Dir if headers are added to the task's requests. It has the certificate of the task's
+	// authority, and the file Bundle has that together with the node's roots.
+	Authority = "ca.pem"
+	Bundle    = "ca-bundle.pem"
 	// NameRecord is a PAX record of a file in Tar. If the file's path is a directory in the
 	// container, the file is created in that directory, with the record's value as its name.
 	NameRecord = "ECS.name"

@@ -166,6 +166,9 @@ type StartRequest struct {
 	Unpack bool
 	// Directories are created for the program's user after Files, unless something exists at their paths.
 	Directories []string
+	// Bundles are files with certificates that the task's variables name. Each is copied to its OwnBundle, together with
+	// Dir/Authority. One that the program cannot read is replaced by Dir/Bundle.
+	Bundles []string
 	// Helper, unless it is nil, makes init serve calls of package sandbox.
 	Helper *Helper
 }

@@ -25,12 +25,15 @@ func (o StartRequest) append(b []byte) []byte {
 	}
 	b = putInt(putInt(b, int64(o.RunLimit)), int64(o.Lease))
 	b = putInt(putInt(putInt(b, int64(o.OOMScoreAdj)), int64(o.Caps)), int64(o.Umask))
-	b = putBools(putInt(putInt(b, int64(o.StopSignal)), int64(o.Grace)), o.Unpack, o.Helper != nil, len(o.Directories) > 0, o.AllowSetuid, o.Anywhere)
+	b = putBools(putInt(putInt(b, int64(o.StopSignal)), int64(o.Grace)), o.Unpack, o.Helper != nil, len(o.Directories) > 0, o.AllowSetuid, o.Anywhere, len(o.Bundles) > 0)
 	if h := o.Helper; h != nil {
 		b = putInt(putBytes(putBools(b, h.Idle), h.Nonce), h.Output)
 	}
 	if len(o.Directories) > 0 {
 		b = putStrings(b, o.Directories)
+	}
+	if len(o.Bundles) > 0 {
+		b = putStrings(b, o.Bundles)
 	}
 	return b
 }
@@ -57,8 +60,8 @@ func (d *decoder) startRequest() StartRequest {
 		return o // from an earlier agent: during an upgrade it starts containers with the new init
 	}
 	o.StopSignal, o.Grace = int(d.int()), d.duration()
-	var helper, directories bool
-	if d.bools(&o.Unpack, &helper, &directories, &o.AllowSetuid, &o.Anywhere); helper {
+	var helper, directories, bundles bool
+	if d.bools(&o.Unpack, &helper, &directories, &o.AllowSetuid, &o.Anywhere, &bundles); helper {
 		o.Helper = new(Helper)
 		d.bools(&o.Helper.Idle)
 		o.Helper.Nonce, o.Helper.Output = d.string(), d.offset()
@@ -66,8 +69,14 @@ func (d *decoder) startRequest() StartRequest {
 	if directories {
 		o.Directories = d.strings()
 	}
+	if bundles {
+		o.Bundles = d.strings()
+	}
 	return o
 }
+
+// OwnBundle returns the path of the copy of StartRequest.Bundles[i]. It is in memory, so that no saved image has it.
+func OwnBundle(i int) string { return fmt.Sprintf("/dev/shm/.ecs-ca-%d.pem", i) }
 
 func (d *decoder) uint32() uint32 {
 	v := d.int()

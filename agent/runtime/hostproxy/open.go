@@ -1,0 +1,137 @@
+package hostproxy
+
+import (
+	"bytes"
+	"context"
+	"crypto/tls"
+	"errors"
+	"io"
+	"log"
+	"net"
+	"net/http"
+	"slices"
+	"sync"
+	"time"
+
+	"ecs/internal/task"
+)
+
+const (
+	// idleTimeout is how long an opened connection is kept without a request.
+	idleTimeout = 5 * time.Minute
+	// http2Frame and http2Window limit what a peer can make the agent hold, in bytes. The window is for all requests of a
+	// program's connection, and for each response of a server.
+	http2Frame, http2Window = 16 << 10, 1 << 20
+)
+
+// silent drops the messages of net/http, because a program could fill the agent's log with them.
+var silent = log.New(io.Discard, "", 0)
+
+// open ends the TLS of a program's connection to a host that gets headers, and passes on its requests. hello has been read already.
+func (c *connection) open(ctx context.Context, name string, hello []byte) error {
+	_, ca := c.headers.of(name)
+	if ca == nil {
+		return c.policy.refuse(name, task.HostNoSecret)
+	}
+	ctx, end := context.WithCancel(ctx)
+	host := &origin{connection: c, life: ctx, name: name}
+	defer host.work.await()
+	defer end()
+	first, err := host.connect()
+	if err != nil {
+		return err
+	}
+	cert, err := ca.For(name)
+	if err != nil {
+		return err
+	}
+	greeted := false
+	conn := tls.Server(&replayed{side: c.inner, from: io.MultiReader(bytes.NewReader(hello), c.inner)}, &tls.Config{
+		GetConfigForClient: func(h *tls.ClientHelloInfo) (*tls.Config, error) {
+			greeted = true
+			offered := slices.DeleteFunc([]string{"h2", "http/1.1"}, func(p string) bool { return !slices.Contains(h.SupportedProtos, p) })
+			defer c.limitReads(nameTimeout)
+			return &tls.Config{Certificates: []tls.Certificate{*cert}, NextProtos: host.agree(first, offered), SessionTicketsDisabled: true}, nil
+		}})
+	err = conn.HandshakeContext(ctx)
+	alert, _ := errors.AsType[*net.OpError](err)
+	switch c.limitReads(0); {
+	case err == nil:
+		serveOne(ctx, conn, c.spend, newForwarder(host))
+	case !greeted: // crypto/tls refuses a name with a final dot
+		_ = c.policy.refuse(name, task.HostUnnamed)
+	case alert != nil && (alert.Op == "remote error" || alert.Op == "local error"): // OpenSSL does not encrypt its alert, which is a local error
+		_ = c.policy.refuse(name, task.HostNotTrusted)
+	}
+	end()
+	c.inner.flush(0)
+	return nil
+}
+
+// serveOne serves HTTP on a connection until that has ended. The server gets it as plain text, so that each of its reads is paid for.
+func serveOne(ctx context.Context, conn *tls.Conn, spend spender, h http.Handler) {
+	l := &oneConnection{closed: make(chan struct{})}
+	l.conn = &metered{Conn: conn, spend: spend, closed: sync.OnceFunc(func() { close(l.closed) })}
+	server := &http.Server{Handler: h, Protocols: new(http.Protocols), ErrorLog: silent, DisableGeneralOptionsHandler: true,
+		ReadHeaderTimeout: nameTimeout, IdleTimeout: idleTimeout, MaxHeaderBytes: maxHead, BaseContext: func(net.Listener) context.Context { return ctx },
+		HTTP2: &http.HTTP2Config{MaxConcurrentStreams: 100, MaxReadFrameSize: http2Frame, MaxReceiveBufferPerConnection: http2Window}}
+	server.Protocols.SetHTTP1(true)
+	server.Protocols.SetUnencryptedHTTP2(true)
+	_ = server.Serve(l) // it always ends with the listener's error
+}
+
+// oneConnection is a listener that ends when its only connection is closed.
+type oneConnection struct {
+	conn     net.Conn
+	accepted bool
+	closed   chan struct{}
+}
+
+func (l *oneConnection) Accept() (net.Conn, error) {
+	if l.accepted {
+		<-l.closed
+		return nil, net.ErrClosed
+	}
+	l.accepted = true
+	return l.conn, nil
+}
+
+func (l *oneConnection) Addr() net.Addr { return l.conn.LocalAddr() }
+func (l *oneConnection) Close() error   { return nil }
+
+// metered charges a step for each read. A read has at most one record of TLS, or one frame of HTTP/2 from a program.
+type metered struct {
+	net.Conn
+	spend  spender
+	closed func() // it must be idempotent
+}
+
+func (m *metered) Read(p []byte) (int, error) {
+	n, err := m.Conn.Read(p)
+	if n > 0 && err == nil {
+		err = m.spend(1)
+	}
+	return n, err
+}
+
+// CloseWrite lets net/http end one direction of a connection.
+func (m *metered) CloseWrite() error {
+	if half, ok := m.Conn.(interface{ CloseWrite() error }); ok {
+		return half.CloseWrite()
+	}
+	return errors.ErrUnsupported
+}
+
+func (m *metered) Close() error {
+	defer m.closed()
+	return m.Conn.Close()
+}
+
+// replayed is a program's connection from its first byte. Close only ends its use, because closing the socket would discard the end of a response.
+type replayed struct {
+	*side
+	from io.Reader
+}
+
+func (r *replayed) Read(p []byte) (int, error) { return r.from.Read(p) }
+func (r *replayed) Close() error               { return errors.Join(r.CloseWrite(), r.SetDeadline(time.Unix(1, 0))) }
