@@ -91,7 +91,7 @@ func (s *session) secretsOf(sn *state.Snapshot, t *task.Task) (shared *task.Secr
 	if shared == nil {
 		return &own, err
 	}
-	if len(own.Stdin) > 0 || len(own.Env) == 0 { // an item that has only variables of its own keeps the input of its batch
+	if len(own.Stdin) > 0 || t.Spec.StdinSize == 0 { // an item that has only variables of its own keeps the input of its batch
 		shared.Stdin = own.Stdin
 	}
 	shared.Env = task.WithVariables(shared.Env, own.Env)

@@ -25,9 +25,9 @@ import (
 	"github.com/armon/go-metrics"
 
 	"ecs/control/inventory"
-	"ecs/control/secrets"
 	"ecs/control/state"
 	"ecs/control/store/objects"
+	"ecs/control/store/secrets"
 	"ecs/internal/pki"
 	"ecs/internal/task"
 	"ecs/internal/version"

@@ -4,8 +4,8 @@ import (
 	"cmp"
 	"slices"
 
-	"ecs/control/secrets"
 	"ecs/control/state"
+	"ecs/control/store/secrets"
 	"ecs/internal/task"
 	"ecs/internal/task/wire"
 	ecsv1 "ecs/proto/ecs/v1"

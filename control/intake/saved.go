@@ -10,8 +10,8 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"ecs/control/codec"
-	"ecs/control/secrets"
 	"ecs/control/state"
+	"ecs/control/store/secrets"
 	"ecs/internal/task"
 	"ecs/internal/task/wire"
 	"ecs/proto/api"

@@ -8,8 +8,8 @@ import (
 
 	"ecs/control/codec"
 	"ecs/control/intake"
-	"ecs/control/secrets"
 	"ecs/control/state"
+	"ecs/control/store/secrets"
 	"ecs/internal/task"
 	"ecs/internal/wait"
 	"ecs/proto/api"

@@ -82,11 +82,11 @@ func TestEachItemHasItsOwnSecretAndNothingShowsIt(t *testing.T) {
 	client, own := c.Client(t), []string{"A=own", "S=own"}
 	b, err := client.SubmitBatch(t.Context(), api.BatchRequest{Task: api.TaskRequest{Image: harness.Busybox, Command: harness.Sh(`echo $A $S $T $(cat)`),
 		Env: []string{"A=all"}, SecretEnv: []string{"S=all", "T=all"}, Stdin: &api.Content{Data: "shared"}}},
-		[]api.BatchItem{{}, {SecretEnv: own}, {SecretEnv: own, Stdin: &api.Content{Data: "input"}}}, "")
+		[]api.BatchItem{{}, {SecretEnv: own}, {SecretEnv: own, Stdin: &api.Content{Data: "input"}}, {SecretEnv: own, Stdin: new(api.Content)}}, "")
 	if err != nil {
 		t.Fatal(err)
 	}
-	if got, want := ecsctl(0, "batch", "results", b.ID), "all all all shared\nown own all shared\nown own all input\n"; got != want {
+	if got, want := ecsctl(0, "batch", "results", b.ID), "all all all shared\nown own all shared\nown own all input\nown own all\n"; got != want {
 		t.Errorf("got:\n%swant:\n%s", got, want)
 	}
 

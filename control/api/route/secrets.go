@@ -5,8 +5,8 @@ import (
 	"context"
 	"log/slog"
 
-	"ecs/control/secrets"
 	"ecs/control/state"
+	"ecs/control/store/secrets"
 	"ecs/proto/api"
 )
 
