@@ -57,6 +57,9 @@ text of up to 64KiB. A single line loses its line ending, and several lines stay
 		if err != nil {
 			return nil, fmt.Errorf("store the secret %s: %w", args[0], explained(err))
 		}
+		if v := o.request.Value; !strings.ContainsAny(v, "\r\n") && strings.TrimSpace(v) != v {
+			e.Say("warning: the value begins or ends with white space, which was stored too")
+		}
 		return secret, nil
 	}, func(s *api.Secret) error { return e.Done(cli.Printable(summary(s, len(o.request.Hosts) > 0))) })
 }

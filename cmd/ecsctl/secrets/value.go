@@ -10,7 +10,6 @@ import (
 	"strings"
 	"unicode/utf8"
 
-	"ecs/cmd/ecsctl/internal/cli"
 	"ecs/cmd/ecsctl/internal/terminal"
 	"ecs/internal/text/textfile"
 	"ecs/proto/api"
@@ -29,8 +28,9 @@ func readFile(ctx context.Context, path string) (value string, err error) {
 	return value, err
 }
 
-// readValue reads the value of a secret as UTF-8, or as UTF-16 after a byte order mark. A single line loses its line ending, which
-// editors and echo add. Several lines keep theirs, because ssh refuses a key without the last one. Errors quote nothing of the value.
+// readValue reads the value of a secret as UTF-8, or as UTF-16 after a byte order mark. A single line loses its line ending and the blank
+// lines after it, which editors and echo add. Several lines stay as they are, because ssh refuses a key without its last line ending.
+// Errors quote nothing of the value.
 func readValue(from io.Reader, source string) (string, error) {
 	const limit = api.MaxSecretBytes + len("\r\n") + 1
 	text, err := io.ReadAll(io.LimitReader(textfile.NewReader(from), int64(limit)))
@@ -38,12 +38,12 @@ func readValue(from io.Reader, source string) (string, error) {
 		return "", fmt.Errorf("read %s: %w", source, err)
 	}
 	value := string(text)
-	if line := strings.TrimSuffix(strings.TrimSuffix(value, "\n"), "\r"); !strings.ContainsAny(line, "\r\n") {
-		value = line
+	if end := strings.IndexAny(value, "\r\n"); end >= 0 && strings.TrimSpace(value[end:]) == "" {
+		value = value[:end]
 	}
 	switch {
-	case len(value) > api.MaxSecretBytes:
-		return "", fmt.Errorf("the value from %s has more than %s, which is the limit for a secret", source, cli.BytesText(api.MaxSecretBytes))
+	case len(text) == limit || len(value) > api.MaxSecretBytes:
+		return "", fmt.Errorf("the value from %s has more than %s, which is the limit for a secret", source, api.Size(api.MaxSecretBytes))
 	case strings.TrimSpace(value) == "":
 		return "", fmt.Errorf("the value from %s is empty", source)
 	case strings.ContainsRune(value, 0):

@@ -160,6 +160,8 @@ func ShowSpec(s cli.Sheet, spec api.Spec) {
 		s.Line("Auto-resume", "yes")
 	}
 	showAllowed(s, spec.Network, spec.AllowHosts)
+	s.Line("Secrets", strings.Join(spec.Secrets, ", "))
+	s.Line("Headers added for", strings.Join(spec.HeaderHosts, ", "))
 	s.Line("Public ports", portsText(spec.PublicPorts))
 	s.Line("Host header", spec.PortHost)
 	caps := spec.CapAdd
