@@ -50,6 +50,14 @@ func forRefusal(reason string, hosts []string) Lack {
 		remedy = "a public host, or ask an operator about the agents' settings egress_allow and egress_deny"
 	case api.RefusedTooManyConnections:
 		remedy = "to open fewer connections at a time, and to reuse them"
+	case api.RefusedNoSecret:
+		remedy = "`ecsctl secrets ls` to check the secret, and read the body of the response, which names the cause"
+	case api.RefusedNotTrusted:
+		remedy = "to make the program trust /.ecs/ca.pem, or /.ecs/ca-bundle.pem, which also has the usual authorities. Java and Chromium " +
+			"ignore the variables that name these files, sudo -E keeps them, and a program that pins certificates needs a secret without hosts"
+	case api.RefusedBadCertificate:
+		remedy = "to have the server's certificate corrected, or ask an operator to add its private authority to the machine's trust store " +
+			"or to the agents' setting hosts_ca_file"
 	}
 	return Lack{Hint: Hint{why, remedy, remedy}, Of: Connections}
 }
@@ -65,6 +73,12 @@ func refusedBecause(reason string) string {
 		return "the node denies the address, whatever the allowlist says"
 	case api.RefusedTooManyConnections:
 		return "it or its owner had too many connections on the node"
+	case api.RefusedNoSecret:
+		return "a secret for its requests was removed or has changed its kind, or the node has not got it since its agent restarted or the cluster was restored"
+	case api.RefusedNotTrusted:
+		return "the program did not accept the certificate with which the node adds a secret to its requests"
+	case api.RefusedBadCertificate:
+		return "the node could not verify the server's certificate, and so did not send it the secret"
 	}
 	return fmt.Sprintf("the node reported %+.40q", reason)
 }

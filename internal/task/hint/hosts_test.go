@@ -13,11 +13,16 @@ func TestEachRefusalHasItsOwnRemedy(t *testing.T) {
 	for reason, want := range map[string]string{
 		api.RefusedNotListed: "adding --allow-host a.test:22", api.RefusedNoName: "adding --allow-host a.test:22",
 		api.RefusedDeniedAddress: "egress_allow", api.RefusedTooManyConnections: "fewer connections", "of a later version": "another host",
+		api.RefusedNoSecret: "ecsctl secrets ls", api.RefusedNotTrusted: "/.ecs/ca.pem", api.RefusedBadCertificate: "hosts_ca_file",
 	} {
 		failed := &api.Task{Outcome: api.OutcomeExited, ExitCode: new(6), Spec: api.Spec{Network: "hosts"},
 			RefusedHosts: []api.RefusedHost{{Host: "a.test:22", Reason: reason}}}
 		if got := For(failed, []byte("could not resolve host; network unreachable")); len(got) != 1 || !strings.Contains(got[0].Flag, want) {
 			t.Errorf("%s: got %q, want only %q", reason, got, want)
+		}
+		lack := ForRefusals(failed.RefusedHosts)[0]
+		if allows := strings.Contains(want, "--allow-host"); allows != (lack.Of == HostEntries) || allows != (len(lack.Hosts) > 0) {
+			t.Errorf("%s: got %+v, want advice to allow the host: %t", reason, lack, allows)
 		}
 	}
 }
