@@ -29,6 +29,7 @@ type policy struct {
 	hosts   []string      // all that the network reaches; empty: the internet
 	most    int           // containers at once
 	idle    time.Duration // after which an unused sandbox ends
+	secrets givenSecrets
 	task    api.TaskRequest
 
 	saveEvery time.Duration
@@ -51,13 +52,15 @@ func Command(e *cli.Env) *cobra.Command {
 			"The assistant starts this command, and talks to it on standard input and output. It can run\n" +
 			"commands and Python code, use files and get links to web servers in containers that it opens\n" +
 			"itself. It reaches no other task and no file of this machine. The containers have no network\n" +
-			"without --allow-host or --network egress, and end with this command.",
+			"without --allow-host or --network egress, and end with this command. They get only the stored\n" +
+			"secrets of --secret. The assistant can read those, unless they were stored with --host.",
 		Example: "  ecsctl mcp\n  ecsctl mcp --image python:3.13 --memory 2GiB --allow-host packages.example.com,files.example.org"}
 	p := defaultPolicy()
 	flags := c.Flags()
 	flags.StringArrayVar(&p.images, "image", nil, "allow only this `IMAGE`; repeat it for several, of which the first is the default (default: any image)")
 	network := flags.String("network", "", "`NETWORK` that the assistant may ask for: none (default) or egress")
 	hosts := flags.StringArray("allow-host", nil, "let the assistant ask for a network that reaches only `HOST`, as for run; repeat it, or use commas")
+	secrets := flags.StringArray("secret", nil, "give each container the stored secret `NAME`, or VARIABLE=NAME, as for run; one with hosts goes only to containers with a network")
 	flags.StringVar(&p.task.Isolation, "isolation", "", "`KIND` of container: default, or gvisor for one with a kernel of its own")
 	flags.BoolVar(&p.task.AllowSetuid, "allow-setuid", false, "let sudo and other setuid programs work in images whose user is not root")
 	memory := flags.String("memory", defaultMemory, "memory `SIZE` of each container")
@@ -71,6 +74,9 @@ func Command(e *cli.Env) *cobra.Command {
 		return cmp.Or(p.allowNetwork(*network, *hosts), p.complete(*memory, *cpus))
 	}
 	return cli.Call(e, c, func(ctx context.Context, client *api.Client, _ []string) error {
+		if err := p.giveSecrets(ctx, client, *secrets); err != nil {
+			return err
+		}
 		cli.HoldSIGPIPE() // the sandboxes must be closed even if the assistant has gone
 		boxes := newSandboxes(client, p)
 		serving, stop := context.WithCancel(ctx)

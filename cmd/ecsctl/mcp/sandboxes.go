@@ -28,13 +28,13 @@ func (p policy) instructions() string {
 		images = "The allowed images are " + strings.Join(p.images, ", ") + "; the first is the default."
 	}
 	return fmt.Sprintf("These tools run commands in Linux containers on a cluster, apart from the user's machine and its files. %s %s "+
-		"Each container has %s of memory. A sandbox ends if it is not used for %s.", images, p.reach(), p.task.Resources.Memory, api.Duration(p.idle))
+		"Each container has %s of memory. A sandbox ends if it is not used for %s.", images, p.reach()+p.secrets.instructions(), p.task.Resources.Memory, api.Duration(p.idle))
 }
 
 // request returns the task for a container, or says why the user does not allow it.
 func (p policy) request(image string, network bool) (api.TaskRequest, error) {
 	r := p.task
-	r.Image, r.Network = image, "none"
+	r.Image, r.Network, r.Secrets = image, "none", p.secrets.of(network)
 	switch {
 	case network && !p.network:
 		return r, errors.New("the user has not allowed a network; " + withoutNetwork)

@@ -42,7 +42,7 @@ func (t tools) addTo(s *sdk.Server) {
 			"If you pass sandbox, the command runs in that sandbox. Otherwise it runs in a fresh container that is removed afterwards. "+
 			"A command that takes more than %.0f seconds continues, and you get its output so far and a command_id for wait_command. "+
 			"%s Each command gets a new shell. To leave a server running in a sandbox, use: COMMAND >/tmp/log 2>&1 &",
-			mostOutput>>10, t.boxes.policy.longestWait().Seconds(), t.boxes.policy.reach())})
+			mostOutput>>10, t.boxes.policy.longestWait().Seconds(), t.boxes.policy.reach()+t.boxes.policy.secrets.instructions())})
 	add(s, t, t.wait, &sdk.Tool{Name: "wait_command", Annotations: reads,
 		Description: "Wait for a command that was still running, and return its output since the last response. Call it again until the response has an exit_code."})
 	add(s, t, t.stop, &sdk.Tool{Name: "stop_command", Annotations: overwrites,
