@@ -52,6 +52,7 @@ from ._network import Network, RefusedHost
 from ._options import BatchOptions, RegistryAuth, Retry, RetryOptions, TaskOptions, Webhook
 from ._result import Result
 from ._sandbox import FileEntry, Pause, Process, Sandbox
+from ._stored_secrets import Secret
 from ._table import read_table
 from ._task import Chunk, Task
 from ._template import PlannedItem
@@ -106,6 +107,7 @@ __all__ = [
     "Retry",
     "RetryOptions",
     "Sandbox",
+    "Secret",
     "StoredImage",
     "Task",
     "TaskFailed",

@@ -237,6 +237,9 @@ class AsyncClient:
     dry_run = awaitable(Client.dry_run)
     stored_images = awaitable(Client.stored_images)
     remove_image = awaitable(Client.remove_image)
+    set_secret = awaitable(Client.set_secret)
+    secrets = awaitable(Client.secrets)
+    remove_secret = awaitable(Client.remove_secret)
     submit_batch = creator(Client.submit_batch, AsyncBatch, abandon)
 
     async def run(

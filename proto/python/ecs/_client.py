@@ -22,6 +22,7 @@ from ._owning import owning
 from ._pack import Archive
 from ._result import Result
 from ._sandbox import Sandbox
+from ._stored_secrets import Secret, request_to_store, secret_of, secret_path
 from ._submission import Submission
 from ._task import Chunk, Task
 from ._template import PlannedItem
@@ -324,6 +325,42 @@ class Client:
         """
         query = {"owner": owner} if owner else {}
         self._transport.send(Request("DELETE", "/v2/images/stored", {**query, "name": name}))
+
+    def set_secret(
+        self,
+        name: str,
+        value: str,
+        *,
+        hosts: Sequence[str] | None = None,
+        header: str | None = None,
+        basic_user: str | None = None,
+    ) -> Secret:
+        """Store a secret for your API key or its team, or replace its value. Tasks name it in the option `secrets`.
+
+        The value is text of up to 64 KiB, and is stored as it is. Without `hosts`, tasks get it as a variable, so every
+        key of the team can run a program that reads it. A secret that already has hosts keeps them.
+
+        With `hosts`, the value enters no container. The node adds it to a task's HTTPS requests to these hosts, and the
+        variable has only a placeholder. Pass either a `header` such as `"Authorization: Bearer {}"`, in which `{}`
+        stands for the value, or a `basic_user` whose password the value is.
+        """
+        return secret_of(self._transport.call(request_to_store(name, value, hosts, header, basic_user)))
+
+    def secrets(self, *, owner: str | None = None) -> list[Secret]:
+        """Return the stored secrets of your API key or its team, without their values.
+
+        Only an admin may name another `owner`, or "*" for all owners.
+        """
+        answer = self._transport.call(Request("GET", "/v2/secrets", {"owner": owner} if owner else {}))
+        return [secret_of(record) for record in answer.get("secrets") or ()]
+
+    def remove_secret(self, name: str, *, owner: str | None = None) -> None:
+        """Remove a stored secret, or raise NotFound if there is no such secret.
+
+        A running program keeps a variable that it has, but requests that would get the secret in a header are refused.
+        Only an admin may name another `owner`.
+        """
+        self._transport.send(Request("DELETE", secret_path(name), {"owner": owner} if owner else {}))
 
     def _submit(
         self, image: str, command: Sequence[Argument], options: TaskOptions, key: str | None, attach: bool

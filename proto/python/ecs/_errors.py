@@ -128,7 +128,10 @@ class Forbidden(APIError):
 
 
 class NotFound(APIError):
-    """The task or batch does not exist, was deleted or belongs to another owner, or a path does not exist (404)."""
+    """The task or batch does not exist, was deleted or belongs to another owner, or a path does not exist (404).
+
+    If the `code` is "no_secret", a task names a stored secret that is missing, or that it cannot use.
+    """
 
 
 class Conflict(APIError):

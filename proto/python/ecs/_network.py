@@ -10,11 +10,21 @@ from typing import Any, Literal
 class RefusedHost:
     """A host that a task was not allowed to reach, written like an entry of `allow_hosts`.
 
-    Adding the host to `allow_hosts` helps only if the `reason` is "not_listed" or "no_name".
+    Adding the host to `allow_hosts` helps only if the `reason` is "not_listed" or "no_name". Three reasons are
+    for the hosts of a stored secret:
+
+    - "no_secret" means that the secret was removed or has changed its kind, or that the node has not got it since its
+      agent restarted or the cluster was restored. The body of the response to the program says which.
+    - "not_trusted" means that the program did not accept the task's certificate authority. Make it trust
+      `/.ecs/ca.pem`, or `/.ecs/ca-bundle.pem`, which also has the usual authorities.
+    - "bad_certificate" means that the node could not verify the server. An operator can add a private authority to the
+      machine's trust store, or to the agent's setting `hosts_ca_file`.
     """
 
     host: str
-    reason: Literal["not_listed", "no_name", "denied_address", "too_many_connections"]
+    reason: Literal[
+        "not_listed", "no_name", "denied_address", "too_many_connections", "no_secret", "not_trusted", "bad_certificate"
+    ]
     last_at: str
 
 

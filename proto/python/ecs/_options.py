@@ -65,6 +65,11 @@ class TaskOptions(TypedDict, total=False):
     """Environment variables."""
     secret_env: Mapping[str, str]
     """Environment variables that are stored encrypted and never returned."""
+    secrets: Sequence[str] | Mapping[str, str]
+    """The secrets from `Client.set_secret` that the task gets. Pass a list of their names, or a dictionary from the
+    name of a variable to the name of a secret. For a secret with hosts, the task also needs a network that reaches
+    them.
+    """
     stdin: str | bytes
     """The program's standard input. A request may have at most 256 KiB, so send larger input in `files`."""
     exec: bool
@@ -314,6 +319,11 @@ def _size(value: Size) -> str:
     return value if isinstance(value, str) else f"{int(value)}B"
 
 
+def _secrets(value: Sequence[str] | Mapping[str, str]) -> list[str]:
+    # A set has another order in each process, and a repeated request must be the same.
+    return variables(value) if isinstance(value, Mapping) else sorted(strings(value))
+
+
 def _dictionary(value: Any) -> dict[str, object]:
     try:
         return dict(value)
@@ -359,6 +369,7 @@ _CONVERSIONS: dict[str, Callable[[Any], object]] = {
     **dict.fromkeys(("labels", "registry_auth", "webhook"), _dictionary),
     **dict.fromkeys(("workdir", "user"), argument),
     "allow_hosts": strings,
+    "secrets": _secrets,
     "stdin": content,
     "retry": _retry,
     "public_ports": _public_ports,

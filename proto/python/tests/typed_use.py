@@ -38,6 +38,12 @@ def refused(client: ecs.Client) -> list[str]:
     return [each.host for each in box.set_allowed_hosts([]).refused_hosts + client.run("image").refused_hosts]
 
 
+async def stored(client: ecs.AsyncClient) -> list[str]:
+    await client.set_secret("A", b"value")  # type: ignore[arg-type]
+    await client.run("image", secrets={"B": (await client.set_secret("A", "value")).name})
+    return (await client.secrets())[0].hosts
+
+
 def wrong(client: ecs.Client) -> None:
     client.find_sandbox("id").run("true", memory="1GiB")  # type: ignore[call-arg]
     client.run("image", memroy="1GiB")  # type: ignore[call-arg]
