@@ -44,10 +44,14 @@ func (t *request) submit(task any) error {
 	return t.post("tasks", "/v2/tasks", body)
 }
 
-// whyNoRerun says why a task can't be run again from its specification, or returns "".
-func whyNoRerun(s *api.Spec) string {
+// whyNoRerun says why a task can't be run again from its specification, or returns "". own says whether the task is the visitor's.
+func whyNoRerun(s *api.Spec, own bool) string {
 	var gone string
 	switch {
+	case len(s.Secrets) > 0 && !own: // another owner has chosen the program, and it would get the visitor's secrets
+		return "only its owner can run this task again, because it names stored secrets, and the new task would get yours"
+	case len(s.HeaderHosts) > 0 && len(s.Secrets) == 0:
+		return "the task can't be run again from here, because its specification lacks the rules for its added headers; create it again"
 	case len(s.SecretEnv) > 0 || s.HasRegistryAuth:
 		gone = "secrets"
 	case len(s.Files) > 0 || s.FilesTarBytes > 0 || s.AwaitFiles:
@@ -67,7 +71,7 @@ func rerun(t *request) error {
 	if err := t.v.Ask(t.subject("tasks")+"?max_inline=0", &old); err != nil {
 		return err
 	}
-	if why := whyNoRerun(&old.Spec); why != "" {
+	if why := whyNoRerun(&old.Spec, old.Owner == t.r.Caller.Owner); why != "" {
 		return &api.Problem{Status: http.StatusUnprocessableEntity, Title: "The task can't be run again", Code: api.CodeInvalidTask, Detail: why}
 	}
 	// A large max_outputs usually came from the default. The limit may be lower for this key,
@@ -75,6 +79,7 @@ func rerun(t *request) error {
 	if store := new(api.ObjectStore); old.Spec.MaxOutputs > api.MaxOutputs && t.v.Ask("/v2/store", store) == nil {
 		old.Spec.MaxOutputs = min(old.Spec.MaxOutputs, store.MaxResult)
 	}
+	old.Spec.HeaderHosts = nil // the cluster derives them from the secrets
 	return t.submit(old.Spec)
 }
 

@@ -35,6 +35,7 @@ func (d *Dashboard) Protocol() route.Protocol {
 		{Method: "POST", Path: "run", Handle: d.page(submitRun)},
 
 		{Method: "GET", Path: "images", Handle: d.page(imagesPage)},
+		{Method: "GET", Path: "secrets", Handle: d.page(secretsPage)},
 		{Method: "GET", Path: "usage", Handle: d.page(usagePage)},
 		{Method: "GET", Path: "usage.csv", Handle: d.page(downloadUsage("csv"))},
 		{Method: "GET", Path: "usage.json", Handle: d.page(downloadUsage("json"))},

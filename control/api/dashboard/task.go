@@ -45,8 +45,8 @@ func taskPage(t *request) error {
 	if err := t.v.Ask(fmt.Sprintf("%s?max_inline=%d", t.subject("tasks"), storedBytes), &v.Task); err != nil {
 		return err
 	}
-	v.Operates, v.NoRerun = t.operates(), whyNoRerun(&v.Spec)
 	v.Own = v.Owner == t.r.Caller.Owner
+	v.Operates, v.NoRerun = t.operates(), whyNoRerun(&v.Spec, v.Own)
 	if v.Times != nil {
 		v.Timings = waterfallOf(v.Times)
 	}

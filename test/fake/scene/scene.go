@@ -67,7 +67,7 @@ func New(t testing.TB, agents int) *Scene {
 	for i := range agents {
 		n := task.Node{ID: task.NodeID(fmt.Sprintf("7f3a9c%010d", i)), Name: fmt.Sprint("worker-", i+1), Zone: zones[i%len(zones)],
 			Engine: "Docker 28.4.0", Version: s.info.Version, Capacity: task.Capacity{MilliCPU: 16_000, Memory: 32 << 30},
-			Attributes: map[string]string{task.AttributeLabel + "disk": "ssd", task.AttributeEgress: "true"}}
+			Attributes: map[string]string{task.AttributeLabel + "disk": "ssd", task.AttributeEgress: "true", task.AttributeHosts: "true", task.AttributeHeaders: "true"}}
 		s.nodes = append(s.nodes, s.apply(yesterday, state.Register{Node: n}).Node)
 		s.info.Members = append(s.info.Members, protoapi.Member{ID: string(n.ID), Role: "agent", Zone: n.Zone})
 	}

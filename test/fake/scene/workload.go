@@ -81,6 +81,7 @@ func (s *Scene) Work(tasks int, failing bool) *Scene {
 	w.batch(jobs[0], tasks/30, 40*time.Minute, 10*time.Minute)
 	w.batch(jobs[1], tasks/12, 14*time.Minute, 20*time.Minute)
 	w.storeImages()
+	w.useSecrets()
 	if failing {
 		w.breakDown()
 		w.passOn()
@@ -111,6 +112,29 @@ func (w *workload) storeImages() {
 			w.add(at, state.LoseBlob{ID: layer.ID})
 		}
 	}
+}
+
+// useSecrets stores a secret of each kind for Key, and adds a task that was refused their hosts.
+func (w *workload) useSecrets() {
+	at, n := w.now.Add(-50*time.Minute), w.nodes[0]
+	t := jobs[3].task(at, 4)
+	t.Owner, t.Spec.Network, t.Spec.AllowHosts = Key, task.NetworkHosts, []string{"*.example.com"}
+	t.Spec.Resources.MilliCPU, t.Spec.Resources.Memory = 100, 64<<20
+	for _, s := range []state.Secret{{Name: "DATABASE_URL"},
+		{Name: "MODEL_API_KEY", Binding: state.Binding{Hosts: []string{"models.example.com"}, Header: "Authorization: Bearer {}"}},
+		{Name: "GIT_TOKEN", Binding: state.Binding{Hosts: []string{"git.example.com", "packages.example.com"}, BasicUser: "x-access-token"}},
+	} {
+		s.Owner, s.UpdatedBy, s.Sealed = Key, Key, []byte("sealed")
+		w.add(at, state.SetSecret{Secret: s})
+		t.Spec.StoredSecrets = append(t.Spec.StoredSecrets, task.SecretUse{Variable: s.Name, Name: s.Name, Hosts: s.Hosts})
+	}
+	refused := []task.RefusedHost{{Host: "models.example.com", Reason: task.HostNoSecret, LastAt: at},
+		{Host: "git.example.com", Reason: task.HostNotTrusted, LastAt: at}, {Host: "packages.example.com", Reason: task.HostBadCertificate, LastAt: at}}
+	w.add(at, state.Submit{Task: t})
+	w.add(at, state.Place{Decisions: []state.Decision{{Task: t.ID, Attempt: 1, Node: n.ID, Epoch: n.Epoch}}})
+	w.add(at, state.Finish{AttemptID: task.AttemptID{Task: t.ID, Attempt: 1, Epoch: n.Epoch}, StartedAt: at,
+		Result: task.Result{Outcome: task.Exited, HasExit: true, ExitCode: 1, RefusedHosts: refused}})
+	w.Pages["task-with-secrets"] = "tasks/" + string(t.ID)
 }
 
 // load is how busy the cluster is at a time. It is 1 on average.
