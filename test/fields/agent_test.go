@@ -19,6 +19,7 @@ import (
 	"ecs/control/dispatch"
 	"ecs/control/place"
 	"ecs/control/state"
+	storedsecrets "ecs/control/store/secrets"
 	"ecs/internal/pki"
 	"ecs/internal/task"
 	"ecs/internal/task/wire"
@@ -98,15 +99,24 @@ func openSecrets(_ task.ID, plain []byte) (task.Secrets, error) {
 	return *wire.ToSecrets(&m), err
 }
 
+// plainBox opens stored secrets that are not encrypted.
+type plainBox struct{ storedsecrets.Box }
+
+func (plainBox) Open(plain, _ []byte) ([]byte, error) { return plain, nil }
+
 // checkAssignment places a task on an agent that offers everything, and checks what that agent receives.
 func checkAssignment(t *testing.T, log *memLog, id task.ID, want task.Spec, secrets task.Secrets) {
 	node := &task.Node{ID: "a1", Name: "a1", Zone: "z", OutputAddr: "a1:7451", Capacity: want.Resources.Whole(), Attributes: map[string]string{}}
 	for _, f := range task.FeatureFields {
 		node.Attributes[f.Attribute] = "true"
 	}
+	for _, use := range want.StoredSecrets {
+		log.commit(t, state.SetSecret{Secret: state.Secret{Name: use.Name, Sealed: []byte("value of " + use.Name)}})
+	}
 	synctest.Test(t, func(t *testing.T) {
 		log.restart(t) // the store's channels have to belong to the bubble
-		server := dispatch.New(dispatch.Config{Log: log, Snapshot: log.Snapshot, OpenSecrets: openSecrets, Batches: batch.New(nil, nil, nil, nil, batch.Keeping{}),
+		server := dispatch.New(dispatch.Config{Log: log, Snapshot: log.Snapshot, OpenSecrets: openSecrets, Seal: plainBox{},
+			Batches:    batch.New(nil, nil, nil, nil, batch.Keeping{}),
 			NewReferee: func() dispatch.Referee { return place.NewReferee() },
 			Peer:       func(context.Context) (pki.Identity, error) { return pki.Identity{Role: pki.RoleAgent, ID: "a1"}, nil },
 			Now:        func() time.Duration { return time.Hour },
@@ -118,6 +128,9 @@ func checkAssignment(t *testing.T, log *memLog, id task.ID, want task.Spec, secr
 		synctest.Wait()
 		log.commit(t, state.Place{Decisions: []state.Decision{{Task: id, Attempt: 1, Node: "a1", Epoch: log.Snapshot().Node("a1").Epoch}}})
 		synctest.Wait()
+		for _, use := range want.StoredSecrets {
+			secrets.Env = append(secrets.Env, use.Variable+"=value of "+use.Name)
+		}
 		want.Timeouts.Run += want.PauseAllowance()
 		compare(t, wire.ToSpec(agent.got.GetSpec()), want, "the assignment", "see control/dispatch/assignment.go")
 		if got := cmp.Or(agent.got.GetSecrets(), new(ecsv1.Secrets)); !proto.Equal(got, wire.FromSecrets(&secrets)) {

@@ -30,13 +30,13 @@ func Admit(box Box, stored state.Secrets, t *task.Task, secretEnv []string, rule
 		secret := stored.Find(t.Owner, use.Name)
 		switch {
 		case secret == nil:
-			return errUnknown(t.Owner, i, use)
+			return errUnknown(t.Owner, use)
 		case len(secret.Hosts) > 0:
 			s.StoredSecrets[i].Hosts = secret.Hosts
 		case len(use.Hosts) > 0:
-			return refusal(task.CodeNoSecret, i, errLostHosts(use).Error())
+			return refusal(task.CodeNoSecret, errLostHosts(use).Error())
 		case task.SetsVariable(slices.Concat(s.Env, secretEnv), use.Variable):
-			return refusal(task.CodeInvalidTask, i, fmt.Sprintf("the variable %s is given both as a stored secret and with a value; leave out one of them", use.Variable))
+			return refusal(task.CodeInvalidTask, fmt.Sprintf("the variable %s is given both as a stored secret and with a value; leave out one of them", use.Variable))
 		}
 	}
 	hosts := s.HeaderHosts()
@@ -48,7 +48,7 @@ func Admit(box Box, stored state.Secrets, t *task.Task, secretEnv []string, rule
 		s.Network, s.AllowHosts = task.NetworkHosts, []string{hostlist.Everything}
 	case task.NetworkNone:
 		host := append(hosts, "HOST")[0]
-		return refusal(task.CodeInvalidTask, 0, fmt.Sprintf("a secret is added to requests to %s, but the task has no network; add the host to allow_hosts (--allow-host %[1]s)", host))
+		return refusal(task.CodeInvalidTask, fmt.Sprintf("a secret is added to requests to %s, but the task has no network; add the host to allow_hosts (--allow-host %[1]s)", host))
 	}
 	s.Authority = cmp.Or(s.Authority, t.ID)
 	return checkHeaders(values{box, stored, t})
@@ -57,22 +57,20 @@ func Admit(box Box, stored state.Secrets, t *task.Task, secretEnv []string, rule
 // checkHeaders refuses a task of which a header cannot be added.
 func checkHeaders(v values) error {
 	if err := firstMissing(v.headers()); err != nil {
-		return &task.Error{Code: task.CodeNoSecret, Message: err.Error()}
+		return refusal(task.CodeNoSecret, err.Error())
 	}
 	return nil
 }
 
-func refusal(code task.Code, use int, text string) error {
-	return &task.Error{Code: code, Message: text, Faults: []task.Fault{{Pointer: fmt.Sprint("/secrets/", use), Detail: text, Code: code}}}
-}
+func refusal(code task.Code, text string) error { return &task.Error{Code: code, Message: text} }
 
 // errUnknown does not repeat what follows an equals sign, because a caller may have put a value there.
-func errUnknown(owner string, i int, use task.SecretUse) error {
+func errUnknown(owner string, use task.SecretUse) error {
 	if use.Variable != use.Name {
-		return refusal(task.CodeNoSecret, i, fmt.Sprintf("%s has no secret with the name that follows %s=; `ecsctl secrets ls` lists the names, "+
+		return refusal(task.CodeNoSecret, fmt.Sprintf("%s has no secret with the name that follows %s=; `ecsctl secrets ls` lists the names, "+
 			"and secret_env (--secret-env) passes a value", access.OwnerText(owner), use.Variable))
 	}
-	return refusal(task.CodeNoSecret, i, fmt.Sprintf("%s has no secret %s; `ecsctl secrets set %[2]s` stores it", access.OwnerText(owner), use.Name))
+	return refusal(task.CodeNoSecret, fmt.Sprintf("%s has no secret %s; `ecsctl secrets set %[2]s` stores it", access.OwnerText(owner), use.Name))
 }
 
 // SealRules encrypts rules that are to replace those of t. It refuses a rule with a secret that does not exist, or that must not be
