@@ -30,6 +30,9 @@
 //     also times `ecsctl run`.
 //   - `hosts` times 60 tasks, alternating between the network mode `egress` and an egress allowlist. Its downloads
 //     of 1 GiB stay on the machine, so they do not show the effect of network latency.
+//   - `headers` times requests on an open connection, alternating between a host with an added header and one
+//     without, on the same server. That server is on the machine and answers at once, which is the worst case for the
+//     ratio. The part also times two tasks while a third one makes handshakes, with a CPU limit of one core.
 //   - `burst` submits 100 tasks that run `true`.
 //   - The part `single` compares ECS's runtime `docker` with the raw engine and `docker run`. The part has 15
 //     rounds, and waits 500 ms before each task.

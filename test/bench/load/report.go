@@ -42,20 +42,21 @@ type report struct {
 	// in openapi.yaml.
 	Operations map[string]latency `json:"operations,omitempty"`
 	// Direct compares a new installation with the raw engine and with bubblewrap.
-	Direct           []row         `json:"direct,omitempty"`
-	DirectThroughput []throughput  `json:"direct_throughput,omitempty"`
-	DirectRatios     []ratios      `json:"direct_ratios,omitempty"`
-	Mixed            []row         `json:"mixed,omitempty"`
-	Sandboxes        *sandboxes    `json:"sandboxes,omitempty"`
-	Pauses           *pauses       `json:"pauses,omitempty"`
-	Ports            *portResults  `json:"ports,omitempty"`
-	Hosts            *hostResults  `json:"hosts,omitempty"`
-	Density          []density     `json:"density,omitempty"`
-	Saves            *saves        `json:"saves,omitempty"`
-	ManySaves        *manySaves    `json:"many_saves,omitempty"`
-	Resting          []resting     `json:"resting,omitempty"`
-	Store            *storeResults `json:"store,omitempty"`
-	Bursts           []burst       `json:"bursts,omitempty"`
+	Direct           []row          `json:"direct,omitempty"`
+	DirectThroughput []throughput   `json:"direct_throughput,omitempty"`
+	DirectRatios     []ratios       `json:"direct_ratios,omitempty"`
+	Mixed            []row          `json:"mixed,omitempty"`
+	Sandboxes        *sandboxes     `json:"sandboxes,omitempty"`
+	Pauses           *pauses        `json:"pauses,omitempty"`
+	Ports            *portResults   `json:"ports,omitempty"`
+	Hosts            *hostResults   `json:"hosts,omitempty"`
+	Headers          *headerResults `json:"headers,omitempty"`
+	Density          []density      `json:"density,omitempty"`
+	Saves            *saves         `json:"saves,omitempty"`
+	ManySaves        *manySaves     `json:"many_saves,omitempty"`
+	Resting          []resting      `json:"resting,omitempty"`
+	Store            *storeResults  `json:"store,omitempty"`
+	Bursts           []burst        `json:"bursts,omitempty"`
 
 	ItemFiles *itemFilesResults `json:"item_files,omitempty"`
 	// Broken is a batch beside a half-broken agent.
@@ -157,6 +158,8 @@ func (r *report) replace(part string, by *report) {
 		r.Ports = by.Ports
 	case "hosts":
 		r.Hosts = by.Hosts
+	case "headers":
+		r.Headers = by.Headers
 	case "density":
 		r.Density = by.Density
 	case "saves":
@@ -234,6 +237,9 @@ func (r *report) text() string {
 	}
 	if r.Hosts != nil {
 		r.Hosts.print(w)
+	}
+	if r.Headers != nil {
+		r.Headers.print(w)
 	}
 	if len(r.Density) > 0 {
 		printDensity(w, r.Density)

@@ -86,7 +86,7 @@ func run(ctx context.Context, o options) error {
 		}
 		rep.Unauthenticated = found
 	}
-	if slices.ContainsFunc([]string{"single", "warmcost", "throughput", "operations", "idle", "swarm", "nomad", "direct", "mixed", "rates", "sandbox", "pause", "ports", "hosts", "density", "store", "itemfiles", "broken", "burst", "saves", "manysaves", "resting"}, o.wants) {
+	if slices.ContainsFunc([]string{"single", "warmcost", "throughput", "operations", "idle", "swarm", "nomad", "direct", "mixed", "rates", "sandbox", "pause", "ports", "hosts", "headers", "density", "store", "itemfiles", "broken", "burst", "saves", "manysaves", "resting"}, o.wants) {
 		if err := withEngine(ctx, o, rep); err != nil {
 			return err
 		}
@@ -174,12 +174,8 @@ func withEngine(ctx context.Context, o options, rep *report) error {
 			return fmt.Errorf("ports and the code interpreter: %w", err)
 		}
 	}
-	if o.wants("hosts") && os.Getuid() != 0 {
-		rep.note("no rows for allowlists: only root can enforce them")
-	} else if o.wants("hosts") {
-		if rep.Hosts, err = measureHosts(ctx, o, engine); err != nil {
-			return fmt.Errorf("allowlists: %w", err)
-		}
+	if err := withAllowlists(ctx, o, rep, engine); err != nil {
+		return err
 	}
 	if o.wants("density") {
 		if rep.Density, err = measureDensity(ctx, o, engine); err != nil {
@@ -216,6 +212,25 @@ func withEngine(ctx context.Context, o options, rep *report) error {
 	}
 	if o.wants("direct") {
 		return measureDirect(ctx, o, rep, engine)
+	}
+	return nil
+}
+
+// withAllowlists measures the parts whose tasks connect through their agent.
+func withAllowlists(ctx context.Context, o options, rep *report, engine *client.Client) (err error) {
+	if (o.wants("hosts") || o.wants("headers")) && os.Getuid() != 0 {
+		rep.note("no rows for allowlists and added headers: only root can enforce them")
+		return nil
+	}
+	if o.wants("hosts") {
+		if rep.Hosts, err = measureHosts(ctx, o, engine); err != nil {
+			return fmt.Errorf("allowlists: %w", err)
+		}
+	}
+	if o.wants("headers") {
+		if rep.Headers, err = measureHeaders(ctx, o, engine); err != nil {
+			return fmt.Errorf("added headers: %w", err)
+		}
 	}
 	return nil
 }
