@@ -17,6 +17,8 @@ import (
 const (
 	// Web is like Debian, and also has this machine's curl, git and busybox.
 	Web = "ecs-test/web:1"
+	// Fetchers is like Web, and also has Node.js and GNU wget.
+	Fetchers = "ecs-test/fetchers:1"
 	// Clients is like Web, and also has Node.js, /usr/lib/chromium/chromium, ssh and sshd. The user git has no password.
 	Clients = "ecs-test/clients:1"
 )
@@ -24,6 +26,11 @@ const (
 // EnsureWeb builds the image Web if it is missing or outdated.
 func EnsureWeb(ctx context.Context, c *client.Client) error {
 	return ensure(ctx, c, []spec{{Web, []string{searchPath}, webFiles}})
+}
+
+// EnsureFetchers does the same for Fetchers.
+func EnsureFetchers(ctx context.Context, c *client.Client) error {
+	return ensure(ctx, c, []spec{{Fetchers, []string{searchPath + ":/opt/bin"}, fetcherFiles}})
 }
 
 // EnsureClients does the same for Clients, which has about 600 MB. test/scripts/setup/sshd.sh fills sshdDir.
@@ -42,6 +49,16 @@ func webFiles(ctx context.Context) ([]rootfs.Entry, error) {
 	debian, errDebian := debianFiles(ctx)
 	own, err := copied.withLibraries(ctx)
 	return withoutRepeats(append(slices.Concat(debian, own), rootfs.File("usr/bin/busybox", 0o755, busybox))), errors.Join(errDebian, err)
+}
+
+func fetcherFiles(ctx context.Context) ([]rootfs.Entry, error) {
+	copied := machineFiles{entries: map[string]rootfs.Entry{}}
+	if err := errors.Join(copied.addNode(ctx), copied.addAll("/usr/bin/wget")); err != nil {
+		return nil, fmt.Errorf("run test/scripts/setup/tools.sh node wget: %w", err)
+	}
+	web, errWeb := webFiles(ctx)
+	own, err := copied.withLibraries(ctx)
+	return withoutRepeats(slices.Concat(web, own)), errors.Join(errWeb, err)
 }
 
 func clientFiles(ctx context.Context, sshdDir string) ([]rootfs.Entry, error) {

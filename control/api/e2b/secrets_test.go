@@ -155,6 +155,7 @@ func TestHeaderRulesAreShownWithoutValuesAndCanBeSentBack(t *testing.T) {
 	w.Want(204, "", "PUT", path+"/network", `{}`, ann...)
 	w.Want(200, `"allowPublicTraffic":false}`, "GET", path, "", ann...)
 
+	// microsandbox#1422 accepted the first secret of a running sandbox, and then did not use it.
 	for body, status := range map[string]int{`{}`: 409, `{"network":{"denyOut":["0.0.0.0/0"],"rules":{}}}`: 409, `{"network":{"rules":{"b.test":[]}}}`: 204} {
 		box, _ := w.Create("ann", body)
 		w.Want(status, map[int]string{409: "created without rules"}[status], "PUT", "/sandboxes/"+string(box.ID)+"/network", withHeader("a.test", "A", `"b"`), ann...)

@@ -12,6 +12,9 @@ import (
 	"ecs/internal/pki"
 )
 
+// OnlyHTTP1 is a name below Site for which the server does not offer HTTP/2.
+const OnlyHTTP1 = "http1." + Site
+
 func (in *Internet) serveWeb() error {
 	cert, err := in.certificate()
 	if err != nil {
@@ -27,7 +30,7 @@ func (in *Internet) serveWeb() error {
 			return err
 		}
 		if scheme == "https" {
-			l = tls.NewListener(l, &tls.Config{Certificates: []tls.Certificate{cert}, NextProtos: []string{"h2", "http/1.1"}})
+			l = tls.NewListener(l, tlsConfig(cert))
 		}
 		server := &http.Server{ErrorLog: log.New(io.Discard, "", 0), Handler: http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 			in.Requests.add(scheme + "://" + r.Host + r.URL.Path)
@@ -37,6 +40,16 @@ func (in *Internet) serveWeb() error {
 		in.servers.Go(func() { _ = server.Serve(l) }) // it ends only with Close
 	}
 	return nil
+}
+
+func tlsConfig(cert tls.Certificate) *tls.Config {
+	return &tls.Config{GetConfigForClient: func(hello *tls.ClientHelloInfo) (*tls.Config, error) {
+		protocols := []string{"h2", "http/1.1"}
+		if hello.ServerName == OnlyHTTP1 {
+			protocols = protocols[1:]
+		}
+		return &tls.Config{Certificates: []tls.Certificate{cert}, NextProtos: protocols}, nil
+	}}
 }
 
 func (in *Internet) certificate() (tls.Certificate, error) {

@@ -34,30 +34,41 @@ func gitOverHTTPS(t *testing.T, s stage) {
 	b.prints(t, "cloned\n$", "git clone https://site.test/repo && cat repo/README")
 }
 
-// As on PyPI, the files are on another host than the index. The refusal tells the user which one.
-func pip(t *testing.T, s stage) {
-	const wheel = "/tea-1-py3-none-any.whl"
-	s.in.Mux.HandleFunc("/simple/tea/", func(w http.ResponseWriter, _ *http.Request) {
-		fmt.Fprintf(w, `<!DOCTYPE html><a href="https://files.site.test%s">tea</a>`, wheel)
+// wheel is the path of the Python package tea, whose module prints "brewed".
+const wheel = "/tea-1-py3-none-any.whl"
+
+func serveWheel(w http.ResponseWriter, _ *http.Request) {
+	archive := zip.NewWriter(w)
+	defer archive.Close()
+	_ = archive.AddFS(fstest.MapFS{ // pip would notice an error
+		"tea.py":                   {Data: []byte("print('brewed')\n")},
+		"tea-1.dist-info/METADATA": {Data: []byte("Metadata-Version: 2.1\nName: tea\nVersion: 1\n")},
+		"tea-1.dist-info/WHEEL":    {Data: []byte("Wheel-Version: 1.0\nRoot-Is-Purelib: true\nTag: py3-none-any\n")},
+		"tea-1.dist-info/RECORD":   {},
 	})
-	s.in.Mux.HandleFunc(wheel, func(w http.ResponseWriter, _ *http.Request) {
-		archive := zip.NewWriter(w)
-		defer archive.Close()
-		_ = archive.AddFS(fstest.MapFS{ // pip would notice an error
-			"tea.py":                   {Data: []byte("print('brewed')\n")},
-			"tea-1.dist-info/METADATA": {Data: []byte("Metadata-Version: 2.1\nName: tea\nVersion: 1\n")},
-			"tea-1.dist-info/WHEEL":    {Data: []byte("Wheel-Version: 1.0\nRoot-Is-Purelib: true\nTag: py3-none-any\n")},
-			"tea-1.dist-info/RECORD":   {},
-		})
-	})
+}
+
+// addPip unpacks this machine's pip into the sandbox's working directory.
+func (b box) addPip(t *testing.T) {
+	t.Helper()
 	found, _ := filepath.Glob("/usr/share/python-wheels/pip-*.whl") // the pattern is valid
 	if len(found) == 0 {
 		t.Fatal("pip is missing; run: test/scripts/setup/tools.sh python3-pip-whl")
 	}
-	b := s.open(t, "site.test")
 	b.put(t, found[0], "/pip.whl")
+	b.prints(t, "^$", "busybox unzip -q pip.whl")
+}
+
+// As on PyPI, the files are on another host than the index. The refusal tells the user which one.
+func pip(t *testing.T, s stage) {
+	s.in.Mux.HandleFunc("/simple/tea/", func(w http.ResponseWriter, _ *http.Request) {
+		fmt.Fprintf(w, `<!DOCTYPE html><a href="https://files.site.test%s">tea</a>`, wheel)
+	})
+	s.in.Mux.HandleFunc(wheel, serveWheel)
+	b := s.open(t, "site.test")
+	b.addPip(t)
 	const install = "python3 -m pip install --retries 0 --disable-pip-version-check --index-url https://site.test/simple --target . tea && python3 -m tea"
-	b.prints(t, "files.site.test.*not known", "busybox unzip -q pip.whl && "+install)
+	b.prints(t, "files.site.test.*not known", install)
 	b.wasRefused(t, "files.site.test not_listed")
 	s.says(t, 0, "", "network "+b.ID()+" --allow-host site.test --allow-host files.site.test")
 	b.prints(t, "brewed\n$", install)
