@@ -42,7 +42,9 @@ type headerResults struct {
 	Runtime  string      `json:"runtime"`
 	Requests []headerRow `json:"requests_p50_ms"`
 	// Handshakes is how many per second the task has completed that makes them without end.
-	Handshakes float64        `json:"handshakes_per_second"`
+	Handshakes float64 `json:"handshakes_per_second"`
+	// AgentCores is the processor time that the agent has used meanwhile, per second.
+	AgentCores float64        `json:"agent_cores"`
 	Neighbours []neighbourRow `json:"neighbours_ms"`
 }
 
@@ -269,15 +271,23 @@ func (h *headerResults) measureNeighbours(ctx context.Context, o options, b head
 		}
 		return nil
 	}
+	agent := 0
+	for _, n := range b.Nodes {
+		if n.Role == "agent" {
+			agent = n.PID
+		}
+	}
 	for range o.repeats {
 		if err := timeAll(quiet); err != nil {
 			return err
 		}
+		began, used := time.Now(), cpuSeconds(agent)
 		rate, err := duringHandshakes(ctx, members[0].box, o.warmup, func() error { return timeAll(loud) })
 		if err != nil {
 			return fmt.Errorf("during handshakes: %w", err)
 		}
 		h.Handshakes += rate / float64(o.repeats)
+		h.AgentCores += (cpuSeconds(agent) - used) / time.Since(began).Seconds() / float64(o.repeats)
 	}
 	for i, a := range actions {
 		slices.Sort(quiet[i])
@@ -321,7 +331,7 @@ func (h *headerResults) print(w *strings.Builder) {
 		t.row("%s\t%d\t%.3f\t%.3f\t%.2f\t%d", r.Name, r.Rounds, r.Without, r.With, r.With/r.Without, mostHeaderTime)
 	}
 	t.end()
-	fmt.Fprintf(w, "a task with an added header, beside one that makes handshakes without end (%.0f per second)\n\n", h.Handshakes)
+	fmt.Fprintf(w, "a task with an added header, beside one that makes handshakes without end (%.0f per second; the agent uses %.2f cores)\n\n", h.Handshakes, h.AgentCores)
 	t = newTable(w, "", "rounds", "quiet p50 ms", "loud p50 ms", "ratio", "quiet p90 ms", "loud p90 ms", "ratio")
 	for _, r := range h.Neighbours {
 		t.row("%s\t%d\t%.3f\t%.3f\t%.2f\t%.3f\t%.3f\t%.2f", r.Name, r.Rounds, r.Quiet, r.Loud, r.Loud/r.Quiet, r.QuietP90, r.LoudP90, r.LoudP90/r.QuietP90)
