@@ -47,13 +47,13 @@ func (l *Lifecycle) Fork(ctx context.Context, t *task.Task, q ForkRequest) (copi
 		return nil, err
 	}
 	defer l.release(ctx, t.Owner, files)
-	// The copies get the latest host allowlist, because the owner may have restricted it during the save and then written secrets.
+	// The copies get the latest allowlist and headers, because the owner may have restricted them during the save and then written secrets.
 	if err := l.State.Sync(ctx); err != nil {
 		return nil, err
 	}
 	if now := l.State.Snapshot().Task(t.ID); now != nil {
 		t = new(*t)
-		t.Spec.AllowHosts = now.Spec.AllowHosts
+		t.Spec.AllowHosts, t.Spec.HeaderRules = now.Spec.AllowHosts, now.Spec.HeaderRules
 	}
 	work, err := l.Admission.ForkOf(t, files.Image, q.DeadlineIn)
 	if err != nil {

@@ -86,7 +86,8 @@ func (x Secrets) Of(owner string) iter.Seq[*Secret] {
 func (x Secrets) Changed() <-chan struct{} { return x.changed }
 
 // SetSecret stores a secret, or removes it if Sealed is empty. A secret that exists keeps its Binding unless the command has
-// hosts, so that replacing a token cannot expose it to programs by mistake. Apply sets the version and the times.
+// hosts, so that replacing a token cannot expose it to programs by mistake. Only the key that has set the Binding can keep it,
+// because another key could otherwise choose where the next value goes. Apply sets the version and the times.
 type SetSecret struct {
 	Secret
 	ReplaceMetadata bool
@@ -107,6 +108,9 @@ func (cmd SetSecret) apply(c *change) Outcome {
 		return Outcome{Existed: true}
 	case old != nil && cmd.OnlyNew:
 		return refuse(task.CodeStale, fmt.Sprintf("the secret %s exists already", old.Name))
+	case old != nil && len(old.Hosts) > 0 && len(next.Hosts) == 0 && old.UpdatedBy != next.UpdatedBy:
+		return refuse(task.CodeForbidden, fmt.Sprintf("the key %s has chosen that the secret %s goes to %s; with another key, name the hosts and the header "+
+			"for the new value yourself (`ecsctl secrets set %[2]s --host HOST ...`)", old.UpdatedBy, old.Name, strings.Join(old.Hosts, " and ")))
 	case old == nil && cmd.OnlyExisting:
 		return refuse(task.CodeNotFound, fmt.Sprintf("there is no secret %s", next.Name))
 	}

@@ -24,6 +24,9 @@ func addSecrets(w *world) {
 	first.Sealed = []byte("again")
 	wantCode(w.t, w.do(first).Err, task.CodeStale)
 	w.must(setting("keeper", "TOKEN", "2"))
+	others := setting("keeper", "token", "from another key")
+	others.UpdatedBy = "mate"
+	wantCode(w.t, w.do(others).Err, task.CodeForbidden)
 	w.must(setting("keeper", "gone", "3"))
 	w.must(setting("keeper", "GONE", ""))
 	late := setting("keeper", "gone", "4")

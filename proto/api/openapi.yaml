@@ -4478,7 +4478,8 @@ components:
           maxItems: 20
           description: |
             The names of the hosts that get the secret in a header, such as `api.example.com`. No program can read a
-            secret that has hosts. If the field is absent, an existing secret keeps its hosts and its header.
+            secret that has hosts. If the field is absent, an existing secret keeps its hosts and its header. Only the
+            API key that has set them can keep them, and other keys get `forbidden`.
         header: {type: string, description: 'The header that carries the secret to its hosts, with `{}` in the place of the value, as in `Authorization: Bearer {}`'}
         basic_user: {type: string, description: 'Sends the secret as the password of this user with Basic authentication, which git and pip need. This field replaces `header`.'}
 

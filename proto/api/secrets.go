@@ -20,7 +20,8 @@ const (
 type SecretRequest struct {
 	Value string `json:"value"`
 	// Hosts keeps the value out of all containers. The agent adds it to a task's HTTPS requests to these hosts instead, which
-	// needs Header or BasicUser. Without Hosts, a secret that exists keeps its hosts and its header.
+	// needs Header or BasicUser. Without Hosts, a secret that exists keeps its hosts and its header,
+	// provided that the same API key has set them.
 	Hosts []string `json:"hosts,omitempty"`
 	// Header is a line such as "Authorization: Bearer {}", where {} stands for the value.
 	Header string `json:"header,omitempty"`

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io"
 	"net"
 	"net/http"
 	"net/http/httputil"
@@ -12,9 +13,12 @@ import (
 	"strconv"
 	"strings"
 	"sync"
+	"syscall"
+	"time"
 
 	"ecs/internal/hostlist"
 	"ecs/internal/task"
+	"ecs/internal/wait"
 )
 
 // refusedMethods would send the request back with its headers, or open a tunnel.
@@ -29,7 +33,8 @@ type forwarder struct {
 
 func newForwarder(o *origin) *forwarder {
 	transport := &http.Transport{DialTLSContext: o.dialTLS, ForceAttemptHTTP2: true, DisableCompression: true, MaxResponseHeaderBytes: 4 * maxHead,
-		HTTP2: &http.HTTP2Config{MaxReadFrameSize: http2Frame, MaxReceiveBufferPerStream: http2Window}}
+		MaxConnsPerHost: 1, ExpectContinueTimeout: time.Second,
+		HTTP2: &http.HTTP2Config{MaxReadFrameSize: http2Frame, MaxReceiveBufferPerStream: responseWindow}}
 	return &forwarder{o, transport}
 }
 
@@ -49,15 +54,32 @@ func (f *forwarder) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		_ = f.policy.refuse(f.name, task.HostNoSecret)
 		f.refuse(w, http.StatusForbidden, headers.Missing)
 	case r.ProtoMajor == 1:
-		// Otherwise the server would close the request's body when the response begins, which breaks a streamed response.
-		_ = http.NewResponseController(w).EnableFullDuplex()
-		defer r.Body.Close()
-		f.forward(w, r, headers.Values)
-	case f.connections.take(): // a stream can hold as much memory as a connection
-		defer f.connections.release()
-		f.forward(w, r, headers.Values)
+		f.forwardHTTP1(w, r, headers.Values)
 	default:
-		f.refuse(w, http.StatusTooManyRequests, f.policy.refuse(f.name, task.HostTooManyConnections).Error())
+		release, err := f.takeSlot(&f.oneStream) // a stream can hold as much memory as a connection
+		if err != nil {
+			f.fail(w, r, err)
+			return
+		}
+		defer release()
+		f.forward(w, r, headers.Values)
+	}
+}
+
+// forwardHTTP1 keeps net/http's server from changing what the program and the host would see of each other.
+func (f *forwarder) forwardHTTP1(w http.ResponseWriter, r *http.Request, headers map[string]string) {
+	// The server cancels a request when the program stops sending, but a program may close or end right after its request.
+	ctx, cancel := context.WithCancel(context.WithoutCancel(r.Context()))
+	defer cancel()
+	defer context.AfterFunc(f.life, cancel)()
+	defer context.AfterFunc(r.Context(), func() { _ = wait.Sleep(ctx, drainTimeout); cancel() })()
+	// The server would close the request's body when the response begins, which breaks a streamed response.
+	control := http.NewResponseController(w)
+	_ = control.EnableFullDuplex() // the server of HTTP/1 supports it
+	defer r.Body.Close()
+	f.forward(w, r.WithContext(ctx), headers)
+	if r.ContentLength != 0 && r.Header.Get("Upgrade") == "" { // closing the body may wait for a program that waits for the response
+		_ = control.Flush()
 	}
 }
 
@@ -66,6 +88,13 @@ func (f *forwarder) forward(w http.ResponseWriter, r *http.Request, headers map[
 	proxy := httputil.ReverseProxy{Transport: f.transport, BufferPool: &f.service.buffers, ErrorLog: silent, ErrorHandler: f.fail,
 		Rewrite: func(p *httputil.ProxyRequest) {
 			p.Out.URL, p.Out.Host = urlAt(f.name, p.In), f.name
+			if from, ok := p.In.Header["X-Forwarded-For"]; ok { // the proxy also drops the headers of this kind that can name a host
+				p.Out.Header["X-Forwarded-For"] = from
+			}
+			if p.In.ProtoMajor == 2 && p.Out.Body != nil {
+				p.Out.Body = p.In.Body // the proxy's wrapper cannot interrupt a read
+				keepBody(p.Out)
+			}
 			for name, value := range headers {
 				p.Out.Header[name] = []string{value}
 			}
@@ -94,11 +123,15 @@ func (f *forwarder) refuse(w http.ResponseWriter, status int, why string) {
 
 // fail answers a request to which the host has not responded.
 func (f *forwarder) fail(w http.ResponseWriter, _ *http.Request, err error) {
-	if errors.As(err, new(refusedError)) {
+	switch refused, ok := errors.AsType[refusedError](err); {
+	case refused.reason == task.HostTooManyConnections:
+		f.refuse(w, http.StatusTooManyRequests, err.Error())
+		return
+	case ok:
 		f.refuse(w, http.StatusForbidden, err.Error())
 		return
-	}
-	if errors.Is(err, context.Canceled) {
+	case errors.Is(err, context.Canceled), errors.Is(err, io.EOF), errors.Is(err, syscall.ECONNRESET):
+		// A client knows best whether to repeat a request when the server has closed its connection.
 		panic(http.ErrAbortHandler)
 	}
 	// These errors would tell the addresses of the node and of its name server.

@@ -305,7 +305,7 @@ func TestTheEndOfAResponseIsKept(t *testing.T) {
 
 func TestHandshakesAndStreamsArePaidFor(t *testing.T) {
 	w := newWorld(t)
-	w.service.pools.connections.perTask = 3 // the program's connection, the agent's, and one stream
+	w.service.pools.connections.perTask = 1 // it covers the program's connection, the agent's, and one stream
 	s, b := w.site("h2"), w.signedIn(bearer("token", "good.test"), "good.test")
 	s.HandleFunc("/hold", func(w http.ResponseWriter, r *http.Request) {
 		_ = http.NewResponseController(w).Flush()

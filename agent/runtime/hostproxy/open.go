@@ -11,6 +11,7 @@ import (
 	"net/http"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"ecs/internal/task"
@@ -19,9 +20,11 @@ import (
 const (
 	// idleTimeout is how long an opened connection is kept without a request.
 	idleTimeout = 5 * time.Minute
-	// http2Frame and http2Window limit what a peer can make the agent hold, in bytes. The window is for all requests of a
-	// program's connection, and for each response of a server.
-	http2Frame, http2Window = 16 << 10, 1 << 20
+	// These keep what HTTP/2 can make the agent hold near connectionMemory. They are the bytes of a frame, of each
+	// request, of all requests of a program's connection, and of each response.
+	http2Frame, requestWindow, requestsWindow, responseWindow = 16 << 10, 128 << 10, 256 << 10, 512 << 10
+	// maxFreeReads is how many unpaid reads a connection can save up; see metered.
+	maxFreeReads = 256
 )
 
 // silent drops the messages of net/http, because a program could fill the agent's log with them.
@@ -74,7 +77,7 @@ func serveOne(ctx context.Context, conn *tls.Conn, spend spender, h http.Handler
 	l.conn = &metered{Conn: conn, spend: spend, closed: sync.OnceFunc(func() { close(l.closed) })}
 	server := &http.Server{Handler: h, Protocols: new(http.Protocols), ErrorLog: silent, DisableGeneralOptionsHandler: true,
 		ReadHeaderTimeout: nameTimeout, IdleTimeout: idleTimeout, MaxHeaderBytes: maxHead, BaseContext: func(net.Listener) context.Context { return ctx },
-		HTTP2: &http.HTTP2Config{MaxConcurrentStreams: 100, MaxReadFrameSize: http2Frame, MaxReceiveBufferPerConnection: http2Window}}
+		HTTP2: &http.HTTP2Config{MaxConcurrentStreams: 100, MaxReadFrameSize: http2Frame, MaxReceiveBufferPerStream: requestWindow, MaxReceiveBufferPerConnection: requestsWindow}}
 	server.Protocols.SetHTTP1(true)
 	server.Protocols.SetUnencryptedHTTP2(true)
 	_ = server.Serve(l) // it always ends with the listener's error
@@ -99,19 +102,32 @@ func (l *oneConnection) Accept() (net.Conn, error) {
 func (l *oneConnection) Addr() net.Addr { return l.conn.LocalAddr() }
 func (l *oneConnection) Close() error   { return nil }
 
-// metered charges a step for each read. A read has at most one record of TLS, or one frame of HTTP/2 from a program.
+// metered charges a step for each read. A read has at most one record of TLS, or one frame of HTTP/2 from a program. Each
+// KiB that is written earns a free read, because the receiver acknowledges it in HTTP/2.
 type metered struct {
 	net.Conn
 	spend  spender
 	closed func() // it must be idempotent
+	free   atomic.Int64
 }
 
 func (m *metered) Read(p []byte) (int, error) {
 	n, err := m.Conn.Read(p)
-	if n > 0 && err == nil {
+	switch {
+	case n == 0 || err != nil:
+	case m.free.Load() > 0:
+		m.free.Add(-1)
+	default:
 		err = m.spend(1)
 	}
 	return n, err
+}
+
+func (m *metered) Write(p []byte) (int, error) {
+	if m.free.Load() < maxFreeReads {
+		m.free.Add(int64(len(p) >> 10))
+	}
+	return m.Conn.Write(p)
 }
 
 // CloseWrite lets net/http end one direction of a connection.

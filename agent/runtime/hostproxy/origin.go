@@ -20,6 +20,9 @@ type origin struct {
 	name string
 	work gate // the requests, and the connections to the host
 
+	// These say that the slot of the program's connection is in use for a connection to the host, and for a request of HTTP/2.
+	oneConnection, oneStream atomic.Bool
+
 	protocols []string                 // that the program and the agent both speak
 	unused    atomic.Pointer[tls.Conn] // the connection that agree has made
 }
@@ -29,11 +32,12 @@ func (o *origin) connect() (_ net.Conn, err error) {
 	if !o.work.enter() {
 		return nil, net.ErrClosed
 	}
-	if !o.connections.take() {
+	free, err := o.takeSlot(&o.oneConnection)
+	if err != nil {
 		o.work.leave()
-		return nil, o.policy.refuse(o.name, task.HostTooManyConnections)
+		return nil, err
 	}
-	release := func() { o.connections.release(); o.work.leave() }
+	release := func() { free(); o.work.leave() }
 	u, err := o.connectByName(o.life, o.inner, target{o.name, o.to})
 	if err != nil {
 		release()
@@ -45,6 +49,17 @@ func (o *origin) connect() (_ net.Conn, err error) {
 	unwatch := context.AfterFunc(o.life, ended)
 	conn.closed = func() { unwatch(); ended() }
 	return conn, nil
+}
+
+// takeSlot counts something as one of the task's connections, unless it is the only one of its kind.
+func (o *origin) takeSlot(one *atomic.Bool) (release func(), _ error) {
+	switch {
+	case one.CompareAndSwap(false, true):
+		return func() { one.Store(false) }, nil
+	case o.connections.take():
+		return o.connections.release, nil
+	}
+	return nil, o.policy.refuse(o.name, task.HostTooManyConnections)
 }
 
 // secure verifies the server of a connection, and closes the connection if that fails.

@@ -32,7 +32,8 @@ func set(e *cli.Env) *cobra.Command {
 and get it as a variable. No command prints it, but every key of the team can run a task that does.
 
 With --host, the value enters no container. The node adds it to the task's HTTPS requests to
-these hosts, and the variable has only a placeholder. A new value without --host keeps the hosts.
+these hosts, and the variable has only a placeholder. A new value without --host keeps the hosts,
+if the same API key has set them.
 
 On a terminal, the command asks for the value. Otherwise it reads stdin, or --file. The value is
 text of up to 64KiB. A single line loses its line ending, and several lines stay as they are.`,

@@ -178,5 +178,3 @@ func nameIn(r *route.Request) (string, error) {
 	}
 	return name, nil
 }
-
-// ownerIn returns the owner in the query, or else the caller's. Admins may name another one, so that they can remove

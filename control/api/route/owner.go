@@ -8,6 +8,7 @@ import (
 	"ecs/proto/api"
 )
 
+// OwnerIn returns the owner in the query, or else the caller's. Admins may name another one, so that they can remove
 // what a revoked key has left.
 func OwnerIn(r *Request) (string, error) {
 	owner := cmp.Or(r.Query.Get("owner"), r.Caller.Owner)

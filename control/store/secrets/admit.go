@@ -57,12 +57,15 @@ func Admit(box Box, stored state.Secrets, t *task.Task, secretEnv []string, rule
 // checkHeaders refuses a task of which a header cannot be added.
 func checkHeaders(v values) error {
 	if err := firstMissing(v.headers()); err != nil {
-		return refusal(task.CodeNoSecret, err.Error())
+		return &task.Error{Code: task.CodeNoSecret, Message: err.Error()}
 	}
 	return nil
 }
 
-func refusal(code task.Code, text string) error { return &task.Error{Code: code, Message: text} }
+// refusal refuses the field secrets of a task.
+func refusal(code task.Code, text string) error {
+	return &task.Error{Code: code, Message: "the task cannot get its secrets", Faults: []task.Fault{{Pointer: "/secrets", Detail: text, Code: code}}}
+}
 
 // errUnknown does not repeat what follows an equals sign, because a caller may have put a value there.
 func errUnknown(owner string, use task.SecretUse) error {

@@ -1,6 +1,7 @@
 package secrets
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"maps"
@@ -22,10 +23,10 @@ func ForAttempt(box Box, stored state.Secrets, t *task.Task, secretEnv []string)
 	if env, err = (values{box, stored, t}).variables(secretEnv); err != nil {
 		return nil, nil, err
 	}
-	if headers = Headers(box, stored, t); headers != nil && !t.Spec.Stored.Saved {
-		err = firstMissing(headers.ByHost)
+	if t.Spec.Authority != "" && !t.Spec.Stored.Saved {
+		err = firstMissing(values{box, stored, t}.headers())
 	}
-	return slices.Concat(secretEnv, env), headers, err
+	return slices.Concat(secretEnv, env), Headers(box, stored, t), err
 }
 
 // Headers returns the present headers of a task, or nil if it has no Spec.Authority. It withholds the values and the key from an
@@ -35,6 +36,13 @@ func Headers(box Box, stored state.Secrets, t *task.Task) *task.Headers {
 		return nil
 	}
 	h := &task.Headers{ByHost: values{box, stored, t}.headers(), Key: box.MAC(fmt.Appendf(nil, "authority %q of %q", t.Spec.Authority, t.Owner))}
+	for _, use := range t.Spec.StoredSecrets { // the task may never ask a host that its secret has lost, so it may still start
+		for _, host := range use.Hosts {
+			if s := stored.Find(t.Owner, use.Name); s != nil && len(s.Hosts) > 0 && !slices.Contains(s.Hosts, host) {
+				h.ByHost[host] = task.HostHeaders{Missing: fmt.Sprintf("the secret %s is no longer for %s; submit the task again to reach that host without it", use.Name, host)}
+			}
+		}
+	}
 	h.Sum = box.MAC(fmt.Appendf(nil, "headers of %q: %q", t.ID, h.ByHost)) // fmt sorts the keys of maps
 	if t.Recovery != "" {
 		h.Key = nil
@@ -93,6 +101,7 @@ func (v values) variables(secretEnv []string) (env []string, _ error) {
 // headers returns the headers of the task's stored secrets and rules.
 func (v values) headers() map[string]task.HostHeaders {
 	all := headerSet{byHost: map[string]task.HostHeaders{}}
+	added := map[*state.Secret]bool{} // a task may name a secret for several variables
 	for _, use := range v.Spec.StoredSecrets {
 		switch secret := v.stored.Find(v.Owner, use.Name); {
 		case len(use.Hosts) == 0:
@@ -100,7 +109,8 @@ func (v values) headers() map[string]task.HostHeaders {
 			all.add(use.Hosts, "", "", errMissing(use.Name))
 		case len(secret.Hosts) == 0:
 			all.add(use.Hosts, "", "", errLostHosts(use))
-		default:
+		case !added[secret]:
+			added[secret] = true
 			value, err := open(v.box, secret)
 			all.add(secret.Hosts, headerName(secret.Binding), headerValue(secret.Binding, value), err)
 		}
@@ -124,9 +134,9 @@ func (v values) ruleValue(rule task.HeaderRule) (string, error) {
 		if secret == nil {
 			return "", errMissing(name)
 		}
-		// A server may echo other headers than that for which the secret is meant.
-		if own := headerName(secret.Binding); len(secret.Hosts) > 0 && (!slices.Contains(secret.Hosts, rule.Host) || own != rule.Header) {
-			return "", fmt.Errorf("the secret %s may be sent only to %s, in the header %s", name, strings.Join(secret.Hosts, " and "), own)
+		if len(secret.Hosts) > 0 && !follows(rule, texts, secret.Binding) {
+			return "", fmt.Errorf("the secret %s may be sent only to %s, and only as `%s`", name, strings.Join(secret.Hosts, " and "),
+				cmp.Or(secret.Header, "ecsctl run --secret "+name))
 		}
 		part, err := open(v.box, secret)
 		if value += part + texts[i+1]; err != nil || checkHeaderValue(value) != nil {
@@ -134,6 +144,13 @@ func (v values) ruleValue(rule task.HeaderRule) (string, error) {
 		}
 	}
 	return value, nil
+}
+
+// follows reports whether a rule sends a secret exactly as its binding does. A server may echo another header, or a malformed value.
+func follows(rule task.HeaderRule, texts []string, b state.Binding) bool {
+	_, form, _ := strings.Cut(b.Header, ": ")
+	before, after, found := strings.Cut(form, api.SecretInHeader)
+	return found && slices.Contains(b.Hosts, rule.Host) && rule.Header == headerName(b) && slices.Equal(texts, []string{before, after})
 }
 
 // headerSet collects the headers of one task.
@@ -149,7 +166,7 @@ func (s *headerSet) add(hosts []string, name, value string, failure error) {
 	}
 	for _, host := range hosts {
 		h, err := s.byHost[host], failure
-		if other, twice := h.Values[name]; err == nil && twice && other != value {
+		if _, twice := h.Values[name]; err == nil && twice { // also if they are equal, or a caller could test guesses of a value
 			err = fmt.Errorf("two secrets of the task set the header %s", name)
 		}
 		if s.size += len(name) + len(value); err == nil && s.size > task.MaxHeaderBytes {

@@ -3,7 +3,7 @@
 // A task's record has only the names. The leader looks up the values whenever it sends an attempt to an agent, so each attempt
 // gets the present ones. A secret without hosts becomes a variable. A secret with hosts becomes a header that the agent adds to
 // HTTPS requests, and the leader sends that again after each change. Nothing in this package lets such a secret go to another
-// host or into another header, because any key of its team could then read it. Changing its hosts needs its value.
+// host or into another header, because any key of its team could then read it. Changing its hosts replaces its value.
 //
 // The package keeps no state. No error contains a value.
 package secrets

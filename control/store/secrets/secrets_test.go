@@ -84,7 +84,7 @@ func (v vault) want(got any, want string) {
 }
 
 func rule(host, header string, names ...string) codec.HeaderRule {
-	return codec.HeaderRule{Host: host, Header: header, Secrets: names, Texts: slices.Repeat([]string{"-"}, len(names)+1)}
+	return codec.HeaderRule{Host: host, Header: header, Secrets: names, Texts: append([]string{"Bearer "}, make([]string, len(names))...)}
 }
 
 func TestEachAttemptGetsThePresentValue(t *testing.T) {
@@ -95,6 +95,8 @@ func TestEachAttemptGetsThePresentValue(t *testing.T) {
 	v.want(v.attempt(job), "[PLAIN=1 KEY="+api.SecretPlaceholder+"] map[a.example:{map[Authorization:Bearer 2] }]")
 	v.want(errors.Join(v.set("plain", "3", state.Binding{}), v.set("API", "4", basic)), "nil")
 	v.want(v.attempt(job), "[PLAIN=3 KEY="+api.SecretPlaceholder+"] map[a.example:{map[Authorization:Basic Z2l0OjQ=] } b.example:")
+	v.want(v.set("API", "4", state.Binding{Hosts: []string{"b.example"}, Header: "X: {}"}), "nil")
+	v.want(v.attempt(job), "] map[a.example:{map[] the secret api is no longer for a.example")
 
 	v.want(v.set("API", "", state.Binding{}), "nil")
 	v.want(v.attempt(job), "fails: the headers for a.example cannot be added, because there is no secret api")
@@ -109,7 +111,7 @@ func TestEachAttemptGetsThePresentValue(t *testing.T) {
 
 func TestWhatCannotWorkIsRefusedAtSubmission(t *testing.T) {
 	v := newVault(t)
-	v.want(errors.Join(v.set("plain", "a\nb", state.Binding{}), v.set("API", "1", bearer), v.set("git", "2", basic),
+	v.want(errors.Join(v.set("plain", "a\nb", state.Binding{}), v.set("API", "1", bearer), v.set("git", "2", basic), v.set("guess", "1", bearer),
 		v.set("long", strings.Repeat("x", 9000), state.Binding{})), "nil")
 	v.want(v.set("API", "a\r\nHost: b", state.Binding{}), "cannot contain a line break")
 	for members, want := range map[string]string{
@@ -120,6 +122,7 @@ func TestWhatCannotWorkIsRefusedAtSubmission(t *testing.T) {
 		`"secrets":["plain"],"secret_env":["plain=1"]`:            "given both",
 		`"secrets":["API"]`:                                       "--allow-host a.example",
 		`"secrets":["API","git"],"network":"hosts"`:               "two secrets of the task set the header Authorization",
+		`"secrets":["API","guess"],"network":"hosts"`:             "two secrets of the task",
 		`"secrets":["API","B=API"],"network":"hosts"`:             "nil",
 		`"secrets":["API"],"env":["API=sk-1"],"network":"egress"`: "nil",
 	} {
@@ -128,15 +131,21 @@ func TestWhatCannotWorkIsRefusedAtSubmission(t *testing.T) {
 			t.Errorf("the error repeats a value: %v", err)
 		}
 	}
+	var large []codec.HeaderRule
+	for i := range 30 {
+		large = append(large, rule("a.example", fmt.Sprint("X", i), "long"))
+	}
 	for want, rules := range map[string][]codec.HeaderRule{
-		"nil":                             {rule("a.example", "authorization", "API"), rule("*.example", "X", "long")},
-		"API may be sent only to a.examp": {rule("b.example", "Authorization", "API")},
-		"only to a.example, in":           {rule("*.example", "Authorization", "API")},
-		"in the header Authorization":     {rule("a.example", "Origin", "API")},
-		"a line break":                    {rule("a.example", "X", "plain")},
-		"more than 16KiB":                 {rule("a.example", "X", "long", "long", "long")},
-		"at most 100":                     slices.Repeat([]codec.HeaderRule{rule("a.example", "X")}, 101),
-		"more than 256KiB":                slices.Repeat([]codec.HeaderRule{rule("a.example", "X", "long")}, 30),
+		"nil":                               {rule("a.example", "authorization", "API"), rule("*.example", "X", "long")},
+		"API may be sent only to a.examp":   {rule("b.example", "Authorization", "API")},
+		"only to a.example, and":            {rule("*.example", "Authorization", "API")},
+		"only as `authorization: Bearer":    {rule("a.example", "Origin", "API")},
+		"Bearer {}`":                        {{Host: "a.example", Header: "Authorization", Secrets: []string{"API"}, Texts: []string{"Bogus ", ""}}},
+		"only as `ecsctl run --secret git`": {rule("a.example", "Authorization", "git")},
+		"a line break":                      {rule("a.example", "X", "plain")},
+		"more than 16KiB":                   {rule("a.example", "X", "long", "long", "long")},
+		"at most 100":                       slices.Repeat([]codec.HeaderRule{rule("a.example", "X")}, 101),
+		"more than 256KiB":                  large,
 	} {
 		_, err := v.submit(`"network":"hosts"`, rules...)
 		v.want(err, want)
@@ -158,7 +167,7 @@ func TestAValueWithHostsGoesNowhereElse(t *testing.T) {
 			case 1:
 				_ = v.set(name, fmt.Sprint("value", step, "."), state.Binding{})
 			case 2:
-				_ = v.set(name, fmt.Sprint("bound", step, " ", host, " ", header), state.Binding{Hosts: []string{host}, Header: header + ": {}"})
+				_ = v.set(name, fmt.Sprint("bound", step, " ", host, " ", header), state.Binding{Hosts: []string{host}, Header: header + ": Bearer {}"})
 			default:
 				rules := []codec.HeaderRule{rule(host, header, pick("A", "B"))}[:r.IntN(2)]
 				if job, err := v.submit(`"network":"hosts","secrets":["`+name+`"]`, rules...); err == nil {
