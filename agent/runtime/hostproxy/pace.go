@@ -15,8 +15,8 @@ import (
 const (
 	connectionRate = 200
 	queryRate      = 500
-	// These are for the connections whose TLS is opened, each of which takes two handshakes.
-	handshakeRate, handshakeBurst = 100, 200
+	// These are for the connections whose TLS is opened, each of which takes two handshakes and about 4 ms.
+	handshakeRate, handshakeBurst = 20, 200
 	// A step is the reading of a line of HTTP, of a further KiB of that line, of a record of TLS or of a part of a frame of
 	// HTTP/2. With one write, a program can give the agent thousands of them.
 	stepRate = 10_000
