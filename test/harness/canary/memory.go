@@ -23,14 +23,20 @@ func (all Set) InMemory(t *testing.T, pid string) []string {
 
 // memoryOf returns the pages that a process has touched. Node.js and gVisor map gigabytes that they never use.
 func memoryOf(dir string) (touched []byte, _ error) {
-	maps, errMaps := os.ReadFile(dir + "/maps")
-	pagemap, errPagemap := os.Open(dir + "/pagemap")
-	defer pagemap.Close()
-	mem, errMem := os.Open(dir + "/mem")
-	defer mem.Close()
-	if err := errors.Join(errMaps, errPagemap, errMem); err != nil {
+	maps, err := os.ReadFile(dir + "/maps")
+	if err != nil {
 		return nil, err
 	}
+	pagemap, err := os.Open(dir + "/pagemap")
+	if err != nil {
+		return nil, err
+	}
+	defer pagemap.Close()
+	mem, err := os.Open(dir + "/mem")
+	if err != nil {
+		return nil, err
+	}
+	defer mem.Close()
 	const entryBytes, presentOrSwapped = 8, 3 << 62
 	page := make([]byte, os.Getpagesize())
 	size := uint64(len(page))
