@@ -68,7 +68,7 @@ func (r *pageReader) check(t *testing.T, script, want string) {
 func TestSecretsPage(t *testing.T) {
 	t.Parallel()
 	r := newPageReader(t, "tasks/secrets.md", `{"role":"run"}`)
-	r.follow("Pass a token to a task")
+	r.follow("Pass a token to a task", "Give each item of a batch its own secret")
 	r.check(t, "ecsctl inspect sync >record && ! grep swordfish record", "")
 }
 

@@ -63,6 +63,9 @@ func newStage(t *testing.T) *stage {
 // variables returns the environment of an example. One that uses something up gets its own.
 func (s *stage) variables(t *testing.T, e example) []string {
 	t.Helper()
+	if strings.Contains(e.call, "/v2/secrets") {
+		ask[api.Secret](t, s, "PUT /v2/secrets/API_TOKEN", api.SecretRequest{Value: "its-token", Hosts: []string{"api.example.com"}, Header: "Authorization: Bearer {}"})
+	}
 	env := append([]string{"NODE=" + spareNodes[e.language]}, s.common...)
 	if insideTask.MatchString(e.call) {
 		return append(env, "TASK_ID="+s.sandbox(t, e.call))
@@ -151,7 +154,7 @@ func (s *stage) sandbox(t *testing.T, call string) (id string) {
 	return id
 }
 
-// storedImage stores the image, the login and the secret that the examples name, and returns the variables with the image's files.
+// storedImage stores the image and the login that the examples name, and returns the variables with the image's files.
 func (s *stage) storedImage(t *testing.T) []string {
 	t.Helper()
 	layer, dir := layers.File("hello.txt", "hello"), t.TempDir()
@@ -161,7 +164,6 @@ func (s *stage) storedImage(t *testing.T) []string {
 		t.Fatal(err)
 	}
 	ask[api.Login](t, s, "PUT /v2/images/logins/registry.example.com", api.RegistryAuth{Username: "robot", Password: "its-token"})
-	ask[api.Secret](t, s, "PUT /v2/secrets/API_TOKEN", api.SecretRequest{Value: "its-token", Hosts: []string{"api.example.com"}, Header: "Authorization: Bearer {}"})
 	return []string{"LAYER_DIGEST=" + layer.Digest, "LAYER_FILE=" + dir + "/layer", "CONFIG_FILE=" + dir + "/config"}
 }
 

@@ -72,10 +72,16 @@ await slow.kill();
 
 await build('once', 'mkdir /data && httpd -f -p 8000');
 const failure = /has not become ready[^]*exit code 1[^]*File exists/;
+// Calls into a sandbox go to another control node, which reports a failed start command only if it knows of the pause.
+async function pauseEverywhere(box) {
+  await box.pause();
+  const there = { apiUrl: process.env.E2B_SANDBOX_URL };
+  await until('the other node knows of the pause', async () => (await Sandbox.getInfo(box.sandboxId, there)).state === 'paused');
+}
 async function pausedWithWork(options) {
   const box = await Sandbox.create('once', options);
   await box.files.write('/data/work', 'kept');
-  await box.pause();
+  await pauseEverywhere(box);
   return box;
 }
 
@@ -117,7 +123,7 @@ await check('an automatic resume gives the error once', async () => {
   assert.equal(await woken.files.read('/data/work'), 'kept');
 });
 await check('code gets the error', async () => {
-  await woken.pause();
+  await pauseEverywhere(woken);
   const headers = { 'E2b-Sandbox-Id': woken.sandboxId, 'E2b-Sandbox-Port': '49999', 'X-Access-Token': woken.envdAccessToken };
   const answer = await fetch(`${process.env.E2B_SANDBOX_URL}/execute`, { method: 'POST', headers, body: '{"code":"1"}' });
   assert.match(await answer.text(), /StartCommandFailed.*File exists/);

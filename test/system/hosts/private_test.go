@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"strings"
 	"testing"
+	"time"
 
 	harness "ecs/test/harness/cluster"
 	"ecs/test/harness/internet"
@@ -27,6 +28,15 @@ func TestANewClusterReachesOnlyThePrivateNetworksThatAreAllowed(t *testing.T) {
 		if step.settings != "" {
 			s.ReconfigureAgents(t, step.settings)
 		}
+		var why string // a first check of the firewall can fail on a busy machine, and the agent repeats it
+		harness.Within(t, time.Minute, "the agent offers egress", func() bool {
+			offers := s.ListNodes(t)[0].Attributes
+			if offers["egress_why"] != why {
+				why = offers["egress_why"]
+				t.Log("the agent offers no egress:", why)
+			}
+			return offers["egress"] == "true"
+		})
 		for _, network := range []string{"--network=egress", "--allow-host=" + addr} {
 			out, stderr, _ := s.Ecsctl("run", network, harness.Busybox, "sh", "-c", "wget -q -O- http://"+addr+"; echo tried")
 			if reached := len(s.seen()) > 0; reached != step.reached || !strings.Contains(out, "tried") {

@@ -3,9 +3,9 @@ setSecret:
     body: header
     go: |
       request := api.SecretRequest{Value: "its-token", Hosts: []string{"api.example.com"}, Header: "Authorization: Bearer {}"}
-      secret, err := client.SetSecret(ctx, "API_TOKEN", request)
+      stored, err := client.SetSecret(ctx, "API_TOKEN", request)
       CHECK
-      fmt.Println(secret.Name)
+      fmt.Println(stored.Name)
     answer: &secret
       name: API_TOKEN
       owner: team:search
