@@ -2,13 +2,13 @@ package codec
 
 import (
 	"path"
+	"regexp"
 	"slices"
 	"strconv"
 	"strings"
 	"unicode"
 
 	"ecs/control/codec/strictjson"
-	"ecs/internal/lazy"
 	"ecs/internal/task"
 )
 
@@ -23,9 +23,9 @@ const (
 
 // The patterns of names.
 var (
-	labelPattern = lazy.Regexp(`^[A-Za-z0-9]([A-Za-z0-9._/-]*[A-Za-z0-9])?$`)
-	zonePattern  = lazy.Regexp(`^[A-Za-z0-9]([A-Za-z0-9._-]{0,61}[A-Za-z0-9])?$`)
-	userPattern  = lazy.Regexp(`^[A-Za-z0-9_.][A-Za-z0-9_.@+-]*\$?$`)
+	labelPattern = regexp.MustCompile(`^[A-Za-z0-9]([A-Za-z0-9._/-]*[A-Za-z0-9])?$`)
+	zonePattern  = regexp.MustCompile(`^[A-Za-z0-9]([A-Za-z0-9._-]{0,61}[A-Za-z0-9])?$`)
+	userPattern  = regexp.MustCompile(`^[A-Za-z0-9_.][A-Za-z0-9_.@+-]*\$?$`)
 )
 
 // checkArguments refuses arguments that are too long for the kernel. The container would
@@ -103,7 +103,7 @@ func checkUser(f *strictjson.Faults, pointer, user string) {
 			}
 			continue
 		}
-		if !userPattern().MatchString(part) {
+		if !userPattern.MatchString(part) {
 			f.Add(pointer, "", `must be a user name or id, such as "nobody", "1000" or "1000:1000"`)
 			return
 		}
@@ -117,7 +117,7 @@ func isNumber(s string) bool {
 
 func checkLabel(f *strictjson.Faults, pointer, key, value string) {
 	switch {
-	case len(key) > maxLabelKey || !labelPattern().MatchString(key):
+	case len(key) > maxLabelKey || !labelPattern.MatchString(key):
 		f.Add(pointer, "", "has an invalid name: use at most %d letters, digits and . _ - / and start and end with a letter or digit", maxLabelKey)
 	case len(value) > maxLabelValue:
 		f.Add(pointer, "", "must be at most %d bytes long", maxLabelValue)
@@ -134,7 +134,7 @@ func checkZones(f *strictjson.Faults, pointer string, zones []string) {
 	}
 	for i, z := range zones {
 		switch {
-		case !zonePattern().MatchString(z):
+		case !zonePattern.MatchString(z):
 			f.Add(at(pointer, i), "", "is not a valid zone name")
 		case slices.Index(zones, z) != i:
 			f.Add(at(pointer, i), "", "is a duplicate")

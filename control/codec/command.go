@@ -7,11 +7,11 @@ import (
 	"io"
 	"io/fs"
 	"math"
+	"regexp"
 	"syscall"
 	"time"
 
 	"ecs/control/codec/strictjson"
-	"ecs/internal/lazy"
 	"ecs/internal/sandbox"
 	"ecs/internal/task"
 	"ecs/internal/task/signals"
@@ -20,7 +20,7 @@ import (
 )
 
 // commandNamePattern allows the names that are one element of a URL's path as they are.
-var commandNamePattern = lazy.Regexp(`^[A-Za-z0-9_-][A-Za-z0-9._-]*$`)
+var commandNamePattern = regexp.MustCompile(`^[A-Za-z0-9_-][A-Za-z0-9._-]*$`)
 
 // commandGuesses are the names of other services for the members of a command, like guesses.
 var commandGuesses = map[string]string{
@@ -35,7 +35,7 @@ func ParseCommand(body []byte) (c sandbox.Command, err error) {
 		if c.Argv = o.Texts("command"); (len(c.Argv) == 0 || c.Argv[0] == "") && o.Faults.Err() == nil {
 			o.Faults.Add(o.At("command"), "", `must name a program and its arguments, such as ["sh","-c","echo hello"]`)
 		}
-		if c.Name = o.Text("name"); c.Name != "" && (len(c.Name) > sandbox.MaxName || !commandNamePattern().MatchString(c.Name)) {
+		if c.Name = o.Text("name"); c.Name != "" && (len(c.Name) > sandbox.MaxName || !commandNamePattern.MatchString(c.Name)) {
 			o.Faults.Add(o.At("name"), "", "must be at most %d letters, digits, '.', '_' and '-', and not begin with '.'", sandbox.MaxName)
 		}
 		c.Argv, c.Env = sandbox.SplitScript(c.Argv), variables(o, "env")

@@ -3,12 +3,12 @@ package codec
 import (
 	"cmp"
 	"math"
+	"regexp"
 	"slices"
 	"strings"
 	"time"
 
 	"ecs/control/codec/strictjson"
-	"ecs/internal/lazy"
 	"ecs/internal/portdomain"
 	"ecs/internal/task"
 	"ecs/proto/api"
@@ -17,11 +17,11 @@ import (
 // PortHostForm describes the values that ValidPortHost accepts, and follows the name of the field in a message.
 const PortHostForm = "must be a host name with an optional port, such as localhost:" + task.PortPlaceholder
 
-var portHost = lazy.Regexp(`^[A-Za-z0-9._-]+(:[0-9]{1,5})?$`)
+var portHost = regexp.MustCompile(`^[A-Za-z0-9._-]+(:[0-9]{1,5})?$`)
 
 // ValidPortHost reports whether a text may be the field port_host of a task.
 func ValidPortHost(text string) bool {
-	return text == "" || len(text) <= 255 && portHost().MatchString(strings.ReplaceAll(text, task.PortPlaceholder, "65535"))
+	return text == "" || len(text) <= 255 && portHost.MatchString(strings.ReplaceAll(text, task.PortPlaceholder, "65535"))
 }
 
 // parsePorts reads the members that say how the ports of a task are served. s.Exec and s.Idle must be set already.

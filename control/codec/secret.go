@@ -1,25 +1,17 @@
 package codec
 
 import (
-	"errors"
-	"fmt"
-	"net/http"
 	"slices"
 	"strings"
 
-	"golang.org/x/net/http/httpguts"
-
 	"ecs/control/codec/strictjson"
 	"ecs/control/state"
-	"ecs/internal/hostlist"
 	"ecs/internal/task"
+	"ecs/internal/task/secretform"
 	"ecs/proto/api"
 )
 
-// MaxHeaderValue is the size of the value of an added header, in bytes. Few servers accept more.
-const MaxHeaderValue = 16 << 10
-
-const maxSecretName, maxSecretHosts, maxHeaderName = 128, 20, 256
+const maxSecretHosts = 20
 
 // HeaderRule is a task.HeaderRule before it is encrypted. It has one text more than it has secrets.
 type HeaderRule struct {
@@ -29,62 +21,12 @@ type HeaderRule struct {
 	Keep bool
 }
 
-// CheckSecretName checks the name of a stored secret. Its error completes a sentence about the name, and does not repeat it.
-func CheckSecretName(name string) error {
-	const allowed = "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789_-"
-	if name == "" || len(name) > maxSecretName || name[0] == '-' || strings.Trim(name, allowed) != "" {
-		return fmt.Errorf("must have 1 to %d letters, digits, underscores or hyphens, as in API_TOKEN, and must not begin with a hyphen", maxSecretName)
-	}
-	return nil
-}
-
-// CheckSecretValue checks the value of a stored secret. Its error completes a sentence about the value, and does not repeat it.
-func CheckSecretValue(value string) error {
-	switch {
-	case value == "":
-		return errors.New("is missing or empty")
-	case len(value) > api.MaxSecretBytes:
-		return fmt.Errorf("has %d bytes, and may have at most %s", len(value), api.Size(api.MaxSecretBytes))
-	case strings.ContainsRune(value, 0):
-		return errors.New("contains a zero byte, which no variable or header can have; encode a binary value with base64")
-	}
-	return nil
-}
-
-// CheckHeaderName checks the name of a header that is to be added to requests. Its error completes a sentence about the header.
-func CheckHeaderName(name string) error {
-	ofConnection := []string{"Connection", "Content-Length", "Expect", "Host", "Keep-Alive", "Proxy-Connection", "Te", "Trailer", "Transfer-Encoding", "Upgrade"}
-	switch {
-	case len(name) > maxHeaderName || !httpguts.ValidHeaderFieldName(name):
-		return errors.New("must have a name such as Authorization or X-API-Key")
-	case slices.Contains(ofConnection, http.CanonicalHeaderKey(name)):
-		return fmt.Errorf("must not be %s, which controls how a request is sent", name)
-	}
-	return nil
-}
-
-// ParseHeaderHost returns the stored spelling of a host that gets added headers, which may be a wildcard such as *.example.com. Its
-// error completes a sentence about the host.
-func ParseHeaderHost(text string) (string, error) {
-	entry, err := hostlist.ParseEntry(text)
-	host := strings.TrimSuffix(entry.String(), ":443")
-	switch {
-	case err != nil && strings.Contains(text, "://"):
-		return "", err
-	case err != nil || !entry.IsName():
-		return "", errors.New("must be one host name such as api.example.com, without a path")
-	case strings.Contains(host, ":"):
-		return "", errors.New("must have no port, because headers are added only to HTTPS requests on port 443")
-	}
-	return host, nil
-}
-
 // ParseSecret parses the body of PUT /v2/secrets/{name}.
 func ParseSecret(body []byte) (value string, b state.Binding, err error) {
 	err = strictjson.Parse(body, func(o *strictjson.Fields) {
 		o.Guesses = map[string]string{"host": meant("hosts"), "headers": meant("header"), "user": meant("basic_user"), "secret": meant("value")}
 		value = o.Text("value")
-		if err := CheckSecretValue(value); err != nil {
+		if err := secretform.CheckValue(value); err != nil {
 			o.Faults.Add(o.At("value"), "", "%v", err)
 		}
 		hosts := o.Texts("hosts")
@@ -98,8 +40,9 @@ func ParseSecret(body []byte) (value string, b state.Binding, err error) {
 			o.Faults.Add(o.At("header"), "", `is missing; it says how the hosts get the secret, as in "Authorization: Bearer {}"`)
 		case b.BasicUser != "" && ways != b.BasicUser:
 			o.Faults.Add(o.At("basic_user"), "", "cannot be combined with header, because it sets the header Authorization itself")
-		case strings.Contains(b.BasicUser, ":") || len(b.BasicUser) > maxHeaderName || !httpguts.ValidHeaderFieldValue(b.BasicUser):
-			o.Faults.Add(o.At("basic_user"), "", "must be a user name without a colon; the password is the secret's value")
+		}
+		if err := secretform.CheckUser(b.BasicUser); err != nil {
+			o.Faults.Add(o.At("basic_user"), "", "%v", err)
 		}
 	})
 	return value, b, err
@@ -111,11 +54,9 @@ func secretHosts(o *strictjson.Fields, texts []string) (hosts []string) {
 		return nil
 	}
 	for i, text := range texts {
-		switch host, err := ParseHeaderHost(text); {
+		switch host, err := secretform.ParseHost(text); {
 		case err != nil:
 			o.Faults.Add(at(o.At("hosts"), i), "", "%v", err)
-		case strings.HasPrefix(host, "*"):
-			o.Faults.Add(at(o.At("hosts"), i), "", "must not be a wildcard, because whoever can create a subdomain would get the secret; list each host")
 		case !slices.Contains(hosts, host):
 			hosts = append(hosts, host)
 		}
@@ -123,22 +64,12 @@ func secretHosts(o *strictjson.Fields, texts []string) (hosts []string) {
 	return hosts
 }
 
-// secretHeader reads the header of a secret, and returns it as state.Binding has it. Its faults do not repeat it, because a
-// caller may have written the value into it.
 func secretHeader(o *strictjson.Fields) string {
-	text := o.Text("header")
-	name, value, found := strings.Cut(text, ":")
-	name, value = strings.TrimSpace(name), strings.TrimSpace(value)
-	switch err := CheckHeaderName(name); {
-	case text == "":
-	case !found || strings.Count(value, api.SecretInHeader) != 1 || len(value) > MaxHeaderValue || !httpguts.ValidHeaderFieldValue(value):
-		o.Faults.Add(o.At("header"), "", `must be one line such as "Authorization: Bearer {}", with {} once in the place of the secret`)
-	case err != nil:
+	header, err := secretform.ParseHeader(o.Text("header"))
+	if err != nil {
 		o.Faults.Add(o.At("header"), "", "%v", err)
-	default:
-		return name + ": " + value
 	}
-	return ""
+	return header
 }
 
 // RenderSecret returns what the API shows of a stored secret.
@@ -161,7 +92,7 @@ func secretUses(o *strictjson.Fields) (uses []task.SecretUse) {
 		}
 		same := slices.IndexFunc(uses, func(u task.SecretUse) bool { return u.Variable == variable })
 		switch {
-		case CheckSecretName(variable) != nil || CheckSecretName(name) != nil:
+		case secretform.CheckName(variable) != nil || secretform.CheckName(name) != nil:
 			o.Faults.Add(at(o.At("secrets"), i), "", "must be the name of a stored secret, or VARIABLE=NAME; to pass a value, use secret_env (--secret-env)")
 		case same < 0:
 			uses = append(uses, task.SecretUse{Variable: variable, Name: name})

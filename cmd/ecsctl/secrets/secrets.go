@@ -12,7 +12,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"ecs/cmd/ecsctl/internal/cli"
-	"ecs/control/codec"
+	"ecs/internal/task/secretform"
 	"ecs/proto/api"
 )
 
@@ -62,7 +62,7 @@ task can start. Requests that would get a removed secret in a header are refused
 	owner := c.Flags().String("owner", "", "remove secrets of `OWNER`: team:NAME, or the id or name of a key without a team; requires the role admin")
 	c.PreRunE = func(_ *cobra.Command, names []string) error {
 		for _, name := range names {
-			if err := codec.CheckSecretName(name); err != nil {
+			if err := secretform.CheckName(name); err != nil {
 				return cli.Usagef("nothing was removed, because each name %w", err)
 			}
 		}

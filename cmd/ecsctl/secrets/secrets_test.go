@@ -13,7 +13,7 @@ import (
 	"ecs/cmd/ecsctl/internal/cli/clitest"
 	"ecs/cmd/ecsctl/run"
 	"ecs/cmd/ecsctl/tasks"
-	"ecs/control/codec"
+	"ecs/internal/task/secretform"
 	"ecs/proto/api"
 	"ecs/test/fake/apitest"
 )
@@ -111,7 +111,7 @@ func TestAValueArrivesAsItWasMeant(t *testing.T) {
 func FuzzReadValue(f *testing.F) {
 	f.Add("\xff\xfep\x00\n\x00")
 	f.Fuzz(func(t *testing.T, file string) {
-		if value, err := readValue(strings.NewReader(file), "stdin"); err == nil && (!utf8.ValidString(value) || codec.CheckSecretValue(value) != nil) {
+		if value, err := readValue(strings.NewReader(file), "stdin"); err == nil && (!utf8.ValidString(value) || secretform.CheckValue(value) != nil) {
 			t.Errorf("got %q, which the cluster would change or refuse", value)
 		}
 	})

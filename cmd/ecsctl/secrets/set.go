@@ -2,8 +2,6 @@ package secrets
 
 import (
 	"context"
-	"encoding/json"
-	"errors"
 	"fmt"
 	"strings"
 
@@ -11,8 +9,7 @@ import (
 
 	"ecs/cmd/ecsctl/internal/cli"
 	"ecs/cmd/ecsctl/internal/terminal"
-	"ecs/control/codec"
-	"ecs/internal/task"
+	"ecs/internal/task/secretform"
 	"ecs/proto/api"
 )
 
@@ -73,7 +70,7 @@ func oneName(c *cobra.Command, args []string) error {
 	if err := cli.ExactlyOne("the name of the secret")(c, args); err != nil {
 		return err
 	}
-	if err := codec.CheckSecretName(args[0]); err != nil {
+	if err := secretform.CheckName(args[0]); err != nil {
 		return cli.Usagef("the name %w", err)
 	}
 	return nil
@@ -96,21 +93,18 @@ func (o *setOptions) check(given func(flag string) bool) error {
 	case len(r.Hosts) == 0 && (given("header") || given("basic-user")):
 		return cli.Usagef("--header and --basic-user need the hosts that may get the secret: add --host HOST")
 	}
-	r.Value = api.SecretPlaceholder
-	body, err := json.Marshal(r)
-	if err == nil {
-		_, _, err = codec.ParseSecret(body)
+	for _, host := range r.Hosts {
+		if _, err := secretform.ParseHost(host); err != nil {
+			return cli.Usagef("--host: %w", err)
+		}
 	}
-	refusal, ok := errors.AsType[*task.Error](err)
-	if !ok {
-		return err
+	if _, err := secretform.ParseHeader(r.Header); err != nil {
+		return cli.Usagef("--header: %w", err)
 	}
-	var faults []string
-	for _, f := range refusal.Faults {
-		member, _, _ := strings.Cut(strings.TrimPrefix(f.Pointer, "/"), "/")
-		faults = append(faults, map[string]string{"hosts": "--host", "header": "--header", "basic_user": "--basic-user"}[member]+": "+f.Detail)
+	if err := secretform.CheckUser(r.BasicUser); err != nil {
+		return cli.Usagef("--basic-user: %w", err)
 	}
-	return cli.Usagef("%s", strings.Join(faults, "\n"))
+	return nil
 }
 
 // value gets the value from the file, the prompt or stdin.

@@ -20,7 +20,7 @@ type Secrets struct {
 	Box    secrets.Box
 }
 
-// Set stores a value for the caller's owner, and returns the secret. The name and the value must be valid; see package codec.
+// Set stores a value for the caller's owner, and returns the secret. The name and the value must be valid; see package secretform.
 func (s *Secrets) Set(r *Request, set state.SetSecret, value string) (*state.Secret, error) {
 	set.Owner, set.UpdatedBy = r.Caller.Owner, r.Caller.Key
 	r.Details = secretDetails(set.Owner, set.Name)

@@ -11,6 +11,7 @@ import (
 	"ecs/control/observe/history"
 	"ecs/control/state"
 	"ecs/internal/access"
+	"ecs/internal/task/secretform"
 	"ecs/proto/api"
 )
 
@@ -82,7 +83,7 @@ func (h *Resource) remove(w http.ResponseWriter, r *route.Request) error {
 }
 
 func nameIn(r *route.Request) (string, error) {
-	if err := codec.CheckSecretName(r.PathValue("name")); err != nil {
+	if err := secretform.CheckName(r.PathValue("name")); err != nil {
 		return "", route.BadParameter("name", err.Error())
 	}
 	return r.PathValue("name"), nil

@@ -17,9 +17,9 @@ import (
 
 	"golang.org/x/net/http/httpguts"
 
-	"ecs/control/codec"
 	"ecs/control/state"
 	"ecs/internal/task"
+	"ecs/internal/task/secretform"
 	"ecs/proto/api"
 )
 
@@ -88,8 +88,8 @@ func headerValue(b state.Binding, secret string) string {
 
 func checkHeaderValue(value string) error {
 	switch {
-	case len(value) > codec.MaxHeaderValue:
-		return fmt.Errorf("that would have more than %s", api.Size(codec.MaxHeaderValue))
+	case len(value) > secretform.MaxHeaderValue:
+		return fmt.Errorf("that would have more than %s", api.Size(secretform.MaxHeaderValue))
 	case !httpguts.ValidHeaderFieldValue(value):
 		return errors.New("that cannot contain a line break or another control character")
 	}

@@ -12,6 +12,7 @@ import (
 	"ecs/control/api/e2b"
 	"ecs/control/codec"
 	"ecs/internal/task"
+	"ecs/internal/task/secretform"
 )
 
 const (
@@ -32,7 +33,7 @@ func (given givenHeaders) parse() ([]codec.HeaderRule, error) {
 	}
 	byHost := map[string]map[string]string{}
 	for _, text := range slices.Sorted(maps.Keys(given)) {
-		host, err := codec.ParseHeaderHost(text)
+		host, err := secretform.ParseRuleHost(text)
 		if err != nil {
 			return nil, e2b.Invalid("the host %.100q in rules %v", text, err)
 		}
@@ -77,7 +78,7 @@ func headersOf(host string, list []map[string]json.RawMessage) (map[string]strin
 		seen := map[string]bool{}
 		for _, text := range slices.Sorted(maps.Keys(headers)) {
 			name := http.CanonicalHeaderKey(text)
-			switch err := codec.CheckHeaderName(text); {
+			switch err := secretform.CheckHeaderName(text); {
 			case err != nil:
 				return nil, e2b.Invalid("a header in the rules for %s %v", host, err)
 			case seen[name]:
@@ -97,9 +98,9 @@ func parseHeaderRule(host, header, value string) (codec.HeaderRule, error) {
 	switch {
 	case rule.Keep:
 		return rule, nil
-	case len(value) > codec.MaxHeaderValue || !httpguts.ValidHeaderFieldValue(value):
+	case len(value) > secretform.MaxHeaderValue || !httpguts.ValidHeaderFieldValue(value):
 		return rule, e2b.Invalid("the value of the header %s for %s must have at most %d bytes, and no line break or other control character",
-			header, host, codec.MaxHeaderValue)
+			header, host, secretform.MaxHeaderValue)
 	}
 	parts := strings.Split(value, placeholder)
 	rule.Texts = []string{parts[0]}
@@ -107,7 +108,7 @@ func parseHeaderRule(host, header, value string) (codec.HeaderRule, error) {
 		inside, text, closed := strings.Cut(part, "}")
 		name, isSecret := strings.CutPrefix(inside, "secrets.")
 		name = strings.TrimSpace(name)
-		switch err := codec.CheckSecretName(name); {
+		switch err := secretform.CheckName(name); {
 		case strings.HasPrefix(inside, "identity."):
 			return rule, e2b.Unsupported(e2b.LackingMembers["iam"])
 		case !closed || !isSecret:

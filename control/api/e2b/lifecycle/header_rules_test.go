@@ -8,6 +8,7 @@ import (
 	"golang.org/x/net/http/httpguts"
 
 	"ecs/control/codec"
+	"ecs/internal/task/secretform"
 )
 
 const sampleHeaderRules = `{"rules":{"*.B.test":[{"transform":{"headers":{"a":"${HOME}"}}}],"c.test":[{}],"a.test":[
@@ -34,7 +35,7 @@ func FuzzParseHeaderRules(f *testing.F) {
 		seen := map[[2]string]bool{}
 		for _, rule := range q.Headers {
 			texts, key := strings.Join(rule.Texts, " "), [2]string{rule.Host, rule.Header}
-			if seen[key] || codec.CheckHeaderName(rule.Header) != nil || !httpguts.ValidHeaderFieldValue(texts) || strings.Contains(texts, placeholder) ||
+			if seen[key] || secretform.CheckHeaderName(rule.Header) != nil || !httpguts.ValidHeaderFieldValue(texts) || strings.Contains(texts, placeholder) ||
 				!rule.Keep && len(rule.Texts) != len(rule.Secrets)+1 {
 				t.Errorf("accepted %+v", rule)
 			}

@@ -6,7 +6,7 @@ import (
 	"strings"
 
 	"ecs/control/api/e2b"
-	"ecs/control/codec"
+	"ecs/internal/task/secretform"
 )
 
 // These are E2B's limits on the metadata of one secret. All but the first are in bytes.
@@ -28,7 +28,7 @@ func parseChange(body io.Reader, named bool) (c change, err error) {
 	if err := e2b.ParseMembers(body, known); err != nil {
 		return c, err
 	}
-	if err := codec.CheckSecretValue(c.value); err != nil {
+	if err := secretform.CheckValue(c.value); err != nil {
 		return c, e2b.Invalid("the value of the secret %v", err)
 	}
 	size, fits := 0, len(c.metadata) <= maxEntries
@@ -49,7 +49,7 @@ func parseNew(body io.Reader) (change, error) {
 		return c, err
 	}
 	c.name = strings.TrimSpace(c.name)
-	if err := codec.CheckSecretName(c.name); err != nil {
+	if err := secretform.CheckName(c.name); err != nil {
 		return c, e2b.Invalid("the name of the secret %v", err)
 	}
 	if c.name = strings.ToLower(c.name); strings.HasPrefix(c.name, idPrefix) {

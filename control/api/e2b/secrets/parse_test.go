@@ -6,7 +6,7 @@ import (
 	"testing"
 
 	"ecs/control/api/e2b"
-	"ecs/control/codec"
+	"ecs/internal/task/secretform"
 )
 
 func FuzzParseNew(f *testing.F) {
@@ -15,7 +15,7 @@ func FuzzParseNew(f *testing.F) {
 	f.Fuzz(func(t *testing.T, body string) {
 		switch c, err := parseNew(strings.NewReader(body)); {
 		case errors.As(err, new(*e2b.Error)):
-		case err != nil, codec.CheckSecretName(c.name) != nil, c.name != strings.ToLower(c.name), strings.HasPrefix(c.name, idPrefix), c.value == "":
+		case err != nil, secretform.CheckName(c.name) != nil, c.name != strings.ToLower(c.name), strings.HasPrefix(c.name, idPrefix), c.value == "":
 			t.Errorf("got %+v, %v", c, err)
 		}
 	})
