@@ -55,7 +55,7 @@ func (k *HostKeeper) update(change func(*hostState)) {
 	k.mu.changed = make(chan struct{})
 }
 
-// give puts the newest list into the spec of a container, and returns the newest headers. Later ones hold only when follow has passed them on.
+// give puts the newest list into the spec of a container, and returns the newest headers. Later changes take effect when follow passes them on.
 func (k *HostKeeper) give(spec *task.Spec) (headers *task.Headers) {
 	k.update(func(s *hostState) {
 		spec.AllowHosts, spec.HostsVersion, s.given = s.allowed, s.version, true
@@ -85,7 +85,7 @@ func (k *HostKeeper) follow(ctx context.Context, log *slog.Logger) {
 	}
 }
 
-// pass gives the container what it lacks. The headers come first, so that no request to a newly allowed host is without them.
+// pass sends changed headers and a changed allowlist to the container. The headers go first, so that requests to a newly allowed host have them.
 func (s hostState) pass() (err error) {
 	if s.inUse != s.headers {
 		err = s.filter.SetHeaders(s.headers)

@@ -33,7 +33,7 @@ func (u SecretUse) String() string {
 	return u.Variable + "=" + u.Name
 }
 
-// HeaderRule adds a header to a task's HTTPS requests. Its value consists of texts, with a stored secret between each two of them.
+// HeaderRule adds a header to a task's HTTPS requests. Its value alternates between literal texts and stored secrets, as in "Bearer ", TOKEN, "".
 type HeaderRule struct {
 	Host    string // a name, or a wildcard such as *.example.com, in the spelling of package hostlist
 	Header  string
@@ -100,7 +100,7 @@ func WithVariables(env, more []string) []string {
 	}), more...)
 }
 
-// SetsVariable reports whether a list of KEY=value has a variable.
+// SetsVariable reports whether env, a list of KEY=value, sets the variable with this name.
 func SetsVariable(env []string, name string) bool {
 	return slices.ContainsFunc(env, func(e string) bool { return strings.HasPrefix(e, name+"=") })
 }

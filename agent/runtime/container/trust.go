@@ -14,7 +14,7 @@ import (
 	"ecs/internal/task"
 )
 
-// wgetSettings is a file in initwire.Dir. Debian's wget reads no variable with a bundle.
+// wgetSettings is a file in initwire.Dir. Debian's wget ignores all bundleVariables, so it gets the authority in its settings.
 const wgetSettings = "wgetrc"
 
 // bundleVariables name the file of authorities for OpenSSL and Go, and for the programs and libraries that have their own variable.

@@ -66,7 +66,7 @@ func (f *forwarder) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	}
 }
 
-// forwardHTTP1 keeps net/http's server from changing what the program and the host would see of each other.
+// forwardHTTP1 forwards a request of HTTP/1, and turns off those habits of net/http's server that a direct connection does not have.
 func (f *forwarder) forwardHTTP1(w http.ResponseWriter, r *http.Request, headers map[string]string) {
 	// The server cancels a request when the program stops sending, but a program may close or end right after its request.
 	ctx, cancel := context.WithCancel(context.WithoutCancel(r.Context()))
@@ -88,7 +88,7 @@ func (f *forwarder) forward(w http.ResponseWriter, r *http.Request, headers map[
 	proxy := httputil.ReverseProxy{Transport: f.transport, BufferPool: &f.service.buffers, ErrorLog: silent, ErrorHandler: f.fail,
 		Rewrite: func(p *httputil.ProxyRequest) {
 			p.Out.URL, p.Out.Host = urlAt(f.name, p.In), f.name
-			if from, ok := p.In.Header["X-Forwarded-For"]; ok { // the proxy also drops the headers of this kind that can name a host
+			if from, ok := p.In.Header["X-Forwarded-For"]; ok { // ReverseProxy removes it; X-Forwarded-Host and Forwarded stay removed, because they can name a host
 				p.Out.Header["X-Forwarded-For"] = from
 			}
 			if p.In.ProtoMajor == 2 && p.Out.Body != nil {
@@ -112,7 +112,7 @@ func urlAt(host string, r *http.Request) *url.URL {
 	return u
 }
 
-// refuse answers a request that is not sent. It costs as much as a connection, because no server slows it down.
+// refuse answers a request that is not sent. It counts towards the task's rate like a new connection, because no server slows such requests down.
 func (f *forwarder) refuse(w http.ResponseWriter, status int, why string) {
 	if f.spend(stepRate/connectionRate) == nil {
 		http.Error(w, "ECS has refused this request: "+why+".", status)

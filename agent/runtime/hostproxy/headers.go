@@ -41,7 +41,7 @@ func newHeaderTable(hosts []string) *headerTable {
 	return t
 }
 
-// replace takes new headers. It resets the connections to their hosts that are not opened, whose requests would silently lack them.
+// replace takes new headers. It resets the connections to their hosts whose TLS is not opened, because those requests would silently lack the headers.
 func (t *headerTable) replace(h *task.Headers) (err error) {
 	t.mu.Lock()
 	defer t.mu.Unlock()

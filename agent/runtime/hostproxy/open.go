@@ -20,8 +20,8 @@ import (
 const (
 	// idleTimeout is how long an opened connection is kept without a request.
 	idleTimeout = 5 * time.Minute
-	// These keep what HTTP/2 can make the agent hold near connectionMemory. They are the bytes of a frame, of each
-	// request, of all requests of a program's connection, and of each response.
+	// These limit the agent's buffers for HTTP/2 to about connectionMemory. They are the sizes in bytes of a frame, and of the
+	// flow control windows for one request, for all requests of a program's connection, and for one response.
 	http2Frame, requestWindow, requestsWindow, responseWindow = 16 << 10, 128 << 10, 256 << 10, 512 << 10
 	// maxFreeReads is how many unpaid reads a connection can save up; see metered.
 	maxFreeReads = 256
@@ -71,7 +71,7 @@ func (c *connection) open(ctx context.Context, name string, hello []byte) error 
 	return nil
 }
 
-// serveOne serves HTTP on a connection until that has ended. The server gets it as plain text, so that each of its reads is paid for.
+// serveOne serves HTTP on a connection until that has ended. The server reads the decrypted data through metered, which limits the task's rate.
 func serveOne(ctx context.Context, conn *tls.Conn, spend spender, h http.Handler) {
 	l := &oneConnection{closed: make(chan struct{})}
 	l.conn = &metered{Conn: conn, spend: spend, closed: sync.OnceFunc(func() { close(l.closed) })}
@@ -143,7 +143,7 @@ func (m *metered) Close() error {
 	return m.Conn.Close()
 }
 
-// replayed is a program's connection from its first byte. Close only ends its use, because closing the socket would discard the end of a response.
+// replayed is a program's connection, with the bytes that were already read in front. Close leaves the socket open, because closing the socket would discard the end of a response.
 type replayed struct {
 	*side
 	from io.Reader

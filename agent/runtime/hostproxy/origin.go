@@ -20,7 +20,7 @@ type origin struct {
 	name string
 	work gate // the requests, and the connections to the host
 
-	// These say that the slot of the program's connection is in use for a connection to the host, and for a request of HTTP/2.
+	// One connection to the host and one HTTP/2 request do not count towards the task's limit. These say whether each of the two is in use.
 	oneConnection, oneStream atomic.Bool
 
 	protocols []string                 // that the program and the agent both speak
@@ -51,7 +51,7 @@ func (o *origin) connect() (_ net.Conn, err error) {
 	return conn, nil
 }
 
-// takeSlot counts something as one of the task's connections, unless it is the only one of its kind.
+// takeSlot counts a connection to the host or an HTTP/2 request towards the task's limit, unless one says that the free slot is unused.
 func (o *origin) takeSlot(one *atomic.Bool) (release func(), _ error) {
 	switch {
 	case one.CompareAndSwap(false, true):

@@ -61,7 +61,7 @@ func (r *keptReader) Read(p []byte) (n int, err error) {
 	return n, err
 }
 
-// Close interrupts the reading of a stream, whose program may send no more before it has a response. The transport would wait for that.
+// Close interrupts the reading of an unfinished stream. Otherwise the transport would wait for a program that itself waits for a response.
 func (r *keptReader) Close() error {
 	if r.body.sized || r.body.ended.Load() {
 		return nil

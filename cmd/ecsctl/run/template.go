@@ -60,7 +60,7 @@ func (t *Template) Variables() []string { return t.options.request.Env }
 // Secrets returns the values of --secret-env. A name alone has not got its value from the environment yet.
 func (t *Template) Secrets() []string { return t.options.request.SecretEnv }
 
-// ShareSecrets replaces the values of --secret-env with those that all items have in common.
+// ShareSecrets sets the secret variables of the batch as a whole. The caller leaves out those that differ between items.
 func (t *Template) ShareSecrets(variables []string) { t.options.request.SecretEnv = variables }
 
 // Files returns the values of --file.

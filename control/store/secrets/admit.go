@@ -62,7 +62,7 @@ func checkHeaders(v values) error {
 	return nil
 }
 
-// refusal refuses the field secrets of a task.
+// refusal returns an error that points to the field "secrets" of the request.
 func refusal(code task.Code, text string) error {
 	return &task.Error{Code: code, Message: "the task cannot get its secrets", Faults: []task.Fault{{Pointer: "/secrets", Detail: text, Code: code}}}
 }

@@ -36,7 +36,7 @@ func Headers(box Box, stored state.Secrets, t *task.Task) *task.Headers {
 		return nil
 	}
 	h := &task.Headers{ByHost: values{box, stored, t}.headers(), Key: box.MAC(fmt.Appendf(nil, "authority %q of %q", t.Spec.Authority, t.Owner))}
-	for _, use := range t.Spec.StoredSecrets { // the task may never ask a host that its secret has lost, so it may still start
+	for _, use := range t.Spec.StoredSecrets { // a host that was removed from a secret is refused here, but does not keep the task from starting
 		for _, host := range use.Hosts {
 			if s := stored.Find(t.Owner, use.Name); s != nil && len(s.Hosts) > 0 && !slices.Contains(s.Hosts, host) {
 				h.ByHost[host] = task.HostHeaders{Missing: fmt.Sprintf("the secret %s is no longer for %s; submit the task again to reach that host without it", use.Name, host)}

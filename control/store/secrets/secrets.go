@@ -23,14 +23,14 @@ import (
 	"ecs/proto/api"
 )
 
-// Box is a seal.Box.
+// Box encrypts, decrypts and hashes with the cluster's seal key. It is implemented by *seal.Box.
 type Box interface {
 	Seal(plain, bound []byte) ([]byte, error)
 	Open(sealed, bound []byte) ([]byte, error)
 	MAC(data []byte) []byte
 }
 
-// textsApart separates the texts of a rule when they are encrypted. No header can contain it.
+// textsApart is the separator with which the literal texts of a rule are joined before they are encrypted. No header can contain it.
 const textsApart = "\x00"
 
 var errSealKey = errors.New("it could not be decrypted, because the control nodes do not have the seal key with which it was stored")

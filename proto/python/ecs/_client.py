@@ -338,7 +338,8 @@ class Client:
         """Store a secret for your API key or its team, or replace its value. Tasks name it in the option `secrets`.
 
         The value is text of up to 64 KiB, and is stored as it is. Without `hosts`, tasks get it as a variable, so every
-        key of the team can run a program that reads it. A secret that already has hosts keeps them.
+        key of the team can run a program that reads it. If you replace a secret that has hosts, it keeps them,
+        provided that the same API key has set them.
 
         With `hosts`, the value enters no container. The node adds it to a task's HTTPS requests to these hosts, and the
         variable has only a placeholder. Pass either a `header` such as `"Authorization: Bearer {}"`, in which `{}`
@@ -357,7 +358,7 @@ class Client:
     def remove_secret(self, name: str, *, owner: str | None = None) -> None:
         """Remove a stored secret, or raise NotFound if there is no such secret.
 
-        A running program keeps a variable that it has, but requests that would get the secret in a header are refused.
+        A running program keeps the value in its variable. If the secret has hosts, requests to them fail from now on.
         Only an admin may name another `owner`.
         """
         self._transport.send(Request("DELETE", secret_path(name), {"owner": owner} if owner else {}))

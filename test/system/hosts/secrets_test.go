@@ -51,7 +51,7 @@ const basicUser = "bot"
 // vault is a stage on which the team red has three secrets. PASSWORD is a variable, TOKEN is a bearer token for apiHost,
 // internet.OnlyHTTP1 and impostor, and LOGIN is basicUser's password for gitHost.
 //
-// Each value is a canary, a hyphen and a number. Programs and servers print only that number, so that the canaries stay out of all output.
+// Each value is a random marker (a canary), a hyphen and a number. Programs and servers print only the number, so a marker in any file is a leak.
 type vault struct {
 	stage          // as the team red sees it
 	admin    stage // as the cluster's first key sees it
@@ -74,7 +74,7 @@ func newVault(t *testing.T) vault {
 
 func (s stage) auditLog() string { return filepath.Join(s.Dir, "audit.jsonl") }
 
-// step runs a subtest that begins with the number 1 in all secrets, and in which no server may get a value that is not meant for it.
+// step runs a subtest, at whose start every secret has its value number 1. The subtest fails if a server gets a secret of another host.
 func (v vault) step(t *testing.T, name string, test func(*testing.T, vault)) {
 	t.Run(name, func(t *testing.T) {
 		t.Cleanup(func() {

@@ -20,7 +20,7 @@ import (
 )
 
 const (
-	// A host's certificate is valid for this long before and after it is made, and is replaced when half of the rest has passed.
+	// A host's certificate is valid from validFor before it is made until validFor after that. It is replaced after validFor/2.
 	validFor = 7 * 24 * time.Hour
 	// keptHosts is how many certificates of one task are kept.
 	keptHosts = 128

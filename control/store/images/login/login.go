@@ -16,10 +16,10 @@ import (
 	ecsv1 "ecs/proto/ecs/v1"
 )
 
-// Cipher is Seal of a seal.Box.
+// Cipher encrypts a login. It is the method Seal of a seal.Box.
 type Cipher func(text, bound []byte) ([]byte, error)
 
-// Opener is a seal.Box.
+// Opener decrypts stored logins. It is implemented by *seal.Box.
 type Opener interface {
 	Open(sealed, bound []byte) ([]byte, error)
 }
