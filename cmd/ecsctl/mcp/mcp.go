@@ -52,8 +52,8 @@ func Command(e *cli.Env) *cobra.Command {
 			"The assistant starts this command, and talks to it on standard input and output. It can run\n" +
 			"commands and Python code, use files and get links to web servers in containers that it opens\n" +
 			"itself. It reaches no other task and no file of this machine. The containers have no network\n" +
-			"without --allow-host or --network egress, and end with this command. They get only the stored\n" +
-			"secrets of --secret. The assistant can read those, unless they were stored with --host.",
+			"without --allow-host or --network egress, and end with this command. They get a stored secret\n" +
+			"only if you name it with --secret. The assistant can read it, unless it was stored with --host.",
 		Example: "  ecsctl mcp\n  ecsctl mcp --image python:3.13 --memory 2GiB --allow-host packages.example.com,files.example.org"}
 	p := defaultPolicy()
 	flags := c.Flags()

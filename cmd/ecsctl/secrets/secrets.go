@@ -56,8 +56,8 @@ func sentAs(s *api.Secret) string {
 
 func remove(e *cli.Env) *cobra.Command {
 	c := &cobra.Command{Use: "rm NAME...", Aliases: []string{"remove", "delete"}, Short: "Remove secrets", Args: cli.AtLeastOne("the name of a secret"),
-		Long: `Remove secrets. A running program keeps a variable that it has, but no further attempt of its
-task can start. Requests that would get a removed secret in a header are refused from now on.`,
+		Long: `Remove secrets. A running program keeps the value in its variable, but its task cannot be
+retried. If the secret has hosts, the requests of running tasks to these hosts fail from now on.`,
 		Example: "  ecsctl secrets rm API_TOKEN", ValidArgsFunction: cli.CompleteSecrets(e)}
 	owner := c.Flags().String("owner", "", "remove secrets of `OWNER`: team:NAME, or the id or name of a key without a team; requires the role admin")
 	c.PreRunE = func(_ *cobra.Command, names []string) error {
