@@ -27,9 +27,10 @@ func programs(t *testing.T, v vault) {
 	b.authenticates(t, 1)
 	t.Run("streams", func(t *testing.T) { b.streams(t, v) })
 	t.Run("git push", func(t *testing.T) {
-		// Git sends a pack of more than 1 MiB in chunks.
+		// Git sends a pack of more than 1 MiB in chunks. Over HTTP/2, Debian 12's git hangs in about one such push of a hundred:
+		// it has sent the whole pack, and waits for its own pipe instead of ending the request.
 		b.prints(t, `\[new branch\]`, `git clone -q https://git.site.test/repo /pushed && cd /pushed && head -c 2M /dev/urandom >large && git add large &&
-			git -c user.name=Test -c user.email=test@site.test commit -qm Second && git push origin HEAD:refs/heads/pushed`)
+			git -c user.name=Test -c user.email=test@site.test commit -qm Second && git -c http.version=HTTP/1.1 push origin HEAD:refs/heads/pushed`)
 		here(t, "env", "-i", "git", "-C", v.server.repos+"/repo", "cat-file", "-e", "pushed:large")
 	})
 	t.Run("new value", func(t *testing.T) {
