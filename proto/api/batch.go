@@ -2,6 +2,7 @@ package api
 
 import (
 	"fmt"
+	"regexp"
 	"time"
 )
 
@@ -42,6 +43,25 @@ type BatchRequest struct {
 	// ItemFiles announces that each item has files of its own, which Client.SendItemFiles sends. An item
 	// starts only when they have arrived. The cluster needs an object store for this.
 	ItemFiles bool `json:"item_files,omitempty"`
+	// Name makes the batch the newest run of that name, which Client.Batch then finds. The keys of a team share
+	// their names. CheckName says which names are possible.
+	Name string `json:"name,omitempty"`
+	// AllowEmpty accepts a batch without items, which finishes at once and takes no files. A Name implies it.
+	AllowEmpty bool `json:"allow_empty,omitempty"`
+	// Columns is the header of the table that the items were made from, for BatchItem.Row. Names may be empty or
+	// repeated. Columns do not count when requests with the same idempotency key are compared.
+	Columns []string `json:"columns,omitempty"`
+}
+
+var validName = regexp.MustCompile(`^[A-Za-z1-9][A-Za-z0-9_.-]{0,127}$`)
+
+// CheckName returns an error unless name can be the name of a batch or a schedule. Every ID begins with 0
+// and no name does, so neither can be mistaken for the other.
+func CheckName(name string) error {
+	if !validName.MatchString(name) {
+		return fmt.Errorf("%.140q cannot be a name: use up to 128 of the characters A-Z a-z 0-9 _ . - and begin with a letter or a digit other than 0, as in prices-eu", name)
+	}
+	return nil
 }
 
 // BatchHalt says when a batch gives up. It needs either Failures or Percent. The items that have not started
@@ -101,6 +121,10 @@ type BatchItem struct {
 	// They do not count when requests with the same idempotency key are compared.
 	Name  string            `json:"name,omitempty"`
 	Cells map[string]string `json:"cells,omitempty"`
+	// Line is the number of the input's line on which the item begins, from 1. Row has a cell for each of
+	// BatchRequest.Columns, or fewer. The cluster treats both like Name.
+	Line int      `json:"line,omitzero"`
+	Row  []string `json:"row,omitempty"`
 }
 
 // The states of a batch.
@@ -136,6 +160,16 @@ type Batch struct {
 	Warning string `json:"warning,omitempty"`
 	// RetryOf is the batch whose unsuccessful items this one repeats.
 	RetryOf string `json:"retry_of,omitempty"`
+	// Retries are the IDs of the batch's retries and of their retries, oldest first. Only Client.Batch returns them.
+	Retries []string `json:"retries,omitempty"`
+	// Name and Columns are as in BatchRequest. A retry inherits both. Lists of batches omit Columns.
+	Name    string   `json:"name,omitempty"`
+	Columns []string `json:"columns,omitempty"`
+	// Scheduled is true if the schedule called Name has started the batch.
+	Scheduled bool `json:"scheduled,omitempty"`
+	// OutdatedBecause is set if the batch was found by its name, and the schedule of that name has not started a run
+	// that was due after the batch had finished. The batch's results are then older than the caller expects.
+	OutdatedBecause string `json:"outdated_because,omitempty"`
 	// WaitingBecause says why the next item waits, while none is running.
 	WaitingBecause string `json:"waiting_because,omitempty"`
 	// LimitedBecause says why items wait while the batch makes progress. Only Client.Batch returns it, and Webhook.
@@ -179,9 +213,11 @@ type BatchResult struct {
 	// only in a batch with RetryOf.
 	OriginalIndex int      `json:"original_index"`
 	Args          []string `json:"args,omitempty"`
-	// Name and Cells are as in BatchItem.
+	// Name, Cells, Line and Row are as in BatchItem.
 	Name  string            `json:"name,omitempty"`
 	Cells map[string]string `json:"cells,omitempty"`
+	Line  int               `json:"line,omitzero"`
+	Row   []string          `json:"row,omitempty"`
 	// RetriedIn is the batch that this result comes from, if ResultOptions.Retries has replaced the item's own.
 	RetriedIn string `json:"retried_in,omitempty"`
 	// Task is the id of the item's task. It is empty if the batch ended before the item's turn.

@@ -29,13 +29,23 @@ func (c *Client) SubmitBatch(ctx context.Context, r BatchRequest, items []BatchI
 
 // SubmitBatchSeq is like SubmitBatch, but keeps only the items' JSON in memory. It reads items once, before it sends anything.
 func (c *Client) SubmitBatchSeq(ctx context.Context, r BatchRequest, items iter.Seq[BatchItem], key string) (*Batch, error) {
+	body, err := encodeBatch(r, items)
+	if err != nil {
+		return nil, err
+	}
+	header := http.Header{HeaderIdempotencyKey: {cmp.Or(key, newKey())}, "Content-Type": {BatchType}}
+	return store[Batch](ctx, c, call{path: "/v2/batches", header: header, body: body})
+}
+
+// encodeBatch returns a body of the type BatchType, whose first line is head.
+func encodeBatch(head any, items iter.Seq[BatchItem]) ([]byte, error) {
 	// One buffer that doubles as it grows would take up to four times the size of the body.
 	const pieceSize = 1 << 20
 	var pieces [][]byte
 	var body bytes.Buffer
 	lines := json.NewEncoder(&body)
 	lines.SetEscapeHTML(false)
-	err := lines.Encode(r)
+	err := lines.Encode(head)
 	for item := range items {
 		err = cmp.Or(err, lines.Encode(&item))
 		if body.Len() >= pieceSize {
@@ -46,24 +56,26 @@ func (c *Client) SubmitBatchSeq(ctx context.Context, r BatchRequest, items iter.
 	if err != nil {
 		return nil, fmt.Errorf("encode batch: %w", err)
 	}
-	header := http.Header{HeaderIdempotencyKey: {cmp.Or(key, newKey())}, "Content-Type": {BatchType}}
-	return c.store(ctx, call{path: "/v2/batches", header: header, body: slices.Concat(append(pieces, body.Bytes())...)})
+	return slices.Concat(append(pieces, body.Bytes())...), nil
 }
 
-// store makes a call that creates a batch. One try may take longer than the client's patience, which
+// store makes a call that creates a batch or a schedule. One try may take longer than the client's patience, which
 // therefore begins when that try has failed.
-func (c *Client) store(ctx context.Context, q call) (*Batch, error) {
-	q.method, q.wait, q.timeout = http.MethodPost, storeWithin, noTimeout
-	b, err := fetchOrNil[Batch](ctx, c, q)
+func store[T any](ctx context.Context, c *Client, q call) (*T, error) {
+	q.method, q.wait, q.timeout = cmp.Or(q.method, http.MethodPost), storeWithin, noTimeout
+	b, err := fetchOrNil[T](ctx, c, q)
 	if pause, again := worthRepeating(err); !again || pause >= c.timeout || sleep(ctx, pause) != nil {
 		return b, err
 	}
 	q.timeout = 0
-	return fetchOrNil[Batch](ctx, c, q)
+	return fetchOrNil[T](ctx, c, q)
 }
 
 // Batch returns the current state of a batch. With wait, the service answers when the batch has
 // finished, or after that time at the latest. If the connection breaks, Batch may return earlier.
+//
+// id may also be a name. The result is then the first batch of the newest run of that name, and never an older run, even if
+// the newest was deleted. The other methods need the batch's ID, so that a new run cannot begin between two calls.
 func (c *Client) Batch(ctx context.Context, id string, wait time.Duration) (b *Batch, err error) {
 	request := func(wait, patience time.Duration) (news bool, err error) {
 		b, err = fetchOrNil[Batch](ctx, c, call{method: http.MethodGet, path: batchPath(id), query: waiting(wait), wait: wait, timeout: patience})
@@ -82,11 +94,15 @@ type BatchListOptions struct {
 	Limit  int    // at most MaxList; 0: DefaultList
 	Cursor string // BatchList.Next of the previous page
 	Owner  string // a key, or "*" for all; batches of other keys require RoleOperate
+	Name   string // only the runs of this name, and their retries
 }
 
 // Batches returns one page of batches, newest first.
 func (c *Client) Batches(ctx context.Context, o BatchListOptions) (*BatchList, error) {
 	query := ListOptions{Limit: o.Limit, Cursor: o.Cursor, Owner: o.Owner}.query()
+	if o.Name != "" {
+		query.Set("name", o.Name)
+	}
 	return fetch[BatchList](ctx, c, call{method: http.MethodGet, path: "/v2/batches", query: query})
 }
 
@@ -101,7 +117,7 @@ func (c *Client) CancelBatch(ctx context.Context, id string) (*Batch, error) {
 // with the code CodeNothingToRetry.
 func (c *Client) RetryBatch(ctx context.Context, id, key string) (*Batch, error) {
 	header := http.Header{HeaderIdempotencyKey: {cmp.Or(key, newKey())}}
-	return c.store(ctx, call{path: batchPath(id) + "/retry", header: header})
+	return store[Batch](ctx, c, call{path: batchPath(id) + "/retry", header: header})
 }
 
 // RetryBatchWith is like RetryBatch, but the new batch differs from the earlier one as changes says.
@@ -114,7 +130,7 @@ func (c *Client) RetryBatchWith(ctx context.Context, id string, changes BatchRet
 		return c.RetryBatch(ctx, id, key)
 	}
 	header := http.Header{HeaderIdempotencyKey: {cmp.Or(key, newKey())}}
-	return c.store(ctx, call{path: batchPath(id) + "/retry", header: header, body: body})
+	return store[Batch](ctx, c, call{path: batchPath(id) + "/retry", header: header, body: body})
 }
 
 // DeleteBatch deletes a finished batch with all its results and files.

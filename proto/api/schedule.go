@@ -1,0 +1,153 @@
+package api
+
+import (
+	"cmp"
+	"context"
+	"encoding/json"
+	"fmt"
+	"iter"
+	"net/http"
+	"net/url"
+	"time"
+)
+
+// Timing says when a schedule starts its runs.
+type Timing struct {
+	// Cron has the five fields of a crontab, as in "0 3 * * *", or is a word such as "@daily".
+	Cron string `json:"cron"`
+	// TimeZone is a name such as "Europe/Berlin". The default is UTC.
+	TimeZone string `json:"time_zone,omitempty"`
+	// Overlap starts a run even while a batch with the schedule's name is unfinished. By default, that run is skipped.
+	Overlap bool `json:"overlap,omitempty"`
+}
+
+// ScheduleRequest is the body of PUT /v2/schedules/{name}. Sent as application/json, it schedules its Task, and each
+// run is a batch with one item. Sent as BatchType, it is the first line, and each further line is a BatchItem.
+type ScheduleRequest struct {
+	Timing
+	BatchRequest
+}
+
+// Schedule is a stored batch or task that the cluster runs at certain times. Each run is a batch with the schedule's name.
+type Schedule struct {
+	Name        string `json:"name"`
+	Owner       string `json:"owner"`                  // the key it belongs to, or team:NAME
+	SubmittedBy string `json:"submitted_by,omitempty"` // the key, if the owner is a team
+	Timing
+	Paused bool `json:"paused,omitempty"`
+	// StoppedBecause says why the schedule cannot start any run, for example because its key was revoked.
+	StoppedBecause string `json:"stopped_because,omitempty"`
+	// Next has the next five due times, with the offsets of TimeZone. The first is in the past while a run is late.
+	// It is empty while the schedule is paused or stopped.
+	Next []time.Time `json:"next"`
+	// Runs are the last 20 runs, newest first. In a list of schedules, Next and Runs have at most one entry.
+	Runs      []ScheduleRun `json:"runs"`
+	Items     int           `json:"items"`
+	Webhook   bool          `json:"webhook,omitempty"` // whether the schedule has one
+	UpdatedAt time.Time     `json:"updated_at"`
+	// Upload is set in the response to a request that announces files. Pass it to Client.SendBatchFiles and
+	// Client.SendItemFiles as the batch's ID. The schedule is created or replaced when the last file has arrived.
+	Upload string `json:"upload,omitempty"`
+	// Warning is as in Batch.
+	Warning string `json:"warning,omitempty"`
+	Spec    Spec   `json:"spec"`
+}
+
+// The states of a schedule's run.
+const (
+	RunRunning   = "running"
+	RunSucceeded = "succeeded" // every item has succeeded
+	RunFailed    = "failed"    // an item has not succeeded, or the cluster has refused the run
+	RunSkipped   = "skipped"
+)
+
+// ScheduleRun says what has become of a due time of a schedule, or of a manual start.
+type ScheduleRun struct {
+	DueAt time.Time `json:"due_at"`
+	// Until is set if the entry stands for all due times from DueAt to Until, which did not start for the same reason.
+	Until  time.Time `json:"until,omitzero"`
+	Manual bool      `json:"manual,omitempty"`
+	State  string    `json:"state"`
+	Reason string    `json:"reason,omitempty"` // why the run did not start
+	Batch  string    `json:"batch,omitempty"`  // empty if the run did not start
+	// Counts are those of Batch, without its retries. They remain when the batch is deleted.
+	Counts *BatchCounts `json:"counts,omitempty"`
+}
+
+// ScheduleList is one page of schedules, ordered by owner and name.
+type ScheduleList struct {
+	Schedules []Schedule `json:"schedules"`
+	Next      string     `json:"next_cursor,omitempty"` // empty on the last page
+}
+
+// ScheduleRef names a schedule.
+type ScheduleRef struct {
+	Name  string
+	Owner string // empty for the caller's own; another key or team requires RoleOperate
+}
+
+func (s ScheduleRef) call(method, action string) call {
+	return call{method: method, path: "/v2/schedules/" + url.PathEscape(s.Name) + action, query: ListOptions{Owner: s.Owner}.query()}
+}
+
+// ScheduleTask creates or replaces the schedule r.Name, which runs r.Task once at each due time. A schedule that
+// is replaced keeps its last runs, and stays paused if it was.
+func (c *Client) ScheduleTask(ctx context.Context, r ScheduleRequest) (_ *Schedule, err error) {
+	q := ScheduleRef{Name: r.Name}.call(http.MethodPut, "")
+	if q.body, err = json.Marshal(r); err != nil {
+		return nil, fmt.Errorf("encode schedule: %w", err)
+	}
+	return store[Schedule](ctx, c, q)
+}
+
+// ScheduleBatch is like ScheduleTask, but each run is a batch of the items. It reads items once.
+func (c *Client) ScheduleBatch(ctx context.Context, r ScheduleRequest, items iter.Seq[BatchItem]) (_ *Schedule, err error) {
+	q := ScheduleRef{Name: r.Name}.call(http.MethodPut, "")
+	if q.body, err = encodeBatch(r, items); err != nil {
+		return nil, err
+	}
+	q.header = http.Header{"Content-Type": {BatchType}}
+	return store[Schedule](ctx, c, q)
+}
+
+// ScheduleListOptions select schedules. The zero value selects the first page of the caller's own.
+type ScheduleListOptions struct {
+	Limit  int    // at most MaxList; 0: DefaultList
+	Cursor string // ScheduleList.Next of the previous page
+	Owner  string // a key or team, or "*" for all; other owners require RoleOperate
+}
+
+// Schedules returns one page of schedules.
+func (c *Client) Schedules(ctx context.Context, o ScheduleListOptions) (*ScheduleList, error) {
+	query := ListOptions{Limit: o.Limit, Cursor: o.Cursor, Owner: o.Owner}.query()
+	return fetch[ScheduleList](ctx, c, call{method: http.MethodGet, path: "/v2/schedules", query: query})
+}
+
+// Schedule returns a schedule with its next times and its last runs.
+func (c *Client) Schedule(ctx context.Context, s ScheduleRef) (*Schedule, error) {
+	return fetchOrNil[Schedule](ctx, c, s.call(http.MethodGet, ""))
+}
+
+// PauseSchedule makes a schedule skip its due times. A run that has started continues.
+func (c *Client) PauseSchedule(ctx context.Context, s ScheduleRef) (*Schedule, error) {
+	return fetchOrNil[Schedule](ctx, c, s.call(http.MethodPost, "/pause"))
+}
+
+// ResumeSchedule ends the pause of a schedule. The runs that it has skipped do not start.
+func (c *Client) ResumeSchedule(ctx context.Context, s ScheduleRef) (*Schedule, error) {
+	return fetchOrNil[Schedule](ctx, c, s.call(http.MethodPost, "/resume"))
+}
+
+// StartSchedule starts an additional run of one of the caller's schedules now, even if that is paused, and returns the run's
+// batch. key is as for SubmitBatch. If the run would overlap with another, the error is a *Problem with the code CodeStale.
+func (c *Client) StartSchedule(ctx context.Context, name, key string) (*Batch, error) {
+	q := ScheduleRef{Name: name}.call(http.MethodPost, "/start")
+	q.header = http.Header{HeaderIdempotencyKey: {cmp.Or(key, newKey())}}
+	return fetchOrNil[Batch](ctx, c, q)
+}
+
+// DeleteSchedule removes a schedule and its input. Its runs continue, and keep their results.
+func (c *Client) DeleteSchedule(ctx context.Context, s ScheduleRef) error {
+	_, err := c.do(ctx, s.call(http.MethodDelete, ""))
+	return err
+}
