@@ -63,7 +63,8 @@ func (s *Service) Submit(ctx context.Context, b state.Batch, d *Draft) (*state.B
 	if s.log.Snapshot().LogVersion() < state.LogVersionBatches {
 		return nil, state.ErrLogVersionPending("a batch")
 	}
-	if err := b.RefusePace(s.log.Snapshot().LogVersion()); err != nil {
+	b.Items, b.PieceCount, b.PieceBytes = d.items, len(d.pieces), d.bytes
+	if err := b.RefuseTooNew(s.log.Snapshot().LogVersion()); err != nil {
 		return nil, err
 	}
 	if b.ItemFilesOf != "" && s.log.Snapshot().LogVersion() < state.LogVersionWholeBatches {
@@ -75,7 +76,6 @@ func (s *Service) Submit(ctx context.Context, b state.Batch, d *Draft) (*state.B
 	if ok, because := s.possible(s.log.Snapshot(), t); !ok {
 		return nil, &task.Error{Code: task.CodeUnschedulable, Message: because}
 	}
-	b.Items, b.PieceCount, b.PieceBytes = d.items, len(d.pieces), d.bytes
 	if sn := s.log.Snapshot(); sn.LogVersion() >= state.LogVersionWholeBatches {
 		b.OriginalItems = originalItems(sn, &b)
 	}

@@ -39,16 +39,21 @@ type Item struct {
 	Stdin     []byte   // nil: that of the batch
 	// Original is the item's index in the batch that a caller submitted. A retry keeps it.
 	Original int
-	// Name and Cells describe the input that the item was made from. The program sees neither.
+	// These fields describe the input that the item was made from, as in api.BatchItem. The program does not see them.
 	Name  string
 	Cells map[string]string
+	Line  int
+	Row   []string
 }
 
-// LabelBytes estimates the size of the item's Name and Cells in an answer.
+// LabelBytes estimates the size of the item's Name, Cells and Row in an answer.
 func (i Item) LabelBytes() int {
 	size := len(i.Name)
 	for column, cell := range i.Cells {
 		size += len(column) + len(cell) + 32
+	}
+	for _, cell := range i.Row {
+		size += len(cell) + 16
 	}
 	return size
 }
@@ -121,7 +126,7 @@ func (d *Draft) Add(item Item) error {
 		return fmt.Errorf("encode an item of a batch: %w", err)
 	}
 	d.sum.Write(work)
-	m.Name, m.Cells = item.Name, item.Cells
+	m.Name, m.Cells, m.Line, m.Row = item.Name, item.Cells, uint64(item.Line), item.Row
 	d.open.Items, d.openBytes = append(d.open.Items, m), d.openBytes+proto.Size(m)
 	d.items++
 	if len(d.open.Items) < pieceItems && d.openBytes < pieceBytes {

@@ -44,7 +44,7 @@ func (r *Items) Get(index int) (Item, error) {
 	}
 	m := r.open[index-r.first]
 	item := Item{Args: m.GetArgs(), Env: m.GetEnv(), SecretEnv: m.GetSecretEnv(), Original: index + int(m.GetSkipped()),
-		Name: m.GetName(), Cells: m.GetCells()}
+		Name: m.GetName(), Cells: m.GetCells(), Line: int(m.GetLine()), Row: m.GetRow()}
 	if m.GetHasStdin() {
 		item.Stdin = append([]byte{}, m.GetStdin()...)
 	}

@@ -52,7 +52,7 @@ func (s *Service) Retry(ctx context.Context, b state.Batch, r Retry) (*state.Bat
 	if err != nil {
 		return nil, err
 	}
-	b.RetryOf, b.ItemFilesOf = r.Of.ID(), r.Of.ItemFilesOf
+	b.RetryOf, b.ItemFilesOf, b.Name, b.Columns = r.Of.ID(), r.Of.ItemFilesOf, r.Of.Name, r.Of.Columns
 	return s.Submit(ctx, b, d)
 }
 

@@ -2,6 +2,7 @@ package codec
 
 import (
 	"encoding/base64"
+	"math"
 	"slices"
 	"strings"
 
@@ -15,14 +16,17 @@ import (
 // MaxBatchHead is the longest first line of a batch in bytes: a task, and its files_tar in base64.
 var MaxBatchHead = api.MaxBodyV2 + base64.StdEncoding.EncodedLen(api.MaxBatchFiles)
 
-// BatchHead is the parsed first line of a request that submits a batch. Its Canonical covers the whole line.
+// BatchHead is the parsed first line of a request that submits a batch. Its Canonical covers the whole line, except for Columns.
 type BatchHead struct {
 	Request
-	ItemFiles bool
-	Parallel  int
-	Rate      float64
-	Halt      state.Halt
-	secret    map[string]bool // the names in secret_env
+	ItemFiles  bool
+	Parallel   int
+	Rate       float64
+	Halt       state.Halt
+	Name       string
+	Columns    []string
+	AllowEmpty bool
+	secret     map[string]bool // the names in secret_env
 }
 
 // ParseBatchHead parses the first line of the body of POST /v2/batches.
@@ -36,6 +40,8 @@ func ParseBatchHead(line []byte) (*BatchHead, error) {
 		h.Rate, h.Halt = parseRate(o), parseHalt(o)
 		h.Webhook = parseWebhook(o)
 		h.ItemFiles = o.Bool("item_files")
+		h.Name, h.Columns = parseName(o), parseColumns(o)
+		h.AllowEmpty = o.Bool("allow_empty") || h.Name != ""
 		if o.Member("task") == nil {
 			o.Faults.Add(o.At("task"), "", `is missing; the first line must be like {"task":{"image":"busybox"}}, and each following line is an item`)
 		}
@@ -50,10 +56,33 @@ func ParseBatchHead(line []byte) (*BatchHead, error) {
 		t.Done()
 		checkTemplate(t, &h.Spec)
 		h.secret = namesOf(h.Secrets.Env)
-		ofTask, rest := h.Canonical, without(o.Value, "task")
+		ofTask, rest := h.Canonical, without(without(o.Value, "task"), "columns")
 		h.Canonical = func() []byte { return slices.Concat(ofTask(), strictjson.Canonical("batch", rest)) }
 	})
 	return h, err
+}
+
+// parseName reads the name of a batch, or returns "".
+func parseName(o *strictjson.Fields) string {
+	name := o.Text("name")
+	if err := api.CheckName(name); name != "" && err != nil {
+		o.Faults.Add(o.At("name"), "", "%v", err)
+	}
+	return name
+}
+
+// parseColumns reads the header of a batch's table, or returns nil.
+func parseColumns(o *strictjson.Fields) []string {
+	columns := o.Texts("columns")
+	if len(strings.Join(columns, ", ")) > api.MaxBodyV2 {
+		o.Faults.Add(o.At("columns"), task.CodeTooLarge, "may have at most %s together; leave out some columns", api.Size(api.MaxBodyV2))
+	}
+	return columns
+}
+
+// DropFiles removes the files that would be stored for the items. It is for a batch that has no items.
+func (h *BatchHead) DropFiles() {
+	h.ItemFiles, h.Spec.AwaitFiles, h.Spec.FilesTar, h.Spec.FilesTarSize = false, false, nil, 0
 }
 
 // namesOf returns the names of variables that are written as KEY=value.
@@ -104,6 +133,10 @@ func (h *BatchHead) ParseItem(line []byte) (item batch.Item, err error) {
 	err = strictjson.Parse(line, func(o *strictjson.Fields) {
 		item.Args, item.Env = o.Texts("args"), variables(o, "env")
 		item.Name, item.Cells = o.Text("name"), parseCells(o)
+		number, _ := o.Count("line", 1, math.MaxInt32)
+		if item.Line, item.Row = int(number), o.Texts("row"); len(item.Row) > len(h.Columns) {
+			o.Faults.Add("/row", "", "has %d cells, but the first line of the batch names only %d columns", len(item.Row), len(h.Columns))
+		}
 		checkArguments(o.Faults, "/args", item.Args)
 		checkEnv(o.Faults, "/env", item.Env)
 		item.SecretEnv = variables(o, "secret_env")
@@ -155,6 +188,7 @@ func RenderBatch(b *state.Batch) api.Batch {
 		State: api.BatchRunning, Cancelled: b.WasCancelled(), Counts: RenderCounts(b), ResultsGone: b.ResultsGone(), Parallel: b.Parallel,
 		RetryOf: string(b.RetryOf), SubmittedAt: t.SubmittedAt, FinishedAt: b.FinishedAt, FilesStored: t.StoredFiles != nil, Spec: renderSpec(&t.Spec)}
 	v.Rate, v.Halt, v.Halted = b.Rate, renderHalt(b.Halt), b.Halted
+	v.Name, v.Columns = b.Name, b.Columns
 	switch {
 	case b.Finished():
 		v.State = api.BatchFinished
@@ -168,6 +202,13 @@ func RenderBatch(b *state.Batch) api.Batch {
 		v.State, v.WaitingBecause = api.BatchUploading, "the files of its items have not arrived yet"
 	}
 	v.ItemFiles, v.ItemFilesStored = b.ItemFilesOf != "", b.ItemFilesStored()
+	return v
+}
+
+// RenderListedBatch is RenderBatch without the columns, which can be long.
+func RenderListedBatch(b *state.Batch) api.Batch {
+	v := RenderBatch(b)
+	v.Columns = nil
 	return v
 }
 

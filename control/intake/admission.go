@@ -46,6 +46,8 @@ type Submission struct {
 	Parallel  int
 	Rate      float64
 	Halt      state.Halt
+	Name      string
+	Columns   []string
 	Retry     batch.Retry
 }
 
@@ -192,7 +194,7 @@ func (a *Admission) commit(ctx context.Context, t task.Task, s Submission) (got 
 	}
 	switch quota := a.Policy().Limits.Quota(s.Caller); {
 	case s.isBatch():
-		got.Batch, err = a.commitBatch(ctx, state.Batch{Template: &t, Parallel: s.Parallel, Rate: s.Rate, Halt: s.Halt, Quota: quota}, &s)
+		got.Batch, err = a.commitBatch(ctx, state.Batch{Template: &t, Quota: quota}, &s)
 	default:
 		proposed, existed := a.Now(), false
 		t.Timings.Accepted = proposed.Sub(s.Arrived)
@@ -204,6 +206,7 @@ func (a *Admission) commit(ctx context.Context, t task.Task, s Submission) (got 
 }
 
 func (a *Admission) commitBatch(ctx context.Context, b state.Batch, s *Submission) (*state.Batch, error) {
+	b.Parallel, b.Rate, b.Halt, b.Name, b.Columns = s.Parallel, s.Rate, s.Halt, s.Name, s.Columns
 	if s.Retry.Of != nil {
 		return a.Batches.Retry(ctx, b, s.Retry)
 	}

@@ -132,7 +132,7 @@ func (c *change) beginBatch(id task.ID, asked *Batch) Outcome {
 	if err := asked.validate(); err != nil || asked.ID() != id {
 		return refuse(task.CodeBadRequest, "the batch is malformed")
 	}
-	if err := asked.RefusePace(c.logVersion); err != nil {
+	if err := asked.RefuseTooNew(c.logVersion); err != nil {
 		return Outcome{Err: err}
 	}
 	t := *asked.Template
@@ -160,14 +160,34 @@ func (c *change) beginBatch(id task.ID, asked *Batch) Outcome {
 	}
 	t.Seq, t.SubmittedAt, t.Repository, t.StoredFiles = c.nextSeq(), c.now, "", nil
 	b := &Batch{Template: &t, Items: asked.Items, Parallel: asked.Parallel, Quota: asked.Quota, RetryOf: asked.RetryOf,
-		Rate: asked.Rate, Halt: asked.Halt, OriginalItems: asked.OriginalItems,
+		Rate: asked.Rate, Halt: asked.Halt, OriginalItems: asked.OriginalItems, Name: asked.Name, Columns: asked.Columns,
 		PieceCount: asked.PieceCount, PieceBytes: asked.PieceBytes, ItemFilesOf: asked.ItemFilesOf, StoredAt: c.now}
 	if err := c.makeRoomForBatch(b); err != nil {
 		return Outcome{Err: err}
 	}
+	c.batches.supersede(b)
 	c.batches.put(b)
 	c.useImage(&t, 1)
+	if b.Items == 0 {
+		c.finishBatch(b)
+	}
 	return Outcome{}
+}
+
+// RefuseTooNew returns an error if the batch has a field that the log version does not have.
+func (b *Batch) RefuseTooNew(logVersion uint32) error {
+	switch {
+	case logVersion < LogVersionWholeBatches && (b.Rate != 0 || b.Halt != Halt{}):
+		return ErrLogVersionPending("a batch with rate or halt")
+	case logVersion >= LogVersionSchedules:
+	case b.Name != "":
+		return ErrLogVersionPending("a batch with a name")
+	case b.Items == 0:
+		return ErrLogVersionPending("a batch without items")
+	case len(b.Columns) > 0:
+		return ErrLogVersionPending("a batch with the columns of its table")
+	}
+	return nil
 }
 
 func (cmd StartItems) apply(c *change) Outcome {
@@ -267,10 +287,14 @@ func (c *change) endItem(t *task.Task) {
 // addEnd records the end of an item, and finishes the batch with its last.
 func (c *change) addEnd(b *Batch, e End) {
 	if b.addEnd(e); b.Finished() {
-		b.FinishedAt = c.now
-		c.deliverBatch(b)
-		c.useImage(b.Template, -1)
+		c.finishBatch(b)
 	}
+}
+
+func (c *change) finishBatch(b *Batch) {
+	b.FinishedAt = c.now
+	c.deliverBatch(b)
+	c.useImage(b.Template, -1)
 }
 
 // countItem counts a task of a batch that enters (sign 1) or leaves (sign -1) its state.

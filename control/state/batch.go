@@ -32,6 +32,12 @@ type Batch struct {
 	Rate     float64 // how many attempts may start per second; 0: any number
 	Halt     Halt
 
+	// Name is shared by the runs of one job and their retries, and may be empty. Superseded means that a later
+	// run of that name has begun.
+	Name       string
+	Superseded bool
+	Columns    []string // the header of the table that the items were made from
+
 	// OriginalItems is how many items the first of a series of retried batches had. It is 0 before LogVersionWholeBatches.
 	OriginalItems int
 

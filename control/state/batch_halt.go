@@ -14,14 +14,6 @@ type Halt struct {
 	Now      bool    // running items are cancelled too
 }
 
-// RefusePace returns an error if the batch has a rate or a rule for halting, and the log version does not.
-func (b *Batch) RefusePace(logVersion uint32) error {
-	if logVersion < LogVersionWholeBatches && (b.Rate != 0 || b.Halt != Halt{}) {
-		return ErrLogVersionPending("a batch with rate or halt")
-	}
-	return nil
-}
-
 // Failed returns how many items have ended without success, and were not cancelled.
 func (b *Batch) Failed() int { return len(b.Ends) - b.Succeeded - b.Cancelled }
 

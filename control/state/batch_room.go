@@ -23,7 +23,16 @@ var ErrBatchTooLarge = &task.Error{Code: task.CodeTooLarge,
 
 // bytes estimates the memory that the batch uses once it has finished.
 func (b *Batch) bytes() int64 {
-	return max(minBatchBytes, Size(b.Template)+b.PieceBytes+b.itemFilesMemory()+8*int64(b.Items))
+	return max(minBatchBytes, b.inputBytes()+8*int64(b.Items))
+}
+
+// inputBytes estimates the memory for what the caller has sent.
+func (b *Batch) inputBytes() int64 {
+	n := Size(b.Template) + b.PieceBytes + b.itemFilesMemory()
+	for _, column := range b.Columns {
+		n += 16 + int64(len(column))
+	}
+	return n
 }
 
 // makeRoomForBatch removes finished batches until a new one fits, the oldest first. It takes those of another

@@ -274,7 +274,7 @@ func aPacedBatch() state.StoreBatch {
 
 func TestRateAndHaltWaitForTheirLogVersion(t *testing.T) {
 	b := aPacedBatch().Begin
-	if before, with := b.RefusePace(state.LogVersionWholeBatches-1), b.RefusePace(state.LogVersionWholeBatches); before == nil || with != nil {
+	if before, with := b.RefuseTooNew(state.LogVersionWholeBatches-1), b.RefuseTooNew(state.LogVersionWholeBatches); before == nil || with != nil {
 		t.Errorf("got %v and %v, want only the first refused", before, with)
 	}
 }

@@ -75,8 +75,8 @@ func fromBatch(b *Batch) *ecsv1.Batch {
 	return &ecsv1.Batch{Template: wire.FromTask(b.Template), Items: uint32(b.Items), Parallel: uint32(b.Parallel), Quota: int64(b.Quota),
 		Rate: b.Rate, HaltFailures: uint32(b.Halt.Failures), HaltPercent: b.Halt.Percent, HaltNow: b.Halt.Now,
 		Halted: b.Halted, CancelledAfterHalt: b.CancelledAfterHalt, OriginalItems: uint32(b.OriginalItems),
-		ItemFilesOf: string(b.ItemFilesOf),
-		RetryOf:     string(b.RetryOf), PieceCount: uint32(b.PieceCount), PieceBytes: b.PieceBytes, StoredAt: wire.FromTime(b.StoredAt),
+		ItemFilesOf: string(b.ItemFilesOf), Name: b.Name, Superseded: b.Superseded, Columns: b.Columns,
+		RetryOf: string(b.RetryOf), PieceCount: uint32(b.PieceCount), PieceBytes: b.PieceBytes, StoredAt: wire.FromTime(b.StoredAt),
 		Started: uint32(b.Started), StopAs: string(b.StopAs), StopReason: b.StopReason, FinishedAt: wire.FromTime(b.FinishedAt)}
 }
 
@@ -87,8 +87,8 @@ func toBatch(m *ecsv1.Batch) *Batch {
 	return &Batch{Template: wire.ToTask(m.GetTemplate()), Items: int(m.GetItems()), Parallel: int(m.GetParallel()), Quota: int(m.GetQuota()),
 		Rate: m.GetRate(), Halt: Halt{Failures: int(m.GetHaltFailures()), Percent: m.GetHaltPercent(), Now: m.GetHaltNow()},
 		Halted: m.GetHalted(), CancelledAfterHalt: m.GetCancelledAfterHalt(), OriginalItems: int(m.GetOriginalItems()),
-		ItemFilesOf: task.ID(m.GetItemFilesOf()),
-		RetryOf:     task.ID(m.GetRetryOf()), PieceCount: int(m.GetPieceCount()), PieceBytes: m.GetPieceBytes(), StoredAt: wire.ToTime(m.GetStoredAt()),
+		ItemFilesOf: task.ID(m.GetItemFilesOf()), Name: m.GetName(), Superseded: m.GetSuperseded(), Columns: m.GetColumns(),
+		RetryOf: task.ID(m.GetRetryOf()), PieceCount: int(m.GetPieceCount()), PieceBytes: m.GetPieceBytes(), StoredAt: wire.ToTime(m.GetStoredAt()),
 		Started: int(m.GetStarted()), StopAs: task.Outcome(m.GetStopAs()), StopReason: m.GetStopReason(), FinishedAt: wire.ToTime(m.GetFinishedAt())}
 }
 
@@ -113,7 +113,7 @@ func (b *Batch) validate() error {
 	switch {
 	case b.Template == nil || len(b.ID()) != BatchIDLength:
 		return errors.New("a batch has no valid id")
-	case b.Items < 1 || b.Items > maxItems || b.Started > b.Items || b.Parallel < 1 || b.PieceCount < 1 || b.PieceBytes < 0:
+	case b.Items < 0 || b.Items > maxItems || b.Started > b.Items || b.Parallel < 1 || (b.PieceCount < 1) != (b.Items == 0) || b.PieceBytes < 0:
 		return fmt.Errorf("batch %s has impossible numbers", b.ID())
 	}
 	return nil

@@ -96,6 +96,9 @@ const LogVersionPortLinks = 9
 // LogVersionSecrets is the first log version with stored secrets, and with rules that add headers.
 const LogVersionSecrets = 9
 
+// LogVersionSchedules is the first log version with schedules, and with batches that have a name, columns or no items.
+const LogVersionSchedules = 9
+
 // LogVersionPassOn is the first log version with Finish.PassOn, and with nodes that are set aside.
 const LogVersionPassOn = 9
 

@@ -27,7 +27,8 @@ package version
 //	   on what a task writes; each owner has its own prewarm requests; records of backups;
 //	   sandboxes outlive a restore; idle timeouts, and deadlines that move while a sandbox is in use;
 //	   saves of running sandboxes, and rollbacks; the links to a task's ports can be revoked;
-//	   stored secrets, rules that add headers, and secrets of single items
+//	   stored secrets, rules that add headers, and secrets of single items; batches with a name, with
+//	   the columns of their table or without items; schedules
 //
 // Those up to 8 are released, and so cannot change. Once the newest is released, a new stored field, a new
 // command or another effect of an entry needs the next number. The one in log_next.go then rises too.

@@ -1338,6 +1338,7 @@ paths:
       description: Lists the caller's batches, newest first.
       parameters:
         - {name: owner, in: query, description: 'The API key whose batches you want to see, or `*` for all keys. You need the role `operate` to see the batches of other keys.', schema: {type: string}}
+        - {name: name, in: query, description: 'Lists only the runs of this name, and their retries.', schema: {type: string}}
         - {name: limit, in: query, description: The maximum number of entries on one page., schema: {type: integer, minimum: 1, maximum: 1000, default: 100}}
         - {name: cursor, in: query, description: 'To get the next page, pass the `next_cursor` of the previous page.', schema: {type: string}}
         - $ref: '#/components/parameters/cid'
@@ -1359,7 +1360,7 @@ paths:
       tags: [batches]
       operationId: getBatch
       summary: Get or wait for a batch
-      description: Returns the batch, with the number of its items in each state. With `wait`, the response comes when the batch has finished, or when the time in `wait` is over.
+      description: Returns the batch, with the number of its items in each state. With `wait`, the response comes when the batch has finished, or when the time in `wait` is over. In this call, `id` may also be a name, which stands for the first batch of the newest run of that name. The other calls need that batch's id.
       parameters:
         - $ref: '#/components/parameters/wait'
         - $ref: '#/components/parameters/cid'
@@ -3922,6 +3923,9 @@ components:
         rate: {type: number, minimum: 0.00001, maximum: 1000000, description: 'How many items may start per second, including later attempts. By default there is no limit. Starts are spaced evenly, and unused time is not saved up for a burst. Starts on an overloaded node are less even.'}
         halt: {$ref: '#/components/schemas/BatchHalt'}
         item_files: {type: boolean, description: 'Each item has files of its own, and starts only when they have arrived. The cluster needs an object store for this.'}
+        name: {type: string, pattern: '^[A-Za-z1-9][A-Za-z0-9_.-]{0,127}$', description: 'Makes the batch the newest run of this name, which `GET /v2/batches/{id}` then finds. The keys of a team share their names.'}
+        allow_empty: {type: boolean, description: 'Accepts a batch without items, which finishes at once and takes no files. A batch with a `name` may always be empty.'}
+        columns: {type: array, items: {type: string}, description: 'The header of the table that the items were made from, with a name for each cell of an item''s `row`. The columns are ignored when requests with the same `Idempotency-Key` are compared.'}
 
     BatchHalt:
       type: object
@@ -3959,6 +3963,8 @@ components:
         stdin: {$ref: '#/components/schemas/Content', description: 'The standard input for this item, which replaces the task''s `stdin`'}
         name: {type: string, description: 'The input that the item was made from, such as a line of a file. The name is returned in the item''s result, and the program does not see it. The name is ignored when requests with the same `Idempotency-Key` are compared.'}
         cells: {type: object, additionalProperties: {type: string}, description: 'If the item was made from a row of a table, the values of that row by column. Like `name`, the cells are returned in the result, are hidden from the program, and are ignored when requests are compared.'}
+        line: {type: integer, minimum: 1, description: 'The number of the line of the input on which the item begins. The cluster treats it like `name`.'}
+        row: {type: array, items: {type: string}, description: 'The item''s whole row, with at most one cell for each of the batch''s `columns`. The cluster treats it like `name`.'}
 
     Batch:
       type: object
@@ -3982,6 +3988,11 @@ components:
         results_gone: {type: integer, description: How many results the cluster has deleted although the batch still exists}
         warning: {type: string, description: 'A warning with advice on what to do. It says that the cluster cannot keep all results of the batch, or that a retry repeats items which succeeded in an earlier retry. Only the response to a submission or a retry has this field.'}
         retry_of: {type: string, description: 'If this batch is a retry, the id of the batch whose unsuccessful items it repeats'}
+        retries: {type: array, items: {type: string}, description: 'The ids of the batch''s retries and of their retries, the oldest first. Only `GET /v2/batches/{id}` returns this field.'}
+        name: {type: string, description: 'The name with which the batch was submitted. A retry has the name of the batch that it repeats.'}
+        columns: {type: array, items: {type: string}, description: 'The `columns` with which the batch was submitted. Lists of batches omit this field.'}
+        scheduled: {type: boolean, description: 'The schedule with the batch''s name has started the batch'}
+        outdated_because: {type: string, description: 'Says that the results are older than you may expect, because the schedule has not started a run that was due after this batch had finished. The field is set only if you asked for the batch by its name.'}
         waiting_because: {type: string, description: 'Why the next item is waiting. The field is set only while no item is running.'}
         limited_because: {type: string, description: 'Why items wait while the batch makes progress, such as a full cluster, `parallel` or `rate`. Only `GET /v2/batches/{id}` returns this field.'}
         webhook: {$ref: '#/components/schemas/BatchWebhook'}
@@ -4073,6 +4084,8 @@ components:
         args: {type: array, items: {type: string}, description: 'The arguments that the item appended to the task''s `command`'}
         name: {type: string, description: 'The item''s `name`'}
         cells: {type: object, additionalProperties: {type: string}, description: 'The item''s `cells`'}
+        line: {type: integer, description: 'The item''s `line`'}
+        row: {type: array, items: {type: string}, description: 'The item''s `row`'}
         retried_in: {type: string, description: 'If `retries=true` has replaced the item''s own result with the result of a retry, the id of that retry'}
         task: {type: string, description: 'The id of the item''s task. The field is absent if the batch ended before the item''s turn.'}
         outcome: {$ref: '#/components/schemas/Outcome'}

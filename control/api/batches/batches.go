@@ -37,7 +37,7 @@ type Resource struct {
 func (h *Resource) Routes() []route.Route {
 	return []route.Route{
 		{Method: "POST", Path: "/v2/batches", Role: access.Run, Handle: h.submit, Body: route.BodyLimit{Bytes: api.MaxBatchBody, Within: 10 * time.Minute}},
-		{Method: "GET", Path: "/v2/batches", Role: access.Run, Handle: h.list, Query: "limit cursor owner"},
+		{Method: "GET", Path: "/v2/batches", Role: access.Run, Handle: h.list, Query: "limit cursor owner name"},
 		{Method: "GET", Path: "/v2/batches/:id", Role: access.Run, Handle: h.get, Query: "wait"},
 		{Method: "DELETE", Path: "/v2/batches/:id", Role: access.Run, Handle: h.remove},
 		{Method: "GET", Path: "/v2/batches/:id/results", Role: access.Run, Handle: h.results, Query: "after limit unsuccessful failed retries wait max_inline"},
@@ -71,7 +71,7 @@ func (h *Resource) findCurrent(r *route.Request) (*state.Batch, error) {
 	if b := h.visible(r); b != nil {
 		return b, nil
 	}
-	return nil, errNoSuchBatch
+	return nil, h.notFound(r)
 }
 
 // await waits until wanted is true for the batch, until limit has elapsed, or until this node shuts down. It
@@ -96,7 +96,11 @@ func (h *Resource) get(w http.ResponseWriter, r *route.Request) error {
 	if err != nil {
 		return err
 	}
-	b, err := h.findCurrent(r)
+	find, byName := h.findCurrent, api.CheckName(r.PathValue("id")) == nil
+	if byName {
+		find = h.findNewestRun
+	}
+	b, err := find(r)
 	if err == nil && wait > 0 {
 		r.RemoveDeadline()
 		b, err = h.await(r.Context(), b.ID(), wait, (*state.Batch).Finished)
@@ -107,6 +111,9 @@ func (h *Resource) get(w http.ResponseWriter, r *route.Request) error {
 	v := codec.RenderBatch(b)
 	h.explain(r.Context(), b, &v)
 	v.Webhook = h.webhookOf(r.Context(), b)
+	for _, retry := range batch.RetriesOf(h.State.Snapshot(), b) {
+		v.Retries = append(v.Retries, string(retry.ID()))
+	}
 	return route.WriteJSON(w, http.StatusOK, v)
 }
 
@@ -121,7 +128,7 @@ func (h *Resource) list(w http.ResponseWriter, r *route.Request) error {
 	if err != nil {
 		return err
 	}
-	before := task.ID(r.Query.Get("cursor"))
+	before, name := task.ID(r.Query.Get("cursor")), r.Query.Get("name")
 	if before != "" && len(before) != state.BatchIDLength {
 		return route.BadCursor()
 	}
@@ -133,14 +140,14 @@ func (h *Resource) list(w http.ResponseWriter, r *route.Request) error {
 	}
 	page, size := api.BatchList{Batches: []api.Batch{}}, int64(0)
 	for _, b := range slices.Backward(slices.Collect(h.State.Snapshot().Batches())) {
-		if !whose.Has(b.Template.Owner, b.Template.SubmittedBy) || before != "" && b.ID() >= before {
+		if !whose.Has(b.Template.Owner, b.Template.SubmittedBy) || before != "" && b.ID() >= before || name != "" && b.Name != name {
 			continue
 		}
 		if n := len(page.Batches); n == limit || size > route.MaxPageBytes {
 			page.Next = page.Batches[n-1].ID
 			break
 		}
-		page.Batches, size = append(page.Batches, codec.RenderBatch(b)), size+state.Size(b.Template)
+		page.Batches, size = append(page.Batches, codec.RenderListedBatch(b)), size+state.Size(b.Template)
 	}
 	return route.WriteJSON(w, http.StatusOK, page)
 }
@@ -168,7 +175,7 @@ func (h *Resource) remove(w http.ResponseWriter, r *route.Request) error {
 	b := h.visible(r)
 	switch {
 	case b == nil:
-		return errNoSuchBatch
+		return h.notFound(r)
 	case !b.Finished():
 		return route.Refusal(api.CodeNotFinished, "only a finished batch can be deleted: wait for it, or cancel it first")
 	}

@@ -142,7 +142,7 @@ func (h *Resource) addItems(b *state.Batch, page *api.BatchResults) error {
 				return err
 			}
 			results[0].Args, results[0].OriginalIndex = item.Args, item.Original
-			results[0].Name, results[0].Cells = item.Name, item.Cells
+			results[0].Name, results[0].Cells, results[0].Line, results[0].Row = item.Name, item.Cells, item.Line, item.Row
 			size += item.LabelBytes()
 			for _, arg := range item.Args {
 				size += len(arg) + 16

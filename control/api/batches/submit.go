@@ -34,7 +34,8 @@ func (h *Resource) submit(w http.ResponseWriter, r *route.Request) error {
 	canonical := slices.Concat(head.Canonical(), draft.Sum())
 	head.Canonical = func() []byte { return canonical }
 	head.Spec.FilesTar = nil // the draft has it
-	return h.accept(w, r, intake.Submission{Request: head.Request, Items: draft, ItemFiles: head.ItemFiles, Parallel: head.Parallel, Rate: head.Rate, Halt: head.Halt})
+	return h.accept(w, r, intake.Submission{Request: head.Request, Items: draft, ItemFiles: head.ItemFiles, Parallel: head.Parallel, Rate: head.Rate, Halt: head.Halt,
+		Name: head.Name, Columns: head.Columns})
 }
 
 // refuseAndDrain sends a refusal and then drains the request's body. The refusal comes first, so that a client that reads
@@ -66,8 +67,11 @@ func (h *Resource) read(lines *batchLines, draft *batch.Draft) (*codec.BatchHead
 		switch line, err = lines.next(); {
 		case err != nil:
 			return nil, err
+		case line == nil && draft.Items() == 0 && head.AllowEmpty:
+			head.DropFiles()
+			return head, nil
 		case line == nil && draft.Items() == 0:
-			return nil, route.Refusal(api.CodeBadRequest, `the batch has no items: after its first line, add a line like {"args":["first"]} for each`)
+			return nil, route.Refusal(api.CodeBadRequest, `the batch has no items: after its first line, add a line like {"args":["first"]} for each, or set allow_empty`)
 		case line == nil:
 			return head, draft.Complete(head.Spec.FilesTar)
 		}

@@ -149,7 +149,7 @@ func currentBatches(sn *state.Snapshot, owner string) []api.Batch {
 	}
 	list := []api.Batch{}
 	for _, b := range found {
-		list = append(list, codec.RenderBatch(b))
+		list = append(list, codec.RenderListedBatch(b))
 	}
 	return list
 }

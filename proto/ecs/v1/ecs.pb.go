@@ -5903,8 +5903,12 @@ type Batch struct {
 	CancelledAfterHalt bool                   `protobuf:"varint,31,opt,name=cancelled_after_halt,json=cancelledAfterHalt,proto3" json:"cancelled_after_halt,omitempty"`
 	OriginalItems      uint32                 `protobuf:"varint,32,opt,name=original_items,json=originalItems,proto3" json:"original_items,omitempty"`
 	ItemFilesOf        string                 `protobuf:"bytes,17,opt,name=item_files_of,json=itemFilesOf,proto3" json:"item_files_of,omitempty"`
-	unknownFields      protoimpl.UnknownFields
-	sizeCache          protoimpl.SizeCache
+	// The following fields exist since log version 9.
+	Name          string   `protobuf:"bytes,40,opt,name=name,proto3" json:"name,omitempty"`
+	Superseded    bool     `protobuf:"varint,41,opt,name=superseded,proto3" json:"superseded,omitempty"`
+	Columns       []string `protobuf:"bytes,42,rep,name=columns,proto3" json:"columns,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
 }
 
 func (x *Batch) Reset() {
@@ -6075,6 +6079,27 @@ func (x *Batch) GetItemFilesOf() string {
 		return x.ItemFilesOf
 	}
 	return ""
+}
+
+func (x *Batch) GetName() string {
+	if x != nil {
+		return x.Name
+	}
+	return ""
+}
+
+func (x *Batch) GetSuperseded() bool {
+	if x != nil {
+		return x.Superseded
+	}
+	return false
+}
+
+func (x *Batch) GetColumns() []string {
+	if x != nil {
+		return x.Columns
+	}
+	return nil
 }
 
 // Bundle is a stream in the object store that has the entries with the numbers from `first` on.
@@ -6456,6 +6481,8 @@ type BatchItem struct {
 	Name          string                 `protobuf:"bytes,6,opt,name=name,proto3" json:"name,omitempty"`
 	Cells         map[string]string      `protobuf:"bytes,7,rep,name=cells,proto3" json:"cells,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
 	SecretEnv     []string               `protobuf:"bytes,8,rep,name=secret_env,json=secretEnv,proto3" json:"secret_env,omitempty"` // since log version 9
+	Line          uint64                 `protobuf:"varint,9,opt,name=line,proto3" json:"line,omitempty"`
+	Row           []string               `protobuf:"bytes,10,rep,name=row,proto3" json:"row,omitempty"` // since log version 9
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -6542,6 +6569,20 @@ func (x *BatchItem) GetCells() map[string]string {
 func (x *BatchItem) GetSecretEnv() []string {
 	if x != nil {
 		return x.SecretEnv
+	}
+	return nil
+}
+
+func (x *BatchItem) GetLine() uint64 {
+	if x != nil {
+		return x.Line
+	}
+	return 0
+}
+
+func (x *BatchItem) GetRow() []string {
+	if x != nil {
+		return x.Row
 	}
 	return nil
 }
@@ -17886,7 +17927,7 @@ const file_ecs_v1_ecs_proto_rawDesc = "" +
 	"\x05count\x18\x02 \x01(\rR\x05count\x12\x14\n" +
 	"\x05owner\x18\x03 \x01(\tR\x05owner\x12\x1b\n" +
 	"\timage_key\x18\x04 \x01(\tR\bimageKey\x12%\n" +
-	"\x05login\x18\x05 \x01(\v2\x0f.ecs.v1.SecretsR\x05login\"\xf4\x04\n" +
+	"\x05login\x18\x05 \x01(\v2\x0f.ecs.v1.SecretsR\x05login\"\xc2\x05\n" +
 	"\x05Batch\x12(\n" +
 	"\btemplate\x18\x01 \x01(\v2\f.ecs.v1.TaskR\btemplate\x12\x14\n" +
 	"\x05items\x18\x02 \x01(\rR\x05items\x12\x1a\n" +
@@ -17912,7 +17953,12 @@ const file_ecs_v1_ecs_proto_rawDesc = "" +
 	"\x06halted\x18\x1e \x01(\bR\x06halted\x120\n" +
 	"\x14cancelled_after_halt\x18\x1f \x01(\bR\x12cancelledAfterHalt\x12%\n" +
 	"\x0eoriginal_items\x18  \x01(\rR\roriginalItems\x12\"\n" +
-	"\ritem_files_of\x18\x11 \x01(\tR\vitemFilesOf\"^\n" +
+	"\ritem_files_of\x18\x11 \x01(\tR\vitemFilesOf\x12\x12\n" +
+	"\x04name\x18( \x01(\tR\x04name\x12\x1e\n" +
+	"\n" +
+	"superseded\x18) \x01(\bR\n" +
+	"superseded\x12\x18\n" +
+	"\acolumns\x18* \x03(\tR\acolumns\"^\n" +
 	"\x06Bundle\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x14\n" +
 	"\x05bytes\x18\x02 \x01(\x03R\x05bytes\x12\x14\n" +
@@ -17941,7 +17987,7 @@ const file_ecs_v1_ecs_proto_rawDesc = "" +
 	"\x06sealed\x18\x02 \x01(\fR\x06sealed\"5\n" +
 	"\n" +
 	"BatchItems\x12'\n" +
-	"\x05items\x18\x01 \x03(\v2\x11.ecs.v1.BatchItemR\x05items\"\x9f\x02\n" +
+	"\x05items\x18\x01 \x03(\v2\x11.ecs.v1.BatchItemR\x05items\"\xc5\x02\n" +
 	"\tBatchItem\x12\x12\n" +
 	"\x04args\x18\x01 \x03(\tR\x04args\x12\x10\n" +
 	"\x03env\x18\x02 \x03(\tR\x03env\x12\x1b\n" +
@@ -17951,7 +17997,10 @@ const file_ecs_v1_ecs_proto_rawDesc = "" +
 	"\x04name\x18\x06 \x01(\tR\x04name\x122\n" +
 	"\x05cells\x18\a \x03(\v2\x1c.ecs.v1.BatchItem.CellsEntryR\x05cells\x12\x1d\n" +
 	"\n" +
-	"secret_env\x18\b \x03(\tR\tsecretEnv\x1a8\n" +
+	"secret_env\x18\b \x03(\tR\tsecretEnv\x12\x12\n" +
+	"\x04line\x18\t \x01(\x04R\x04line\x12\x10\n" +
+	"\x03row\x18\n" +
+	" \x03(\tR\x03row\x1a8\n" +
 	"\n" +
 	"CellsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
