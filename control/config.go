@@ -84,6 +84,8 @@ type Config struct {
 	// Now is a monotonic clock for leases. It must also run while the machine is
 	// suspended.
 	Now func() time.Duration
+	// ScheduleClock, if set, replaces time.Now as the clock by which schedules are due. Simulations let it jump.
+	ScheduleClock func() time.Time
 	// Authority, if set, lets this node sign certificates for others.
 	Authority *ca.Signer
 	// Guard, if set, is told which certificates are revoked, so that it refuses them.

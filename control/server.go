@@ -32,6 +32,7 @@ import (
 	"ecs/control/replica"
 	"ecs/control/sandbox"
 	"ecs/control/sandbox/tunnel"
+	"ecs/control/schedule"
 	"ecs/control/scheduler"
 	"ecs/control/state"
 	"ecs/control/store/backups"
@@ -75,6 +76,7 @@ type Server struct {
 	intake    *intake.Intake
 	scheduler *scheduler.Scheduler
 	batches   *batch.Service
+	schedules *schedule.Service
 	files     *inputs.Keeper
 	images    *images.Service
 	sandboxes *sandbox.Service
@@ -172,13 +174,17 @@ func (s *Server) createAPI() {
 	admission := &intake.Admission{State: current, Tasks: s.intake, Batches: s.batches, Sealer: cfg.Seal, Objects: s.objects,
 		Policy: func() *settings.Policy { return &s.settings.Current().Policy }, CaughtUp: s.peers.CaughtUp,
 		NewID: func() task.ID { return task.ID(strings.ToLower(ulid.Make().String())) }, Now: time.Now}
+	s.schedules = &schedule.Service{State: s.peers, Admission: admission, Keys: cfg.Auth, Now: time.Now, Log: cfg.Log, Audit: cfg.Audit}
+	if cfg.ScheduleClock != nil {
+		s.schedules.Now = cfg.ScheduleClock
+	}
 	s.sandboxes = sandbox.New(sandbox.Config{State: current, Change: s.peers.Change, Admission: admission, Tasks: s.intake, Images: s.images,
 		Agents: s.relay, Saves: relay.Saves{Relay: s.relay, Zstd: func() bool { return s.peers.Snapshot().LogVersion() >= state.LogVersionZstd }},
 		Limits: tunnel.DefaultLimits, Memory: memory, Log: cfg.Log})
 
 	services := api.Services{
 		State: current, Change: s.peers.Change, Admission: admission, Tasks: s.intake, Queue: s.intake, Sandboxes: s.sandboxes,
-		Agents: s.relay, Images: s.scheduler, Memory: memory,
+		Agents: s.relay, Images: s.scheduler, Memory: memory, Schedules: s.schedules,
 		Files: s.files, StoredImages: s.images, Monitor: s.monitor, Copier: s.copier, Cleaner: s.cleaner, Backups: s.backups,
 		Cluster: s.Health, Roster: s.Roster, Keys: s.Keys, Authority: s.authority, Upgrader: s.upgrader, Settings: s.settings,
 		Rotate: s.Rotator.Rotate, Version: cfg.Version,

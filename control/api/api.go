@@ -49,6 +49,7 @@ import (
 	"ecs/control/limit"
 	"ecs/control/observe/history"
 	"ecs/control/sandbox"
+	"ecs/control/schedule"
 	"ecs/control/state"
 	storedimages "ecs/control/store/images"
 	"ecs/control/store/inputs"
@@ -75,6 +76,7 @@ type Services struct {
 	Tasks     intake.Changer
 	Queue     route.Queue // nil: Admission decides alone, and refusals have the default Retry-After
 	Sandboxes *sandbox.Service
+	Schedules *schedule.Service
 	Agents    Agents
 	Images    images.Backend
 	Webhooks  webhooks.Backend
@@ -117,6 +119,7 @@ func New(s Services, callers auth.Authenticator) *Handler {
 	s.Stats = cmp.Or(s.Stats, telemetry.Discard())
 	env := s.env()
 	output := stream.NewReader(s.State, s.Agents, s.Log)
+	batchRoutes := &batches.Resource{Env: env, Batches: s.State.Batches, Schedules: s.Schedules, Keeper: s.Files, Tries: s.Webhooks.Tries, Output: output}
 	h := &Handler{attachments: stream.NewAttachments(s.State, output, s.Agents, s.State.Stopping, s.Log)}
 	gate := &route.Gate{Keys: callers, Callers: limit.NewCallers(func() limit.Limits { return env.Policy().Limits })}
 	tokens := auth.Signer{Keys: callers, MAC: s.Admission.Sealer.MAC}
@@ -130,7 +133,8 @@ func New(s Services, callers auth.Authenticator) *Handler {
 		sandboxes.Saving{Env: env},
 		&network.Resource{Env: env},
 		&ports.Links{Env: env, Tokens: porttoken.Signer(tokens)},
-		&batches.Resource{Env: env, Batches: s.State.Batches, Keeper: s.Files, Tries: s.Webhooks.Tries, Output: output},
+		batchRoutes,
+		&batches.Schedules{Env: env, Batches: batchRoutes},
 		&webhooks.Resource{Env: env, Backend: s.Webhooks},
 		&overview.Resource{Env: env, Cluster: s.Cluster, History: s.History},
 		&usage.Resource{Env: env},

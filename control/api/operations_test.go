@@ -44,7 +44,22 @@ func callsOf(w *apitest.World) map[string]func() int {
 			return w.Do(method, path+rest, "").Status
 		}
 	}
+	const nightly = `{"cron":"0 3 * * *","task":{"image":"busybox:1"}}`
+	onSchedule := func(method, rest string) func() int {
+		return func() int {
+			w.Do(http.MethodPut, "/v2/schedules/a", nightly)
+			return w.Do(method, "/v2/schedules"+rest, "").Status
+		}
+	}
 	calls := map[string]func() int{
+		"PUT /v2/schedules/{name}":         call(http.MethodPut, "/v2/schedules/b", nightly),
+		"GET /v2/schedules":                onSchedule(get, ""),
+		"GET /v2/schedules/{name}":         onSchedule(get, "/a"),
+		"DELETE /v2/schedules/{name}":      onSchedule(del, "/a"),
+		"POST /v2/schedules/{name}/pause":  onSchedule(post, "/a/pause"),
+		"POST /v2/schedules/{name}/resume": onSchedule(post, "/a/resume"),
+		"POST /v2/schedules/{name}/start":  onSchedule(post, "/a/start"),
+
 		"POST /v2/batches":             call(post, "/v2/batches", apitest.BatchOf(2)),
 		"GET /v2/batches":              call(get, "/v2/batches", ""),
 		"GET /v2/batches/{id}":         onBatch(get, ""),

@@ -61,6 +61,9 @@ func allowedCallers() map[string]string {
 		"DELETE /v2/batches/:id": runners, "POST /v2/batches/:id/cancel": runners, "POST /v2/batches/:id/retry": runners, "PUT /v2/batches/:id/files": runners,
 		"PUT /v2/batches/:id/item-files": runners,
 
+		"GET /v2/schedules": runners, "PUT /v2/schedules/:name": runners, "GET /v2/schedules/:name": runners, "DELETE /v2/schedules/:name": runners,
+		"POST /v2/schedules/:name/pause": runners, "POST /v2/schedules/:name/resume": runners, "POST /v2/schedules/:name/start": runners,
+
 		"GET /metrics": operators, "GET /v2/nodes": operators, "GET /v2/nodes/:id": operators, "POST /v2/nodes/:id/drain": operators,
 		"POST /v2/nodes/:id/undrain": operators, "GET /v2/images": operators, "POST /v2/images/warm": operators,
 		"GET /v2/containers": operators, "GET /v2/cluster": operators, "GET /v2/cluster/upgrade": operators,

@@ -94,13 +94,15 @@ func (s *Service) Submit(ctx context.Context, b state.Batch, d *Draft) (*state.B
 			return nil, err
 		}
 		sn := s.log.Snapshot()
-		stored := sn.Batch(t.ID)
+		stored := sn.BatchOrInput(t.ID)
 		if stored == nil {
 			stored = sn.BatchByKey(t.Owner, t.Key)
 		}
 		switch {
 		case stored != nil && !stored.Uploading():
 			return stored, nil
+		case stored == nil && b.Timing != nil:
+			return nil, &task.Error{Code: task.CodeStale, Message: "another request has replaced or removed the schedule at the same moment"}
 		case stored == nil || stored.ID() != t.ID:
 			return nil, state.ErrBatchReplaced
 		}

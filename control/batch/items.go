@@ -2,6 +2,7 @@ package batch
 
 import (
 	"bytes"
+	"cmp"
 	"compress/flate"
 	"context"
 	"fmt"
@@ -19,6 +20,9 @@ import (
 // boundTo returns what a piece is encrypted for, so that it can't stand for another one.
 func boundTo(id task.ID, number int) []byte { return fmt.Appendf(nil, "%s piece %d", id, number) }
 
+// sealedFor returns the ID to which the pieces of a batch are bound.
+func sealedFor(b *state.Batch) task.ID { return cmp.Or(b.InputOf, b.ID()) }
+
 // Items reads the items of a batch whose pieces are all stored. It keeps the last piece that it has
 // opened, so reading items in order is quick. It must not be used concurrently.
 type Items struct {
@@ -32,7 +36,7 @@ type Items struct {
 
 // Items returns a reader of the items of a batch.
 func (s *Service) Items(b *state.Batch) *Items {
-	return &Items{box: s.box, id: b.ID(), pieces: b.Pieces}
+	return &Items{box: s.box, id: sealedFor(b), pieces: b.Pieces}
 }
 
 // Get returns an item. It fails if this node has another seal key than the one that stored the batch.
@@ -98,7 +102,7 @@ func (s *Service) tarsOf(b *state.Batch) ([][]byte, error) {
 		if p.First < b.Items {
 			continue
 		}
-		part, err := s.box.Open(p.Sealed, boundTo(b.ID(), number))
+		part, err := s.box.Open(p.Sealed, boundTo(sealedFor(b), number))
 		if err != nil {
 			return nil, fmt.Errorf("read the files of batch %s: %w", b.ID(), err)
 		}

@@ -26,14 +26,21 @@ type BatchHead struct {
 	Name       string
 	Columns    []string
 	AllowEmpty bool
+	Timing     *state.Timing   // only for a schedule
 	secret     map[string]bool // the names in secret_env
 }
 
 // ParseBatchHead parses the first line of the body of POST /v2/batches.
 func ParseBatchHead(line []byte) (*BatchHead, error) {
+	return parseHead(line, func(*strictjson.Fields, *BatchHead) {})
+}
+
+// parseHead parses the first line of a batch, and then lets the function more read the remaining members.
+func parseHead(line []byte, more func(*strictjson.Fields, *BatchHead)) (*BatchHead, error) {
 	h := &BatchHead{Request: Request{API: task.V2}, Parallel: api.MaxBatchParallel}
 	err := strictjson.Parse(line, func(o *strictjson.Fields) {
 		o.Guesses = guesses
+		defer more(o, h)
 		if n, ok := o.Count("parallel", 1, api.MaxBatchParallel); ok {
 			h.Parallel = int(n)
 		}
@@ -188,13 +195,13 @@ func RenderBatch(b *state.Batch) api.Batch {
 		State: api.BatchRunning, Cancelled: b.WasCancelled(), Counts: RenderCounts(b), ResultsGone: b.ResultsGone(), Parallel: b.Parallel,
 		RetryOf: string(b.RetryOf), SubmittedAt: t.SubmittedAt, FinishedAt: b.FinishedAt, FilesStored: t.StoredFiles != nil, Spec: renderSpec(&t.Spec)}
 	v.Rate, v.Halt, v.Halted = b.Rate, renderHalt(b.Halt), b.Halted
-	v.Name, v.Columns = b.Name, b.Columns
+	v.Name, v.Columns, v.Scheduled = b.Name, b.Columns, b.InputOf != ""
 	switch {
 	case b.Finished():
 		v.State = api.BatchFinished
 	case b.Uploading():
 		v.State = api.BatchUploading
-	case b.AwaitsFiles() && b.RetryOf != "":
+	case b.CopiesFilesOf() != "":
 		v.State, v.WaitingBecause = api.BatchUploading, "its files are being copied in the object store"
 	case b.AwaitsFiles():
 		v.State, v.WaitingBecause = api.BatchUploading, "its files have not arrived yet"

@@ -28,10 +28,14 @@ func parseWebhook(o *strictjson.Fields) *target.Target {
 // RenderEvent returns the body with which a delivery calls its webhook.
 func RenderEvent(d *state.Delivery) api.WebhookEvent {
 	e := api.WebhookEvent{Type: api.WebhookTaskFinished, Timestamp: d.FinishedAt,
-		Data: api.WebhookData{ID: d.Of, IdempotencyKey: d.Key, Outcome: string(d.Outcome), ExitCode: d.ExitCode}}
-	if b := d.Batch; b != nil {
-		e.Type = api.WebhookBatchFinished
-		e.Data.Counts = &api.BatchCounts{Items: b.Succeeded + b.Failed + b.Cancelled, Succeeded: b.Succeeded, Failed: b.Failed, Cancelled: b.Cancelled}
+		Data: api.WebhookData{ID: d.Of, IdempotencyKey: d.Key, Outcome: string(d.Outcome), ExitCode: d.ExitCode, Name: d.Name}}
+	switch {
+	case d.Batch != nil:
+		e.Type, e.Data.Counts = api.WebhookBatchFinished, renderEnds(d.Batch)
+	case d.Run != nil && d.Run.Refused:
+		e.Type, e.Data.Run = api.WebhookScheduleFailed, new(RenderRun(*d.Run, nil))
+	case d.Run != nil:
+		e.Type, e.Data.Run = api.WebhookScheduleSkipped, new(RenderRun(*d.Run, nil))
 	}
 	return e
 }

@@ -48,6 +48,7 @@ type Submission struct {
 	Halt      state.Halt
 	Name      string
 	Columns   []string
+	Timing    *state.Timing // makes the batch the input of a schedule
 	Retry     batch.Retry
 }
 
@@ -206,7 +207,7 @@ func (a *Admission) commit(ctx context.Context, t task.Task, s Submission) (got 
 }
 
 func (a *Admission) commitBatch(ctx context.Context, b state.Batch, s *Submission) (*state.Batch, error) {
-	b.Parallel, b.Rate, b.Halt, b.Name, b.Columns = s.Parallel, s.Rate, s.Halt, s.Name, s.Columns
+	b.Parallel, b.Rate, b.Halt, b.Name, b.Columns, b.Timing = s.Parallel, s.Rate, s.Halt, s.Name, s.Columns, s.Timing
 	if s.Retry.Of != nil {
 		return a.Batches.Retry(ctx, b, s.Retry)
 	}

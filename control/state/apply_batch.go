@@ -2,6 +2,7 @@ package state
 
 import (
 	"bytes"
+	"cmp"
 	"fmt"
 	"slices"
 	"strings"
@@ -101,10 +102,14 @@ func (c *change) removeBatch(id task.ID) {
 			c.useImage(b.Template, -1)
 		}
 		c.countStored(b.Template.Owner, -b.storedBytes())
+		c.releaseInput(cmp.Or(b.InputOf, b.ItemFilesOf))
 	}
 }
 
 func (cmd StoreBatch) apply(c *change) Outcome {
+	if c.schedules.current().Input(cmd.ID) != nil {
+		return Outcome{Existed: true}
+	}
 	if cmd.Begin != nil && c.batches.get(cmd.ID) == nil {
 		if out := c.beginBatch(cmd.ID, cmd.Begin); out.Err != nil || out.Existed {
 			return out
@@ -121,7 +126,7 @@ func (cmd StoreBatch) apply(c *change) Outcome {
 	}
 	b = c.batches.change(cmd.ID)
 	b.Pieces, b.StoredAt = append(b.Pieces, cmd.Pieces...), c.now
-	return Outcome{}
+	return c.adoptInput(b)
 }
 
 // beginBatch adds a batch without pieces.
@@ -146,7 +151,7 @@ func (c *change) beginBatch(id task.ID, asked *Batch) Outcome {
 	default:
 		c.removeBatch(known.ID())
 	}
-	if err := c.batches.refuseItemFiles(asked, c.logVersion); err != nil {
+	if err := c.refuseItemFiles(asked); err != nil {
 		return Outcome{Err: err}
 	}
 	if err := c.refuseForbidden(&t); err != nil {
@@ -160,13 +165,22 @@ func (c *change) beginBatch(id task.ID, asked *Batch) Outcome {
 	}
 	t.Seq, t.SubmittedAt, t.Repository, t.StoredFiles = c.nextSeq(), c.now, "", nil
 	b := &Batch{Template: &t, Items: asked.Items, Parallel: asked.Parallel, Quota: asked.Quota, RetryOf: asked.RetryOf,
-		Rate: asked.Rate, Halt: asked.Halt, OriginalItems: asked.OriginalItems, Name: asked.Name, Columns: asked.Columns,
+		Rate: asked.Rate, Halt: asked.Halt, OriginalItems: asked.OriginalItems, Name: asked.Name, Columns: asked.Columns, Timing: asked.Timing,
 		PieceCount: asked.PieceCount, PieceBytes: asked.PieceBytes, ItemFilesOf: asked.ItemFilesOf, StoredAt: c.now}
-	if err := c.makeRoomForBatch(b); err != nil {
+	if b.Timing != nil {
+		if err := c.refuseInput(b); err != nil {
+			return Outcome{Err: err}
+		}
+	}
+	displaced, err := c.findRoomForBatch(b)
+	if err != nil {
 		return Outcome{Err: err}
 	}
 	c.batches.supersede(b)
 	c.batches.put(b)
+	for _, id := range displaced { // only now, because b may need an input that would go with one of them
+		c.removeBatch(id)
+	}
 	c.useImage(&t, 1)
 	if b.Items == 0 {
 		c.finishBatch(b)
@@ -180,6 +194,8 @@ func (b *Batch) RefuseTooNew(logVersion uint32) error {
 	case logVersion < LogVersionWholeBatches && (b.Rate != 0 || b.Halt != Halt{}):
 		return ErrLogVersionPending("a batch with rate or halt")
 	case logVersion >= LogVersionSchedules:
+	case b.Timing != nil:
+		return ErrLogVersionPending("a schedule")
 	case b.Name != "":
 		return ErrLogVersionPending("a batch with a name")
 	case b.Items == 0:
@@ -294,6 +310,7 @@ func (c *change) addEnd(b *Batch, e End) {
 func (c *change) finishBatch(b *Batch) {
 	b.FinishedAt = c.now
 	c.deliverBatch(b)
+	c.noteEndOfRun(b)
 	c.useImage(b.Template, -1)
 }
 

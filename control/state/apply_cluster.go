@@ -54,6 +54,7 @@ func (s *Store) Recovered(index uint64, recovery string) *Snapshot {
 	}
 	c.renewRing()
 	c.recoverBackups()
+	c.recoverSchedules()
 	after, notify := c.commit()
 	s.latest.Store(after)
 	notify()

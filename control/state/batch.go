@@ -38,6 +38,11 @@ type Batch struct {
 	Superseded bool
 	Columns    []string // the header of the table that the items were made from
 
+	// Timing is set if the batch is the input of a schedule. InputOf is set if the batch is a run of a schedule, and
+	// names the input whose Pieces it shares.
+	Timing  *Timing
+	InputOf task.ID
+
 	// OriginalItems is how many items the first of a series of retried batches had. It is 0 before LogVersionWholeBatches.
 	OriginalItems int
 
@@ -50,7 +55,7 @@ type Batch struct {
 	StoredAt time.Time // when the last of Pieces or of ItemFiles was stored
 
 	// ItemFilesOf is empty unless each item has files of its own. It is then the batch to which they are sent: this
-	// one, or the first of a series of retries. Only that batch has ItemFiles, in the order of the items.
+	// one, the first of a series of retries, or the input of a schedule. Only that batch has ItemFiles, in the order of the items.
 	ItemFilesOf task.ID
 	ItemFiles   []task.Bundle
 
@@ -100,7 +105,7 @@ func (b *Batch) Finished() bool { return len(b.Ends) == b.Items }
 
 // Startable returns how many more items may become tasks now.
 func (b *Batch) Startable() int {
-	if !b.Stored() || b.AwaitsFiles() || b.StopAs != "" {
+	if !b.Stored() || b.AwaitsFiles() || b.StopAs != "" || b.Timing != nil {
 		return 0
 	}
 	return min(b.suppliedItems()-b.Started, b.Parallel-(b.Started-len(b.Ends)))
@@ -130,6 +135,9 @@ const abandonedAfter = 10 * time.Minute
 
 // Deadline returns when the batch may be forgotten, if it has finished or is incomplete.
 func (b *Batch) Deadline() (time.Time, bool) {
+	if b.Finished() && b.Timing != nil { // its upload was given up, and it has no results
+		return b.FinishedAt.Add(abandonedAfter), true
+	}
 	if b.Finished() {
 		return b.FinishedAt.Add(b.Template.Spec.Retention), true
 	}

@@ -1,6 +1,7 @@
 package state
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 
@@ -21,8 +22,8 @@ const (
 var ErrBatchTooLarge = &task.Error{Code: task.CodeTooLarge,
 	Message: fmt.Sprintf("a batch may take at most %d MiB when it is compressed: split it", MaxOwnBatchBytes>>20)}
 
-// bytes estimates the memory that the batch uses once it has finished.
-func (b *Batch) bytes() int64 {
+// Bytes estimates the memory that the batch uses once it has finished.
+func (b *Batch) Bytes() int64 {
 	return max(minBatchBytes, b.inputBytes()+8*int64(b.Items))
 }
 
@@ -35,13 +36,25 @@ func (b *Batch) inputBytes() int64 {
 	return n
 }
 
-// makeRoomForBatch removes finished batches until a new one fits, the oldest first. It takes those of another
-// owner only while that one has more than the new batch's owner would have. If that is not enough,
-// it removes nothing and returns the refusal.
-func (c *change) makeRoomForBatch(b *Batch) error {
-	owner, total := b.Template.Owner, b.bytes()
+// worth orders finished batches by how much their owner would miss them. Without it, a schedule that runs every
+// minute would displace the results of one that runs every night.
+func (b *Batch) worth() int {
+	switch {
+	case b.Superseded || b.Timing != nil:
+		return 0
+	case b.InputOf != "" && b.Items <= 1: // the schedule keeps the outcome, and the record of the task stays
+		return 1
+	}
+	return 2
+}
+
+// findRoomForBatch returns the finished batches that must go for a new one, by worth and then the oldest first. It takes those
+// of another owner only while that one has more than the new batch's owner would have. If that is not enough,
+// it returns the refusal.
+func (c *change) findRoomForBatch(b *Batch) (victims []task.ID, _ error) {
+	owner, total := b.Template.Owner, b.Bytes()
 	if total > MaxOwnBatchBytes {
-		return ErrBatchTooLarge
+		return nil, ErrBatchTooLarge
 	}
 	used := map[string]int64{owner: total}
 	needed := filesToCopy(c.batches.byID)
@@ -54,21 +67,20 @@ func (c *change) makeRoomForBatch(b *Batch) error {
 	}
 	var finished []*Batch
 	for other := range c.batches.byID.Values(nil) {
-		used[other.Template.Owner] += other.bytes()
-		total += other.bytes()
+		used[other.Template.Owner] += other.Bytes()
+		total += other.Bytes()
 		if other.Finished() && !needed[other.ID()] {
 			finished = append(finished, other)
 		}
 	}
-	slices.SortStableFunc(finished, func(a, b *Batch) int { return a.FinishedAt.Compare(b.FinishedAt) })
-	var victims []task.ID
+	slices.SortStableFunc(finished, func(a, b *Batch) int { return cmp.Or(a.worth()-b.worth(), a.FinishedAt.Compare(b.FinishedAt)) })
 	free := func(may func(of string) bool) {
 		finished = slices.DeleteFunc(finished, func(old *Batch) bool {
 			of := old.Template.Owner
 			if !may(of) {
 				return false
 			}
-			used[of], total, victims = used[of]-old.bytes(), total-old.bytes(), append(victims, old.ID())
+			used[of], total, victims = used[of]-old.Bytes(), total-old.Bytes(), append(victims, old.ID())
 			return true
 		})
 	}
@@ -77,18 +89,15 @@ func (c *change) makeRoomForBatch(b *Batch) error {
 	free(func(of string) bool { return total > maxBatchBytes && of == owner })
 	switch {
 	case used[owner] > MaxOwnBatchBytes && c.logVersion >= LogVersionWholeBatches && needed[b.RetryOf]:
-		return &task.Error{Code: task.CodeNoRoom, Message: fmt.Sprintf("this retry, the batches that it repeats and the unfinished batches of %s would take more than %d MiB, which is its limit: "+
+		return nil, &task.Error{Code: task.CodeNoRoom, Message: fmt.Sprintf("this retry, the batches that it repeats and the unfinished batches of %s would take more than %d MiB, which is its limit: "+
 			"wait for those to finish, or read the results, delete the batch and submit its failed items as a new one", access.OwnerText(owner), MaxOwnBatchBytes>>20)}
 	case used[owner] > MaxOwnBatchBytes:
-		return &task.Error{Code: task.CodeNoRoom, Message: fmt.Sprintf("the unfinished batches of %s would take more than %d MiB, which is its limit: wait for one to finish, or cancel one",
+		return nil, &task.Error{Code: task.CodeNoRoom, Message: fmt.Sprintf("the unfinished batches of %s would take more than %d MiB, which is its limit: wait for one to finish, or cancel one",
 			access.OwnerText(owner), MaxOwnBatchBytes>>20)}
 	case total > maxBatchBytes:
-		return &task.Error{Code: task.CodeNoRoom, Message: fmt.Sprintf("the batches of all keys would take more than %d MiB, which is the limit: wait for one to finish", maxBatchBytes>>20)}
+		return nil, &task.Error{Code: task.CodeNoRoom, Message: fmt.Sprintf("the batches of all keys would take more than %d MiB, which is the limit: wait for one to finish", maxBatchBytes>>20)}
 	}
-	for _, id := range victims {
-		c.removeBatch(id)
-	}
-	return nil
+	return victims, nil
 }
 
 // markRetried adds the batches that b repeats, directly or through other retries, to a set. They have the results

@@ -75,7 +75,7 @@ func fromBatch(b *Batch) *ecsv1.Batch {
 	return &ecsv1.Batch{Template: wire.FromTask(b.Template), Items: uint32(b.Items), Parallel: uint32(b.Parallel), Quota: int64(b.Quota),
 		Rate: b.Rate, HaltFailures: uint32(b.Halt.Failures), HaltPercent: b.Halt.Percent, HaltNow: b.Halt.Now,
 		Halted: b.Halted, CancelledAfterHalt: b.CancelledAfterHalt, OriginalItems: uint32(b.OriginalItems),
-		ItemFilesOf: string(b.ItemFilesOf), Name: b.Name, Superseded: b.Superseded, Columns: b.Columns,
+		ItemFilesOf: string(b.ItemFilesOf), Name: b.Name, Superseded: b.Superseded, Columns: b.Columns, Timing: fromTiming(b.Timing), InputOf: string(b.InputOf),
 		RetryOf: string(b.RetryOf), PieceCount: uint32(b.PieceCount), PieceBytes: b.PieceBytes, StoredAt: wire.FromTime(b.StoredAt),
 		Started: uint32(b.Started), StopAs: string(b.StopAs), StopReason: b.StopReason, FinishedAt: wire.FromTime(b.FinishedAt)}
 }
@@ -88,6 +88,7 @@ func toBatch(m *ecsv1.Batch) *Batch {
 		Rate: m.GetRate(), Halt: Halt{Failures: int(m.GetHaltFailures()), Percent: m.GetHaltPercent(), Now: m.GetHaltNow()},
 		Halted: m.GetHalted(), CancelledAfterHalt: m.GetCancelledAfterHalt(), OriginalItems: int(m.GetOriginalItems()),
 		ItemFilesOf: task.ID(m.GetItemFilesOf()), Name: m.GetName(), Superseded: m.GetSuperseded(), Columns: m.GetColumns(),
+		Timing: toTiming(m.GetTiming()), InputOf: task.ID(m.GetInputOf()),
 		RetryOf: task.ID(m.GetRetryOf()), PieceCount: int(m.GetPieceCount()), PieceBytes: m.GetPieceBytes(), StoredAt: wire.ToTime(m.GetStoredAt()),
 		Started: int(m.GetStarted()), StopAs: task.Outcome(m.GetStopAs()), StopReason: m.GetStopReason(), FinishedAt: wire.ToTime(m.GetFinishedAt())}
 }
@@ -113,7 +114,8 @@ func (b *Batch) validate() error {
 	switch {
 	case b.Template == nil || len(b.ID()) != BatchIDLength:
 		return errors.New("a batch has no valid id")
-	case b.Items < 0 || b.Items > maxItems || b.Started > b.Items || b.Parallel < 1 || (b.PieceCount < 1) != (b.Items == 0) || b.PieceBytes < 0:
+	case b.Items < 0 || b.Items > maxItems || b.Started > b.Items || b.Parallel < 1 || (b.PieceCount < 1) != (b.Items == 0) || b.PieceBytes < 0 ||
+		b.Timing != nil && b.Started > 0:
 		return fmt.Errorf("batch %s has impossible numbers", b.ID())
 	}
 	return nil
@@ -122,9 +124,9 @@ func (b *Batch) validate() error {
 // endsPerRecord keeps the records of a snapshot far below the size that its reader accepts.
 const endsPerRecord = 1 << 16
 
-// countBatchRecords returns how many records Batch.write writes for all batches.
+// countBatchRecords returns how many records Batch.write writes for all batches and inputs.
 func (sn *Snapshot) countBatchRecords() (n uint64) {
-	for b := range sn.Batches() {
+	for b := range sn.BatchesAndInputs() {
 		n += uint64(1 + len(b.Pieces) + len(b.ItemFiles) + len(b.Moved) + (len(b.Ends)+endsPerRecord-1)/endsPerRecord)
 	}
 	return n

@@ -40,11 +40,17 @@ type Delivery struct {
 
 	Outcome  task.Outcome // of a task
 	ExitCode *int         // of a task, if it has one
-	Batch    *ItemEnds    // nil for a task
+	Batch    *ItemEnds    // of a batch
+	Name     string       // of a batch or a schedule
+	Run      *Run         // of a schedule that has not started this run
 }
 
 // ItemEnds counts how the items of a finished batch have ended.
 type ItemEnds struct{ Succeeded, Failed, Cancelled int }
+
+func (b *Batch) itemEnds() *ItemEnds {
+	return &ItemEnds{Succeeded: b.Succeeded, Failed: b.Failed(), Cancelled: b.Cancelled}
+}
 
 // ExpiresAt returns the time after which a call that fails is not repeated.
 func (d *Delivery) ExpiresAt() time.Time { return d.FinishedAt.Add(deliverFor) }
@@ -52,7 +58,7 @@ func (d *Delivery) ExpiresAt() time.Time { return d.FinishedAt.Add(deliverFor) }
 // DeliveryID identifies a delivery. Deliveries are ordered by it.
 type DeliveryID struct {
 	Index uint64 // of the log entry that added it
-	Of    string // the id of its task or batch
+	Of    string // the id of its task or batch, or that of a schedule's input with the due time
 }
 
 func (id DeliveryID) appendTo(key []byte) []byte {
@@ -165,9 +171,9 @@ func (c *change) deliverTask(t *task.Task) {
 
 // deliverBatch adds the delivery of a batch that has just finished. The batch keeps its webhook for a retry.
 func (c *change) deliverBatch(b *Batch) {
-	if t := b.Template; len(t.Webhook) > 0 {
+	if t := b.Template; len(t.Webhook) > 0 && b.Timing == nil {
 		d := c.newDelivery(t)
-		d.Batch = &ItemEnds{Succeeded: b.Succeeded, Failed: b.Items - b.Succeeded - b.Cancelled, Cancelled: b.Cancelled}
+		d.Batch, d.Name = b.itemEnds(), b.Name
 		c.deliveries.add(d)
 	}
 }
@@ -214,12 +220,12 @@ func (x *deliveries) records() iter.Seq[*ecsv1.SnapshotRecord] {
 	return func(yield func(*ecsv1.SnapshotRecord) bool) {
 		for d := range x.all.Values(nil) {
 			m := &ecsv1.Delivery{Id: fromDeliveryID(d.DeliveryID), Owner: d.Owner, SubmittedBy: d.SubmittedBy, Target: d.Target,
-				FinishedAt: wire.FromTime(d.FinishedAt), Key: d.Key, Outcome: string(d.Outcome)}
+				FinishedAt: wire.FromTime(d.FinishedAt), Key: d.Key, Outcome: string(d.Outcome), Batch: fromItemEnds(d.Batch), Name: d.Name}
 			if d.ExitCode != nil {
 				m.ExitCode = new(int64(*d.ExitCode))
 			}
-			if b := d.Batch; b != nil {
-				m.Batch = &ecsv1.ItemEnds{Succeeded: int64(b.Succeeded), Failed: int64(b.Failed), Cancelled: int64(b.Cancelled)}
+			if d.Run != nil {
+				m.Run = fromRun(*d.Run)
 			}
 			if !yield(&ecsv1.SnapshotRecord{Kind: &ecsv1.SnapshotRecord_Delivery{Delivery: m}}) {
 				return
@@ -234,17 +240,31 @@ func (c *change) readDelivery(record *ecsv1.SnapshotRecord) error {
 		return fmt.Errorf("unexpected record %T", record.GetKind())
 	}
 	d := &Delivery{DeliveryID: toDeliveryID(m.GetId()), Owner: m.GetOwner(), SubmittedBy: m.GetSubmittedBy(), Target: m.GetTarget(),
-		FinishedAt: wire.ToTime(m.GetFinishedAt()), Key: m.GetKey(), Outcome: task.Outcome(m.GetOutcome())}
+		FinishedAt: wire.ToTime(m.GetFinishedAt()), Key: m.GetKey(), Outcome: task.Outcome(m.GetOutcome()), Batch: toItemEnds(m.GetBatch()), Name: m.GetName()}
 	if m.ExitCode != nil {
 		d.ExitCode = new(int(m.GetExitCode()))
 	}
-	if b := m.GetBatch(); b != nil {
-		d.Batch = &ItemEnds{Succeeded: int(b.GetSucceeded()), Failed: int(b.GetFailed()), Cancelled: int(b.GetCancelled())}
+	if m.GetRun() != nil {
+		d.Run = new(toRun(m.GetRun()))
 	}
 	if !c.deliveries.add(d) {
 		return errors.New("it appears twice")
 	}
 	return nil
+}
+
+func fromItemEnds(e *ItemEnds) *ecsv1.ItemEnds {
+	if e == nil {
+		return nil
+	}
+	return &ecsv1.ItemEnds{Succeeded: int64(e.Succeeded), Failed: int64(e.Failed), Cancelled: int64(e.Cancelled)}
+}
+
+func toItemEnds(m *ecsv1.ItemEnds) *ItemEnds {
+	if m == nil {
+		return nil
+	}
+	return &ItemEnds{Succeeded: int(m.GetSucceeded()), Failed: int(m.GetFailed()), Cancelled: int(m.GetCancelled())}
 }
 
 func fromDeliveryID(id DeliveryID) *ecsv1.DeliveryID {

@@ -107,9 +107,10 @@ type indexes struct {
 	stored       tree.Index[Stored]  // by owner
 	usage        tree.Index[*Usage]  // by day and owner; it is no index of other data, so snapshots contain it
 
-	images  imageIndexes  // snapshots contain these too
-	backups backupIndexes // and these
-	secrets tree.Index[*Secret]
+	images    imageIndexes  // snapshots contain these too
+	backups   backupIndexes // and these
+	secrets   tree.Index[*Secret]
+	schedules scheduleIndexes
 }
 
 func newIndexes() *indexes {
@@ -136,8 +137,9 @@ func newIndexes() *indexes {
 		stored:       tree.NewIndex(smallDegree, Stored.less),
 		usage:        tree.NewIndex(smallDegree, (*Usage).less),
 
-		images:  newImageIndexes(),
-		backups: backupIndexes{held: tree.NewIndex(degree, heldFolder.less)},
+		images:    newImageIndexes(),
+		schedules: newScheduleIndexes(),
+		backups:   backupIndexes{held: tree.NewIndex(degree, heldFolder.less)},
 	}
 }
 

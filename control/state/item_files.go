@@ -27,7 +27,7 @@ type NoteItemFiles struct {
 }
 
 func (cmd NoteItemFiles) apply(c *change) Outcome {
-	b := c.batches.get(cmd.Batch)
+	b := c.batchOrInput(cmd.Batch)
 	switch {
 	case c.logVersion < LogVersionWholeBatches:
 		return Outcome{Err: ErrLogVersionPending("sending files for each item")}
@@ -50,7 +50,7 @@ func (cmd NoteItemFiles) apply(c *change) Outcome {
 	b = c.batches.change(cmd.Batch)
 	b.ItemFiles, b.StoredAt = append(b.ItemFiles, cmd.Bundle), c.now
 	c.countStored(b.Template.Owner, cmd.Bundle.Bytes)
-	return Outcome{}
+	return c.adoptInput(b)
 }
 
 // continuesWith reports whether a bundle is valid as the next one of ItemFiles.
@@ -61,10 +61,10 @@ func (b *Batch) continuesWith(next task.Bundle) bool {
 }
 
 // refuseItemFiles refuses a new batch whose items could not get their own files.
-func (x *batchChange) refuseItemFiles(b *Batch, logVersion uint32) error {
-	switch holder := x.get(b.ItemFilesOf); {
+func (c *change) refuseItemFiles(b *Batch) error {
+	switch holder := c.batchOrInput(b.ItemFilesOf); {
 	case b.ItemFilesOf == "":
-	case logVersion < LogVersionWholeBatches:
+	case c.logVersion < LogVersionWholeBatches:
 		return ErrLogVersionPending("a batch with files for each item")
 	case !b.HoldsItemFiles() && (holder == nil || holder.Template.Owner != b.Template.Owner):
 		return ErrItemFilesGone
@@ -82,7 +82,7 @@ func (b *Batch) AwaitsItemFiles() bool {
 
 // NextItemLacksFiles reports whether the next item can't start before more files have arrived.
 func (b *Batch) NextItemLacksFiles() bool {
-	return b.AwaitsItemFiles() && b.Started == b.ItemFilesStored()
+	return b.AwaitsItemFiles() && (b.Started == b.ItemFilesStored() || b.Timing != nil)
 }
 
 // ItemFilesStored returns how many items have their own files in the object store. They are the first ones.

@@ -41,6 +41,7 @@ func (d *Delivery) Submitter() string { return cmp.Or(d.SubmittedBy, d.Owner) }
 // grace period, because whoever has stolen the key may have chosen a long one.
 func (c *change) stopWorkOf(key string) {
 	const reason = "cancelled because its key was revoked"
+	c.silenceSchedulesOf(key)
 	for _, b := range valuesOf(c.batches.byID) {
 		if b.Template.Submitter() == key {
 			template := *b.Template

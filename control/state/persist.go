@@ -37,8 +37,8 @@ func (sn *Snapshot) format() uint32 {
 	return formatWithoutLogVersion
 }
 
-// Write writes the whole state: a header, the nodes by ID, stored images and logins, the batches by ID, the tasks by Seq, the
-// prewarm requests by image, then keys, tokens, revoked certificates, deliveries, usage, backups, secrets, and the gossip key ring
+// Write writes the whole state: a header, the nodes by ID, stored images and logins, the batches and then the inputs by ID, the schedules,
+// the tasks by Seq, the prewarm requests by image, then keys, tokens, revoked certificates, deliveries, usage, backups, secrets, and the gossip key ring
 // with the nodes that confirmed it. Equal states give equal bytes. Write may run
 // concurrently with Apply.
 func (sn *Snapshot) Write(w io.Writer) error {
@@ -75,6 +75,7 @@ func (sn *Snapshot) Write(w io.Writer) error {
 		BackupRecords: uint64(len(sn.backups.All) + sn.held.Len()),
 		BackupFailure: sn.backups.Failure,
 		Secrets:       uint64(sn.secrets.byName.Len()),
+		Schedules:     uint64(sn.schedules.byName.Len()),
 	}
 	sn.settings.writeTo(header)
 	if notes := sn.storeNotes; notes != (NoteStore{}) {
@@ -88,9 +89,10 @@ func (sn *Snapshot) Write(w io.Writer) error {
 	for m := range sn.images.records() {
 		records.write(m)
 	}
-	for b := range sn.Batches() {
+	for b := range sn.BatchesAndInputs() {
 		b.write(&records)
 	}
+	sn.schedules.write(&records)
 	for a := range sn.accepted.Scan {
 		if records.err != nil {
 			break
@@ -210,6 +212,7 @@ func (c *change) read(r *bufio.Reader) error {
 		{header.GetNodes(), "node", c.readNode},
 		{header.GetImageRecords(), "record of an image or of registry credentials", c.readImageRecord},
 		{header.GetBatchRecords(), "record of a batch", c.batches.reader()},
+		{header.GetSchedules(), "schedule", c.readSchedule},
 		{header.GetTasks(), "task", c.readTask},
 		{header.GetWishes(), "prewarm request", c.readPrewarm},
 		{header.GetKeys(), "key", c.readKey},
@@ -224,9 +227,11 @@ func (c *change) read(r *bufio.Reader) error {
 			return err
 		}
 	}
-	for b := range c.batches.byID.Values(nil) {
+	for _, b := range valuesOf(c.batches.byID) {
 		c.countStored(b.Template.Owner, b.storedBytes())
-		if !b.Finished() {
+		if b.isCompleteInput() {
+			c.takeInput(b)
+		} else if !b.Finished() {
 			c.useImage(b.Template, 1)
 		}
 	}

@@ -50,6 +50,7 @@ type Snapshot struct {
 	usage        tree.Sorted[*Usage]
 	images       Images
 	secrets      Secrets
+	schedules    Schedules
 	backups      Backups
 	held         tree.Sorted[heldFolder]
 
@@ -103,6 +104,7 @@ func emptySnapshot(x *indexes) *Snapshot {
 func (sn *Snapshot) publish(x *indexes) {
 	sn.packed = x.packed.Publish()
 	sn.secrets.byName = x.secrets.Publish()
+	sn.schedules.byName, sn.schedules.inputs = x.schedules.byName.Publish(), x.schedules.inputs.Publish()
 	sn.accepted = x.accepted.Publish()
 	sn.pending = x.pending.Publish()
 	sn.owners = x.owners.Publish()

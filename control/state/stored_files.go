@@ -1,6 +1,7 @@
 package state
 
 import (
+	"cmp"
 	"iter"
 
 	"ecs/control/state/tree"
@@ -24,7 +25,7 @@ func (cmd NoteStoredFiles) apply(c *change) Outcome {
 	case cmd.Files.Name == "" || cmd.Files.Bytes <= 0:
 		return refuse(task.CodeBadRequest, "stored files need a name and a size")
 	}
-	b, t := c.batches.get(cmd.Of), c.task(cmd.Of)
+	b, t := c.batchOrInput(cmd.Of), c.task(cmd.Of)
 	switch {
 	case b != nil && b.Template.StoredFiles != nil, t != nil && t.StoredFiles != nil:
 		return Outcome{Existed: true}
@@ -37,6 +38,7 @@ func (cmd NoteStoredFiles) apply(c *change) Outcome {
 		template.StoredFiles = &cmd.Files
 		c.batches.change(cmd.Of).Template = &template
 		c.countStored(template.Owner, StoredBytes(&template))
+		return c.adoptInput(c.batches.get(cmd.Of))
 	case t != nil && t.Spec.AwaitFiles && t.Batch == "" && t.State != task.Finished:
 		if err := c.refuseFiles(t.Owner, cmd.Files.Bytes); err != nil {
 			return Outcome{Err: err} // its agent has them, so this attempt runs
@@ -76,6 +78,14 @@ func (sn *Snapshot) WatchUnsupplied() <-chan struct{} { return sn.unsuppliedChan
 // starts before that.
 func (b *Batch) AwaitsFiles() bool {
 	return b.Template.Spec.AwaitFiles && b.Template.StoredFiles == nil && b.StopAs == ""
+}
+
+// CopiesFilesOf returns the batch or the input whose shared files the leader still has to copy for this batch, or "".
+func (b *Batch) CopiesFilesOf() task.ID {
+	if !b.AwaitsFiles() {
+		return ""
+	}
+	return cmp.Or(b.RetryOf, b.InputOf)
 }
 
 // FilesToCopy returns the batches of which a retry still needs the files, either for its own copy or for the

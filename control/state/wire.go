@@ -109,6 +109,7 @@ func ToWire(c Command, now time.Time) *ecsv1.Command {
 		accessToWire(c, m)
 		gossipKeysToWire(c, m)
 		batchToWire(c, m)
+		scheduleToWire(c, m)
 		imagesToWire(c, m)
 		backupsToWire(c, m)
 		pauseToWire(c, m)
@@ -239,6 +240,9 @@ func FromWire(m *ecsv1.Command) (Command, time.Time, error) {
 		return c, now, nil
 	}
 	if c := batchFromWire(m); c != nil {
+		return c, now, nil
+	}
+	if c := scheduleFromWire(m); c != nil {
 		return c, now, nil
 	}
 	if c := pauseFromWire(m); c != nil {

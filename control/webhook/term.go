@@ -198,6 +198,8 @@ func (t *term) log(ctx context.Context, level slog.Level, message string, j *job
 	kind := "task"
 	if j.Batch != nil {
 		kind = "batch"
+	} else if j.Run != nil {
+		kind = "run"
 	}
 	t.cfg.Log.Log(ctx, level, message, kind, j.Of, "owner", j.Owner, "tries", j.tries, "reason", j.last.failure)
 }

@@ -22,6 +22,7 @@ tags:
   - {name: tasks, x-displayName: Tasks, description: 'A task is one command in a new container. Run a task, watch it, and fetch its results.'}
   - {name: sandboxes, x-displayName: Sandboxes, description: 'Run commands, use files and connect to ports in a sandbox. Pause, resume and fork sandboxes.'}
   - {name: batches, x-displayName: Batches, description: 'A batch runs one task for each of many items, and keeps each item''s result.'}
+  - {name: schedules, x-displayName: Schedules, description: 'A schedule runs a stored task or batch at certain times.'}
   - {name: images, x-displayName: Images, description: 'Keep your own images in the cluster, and store registry credentials.'}
   - {name: secrets, x-displayName: Secrets, description: 'Store tokens that tasks get as variables, or use without being able to read them.'}
   - {name: cluster, x-displayName: Cluster, description: 'List, add and remove nodes, and maintain the cluster.'}
@@ -1560,6 +1561,164 @@ paths:
         '429': {$ref: '#/components/responses/Limited', description: 'The API key or the caller''s IP address sends too many requests (`rate_limited`), or the cluster stores too many unfinished batches or undelivered webhook calls (`no_room`).'}
         '503': {$ref: '#/components/responses/Later'}
 
+  /v2/schedules:
+    get:
+      tags: [schedules]
+      operationId: listSchedules
+      summary: List schedules
+      description: Lists the caller's schedules by name, each with its next time and its last run.
+      parameters:
+        - {name: owner, in: query, description: 'The API key or team whose schedules you want to see, or `*` for all. You need the role `operate` to see the schedules of others.', schema: {type: string}}
+        - {name: limit, in: query, description: The maximum number of entries on one page., schema: {type: integer, minimum: 1, maximum: 1000, default: 100}}
+        - {name: cursor, in: query, description: 'To get the next page, pass the `next_cursor` of the previous page.', schema: {type: string}}
+        - $ref: '#/components/parameters/cid'
+      responses:
+        '200':
+          description: One page of schedules
+          content:
+            application/json:
+              schema: {$ref: '#/components/schemas/ScheduleList'}
+        '400': {$ref: '#/components/responses/BadParameter'}
+        '401': {$ref: '#/components/responses/Unauthorized'}
+        '403': {$ref: '#/components/responses/NeedsRun', description: 'The key is not allowed to run tasks, or `owner` names another owner and the caller lacks the role `operate` (`forbidden`).'}
+        '429': {$ref: '#/components/responses/Limited'}
+        '503': {$ref: '#/components/responses/Later'}
+
+  /v2/schedules/{name}:
+    parameters: [{$ref: '#/components/parameters/scheduleName'}]
+    put:
+      tags: [schedules]
+      operationId: setSchedule
+      summary: Create or replace a schedule
+      description: |
+        Stores a task or a batch, which the cluster then runs at the times of `cron`, on behalf of the calling API key. Each
+        run is a batch with the schedule's name, and looks up its image and its stored secrets again.
+
+        To schedule a task, send one `ScheduleRequest` as `application/json`. Each run then has one item. To schedule a
+        batch, send `application/x-ndjson` with a `ScheduleRequest` on the first line and a `BatchItem` on each following
+        line. The limits of `POST /v2/batches` apply.
+
+        A schedule that is replaced keeps its last runs, and stays paused if it was. If the request has `await_files` or
+        `item_files`, send the files as for a batch whose id is the response's `upload`. The earlier schedule stays in
+        force until the last file has arrived.
+      parameters:
+        - $ref: '#/components/parameters/cid'
+      requestBody:
+        required: true
+        content:
+          application/json:
+            schema: {$ref: '#/components/schemas/ScheduleRequest'}
+            examples:
+              nightly:
+                summary: Run a task every night
+                value: {cron: '0 3 * * *', time_zone: Europe/Berlin, task: {image: 'ecs-demo/busybox:1', command: [date]}}
+          application/x-ndjson:
+            schema: {type: string, description: 'A `ScheduleRequest` on the first line, and a `BatchItem` on each following line'}
+      responses:
+        '200': {$ref: '#/components/responses/Schedule'}
+        '202': {$ref: '#/components/responses/Schedule', description: 'The schedule waits for its files'}
+        '400': {$ref: '#/components/responses/BadTask'}
+        '401': {$ref: '#/components/responses/Unauthorized'}
+        '403': {$ref: '#/components/responses/NeedsRun', description: 'The key''s role, one of the key''s quotas or the allowed registries forbid the task (`forbidden`). The field `detail` gives the reason.'}
+        '404': {$ref: '#/components/responses/Problem', description: 'The caller has no stored image (`no_image`) or no stored secret (`no_secret`) of a name that the request uses.'}
+        '408': {$ref: '#/components/responses/TooSlow'}
+        '409': {$ref: '#/components/responses/Problem', description: 'The owner''s schedules have reached their limit (`too_many`), another request has just replaced the schedule (`stale`), or an upgrade is not finalized (`upgrade_pending`).'}
+        '413': {$ref: '#/components/responses/TooLarge'}
+        '415': {$ref: '#/components/responses/Encoded'}
+        '422': {$ref: '#/components/responses/Unschedulable'}
+        '429': {$ref: '#/components/responses/Limited', description: 'The API key or the caller''s IP address sends too many requests (`rate_limited`), or the cluster stores too many unfinished batches or undelivered webhook calls (`no_room`).'}
+        '503': {$ref: '#/components/responses/Later'}
+    get:
+      tags: [schedules]
+      operationId: getSchedule
+      summary: Get a schedule
+      description: Returns the schedule with its next five times and its last 20 runs.
+      parameters:
+        - $ref: '#/components/parameters/scheduleOwner'
+        - $ref: '#/components/parameters/cid'
+      responses:
+        '200': {$ref: '#/components/responses/Schedule'}
+        '400': {$ref: '#/components/responses/BadParameter'}
+        '401': {$ref: '#/components/responses/Unauthorized'}
+        '403': {$ref: '#/components/responses/NeedsRun', description: 'The key is not allowed to run tasks, or `owner` names another owner and the caller lacks the role `operate` (`forbidden`).'}
+        '404': {$ref: '#/components/responses/Problem', description: 'There is no such schedule (`not_found`).'}
+        '429': {$ref: '#/components/responses/Limited'}
+        '503': {$ref: '#/components/responses/Later'}
+    delete:
+      tags: [schedules]
+      operationId: removeSchedule
+      summary: Remove a schedule
+      description: Removes the schedule and its input. Runs that have started continue, and keep their results.
+      parameters:
+        - $ref: '#/components/parameters/scheduleOwner'
+        - $ref: '#/components/parameters/cid'
+      responses:
+        '204': {description: The schedule is removed}
+        '400': {$ref: '#/components/responses/BadAction'}
+        '401': {$ref: '#/components/responses/Unauthorized'}
+        '403': {$ref: '#/components/responses/NeedsRun', description: 'The key is not allowed to run tasks, or `owner` names another owner and the caller lacks the role `operate` (`forbidden`).'}
+        '404': {$ref: '#/components/responses/Problem', description: 'There is no such schedule (`not_found`).'}
+        '429': {$ref: '#/components/responses/Limited'}
+        '503': {$ref: '#/components/responses/Later'}
+
+  /v2/schedules/{name}/pause:
+    parameters: [{$ref: '#/components/parameters/scheduleName'}]
+    post:
+      tags: [schedules]
+      operationId: pauseSchedule
+      summary: Pause a schedule
+      description: Makes the schedule skip its due times, without calling its webhook. A run that has started continues.
+      parameters:
+        - $ref: '#/components/parameters/scheduleOwner'
+        - $ref: '#/components/parameters/cid'
+      responses:
+        '200': {$ref: '#/components/responses/Schedule'}
+        '400': {$ref: '#/components/responses/BadAction'}
+        '401': {$ref: '#/components/responses/Unauthorized'}
+        '403': {$ref: '#/components/responses/NeedsRun', description: 'The key is not allowed to run tasks, or `owner` names another owner and the caller lacks the role `operate` (`forbidden`).'}
+        '404': {$ref: '#/components/responses/Problem', description: 'There is no such schedule (`not_found`).'}
+        '429': {$ref: '#/components/responses/Limited'}
+        '503': {$ref: '#/components/responses/Later'}
+
+  /v2/schedules/{name}/resume:
+    parameters: [{$ref: '#/components/parameters/scheduleName'}]
+    post:
+      tags: [schedules]
+      operationId: resumeSchedule
+      summary: Resume a schedule
+      description: Ends the pause of a schedule. The runs that the schedule has skipped do not start.
+      parameters:
+        - $ref: '#/components/parameters/scheduleOwner'
+        - $ref: '#/components/parameters/cid'
+      responses:
+        '200': {$ref: '#/components/responses/Schedule'}
+        '400': {$ref: '#/components/responses/BadAction'}
+        '401': {$ref: '#/components/responses/Unauthorized'}
+        '403': {$ref: '#/components/responses/NeedsRun', description: 'The key is not allowed to run tasks, or `owner` names another owner and the caller lacks the role `operate` (`forbidden`).'}
+        '404': {$ref: '#/components/responses/Problem', description: 'There is no such schedule (`not_found`).'}
+        '429': {$ref: '#/components/responses/Limited'}
+        '503': {$ref: '#/components/responses/Later'}
+
+  /v2/schedules/{name}/start:
+    parameters: [{$ref: '#/components/parameters/scheduleName'}]
+    post:
+      tags: [schedules]
+      operationId: startSchedule
+      summary: Start a run now
+      description: Starts an additional run of one of the caller's schedules, even if the schedule is paused.
+      parameters:
+        - $ref: '#/components/parameters/idempotencyKey'
+        - $ref: '#/components/parameters/cid'
+      responses:
+        '202': {$ref: '#/components/responses/Batch'}
+        '400': {$ref: '#/components/responses/BadTask'}
+        '401': {$ref: '#/components/responses/Unauthorized'}
+        '403': {$ref: '#/components/responses/NeedsRun', description: 'The schedule''s key was revoked, a quota forbids the run, or the cluster is a restored copy (`forbidden`).'}
+        '404': {$ref: '#/components/responses/Problem', description: 'There is no such schedule (`not_found`), or its image (`no_image`) or one of its secrets (`no_secret`) was removed.'}
+        '409': {$ref: '#/components/responses/Problem', description: 'The run would overlap with an unfinished batch of the same name (`stale`), or the `Idempotency-Key` was used for another batch (`key_conflict`).'}
+        '429': {$ref: '#/components/responses/Limited'}
+        '503': {$ref: '#/components/responses/Later'}
+
   /v2/webhooks:
     get:
       tags: [tasks]
@@ -2930,6 +3089,8 @@ components:
     filePath: {name: path, in: query, required: true, description: 'The path in the container, in UTF-8. The path may be relative to the task''s working directory, or begin with `~` for the user''s home.', schema: {type: string, maxLength: 4095}}
     fileUser: {name: user, in: query, description: 'The user whose permissions apply to the call, as a name or uid, optionally with `:group`. The default is the task''s user.', schema: {type: string}}
     port: {name: port, in: path, required: true, description: The TCP port., schema: {type: integer, minimum: 1, maximum: 65535}}
+    scheduleName: {name: name, in: path, required: true, description: 'The name of the schedule', schema: {type: string, pattern: '^[A-Za-z1-9][A-Za-z0-9_.-]{0,127}$'}}
+    scheduleOwner: {name: owner, in: query, description: 'The API key or team that the schedule belongs to, by default the caller. You need the role `operate` for another owner.', schema: {type: string}}
     batchID: {name: id, in: path, required: true, description: The id of the batch., schema: {type: string}}
     nodeID: {name: id, in: path, required: true, description: 'The node''s id or name.', schema: {type: string}}
     wait:
@@ -2979,6 +3140,11 @@ components:
       content:
         application/json:
           schema: {$ref: '#/components/schemas/Task'}
+    Schedule:
+      description: The schedule
+      content:
+        application/json:
+          schema: {$ref: '#/components/schemas/Schedule'}
     Batch:
       description: The batch
       content:
@@ -4132,6 +4298,67 @@ components:
         folders: {type: integer, description: How many unknown folders were found or deleted}
         awaited: {type: boolean, description: Whether the cluster keeps unknown objects until an admin calls `POST /v2/cluster/sweep`}
 
+    ScheduleRequest:
+      type: object
+      additionalProperties: false
+      required: [cron, task]
+      properties:
+        cron: {type: string, description: 'When the schedule runs: minute, hour, day of the month, month and day of the week, as in `0 3 * * *`. The words `@hourly`, `@daily`, `@weekly`, `@monthly` and `@yearly` work too.'}
+        time_zone: {type: string, default: UTC, description: 'The time zone of `cron`, such as `Europe/Berlin`'}
+        overlap: {type: boolean, description: 'Starts a run even while a batch with the schedule''s name is unfinished. By default, that run is skipped.'}
+        task: {$ref: '#/components/schemas/TaskRequest', description: 'The task, with the same restrictions as in a batch. Its `retention` is 7 days by default.'}
+        webhook: {$ref: '#/components/schemas/Webhook', description: 'The webhook that the cluster calls when a run has finished, was skipped or could not start'}
+        name: {type: string, description: 'If present, it must equal the name in the path'}
+        allow_empty: {type: boolean, description: 'Has no effect, because a schedule may always have no items'}
+        parallel: {type: integer, minimum: 1, maximum: 10000, default: 10000, description: How many items may be queued or running as tasks at the same time}
+        rate: {type: number, minimum: 0.00001, maximum: 1000000, description: 'How many items may start per second, including later attempts. By default there is no limit. Starts are spaced evenly, and unused time is not saved up for a burst. Starts on an overloaded node are less even.'}
+        halt: {$ref: '#/components/schemas/BatchHalt'}
+        item_files: {type: boolean, description: 'Each item has files of its own, and starts only when they have arrived. The cluster needs an object store for this.'}
+        columns: {type: array, items: {type: string}, description: 'The header of the table that the items were made from, with a name for each cell of an item''s `row`. The columns are ignored when requests with the same `Idempotency-Key` are compared.'}
+
+    Schedule:
+      type: object
+      additionalProperties: false
+      required: [name, owner, cron, time_zone, next, runs, items, updated_at, spec]
+      properties:
+        name: {type: string, description: 'The name of the schedule and of its runs'}
+        owner: {type: string, description: 'The API key that the schedule belongs to, or `team:NAME` if it belongs to a team'}
+        submitted_by: {type: string, description: 'If the schedule belongs to a team, the API key that stored it'}
+        cron: {type: string, description: 'When the schedule runs'}
+        time_zone: {type: string, description: 'The time zone of `cron`, whose offsets the times in `next` and `runs` have'}
+        overlap: {type: boolean, description: 'Runs may overlap'}
+        paused: {type: boolean, description: 'The schedule skips its due times until it is resumed'}
+        stopped_because: {type: string, description: 'Why the schedule cannot start any run, for example because its key was revoked'}
+        next: {type: array, items: {type: string, format: date-time}, description: 'The next due times. The first is in the past while a run is late. The list is empty while the schedule is paused or stopped.'}
+        runs: {type: array, items: {$ref: '#/components/schemas/ScheduleRun'}, description: 'The last runs, the newest first'}
+        items: {type: integer, description: 'How many items each run has'}
+        webhook: {type: boolean, description: 'The schedule has a webhook'}
+        updated_at: {type: string, format: date-time, description: 'When the schedule was created or last replaced'}
+        upload: {type: string, description: 'While the new schedule waits for its files, the id with which you send them to the routes of batches'}
+        warning: {type: string, description: 'A warning about the input. Only the response to `PUT` has this field.'}
+        spec: {$ref: '#/components/schemas/Spec'}
+
+    ScheduleRun:
+      type: object
+      additionalProperties: false
+      required: [due_at, state]
+      properties:
+        due_at: {type: string, format: date-time, description: 'When the run was due, or when somebody started it'}
+        until: {type: string, format: date-time, description: 'If present, the entry stands for all due times from `due_at` to this one, which did not start for the same reason'}
+        manual: {type: boolean, description: 'The run was started on request'}
+        state: {enum: [running, succeeded, failed, skipped], description: 'A run has `failed` if one of its items did not succeed, or if the cluster refused to start it. A later retry does not change the state.'}
+        reason: {type: string, description: 'Why the run did not start'}
+        batch: {type: string, description: 'The id of the run''s batch. The field is absent if the run did not start.'}
+        counts: {$ref: '#/components/schemas/BatchCounts'}
+
+    ScheduleList:
+      type: object
+      additionalProperties: false
+      required: [schedules]
+      properties:
+        schedules: {type: array, items: {$ref: '#/components/schemas/Schedule'}, description: 'One page of schedules, ordered by owner and name'}
+        next_cursor: {type: string, description: 'The `cursor` with which you get the next page. The field is absent on the last page.'}
+
     Webhook:
       type: object
       additionalProperties: false
@@ -4150,7 +4377,7 @@ components:
       additionalProperties: false
       required: [type, timestamp, data]
       properties:
-        type: {enum: [task.finished, batch.finished], description: 'Whether a task or a batch has finished'}
+        type: {enum: [task.finished, batch.finished, schedule.skipped, schedule.failed], description: 'Whether a task or a batch has finished, a schedule has skipped a run, or the cluster has refused to start a run'}
         timestamp: {type: string, format: date-time, description: When the task or batch finished}
         data:
           description: 'Which task or batch has finished, and how it ended. The event has no output.'
@@ -4158,11 +4385,13 @@ components:
           additionalProperties: false
           required: [id]
           properties:
-            id: {type: string, description: 'The id of the task or batch. The header `webhook-id` has the same value.'}
+            id: {type: string, description: 'The id of the task or batch, or of the event of a schedule. The header `webhook-id` has the same value.'}
             idempotency_key: {type: string, description: 'The `Idempotency-Key` with which the task or batch was submitted, if there was one'}
             outcome: {$ref: '#/components/schemas/Outcome', description: How the task has ended. Only the event of a task has this field.}
             exit_code: {type: integer, description: The program's exit code. Only the event of a task has this field.}
             counts: {$ref: '#/components/schemas/BatchCounts', description: How many items have ended in each way. Only the event of a batch has this field.}
+            name: {type: string, description: 'The name of the batch or schedule, if it has one'}
+            run: {$ref: '#/components/schemas/ScheduleRun', description: The run that did not start. Only the event of a schedule has this field.}
 
     WebhookList:
       type: object

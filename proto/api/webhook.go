@@ -18,6 +18,9 @@ type Webhook struct {
 const (
 	WebhookTaskFinished  = "task.finished"
 	WebhookBatchFinished = "batch.finished"
+	// A schedule has skipped a run, or the cluster has refused the run. A run that has started ends with WebhookBatchFinished.
+	WebhookScheduleSkipped = "schedule.skipped"
+	WebhookScheduleFailed  = "schedule.failed"
 )
 
 // WebhookEvent is the body with which a webhook is called.
@@ -36,6 +39,10 @@ type WebhookData struct {
 	ExitCode *int   `json:"exit_code,omitempty"` // only of a task
 
 	Counts *BatchCounts `json:"counts,omitempty"` // only of a batch
+
+	Name string `json:"name,omitempty"` // of a batch or a schedule
+	// Run is the run that a schedule has not started. ID then identifies only this event.
+	Run *ScheduleRun `json:"run,omitempty"`
 }
 
 // WebhookDelivery is an event that its receiver has not accepted yet.

@@ -1,4 +1,5 @@
 // Package batches serves the routes that submit, show, list, cancel, retry and delete batches, and those for their files and results.
+// It also serves schedules.
 package batches
 
 import (
@@ -14,6 +15,7 @@ import (
 	"ecs/control/api/stream"
 	"ecs/control/batch"
 	"ecs/control/codec"
+	"ecs/control/schedule"
 	"ecs/control/state"
 	"ecs/control/store/inputs"
 	"ecs/control/view"
@@ -26,9 +28,10 @@ import (
 // Resource serves /v2/batches.
 type Resource struct {
 	*route.Env
-	Batches *batch.Service
-	Keeper  *inputs.Keeper
-	Output  *stream.Reader
+	Batches   *batch.Service
+	Schedules *schedule.Service
+	Keeper    *inputs.Keeper
+	Output    *stream.Reader
 	// Tries returns the failed calls of the webhooks of these batches, as far as they are known.
 	Tries func(ctx context.Context, ids []string) map[string]*ecsv1.DeliveryTries
 }
@@ -36,7 +39,7 @@ type Resource struct {
 // Routes returns the routes of the resource.
 func (h *Resource) Routes() []route.Route {
 	return []route.Route{
-		{Method: "POST", Path: "/v2/batches", Role: access.Run, Handle: h.submit, Body: route.BodyLimit{Bytes: api.MaxBatchBody, Within: 10 * time.Minute}},
+		{Method: "POST", Path: "/v2/batches", Role: access.Run, Handle: h.submit, Body: batchBody},
 		{Method: "GET", Path: "/v2/batches", Role: access.Run, Handle: h.list, Query: "limit cursor owner name"},
 		{Method: "GET", Path: "/v2/batches/:id", Role: access.Run, Handle: h.get, Query: "wait"},
 		{Method: "DELETE", Path: "/v2/batches/:id", Role: access.Run, Handle: h.remove},
@@ -111,6 +114,9 @@ func (h *Resource) get(w http.ResponseWriter, r *route.Request) error {
 	v := codec.RenderBatch(b)
 	h.explain(r.Context(), b, &v)
 	v.Webhook = h.webhookOf(r.Context(), b)
+	if byName {
+		v.OutdatedBecause = h.Schedules.WhyOutdated(h.State.Snapshot(), r.Caller.Owner, b.Name, b)
+	}
 	for _, retry := range batch.RetriesOf(h.State.Snapshot(), b) {
 		v.Retries = append(v.Retries, string(retry.ID()))
 	}
@@ -140,7 +146,7 @@ func (h *Resource) list(w http.ResponseWriter, r *route.Request) error {
 	}
 	page, size := api.BatchList{Batches: []api.Batch{}}, int64(0)
 	for _, b := range slices.Backward(slices.Collect(h.State.Snapshot().Batches())) {
-		if !whose.Has(b.Template.Owner, b.Template.SubmittedBy) || before != "" && b.ID() >= before || name != "" && b.Name != name {
+		if !whose.Has(b.Template.Owner, b.Template.SubmittedBy) || before != "" && b.ID() >= before || name != "" && b.Name != name || b.Timing != nil {
 			continue
 		}
 		if n := len(page.Batches); n == limit || size > route.MaxPageBytes {

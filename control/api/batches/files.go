@@ -51,9 +51,13 @@ func (h *Resource) sendItemFiles(w http.ResponseWriter, r *route.Request) error 
 // receive serves an upload of files. It checks that the caller owns the batch, passes the request's body to the function
 // keep, which stores it, and then answers with the batch.
 func (h *Resource) receive(w http.ResponseWriter, r *route.Request, keep func(context.Context, *state.Batch, io.Reader) error) error {
-	b, err := h.findCurrent(r)
-	if err != nil {
+	if err := h.State.Sync(r.Context()); err != nil {
 		return err
+	}
+	// The last upload for a schedule takes its input out of the batches, and may be repeated if the response is lost.
+	b := h.State.Snapshot().BatchOrInput(task.ID(r.PathValue("id")))
+	if b == nil || !r.MaySee(b.Template) {
+		return h.notFound(r)
 	}
 	if b.Template.Owner != r.Caller.Owner {
 		return route.Refusal(api.CodeForbidden, "only its owner may send files to a batch")
@@ -66,7 +70,7 @@ func (h *Resource) receive(w http.ResponseWriter, r *route.Request, keep func(co
 	switch {
 	case err == nil:
 		r.Drain(body) // a part is still unread if another request has stored the files first
-		if b = h.visible(r); b == nil {
+		if b = h.State.Snapshot().BatchOrInput(b.ID()); b == nil {
 			return errNoSuchBatch
 		}
 		return route.WriteJSON(w, http.StatusOK, codec.RenderBatch(b))

@@ -26,6 +26,9 @@ func (h *Resource) retry(w http.ResponseWriter, r *route.Request) error {
 	if old.Template.Owner != r.Caller.Owner {
 		return route.Refusal(api.CodeForbidden, "only its owner may retry a batch, because it has that owner's secrets")
 	}
+	if old.Timing != nil {
+		return route.Refusal(api.CodeNothingToRetry, "this is the input of a schedule, and not one of its runs")
+	}
 	work, err := h.readRetry(r, old)
 	if err != nil {
 		return err
@@ -42,15 +45,24 @@ func (h *Resource) readRetry(r *route.Request, old *state.Batch) (work intake.Su
 	}
 	memory := h.Batches.NewDraft(r.Caller.Owner)
 	defer memory.Close()
-	body, err := io.ReadAll(chargedReader{from: from, to: memory})
-	if err == nil {
-		body, err = route.InUTF8(body)
-	}
+	body, err := readCharged(from, memory)
 	if err != nil {
 		return work, err
 	}
 	head, retry, err := codec.ParseBatchRetry(body, old)
 	return intake.Submission{Request: head.Request, Retry: retry, Parallel: head.Parallel, Rate: head.Rate, Halt: head.Halt}, err
+}
+
+// readCharged reads a body that is one JSON object, and charges a draft with the memory for parsing it.
+func readCharged(from io.Reader, to *batch.Draft) ([]byte, error) {
+	body, err := io.ReadAll(chargedReader{from: io.LimitReader(from, int64(codec.MaxBatchHead)+1), to: to})
+	switch {
+	case err != nil:
+		return nil, err
+	case len(body) > codec.MaxBatchHead:
+		return nil, route.Refusal(api.CodeTooLarge, "the body is too long: its files_tar may have "+api.Size(api.MaxBatchFiles).String()+" before it is encoded in base64")
+	}
+	return route.InUTF8(body)
 }
 
 // chargedReader charges a draft with the memory for parsing what it reads.

@@ -8,14 +8,18 @@ import (
 	"log/slog"
 	"net/http"
 	"slices"
+	"time"
 
 	"ecs/control/api/route"
 	"ecs/control/batch"
 	"ecs/control/codec"
 	"ecs/control/intake"
+	"ecs/control/state"
 	"ecs/internal/task"
 	"ecs/proto/api"
 )
+
+var batchBody = route.BodyLimit{Bytes: api.MaxBatchBody, Within: 10 * time.Minute}
 
 // submit serves POST /v2/batches.
 func (h *Resource) submit(w http.ResponseWriter, r *route.Request) error {
@@ -25,17 +29,22 @@ func (h *Resource) submit(w http.ResponseWriter, r *route.Request) error {
 	}
 	draft := h.Batches.NewDraft(r.Caller.Owner)
 	defer draft.Close()
-	head, err := h.read(&batchLines{in: bufio.NewReaderSize(body, api.MaxBodyV2)}, draft)
+	head, err := h.read(body, draft, codec.ParseBatchHead)
 	if err != nil {
 		draft.Close()
 		h.refuseAndDrain(w, r, body, err)
 		return nil
 	}
+	return h.accept(w, r, submissionOf(head, draft))
+}
+
+// submissionOf returns the submission of a body that has been read.
+func submissionOf(head *codec.BatchHead, draft *batch.Draft) intake.Submission {
 	canonical := slices.Concat(head.Canonical(), draft.Sum())
 	head.Canonical = func() []byte { return canonical }
 	head.Spec.FilesTar = nil // the draft has it
-	return h.accept(w, r, intake.Submission{Request: head.Request, Items: draft, ItemFiles: head.ItemFiles, Parallel: head.Parallel, Rate: head.Rate, Halt: head.Halt,
-		Name: head.Name, Columns: head.Columns})
+	return intake.Submission{Request: head.Request, Items: draft, ItemFiles: head.ItemFiles, Parallel: head.Parallel, Rate: head.Rate, Halt: head.Halt,
+		Name: head.Name, Columns: head.Columns, Timing: head.Timing}
 }
 
 // refuseAndDrain sends a refusal and then drains the request's body. The refusal comes first, so that a client that reads
@@ -51,12 +60,13 @@ func (h *Resource) refuseAndDrain(w http.ResponseWriter, r *route.Request, body 
 }
 
 // read parses a body. It returns the first line, and puts the items and the files into the draft.
-func (h *Resource) read(lines *batchLines, draft *batch.Draft) (*codec.BatchHead, error) {
+func (h *Resource) read(body io.Reader, draft *batch.Draft, parseHead func([]byte) (*codec.BatchHead, error)) (*codec.BatchHead, error) {
+	lines := &batchLines{in: bufio.NewReaderSize(body, api.MaxBodyV2)}
 	line, err := lines.first(draft)
 	if err != nil {
 		return nil, err
 	}
-	head, err := codec.ParseBatchHead(line)
+	head, err := parseHead(line)
 	if err != nil {
 		return nil, lines.faulty(line, err, "")
 	}
@@ -89,15 +99,20 @@ func (h *Resource) read(lines *batchLines, draft *batch.Draft) (*codec.BatchHead
 // accept submits a batch, and answers with it.
 func (h *Resource) accept(w http.ResponseWriter, r *route.Request, work intake.Submission) error {
 	got, err := h.Submitter.Submit(r, work)
+	return h.respondWithNew(w, r, got.Batch, err)
+}
+
+// respondWithNew answers with a batch that has just been submitted, unless its submission has failed with err.
+func (h *Resource) respondWithNew(w http.ResponseWriter, r *route.Request, b *state.Batch, err error) error {
 	if refused, ok := errors.AsType[*task.Error](err); ok && refused.Code == task.CodeKeyConflict {
 		return &api.Problem{Code: api.CodeKeyConflict, Detail: refused.Message, Batch: string(refused.Task)}
 	}
 	if err != nil {
 		return err
 	}
-	r.Details = append(r.Details, slog.String("batch", string(got.Batch.ID())), slog.Int("items", got.Batch.Items))
-	w.Header().Set("Location", "/v2/batches/"+string(got.Batch.ID()))
-	v := codec.RenderBatch(got.Batch)
-	v.Warning = h.Batches.Warning(got.Batch)
+	r.Details = append(r.Details, slog.String("batch", string(b.ID())), slog.Int("items", b.Items))
+	w.Header().Set("Location", "/v2/batches/"+string(b.ID()))
+	v := codec.RenderBatch(b)
+	v.Warning = h.Batches.Warning(b)
 	return route.WriteJSON(w, http.StatusAccepted, v)
 }

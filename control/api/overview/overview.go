@@ -91,7 +91,7 @@ func (h *Resource) addQueue(ctx context.Context, v *api.Overview, sn *state.Snap
 		v.Waiting = sn.Counts().Pending + sn.Counts().BackingOff
 	}
 	for b := range sn.Batches() {
-		if (owner == history.AllOwners || b.Template.Owner == owner) && b.StopAs == "" {
+		if (owner == history.AllOwners || b.Template.Owner == owner) && b.StopAs == "" && b.Timing == nil {
 			v.Waiting += b.Items - b.Started // these are no tasks yet
 		}
 	}
@@ -141,7 +141,7 @@ func trueFirst(a, b bool) int {
 func currentBatches(sn *state.Snapshot, owner string) []api.Batch {
 	var found []*state.Batch
 	for b := range sn.Batches() {
-		if owner == history.AllOwners || b.Template.Owner == owner {
+		if (owner == history.AllOwners || b.Template.Owner == owner) && b.Timing == nil {
 			found = keepFirst(found, b, overviewRows, func(a, b *state.Batch) int {
 				return cmp.Or(trueFirst(!a.Finished(), !b.Finished()), cmp.Compare(b.ID(), a.ID()))
 			})

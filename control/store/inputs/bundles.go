@@ -47,7 +47,7 @@ func (k *Keeper) KeepForItems(ctx context.Context, b *state.Batch, first int, ta
 	if err := u.record(state.NoteItemFiles{Batch: b.ID(), Bundle: bundle}); err != nil {
 		return err
 	}
-	recorded, _ := k.log.Snapshot().Batch(b.ID()).FindItemFiles(bundle.End() - 1)
+	recorded, _ := k.log.Snapshot().BatchOrInput(b.ID()).FindItemFiles(bundle.End() - 1)
 	u.inUse = recorded == bundle
 	return nil
 }
@@ -71,7 +71,7 @@ func (k *Keeper) openItemTar(ctx context.Context, holder task.ID, index int) (*i
 	if !ok {
 		return nil, unreadable{objects.ErrNoStore}
 	}
-	bundle, ok := k.log.Snapshot().Batch(holder).FindItemFiles(index)
+	bundle, ok := k.log.Snapshot().BatchOrInput(holder).FindItemFiles(index)
 	if !ok {
 		return nil, unreadable{objectstore.ErrNotFound}
 	}

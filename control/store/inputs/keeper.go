@@ -65,7 +65,7 @@ func (k *Keeper) KeepForBatch(ctx context.Context, b *state.Batch, tar io.Reader
 	if err == nil {
 		return u.Commit()
 	}
-	if b = k.log.Snapshot().Batch(b.ID()); b != nil && b.Template.StoredFiles != nil {
+	if b = k.log.Snapshot().BatchOrInput(b.ID()); b != nil && b.Template.StoredFiles != nil {
 		return nil // another upload was first
 	}
 	return err
@@ -74,7 +74,7 @@ func (k *Keeper) KeepForBatch(ctx context.Context, b *state.Batch, tar io.Reader
 // add copies a tar into the upload for a batch. It fails with state.ErrFilesNotAwaited as soon as the callback returns false.
 func (u *Upload) add(tar io.Reader, wanted func(*state.Batch) bool) error {
 	for {
-		if b := u.keeper.log.Snapshot().Batch(u.of); b == nil || !wanted(b) {
+		if b := u.keeper.log.Snapshot().BatchOrInput(u.of); b == nil || !wanted(b) {
 			return state.ErrFilesNotAwaited
 		}
 		if done, err := u.stream.ReadOnce(tar); done || err != nil {
@@ -98,7 +98,7 @@ func (u *Upload) Commit() error {
 	}
 	sn := u.keeper.log.Snapshot()
 	now := sn.Task(u.of)
-	if b := sn.Batch(u.of); b != nil {
+	if b := sn.BatchOrInput(u.of); b != nil {
 		now = b.Template
 	}
 	u.inUse = now != nil && now.StoredFiles != nil && *now.StoredFiles == files

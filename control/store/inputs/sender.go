@@ -85,7 +85,7 @@ func (s *Sender) follow(ctx context.Context, sn *state.Snapshot) error {
 	}
 	sources := make(map[task.ID]*batchFiles)
 	for b := range sn.Batches() {
-		if b.RetryOf != "" && b.AwaitsFiles() {
+		if b.CopiesFilesOf() != "" {
 			s.keep(ctx, task.AttemptID{Task: b.ID()}, func(ctx context.Context) { s.copy(ctx, b) })
 		}
 		from, err := s.sourceOf(ctx, b)

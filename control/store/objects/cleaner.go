@@ -160,7 +160,7 @@ func deleteTests(ctx context.Context, store objectstore.Store, names []string) (
 
 func (c *Cleaner) knows(id task.ID) bool {
 	sn := c.state.Snapshot()
-	if sn.Task(id) != nil || sn.Batch(id) != nil || sn.Images().BlobByID(string(id)) != nil || sn.Held(id) || id == backupfile.CatalogFolder {
+	if sn.Task(id) != nil || sn.BatchOrInput(id) != nil || sn.Images().BlobByID(string(id)) != nil || sn.Held(id) || id == backupfile.CatalogFolder {
 		return true
 	}
 	b, _ := sn.MovedItem(id)

@@ -66,7 +66,7 @@ func storedStreams(sn *state.Snapshot) iter.Seq[storedStream] {
 				return
 			}
 		}
-		for b := range sn.Batches() {
+		for b := range sn.BatchesAndInputs() {
 			for _, f := range b.ItemFiles {
 				if !yield(storedStream{b.ID(), f.Name, f.Bytes}) {
 					return

@@ -3247,6 +3247,8 @@ type Command struct {
 	//	*Command_AdvanceBackup
 	//	*Command_ForgetBackups
 	//	*Command_SetSecret
+	//	*Command_ChangeSchedule
+	//	*Command_SettleRun
 	Kind isCommand_Kind `protobuf_oneof:"kind"`
 	// The version of the rules with which the command is applied, so that old entries keep
 	// their original effect. Package version lists the rules.
@@ -3893,6 +3895,24 @@ func (x *Command) GetSetSecret() *SetSecret {
 	return nil
 }
 
+func (x *Command) GetChangeSchedule() *ChangeSchedule {
+	if x != nil {
+		if x, ok := x.Kind.(*Command_ChangeSchedule); ok {
+			return x.ChangeSchedule
+		}
+	}
+	return nil
+}
+
+func (x *Command) GetSettleRun() *SettleRun {
+	if x != nil {
+		if x, ok := x.Kind.(*Command_SettleRun); ok {
+			return x.SettleRun
+		}
+	}
+	return nil
+}
+
 func (x *Command) GetRules() uint32 {
 	if x != nil {
 		return x.Rules
@@ -4168,6 +4188,14 @@ type Command_SetSecret struct {
 	SetSecret *SetSecret `protobuf:"bytes,290,opt,name=set_secret,json=setSecret,proto3,oneof"` // since log version 9
 }
 
+type Command_ChangeSchedule struct {
+	ChangeSchedule *ChangeSchedule `protobuf:"bytes,300,opt,name=change_schedule,json=changeSchedule,proto3,oneof"` // since log version 9
+}
+
+type Command_SettleRun struct {
+	SettleRun *SettleRun `protobuf:"bytes,301,opt,name=settle_run,json=settleRun,proto3,oneof"` // since log version 9
+}
+
 func (*Command_Submit) isCommand_Kind() {}
 
 func (*Command_Register) isCommand_Kind() {}
@@ -4299,6 +4327,10 @@ func (*Command_AdvanceBackup) isCommand_Kind() {}
 func (*Command_ForgetBackups) isCommand_Kind() {}
 
 func (*Command_SetSecret) isCommand_Kind() {}
+
+func (*Command_ChangeSchedule) isCommand_Kind() {}
+
+func (*Command_SettleRun) isCommand_Kind() {}
 
 // UseRules switches the cluster to newer rules, which every control node must know. After
 // this entry, entries, snapshots and messages may use the features of these rules.
@@ -5904,9 +5936,11 @@ type Batch struct {
 	OriginalItems      uint32                 `protobuf:"varint,32,opt,name=original_items,json=originalItems,proto3" json:"original_items,omitempty"`
 	ItemFilesOf        string                 `protobuf:"bytes,17,opt,name=item_files_of,json=itemFilesOf,proto3" json:"item_files_of,omitempty"`
 	// The following fields exist since log version 9.
-	Name          string   `protobuf:"bytes,40,opt,name=name,proto3" json:"name,omitempty"`
-	Superseded    bool     `protobuf:"varint,41,opt,name=superseded,proto3" json:"superseded,omitempty"`
-	Columns       []string `protobuf:"bytes,42,rep,name=columns,proto3" json:"columns,omitempty"`
+	Name          string          `protobuf:"bytes,40,opt,name=name,proto3" json:"name,omitempty"`
+	Superseded    bool            `protobuf:"varint,41,opt,name=superseded,proto3" json:"superseded,omitempty"`
+	Columns       []string        `protobuf:"bytes,42,rep,name=columns,proto3" json:"columns,omitempty"`
+	Timing        *ScheduleTiming `protobuf:"bytes,43,opt,name=timing,proto3" json:"timing,omitempty"`
+	InputOf       string          `protobuf:"bytes,44,opt,name=input_of,json=inputOf,proto3" json:"input_of,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -6100,6 +6134,20 @@ func (x *Batch) GetColumns() []string {
 		return x.Columns
 	}
 	return nil
+}
+
+func (x *Batch) GetTiming() *ScheduleTiming {
+	if x != nil {
+		return x.Timing
+	}
+	return nil
+}
+
+func (x *Batch) GetInputOf() string {
+	if x != nil {
+		return x.InputOf
+	}
+	return ""
 }
 
 // Bundle is a stream in the object store that has the entries with the numbers from `first` on.
@@ -9163,6 +9211,7 @@ type SnapshotRecord struct {
 	//	*SnapshotRecord_Backup
 	//	*SnapshotRecord_HeldFolder
 	//	*SnapshotRecord_Secret
+	//	*SnapshotRecord_Schedule
 	Kind          isSnapshotRecord_Kind `protobuf_oneof:"kind"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -9412,6 +9461,15 @@ func (x *SnapshotRecord) GetSecret() *StoredSecret {
 	return nil
 }
 
+func (x *SnapshotRecord) GetSchedule() *Schedule {
+	if x != nil {
+		if x, ok := x.Kind.(*SnapshotRecord_Schedule); ok {
+			return x.Schedule
+		}
+	}
+	return nil
+}
+
 type isSnapshotRecord_Kind interface {
 	isSnapshotRecord_Kind()
 }
@@ -9508,6 +9566,10 @@ type SnapshotRecord_Secret struct {
 	Secret *StoredSecret `protobuf:"bytes,290,opt,name=secret,proto3,oneof"`
 }
 
+type SnapshotRecord_Schedule struct {
+	Schedule *Schedule `protobuf:"bytes,300,opt,name=schedule,proto3,oneof"`
+}
+
 func (*SnapshotRecord_Header) isSnapshotRecord_Kind() {}
 
 func (*SnapshotRecord_Node) isSnapshotRecord_Kind() {}
@@ -9554,6 +9616,8 @@ func (*SnapshotRecord_HeldFolder) isSnapshotRecord_Kind() {}
 
 func (*SnapshotRecord_Secret) isSnapshotRecord_Kind() {}
 
+func (*SnapshotRecord_Schedule) isSnapshotRecord_Kind() {}
+
 type SnapshotHeader struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Format        uint32                 `protobuf:"varint,1,opt,name=format,proto3" json:"format,omitempty"`
@@ -9586,6 +9650,7 @@ type SnapshotHeader struct {
 	BackupRecords uint64 `protobuf:"varint,166,opt,name=backup_records,json=backupRecords,proto3" json:"backup_records,omitempty"` // backups and held folders
 	BackupFailure string `protobuf:"bytes,167,opt,name=backup_failure,json=backupFailure,proto3" json:"backup_failure,omitempty"`
 	Secrets       uint64 `protobuf:"varint,290,opt,name=secrets,proto3" json:"secrets,omitempty"`
+	Schedules     uint64 `protobuf:"varint,300,opt,name=schedules,proto3" json:"schedules,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -9809,6 +9874,449 @@ func (x *SnapshotHeader) GetSecrets() uint64 {
 	return 0
 }
 
+func (x *SnapshotHeader) GetSchedules() uint64 {
+	if x != nil {
+		return x.Schedules
+	}
+	return 0
+}
+
+type ScheduleTiming struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Name          string                 `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
+	Cron          string                 `protobuf:"bytes,2,opt,name=cron,proto3" json:"cron,omitempty"`
+	TimeZone      string                 `protobuf:"bytes,3,opt,name=time_zone,json=timeZone,proto3" json:"time_zone,omitempty"`
+	Overlap       bool                   `protobuf:"varint,4,opt,name=overlap,proto3" json:"overlap,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ScheduleTiming) Reset() {
+	*x = ScheduleTiming{}
+	mi := &file_ecs_v1_ecs_proto_msgTypes[101]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ScheduleTiming) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ScheduleTiming) ProtoMessage() {}
+
+func (x *ScheduleTiming) ProtoReflect() protoreflect.Message {
+	mi := &file_ecs_v1_ecs_proto_msgTypes[101]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ScheduleTiming.ProtoReflect.Descriptor instead.
+func (*ScheduleTiming) Descriptor() ([]byte, []int) {
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{101}
+}
+
+func (x *ScheduleTiming) GetName() string {
+	if x != nil {
+		return x.Name
+	}
+	return ""
+}
+
+func (x *ScheduleTiming) GetCron() string {
+	if x != nil {
+		return x.Cron
+	}
+	return ""
+}
+
+func (x *ScheduleTiming) GetTimeZone() string {
+	if x != nil {
+		return x.TimeZone
+	}
+	return ""
+}
+
+func (x *ScheduleTiming) GetOverlap() bool {
+	if x != nil {
+		return x.Overlap
+	}
+	return false
+}
+
+type Schedule struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Input         string                 `protobuf:"bytes,1,opt,name=input,proto3" json:"input,omitempty"` // the id of a Batch with a timing
+	Paused        bool                   `protobuf:"varint,2,opt,name=paused,proto3" json:"paused,omitempty"`
+	Revision      uint64                 `protobuf:"varint,3,opt,name=revision,proto3" json:"revision,omitempty"`
+	Through       int64                  `protobuf:"varint,4,opt,name=through,proto3" json:"through,omitempty"`
+	GapAfter      int64                  `protobuf:"varint,5,opt,name=gap_after,json=gapAfter,proto3" json:"gap_after,omitempty"`
+	GapBefore     int64                  `protobuf:"varint,6,opt,name=gap_before,json=gapBefore,proto3" json:"gap_before,omitempty"`
+	Uncertain     bool                   `protobuf:"varint,7,opt,name=uncertain,proto3" json:"uncertain,omitempty"`
+	Runs          []*ScheduleRun         `protobuf:"bytes,8,rep,name=runs,proto3" json:"runs,omitempty"`
+	StartedSeq    uint64                 `protobuf:"varint,9,opt,name=started_seq,json=startedSeq,proto3" json:"started_seq,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Schedule) Reset() {
+	*x = Schedule{}
+	mi := &file_ecs_v1_ecs_proto_msgTypes[102]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Schedule) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Schedule) ProtoMessage() {}
+
+func (x *Schedule) ProtoReflect() protoreflect.Message {
+	mi := &file_ecs_v1_ecs_proto_msgTypes[102]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Schedule.ProtoReflect.Descriptor instead.
+func (*Schedule) Descriptor() ([]byte, []int) {
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{102}
+}
+
+func (x *Schedule) GetInput() string {
+	if x != nil {
+		return x.Input
+	}
+	return ""
+}
+
+func (x *Schedule) GetPaused() bool {
+	if x != nil {
+		return x.Paused
+	}
+	return false
+}
+
+func (x *Schedule) GetRevision() uint64 {
+	if x != nil {
+		return x.Revision
+	}
+	return 0
+}
+
+func (x *Schedule) GetThrough() int64 {
+	if x != nil {
+		return x.Through
+	}
+	return 0
+}
+
+func (x *Schedule) GetGapAfter() int64 {
+	if x != nil {
+		return x.GapAfter
+	}
+	return 0
+}
+
+func (x *Schedule) GetGapBefore() int64 {
+	if x != nil {
+		return x.GapBefore
+	}
+	return 0
+}
+
+func (x *Schedule) GetUncertain() bool {
+	if x != nil {
+		return x.Uncertain
+	}
+	return false
+}
+
+func (x *Schedule) GetRuns() []*ScheduleRun {
+	if x != nil {
+		return x.Runs
+	}
+	return nil
+}
+
+func (x *Schedule) GetStartedSeq() uint64 {
+	if x != nil {
+		return x.StartedSeq
+	}
+	return 0
+}
+
+type ScheduleRun struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	DueAt         int64                  `protobuf:"varint,1,opt,name=due_at,json=dueAt,proto3" json:"due_at,omitempty"`
+	Until         int64                  `protobuf:"varint,2,opt,name=until,proto3" json:"until,omitempty"`
+	Manual        bool                   `protobuf:"varint,3,opt,name=manual,proto3" json:"manual,omitempty"`
+	Seq           uint64                 `protobuf:"varint,4,opt,name=seq,proto3" json:"seq,omitempty"`
+	Batch         string                 `protobuf:"bytes,5,opt,name=batch,proto3" json:"batch,omitempty"`
+	Ends          *ItemEnds              `protobuf:"bytes,6,opt,name=ends,proto3" json:"ends,omitempty"`
+	Reason        string                 `protobuf:"bytes,7,opt,name=reason,proto3" json:"reason,omitempty"`
+	Refused       bool                   `protobuf:"varint,8,opt,name=refused,proto3" json:"refused,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ScheduleRun) Reset() {
+	*x = ScheduleRun{}
+	mi := &file_ecs_v1_ecs_proto_msgTypes[103]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ScheduleRun) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ScheduleRun) ProtoMessage() {}
+
+func (x *ScheduleRun) ProtoReflect() protoreflect.Message {
+	mi := &file_ecs_v1_ecs_proto_msgTypes[103]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ScheduleRun.ProtoReflect.Descriptor instead.
+func (*ScheduleRun) Descriptor() ([]byte, []int) {
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{103}
+}
+
+func (x *ScheduleRun) GetDueAt() int64 {
+	if x != nil {
+		return x.DueAt
+	}
+	return 0
+}
+
+func (x *ScheduleRun) GetUntil() int64 {
+	if x != nil {
+		return x.Until
+	}
+	return 0
+}
+
+func (x *ScheduleRun) GetManual() bool {
+	if x != nil {
+		return x.Manual
+	}
+	return false
+}
+
+func (x *ScheduleRun) GetSeq() uint64 {
+	if x != nil {
+		return x.Seq
+	}
+	return 0
+}
+
+func (x *ScheduleRun) GetBatch() string {
+	if x != nil {
+		return x.Batch
+	}
+	return ""
+}
+
+func (x *ScheduleRun) GetEnds() *ItemEnds {
+	if x != nil {
+		return x.Ends
+	}
+	return nil
+}
+
+func (x *ScheduleRun) GetReason() string {
+	if x != nil {
+		return x.Reason
+	}
+	return ""
+}
+
+func (x *ScheduleRun) GetRefused() bool {
+	if x != nil {
+		return x.Refused
+	}
+	return false
+}
+
+type ChangeSchedule struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Owner         string                 `protobuf:"bytes,1,opt,name=owner,proto3" json:"owner,omitempty"`
+	Name          string                 `protobuf:"bytes,2,opt,name=name,proto3" json:"name,omitempty"`
+	Remove        bool                   `protobuf:"varint,3,opt,name=remove,proto3" json:"remove,omitempty"`
+	Paused        bool                   `protobuf:"varint,4,opt,name=paused,proto3" json:"paused,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ChangeSchedule) Reset() {
+	*x = ChangeSchedule{}
+	mi := &file_ecs_v1_ecs_proto_msgTypes[104]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ChangeSchedule) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ChangeSchedule) ProtoMessage() {}
+
+func (x *ChangeSchedule) ProtoReflect() protoreflect.Message {
+	mi := &file_ecs_v1_ecs_proto_msgTypes[104]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ChangeSchedule.ProtoReflect.Descriptor instead.
+func (*ChangeSchedule) Descriptor() ([]byte, []int) {
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{104}
+}
+
+func (x *ChangeSchedule) GetOwner() string {
+	if x != nil {
+		return x.Owner
+	}
+	return ""
+}
+
+func (x *ChangeSchedule) GetName() string {
+	if x != nil {
+		return x.Name
+	}
+	return ""
+}
+
+func (x *ChangeSchedule) GetRemove() bool {
+	if x != nil {
+		return x.Remove
+	}
+	return false
+}
+
+func (x *ChangeSchedule) GetPaused() bool {
+	if x != nil {
+		return x.Paused
+	}
+	return false
+}
+
+type SettleRun struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Owner         string                 `protobuf:"bytes,1,opt,name=owner,proto3" json:"owner,omitempty"`
+	Name          string                 `protobuf:"bytes,2,opt,name=name,proto3" json:"name,omitempty"`
+	Revision      uint64                 `protobuf:"varint,3,opt,name=revision,proto3" json:"revision,omitempty"`
+	Run           *ScheduleRun           `protobuf:"bytes,4,opt,name=run,proto3" json:"run,omitempty"`
+	OvertakenBy   int64                  `protobuf:"varint,5,opt,name=overtaken_by,json=overtakenBy,proto3" json:"overtaken_by,omitempty"`
+	Template      *Task                  `protobuf:"bytes,6,opt,name=template,proto3" json:"template,omitempty"`
+	Quota         int64                  `protobuf:"varint,7,opt,name=quota,proto3" json:"quota,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *SettleRun) Reset() {
+	*x = SettleRun{}
+	mi := &file_ecs_v1_ecs_proto_msgTypes[105]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *SettleRun) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*SettleRun) ProtoMessage() {}
+
+func (x *SettleRun) ProtoReflect() protoreflect.Message {
+	mi := &file_ecs_v1_ecs_proto_msgTypes[105]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use SettleRun.ProtoReflect.Descriptor instead.
+func (*SettleRun) Descriptor() ([]byte, []int) {
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{105}
+}
+
+func (x *SettleRun) GetOwner() string {
+	if x != nil {
+		return x.Owner
+	}
+	return ""
+}
+
+func (x *SettleRun) GetName() string {
+	if x != nil {
+		return x.Name
+	}
+	return ""
+}
+
+func (x *SettleRun) GetRevision() uint64 {
+	if x != nil {
+		return x.Revision
+	}
+	return 0
+}
+
+func (x *SettleRun) GetRun() *ScheduleRun {
+	if x != nil {
+		return x.Run
+	}
+	return nil
+}
+
+func (x *SettleRun) GetOvertakenBy() int64 {
+	if x != nil {
+		return x.OvertakenBy
+	}
+	return 0
+}
+
+func (x *SettleRun) GetTemplate() *Task {
+	if x != nil {
+		return x.Template
+	}
+	return nil
+}
+
+func (x *SettleRun) GetQuota() int64 {
+	if x != nil {
+		return x.Quota
+	}
+	return 0
+}
+
 // WebhookTarget is the receiver of a webhook. It is only stored encrypted.
 type WebhookTarget struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -9820,7 +10328,7 @@ type WebhookTarget struct {
 
 func (x *WebhookTarget) Reset() {
 	*x = WebhookTarget{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[101]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[106]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9832,7 +10340,7 @@ func (x *WebhookTarget) String() string {
 func (*WebhookTarget) ProtoMessage() {}
 
 func (x *WebhookTarget) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[101]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[106]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9845,7 +10353,7 @@ func (x *WebhookTarget) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WebhookTarget.ProtoReflect.Descriptor instead.
 func (*WebhookTarget) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{101}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{106}
 }
 
 func (x *WebhookTarget) GetUrl() string {
@@ -9874,13 +10382,15 @@ type Delivery struct {
 	ExitCode      *int64                 `protobuf:"varint,7,opt,name=exit_code,json=exitCode,proto3,oneof" json:"exit_code,omitempty"`   // of a task
 	Batch         *ItemEnds              `protobuf:"bytes,8,opt,name=batch,proto3" json:"batch,omitempty"`                                // absent for a task
 	SubmittedBy   string                 `protobuf:"bytes,9,opt,name=submitted_by,json=submittedBy,proto3" json:"submitted_by,omitempty"` // since log version 8, as in Task
+	Name          string                 `protobuf:"bytes,10,opt,name=name,proto3" json:"name,omitempty"`                                 // of a batch or a schedule, since log version 9
+	Run           *ScheduleRun           `protobuf:"bytes,11,opt,name=run,proto3" json:"run,omitempty"`                                   // a run that did not start, since log version 9
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *Delivery) Reset() {
 	*x = Delivery{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[102]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[107]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9892,7 +10402,7 @@ func (x *Delivery) String() string {
 func (*Delivery) ProtoMessage() {}
 
 func (x *Delivery) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[102]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[107]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9905,7 +10415,7 @@ func (x *Delivery) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Delivery.ProtoReflect.Descriptor instead.
 func (*Delivery) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{102}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{107}
 }
 
 func (x *Delivery) GetId() *DeliveryID {
@@ -9971,6 +10481,20 @@ func (x *Delivery) GetSubmittedBy() string {
 	return ""
 }
 
+func (x *Delivery) GetName() string {
+	if x != nil {
+		return x.Name
+	}
+	return ""
+}
+
+func (x *Delivery) GetRun() *ScheduleRun {
+	if x != nil {
+		return x.Run
+	}
+	return nil
+}
+
 type DeliveryID struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Index         uint64                 `protobuf:"varint,1,opt,name=index,proto3" json:"index,omitempty"` // of the log entry that added the delivery
@@ -9981,7 +10505,7 @@ type DeliveryID struct {
 
 func (x *DeliveryID) Reset() {
 	*x = DeliveryID{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[103]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[108]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9993,7 +10517,7 @@ func (x *DeliveryID) String() string {
 func (*DeliveryID) ProtoMessage() {}
 
 func (x *DeliveryID) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[103]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[108]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10006,7 +10530,7 @@ func (x *DeliveryID) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeliveryID.ProtoReflect.Descriptor instead.
 func (*DeliveryID) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{103}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{108}
 }
 
 func (x *DeliveryID) GetIndex() uint64 {
@@ -10035,7 +10559,7 @@ type ItemEnds struct {
 
 func (x *ItemEnds) Reset() {
 	*x = ItemEnds{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[104]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[109]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10047,7 +10571,7 @@ func (x *ItemEnds) String() string {
 func (*ItemEnds) ProtoMessage() {}
 
 func (x *ItemEnds) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[104]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[109]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10060,7 +10584,7 @@ func (x *ItemEnds) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ItemEnds.ProtoReflect.Descriptor instead.
 func (*ItemEnds) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{104}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{109}
 }
 
 func (x *ItemEnds) GetSucceeded() int64 {
@@ -10094,7 +10618,7 @@ type RemoveDeliveries struct {
 
 func (x *RemoveDeliveries) Reset() {
 	*x = RemoveDeliveries{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[105]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[110]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10106,7 +10630,7 @@ func (x *RemoveDeliveries) String() string {
 func (*RemoveDeliveries) ProtoMessage() {}
 
 func (x *RemoveDeliveries) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[105]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[110]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10119,7 +10643,7 @@ func (x *RemoveDeliveries) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveDeliveries.ProtoReflect.Descriptor instead.
 func (*RemoveDeliveries) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{105}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{110}
 }
 
 func (x *RemoveDeliveries) GetIds() []*DeliveryID {
@@ -10139,7 +10663,7 @@ type TriesRequest struct {
 
 func (x *TriesRequest) Reset() {
 	*x = TriesRequest{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[106]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[111]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10151,7 +10675,7 @@ func (x *TriesRequest) String() string {
 func (*TriesRequest) ProtoMessage() {}
 
 func (x *TriesRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[106]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[111]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10164,7 +10688,7 @@ func (x *TriesRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TriesRequest.ProtoReflect.Descriptor instead.
 func (*TriesRequest) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{106}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{111}
 }
 
 func (x *TriesRequest) GetOf() []string {
@@ -10184,7 +10708,7 @@ type TriesAnswer struct {
 
 func (x *TriesAnswer) Reset() {
 	*x = TriesAnswer{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[107]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[112]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10196,7 +10720,7 @@ func (x *TriesAnswer) String() string {
 func (*TriesAnswer) ProtoMessage() {}
 
 func (x *TriesAnswer) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[107]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[112]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10209,7 +10733,7 @@ func (x *TriesAnswer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TriesAnswer.ProtoReflect.Descriptor instead.
 func (*TriesAnswer) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{107}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{112}
 }
 
 func (x *TriesAnswer) GetTries() map[string]*DeliveryTries {
@@ -10238,7 +10762,7 @@ type DeliveryTries struct {
 
 func (x *DeliveryTries) Reset() {
 	*x = DeliveryTries{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[108]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[113]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10250,7 +10774,7 @@ func (x *DeliveryTries) String() string {
 func (*DeliveryTries) ProtoMessage() {}
 
 func (x *DeliveryTries) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[108]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[113]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10263,7 +10787,7 @@ func (x *DeliveryTries) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeliveryTries.ProtoReflect.Descriptor instead.
 func (*DeliveryTries) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{108}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{113}
 }
 
 func (x *DeliveryTries) GetCount() int32 {
@@ -10317,7 +10841,7 @@ type Member struct {
 
 func (x *Member) Reset() {
 	*x = Member{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[109]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[114]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10329,7 +10853,7 @@ func (x *Member) String() string {
 func (*Member) ProtoMessage() {}
 
 func (x *Member) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[109]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[114]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10342,7 +10866,7 @@ func (x *Member) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Member.ProtoReflect.Descriptor instead.
 func (*Member) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{109}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{114}
 }
 
 func (x *Member) GetId() string {
@@ -10510,7 +11034,7 @@ type AgentMessage struct {
 
 func (x *AgentMessage) Reset() {
 	*x = AgentMessage{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[110]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[115]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10522,7 +11046,7 @@ func (x *AgentMessage) String() string {
 func (*AgentMessage) ProtoMessage() {}
 
 func (x *AgentMessage) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[110]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[115]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10535,7 +11059,7 @@ func (x *AgentMessage) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AgentMessage.ProtoReflect.Descriptor instead.
 func (*AgentMessage) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{110}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{115}
 }
 
 func (x *AgentMessage) GetKind() isAgentMessage_Kind {
@@ -10661,7 +11185,7 @@ type Hello struct {
 
 func (x *Hello) Reset() {
 	*x = Hello{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[111]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[116]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10673,7 +11197,7 @@ func (x *Hello) String() string {
 func (*Hello) ProtoMessage() {}
 
 func (x *Hello) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[111]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[116]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10686,7 +11210,7 @@ func (x *Hello) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Hello.ProtoReflect.Descriptor instead.
 func (*Hello) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{111}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{116}
 }
 
 func (x *Hello) GetNode() *Node {
@@ -10760,7 +11284,7 @@ type Heartbeat struct {
 
 func (x *Heartbeat) Reset() {
 	*x = Heartbeat{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[112]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[117]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10772,7 +11296,7 @@ func (x *Heartbeat) String() string {
 func (*Heartbeat) ProtoMessage() {}
 
 func (x *Heartbeat) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[112]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[117]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10785,7 +11309,7 @@ func (x *Heartbeat) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Heartbeat.ProtoReflect.Descriptor instead.
 func (*Heartbeat) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{112}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{117}
 }
 
 func (x *Heartbeat) GetNumber() uint64 {
@@ -10869,7 +11393,7 @@ type Parked struct {
 
 func (x *Parked) Reset() {
 	*x = Parked{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[113]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[118]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10881,7 +11405,7 @@ func (x *Parked) String() string {
 func (*Parked) ProtoMessage() {}
 
 func (x *Parked) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[113]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[118]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10894,7 +11418,7 @@ func (x *Parked) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Parked.ProtoReflect.Descriptor instead.
 func (*Parked) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{113}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{118}
 }
 
 func (x *Parked) GetShape() uint64 {
@@ -10925,7 +11449,7 @@ type AttemptStatus struct {
 
 func (x *AttemptStatus) Reset() {
 	*x = AttemptStatus{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[114]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[119]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10937,7 +11461,7 @@ func (x *AttemptStatus) String() string {
 func (*AttemptStatus) ProtoMessage() {}
 
 func (x *AttemptStatus) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[114]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[119]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10950,7 +11474,7 @@ func (x *AttemptStatus) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AttemptStatus.ProtoReflect.Descriptor instead.
 func (*AttemptStatus) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{114}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{119}
 }
 
 func (x *AttemptStatus) GetToken() *Token {
@@ -10998,7 +11522,7 @@ type HandOn struct {
 
 func (x *HandOn) Reset() {
 	*x = HandOn{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[115]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[120]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11010,7 +11534,7 @@ func (x *HandOn) String() string {
 func (*HandOn) ProtoMessage() {}
 
 func (x *HandOn) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[115]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[120]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11023,7 +11547,7 @@ func (x *HandOn) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HandOn.ProtoReflect.Descriptor instead.
 func (*HandOn) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{115}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{120}
 }
 
 // Taken answers a Take. Without a problem, all of the output is stored on this node and
@@ -11042,7 +11566,7 @@ type Taken struct {
 
 func (x *Taken) Reset() {
 	*x = Taken{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[116]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[121]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11054,7 +11578,7 @@ func (x *Taken) String() string {
 func (*Taken) ProtoMessage() {}
 
 func (x *Taken) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[116]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[121]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11067,7 +11591,7 @@ func (x *Taken) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Taken.ProtoReflect.Descriptor instead.
 func (*Taken) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{116}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{121}
 }
 
 func (x *Taken) GetToken() *Token {
@@ -11121,7 +11645,7 @@ type Goodbye struct {
 
 func (x *Goodbye) Reset() {
 	*x = Goodbye{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[117]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[122]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11133,7 +11657,7 @@ func (x *Goodbye) String() string {
 func (*Goodbye) ProtoMessage() {}
 
 func (x *Goodbye) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[117]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[122]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11146,7 +11670,7 @@ func (x *Goodbye) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Goodbye.ProtoReflect.Descriptor instead.
 func (*Goodbye) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{117}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{122}
 }
 
 // ControlMessage is a message from the leader in a session.
@@ -11176,7 +11700,7 @@ type ControlMessage struct {
 
 func (x *ControlMessage) Reset() {
 	*x = ControlMessage{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[118]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[123]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11188,7 +11712,7 @@ func (x *ControlMessage) String() string {
 func (*ControlMessage) ProtoMessage() {}
 
 func (x *ControlMessage) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[118]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[123]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11201,7 +11725,7 @@ func (x *ControlMessage) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ControlMessage.ProtoReflect.Descriptor instead.
 func (*ControlMessage) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{118}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{123}
 }
 
 func (x *ControlMessage) GetTerm() uint64 {
@@ -11436,7 +11960,7 @@ type Grant struct {
 
 func (x *Grant) Reset() {
 	*x = Grant{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[119]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[124]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11448,7 +11972,7 @@ func (x *Grant) String() string {
 func (*Grant) ProtoMessage() {}
 
 func (x *Grant) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[119]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[124]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11461,7 +11985,7 @@ func (x *Grant) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Grant.ProtoReflect.Descriptor instead.
 func (*Grant) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{119}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{124}
 }
 
 func (x *Grant) GetToken() *Token {
@@ -11495,7 +12019,7 @@ type Take struct {
 
 func (x *Take) Reset() {
 	*x = Take{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[120]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[125]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11507,7 +12031,7 @@ func (x *Take) String() string {
 func (*Take) ProtoMessage() {}
 
 func (x *Take) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[120]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[125]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11520,7 +12044,7 @@ func (x *Take) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Take.ProtoReflect.Descriptor instead.
 func (*Take) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{120}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{125}
 }
 
 func (x *Take) GetToken() *Token {
@@ -11583,7 +12107,7 @@ type CallOff struct {
 
 func (x *CallOff) Reset() {
 	*x = CallOff{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[121]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[126]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11595,7 +12119,7 @@ func (x *CallOff) String() string {
 func (*CallOff) ProtoMessage() {}
 
 func (x *CallOff) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[121]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[126]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11608,7 +12132,7 @@ func (x *CallOff) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CallOff.ProtoReflect.Descriptor instead.
 func (*CallOff) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{121}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{126}
 }
 
 func (x *CallOff) GetToken() *Token {
@@ -11630,7 +12154,7 @@ type Held struct {
 
 func (x *Held) Reset() {
 	*x = Held{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[122]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[127]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11642,7 +12166,7 @@ func (x *Held) String() string {
 func (*Held) ProtoMessage() {}
 
 func (x *Held) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[122]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[127]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11655,7 +12179,7 @@ func (x *Held) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Held.ProtoReflect.Descriptor instead.
 func (*Held) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{122}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{127}
 }
 
 func (x *Held) GetBytes() int64 {
@@ -11694,7 +12218,7 @@ type HandedOn struct {
 
 func (x *HandedOn) Reset() {
 	*x = HandedOn{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[123]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[128]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11706,7 +12230,7 @@ func (x *HandedOn) String() string {
 func (*HandedOn) ProtoMessage() {}
 
 func (x *HandedOn) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[123]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[128]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11719,7 +12243,7 @@ func (x *HandedOn) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HandedOn.ProtoReflect.Descriptor instead.
 func (*HandedOn) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{123}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{128}
 }
 
 func (x *HandedOn) GetTotal() uint32 {
@@ -11773,7 +12297,7 @@ type Leave struct {
 
 func (x *Leave) Reset() {
 	*x = Leave{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[124]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[129]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11785,7 +12309,7 @@ func (x *Leave) String() string {
 func (*Leave) ProtoMessage() {}
 
 func (x *Leave) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[124]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[129]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11798,7 +12322,7 @@ func (x *Leave) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Leave.ProtoReflect.Descriptor instead.
 func (*Leave) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{124}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{129}
 }
 
 // Welcome answers Hello. Attempts in `forget` do not (or no longer) belong to the agent:
@@ -11814,7 +12338,7 @@ type Welcome struct {
 
 func (x *Welcome) Reset() {
 	*x = Welcome{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[125]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[130]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11826,7 +12350,7 @@ func (x *Welcome) String() string {
 func (*Welcome) ProtoMessage() {}
 
 func (x *Welcome) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[125]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[130]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11839,7 +12363,7 @@ func (x *Welcome) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Welcome.ProtoReflect.Descriptor instead.
 func (*Welcome) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{125}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{130}
 }
 
 func (x *Welcome) GetForget() []*Token {
@@ -11874,7 +12398,7 @@ type HeartbeatAnswer struct {
 
 func (x *HeartbeatAnswer) Reset() {
 	*x = HeartbeatAnswer{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[126]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[131]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11886,7 +12410,7 @@ func (x *HeartbeatAnswer) String() string {
 func (*HeartbeatAnswer) ProtoMessage() {}
 
 func (x *HeartbeatAnswer) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[126]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[131]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11899,7 +12423,7 @@ func (x *HeartbeatAnswer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HeartbeatAnswer.ProtoReflect.Descriptor instead.
 func (*HeartbeatAnswer) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{126}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{131}
 }
 
 func (x *HeartbeatAnswer) GetNumber() uint64 {
@@ -11943,7 +12467,7 @@ type Assignment struct {
 
 func (x *Assignment) Reset() {
 	*x = Assignment{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[127]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[132]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11955,7 +12479,7 @@ func (x *Assignment) String() string {
 func (*Assignment) ProtoMessage() {}
 
 func (x *Assignment) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[127]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[132]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11968,7 +12492,7 @@ func (x *Assignment) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Assignment.ProtoReflect.Descriptor instead.
 func (*Assignment) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{127}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{132}
 }
 
 func (x *Assignment) GetToken() *Token {
@@ -12057,7 +12581,7 @@ type TurnRequest struct {
 
 func (x *TurnRequest) Reset() {
 	*x = TurnRequest{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[128]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[133]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12069,7 +12593,7 @@ func (x *TurnRequest) String() string {
 func (*TurnRequest) ProtoMessage() {}
 
 func (x *TurnRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[128]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[133]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12082,7 +12606,7 @@ func (x *TurnRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TurnRequest.ProtoReflect.Descriptor instead.
 func (*TurnRequest) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{128}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{133}
 }
 
 func (x *TurnRequest) GetToken() *Token {
@@ -12100,7 +12624,7 @@ type TurnAnswer struct {
 
 func (x *TurnAnswer) Reset() {
 	*x = TurnAnswer{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[129]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[134]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12112,7 +12636,7 @@ func (x *TurnAnswer) String() string {
 func (*TurnAnswer) ProtoMessage() {}
 
 func (x *TurnAnswer) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[129]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[134]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12125,7 +12649,7 @@ func (x *TurnAnswer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TurnAnswer.ProtoReflect.Descriptor instead.
 func (*TurnAnswer) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{129}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{134}
 }
 
 // MoveRequest names a sandbox of an agent that leaves.
@@ -12140,7 +12664,7 @@ type MoveRequest struct {
 
 func (x *MoveRequest) Reset() {
 	*x = MoveRequest{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[130]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[135]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12152,7 +12676,7 @@ func (x *MoveRequest) String() string {
 func (*MoveRequest) ProtoMessage() {}
 
 func (x *MoveRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[130]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[135]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12165,7 +12689,7 @@ func (x *MoveRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MoveRequest.ProtoReflect.Descriptor instead.
 func (*MoveRequest) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{130}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{135}
 }
 
 func (x *MoveRequest) GetToken() *Token {
@@ -12190,7 +12714,7 @@ type MoveAnswer struct {
 
 func (x *MoveAnswer) Reset() {
 	*x = MoveAnswer{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[131]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[136]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12202,7 +12726,7 @@ func (x *MoveAnswer) String() string {
 func (*MoveAnswer) ProtoMessage() {}
 
 func (x *MoveAnswer) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[131]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[136]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12215,7 +12739,7 @@ func (x *MoveAnswer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MoveAnswer.ProtoReflect.Descriptor instead.
 func (*MoveAnswer) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{131}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{136}
 }
 
 // StopAttempt asks for a running attempt to end as `outcome`.
@@ -12231,7 +12755,7 @@ type StopAttempt struct {
 
 func (x *StopAttempt) Reset() {
 	*x = StopAttempt{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[132]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[137]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12243,7 +12767,7 @@ func (x *StopAttempt) String() string {
 func (*StopAttempt) ProtoMessage() {}
 
 func (x *StopAttempt) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[132]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[137]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12256,7 +12780,7 @@ func (x *StopAttempt) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StopAttempt.ProtoReflect.Descriptor instead.
 func (*StopAttempt) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{132}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{137}
 }
 
 func (x *StopAttempt) GetToken() *Token {
@@ -12300,7 +12824,7 @@ type HostList struct {
 
 func (x *HostList) Reset() {
 	*x = HostList{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[133]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[138]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12312,7 +12836,7 @@ func (x *HostList) String() string {
 func (*HostList) ProtoMessage() {}
 
 func (x *HostList) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[133]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[138]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12325,7 +12849,7 @@ func (x *HostList) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HostList.ProtoReflect.Descriptor instead.
 func (*HostList) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{133}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{138}
 }
 
 func (x *HostList) GetToken() *Token {
@@ -12369,7 +12893,7 @@ type StatusAnswer struct {
 
 func (x *StatusAnswer) Reset() {
 	*x = StatusAnswer{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[134]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[139]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12381,7 +12905,7 @@ func (x *StatusAnswer) String() string {
 func (*StatusAnswer) ProtoMessage() {}
 
 func (x *StatusAnswer) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[134]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[139]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12394,7 +12918,7 @@ func (x *StatusAnswer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StatusAnswer.ProtoReflect.Descriptor instead.
 func (*StatusAnswer) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{134}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{139}
 }
 
 func (x *StatusAnswer) GetToken() *Token {
@@ -12429,7 +12953,7 @@ type Redirect struct {
 
 func (x *Redirect) Reset() {
 	*x = Redirect{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[135]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[140]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12441,7 +12965,7 @@ func (x *Redirect) String() string {
 func (*Redirect) ProtoMessage() {}
 
 func (x *Redirect) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[135]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[140]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12454,7 +12978,7 @@ func (x *Redirect) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Redirect.ProtoReflect.Descriptor instead.
 func (*Redirect) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{135}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{140}
 }
 
 func (x *Redirect) GetId() string {
@@ -12485,7 +13009,7 @@ type Refused struct {
 
 func (x *Refused) Reset() {
 	*x = Refused{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[136]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[141]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12497,7 +13021,7 @@ func (x *Refused) String() string {
 func (*Refused) ProtoMessage() {}
 
 func (x *Refused) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[136]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[141]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12510,7 +13034,7 @@ func (x *Refused) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Refused.ProtoReflect.Descriptor instead.
 func (*Refused) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{136}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{141}
 }
 
 func (x *Refused) GetExpired() bool {
@@ -12548,7 +13072,7 @@ type OutputRequest struct {
 
 func (x *OutputRequest) Reset() {
 	*x = OutputRequest{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[137]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[142]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12560,7 +13084,7 @@ func (x *OutputRequest) String() string {
 func (*OutputRequest) ProtoMessage() {}
 
 func (x *OutputRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[137]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[142]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12573,7 +13097,7 @@ func (x *OutputRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use OutputRequest.ProtoReflect.Descriptor instead.
 func (*OutputRequest) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{137}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{142}
 }
 
 func (x *OutputRequest) GetToken() *Token {
@@ -12631,7 +13155,7 @@ type OutputChunk struct {
 
 func (x *OutputChunk) Reset() {
 	*x = OutputChunk{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[138]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[143]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12643,7 +13167,7 @@ func (x *OutputChunk) String() string {
 func (*OutputChunk) ProtoMessage() {}
 
 func (x *OutputChunk) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[138]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[143]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12656,7 +13180,7 @@ func (x *OutputChunk) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use OutputChunk.ProtoReflect.Descriptor instead.
 func (*OutputChunk) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{138}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{143}
 }
 
 func (x *OutputChunk) GetOffset() int64 {
@@ -12706,7 +13230,7 @@ type FilesPiece struct {
 
 func (x *FilesPiece) Reset() {
 	*x = FilesPiece{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[139]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[144]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12718,7 +13242,7 @@ func (x *FilesPiece) String() string {
 func (*FilesPiece) ProtoMessage() {}
 
 func (x *FilesPiece) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[139]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[144]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12731,7 +13255,7 @@ func (x *FilesPiece) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FilesPiece.ProtoReflect.Descriptor instead.
 func (*FilesPiece) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{139}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{144}
 }
 
 func (x *FilesPiece) GetToken() *Token {
@@ -12763,7 +13287,7 @@ type FilesStored struct {
 
 func (x *FilesStored) Reset() {
 	*x = FilesStored{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[140]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[145]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12775,7 +13299,7 @@ func (x *FilesStored) String() string {
 func (*FilesStored) ProtoMessage() {}
 
 func (x *FilesStored) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[140]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[145]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12788,7 +13312,7 @@ func (x *FilesStored) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FilesStored.ProtoReflect.Descriptor instead.
 func (*FilesStored) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{140}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{145}
 }
 
 // TunnelPiece is a part of a call into a container (package internal/sandbox), in either direction.
@@ -12803,7 +13327,7 @@ type TunnelPiece struct {
 
 func (x *TunnelPiece) Reset() {
 	*x = TunnelPiece{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[141]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[146]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12815,7 +13339,7 @@ func (x *TunnelPiece) String() string {
 func (*TunnelPiece) ProtoMessage() {}
 
 func (x *TunnelPiece) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[141]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[146]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12828,7 +13352,7 @@ func (x *TunnelPiece) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TunnelPiece.ProtoReflect.Descriptor instead.
 func (*TunnelPiece) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{141}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{146}
 }
 
 func (x *TunnelPiece) GetToken() *Token {
@@ -12873,7 +13397,7 @@ type AttachInput struct {
 
 func (x *AttachInput) Reset() {
 	*x = AttachInput{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[142]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[147]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12885,7 +13409,7 @@ func (x *AttachInput) String() string {
 func (*AttachInput) ProtoMessage() {}
 
 func (x *AttachInput) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[142]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[147]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12898,7 +13422,7 @@ func (x *AttachInput) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AttachInput.ProtoReflect.Descriptor instead.
 func (*AttachInput) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{142}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{147}
 }
 
 func (x *AttachInput) GetToken() *Token {
@@ -12984,7 +13508,7 @@ type InputData struct {
 
 func (x *InputData) Reset() {
 	*x = InputData{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[143]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[148]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12996,7 +13520,7 @@ func (x *InputData) String() string {
 func (*InputData) ProtoMessage() {}
 
 func (x *InputData) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[143]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[148]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13009,7 +13533,7 @@ func (x *InputData) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use InputData.ProtoReflect.Descriptor instead.
 func (*InputData) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{143}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{148}
 }
 
 func (x *InputData) GetOffset() int64 {
@@ -13043,7 +13567,7 @@ type WindowSize struct {
 
 func (x *WindowSize) Reset() {
 	*x = WindowSize{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[144]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[149]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13055,7 +13579,7 @@ func (x *WindowSize) String() string {
 func (*WindowSize) ProtoMessage() {}
 
 func (x *WindowSize) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[144]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[149]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13068,7 +13592,7 @@ func (x *WindowSize) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WindowSize.ProtoReflect.Descriptor instead.
 func (*WindowSize) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{144}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{149}
 }
 
 func (x *WindowSize) GetRows() uint32 {
@@ -13097,7 +13621,7 @@ type AttachAck struct {
 
 func (x *AttachAck) Reset() {
 	*x = AttachAck{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[145]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[150]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13109,7 +13633,7 @@ func (x *AttachAck) String() string {
 func (*AttachAck) ProtoMessage() {}
 
 func (x *AttachAck) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[145]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[150]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13122,7 +13646,7 @@ func (x *AttachAck) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AttachAck.ProtoReflect.Descriptor instead.
 func (*AttachAck) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{145}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{150}
 }
 
 func (x *AttachAck) GetTaken() int64 {
@@ -13150,7 +13674,7 @@ type ForwardRequest struct {
 
 func (x *ForwardRequest) Reset() {
 	*x = ForwardRequest{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[146]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[151]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13162,7 +13686,7 @@ func (x *ForwardRequest) String() string {
 func (*ForwardRequest) ProtoMessage() {}
 
 func (x *ForwardRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[146]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[151]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13175,7 +13699,7 @@ func (x *ForwardRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ForwardRequest.ProtoReflect.Descriptor instead.
 func (*ForwardRequest) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{146}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{151}
 }
 
 func (x *ForwardRequest) GetCommands() []*Command {
@@ -13194,7 +13718,7 @@ type ForwardAnswer struct {
 
 func (x *ForwardAnswer) Reset() {
 	*x = ForwardAnswer{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[147]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[152]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13206,7 +13730,7 @@ func (x *ForwardAnswer) String() string {
 func (*ForwardAnswer) ProtoMessage() {}
 
 func (x *ForwardAnswer) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[147]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[152]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13219,7 +13743,7 @@ func (x *ForwardAnswer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ForwardAnswer.ProtoReflect.Descriptor instead.
 func (*ForwardAnswer) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{147}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{152}
 }
 
 func (x *ForwardAnswer) GetForwarded() []*Forwarded {
@@ -13244,7 +13768,7 @@ type Forwarded struct {
 
 func (x *Forwarded) Reset() {
 	*x = Forwarded{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[148]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[153]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13256,7 +13780,7 @@ func (x *Forwarded) String() string {
 func (*Forwarded) ProtoMessage() {}
 
 func (x *Forwarded) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[148]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[153]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13269,7 +13793,7 @@ func (x *Forwarded) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Forwarded.ProtoReflect.Descriptor instead.
 func (*Forwarded) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{148}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{153}
 }
 
 func (x *Forwarded) GetIndex() uint64 {
@@ -13331,7 +13855,7 @@ type ProposeRequest struct {
 
 func (x *ProposeRequest) Reset() {
 	*x = ProposeRequest{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[149]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[154]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13343,7 +13867,7 @@ func (x *ProposeRequest) String() string {
 func (*ProposeRequest) ProtoMessage() {}
 
 func (x *ProposeRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[149]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[154]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13356,7 +13880,7 @@ func (x *ProposeRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ProposeRequest.ProtoReflect.Descriptor instead.
 func (*ProposeRequest) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{149}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{154}
 }
 
 func (x *ProposeRequest) GetCommand() *Command {
@@ -13380,7 +13904,7 @@ type ProposeAnswer struct {
 
 func (x *ProposeAnswer) Reset() {
 	*x = ProposeAnswer{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[150]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[155]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13392,7 +13916,7 @@ func (x *ProposeAnswer) String() string {
 func (*ProposeAnswer) ProtoMessage() {}
 
 func (x *ProposeAnswer) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[150]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[155]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13405,7 +13929,7 @@ func (x *ProposeAnswer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ProposeAnswer.ProtoReflect.Descriptor instead.
 func (*ProposeAnswer) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{150}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{155}
 }
 
 func (x *ProposeAnswer) GetIndex() uint64 {
@@ -13462,7 +13986,7 @@ type Refusal struct {
 
 func (x *Refusal) Reset() {
 	*x = Refusal{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[151]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[156]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13474,7 +13998,7 @@ func (x *Refusal) String() string {
 func (*Refusal) ProtoMessage() {}
 
 func (x *Refusal) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[151]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[156]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13487,7 +14011,7 @@ func (x *Refusal) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Refusal.ProtoReflect.Descriptor instead.
 func (*Refusal) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{151}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{156}
 }
 
 func (x *Refusal) GetCode() string {
@@ -13519,7 +14043,7 @@ type ReadIndexRequest struct {
 
 func (x *ReadIndexRequest) Reset() {
 	*x = ReadIndexRequest{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[152]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[157]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13531,7 +14055,7 @@ func (x *ReadIndexRequest) String() string {
 func (*ReadIndexRequest) ProtoMessage() {}
 
 func (x *ReadIndexRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[152]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[157]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13544,7 +14068,7 @@ func (x *ReadIndexRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReadIndexRequest.ProtoReflect.Descriptor instead.
 func (*ReadIndexRequest) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{152}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{157}
 }
 
 type ReadIndexAnswer struct {
@@ -13557,7 +14081,7 @@ type ReadIndexAnswer struct {
 
 func (x *ReadIndexAnswer) Reset() {
 	*x = ReadIndexAnswer{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[153]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[158]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13569,7 +14093,7 @@ func (x *ReadIndexAnswer) String() string {
 func (*ReadIndexAnswer) ProtoMessage() {}
 
 func (x *ReadIndexAnswer) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[153]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[158]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13582,7 +14106,7 @@ func (x *ReadIndexAnswer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReadIndexAnswer.ProtoReflect.Descriptor instead.
 func (*ReadIndexAnswer) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{153}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{158}
 }
 
 func (x *ReadIndexAnswer) GetIndex() uint64 {
@@ -13609,7 +14133,7 @@ type ExplainRequest struct {
 
 func (x *ExplainRequest) Reset() {
 	*x = ExplainRequest{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[154]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[159]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13621,7 +14145,7 @@ func (x *ExplainRequest) String() string {
 func (*ExplainRequest) ProtoMessage() {}
 
 func (x *ExplainRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[154]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[159]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13634,7 +14158,7 @@ func (x *ExplainRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExplainRequest.ProtoReflect.Descriptor instead.
 func (*ExplainRequest) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{154}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{159}
 }
 
 func (x *ExplainRequest) GetTask() string {
@@ -13655,7 +14179,7 @@ type ExplainAnswer struct {
 
 func (x *ExplainAnswer) Reset() {
 	*x = ExplainAnswer{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[155]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[160]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13667,7 +14191,7 @@ func (x *ExplainAnswer) String() string {
 func (*ExplainAnswer) ProtoMessage() {}
 
 func (x *ExplainAnswer) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[155]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[160]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13680,7 +14204,7 @@ func (x *ExplainAnswer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExplainAnswer.ProtoReflect.Descriptor instead.
 func (*ExplainAnswer) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{155}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{160}
 }
 
 func (x *ExplainAnswer) GetBecause() string {
@@ -13714,7 +14238,7 @@ type ImagesRequest struct {
 
 func (x *ImagesRequest) Reset() {
 	*x = ImagesRequest{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[156]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[161]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13726,7 +14250,7 @@ func (x *ImagesRequest) String() string {
 func (*ImagesRequest) ProtoMessage() {}
 
 func (x *ImagesRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[156]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[161]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13739,7 +14263,7 @@ func (x *ImagesRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ImagesRequest.ProtoReflect.Descriptor instead.
 func (*ImagesRequest) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{156}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{161}
 }
 
 func (x *ImagesRequest) GetNode() string {
@@ -13760,7 +14284,7 @@ type ImagesAnswer struct {
 
 func (x *ImagesAnswer) Reset() {
 	*x = ImagesAnswer{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[157]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[162]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13772,7 +14296,7 @@ func (x *ImagesAnswer) String() string {
 func (*ImagesAnswer) ProtoMessage() {}
 
 func (x *ImagesAnswer) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[157]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[162]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13785,7 +14309,7 @@ func (x *ImagesAnswer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ImagesAnswer.ProtoReflect.Descriptor instead.
 func (*ImagesAnswer) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{157}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{162}
 }
 
 func (x *ImagesAnswer) GetImages() []*ImageCount {
@@ -13822,7 +14346,7 @@ type ImageCount struct {
 
 func (x *ImageCount) Reset() {
 	*x = ImageCount{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[158]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[163]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13834,7 +14358,7 @@ func (x *ImageCount) String() string {
 func (*ImageCount) ProtoMessage() {}
 
 func (x *ImageCount) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[158]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[163]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13847,7 +14371,7 @@ func (x *ImageCount) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ImageCount.ProtoReflect.Descriptor instead.
 func (*ImageCount) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{158}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{163}
 }
 
 func (x *ImageCount) GetImage() string {
@@ -13888,7 +14412,7 @@ type JoinRequest struct {
 
 func (x *JoinRequest) Reset() {
 	*x = JoinRequest{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[159]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[164]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13900,7 +14424,7 @@ func (x *JoinRequest) String() string {
 func (*JoinRequest) ProtoMessage() {}
 
 func (x *JoinRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[159]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[164]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13913,7 +14437,7 @@ func (x *JoinRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JoinRequest.ProtoReflect.Descriptor instead.
 func (*JoinRequest) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{159}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{164}
 }
 
 func (x *JoinRequest) GetRaftAddr() string {
@@ -13977,7 +14501,7 @@ type JoinAnswer struct {
 
 func (x *JoinAnswer) Reset() {
 	*x = JoinAnswer{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[160]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[165]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13989,7 +14513,7 @@ func (x *JoinAnswer) String() string {
 func (*JoinAnswer) ProtoMessage() {}
 
 func (x *JoinAnswer) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[160]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[165]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14002,7 +14526,7 @@ func (x *JoinAnswer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JoinAnswer.ProtoReflect.Descriptor instead.
 func (*JoinAnswer) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{160}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{165}
 }
 
 func (x *JoinAnswer) GetRefusal() *Refusal {
@@ -14049,7 +14573,7 @@ type LeaveRequest struct {
 
 func (x *LeaveRequest) Reset() {
 	*x = LeaveRequest{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[161]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[166]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14061,7 +14585,7 @@ func (x *LeaveRequest) String() string {
 func (*LeaveRequest) ProtoMessage() {}
 
 func (x *LeaveRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[161]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[166]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14074,7 +14598,7 @@ func (x *LeaveRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LeaveRequest.ProtoReflect.Descriptor instead.
 func (*LeaveRequest) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{161}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{166}
 }
 
 func (x *LeaveRequest) GetNode() string {
@@ -14115,7 +14639,7 @@ type LeaveAnswer struct {
 
 func (x *LeaveAnswer) Reset() {
 	*x = LeaveAnswer{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[162]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[167]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14127,7 +14651,7 @@ func (x *LeaveAnswer) String() string {
 func (*LeaveAnswer) ProtoMessage() {}
 
 func (x *LeaveAnswer) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[162]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[167]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14140,7 +14664,7 @@ func (x *LeaveAnswer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LeaveAnswer.ProtoReflect.Descriptor instead.
 func (*LeaveAnswer) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{162}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{167}
 }
 
 func (x *LeaveAnswer) GetRefusal() *Refusal {
@@ -14167,7 +14691,7 @@ type UpgradeRequest struct {
 
 func (x *UpgradeRequest) Reset() {
 	*x = UpgradeRequest{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[163]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[168]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14179,7 +14703,7 @@ func (x *UpgradeRequest) String() string {
 func (*UpgradeRequest) ProtoMessage() {}
 
 func (x *UpgradeRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[163]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[168]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14192,7 +14716,7 @@ func (x *UpgradeRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UpgradeRequest.ProtoReflect.Descriptor instead.
 func (*UpgradeRequest) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{163}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{168}
 }
 
 type UpgradeAnswer struct {
@@ -14205,7 +14729,7 @@ type UpgradeAnswer struct {
 
 func (x *UpgradeAnswer) Reset() {
 	*x = UpgradeAnswer{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[164]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[169]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14217,7 +14741,7 @@ func (x *UpgradeAnswer) String() string {
 func (*UpgradeAnswer) ProtoMessage() {}
 
 func (x *UpgradeAnswer) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[164]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[169]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14230,7 +14754,7 @@ func (x *UpgradeAnswer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UpgradeAnswer.ProtoReflect.Descriptor instead.
 func (*UpgradeAnswer) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{164}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{169}
 }
 
 func (x *UpgradeAnswer) GetRefusal() *Refusal {
@@ -14256,7 +14780,7 @@ type GoRequest struct {
 
 func (x *GoRequest) Reset() {
 	*x = GoRequest{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[165]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[170]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14268,7 +14792,7 @@ func (x *GoRequest) String() string {
 func (*GoRequest) ProtoMessage() {}
 
 func (x *GoRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[165]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[170]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14281,7 +14805,7 @@ func (x *GoRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GoRequest.ProtoReflect.Descriptor instead.
 func (*GoRequest) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{165}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{170}
 }
 
 type GoAnswer struct {
@@ -14293,7 +14817,7 @@ type GoAnswer struct {
 
 func (x *GoAnswer) Reset() {
 	*x = GoAnswer{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[166]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[171]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14305,7 +14829,7 @@ func (x *GoAnswer) String() string {
 func (*GoAnswer) ProtoMessage() {}
 
 func (x *GoAnswer) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[166]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[171]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14318,7 +14842,7 @@ func (x *GoAnswer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GoAnswer.ProtoReflect.Descriptor instead.
 func (*GoAnswer) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{166}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{171}
 }
 
 func (x *GoAnswer) GetRefusal() *Refusal {
@@ -14339,7 +14863,7 @@ type HashRequest struct {
 
 func (x *HashRequest) Reset() {
 	*x = HashRequest{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[167]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[172]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14351,7 +14875,7 @@ func (x *HashRequest) String() string {
 func (*HashRequest) ProtoMessage() {}
 
 func (x *HashRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[167]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[172]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14364,7 +14888,7 @@ func (x *HashRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HashRequest.ProtoReflect.Descriptor instead.
 func (*HashRequest) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{167}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{172}
 }
 
 func (x *HashRequest) GetIndex() uint64 {
@@ -14390,7 +14914,7 @@ type HashAnswer struct {
 
 func (x *HashAnswer) Reset() {
 	*x = HashAnswer{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[168]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[173]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14402,7 +14926,7 @@ func (x *HashAnswer) String() string {
 func (*HashAnswer) ProtoMessage() {}
 
 func (x *HashAnswer) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[168]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[173]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14415,7 +14939,7 @@ func (x *HashAnswer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HashAnswer.ProtoReflect.Descriptor instead.
 func (*HashAnswer) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{168}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{173}
 }
 
 func (x *HashAnswer) GetHash() []byte {
@@ -14440,7 +14964,7 @@ type Comparison struct {
 
 func (x *Comparison) Reset() {
 	*x = Comparison{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[169]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[174]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14452,7 +14976,7 @@ func (x *Comparison) String() string {
 func (*Comparison) ProtoMessage() {}
 
 func (x *Comparison) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[169]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[174]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14465,7 +14989,7 @@ func (x *Comparison) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Comparison.ProtoReflect.Descriptor instead.
 func (*Comparison) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{169}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{174}
 }
 
 func (x *Comparison) GetIndex() uint64 {
@@ -14518,7 +15042,7 @@ type ComparedAnswer struct {
 
 func (x *ComparedAnswer) Reset() {
 	*x = ComparedAnswer{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[170]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[175]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14530,7 +15054,7 @@ func (x *ComparedAnswer) String() string {
 func (*ComparedAnswer) ProtoMessage() {}
 
 func (x *ComparedAnswer) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[170]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[175]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14543,7 +15067,7 @@ func (x *ComparedAnswer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ComparedAnswer.ProtoReflect.Descriptor instead.
 func (*ComparedAnswer) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{170}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{175}
 }
 
 // DownloadsRequest asks an agent for the attempts that wait for the download of their image.
@@ -14555,7 +15079,7 @@ type DownloadsRequest struct {
 
 func (x *DownloadsRequest) Reset() {
 	*x = DownloadsRequest{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[171]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[176]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14567,7 +15091,7 @@ func (x *DownloadsRequest) String() string {
 func (*DownloadsRequest) ProtoMessage() {}
 
 func (x *DownloadsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[171]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[176]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14580,7 +15104,7 @@ func (x *DownloadsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DownloadsRequest.ProtoReflect.Descriptor instead.
 func (*DownloadsRequest) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{171}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{176}
 }
 
 type DownloadsAnswer struct {
@@ -14592,7 +15116,7 @@ type DownloadsAnswer struct {
 
 func (x *DownloadsAnswer) Reset() {
 	*x = DownloadsAnswer{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[172]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[177]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14604,7 +15128,7 @@ func (x *DownloadsAnswer) String() string {
 func (*DownloadsAnswer) ProtoMessage() {}
 
 func (x *DownloadsAnswer) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[172]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[177]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14617,7 +15141,7 @@ func (x *DownloadsAnswer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DownloadsAnswer.ProtoReflect.Descriptor instead.
 func (*DownloadsAnswer) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{172}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{177}
 }
 
 func (x *DownloadsAnswer) GetDownloads() []*AwaitedDownload {
@@ -14639,7 +15163,7 @@ type AwaitedDownload struct {
 
 func (x *AwaitedDownload) Reset() {
 	*x = AwaitedDownload{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[173]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[178]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14651,7 +15175,7 @@ func (x *AwaitedDownload) String() string {
 func (*AwaitedDownload) ProtoMessage() {}
 
 func (x *AwaitedDownload) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[173]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[178]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14664,7 +15188,7 @@ func (x *AwaitedDownload) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AwaitedDownload.ProtoReflect.Descriptor instead.
 func (*AwaitedDownload) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{173}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{178}
 }
 
 func (x *AwaitedDownload) GetToken() *Token {
@@ -14698,7 +15222,7 @@ type ContainersRequest struct {
 
 func (x *ContainersRequest) Reset() {
 	*x = ContainersRequest{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[174]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[179]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14710,7 +15234,7 @@ func (x *ContainersRequest) String() string {
 func (*ContainersRequest) ProtoMessage() {}
 
 func (x *ContainersRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[174]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[179]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14723,7 +15247,7 @@ func (x *ContainersRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ContainersRequest.ProtoReflect.Descriptor instead.
 func (*ContainersRequest) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{174}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{179}
 }
 
 func (x *ContainersRequest) GetOnly() *Token {
@@ -14742,7 +15266,7 @@ type ContainersAnswer struct {
 
 func (x *ContainersAnswer) Reset() {
 	*x = ContainersAnswer{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[175]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[180]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14754,7 +15278,7 @@ func (x *ContainersAnswer) String() string {
 func (*ContainersAnswer) ProtoMessage() {}
 
 func (x *ContainersAnswer) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[175]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[180]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14767,7 +15291,7 @@ func (x *ContainersAnswer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ContainersAnswer.ProtoReflect.Descriptor instead.
 func (*ContainersAnswer) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{175}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{180}
 }
 
 func (x *ContainersAnswer) GetContainers() []*RunningContainer {
@@ -14796,7 +15320,7 @@ type RunningContainer struct {
 
 func (x *RunningContainer) Reset() {
 	*x = RunningContainer{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[176]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[181]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14808,7 +15332,7 @@ func (x *RunningContainer) String() string {
 func (*RunningContainer) ProtoMessage() {}
 
 func (x *RunningContainer) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[176]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[181]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14821,7 +15345,7 @@ func (x *RunningContainer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RunningContainer.ProtoReflect.Descriptor instead.
 func (*RunningContainer) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{176}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{181}
 }
 
 func (x *RunningContainer) GetToken() *Token {
@@ -14899,7 +15423,7 @@ type DiskUse struct {
 
 func (x *DiskUse) Reset() {
 	*x = DiskUse{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[177]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[182]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14911,7 +15435,7 @@ func (x *DiskUse) String() string {
 func (*DiskUse) ProtoMessage() {}
 
 func (x *DiskUse) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[177]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[182]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14924,7 +15448,7 @@ func (x *DiskUse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DiskUse.ProtoReflect.Descriptor instead.
 func (*DiskUse) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{177}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{182}
 }
 
 func (x *DiskUse) GetUsed() int64 {
@@ -14961,7 +15485,7 @@ type LogRequest struct {
 
 func (x *LogRequest) Reset() {
 	*x = LogRequest{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[178]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[183]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14973,7 +15497,7 @@ func (x *LogRequest) String() string {
 func (*LogRequest) ProtoMessage() {}
 
 func (x *LogRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[178]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[183]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14986,7 +15510,7 @@ func (x *LogRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LogRequest.ProtoReflect.Descriptor instead.
 func (*LogRequest) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{178}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{183}
 }
 
 func (x *LogRequest) GetCid() string {
@@ -15028,7 +15552,7 @@ type LogAnswer struct {
 
 func (x *LogAnswer) Reset() {
 	*x = LogAnswer{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[179]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[184]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15040,7 +15564,7 @@ func (x *LogAnswer) String() string {
 func (*LogAnswer) ProtoMessage() {}
 
 func (x *LogAnswer) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[179]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[184]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15053,7 +15577,7 @@ func (x *LogAnswer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LogAnswer.ProtoReflect.Descriptor instead.
 func (*LogAnswer) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{179}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{184}
 }
 
 func (x *LogAnswer) GetLines() [][]byte {
@@ -15087,7 +15611,7 @@ type RenewRequest struct {
 
 func (x *RenewRequest) Reset() {
 	*x = RenewRequest{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[180]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[185]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15099,7 +15623,7 @@ func (x *RenewRequest) String() string {
 func (*RenewRequest) ProtoMessage() {}
 
 func (x *RenewRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[180]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[185]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15112,7 +15636,7 @@ func (x *RenewRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RenewRequest.ProtoReflect.Descriptor instead.
 func (*RenewRequest) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{180}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{185}
 }
 
 func (x *RenewRequest) GetRequest() []byte {
@@ -15132,7 +15656,7 @@ type RenewAnswer struct {
 
 func (x *RenewAnswer) Reset() {
 	*x = RenewAnswer{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[181]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[186]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15144,7 +15668,7 @@ func (x *RenewAnswer) String() string {
 func (*RenewAnswer) ProtoMessage() {}
 
 func (x *RenewAnswer) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[181]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[186]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15157,7 +15681,7 @@ func (x *RenewAnswer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RenewAnswer.ProtoReflect.Descriptor instead.
 func (*RenewAnswer) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{181}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{186}
 }
 
 func (x *RenewAnswer) GetCertificate() []byte {
@@ -15183,7 +15707,7 @@ type WatchRevoked struct {
 
 func (x *WatchRevoked) Reset() {
 	*x = WatchRevoked{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[182]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[187]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15195,7 +15719,7 @@ func (x *WatchRevoked) String() string {
 func (*WatchRevoked) ProtoMessage() {}
 
 func (x *WatchRevoked) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[182]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[187]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15208,7 +15732,7 @@ func (x *WatchRevoked) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WatchRevoked.ProtoReflect.Descriptor instead.
 func (*WatchRevoked) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{182}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{187}
 }
 
 // RevokedCertificates is the complete list as of a log entry. A list that is older than
@@ -15225,7 +15749,7 @@ type RevokedCertificates struct {
 
 func (x *RevokedCertificates) Reset() {
 	*x = RevokedCertificates{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[183]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[188]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15237,7 +15761,7 @@ func (x *RevokedCertificates) String() string {
 func (*RevokedCertificates) ProtoMessage() {}
 
 func (x *RevokedCertificates) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[183]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[188]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15250,7 +15774,7 @@ func (x *RevokedCertificates) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RevokedCertificates.ProtoReflect.Descriptor instead.
 func (*RevokedCertificates) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{183}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{188}
 }
 
 func (x *RevokedCertificates) GetCertificates() []*RevokedCertificate {
@@ -15292,7 +15816,7 @@ type GossipHeld struct {
 
 func (x *GossipHeld) Reset() {
 	*x = GossipHeld{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[184]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[189]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15304,7 +15828,7 @@ func (x *GossipHeld) String() string {
 func (*GossipHeld) ProtoMessage() {}
 
 func (x *GossipHeld) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[184]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[189]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15317,7 +15841,7 @@ func (x *GossipHeld) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GossipHeld.ProtoReflect.Descriptor instead.
 func (*GossipHeld) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{184}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{189}
 }
 
 func (x *GossipHeld) GetVersion() uint64 {
@@ -15340,7 +15864,7 @@ type GossipRing struct {
 
 func (x *GossipRing) Reset() {
 	*x = GossipRing{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[185]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[190]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15352,7 +15876,7 @@ func (x *GossipRing) String() string {
 func (*GossipRing) ProtoMessage() {}
 
 func (x *GossipRing) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[185]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[190]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15365,7 +15889,7 @@ func (x *GossipRing) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GossipRing.ProtoReflect.Descriptor instead.
 func (*GossipRing) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{185}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{190}
 }
 
 func (x *GossipRing) GetVersion() uint64 {
@@ -15399,7 +15923,7 @@ type DiscardRequest struct {
 
 func (x *DiscardRequest) Reset() {
 	*x = DiscardRequest{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[186]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[191]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15411,7 +15935,7 @@ func (x *DiscardRequest) String() string {
 func (*DiscardRequest) ProtoMessage() {}
 
 func (x *DiscardRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[186]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[191]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15424,7 +15948,7 @@ func (x *DiscardRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DiscardRequest.ProtoReflect.Descriptor instead.
 func (*DiscardRequest) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{186}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{191}
 }
 
 func (x *DiscardRequest) GetToken() *Token {
@@ -15442,7 +15966,7 @@ type DiscardAnswer struct {
 
 func (x *DiscardAnswer) Reset() {
 	*x = DiscardAnswer{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[187]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[192]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15454,7 +15978,7 @@ func (x *DiscardAnswer) String() string {
 func (*DiscardAnswer) ProtoMessage() {}
 
 func (x *DiscardAnswer) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[187]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[192]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15467,7 +15991,7 @@ func (x *DiscardAnswer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DiscardAnswer.ProtoReflect.Descriptor instead.
 func (*DiscardAnswer) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{187}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{192}
 }
 
 // Blob is a layer or the configuration of a stored image; see state.Blob. Since log version 8.
@@ -15493,7 +16017,7 @@ type Blob struct {
 
 func (x *Blob) Reset() {
 	*x = Blob{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[188]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[193]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15505,7 +16029,7 @@ func (x *Blob) String() string {
 func (*Blob) ProtoMessage() {}
 
 func (x *Blob) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[188]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[193]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15518,7 +16042,7 @@ func (x *Blob) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Blob.ProtoReflect.Descriptor instead.
 func (*Blob) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{188}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{193}
 }
 
 func (x *Blob) GetId() string {
@@ -15637,7 +16161,7 @@ type Backup struct {
 
 func (x *Backup) Reset() {
 	*x = Backup{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[189]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[194]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15649,7 +16173,7 @@ func (x *Backup) String() string {
 func (*Backup) ProtoMessage() {}
 
 func (x *Backup) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[189]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[194]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15662,7 +16186,7 @@ func (x *Backup) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Backup.ProtoReflect.Descriptor instead.
 func (*Backup) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{189}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{194}
 }
 
 func (x *Backup) GetId() string {
@@ -15738,7 +16262,7 @@ type ForgetBackups struct {
 
 func (x *ForgetBackups) Reset() {
 	*x = ForgetBackups{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[190]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[195]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15750,7 +16274,7 @@ func (x *ForgetBackups) String() string {
 func (*ForgetBackups) ProtoMessage() {}
 
 func (x *ForgetBackups) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[190]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[195]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15763,7 +16287,7 @@ func (x *ForgetBackups) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ForgetBackups.ProtoReflect.Descriptor instead.
 func (*ForgetBackups) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{190}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{195}
 }
 
 func (x *ForgetBackups) GetIds() []string {
@@ -15795,7 +16319,7 @@ type HeldFolder struct {
 
 func (x *HeldFolder) Reset() {
 	*x = HeldFolder{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[191]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[196]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15807,7 +16331,7 @@ func (x *HeldFolder) String() string {
 func (*HeldFolder) ProtoMessage() {}
 
 func (x *HeldFolder) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[191]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[196]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15820,7 +16344,7 @@ func (x *HeldFolder) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HeldFolder.ProtoReflect.Descriptor instead.
 func (*HeldFolder) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{191}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{196}
 }
 
 func (x *HeldFolder) GetId() string {
@@ -15876,7 +16400,7 @@ type ForgetBlobs struct {
 
 func (x *ForgetBlobs) Reset() {
 	*x = ForgetBlobs{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[192]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[197]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15888,7 +16412,7 @@ func (x *ForgetBlobs) String() string {
 func (*ForgetBlobs) ProtoMessage() {}
 
 func (x *ForgetBlobs) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[192]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[197]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15901,7 +16425,7 @@ func (x *ForgetBlobs) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ForgetBlobs.ProtoReflect.Descriptor instead.
 func (*ForgetBlobs) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{192}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{197}
 }
 
 func (x *ForgetBlobs) GetIds() []string {
@@ -15934,7 +16458,7 @@ type ImageName struct {
 
 func (x *ImageName) Reset() {
 	*x = ImageName{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[193]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[198]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15946,7 +16470,7 @@ func (x *ImageName) String() string {
 func (*ImageName) ProtoMessage() {}
 
 func (x *ImageName) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[193]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[198]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15959,7 +16483,7 @@ func (x *ImageName) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ImageName.ProtoReflect.Descriptor instead.
 func (*ImageName) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{193}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{198}
 }
 
 func (x *ImageName) GetOwner() string {
@@ -16025,7 +16549,7 @@ type ImageTemplate struct {
 
 func (x *ImageTemplate) Reset() {
 	*x = ImageTemplate{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[194]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[199]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16037,7 +16561,7 @@ func (x *ImageTemplate) String() string {
 func (*ImageTemplate) ProtoMessage() {}
 
 func (x *ImageTemplate) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[194]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[199]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16050,7 +16574,7 @@ func (x *ImageTemplate) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ImageTemplate.ProtoReflect.Descriptor instead.
 func (*ImageTemplate) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{194}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{199}
 }
 
 func (x *ImageTemplate) GetBuild() string {
@@ -16110,7 +16634,7 @@ type Build struct {
 
 func (x *Build) Reset() {
 	*x = Build{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[195]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[200]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16122,7 +16646,7 @@ func (x *Build) String() string {
 func (*Build) ProtoMessage() {}
 
 func (x *Build) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[195]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[200]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16135,7 +16659,7 @@ func (x *Build) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Build.ProtoReflect.Descriptor instead.
 func (*Build) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{195}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{200}
 }
 
 func (x *Build) GetOwner() string {
@@ -16239,7 +16763,7 @@ type BuildLine struct {
 
 func (x *BuildLine) Reset() {
 	*x = BuildLine{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[196]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[201]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16251,7 +16775,7 @@ func (x *BuildLine) String() string {
 func (*BuildLine) ProtoMessage() {}
 
 func (x *BuildLine) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[196]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[201]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16264,7 +16788,7 @@ func (x *BuildLine) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BuildLine.ProtoReflect.Descriptor instead.
 func (*BuildLine) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{196}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{201}
 }
 
 func (x *BuildLine) GetAt() int64 {
@@ -16294,7 +16818,7 @@ type StartBuild struct {
 
 func (x *StartBuild) Reset() {
 	*x = StartBuild{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[197]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[202]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16306,7 +16830,7 @@ func (x *StartBuild) String() string {
 func (*StartBuild) ProtoMessage() {}
 
 func (x *StartBuild) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[197]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[202]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16319,7 +16843,7 @@ func (x *StartBuild) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StartBuild.ProtoReflect.Descriptor instead.
 func (*StartBuild) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{197}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{202}
 }
 
 func (x *StartBuild) GetOwner() string {
@@ -16370,7 +16894,7 @@ type ReportBuild struct {
 
 func (x *ReportBuild) Reset() {
 	*x = ReportBuild{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[198]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[203]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16382,7 +16906,7 @@ func (x *ReportBuild) String() string {
 func (*ReportBuild) ProtoMessage() {}
 
 func (x *ReportBuild) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[198]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[203]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16395,7 +16919,7 @@ func (x *ReportBuild) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReportBuild.ProtoReflect.Descriptor instead.
 func (*ReportBuild) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{198}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{203}
 }
 
 func (x *ReportBuild) GetOwner() string {
@@ -16446,7 +16970,7 @@ type EndBuild struct {
 
 func (x *EndBuild) Reset() {
 	*x = EndBuild{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[199]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[204]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16458,7 +16982,7 @@ func (x *EndBuild) String() string {
 func (*EndBuild) ProtoMessage() {}
 
 func (x *EndBuild) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[199]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[204]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16471,7 +16995,7 @@ func (x *EndBuild) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use EndBuild.ProtoReflect.Descriptor instead.
 func (*EndBuild) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{199}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{204}
 }
 
 func (x *EndBuild) GetOwner() string {
@@ -16523,7 +17047,7 @@ type RegistryLogin struct {
 
 func (x *RegistryLogin) Reset() {
 	*x = RegistryLogin{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[200]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[205]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16535,7 +17059,7 @@ func (x *RegistryLogin) String() string {
 func (*RegistryLogin) ProtoMessage() {}
 
 func (x *RegistryLogin) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[200]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[205]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16548,7 +17072,7 @@ func (x *RegistryLogin) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RegistryLogin.ProtoReflect.Descriptor instead.
 func (*RegistryLogin) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{200}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{205}
 }
 
 func (x *RegistryLogin) GetOwner() string {
@@ -16598,7 +17122,7 @@ type BlobRequest struct {
 
 func (x *BlobRequest) Reset() {
 	*x = BlobRequest{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[201]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[206]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16610,7 +17134,7 @@ func (x *BlobRequest) String() string {
 func (*BlobRequest) ProtoMessage() {}
 
 func (x *BlobRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[201]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[206]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16623,7 +17147,7 @@ func (x *BlobRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BlobRequest.ProtoReflect.Descriptor instead.
 func (*BlobRequest) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{201}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{206}
 }
 
 func (x *BlobRequest) GetId() string {
@@ -16657,7 +17181,7 @@ type BlobPiece struct {
 
 func (x *BlobPiece) Reset() {
 	*x = BlobPiece{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[202]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[207]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16669,7 +17193,7 @@ func (x *BlobPiece) String() string {
 func (*BlobPiece) ProtoMessage() {}
 
 func (x *BlobPiece) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[202]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[207]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16682,7 +17206,7 @@ func (x *BlobPiece) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BlobPiece.ProtoReflect.Descriptor instead.
 func (*BlobPiece) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{202}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{207}
 }
 
 func (x *BlobPiece) GetData() []byte {
@@ -16702,7 +17226,7 @@ type BlobIDs struct {
 
 func (x *BlobIDs) Reset() {
 	*x = BlobIDs{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[203]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[208]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16714,7 +17238,7 @@ func (x *BlobIDs) String() string {
 func (*BlobIDs) ProtoMessage() {}
 
 func (x *BlobIDs) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[203]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[208]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16727,7 +17251,7 @@ func (x *BlobIDs) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BlobIDs.ProtoReflect.Descriptor instead.
 func (*BlobIDs) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{203}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{208}
 }
 
 func (x *BlobIDs) GetIds() []string {
@@ -16748,7 +17272,7 @@ type ImageManifest struct {
 
 func (x *ImageManifest) Reset() {
 	*x = ImageManifest{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[204]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[209]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16760,7 +17284,7 @@ func (x *ImageManifest) String() string {
 func (*ImageManifest) ProtoMessage() {}
 
 func (x *ImageManifest) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[204]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[209]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16773,7 +17297,7 @@ func (x *ImageManifest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ImageManifest.ProtoReflect.Descriptor instead.
 func (*ImageManifest) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{204}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{209}
 }
 
 func (x *ImageManifest) GetConfig() []byte {
@@ -16813,7 +17337,7 @@ type SaveRequest struct {
 
 func (x *SaveRequest) Reset() {
 	*x = SaveRequest{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[205]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[210]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16825,7 +17349,7 @@ func (x *SaveRequest) String() string {
 func (*SaveRequest) ProtoMessage() {}
 
 func (x *SaveRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[205]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[210]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16838,7 +17362,7 @@ func (x *SaveRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SaveRequest.ProtoReflect.Descriptor instead.
 func (*SaveRequest) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{205}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{210}
 }
 
 func (x *SaveRequest) GetToken() *Token {
@@ -16914,7 +17438,7 @@ type UnusedAnswer struct {
 
 func (x *UnusedAnswer) Reset() {
 	*x = UnusedAnswer{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[206]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[211]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16926,7 +17450,7 @@ func (x *UnusedAnswer) String() string {
 func (*UnusedAnswer) ProtoMessage() {}
 
 func (x *UnusedAnswer) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[206]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[211]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16939,7 +17463,7 @@ func (x *UnusedAnswer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UnusedAnswer.ProtoReflect.Descriptor instead.
 func (*UnusedAnswer) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{206}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{211}
 }
 
 func (x *UnusedAnswer) GetDuration() int64 {
@@ -16965,7 +17489,7 @@ type SavedPiece struct {
 
 func (x *SavedPiece) Reset() {
 	*x = SavedPiece{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[207]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[212]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16977,7 +17501,7 @@ func (x *SavedPiece) String() string {
 func (*SavedPiece) ProtoMessage() {}
 
 func (x *SavedPiece) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[207]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[212]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16990,7 +17514,7 @@ func (x *SavedPiece) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SavedPiece.ProtoReflect.Descriptor instead.
 func (*SavedPiece) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{207}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{212}
 }
 
 func (x *SavedPiece) GetBase() *SavedBase {
@@ -17042,7 +17566,7 @@ type SavedBase struct {
 
 func (x *SavedBase) Reset() {
 	*x = SavedBase{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[208]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[213]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -17054,7 +17578,7 @@ func (x *SavedBase) String() string {
 func (*SavedBase) ProtoMessage() {}
 
 func (x *SavedBase) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[208]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[213]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -17067,7 +17591,7 @@ func (x *SavedBase) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SavedBase.ProtoReflect.Descriptor instead.
 func (*SavedBase) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{208}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{213}
 }
 
 func (x *SavedBase) GetId() string {
@@ -17118,7 +17642,7 @@ type LayerPiece struct {
 
 func (x *LayerPiece) Reset() {
 	*x = LayerPiece{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[209]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[214]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -17130,7 +17654,7 @@ func (x *LayerPiece) String() string {
 func (*LayerPiece) ProtoMessage() {}
 
 func (x *LayerPiece) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[209]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[214]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -17143,7 +17667,7 @@ func (x *LayerPiece) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LayerPiece.ProtoReflect.Descriptor instead.
 func (*LayerPiece) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{209}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{214}
 }
 
 func (x *LayerPiece) GetData() []byte {
@@ -17184,7 +17708,7 @@ type NetworkRequest struct {
 
 func (x *NetworkRequest) Reset() {
 	*x = NetworkRequest{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[210]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[215]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -17196,7 +17720,7 @@ func (x *NetworkRequest) String() string {
 func (*NetworkRequest) ProtoMessage() {}
 
 func (x *NetworkRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[210]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[215]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -17209,7 +17733,7 @@ func (x *NetworkRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NetworkRequest.ProtoReflect.Descriptor instead.
 func (*NetworkRequest) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{210}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{215}
 }
 
 func (x *NetworkRequest) GetToken() *Token {
@@ -17235,7 +17759,7 @@ type NetworkAnswer struct {
 
 func (x *NetworkAnswer) Reset() {
 	*x = NetworkAnswer{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[211]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[216]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -17247,7 +17771,7 @@ func (x *NetworkAnswer) String() string {
 func (*NetworkAnswer) ProtoMessage() {}
 
 func (x *NetworkAnswer) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[211]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[216]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -17260,7 +17784,7 @@ func (x *NetworkAnswer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NetworkAnswer.ProtoReflect.Descriptor instead.
 func (*NetworkAnswer) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{211}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{216}
 }
 
 func (x *NetworkAnswer) GetRefusedHosts() []*RefusedHost {
@@ -17285,7 +17809,7 @@ type ImageManifest_Layer struct {
 
 func (x *ImageManifest_Layer) Reset() {
 	*x = ImageManifest_Layer{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[224]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[229]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -17297,7 +17821,7 @@ func (x *ImageManifest_Layer) String() string {
 func (*ImageManifest_Layer) ProtoMessage() {}
 
 func (x *ImageManifest_Layer) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[224]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[229]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -17310,7 +17834,7 @@ func (x *ImageManifest_Layer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ImageManifest_Layer.ProtoReflect.Descriptor instead.
 func (*ImageManifest_Layer) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{204, 0}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{209, 0}
 }
 
 func (x *ImageManifest_Layer) GetId() string {
@@ -17723,7 +18247,7 @@ const file_ecs_v1_ecs_proto_rawDesc = "" +
 	"\btrial_at\x18\b \x01(\x03R\atrialAt\x12\x16\n" +
 	"\x06trials\x18\t \x01(\x05R\x06trials\"4\n" +
 	"\x05Entry\x12+\n" +
-	"\bcommands\x18\x01 \x03(\v2\x0f.ecs.v1.CommandR\bcommands\"\xee\x1c\n" +
+	"\bcommands\x18\x01 \x03(\v2\x0f.ecs.v1.CommandR\bcommands\"\xe7\x1d\n" +
 	"\aCommand\x12\x10\n" +
 	"\x03now\x18\x01 \x01(\x03R\x03now\x12(\n" +
 	"\x06submit\x18\x02 \x01(\v2\x0e.ecs.v1.SubmitH\x00R\x06submit\x12.\n" +
@@ -17806,7 +18330,10 @@ const file_ecs_v1_ecs_proto_rawDesc = "" +
 	"\x0eadvance_backup\x18\xe8\x01 \x01(\v2\x0e.ecs.v1.BackupH\x00R\radvanceBackup\x12?\n" +
 	"\x0eforget_backups\x18\xe9\x01 \x01(\v2\x15.ecs.v1.ForgetBackupsH\x00R\rforgetBackups\x123\n" +
 	"\n" +
-	"set_secret\x18\xa2\x02 \x01(\v2\x11.ecs.v1.SetSecretH\x00R\tsetSecret\x12\x14\n" +
+	"set_secret\x18\xa2\x02 \x01(\v2\x11.ecs.v1.SetSecretH\x00R\tsetSecret\x12B\n" +
+	"\x0fchange_schedule\x18\xac\x02 \x01(\v2\x16.ecs.v1.ChangeScheduleH\x00R\x0echangeSchedule\x123\n" +
+	"\n" +
+	"settle_run\x18\xad\x02 \x01(\v2\x11.ecs.v1.SettleRunH\x00R\tsettleRun\x12\x14\n" +
 	"\x05rules\x18\x16 \x01(\rR\x05rulesB\x06\n" +
 	"\x04kind\":\n" +
 	"\bUseRules\x12\x14\n" +
@@ -17927,7 +18454,7 @@ const file_ecs_v1_ecs_proto_rawDesc = "" +
 	"\x05count\x18\x02 \x01(\rR\x05count\x12\x14\n" +
 	"\x05owner\x18\x03 \x01(\tR\x05owner\x12\x1b\n" +
 	"\timage_key\x18\x04 \x01(\tR\bimageKey\x12%\n" +
-	"\x05login\x18\x05 \x01(\v2\x0f.ecs.v1.SecretsR\x05login\"\xc2\x05\n" +
+	"\x05login\x18\x05 \x01(\v2\x0f.ecs.v1.SecretsR\x05login\"\x8d\x06\n" +
 	"\x05Batch\x12(\n" +
 	"\btemplate\x18\x01 \x01(\v2\f.ecs.v1.TaskR\btemplate\x12\x14\n" +
 	"\x05items\x18\x02 \x01(\rR\x05items\x12\x1a\n" +
@@ -17958,7 +18485,9 @@ const file_ecs_v1_ecs_proto_rawDesc = "" +
 	"\n" +
 	"superseded\x18) \x01(\bR\n" +
 	"superseded\x12\x18\n" +
-	"\acolumns\x18* \x03(\tR\acolumns\"^\n" +
+	"\acolumns\x18* \x03(\tR\acolumns\x12.\n" +
+	"\x06timing\x18+ \x01(\v2\x16.ecs.v1.ScheduleTimingR\x06timing\x12\x19\n" +
+	"\binput_of\x18, \x01(\tR\ainputOf\"^\n" +
 	"\x06Bundle\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x14\n" +
 	"\x05bytes\x18\x02 \x01(\x03R\x05bytes\x12\x14\n" +
@@ -18214,7 +18743,7 @@ const file_ecs_v1_ecs_proto_rawDesc = "" +
 	"\n" +
 	"revoked_by\x18\x04 \x01(\tR\trevokedBy\x12\x1d\n" +
 	"\n" +
-	"expires_at\x18\x05 \x01(\x03R\texpiresAt\"\xd6\b\n" +
+	"expires_at\x18\x05 \x01(\x03R\texpiresAt\"\x87\t\n" +
 	"\x0eSnapshotRecord\x120\n" +
 	"\x06header\x18\x01 \x01(\v2\x16.ecs.v1.SnapshotHeaderH\x00R\x06header\x12\"\n" +
 	"\x04node\x18\x02 \x01(\v2\f.ecs.v1.NodeH\x00R\x04node\x12\"\n" +
@@ -18245,8 +18774,9 @@ const file_ecs_v1_ecs_proto_rawDesc = "" +
 	"\x06backup\x18\xe7\x01 \x01(\v2\x0e.ecs.v1.BackupH\x00R\x06backup\x126\n" +
 	"\vheld_folder\x18\xe8\x01 \x01(\v2\x12.ecs.v1.HeldFolderH\x00R\n" +
 	"heldFolder\x12/\n" +
-	"\x06secret\x18\xa2\x02 \x01(\v2\x14.ecs.v1.StoredSecretH\x00R\x06secretB\x06\n" +
-	"\x04kind\"\xbf\b\n" +
+	"\x06secret\x18\xa2\x02 \x01(\v2\x14.ecs.v1.StoredSecretH\x00R\x06secret\x12/\n" +
+	"\bschedule\x18\xac\x02 \x01(\v2\x10.ecs.v1.ScheduleH\x00R\bscheduleB\x06\n" +
+	"\x04kind\"\xde\b\n" +
 	"\x0eSnapshotHeader\x12\x16\n" +
 	"\x06format\x18\x01 \x01(\rR\x06format\x12\x14\n" +
 	"\x05index\x18\x02 \x01(\x04R\x05index\x12\x14\n" +
@@ -18279,16 +18809,56 @@ const file_ecs_v1_ecs_proto_rawDesc = "" +
 	"\rimage_records\x18\xa5\x01 \x01(\x04R\fimageRecords\x12&\n" +
 	"\x0ebackup_records\x18\xa6\x01 \x01(\x04R\rbackupRecords\x12&\n" +
 	"\x0ebackup_failure\x18\xa7\x01 \x01(\tR\rbackupFailure\x12\x19\n" +
-	"\asecrets\x18\xa2\x02 \x01(\x04R\asecrets\x1aL\n" +
+	"\asecrets\x18\xa2\x02 \x01(\x04R\asecrets\x12\x1d\n" +
+	"\tschedules\x18\xac\x02 \x01(\x04R\tschedules\x1aL\n" +
 	"\rSettingsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12%\n" +
 	"\x05value\x18\x02 \x01(\v2\x0f.ecs.v1.SettingR\x05value:\x028\x01\x1aW\n" +
 	"\x12LocalSettingsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12+\n" +
-	"\x05value\x18\x02 \x01(\v2\x15.ecs.v1.LocalSettingsR\x05value:\x028\x01\"3\n" +
+	"\x05value\x18\x02 \x01(\v2\x15.ecs.v1.LocalSettingsR\x05value:\x028\x01\"o\n" +
+	"\x0eScheduleTiming\x12\x12\n" +
+	"\x04name\x18\x01 \x01(\tR\x04name\x12\x12\n" +
+	"\x04cron\x18\x02 \x01(\tR\x04cron\x12\x1b\n" +
+	"\ttime_zone\x18\x03 \x01(\tR\btimeZone\x12\x18\n" +
+	"\aoverlap\x18\x04 \x01(\bR\aoverlap\"\x92\x02\n" +
+	"\bSchedule\x12\x14\n" +
+	"\x05input\x18\x01 \x01(\tR\x05input\x12\x16\n" +
+	"\x06paused\x18\x02 \x01(\bR\x06paused\x12\x1a\n" +
+	"\brevision\x18\x03 \x01(\x04R\brevision\x12\x18\n" +
+	"\athrough\x18\x04 \x01(\x03R\athrough\x12\x1b\n" +
+	"\tgap_after\x18\x05 \x01(\x03R\bgapAfter\x12\x1d\n" +
+	"\n" +
+	"gap_before\x18\x06 \x01(\x03R\tgapBefore\x12\x1c\n" +
+	"\tuncertain\x18\a \x01(\bR\tuncertain\x12'\n" +
+	"\x04runs\x18\b \x03(\v2\x13.ecs.v1.ScheduleRunR\x04runs\x12\x1f\n" +
+	"\vstarted_seq\x18\t \x01(\x04R\n" +
+	"startedSeq\"\xd2\x01\n" +
+	"\vScheduleRun\x12\x15\n" +
+	"\x06due_at\x18\x01 \x01(\x03R\x05dueAt\x12\x14\n" +
+	"\x05until\x18\x02 \x01(\x03R\x05until\x12\x16\n" +
+	"\x06manual\x18\x03 \x01(\bR\x06manual\x12\x10\n" +
+	"\x03seq\x18\x04 \x01(\x04R\x03seq\x12\x14\n" +
+	"\x05batch\x18\x05 \x01(\tR\x05batch\x12$\n" +
+	"\x04ends\x18\x06 \x01(\v2\x10.ecs.v1.ItemEndsR\x04ends\x12\x16\n" +
+	"\x06reason\x18\a \x01(\tR\x06reason\x12\x18\n" +
+	"\arefused\x18\b \x01(\bR\arefused\"j\n" +
+	"\x0eChangeSchedule\x12\x14\n" +
+	"\x05owner\x18\x01 \x01(\tR\x05owner\x12\x12\n" +
+	"\x04name\x18\x02 \x01(\tR\x04name\x12\x16\n" +
+	"\x06remove\x18\x03 \x01(\bR\x06remove\x12\x16\n" +
+	"\x06paused\x18\x04 \x01(\bR\x06paused\"\xdb\x01\n" +
+	"\tSettleRun\x12\x14\n" +
+	"\x05owner\x18\x01 \x01(\tR\x05owner\x12\x12\n" +
+	"\x04name\x18\x02 \x01(\tR\x04name\x12\x1a\n" +
+	"\brevision\x18\x03 \x01(\x04R\brevision\x12%\n" +
+	"\x03run\x18\x04 \x01(\v2\x13.ecs.v1.ScheduleRunR\x03run\x12!\n" +
+	"\fovertaken_by\x18\x05 \x01(\x03R\vovertakenBy\x12(\n" +
+	"\btemplate\x18\x06 \x01(\v2\f.ecs.v1.TaskR\btemplate\x12\x14\n" +
+	"\x05quota\x18\a \x01(\x03R\x05quota\"3\n" +
 	"\rWebhookTarget\x12\x10\n" +
 	"\x03url\x18\x01 \x01(\tR\x03url\x12\x10\n" +
-	"\x03key\x18\x02 \x01(\fR\x03key\"\xa4\x02\n" +
+	"\x03key\x18\x02 \x01(\fR\x03key\"\xdf\x02\n" +
 	"\bDelivery\x12\"\n" +
 	"\x02id\x18\x01 \x01(\v2\x12.ecs.v1.DeliveryIDR\x02id\x12\x14\n" +
 	"\x05owner\x18\x02 \x01(\tR\x05owner\x12\x16\n" +
@@ -18299,7 +18869,10 @@ const file_ecs_v1_ecs_proto_rawDesc = "" +
 	"\aoutcome\x18\x06 \x01(\tR\aoutcome\x12 \n" +
 	"\texit_code\x18\a \x01(\x03H\x00R\bexitCode\x88\x01\x01\x12&\n" +
 	"\x05batch\x18\b \x01(\v2\x10.ecs.v1.ItemEndsR\x05batch\x12!\n" +
-	"\fsubmitted_by\x18\t \x01(\tR\vsubmittedByB\f\n" +
+	"\fsubmitted_by\x18\t \x01(\tR\vsubmittedBy\x12\x12\n" +
+	"\x04name\x18\n" +
+	" \x01(\tR\x04name\x12%\n" +
+	"\x03run\x18\v \x01(\v2\x13.ecs.v1.ScheduleRunR\x03runB\f\n" +
 	"\n" +
 	"_exit_code\"2\n" +
 	"\n" +
@@ -18868,7 +19441,7 @@ func file_ecs_v1_ecs_proto_rawDescGZIP() []byte {
 	return file_ecs_v1_ecs_proto_rawDescData
 }
 
-var file_ecs_v1_ecs_proto_msgTypes = make([]protoimpl.MessageInfo, 225)
+var file_ecs_v1_ecs_proto_msgTypes = make([]protoimpl.MessageInfo, 230)
 var file_ecs_v1_ecs_proto_goTypes = []any{
 	(*Task)(nil),                // 0: ecs.v1.Task
 	(*Saved)(nil),               // 1: ecs.v1.Saved
@@ -18971,130 +19544,135 @@ var file_ecs_v1_ecs_proto_goTypes = []any{
 	(*RevokedCertificate)(nil),  // 98: ecs.v1.RevokedCertificate
 	(*SnapshotRecord)(nil),      // 99: ecs.v1.SnapshotRecord
 	(*SnapshotHeader)(nil),      // 100: ecs.v1.SnapshotHeader
-	(*WebhookTarget)(nil),       // 101: ecs.v1.WebhookTarget
-	(*Delivery)(nil),            // 102: ecs.v1.Delivery
-	(*DeliveryID)(nil),          // 103: ecs.v1.DeliveryID
-	(*ItemEnds)(nil),            // 104: ecs.v1.ItemEnds
-	(*RemoveDeliveries)(nil),    // 105: ecs.v1.RemoveDeliveries
-	(*TriesRequest)(nil),        // 106: ecs.v1.TriesRequest
-	(*TriesAnswer)(nil),         // 107: ecs.v1.TriesAnswer
-	(*DeliveryTries)(nil),       // 108: ecs.v1.DeliveryTries
-	(*Member)(nil),              // 109: ecs.v1.Member
-	(*AgentMessage)(nil),        // 110: ecs.v1.AgentMessage
-	(*Hello)(nil),               // 111: ecs.v1.Hello
-	(*Heartbeat)(nil),           // 112: ecs.v1.Heartbeat
-	(*Parked)(nil),              // 113: ecs.v1.Parked
-	(*AttemptStatus)(nil),       // 114: ecs.v1.AttemptStatus
-	(*HandOn)(nil),              // 115: ecs.v1.HandOn
-	(*Taken)(nil),               // 116: ecs.v1.Taken
-	(*Goodbye)(nil),             // 117: ecs.v1.Goodbye
-	(*ControlMessage)(nil),      // 118: ecs.v1.ControlMessage
-	(*Grant)(nil),               // 119: ecs.v1.Grant
-	(*Take)(nil),                // 120: ecs.v1.Take
-	(*CallOff)(nil),             // 121: ecs.v1.CallOff
-	(*Held)(nil),                // 122: ecs.v1.Held
-	(*HandedOn)(nil),            // 123: ecs.v1.HandedOn
-	(*Leave)(nil),               // 124: ecs.v1.Leave
-	(*Welcome)(nil),             // 125: ecs.v1.Welcome
-	(*HeartbeatAnswer)(nil),     // 126: ecs.v1.HeartbeatAnswer
-	(*Assignment)(nil),          // 127: ecs.v1.Assignment
-	(*TurnRequest)(nil),         // 128: ecs.v1.TurnRequest
-	(*TurnAnswer)(nil),          // 129: ecs.v1.TurnAnswer
-	(*MoveRequest)(nil),         // 130: ecs.v1.MoveRequest
-	(*MoveAnswer)(nil),          // 131: ecs.v1.MoveAnswer
-	(*StopAttempt)(nil),         // 132: ecs.v1.StopAttempt
-	(*HostList)(nil),            // 133: ecs.v1.HostList
-	(*StatusAnswer)(nil),        // 134: ecs.v1.StatusAnswer
-	(*Redirect)(nil),            // 135: ecs.v1.Redirect
-	(*Refused)(nil),             // 136: ecs.v1.Refused
-	(*OutputRequest)(nil),       // 137: ecs.v1.OutputRequest
-	(*OutputChunk)(nil),         // 138: ecs.v1.OutputChunk
-	(*FilesPiece)(nil),          // 139: ecs.v1.FilesPiece
-	(*FilesStored)(nil),         // 140: ecs.v1.FilesStored
-	(*TunnelPiece)(nil),         // 141: ecs.v1.TunnelPiece
-	(*AttachInput)(nil),         // 142: ecs.v1.AttachInput
-	(*InputData)(nil),           // 143: ecs.v1.InputData
-	(*WindowSize)(nil),          // 144: ecs.v1.WindowSize
-	(*AttachAck)(nil),           // 145: ecs.v1.AttachAck
-	(*ForwardRequest)(nil),      // 146: ecs.v1.ForwardRequest
-	(*ForwardAnswer)(nil),       // 147: ecs.v1.ForwardAnswer
-	(*Forwarded)(nil),           // 148: ecs.v1.Forwarded
-	(*ProposeRequest)(nil),      // 149: ecs.v1.ProposeRequest
-	(*ProposeAnswer)(nil),       // 150: ecs.v1.ProposeAnswer
-	(*Refusal)(nil),             // 151: ecs.v1.Refusal
-	(*ReadIndexRequest)(nil),    // 152: ecs.v1.ReadIndexRequest
-	(*ReadIndexAnswer)(nil),     // 153: ecs.v1.ReadIndexAnswer
-	(*ExplainRequest)(nil),      // 154: ecs.v1.ExplainRequest
-	(*ExplainAnswer)(nil),       // 155: ecs.v1.ExplainAnswer
-	(*ImagesRequest)(nil),       // 156: ecs.v1.ImagesRequest
-	(*ImagesAnswer)(nil),        // 157: ecs.v1.ImagesAnswer
-	(*ImageCount)(nil),          // 158: ecs.v1.ImageCount
-	(*JoinRequest)(nil),         // 159: ecs.v1.JoinRequest
-	(*JoinAnswer)(nil),          // 160: ecs.v1.JoinAnswer
-	(*LeaveRequest)(nil),        // 161: ecs.v1.LeaveRequest
-	(*LeaveAnswer)(nil),         // 162: ecs.v1.LeaveAnswer
-	(*UpgradeRequest)(nil),      // 163: ecs.v1.UpgradeRequest
-	(*UpgradeAnswer)(nil),       // 164: ecs.v1.UpgradeAnswer
-	(*GoRequest)(nil),           // 165: ecs.v1.GoRequest
-	(*GoAnswer)(nil),            // 166: ecs.v1.GoAnswer
-	(*HashRequest)(nil),         // 167: ecs.v1.HashRequest
-	(*HashAnswer)(nil),          // 168: ecs.v1.HashAnswer
-	(*Comparison)(nil),          // 169: ecs.v1.Comparison
-	(*ComparedAnswer)(nil),      // 170: ecs.v1.ComparedAnswer
-	(*DownloadsRequest)(nil),    // 171: ecs.v1.DownloadsRequest
-	(*DownloadsAnswer)(nil),     // 172: ecs.v1.DownloadsAnswer
-	(*AwaitedDownload)(nil),     // 173: ecs.v1.AwaitedDownload
-	(*ContainersRequest)(nil),   // 174: ecs.v1.ContainersRequest
-	(*ContainersAnswer)(nil),    // 175: ecs.v1.ContainersAnswer
-	(*RunningContainer)(nil),    // 176: ecs.v1.RunningContainer
-	(*DiskUse)(nil),             // 177: ecs.v1.DiskUse
-	(*LogRequest)(nil),          // 178: ecs.v1.LogRequest
-	(*LogAnswer)(nil),           // 179: ecs.v1.LogAnswer
-	(*RenewRequest)(nil),        // 180: ecs.v1.RenewRequest
-	(*RenewAnswer)(nil),         // 181: ecs.v1.RenewAnswer
-	(*WatchRevoked)(nil),        // 182: ecs.v1.WatchRevoked
-	(*RevokedCertificates)(nil), // 183: ecs.v1.RevokedCertificates
-	(*GossipHeld)(nil),          // 184: ecs.v1.GossipHeld
-	(*GossipRing)(nil),          // 185: ecs.v1.GossipRing
-	(*DiscardRequest)(nil),      // 186: ecs.v1.DiscardRequest
-	(*DiscardAnswer)(nil),       // 187: ecs.v1.DiscardAnswer
-	(*Blob)(nil),                // 188: ecs.v1.Blob
-	(*Backup)(nil),              // 189: ecs.v1.Backup
-	(*ForgetBackups)(nil),       // 190: ecs.v1.ForgetBackups
-	(*HeldFolder)(nil),          // 191: ecs.v1.HeldFolder
-	(*ForgetBlobs)(nil),         // 192: ecs.v1.ForgetBlobs
-	(*ImageName)(nil),           // 193: ecs.v1.ImageName
-	(*ImageTemplate)(nil),       // 194: ecs.v1.ImageTemplate
-	(*Build)(nil),               // 195: ecs.v1.Build
-	(*BuildLine)(nil),           // 196: ecs.v1.BuildLine
-	(*StartBuild)(nil),          // 197: ecs.v1.StartBuild
-	(*ReportBuild)(nil),         // 198: ecs.v1.ReportBuild
-	(*EndBuild)(nil),            // 199: ecs.v1.EndBuild
-	(*RegistryLogin)(nil),       // 200: ecs.v1.RegistryLogin
-	(*BlobRequest)(nil),         // 201: ecs.v1.BlobRequest
-	(*BlobPiece)(nil),           // 202: ecs.v1.BlobPiece
-	(*BlobIDs)(nil),             // 203: ecs.v1.BlobIDs
-	(*ImageManifest)(nil),       // 204: ecs.v1.ImageManifest
-	(*SaveRequest)(nil),         // 205: ecs.v1.SaveRequest
-	(*UnusedAnswer)(nil),        // 206: ecs.v1.UnusedAnswer
-	(*SavedPiece)(nil),          // 207: ecs.v1.SavedPiece
-	(*SavedBase)(nil),           // 208: ecs.v1.SavedBase
-	(*LayerPiece)(nil),          // 209: ecs.v1.LayerPiece
-	(*NetworkRequest)(nil),      // 210: ecs.v1.NetworkRequest
-	(*NetworkAnswer)(nil),       // 211: ecs.v1.NetworkAnswer
-	nil,                         // 212: ecs.v1.Spec.LabelsEntry
-	nil,                         // 213: ecs.v1.Headers.ByHostEntry
-	nil,                         // 214: ecs.v1.HostHeaders.ValuesEntry
-	nil,                         // 215: ecs.v1.StoredSecret.MetadataEntry
-	nil,                         // 216: ecs.v1.Node.AttributesEntry
-	nil,                         // 217: ecs.v1.BatchItem.CellsEntry
-	nil,                         // 218: ecs.v1.NoteStoredOutput.NamesEntry
-	nil,                         // 219: ecs.v1.ChangeSettings.SetEntry
-	nil,                         // 220: ecs.v1.LocalSettings.ValuesEntry
-	nil,                         // 221: ecs.v1.SnapshotHeader.SettingsEntry
-	nil,                         // 222: ecs.v1.SnapshotHeader.LocalSettingsEntry
-	nil,                         // 223: ecs.v1.TriesAnswer.TriesEntry
-	(*ImageManifest_Layer)(nil), // 224: ecs.v1.ImageManifest.Layer
+	(*ScheduleTiming)(nil),      // 101: ecs.v1.ScheduleTiming
+	(*Schedule)(nil),            // 102: ecs.v1.Schedule
+	(*ScheduleRun)(nil),         // 103: ecs.v1.ScheduleRun
+	(*ChangeSchedule)(nil),      // 104: ecs.v1.ChangeSchedule
+	(*SettleRun)(nil),           // 105: ecs.v1.SettleRun
+	(*WebhookTarget)(nil),       // 106: ecs.v1.WebhookTarget
+	(*Delivery)(nil),            // 107: ecs.v1.Delivery
+	(*DeliveryID)(nil),          // 108: ecs.v1.DeliveryID
+	(*ItemEnds)(nil),            // 109: ecs.v1.ItemEnds
+	(*RemoveDeliveries)(nil),    // 110: ecs.v1.RemoveDeliveries
+	(*TriesRequest)(nil),        // 111: ecs.v1.TriesRequest
+	(*TriesAnswer)(nil),         // 112: ecs.v1.TriesAnswer
+	(*DeliveryTries)(nil),       // 113: ecs.v1.DeliveryTries
+	(*Member)(nil),              // 114: ecs.v1.Member
+	(*AgentMessage)(nil),        // 115: ecs.v1.AgentMessage
+	(*Hello)(nil),               // 116: ecs.v1.Hello
+	(*Heartbeat)(nil),           // 117: ecs.v1.Heartbeat
+	(*Parked)(nil),              // 118: ecs.v1.Parked
+	(*AttemptStatus)(nil),       // 119: ecs.v1.AttemptStatus
+	(*HandOn)(nil),              // 120: ecs.v1.HandOn
+	(*Taken)(nil),               // 121: ecs.v1.Taken
+	(*Goodbye)(nil),             // 122: ecs.v1.Goodbye
+	(*ControlMessage)(nil),      // 123: ecs.v1.ControlMessage
+	(*Grant)(nil),               // 124: ecs.v1.Grant
+	(*Take)(nil),                // 125: ecs.v1.Take
+	(*CallOff)(nil),             // 126: ecs.v1.CallOff
+	(*Held)(nil),                // 127: ecs.v1.Held
+	(*HandedOn)(nil),            // 128: ecs.v1.HandedOn
+	(*Leave)(nil),               // 129: ecs.v1.Leave
+	(*Welcome)(nil),             // 130: ecs.v1.Welcome
+	(*HeartbeatAnswer)(nil),     // 131: ecs.v1.HeartbeatAnswer
+	(*Assignment)(nil),          // 132: ecs.v1.Assignment
+	(*TurnRequest)(nil),         // 133: ecs.v1.TurnRequest
+	(*TurnAnswer)(nil),          // 134: ecs.v1.TurnAnswer
+	(*MoveRequest)(nil),         // 135: ecs.v1.MoveRequest
+	(*MoveAnswer)(nil),          // 136: ecs.v1.MoveAnswer
+	(*StopAttempt)(nil),         // 137: ecs.v1.StopAttempt
+	(*HostList)(nil),            // 138: ecs.v1.HostList
+	(*StatusAnswer)(nil),        // 139: ecs.v1.StatusAnswer
+	(*Redirect)(nil),            // 140: ecs.v1.Redirect
+	(*Refused)(nil),             // 141: ecs.v1.Refused
+	(*OutputRequest)(nil),       // 142: ecs.v1.OutputRequest
+	(*OutputChunk)(nil),         // 143: ecs.v1.OutputChunk
+	(*FilesPiece)(nil),          // 144: ecs.v1.FilesPiece
+	(*FilesStored)(nil),         // 145: ecs.v1.FilesStored
+	(*TunnelPiece)(nil),         // 146: ecs.v1.TunnelPiece
+	(*AttachInput)(nil),         // 147: ecs.v1.AttachInput
+	(*InputData)(nil),           // 148: ecs.v1.InputData
+	(*WindowSize)(nil),          // 149: ecs.v1.WindowSize
+	(*AttachAck)(nil),           // 150: ecs.v1.AttachAck
+	(*ForwardRequest)(nil),      // 151: ecs.v1.ForwardRequest
+	(*ForwardAnswer)(nil),       // 152: ecs.v1.ForwardAnswer
+	(*Forwarded)(nil),           // 153: ecs.v1.Forwarded
+	(*ProposeRequest)(nil),      // 154: ecs.v1.ProposeRequest
+	(*ProposeAnswer)(nil),       // 155: ecs.v1.ProposeAnswer
+	(*Refusal)(nil),             // 156: ecs.v1.Refusal
+	(*ReadIndexRequest)(nil),    // 157: ecs.v1.ReadIndexRequest
+	(*ReadIndexAnswer)(nil),     // 158: ecs.v1.ReadIndexAnswer
+	(*ExplainRequest)(nil),      // 159: ecs.v1.ExplainRequest
+	(*ExplainAnswer)(nil),       // 160: ecs.v1.ExplainAnswer
+	(*ImagesRequest)(nil),       // 161: ecs.v1.ImagesRequest
+	(*ImagesAnswer)(nil),        // 162: ecs.v1.ImagesAnswer
+	(*ImageCount)(nil),          // 163: ecs.v1.ImageCount
+	(*JoinRequest)(nil),         // 164: ecs.v1.JoinRequest
+	(*JoinAnswer)(nil),          // 165: ecs.v1.JoinAnswer
+	(*LeaveRequest)(nil),        // 166: ecs.v1.LeaveRequest
+	(*LeaveAnswer)(nil),         // 167: ecs.v1.LeaveAnswer
+	(*UpgradeRequest)(nil),      // 168: ecs.v1.UpgradeRequest
+	(*UpgradeAnswer)(nil),       // 169: ecs.v1.UpgradeAnswer
+	(*GoRequest)(nil),           // 170: ecs.v1.GoRequest
+	(*GoAnswer)(nil),            // 171: ecs.v1.GoAnswer
+	(*HashRequest)(nil),         // 172: ecs.v1.HashRequest
+	(*HashAnswer)(nil),          // 173: ecs.v1.HashAnswer
+	(*Comparison)(nil),          // 174: ecs.v1.Comparison
+	(*ComparedAnswer)(nil),      // 175: ecs.v1.ComparedAnswer
+	(*DownloadsRequest)(nil),    // 176: ecs.v1.DownloadsRequest
+	(*DownloadsAnswer)(nil),     // 177: ecs.v1.DownloadsAnswer
+	(*AwaitedDownload)(nil),     // 178: ecs.v1.AwaitedDownload
+	(*ContainersRequest)(nil),   // 179: ecs.v1.ContainersRequest
+	(*ContainersAnswer)(nil),    // 180: ecs.v1.ContainersAnswer
+	(*RunningContainer)(nil),    // 181: ecs.v1.RunningContainer
+	(*DiskUse)(nil),             // 182: ecs.v1.DiskUse
+	(*LogRequest)(nil),          // 183: ecs.v1.LogRequest
+	(*LogAnswer)(nil),           // 184: ecs.v1.LogAnswer
+	(*RenewRequest)(nil),        // 185: ecs.v1.RenewRequest
+	(*RenewAnswer)(nil),         // 186: ecs.v1.RenewAnswer
+	(*WatchRevoked)(nil),        // 187: ecs.v1.WatchRevoked
+	(*RevokedCertificates)(nil), // 188: ecs.v1.RevokedCertificates
+	(*GossipHeld)(nil),          // 189: ecs.v1.GossipHeld
+	(*GossipRing)(nil),          // 190: ecs.v1.GossipRing
+	(*DiscardRequest)(nil),      // 191: ecs.v1.DiscardRequest
+	(*DiscardAnswer)(nil),       // 192: ecs.v1.DiscardAnswer
+	(*Blob)(nil),                // 193: ecs.v1.Blob
+	(*Backup)(nil),              // 194: ecs.v1.Backup
+	(*ForgetBackups)(nil),       // 195: ecs.v1.ForgetBackups
+	(*HeldFolder)(nil),          // 196: ecs.v1.HeldFolder
+	(*ForgetBlobs)(nil),         // 197: ecs.v1.ForgetBlobs
+	(*ImageName)(nil),           // 198: ecs.v1.ImageName
+	(*ImageTemplate)(nil),       // 199: ecs.v1.ImageTemplate
+	(*Build)(nil),               // 200: ecs.v1.Build
+	(*BuildLine)(nil),           // 201: ecs.v1.BuildLine
+	(*StartBuild)(nil),          // 202: ecs.v1.StartBuild
+	(*ReportBuild)(nil),         // 203: ecs.v1.ReportBuild
+	(*EndBuild)(nil),            // 204: ecs.v1.EndBuild
+	(*RegistryLogin)(nil),       // 205: ecs.v1.RegistryLogin
+	(*BlobRequest)(nil),         // 206: ecs.v1.BlobRequest
+	(*BlobPiece)(nil),           // 207: ecs.v1.BlobPiece
+	(*BlobIDs)(nil),             // 208: ecs.v1.BlobIDs
+	(*ImageManifest)(nil),       // 209: ecs.v1.ImageManifest
+	(*SaveRequest)(nil),         // 210: ecs.v1.SaveRequest
+	(*UnusedAnswer)(nil),        // 211: ecs.v1.UnusedAnswer
+	(*SavedPiece)(nil),          // 212: ecs.v1.SavedPiece
+	(*SavedBase)(nil),           // 213: ecs.v1.SavedBase
+	(*LayerPiece)(nil),          // 214: ecs.v1.LayerPiece
+	(*NetworkRequest)(nil),      // 215: ecs.v1.NetworkRequest
+	(*NetworkAnswer)(nil),       // 216: ecs.v1.NetworkAnswer
+	nil,                         // 217: ecs.v1.Spec.LabelsEntry
+	nil,                         // 218: ecs.v1.Headers.ByHostEntry
+	nil,                         // 219: ecs.v1.HostHeaders.ValuesEntry
+	nil,                         // 220: ecs.v1.StoredSecret.MetadataEntry
+	nil,                         // 221: ecs.v1.Node.AttributesEntry
+	nil,                         // 222: ecs.v1.BatchItem.CellsEntry
+	nil,                         // 223: ecs.v1.NoteStoredOutput.NamesEntry
+	nil,                         // 224: ecs.v1.ChangeSettings.SetEntry
+	nil,                         // 225: ecs.v1.LocalSettings.ValuesEntry
+	nil,                         // 226: ecs.v1.SnapshotHeader.SettingsEntry
+	nil,                         // 227: ecs.v1.SnapshotHeader.LocalSettingsEntry
+	nil,                         // 228: ecs.v1.TriesAnswer.TriesEntry
+	(*ImageManifest_Layer)(nil), // 229: ecs.v1.ImageManifest.Layer
 }
 var file_ecs_v1_ecs_proto_depIdxs = []int32{
 	4,   // 0: ecs.v1.Task.spec:type_name -> ecs.v1.Spec
@@ -19105,16 +19683,16 @@ var file_ecs_v1_ecs_proto_depIdxs = []int32{
 	1,   // 5: ecs.v1.Task.saved:type_name -> ecs.v1.Saved
 	3,   // 6: ecs.v1.Task.paused:type_name -> ecs.v1.Pause
 	2,   // 7: ecs.v1.Task.rollback:type_name -> ecs.v1.Rollback
-	212, // 8: ecs.v1.Spec.labels:type_name -> ecs.v1.Spec.LabelsEntry
+	217, // 8: ecs.v1.Spec.labels:type_name -> ecs.v1.Spec.LabelsEntry
 	14,  // 9: ecs.v1.Spec.files:type_name -> ecs.v1.File
 	13,  // 10: ecs.v1.Spec.ulimits:type_name -> ecs.v1.Ulimit
-	144, // 11: ecs.v1.Spec.tty_size:type_name -> ecs.v1.WindowSize
+	149, // 11: ecs.v1.Spec.tty_size:type_name -> ecs.v1.WindowSize
 	12,  // 12: ecs.v1.Spec.constraints:type_name -> ecs.v1.Constraint
 	5,   // 13: ecs.v1.Spec.stored_secrets:type_name -> ecs.v1.SecretUse
 	6,   // 14: ecs.v1.Spec.header_rules:type_name -> ecs.v1.HeaderRule
-	213, // 15: ecs.v1.Headers.by_host:type_name -> ecs.v1.Headers.ByHostEntry
-	214, // 16: ecs.v1.HostHeaders.values:type_name -> ecs.v1.HostHeaders.ValuesEntry
-	215, // 17: ecs.v1.StoredSecret.metadata:type_name -> ecs.v1.StoredSecret.MetadataEntry
+	218, // 15: ecs.v1.Headers.by_host:type_name -> ecs.v1.Headers.ByHostEntry
+	219, // 16: ecs.v1.HostHeaders.values:type_name -> ecs.v1.HostHeaders.ValuesEntry
+	220, // 17: ecs.v1.StoredSecret.metadata:type_name -> ecs.v1.StoredSecret.MetadataEntry
 	9,   // 18: ecs.v1.SetSecret.secret:type_name -> ecs.v1.StoredSecret
 	22,  // 19: ecs.v1.Result.stdout:type_name -> ecs.v1.Stream
 	22,  // 20: ecs.v1.Result.stderr:type_name -> ecs.v1.Stream
@@ -19122,7 +19700,7 @@ var file_ecs_v1_ecs_proto_depIdxs = []int32{
 	19,  // 22: ecs.v1.Result.usage:type_name -> ecs.v1.Usage
 	18,  // 23: ecs.v1.Result.refused_hosts:type_name -> ecs.v1.RefusedHost
 	21,  // 24: ecs.v1.Outputs.left_out:type_name -> ecs.v1.LeftOut
-	216, // 25: ecs.v1.Node.attributes:type_name -> ecs.v1.Node.AttributesEntry
+	221, // 25: ecs.v1.Node.attributes:type_name -> ecs.v1.Node.AttributesEntry
 	25,  // 26: ecs.v1.Node.set_aside:type_name -> ecs.v1.SetAside
 	27,  // 27: ecs.v1.Entry.commands:type_name -> ecs.v1.Command
 	29,  // 28: ecs.v1.Command.submit:type_name -> ecs.v1.Submit
@@ -19149,7 +19727,7 @@ var file_ecs_v1_ecs_proto_depIdxs = []int32{
 	87,  // 49: ecs.v1.Command.rotate_gossip_key:type_name -> ecs.v1.RotateGossipKey
 	88,  // 50: ecs.v1.Command.confirm_gossip_key:type_name -> ecs.v1.ConfirmGossipKey
 	89,  // 51: ecs.v1.Command.advance_gossip_key:type_name -> ecs.v1.AdvanceGossipKey
-	105, // 52: ecs.v1.Command.remove_deliveries:type_name -> ecs.v1.RemoveDeliveries
+	110, // 52: ecs.v1.Command.remove_deliveries:type_name -> ecs.v1.RemoveDeliveries
 	28,  // 53: ecs.v1.Command.use_rules:type_name -> ecs.v1.UseRules
 	83,  // 54: ecs.v1.Command.update_key:type_name -> ecs.v1.UpdateKey
 	61,  // 55: ecs.v1.Command.store_batch:type_name -> ecs.v1.StoreBatch
@@ -19164,12 +19742,12 @@ var file_ecs_v1_ecs_proto_depIdxs = []int32{
 	78,  // 64: ecs.v1.Command.note_local_settings:type_name -> ecs.v1.NoteLocalSettings
 	55,  // 65: ecs.v1.Command.move_results:type_name -> ecs.v1.MoveResults
 	56,  // 66: ecs.v1.Command.note_item_files:type_name -> ecs.v1.NoteItemFiles
-	188, // 67: ecs.v1.Command.begin_blob:type_name -> ecs.v1.Blob
-	188, // 68: ecs.v1.Command.finish_blob:type_name -> ecs.v1.Blob
-	192, // 69: ecs.v1.Command.forget_blobs:type_name -> ecs.v1.ForgetBlobs
-	193, // 70: ecs.v1.Command.name_image:type_name -> ecs.v1.ImageName
-	193, // 71: ecs.v1.Command.remove_image:type_name -> ecs.v1.ImageName
-	200, // 72: ecs.v1.Command.set_login:type_name -> ecs.v1.RegistryLogin
+	193, // 67: ecs.v1.Command.begin_blob:type_name -> ecs.v1.Blob
+	193, // 68: ecs.v1.Command.finish_blob:type_name -> ecs.v1.Blob
+	197, // 69: ecs.v1.Command.forget_blobs:type_name -> ecs.v1.ForgetBlobs
+	198, // 70: ecs.v1.Command.name_image:type_name -> ecs.v1.ImageName
+	198, // 71: ecs.v1.Command.remove_image:type_name -> ecs.v1.ImageName
+	205, // 72: ecs.v1.Command.set_login:type_name -> ecs.v1.RegistryLogin
 	41,  // 73: ecs.v1.Command.note_saved:type_name -> ecs.v1.NoteSaved
 	42,  // 74: ecs.v1.Command.note_pause_error:type_name -> ecs.v1.NotePauseError
 	43,  // 75: ecs.v1.Command.pause_waiting:type_name -> ecs.v1.PauseWaiting
@@ -19178,190 +19756,199 @@ var file_ecs_v1_ecs_proto_depIdxs = []int32{
 	45,  // 78: ecs.v1.Command.note_rollback_told:type_name -> ecs.v1.NoteRollbackTold
 	37,  // 79: ecs.v1.Command.postpone_pause:type_name -> ecs.v1.PostponePause
 	38,  // 80: ecs.v1.Command.stop_unused:type_name -> ecs.v1.StopUnused
-	195, // 81: ecs.v1.Command.request_build:type_name -> ecs.v1.Build
-	197, // 82: ecs.v1.Command.start_build:type_name -> ecs.v1.StartBuild
-	198, // 83: ecs.v1.Command.report_build:type_name -> ecs.v1.ReportBuild
-	199, // 84: ecs.v1.Command.end_build:type_name -> ecs.v1.EndBuild
+	200, // 81: ecs.v1.Command.request_build:type_name -> ecs.v1.Build
+	202, // 82: ecs.v1.Command.start_build:type_name -> ecs.v1.StartBuild
+	203, // 83: ecs.v1.Command.report_build:type_name -> ecs.v1.ReportBuild
+	204, // 84: ecs.v1.Command.end_build:type_name -> ecs.v1.EndBuild
 	40,  // 85: ecs.v1.Command.set_hosts:type_name -> ecs.v1.SetHosts
-	189, // 86: ecs.v1.Command.begin_backup:type_name -> ecs.v1.Backup
-	189, // 87: ecs.v1.Command.advance_backup:type_name -> ecs.v1.Backup
-	190, // 88: ecs.v1.Command.forget_backups:type_name -> ecs.v1.ForgetBackups
+	194, // 86: ecs.v1.Command.begin_backup:type_name -> ecs.v1.Backup
+	194, // 87: ecs.v1.Command.advance_backup:type_name -> ecs.v1.Backup
+	195, // 88: ecs.v1.Command.forget_backups:type_name -> ecs.v1.ForgetBackups
 	10,  // 89: ecs.v1.Command.set_secret:type_name -> ecs.v1.SetSecret
-	0,   // 90: ecs.v1.Submit.task:type_name -> ecs.v1.Task
-	24,  // 91: ecs.v1.Register.node:type_name -> ecs.v1.Node
-	31,  // 92: ecs.v1.Register.running:type_name -> ecs.v1.Token
-	33,  // 93: ecs.v1.Place.decisions:type_name -> ecs.v1.Decision
-	31,  // 94: ecs.v1.Progress.token:type_name -> ecs.v1.Token
-	31,  // 95: ecs.v1.Finish.token:type_name -> ecs.v1.Token
-	17,  // 96: ecs.v1.Finish.result:type_name -> ecs.v1.Result
-	23,  // 97: ecs.v1.Finish.bill:type_name -> ecs.v1.Bill
-	31,  // 98: ecs.v1.PostponePause.token:type_name -> ecs.v1.Token
-	31,  // 99: ecs.v1.StopUnused.token:type_name -> ecs.v1.Token
-	6,   // 100: ecs.v1.SetHosts.header_rules:type_name -> ecs.v1.HeaderRule
-	31,  // 101: ecs.v1.NoteSaved.token:type_name -> ecs.v1.Token
-	31,  // 102: ecs.v1.NotePauseError.token:type_name -> ecs.v1.Token
-	31,  // 103: ecs.v1.LoseAttempt.token:type_name -> ecs.v1.Token
-	24,  // 104: ecs.v1.SetNode.description:type_name -> ecs.v1.Node
-	4,   // 105: ecs.v1.Wish.spec:type_name -> ecs.v1.Spec
-	15,  // 106: ecs.v1.Wish.login:type_name -> ecs.v1.Secrets
-	0,   // 107: ecs.v1.Batch.template:type_name -> ecs.v1.Task
-	53,  // 108: ecs.v1.MovedResults.bundle:type_name -> ecs.v1.Bundle
-	53,  // 109: ecs.v1.MoveResults.bundle:type_name -> ecs.v1.Bundle
-	53,  // 110: ecs.v1.NoteItemFiles.bundle:type_name -> ecs.v1.Bundle
-	59,  // 111: ecs.v1.BatchItems.items:type_name -> ecs.v1.BatchItem
-	217, // 112: ecs.v1.BatchItem.cells:type_name -> ecs.v1.BatchItem.CellsEntry
-	52,  // 113: ecs.v1.StoreBatch.begin:type_name -> ecs.v1.Batch
-	57,  // 114: ecs.v1.StoreBatch.pieces:type_name -> ecs.v1.BatchPiece
-	63,  // 115: ecs.v1.StartItems.items:type_name -> ecs.v1.StartedItem
-	67,  // 116: ecs.v1.Resume.waited:type_name -> ecs.v1.Waited
-	70,  // 117: ecs.v1.ForgetNodes.nodes:type_name -> ecs.v1.GoneNode
-	72,  // 118: ecs.v1.MoveOutputs.moves:type_name -> ecs.v1.MovedOutput
-	218, // 119: ecs.v1.NoteStoredOutput.names:type_name -> ecs.v1.NoteStoredOutput.NamesEntry
-	11,  // 120: ecs.v1.NoteStoredFiles.files:type_name -> ecs.v1.StoredFiles
-	219, // 121: ecs.v1.ChangeSettings.set:type_name -> ecs.v1.ChangeSettings.SetEntry
-	79,  // 122: ecs.v1.NoteLocalSettings.settings:type_name -> ecs.v1.LocalSettings
-	220, // 123: ecs.v1.LocalSettings.values:type_name -> ecs.v1.LocalSettings.ValuesEntry
-	93,  // 124: ecs.v1.PutKey.key:type_name -> ecs.v1.APIKey
-	93,  // 125: ecs.v1.UpdateKey.key:type_name -> ecs.v1.APIKey
-	96,  // 126: ecs.v1.PutToken.token:type_name -> ecs.v1.JoinToken
-	98,  // 127: ecs.v1.RevokeCertificate.certificate:type_name -> ecs.v1.RevokedCertificate
-	90,  // 128: ecs.v1.RotateGossipKey.old:type_name -> ecs.v1.GossipKey
-	90,  // 129: ecs.v1.RotateGossipKey.new:type_name -> ecs.v1.GossipKey
-	90,  // 130: ecs.v1.GossipKeys.ring:type_name -> ecs.v1.GossipKey
-	94,  // 131: ecs.v1.APIKey.ceilings:type_name -> ecs.v1.Ceilings
-	95,  // 132: ecs.v1.Ceilings.networks:type_name -> ecs.v1.Names
-	95,  // 133: ecs.v1.Ceilings.registries:type_name -> ecs.v1.Names
-	95,  // 134: ecs.v1.Ceilings.capabilities:type_name -> ecs.v1.Names
-	95,  // 135: ecs.v1.Ceilings.hosts:type_name -> ecs.v1.Names
-	97,  // 136: ecs.v1.JoinToken.spends:type_name -> ecs.v1.TokenUse
-	100, // 137: ecs.v1.SnapshotRecord.header:type_name -> ecs.v1.SnapshotHeader
-	24,  // 138: ecs.v1.SnapshotRecord.node:type_name -> ecs.v1.Node
-	0,   // 139: ecs.v1.SnapshotRecord.task:type_name -> ecs.v1.Task
-	51,  // 140: ecs.v1.SnapshotRecord.wish:type_name -> ecs.v1.Wish
-	93,  // 141: ecs.v1.SnapshotRecord.key:type_name -> ecs.v1.APIKey
-	96,  // 142: ecs.v1.SnapshotRecord.token:type_name -> ecs.v1.JoinToken
-	98,  // 143: ecs.v1.SnapshotRecord.revoked:type_name -> ecs.v1.RevokedCertificate
-	102, // 144: ecs.v1.SnapshotRecord.delivery:type_name -> ecs.v1.Delivery
-	91,  // 145: ecs.v1.SnapshotRecord.gossip_keys:type_name -> ecs.v1.GossipKeys
-	92,  // 146: ecs.v1.SnapshotRecord.gossip_holder:type_name -> ecs.v1.GossipHolder
-	52,  // 147: ecs.v1.SnapshotRecord.batch:type_name -> ecs.v1.Batch
-	57,  // 148: ecs.v1.SnapshotRecord.batch_piece:type_name -> ecs.v1.BatchPiece
-	60,  // 149: ecs.v1.SnapshotRecord.batch_ends:type_name -> ecs.v1.BatchEnds
-	80,  // 150: ecs.v1.SnapshotRecord.usage:type_name -> ecs.v1.DailyUsage
-	54,  // 151: ecs.v1.SnapshotRecord.moved_results:type_name -> ecs.v1.MovedResults
-	53,  // 152: ecs.v1.SnapshotRecord.item_files:type_name -> ecs.v1.Bundle
-	188, // 153: ecs.v1.SnapshotRecord.blob:type_name -> ecs.v1.Blob
-	193, // 154: ecs.v1.SnapshotRecord.image_name:type_name -> ecs.v1.ImageName
-	200, // 155: ecs.v1.SnapshotRecord.login:type_name -> ecs.v1.RegistryLogin
-	195, // 156: ecs.v1.SnapshotRecord.build:type_name -> ecs.v1.Build
-	189, // 157: ecs.v1.SnapshotRecord.backup:type_name -> ecs.v1.Backup
-	191, // 158: ecs.v1.SnapshotRecord.held_folder:type_name -> ecs.v1.HeldFolder
-	9,   // 159: ecs.v1.SnapshotRecord.secret:type_name -> ecs.v1.StoredSecret
-	75,  // 160: ecs.v1.SnapshotHeader.store_notes:type_name -> ecs.v1.NoteStore
-	221, // 161: ecs.v1.SnapshotHeader.settings:type_name -> ecs.v1.SnapshotHeader.SettingsEntry
-	222, // 162: ecs.v1.SnapshotHeader.local_settings:type_name -> ecs.v1.SnapshotHeader.LocalSettingsEntry
-	103, // 163: ecs.v1.Delivery.id:type_name -> ecs.v1.DeliveryID
-	104, // 164: ecs.v1.Delivery.batch:type_name -> ecs.v1.ItemEnds
-	103, // 165: ecs.v1.RemoveDeliveries.ids:type_name -> ecs.v1.DeliveryID
-	223, // 166: ecs.v1.TriesAnswer.tries:type_name -> ecs.v1.TriesAnswer.TriesEntry
-	151, // 167: ecs.v1.TriesAnswer.refusal:type_name -> ecs.v1.Refusal
-	111, // 168: ecs.v1.AgentMessage.hello:type_name -> ecs.v1.Hello
-	112, // 169: ecs.v1.AgentMessage.heartbeat:type_name -> ecs.v1.Heartbeat
-	114, // 170: ecs.v1.AgentMessage.status:type_name -> ecs.v1.AttemptStatus
-	117, // 171: ecs.v1.AgentMessage.goodbye:type_name -> ecs.v1.Goodbye
-	115, // 172: ecs.v1.AgentMessage.hand_on:type_name -> ecs.v1.HandOn
-	116, // 173: ecs.v1.AgentMessage.taken:type_name -> ecs.v1.Taken
-	24,  // 174: ecs.v1.Hello.node:type_name -> ecs.v1.Node
-	31,  // 175: ecs.v1.Hello.running:type_name -> ecs.v1.Token
-	31,  // 176: ecs.v1.Hello.ended:type_name -> ecs.v1.Token
-	133, // 177: ecs.v1.Hello.hosts:type_name -> ecs.v1.HostList
-	113, // 178: ecs.v1.Heartbeat.parked:type_name -> ecs.v1.Parked
-	31,  // 179: ecs.v1.AttemptStatus.token:type_name -> ecs.v1.Token
-	17,  // 180: ecs.v1.AttemptStatus.result:type_name -> ecs.v1.Result
-	23,  // 181: ecs.v1.AttemptStatus.bill:type_name -> ecs.v1.Bill
-	31,  // 182: ecs.v1.Taken.token:type_name -> ecs.v1.Token
-	125, // 183: ecs.v1.ControlMessage.welcome:type_name -> ecs.v1.Welcome
-	126, // 184: ecs.v1.ControlMessage.heartbeat:type_name -> ecs.v1.HeartbeatAnswer
-	127, // 185: ecs.v1.ControlMessage.assignment:type_name -> ecs.v1.Assignment
-	132, // 186: ecs.v1.ControlMessage.stop:type_name -> ecs.v1.StopAttempt
-	134, // 187: ecs.v1.ControlMessage.status:type_name -> ecs.v1.StatusAnswer
-	135, // 188: ecs.v1.ControlMessage.redirect:type_name -> ecs.v1.Redirect
-	136, // 189: ecs.v1.ControlMessage.refused:type_name -> ecs.v1.Refused
-	124, // 190: ecs.v1.ControlMessage.leave:type_name -> ecs.v1.Leave
-	119, // 191: ecs.v1.ControlMessage.grant:type_name -> ecs.v1.Grant
-	120, // 192: ecs.v1.ControlMessage.take:type_name -> ecs.v1.Take
-	123, // 193: ecs.v1.ControlMessage.handed_on:type_name -> ecs.v1.HandedOn
-	121, // 194: ecs.v1.ControlMessage.call_off:type_name -> ecs.v1.CallOff
-	133, // 195: ecs.v1.ControlMessage.hosts:type_name -> ecs.v1.HostList
-	31,  // 196: ecs.v1.Grant.token:type_name -> ecs.v1.Token
-	31,  // 197: ecs.v1.Take.token:type_name -> ecs.v1.Token
-	122, // 198: ecs.v1.Take.stdout:type_name -> ecs.v1.Held
-	122, // 199: ecs.v1.Take.stderr:type_name -> ecs.v1.Held
-	122, // 200: ecs.v1.Take.outputs:type_name -> ecs.v1.Held
-	31,  // 201: ecs.v1.CallOff.token:type_name -> ecs.v1.Token
-	31,  // 202: ecs.v1.Welcome.forget:type_name -> ecs.v1.Token
-	51,  // 203: ecs.v1.HeartbeatAnswer.wishes:type_name -> ecs.v1.Wish
-	31,  // 204: ecs.v1.Assignment.token:type_name -> ecs.v1.Token
-	4,   // 205: ecs.v1.Assignment.spec:type_name -> ecs.v1.Spec
-	15,  // 206: ecs.v1.Assignment.secrets:type_name -> ecs.v1.Secrets
-	7,   // 207: ecs.v1.Assignment.headers:type_name -> ecs.v1.Headers
-	31,  // 208: ecs.v1.TurnRequest.token:type_name -> ecs.v1.Token
-	31,  // 209: ecs.v1.MoveRequest.token:type_name -> ecs.v1.Token
-	31,  // 210: ecs.v1.StopAttempt.token:type_name -> ecs.v1.Token
-	31,  // 211: ecs.v1.HostList.token:type_name -> ecs.v1.Token
-	7,   // 212: ecs.v1.HostList.headers:type_name -> ecs.v1.Headers
-	31,  // 213: ecs.v1.StatusAnswer.token:type_name -> ecs.v1.Token
-	31,  // 214: ecs.v1.OutputRequest.token:type_name -> ecs.v1.Token
-	31,  // 215: ecs.v1.FilesPiece.token:type_name -> ecs.v1.Token
-	31,  // 216: ecs.v1.TunnelPiece.token:type_name -> ecs.v1.Token
-	31,  // 217: ecs.v1.AttachInput.token:type_name -> ecs.v1.Token
-	143, // 218: ecs.v1.AttachInput.data:type_name -> ecs.v1.InputData
-	144, // 219: ecs.v1.AttachInput.resize:type_name -> ecs.v1.WindowSize
-	27,  // 220: ecs.v1.ForwardRequest.commands:type_name -> ecs.v1.Command
-	148, // 221: ecs.v1.ForwardAnswer.forwarded:type_name -> ecs.v1.Forwarded
-	0,   // 222: ecs.v1.Forwarded.made:type_name -> ecs.v1.Task
-	24,  // 223: ecs.v1.Forwarded.node:type_name -> ecs.v1.Node
-	151, // 224: ecs.v1.Forwarded.refusal:type_name -> ecs.v1.Refusal
-	27,  // 225: ecs.v1.ProposeRequest.command:type_name -> ecs.v1.Command
-	0,   // 226: ecs.v1.ProposeAnswer.task:type_name -> ecs.v1.Task
-	24,  // 227: ecs.v1.ProposeAnswer.node:type_name -> ecs.v1.Node
-	151, // 228: ecs.v1.ProposeAnswer.refusal:type_name -> ecs.v1.Refusal
-	151, // 229: ecs.v1.ReadIndexAnswer.refusal:type_name -> ecs.v1.Refusal
-	151, // 230: ecs.v1.ExplainAnswer.refusal:type_name -> ecs.v1.Refusal
-	158, // 231: ecs.v1.ImagesAnswer.images:type_name -> ecs.v1.ImageCount
-	151, // 232: ecs.v1.ImagesAnswer.refusal:type_name -> ecs.v1.Refusal
-	151, // 233: ecs.v1.JoinAnswer.refusal:type_name -> ecs.v1.Refusal
-	151, // 234: ecs.v1.LeaveAnswer.refusal:type_name -> ecs.v1.Refusal
-	151, // 235: ecs.v1.UpgradeAnswer.refusal:type_name -> ecs.v1.Refusal
-	151, // 236: ecs.v1.GoAnswer.refusal:type_name -> ecs.v1.Refusal
-	173, // 237: ecs.v1.DownloadsAnswer.downloads:type_name -> ecs.v1.AwaitedDownload
-	31,  // 238: ecs.v1.AwaitedDownload.token:type_name -> ecs.v1.Token
-	31,  // 239: ecs.v1.ContainersRequest.only:type_name -> ecs.v1.Token
-	176, // 240: ecs.v1.ContainersAnswer.containers:type_name -> ecs.v1.RunningContainer
-	31,  // 241: ecs.v1.RunningContainer.token:type_name -> ecs.v1.Token
-	177, // 242: ecs.v1.RunningContainer.disk:type_name -> ecs.v1.DiskUse
-	151, // 243: ecs.v1.RenewAnswer.refusal:type_name -> ecs.v1.Refusal
-	98,  // 244: ecs.v1.RevokedCertificates.certificates:type_name -> ecs.v1.RevokedCertificate
-	151, // 245: ecs.v1.GossipRing.refusal:type_name -> ecs.v1.Refusal
-	31,  // 246: ecs.v1.DiscardRequest.token:type_name -> ecs.v1.Token
-	194, // 247: ecs.v1.ImageName.template:type_name -> ecs.v1.ImageTemplate
-	194, // 248: ecs.v1.Build.template:type_name -> ecs.v1.ImageTemplate
-	196, // 249: ecs.v1.Build.log:type_name -> ecs.v1.BuildLine
-	196, // 250: ecs.v1.ReportBuild.lines:type_name -> ecs.v1.BuildLine
-	224, // 251: ecs.v1.ImageManifest.layers:type_name -> ecs.v1.ImageManifest.Layer
-	31,  // 252: ecs.v1.SaveRequest.token:type_name -> ecs.v1.Token
-	208, // 253: ecs.v1.SavedPiece.base:type_name -> ecs.v1.SavedBase
-	31,  // 254: ecs.v1.NetworkRequest.token:type_name -> ecs.v1.Token
-	18,  // 255: ecs.v1.NetworkAnswer.refused_hosts:type_name -> ecs.v1.RefusedHost
-	8,   // 256: ecs.v1.Headers.ByHostEntry.value:type_name -> ecs.v1.HostHeaders
-	77,  // 257: ecs.v1.SnapshotHeader.SettingsEntry.value:type_name -> ecs.v1.Setting
-	79,  // 258: ecs.v1.SnapshotHeader.LocalSettingsEntry.value:type_name -> ecs.v1.LocalSettings
-	108, // 259: ecs.v1.TriesAnswer.TriesEntry.value:type_name -> ecs.v1.DeliveryTries
-	260, // [260:260] is the sub-list for method output_type
-	260, // [260:260] is the sub-list for method input_type
-	260, // [260:260] is the sub-list for extension type_name
-	260, // [260:260] is the sub-list for extension extendee
-	0,   // [0:260] is the sub-list for field type_name
+	104, // 90: ecs.v1.Command.change_schedule:type_name -> ecs.v1.ChangeSchedule
+	105, // 91: ecs.v1.Command.settle_run:type_name -> ecs.v1.SettleRun
+	0,   // 92: ecs.v1.Submit.task:type_name -> ecs.v1.Task
+	24,  // 93: ecs.v1.Register.node:type_name -> ecs.v1.Node
+	31,  // 94: ecs.v1.Register.running:type_name -> ecs.v1.Token
+	33,  // 95: ecs.v1.Place.decisions:type_name -> ecs.v1.Decision
+	31,  // 96: ecs.v1.Progress.token:type_name -> ecs.v1.Token
+	31,  // 97: ecs.v1.Finish.token:type_name -> ecs.v1.Token
+	17,  // 98: ecs.v1.Finish.result:type_name -> ecs.v1.Result
+	23,  // 99: ecs.v1.Finish.bill:type_name -> ecs.v1.Bill
+	31,  // 100: ecs.v1.PostponePause.token:type_name -> ecs.v1.Token
+	31,  // 101: ecs.v1.StopUnused.token:type_name -> ecs.v1.Token
+	6,   // 102: ecs.v1.SetHosts.header_rules:type_name -> ecs.v1.HeaderRule
+	31,  // 103: ecs.v1.NoteSaved.token:type_name -> ecs.v1.Token
+	31,  // 104: ecs.v1.NotePauseError.token:type_name -> ecs.v1.Token
+	31,  // 105: ecs.v1.LoseAttempt.token:type_name -> ecs.v1.Token
+	24,  // 106: ecs.v1.SetNode.description:type_name -> ecs.v1.Node
+	4,   // 107: ecs.v1.Wish.spec:type_name -> ecs.v1.Spec
+	15,  // 108: ecs.v1.Wish.login:type_name -> ecs.v1.Secrets
+	0,   // 109: ecs.v1.Batch.template:type_name -> ecs.v1.Task
+	101, // 110: ecs.v1.Batch.timing:type_name -> ecs.v1.ScheduleTiming
+	53,  // 111: ecs.v1.MovedResults.bundle:type_name -> ecs.v1.Bundle
+	53,  // 112: ecs.v1.MoveResults.bundle:type_name -> ecs.v1.Bundle
+	53,  // 113: ecs.v1.NoteItemFiles.bundle:type_name -> ecs.v1.Bundle
+	59,  // 114: ecs.v1.BatchItems.items:type_name -> ecs.v1.BatchItem
+	222, // 115: ecs.v1.BatchItem.cells:type_name -> ecs.v1.BatchItem.CellsEntry
+	52,  // 116: ecs.v1.StoreBatch.begin:type_name -> ecs.v1.Batch
+	57,  // 117: ecs.v1.StoreBatch.pieces:type_name -> ecs.v1.BatchPiece
+	63,  // 118: ecs.v1.StartItems.items:type_name -> ecs.v1.StartedItem
+	67,  // 119: ecs.v1.Resume.waited:type_name -> ecs.v1.Waited
+	70,  // 120: ecs.v1.ForgetNodes.nodes:type_name -> ecs.v1.GoneNode
+	72,  // 121: ecs.v1.MoveOutputs.moves:type_name -> ecs.v1.MovedOutput
+	223, // 122: ecs.v1.NoteStoredOutput.names:type_name -> ecs.v1.NoteStoredOutput.NamesEntry
+	11,  // 123: ecs.v1.NoteStoredFiles.files:type_name -> ecs.v1.StoredFiles
+	224, // 124: ecs.v1.ChangeSettings.set:type_name -> ecs.v1.ChangeSettings.SetEntry
+	79,  // 125: ecs.v1.NoteLocalSettings.settings:type_name -> ecs.v1.LocalSettings
+	225, // 126: ecs.v1.LocalSettings.values:type_name -> ecs.v1.LocalSettings.ValuesEntry
+	93,  // 127: ecs.v1.PutKey.key:type_name -> ecs.v1.APIKey
+	93,  // 128: ecs.v1.UpdateKey.key:type_name -> ecs.v1.APIKey
+	96,  // 129: ecs.v1.PutToken.token:type_name -> ecs.v1.JoinToken
+	98,  // 130: ecs.v1.RevokeCertificate.certificate:type_name -> ecs.v1.RevokedCertificate
+	90,  // 131: ecs.v1.RotateGossipKey.old:type_name -> ecs.v1.GossipKey
+	90,  // 132: ecs.v1.RotateGossipKey.new:type_name -> ecs.v1.GossipKey
+	90,  // 133: ecs.v1.GossipKeys.ring:type_name -> ecs.v1.GossipKey
+	94,  // 134: ecs.v1.APIKey.ceilings:type_name -> ecs.v1.Ceilings
+	95,  // 135: ecs.v1.Ceilings.networks:type_name -> ecs.v1.Names
+	95,  // 136: ecs.v1.Ceilings.registries:type_name -> ecs.v1.Names
+	95,  // 137: ecs.v1.Ceilings.capabilities:type_name -> ecs.v1.Names
+	95,  // 138: ecs.v1.Ceilings.hosts:type_name -> ecs.v1.Names
+	97,  // 139: ecs.v1.JoinToken.spends:type_name -> ecs.v1.TokenUse
+	100, // 140: ecs.v1.SnapshotRecord.header:type_name -> ecs.v1.SnapshotHeader
+	24,  // 141: ecs.v1.SnapshotRecord.node:type_name -> ecs.v1.Node
+	0,   // 142: ecs.v1.SnapshotRecord.task:type_name -> ecs.v1.Task
+	51,  // 143: ecs.v1.SnapshotRecord.wish:type_name -> ecs.v1.Wish
+	93,  // 144: ecs.v1.SnapshotRecord.key:type_name -> ecs.v1.APIKey
+	96,  // 145: ecs.v1.SnapshotRecord.token:type_name -> ecs.v1.JoinToken
+	98,  // 146: ecs.v1.SnapshotRecord.revoked:type_name -> ecs.v1.RevokedCertificate
+	107, // 147: ecs.v1.SnapshotRecord.delivery:type_name -> ecs.v1.Delivery
+	91,  // 148: ecs.v1.SnapshotRecord.gossip_keys:type_name -> ecs.v1.GossipKeys
+	92,  // 149: ecs.v1.SnapshotRecord.gossip_holder:type_name -> ecs.v1.GossipHolder
+	52,  // 150: ecs.v1.SnapshotRecord.batch:type_name -> ecs.v1.Batch
+	57,  // 151: ecs.v1.SnapshotRecord.batch_piece:type_name -> ecs.v1.BatchPiece
+	60,  // 152: ecs.v1.SnapshotRecord.batch_ends:type_name -> ecs.v1.BatchEnds
+	80,  // 153: ecs.v1.SnapshotRecord.usage:type_name -> ecs.v1.DailyUsage
+	54,  // 154: ecs.v1.SnapshotRecord.moved_results:type_name -> ecs.v1.MovedResults
+	53,  // 155: ecs.v1.SnapshotRecord.item_files:type_name -> ecs.v1.Bundle
+	193, // 156: ecs.v1.SnapshotRecord.blob:type_name -> ecs.v1.Blob
+	198, // 157: ecs.v1.SnapshotRecord.image_name:type_name -> ecs.v1.ImageName
+	205, // 158: ecs.v1.SnapshotRecord.login:type_name -> ecs.v1.RegistryLogin
+	200, // 159: ecs.v1.SnapshotRecord.build:type_name -> ecs.v1.Build
+	194, // 160: ecs.v1.SnapshotRecord.backup:type_name -> ecs.v1.Backup
+	196, // 161: ecs.v1.SnapshotRecord.held_folder:type_name -> ecs.v1.HeldFolder
+	9,   // 162: ecs.v1.SnapshotRecord.secret:type_name -> ecs.v1.StoredSecret
+	102, // 163: ecs.v1.SnapshotRecord.schedule:type_name -> ecs.v1.Schedule
+	75,  // 164: ecs.v1.SnapshotHeader.store_notes:type_name -> ecs.v1.NoteStore
+	226, // 165: ecs.v1.SnapshotHeader.settings:type_name -> ecs.v1.SnapshotHeader.SettingsEntry
+	227, // 166: ecs.v1.SnapshotHeader.local_settings:type_name -> ecs.v1.SnapshotHeader.LocalSettingsEntry
+	103, // 167: ecs.v1.Schedule.runs:type_name -> ecs.v1.ScheduleRun
+	109, // 168: ecs.v1.ScheduleRun.ends:type_name -> ecs.v1.ItemEnds
+	103, // 169: ecs.v1.SettleRun.run:type_name -> ecs.v1.ScheduleRun
+	0,   // 170: ecs.v1.SettleRun.template:type_name -> ecs.v1.Task
+	108, // 171: ecs.v1.Delivery.id:type_name -> ecs.v1.DeliveryID
+	109, // 172: ecs.v1.Delivery.batch:type_name -> ecs.v1.ItemEnds
+	103, // 173: ecs.v1.Delivery.run:type_name -> ecs.v1.ScheduleRun
+	108, // 174: ecs.v1.RemoveDeliveries.ids:type_name -> ecs.v1.DeliveryID
+	228, // 175: ecs.v1.TriesAnswer.tries:type_name -> ecs.v1.TriesAnswer.TriesEntry
+	156, // 176: ecs.v1.TriesAnswer.refusal:type_name -> ecs.v1.Refusal
+	116, // 177: ecs.v1.AgentMessage.hello:type_name -> ecs.v1.Hello
+	117, // 178: ecs.v1.AgentMessage.heartbeat:type_name -> ecs.v1.Heartbeat
+	119, // 179: ecs.v1.AgentMessage.status:type_name -> ecs.v1.AttemptStatus
+	122, // 180: ecs.v1.AgentMessage.goodbye:type_name -> ecs.v1.Goodbye
+	120, // 181: ecs.v1.AgentMessage.hand_on:type_name -> ecs.v1.HandOn
+	121, // 182: ecs.v1.AgentMessage.taken:type_name -> ecs.v1.Taken
+	24,  // 183: ecs.v1.Hello.node:type_name -> ecs.v1.Node
+	31,  // 184: ecs.v1.Hello.running:type_name -> ecs.v1.Token
+	31,  // 185: ecs.v1.Hello.ended:type_name -> ecs.v1.Token
+	138, // 186: ecs.v1.Hello.hosts:type_name -> ecs.v1.HostList
+	118, // 187: ecs.v1.Heartbeat.parked:type_name -> ecs.v1.Parked
+	31,  // 188: ecs.v1.AttemptStatus.token:type_name -> ecs.v1.Token
+	17,  // 189: ecs.v1.AttemptStatus.result:type_name -> ecs.v1.Result
+	23,  // 190: ecs.v1.AttemptStatus.bill:type_name -> ecs.v1.Bill
+	31,  // 191: ecs.v1.Taken.token:type_name -> ecs.v1.Token
+	130, // 192: ecs.v1.ControlMessage.welcome:type_name -> ecs.v1.Welcome
+	131, // 193: ecs.v1.ControlMessage.heartbeat:type_name -> ecs.v1.HeartbeatAnswer
+	132, // 194: ecs.v1.ControlMessage.assignment:type_name -> ecs.v1.Assignment
+	137, // 195: ecs.v1.ControlMessage.stop:type_name -> ecs.v1.StopAttempt
+	139, // 196: ecs.v1.ControlMessage.status:type_name -> ecs.v1.StatusAnswer
+	140, // 197: ecs.v1.ControlMessage.redirect:type_name -> ecs.v1.Redirect
+	141, // 198: ecs.v1.ControlMessage.refused:type_name -> ecs.v1.Refused
+	129, // 199: ecs.v1.ControlMessage.leave:type_name -> ecs.v1.Leave
+	124, // 200: ecs.v1.ControlMessage.grant:type_name -> ecs.v1.Grant
+	125, // 201: ecs.v1.ControlMessage.take:type_name -> ecs.v1.Take
+	128, // 202: ecs.v1.ControlMessage.handed_on:type_name -> ecs.v1.HandedOn
+	126, // 203: ecs.v1.ControlMessage.call_off:type_name -> ecs.v1.CallOff
+	138, // 204: ecs.v1.ControlMessage.hosts:type_name -> ecs.v1.HostList
+	31,  // 205: ecs.v1.Grant.token:type_name -> ecs.v1.Token
+	31,  // 206: ecs.v1.Take.token:type_name -> ecs.v1.Token
+	127, // 207: ecs.v1.Take.stdout:type_name -> ecs.v1.Held
+	127, // 208: ecs.v1.Take.stderr:type_name -> ecs.v1.Held
+	127, // 209: ecs.v1.Take.outputs:type_name -> ecs.v1.Held
+	31,  // 210: ecs.v1.CallOff.token:type_name -> ecs.v1.Token
+	31,  // 211: ecs.v1.Welcome.forget:type_name -> ecs.v1.Token
+	51,  // 212: ecs.v1.HeartbeatAnswer.wishes:type_name -> ecs.v1.Wish
+	31,  // 213: ecs.v1.Assignment.token:type_name -> ecs.v1.Token
+	4,   // 214: ecs.v1.Assignment.spec:type_name -> ecs.v1.Spec
+	15,  // 215: ecs.v1.Assignment.secrets:type_name -> ecs.v1.Secrets
+	7,   // 216: ecs.v1.Assignment.headers:type_name -> ecs.v1.Headers
+	31,  // 217: ecs.v1.TurnRequest.token:type_name -> ecs.v1.Token
+	31,  // 218: ecs.v1.MoveRequest.token:type_name -> ecs.v1.Token
+	31,  // 219: ecs.v1.StopAttempt.token:type_name -> ecs.v1.Token
+	31,  // 220: ecs.v1.HostList.token:type_name -> ecs.v1.Token
+	7,   // 221: ecs.v1.HostList.headers:type_name -> ecs.v1.Headers
+	31,  // 222: ecs.v1.StatusAnswer.token:type_name -> ecs.v1.Token
+	31,  // 223: ecs.v1.OutputRequest.token:type_name -> ecs.v1.Token
+	31,  // 224: ecs.v1.FilesPiece.token:type_name -> ecs.v1.Token
+	31,  // 225: ecs.v1.TunnelPiece.token:type_name -> ecs.v1.Token
+	31,  // 226: ecs.v1.AttachInput.token:type_name -> ecs.v1.Token
+	148, // 227: ecs.v1.AttachInput.data:type_name -> ecs.v1.InputData
+	149, // 228: ecs.v1.AttachInput.resize:type_name -> ecs.v1.WindowSize
+	27,  // 229: ecs.v1.ForwardRequest.commands:type_name -> ecs.v1.Command
+	153, // 230: ecs.v1.ForwardAnswer.forwarded:type_name -> ecs.v1.Forwarded
+	0,   // 231: ecs.v1.Forwarded.made:type_name -> ecs.v1.Task
+	24,  // 232: ecs.v1.Forwarded.node:type_name -> ecs.v1.Node
+	156, // 233: ecs.v1.Forwarded.refusal:type_name -> ecs.v1.Refusal
+	27,  // 234: ecs.v1.ProposeRequest.command:type_name -> ecs.v1.Command
+	0,   // 235: ecs.v1.ProposeAnswer.task:type_name -> ecs.v1.Task
+	24,  // 236: ecs.v1.ProposeAnswer.node:type_name -> ecs.v1.Node
+	156, // 237: ecs.v1.ProposeAnswer.refusal:type_name -> ecs.v1.Refusal
+	156, // 238: ecs.v1.ReadIndexAnswer.refusal:type_name -> ecs.v1.Refusal
+	156, // 239: ecs.v1.ExplainAnswer.refusal:type_name -> ecs.v1.Refusal
+	163, // 240: ecs.v1.ImagesAnswer.images:type_name -> ecs.v1.ImageCount
+	156, // 241: ecs.v1.ImagesAnswer.refusal:type_name -> ecs.v1.Refusal
+	156, // 242: ecs.v1.JoinAnswer.refusal:type_name -> ecs.v1.Refusal
+	156, // 243: ecs.v1.LeaveAnswer.refusal:type_name -> ecs.v1.Refusal
+	156, // 244: ecs.v1.UpgradeAnswer.refusal:type_name -> ecs.v1.Refusal
+	156, // 245: ecs.v1.GoAnswer.refusal:type_name -> ecs.v1.Refusal
+	178, // 246: ecs.v1.DownloadsAnswer.downloads:type_name -> ecs.v1.AwaitedDownload
+	31,  // 247: ecs.v1.AwaitedDownload.token:type_name -> ecs.v1.Token
+	31,  // 248: ecs.v1.ContainersRequest.only:type_name -> ecs.v1.Token
+	181, // 249: ecs.v1.ContainersAnswer.containers:type_name -> ecs.v1.RunningContainer
+	31,  // 250: ecs.v1.RunningContainer.token:type_name -> ecs.v1.Token
+	182, // 251: ecs.v1.RunningContainer.disk:type_name -> ecs.v1.DiskUse
+	156, // 252: ecs.v1.RenewAnswer.refusal:type_name -> ecs.v1.Refusal
+	98,  // 253: ecs.v1.RevokedCertificates.certificates:type_name -> ecs.v1.RevokedCertificate
+	156, // 254: ecs.v1.GossipRing.refusal:type_name -> ecs.v1.Refusal
+	31,  // 255: ecs.v1.DiscardRequest.token:type_name -> ecs.v1.Token
+	199, // 256: ecs.v1.ImageName.template:type_name -> ecs.v1.ImageTemplate
+	199, // 257: ecs.v1.Build.template:type_name -> ecs.v1.ImageTemplate
+	201, // 258: ecs.v1.Build.log:type_name -> ecs.v1.BuildLine
+	201, // 259: ecs.v1.ReportBuild.lines:type_name -> ecs.v1.BuildLine
+	229, // 260: ecs.v1.ImageManifest.layers:type_name -> ecs.v1.ImageManifest.Layer
+	31,  // 261: ecs.v1.SaveRequest.token:type_name -> ecs.v1.Token
+	213, // 262: ecs.v1.SavedPiece.base:type_name -> ecs.v1.SavedBase
+	31,  // 263: ecs.v1.NetworkRequest.token:type_name -> ecs.v1.Token
+	18,  // 264: ecs.v1.NetworkAnswer.refused_hosts:type_name -> ecs.v1.RefusedHost
+	8,   // 265: ecs.v1.Headers.ByHostEntry.value:type_name -> ecs.v1.HostHeaders
+	77,  // 266: ecs.v1.SnapshotHeader.SettingsEntry.value:type_name -> ecs.v1.Setting
+	79,  // 267: ecs.v1.SnapshotHeader.LocalSettingsEntry.value:type_name -> ecs.v1.LocalSettings
+	113, // 268: ecs.v1.TriesAnswer.TriesEntry.value:type_name -> ecs.v1.DeliveryTries
+	269, // [269:269] is the sub-list for method output_type
+	269, // [269:269] is the sub-list for method input_type
+	269, // [269:269] is the sub-list for extension type_name
+	269, // [269:269] is the sub-list for extension extendee
+	0,   // [0:269] is the sub-list for field type_name
 }
 
 func init() { file_ecs_v1_ecs_proto_init() }
@@ -19437,6 +20024,8 @@ func file_ecs_v1_ecs_proto_init() {
 		(*Command_AdvanceBackup)(nil),
 		(*Command_ForgetBackups)(nil),
 		(*Command_SetSecret)(nil),
+		(*Command_ChangeSchedule)(nil),
+		(*Command_SettleRun)(nil),
 	}
 	file_ecs_v1_ecs_proto_msgTypes[99].OneofWrappers = []any{
 		(*SnapshotRecord_Header)(nil),
@@ -19462,9 +20051,10 @@ func file_ecs_v1_ecs_proto_init() {
 		(*SnapshotRecord_Backup)(nil),
 		(*SnapshotRecord_HeldFolder)(nil),
 		(*SnapshotRecord_Secret)(nil),
+		(*SnapshotRecord_Schedule)(nil),
 	}
-	file_ecs_v1_ecs_proto_msgTypes[102].OneofWrappers = []any{}
-	file_ecs_v1_ecs_proto_msgTypes[110].OneofWrappers = []any{
+	file_ecs_v1_ecs_proto_msgTypes[107].OneofWrappers = []any{}
+	file_ecs_v1_ecs_proto_msgTypes[115].OneofWrappers = []any{
 		(*AgentMessage_Hello)(nil),
 		(*AgentMessage_Heartbeat)(nil),
 		(*AgentMessage_Status)(nil),
@@ -19472,8 +20062,8 @@ func file_ecs_v1_ecs_proto_init() {
 		(*AgentMessage_HandOn)(nil),
 		(*AgentMessage_Taken)(nil),
 	}
-	file_ecs_v1_ecs_proto_msgTypes[111].OneofWrappers = []any{}
-	file_ecs_v1_ecs_proto_msgTypes[118].OneofWrappers = []any{
+	file_ecs_v1_ecs_proto_msgTypes[116].OneofWrappers = []any{}
+	file_ecs_v1_ecs_proto_msgTypes[123].OneofWrappers = []any{
 		(*ControlMessage_Welcome)(nil),
 		(*ControlMessage_Heartbeat)(nil),
 		(*ControlMessage_Assignment)(nil),
@@ -19488,8 +20078,8 @@ func file_ecs_v1_ecs_proto_init() {
 		(*ControlMessage_CallOff)(nil),
 		(*ControlMessage_Hosts)(nil),
 	}
-	file_ecs_v1_ecs_proto_msgTypes[136].OneofWrappers = []any{}
-	file_ecs_v1_ecs_proto_msgTypes[142].OneofWrappers = []any{
+	file_ecs_v1_ecs_proto_msgTypes[141].OneofWrappers = []any{}
+	file_ecs_v1_ecs_proto_msgTypes[147].OneofWrappers = []any{
 		(*AttachInput_Data)(nil),
 		(*AttachInput_Resize)(nil),
 		(*AttachInput_Signal)(nil),
@@ -19500,7 +20090,7 @@ func file_ecs_v1_ecs_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_ecs_v1_ecs_proto_rawDesc), len(file_ecs_v1_ecs_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   225,
+			NumMessages:   230,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

@@ -18,6 +18,7 @@ import (
 	"ecs/control/sandbox"
 	"ecs/control/sandbox/pause"
 	"ecs/control/sandbox/tunnel"
+	"ecs/control/schedule"
 	"ecs/control/store/objects"
 	"ecs/control/view"
 	"ecs/internal/task"
@@ -93,6 +94,7 @@ func NewHandler(c Config) *Handler {
 		CanGrow: func() bool { return c.CanGrow != nil && c.CanGrow() }, Stopping: stopping, Log: c.Log}
 	s.Admission = &intake.Admission{State: s.State, Tasks: c.Tasks, Batches: c.Batches, Sealer: c.Sealer, Objects: c.Objects,
 		Policy: c.Policy, CaughtUp: c.CaughtUp, NewID: c.NewID, Now: c.Now}
+	s.Schedules = &schedule.Service{State: c.Backend, Admission: s.Admission, Keys: c.Auth, Now: c.Now, Log: c.Log}
 	s.Sandboxes = sandbox.New(sandbox.Config{State: s.State, Change: c.Change, Admission: s.Admission, Tasks: c.Tasks, Images: c.StoredImages,
 		Agents: fakes, Saves: c.Saves, Limits: cmp.Or(c.CallLimits, tunnel.DefaultLimits), Memory: s.Memory, Log: c.Log})
 	return &Handler{Handler: httpapi.New(s, c.Auth), Detach: sync.OnceFunc(func() { close(stopping) }), sandboxes: s.Sandboxes}

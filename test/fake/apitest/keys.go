@@ -72,7 +72,7 @@ func callerFor(method, path string) string {
 		return slices.ContainsFunc(resources, func(name string) bool { return strings.HasPrefix(path+"/", "/v2/"+name+"/") })
 	}
 	switch {
-	case under("tasks", "batches", "logs", "webhooks", "overview", "usage", "dashboard", "secrets"), strings.HasPrefix(path, "/v1"), path == "/v2/store":
+	case under("tasks", "batches", "schedules", "logs", "webhooks", "overview", "usage", "dashboard", "secrets"), strings.HasPrefix(path, "/v1"), path == "/v2/store":
 		return Alice
 	case under("nodes") && !strings.HasSuffix(path, "/leave"), under("containers", "images", "store"), under("cluster") && method == http.MethodGet, path == "/metrics":
 		return Olga

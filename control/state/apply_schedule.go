@@ -1,0 +1,175 @@
+package state
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"ecs/internal/task"
+)
+
+// Apply depends on these numbers.
+const (
+	keptRuns     = 20
+	maxRunReason = 500 // bytes
+)
+
+// ErrNoSchedule refuses a command for a schedule that does not exist.
+var ErrNoSchedule = &task.Error{Code: task.CodeNotFound, Message: "there is no such schedule; `ecsctl schedules ls` lists the names"}
+
+// ChangeSchedule removes a schedule, or else pauses or resumes it.
+type ChangeSchedule struct {
+	Owner, Name    string
+	Remove, Paused bool
+}
+
+func (cmd ChangeSchedule) apply(c *change) Outcome {
+	switch s := c.schedules.current().Find(cmd.Owner, cmd.Name); {
+	case s == nil:
+		return Outcome{Existed: true}
+	case cmd.Remove:
+		c.schedules.byName.Remove(s)
+		c.releaseInput(s.Input.ID())
+	default:
+		next := *s
+		next.Paused = cmd.Paused
+		c.schedules.byName.Insert(&next)
+	}
+	return Outcome{}
+}
+
+// SettleRun starts a run of a schedule, or records why it did not start. The same change advances the schedule and
+// looks for an unfinished run, so no leader can repeat a due time, or let two runs overlap.
+//
+// A manual run settles no due time. If it cannot start, the command is refused and nothing is recorded.
+type SettleRun struct {
+	Owner, Name string
+	Revision    uint64 // of the schedule that the proposer saw
+	// Run has DueAt, and perhaps Until, Manual, Reason and Refused. Without DueAt, the command only ends DueTimes.Uncertain.
+	Run Run
+	// OvertakenBy is set if the due times were missed. It is the next due time, which has passed too.
+	OvertakenBy time.Time
+	// Template and Quota are those of the run's batch. Template is nil if Run has a Reason.
+	Template *task.Task
+	Quota    int
+}
+
+func (cmd SettleRun) apply(c *change) Outcome {
+	old := c.schedules.current().Find(cmd.Owner, cmd.Name)
+	switch t := cmd.Template; {
+	case old == nil:
+		return Outcome{Err: ErrNoSchedule}
+	case t == nil && cmd.Run.Manual, t != nil && t.Owner != cmd.Owner:
+		return refuse(task.CodeBadRequest, "the run is malformed")
+	case t != nil && (c.batchOrInput(t.ID) != nil || batchByKey(c.batches.byID, t.Owner, t.Key) != nil):
+		return Outcome{Existed: true}
+	case old.Revision != cmd.Revision:
+		return refuse(task.CodeBusy, "the schedule has just changed; try again")
+	}
+	s, r := *old, cmd.Run
+	if !r.Manual {
+		if !r.DueAt.IsZero() && !s.settle(r, cmd.OvertakenBy) {
+			return refuse(task.CodeStale, "the due time has been settled before")
+		}
+		s.Revision, s.Uncertain = c.nextSeq(), false
+	}
+	if !r.DueAt.IsZero() {
+		if err := c.startRun(&s, &r, cmd); err != nil && r.Manual {
+			return Outcome{Err: err}
+		}
+		c.recordRun(&s, r)
+	}
+	c.schedules.byName.Insert(&s)
+	return Outcome{}
+}
+
+// startRun adds the batch of a run, if the command has one. It notes in r what has happened, also after an error.
+func (c *change) startRun(s *Schedule, r *Run, cmd SettleRun) error {
+	if cmd.Template == nil {
+		return nil
+	}
+	var unfinished *Batch
+	for b := range batchesNamed(c.batches.byID, s.Owner, s.Name) {
+		if !b.Finished() {
+			unfinished = b
+		}
+	}
+	if r.Reason = s.WhySkip(r.Manual, unfinished); c.copyOf != "" {
+		r.Reason = ReasonCopy
+	}
+	if r.Reason != "" {
+		return &task.Error{Code: task.CodeStale, Message: "the run did not start, because " + r.Reason}
+	}
+	asked := *s.Input
+	asked.Template, asked.Quota, asked.Name, asked.Timing = cmd.Template, cmd.Quota, s.Name, nil
+	if err := c.beginBatch(asked.ID(), &asked).Err; err != nil {
+		r.Reason, r.Refused = refusalOfRun(err), true
+		return err
+	}
+	b := c.batches.change(asked.ID())
+	b.InputOf, b.Pieces = s.Input.ID(), s.Input.Pieces
+	if r.Batch, s.StartedSeq = b.ID(), b.Template.Seq; b.Finished() {
+		r.Ends = b.itemEnds()
+	}
+	return nil
+}
+
+// refusalOfRun returns the reason to store for an error of beginBatch. The error's own text may change between releases,
+// which would give their control nodes different states.
+func refusalOfRun(err error) string {
+	if refusal, ok := err.(*task.Error); ok && refusal.Code == task.CodeNoRoom {
+		return "the cluster had no room for the run, because too many batches were unfinished or too many calls of webhooks were waiting"
+	}
+	return "the key, the quotas or the stored images of the owner did not allow the run; `ecsctl schedules start` tries again and prints the details"
+}
+
+// recordRun adds a run to the schedule's last runs, and calls the webhook if it did not start.
+func (c *change) recordRun(s *Schedule, r Run) {
+	r.Seq, r.Reason = c.nextSeq(), strings.ToValidUTF8(r.Reason[:min(len(r.Reason), maxRunReason)], "")
+	t, earlier := s.Input.Template, s.Runs
+	if r.Batch == "" && !s.Paused && c.copyOf == "" && len(t.Webhook) > 0 && c.refuseWebhook(t.Owner, t.Webhook) == nil {
+		d := c.newDelivery(t)
+		d.Of, d.Name, d.Run = fmt.Sprintf("%s-%d", t.ID, r.DueAt.Unix()), s.Name, new(r)
+		c.deliveries.add(d)
+	}
+	// Consecutive due times with the same reason share a record, so that they do not displace the runs that have started.
+	if len(earlier) > 0 && r.Batch == "" && earlier[0].Reason == r.Reason && earlier[0].Last().Before(r.DueAt) {
+		r.DueAt, r.Until, earlier = earlier[0].DueAt, r.Last(), earlier[1:]
+	}
+	s.Runs = slices.Concat([]Run{r}, earlier[:min(len(earlier), keptRuns-1)])
+}
+
+// noteEndOfRun keeps the counts of a batch that has just finished in the schedule that started it.
+func (c *change) noteEndOfRun(b *Batch) {
+	s := *cmp.Or(c.schedules.current().Find(b.Template.Owner, b.Name), &Schedule{})
+	if i := slices.IndexFunc(s.Runs, func(r Run) bool { return r.Batch == b.ID() }); i >= 0 {
+		s.Runs = slices.Clone(s.Runs)
+		s.Runs[i].Ends = b.itemEnds()
+		c.schedules.byName.Insert(&s)
+	}
+}
+
+// recoverSchedules marks the progress of all schedules as uncertain.
+func (c *change) recoverSchedules() {
+	for s := range c.before.schedules.All() {
+		next := *s
+		next.Uncertain = true
+		c.schedules.byName.Insert(&next)
+	}
+}
+
+// silenceSchedulesOf removes the webhooks from the schedules of an API key.
+func (c *change) silenceSchedulesOf(key string) {
+	for _, s := range slices.Collect(c.schedules.current().All()) {
+		if s.Input.Template.Submitter() != key {
+			continue
+		}
+		next, input, template := *s, *s.Input, *s.Input.Template
+		next.Input, input.Template, template.Webhook = &input, &template, nil
+		c.schedules.count(s.Input, -1)
+		c.schedules.count(&input, 1)
+		c.schedules.byName.Insert(&next)
+	}
+}
