@@ -24,6 +24,7 @@ import (
 	"ecs/cmd/ecsctl/mcp"
 	"ecs/cmd/ecsctl/nodes"
 	"ecs/cmd/ecsctl/run"
+	"ecs/cmd/ecsctl/schedules"
 	"ecs/cmd/ecsctl/secrets"
 	"ecs/cmd/ecsctl/statuspage"
 	"ecs/cmd/ecsctl/tasks"
@@ -32,7 +33,7 @@ import (
 
 var ecsctl = cli.Program{
 	{Title: "Running tasks", Commands: []cli.Command{
-		run.Command, batch.Command, run.Attach, run.Exec, forward.Command, link.Command, dashboard.Command, contexts.Command, images.Command, images.Build, images.Commit,
+		run.Command, batch.Command, schedules.Command, run.Attach, run.Exec, forward.Command, link.Command, dashboard.Command, contexts.Command, images.Command, images.Build, images.Commit,
 		secrets.Command, mcp.Command, e2b.Command,
 		tasks.Command, tasks.PS, tasks.Top, tasks.Logs, tasks.Inspect, tasks.Wait, tasks.Stop, tasks.Kill, tasks.Copy, tasks.Pause, tasks.Resume, tasks.Fork, tasks.Network,
 	}},

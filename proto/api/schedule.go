@@ -74,6 +74,28 @@ type ScheduleRun struct {
 	Counts *BatchCounts `json:"counts,omitempty"`
 }
 
+// Last returns the last due time that the entry stands for.
+func (r ScheduleRun) Last() time.Time {
+	if r.Until.IsZero() {
+		return r.DueAt
+	}
+	return r.Until
+}
+
+// Details says for people how far the run has come, or why it did not start.
+func (r ScheduleRun) Details() string {
+	text := r.Reason
+	if n := r.Counts; n != nil {
+		text = fmt.Sprintf("%d of %d succeeded", n.Succeeded, n.Items)
+	}
+	if r.Manual {
+		text += " (started on request)"
+	} else if !r.Until.IsZero() {
+		text += " (all runs since " + r.DueAt.Format("2006-01-02 15:04") + ")"
+	}
+	return text
+}
+
 // ScheduleList is one page of schedules, ordered by owner and name.
 type ScheduleList struct {
 	Schedules []Schedule `json:"schedules"`

@@ -112,6 +112,10 @@ func keysRevoke(e *cli.Env) *cobra.Command {
 		if k, err = revoke(ctx, k.ID); err != nil {
 			return nil, fmt.Errorf("revoke key %s: %w", args[0], cli.WithListHint(err, cli.ListsKeys))
 		}
+		// An error is no reason to hide that the key is revoked, and earlier releases have no schedules.
+		if left, err := client.Schedules(ctx, api.ScheduleListOptions{Owner: k.ID, Limit: 1}); err == nil && len(left.Schedules) > 0 {
+			e.Say("warning: the key's schedules start no more runs until another key stores them again; see: ecsctl schedules ls --owner %s", cli.Cell(k.ID))
+		}
 		return k, nil
 	}, func(k *api.Key) error {
 		if s := k.Stopped; s != nil {

@@ -13,6 +13,7 @@ import (
 	"ecs/cmd/ecsctl/internal/cli"
 	"ecs/cmd/ecsctl/internal/envfile"
 	"ecs/cmd/ecsctl/internal/results"
+	"ecs/cmd/ecsctl/schedules"
 	"ecs/cmd/ecsctl/tasks"
 	"ecs/internal/task"
 	"ecs/proto/api"
@@ -21,10 +22,11 @@ import (
 // options are the values of the flags of run. Most flags write straight into the request, and
 // complete converts the others.
 type options struct {
-	request api.TaskRequest
-	image   imageFlags
-	files   fileFlags
-	results *results.Outputs // parsed from outputs
+	schedule schedules.Flags
+	request  api.TaskRequest
+	image    imageFlags
+	files    fileFlags
+	results  *results.Outputs // parsed from outputs
 
 	detach, atMostOnce                bool
 	execOptional                      bool // the user has not decided whether the task accepts commands
@@ -129,6 +131,7 @@ func (o *options) table() []flag {
 }
 
 func (o *options) declare(flags *pflag.FlagSet) {
+	o.schedule.Declare(flags)
 	flags.SetInterspersed(false) // what follows the image belongs to the task's command
 	for _, f := range o.table() {
 		name, letter, _ := strings.Cut(f.name, " ")

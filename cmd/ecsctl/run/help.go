@@ -23,6 +23,7 @@ var taskGroups = []FlagGroup{
 	{"Resource Flags", "cpu-reservation memory-reservation disk shm-size pids-limit ulimit"},
 	{"Retry Flags", "retry-program retry-on backoff halt retry at-most-once key"},
 	{"Timeout Flags", "total-timeout queue-timeout stop-timeout stop-signal lease"},
+	{"Schedule Flags", "schedule time-zone overlap"},
 	{"Placement Flags", "zone constraint priority"},
 }
 

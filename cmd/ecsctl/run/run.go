@@ -67,6 +67,7 @@ could not run it, or the program succeeded but its output or files did not all a
   ecsctl run --file ./job.py:/job.py python:3.13-slim python /job.py
   ecsctl run --output /out:./results alpine:3 sh -c 'mkdir /out; date >/out/now'
   ecsctl run --timeout 1h --cpus 2 --memory 4GiB --detach my/batch:7
+  ecsctl run --name report --schedule '0 6 * * mon' my/report:7
   ecsctl run -d --idle --name box python:3.13-slim`,
 		Args: func(c *cobra.Command, args []string) error {
 			if len(args) == 0 {
@@ -75,6 +76,15 @@ could not run it, or the program succeeded but its output or files did not all a
 			return nil
 		},
 		RunE: func(c *cobra.Command, args []string) error {
+			if err := o.schedule.Check(); err != nil {
+				return cli.Exit(cli.ExitService, err)
+			}
+			if o.schedule.Given() {
+				if err := (&Template{options: *o, flags: c.Flags()}).scheduleTask(c.Context(), e, args); err != nil {
+					return cli.Exit(cli.ExitService, err)
+				}
+				return nil
+			}
 			err := errors.Join(o.complete(args, c.Flags().Changed), o.addVariables(e.Vars), o.image.addTo(c.Context(), &o.request, e))
 			if err == nil && o.request.TTY && !o.detach && terminal.Of(e.Stdin) == nil {
 				err = errNoTerminal
