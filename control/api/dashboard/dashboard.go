@@ -39,6 +39,8 @@ type Caller interface {
 	Ask(target string, into any) error
 	// Post changes something, which the audit log records. idempotencyKey and body may be empty.
 	Post(target, idempotencyKey string, body []byte, into any) error
+	// Delete removes something, which the audit log records.
+	Delete(target string) error
 	// Read copies raw output to w: n bytes from the offset from, or all if n is 0.
 	Read(ctx context.Context, target string, from, n int64, w io.Writer) error
 	// Pass forwards the API's response to the browser.

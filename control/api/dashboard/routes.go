@@ -56,6 +56,13 @@ func (d *Dashboard) Protocol() route.Protocol {
 		{Method: "POST", Path: "batches/:id/cancel", Handle: d.page(action("batches", "cancel"))},
 		{Method: "POST", Path: "batches/:id/retry", Handle: d.page(action("batches", "retry"))},
 
+		{Method: "GET", Path: "schedules", Handle: d.page(schedulesPage)},
+		{Method: "GET", Path: "schedules/:id", Handle: d.page(schedulePage)},
+		{Method: "POST", Path: "schedules/:id/pause", Handle: d.page(changeSchedule("pause"))},
+		{Method: "POST", Path: "schedules/:id/resume", Handle: d.page(changeSchedule("resume"))},
+		{Method: "POST", Path: "schedules/:id/start", Handle: d.page(startSchedule)},
+		{Method: "POST", Path: "schedules/:id/remove", Handle: d.page(removeSchedule)},
+
 		{Method: "GET", Path: "nodes", Handle: d.page(nodesPage)},
 		{Method: "GET", Path: "nodes/:id", Handle: d.page(nodePage)},
 		{Method: "POST", Path: "nodes/:id/drain", Handle: d.page(action("nodes", "drain"))},

@@ -44,6 +44,15 @@ func (v *visit) Post(target, idempotencyKey string, body []byte, into any) error
 	return k.decode(into)
 }
 
+// Delete implements Caller.
+func (v *visit) Delete(target string) error {
+	k := &bufferedAnswer{header: make(http.Header)}
+	if err := v.call(v.r.Context(), k, http.MethodDelete, target, http.Header{}, nil); err != nil {
+		return err
+	}
+	return k.problem()
+}
+
 // Read implements Caller.
 func (v *visit) Read(ctx context.Context, target string, from, n int64, w io.Writer) (err error) {
 	defer func() {
@@ -96,7 +105,7 @@ func (v *visit) call(ctx context.Context, w http.ResponseWriter, method, target 
 	v.d.API(w, inner)
 	// The middleware writes the audit record from the visitor's request, so copy the inner request's results into it.
 	v.r.Code = cmp.Or(inner.Code, v.r.Code)
-	if method == http.MethodPost && inner.Action != route.Unrouted {
+	if method != http.MethodGet && inner.Action != route.Unrouted {
 		v.r.Action, v.r.Task, v.r.Details = inner.Action, inner.Task, inner.Details
 	}
 	return nil

@@ -10,6 +10,7 @@ import (
 	"ecs/control/place"
 	"ecs/control/state"
 	"ecs/internal/pki/seal"
+	"ecs/internal/task"
 )
 
 // logAt commits commands as a leader would have at one time.
@@ -50,4 +51,31 @@ func (s *Scene) storeBatch(at time.Time, b state.Batch, args func(index int) []s
 	if err != nil {
 		s.t.Fatal(err)
 	}
+}
+
+// schedule gives Key a nightly schedule whose last runs have ended in several ways, and a team one without a key.
+func (w *workload) schedule() {
+	at := w.now.UTC().Add(-3 * time.Hour).Truncate(24 * time.Hour).Add((3 - 4*24) * time.Hour)
+	template := func(owner string) *task.Task {
+		t := jobs[0].task(at, 0)
+		t.ID, t.Owner = batch.ID(t.ID), owner
+		return t
+	}
+	for name, owner := range map[string]string{"prices": Key, "stock-report": "team:etl"} {
+		input := state.Batch{Template: template(owner), Items: 240, Parallel: 8, Timing: &state.Timing{Name: name, Cron: "0 3 * * *", TimeZone: "UTC"}}
+		w.storeBatch(at, input, func(int) []string { return nil })
+	}
+	for _, refusal := range []string{"this key has no secret SHOP_TOKEN", "", "", ""} {
+		at = at.Add(24 * time.Hour)
+		c := state.SettleRun{Owner: Key, Name: "prices", Revision: w.store.Snapshot().Schedules().Find(Key, "prices").Revision,
+			Run: state.Run{DueAt: at, Reason: refusal, Refused: refusal != ""}}
+		if refusal == "" {
+			c.Template = template(Key)
+		}
+		w.apply(at, c)
+	}
+	for b := range w.store.Snapshot().BatchesNamed(Key, "prices") {
+		w.apply(at, state.StopBatch{Batch: b.ID(), Outcome: task.Cancelled})
+	}
+	w.Pages["schedule"] = "schedules/prices"
 }

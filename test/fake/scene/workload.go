@@ -82,6 +82,7 @@ func (s *Scene) Work(tasks int, failing bool) *Scene {
 	w.batch(jobs[1], tasks/12, 14*time.Minute, 20*time.Minute)
 	w.storeImages()
 	w.useSecrets()
+	w.schedule()
 	if failing {
 		w.breakDown()
 		w.passOn()

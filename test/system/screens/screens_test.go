@@ -87,7 +87,7 @@ func TestEveryPageInLightDarkAndOnAPhone(t *testing.T) {
 			look(t, b, name+"-overview")
 			b.Do(chromedp.EmulateViewport(1360, 982, chromedp.EmulateScale(1.5)))
 			save(t, b, name+"-readme", chromedp.CaptureScreenshot())
-			pages := map[string]string{"tasks": "tasks", "batches": "batches", "images": "images", "secrets": "secrets", "nodes": "nodes", "cluster": "cluster", "usage": "usage", "logs": "logs", "run": "run"}
+			pages := map[string]string{"tasks": "tasks", "batches": "batches", "schedules": "schedules", "images": "images", "secrets": "secrets", "nodes": "nodes", "cluster": "cluster", "usage": "usage", "logs": "logs", "run": "run"}
 			maps.Copy(pages, s.Pages)
 			for page, path := range pages {
 				b.Open("/ui/" + path)

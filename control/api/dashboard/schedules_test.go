@@ -1,0 +1,24 @@
+package dashboard_test
+
+import (
+	"net/http"
+	"testing"
+
+	"ecs/test/fake/apitest"
+)
+
+func TestSchedulesCanBeStartedPausedAndRemoved(t *testing.T) {
+	w := apitest.NewWorld(t)
+	w.Do(http.MethodPut, "/v2/schedules/prices", `{"cron":"0 3 * * *","time_zone":"Asia/Tokyo","task":{"image":"busybox:1","command":["<b>"]}}`)
+	const page, owner = "/ui/schedules/prices", "?owner=" + apitest.Alice
+	alice, operator := w.SignedIn(apitest.Alice), w.SignedIn(apitest.Olga)
+	w.Shows(w.SignedIn(apitest.Bob).Get("/ui/schedules"), http.StatusOK, "There are no schedules")
+	w.Shows(operator.Get("/ui/schedules"), http.StatusOK, page+owner, "Asia/Tokyo", " 03:00<")
+	run := alice.Act(page+"/start", "once=1")
+	operator.Act(page+"/pause"+owner, "")
+	w.Shows(alice.Get(page), http.StatusOK, ">paused<", ">running<", "batches/"+string(run), "&lt;b&gt;")
+	alice.Act(page+"/resume"+owner, "")
+	w.Shows(alice.Get(page), http.StatusOK, ">active<")
+	alice.Act(page+"/remove"+owner, "")
+	w.Shows(alice.Get(page), http.StatusNotFound, "has no schedule")
+}
