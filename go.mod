@@ -75,6 +75,7 @@ require (
 	github.com/johannesboyne/gofakes3 v1.4.0
 	github.com/minio/minio-go/v7 v7.1.0
 	github.com/moby/sys/userns v0.1.0
+	github.com/netresearch/go-cron v0.15.1
 	github.com/ulikunitz/xz v0.5.18
 )
 
@@ -94,7 +95,6 @@ require (
 	github.com/minio/crc64nvme v1.1.1 // indirect
 	github.com/minio/md5-simd v1.1.2 // indirect
 	github.com/moby/sys/sequential v0.6.0 // indirect
-	github.com/netresearch/go-cron v0.15.1 // indirect
 	github.com/philhofer/fwd v1.2.0 // indirect
 	github.com/rs/xid v1.6.0 // indirect
 	github.com/ryszard/goskiplist v0.0.0-20150312221310-2dfbae5fcf46 // indirect

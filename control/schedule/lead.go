@@ -6,6 +6,7 @@ import (
 	"errors"
 	"log/slog"
 	"slices"
+	"strings"
 	"sync"
 	"time"
 
@@ -207,9 +208,12 @@ func (st *starter) propose(ctx context.Context, cmd state.SettleRun) error {
 	return err
 }
 
-// reasonOf returns the text of a refusal without its faults, which point into a request that nobody has sent.
+// reasonOf returns the text of a refusal for the record of a run. Some messages list their faults already.
 func reasonOf(err error) string {
-	if refusal, ok := errors.AsType[*task.Error](err); ok {
+	if refusal, ok := errors.AsType[*task.Error](err); ok && len(refusal.Faults) > 0 {
+		if detail := refusal.Faults[0].Detail; !strings.Contains(refusal.Message, detail) {
+			return detail
+		}
 		return refusal.Message
 	}
 	return err.Error()

@@ -91,6 +91,7 @@ func writeReplay(t *testing.T, name string) string {
 	addFailedStarts(m.w)
 	addBackups(m.w, 1)
 	addSecrets(m.w)
+	addSchedules(m.w)
 	addRevokedLinks(m.w, m.w.submit("linked", func(t *task.Task) { t.Owner = "linker" }).ID)
 	var log bytes.Buffer
 	for _, e := range m.w.log {

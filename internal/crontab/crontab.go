@@ -62,7 +62,7 @@ func parseFields(expression string) (*cron.SpecSchedule, error) {
 		return nil, err
 	}
 	wall := parsed.(*cron.SpecSchedule)
-	wall.MaxSearchYears = 40 // the fifth Monday of a February can be that far away
+	wall.MaxSearchYears = 50 // the fifth Monday of a February can be 40 years away
 	// The search for a minute or an hour that does not exist would take seconds.
 	if wall.Minute == 0 || wall.Hour == 0 || wall.Next(time.Unix(0, 0).UTC()).IsZero() {
 		return nil, errors.New("no such time exists")
@@ -115,7 +115,10 @@ func (x *Times) Next(t time.Time) time.Time {
 		if end.IsZero() || due.Before(end) {
 			return due
 		}
-		from = end
+		// No change of the clocks moves a due time by two days, so the periods before that need no search.
+		if from = end; due.Sub(end) > 48*time.Hour {
+			from = due.Add(-48 * time.Hour)
+		}
 	}
 }
 

@@ -65,6 +65,8 @@ type Options struct {
 	Released func(node string) bool
 	// HasAuthority reports whether a control node has the key of the cluster's authority. It is called at each start. Nil: none has.
 	HasAuthority func(node string) bool
+	// ScheduleClock returns the time by which a control node finds schedules due. Nil: the time of the bubble.
+	ScheduleClock func(node string) time.Time
 	// Gossip may change the configuration of a node's gossip at each start. Its Name is the node's host.
 	Gossip func(*gossip.Config)
 }
@@ -84,6 +86,9 @@ func (o *Options) setDefaults() {
 	}
 	if o.Released == nil {
 		o.Released = func(string) bool { return false }
+	}
+	if o.ScheduleClock == nil {
+		o.ScheduleClock = func(string) time.Time { return time.Now() }
 	}
 	if o.Gossip == nil {
 		o.Gossip = func(*gossip.Config) {}

@@ -199,7 +199,8 @@ func (n *Control) Start() {
 		ServerCreds: insecure.NewCredentials(), DialPeer: dialer(h), DialAgent: dialer(h), DialWebhook: h.Dial, Peer: peerOf,
 		Seal: box, Auth: anyone{}, Log: c.logger(h.Name()), Recent: c.ring(h.Name()), Audit: audit, Metrics: telemetry.Discard(),
 		Now: since(time.Now()), DrainFor: c.opts.Drain, Settings: c.localSettings(),
-		Objects: objects.Config{Store: c.opts.Store, URL: "memory://"},
+		ScheduleClock: func() time.Time { return c.opts.ScheduleClock(h.Name()) },
+		Objects:       objects.Config{Store: c.opts.Store, URL: "memory://"},
 	})
 	if err != nil {
 		c.T.Fatalf("control node %s: %v", h.Name(), err)

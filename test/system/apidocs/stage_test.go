@@ -67,6 +67,12 @@ func (s *stage) variables(t *testing.T, e example) []string {
 		ask[api.Secret](t, s, "PUT /v2/secrets/API_TOKEN", api.SecretRequest{Value: "its-token", Hosts: []string{"api.example.com"}, Header: "Authorization: Bearer {}"})
 	}
 	env := append([]string{"NODE=" + spareNodes[e.language]}, s.common...)
+	if strings.Contains(e.call, "/v2/schedules") {
+		name := "s" + rand.Text()
+		ask[api.Schedule](t, s, "PUT /v2/schedules/"+name, api.ScheduleRequest{Timing: api.Timing{Cron: "@yearly"},
+			BatchRequest: api.BatchRequest{Task: api.TaskRequest{Image: "ecs-demo/busybox:1", Command: []string{"true"}}}})
+		return append(env, "SCHEDULE="+name)
+	}
 	if insideTask.MatchString(e.call) {
 		return append(env, "TASK_ID="+s.sandbox(t, e.call))
 	}

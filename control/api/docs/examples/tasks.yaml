@@ -482,3 +482,81 @@ retryBatch:
       cid: *cid
       submitted_at: *submitted
       spec: *spec
+
+setSchedule:
+  - path: /v2/schedules/nightly
+    body: nightly
+    go: |
+      var request api.ScheduleRequest
+      request.Name = "nightly"
+      request.Cron, request.TimeZone = "0 3 * * *", "Europe/Berlin"
+      request.Task = api.TaskRequest{
+          Image:   "ecs-demo/busybox:1",
+          Command: []string{"date"},
+      }
+      schedule, err := client.ScheduleTask(ctx, request)
+      CHECK
+      fmt.Println(schedule.Next[0])
+    answer: &schedule
+      name: nightly
+      owner: *owner
+      cron: '0 3 * * *'
+      time_zone: Europe/Berlin
+      next: ['2026-12-29T03:00:00+01:00']
+      runs: []
+      items: 1
+      updated_at: *submitted
+      spec: *spec
+
+listSchedules:
+  - go: |
+      page, err := client.Schedules(ctx, api.ScheduleListOptions{})
+      CHECK
+      for _, schedule := range page.Schedules {
+          fmt.Println(schedule.Name, schedule.Next)
+      }
+    answer: {schedules: [*schedule]}
+
+getSchedule:
+  - path: /v2/schedules/$SCHEDULE
+    go: |
+      ref := api.ScheduleRef{Name: os.Getenv("SCHEDULE")}
+      schedule, err := client.Schedule(ctx, ref)
+      CHECK
+      fmt.Println(schedule.Paused, schedule.Next)
+    answer: *schedule
+
+pauseSchedule:
+  - path: /v2/schedules/$SCHEDULE/pause
+    go: |
+      ref := api.ScheduleRef{Name: os.Getenv("SCHEDULE")}
+      schedule, err := client.PauseSchedule(ctx, ref)
+      CHECK
+      fmt.Println(schedule.Paused, schedule.Next)
+    answer: {name: nightly, owner: *owner, cron: '0 3 * * *', time_zone: Europe/Berlin, paused: true, next: [], runs: [], items: 1, updated_at: *submitted, spec: *spec}
+
+resumeSchedule:
+  - path: /v2/schedules/$SCHEDULE/resume
+    go: |
+      ref := api.ScheduleRef{Name: os.Getenv("SCHEDULE")}
+      schedule, err := client.ResumeSchedule(ctx, ref)
+      CHECK
+      fmt.Println(schedule.Paused, schedule.Next)
+    answer: *schedule
+
+startSchedule:
+  - path: /v2/schedules/$SCHEDULE/start
+    go: |
+      batch, err := client.StartSchedule(ctx, os.Getenv("SCHEDULE"), "")
+      CHECK
+      fmt.Println(batch.ID)
+    status: 202
+    answer: *running
+
+removeSchedule:
+  - path: /v2/schedules/$SCHEDULE
+    go: |
+      ref := api.ScheduleRef{Name: os.Getenv("SCHEDULE")}
+      err = client.DeleteSchedule(ctx, ref)
+      CHECK
+    status: 204

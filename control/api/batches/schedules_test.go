@@ -1,0 +1,84 @@
+package batches_test
+
+import (
+	"net/http"
+	"net/url"
+	"strings"
+	"testing"
+
+	"ecs/control/codec"
+	"ecs/control/state"
+	"ecs/internal/access"
+	"ecs/proto/api"
+	"ecs/test/fake/apitest"
+)
+
+const nightly = `{"cron":"0 3 * * *","time_zone":"Asia/Tokyo",
+	"task":{"image":"busybox:1","command":["date"],"secret_env":["A=hunter2"]}}`
+
+func TestSchedulesBelongToTheirOwner(t *testing.T) {
+	w, key := apitest.KeyWorld(t)
+	if err := w.PutKey(t.Context(), access.Key{ID: apitest.Alice, Role: access.Run}, "a-secret"); err != nil {
+		t.Fatal(err)
+	}
+	for _, name := range []string{"c", "a", "b"} {
+		a := w.Do(http.MethodPut, "/v2/schedules/"+name, nightly)
+		if s := apitest.DecodeAs[api.Schedule](t, a); len(s.Next) != 5 || s.Next[0].UTC().Hour() != 18 || s.Items != 1 || strings.Contains(string(a.Body), "hunter2") {
+			t.Fatalf("got %s", a.Body)
+		}
+	}
+	names := ""
+	for page := (api.ScheduleList{}); names == "" || page.Next != ""; names += page.Schedules[0].Name {
+		page = apitest.DecodeAs[api.ScheduleList](t, w.Do(http.MethodGet, "/v2/schedules?limit=1&cursor="+url.QueryEscape(page.Next), ""))
+	}
+	if names != "abc" {
+		t.Errorf("the pages have %q", names)
+	}
+	run := w.Batch(w.Do(http.MethodPost, "/v2/schedules/a/start", "", "Idempotency-Key", "k"))
+	if again := w.Batch(w.Do(http.MethodPost, "/v2/schedules/a/start", "", "Idempotency-Key", "k")); again.ID != run.ID {
+		t.Error("a repeated request has started another run")
+	}
+	w.Problem(w.Do(http.MethodPost, "/v2/schedules/b/start", "", "Idempotency-Key", "k"), http.StatusConflict, api.CodeKeyConflict)
+
+	bob := key(access.Key{ID: apitest.Bob})
+	if a := w.Do(http.MethodGet, "/v2/schedules?cursor=a~"+apitest.Alice, "", bob...); len(apitest.DecodeAs[api.ScheduleList](t, a).Schedules) > 0 {
+		t.Errorf("another key sees %s", a.Body)
+	}
+	w.Problem(w.Do(http.MethodGet, "/v2/batches/a", "", bob...), http.StatusNotFound, api.CodeNotFound)
+	w.Problem(w.Do(http.MethodPost, "/v2/schedules/a/start", "", bob...), http.StatusNotFound, api.CodeNotFound)
+	w.Problem(w.Do(http.MethodDelete, "/v2/schedules/a?owner="+apitest.Alice, "", bob...), http.StatusForbidden, api.CodeForbidden)
+
+	w.Apply(state.RevokeKey{ID: apitest.Alice, Stop: true})
+	a := w.Do(http.MethodGet, "/v2/schedules/a?owner="+apitest.Alice, "", key(access.Key{ID: apitest.Olga, Role: access.Operate})...)
+	if s := apitest.DecodeAs[api.Schedule](t, a); !strings.Contains(s.StoppedBecause, "revoked") || len(s.Next) > 0 {
+		t.Errorf("an operator sees %s", a.Body)
+	}
+}
+
+func TestABadScheduleLeavesTheEarlierOne(t *testing.T) {
+	w := apitest.BatchWorld(t)
+	want := w.Do(http.MethodPut, "/v2/schedules/a", nightly)
+	for body, advice := range map[string]string{
+		strings.Replace(nightly, "0 3", "0 25", 1):   "*/15 8-17",
+		strings.Replace(nightly, "Asia/", "", 1):     "Europe/Berlin",
+		`{"task":{"image":"busybox:1"}}`:             "0 3 * * *",
+		`{"cron":"@daily",` + apitest.BatchOf(1)[1:]: api.BatchType,
+	} {
+		if a := w.Do(http.MethodPut, "/v2/schedules/a", body); a.Status != http.StatusBadRequest || !strings.Contains(string(a.Body), advice) {
+			t.Errorf("%s: got %d %s", body, a.Status, a.Body)
+		}
+	}
+	if got := w.Do(http.MethodGet, "/v2/schedules/a", ""); string(got.Body) != string(want.Body) {
+		t.Errorf("got %s, want %s", got.Body, want.Body)
+	}
+}
+
+func FuzzScheduleHead(f *testing.F) {
+	f.Add([]byte(nightly))
+	f.Add([]byte(`{"cron":"@daily","overlap":true,"name":"a","columns":[""],"task":{"image":"a"}}`))
+	f.Fuzz(func(t *testing.T, line []byte) {
+		if h, err := codec.ParseScheduleHead(line, "a"); err == nil && (h.Timing.Cron == "" || h.Timing.TimeZone == "" || h.Name != "") {
+			t.Errorf("got %+v", h)
+		}
+	})
+}
