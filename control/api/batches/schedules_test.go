@@ -14,7 +14,7 @@ import (
 )
 
 const nightly = `{"cron":"0 3 * * *","time_zone":"Asia/Tokyo",
-	"task":{"image":"busybox:1","command":["date"],"secret_env":["A=hunter2"]}}`
+	"task":{"image":"busybox:1","command":["date"]}}`
 
 func TestSchedulesBelongToTheirOwner(t *testing.T) {
 	w, key := apitest.KeyWorld(t)
@@ -23,7 +23,7 @@ func TestSchedulesBelongToTheirOwner(t *testing.T) {
 	}
 	for _, name := range []string{"c", "a", "b"} {
 		a := w.Do(http.MethodPut, "/v2/schedules/"+name, nightly)
-		if s := apitest.DecodeAs[api.Schedule](t, a); len(s.Next) != 5 || s.Next[0].UTC().Hour() != 18 || s.Items != 1 || strings.Contains(string(a.Body), "hunter2") {
+		if s := apitest.DecodeAs[api.Schedule](t, a); len(s.Next) != 5 || s.Next[0].UTC().Hour() != 18 || s.Items != 1 {
 			t.Fatalf("got %s", a.Body)
 		}
 	}

@@ -33,6 +33,8 @@
 //   - `headers` times requests on an open connection, alternating between a host with an added header and one
 //     without, on the same server. That server is on the machine and answers at once, which is the worst case for the
 //     ratio. The part also times two tasks while a third one makes handshakes, with a CPU limit of one core.
+//   - `schedules` times three runs of a schedule on an idle machine, three beside a large batch of another team, and
+//     three in minutes in which 10,000 schedules of that team are due too. All tasks run `true` in real containers.
 //   - `burst` submits 100 tasks that run `true`.
 //   - The part `single` compares ECS's runtime `docker` with the raw engine and `docker run`. The part has 15
 //     rounds, and waits 500 ms before each task.

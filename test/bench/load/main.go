@@ -66,7 +66,7 @@ type options struct {
 }
 
 // parts are the parts in the order in which they run.
-var parts = []string{"single", "warmcost", "throughput", "operations", "idle", "swarm", "nomad", "direct", "mixed", "rates", "sandbox", "pause", "ports", "hosts", "headers", "density", "saves", "manysaves", "resting", "store", "itemfiles", "broken", "images", "largeimage", "burst", "controlplane", "scale", "batches", "unread", "hashing", "backup", "overload", "needs", "unauthenticated"}
+var parts = []string{"single", "warmcost", "throughput", "operations", "idle", "swarm", "nomad", "direct", "mixed", "schedules", "rates", "sandbox", "pause", "ports", "hosts", "headers", "density", "saves", "manysaves", "resting", "store", "itemfiles", "broken", "images", "largeimage", "burst", "controlplane", "scale", "batches", "unread", "hashing", "backup", "overload", "needs", "unauthenticated"}
 
 func main() {
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)

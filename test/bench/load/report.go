@@ -51,6 +51,7 @@ type report struct {
 	Ports            *portResults   `json:"ports,omitempty"`
 	Hosts            *hostResults   `json:"hosts,omitempty"`
 	Headers          *headerResults `json:"headers,omitempty"`
+	Schedules        []scheduleRow  `json:"schedules,omitempty"`
 	Density          []density      `json:"density,omitempty"`
 	Saves            *saves         `json:"saves,omitempty"`
 	ManySaves        *manySaves     `json:"many_saves,omitempty"`
@@ -158,6 +159,8 @@ func (r *report) replace(part string, by *report) {
 		r.Ports = by.Ports
 	case "hosts":
 		r.Hosts = by.Hosts
+	case "schedules":
+		r.Schedules = by.Schedules
 	case "headers":
 		r.Headers = by.Headers
 	case "density":
@@ -237,6 +240,9 @@ func (r *report) text() string {
 	}
 	if r.Hosts != nil {
 		r.Hosts.print(w)
+	}
+	if len(r.Schedules) > 0 {
+		printSchedules(w, r.Schedules)
 	}
 	if r.Headers != nil {
 		r.Headers.print(w)

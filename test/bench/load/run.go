@@ -86,7 +86,7 @@ func run(ctx context.Context, o options) error {
 		}
 		rep.Unauthenticated = found
 	}
-	if slices.ContainsFunc([]string{"single", "warmcost", "throughput", "operations", "idle", "swarm", "nomad", "direct", "mixed", "rates", "sandbox", "pause", "ports", "hosts", "headers", "density", "store", "itemfiles", "broken", "burst", "saves", "manysaves", "resting"}, o.wants) {
+	if slices.ContainsFunc([]string{"single", "warmcost", "throughput", "operations", "idle", "swarm", "nomad", "direct", "mixed", "schedules", "rates", "sandbox", "pause", "ports", "hosts", "headers", "density", "store", "itemfiles", "broken", "burst", "saves", "manysaves", "resting"}, o.wants) {
 		if err := withEngine(ctx, o, rep); err != nil {
 			return err
 		}
@@ -203,6 +203,11 @@ func withEngine(ctx context.Context, o options, rep *report) error {
 	if o.wants("mixed") {
 		if rep.Mixed, err = measureMixed(ctx, o, engine); err != nil {
 			return fmt.Errorf("mixed work: %w", err)
+		}
+	}
+	if o.wants("schedules") {
+		if rep.Schedules, err = measureSchedules(ctx, o, engine); err != nil {
+			return fmt.Errorf("schedules: %w", err)
 		}
 	}
 	if o.wants("rates") {
