@@ -44,23 +44,15 @@ func TestCrawlerPage(t *testing.T) {
 	}
 	site.mu.Unlock()
 	r.Run("examples.md", "Follow the links")
-	if err := os.RemoveAll(filepath.Join(dir, "pages")); err != nil {
-		t.Fatal(err)
-	}
-	r.Run("examples.md", "A crawl that takes hours")
-	titles := ""
 	for i, name := range []string{"tea", "coffee", "cocoa", "juice"} {
-		titles += fmt.Sprintf("http://%s/%s\t%s\n", address, name, titleOf(name))
 		if got, err := os.ReadFile(filepath.Join(dir, fmt.Sprintf("pages/%06d/page.html", i))); string(got) != shopPage("/"+name) {
 			t.Errorf("the copy of %s: got %q, %v", name, got, err)
 		}
 	}
-	if got, err := os.ReadFile(filepath.Join(dir, "titles.tsv")); string(got) != titles {
-		t.Errorf("titles.tsv: got %q, %v, want %q", got, err, titles)
-	}
+	r.Run("examples.md", "Crawl every night")
 }
 
-// shop is a site whose page /cocoa fails the first time.
+// shop is a site whose page /cocoa fails the first time, and whose pages below /members need a token.
 type shop struct {
 	mu     sync.Mutex
 	visits map[string]int
@@ -71,6 +63,10 @@ func (s *shop) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	defer s.mu.Unlock()
 	if s.visits[r.URL.Path]++; r.URL.Path == "/cocoa" && s.visits["/cocoa"] == 1 {
 		w.WriteHeader(http.StatusServiceUnavailable)
+		return
+	}
+	if strings.HasPrefix(r.URL.Path, "/members/") && r.Header.Get("X-Token") != "swordfish" {
+		w.WriteHeader(http.StatusForbidden)
 		return
 	}
 	fmt.Fprint(w, shopPage(r.URL.Path))

@@ -96,18 +96,11 @@ func TestRecipesPage(t *testing.T) {
 	r.save(t, "predict.sh", `echo "$1 $(cat /model)"`)
 	r.follow("Give 500 tasks a 20 GB model")
 	r.check(t, "cat predictions.txt; ecsctl images rm model >/dev/null 2>&1", "1 weights\n2 weights\n")
+}
 
-	nightly := r.Names.In(runbook.Listings(t, r.path, "shell")[0])
-	r.save(t, "nightly.sh", nightly)
-	r.save(t, "shops.txt", "north\nsouth\n")
-	r.save(t, "report.sh", `test "$1" != closed && echo "$1: done"`)
-	r.follow("Run a batch every night")
-
-	// On another day an item keeps failing. The script retries it only once, even if it is started twice.
-	r.save(t, "nightly.sh", "date() { echo later; }\n"+nightly)
-	r.save(t, "shops.txt", "closed\nsouth\n")
-	r.check(t, `for run in 1 2; do sh nightly.sh >/dev/null 2>&1; echo $?; cat report-later.txt; rm report-later.txt; done
-		ecsctl ps -q --failed | wc -l`, "1\nsouth: done\n1\nsouth: done\n2\n")
+func TestSchedulesPage(t *testing.T) {
+	t.Parallel()
+	newPageReader(t, "batches/schedules.md", `{"role":"run"}`).follow("Run a batch or a task on a schedule")
 }
 
 func TestOtherCloudsPage(t *testing.T) {
