@@ -65,7 +65,7 @@ func ceilingFlags(flags *pflag.FlagSet) keyChange {
 	k.flag(flags, "max-result", "max_result", "`SIZE` that a task may keep of each output stream, and of its files; none: as much as the cluster allows", quantity(api.ParseSize))
 	k.flag(flags, "max-stored", "max_stored", "`SIZE` of output and files that all tasks may keep together; once it is reached, no new task starts; none: no limit", quantity(api.ParseSize))
 	k.flag(flags, "networks", "networks", "`NETWORKS` that tasks may use: none, hosts, egress (which includes hosts); any: all", listed)
-	k.flag(flags, "hosts", "hosts", "`HOSTS` that tasks and webhooks may reach, such as example.com,*.example.org:22, which forbids the network egress; none: no host; any: no limit", k.hosts)
+	k.flag(flags, "hosts", "hosts", "`HOSTS` that tasks and webhooks may reach, such as example.com,*.example.org:22 or @FILE, which forbids the network egress; none: no host; any: no limit", k.hosts)
 	k.flag(flags, "registries", "registries", "`REGISTRIES` of which tasks may run images, such as 127.0.0.1:5000,registry.example.com/team; docker.io: also names without a registry; any: all", listed)
 	k.flag(flags, "capabilities", "capabilities", "`CAPABILITIES` that tasks may add; none: no capability; any: all that tasks may have", func(text string) (any, error) {
 		if text == wordNone {
@@ -80,8 +80,10 @@ func ceilingFlags(flags *pflag.FlagSet) keyChange {
 // hosts reads a value of --hosts. A repeated flag adds to the list, as --allow-host does.
 func (k keyChange) hosts(text string) (any, error) {
 	earlier, repeated := k[access.FieldHosts]
-	entries := cli.SplitHosts(text)
+	entries, err := cli.ReadHosts(text)
 	switch {
+	case err != nil:
+		return nil, err
 	case len(entries) == 0:
 		return nil, errors.New("name at least one host, or write none for no host, or any for no limit")
 	case text == wordAny && !repeated:

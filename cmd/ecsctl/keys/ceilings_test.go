@@ -59,7 +59,7 @@ func TestALongListOfHostsIsShortenedInOneLine(t *testing.T) {
 }
 
 func TestTheHostsOfAKeyCanBeTheLinesOfAFile(t *testing.T) {
-	got, err := keyChange{}.hosts("a.test\r\nb.test, c.test\n")
+	got, err := keyChange{}.hosts("# ours\r\na.test # any\r\nb.test, c.test\n")
 	if hosts, _ := got.([]string); err != nil || strings.Join(hosts, " ") != "a.test b.test c.test" {
 		t.Errorf("got %q and %v, want three hosts", got, err)
 	}

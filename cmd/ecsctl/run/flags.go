@@ -98,7 +98,7 @@ func (o *options) table() []flag {
 		{"pids-limit", &r.Resources.Pids, "/resources/pids", "at most `N` processes and threads (default 256, at most 4096)"},
 		{"ulimit", &r.Ulimits, "/ulimits", "limit of each process, `NAME=soft[:hard]`, such as nofile=1024:2048; -1 is no limit"},
 		{"network", &r.Network, "/network", "`NETWORK`: none (default), egress for the whole internet, or hosts for those of --allow-host"},
-		{"allow-host", &o.allowHosts, "/allow_hosts", "let the task reach only `HOST`, such as example.com (ports 80 and 443), '*.example.org:22' or 192.0.2.0/24; repeat it, or use commas"},
+		{"allow-host", &o.allowHosts, "/allow_hosts", "let the task reach only `HOST`, such as example.com (ports 80 and 443), '*.example.org:22' or 192.0.2.0/24; repeat it, or use commas or @FILE"},
 		{"public-port", (*commaList)(&o.publicPorts), "/public_ports", "let everyone reach the web server on `PORT`, or on all, if the cluster allows that; ecsctl url prints its address"},
 		{"port-host", &r.PortHost, "/port_host", "`HOST` header that the task's web servers get instead of their address, such as 'localhost:${PORT}'"},
 		{"cap-add", (*commaList)(&o.capAdd), "/cap_add /capabilities", "add `CAPABILITIES` such as CHOWN,KILL; default: those that docker run gives; ALL: all that tasks may have"},

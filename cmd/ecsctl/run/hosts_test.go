@@ -12,7 +12,8 @@ import (
 
 func TestAllowHostBecomesAList(t *testing.T) {
 	for flags, want := range map[string]string{
-		"--allow-host A.test,b.test\nc.test --allow-host *.d.test:22": "[a.test b.test c.test *.d.test:22]",
+		"--allow-host A.test,b.test\nc.test --allow-host *.d.test:22":       "[a.test b.test c.test *.d.test:22]",
+		"--allow-host \ufeff#x.test\r\na.test\t#y.test --allow-host b.test": "[a.test b.test]",
 		"--allow-host=":                        "hosts []",
 		"--allow-host a.test --network egress": "leave out --network",
 		"--allow-host https://a.test":          "without the scheme",

@@ -36,7 +36,7 @@ func expect(t *testing.T, endpoint, stdin string, args []string, status int, say
 func TestASecretIsStoredUsedAndRemoved(t *testing.T) {
 	at, words := apitest.NewWorld(t).URL, strings.Fields
 	expect(t, at, "hunter2 \n", words("secrets set db-url"), 0, "white space", "as a variable", "--secret DB_URL=db-url")
-	expect(t, at, "", words("secrets set TOKEN --host a.test --host b.test --header X-Key:{} --file "+clitest.FileWith(t, "hunter2\r\n")), 0,
+	expect(t, at, "", append(words("secrets set TOKEN --host a.test --header X-Key:{} --file "+clitest.FileWith(t, "hunter2\r\n")), "--host", "# ours\r\nb.test"), 0,
 		"cannot read", "a.test, b.test as the header X-Key", "--secret TOKEN --allow-host a.test,b.test")
 	expect(t, at, "hunter22", words("secrets set token"), 0, "version 2", "keeps its hosts", "a.test, b.test")
 	expect(t, at, "hunter2\nhunter2\n", words("secrets set TOKEN"), 1, "line break")
@@ -60,7 +60,7 @@ func TestMistakesAreRefusedBeforeTheValueIsRead(t *testing.T) {
 	for args, says := range map[string]string{
 		"": "the name of the secret", "A hunter2": "cannot be an argument", "A=hunter2": "cannot be an argument", "A --body hunter2": "cannot be an argument",
 		"hunter2!": "the name must", "A --file=": "--file", "A --host=": "--host: the host is empty", "A --host a.test": "add --header",
-		"A --basic-user me": "add --host", "A --header=": "add --host", "A --host a.test --basic-user me --header A:{}": "leave out",
+		"A --host #none": "the host is empty", "A --basic-user me": "add --host", "A --header=": "add --host", "A --host a.test --basic-user me --header A:{}": "leave out",
 		"A --host *.a.test --basic-user me": "--host: must not be a wildcard", "A --host a.test --header A:hunter2": "--header: must be",
 		"A --host a.test --basic-user me:hunter2": "--basic-user: must be",
 	} {

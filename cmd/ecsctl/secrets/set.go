@@ -20,6 +20,7 @@ const notInArguments = "the value cannot be an argument, because other users of 
 type setOptions struct {
 	request api.SecretRequest
 	file    string
+	hosts   []string
 }
 
 func set(e *cli.Env) *cobra.Command {
@@ -40,7 +41,7 @@ text of up to 64KiB. A single line loses its line ending, and several lines stay
   gh auth token | ecsctl secrets set GITHUB_TOKEN --host github.com --basic-user x-access-token`}
 	flags := c.Flags()
 	flags.StringVar(&o.file, "file", "", "read the value from `FILE`")
-	flags.StringSliceVar(&o.request.Hosts, "host", nil, "keep the value from programs, and add it to their HTTPS requests to `HOST`; repeat it, or use commas")
+	flags.StringArrayVar(&o.hosts, "host", nil, "keep the value from programs, and add it to their HTTPS requests to `HOST`; repeat it, or use commas or @FILE")
 	flags.StringVar(&o.request.Header, "header", "", "with --host, the `HEADER` to add, with {} in the place of the value, such as 'Authorization: Bearer {}'")
 	flags.StringVar(&o.request.BasicUser, "basic-user", "", "with --host, send the value as the password of `USER` with Basic authentication, as git and pip need it")
 	for _, name := range []string{"value", "body", "from-literal"} { // gh and kubectl have such flags
@@ -76,9 +77,12 @@ func oneName(c *cobra.Command, args []string) error {
 	return nil
 }
 
-// check applies the cluster's own checks to the flags, so that nobody types a value in vain.
-func (o *setOptions) check(given func(flag string) bool) error {
-	r := o.request
+// check reads the hosts, and applies the cluster's own checks to the flags, so that nobody types a value in vain.
+func (o *setOptions) check(given func(flag string) bool) (err error) {
+	r := &o.request
+	if r.Hosts, err = cli.ReadHosts(o.hosts...); err != nil {
+		return cli.Usagef("--host: %w", err)
+	}
 	switch {
 	case given("value") || given("body") || given("from-literal"):
 		return cli.Usagef(notInArguments)

@@ -131,7 +131,8 @@ class TaskOptions(TypedDict, total=False):
     """The network mode. A task has no network by default."""
     allow_hosts: Sequence[str]
     """The egress allowlist, such as `["example.com", "*.example.org:22"]`. With an empty list, a sandbox can reach no
-    host at first, and you can allow hosts later with `Sandbox.set_allowed_hosts`.
+    host at first, and you can allow hosts later with `Sandbox.set_allowed_hosts`. The list may be the lines of a
+    file, because blank lines and comments after `#` are skipped.
     """
     isolation: Literal["default", "gvisor"]
     """With "gvisor", the container has a kernel of its own."""
@@ -252,6 +253,11 @@ def strings(values: Iterable[Argument]) -> list[str]:
     return [argument(value) for value in values]
 
 
+def host_entries(lines: Iterable[Argument]) -> list[str]:
+    """Return the hosts in a list, which may be the lines of a file with comments. The rules are those of ecsctl."""
+    return re.findall(r'[^\s,"\ufeff]+', re.sub(r"#[^\r\n]*", "", "\n".join(strings(lines))))
+
+
 def variables(values: Mapping[str, str]) -> list[str]:
     """Return environment variables as NAME=value."""
     if not isinstance(values, Mapping):
@@ -368,7 +374,7 @@ _CONVERSIONS: dict[str, Callable[[Any], object]] = {
     **dict.fromkeys(("idle_timeout", "grace", "lease", "retention", "save_every"), duration),
     **dict.fromkeys(("labels", "registry_auth", "webhook"), _dictionary),
     **dict.fromkeys(("workdir", "user"), argument),
-    "allow_hosts": strings,
+    "allow_hosts": host_entries,
     "secrets": _secrets,
     "stdin": content,
     "retry": _retry,

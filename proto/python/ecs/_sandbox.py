@@ -29,7 +29,7 @@ from ._extract import beside, extract
 from ._images import StoredImage, stored_image
 from ._network import Network, network_of
 from ._options import (
-    MOST_REQUEST_BYTES, Argument, Duration, LocalPath, duration, encode, port_number, seconds, strings, variables,
+    MOST_REQUEST_BYTES, Argument, Duration, LocalPath, duration, encode, host_entries, port_number, seconds, variables,
 )
 from ._owning import abandon
 from ._pack import Archive, unsized_content
@@ -148,7 +148,7 @@ class Sandbox:
 
         An empty list blocks all hosts. If the sandbox was opened without `allow_hosts`, the call raises Conflict.
         """
-        request = dataclasses.replace(self._json("/network", {"allow_hosts": strings(hosts)}), method="PUT")
+        request = dataclasses.replace(self._json("/network", {"allow_hosts": host_entries(hosts)}), method="PUT")
         return network_of(self._transport.call(request))
 
     def run(

@@ -8,7 +8,7 @@ from collections.abc import Sequence
 from typing import Any
 
 from ._endpoint import Request
-from ._options import encode, strings
+from ._options import encode, host_entries
 
 _MOST_VALUE_BYTES = 64 << 10
 
@@ -42,7 +42,7 @@ def request_to_store(
     if len(value.encode(errors="replace")) > _MOST_VALUE_BYTES:  # the node might close the connection early
         raise ValueError("the value of a secret may have at most 64 KiB")
     try:
-        listed = None if hosts is None else strings(hosts)
+        listed = None if hosts is None else host_entries(hosts)
     except TypeError as error:
         raise TypeError(f"hosts: {error}") from None
     members = {"value": value, "hosts": listed, "header": header, "basic_user": basic_user}
