@@ -18,7 +18,7 @@ type RefusedHost struct {
 	LastAt time.Time // by the clock of the node
 }
 
-// HostRefusal says why a host was refused.
+// HostRefusal says why a host was refused, or could not be reached.
 type HostRefusal string
 
 // The reasons. Only for the first two does it help to add the host to the list.
@@ -32,4 +32,11 @@ const (
 	HostNoSecret       HostRefusal = "no_secret"       // a secret is missing, or the agent has not got it
 	HostNotTrusted     HostRefusal = "not_trusted"     // the program has not accepted the task's certificate authority
 	HostBadCertificate HostRefusal = "bad_certificate" // the node could not verify the server's certificate
+
+	// These are for allowed hosts that the node could not reach.
+	HostNotFound          HostRefusal = "no_such_host"       // the name does not exist, or has no IPv4 address
+	HostDNSFailed         HostRefusal = "dns_failed"         // the node's name server has failed, or has not answered in time
+	HostConnectionRefused HostRefusal = "connection_refused" // the host has refused the node's connection
+	HostTimedOut          HostRefusal = "timed_out"          // the host has not accepted the connection before the node or the program gave up
+	HostUnreachable       HostRefusal = "unreachable"        // the node has no route to the host, or could not connect for another reason
 )

@@ -17,6 +17,13 @@ const (
 	RefusedNoSecret       = "no_secret"       // the secret has been removed, or the task's node has not got it
 	RefusedNotTrusted     = "not_trusted"     // the program has not accepted the task's certificate authority
 	RefusedBadCertificate = "bad_certificate" // the node could not verify the server's certificate
+
+	// These are for allowed hosts that the node could not reach.
+	RefusedNoSuchHost  = "no_such_host"       // the name does not exist, or has no IPv4 address
+	RefusedDNSFailed   = "dns_failed"         // the node's name server has failed, or has not answered in time
+	RefusedByHost      = "connection_refused" // the host has refused the node's connection
+	RefusedTimedOut    = "timed_out"          // the host has not accepted the connection before the node or the program gave up
+	RefusedUnreachable = "unreachable"        // the node has no route to the host, or could not connect for another reason
 )
 
 // RefusedHost is a host that a task with the network "hosts" has tried to reach in vain.

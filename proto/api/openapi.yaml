@@ -4224,7 +4224,7 @@ components:
       type: object
       additionalProperties: false
       required: [host, reason, last_at]
-      description: A host that a task with the network `hosts` has tried to reach, but was not allowed to
+      description: A host that a task with the network `hosts` was not allowed to reach, or could not reach
       properties:
         host: {type: string, description: 'A name or an address with an optional port, written as an entry of `allow_hosts`'}
         reason:
@@ -4236,7 +4236,10 @@ components:
             connections on the node. Three reasons concern hosts that get a secret in a header. `no_secret` means that
             the secret has been removed, or that the node has not got it. `not_trusted` means that the program has not
             accepted the task's certificate authority. `bad_certificate` means that the node could not verify the
-            server's certificate. Adding the host to the allowlist helps only with the first two reasons. Later
+            server's certificate. Five reasons concern allowed hosts. `no_such_host` means that the name has no IPv4
+            address. `dns_failed` means that the name server has failed or has not answered in time. `connection_refused`,
+            `timed_out` and `unreachable` say why the node could not connect to the host.
+            Adding the host to the allowlist helps only with the first two reasons. Later
             releases may add more reasons.
         last_at: {type: string, format: date-time, description: 'When a connection to the host was last refused, by the clock of the task''s node'}
     BatchResult:

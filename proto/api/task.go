@@ -267,7 +267,7 @@ type Task struct {
 	// Exceeded is ExceededDisk if the program was killed because of what it wrote into its
 	// container's files. The outcome is exited then, with the exit code 137.
 	Exceeded string `json:"exceeded,omitempty"`
-	// RefusedHosts are the last 32 hosts that a finished task was not allowed to reach, the most recent one last.
+	// RefusedHosts are the last 32 hosts that a finished task was refused or could not reach, the most recent one last.
 	RefusedHosts []RefusedHost `json:"refused_hosts,omitempty"`
 	Reason       string        `json:"reason,omitempty"`
 	// Hint says what a program that failed may have lacked.

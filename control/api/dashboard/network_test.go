@@ -22,7 +22,7 @@ func TestATaskPageShowsTheListAndWhatWasRefused(t *testing.T) {
 	w.Shows(b.Get(page), http.StatusOK, "ecsctl network "+string(id)+" --allow-host a.test --allow-host &#39;*.b.test:22&#39; --allow-host c.test<")
 
 	result := apitest.Exited(0)
-	result.RefusedHosts = w.RefusedHosts
+	result.RefusedHosts = append(w.RefusedHosts, task.RefusedHost{Host: "a.test:443", Reason: task.HostTimedOut, LastAt: time.Now()})
 	w.Finish(attempt, result)
-	w.Shows(b.Get(page), http.StatusOK, "2 refused hosts", ">--allow-host c.test<", "egress_allow")
+	w.Shows(b.Get(page), http.StatusOK, "3 refused hosts", ">--allow-host c.test<", "egress_allow", "a.test:443, because the host did not answer")
 }

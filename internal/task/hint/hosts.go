@@ -58,6 +58,14 @@ func forRefusal(reason string, hosts []string) Lack {
 	case api.RefusedBadCertificate:
 		remedy = "to have the server's certificate corrected, or ask an operator to add its private authority to the machine's trust store " +
 			"or to the agents' setting hosts_ca_file"
+	case api.RefusedNoSuchHost:
+		remedy = "to check the spelling, or ask an operator about the agents' setting hosts_dns if the name is private"
+	case api.RefusedDNSFailed:
+		remedy = "again later, or ask an operator about the agents' setting hosts_dns if all names fail"
+	case api.RefusedByHost:
+		remedy = "again later, or check the port and that the server runs"
+	case api.RefusedTimedOut, api.RefusedUnreachable:
+		remedy = "again later, or check that the host is up and that no firewall blocks the node"
 	}
 	return Lack{Hint: Hint{why, remedy, remedy}, Of: Connections}
 }
@@ -79,6 +87,16 @@ func refusedBecause(reason string) string {
 		return "the program did not accept the certificate with which the node adds a secret to its requests"
 	case api.RefusedBadCertificate:
 		return "the node could not verify the server's certificate, and so did not send it the secret"
+	case api.RefusedNoSuchHost:
+		return "the name does not exist, or has no IPv4 address"
+	case api.RefusedDNSFailed:
+		return "the name server failed, or did not answer in time"
+	case api.RefusedByHost:
+		return "the host refused the connection"
+	case api.RefusedTimedOut:
+		return "the host did not answer in time"
+	case api.RefusedUnreachable:
+		return "the host is unreachable from the node"
 	}
 	return fmt.Sprintf("the node reported %+.40q", reason)
 }

@@ -14,6 +14,8 @@ func TestEachRefusalHasItsOwnRemedy(t *testing.T) {
 		api.RefusedNotListed: "adding --allow-host a.test:22", api.RefusedNoName: "adding --allow-host a.test:22",
 		api.RefusedDeniedAddress: "egress_allow", api.RefusedTooManyConnections: "fewer connections", "of a later version": "another host",
 		api.RefusedNoSecret: "ecsctl secrets ls", api.RefusedNotTrusted: "/.ecs/ca.pem", api.RefusedBadCertificate: "hosts_ca_file",
+		api.RefusedNoSuchHost: "spelling", api.RefusedDNSFailed: "hosts_dns", api.RefusedByHost: "the port",
+		api.RefusedTimedOut: "firewall", api.RefusedUnreachable: "firewall",
 	} {
 		failed := &api.Task{Outcome: api.OutcomeExited, ExitCode: new(6), Spec: api.Spec{Network: "hosts"},
 			RefusedHosts: []api.RefusedHost{{Host: "a.test:22", Reason: reason}}}

@@ -8,7 +8,7 @@ from typing import Any, Literal
 
 @dataclasses.dataclass(frozen=True)
 class RefusedHost:
-    """A host that a task was not allowed to reach, written like an entry of `allow_hosts`.
+    """A host that a task was not allowed to reach, or could not reach, written like an entry of `allow_hosts`.
 
     Adding the host to `allow_hosts` helps only if the `reason` is "not_listed" or "no_name". Three reasons are
     for the hosts of a stored secret:
@@ -19,11 +19,15 @@ class RefusedHost:
       `/.ecs/ca.pem`, or `/.ecs/ca-bundle.pem`, which also has the usual authorities.
     - "bad_certificate" means that the node could not verify the server. An operator can add a private authority to the
       machine's trust store, or to the agent's setting `hosts_ca_file`.
+
+    Five reasons are for allowed hosts. "no_such_host" means that the name has no IPv4 address, and "dns_failed" that
+    the name server has failed. "connection_refused", "timed_out" and "unreachable" say why the node could not connect.
     """
 
     host: str
     reason: Literal[
-        "not_listed", "no_name", "denied_address", "too_many_connections", "no_secret", "not_trusted", "bad_certificate"
+        "not_listed", "no_name", "denied_address", "too_many_connections", "no_secret", "not_trusted",
+        "bad_certificate", "no_such_host", "dns_failed", "connection_refused", "timed_out", "unreachable",
     ]
     last_at: str
 

@@ -43,7 +43,7 @@ class _Ending(abc.ABC):
         self.reason: str = record.get("reason", "")
         """The cluster's explanation, if something went wrong."""
         self.refused_hosts: list[RefusedHost] = refused_hosts(record)
-        """The last 32 hosts that a task with `allow_hosts` was not allowed to reach, with the most recent host last."""
+        """The last 32 hosts that a task with `allow_hosts` was refused or could not reach, the most recent one last."""
         self.index: int = record.get("original_index", 0)
         """The item's index among the inputs, from 0. In a retry, each item keeps its index from the first batch."""
         self.position: int = record.get("position", 0)
@@ -102,7 +102,11 @@ class _Ending(abc.ABC):
         if not end and len(self._fetched["stderr"]) == stderr.get("bytes"):
             end = self._fetched["stderr"]
         lines += last_lines(end)
-        lines += [self.record["hint"]] if self.record.get("hint") else []
+        if self.record.get("hint"):
+            lines.append(self.record["hint"])
+        elif self.refused_hosts:  # the items of a batch have no hint
+            hosts = (f"{each.host} ({each.reason.replace('_', ' ')})" for each in self.refused_hosts[-8:])
+            lines.append(f"the task could not reach {', '.join(hosts)}")
         return printable(lines)
 
     def check(self: E) -> E:

@@ -16,6 +16,19 @@ class Hosts(Case):
         self.assertEqual(json.loads(node.seen[0].body)["allow_hosts"], ["a.test"])
         self.assertEqual(self.client(node).run("image").refused_hosts, [])
 
+    def test_a_failure_without_a_hint_names_the_hosts(self) -> None:
+        down = [{**REFUSED[0], "reason": "connection_refused"}]
+        node = self.node(ACCEPTED, finished(exit_code=1, refused_hosts=down))
+        self.assertIn("could not reach b.test:22 (connection refused)", self.client(node).run("image").failure)
+
+    def test_a_list_may_be_the_lines_of_a_file(self) -> None:
+        lines = ["\ufeff# ours\r\n", "a.test  # not b.test\r\n", " \r\n", "c.test, d.test"]
+        node = self.node(ACCEPTED, answer({"network": "hosts"}))
+        self.client(node).submit("image", allow_hosts=lines)
+        self.client(node).find_sandbox("t1").set_allowed_hosts(lines)
+        for sent in node.seen:
+            self.assertEqual(json.loads(sent.body)["allow_hosts"], ["a.test", "c.test", "d.test"])
+
     def test_an_empty_list_is_a_closed_network(self) -> None:
         node = self.node(ACCEPTED)
         self.client(node).submit("image", allow_hosts=[])
