@@ -14,6 +14,6 @@ type HostFilter interface {
 	SetHeaders(*task.Headers) error
 	// Hosts returns the list that is in force, and its version.
 	Hosts() (version uint64, allowed []string)
-	// RefusedHosts returns the hosts that were refused, the most recent one last. It also works after the program's end.
+	// RefusedHosts returns the hosts that were refused or not reached, the most recent one last. It also works after the program's end.
 	RefusedHosts() []task.RefusedHost
 }

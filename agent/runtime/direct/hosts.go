@@ -7,6 +7,7 @@ import (
 	"github.com/docker/docker/api/types/system"
 
 	"ecs/agent/runtime"
+	"ecs/agent/runtime/container"
 	"ecs/agent/runtime/docker"
 	"ecs/agent/runtime/egress"
 	"ecs/agent/runtime/hostproxy"
@@ -27,7 +28,7 @@ func newHostLists(cfg Config) *hostLists {
 	guard := &egress.Guard{Policy: cfg.Reach}
 	roots := authority.LoadRoots(cfg.HostsCA)
 	return &hostLists{hasRoots: roots != nil, service: hostproxy.NewService(hostproxy.Config{Resolver: hostproxy.NewResolver(cfg.HostsDNS),
-		Permits: guard.Permits, Roots: roots, Metrics: cfg.Metrics})}
+		Hostname: container.Hostname, Permits: guard.Permits, Roots: roots, Metrics: cfg.Metrics})}
 }
 
 // describe records in e whether tasks can have a list. e.GVisor must be set.

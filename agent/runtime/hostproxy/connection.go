@@ -123,7 +123,7 @@ func (c *connection) sendHTTP(ctx context.Context) error {
 // sendRequest sends one request. One for a WebSocket gets a new connection, on which the first answer is its own.
 func (c *connection) sendRequest(ctx context.Context, req *request, from *lineReader) (err error) {
 	if c.host != nil && c.host.target.name == req.name && !req.websocket {
-		c.host.beforeRequest = infoOf(c.host.outer).Bytes_received
+		c.host.pipeline.expect(req)
 		return req.forward(c.host.outer, from)
 	}
 	if err := c.leaveHost(); err != nil {
@@ -132,10 +132,12 @@ func (c *connection) sendRequest(ctx context.Context, req *request, from *lineRe
 	if c.host, err = c.connect(ctx, c.inner, target{req.name, c.to}); err != nil {
 		return err
 	}
+	c.host.pipeline = newPipeline()
+	c.host.pipeline.expect(req)
 	if req.websocket {
 		return c.sendWebSocket(req, from)
 	}
-	c.host.startReceiving()
+	c.host.startResponses(nil)
 	return req.forward(c.host.outer, from)
 }
 
@@ -145,12 +147,12 @@ func (c *connection) sendWebSocket(req *request, from *lineReader) error {
 	outer, status := c.host.outer, make([]byte, len(agreed))
 	err := errors.Join(req.forward(outer, from), outer.SetReadDeadline(time.Now().Add(nameTimeout)))
 	if err == nil {
-		_, err = io.ReadFull(io.TeeReader(outer, c.inner), status)
+		_, err = io.ReadFull(outer, status)
 	}
 	if err = errors.Join(err, outer.SetReadDeadline(time.Time{})); err != nil {
 		return err
 	}
-	c.host.startReceiving()
+	c.host.startResponses(status)
 	if string(status) == agreed {
 		_, err = from.r.WriteTo(outer.TCPConn)
 	}

@@ -1,7 +1,9 @@
 package hostproxy
 
 import (
+	"cmp"
 	"context"
+	"fmt"
 	"net"
 	"net/netip"
 	"slices"
@@ -23,13 +25,14 @@ const dialCheck = 1500 * time.Millisecond
 
 // dialer makes the outgoing connections of one task.
 type dialer struct {
-	service    *Service
-	owner      string
-	policy     *policy
-	names      *names
-	wide       share
-	steps      *rate.Limiter
-	handshakes *rate.Limiter
+	service       *Service
+	owner         string
+	policy        *policy
+	names         *names
+	wide          share
+	steps         *rate.Limiter
+	responseSteps *rate.Limiter
+	handshakes    *rate.Limiter
 }
 
 // spend waits until both the task and its owner may take a number of steps.
@@ -38,6 +41,14 @@ func (d *dialer) spend(ctx context.Context, steps int) error {
 		return err
 	}
 	return d.service.paces.awaitSteps(ctx, d.owner, steps)
+}
+
+// spendOnResponse is the spender for reading responses. It fails instead of slowing a download, whose rest is then copied unread.
+func (d *dialer) spendOnResponse(steps int) error {
+	if !d.responseSteps.AllowN(time.Now(), steps) {
+		return errLastResponse
+	}
+	return nil
 }
 
 // addressesOf returns the addresses to try for a target. For a name they are only those that the agent has resolved
@@ -88,6 +99,8 @@ func (d *dialer) connectByName(ctx context.Context, inner *side, t target) (*ups
 
 // dialFirst connects to the first of a target's addresses that accepts. There must be at least one.
 func (d *dialer) dialFirst(ctx context.Context, inner *side, t target, addresses []netip.Addr) (u *upstream, err error) {
+	host := cmp.Or(t.name, d.names.recall(t.at), t.at.Addr().String())
+	end := d.policy.beginTry(fmt.Sprintf("%s:%d", host, t.at.Port()), task.HostTimedOut)
 	for i, addr := range addresses {
 		timeout := nextAddressAfter
 		if i == len(addresses)-1 {
@@ -97,6 +110,7 @@ func (d *dialer) dialFirst(ctx context.Context, inner *side, t target, addresses
 			break
 		}
 	}
+	end(err)
 	return u, err
 }
 

@@ -105,7 +105,7 @@ func (s *nameServer) find(ctx context.Context, q dns.Question) ([]dns.ResourceBo
 	if !ok || strings.HasSuffix(name, ".arpa") && q.Type == dns.TypePTR { // many programs ask for the names of addresses, and do without
 		return nil, dns.RCodeNameError
 	}
-	if strings.HasSuffix("."+name, ".localhost") {
+	if strings.HasSuffix("."+name, ".localhost") || name == s.names.cfg.Hostname {
 		if q.Type != dns.TypeA {
 			return nil, dns.RCodeSuccess
 		}
@@ -123,11 +123,10 @@ func (s *nameServer) find(ctx context.Context, q dns.Question) ([]dns.ResourceBo
 	}
 	defer s.lookups.release()
 	records, err := s.lookUp(ctx, name, q.Type)
-	failure, _ := errors.AsType[*net.DNSError](err)
-	switch missing := failure != nil && failure.IsNotFound; {
-	case err == nil, missing && q.Type != dns.TypeA: // the name may have records of other types
+	switch {
+	case err == nil:
 		return records, dns.RCodeSuccess
-	case missing, errors.As(err, new(refusedError)):
+	case isNotFound(err), errors.As(err, new(refusedError)):
 		return nil, dns.RCodeNameError
 	}
 	return nil, dns.RCodeServerFailure
@@ -135,16 +134,31 @@ func (s *nameServer) find(ctx context.Context, q dns.Question) ([]dns.ResourceBo
 
 // lookUp returns the records that clients need to find a server. It has none of other types: AAAA would be of no
 // use, and with those of HTTPS a browser would encrypt the name in its handshake.
-func (s *nameServer) lookUp(ctx context.Context, name string, kind dns.Type) (records []dns.ResourceBody, _ error) {
-	ctx, cancel := lookupContext(ctx)
-	defer cancel()
-	switch resolver := s.names.cfg.Resolver; kind {
+func (s *nameServer) lookUp(ctx context.Context, name string, kind dns.Type) (records []dns.ResourceBody, err error) {
+	switch kind {
 	case dns.TypeA:
 		found, err := s.names.resolve(ctx, name)
 		for _, addr := range found {
 			records = append(records, &dns.AResource{A: addr.As4()})
 		}
 		return records, err
+	case dns.TypeAAAA: // if only the query for A failed, glibc would report for good that the name has no address
+		_, err = s.names.resolve(ctx, name)
+		return nil, err
+	}
+	end := s.policy.beginTry(name, task.HostDNSFailed)
+	if records, err = s.lookUpOther(ctx, name, kind); isNotFound(err) { // the name may have records of other types
+		err = nil
+	}
+	end(err)
+	return records, err
+}
+
+// lookUpOther is lookUp for the records that are not addresses.
+func (s *nameServer) lookUpOther(ctx context.Context, name string, kind dns.Type) (records []dns.ResourceBody, _ error) {
+	ctx, cancel := lookupContext(ctx)
+	defer cancel()
+	switch resolver := s.names.cfg.Resolver; kind {
 	case dns.TypeMX:
 		found, err := resolver.LookupMX(ctx, name+".")
 		for _, r := range found {

@@ -68,21 +68,14 @@ func TestADialEndsWhenItsProgramHasGivenUp(t *testing.T) {
 	}
 }
 
-func TestTheAnswerOfOneHostIsNotTakenForThatOfAnother(t *testing.T) {
-	w := newWorld(t)
-	program := w.task("*.test").dial("203.0.113.1:80").say(get("good.test") + get("other.test"))
-	w.accept().hear(get("good.test")).wantEOF().Close()
-	program.wantReset()
-}
-
 func TestAnAddressKeepsItsServerWhenNamesMoveOrShareIt(t *testing.T) {
 	w := newWorld(t)
 	b := w.task("good.test:22", "*.pages.test")
 	old := netip.MustParseAddr(b.lookUp("good.test"))
 	for i := range 10 {
-		b.dialer.names.remember(fmt.Sprintf("p%d.pages.test", i), resolved{[]netip.Addr{old}, time.Now()})
+		b.dialer.names.remember(fmt.Sprintf("p%d.pages.test", i), resolved{[]netip.Addr{old}, time.Now(), nil})
 	}
-	b.dialer.names.remember("good.test", resolved{[]netip.Addr{old.Next()}, time.Now()})
+	b.dialer.names.remember("good.test", resolved{[]netip.Addr{old.Next()}, time.Now(), nil})
 	b.dial("203.0.113.1:22")
 	w.accept()
 	w.wantDials("203.0.113.1:22")

@@ -9,7 +9,7 @@ import (
 // The limits of one task.
 const (
 	maxConnections = 1024
-	maxLookups     = 64
+	maxLookups     = 128 // programs usually send two queries for a name
 	// maxWide is how many connections get a large receive buffer, which
 	// a fast download from a distant host needs. The buffers count as the agent's memory, and not as the task's.
 	maxWide = 16

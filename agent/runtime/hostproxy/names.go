@@ -15,7 +15,9 @@ import (
 
 const (
 	// addressAge is how long the addresses of a name are used. It is short because Go's resolver does not tell the real TTL.
-	addressAge    = 10 * time.Second
+	addressAge = 10 * time.Second
+	// failureAge is how long a failed lookup is used, so that a program's two queries for A and AAAA fail together.
+	failureAge    = 100 * time.Millisecond
 	lookupTimeout = 10 * time.Second
 	// These limit what is remembered for one task.
 	maxNames, maxKnownAddresses, maxNamesOfAddress = 256, 1024, 4
@@ -36,6 +38,12 @@ type names struct {
 type resolved struct {
 	addresses []netip.Addr
 	at        time.Time
+	err       error
+}
+
+func (r resolved) isStale() bool {
+	age := time.Since(r.at)
+	return age > addressAge || r.err != nil && age > failureAge
 }
 
 func newNames(cfg *Config, p *policy) *names {
@@ -52,18 +60,19 @@ func (n *names) resolve(ctx context.Context, name string) ([]netip.Addr, error) 
 		return nil, n.policy.refuse(name, task.HostNotListed)
 	}
 	known := n.last(name)
-	if time.Since(known.at) > addressAge {
+	if known.isStale() {
+		end := n.policy.beginTry(name, task.HostDNSFailed)
 		addresses, err := n.lookUp(ctx, name)
-		if err != nil {
-			return nil, err
+		if end(err); ctx.Err() != nil {
+			return nil, ctx.Err()
 		}
-		known = resolved{addresses, time.Now()}
+		known = resolved{addresses, time.Now(), err}
 	}
 	n.remember(name, known)
-	if len(known.addresses) == 0 {
+	if known.err == nil && len(known.addresses) == 0 {
 		return nil, n.policy.refuse(name, task.HostDenied)
 	}
-	return known.addresses, nil
+	return known.addresses, known.err
 }
 
 // last returns the result of the last lookup of a name, which is zero if it is not known.
@@ -125,7 +134,7 @@ func (n *names) relearn(ctx context.Context) {
 			lookups.Go(func() error {
 				addresses, err := n.lookUp(ctx, name)
 				if err == nil {
-					n.remember(name, resolved{addresses, time.Now()})
+					n.remember(name, resolved{addresses, time.Now(), nil})
 				}
 				return err
 			})

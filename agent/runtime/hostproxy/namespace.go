@@ -126,9 +126,13 @@ func redirect() error {
 			return fmt.Errorf("the container has the link %s, over which it could bypass its allowlist", a.Name)
 		}
 	}
+	link, err := addLink(h)
+	if err != nil {
+		return fmt.Errorf("add the container's link: %w", err)
+	}
 	err = errors.Join(h.LinkSetUp(loopback),
-		h.AddrAdd(loopback, &netlink.Addr{IPNet: netlink.NewIPNet(taskAddress.AsSlice())}),
-		h.RouteAdd(&netlink.Route{Type: unix.RTN_LOCAL, Scope: unix.RT_SCOPE_HOST, LinkIndex: loopback.Index,
+		h.AddrAdd(link, &netlink.Addr{IPNet: netlink.NewIPNet(taskAddress.AsSlice())}),
+		h.RouteAdd(&netlink.Route{Type: unix.RTN_LOCAL, Scope: unix.RT_SCOPE_HOST, LinkIndex: link.Attrs().Index,
 			Dst: &net.IPNet{IP: net.IPv4zero, Mask: net.CIDRMask(0, 32)}, Src: taskAddress.AsSlice()}))
 	if err != nil {
 		return fmt.Errorf("route the container's packets to its loopback interface: %w", err)
@@ -137,6 +141,24 @@ func redirect() error {
 		return fmt.Errorf("add the container's rules, which need Linux 5.9 with the modules nft_tproxy and nft_reject_ipv4: %w", err)
 	}
 	return nil
+}
+
+// addLink returns the link for taskAddress. Browsers and other programs believe that they are offline if only the
+// loopback interface has an address. Packets still pass through that interface, because their route is local.
+//
+// The link is a veth pair with both ends in the namespace, so it leads nowhere. Unlike the module dummy, veth is in every
+// kernel on which Docker's networks work. Without it, the address goes to the loopback interface.
+func addLink(h *netlink.Handle) (netlink.Link, error) {
+	// IPv6 needs 1280 bytes. Its link-local address would appear a second later, and make Chromium abort its requests.
+	const tooSmallForIPv6 = 1279
+	pair := &netlink.Veth{LinkAttrs: netlink.LinkAttrs{Name: "eth0", MTU: tooSmallForIPv6, Flags: net.FlagUp}, PeerName: "peer0"}
+	switch err := h.LinkAdd(pair); {
+	case errors.Is(err, unix.EOPNOTSUPP):
+		return loopback, nil
+	case err != nil:
+		return nil, err
+	}
+	return pair, h.LinkSetUp(&netlink.Device{LinkAttrs: netlink.LinkAttrs{Name: pair.PeerName}})
 }
 
 // addRules adds these rules, which end with the namespace:

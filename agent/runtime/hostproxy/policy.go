@@ -32,6 +32,8 @@ type Refusal struct {
 	LastAt time.Time        `json:"last_at"`
 }
 
+func (r Refusal) repeats(other Refusal) bool { return r.Host == other.Host && r.Reason == other.Reason }
+
 // target is where a connection leads.
 type target struct {
 	name string // empty if the connection is to an address as such
@@ -53,7 +55,7 @@ func (t target) String() string {
 	return t.name + ":" + strconv.Itoa(int(t.at.Port()))
 }
 
-// policy holds a task's list, the connections that the list has allowed, and the hosts that it has refused.
+// policy holds a task's list, the connections that the list has allowed, and the hosts that were refused or not reached.
 // It is safe for concurrent use.
 type policy struct {
 	metrics *metrics.Metrics
@@ -64,11 +66,12 @@ type policy struct {
 	list    hostlist.List
 	open    map[*upstream]bool
 	refused []Refusal
+	tries   map[*Refusal]bool // the lookups and dials in progress, each with the time at which it is overdue
 }
 
 func newPolicy(s State, m *metrics.Metrics) *policy {
 	return &policy{metrics: m, unsaved: make(chan struct{}, 1), version: s.Version, list: hostlist.Stored(s.Allowed),
-		open: map[*upstream]bool{}, refused: slices.Clone(s.Refused)}
+		open: map[*upstream]bool{}, tries: map[*Refusal]bool{}, refused: slices.Clone(s.Refused)}
 }
 
 func (p *policy) current() hostlist.List {
@@ -125,16 +128,22 @@ func (p *policy) refuse(host string, reason task.HostRefusal) error {
 	}
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	before := len(p.refused)
-	p.refused = slices.DeleteFunc(p.refused, func(r Refusal) bool { return r.Host == host && r.Reason == reason })
-	if len(p.refused) == before {
+	r := Refusal{host, reason, time.Now().UTC()}
+	if !slices.ContainsFunc(p.refused, r.repeats) {
 		wait.Notify(p.unsaved)
 	}
-	if len(p.refused) >= task.MaxRefusedHosts {
-		p.refused = slices.Delete(p.refused, 0, 1)
-	}
-	p.refused = append(p.refused, Refusal{host, reason, time.Now().UTC()})
+	p.refused = withRefusal(p.refused, r)
 	return refusedError{host, reason}
+}
+
+// withRefusal appends a refusal. A full list loses its oldest outage if it has one, so that a crawler's dead links
+// do not hide what the allowlist has refused.
+func withRefusal(all []Refusal, r Refusal) []Refusal {
+	if all = slices.DeleteFunc(all, r.repeats); len(all) >= task.MaxRefusedHosts {
+		oldest := max(0, slices.IndexFunc(all, Refusal.isOutage))
+		all = slices.Delete(all, oldest, oldest+1)
+	}
+	return append(all, r)
 }
 
 // refusedError is a refusal that has been recorded. Its text is for the task's program.

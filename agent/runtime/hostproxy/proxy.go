@@ -51,7 +51,7 @@ func (s *Service) Serve(sockets *Sockets, owner string, state State, save func(S
 	policy := newPolicy(state, s.cfg.Metrics)
 	names := newNames(&s.cfg, policy)
 	p := &Proxy{sockets: sockets, policy: policy, stop: stop, save: save, connections: share{pool: s.pools.connections, owner: owner},
-		dialer: &dialer{service: s, owner: owner, steps: rate.NewLimiter(stepRate, maxConnections),
+		dialer: &dialer{service: s, owner: owner, steps: rate.NewLimiter(stepRate, maxConnections), responseSteps: rate.NewLimiter(5*stepRate, stepRate),
 			handshakes: rate.NewLimiter(handshakeRate, handshakeBurst), policy: policy, names: names, wide: share{pool: s.pools.wide, owner: owner}},
 		nameServer: &nameServer{names: names, policy: policy, lookups: share{pool: s.pools.lookups, owner: owner}, pace: rate.NewLimiter(queryRate, 2*maxConnections)}}
 	if state.AddsHeaders {
@@ -174,7 +174,7 @@ func (p *Proxy) Hosts() (version uint64, allowed []string) {
 
 // RefusedHosts does what runtime.HostFilter describes.
 func (p *Proxy) RefusedHosts() (hosts []task.RefusedHost) {
-	for _, r := range p.policy.state().Refused {
+	for _, r := range p.policy.unreached() {
 		hosts = append(hosts, task.RefusedHost(r))
 	}
 	return hosts

@@ -40,7 +40,7 @@ func TestOnlyAllowedNamesAreLookedUp(t *testing.T) {
 	if got, want := w.questions(), "good.test. a.b.wild.test. missing.wild.test."; got != want {
 		t.Errorf("the name server was asked for %q, want %q", got, want)
 	}
-	b.wantRefused("wild.test not_listed", "secret.good.test not_listed", "notwild.test not_listed", "data.evil.test not_listed")
+	b.wantRefused("missing.wild.test no_such_host", "wild.test not_listed", "secret.good.test not_listed", "notwild.test not_listed", "data.evil.test not_listed")
 }
 
 func TestRecordsThatLeadToServersAreAnswered(t *testing.T) {
@@ -83,16 +83,18 @@ func TestEachRequestOfAConnectionIsChecked(t *testing.T) {
 	w := newWorld(t)
 	post := "POST /100% HTTP/1.1\r\nhOsT: good.test\r\nExpect: 100-continue\r\nTransfer-Encoding: chunked\r\n\r\n"
 	program := w.task("good.test", "*.wild.test").dial("203.0.113.1:80").say(post)
-	host := w.accept().hear(post).say("go on")
+	const goOn = "HTTP/1.1 100 Continue\r\n\r\n"
+	host := w.accept().hear(post).say(goOn)
+	program.hear(goOn)
 	for _, part := range []string{"2\r\nhi\r\n", "0\r\nSum: 1\r\n\r\n", get("good.test")} {
 		program.say(part)
 		host.hear(part)
 	}
-	host.say(", first")
-	program.hear("go on, first").say(get("a.b.wild.test"))
+	host.say(reply("posted") + reply("first"))
+	program.hear(reply("posted") + reply("first")).say(get("a.b.wild.test"))
 	host.wantEOF().Close()
-	host = w.accept().hear(get("a.b.wild.test")).say("second")
-	program.hear("second").say(get("other.test"))
+	host = w.accept().hear(get("a.b.wild.test")).say(reply("second"))
+	program.hear(reply("second")).say(get("other.test"))
 	host.wantEOF().Close()
 	if got := string(must(io.ReadAll(program.hear("HTTP/1.1 403")))); !strings.Contains(got, "--allow-host other.test") {
 		t.Errorf("the refusal does not name the flag: %q", got)
@@ -140,6 +142,7 @@ func TestAServerMaySpeakFirstAndEachSideMayEndAlone(t *testing.T) {
 	host.wantEOF().say(last).Close()
 	program.hear(last).wantEOF()
 	w.wantDials("203.0.113.99:22", "203.0.113.4:22")
+	b.wantRefused()
 }
 
 func TestAResetArrivesAsAReset(t *testing.T) {
@@ -166,6 +169,16 @@ func TestOnlyTCPOverIPv4Works(t *testing.T) {
 	}
 	if _, err := b.tryDial("tcp6", "[2001:db8::1]:443"); err == nil || os.IsTimeout(err) {
 		t.Errorf("IPv6: got %v, want a refusal", err)
+	}
+}
+
+func TestATaskHasOneAddressBesidesThoseOfLoopback(t *testing.T) {
+	b := newWorld(t).task()
+	for name, want := range map[string]string{"eth0": "[192.0.0.2/32]", "peer0": "[]"} {
+		link := must(inside(b.ns, func() (*net.Interface, error) { return net.InterfaceByName(name) }))
+		if got := fmt.Sprint(must(inside(b.ns, link.Addrs))); got != want || link.Flags&net.FlagUp == 0 {
+			t.Errorf("%s has the addresses %s and the flags %s, want it up with %s", name, got, link.Flags, want)
+		}
 	}
 }
 

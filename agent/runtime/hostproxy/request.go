@@ -25,9 +25,10 @@ type request struct {
 	length    int64  // of the body, unless it is chunked
 	chunked   bool
 	websocket bool
+	isHEAD    bool // so its response has no body
 }
 
-// lineReader reads the lines of a connection's requests.
+// lineReader reads the lines of a connection's requests or responses.
 type lineReader struct {
 	r     *bufio.Reader
 	spend spender
@@ -121,7 +122,7 @@ func readRequest(lines *lineReader) (*request, error) {
 	if host == "" || strings.Trim(port, "0123456789") != "" || path[0] != '/' && path != "*" && !strings.HasPrefix(path, "http://"+host+"/") {
 		return nil, errUnclear
 	}
-	req := &request{head: append([]byte(first+"\r\n"), text...)}
+	req := &request{head: append([]byte(first+"\r\n"), text...), isHEAD: method == "HEAD"}
 	req.name, _ = hostlist.Name(name)
 	length, hasLength := values["content-length"]
 	if coding, ok := values["transfer-encoding"]; ok {

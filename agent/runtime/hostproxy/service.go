@@ -1,6 +1,6 @@
 // Package hostproxy lets a container without a network reach the hosts on its task's list.
 //
-// The container has only a loopback interface, so no packet can leave it. The agent opens two sockets inside its
+// No link leads out of the container, so no packet can leave it. The agent opens two sockets inside its
 // network namespace. They receive its DNS queries and all its TCP connections, and the agent makes those that the
 // list allows from the machine's own namespace. If a socket, a rule or the agent is missing, the task reaches nothing.
 //
@@ -56,6 +56,7 @@ func lookupContext(ctx context.Context) (context.Context, context.CancelFunc) {
 // Config holds what a Service needs.
 type Config struct {
 	Resolver Resolver
+	Hostname string // of the containers
 	// Permits reports whether any task may reach an address. It is asked right before each connection.
 	Permits func(netip.Addr) bool
 	Roots   *authority.Roots // nil if the node adds no headers

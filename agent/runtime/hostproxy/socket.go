@@ -92,6 +92,13 @@ func (s *side) WriteTo(w io.Writer) (int64, error) {
 	return n, err
 }
 
+// copyN copies a number of bytes within the kernel. It is only for the ports of the web; see WriteTo.
+func (s *side) copyN(to *net.TCPConn, length int64) error {
+	n, err := io.CopyN(to, s.TCPConn, length)
+	s.read += uint64(n)
+	return err
+}
+
 // wasCutOff reports whether the end that a read has found was really a reset. The kernel reports a reset only once,
 // and a write may have got it. It counts a FIN as a received byte, so after an orderly end it has received more than was read.
 func (s *side) wasCutOff() bool {

@@ -1,10 +1,9 @@
 package hostproxy
 
 import (
-	"errors"
+	"bytes"
 	"io"
 	"sync"
-	"sync/atomic"
 	"time"
 )
 
@@ -13,7 +12,7 @@ const (
 	// There is no such limit for a program that reads slowly.
 	hostPatience = 2 * time.Minute
 	// shortPatience replaces hostPatience if the program has reset its connection. It is also how long a host
-	// may take to finish its answer when the program's next request is for another host.
+	// may be silent in a response without a known end, when the program's next request is for another host.
 	shortPatience = 5 * time.Second
 	// maxDiscarded is how many bytes a program may send to a host that has gone, while it still reads that host's data.
 	maxDiscarded = 1 << 20
@@ -22,30 +21,41 @@ const (
 // upstream is the agent's connection to a host on behalf of a program's connection. Its user copies the
 // program's data to the host, and a goroutine of its own copies the answers.
 type upstream struct {
-	dialer        *dialer
-	target        target
-	inner, outer  *side // to the program, and to the host
-	wide          bool  // see maxWide
-	unwatch       func() bool
-	beforeRequest uint64 // the bytes that the host had sent before the last HTTP request
-
-	receiving  sync.WaitGroup
-	receiveErr error       // valid after receiving
-	retired    atomic.Bool // the program's connection outlives this one
+	dialer       *dialer
+	target       target
+	inner, outer *side // to the program, and to the host
+	wide         bool  // see maxWide
+	unwatch      func() bool
+	pipeline     *pipeline // nil unless the agent reads the connection's HTTP requests
+	receiving    sync.WaitGroup
 }
 
 // startReceiving begins to copy the host's data to the program, and at last the way in which that data has ended.
-func (u *upstream) startReceiving() {
+func (u *upstream) startReceiving() { u.receiving.Go(func() { u.receiveRest(nil) }) }
+
+// startResponses is like startReceiving, but the copy stops when the program turns to another host. first has been read already.
+func (u *upstream) startResponses(first []byte) {
+	c := newResponseCopier(u.inner, io.MultiReader(bytes.NewReader(first), u.outer),
+		func(length int64) error { return u.outer.copyN(u.inner.TCPConn, length) }, u.dialer.spendOnResponse)
 	u.receiving.Go(func() {
-		switch _, u.receiveErr = u.outer.WriteTo(u.inner.TCPConn); {
-		case u.retired.Load():
-		case u.receiveErr == nil:
-			_ = u.inner.CloseWrite() // if it fails, the copy in the other direction does too
-		case !u.inner.isClosed(): // otherwise the other copy still delivers what the program has sent last
-			u.inner.flush(0)
-			u.reset()
+		if u.pipeline.follow(c) == bound {
+			u.receiveRest(c.flush(0))
 		}
 	})
+}
+
+// receiveRest copies the host's data without looking at it. err is the result of the copy so far.
+func (u *upstream) receiveRest(err error) {
+	if err == nil || err == io.EOF { // WriteTo finds out whether the end was really a reset
+		_, err = u.outer.WriteTo(u.inner.TCPConn)
+	}
+	switch {
+	case err == nil:
+		_ = u.inner.CloseWrite() // if it fails, the copy in the other direction does too
+	case !u.inner.isClosed(): // otherwise the other copy still delivers what the program has sent last
+		u.inner.flush(0)
+		u.reset()
+	}
 }
 
 // endSending tells the host how the program has stopped sending. err is the result of the copy.
@@ -85,16 +95,25 @@ func (u *upstream) finish(sendErr error) {
 	u.close()
 }
 
-// retire closes the connection between two HTTP requests. After an error the program may lack an answer, or a part of one.
+// retire closes the connection between two HTTP requests, once the program has got its responses. After an error, the
+// program has been told that the connection has ended, and may repeat its other requests on a new one.
 func (u *upstream) retire() error {
-	u.retired.Store(true)
-	_, _ = u.outer.CloseWrite(), u.outer.SetReadDeadline(time.Now().Add(shortPatience)) // the copy reports errors
-	u.receiving.Wait()
-	u.close()
-	if u.outer.read <= u.beforeRequest {
-		return errors.New("the host has not responded to the last request")
+	defer u.close()
+	if u.pipeline.leave() == left {
+		_, _ = u.outer.SetLinger(-1), u.outer.Close()
+		u.receiving.Wait()
+		return nil
 	}
-	return u.receiveErr
+	// Many servers abandon a response when their client stops sending, so that is only for a host that has fallen silent.
+	var received uint64
+	defer watch(shortPatience/2, func() bool {
+		before := received
+		received = infoOf(u.outer).Bytes_received
+		return received == before
+	}, func() { _, _ = u.outer.CloseWrite(), u.outer.SetReadDeadline(time.Now().Add(shortPatience)) })() // the copy reports errors
+	u.receiving.Wait()
+	u.inner.flush(shortPatience)
+	return errLastResponse
 }
 
 // reset ends both connections at once, and discards what has not been sent yet.

@@ -50,7 +50,7 @@ func (z *zone) note(name string) {
 func (z *zone) questions() string {
 	z.mu.Lock()
 	defer z.mu.Unlock()
-	return strings.Join(z.asked, " ")
+	return strings.Join(slices.Compact(slices.Clone(z.asked)), " ") // unlike net.Resolver, a zone does not merge simultaneous lookups
 }
 
 func (z *zone) LookupNetIP(_ context.Context, _, name string) (found []netip.Addr, err error) {
@@ -59,7 +59,7 @@ func (z *zone) LookupNetIP(_ context.Context, _, name string) (found []netip.Add
 		found = append(found, netip.MustParseAddr(text))
 	}
 	if found == nil {
-		err = &net.DNSError{IsNotFound: true}
+		err = &net.DNSError{IsNotFound: name != "failing.test."}
 	}
 	return found, err
 }

@@ -18,11 +18,20 @@ import (
 	"github.com/vishvananda/netns"
 )
 
-// The names that exist. All names below them exist too, at the same addresses.
+// The names that exist. The names below them have the same addresses, except for those of the next group.
 const (
 	Site      = "site.test"      // at Addr
 	Neighbour = "neighbour.test" // also at Addr, as on a content delivery network
 	Other     = "other.test"     // at OtherAddr
+)
+
+// The names for which the name server gives no address.
+const (
+	Missing  = "missing." + Site  // NXDOMAIN
+	Empty    = "empty." + Site    // an answer without records
+	Failing  = "failing." + Site  // SERVFAIL
+	Refusing = "refusing." + Site // REFUSED
+	Silent   = "silent." + Site   // no answer
 )
 
 // Internet is one namespace with its servers, which listen on all of its addresses.

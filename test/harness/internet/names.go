@@ -27,7 +27,7 @@ func (in *Internet) serveNames() error {
 			var query dnsmessage.Message
 			if query.Unpack(packet[:n]) != nil || len(query.Questions) != 1 {
 				in.Queries.add("(malformed)")
-			} else if answer, err := in.answer(query).Pack(); err == nil {
+			} else if answer, err := in.answer(query).Pack(); err == nil && nameIn(query) != Silent {
 				_, _ = conn.WriteTo(answer, from) // the client asks again
 			}
 		}
@@ -35,17 +35,24 @@ func (in *Internet) serveNames() error {
 	return nil
 }
 
+func nameIn(query dnsmessage.Message) string {
+	return strings.ToLower(strings.TrimSuffix(query.Questions[0].Name.String(), "."))
+}
+
 // answer gives addresses a TTL of 0, which breaks a filter that allows an address only for as long as its TTL.
 func (in *Internet) answer(query dnsmessage.Message) *dnsmessage.Message {
-	q := query.Questions[0]
-	name := strings.ToLower(strings.TrimSuffix(q.Name.String(), "."))
+	q, name := query.Questions[0], nameIn(query)
 	in.Queries.add(name)
 	m := &dnsmessage.Message{Questions: query.Questions,
 		Header: dnsmessage.Header{ID: query.ID, Response: true, RecursionDesired: query.RecursionDesired, RecursionAvailable: true}}
 	switch addr := in.addressOf(name); {
-	case !addr.IsValid():
+	case !addr.IsValid(), name == Missing:
 		m.RCode = dnsmessage.RCodeNameError
-	case q.Type == dnsmessage.TypeA:
+	case name == Failing:
+		m.RCode = dnsmessage.RCodeServerFailure
+	case name == Refusing:
+		m.RCode = dnsmessage.RCodeRefused
+	case q.Type == dnsmessage.TypeA && name != Empty:
 		m.Answers = []dnsmessage.Resource{{Header: dnsmessage.ResourceHeader{Name: q.Name, Class: q.Class}, Body: &dnsmessage.AResource{A: addr.As4()}}}
 	}
 	return m

@@ -10,6 +10,7 @@ import (
 	"testing"
 
 	harness "ecs/test/harness/cluster"
+	"ecs/test/harness/internet"
 	"ecs/test/images"
 )
 
@@ -39,10 +40,16 @@ func gitOverSSH(t *testing.T, s stage) {
 
 func node(t *testing.T, s stage) {
 	const fetch = `node --no-warnings -e 'fetch(process.argv[1]).then(r => r.text(), e => e.cause.code).then(text => process.stdout.write(text))' `
-	b := s.open(t, "site.test")
+	b := s.open(t, "site.test", "*.site.test")
 	b.prints(t, hello, fetch+"http://site.test")
 	b.prints(t, hello, fetch+"https://site.test")
 	b.prints(t, "^ENOTFOUND$", fetch+"https://other.test")
+	b.prints(t, "^ENOTFOUND$", fetch+"https://"+internet.Missing)
+	b.prints(t, "^EAI_AGAIN$", fetch+"https://"+internet.Failing)
+	for _, name := range []string{internet.Failing, internet.Refusing, internet.Silent} {
+		b.prints(t, "^EAI_AGAIN", `node -e 'dns.lookup(process.argv[1], e => console.log(e.code))' `+name)
+	}
+	b.prints(t, `^192.0.0.2\n$`, `node -p 'Object.values(os.networkInterfaces()).flat().filter(a => !a.internal).map(a => a.address).join()'`)
 	b.prints(t, "ALERT", fetch+"https://$OTHER")
 	b.prints(t, s.in.Addr.String(), `node -e 'dns.resolve4("site.test", console.log)'`) // this uses c-ares instead of glibc
 }
@@ -50,14 +57,14 @@ func node(t *testing.T, s stage) {
 // The certificate also covers neighbour.test, so the browser would reuse its connection if it could resolve that name.
 func chromium(t *testing.T, s stage) {
 	s.in.Mux.HandleFunc("/page", func(w http.ResponseWriter, _ *http.Request) {
-		fmt.Fprint(w, "<!DOCTYPE html><body>")
+		fmt.Fprint(w, "<!DOCTYPE html><body><script>document.title = navigator.onLine</script>")
 		for _, host := range []string{"www.site.test", "neighbour.test", "other.test", s.in.OtherAddr.String()} {
 			fmt.Fprintf(w, `<script src="//%s/bytes/0" onload="document.title += '+'" onerror="document.title += '-'"></script>`, host)
 		}
 	})
 	b := s.open(t, "site.test", "www.site.test")
 	for _, scheme := range []string{"http", "https"} {
-		b.prints(t, `<title>\+---</title>`, "/usr/lib/chromium/chromium --headless --no-sandbox --disable-gpu --disable-dev-shm-usage "+
+		b.prints(t, `<title>true\+---</title>`, "/usr/lib/chromium/chromium --headless --no-sandbox --disable-gpu --disable-dev-shm-usage "+
 			"--disable-background-networking --ignore-certificate-errors --dump-dom "+scheme+"://site.test/page")
 	}
 	b.wasRefused(t, "neighbour.test not_listed", "other.test not_listed")

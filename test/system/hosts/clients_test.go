@@ -11,6 +11,9 @@ import (
 	"path/filepath"
 	"testing"
 	"testing/fstest"
+
+	"ecs/test/harness/internet"
+	"ecs/test/harness/scale"
 )
 
 // makeRepository is a script that makes the repository "repo", whose file README says "cloned".
@@ -77,10 +80,14 @@ func pip(t *testing.T, s stage) {
 func musl(t *testing.T, s stage) {
 	program := filepath.Join(t.TempDir(), "fetch")
 	here(t, "musl-gcc", "-static", "-o", program, "testdata/fetch.c")
-	b := s.open(t, "site.test")
+	b := s.open(t, "site.test", "*.site.test")
 	b.put(t, program, "/fetch")
 	b.prints(t, "200 OK.*hello from site.test\n$", "chmod +x /fetch && /fetch site.test")
 	b.prints(t, "^Name does not resolve", "/fetch other.test")
+	b.prints(t, "^Name does not resolve", "/fetch "+internet.Missing)
+	if scale.Of(false, true) { // musl asks again for 5 s
+		b.prints(t, "^Try again", "/fetch "+internet.Failing)
+	}
 	b.prints(t, "403 Forbidden", "/fetch $OTHER")
 	// glibc's resolver looks at the interfaces for AI_ADDRCONFIG, which apt and Node.js use.
 	b.prints(t, s.in.Addr.String(), `python3 -c 'from socket import *; print(getaddrinfo("site.test", 80, AF_INET, flags=AI_ADDRCONFIG))'`)

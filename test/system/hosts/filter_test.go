@@ -97,7 +97,8 @@ func serverSpeaksFirst(t *testing.T, s stage) {
 }
 
 func otherProtocols(t *testing.T, s stage) {
-	const send = "echo >/dev/udp/$SITE/443; echo >/dev/udp/$DNS/5353; timeout 0.5 busybox ping -c 1 $SITE; echo sent"
+	const send = "echo >/dev/udp/$SITE/443; echo >/dev/udp/$DNS/5353; timeout 0.5 busybox ping -c 1 $SITE; " +
+		"timeout 0.2 busybox ping -I eth0 -c 1 $SITE; echo sent"
 	before := s.datagrams(t)
 	for _, r := range []api.TaskRequest{{}, {Capabilities: "docker"}, {CapAdd: []string{"ALL"}}} {
 		r.AllowHosts = []string{"site.test", s.in.Subnet.String()}
@@ -106,7 +107,7 @@ func otherProtocols(t *testing.T, s stage) {
 		if s.in.Addr6.IsValid() {
 			b.prints(t, `^curl: \(7\)`, "curl -sS -H Host:site.test http://[$SITE6]")
 		}
-		b.prints(t, `^ *lo:\n$`, "grep -o '.*:' /proc/net/dev")
+		b.prints(t, `^eth0:\nlo:\npeer0:\n$`, "grep -o '[^ ]*:' /proc/net/dev | sort")
 		b.prints(t, "^ip: SIOCSIFFLAGS: ", "busybox ip link set lo down")
 	}
 	s.sawNothing(t)
@@ -136,4 +137,17 @@ func ownServers(t *testing.T, s stage) {
 	if got := b.refusals(t); len(got) > 0 {
 		t.Errorf("got the refusals %q, want none", got)
 	}
+}
+
+// Programs that check whether they are online ignore the loopback interface.
+func online(t *testing.T, s stage) {
+	b := s.open(t, "site.test")
+	b.put(t, "/bin/hostname", "/hostname")
+	b.prints(t, `^192.0.0.2 \n$`, "chmod +x /hostname; /hostname -I")
+	b.prints(t, hello, "curl -sS --interface eth0 site.test")
+	b.prints(t, `Name:\s+task\s+Address: 127.0.0.1`, "busybox nslookup $HOSTNAME")
+	if got := b.refusals(t); len(got) > 0 {
+		t.Errorf("got the refusals %q, want none", got)
+	}
+	b.prints(t, forbidden, "curl -fsS --interface eth0 $OTHER")
 }

@@ -130,6 +130,7 @@ func killedAgent(t *testing.T, s stage) {
 	}
 	open.prints(t, "^hello", "curl -sS $SITE:8080") // a program may still know the address from the earlier agent
 	open.prints(t, `^(hello from site.test\S*\n){3}$`, "curl -sS site.test https://site.test site.test:8080")
+	open.prints(t, hello, "curl -sS --interface eth0 site.test")
 	open.prints(t, unresolved, "curl -sS other.test")
 }
 
