@@ -4,6 +4,7 @@ package hostlist
 import (
 	"context"
 	"net"
+	"slices"
 	"sync"
 	"testing"
 
@@ -41,7 +42,13 @@ func Check(ctx context.Context, t *testing.T, box *api.Sandbox, listed, other st
 	if _, err := box.Run(ctx, api.ExecRequest{Command: []string{"/bin/sh", "-c", "nslookup " + listed + "; nslookup " + other}}); err != nil {
 		t.Fatalf("look up two names: %v", err)
 	}
-	if got, err := box.Network(ctx); err != nil || len(got.RefusedHosts) != 1 || got.RefusedHosts[0].Host != other {
-		t.Errorf("got the network %+v, want only %s to be refused: %v", got, other, err)
+	got, err := box.Network(ctx)
+	if err != nil {
+		t.Fatalf("read the network: %v", err)
+	}
+	// Newer agents also report that the listed name does not exist.
+	refused := slices.DeleteFunc(got.RefusedHosts, func(r api.RefusedHost) bool { return r.Reason == api.RefusedNoSuchHost })
+	if len(refused) != 1 || refused[0].Host != other {
+		t.Errorf("got the refusals %+v, want only %s", refused, other)
 	}
 }
