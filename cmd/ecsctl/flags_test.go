@@ -14,6 +14,14 @@ func TestReleasedCommandsAndFlagsStay(t *testing.T) {
 	flags.Check(t, "ecsctl", flagsOf(ecsctl.Root(invoke(nil).Env)))
 }
 
+func TestEveryDurationTakesDays(t *testing.T) {
+	for _, f := range flagsOf(ecsctl.Root(invoke(nil).Env)) {
+		if f.Set != nil && f.Set("36h") == nil && f.Set("1d12h") != nil {
+			t.Errorf("%s refuses days: declare it with cli.DurationVar", f.Name)
+		}
+	}
+}
+
 func TestNoRepeatedFlagDropsAFileSilently(t *testing.T) {
 	for command, warns := range map[string]bool{
 		"ps --ca-cert a --ca-cert b": true, "ps --ca-cert a --ca-cert a": false, "load --tsv a --tsv b": true, "ca init --dir a --dir b": true,

@@ -150,7 +150,18 @@ func (t typed) IsBoolFlag() bool {
 	return yes
 }
 
-// DescribeType makes the errors of a flag say what it must be.
+// withDays is a duration of package flag that also accepts days.
+type withDays struct{ flag.Getter }
+
+// Set parses the format of api.ParseDuration.
+func (w withDays) Set(text string) error {
+	if d, err := api.ParseDuration(text); err == nil {
+		text = d.String()
+	}
+	return w.Getter.Set(text)
+}
+
+// DescribeType makes the errors of a flag say what it must be, and lets a duration have days.
 func DescribeType(f *flag.Flag) {
 	value, ok := f.Value.(flag.Getter)
 	if !ok {
@@ -162,7 +173,7 @@ func DescribeType(f *flag.Flag) {
 	case float64:
 		f.Value = typed{value, "a number"}
 	case time.Duration:
-		f.Value = typed{value, "a duration, such as 90s or 5m"}
+		f.Value = typed{withDays{value}, "a duration, such as 90s or 5m"}
 	case bool:
 		f.Value = typed{value, "true or false"}
 	}

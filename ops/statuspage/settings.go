@@ -22,6 +22,7 @@ import (
 	"ecs/internal/text/textfile"
 	"ecs/ops/statuspage/cachet"
 	"ecs/ops/statuspage/pingdom"
+	"ecs/proto/api"
 )
 
 // Settings are the settings of all commands for the status page. Which are needed depends
@@ -56,7 +57,7 @@ type Service struct {
 	Secret string `yaml:"secret"`
 	Image  string `yaml:"image"` // of the test tasks, with "true" in it
 	// Threshold is the longest time that the cluster may add to a task.
-	Threshold time.Duration `yaml:"threshold"`
+	Threshold api.Duration `yaml:"threshold"`
 }
 
 // Load reads settings from a YAML or JSON file.
@@ -73,7 +74,7 @@ func Load(path string) (*Settings, error) {
 }
 
 func parse(data []byte) (*Settings, error) {
-	s := &Settings{Name: "ECS", Service: Service{Image: "busybox:latest", Threshold: 5 * time.Second}}
+	s := &Settings{Name: "ECS", Service: Service{Image: "busybox:latest", Threshold: api.Duration(5 * time.Second)}}
 	data, err := textfile.Decode(data)
 	if err != nil {
 		return nil, err

@@ -82,7 +82,7 @@ func Measure(ctx context.Context, s *Settings, transport http.RoundTripper, from
 	if err := errors.Join(err, err2); err != nil {
 		return nil, err
 	}
-	return available(t, n, from, to, interval, s.Service.Threshold), nil
+	return available(t, n, from, to, interval, time.Duration(s.Service.Threshold)), nil
 }
 
 // available computes the availability. Each result of a task counts until the next one, but

@@ -34,18 +34,14 @@ func (d *Duration) UnmarshalJSON(b []byte) error {
 	if err := json.Unmarshal(b, &s); err != nil {
 		return errors.New(`a duration is a string such as "90s"`)
 	}
-	parsed, err := ParseDuration(s)
-	*d = Duration(parsed)
-	return err
+	return d.UnmarshalText([]byte(s))
 }
 
-// ParseDuration accepts the format of time.ParseDuration.
-func ParseDuration(s string) (time.Duration, error) {
-	d, err := time.ParseDuration(s)
-	if err != nil {
-		return 0, fmt.Errorf(`%s is not a duration: write a number with a unit, such as "90s", "5m" or "1h30m"`, quote(s))
-	}
-	return d, nil
+// UnmarshalText reads the format of ParseDuration.
+func (d *Duration) UnmarshalText(text []byte) error {
+	parsed, err := ParseDuration(string(text))
+	*d = Duration(parsed)
+	return err
 }
 
 // Size is a number of bytes. It is encoded as a string in the largest unit that divides

@@ -55,7 +55,7 @@ func parseRate(text string) (float64, error) {
 	if !hasUnit {
 		per = time.Second
 	} else if !known {
-		per, _ = time.ParseDuration(unit) // after an error it is 0, which is refused below
+		per, _ = api.ParseDuration(unit) // after an error it is 0, which is refused below
 	}
 	n, err := strconv.ParseFloat(number, 64)
 	if rate := n / per.Seconds(); err == nil && per > 0 && rate > 0 && !math.IsInf(rate, 0) {

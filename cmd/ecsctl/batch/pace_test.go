@@ -12,6 +12,7 @@ import (
 func TestRateAndHaltReachTheCluster(t *testing.T) {
 	for flags, want := range map[string]pace{
 		"--halt never":                         {},
+		"--rate 86400/2d":                      {rate: 0.5},
 		"--rate 0.5 --halt 3":                  {rate: 0.5, halt: &api.BatchHalt{Failures: 3}},
 		"--rate 30/m --halt 2.5%":              {rate: 0.5, halt: &api.BatchHalt{Percent: 2.5}},
 		"--rate 1/10s --halt now,fail=1":       {rate: 0.1, halt: &api.BatchHalt{Failures: 1, Now: true}},

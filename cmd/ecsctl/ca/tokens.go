@@ -24,7 +24,7 @@ func caToken(e *cli.Env) *cobra.Command {
 	c := &cobra.Command{Use: "token", Short: "Create a join token and print it (requires an admin key and a control node with --ca-key)", Args: cli.NoArgs,
 		Example: "  ecsctl ca token --role agent --uses 10"}
 	c.Flags().StringVar(&role, "role", "", "`ROLE` of the nodes that may use the token: control or agent")
-	c.Flags().DurationVar(&ttl, "ttl", api.DefaultTokenTTL, "`DURATION` for which the token is valid, at most a year")
+	cli.DurationVar(c.Flags(), &ttl, "ttl", api.DefaultTokenTTL, "`DURATION` for which the token is valid, at most a year")
 	c.Flags().IntVar(&uses, "uses", 1, "`N` nodes may join with the token, at most 1000")
 	return cli.Show(e, c, func(ctx context.Context, client *api.Client, _ []string) (*api.IssuedToken, error) {
 		t, err := client.MakeToken(ctx, api.TokenRequest{Role: role, TTL: api.Duration(ttl), Uses: uses})

@@ -26,7 +26,7 @@ func Load(e *cli.Env) *cobra.Command {
 	t := loadtest.Target{}
 	f := c.Flags()
 	f.Float64Var(&t.Rate, "rate", 10, "send `N` requests per second")
-	f.DurationVar(&t.Duration, "duration", 30*time.Second, "`DURATION` of the test")
+	cli.DurationVar(f, &t.Duration, "duration", 30*time.Second, "`DURATION` of the test")
 	f.StringVar(&t.Image, "image", "ecs-demo/busybox:1", "`IMAGE` to run; it needs echo")
 	f.Uint64Var(&t.Seed, "seed", 1, "`SEED` for the order of the requests")
 	mix := f.String("mix", "run=1,noop=9", "`KINDS` of requests with their weights")

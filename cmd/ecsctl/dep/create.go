@@ -35,7 +35,7 @@ func depCreate(e *cli.Env) *cobra.Command {
 	packages, dryRun := packagesFlag(c), dryRunFlag(c)
 	image := imageFlag(c)
 	anew := c.Flags().Bool("new", false, "create an empty cluster even if the bucket has backups of a lost one")
-	wait := c.Flags().Duration("wait", 20*time.Minute, "`DURATION` to wait at most until the cluster responds; 0: do not wait, check or turn backups on")
+	wait := cli.DurationVar(c.Flags(), new(time.Duration), "wait", 20*time.Minute, "`DURATION` to wait at most until the cluster responds; 0: do not wait, check or turn backups on")
 	c.RunE = func(c *cobra.Command, args []string) error {
 		d, m, err := deployment(c.Context(), e, args[0])
 		if err != nil {

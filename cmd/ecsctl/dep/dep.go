@@ -148,7 +148,7 @@ func depScale(e *cli.Env) *cobra.Command {
 			"if you interrupt the command.",
 		Example: "  ecsctl dep scale cluster.yaml --agents 2..10"}
 	agents := c.Flags().String("agents", "", "`NUMBER` of machines, such as 5, or a range such as 2..20")
-	wait := c.Flags().Duration("wait", 30*time.Minute, "`DURATION` to wait at most until the number is reached; 0: don't wait")
+	wait := cli.DurationVar(c.Flags(), new(time.Duration), "wait", 30*time.Minute, "`DURATION` to wait at most until the number is reached; 0: don't wait")
 	dryRun := dryRunFlag(c)
 	c.RunE = func(c *cobra.Command, args []string) error {
 		if *agents == "" {

@@ -27,7 +27,7 @@ func depRestore(e *cli.Env) *cobra.Command {
 	keyFile := c.Flags().String("key", "", "`FILE` with the private key for backups (default: the one that dep create has saved beside the description)")
 	id := c.Flags().String("backup", "", "`ID` of the backup to restore (default: the newest)")
 	yes := c.Flags().Bool("yes", false, "don't ask")
-	wait := c.Flags().Duration("wait", 20*time.Minute, "`DURATION` to wait at most for each step")
+	wait := cli.DurationVar(c.Flags(), new(time.Duration), "wait", 20*time.Minute, "`DURATION` to wait at most for each step")
 	c.RunE = func(c *cobra.Command, args []string) error {
 		if *wait <= 0 {
 			return cli.Usagef("--wait must be more than 0, because the first machine gets the backup from this command")

@@ -62,7 +62,7 @@ func devUp(e *cli.Env) *cobra.Command {
 	flags.StringVar(&o.ObjectStoreCredentials, "object-store-credentials", "", "`FILE` with the credentials for that store (default: the usual variables and files of AWS or Google Cloud)")
 	flags.StringVar(&maxResult, "max-result", "", "maximum `SIZE` that a task may keep in that store of each stream, and of its files (default 100GiB)")
 	flags.StringVar(&o.DockerHost, "docker-host", "", "`ADDRESS` of the engine (DOCKER_HOST; default: the local one)")
-	flags.DurationVar(&o.Within, "within", time.Minute, "`DURATION` to wait at most")
+	cli.DurationVar(flags, &o.Within, "within", time.Minute, "`DURATION` to wait at most")
 	return local.Command(c, elsewhere, func(ctx context.Context, _ []string) error {
 		if err := devOptions(&o, zones, cpus, memory, c.Flags().Changed("agents")); err != nil {
 			return err
@@ -246,7 +246,7 @@ func devAdd(e *cli.Env) *cobra.Command {
 	flags.IntVar(&o.Controls, "controls", 0, "add `N` control nodes; at most 5 are voters")
 	flags.StringVar(&o.Zone, "zone", "", "`ZONE` of all new nodes (default: the zones with the fewest nodes)")
 	flags.StringVar(&o.Dir, "dir", devcluster.DefaultDir, "`DIRECTORY` of the cluster's files")
-	flags.DurationVar(&o.Within, "within", 2*time.Minute, "`DURATION` to wait at most")
+	cli.DurationVar(flags, &o.Within, "within", 2*time.Minute, "`DURATION` to wait at most")
 	return local.Command(c, elsewhere, func(ctx context.Context, _ []string) error {
 		o.Progress = e.Stderr
 		status, err := devcluster.Add(ctx, o)
@@ -264,7 +264,7 @@ func devRemove(e *cli.Env) *cobra.Command {
 	flags := c.Flags()
 	flags.StringVar(&o.Dir, "dir", devcluster.DefaultDir, "`DIRECTORY` of the cluster's files")
 	flags.BoolVar(&o.Force, "force", false, "also remove nodes that can't leave in an orderly way")
-	flags.DurationVar(&o.Within, "within", time.Minute, "`DURATION` to wait for each node at most")
+	cli.DurationVar(flags, &o.Within, "within", time.Minute, "`DURATION` to wait for each node at most")
 	return local.Command(c, elsewhere, func(ctx context.Context, names []string) error {
 		o.Names, o.Progress = names, e.Stderr
 		status, err := devcluster.Remove(ctx, o)

@@ -26,3 +26,9 @@ func TestTheSettingsForE2BAreChecked(t *testing.T) {
 		t.Error("an unknown isolation is accepted")
 	}
 }
+
+func TestDaysAreStoredAsHoursWhichEveryReleaseReads(t *testing.T) {
+	if _, texts, err := parse(map[string]string{"upgrade_finalize_after": "1.5d"}); err != nil || texts["upgrade_finalize_after"] != "36h0m0s" {
+		t.Errorf("got %q, %v", texts["upgrade_finalize_after"], err)
+	}
+}

@@ -9,6 +9,8 @@ import (
 
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
+
+	"ecs/proto/api"
 )
 
 // Group returns a command that only has subcommands. Its help shows the first example of its first subcommand.
@@ -57,6 +59,13 @@ type duration struct{ value *time.Duration }
 // Duration returns a pflag.Value that parses a duration, or a number of seconds, into the given variable.
 func Duration(value *time.Duration) pflag.Value { return duration{value} }
 
+// DurationVar declares a flag for a Duration with a default, and returns value.
+func DurationVar(flags *pflag.FlagSet, value *time.Duration, name string, usual time.Duration, usage string) *time.Duration {
+	*value = usual
+	flags.Var(Duration(value), name, usage)
+	return value
+}
+
 // String implements pflag.Value.
 func (d duration) String() string {
 	if d.value == nil || *d.value == 0 {
@@ -73,8 +82,8 @@ func (d duration) Set(text string) (err error) {
 	if seconds, notNumber := strconv.Atoi(text); notNumber == nil {
 		text = fmt.Sprint(seconds, "s")
 	}
-	if *d.value, err = time.ParseDuration(text); err != nil {
-		return errors.New("want a duration such as 30s, 5m or 1h30m")
+	if *d.value, err = api.ParseDuration(text); err != nil {
+		return errors.New("want a duration such as 30s, 5m, 1h30m or 7d")
 	}
 	return nil
 }
