@@ -92,8 +92,8 @@ func (o *execOptions) complete(e *cli.Env, args []string) error {
 		r.TTYSize = t.Size()
 	}
 	r.Name, r.AwaitReader = strings.ToLower(rand.Text()), !o.detach
-	fromFiles, err := envfile.Read(o.envFiles, e.Vars)
-	r.Env = append(fromFiles, envfile.WithValues(r.Env, e.Vars)...)
+	var err error
+	r.Env, err = envfile.Read(e, o.envFiles, r.Env)
 	return err
 }
 

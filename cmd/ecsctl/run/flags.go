@@ -352,17 +352,16 @@ func wholeUnit(size string) string {
 
 // addVariables completes the environment variables of the request from files and from here. It also
 // adds the webhook, whose secret is a variable.
-func (o *options) addVariables(here cli.Vars) error {
+func (o *options) addVariables(e *cli.Env) (err error) {
 	r := &o.request
-	fromFiles, err := envfile.Read(o.envFiles, here)
-	r.Env = append(fromFiles, envfile.WithValues(r.Env, here)...) // the last one wins, so --env overrides the files
-	r.SecretEnv = envfile.WithValues(r.SecretEnv, here)
+	r.Env, err = envfile.Read(e, o.envFiles, r.Env)
+	r.SecretEnv = envfile.Secrets(e, r.SecretEnv)
 	if strings.Contains(r.Image, "=") {
 		r.Image = cli.WithoutValue(r.Image) // any other error about the image would print the value
 		err = errors.Join(err, fmt.Errorf("%s stands in the place of the image: each variable needs an -e of its own", r.Image))
 	}
 	if o.webhook != "" {
-		r.Webhook = &api.Webhook{URL: o.webhook, Secret: here.Get("ECS_WEBHOOK_SECRET")}
+		r.Webhook = &api.Webhook{URL: o.webhook, Secret: e.Vars.Get("ECS_WEBHOOK_SECRET")}
 		if r.Webhook.Secret == "" {
 			err = errors.Join(err, errors.New("--webhook needs the secret that signs the calls in ECS_WEBHOOK_SECRET: make one with `echo whsec_$(openssl rand -base64 32)`, and give it to the receiver too"))
 		}

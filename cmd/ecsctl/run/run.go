@@ -85,7 +85,7 @@ could not run it, or the program succeeded but its output or files did not all a
 				}
 				return nil
 			}
-			err := errors.Join(o.complete(args, c.Flags().Changed), o.addVariables(e.Vars), o.image.addTo(c.Context(), &o.request, e))
+			err := errors.Join(o.complete(args, c.Flags().Changed), o.addVariables(e), o.image.addTo(c.Context(), &o.request, e))
 			if err == nil && o.request.TTY && !o.detach && terminal.Of(e.Stdin) == nil {
 				err = errNoTerminal
 			}

@@ -83,7 +83,7 @@ func (t *Template) Request(ctx context.Context, e *cli.Env, client *api.Client, 
 		o.files.hasStore = askForStore(ctx, client)
 	}
 	o.detach = false // the request must not depend on it, so that a command with the same key can follow the batch
-	if err := errors.Join(t.unsupported(), o.complete(args, t.flags.Changed), o.addVariables(e.Vars)); err != nil {
+	if err := errors.Join(t.unsupported(), o.complete(args, t.flags.Changed), o.addVariables(e)); err != nil {
 		return api.BatchRequest{}, cli.Exit(cli.ExitUsage, err)
 	}
 	if err := errors.Join(o.image.addTo(ctx, &o.request, e), o.files.addToBatch(&o.request)); err != nil {

@@ -37,3 +37,29 @@ func TestWrongLinesAreNamedAndNotShown(t *testing.T) {
 		}
 	}
 }
+
+func TestVariablesThatMayNotArriveAsMeantGetAWarning(t *testing.T) {
+	check := func(want string, flags ...string) {
+		t.Helper()
+		i := invoke(clitest.NewService(t), "EMPTY=")
+		status := i.Run(slices.Concat([]string{"run", "-d"}, flags, []string{"busybox"}))
+		if said := i.Err.String(); status != 0 || !strings.Contains(said, want) || strings.Contains(said, "warning") != (want != "") || strings.Contains(said, "hunter2") {
+			t.Errorf("%q: got status %d and %q, want %q", flags, status, said, want)
+		}
+	}
+	for flags, want := range map[string]string{
+		"-e TOKEN": "--env: TOKEN is not set", "--secret-env S3_KEY": "--secret-env: S3_KEY is not set", "-e http_proxy": "http_proxy is not set",
+		"--secret-env hunter2": "is not set", "--secret-env TOKEN=": "TOKEN is empty", "--secret-env EMPTY": "EMPTY is empty", `-e EMPTY -e A="b"`: "",
+	} {
+		check(want, strings.Fields(flags)...)
+	}
+	for line, want := range map[string]string{
+		"TOKEN": "line 2: TOKEN is not set", "export TOKEN": "line 2: TOKEN is not set", "hunter2": "is not set",
+		"export A=$TOKEN": "TOKEN is not set", `export A="x${TOKEN}"`: "TOKEN is not set",
+		`A="hunter2"`: "line 2: the quotes", "A='hunter2'\r": "quotes", `A="hunter2" # note`: "quotes", `A=""`: "quotes",
+		"A=hunter2 # note": "comment", "A=hunter2 ": "white space", "A= hunter2": "white space", "A=${FIRST}/hunter2": "reference",
+		`export A="a" B=${TOKEN:-} C=$FIRST$EMPTY`: "", `A={"a":"#b"}`: "", `A=5"`: "", "A=pa$s": "", "EMPTY": "",
+	} {
+		check(want, "--env-file", clitest.FileWith(t, "FIRST=1\n"+line+"\n"))
+	}
+}

@@ -12,20 +12,41 @@ import (
 	"ecs/internal/text/textfile"
 )
 
-// Read returns the variables in the files, each as NAME=value. A line with only a name takes its value from the given environment. Errors
-// give the number of a line but never its text, which may be a secret.
-func Read(paths []string, here cli.Vars) (vars []string, err error) {
-	files := reader{here: here}
+// Read returns the variables in the files and then those of --env, which therefore win, each as NAME=value. A name alone takes its value
+// from the environment. Errors and warnings give the number of a line but never its value, which may be a secret.
+func Read(e *cli.Env, paths, flags []string) (vars []string, err error) {
+	r := reader{here: e.Vars}
 	for _, path := range paths {
-		err = errors.Join(err, files.read(path))
+		err = errors.Join(err, r.read(path))
+		r.warnings.say(e, "--env-file "+path+",")
 	}
-	return files.vars, err
+	for _, variable := range flags {
+		r.vars = append(r.vars, r.warnings.withValue(variable, e.Vars)...)
+	}
+	r.warnings.say(e, "--env:")
+	return r.vars, err
+}
+
+// Secrets is like Read for the values of --secret-env.
+func Secrets(e *cli.Env, flags []string) (vars []string) {
+	var w warnings
+	for _, variable := range flags {
+		vars = append(vars, w.withValue(variable, e.Vars)...)
+	}
+	for _, variable := range vars {
+		if name, value, _ := strings.Cut(variable, "="); value == "" { // which a shell makes of TOKEN=$UNSET
+			w.add(shown(name) + " is empty: check that its value is set where ecsctl runs")
+		}
+	}
+	w.say(e, "--secret-env:")
+	return vars
 }
 
 // reader collects the variables of several files.
 type reader struct {
-	here cli.Vars // the environment of this process
-	vars []string // NAME=value
+	here     cli.Vars // the environment of this process
+	vars     []string // NAME=value
+	warnings warnings
 }
 
 // read adds the variables of a file.
@@ -57,13 +78,16 @@ const maxLineFaults = 10
 // alone to copy it from the environment. Empty lines and lines that begin with # are ignored, and
 // quotes belong to the value. A line that begins with "export " is read as a shell reads it.
 func (e *reader) parse(text string) (faults []error) {
-	text = withUnixLines(text)
-	for rest := text; rest != "" && len(faults) < maxLineFaults; {
-		begins := len(text) - len(rest)
-		var err error
-		if rest, err = e.line(strings.TrimLeft(rest, " \t")); err != nil {
-			faults = append(faults, fmt.Errorf("line %d: %w", 1+strings.Count(text[:begins], "\n"), err))
+	for text, line := withUnixLines(text), 1; text != "" && len(faults) < maxLineFaults; {
+		earlier := len(e.warnings)
+		rest, err := e.line(strings.TrimLeft(text, " \t"))
+		if err != nil {
+			faults = append(faults, fmt.Errorf("line %d: %w", line, err))
 		}
+		for i := earlier; i < len(e.warnings); i++ {
+			e.warnings[i] = fmt.Sprintf("line %d: %s", line, e.warnings[i])
+		}
+		text, line = rest, line+strings.Count(text[:len(text)-len(rest)], "\n")
 	}
 	return faults
 }
@@ -79,7 +103,7 @@ func withUnixLines(text string) string {
 // line reads the line at the start of text, and returns what follows it.
 func (e *reader) line(text string) (rest string, err error) {
 	if strings.HasPrefix(text, "export ") || strings.HasPrefix(text, "export\t") {
-		x := export{text: text[len("export"):], lookup: e.lookup}
+		x := export{text: text[len("export"):], lookup: e.lookup, warnings: &e.warnings}
 		vars, err := x.read()
 		if err != nil {
 			return "", err // stop here, because it is unknown where the next line begins
@@ -89,7 +113,7 @@ func (e *reader) line(text string) (rest string, err error) {
 	}
 	line, rest, _ := strings.Cut(text, "\n")
 	line = strings.TrimRight(line, "\r")
-	name, _, _ := strings.Cut(line, "=")
+	name, value, _ := strings.Cut(line, "=")
 	switch {
 	case line == "" || line[0] == '#':
 	case strings.Contains(line, "\x00"):
@@ -99,7 +123,8 @@ func (e *reader) line(text string) (rest string, err error) {
 	case strings.ContainsAny(name, " \t\u00a0"):
 		err = errors.New("want NAME=value, without spaces in the name or before the =; a value with several lines needs the form export NAME='value'")
 	default:
-		e.vars = append(e.vars, WithValues([]string{line}, e.here)...)
+		e.vars = append(e.vars, e.warnings.withValue(line, e.here)...)
+		e.warnings.checkLiteral(value)
 	}
 	return rest, err
 }
@@ -112,21 +137,4 @@ func (e *reader) lookup(name string) (string, bool) {
 		}
 	}
 	return e.here(name)
-}
-
-// WithValues turns each bare NAME into NAME=value, with the value from the given environment, even if that value is empty. It drops names
-// that are not set.
-func WithValues(vars []string, here cli.Vars) []string {
-	var out []string
-	for _, v := range vars {
-		if !strings.Contains(v, "=") {
-			value, set := here(v)
-			if !set {
-				continue
-			}
-			v += "=" + value
-		}
-		out = append(out, v)
-	}
-	return out
 }

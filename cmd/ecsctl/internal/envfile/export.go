@@ -23,9 +23,10 @@ var (
 // export reads the arguments of the shell's command export, with quotes, escapes, comments
 // and references to variables. It refuses what it would read differently from a shell.
 type export struct {
-	text   string // what has not been read yet
-	lookup cli.Vars
-	value  strings.Builder
+	text     string // what has not been read yet
+	lookup   cli.Vars
+	value    strings.Builder
+	warnings *warnings
 }
 
 // read returns the variables up to the end of the command, which may span lines.
@@ -48,7 +49,7 @@ func (x *export) read() (vars []string, err error) {
 			}
 			vars = append(vars, name+"="+value)
 		case name != "" && x.before(wordEnds):
-			vars = append(vars, WithValues([]string{name}, x.lookup)...)
+			vars = append(vars, x.warnings.withValue(name, x.lookup)...)
 		default:
 			return nil, errExportName
 		}
@@ -154,8 +155,11 @@ func (x *export) reference() error {
 	value := "$"
 	if name := shellName().FindString(x.text); name != "" {
 		x.skip(name)
-		value, _ = x.lookup(name)
-	} else if m := braced().FindStringSubmatch(x.text); m != nil {
+		value = x.valueOf(name)
+	} else if m := braced().FindStringSubmatch(x.text); m != nil && m[2] == "" {
+		x.skip(m[0])
+		value = x.valueOf(m[1])
+	} else if m != nil {
 		x.skip(m[0])
 		var set bool
 		if value, set = x.lookup(m[1]); !set || value == "" && m[2] == ":-" {
@@ -171,6 +175,15 @@ func (x *export) reference() error {
 		return errors.New("the value is larger than a variable may be")
 	}
 	return nil
+}
+
+// valueOf returns the value for a reference without a default.
+func (x *export) valueOf(name string) string {
+	value, set := x.lookup(name)
+	if !set {
+		x.warnings.add(shown(name) + " is not set, so the reference to it is empty: export it, or use single quotes if the $ is meant literally")
+	}
+	return value
 }
 
 // home reads what follows a ~ at the start of a path.
