@@ -60,6 +60,7 @@ func newPlan(ctx context.Context, e *cli.Env, from *source, template *run.Templa
 	if err != nil {
 		return nil, cli.Exit(cli.ExitUsage, err)
 	}
+	in.warnOfStrayBraces(e, from.flags)
 	return p, nil
 }
 

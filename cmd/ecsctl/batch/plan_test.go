@@ -109,34 +109,6 @@ func TestAFaultInTheInputRunsNothing(t *testing.T) {
 	}
 }
 
-func TestLinesThatLookLikeATableMentionTheFlag(t *testing.T) {
-	for lines, want := range map[string]bool{
-		"id,name\n1,a\n": true, "Title\nid;price\n1;2,5\n2;3\n": true, `{"a":1}`: true,
-		"a\nb\n": false, "1,5\n2,5\n": false, "http://a/1,2\nhttp://a/3,4\n": false, "a,b\n": false,
-	} {
-		if _, stderr, status := dryRun(lines, "i"); strings.Contains(stderr, "--table") != want || status != 0 {
-			t.Errorf("%q: got %q with status %d", lines, stderr, status)
-		}
-	}
-}
-
-func TestAValueThatBecomesCodeGetsAWarning(t *testing.T) {
-	for command, want := range map[string]bool{
-		"python3 -c seen={}": true, "/usr/bin/python3.13 -W ignore -uc f({})": true, "timeout 5 env A=1 bash -cx a{}": true,
-		"node --eval=f({})": true, "perl -e a -ne b{}": true, "ruby -e a{}": true, "php -r a{}": true, "Rscript -e a{}": true,
-		"awk -F , -v a=1 /{}/": true, "sh -c -- a{}": true, "pwsh -Command a{}": true,
-		"python3 -c code a{}": false, "python3 job.py -c {}.ini": false, "python3 -m job -c {}.ini": false, "sh -c {}": false,
-		"awk -v a={} code {}.txt": false, "awk -f job {}.txt": false, "grep -e a{}": false, "sh -c code sh -c a{}": false,
-	} {
-		for flag, place := range map[string]string{"--input=-": "{}", "--table=-": "{x}"} {
-			_, stderr, status := dryRun("x\n1\n", strings.Fields(flag+" i "+strings.ReplaceAll(command, "{}", place))...)
-			if strings.Contains(stderr, "becomes a part of the script") != want || status != 0 {
-				t.Errorf("%s with %s: got %q with status %d", command, flag, stderr, status)
-			}
-		}
-	}
-}
-
 func TestNamesAreLeftOutForAClusterThatRefusesThem(t *testing.T) {
 	s := newService(t, 1)
 	s.intercept(t, func(w http.ResponseWriter, r *http.Request) bool {

@@ -35,6 +35,8 @@ var interpreters = []*interpreter{
 	{"julia", lazy.Regexp(`^(-e|-E|--eval)$`), `-e '... ARGS[1]' -- %s`},
 	{"lua luajit", lazy.Regexp(`^-e$`), `script.lua %s`},
 	{"pwsh powershell", lazy.Regexp(`^(?i)-(c|command)$`), `-File script.ps1 %s`},
+	{"psql mysql mariadb duckdb", lazy.Regexp(`^(-c|-e|--command|--execute)$`), `with %s in a variable of the database's client`},
+	{"jq", nil, `--arg value %s '... $value'`},
 	{"awk gawk mawk nawk", nil, `-v value=%s '... value'`},
 }
 
@@ -50,13 +52,17 @@ func (in *interpreter) scripts(args []string) (indexes []int) {
 		word := args[i]
 		flag, _, joined := strings.Cut(word, "=")
 		switch {
-		case in.flag == nil && word == "-f", word == "-m", isScriptFile().MatchString(word):
+		case in.flag == nil && (word == "-f" || word == "--from-file"), word == "-m", isScriptFile().MatchString(word):
 			return indexes
 		case in.flag == nil && (word == "-v" || word == "-F"):
 			i++
+		case in.flag == nil && slices.Contains([]string{"--arg", "--argjson", "--slurpfile", "--rawfile"}, word):
+			i += 2
 		case in.flag == nil && !strings.HasPrefix(word, "-"):
 			return []int{i}
 		case in.flag == nil:
+		case indexes == nil && len(word) > 2 && !in.flag().MatchString(flag) && in.flag().MatchString(word[:2]): // as in -cprint(1)
+			indexes = append(indexes, i)
 		case !in.flag().MatchString(flag):
 			if indexes != nil { // the arguments for the code begin here
 				return indexes
@@ -101,7 +107,7 @@ func (p *plan) misplaced(t *api.TaskRequest) string {
 			case script.IsValue(): // the input is a list of scripts
 			case script.Varies():
 				return fmt.Sprintf("each %s becomes a part of the script, so %s runs any code in it; the safe form is %s", value, name, safe)
-			case in == shell && len(after) > 0 && after[0].Varies() && !strings.Contains(script.Prefix(), "$0"):
+			case in == shell && len(after) > 0 && after[0].Varies() && !strings.Contains(strings.ReplaceAll(script.Prefix(), "${", "$"), "$0"):
 				return fmt.Sprintf("the first argument after a shell's script is $0, so the script does not get the %s as $1; write %s", value, safe)
 			}
 		}

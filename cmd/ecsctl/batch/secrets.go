@@ -46,6 +46,7 @@ func (p *plan) divideSecrets(e *cli.Env, all []string) (shared []string, err err
 // checkSecret looks for mistakes that would show a secret, or give the items a wrong one. Braces that name no column may be
 // a part of the secret, so it refuses them only if the mistake is certain.
 func (p *plan) checkSecret(value string, parsed pattern.Pattern) (warning string, err error) {
+	const noColumn = "its braces name no column of a --table, so all items get them as they are"
 	const literal = "if the braces are a part of the secret, export the variable and give --secret-env only its name"
 	if len(p.records) == 0 {
 		return "", nil
@@ -66,12 +67,15 @@ func (p *plan) checkSecret(value string, parsed pattern.Pattern) (warning string
 		case !p.isTable && whole && name == "" && p.appends:
 			warning = "{} stays as it is, and each line becomes an argument, which is not secret; for secrets, use --table and {column}"
 		case !whole || !pattern.LikeAName(name):
+			if warning == "" && p.hasStrayBraces(value) {
+				warning = noColumn
+			}
 		case !p.isTable && strings.Contains(strings.ToLower(p.records[0].Line), strings.ToLower(name)):
 			return "", errors.New("the input seems to be a table, whose whole lines would become arguments, which are not secret: read it with --table; " + literal)
 		case p.isTable && text.Similar(name, p.columns) != "":
 			return "", fmt.Errorf("there is no such column: did you mean {%s}? Or, %s", text.Similar(name, p.columns), literal)
 		default:
-			warning = "its braces name no column of a --table, so all items get them as they are"
+			warning = noColumn
 		}
 	}
 	return warning, nil

@@ -10,7 +10,6 @@ import (
 
 	"ecs/cmd/ecsctl/internal/cli"
 	"ecs/internal/lazy"
-	"ecs/internal/text"
 )
 
 // Values are what an item was made from.
@@ -58,7 +57,7 @@ var (
 	// braces matches a variable of a shell, a name in double braces, or one in single braces.
 	braces = lazy.Regexp(`\$\{[^{}]*\}|\{\{[^{}]*\}\}|\{[^{}]*\}`)
 	// likeAName matches what is taken for a mistyped column, unless it is likeAwk.
-	likeAName = lazy.Regexp(`^[\pL_][\pL\pM\pN_]*([ .-][\pL\pM\pN_]+)*( \([^()$]+\))?$`)
+	likeAName = lazy.Regexp(`^[\pL_][\pL\pM\pN_]*([ .-][\pL\pM\pN_]+)*( \([^()$"'.]+(\b\.[^()$"'.]*)*\))?$`)
 	likeAwk   = lazy.Regexp(`^\s*(print|printf|next|exit|getline)\b`)
 	// likeParallel matches a word with which GNU parallel means a column.
 	likeParallel = lazy.Regexp(`^\{\d+\}$`)
@@ -77,8 +76,8 @@ func Names(words ...string) (names []string) {
 }
 
 // ForCells returns the pattern of a word in which {name} stands for a cell, if the name is one of known.
-// {{name}} is the text {name}. Other braces are text too, because scripts are full of them, unless
-// they seem to mean one of the columns. That is an error.
+// {{name}} is the text {name} if it is like a name, or if {name} would not be text. Other braces are text too, because
+// scripts are full of them, unless they seem to mean one of the columns. That is an error.
 func ForCells(word string, known, columns []string) (Pattern, error) {
 	p, from := Pattern{texts: []string{""}}, 0
 	write := func(text string) { p.texts[len(p.texts)-1] += text }
@@ -91,7 +90,7 @@ func ForCells(word string, known, columns []string) (Pattern, error) {
 		switch {
 		case found[0] == '$':
 			write(found)
-		case found[1] == '{' && (meant || likeAName().MatchString(name) || likeParallel().MatchString(found[1:len(found)-1])):
+		case found[1] == '{' && (meant || likeAName().MatchString(name) || found == word && likeParallel().MatchString("{"+name+"}")):
 			write("{" + name + "}")
 		case !meant:
 			write(found)
@@ -119,15 +118,6 @@ func ForSecret(word string, known []string) Pattern {
 
 // LikeAName reports whether a text in braces could be meant as the name of a column.
 func LikeAName(name string) bool { return likeAName().MatchString(name) }
-
-// seemsAColumn reports whether a name in braces, which follow the text before, was probably meant as a column.
-func seemsAColumn(name, before string, columns []string) bool {
-	// These are the braces of curl's %{http_code}, Ruby's #{x}, git's @{u} and ^{tree}, and \p{L} in a regular expression.
-	foreign := slices.ContainsFunc([]string{"%", "#", "@", "^", `\p`}, func(sign string) bool { return strings.HasSuffix(before, sign) })
-	// A script such as jq's {id:.id} or awk's {sum++} has the names of columns on purpose.
-	similar := !strings.ContainsAny(name, `$"':;,=+`) && text.Similar(name, columns) != ""
-	return !likeAwk().MatchString(name) && (similar || !foreign && likeAName().MatchString(name))
-}
 
 // List lists columns for a message.
 func List(columns []string) string {

@@ -15,7 +15,7 @@ const searchedRows = 100
 var (
 	usualSeparators = []string{",", ";", "\t", "|"}
 	// separatorLine is the first line with which a file tells Excel its separator.
-	separatorLine = lazy.Regexp(`^(?i)"?sep=([^"\n])"?[,;\t ]*\n`)
+	separatorLine = lazy.Regexp(`^(?i)"?sep=([^"\r\n])"?[,;\t ]*[\r\n]`)
 	// columnName matches what is more likely the name of a column than a value.
 	columnName = lazy.Regexp(`^\s*([\pL_#][\pL\pM\pN\s_()%-]*)?$`)
 )

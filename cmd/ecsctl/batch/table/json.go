@@ -12,7 +12,7 @@ import (
 )
 
 // beginsAsJSON matches the beginning of an object, or of an array of objects, also below comments.
-var beginsAsJSON = lazy.Regexp(`^(\s*(#|//).*\n)*\s*(\[\s*)?\{\s*["'}]`)
+var beginsAsJSON = lazy.Regexp(`^(\s*(#|//).*[\r\n])*\s*(\[\s*)?\{\s*["'}]`)
 
 // readJSON reads a row from each object. An object may have several lines, as jq prints it.
 func readJSON(content string, o Options) (*Table, error) {

@@ -26,6 +26,11 @@ func (r record) filled() (n int) {
 
 func isBlank(cell string) bool { return strings.TrimSpace(cell) == "" }
 
+// withLF turns the line breaks CRLF and CR into LF.
+func withLF(text string) string {
+	return strings.ReplaceAll(strings.ReplaceAll(text, "\r\n", "\n"), "\r", "\n")
+}
+
 // scanner splits text into records. A copy continues at the same place.
 //
 // encoding/csv does not serve here. It either refuses a cell such as 5" disk, or lets a quote that is never
@@ -38,7 +43,11 @@ type scanner struct {
 }
 
 func (s *scanner) skipLine() {
-	_, s.rest, _ = strings.Cut(s.rest, "\n")
+	if end := strings.IndexAny(s.rest, "\r\n"); end < 0 {
+		s.rest = ""
+	} else {
+		s.rest = strings.TrimPrefix(strings.TrimPrefix(s.rest[end:], "\r"), "\n")
+	}
 	s.line++
 }
 
@@ -62,7 +71,7 @@ func (s *scanner) cell() (string, error) {
 		_, quoted, _ := strings.Cut(s.rest, `"`)
 		inside, after, closed := cutAtClosingQuote(quoted)
 		if end := s.endOfCell(after); closed && isBlank(after[:end]) {
-			s.rest, s.line = after[end:], s.line+strings.Count(inside, "\n")
+			s.rest, s.line = after[end:], s.line+strings.Count(withLF(inside), "\n")
 			return strings.ReplaceAll(inside, `""`, `"`), nil
 		}
 		if strings.HasSuffix(inside, `\`) {
@@ -81,7 +90,7 @@ func (s *scanner) cell() (string, error) {
 
 func (s *scanner) endOfCell(text string) int {
 	for i := range len(text) {
-		if text[i] == '\n' || text[i] == s.separator[0] && strings.HasPrefix(text[i:], s.separator) {
+		if text[i] == '\n' || text[i] == '\r' || text[i] == s.separator[0] && strings.HasPrefix(text[i:], s.separator) {
 			return i
 		}
 	}

@@ -32,7 +32,7 @@ func belongsToHeader(first, second record) bool {
 // happens if a program writes no quotes around cells, and two cells have a stray one.
 func seemsSeveralRows(text, separator string, width int) bool {
 	lines := 0
-	for line := range strings.Lines(text) {
+	for line := range strings.Lines(withLF(strings.TrimRight(text, "\r\n"))) {
 		if lines++; strings.Count(line, separator) != width-1 {
 			return false
 		}

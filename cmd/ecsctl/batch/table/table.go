@@ -51,7 +51,7 @@ func Read(file []byte, o Options) (*Table, error) {
 	case err != nil:
 		return nil, err
 	case beginsAsJSON().MatchString(content) && o.Separator == "" && o.HeaderLine == 0:
-		return readJSON(content, o)
+		return readJSON(withLF(content), o)
 	}
 	return readSeparated(content, o)
 }
@@ -66,7 +66,7 @@ var otherFormats = []struct{ begins, advice string }{
 	{"```", "line 1 is a code fence of Markdown: remove the lines with ```"},
 }
 
-// decode returns the text of a file, in which every line ends with LF.
+// decode returns the text of a file. Its line breaks stay as they are, because they may be a part of a cell.
 func decode(file []byte) (string, error) {
 	for _, format := range otherFormats {
 		if bytes.HasPrefix(file, []byte(format.begins)) {
@@ -80,12 +80,12 @@ func decode(file []byte) (string, error) {
 	if err != nil {
 		return "", err
 	}
-	content := strings.ReplaceAll(strings.ReplaceAll(string(decoded), "\r\n", "\n"), "\r", "\n")
+	content := string(decoded)
 	if before, _, found := strings.Cut(content, "\x00"); found {
-		return "", fmt.Errorf("line %d has a NUL byte, which a cell can't have: remove it, or save the file as UTF-8", 1+strings.Count(before, "\n"))
+		return "", fmt.Errorf("line %d has a NUL byte, which a cell can't have: remove it, or save the file as UTF-8", 1+strings.Count(withLF(before), "\n"))
 	}
 	// Files that were joined with cat have a byte-order mark in a later line.
-	return strings.ReplaceAll(strings.TrimLeft(content, "\ufeff"), "\n\ufeff", "\n"), nil
+	return strings.ReplaceAll(strings.ReplaceAll(strings.TrimLeft(content, "\ufeff"), "\n\ufeff", "\n"), "\r\ufeff", "\r"), nil
 }
 
 // Match returns the indexes of the columns that a name stands for. Letter case, white space and

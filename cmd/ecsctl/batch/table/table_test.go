@@ -34,6 +34,7 @@ func TestSharedCases(t *testing.T) {
 		HeaderLine                   int `json:"header_line"`
 		Columns                      []string
 		Rows                         [][]string
+		Lines                        []int
 	}
 	for _, c := range cases.Read[example](t, "tables.json") {
 		if c.Latin1 {
@@ -51,6 +52,8 @@ func TestSharedCases(t *testing.T) {
 			}
 		case err != nil || !slices.EqualFunc(cellsOf(got), c.Rows, slices.Equal):
 			t.Errorf("%q: got %+v, %v, want %q", c.File, got, err, c.Rows)
+		case c.Lines != nil && !slices.EqualFunc(got.Rows, c.Lines, func(r Row, line int) bool { return r.Line == line }):
+			t.Errorf("%q: got %+v, want the lines %d", c.File, got.Rows, c.Lines)
 		case !regexp.MustCompile(c.Note).MatchString(strings.Join(got.Notes, "\n")):
 			t.Errorf("%q: got the notes %q, want %q", c.File, got.Notes, c.Note)
 		}
@@ -86,11 +89,16 @@ func TestWhatIsWrittenIsRead(t *testing.T) {
 			}
 			rows[i][r.IntN(len(header))] += "x"
 		}
-		file := asSpreadsheet(r, header, rows)
+		file, lineEnd := asSpreadsheet(r, header, rows), pick("\n", "\r\n", "\r")
+		for _, row := range rows {
+			for i := range row {
+				row[i] = strings.ReplaceAll(row[i], "\n", lineEnd)
+			}
+		}
 		if r.IntN(5) == 0 {
 			file = asJSON(header, rows)
 		}
-		file = strings.ReplaceAll(strings.TrimSuffix(file, pick("", "\n")), "\n", pick("\n", "\r\n", "\r"))
+		file = strings.ReplaceAll(strings.TrimSuffix(file, pick("", "\n")), "\n", lineEnd)
 		if r.IntN(3) == 0 {
 			file, _ = unicode.UTF16(r.IntN(2) == 0, unicode.UseBOM).NewEncoder().String(file)
 		} else {
