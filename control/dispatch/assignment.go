@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"maps"
+	"strconv"
 	"time"
 
 	"ecs/control/state"
@@ -19,10 +20,10 @@ func (s *session) assignment(sn *state.Snapshot, t *task.Task, attempt task.Atte
 	sent := *t
 	a := &ecsv1.Assignment{Token: wire.FromAttemptID(attempt), Cid: t.CID, Owner: t.Owner, Trace: t.Trace}
 	secrets, err := s.secretsOf(sn, t)
+	var variables []string
 	if b := sn.Batch(t.Batch); b != nil && err == nil {
-		var variables []string
 		variables, err = s.cfg.Batches.Variables(sn, b, t.ID)
-		sent.Spec.Env, a.Paced = withVariables(t.Spec.Env, secrets, variables), b.Rate > 0
+		a.Paced = b.Rate > 0
 	}
 	if err != nil {
 		s.cfg.Logger.Error("can't decrypt a task's secrets: check that all control nodes have the same seal key",
@@ -37,6 +38,9 @@ func (s *session) assignment(sn *state.Snapshot, t *task.Task, attempt task.Atte
 	if secrets, err = s.withStored(sn, &sent, secrets, a); err != nil {
 		return nil, &task.Result{Outcome: task.StartFailed, Blame: task.BlameTask, Reason: err.Error()}
 	}
+	// These variables are not in the task's record, so neither a fork nor a committed image inherits them.
+	variables = append(variables, "ECS_TASK_ID="+string(t.ID), "ECS_ATTEMPT="+strconv.Itoa(attempt.Attempt))
+	sent.Spec.Env = withVariables(t.Spec.Env, secrets, variables)
 	if secrets != nil {
 		sent.Spec.ShowInput(secrets)
 		a.Secrets = wire.FromSecrets(secrets)

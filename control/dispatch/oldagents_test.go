@@ -134,6 +134,7 @@ func TestAgentsGetOnlyWhatTheirRulesHave(t *testing.T) {
 			b.propose(state.Submit{Task: &task.Task{ID: "t1", Spec: spec}, Node: "a1", Epoch: b.epoch("a1")})
 
 			sent, result := got(a, (*ecsv1.ControlMessage).GetAssignment), b.log.store.Snapshot().Task("t1").Result
+			tt.want.Env = []string{"ECS_TASK_ID=t1", "ECS_ATTEMPT=1"}
 			switch {
 			case tt.lacks != "":
 				if len(sent) > 0 || result == nil || result.Outcome != task.Interrupted || !strings.Contains(result.Reason, tt.lacks+": install a newer one") {

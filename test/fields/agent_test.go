@@ -131,6 +131,7 @@ func checkAssignment(t *testing.T, log *memLog, id task.ID, want task.Spec, secr
 		for _, use := range want.StoredSecrets {
 			secrets.Env = append(secrets.Env, use.Variable+"=value of "+use.Name)
 		}
+		want.Env = append(want.Env, "ECS_TASK_ID="+string(id), "ECS_ATTEMPT=1")
 		want.Timeouts.Run += want.PauseAllowance()
 		compare(t, wire.ToSpec(agent.got.GetSpec()), want, "the assignment", "see control/dispatch/assignment.go")
 		if got := cmp.Or(agent.got.GetSecrets(), new(ecsv1.Secrets)); !proto.Equal(got, wire.FromSecrets(&secrets)) {
