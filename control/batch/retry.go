@@ -26,6 +26,7 @@ type Retry struct {
 	Of         *state.Batch
 	FailedOnly bool     // as in api.BatchRetry
 	Tars       [][]byte // are unpacked after the earlier files, in this order
+	Values     NewValues
 }
 
 // Retry submits the items of a finished batch that need another run as the new batch b, like Submit.
@@ -83,7 +84,7 @@ func (s *Service) copyItems(ctx context.Context, r Retry, d *Draft) error {
 	items := s.Items(r.Of)
 	for _, index := range again {
 		item, err := items.Get(index)
-		if err == nil {
+		if err = cmp.Or(err, r.Values.applyToItem(&item)); err == nil {
 			err = d.Add(item)
 		}
 		if err = cmp.Or(err, ctx.Err()); err != nil {

@@ -12,7 +12,7 @@ import (
 )
 
 // ParseBatchRetry parses the body of POST /v2/batches/{id}/retry, which may be empty. It returns the head of the old
-// batch with the changes applied. Its Secrets are only the new ones.
+// batch with the changes applied. Its Secrets are only the new ones, and the new variables are in the Retry.
 func ParseBatchRetry(body []byte, old *state.Batch) (*BatchHead, batch.Retry, error) {
 	if len(body) == 0 {
 		body = []byte("{}")
@@ -29,7 +29,7 @@ func ParseBatchRetry(body []byte, old *state.Batch) (*BatchHead, batch.Retry, er
 		}
 		parallel, _ := o.Count("parallel", 1, api.MaxBatchParallel)
 		h.Parallel, h.Rate, h.Halt = cmp.Or(int(parallel), old.Parallel), cmp.Or(parseRate(o), old.Rate), cmp.Or(parseHalt(o), old.Halt)
-		retry.FailedOnly = o.Bool("failed_only")
+		retry.FailedOnly, retry.Values = o.Bool("failed_only"), newValues(o)
 
 		changes := o.Value
 		if filesDigest(o) != "" {
@@ -44,6 +44,14 @@ func ParseBatchRetry(body []byte, old *state.Batch) (*BatchHead, batch.Retry, er
 		h.Canonical = func() []byte { return canonical }
 	})
 	return h, retry, err
+}
+
+// newValues reads the variables of a retry.
+func newValues(o *strictjson.Fields) batch.NewValues {
+	env, secretEnv := variables(o, "env"), variables(o, "secret_env")
+	checkEnv(o.Faults, o.At("env"), env)
+	checkEnv(o.Faults, o.At("secret_env"), secretEnv)
+	return batch.ValuesOf(env, secretEnv, secretUses(o))
 }
 
 // changeTask applies the members of a retry that change the task of its batch.

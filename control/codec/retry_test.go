@@ -12,6 +12,7 @@ import (
 
 func FuzzARetryHasAConsistentTask(f *testing.F) {
 	for _, seed := range []string{"", `{"resources":{"cpu":3,"memory":"64MiB"}}`, `{"resources":{"cpu_limit":0.01},"timeouts":{"grace":"0s"}}`,
+		`{"env":["A={a}"],"secret_env":["B=b"],"secrets":["C=c"]}`,
 		`{"image":"x","allow_hosts":["a.test"],"files_tar":"tar","files_digest":"d","rate":1,"halt":{"failures":1},"failed_only":true}`} {
 		f.Add([]byte(seed))
 	}

@@ -23,6 +23,9 @@ func (a *Admission) inherit(s *Submission) error {
 	if s.Secrets.Auth != nil || !codec.SameRegistry(old.Template.Spec.Image, s.Spec.Image) {
 		secrets.Auth = s.Secrets.Auth
 	}
+	if err := s.Retry.Values.ApplyTo(&s.Spec, secrets); err != nil {
+		return err
+	}
 	s.Spec.ShowInput(secrets)
 	s.Secrets, s.Spec.Secrets, s.Spec.SecretEnvNames, s.Spec.HasAuth = *secrets, nil, nil, false
 	if len(s.Retry.Tars) == 0 || len(s.Spec.Files) == 0 {

@@ -96,6 +96,11 @@ type BatchRetry struct {
 	Timeouts     Timeouts      `json:"timeouts,omitzero"`
 	// AllowHosts replaces the earlier network and list, unless it is nil. An empty list allows no host.
 	AllowHosts []string `json:"allow_hosts,omitzero"`
+	// Env, SecretEnv and Secrets are as in TaskRequest. Each variable replaces every earlier one of its name,
+	// of whichever kind, and also an item's own. The other variables stay.
+	Env       []string `json:"env,omitempty"`
+	SecretEnv []string `json:"secret_env,omitempty"`
+	Secrets   []string `json:"secrets,omitempty"`
 	// FilesTar has files that are added to those of the earlier batch, and replace those with the same path.
 	// It may have up to MaxBatchFiles bytes. FilesDigest is as in TaskRequest.
 	FilesTar    *Content `json:"files_tar,omitempty"`
@@ -238,7 +243,8 @@ type BatchResult struct {
 	Outputs          *Outputs `json:"outputs,omitempty"`
 	Stored           *bool    `json:"stored,omitempty"`
 	NotStoredBecause string   `json:"not_stored_because,omitempty"`
-	// RefusedHosts is as in a Task.
+	// Warning and RefusedHosts are as in a Task.
+	Warning      string        `json:"warning,omitempty"`
 	RefusedHosts []RefusedHost `json:"refused_hosts,omitempty"`
 }
 

@@ -3322,7 +3322,7 @@ components:
               node: {type: string, description: 'The permanent id of the node'}
               role: {enum: [control, agent], description: 'Whether the node manages the cluster (`control`) or runs tasks (`agent`)'}
               detail: {type: string, description: 'Why the log lines of the node are missing, as human-readable text'}
-    Duration: {type: string, description: 'A duration in Go''s format', examples: [90s, 5m, 1h30m]}
+    Duration: {type: string, description: 'A duration in Go''s format. A request may also use the unit `d`, which is 24 hours.', examples: [90s, 5m, 1h30m]}
     Size:
       description: 'A number of bytes, as a plain number or with a unit (KiB, MiB, GiB, TiB, KB, MB, GB, TB, B). A response uses the largest binary unit in which the size is a whole number.'
       type: [string, integer]
@@ -3795,6 +3795,7 @@ components:
         exceeded: {enum: [disk], description: 'The program was killed because it had written more into its container''s files than `resources.disk` allows, or more than its node had space for. The task then has the outcome `exited`, with exit code 137.'}
         signal: {type: string, description: 'The signal that ended the program'}
         reason: {type: string, description: 'Why the task has this outcome, as human-readable text'}
+        warning: {type: string, description: 'Why the finished task may not have done what was meant, even if it has succeeded. For example, an `ENTRYPOINT` in shell form drops arguments. The text is for people.'}
         hint: {type: string, description: 'A guess at what a failed program may have lacked, based on what the program wrote to stderr. The text is for people, and is absent in lists and events.'}
         stopping: {$ref: '#/components/schemas/Outcome', description: 'If an unfinished task is being stopped, the outcome that it was asked to end with'}
         deadline: {type: string, format: date-time, description: 'When the task is stopped with the outcome `deadline_exceeded`, unless it has finished before. `timeouts.total` sets the deadline, and `POST /v2/tasks/{id}/deadline` moves it. With `on_deadline`, the task may be paused instead, or get a later deadline if it is in use at that time. A paused task has no deadline.'}
@@ -4112,6 +4113,9 @@ components:
         resources: {type: object, additionalProperties: true, description: 'New resource limits, with the fields that `resources` has in a `TaskRequest`'}
         timeouts: {type: object, additionalProperties: true, description: 'New timeouts, with the fields that `timeouts` has in a `TaskRequest`'}
         allow_hosts: {type: array, maxItems: 1000, items: {type: string}, description: 'The whole new allowlist, as in a `TaskRequest`. The new batch has the network `hosts`, whichever network the earlier batch had.'}
+        env: {type: array, items: {type: string, pattern: '^[^=]+='}, description: 'Environment variables for all items, each written as `KEY=value`. Each replaces every earlier variable of its name, even a secret one or an item''s own. The other variables stay. If the items are rows of a table, a value with `{column}` is refused, because a retry cannot fill in cells.'}
+        secret_env: {type: array, items: {type: string, pattern: '^[^=]+='}, description: 'Variables that work like those in `env`, but are stored encrypted and never returned'}
+        secrets: {type: array, items: {type: string}, description: 'Stored secrets, as in a `TaskRequest`. Their variables replace earlier ones in the same way as those in `env`.'}
         files_tar: {$ref: '#/components/schemas/Content', description: 'A tar archive of up to 32 MiB. The archive''s files are added to the files of the earlier batch, and replace earlier files with the same path.'}
         files_digest: {type: string, description: 'A text that identifies the files of `files_tar`. The cluster compares this text instead of the archive when a request is repeated, as in a `TaskRequest`.'}
         parallel: {type: integer, minimum: 1, maximum: 10000, description: How many items may be queued or running as tasks at the same time}
@@ -4264,6 +4268,7 @@ components:
         reason: {type: string, description: 'Why the item has this outcome, as human-readable text'}
         refused_hosts: {type: array, maxItems: 32, items: {$ref: '#/components/schemas/RefusedHost'}, description: 'The last 32 hosts that the finished task was not allowed to reach. The most recently refused host is last.'}
         hint: {type: string, description: 'A guess at what a failed program may have lacked, as human-readable text'}
+        warning: {type: string, description: 'Why the item may not have done what was meant, as in a `Task`'}
         stdout: {$ref: '#/components/schemas/Stream', description: 'What the program wrote to standard output, up to `max_inline`'}
         stderr: {$ref: '#/components/schemas/Stream', description: 'What the program wrote to standard error, up to `max_inline`'}
         output_incomplete: {type: boolean, description: 'Some output could not be fetched for this response. Fetch the missing output with `GET /v2/tasks/{id}/output`.'}

@@ -270,6 +270,8 @@ type Task struct {
 	// RefusedHosts are the last 32 hosts that a finished task was refused or could not reach, the most recent one last.
 	RefusedHosts []RefusedHost `json:"refused_hosts,omitempty"`
 	Reason       string        `json:"reason,omitempty"`
+	// Warning says why a finished task may not have done what was meant, even if it has succeeded.
+	Warning string `json:"warning,omitempty"`
 	// Hint says what a program that failed may have lacked.
 	Hint string `json:"hint,omitempty"`
 	// Stopping is the outcome an unfinished task was asked to end with.

@@ -19,7 +19,7 @@ func retryCommand(e *cli.Env) *cobra.Command {
 batch with the same command, flags and files, which this command follows as ecsctl batch
 run does. Items that succeeded run again only if the cluster no longer has their results.
 
-The flags for the image, files, hosts, limits and pace change the new batch. Whatever you
+Flags change the new batch's image, files, variables, hosts, limits and pace. Whatever you
 leave out stays as it was. Afterwards, ecsctl batch results --last --retries prints the
 output of all items once, in the order of the input.`,
 		Example: "  ecsctl batch retry 01j8zk5m7q\n  ecsctl batch retry --last --file job.sh:/job.sh --memory 1g\n  ecsctl batch retry --last --image my/report:8 --timeout 1h",

@@ -47,6 +47,7 @@ func TestARetrySendsOnlyWhatChanges(t *testing.T) {
 		"--image app --timeout 90":   {Image: "app:latest", Timeouts: api.Timeouts{Run: api.Duration(90 * time.Second)}},
 		"-m 1g --cpus 2":             {Resources: api.Resources{Memory: 1 << 30, CPU: 2000, CPULimit: 2000}},
 		"--allow-host A.test,b.test": {AllowHosts: []string{"a.test", "b.test"}},
+		"-e A=1 --secret B":          {Env: []string{"A=1"}, Secrets: []string{"B"}},
 		"--allow-host=":              {AllowHosts: []string{}},
 		"--parallel 3 --failed-only": {Parallel: 3, FailedOnly: true},
 		"--rate 2 --halt never":      {Rate: 2, Halt: &api.BatchHalt{Percent: 100}},

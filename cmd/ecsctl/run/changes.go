@@ -22,7 +22,7 @@ type Changes struct {
 }
 
 // changeable has the flags of run that a retry takes with the same meaning.
-var changeable = []string{"file", "follow-links", "registry-user", "with-registry-auth",
+var changeable = []string{"env", "env-file", "secret-env", "secret", "file", "follow-links", "registry-user", "with-registry-auth",
 	"memory", "memory-reservation", "cpus", "cpu-reservation", "shm-size", "disk", "pids-limit",
 	"timeout", "queue-timeout", "pull-timeout", "total-timeout", "stop-timeout"}
 
@@ -36,6 +36,7 @@ func NewChanges(flags *pflag.FlagSet) *Changes {
 		flags.AddFlag(f)
 	}
 	flags.Lookup("file").Usage = "local file or directory for every item, `SRC:DST[:mode]`, up to 32MiB compressed; it replaces the batch's files with the same paths, and the others stay"
+	flags.Lookup("secret-env").Usage = "`NAME=value`, like --env, but stored encrypted and never shown"
 	flags.StringVar(&c.options.request.Image, "image", "", "run the items in another `IMAGE`")
 	flags.StringArrayVar(&c.options.allowHosts, "allow-host", nil, "`HOST` of an allowlist that replaces the batch's whole allowlist or its network; repeat it, or use commas")
 	return c
@@ -48,7 +49,7 @@ func NeedsNewBatch(suggestion string) bool {
 			return false
 		}
 	}
-	return strings.Contains(" "+suggestion, " -")
+	return strings.Contains(" "+suggestion, " -") && !strings.HasPrefix(suggestion, "-e ")
 }
 
 // Request returns the changes that the parsed flags make to a batch with the given image.
@@ -60,13 +61,14 @@ func (c *Changes) Request(ctx context.Context, e *cli.Env, image string) (change
 	} else if c.flags.Changed("image") {
 		return changes, cli.Usagef("--image is empty: name an image, or leave out the flag to keep that of the batch")
 	}
-	if err := o.complete([]string{cmp.Or(changes.Image, image)}, c.flags.Changed); err != nil {
+	if err := errors.Join(o.complete([]string{cmp.Or(changes.Image, image)}, c.flags.Changed), o.addVariables(e)); err != nil {
 		return changes, cli.Exit(cli.ExitUsage, err)
 	}
 	if err := o.image.addTo(ctx, r, e); err != nil {
 		return changes, err
 	}
 	changes.RegistryAuth, changes.Resources, changes.Timeouts = r.RegistryAuth, r.Resources, r.Timeouts
+	changes.Env, changes.SecretEnv, changes.Secrets = r.Env, r.SecretEnv, r.Secrets
 	if len(o.allowHosts) > 0 {
 		changes.AllowHosts = append([]string{}, r.AllowHosts...)
 	}
