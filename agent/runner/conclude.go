@@ -70,7 +70,7 @@ func (r *Runner) conclude(exit runtime.Exit, err error) (result *task.Result, sp
 		r.times.endedAt = time.Now()
 	}
 	result.Attempt, result.ImageDigest = r.assigned.ID.Attempt, r.record.base.Digest
-	result.Usage, result.RefusedHosts = exit.Usage, r.hosts.Refused()
+	result.Usage, result.RefusedHosts, result.ArgsDropped = exit.Usage, r.hosts.Refused(), exit.ArgsDropped
 	if r.assigned.Spec.User == "" {
 		result.ImageUser = runtime.Reason(exit.User) // an image may name a very long one
 	}

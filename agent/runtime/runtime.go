@@ -277,6 +277,8 @@ type Exit struct {
 	// Repeatable means that the container reports the same exit to every process that adopts it,
 	// until it is removed. Only the usage may differ.
 	Repeatable bool
+	// ArgsDropped is as in task.Result.
+	ArgsDropped bool
 	// User is the program's user as its task or image names it. It is empty if neither names
 	// one, or if it is not known.
 	User      string

@@ -255,5 +255,5 @@ func AddRecord(to *api.BatchResult, t *task.Task, stdout, stderr []byte, tails b
 		AddHint(&v, t, stderr)
 	}
 	to.Signal, to.Reason, to.Hint, to.Stdout, to.Stderr, to.Outputs = v.Signal, v.Reason, v.Hint, v.Stdout, v.Stderr, v.Outputs
-	to.Stored, to.NotStoredBecause, to.RefusedHosts = v.Stored, v.NotStoredBecause, v.RefusedHosts
+	to.Stored, to.NotStoredBecause, to.RefusedHosts, to.Warning = v.Stored, v.NotStoredBecause, v.RefusedHosts, v.Warning
 }

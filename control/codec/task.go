@@ -121,6 +121,10 @@ func renderResult(v *api.Task, t *task.Task) {
 	v.Outcome, v.Signal, v.Reason, v.ImageDigest = string(r.Outcome), r.Signal, r.Reason, cmp.Or(v.ImageDigest, r.ImageDigest)
 	v.ImageUser, v.Warm = r.ImageUser, t.Timings.Warm
 	v.StopExitCode, v.Exceeded, v.RefusedHosts = r.StopExitCode, r.Exceeded, RenderRefusedHosts(r.RefusedHosts)
+	if r.ArgsDropped {
+		v.Warning = `the image's ENTRYPOINT has the shell form, which drops arguments: write it as a list, such as ENTRYPOINT ["sh", "/job.sh"], ` +
+			"or replace it with entrypoint (--entrypoint)"
+	}
 	if r.HasExit {
 		v.ExitCode = &r.ExitCode
 	}

@@ -26,6 +26,7 @@ const (
 	logVersionTeams         = 5
 	logVersionCeilings      = 7
 	logVersionFairQueue     = 8
+	logVersionArgsDropped   = 9
 )
 
 // LogVersionSealedInput is the first log version in which the standard input and the files of a task
@@ -164,6 +165,9 @@ func Stamp(m *ecsv1.Command, inUse uint32) {
 	}
 	if r := m.GetFinish().GetResult(); r != nil && inUse < LogVersionPassOn {
 		r.Blame = ""
+	}
+	if r := m.GetFinish().GetResult(); r != nil && inUse < logVersionArgsDropped {
+		r.ArgsDropped = false
 	}
 	if saved := m.GetNoteSaved(); saved != nil && inUse < LogVersionRunningSaves {
 		saved.At = 0

@@ -284,6 +284,8 @@ type Result struct {
 	Outcome  Outcome
 	ExitCode int  // valid if HasExit
 	HasExit  bool // the program ended by itself or by a signal, and its exit code is known
+	// ArgsDropped means that the image's ENTRYPOINT has the shell form, which does not pass on the task's command.
+	ArgsDropped bool
 	// StopExitCode is the exit code of a program that ended after its stop signal and before
 	// it was killed. HasExit is false then: such a program did not finish its work.
 	StopExitCode *int

@@ -37,6 +37,8 @@ const (
 	Entry = "ecs-test/entry:1"
 	// Busybox is Debian's static busybox with a link for every applet.
 	Busybox = "ecs-test/busybox:1"
+	// ShellEntry is like Busybox, with an ENTRYPOINT in shell form that prints "[$1]".
+	ShellEntry = "ecs-test/shell-entry:1"
 	// Demo has the same content as Busybox, for the demo.
 	Demo = "ecs-demo/busybox:1"
 )
@@ -68,6 +70,7 @@ func testSpecs() []spec {
 		{Entry, []string{searchPath, "ENV FROM_IMAGE=yes", `ENTRYPOINT ["/prog"]`, `CMD ["echo","from","cmd"]`,
 			"USER nobody", "WORKDIR /srv"}, progFiles},
 		busybox(Busybox),
+		{ShellEntry, []string{searchPath, `ENTRYPOINT echo "[$1]"`}, busyboxFiles},
 	}
 }
 
@@ -100,7 +103,7 @@ func EnsureMix(ctx context.Context, c *client.Client) error {
 
 // Remove removes the test images and the demo's image, if they exist.
 func Remove(ctx context.Context, c *client.Client) error {
-	for _, name := range append([]string{Prog, Entry, Busybox, Debian, Large, Node, Science, Sudo, Tree, Web, Fetchers, Clients, Demo}, Mix...) {
+	for _, name := range append([]string{Prog, Entry, Busybox, ShellEntry, Debian, Large, Node, Science, Sudo, Tree, Web, Fetchers, Clients, Demo}, Mix...) {
 		_, err := c.ImageRemove(ctx, name, image.RemoveOptions{PruneChildren: true})
 		if err != nil && !errdefs.IsNotFound(err) {
 			return fmt.Errorf("remove image %s: %w", name, err)

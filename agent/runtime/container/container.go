@@ -81,6 +81,7 @@ func (c *container) assign(o runtime.StartRequest, request *initwire.StartReques
 	c.lease.current, c.checkStart, c.request, c.tar = o.Deadline, o.CheckStart, request, o.Tar
 	if request != nil {
 		c.stopSignal, c.judge.argv0, c.judge.user = syscall.Signal(request.StopSignal), request.Argv[0], request.User
+		c.judge.dropsArgs = dropsArguments(&o.Spec, request.Argv)
 	}
 	c.log = c.log.With("task", o.AttemptID.Task, "attempt", o.AttemptID.Attempt)
 	if o.CID != "" {

@@ -56,7 +56,7 @@ func (c *container) Wait(ctx context.Context) (runtime.Exit, error) {
 	c.hosts.drain()
 	exit.Interrupted = cmp.Or(lost, exit.Interrupted)
 	exit.Shortage = c.shortageOf(exit)
-	exit.User, exit.Usage = c.judge.user, c.procs.usage()
+	exit.User, exit.Usage, exit.ArgsDropped = c.judge.user, c.procs.usage(), c.judge.dropsArgs
 	if exit.Usage == (task.Usage{}) { // init has ended too, and its cgroup is gone
 		exit.Usage = c.link.report.used
 	}
@@ -107,6 +107,7 @@ type exitJudge struct {
 	link        *link
 	stopped     <-chan struct{} // see container
 	argv0, user string          // of the program; empty after an adoption
+	dropsArgs   bool            // see dropsArguments; false after an adoption
 
 	signals atomic.Uint64 // those that the agent has sent, as a bit mask
 	ended   chan struct{} // closed when Backend.Wait has returned and end is set

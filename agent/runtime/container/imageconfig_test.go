@@ -78,3 +78,17 @@ func TestStopSignal(t *testing.T) {
 		}
 	}
 }
+
+func TestEntrypointsThatDropArguments(t *testing.T) {
+	for text, want := range map[string]bool{
+		"/bin/sh,-c,sh /job.sh|a": true, `/bin/sh,-c,exec job "$@"|a,b`: true, "/bin/bash,-eo,pipefail,-c,job|a": true,
+		"conda,run,bash,--login,-c,job|a": true, "/bin/sh,-c,job|sh": true,
+		"/bin/sh,-c|job": false, `sh,-c,job "$@",--|a`: false, `sh,-c,job "${0}" "$@"|a`: false, `sh,-c,job "$@"|--,a`: false,
+		"sh,/job.sh,-c,config|a": false, "ssh,-c,aes|a": false, "env|sh,-c,job,a": false,
+	} {
+		entrypoint, command, _ := strings.Cut(text, "|")
+		if got := dropsArguments(&task.Spec{Command: strings.Split(command, ",")}, strings.Split(entrypoint+","+command, ",")); got != want {
+			t.Errorf("%s: got %t", text, got)
+		}
+	}
+}

@@ -29,9 +29,14 @@ type report struct {
 	announced bool     // the first failure was shown
 	shownThen int64    // what screen.shown was at that time
 	hinted    []string // the hints that were shown with it
+	warned    string   // the last warning of an item that was shown
 }
 
 func (r *report) add(it *item) {
+	if it.Warning != "" && it.Warning != r.warned {
+		r.warned = it.Warning
+		r.screen.say("warning: %s", cli.Printable(it.Warning))
+	}
 	r.refused.add(it.RefusedHosts)
 	if !it.Succeeded() {
 		r.refusedToFailed.add(it.RefusedHosts)

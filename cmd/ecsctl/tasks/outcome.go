@@ -64,6 +64,9 @@ func Verdict(ctx context.Context, client *api.Client, t *api.Task, stderr string
 		}
 		lines = append(lines, fmt.Sprintf("%s (task %s)", line, t.ID))
 	}
+	if t.Warning != "" {
+		lines = append(lines, "warning: "+t.Warning)
+	}
 	hints := hint.For(t, []byte(stderr))
 	for _, lack := range hint.ForRefusals(t.RefusedHosts) { // also if the program has done without them
 		if !slices.Contains(hints, lack.Hint) {

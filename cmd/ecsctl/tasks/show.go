@@ -86,6 +86,7 @@ func showTask(w io.Writer, t *api.Task, now time.Time) error {
 	s.Line("Stop exit code", codeText(t.StopExitCode))
 	s.Line("Signal", t.Signal)
 	s.Line("Reason", hint.WithoutFields(t.Reason))
+	s.Line("Warning", t.Warning)
 	s.Line("Hint", t.Hint)
 	showSandbox(s, t, now)
 	if t.Paused == nil {

@@ -2150,6 +2150,7 @@ type Result struct {
 	NotStored     string         `protobuf:"bytes,150,opt,name=not_stored,json=notStored,proto3" json:"not_stored,omitempty"`          // since log version 7: why a part of the output is not in the object store
 	RefusedHosts  []*RefusedHost `protobuf:"bytes,200,rep,name=refused_hosts,json=refusedHosts,proto3" json:"refused_hosts,omitempty"` // since log version 8
 	Blame         string         `protobuf:"bytes,201,opt,name=blame,proto3" json:"blame,omitempty"`                                   // since log version 9, and only in reports: see task.Blame
+	ArgsDropped   bool           `protobuf:"varint,80,opt,name=args_dropped,json=argsDropped,proto3" json:"args_dropped,omitempty"`    // since log version 9
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2322,6 +2323,13 @@ func (x *Result) GetBlame() string {
 		return x.Blame
 	}
 	return ""
+}
+
+func (x *Result) GetArgsDropped() bool {
+	if x != nil {
+		return x.ArgsDropped
+	}
+	return false
 }
 
 // RefusedHost is a host that a task was not allowed to reach; see task.RefusedHost.
@@ -18136,7 +18144,7 @@ const file_ecs_v1_ecs_proto_rawDesc = "" +
 	" \x01(\x05R\bexitCode\x12\x19\n" +
 	"\bhas_exit\x18\v \x01(\bR\ahasExit\x12\x19\n" +
 	"\bretry_at\x18\f \x01(\x03R\aretryAt\x12\x1b\n" +
-	"\tpassed_on\x18\r \x01(\bR\bpassedOn\"\xa8\x05\n" +
+	"\tpassed_on\x18\r \x01(\bR\bpassedOn\"\xcb\x05\n" +
 	"\x06Result\x12\x18\n" +
 	"\aoutcome\x18\x01 \x01(\tR\aoutcome\x12\x1b\n" +
 	"\texit_code\x18\x02 \x01(\x05R\bexitCode\x12\x19\n" +
@@ -18162,7 +18170,8 @@ const file_ecs_v1_ecs_proto_rawDesc = "" +
 	"\n" +
 	"not_stored\x18\x96\x01 \x01(\tR\tnotStored\x129\n" +
 	"\rrefused_hosts\x18\xc8\x01 \x03(\v2\x13.ecs.v1.RefusedHostR\frefusedHosts\x12\x15\n" +
-	"\x05blame\x18\xc9\x01 \x01(\tR\x05blameB\x11\n" +
+	"\x05blame\x18\xc9\x01 \x01(\tR\x05blame\x12!\n" +
+	"\fargs_dropped\x18P \x01(\bR\vargsDroppedB\x11\n" +
 	"\x0f_stop_exit_code\"R\n" +
 	"\vRefusedHost\x12\x12\n" +
 	"\x04host\x18\x01 \x01(\tR\x04host\x12\x16\n" +
