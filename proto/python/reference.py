@@ -25,7 +25,7 @@ SECTIONS = {
     "The client": ["_client", "_stored_secrets"],
     "Options": ["_options"],
     "Tasks": ["_task", "_result"],
-    "Batches": ["_batch", "_items", "_table", "_template", "_failures"],
+    "Batches": ["_batch", "_items", "_table", "_template", "_failures", "_schedule"],
     "Sandboxes": ["_sandbox", "_command", "_code", "_network", "_images"],
     "asyncio": ["_async"],
     "Errors": ["_errors"],

@@ -59,6 +59,12 @@ func TestPythonClient(t *testing.T) {
 	t.Run("tasks", func(t *testing.T) { unittest(t, nil, "-p", "on_cluster.py", "-k", ".Tasks.") })
 	t.Run("batches", func(t *testing.T) { unittest(t, nil, "-p", "on_cluster.py", "-k", ".Batches.") })
 	t.Run("whole batches", func(t *testing.T) { unittest(t, nil, "-p", "on_cluster.py", "-k", ".WholeBatches.") })
+	t.Run("nightly", func(t *testing.T) {
+		unittest(t, []string{"ECS_TEST_SHELL_IMAGE=" + images.ShellEntry}, "-p", "nightly_on_cluster.py")
+	})
+	t.Run("pandas", func(t *testing.T) { // only the system's interpreter has it
+		p.run(t, "env", "PYTHONPATH="+source, "/usr/bin/python3", "-m", "unittest", "discover", "-s", source+"/tests", "-p", "with_pandas.py")
+	})
 	t.Run("asyncio", func(t *testing.T) { unittest(t, nil, "-p", "on_cluster.py", "-k", ".Asyncio.") })
 	t.Run("sandboxes", func(t *testing.T) { unittest(t, nil, "-p", "on_cluster.py", "-k", ".Sandboxes.") })
 	t.Run("pauses", func(t *testing.T) { unittest(t, nil, "-p", "pauses_on_cluster.py") })

@@ -14,7 +14,7 @@ The guide is docs/clients/python.md in the repository of ECS. The public docstri
 `make reference` writes docs/reference/python.md.
 """
 
-from ._async import AsyncBatch, AsyncClient, AsyncCommand, AsyncResult, AsyncSandbox, AsyncTask
+from ._async import AsyncBatch, AsyncClient, AsyncCommand, AsyncResult, AsyncSandbox, AsyncSchedule, AsyncTask
 from ._batch import Batch, BatchStatus
 from ._client import Client
 from ._code import CodeError, CodeOutput, CodeResult
@@ -52,6 +52,7 @@ from ._network import Network, RefusedHost
 from ._options import BatchOptions, RegistryAuth, Retry, RetryOptions, TaskOptions, Webhook
 from ._result import Result
 from ._sandbox import FileEntry, Pause, Process, Sandbox
+from ._schedule import Schedule, ScheduleStatus
 from ._stored_secrets import Secret
 from ._table import read_table
 from ._task import Chunk, Task
@@ -64,6 +65,7 @@ __all__ = [
     "AsyncCommand",
     "AsyncResult",
     "AsyncSandbox",
+    "AsyncSchedule",
     "AsyncTask",
     "Batch",
     "BatchOptions",
@@ -107,6 +109,8 @@ __all__ = [
     "Retry",
     "RetryOptions",
     "Sandbox",
+    "Schedule",
+    "ScheduleStatus",
     "Secret",
     "StoredImage",
     "Task",

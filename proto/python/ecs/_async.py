@@ -16,6 +16,7 @@ from ._options import Argument, Duration, LocalPath, TaskOptions
 from ._owning import abandon
 from ._result import STREAMS, Result, _Ending
 from ._sandbox import Sandbox, abandon_all
+from ._schedule import Schedule
 from ._task import Chunk, Task
 
 if TYPE_CHECKING:
@@ -85,8 +86,12 @@ class AsyncBatch:
     """Like `Batch`, but for asyncio. Cancelling a call of one of its methods does not affect the batch."""
 
     def __init__(self, batch: Batch) -> None:
-        self.id = batch.id
         self._blocking = batch
+
+    @property
+    def id(self) -> str:
+        """See `Batch.id`."""
+        return self._blocking.id
 
     def __repr__(self) -> str:
         return f"<ecs.AsyncBatch {self.id}>"
@@ -98,6 +103,23 @@ class AsyncBatch:
     failures = awaitable(Batch.failures)
     delete = awaitable(Batch.delete)
     retry = creator(Batch.retry, _async_batch, abandon)
+
+
+class AsyncSchedule:
+    """Like `Schedule`, but for asyncio."""
+
+    def __init__(self, schedule: Schedule) -> None:
+        self.name = schedule.name
+        self._blocking = schedule
+
+    def __repr__(self) -> str:
+        return f"<ecs.AsyncSchedule {self.name}>"
+
+    status = awaitable(Schedule.status)
+    pause = awaitable(Schedule.pause)
+    resume = awaitable(Schedule.resume)
+    start = creator(Schedule.start, AsyncBatch, abandon)
+    delete = awaitable(Schedule.delete)
 
 
 class AsyncCommand:
@@ -241,6 +263,8 @@ class AsyncClient:
     secrets = awaitable(Client.secrets)
     remove_secret = awaitable(Client.remove_secret)
     submit_batch = creator(Client.submit_batch, AsyncBatch, abandon)
+    set_schedule = creator(Client.set_schedule, AsyncSchedule, lambda _: None)  # a replacement cannot be undone
+    schedules = awaitable(Client.schedules)
 
     async def run(
         self,
@@ -291,6 +315,10 @@ class AsyncClient:
     def batch(self, id: str) -> AsyncBatch:
         """See `Client.batch`."""
         return AsyncBatch(self._blocking.batch(id))
+
+    def schedule(self, name: str, *, owner: str | None = None) -> AsyncSchedule:
+        """See `Client.schedule`."""
+        return AsyncSchedule(self._blocking.schedule(name, owner=owner))
 
 
 def _with_async_errors(function: Callable[[], T]) -> T:

@@ -14,8 +14,8 @@ import warnings
 from collections.abc import Generator, Iterator, Mapping
 from typing import IO, TYPE_CHECKING, Any
 
-from ._endpoint import Request
-from ._errors import Conflict, WaitTimeout
+from ._endpoint import NEVER, Request
+from ._errors import Conflict, Error, WaitTimeout
 from ._failures import FailureGroup, group
 from ._folders import Folders
 from ._options import LocalPath, RetryOptions, content, encode, members
@@ -67,21 +67,51 @@ class Batch:
     """A batch in the cluster. `Client.submit_batch` and `Client.batch` return objects of this class.
 
     The batch keeps running even if your Python program ends.
+
+    If you find a batch by its name, the first request chooses the newest run, and the object stays with that run.
+    `results`, `failures`, `retry`, `cancel` and `delete` then include the run's retries, whereas `status` and `wait`
+    describe its first batch. If the schedule of that name has failed to start a later run, `results`, `failures` and
+    `retry` raise Error, so that old data cannot pass for new.
     """
 
     _kind = "batch"
 
     def __init__(self, transport: Transport, id: str) -> None:
         self.id = id
-        """The batch's id, with which `Client.batch` and ecsctl find the batch."""
+        """The batch's id, with which `Client.batch` and ecsctl find the batch. A name stays here until the first
+        request.
+        """
         self._transport = transport
         self._path = path("batches", id)
         self._missing_files_key: str | None = None  # the idempotency key of a submission that still sends files
         self._outdates_files = False  # whether it is a retry whose files should replace ones that were saved
         self._halt_is_known = False
+        self._last_warning = ""
+        self._name = "" if id.startswith("0") else id  # every id begins with 0, and no name does
+        self._outdated_because = ""
 
     def __repr__(self) -> str:
         return f"<ecs.Batch {self.id}>"
+
+    def _fetch(self, deadline: float = NEVER) -> dict[str, Any]:
+        """Return the batch's record, and replace a name with the id."""
+        record = self._transport.call(Request("GET", self._path, deadline=deadline))
+        if self.id == self._name:
+            self._outdated_because = record.get("outdated_because", "")
+            self._path, self.id = path("batches", record["id"]), record["id"]
+        return record
+
+    def _run(self, current: bool = False) -> list[str]:
+        """Return the batch's id, and for a name also those of its retries. `current` refuses an outdated run."""
+        retries = self._fetch().get("retries", []) if self._name else []
+        if current and self._outdated_because:
+            error = Error(
+                f"the newest run of {self._name} is outdated: {self._outdated_because}; "
+                f"to use it anyway, call client.batch({self.id!r})"
+            )
+            error.batch = self.id
+            raise error
+        return [self.id, *retries]
 
     def _upload(self, rest: str, query: dict[str, str], media_type: str, body: IO[bytes]) -> bool:
         """Send files that the batch waits for. Return False if it has ended, in which case its results say why."""
@@ -95,19 +125,21 @@ class Batch:
 
     def status(self) -> BatchStatus:
         """Return the batch's state, and the number of its items in each state."""
-        return _status(self._transport.call(Request("GET", self._path)))
+        return _status(self._fetch())
 
     def wait(self, timeout: float | None = None) -> BatchStatus:
         """Return the batch's status once every item has ended. After `timeout` seconds, raise WaitTimeout instead."""
-        request = Request("GET", self._path, deadline=deadline_in(timeout))
+        deadline = deadline_in(timeout)
         try:
-            return _status(self._transport.wait(request, f"batch {self.id}"))
+            if self._name:
+                self._fetch(deadline)
+            return _status(self._transport.wait(Request("GET", self._path, deadline=deadline), f"batch {self.id}"))
         except WaitTimeout as error:
             error.batch = self.id
             raise
 
     def results(
-        self, *, ordered: bool = True, unsuccessful: bool = False, after: int = 0, retries: bool = False,
+        self, *, ordered: bool = True, unsuccessful: bool = False, after: int = 0, retries: bool | None = None,
         download: Mapping[str, LocalPath] | None = None,
     ) -> Generator[Result, None, None]:
         """Yield one result for each item, in the order of the inputs.
@@ -117,11 +149,13 @@ class Batch:
         that you have received. Leaving the loop early does not affect the batch.
 
         `retries=True` waits for the batch's retries, and yields the newest successful result of each item. If an item
-        has never succeeded, you get its newest result. `download` saves files as in `Client.map`.
+        has never succeeded, you get its newest result. This is the default for a batch that was found by its name.
+        `download` saves files as in `Client.map`.
         """
         if ordered and after:
             raise ValueError("after counts the results in the order of their ends, so it needs ordered=False")
-        folders = Folders(download)
+        folders, merges = Folders(download), bool(self._name) if retries is None else retries
+        self._run(current=True)
         if self._outdates_files and not download and not unsuccessful and self.id not in _downloaded:
             warnings.warn(
                 f"the files of the retry {self.id} are not saved, so the local ones are still those of the earlier "
@@ -129,12 +163,12 @@ class Batch:
             )
 
         def results() -> Generator[Result, None, None]:
-            yield from self._results(ordered, folders, after, unsuccessful=unsuccessful, retries=retries)
+            yield from self._results(ordered, folders, after, unsuccessful=unsuccessful, retries=merges)
             folders.check(self.id)
 
         return results()
 
-    def failures(self, *, retries: bool = False) -> list[FailureGroup]:
+    def failures(self, *, retries: bool | None = None) -> list[FailureGroup]:
         """Wait until the batch has finished, and return the unsuccessful items in groups with the same cause.
 
         The largest group comes first, but groups of cancelled items always come last.
@@ -146,21 +180,26 @@ class Batch:
 
         Running programs get their grace period, so the batch may finish some time after this call has returned.
         """
-        self._transport.call(Request("POST", self._path + "/cancel"))
+        for id in self._run():
+            self._transport.call(Request("POST", path("batches", id, "/cancel")))
 
     def delete(self) -> None:
         """Delete a finished batch with all its results and files."""
-        self._transport.send(Request("DELETE", self._path, timeout=STORE_WITHIN))
+        for id in reversed(self._run()):
+            self._transport.send(Request("DELETE", path("batches", id), timeout=STORE_WITHIN))
 
     def retry(
-        self, *, failed_only: bool = False, idempotency_key: str | None = None, **changes: Unpack[RetryOptions]
+        self, *, failed_only: bool = False, if_needed: bool = False, idempotency_key: str | None = None,
+        **changes: Unpack[RetryOptions],
     ) -> Batch:
         """Submit a new batch with the items that have failed, were cancelled, or whose result the cluster has deleted.
 
         `failed_only` leaves out the successful items whose result was deleted. Options that you omit keep their values
         from this batch.
 
-        Raises Conflict with the code "nothing_to_retry" if this batch has not finished or has no item to retry.
+        Raises Conflict with the code "nothing_to_retry" if this batch has not finished or has no item to retry. With
+        `if_needed=True`, or if the batch was found by its name, it is no error that all items have succeeded. The call
+        then submits nothing, and returns the finished batch or its last retry.
 
         Each item keeps its `index` in the new results. A retry does not replace files that `map` has saved. To save
         each item's final files, loop over `results(retries=True, download=...)` of the first batch.
@@ -168,7 +207,17 @@ class Batch:
         headers, body = key_header(idempotency_key), _retry_body(failed_only, changes)
         if body:
             headers["Content-Type"] = "application/json"
-        record = self._transport.submit(Request("POST", self._path + "/retry", {}, headers, body, STORE_WITHIN))
+        last = Batch(self._transport, self._run(current=True)[-1])
+        if idempotency_key and last.id != self.id:
+            if (record := last._fetch()).get("idempotency_key") == idempotency_key:  # an earlier call has made it
+                last = Batch(self._transport, record["retry_of"])
+        try:
+            record = self._transport.submit(Request("POST", last._path + "/retry", {}, headers, body, STORE_WITHIN))
+        except Conflict as error:
+            if error.code == "nothing_to_retry" and (if_needed or self._name):
+                if (status := last.status()).state == "finished" and status.succeeded == status.items:
+                    return last
+            raise
         batch = Batch(self._transport, record["id"])
         batch._outdates_files = self._outdates_files or self.id in _downloaded
         with owning(batch, keep=idempotency_key is not None):
@@ -190,7 +239,7 @@ class Batch:
             for record in page["results"] or ():
                 result = Result(self._transport, record, record.get("task"), self.id)._prefetch()
                 folders.save(result)
-                self._notice_halt(result)
+                self._warn_once(result)
                 yield result, bool(page["counts"].get("waiting") or page["counts"].get("running"))
             if page["next"] >= page["counts"]["items"]:
                 return
@@ -198,7 +247,10 @@ class Batch:
                 pace(began)
             after = page["next"]
 
-    def _notice_halt(self, result: Result) -> None:
+    def _warn_once(self, result: Result) -> None:
+        if (warning := result.record.get("warning")) and warning != self._last_warning:
+            self._last_warning = warning
+            warnings.warn(f"batch {self.id}: {warning}")
         if result.outcome == "cancelled" and "batch halted" in result.reason and not self._halt_is_known:
             self._halt_is_known = True
             warnings.warn(f"batch {self.id}: each remaining item is cancelled, because {result.reason}")

@@ -5,16 +5,17 @@ from __future__ import annotations
 import contextlib
 import logging
 import os
-from collections.abc import Callable, Generator, Iterable, Mapping, Sequence
+from collections.abc import Callable, Generator, Iterable, Iterator, Mapping, Sequence
 from typing import TYPE_CHECKING, Any
 
 from ._batch import Batch
 from ._config import resolve
 from ._endpoint import Request
-from ._errors import Error, OutputIncomplete, advise
+from ._errors import OutputIncomplete
 from ._folders import Folders
 from ._images import StoredImage, stored_image
 from ._items import Input
+from ._map import owned_results
 from ._options import (
     MOST_REQUEST_BYTES, Argument, BatchOptions, Duration, LocalPath, TaskOptions, content, encode, task_request,
 )
@@ -22,6 +23,7 @@ from ._owning import owning
 from ._pack import Archive
 from ._result import Result
 from ._sandbox import Sandbox
+from ._schedule import Schedule, ScheduleStatus, schedule_status
 from ._stored_secrets import Secret, request_to_store, secret_of, secret_path
 from ._submission import Submission
 from ._task import Chunk, Task
@@ -221,6 +223,11 @@ class Client:
         `csv.DictReader` itself rather than a list of its rows, because the client can't detect missing cells in such a
         list. None and NaN become empty text, and lists, arrays, dictionaries and booleans become JSON. Braces that
         belong to scripts, such as `${HOME}` and `{print $1}`, stay as they are, and `{{name}}` gives the text `{name}`.
+        A column in another option, such as `stdin`, raises ValueError. `keep_columns=True` sends all columns.
+
+        **Data frames.** Each row of a pandas DataFrame is an input, even an empty one, and `result.index` is the row's
+        position for `iloc`. Named levels of the index are columns too, and a column `("a", "b")` is called `a.b`. If a
+        column of floats has only whole numbers, 7.0 becomes `7`. A Series is a list of inputs.
 
         **Secrets for each item.** `secret_env={"PASSWORD": "{password}"}` gives each item the cell of its row. The cell
         is stored encrypted and appears in no result, unless the program prints it. Only the name of a column in single
@@ -256,8 +263,8 @@ class Client:
         folders = Folders(download)
         with contextlib.closing(Submission(image, command, parallel, options, folders)) as submission:
             items = submission.read(inputs, placeholder)
-            batch = submission.send(self._transport, idempotency_key) if items else None
-        return self._results(batch, items, ordered, folders, keep=idempotency_key is not None)
+            batch = submission.send(self._transport, idempotency_key) if items or options.get("name") else None
+        return owned_results(batch, items, ordered, folders, keep=idempotency_key is not None)
 
     def submit_batch(
         self,
@@ -272,8 +279,8 @@ class Client:
     ) -> Batch:
         """Submit a batch as `map` does, and return when the cluster has stored the whole batch."""
         with contextlib.closing(Submission(image, command, parallel, options, Folders(None))) as submission:
-            if not submission.read(inputs, placeholder):
-                raise ValueError("a batch needs at least one input")
+            if not submission.read(inputs, placeholder) and not options.get("name"):
+                raise ValueError("a batch needs at least one input, or a name")
             return submission.send(self._transport, idempotency_key)
 
     def dry_run(
@@ -300,22 +307,42 @@ class Client:
         return items
 
     def batch(self, id: str) -> Batch:
-        """Return the batch that has this id. The call sends no request to the cluster."""
+        """Return the batch that has this id, or the newest run of this name. The call sends no request."""
         return Batch(self._transport, id)
+
+    def set_schedule(
+        self, cron: str, image: str, command: Sequence[Argument] = (), inputs: Iterable[Input] | None = None, *,
+        time_zone: str | None = None, overlap: bool = False, parallel: int | None = None, placeholder: str = "{}",
+        **options: Unpack[BatchOptions],
+    ) -> Schedule:
+        """Store a batch as `submit_batch` describes it, or a task if there are no `inputs`, and run it regularly.
+
+        The option `name` is required, and an earlier schedule of that name is replaced. `cron` is a text such as
+        "0 3 * * *", in UTC or in a `time_zone` such as "Europe/Berlin". A run is skipped while the one before it is
+        unfinished, unless you pass `overlap=True`. The inputs and files are read only once, by this call.
+        """
+        if not options.get("name"):
+            raise ValueError('a schedule needs a name, such as name="prices"')
+        with contextlib.closing(Submission(image, command, parallel, options, Folders(None))) as submission:
+            if inputs is not None:
+                submission.read(inputs, placeholder)
+            timing = {"cron": cron, "time_zone": time_zone, "overlap": overlap}
+            return self.schedule(options["name"])._store(submission, timing, is_batch=inputs is not None)
+
+    def schedule(self, name: str, *, owner: str | None = None) -> Schedule:
+        """Return the schedule that has this name, without a request. Another `owner` needs the role `operate`."""
+        return Schedule(self._transport, name, owner)
+
+    def schedules(self, *, owner: str | None = None) -> list[ScheduleStatus]:
+        """Return the schedules of your API key or its team. `owner` is as for `stored_images`."""
+        return list(map(schedule_status, self._list("/v2/schedules", "schedules", owner)))
 
     def stored_images(self, *, owner: str | None = None) -> list[StoredImage]:
         """Return the stored images of your API key or its team.
 
         A key with the role `operate` may name another `owner`, or "*" for all owners.
         """
-        images: list[StoredImage] = []
-        query = {"owner": owner} if owner else {}
-        while True:
-            page = self._transport.call(Request("GET", "/v2/images/stored", query))
-            images += map(stored_image, page.get("images") or ())
-            if not page.get("next_cursor"):
-                return images
-            query["cursor"] = page["next_cursor"]
+        return list(map(stored_image, self._list("/v2/images/stored", "images", owner)))
 
     def remove_image(self, name: str, *, owner: str | None = None) -> None:
         """Remove a stored image, or raise NotFound if there is no such image.
@@ -363,6 +390,15 @@ class Client:
         """
         self._transport.send(Request("DELETE", secret_path(name), {"owner": owner} if owner else {}))
 
+    def _list(self, path: str, member: str, owner: str | None) -> Iterator[dict[str, Any]]:
+        query = {"owner": owner} if owner else {}
+        while True:
+            page = self._transport.call(Request("GET", path, query))
+            yield from page.get(member) or ()
+            if not page.get("next_cursor"):
+                return
+            query["cursor"] = page["next_cursor"]
+
     def _submit(
         self, image: str, command: Sequence[Argument], options: TaskOptions, key: str | None, attach: bool
     ) -> tuple[Task, dict[str, Any]]:
@@ -387,35 +423,6 @@ class Client:
             )
         record = self._transport.submit(Request("POST", "/v2/tasks", headers=headers, body=body))
         return Task(self._transport, record["id"], files, headers["Idempotency-Key"]), record
-
-    def _results(
-        self, batch: Batch | None, items: int, ordered: bool, folders: Folders, keep: bool
-    ) -> Generator[Result, None, None]:
-        """Yield the results of `map`, and cancel the batch if the loop over them is left early."""
-        if batch is None:
-            return
-        id, last, outage = batch.id, None, False
-
-        def on_outage(error: Error) -> None:
-            nonlocal outage
-            outage = True
-            advise(error, f"this does not cancel the batch, and client.batch({id!r}) finds it again")
-
-        with owning(batch, keep), contextlib.closing(batch._results(ordered, folders)) as results:
-            for count, result in enumerate(results, 1):
-                if count == items:
-                    last = result
-                    break
-                result._on_outage, outage = on_outage, False
-                try:
-                    yield result
-                except GeneratorExit:  # looks the same after `break` and after an error in the body of the loop
-                    if outage:
-                        return
-                    raise
-        if last is not None:  # zip never asks for more after the last one, which is no reason to cancel
-            yield last
-        folders.check(id)
 
 
 def _pass_output(task: Task, to: Callable[[Chunk], object]) -> OutputIncomplete | None:

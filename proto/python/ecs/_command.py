@@ -13,9 +13,10 @@ from collections.abc import Generator, Iterator, Mapping, Sequence
 from typing import Any, TypedDict
 
 from . import _interrupt
+from ._duration import duration
 from ._endpoint import BROKEN, Request
 from ._errors import CommandFailed, Error, NotFound, OutputLost, OutputTruncated, Unreachable, from_problem
-from ._options import Argument, Duration, content, decode, duration, strings, variables
+from ._options import Argument, Duration, content, decode, strings, variables
 from ._result import STREAMS, last_lines, printable
 from ._task import Chunk
 from ._transport import Transport, backoff, deadline_in, pace, path

@@ -46,8 +46,8 @@ class ItemFiles:
         pickle.dump((index, files), self._list)
         self.count += 1
 
-    def send(self, batch: Batch, first: int, items: int) -> None:
-        """Send the files of the items from `first` on, unless the batch ends before that."""
+    def send(self, batch: Batch, first: int, items: int) -> bool:
+        """Send the files of the items from `first` on. Return False if the batch ends before that."""
         boundary = uuid.uuid4().hex
         tars = map(list_entries, itertools.islice(self._of_each_item(), first, items))
         entries = next(tars, None)
@@ -62,8 +62,9 @@ class ItemFiles:
                 body.write(f"--{boundary}--\r\n".encode())
                 media_type = f"multipart/form-data; boundary={boundary}"
                 if not batch._upload("/item-files", {"first": str(first)}, media_type, body):
-                    return
+                    return False
             first += count
+        return True
 
     def _of_each_item(self) -> Iterator[Files]:
         self._list.seek(0)

@@ -11,8 +11,9 @@ import warnings
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from typing import Any, Union
 
+from ._frame import Frame
 from ._options import Argument, Files
-from ._table import resembles_a_table
+from ._table import Row, Table, resembles_a_table
 
 _SAMPLED_LINES = 20
 
@@ -48,7 +49,7 @@ def each_input(inputs: Iterable[Input]) -> Iterator[Input]:
             "for a file, pass open(path) or ecs.read_table(path)"
         )
     if _is_frame(inputs):
-        warnings.warn('the inputs are the columns of the data frame; for its rows, pass frame.to_dict("records")')
+        warnings.warn('the inputs are the columns of the data frame; for its rows, pass them as dictionaries')
     is_file, count, unstripped = hasattr(inputs, "readline"), 0, 0
     sample: list[str] = []
     for count, value in enumerate(_as_written(inputs) if isinstance(inputs, csv.DictReader) else inputs, 1):
@@ -75,11 +76,11 @@ def _as_written(rows: Iterable[Mapping[Any, object]]) -> Iterator[Input]:
 
 def all_columns(inputs: Iterable[Input]) -> list[str] | None:
     """Return the columns of all rows, or None if finding them would use up the inputs."""
-    if isinstance(inputs, csv.DictReader):
+    if isinstance(inputs, (csv.DictReader, Frame)):
         return [str(column) for column in inputs.fieldnames or ()]
     if not isinstance(inputs, (list, tuple)):
         return None
-    columns: dict[object, object] = {}
+    columns: dict[object, object] = dict.fromkeys(inputs.fieldnames if isinstance(inputs, Table) else ())
     for row in inputs:
         if isinstance(row, Mapping):
             columns.update(row)
@@ -92,15 +93,17 @@ def warn_about_fields(value: Any, command: Sequence[str]) -> None:
         if any(f"{{{field}}}" in word.replace("${", "") for word in command):
             warnings.warn(
                 f"{{{field}}} stays as it is, because only dictionaries have columns; "
-                'pass frame.to_dict("records"), or row._asdict() for each named tuple'
+                "pass the data frame itself, or row._asdict() for each named tuple"
             )
             return
 
 
-def row_of(value: Mapping[Any, object]) -> dict[str, object]:
+def row_of(value: Mapping[Any, object]) -> Mapping[str, object]:
     """Return a row whose columns are named by text."""
     if None in value:  # csv.DictReader puts them there
         raise ValueError("the row has more cells than the header: quote the cells that have the separator in them")
+    if isinstance(value, Row) and all(isinstance(column, str) for column in value):
+        return value
     return {str(column): cell for column, cell in value.items()}
 
 

@@ -13,8 +13,10 @@ from collections.abc import Callable, Collection, Iterable, Mapping, Sequence
 from datetime import timedelta
 from typing import Any, Literal, TypedDict, Union
 
+from ._duration import duration
+
 Duration = Union[float, str, timedelta]
-"""A number of seconds, a timedelta, or a text such as "5m"."""
+"""A number of seconds, a timedelta, or a text such as "5m" or "7d"."""
 Size = Union[int, str]
 """A number of bytes, or a text such as "64MiB"."""
 LocalPath = Union[str, "os.PathLike[str]"]
@@ -195,6 +197,12 @@ class TaskOptions(TypedDict, total=False):
 class BatchOptions(TaskOptions, total=False):
     """The keyword options that `map`, `submit_batch` and `dry_run` take in addition to `TaskOptions`."""
 
+    name: str
+    """Makes the batch the newest run of this name, which `Client.batch` finds. Empty inputs are then a run too."""
+    keep_columns: bool
+    """Whether all columns of the rows are sent to the cluster, for `Result.row` and `ecsctl batch results --csv`. The
+    columns in `secret_env` are left out. By default, only the columns that you use are sent.
+    """
     rate: float | str
     """How many items may start per second. You can also give a text such as "30/m", which means 30 per minute."""
     halt: int | str
@@ -208,10 +216,14 @@ class RetryOptions(TypedDict, total=False):
     """The options that `Batch.retry` can change.
 
     `files` may have up to 32 MiB. These files are added to the files of the earlier batch, and replace earlier files
-    with the same path.
+    with the same path. A variable in `env`, `secret_env` or `secrets` replaces every earlier one of its name, even an
+    item's own, and the other variables stay. A retry cannot fill in a `{column}`.
     """
 
     image: str
+    env: Mapping[str, str]
+    secret_env: Mapping[str, str]
+    secrets: Sequence[str] | Mapping[str, str]
     registry_auth: RegistryAuth
     allow_hosts: Sequence[str]
     files: Files
@@ -285,22 +297,6 @@ def content(data: str | bytes) -> dict[str, str]:
 def decode(encoding: str | None, data: str | None) -> bytes:
     """Return the bytes of some output in a response."""
     return base64.b64decode(data or "") if encoding == "base64" else (data or "").encode()
-
-
-def duration(value: Duration) -> str:
-    """Return a duration in the form of a request."""
-    if isinstance(value, timedelta):
-        value = value.total_seconds()
-    if not isinstance(value, (str, numbers.Number)):
-        raise TypeError(f'expected seconds, a timedelta or a text such as "5m", not {type(value).__name__}')
-    return value if isinstance(value, str) else f"{value:.6f}".rstrip("0").rstrip(".") + "s"
-
-
-def seconds(text: str) -> float:
-    """Estimate a duration such as "1m30s", up to a day. Whether it is valid is for the cluster to say."""
-    units = {"h": 3600, "m": 60, "s": 1, "ms": 1e-3, "us": 1e-6, "µs": 1e-6, "ns": 1e-9}
-    parts = re.findall(r"([0-9]+\.?[0-9]*|\.[0-9]+)([muµn]?s|m|h)", text[:100])
-    return min(86400.0, sum(float(number) * units[unit] for number, unit in parts))
 
 
 def _from_numpy(value: Any) -> object:

@@ -6,8 +6,9 @@ import math
 import re
 from typing import Any
 
+from ._duration import seconds
+
 _NUMBER = r"\d*\.?\d+"
-_SECONDS = {"s": 1, "m": 60, "h": 3600, "d": 86400}
 
 
 def pace_members(parallel: int | None, rate: float | str | None, halt: int | str | None) -> dict[str, Any]:
@@ -23,8 +24,10 @@ def pace_members(parallel: int | None, rate: float | str | None, halt: int | str
 
 
 def _rate(rate: float | str) -> float:
-    found = re.fullmatch(rf"({_NUMBER})(?:/([1-9]\d*)?(s|sec|second|m|min|minute|h|hour|d|day))?", str(rate))
-    value = float(found[1]) / int(found[2] or 1) / _SECONDS[(found[3] or "s")[0]] if found else rate
+    number, slash, unit = str(rate).partition("/")
+    unit = re.sub(r"(sec|second|min|minute|hour|day)$", lambda word: word[0][0], unit if slash else "s")
+    per = seconds("1" + unit if unit.isalpha() else unit)
+    value = float(number) / per if per and re.fullmatch(_NUMBER, number) else rate
     if not isinstance(value, float) or not 0 < value < math.inf:
         raise ValueError(f'rate: expected starts per second above 0, or a text such as "30/m", not {rate!r}')
     return value

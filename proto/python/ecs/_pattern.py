@@ -3,16 +3,14 @@
 from __future__ import annotations
 
 import dataclasses
-import difflib
 import re
 import unicodedata
+import warnings
 from collections.abc import Collection, Mapping
 
+from ._guess import is_stray, like_a_name, seems_a_column
+
 _BRACES = re.compile(r"(\$\{[^{}]*\}|\{\{[^{}]*\}\}|\{[^{}]*\})")
-_LIKE_A_NAME = re.compile(r"[^\W\d]\w*([ .-]\w+)*")
-_LIKE_AWK = re.compile(r"\s*(print|printf|next|exit|getline)\b")
-# These begin curl's %{http_code}, Ruby's #{x}, git's @{u} and ^{tree}, and \p{L} in a regular expression.
-_FOREIGN = ("%", "#", "@", "^", r"\p")
 
 
 @dataclasses.dataclass(frozen=True)
@@ -49,8 +47,8 @@ def for_cells(word: str, columns: Collection[str], searched: str) -> Pattern:
     for found, after in zip(parts[1::2], parts[2::2]):
         name = found.strip("{}")
         known = find_column(name, columns) is not None
-        meant = known or _seems_a_column(name, texts[-1], columns) or found == word and name.isdecimal()
-        if found.startswith("{{") and (meant or _LIKE_A_NAME.fullmatch(name)):
+        meant = known or seems_a_column(name, texts[-1], columns) or found == word and name.isdecimal()
+        if found.startswith("{{") and (meant or like_a_name(name)):
             texts[-1] += found[1:-1] + after
         elif found.startswith("$") or not meant:
             texts[-1] += found + after
@@ -78,9 +76,29 @@ def for_secret(word: str, columns: Collection[str]) -> Pattern:
     return Pattern(texts, names)
 
 
+def stray(word: str, columns: Collection[str]) -> str:
+    """Return the first braces in a word that are text, but may have been meant otherwise, or else ""."""
+    is_script = bool(re.search("[\"'(;]", _BRACES.sub("", word)))
+    for found in _BRACES.finditer(word):
+        if is_stray(found, is_script, columns) and find_column(found[0].strip("{}"), columns) is None:
+            return found[0]
+    return ""
+
+
+def warn_about_strays(word: str, columns: Collection[str]) -> None:
+    """Warn about such braces. They are not refused, because they may be code that works."""
+    if (found := stray(word, columns)).startswith("{{"):
+        warnings.warn(f"{found} stays as it is: if the program is to get single braces, write single ones")
+    elif found:
+        warnings.warn(
+            f"{found} stays as it is, because only the plain name of a column is replaced: "
+            f"the columns are {listed(columns)}"
+        )
+
+
 def likely_columns(word: str) -> list[str]:
     """Return what stands in single braces in a word, and could be meant as the name of a column."""
-    return [found[1:-1] for found in _BRACES.findall(word) if _LIKE_A_NAME.fullmatch(found[1:-1])]
+    return [found[1:-1] for found in _BRACES.findall(word) if like_a_name(found[1:-1])]
 
 
 def find_column(name: str, columns: Collection[str]) -> str | None:
@@ -101,9 +119,3 @@ def listed(columns: Collection[str]) -> str:
 def _fold(name: str) -> str:
     # csv.DictReader leaves a byte-order mark in the first name.
     return unicodedata.normalize("NFC", " ".join(name.lstrip("\ufeff").split())).lower()
-
-
-def _seems_a_column(name: str, before: str, columns: Collection[str]) -> bool:
-    # A script such as jq's {id:.id} or awk's {sum++} has the names of columns on purpose.
-    similar = name and not re.search("[$\"':;,=+]", name) and difflib.get_close_matches(name, columns, 1, 0.8)
-    return not _LIKE_AWK.match(name) and bool(similar or not before.endswith(_FOREIGN) and _LIKE_A_NAME.fullmatch(name))

@@ -60,6 +60,10 @@ class _Ending(abc.ABC):
         """
         self.cells: dict[str, str] = {column: cell for column, cell in cells.items() if column}
         """If the input was a dictionary, the values of the columns that the call has used, as text."""
+        self.line: int | None = record.get("line")
+        """If the input was a row from `read_table`, the number of the line on which the row begins, from 1."""
+        self.row: list[str] = record.get("row") or []
+        """With `keep_columns`, the cells of the whole row. `Batch.status().record["columns"]` has their names."""
         self.record = record
         """The HTTP API's record of the task or item, without the data of stdout and stderr."""
         self._fetched = fetched

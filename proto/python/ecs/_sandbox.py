@@ -23,14 +23,13 @@ from ._code import CodeResult
 from ._command import Command, CommandOptions, CommandResult, command_request
 from ._download import BLOCK
 from ._doubt import Doubt
+from ._duration import duration, seconds
 from ._endpoint import Endpoint, Request
 from ._errors import APIError, Error, FilesIncomplete, Restarted, advise, from_problem, is_outage
 from ._extract import beside, extract
 from ._images import StoredImage, stored_image
 from ._network import Network, network_of
-from ._options import (
-    MOST_REQUEST_BYTES, Argument, Duration, LocalPath, duration, encode, host_entries, port_number, seconds, variables,
-)
+from ._options import MOST_REQUEST_BYTES, Argument, Duration, LocalPath, encode, host_entries, port_number, variables
 from ._owning import abandon
 from ._pack import Archive, unsized_content
 from ._task import Chunk, Task
@@ -262,7 +261,7 @@ class Sandbox:
         if timeout is not None:
             members["timeout"] = duration(timeout)
         request = self._json("/code", {name: value for name, value in members.items() if value is not None})
-        silence = seconds(members.get("timeout", "1m")) + _SILENCE
+        silence = min(86400.0, abs(seconds(members.get("timeout", "1m")) or 0)) + _SILENCE
         request = dataclasses.replace(request, timeout=silence, doubt=Doubt(once=True))
         return CodeResult(self.id, self._transport.call(request))
 

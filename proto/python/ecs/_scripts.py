@@ -68,9 +68,9 @@ def warn_about_scripts(words: list[Pattern], appends: bool) -> None:
 
 
 def _loses_a_value(script: str, args: list[str]) -> bool:
-    """Report whether a value follows a shell's script, which reads its arguments but not $0."""
+    """Report whether a value follows a shell's script, which does not read $0."""
     follows = any(arg == script and "\0" in following for arg, following in zip(args, args[1:]))
-    return follows and bool(re.search(r"\$\{?[1-9@*]", script)) and not re.search(r"\$\{?0", script)
+    return follows and not re.search(r"\$\{?0", script)
 
 
 def _after(flag: str, args: list[str]) -> list[str]:

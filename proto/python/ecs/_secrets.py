@@ -9,7 +9,8 @@ import difflib
 import warnings
 from collections.abc import Mapping, Sequence
 
-from ._pattern import find_column, for_secret, likely_columns
+from ._guess import like_a_name, resembles
+from ._pattern import find_column, for_secret, likely_columns, stray
 
 
 class Secrets:
@@ -37,7 +38,12 @@ class Secrets:
                     "header (the columns are not listed, because a row with a secret may have become the header)"
                 )
         for name, value in self._values.items():
+            warning = f"secret_env: the braces in {name} name no column, so all items get them as they are"
             if name in self.own or likely_columns(value) != [value[1:-1]]:
+                # A mere word in braces does not count, because passwords have those.
+                if columns and (found := stray(value, columns).strip("{}")):
+                    if not like_a_name(found) or resembles(found, columns, 50):
+                        warnings.warn(warning)
                 continue
             if isinstance(first, str) and value[1:-1].lower() in first.lower():
                 raise ValueError(
@@ -46,7 +52,7 @@ class Secrets:
                 )
             if similar := difflib.get_close_matches(value[1:-1], columns or (), 1, 0.8):
                 raise ValueError(f"secret_env: {name} names no column: did you mean {{{similar[0]}}}?")
-            warnings.warn(f"secret_env: the braces in {name} name no column, so all items get them as they are")
+            warnings.warn(warning)
 
     def check_shown(self, shown: Sequence[str]) -> None:
         """Refuse a secret that is one of the columns that results show, and warn if only a part of it is."""

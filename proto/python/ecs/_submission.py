@@ -2,32 +2,38 @@
 
 from __future__ import annotations
 
+import contextlib
 import itertools
 import json
 import os
 import re
 import shutil
 import tempfile
-from collections.abc import Callable, Iterable, Mapping, Sequence
+from collections.abc import Callable, Collection, Iterable, Iterator, Mapping, Sequence
 from typing import IO, Any
 
 from . import _interrupt
 from ._batch import IN_MEMORY, MOST_BATCH_FILES, STORE_WITHIN, Batch, pass_on_warning
 from ._endpoint import Request
 from ._errors import InvalidRequest
+from ._fixed import refuse_columns
 from ._folders import Folders
+from ._frame import as_rows
 from ._item_files import ItemFiles
-from ._items import Input, each_input
+from ._items import Input, all_columns, each_input
+from ._kept import KeptColumns
 from ._options import MOST_REQUEST_BYTES, Argument, BatchOptions, Files, content, encode, task_request, variables
 from ._owning import owning
 from ._pace import pace_members
 from ._pack import Archive, list_entries
+from ._table import Row
 from ._template import PlannedItem, Template
 from ._transport import Transport, key_header
 
 _MOST_ITEMS = 1_000_000
 _MOST_BYTES = 1 << 30
 _LONGEST_NAME = 4096  # a longer input is data, which should not be sent twice
+_LABELS = frozenset(("name", "cells", "line"))  # the members without which an item runs too
 
 
 class Submission:
@@ -38,8 +44,12 @@ class Submission:
     ) -> None:
         self._task = task_request(image, command, options, BatchOptions)
         self._head = pace_members(parallel, self._task.pop("rate", None), self._task.pop("halt", None))
-        if "webhook" in self._task:
-            self._head["webhook"] = self._task.pop("webhook")
+        self._head.update({name: self._task.pop(name) for name in ("webhook", "name") if name in self._task})
+        if self._head.get("name") == "":
+            raise ValueError("name is empty: give the batch a name, or leave out the option")
+        self._keeps_columns = self._task.pop("keep_columns", False)
+        self._kept: KeptColumns | None = None
+        self._dispensable = frozenset(["line"]) if folders.paths else _LABELS  # downloads are named after the others
         for path in folders.paths:  # the cluster refuses outputs that lie inside each other
             outputs = self._task.get("outputs", [])
             if not any(_is_within(path, kept) for kept in outputs):
@@ -58,10 +68,16 @@ class Submission:
 
     def read(self, inputs: Iterable[Input], placeholder: str, each: Callable[[PlannedItem], None] | None = None) -> int:
         """Make an item of each input, and return their number. An error names the input."""
+        inputs = as_rows(inputs, self._task)
         values = _interrupt.foreign(each_input(inputs))
-        if not (first := list(itertools.islice(values, 1))):
+        first = list(itertools.islice(values, 1))
+        if self._keeps_columns:
+            self._kept = KeptColumns(all_columns(inputs) or (), self._task.get("secret_env", ()))
+        if not first:
+            self._files = {}
             return 0
         template = Template(self._task, self._files, placeholder, first[0], inputs, self._folders.columns)
+        refuse_columns(self._head, template.columns)
         self._task, self._files = template.task, template.files
         if (size := len(encode(self._task))) > MOST_REQUEST_BYTES:
             raise ValueError(
@@ -83,36 +99,37 @@ class Submission:
     def send(self, transport: Transport, key: str | None) -> Batch:
         """Return the batch when the cluster has all of it."""
         headers = {"Content-Type": "application/x-ndjson", **key_header(key)}
-        large_files = self._announce_files()
+        large_files = self.announce_files()
         self._folders.create()
-        try:
-            record = self._post(transport, headers, with_names=True)
-        except InvalidRequest as error:
-            if any(_refuses_secrets(fault) for fault in error.errors):
-                error.args = ("secret_env: the cluster is too old for secrets that differ between items: upgrade it",)
-                raise
-            # A cluster of an earlier release knows no names, and runs the same batch without them.
-            unknown = any(re.fullmatch(r"/items/\d+/(name|cells)", fault.get("pointer", "")) for fault in error.errors)
-            if not unknown or self._folders.paths:
-                raise
-            record = self._post(transport, headers, with_names=False)
+        record = self._post(transport, headers, without=frozenset())
         batch = Batch(transport, record["id"])
         batch._missing_files_key = headers["Idempotency-Key"]
         with owning(batch, keep=key is not None):
             pass_on_warning(record)
-            if large_files and record["state"] == "uploading":
-                batch._upload("/files", {}, "application/x-tar", large_files.file)
-            if self._item_files.count and record["state"] != "finished":
-                self._item_files.send(batch, record.get("item_files_stored", 0), self._count)
+            if record.get("state") != "finished":
+                is_awaited = record.get("state") == "uploading"
+                self.send_files(batch, large_files if is_awaited else None, record.get("item_files_stored", 0))
         batch._missing_files_key = None
         return batch
+
+    def send_files(self, batch: Batch, large_files: Archive | None, first: int) -> bool:
+        """Send the files for all items, and those of the items from `first` on. Return False if the batch has ended."""
+        if large_files and not batch._upload("/files", {}, "application/x-tar", large_files.file):
+            return False
+        return not self._item_files.count or self._item_files.send(batch, first, self._count)
 
     def _add(self, template: Template, value: Input) -> PlannedItem:
         index = self._count
         try:
             item = template.item(value)
             secrets, args = template.secrets_of(value), item.command[len(template.command):]
-            needed, line = _lines(item, args, secrets, needs_name=bool(self._folders.paths))
+            members, labels = _members(item, args, secrets), _labels(item, args)
+            if self._kept and isinstance(value, Mapping):
+                members["row"] = self._kept.row(value)
+            if isinstance(value, Row) and value.line:
+                labels["line"] = value.line
+            members.update({name: labels.pop(name) for name in list(labels) if name not in self._dispensable})
+            needed, line = _lines(members, labels)
             item.secret_env = tuple(secrets)
             if self._folders.paths:
                 item.download = self._folders.places(index, item.name, item.cells)
@@ -127,7 +144,7 @@ class Submission:
         self._count += 1
         return item
 
-    def _announce_files(self) -> Archive | None:
+    def announce_files(self) -> Archive | None:
         """Describe the files in the request, and return those for all items if they do not fit into it."""
         files = Archive(self._files) if self._files else None
         if files:
@@ -142,33 +159,46 @@ class Submission:
             self._task["files_digest"] = "sha256:" + self._item_files.digest.hexdigest()
         return files
 
-    def _post(self, transport: Transport, headers: dict[str, str], with_names: bool) -> dict[str, Any]:
+    @contextlib.contextmanager
+    def body(self, more: Mapping[str, object], without: Collection[str] = ()) -> Iterator[IO[bytes]]:
+        """Return the request's body, with `more` members in its first line, and `without` some in the items."""
+        head: dict[str, object] = {"task": self._task, **self._head, **more}
+        if self._kept and self._kept.names:
+            head["columns"] = self._kept.names
         with tempfile.SpooledTemporaryFile(IN_MEMORY) as body:
-            body.write(encode({"task": self._task, **self._head}) + b"\n")
-            fits = body.tell() + self._lines.seek(0, os.SEEK_END) <= _MOST_BYTES
+            body.write(encode(head) + b"\n")
+            if body.tell() + self._lines.seek(0, os.SEEK_END) > _MOST_BYTES:
+                without = self._dispensable
             self._lines.seek(0)
-            if with_names and (fits or self._folders.paths):
-                shutil.copyfileobj(self._lines, body)
-            else:
+            if without:
                 for line in self._lines:
-                    members = json.loads(line)
-                    members.pop("name", None)
-                    members.pop("cells", None)
+                    members = {name: value for name, value in json.loads(line).items() if name not in without}
                     body.write(encode(members) + b"\n")
-            return transport.submit(Request("POST", "/v2/batches", {}, headers, body, STORE_WITHIN))
+            else:
+                shutil.copyfileobj(self._lines, body)
+            yield body
 
-
-def _refuses_secrets(fault: Mapping[str, str]) -> bool:
-    is_unknown = fault.get("detail", "").startswith("is not a known member")
-    return is_unknown and re.fullmatch(r"/items/\d+/secret_env", fault.get("pointer", "")) is not None
+    def _post(self, transport: Transport, headers: dict[str, str], without: frozenset[str]) -> dict[str, Any]:
+        try:
+            with self.body({}, without) as body:
+                return transport.submit(Request("POST", "/v2/batches", {}, headers, body, STORE_WITHIN))
+        except InvalidRequest as error:
+            faults = {re.sub(r"^/items/\d+/", "", f.get("pointer", "")): f.get("detail", "") for f in error.errors}
+            for member, option in {"secret_env": "secret_env", "/name": "name", "/columns": "keep_columns"}.items():
+                if faults.get(member, "").startswith("is not a known member"):
+                    error.args = (f"{option}: the cluster is too old for this use of the option: upgrade it",)
+                    raise
+            # A cluster of an earlier release runs the same batch without the labels that it does not know.
+            if not (unknown := self._dispensable.intersection(faults) - without):
+                raise
+        return self._post(transport, headers, without | unknown)
 
 
 def _is_within(path: str, directory: str) -> bool:
     return f"{path}/".startswith(directory.rstrip("/") + "/")
 
 
-def _lines(item: PlannedItem, args: list[str], secrets: Mapping[str, str], needs_name: bool) -> tuple[bytes, bytes]:
-    """Return the shortest line of the request that will do for an item, and that with its name and cells."""
+def _members(item: PlannedItem, args: list[str], secrets: Mapping[str, str]) -> dict[str, object]:
     members: dict[str, object] = {"args": args}
     if item.env:
         members["env"] = variables(item.env)
@@ -176,17 +206,27 @@ def _lines(item: PlannedItem, args: list[str], secrets: Mapping[str, str], needs
         members["secret_env"] = variables(secrets)
     if item.stdin is not None:
         members["stdin"] = content(item.stdin)
+    return members
+
+
+def _labels(item: PlannedItem, args: list[str]) -> dict[str, object]:
     labels: dict[str, object] = {"cells": item.cells} if item.cells else {}
     if item.name != " ".join(args):  # readers take the arguments for a missing name
         if item.name:
             labels["name"] = item.name[:_LONGEST_NAME]
         elif not item.cells:  # the cluster drops an empty name, but returns an empty cell
             labels["cells"] = {"": ""}
+    return labels
+
+
+def _lines(members: dict[str, object], labels: dict[str, object]) -> tuple[bytes, bytes]:
+    """Return the shortest line of the request that will do for an item, and that with its labels if they fit."""
     bare = encode(members) + b"\n"
     labelled = bare[:-2] + b"," + encode(labels)[1:] + b"\n" if labels else bare
-    if len(needed := labelled if needs_name else bare) > MOST_REQUEST_BYTES:
+    if len(bare) > MOST_REQUEST_BYTES:
         raise ValueError(
-            f"the item has {len(needed)} bytes in the request, but may have at most 256 KiB, or about 190 KiB of "
+            f"the item has {len(bare)} bytes in the request, but may have at most 256 KiB, or about 190 KiB of "
             'bytes: send large data as a file, with ecs.Item(files={"/in": data})'
+            + (", or leave out keep_columns" if "row" in members else "")
         )
-    return needed, labelled if len(labelled) <= MOST_REQUEST_BYTES else bare
+    return bare, labelled if len(labelled) <= MOST_REQUEST_BYTES else bare

@@ -9,7 +9,7 @@ import json
 import os
 import re
 import warnings
-from collections.abc import Iterator
+from collections.abc import Callable, Iterable, Iterator, Sequence
 from pathlib import Path
 
 from ._options import LocalPath
@@ -32,6 +32,24 @@ _OTHER_FORMATS = {
 }
 
 
+class Row(dict[str, str]):
+    """A row that knows the number of the line on which it begins."""
+
+    line = 0
+
+
+class Table(list[dict[str, str]]):
+    """Rows with their header, which an empty table has too."""
+
+    fieldnames: Sequence[str] = ()
+
+
+def _row(line: int, cells: Iterable[tuple[str, str]]) -> Row:
+    row = Row(cells)
+    row.line = line
+    return row
+
+
 def read_table(
     path: LocalPath, *, separator: str | None = None, header_line: int | None = None, encoding: str | None = None
 ) -> list[dict[str, str]]:
@@ -39,7 +57,7 @@ def read_table(
 
     The file may use any usual separator, and may be in UTF-8 or UTF-16. It may have empty rows, and a title above the
     header. You get a warning about lines that are left out or look wrong. Two columns with the name "note" become
-    "note.1" and "note.2".
+    "note.1" and "note.2". The result of each row has the row's line number in `line`.
 
     If the file can be read in two ways, the call raises a ValueError that says which argument you must pass. The client
     guesses the header from the shape of the file. So you may have to pass `header_line` for a table with one column, or
@@ -49,6 +67,8 @@ def read_table(
         raise ValueError("separator must be one character, and header_line at least 1")
     try:
         text = _decode(Path(path).read_bytes(), encoding)
+        breaks = re.findall("\r\n?|\n", text) if "\r" in text and '"' in text else []
+        text = re.sub("(?m)^\ufeff+", "", re.sub("\r\n?", "\n", text))
         if _BEGINS_AS_JSON.match(text) and not separator and not header_line:
             return list(_json_rows(text))
         if not text.strip():
@@ -56,7 +76,7 @@ def read_table(
         lines = [line + "\n" for line in text.split("\n")]
         if told := _SEPARATOR_LINE.match(text):
             separator, lines[0] = separator or told[1], "\n"
-        return _rows(lines, _find_header(lines, separator, header_line), os.fspath(path))
+        return _rows(lines, breaks, _find_header(lines, separator, header_line), os.fspath(path))
     except ValueError as error:
         raise ValueError(f"{os.fspath(path)}: {error}") from None
 
@@ -86,7 +106,7 @@ def _decode(data: bytes, encoding: str | None) -> str:
         raise ValueError(f'line {line} is not {encoding}: pass its encoding, such as encoding="cp1252"') from None
     if "\0" in text:
         raise ValueError('it has NUL bytes: save it as UTF-8, or pass its encoding, such as encoding="utf-16-le"')
-    return re.sub("(?m)^\ufeff+", "", re.sub("\r\n?", "\n", text))
+    return text
 
 
 def _is_like_a_header(row: Record) -> bool:
@@ -178,14 +198,15 @@ def _without_title(rows: list[Record]) -> list[Record]:
     return rows
 
 
-def _rows(lines: list[str], header: Record, file: str) -> list[dict[str, str]]:
+def _rows(lines: list[str], breaks: list[str], header: Record, file: str) -> Table:
     notes: dict[str, int] = {}  # the first line to which each applies
     spelt = [cell.strip() for cell in header.cells]
-    names = _numbered(spelt, header.line, notes)
+    names = numbered(spelt, f"line {header.line}", lambda note: notes.setdefault(note, header.line))
     if "".join(lines[:header.line - 1]).strip():
         notes["is the header, and the lines above it are left out"] = header.line
     aligned = _is_aligned(lines, header)
-    rows: list[dict[str, str]] = []
+    rows = Table()
+    rows.fieldnames = list(filter(None, names))
     exact, long, above, record = 0, 0, header, header
     for record in itertools.islice(records(lines, header.line, header.separator, aligned), 1, None):
         cells = record.cells
@@ -213,12 +234,20 @@ def _rows(lines: list[str], header: Record, file: str) -> list[dict[str, str]]:
                 "if it is a part of the text, put its cell in quotes and double it", record.line
             )
         above = record
-        rows.append({name: cell for name, cell in zip(names, cells) if name})
+        rows.append(_row(record.line, (pair for pair in zip(names, _as_saved(record, breaks)) if pair[0])))
     if rows and _TOTALS.fullmatch(next(filter(str.strip, record.cells[:-1]), record.cells[0])):
         notes["looks like totals, but is a row like all others"] = record.line
     for note, line in notes.items():
         warnings.warn(f"{file}: line {line} {note}", stacklevel=3)
     return rows
+
+
+def _as_saved(record: Record, breaks: list[str]) -> list[str]:
+    """Return the cells with the line breaks that the file has in them. `breaks` has the end of each line, or none."""
+    if not (inside := breaks[record.line - 1:record.last_line - 1]):
+        return record.cells
+    ends = iter(inside)
+    return [re.sub("\n", lambda _: next(ends), cell) for cell in record.cells]
 
 
 def _is_aligned(lines: list[str], header: Record) -> bool:
@@ -227,16 +256,16 @@ def _is_aligned(lines: list[str], header: Record) -> bool:
     return text.count(gap) - sum(cell.count(gap) for cell in header.cells) >= max(1, header.filled - 1)
 
 
-def _numbered(names: list[str], line: int, notes: dict[str, int]) -> list[str]:
+def numbered(names: list[str], where: str, note: Callable[[str], object]) -> list[str]:
     """Tell columns with the same name apart. None of them keeps that name, so a command can't get the wrong one."""
     unique = list(names)
     for name, count in collections.Counter(filter(None, names)).items():
         if count > 1:
             for number in range(1, count + 1):
                 if f"{name}.{number}" in names:
-                    raise ValueError(f"{count} columns in line {line} have the name {name!r}: rename them")
+                    raise ValueError(f"{count} columns in {where} have the name {name!r}: rename them")
                 unique[unique.index(name)] = f"{name}.{number}"
-            notes[f"has {count} columns with the name {name!r}, which become {name + '.1'!r} and so on"] = line
+            note(f"has {count} columns with the name {name!r}, which become {name + '.1'!r} and so on")
     return unique
 
 
@@ -262,18 +291,26 @@ def _json_rows(text: str) -> Iterator[dict[str, str]]:
     decoder = json.JSONDecoder(
         parse_int=_Number, parse_float=_Number, parse_constant=_Number, object_pairs_hook=_unique
     )
-    beginning, end = re.compile(r"\S"), 0
+    beginning, start, end, line = re.compile(r"\S"), 0, 0, 1
     while found := beginning.search(text, end):
+        start, line = found.start(), line + text.count("\n", start, found.start())
         try:
-            value, end = decoder.raw_decode(text, found.start())
+            value, end = decoder.raw_decode(text, start)
             for row in value if isinstance(value, list) else [value]:
                 if not isinstance(row, dict):
                     raise ValueError("each line must begin with { and end with }")
                 if row:
-                    yield {name: _json_cell(cell) for name, cell in row.items()}
+                    cells = {name: _json_cell(cell) for name, cell in row.items()}
+                    yield _row(line, cells.items()) if row is value else cells  # the lines in an array are unknown
         except (ValueError, RecursionError) as error:
-            line = 1 + text.count("\n", 0, found.start())
-            raise ValueError(f"line {line} is not an object of JSON Lines: {error}") from None
+            raise ValueError(f"line {line} is not an object of JSON Lines: {_cause(error)}") from None
+
+
+def _cause(error: Exception) -> str:
+    if isinstance(error, json.JSONDecodeError):  # its position is the comma or the brace, depending on the version
+        if re.match(r",\s*[}\]]", error.doc[error.doc.rfind(",", 0, error.pos + 1):]):
+            return "it has a comma before a closing brace or bracket: remove that comma"
+    return str(error)
 
 
 def _unique(members: list[tuple[str, object]]) -> dict[str, object]:

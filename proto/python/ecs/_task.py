@@ -6,14 +6,16 @@ import contextlib
 import dataclasses
 import logging
 import time
+import warnings
 from collections.abc import Generator
 from typing import Any, Literal
 
 from . import _interrupt
+from ._duration import duration
 from ._endpoint import NEVER, Endpoint, Request
 from ._errors import Conflict, OutputLost, OutputTruncated, Unavailable, WaitTimeout
 from ._events import events
-from ._options import Duration, decode, duration
+from ._options import Duration, decode
 from ._pack import Archive
 from ._result import STREAMS, Result
 from ._transport import HOLD, Transport, backoff, deadline_in, path
@@ -78,6 +80,8 @@ class Task:
         except WaitTimeout as error:
             error.task = self.id
             raise
+        if record.get("warning"):
+            warnings.warn(record["warning"])
         return Result(self._transport, record, self.id, record.get("batch"))._prefetch(deadline)
 
     def follow(self) -> Generator[Chunk, None, None]:

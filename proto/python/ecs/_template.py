@@ -9,12 +9,14 @@ import warnings
 from collections.abc import Iterable, Mapping, Sequence
 from typing import Any
 
+from ._fixed import refuse_columns
 from ._items import Input, Item, all_columns, cell_text, row_of, warn_about_fields
 from ._options import Files, LocalPath, argument, strings
 from ._pack import checked_files
-from ._pattern import Pattern, find_column, for_cells, for_input, listed
+from ._pattern import Pattern, find_column, for_cells, for_input, for_secret, listed, warn_about_strays
 from ._scripts import warn_about_braces, warn_about_scripts
 from ._secrets import Secrets
+from ._table import Row
 
 
 @dataclasses.dataclass
@@ -46,15 +48,16 @@ class Template:
         keep: Sequence[str],
     ) -> None:
         self._placeholder = placeholder
-        self._columns: list[str] | None = None
+        self.columns: list[str] | None = None
         self._searched = ""  # says where a column was looked for, if not in all rows
         if isinstance(first, Mapping):
-            self._columns = all_columns(inputs)
-            if self._columns is None:
-                self._columns, self._searched = all_columns([first]), " in the first row"
+            self.columns = all_columns(inputs)
+            if self.columns is None:
+                self.columns, self._searched = all_columns([first]), " in the first row"
         self._used: dict[str, None] = {}  # the columns, in the order of their first use
-        self._secrets = Secrets(task.get("secret_env", ()), self._columns)
+        self._secrets = Secrets(task.get("secret_env", ()), self.columns)
         self._secrets.check_header(first, [*task.get("command", ()), *task.get("env", ()), *_local_paths(files)])
+        refuse_columns(task, self.columns)
 
         # The cluster can only append arguments, so each item gets the command from the first place on as its own.
         words = [self._parse(word) for word in task.get("command", ())]
@@ -65,38 +68,40 @@ class Template:
             del self.task["command"]  # the cluster refuses an empty one
 
         self._env: dict[str, Pattern] = {}
-        if self._columns is not None and "env" in task:
+        if self.columns is not None and "env" in task:
             self._divide_env(task["env"])
         self.files: dict[str, bytes | LocalPath] = {}
-        self._files: list[tuple[Pattern, Pattern]] = []
+        self._files: list[tuple[Pattern, Pattern | bytes | LocalPath]] = []
         self._divide_files(checked_files(files))
 
         if self._secrets.own:
             self.task["secret_env"] = self._secrets.shared
         self._secrets.check_shown([*self._used, *keep])
 
-        if self._columns is not None and not self._used and not self._secrets.own:
+        if self.columns is not None and not self._used and not self._secrets.own:
             raise ValueError(
                 "the inputs are dictionaries, but no {column} stands in the command, env, secret_env or files: "
-                f"the columns are {listed(self._columns)}"
+                f"the columns are {listed(self.columns)}"
             )
         self._used.update(dict.fromkeys(keep))
-        if self._columns is None:
+        if self.columns is None:
             warn_about_fields(first, [text for word in words for text in word.texts])
-            if placeholder and not self._words and any(placeholder in each for each in task.get("env", ())):
+            texts = [*task.get("env", ()), task.get("stdin", {}).get("data", "").partition("\n")[0]]
+            if placeholder and not self._words and any(placeholder in each for each in texts):
                 warnings.warn(
-                    f"{placeholder} stays as it is in a variable: pass dictionaries and write {{column}}, "
-                    "or use ecs.Item(env=...)"
+                    f"{placeholder} stays as it is in a variable or stdin: pass dictionaries and write {{column}}, "
+                    "or use ecs.Item(env=..., stdin=...)"
                 )
         words = [for_input(word, "") for word in task.get("entrypoint", ())] + words
-        warn_about_scripts(words, appends=not self._words and not self._files and self._columns is None)
-        warn_about_braces(words, is_table=self._columns is not None)
+        has_args = not (isinstance(first, Item) and isinstance(first.args, Sequence) and not first.args)
+        warn_about_scripts(words, appends=has_args and not self._words and not self._files and self.columns is None)
+        warn_about_braces(words, is_table=self.columns is not None)
 
     def item(self, value: Input) -> PlannedItem:
         """Return the item for an input."""
-        if isinstance(value, str) and self._columns is None:  # the checks below would double the time for a million
+        if isinstance(value, str) and self.columns is None:  # the checks below would double the time for a million
             return self._from_args([value])
-        if isinstance(value, Mapping) != (self._columns is not None):
+        if isinstance(value, Mapping) != (self.columns is not None):
             raise TypeError("either all inputs must be dictionaries, or none")
         if isinstance(value, Mapping):
             return self._from_row(row_of(value))
@@ -115,10 +120,11 @@ class Template:
         return {}
 
     def _parse(self, word: str) -> Pattern:
-        if self._columns is None:
+        if self.columns is None:
             pattern = for_input(word, self._placeholder)
         else:
-            pattern = for_cells(word, self._columns, self._searched)
+            pattern = for_cells(word, self.columns, self._searched)
+            warn_about_strays(word, self.columns)
         self._used.update(dict.fromkeys(pattern.names))
         return pattern
 
@@ -131,23 +137,33 @@ class Template:
         for path, source in files.items():
             # A file may have braces in its own name.
             if isinstance(source, bytes) or os.path.lexists(source):
-                self.files[path] = source
+                self._share(path, source)
             elif (local := self._parse(os.fspath(source))).names:
                 self._files.append((self._parse(path), local))
             else:
-                self.files[path] = local.fill({})
+                self._share(path, local.fill({}))
 
-    def _cells(self, row: dict[str, object], names: Iterable[str]) -> dict[str, str]:
+    def _share(self, path: str, source: bytes | LocalPath) -> None:
+        """Give all items the same content. Its path in the container may still have a column."""
+        if for_secret(path, self.columns or ()).names:
+            self._files.append((self._parse(path), source))
+            return
+        self.files[path] = source
+        if self.columns:
+            warn_about_strays(path, self.columns)
+
+    def _cells(self, row: Mapping[str, object], names: Iterable[str]) -> dict[str, str]:
         cells = {}
         for name in names:
             if (column := find_column(name, row)) is None:
-                if find_column(name, self._columns or ()) is None:
+                if find_column(name, self.columns or ()) is None:
                     raise ValueError(f"there is no column {{{name}}}: the columns of this row are {listed(row)}")
-                raise ValueError(f"the row lacks {{{name}}}, and has only {listed(row)}: add the cell, even if empty")
+                which = f"line {row.line}" if isinstance(row, Row) else "the row"
+                raise ValueError(f"{which} lacks {{{name}}}, and has only {listed(row)}: add the cell, even if empty")
             cells[name] = cell_text(row[column])
         return cells
 
-    def _from_row(self, row: dict[str, object]) -> PlannedItem:
+    def _from_row(self, row: Mapping[str, object]) -> PlannedItem:
         cells = self._cells(row, self._used)
         command = self.command + [word.fill(cells) for word in self._words]
         env = {name: value.fill(cells) for name, value in self._env.items()}
@@ -178,10 +194,13 @@ class Template:
     def _own_files(self, values: Mapping[str, str]) -> dict[str, bytes | LocalPath]:
         files: dict[str, bytes | LocalPath] = {}
         for path, local in self._files:
+            _check_below(path, values)
+            if not isinstance(local, Pattern):
+                files[path.fill(values)] = local
+                continue
             if not all(values[name] for name in local.names):  # "data/{}" would send the whole directory
                 raise ValueError("files: the value that should name a file is empty")
-            for pattern in path, local:
-                _check_below(pattern, values)
+            _check_below(local, values)
             files[path.fill(values)] = local.fill(values)
         return files
 

@@ -51,7 +51,7 @@ def finished(**members):
 
 ACCEPTED = answer({"id": "t1", "state": "pending", "attempts": []}, 202)
 CUT = None  # the connection is closed without a response
-STORED = answer({"id": "b1", "counts": {"items": 4}})
+STORED = answer({"id": "0b1", "counts": {"items": 4}})
 
 
 def page(next, *indexes, **members):

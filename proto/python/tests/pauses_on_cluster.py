@@ -34,6 +34,7 @@ class Pauses(Case):
                     for copy in await box.fork(2, deadline=300):
                         async with copy:
                             self.assertEqual((await copy.run("printf b >>/f; cat /f")).text, "ab")
+                            self.assertEqual((await copy.run("printf $ECS_TASK_ID")).text, copy.id)
                     self.assertEqual(await box.read_file("/f"), b"a")
                     await box.resume()
 

@@ -38,7 +38,7 @@ class AsyncCase(Case):
 
 class Calls(AsyncCase):
     def test_every_method_has_a_counterpart_with_the_same_parameters(self):
-        for kind in "Client", "Task", "Batch", "Result", "Sandbox", "Command":
+        for kind in "Client", "Task", "Batch", "Result", "Sandbox", "Command", "Schedule":
             for name, method in inspect.getmembers(getattr(ecs, kind), inspect.isfunction):
                 if not name.startswith("_") or (kind, name) == ("Client", "__init__"):
                     other = getattr(getattr(ecs, "Async" + kind), name)
@@ -120,7 +120,7 @@ class Cancelling(AsyncCase):
     def test_while_it_waits(self):
         self.assertEqual(self.cancel(lambda c: c.run("image"), ACCEPTED, Held(self)), "/v2/tasks/t1/cancel")
         self.assertEqual(self.cancel(lambda c: c.sandbox("image"), ACCEPTED, Held(self)), "/v2/tasks/t1/cancel")
-        self.assertEqual(self.cancel(self.loop, STORED, page(1, 0), Held(self)), "/v2/batches/b1/cancel")
+        self.assertEqual(self.cancel(self.loop, STORED, page(1, 0), Held(self)), "/v2/batches/0b1/cancel")
 
     def test_while_the_inputs_block(self):
         async def main(client):
@@ -156,9 +156,9 @@ class Cancelling(AsyncCase):
             (lambda c: c.run("image"), ACCEPTED, "t1/cancel"),
             (lambda c: c.submit("image"), ACCEPTED, "t1/cancel"),
             (lambda c: c.sandbox("image"), ACCEPTED, "t1/cancel"),
-            (lambda c: c.submit_batch("image", [], ["a"]), STORED, "b1/cancel"),
-            (self.loop, STORED, "b1/cancel"),
-            (lambda c: c.batch("b0").retry(), STORED, "b1/cancel"),
+            (lambda c: c.submit_batch("image", [], ["a"]), STORED, "0b1/cancel"),
+            (self.loop, STORED, "0b1/cancel"),
+            (lambda c: c.batch("0b0").retry(), STORED, "0b1/cancel"),
             (lambda c: c.find_sandbox("t1").run("true"), ACCEPTED, "/signal"),
             (lambda c: c.find_sandbox("t1").start("true"), ACCEPTED, "/signal"),
         ]:
@@ -191,7 +191,7 @@ class Cancelling(AsyncCase):
                     sys.exit(3)
             asyncio.run(main())
         """)
-        self.assertEqual((ended.returncode, ended.stderr, node.seen[-1].path), (3, "", "/v2/batches/b1/cancel"))
+        self.assertEqual((ended.returncode, ended.stderr, node.seen[-1].path), (3, "", "/v2/batches/0b1/cancel"))
 
     def test_the_end_of_the_program_cancels_a_batch_whose_loop_was_left(self):
         ctrl_c = "signal.raise_signal(signal.SIGINT); await asyncio.Event().wait()"
@@ -208,4 +208,4 @@ class Cancelling(AsyncCase):
                 """)
                 self.assertRegex(ended.stderr, error)
                 self.assertNotIn("RuntimeError", ended.stderr)
-                self.assertEqual(node.seen[-1].path, "/v2/batches/b1/cancel")
+                self.assertEqual(node.seen[-1].path, "/v2/batches/0b1/cancel")

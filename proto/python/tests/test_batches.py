@@ -70,13 +70,13 @@ class Requests(Case):
             (["echo", "{}", "x"], "", "", {}), (["-t={a}"], {"a": ""}, "", {"a": ""}), (["echo"], ["", "x"], " x", {}),
         ]:
             _, item = self.lines(command, [value])
-            [result] = self.client(self.node(page(4, 0, **item))).batch("b1").results()
+            [result] = self.client(self.node(page(4, 0, **item))).batch("0b1").results()
             self.assertEqual((result.name, result.cells), (name, cells))
 
     def test_the_warning_of_the_cluster_is_passed_on(self):
-        client = self.client(self.node(*[answer({"id": "b1", "warning": "not whole"})] * 2))
-        self.assertWarnsRegex(UserWarning, "b1: not whole", client.submit_batch, "image", [], ["a"])
-        self.assertWarnsRegex(UserWarning, "b1: not whole", client.batch("b0").retry)
+        client = self.client(self.node(*[answer({"id": "0b1", "warning": "not whole"})] * 2))
+        self.assertWarnsRegex(UserWarning, "0b1: not whole", client.submit_batch, "image", [], ["a"])
+        self.assertWarnsRegex(UserWarning, "0b1: not whole", client.batch("0b0").retry)
 
     def test_no_inputs_need_no_request(self):
         self.assertEqual(list(self.client(self.node()).map("image", ["true"], [])), [])
@@ -102,7 +102,7 @@ class Results(Case):
         # Each even item ends three places late, so some result is always waiting.
         order = sorted(range(400), key=lambda i: i if i % 2 else i + 3.5)
         results = json.loads(page(400, *order, stderr=stream(bytes(1000)))[2])
-        batch = self.client(self.node(answer(results))).batch("b1")
+        batch = self.client(self.node(answer(results))).batch("0b1")
         with mock.patch("ecs._batch.IN_MEMORY", 4000), mock.patch("tempfile.SpooledTemporaryFile", create):
             for index, result in zip(range(400), batch.results()):
                 self.assertEqual((result.index, result.text), (index, str(index)))
@@ -110,7 +110,7 @@ class Results(Case):
         self.assertEqual((index, [file for file in files if not file.closed]), (399, []))
 
     def test_unsuccessful_ones_are_sorted_too(self):
-        batch = self.client(self.node(page(4, 3, 1))).batch("b1")
+        batch = self.client(self.node(page(4, 3, 1))).batch("0b1")
         self.assertEqual([result.index for result in batch.results(unsuccessful=True)], [1, 3])
 
     def test_failures_that_differ_only_in_their_inputs_are_one_group(self):
@@ -119,11 +119,11 @@ class Results(Case):
             {"original_index": i, "args": [arg], "outcome": "exited", "exit_code": 1, "stderr": stream(text.encode())}
             for i, (arg, text) in enumerate(messages.items())
         ]
-        batch = self.client(self.node(answer({"results": results, "next": 4, "counts": {"items": 4}}))).batch("b")
+        batch = self.client(self.node(answer({"results": results, "next": 4, "counts": {"items": 4}}))).batch("0")
         self.assertEqual([(g.name, g.indexes) for g in batch.failures()], [("1", [1, 2]), ("4", [0]), ("5", [3])])
 
     def test_a_forgotten_one_has_no_output(self):
-        [result] = self.client(self.node(page(4, 0, forgotten=True, stdout=None))).batch("b1").results()
+        [result] = self.client(self.node(page(4, 0, forgotten=True, stdout=None))).batch("0b1").results()
         self.assertTrue(result.ok)
         self.assertRaises(ecs.OutputLost, lambda: result.stdout)
         self.assertRaises(ecs.OutputLost, result.read_file, "/out")
@@ -133,7 +133,7 @@ class Results(Case):
             node = self.node(STORED, page(4, 0, 1, 2, 3), answer({}))
             for _ in zip(range(taken), self.client(node).map("image", [], list("abcd"), idempotency_key=key)):
                 pass
-            self.assertEqual(node.seen[-1].path == "/v2/batches/b1/cancel", cancelled)
+            self.assertEqual(node.seen[-1].path == "/v2/batches/0b1/cancel", cancelled)
 
     def away(self):
         """Return a node for which the first item's output and files are out of reach, and the results of `map`."""
@@ -147,16 +147,16 @@ class Results(Case):
             with self.assertRaises(ecs.Unavailable) as raised, contextlib.closing(results):
                 for result in results:
                     read(result)
-            self.assertNotEqual(node.seen[-1].path, "/v2/batches/b1/cancel")
-            self.assertEqual((raised.exception.task, raised.exception.batch), ("t0", "b1"))
-            self.assertIn("client.batch('b1')", str(raised.exception))
+            self.assertNotEqual(node.seen[-1].path, "/v2/batches/0b1/cancel")
+            self.assertEqual((raised.exception.task, raised.exception.batch), ("t0", "0b1"))
+            self.assertIn("client.batch('0b1')", str(raised.exception))
 
     def test_a_loop_that_has_got_over_an_outage_cancels_again(self):
         node, results = self.away()
         self.assertRaises(ecs.Unavailable, lambda: next(results).stdout)
         next(results)
         results.close()
-        self.assertEqual(node.seen[-1].path, "/v2/batches/b1/cancel")
+        self.assertEqual(node.seen[-1].path, "/v2/batches/0b1/cancel")
 
 
 class Failures(Case):
@@ -175,16 +175,16 @@ class Failures(Case):
         node, shown = self.node(STORED, self.early(2, 1, exit_code=3, name="c"), last_page), []
         with self.assertLogs("ecs") as logs:
             self.assertEqual([result.index for result in self.client(node).map("i", [], range(4))], [0, 1, 2, 3])
-        self.assertEqual(shown, ["WARNING:ecs:batch b1: the first failure is that of item 2, 'c': exited with 3"])
+        self.assertEqual(shown, ["WARNING:ecs:batch 0b1: the first failure is that of item 2, 'c': exited with 3"])
 
     def test_one_that_need_not_wait_is_not_shown(self):
         for pages in [self.early(0, 2, exit_code=3), page(4, 1, 3)], [page(4, 3, 2, 1, 0, exit_code=3)]:
             with mock.patch("logging.Logger.warning") as warning:
-                list(self.client(self.node(*pages)).batch("b1").results())
+                list(self.client(self.node(*pages)).batch("0b1").results())
             warning.assert_not_called()
 
     def test_a_halted_batch_warns_once_and_lists_the_cancelled_items_last(self):
-        batch = self.client(self.node(*[page(1, 0, exit_code=1), page(4, 1, 2, 3, **self.HALTED)] * 2)).batch("b1")
+        batch = self.client(self.node(*[page(1, 0, exit_code=1), page(4, 1, 2, 3, **self.HALTED)] * 2)).batch("0b1")
         with warnings.catch_warnings(record=True) as notes:
             warnings.simplefilter("always", UserWarning)
             list(batch.results())
@@ -193,11 +193,11 @@ class Failures(Case):
 
     def test_a_retry_says_that_it_leaves_downloaded_files_as_they_are(self):
         failed, download = page(4, 0, exit_code=1), {"/out": self.dir}
-        client = self.client(self.node(answer({"id": "saved"}), failed, *[STORED, failed] * 3))
+        client = self.client(self.node(answer({"id": "0saved"}), failed, *[STORED, failed] * 3))
         list(client.map("image", [], ["a"], download=download))
         with self.assertWarnsRegex(UserWarning, "earlier run.*download="):
-            list(client.batch("saved").retry().results())
+            list(client.batch("0saved").retry().results())
         with warnings.catch_warnings():
             warnings.simplefilter("error", UserWarning)
-            list(client.batch("saved").retry().results(download={"/out": self.dir / "new"}))
-            list(client.batch("other").retry().results())
+            list(client.batch("0saved").retry().results(download={"/out": self.dir / "new"}))
+            list(client.batch("0other").retry().results())

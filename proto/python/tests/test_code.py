@@ -3,7 +3,7 @@
 import pickle
 
 import ecs
-from ecs._options import seconds
+from ecs._duration import seconds
 from fake import CUT, Case, answer, problem
 
 RECORD = {"stdout": "", "stderr": "", "results": [], "execution_count": 1, "truncated": False, "timed_out": False}

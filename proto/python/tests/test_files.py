@@ -117,21 +117,21 @@ class Sending(Case):
             self.assertEqual(node.seen[-1].path == "/v2/tasks/t1/cancel", cancelled)
 
     def test_a_batch_is_sent_the_files_that_do_not_fit_into_its_request(self):
-        uploading = answer({"id": "b1", "state": "uploading"})
-        node = self.node(uploading, CUT, answer({}), answer({"id": "b1", "state": "running"}))
+        uploading = answer({"id": "0b1", "state": "uploading"})
+        node = self.node(uploading, CUT, answer({}), answer({"id": "0b1", "state": "running"}))
         content = os.urandom(2000)
         with mock.patch("ecs._submission.MOST_BATCH_FILES", 1000):
             for _ in range(2):  # the second call finds them stored
                 self.client(node).submit_batch("image", [], ["a"], files={"/big": content}, idempotency_key="key")
         self.assertTrue(json.loads(node.seen[0].body.splitlines()[0])["task"]["await_files"])
-        self.assertEqual([seen.path for seen in node.seen[2:]], ["/v2/batches/b1/files", "/v2/batches"])
+        self.assertEqual([seen.path for seen in node.seen[2:]], ["/v2/batches/0b1/files", "/v2/batches"])
         with tarfile.open(fileobj=io.BytesIO(node.seen[2].body)) as tar:
             self.assertEqual(tar.extractfile("big").read(), content)
 
     def test_an_outage_during_the_upload_for_a_batch_says_how_to_send_the_files(self):
-        node = self.node(answer({"id": "b1", "state": "uploading"}), problem(503, "not_ready", "60"))
+        node = self.node(answer({"id": "0b1", "state": "uploading"}), problem(503, "not_ready", "60"))
         with mock.patch("ecs._submission.MOST_BATCH_FILES", 1000):
-            with self.assertRaisesRegex(ecs.Unavailable, "batch b1 .* may still need its files"):
+            with self.assertRaisesRegex(ecs.Unavailable, "batch 0b1 .* may still need its files"):
                 self.client(node).submit_batch("image", [], ["a"], files={"/big": os.urandom(2000)})
 
     def test_the_digest_depends_on_the_content_and_not_on_the_time(self):

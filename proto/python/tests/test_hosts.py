@@ -37,7 +37,7 @@ class Hosts(Case):
     def test_a_retry_sends_its_list_even_if_that_is_empty(self) -> None:
         for hosts in ["a.test"], []:
             node = self.node(answer({"id": "again"}))
-            self.client(node).batch("first").retry(allow_hosts=hosts)
+            self.client(node).batch("0first").retry(allow_hosts=hosts)
             self.assertEqual(json.loads(node.seen[0].body), {"allow_hosts": hosts})
 
     def test_a_string_is_no_list(self) -> None:

@@ -15,7 +15,8 @@ from pathlib import Path
 from unittest import mock
 
 import ecs
-from ecs._pattern import for_cells
+from ecs._duration import duration
+from ecs._pace import pace_members
 from fake import CUT, STORED, Case, answer, page, problem, shared_cases
 
 
@@ -29,6 +30,13 @@ class Planned(Case):
         with warnings.catch_warnings():
             warnings.simplefilter("error", UserWarning)
             return self.planner.dry_run("image", command, inputs, **options)
+
+    def warned(self, command, inputs, **options):
+        """Return the first command of a dry run, and its warnings."""
+        with warnings.catch_warnings(record=True) as notes:
+            warnings.simplefilter("always", UserWarning)
+            items = self.planner.dry_run("image", command, inputs, **options)
+        return items[0].command, "\n".join(str(note.message) for note in notes if note.category is UserWarning)
 
     def commands(self, command, inputs):
         return [item.command for item in self.plan(command, inputs)]
@@ -46,10 +54,42 @@ class Commands(Planned):
         row = {"id": "7", "price": "{id}", "HOME": "h", "first name": "Ann"}
         for case in shared_cases("patterns.json"):
             with self.subTest(case["word"]):
-                if want := case.get("python", case["want"]):
-                    self.assertEqual(for_cells(case["word"], row, "").fill(row), want)
+                arguments = [case["word"], "{id}"], [row]
+                if case["want"]:
+                    command, notes = self.warned(*arguments)
+                    self.assertEqual((command[0], "stays as it is" in notes), (case["want"], "warns" in case))
                 else:
-                    self.assertRaisesRegex(ValueError, "'id', 'price', 'HOME'", for_cells, case["word"], row, "")
+                    self.assertRaisesRegex(ValueError, "'id', 'price', 'HOME'", self.plan, *arguments)
+
+    def test_a_column_is_filled_in_or_refused_in_every_option(self):
+        rows = [{"id": 7}]
+        for name, value in dict(
+            stdin='{"id": {id}}', workdir="/{ID}", user="{id}", entrypoint=["{id}"], outputs=["/{id}"], memory="{id}",
+            labels={"a": "{id}"}, allow_hosts=["{id}.test"], secrets={"A": "{id}"}, constraints=["a=={id}"],
+            env={"{id}": "a"}, secret_env={"A{id}": "a"}, webhook={"url": "http://a.test/{id}", "secret": "s"},
+            registry_auth={"username": "{id}", "password": "p"},
+        ).items():
+            with self.subTest(name):
+                self.assertRaisesRegex(ValueError, f"{name}.* same for all", self.plan, ["{id}"], rows, **{name: value})
+        self.assertRaisesRegex(ValueError, "image is the same", self.planner.dry_run, "app:{id}", ["{id}"], rows)
+        [item] = self.plan([], rows, files={"/a{id}": b"a", "/b{id}": self.dir, "/c": b""}, stdin=b"{id}")
+        self.assertEqual(item.files, {"/a7": b"a", "/b7": str(self.dir)})
+        for name, value in dict(
+            env={"A": "{id:03d}"}, files={"/{Order #}": b""}, workdir="/{idd}", stdin="{id:03d}\n",
+            secret_env={"A": "hunter2{id:03d}"},
+        ).items():
+            with self.subTest(name):
+                self.assertRegex(self.warned(["{id}"], rows, **{name: value})[1], "^(?!.*hunter2).*as (it is|they are)")
+        self.plan(["{id}"], rows, stdin='x = 1\nprint(f"{x} ${id}")')
+
+    def test_shared_durations(self):
+        for case in shared_cases("durations.json"):
+            with self.subTest(text := case["text"]):
+                if case["seconds"] is None or "d" not in text:
+                    self.assertEqual(duration(text), text)  # the cluster judges it
+                else:
+                    self.assertEqual(duration(text), f"{case['seconds']}s")
+        self.assertEqual(pace_members(None, "129600/1d12h", None), {"rate": 1})
 
     def test_columns(self):
         rows = csv.DictReader(io.StringIO("\ufeffid,Full name,private\n007,{id},x\n"))
@@ -109,47 +149,39 @@ class Commands(Planned):
         self.assertEqual(self.commands(["{a}"], csv.DictReader(["a,b", "1"])), [["1"]])
         self.assertEqual(self.commands(["{b}"], csv.DictReader(["a,b", "1"], restval="")), [[""]])
 
-    def test_an_input_in_code_gets_a_warning(self):
-        for command in (
-            "python3 -c seen={}", "/usr/bin/python3.13 -u -cx={}", "timeout 5 bash -o pipefail -ec x={}",
-            "node --eval=f({})", "perl -e 1 -e f({})", "awk -F , /{}/", "jq -r .{}", "sh -c -- x={}",
-        ):
-            with self.subTest(command):
-                self.assertRaisesRegex(UserWarning, "runs any code", self.plan, command.split(), ["a"])
-        self.assertRaises(UserWarning, self.plan, ["echo {a}"], [{"a": 1}], entrypoint=["sh", "-c"])
-        for command in "sh -c {}", "sh -c f sh -c x{}", "python -u a.py -c x{}", "awk -v a={} 1 /{}", "wc -c /{}":
-            self.plan(command.split(), ["a"])
+    def test_shared_commands(self):
+        for case in shared_cases("commands.json"):
+            for place, value in ("{}", "1"), ("{x}", {"x": "1"}):
+                with self.subTest(command := case["command"].replace("{}", place)):
+                    self.assertRegex(self.warned(command.split(), [value])[1], case["warning"])
 
     def test_an_input_that_would_not_arrive_gets_a_warning(self):
         for command, value, options, message in [
             (["sh", "-c", 'echo "$1"'], "a", {}, r"is \$0"),
-            (["env", "bash", "-ec", 'echo "$@"', "{}"], "a", {}, r"is \$0"),
+            (["echo {a}"], {"a": 1}, {"entrypoint": ["sh", "-c"]}, "runs any code"),
             (["{a}"], {"a": 1}, {"entrypoint": ["sh", "-c", "echo ${1}"]}, r"is \$0"),
             (["env"], "a", {"env": {"X": "{}"}}, "stays as it is in a variable"),
-            (["echo", "{a}", "{}"], {"a": 1}, {}, "{} stays as it is"),
-            (["cp", "{}", "{.}.bak"], "a", {}, "{.} stays .* GNU parallel"),
-            (["echo", "{#}"], "a", {}, "{#} stays .* GNU parallel"),
+            (["cat"], "a", {"stdin": "{}"}, "stays as it is in .*stdin"),
         ]:
             with self.subTest(command):
                 self.assertRaisesRegex(UserWarning, message, self.plan, command, [value], **options)
-        for command in ["sh", "-c", "echo $1 ${#}", "sh"], ["sh", "-c", "echo $0 $1"], ["sh", "-c", "date"]:
-            self.plan(command, ["a"])
+        self.plan(["sh", "-c", "cat"], [ecs.Item(stdin="a")])
         self.plan(["echo", "{}"], ["a"], env={"JSON": "{}"})
 
     def test_an_open_table_gets_a_warning(self):
-        for name, text in ("a.CSV", "1\n"), ("a", "id;name\n" + "1;a\n" * 30), ("a", '{"id": 1}\n'):
-            (self.dir / name).write_text(text)
-            with self.subTest(text), open(self.dir / name) as file:
-                self.assertRaisesRegex(UserWarning, "read_table", self.plan, [], file)
-        for text in "http://a/1,2\nhttp://b/3,4\n", "a, b\nc\nd\n", "a,b\n", '"a\n':
-            self.plan([], io.StringIO(text))
+        (self.dir / "a.CSV").write_text("1\n")
+        with open(self.dir / "a.CSV") as file:
+            self.assertRaisesRegex(UserWarning, "read_table", self.plan, [], file)
+        for case in shared_cases("lines.json"):
+            with self.subTest(case["file"]):
+                self.assertEqual("read_table" in self.warned([], io.StringIO(case["file"]))[1], case["table"])
 
     def test_random_words_are_filled_or_refused(self):
         chance = random.Random(1)
         for _ in range(1000):
             word = "".join(chance.choices(["{", "}", "$", "a", "b", " ", "{a}"], k=6))
             try:
-                [[_, filled]] = self.commands(["{a}", word], [{"a": "a"}])
+                [_, filled], _ = self.warned(["{a}", word], [{"a": "a"}])
             except ValueError as error:
                 self.assertIn("there is no column", str(error))
             else:
@@ -168,7 +200,7 @@ class OwnFiles(Planned):
 
     def test_they_are_sent_in_pieces_from_where_the_cluster_lacks_them(self):
         items = [ecs.Item(files={"/in": data} if data else {}) for data in (b"0", b"1", None, b"3", None)]
-        node = self.node(answer({"id": "b1", "state": "running", "item_files_stored": 1}), CUT, *[answer({})] * 2)
+        node = self.node(answer({"id": "0b1", "state": "running", "item_files_stored": 1}), CUT, *[answer({})] * 2)
         with mock.patch("ecs._item_files._MOST_ITEMS_PER_UPLOAD", 2):
             self.client(node).submit_batch("image", [], items)
         self.assertEqual(self.uploads(node), [("1", [[b"1"], []])] * 2 + [("3", [[b"3"], []])])
@@ -176,7 +208,7 @@ class OwnFiles(Planned):
     def test_the_upload_ends_with_the_batch_and_takes_little_memory(self):
         with open(self.dir / "big", "wb") as file:
             file.truncate(20 << 20)
-        node = self.node(answer({"id": "b1", "state": "running"}), problem(409, "stale"))
+        node = self.node(answer({"id": "0b1", "state": "running"}), problem(409, "stale"))
         tracemalloc.start()
         self.addCleanup(tracemalloc.stop)
         self.client(node).submit_batch("image", [], [self.dir / "big"] * 100, files={"/in": "{}"})

@@ -33,7 +33,7 @@ class Pickles(Case):
         with self.assertRaises(ecs.NotFound) as raised:
             task.status()
         box = client.find_sandbox("t1")
-        handles = [task, raised.exception, client, client.batch("b1"), box, box.command("c"), *results]
+        handles = [task, raised.exception, client, client.batch("0b1"), box, box.command("c"), *results]
         data = pickle.dumps(handles)
         for secret in b"hunter2", base64.b64encode(b"key:hunter2"):
             self.assertNotIn(secret, data)

@@ -20,17 +20,21 @@ class Tables(Case):
         return rows
 
     def test_shared_cases(self):
+        client = self.client(self.node())
         for case in shared_cases("tables.json"):
             want, columns = case.get("python", case), case.get("columns", ["a"])
             content = case["file"].encode("latin-1" if case.get("latin1") else "utf-8")
             options = {name: case.get(name) for name in ("separator", "header_line")}
             with self.subTest(content, **options):
                 if "error" in want:
-                    self.assertRaisesRegex(ValueError, want["error"], self.read, content, **options)
+                    with self.assertRaisesRegex(ValueError, want["error"]):
+                        client.dry_run("image", [f"{{{name}}}" for name in columns], self.read(content, **options))
                     continue
                 rows = self.read(content, **options)
                 self.assertEqual([[row.get(find_column(name, row)) for name in columns] for row in rows], want["rows"])
                 self.assertRegex(self.notes, want.get("note", "^"))
+                if "lines" in case:
+                    self.assertEqual([row.line for row in rows], case["lines"])
 
     def test_a_cell_may_be_longer_than_the_module_csv_allows(self):
         self.assertEqual(self.read("id,a\n1," + "x" * 140_000)[0]["a"], "x" * 140_000)
@@ -59,7 +63,7 @@ class Tables(Case):
             chance, file = random.Random(seed), io.StringIO()
             names = ["id", "Straße", "net in €", "two\nlines"][:chance.randint(2, 4)]
             rows = [
-                {name: "".join(chance.choices(',;\t|"\n 語', k=chance.randrange(3))) + "0" for name in names}
+                {name: "".join(chance.choices(',;\t|"\r\n 語', k=chance.randrange(3))) + "0" for name in names}
                 for _ in range(chance.randint(1, 6))
             ]
             writer = csv.writer(file, delimiter=chance.choice(",;\t|"))

@@ -47,7 +47,7 @@ class Repeating(Case):
         for call in (
             lambda client, **key: client.submit("image", files={"/a": b"a"}, **key),
             lambda client, **key: client.submit_batch("image", [], ["a"], files={"/a": b"a"}, **key),
-            lambda client, **key: client.batch("b0").retry(**key),
+            lambda client, **key: client.batch("0b0").retry(**key),
         ):
             for failure in CUT, problem(503, "outcome_unknown"), problem(500, "internal"):
                 node = self.node(failure, ACCEPTED)
@@ -91,10 +91,10 @@ class Repeating(Case):
         self.assertEqual(len(node.seen), 2)
 
     def test_an_internal_error_does_not_cancel_the_work(self):
-        stored = answer({"id": "b1", "counts": {"items": 2}})
+        stored = answer({"id": "0b1", "counts": {"items": 2}})
         for accepted, call, ids in [
             (ACCEPTED, lambda client: client.run("image"), ("t1", None)),
-            (stored, lambda client: list(client.map("image", [], ["a", "b"])), (None, "b1")),
+            (stored, lambda client: list(client.map("image", [], ["a", "b"])), (None, "0b1")),
         ]:
             node = self.node(accepted, problem(500, "internal"), answer({}))
             with self.assertRaises(ecs.APIError) as raised:
@@ -105,9 +105,9 @@ class Repeating(Case):
         for failure in CUT, problem(503, "no_leader", "15"):
             self.pauses.clear()
             with self.assertRaisesRegex(ecs.WaitTimeout, "no control node responds|The title") as raised:
-                self.client(self.node(*[failure] * 100)).batch("b1").wait(timeout=3)
+                self.client(self.node(*[failure] * 100)).batch("0b1").wait(timeout=3)
             self.assertAlmostEqual(sum(self.pauses), 3)
-            self.assertEqual(raised.exception.batch, "b1")
+            self.assertEqual(raised.exception.batch, "0b1")
 
     def test_an_outage_ends_a_wait_with_a_long_timeout(self):
         self.assertRaises(ecs.Unreachable, self.client(self.node(*[CUT] * 100)).task("t1").wait, timeout=300)
@@ -218,12 +218,12 @@ class Connections(Case):
     def test_the_certificate_is_verified(self):
         tls = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
         tls.load_cert_chain(f"{self.certificates}/node.pem")
-        node = self.node(answer({"id": "b1"}), tls=tls)
+        node = self.node(answer({"id": "0b1"}), tls=tls)
         with self.assertRaisesRegex(ecs.Unreachable, "ECS_CA_CERT"):
             self.client(node).submit("image")
         self.assertEqual((node.seen, self.pauses), ([], []))
         batch = self.client(node, ca_cert=f"{self.certificates}/ca.crt").submit_batch("image", [], ["x" * 99999] * 10)
-        self.assertEqual((batch.id, node.seen[0].body.count(b"\n")), ("b1", 11))
+        self.assertEqual((batch.id, node.seen[0].body.count(b"\n")), ("0b1", 11))
 
     def test_a_proxy_is_used_for_other_machines(self):
         proxy, local = self.node(ACCEPTED), self.node(ACCEPTED)

@@ -13,7 +13,7 @@ present() {
 	chromium) command -v chromium || command -v google-chrome ;;
 	# The engine need not be a program of this machine. engine.sh reports one that does not answer.
 	docker) command -v docker && { command -v dockerd || remote_engine || refused_for_permission || timeout 15 docker version; } ;;
-	fonts-* | libatomic1 | procps | python3-pip-whl) dpkg -s "$1" ;;
+	fonts-* | libatomic1 | procps | python3-pandas | python3-pip-whl) dpkg -s "$1" ;;
 	gcc) command -v "${CC:-gcc}" ;;
 	python3) [ -x /usr/bin/python3 ] ;; # a test image is made from the system's own
 	python3-venv) python3 -c 'import ensurepip, venv' ;;

@@ -1,0 +1,95 @@
+"""Batches and tasks that the cluster runs at certain times."""
+
+from __future__ import annotations
+
+import dataclasses
+import warnings
+from collections.abc import Mapping
+from datetime import datetime
+from typing import Any
+
+from ._batch import STORE_WITHIN, Batch
+from ._endpoint import Request
+from ._errors import Error
+from ._owning import abandon
+from ._submission import Submission
+from ._transport import Transport, key_header, path
+
+
+@dataclasses.dataclass(frozen=True)
+class ScheduleStatus:
+    """A schedule with its `next` five due times and its last 20 `runs`, of which the newest comes first.
+
+    Each run has `due_at` and a `state`, and either its `batch` or the `reason` why it did not start. In the list of
+    `Client.schedules`, `next` and `runs` have at most one entry. `record` is the HTTP API's response.
+    """
+
+    name: str
+    cron: str
+    paused: bool
+    stopped_because: str
+    next: list[datetime]
+    runs: list[dict[str, Any]]
+    record: dict[str, Any] = dataclasses.field(repr=False, compare=False)
+
+
+class Schedule:
+    """A schedule in the cluster. `Client.set_schedule` and `Client.schedule` return objects of this class."""
+
+    def __init__(self, transport: Transport, name: str, owner: str | None = None) -> None:
+        self.name = name
+        """The name of the schedule and of its runs, with which `Client.batch` finds the newest run."""
+        self._transport = transport
+        self._path = path("schedules", name)
+        self._query = {"owner": owner} if owner else {}
+
+    def __repr__(self) -> str:
+        return f"<ecs.Schedule {self.name}>"
+
+    def status(self) -> ScheduleStatus:
+        """Return the schedule's next times and its last runs."""
+        return schedule_status(self._transport.call(Request("GET", self._path, self._query)))
+
+    def pause(self) -> None:
+        """Skip the due times from now on. A run that has started continues."""
+        self._transport.call(Request("POST", self._path + "/pause", self._query))
+
+    def resume(self) -> None:
+        """End the pause. The runs that were skipped do not start."""
+        self._transport.call(Request("POST", self._path + "/resume", self._query))
+
+    def start(self, *, idempotency_key: str | None = None) -> Batch:
+        """Start an additional run of your own schedule now, even if it is paused, and return the run's batch.
+
+        Raises Conflict if an earlier run is unfinished, unless the schedule has `overlap`.
+        """
+        request = Request("POST", self._path + "/start", self._query, key_header(idempotency_key))
+        return Batch(self._transport, self._transport.submit(request)["id"])
+
+    def delete(self) -> None:
+        """Remove the schedule and its input. Its runs continue, and keep their results."""
+        self._transport.send(Request("DELETE", self._path, self._query))
+
+    def _store(self, submission: Submission, timing: Mapping[str, object], is_batch: bool) -> Schedule:
+        headers = {"Content-Type": "application/x-ndjson" if is_batch else "application/json"}
+        large_files = submission.announce_files()
+        with submission.body({name: value for name, value in timing.items() if value}) as body:
+            record = self._transport.call(Request("PUT", self._path, {}, headers, body, STORE_WITHIN))
+        if record.get("upload"):
+            upload = Batch(self._transport, record["upload"])
+            try:
+                if not submission.send_files(upload, large_files, 0):
+                    raise Error(f"the schedule {self.name} was not stored, because its upload has ended: set it again")
+            except BaseException:
+                abandon(upload)
+                raise
+        if record.get("warning"):
+            warnings.warn(f"schedule {self.name}: {record['warning']}")
+        return self
+
+
+def schedule_status(record: dict[str, Any]) -> ScheduleStatus:
+    """Convert a response."""
+    times = [datetime.fromisoformat(time.replace("Z", "+00:00")) for time in record["next"] or ()]
+    paused, because = record.get("paused", False), record.get("stopped_because", "")
+    return ScheduleStatus(record["name"], record["cron"], paused, because, times, record["runs"] or [], record)
