@@ -26,7 +26,7 @@ class Code(Case):
         self.assertTrue(self.client(node).find_sandbox("t1").run_code("1").ok)
 
     def test_the_client_waits_as_long_as_the_code_may_run(self) -> None:
-        for text, want in {"1h": 3600, "1m30.5s": 90.5, "500ms": 0.5, ".5h": 1800, "soon": 0, "9999h": 86400}.items():
+        for text, want in {"1h": 3600, "1m30.5s": 90.5, "500ms": 0.5, ".5h": 1800, "soon": None, "1d": 86400}.items():
             self.assertEqual(seconds(text), want)
 
     def test_a_hostile_result(self) -> None:
