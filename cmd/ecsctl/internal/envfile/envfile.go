@@ -35,7 +35,7 @@ func Secrets(e *cli.Env, flags []string) (vars []string) {
 	}
 	for _, variable := range vars {
 		if name, value, _ := strings.Cut(variable, "="); value == "" { // which a shell makes of TOKEN=$UNSET
-			w.add(shown(name) + " is empty: check that its value is set where ecsctl runs")
+			w.add(shown(name) + " is empty: check that its value is set in this environment")
 		}
 	}
 	w.say(e, "--secret-env:")

@@ -31,7 +31,7 @@ func (w *warnings) withValue(variable string, here cli.Vars) []string {
 	if value, set := here(variable); set {
 		return []string{variable + "=" + value}
 	}
-	w.add(shown(variable) + " is not set, so it is left out: export it where ecsctl runs, or write NAME=value")
+	w.add(shown(variable) + " is not set, so it is left out: export it in this environment, or write NAME=value")
 	return nil
 }
 
