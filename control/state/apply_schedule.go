@@ -111,7 +111,7 @@ func (c *change) startRun(s *Schedule, r *Run, cmd SettleRun) error {
 	b := c.batches.change(asked.ID())
 	b.InputOf, b.Pieces = s.Input.ID(), s.Input.Pieces
 	if r.Batch, s.StartedSeq = b.ID(), b.Template.Seq; b.Finished() {
-		r.Ends = b.itemEnds()
+		r.Ends = itemEnds(b)
 	}
 	return nil
 }
@@ -146,7 +146,7 @@ func (c *change) noteEndOfRun(b *Batch) {
 	s := *cmp.Or(c.schedules.current().Find(b.Template.Owner, b.Name), &Schedule{})
 	if i := slices.IndexFunc(s.Runs, func(r Run) bool { return r.Batch == b.ID() }); i >= 0 {
 		s.Runs = slices.Clone(s.Runs)
-		s.Runs[i].Ends = b.itemEnds()
+		s.Runs[i].Ends = itemEnds(b)
 		c.schedules.byName.Insert(&s)
 	}
 }

@@ -38,7 +38,7 @@ func (b *Batch) inputBytes() int64 {
 
 // worth orders finished batches by how much their owner would miss them. Without it, a schedule that runs every
 // minute would displace the results of one that runs every night.
-func (b *Batch) worth() int {
+func worth(b *Batch) int {
 	switch {
 	case b.Superseded || b.Timing != nil:
 		return 0
@@ -73,7 +73,7 @@ func (c *change) findRoomForBatch(b *Batch) (victims []task.ID, _ error) {
 			finished = append(finished, other)
 		}
 	}
-	slices.SortStableFunc(finished, func(a, b *Batch) int { return cmp.Or(a.worth()-b.worth(), a.FinishedAt.Compare(b.FinishedAt)) })
+	slices.SortStableFunc(finished, func(a, b *Batch) int { return cmp.Or(worth(a)-worth(b), a.FinishedAt.Compare(b.FinishedAt)) })
 	free := func(may func(of string) bool) {
 		finished = slices.DeleteFunc(finished, func(old *Batch) bool {
 			of := old.Template.Owner

@@ -124,7 +124,7 @@ func (b *Batch) validate() error {
 // endsPerRecord keeps the records of a snapshot far below the size that its reader accepts.
 const endsPerRecord = 1 << 16
 
-// countBatchRecords returns how many records Batch.write writes for all batches and inputs.
+// countBatchRecords returns how many records writeBatch writes for all batches and inputs.
 func (sn *Snapshot) countBatchRecords() (n uint64) {
 	for b := range sn.BatchesAndInputs() {
 		n += uint64(1 + len(b.Pieces) + len(b.ItemFiles) + len(b.Moved) + (len(b.Ends)+endsPerRecord-1)/endsPerRecord)
@@ -132,8 +132,8 @@ func (sn *Snapshot) countBatchRecords() (n uint64) {
 	return n
 }
 
-// write writes the records of a batch into a snapshot.
-func (b *Batch) write(w *recordWriter) {
+// writeBatch writes the records of a batch into a snapshot.
+func (w *recordWriter) writeBatch(b *Batch) {
 	w.write(&ecsv1.SnapshotRecord{Kind: &ecsv1.SnapshotRecord_Batch{Batch: fromBatch(b)}})
 	for _, p := range b.Pieces {
 		w.write(&ecsv1.SnapshotRecord{Kind: &ecsv1.SnapshotRecord_BatchPiece{BatchPiece: fromPiece(p)}})
@@ -153,7 +153,7 @@ func (b *Batch) write(w *recordWriter) {
 	}
 }
 
-// reader returns a function that takes the records that Batch.write has written, one at a time.
+// reader returns a function that takes the records that writeBatch has written, one at a time.
 func (x *batchChange) reader() func(*ecsv1.SnapshotRecord) error {
 	var b *Batch
 	return func(m *ecsv1.SnapshotRecord) error {

@@ -48,7 +48,7 @@ type Delivery struct {
 // ItemEnds counts how the items of a finished batch have ended.
 type ItemEnds struct{ Succeeded, Failed, Cancelled int }
 
-func (b *Batch) itemEnds() *ItemEnds {
+func itemEnds(b *Batch) *ItemEnds {
 	return &ItemEnds{Succeeded: b.Succeeded, Failed: b.Failed(), Cancelled: b.Cancelled}
 }
 
@@ -173,7 +173,7 @@ func (c *change) deliverTask(t *task.Task) {
 func (c *change) deliverBatch(b *Batch) {
 	if t := b.Template; len(t.Webhook) > 0 && b.Timing == nil {
 		d := c.newDelivery(t)
-		d.Batch, d.Name = b.itemEnds(), b.Name
+		d.Batch, d.Name = itemEnds(b), b.Name
 		c.deliveries.add(d)
 	}
 }

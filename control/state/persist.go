@@ -90,7 +90,7 @@ func (sn *Snapshot) Write(w io.Writer) error {
 		records.write(m)
 	}
 	for b := range sn.BatchesAndInputs() {
-		b.write(&records)
+		records.writeBatch(b)
 	}
 	sn.schedules.write(&records)
 	for a := range sn.accepted.Scan {
@@ -229,7 +229,7 @@ func (c *change) read(r *bufio.Reader) error {
 	}
 	for _, b := range valuesOf(c.batches.byID) {
 		c.countStored(b.Template.Owner, b.storedBytes())
-		if b.isCompleteInput() {
+		if isCompleteInput(b) {
 			c.takeInput(b)
 		} else if !b.Finished() {
 			c.useImage(b.Template, 1)

@@ -112,13 +112,13 @@ func (c *change) refuseInput(input *Batch) *task.Error {
 		"remove some with `ecsctl schedules rm`, or put their files into an image", access.OwnerText(owner), limit>>20, why)}
 }
 
-func (b *Batch) isCompleteInput() bool {
+func isCompleteInput(b *Batch) bool {
 	return b.Timing != nil && b.Stored() && b.StopAs == "" && !b.AwaitsFiles() && !b.AwaitsItemFiles()
 }
 
 // adoptInput creates or replaces a schedule if b is its input and is complete now.
 func (c *change) adoptInput(b *Batch) Outcome {
-	if !b.isCompleteInput() {
+	if !isCompleteInput(b) {
 		return Outcome{}
 	}
 	if err := c.refuseInput(b); err != nil { // other inputs may have arrived since this one began

@@ -71,7 +71,7 @@ func (x Schedules) write(w *recordWriter) {
 func (c *change) readSchedule(record *ecsv1.SnapshotRecord) error {
 	m := record.GetSchedule()
 	input := c.batches.get(task.ID(m.GetInput()))
-	if input == nil || !input.isCompleteInput() || c.schedules.current().Find(input.Template.Owner, input.Timing.Name) != nil {
+	if input == nil || !isCompleteInput(input) || c.schedules.current().Find(input.Template.Owner, input.Timing.Name) != nil {
 		return errors.New("it is repeated, or has no input")
 	}
 	s := &Schedule{Owner: input.Template.Owner, Name: input.Timing.Name, Input: input, Paused: m.GetPaused(), Revision: m.GetRevision(), StartedSeq: m.GetStartedSeq(),

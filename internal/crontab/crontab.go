@@ -8,13 +8,14 @@ package crontab
 import (
 	"errors"
 	"fmt"
-	"regexp"
 	"strings"
 	"sync"
 	"time"
 	_ "time/tzdata" // for machines without zone files
 
 	cron "github.com/netresearch/go-cron"
+
+	"ecs/internal/lazy"
 )
 
 // maxLength is the longest expression in bytes. It is enough to list every value of every field.
@@ -72,7 +73,7 @@ func parseFields(expression string) (*cron.SpecSchedule, error) {
 
 var (
 	// zoneName leaves out the other files of a machine's zone directory, such as localtime, and other paths to one file.
-	zoneName = regexp.MustCompile(`^[A-Z][\w+-]{0,30}(/[A-Z][\w+-]{0,30}){0,2}$`)
+	zoneName = lazy.Regexp(`^[A-Z][\w+-]{0,30}(/[A-Z][\w+-]{0,30}){0,2}$`)
 	zones    sync.Map // by name, because each takes some KiB and thousands of schedules may have the same
 )
 
@@ -84,7 +85,7 @@ func Zone(name string) (*time.Location, error) {
 	if zone, known := zones.Load(name); known {
 		return zone.(*time.Location), nil
 	}
-	if zoneName.MatchString(name) && name != "Local" {
+	if zoneName().MatchString(name) && name != "Local" {
 		if zone, err := time.LoadLocation(name); err == nil {
 			zones.Store(name, zone)
 			return zone, nil

@@ -2,7 +2,7 @@ package api
 
 import (
 	"fmt"
-	"regexp"
+	"strings"
 	"time"
 )
 
@@ -53,12 +53,12 @@ type BatchRequest struct {
 	Columns []string `json:"columns,omitempty"`
 }
 
-var validName = regexp.MustCompile(`^[A-Za-z1-9][A-Za-z0-9_.-]{0,127}$`)
-
 // CheckName returns an error unless name can be the name of a batch or a schedule. Every ID begins with 0
 // and no name does, so neither can be mistaken for the other.
 func CheckName(name string) error {
-	if !validName.MatchString(name) {
+	const notFirst = "0_.-"
+	const allowed = "ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz123456789" + notFirst
+	if name == "" || len(name) > 128 || strings.Contains(notFirst, name[:1]) || strings.Trim(name, allowed) != "" {
 		return fmt.Errorf("%.140q cannot be a name: use up to 128 of the characters A-Z a-z 0-9 _ . - and begin with a letter or a digit other than 0, as in prices-eu", name)
 	}
 	return nil

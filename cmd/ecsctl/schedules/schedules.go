@@ -63,7 +63,7 @@ func changeCommand(e *cli.Env, verb, short string, change func(*api.Client, cont
 
 func startCommand(e *cli.Env) *cobra.Command {
 	c := &cobra.Command{Use: "start NAME", Short: "Start an additional run now, and print its batch's id", Args: names(cli.ExactlyOne),
-		Example: "  ecsctl schedules start prices && ecsctl batch results prices"}
+		Example: "  ecsctl schedules start prices"}
 	return cli.Call(e, c, func(ctx context.Context, client *api.Client, args []string) error {
 		b, err := client.StartSchedule(ctx, args[0], "")
 		if err != nil {
