@@ -122,6 +122,9 @@ func transport() *http.Transport {
 	}
 }
 
+// KeyID returns the API key with which the client calls, without its secret.
+func (c *Client) KeyID() string { return c.key }
+
 // Close closes idle connections.
 func (c *Client) Close() {
 	c.http.CloseIdleConnections()

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"iter"
+	"path"
 	"slices"
 	"strings"
 
@@ -235,6 +236,15 @@ func mayBeForLabels(err error) bool {
 	}))
 }
 
+// isTooOldFor reports whether a cluster has refused a request because it does not know one of these members, or may not
+// use them before its upgrade is finalized.
+func isTooOldFor(err error, members ...string) bool {
+	refusal, ok := errors.AsType[*api.Problem](err)
+	return ok && (refusal.Code == api.CodeUpgrade || slices.ContainsFunc(refusal.Errors, func(f api.Fault) bool {
+		return cli.IsUnknownMember(f) && slices.Contains(members, path.Base(f.Pointer))
+	}))
+}
+
 // explain rewrites the cluster's refusal of a batch so that it names flags and lines of the input.
 func (p *plan) explain(err error) error {
 	refusal, ok := errors.AsType[*api.Problem](err)
@@ -247,6 +257,9 @@ func (p *plan) explain(err error) error {
 	for _, f := range refusal.Errors {
 		if strings.HasPrefix(f.Pointer, "/items/") && strings.HasSuffix(f.Pointer, "/secret_env") && cli.IsUnknownMember(f) {
 			return errors.New("--secret-env: the cluster is too old for secrets that differ between the items, and has to be upgraded")
+		}
+		if f.Pointer == "/name" && cli.IsUnknownMember(f) {
+			return errors.New("--name: the cluster is too old for names of batches: upgrade it, or use the batch's id")
 		}
 		var index int
 		if _, err := fmt.Sscanf(f.Pointer, "/items/%d", &index); err == nil && index >= 0 && index < len(p.records) {

@@ -16,14 +16,14 @@ import (
 
 func removeCommand(e *cli.Env) *cobra.Command {
 	c := &cobra.Command{
-		Use:   "rm ID...",
+		Use:   "rm NAME|ID...",
 		Short: "Delete finished batches with their results and files",
 		Long: `Delete finished batches with their results and files, and print their ids. This frees their
-stored bytes and their idempotency keys. The retries of a batch are batches of their own,
-and remain.`,
+stored bytes and their idempotency keys. A NAME stands for its newest run with all retries.
+An ID stands for one batch, whose retries remain.`,
 		Example: "  ecsctl batch rm 01j8zk5m7q\n  ecsctl batch rm --last",
 	}
-	find := takesBatch(c)
+	find := takesBatch(e, c)
 	checkOne := c.Args
 	c.Args = func(c *cobra.Command, args []string) error {
 		for _, one := range oneByOne(args) {
@@ -36,12 +36,9 @@ and remain.`,
 	return cli.Call(e, c, func(ctx context.Context, client *api.Client, args []string) error {
 		var faults []error
 		for i, one := range oneByOne(args) {
-			b, err := find(ctx, client, one)
+			found, err := find(ctx, client, one)
 			if err == nil {
-				err = remove(ctx, client, b)
-			}
-			if err == nil {
-				_, err = fmt.Fprintln(e.Stdout, cli.Cell(b.ID))
+				err = remove(ctx, e, client, found.batches)
 			}
 			faults = append(faults, err)
 			if i < len(args)-1 && (ctx.Err() != nil || clusterFails(err)) {
@@ -67,16 +64,24 @@ func clusterFails(err error) bool {
 	return unreachable || refused && refusal.Status >= http.StatusInternalServerError
 }
 
-func remove(ctx context.Context, client *api.Client, b *api.Batch) error {
-	if !b.Finished() {
-		return fmt.Errorf("batch %s has not finished: end it with `ecsctl batch cancel %[1]s` first", b.ID)
+// remove deletes the first of the batches last, so that a repeated command still finds the rest by their name.
+func remove(ctx context.Context, e *cli.Env, client *api.Client, batches []*api.Batch) error {
+	for _, b := range batches {
+		if !b.Finished() {
+			return fmt.Errorf("batch %s has not finished: end it with `ecsctl batch cancel %[1]s` first", b.ID)
+		}
 	}
-	err := client.DeleteBatch(ctx, b.ID)
-	if errors.Is(err, &api.Problem{Code: api.CodeNotAllowed}) {
-		err = errors.New("this control node is too old to delete batches: upgrade it")
-	}
-	if err != nil {
-		return fmt.Errorf("delete batch %s: %w", b.ID, err)
+	for _, b := range slices.Backward(batches) {
+		err := client.DeleteBatch(ctx, b.ID)
+		if errors.Is(err, &api.Problem{Code: api.CodeNotAllowed}) {
+			err = errors.New("this control node is too old to delete batches: upgrade it")
+		}
+		if err != nil {
+			return fmt.Errorf("delete batch %s: %w", b.ID, err)
+		}
+		if _, err := fmt.Fprintln(e.Stdout, cli.Cell(b.ID)); err != nil {
+			return err
+		}
 	}
 	return nil
 }

@@ -3,6 +3,7 @@ package batch
 import (
 	"cmp"
 	"context"
+	"errors"
 
 	"github.com/spf13/cobra"
 
@@ -13,18 +14,20 @@ import (
 
 func retryCommand(e *cli.Env) *cobra.Command {
 	c := &cobra.Command{
-		Use:   "retry ID",
+		Use:   "retry NAME|ID",
 		Short: "Run the items of a finished batch again that failed or were cancelled",
 		Long: `Run the items of a finished batch again that failed or were cancelled. They become a new
 batch with the same command, flags and files, which this command follows as ecsctl batch
 run does. Items that succeeded run again only if the cluster no longer has their results.
+A NAME continues from the last retry of its newest run. If there is nothing to retry, the
+command prints nothing on stdout, and succeeds.
 
 Flags change the new batch's image, files, variables, hosts, limits and pace. Whatever you
-leave out stays as it was. Afterwards, ecsctl batch results --last --retries prints the
-output of all items once, in the order of the input.`,
-		Example: "  ecsctl batch retry 01j8zk5m7q\n  ecsctl batch retry --last --file job.sh:/job.sh --memory 1g\n  ecsctl batch retry --last --image my/report:8 --timeout 1h",
+leave out stays as it was. Afterwards, ecsctl batch results with the NAME or with --retries
+prints the output of all items once, in the order of the input.`,
+		Example: "  ecsctl batch retry 01j8zk5m7q\n  ecsctl batch retry prices --file job.sh:/job.sh --memory 1g\n  ecsctl batch retry --last --image my/report:8 --timeout 1h",
 	}
-	find, how := takesBatch(c), declarePrinting(c.Flags())
+	find, how := takesBatch(e, c), declarePrinting(c.Flags())
 	how.declareCopies(c.Flags())
 	detach := c.Flags().BoolP("detach", "d", false, "print the new batch's id and exit")
 	key := c.Flags().String("key", "", "idempotency `KEY`: a repeated command with it continues the same new batch")
@@ -34,8 +37,12 @@ output of all items once, in the order of the input.`,
 		return cmp.Or(pace.check(c.Flags()), how.check(*detach))
 	}
 	return cli.Call(e, c, func(ctx context.Context, client *api.Client, args []string) error {
-		old, err := find(ctx, client, args)
+		found, err := find(ctx, client, args)
 		if err != nil {
+			return err
+		}
+		old := found.last()
+		if err := found.checkCurrent(how.retryCommand(old.ID)); err != nil {
 			return err
 		}
 		if err := how.checkKept(old); err != nil {
@@ -45,8 +52,10 @@ output of all items once, in the order of the input.`,
 			return err
 		}
 		id := old.ID
-		if len(args) == 0 && *key != "" && old.IdempotencyKey == *key && old.RetryOf != "" {
-			id = old.RetryOf // the command is repeated, and --last is now the batch that it has made
+		for _, b := range found.batches {
+			if (found.byName || len(args) == 0) && *key != "" && b.IdempotencyKey == *key && b.RetryOf != "" {
+				id = b.RetryOf // the command is repeated, and has found the batch that it has made
+			}
 		}
 		request, err := changes.Request(ctx, e, old.Spec.Image)
 		if err != nil {
@@ -56,7 +65,7 @@ output of all items once, in the order of the input.`,
 		if c.Flags().Changed("halt") && pace.halt == nil {
 			request.Halt = &api.BatchHalt{Percent: 100} // without a rule the earlier one would stay, and this one cancels nothing
 		}
-		return start(ctx, e, client, how, *detach, *key, uploads{}, func(ctx context.Context) (*api.Batch, error) {
+		err = start(ctx, e, client, how, *detach, *key, uploads{}, func(ctx context.Context) (*api.Batch, error) {
 			b, err := client.RetryBatchWith(ctx, id, request, *key)
 			if err != nil {
 				return nil, run.ByFlags(err)
@@ -66,5 +75,17 @@ output of all items once, in the order of the input.`,
 			}
 			return b, nil
 		})
+		// The cluster has the same refusal for a batch that is unfinished or lacks its files.
+		if errors.Is(err, &api.Problem{Code: api.CodeNothingToRetry}) && hasSucceeded(ctx, client, id) {
+			e.Say("there is nothing to retry, because no item of batch %s has failed", id)
+			return nil
+		}
+		return err
 	})
+}
+
+// hasSucceeded reports whether a batch is known to have finished with nothing but successful items.
+func hasSucceeded(ctx context.Context, client *api.Client, id string) bool {
+	b, err := client.Batch(ctx, id, 0)
+	return err == nil && b.Finished() && b.Counts.Succeeded == b.Counts.Items
 }

@@ -47,6 +47,9 @@ Ctrl-C or closing the terminal cancels the batch, and a second Ctrl-C exits with
 waiting for its end. If this command is killed or loses the cluster, the batch continues.
 To follow it again, repeat a command that had --key, or use ecsctl batch results.
 
+With --name prices, the other batch commands take prices for the newest run of that name.
+An empty input is a run too.
+
 The flags for limits, retries and time apply to each item, as in ecsctl run.`,
 		Example: `  ecsctl batch run --input urls.txt --network egress --parallel 20 curlimages/curl:8.9.1 curl -fsS
   seq 1000 | ecsctl batch run --json --file ./job.py:/job.py python:3.13-slim python /job.py --seed {}
@@ -60,7 +63,7 @@ The flags for limits, retries and time apply to each item, as in ecsctl run.`,
 	flags.Lookup("parallel").Usage += " (default: as many as the cluster has capacity for, up to 10000)"
 	flags.BoolVar(&r.dryRun, "dry-run", false, "check the input and the files, and print each item's command instead of running it; needs no cluster")
 	run.GroupFlags(c,
-		run.FlagGroup{Title: "Common Flags", Names: "input table parallel rate env secret secret-env file output network allow-host memory cpus timeout detach dry-run"},
+		run.FlagGroup{Title: "Common Flags", Names: "name input table parallel rate env secret secret-env file output network allow-host memory cpus timeout detach dry-run"},
 		run.FlagGroup{Title: "Input Flags", Names: "null placeholder separator header-line"},
 		run.FlagGroup{Title: "Printing Flags", Names: "json tag unordered progress"})
 	c.PreRunE = func(*cobra.Command, []string) error {
@@ -105,7 +108,7 @@ func (r *runner) run(ctx context.Context, client *api.Client, args []string) err
 	}
 	request.Parallel, request.Rate, request.Halt = r.pace.parallel, r.pace.rate, r.pace.halt
 	if len(p.records) == 0 {
-		return r.runNothing(args)
+		return r.runNothing(ctx, client, p, request, args)
 	}
 	if warning := p.misplaced(&request.Task); warning != "" {
 		r.Say("warning: %s", cli.Printable(warning))
@@ -131,18 +134,29 @@ func (r *runner) run(ctx context.Context, client *api.Client, args []string) err
 	})
 }
 
-// runNothing ends a command whose input has no items.
-func (r *runner) runNothing(args []string) error {
+// runNothing records a run without items, so that nobody takes the previous run for the newest.
+func (r *runner) runNothing(ctx context.Context, client *api.Client, p *plan, request api.BatchRequest, args []string) error {
 	// A program may have a flag --table of its own, so that counts only beside a {column}.
 	hasColumn := strings.Join(pattern.Names(args...), "") != ""
 	namesAFile := func(word string) bool {
 		return strings.HasPrefix(word, "--input") || hasColumn && strings.HasPrefix(word, "--table")
 	}
-	switch {
-	case len(r.source.tables) == 0 && slices.ContainsFunc(args, namesAFile):
+	if len(r.source.tables) == 0 && slices.ContainsFunc(args, namesAFile) {
 		return cli.Usagef("the input has no items: write --input FILE or --table FILE before the image, because everything after it is the command")
-	case r.template.Detach():
-		return errors.New("the input has no items, so there is no batch whose id could be printed")
+	}
+	if !r.dryRun {
+		request.AllowEmpty = true
+		request.Task.FilesTar, request.Task.AwaitFiles, request.Task.FilesDigest = nil, false, ""
+		// There is nothing to continue, so --key stays free for a command that has items.
+		err := start(ctx, r.Env, client, r.how, r.template.Detach(), "", uploads{}, func(ctx context.Context) (*api.Batch, error) {
+			return client.SubmitBatch(ctx, request, nil, "")
+		})
+		if request.Name != "" || !isTooOldFor(err, "allow_empty") {
+			return p.explain(err)
+		}
+		if r.template.Detach() {
+			return errors.New("the input has no items, so there is no batch whose id could be printed")
+		}
 	}
 	r.Say("the input has no items, so nothing was run")
 	return nil

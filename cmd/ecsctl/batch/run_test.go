@@ -67,7 +67,8 @@ func TestRunRefusesWhatCannotWork(t *testing.T) {
 	}{
 		{"-i", 2, "-i is not possible in a batch"},
 		{"-t", 2, "-t is not possible in a batch"},
-		{"--name x", 2, "use --label"},
+		{"--name 007", 2, "cannot be a name"},
+		{"--name=", 2, "cannot be a name"},
 		{"-v a:b", 2, "send files with --file"},
 		{"--parallel 0", 2, "from 1 to 10000"},
 		{"--output /out:-", 2, "name a directory"},
@@ -99,8 +100,12 @@ func TestRunRefusesWhatCannotWork(t *testing.T) {
 	}
 }
 
-func TestEmptyInputRunsNothing(t *testing.T) {
+func TestEmptyInputRunsNothingInAnOlderCluster(t *testing.T) {
 	s := newService(t, 0)
+	s.refusal = &api.Problem{Status: 400, Code: api.CodeBadRequest, Errors: []api.Fault{{Pointer: "/allow_empty", Detail: "is not a known member of this request"}}}
+	if _, _, status := s.run("\n", "run", "--name", "prices", "busybox:1"); status != 1 {
+		t.Errorf("got status %d for a named run that the cluster has not recorded", status)
+	}
 	_, stderr, status := s.run("\n", "run", "busybox:1")
 	_, _, detached := s.run("\n", "run", "--detach", "busybox:1")
 	if mentions(t, stderr, "no items"); status != 0 || detached != 1 || len(s.keys) > 0 {

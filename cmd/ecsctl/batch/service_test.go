@@ -145,6 +145,8 @@ func (s *service) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		answer.Encode(api.BatchList{Batches: []api.Batch{s.batch()}, Next: id})
 	case route == "GET /v2/batches":
 		answer.Encode(api.BatchList{Batches: []api.Batch{{ID: otherID}}})
+	case route == "GET /v2/batches/"+otherID:
+		answer.Encode(api.Batch{ID: otherID})
 	case route == "GET /v2/batches/ID":
 		answer.Encode(s.batch())
 	case route == "POST /v2/batches/ID/cancel":

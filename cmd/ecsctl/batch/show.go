@@ -20,7 +20,9 @@ import (
 )
 
 func listCommand(e *cli.Env) *cobra.Command {
-	c := &cobra.Command{Use: "ls", Short: "List your batches, newest first", Args: cli.NoArgs, Example: "  ecsctl batch ls\n  ecsctl batch ls --all --json"}
+	c := &cobra.Command{Use: "ls [NAME]", Short: "List your batches, or the runs of one name, newest first",
+		Args:    func(c *cobra.Command, args []string) error { return cli.NoArgs(c, args[min(1, len(args)):]) },
+		Example: "  ecsctl batch ls\n  ecsctl batch ls prices\n  ecsctl batch ls --all --json"}
 	asJSON := cli.JSONFlag(c)
 	limit := c.Flags().IntP("limit", "n", 20, "list at most `N` batches; --quiet lists all unless this is set")
 	all := c.Flags().BoolP("all", "a", false, "list all batches")
@@ -37,8 +39,15 @@ func listCommand(e *cli.Env) *cobra.Command {
 		}
 		return nil
 	}
-	return cli.Call(e, c, func(ctx context.Context, client *api.Client, _ []string) error {
-		found, more, err := list(ctx, client, *owner, *limit, nil)
+	return cli.Call(e, c, func(ctx context.Context, client *api.Client, args []string) error {
+		o := api.BatchListOptions{Owner: *owner}
+		if len(args) > 0 {
+			o.Name = args[0]
+			if err := api.CheckName(o.Name); err != nil {
+				return cli.Exit(cli.ExitUsage, err)
+			}
+		}
+		found, more, err := list(ctx, client, o, *limit, nil)
 		switch {
 		case err != nil:
 			return err
@@ -64,12 +73,20 @@ func batchTable(batches []api.Batch, withOwner bool, now time.Time) *cli.Table {
 	if withOwner {
 		t.Header = slices.Insert(t.Header, 1, "OWNER")
 	}
+	// The name comes last, because scripts count the columns.
+	withName := slices.ContainsFunc(batches, func(b api.Batch) bool { return b.Name != "" })
+	if withName {
+		t.Header = append(t.Header, "NAME")
+	}
 	for _, b := range batches {
 		n := b.Counts
 		row := []string{b.ID, stateText(&b), strconv.Itoa(n.Items), strconv.Itoa(n.Running), strconv.Itoa(n.Succeeded), strconv.Itoa(n.Failed),
 			cli.Age(b.SubmittedAt, now), b.Spec.Image, cli.Shorten(strings.Join(b.Spec.Command, " "), 40)}
 		if withOwner {
 			row = slices.Insert(row, 1, b.Owner)
+		}
+		if withName {
+			row = append(row, cmp.Or(b.Name, "-"))
 		}
 		t.Add(row...)
 	}
@@ -91,23 +108,38 @@ func stateText(b *api.Batch) string {
 }
 
 func showCommand(e *cli.Env) *cobra.Command {
-	c := &cobra.Command{Use: "show ID", Short: "Show how far a batch is, and what its items have in common", Example: "  ecsctl batch show 01j8zk5m7q\n  ecsctl batch show --last --json"}
-	find := takesBatch(c)
-	inFull := func(ctx context.Context, client *api.Client, args []string) (*api.Batch, error) {
-		b, err := find(ctx, client, args)
-		if err != nil || slices.Contains(args, b.ID) {
-			return b, err
+	c := &cobra.Command{Use: "show NAME|ID", Short: "Show how far a batch is, and what its items have in common", Example: "  ecsctl batch show 01j8zk5m7q\n  ecsctl batch show --last --json"}
+	find := takesBatch(e, c)
+	var all []*api.Batch
+	return cli.Show(e, c, func(ctx context.Context, client *api.Client, args []string) (*api.Batch, error) {
+		found, err := find(ctx, client, args)
+		if err != nil {
+			return nil, err
 		}
-		return client.Batch(ctx, b.ID, 0) // it comes from a list, which tells neither why items wait nor of the webhook
-	}
-	return cli.Show(e, c, inFull, func(b *api.Batch) error { return showBatch(e.Stdout, b, time.Now()) })
+		if all = found.batches; !found.byName {
+			all, err = withRetries(ctx, client, found.first())
+		}
+		return found.first(), err
+	}, func(b *api.Batch) error { return showBatch(e.Stdout, b, time.Now(), all[1:]...) })
 }
 
-func showBatch(w io.Writer, b *api.Batch, now time.Time) error {
+func countsText(n api.BatchCounts) string {
+	return fmt.Sprintf("%d waiting, %d running, %d succeeded, %d failed, %d cancelled", n.Waiting, n.Running, n.Succeeded, n.Failed, n.Cancelled)
+}
+
+func showBatch(w io.Writer, b *api.Batch, now time.Time, retries ...*api.Batch) error {
 	s, n := cli.NewSheet(w), b.Counts
 	s.Line("Batch", b.ID)
+	s.Line("Name", b.Name)
+	if b.Scheduled {
+		s.Line("Started by", "its schedule")
+	}
+	s.Line("Outdated because", b.OutdatedBecause)
 	s.Line("State", stateText(b))
-	s.Line("Items", fmt.Sprintf("%d: %d waiting, %d running, %d succeeded, %d failed, %d cancelled", n.Items, n.Waiting, n.Running, n.Succeeded, n.Failed, n.Cancelled))
+	s.Line("Items", fmt.Sprintf("%d: %s", n.Items, countsText(n)))
+	for _, retry := range retries {
+		s.Line("Retried in", retry.ID+": "+countsText(retry.Counts))
+	}
 	s.Line("Waiting because", cmp.Or(b.WaitingBecause, b.LimitedBecause))
 	if n.Failed > 0 {
 		s.Line("Failed items", "see: ecsctl batch results --failed "+b.ID)
@@ -157,30 +189,26 @@ func webhookText(w *api.BatchWebhook, now time.Time) string {
 
 func cancelCommand(e *cli.Env) *cobra.Command {
 	c := &cobra.Command{
-		Use:   "cancel ID",
+		Use:   "cancel NAME|ID",
 		Short: "Cancel the items of a batch that have not ended, and wait for its end",
 		Long: `Cancel the items of a batch that have not ended, and wait until the batch has finished.
 Running programs get their stop signal, and are killed after their --stop-timeout. The
-results so far remain, and ecsctl batch retry runs the cancelled items later.`,
+results so far remain, and ecsctl batch retry runs the cancelled items later.
+A NAME stands for its newest run with all retries.`,
 		Example: "  ecsctl batch cancel 01j8zk5m7q\n  ecsctl batch cancel --last",
 	}
-	find := takesBatch(c)
+	find := takesBatch(e, c)
 	detach := c.Flags().BoolP("detach", "d", false, "do not wait until the running programs have ended")
 	return cli.Show(e, c, func(ctx context.Context, client *api.Client, args []string) (*api.Batch, error) {
-		b, err := find(ctx, client, args)
+		found, err := find(ctx, client, args)
 		if err != nil {
 			return nil, err
 		}
-		id := b.ID
-		if b, err = client.CancelBatch(ctx, id); err != nil {
-			return nil, fmt.Errorf("cancel batch %s: %w", id, err)
+		unfinished := slices.DeleteFunc(slices.Clone(found.batches), (*api.Batch).Finished)
+		if len(unfinished) == 0 {
+			return found.last(), nil
 		}
-		for !*detach && !b.Finished() {
-			if b, err = client.Batch(ctx, id, api.DefaultWait); err != nil {
-				return nil, fmt.Errorf("batch %s was cancelled, but its end is not known: %w", id, err)
-			}
-		}
-		return b, nil
+		return cancelAll(ctx, client, unfinished, *detach)
 	}, func(b *api.Batch) error {
 		what := "was cancelled"
 		if !b.Cancelled {
@@ -190,4 +218,21 @@ results so far remain, and ecsctl batch retry runs the cancelled items later.`,
 		}
 		return e.Done(fmt.Sprintf("batch %s %s: of %s, %d succeeded and %d failed", b.ID, what, items(b.Counts.Items), b.Counts.Succeeded, b.Counts.Failed))
 	})
+}
+
+// cancelAll cancels batches, waits for their ends unless detach is set, and returns the new state of the last one.
+func cancelAll(ctx context.Context, client *api.Client, batches []*api.Batch, detach bool) (b *api.Batch, err error) {
+	for i, old := range batches {
+		if batches[i], err = client.CancelBatch(ctx, old.ID); err != nil {
+			return nil, fmt.Errorf("cancel batch %s: %w", old.ID, err)
+		}
+	}
+	for _, b = range batches {
+		for id := b.ID; !detach && !b.Finished(); {
+			if b, err = client.Batch(ctx, id, api.DefaultWait); err != nil {
+				return nil, fmt.Errorf("batch %s was cancelled, but its end is not known: %w", id, err)
+			}
+		}
+	}
+	return b, nil
 }

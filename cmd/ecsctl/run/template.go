@@ -21,10 +21,11 @@ type Template struct {
 
 // inBatch has the help of the flags that mean something else in a batch. Those without help are refused.
 var inBatch = map[string]string{
-	"interactive": "", "tty": "", "name": "", "exec": "", "idle": "", "idle-timeout": "", "on-deadline": "", "auto-resume": "", "paused-timeout": "",
+	"interactive": "", "tty": "", "exec": "", "idle": "", "idle-timeout": "", "on-deadline": "", "auto-resume": "", "paused-timeout": "",
 	"save-every": "", "public-port": "", "port-host": "",
 	"detach":        "print the batch's id and exit",
 	"key":           "idempotency `KEY`: a repeated command with it continues the same batch",
+	"name":          "`NAME` that the other batch commands take for the newest run with it; your team shares its names",
 	"label":         "`NAME=value` for finding the items' tasks",
 	"secret-env":    "`NAME=value`, like --env, but stored encrypted and never shown; with {column} in the value, each item gets its own",
 	"file":          "local file or directory for every item, `SRC:DST[:mode]`, sent once, up to 32MiB compressed, or 4GiB if the cluster has an object store; with {} or {column} in SRC, each item gets its own; mode is octal, by default that of SRC",
@@ -50,6 +51,9 @@ func (t *Template) Detach() bool { return t.options.detach }
 
 // Key returns the value of --key.
 func (t *Template) Key() string { return t.options.key }
+
+// Name returns the value of --name.
+func (t *Template) Name() string { return t.options.name }
 
 // Outputs returns the values of --output.
 func (t *Template) Outputs() []string { return t.options.outputs }
@@ -82,6 +86,7 @@ func (t *Template) Request(ctx context.Context, e *cli.Env, client *api.Client, 
 	if client != nil {
 		o.files.hasStore = askForStore(ctx, client)
 	}
+	o.name = ""      // it names the batch, and not each task
 	o.detach = false // the request must not depend on it, so that a command with the same key can follow the batch
 	if err := errors.Join(t.unsupported(), o.complete(args, t.flags.Changed), o.addVariables(e)); err != nil {
 		return api.BatchRequest{}, cli.Exit(cli.ExitUsage, err)
@@ -91,7 +96,7 @@ func (t *Template) Request(ctx context.Context, e *cli.Env, client *api.Client, 
 	}
 	o.files.warn(e.Console)
 	t.later = o.files.later
-	r := api.BatchRequest{Task: o.request, Webhook: o.request.Webhook}
+	r := api.BatchRequest{Name: t.Name(), Task: o.request, Webhook: o.request.Webhook}
 	r.Task.Webhook = nil // it is called once for the batch, not for each item
 	return r, nil
 }
@@ -99,7 +104,7 @@ func (t *Template) Request(ctx context.Context, e *cli.Env, client *api.Client, 
 // LaterFiles returns the files that the batch of Request waits for, or nil if there are none.
 func (t *Template) LaterFiles() *pack.Files { return t.later }
 
-// unsupported refuses the flags that make sense only for a single task.
+// unsupported refuses the flags that make sense only for a single task, and a name that a batch cannot have.
 func (t *Template) unsupported() error {
 	switch o := &t.options; {
 	case o.request.OpenStdin:
@@ -108,8 +113,10 @@ func (t *Template) unsupported() error {
 		return errors.New("-t is not possible in a batch, because its items run without this command: try one item with `ecsctl run -t`")
 	case o.request.Exec || o.request.Idle:
 		return errors.New("--exec and --idle are not possible in a batch: start a task that accepts commands with `ecsctl run`")
-	case o.name != "":
-		return errors.New("--name is not possible in a batch, because a name stands for one task: use --label to find the items' tasks, or --key to continue the batch")
+	case t.flags.Changed("name"):
+		if err := api.CheckName(o.name); err != nil {
+			return fmt.Errorf("--name: %w", err)
+		}
 	}
 	return nil
 }

@@ -10,6 +10,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"ecs/cmd/ecsctl/internal/cli"
+	"ecs/cmd/ecsctl/internal/terminal"
 	"ecs/internal/lazy"
 	"ecs/proto/api"
 )
@@ -28,7 +29,7 @@ type Finder func(ctx context.Context, client *api.Client, args []string) ([]stri
 // TakesTasks makes a command take tasks as arguments: by id, by the unique beginning of one,
 // by the name that run --name gave, or with --last the newest.
 func TakesTasks(e *cli.Env, c *cobra.Command, onlyOne bool) Finder {
-	last := c.Flags().Bool("last", false, "the latest of your tasks, instead of an id")
+	last := c.Flags().Bool("last", false, "the latest task that your key has started, not counting schedules, instead of an id")
 	c.Args = func(c *cobra.Command, args []string) error {
 		switch {
 		case *last && len(args) > 0:
@@ -45,14 +46,15 @@ func TakesTasks(e *cli.Env, c *cobra.Command, onlyOne bool) Finder {
 	}
 	return func(ctx context.Context, client *api.Client, refs []string) (ids []string, err error) {
 		if *last {
-			newest, err := taskQuery{ListOptions: api.ListOptions{Limit: 1}}.list(ctx, client)
+			t, err := findLast(ctx, client)
 			if err != nil {
-				return nil, fmt.Errorf("look for your latest task: %w", err)
+				return nil, err
 			}
-			if len(newest.Tasks) == 0 {
-				return nil, errors.New("you have no task yet")
+			// In a script, stderr may be meant to have only the task's own stderr.
+			if terminal.Columns(cli.FileOf(e.Stderr)) > 0 {
+				e.Say("--last is task %s", cli.Cell(t.ID))
 			}
-			return []string{newest.Tasks[0].ID}, nil
+			return []string{t.ID}, nil
 		}
 		for _, ref := range refs {
 			id, err := Find(ctx, client, ref)
@@ -63,6 +65,37 @@ func TakesTasks(e *cli.Env, c *cobra.Command, onlyOne bool) Finder {
 		}
 		return ids, nil
 	}
+}
+
+// findLast returns the newest task that the client's own key has started, and not a colleague or a schedule.
+func findLast(ctx context.Context, client *api.Client) (*api.Task, error) {
+	var lookupErr error
+	scheduled := map[string]bool{"": false} // by batch
+	isOwn := func(t *api.Task) bool {
+		if t.SubmittedBy != "" && t.SubmittedBy != client.KeyID() {
+			return false
+		}
+		if _, known := scheduled[t.Batch]; !known {
+			b, err := client.Batch(ctx, t.Batch, 0)
+			if scheduled[t.Batch] = err == nil && b.Scheduled; !errors.Is(err, &api.Problem{Code: api.CodeNotFound}) {
+				lookupErr = errors.Join(lookupErr, err)
+			}
+		}
+		return !scheduled[t.Batch]
+	}
+	q := taskQuery{ListOptions: api.ListOptions{Limit: 1}}
+	newest, err := q.list(ctx, client)
+	if err == nil && len(newest.Tasks) > 0 && !isOwn(&newest.Tasks[0]) { // only a search needs whole pages
+		q.keep = isOwn
+		newest, err = q.list(ctx, client)
+	}
+	if err := errors.Join(err, lookupErr); err != nil {
+		return nil, fmt.Errorf("look for your latest task: %w", err)
+	}
+	if len(newest.Tasks) == 0 {
+		return nil, errors.New("you have no task yet: --last leaves out those of other keys and of schedules, so give an id from `ecsctl ps -a`")
+	}
+	return &newest.Tasks[0], nil
 }
 
 // takesGroups is TakesTasks for a command that also takes all tasks with some labels, newest
