@@ -2,6 +2,7 @@ package text
 
 import (
 	"bytes"
+	"encoding/json"
 	"io"
 	"unicode/utf16"
 	"unicode/utf8"
@@ -66,4 +67,14 @@ func (r readableJSON) Write(p []byte) (int, error) {
 		return 0, err
 	}
 	return len(p), nil
+}
+
+// OfJSON returns the text of a JSON string, "" for null or nothing, and any other valid value as it is spelled.
+func OfJSON(value json.RawMessage) (s string) {
+	if json.Unmarshal(value, &s) == nil {
+		return s
+	}
+	var compact bytes.Buffer
+	_ = json.Compact(&compact, value) // it writes nothing if it fails
+	return compact.String()
 }

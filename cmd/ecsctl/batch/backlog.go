@@ -1,12 +1,14 @@
 package batch
 
 import (
-	"crypto/rand"
+	"encoding/binary"
+	"errors"
 	"fmt"
+	"io"
 	"os"
-	"path/filepath"
-	"runtime"
 	"slices"
+
+	"ecs/cmd/ecsctl/batch/spool"
 )
 
 const (
@@ -19,7 +21,7 @@ const (
 )
 
 // backlog holds the output of items that have ended before an earlier one. What does not fit into
-// its share of memory goes into temporary files, and then costs 32 bytes of memory for each item.
+// its share of memory goes into temporary files, and then costs no memory.
 // A file is removed when its last item was taken, so that the disk has little more than what waits.
 type backlog struct {
 	items  int // of the batch
@@ -28,23 +30,28 @@ type backlog struct {
 
 	segmentSize int64      // beyond which a file gets no further item
 	segments    []*segment // the last one gets the next item
-	extents     []extent   // by index; nil until it is needed
+	created     uint32     // how many segments there have been
+	extents     *os.File   // has the extent of each item at its index; nil until it is needed
 }
 
 // segment is one of the backlog's temporary files. It holds the output of many items, and is removed
 // when the last of them has been taken.
 type segment struct {
-	file  *os.File
-	items int // that have not been taken
-	size  int64
+	number uint32 // from 1
+	file   *os.File
+	items  int // that have not been taken
+	size   int64
 }
 
 // extent is where a file has an item's stdout, which its stderr and its tag follow.
 type extent struct {
-	in                  *segment // nil: the item is in no file
-	offset              int64
-	stdout, stderr, tag uint32
+	Offset              int64
+	Segment             uint32 // 0: the item is in no file
+	Stdout, Stderr, Tag uint32
 }
+
+// extentSize is the size of an encoded extent.
+const extentSize = 24
 
 func newBacklog(items, memory int) *backlog {
 	return &backlog{items: items, memory: make(map[int]printout), room: memory, segmentSize: segmentSize}
@@ -53,7 +60,7 @@ func newBacklog(items, memory int) *backlog {
 func (p printout) cost() int { return cap(p.stdout) + cap(p.stderr) + cap(p.tag) + entryCost }
 
 // put keeps the output of an item.
-func (b *backlog) put(index int, p printout) error {
+func (b *backlog) put(index int, p printout) (err error) {
 	if index < 0 || index >= b.items {
 		return fmt.Errorf("the cluster has sent a result for item %d, but the batch has %s", index, items(b.items))
 	}
@@ -62,17 +69,23 @@ func (b *backlog) put(index int, p printout) error {
 		return nil
 	}
 	if b.extents == nil {
-		b.extents = make([]extent, b.items)
+		if b.extents, err = spool.File(); err != nil {
+			return fileError(err)
+		}
 	}
 	if n := len(b.segments); n == 0 || b.segments[n-1].size >= b.segmentSize {
-		file, err := temporaryFile()
+		file, err := spool.File()
 		if err != nil {
 			return fileError(err)
 		}
-		b.segments = append(b.segments, &segment{file: file})
+		b.created++
+		b.segments = append(b.segments, &segment{number: b.created, file: file})
 	}
 	s := b.segments[len(b.segments)-1]
-	b.extents[index] = extent{s, s.size, uint32(len(p.stdout)), uint32(len(p.stderr)), uint32(len(p.tag))}
+	at := extent{s.size, s.number, uint32(len(p.stdout)), uint32(len(p.stderr)), uint32(len(p.tag))}
+	if err := binary.Write(io.NewOffsetWriter(b.extents, int64(index)*extentSize), binary.LittleEndian, at); err != nil {
+		return fileError(err)
+	}
 	s.items++
 	for _, stream := range [][]byte{p.stdout, p.stderr, p.tag} {
 		if _, err := s.file.WriteAt(stream, s.size); err != nil {
@@ -83,31 +96,41 @@ func (b *backlog) put(index int, p printout) error {
 	return nil
 }
 
-// take removes the output of an item, if the backlog has it.
+// take removes the output of an item, if the backlog has it. An item must not be taken twice.
 func (b *backlog) take(index int) (p printout, ok bool, err error) {
 	if p, ok = b.memory[index]; ok {
 		delete(b.memory, index)
 		b.room += p.cost()
 		return p, true, nil
 	}
-	if index >= len(b.extents) || b.extents[index].in == nil {
+	if len(b.segments) == 0 {
 		return p, false, nil
 	}
-	at := b.extents[index]
-	b.extents[index] = extent{}
-	streams := at.stdout + at.stderr
-	all := make([]byte, streams+at.tag)
-	if _, err = at.in.file.ReadAt(all, at.offset); err != nil {
+	var at extent
+	err = binary.Read(io.NewSectionReader(b.extents, int64(index)*extentSize, extentSize), binary.LittleEndian, &at)
+	if err != nil && !errors.Is(err, io.EOF) {
 		return p, false, fileError(err)
 	}
-	if at.in.items--; at.in.items == 0 {
-		at.in.close()
-		b.segments = slices.DeleteFunc(b.segments, func(s *segment) bool { return s == at.in })
+	i := slices.IndexFunc(b.segments, func(s *segment) bool { return s.number == at.Segment })
+	if i < 0 {
+		return p, false, nil
 	}
-	return printout{all[:at.stdout], all[at.stdout:streams], all[streams:]}, true, nil
+	s, streams := b.segments[i], at.Stdout+at.Stderr
+	all := make([]byte, streams+at.Tag)
+	if _, err = s.file.ReadAt(all, at.Offset); err != nil {
+		return p, false, fileError(err)
+	}
+	if s.items--; s.items == 0 {
+		s.close()
+		b.segments = slices.Delete(b.segments, i, i+1)
+	}
+	return printout{all[:at.Stdout], all[at.Stdout:streams], all[streams:]}, true, nil
 }
 
 func (b *backlog) close() {
+	if b.extents != nil {
+		_ = b.extents.Close() // its content is no longer needed
+	}
 	for _, s := range b.segments {
 		s.close()
 	}
@@ -117,22 +140,4 @@ func (s *segment) close() { _ = s.file.Close() } // its content is no longer nee
 
 func fileError(err error) error {
 	return fmt.Errorf("keep the output that waits for an earlier item: %w\n(set TMPDIR to a directory with enough space, or print all results again with --unordered and without --skip)", err)
-}
-
-// temporaryFile returns a file that the system removes when it is closed, also if the process is killed.
-func temporaryFile() (*os.File, error) {
-	name, flags := filepath.Join(os.TempDir(), "ecsctl-batch-"+rand.Text()), os.O_RDWR|os.O_CREATE|os.O_EXCL
-	if runtime.GOOS == "windows" {
-		const deleteOnClose = 0x04000000 // FILE_FLAG_DELETE_ON_CLOSE
-		return os.OpenFile(name, flags|deleteOnClose, 0o600)
-	}
-	file, err := os.OpenFile(name, flags, 0o600)
-	if err != nil {
-		return nil, err
-	}
-	if err := os.Remove(name); err != nil {
-		_ = file.Close() // it is empty
-		return nil, err
-	}
-	return file, nil
 }

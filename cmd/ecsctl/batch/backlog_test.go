@@ -34,7 +34,7 @@ func TestBacklogKeepsLittleInMemoryAndLeavesNoFile(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	if grown := heap() - before; grown > 2*memory+28*items {
+	if grown := heap() - before; grown > 2*memory {
 		t.Errorf("the backlog takes %d bytes of memory", grown)
 	}
 	if left, _ := os.ReadDir(dir); len(left) > 0 {

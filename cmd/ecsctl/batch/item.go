@@ -21,6 +21,7 @@ type item struct {
 	stdout, stderr []byte
 	large          bool     // the output is still in the cluster; see printLarge
 	withheld       bool     // its stdout is not printed
+	unfit          bool     // all that was asked for has arrived, but not all of it fits into its row of CSV
 	missing        []string // a sentence for each part of the output or the files that has not arrived
 }
 
@@ -33,11 +34,13 @@ func (s *session) fetch(ctx context.Context, b *api.Batch, r *api.BatchResult) (
 	}
 	task, show := taskOfResult(b, r), s.transfers()
 	// A retry prints all output of a cancelled item, so its beginning would stand twice in a file that gets both.
-	if r.Outcome == api.OutcomeCancelled && !s.how.json && !s.how.failed && r.Stdout != nil && r.Stdout.Bytes > 0 {
+	if r.Outcome == api.OutcomeCancelled && !s.how.json && !s.how.csv && !s.how.failed && r.Stdout != nil && r.Stdout.Bytes > 0 {
 		it.withheld, it.Stdout, task.Stdout = true, nil, nil
 	}
 	if s.how.json {
 		it.missing = withoutLarge(task)
+	} else if s.how.csv {
+		onlyForRow(task, r.Succeeded())
 	}
 	if it.large = isLarge(task.Stdout) || isLarge(task.Stderr); !it.large {
 		var stdout, stderr bytes.Buffer
@@ -88,6 +91,7 @@ type jsonLine struct {
 
 	Name      string            `json:"name,omitempty"`
 	Cells     map[string]string `json:"cells,omitempty"`
+	Line      int               `json:"line,omitzero"`
 	RetriedIn string            `json:"retried_in,omitempty"`
 
 	RefusedHosts []api.RefusedHost `json:"refused_hosts,omitempty"`
@@ -105,7 +109,7 @@ func (it *item) render(how *printing) printout {
 	}
 	l := jsonLine{Index: it.Index, OriginalIndex: it.OriginalIndex, Args: append([]string{}, it.Args...), Task: it.Task, Succeeded: it.Succeeded(),
 		Outcome: it.Outcome, ExitCode: it.ExitCode, Signal: it.Signal, Reason: it.Reason, Hint: it.Hint, Missing: it.missing,
-		Name: it.Name, Cells: it.Cells, RetriedIn: it.RetriedIn, RefusedHosts: it.RefusedHosts}
+		Name: it.Name, Cells: it.Cells, Line: it.Line, RetriedIn: it.RetriedIn, RefusedHosts: it.RefusedHosts}
 	if !it.Forgotten && !isLarge(it.Stdout) {
 		l.Stdout, l.StdoutBase64 = textOrBytes(it.stdout)
 	}

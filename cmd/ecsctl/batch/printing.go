@@ -17,6 +17,8 @@ import (
 // printing is the flags that say how the results of a batch are printed and copied.
 type printing struct {
 	json, unordered, failed, progress bool
+	csv                               bool
+	fields                            []string
 	tag, retries                      bool
 	skip                              int
 	copies                            []string         // the values of --output
@@ -34,6 +36,12 @@ func declarePrinting(flags *pflag.FlagSet) *printing {
 	return p
 }
 
+// declareCSV declares the flags for a table. A retry has none, because it prints only some of the items.
+func (p *printing) declareCSV(more string) {
+	p.flags.BoolVar(&p.csv, "csv", false, "print a table with each item's input, outcome, exit_code and stdout after all retries"+more)
+	p.flags.StringSliceVar(&p.fields, "fields", nil, "with --csv, add a column for each of these `NAMES` of the JSON object that an item prints, as in price,title")
+}
+
 // declareCopies declares --output for a command whose batch has its outputs already.
 func (p *printing) declareCopies(flags *pflag.FlagSet) {
 	flags.StringArrayVar(&p.copies, "output", nil, "copy what the batch keeps at a path, `PATH:LOCAL`, into LOCAL/000000 for the first item, and so on, or to the item's name if LOCAL has {} or {column}")
@@ -43,19 +51,27 @@ func (p *printing) declareCopies(flags *pflag.FlagSet) {
 func (p *printing) check(detach bool) (err error) {
 	p.outputs, err = results.ParseOutputs(p.copies)
 	p.copier = newCopier(p.outputs)
+	p.retries = p.retries || p.csv
+	for i, name := range p.fields {
+		p.fields[i] = strings.TrimSpace(name)
+	}
 	switch {
 	case err != nil:
 		return cli.Exit(cli.ExitUsage, err)
 	case p.tag && p.json:
 		return cli.Usagef("--tag can't be used with --json, whose lines name their items already")
+	case p.csv && (p.json || p.tag):
+		return cli.Usagef("--csv can't be used with --json or --tag: choose one format")
+	case p.flags.Changed("fields") && (!p.csv || len(p.fields) == 0 || slices.Contains(p.fields, "")):
+		return cli.Usagef("--fields needs --csv and the names of the fields, as in --csv --fields price,title")
 	case p.skip < 0:
 		return cli.Usagef("--skip must not be negative")
 	case p.outputs.WantsStdout():
 		return cli.Usagef("--output PATH:- is not possible in a batch, because each item has a tar of its own: name a directory instead of -")
 	case detach && p.outputs.Copies():
 		return cli.Usagef("--output PATH:LOCAL copies when an item has ended, so it can't be used with --detach: leave out LOCAL, and use `ecsctl batch results --output PATH:LOCAL` later")
-	case detach && (p.json || p.tag || p.unordered):
-		return cli.Usagef("--detach prints only the batch's id: give --json, --tag and --unordered to `ecsctl batch results` later")
+	case detach && (p.json || p.tag || p.unordered || p.fields != nil):
+		return cli.Usagef("--detach prints only the batch's id: give --json, --fields, --tag and --unordered to `ecsctl batch results` later")
 	}
 	return nil
 }
@@ -104,7 +120,15 @@ func (p *printing) resultsCommand(id string, printed int) string {
 	if p.failed {
 		more = append(more, "--failed")
 	}
-	if p.retries {
+	for _, name := range p.fields {
+		if strings.ContainsAny(name, `,"`) { // the flag's value is a line of CSV
+			name = `"` + strings.ReplaceAll(name, `"`, `""`) + `"`
+		}
+		more = append(more, "--fields", name)
+	}
+	if p.csv {
+		more = append(more, "--csv")
+	} else if p.retries {
 		more = append(more, "--retries")
 	}
 	if printed > 0 {

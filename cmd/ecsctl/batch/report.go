@@ -21,6 +21,7 @@ type report struct {
 	incomplete groups // items that succeeded, but whose output or files are not all here
 	gone       int    // how many of those the cluster has forgotten
 	unwritten  int    // how many of those lack only paths at which their program left nothing
+	unfit      int    // how many of those lack only what does not fit into CSV
 	cancelled  int
 	withheld   int    // cancelled items whose stdout was left out
 	repeats    bool   // something was printed on stdout for an item that a retry would print again
@@ -53,6 +54,8 @@ func (r *report) add(it *item) {
 	case len(it.missing) > 0:
 		if r.incomplete.add(it); it.Forgotten {
 			r.gone++
+		} else if it.unfit {
+			r.unfit++
 		} else if it.Outputs != nil && len(it.missing) == len(it.Outputs.Missing) {
 			r.unwritten++
 		}
@@ -139,7 +142,7 @@ func (r *report) sayRemedies(b, latest *api.Batch, a advice) {
 	if r.unwritten > 0 {
 		r.screen.say("a retry does not repeat an item that exited with 0 and left nothing: correct the program or the PATH of --output in a new `ecsctl batch run`")
 	}
-	if r.incomplete.count > r.gone+r.unwritten {
+	if r.incomplete.count > r.gone+r.unwritten+r.unfit {
 		r.screen.say("to ask for the missing output and files again: %s", r.how.resultsCommand(b.ID, 0))
 	}
 	switch {
@@ -154,7 +157,9 @@ func (r *report) sayRemedies(b, latest *api.Batch, a advice) {
 			a.flags = append(a.flags, "--failed-only")
 		}
 		r.screen.say("to retry the items that did not succeed: %s", r.how.retryCommand(latest.ID, a.flags...))
-		if r.repeats && !r.how.failed && !r.how.retries && !slices.Contains(a.flags, "--failed-only") {
+		if r.how.csv {
+			r.screen.say("to print the table again after the retry: %s", r.how.resultsCommand(b.ID, 0))
+		} else if r.repeats && !r.how.failed && !r.how.retries && !slices.Contains(a.flags, "--failed-only") {
 			r.screen.say("their output was printed too; to get each item's output only once after the retry: %s", r.how.command("results", b.ID, append(r.how.words(), "--retries")...))
 		}
 	}

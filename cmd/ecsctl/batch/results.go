@@ -21,10 +21,11 @@ files have arrived. Ctrl-C ends only this command; the batch continues.
 
 With --retries, an item that ecsctl batch retry has run again gets its newest successful
 result, or else its newest one. You may name the first batch or any of its retries.
-A NAME stands for the newest run of that name, and implies --retries.`,
-		Example: "  ecsctl batch results 01j8zk5m7q\n  ecsctl batch results prices\n  ecsctl batch results --last --failed --json\n  ecsctl batch results --output /out:./reports 01j8zk5m7q",
+A NAME stands for the newest run of that name, and implies --retries, as --csv does.`,
+		Example: "  ecsctl batch results 01j8zk5m7q\n  ecsctl batch results --csv --fields price,title prices\n  ecsctl batch results --last --failed --json\n  ecsctl batch results --output /out:./reports 01j8zk5m7q",
 	}
 	find, how := takesBatch(e, c), declarePrinting(c.Flags())
+	how.declareCSV("")
 	how.declareCopies(c.Flags())
 	c.Flags().BoolVar(&how.failed, "failed", false, "print only the items that failed or were cancelled, in the order of their ends")
 	c.Flags().BoolVar(&how.retries, "retries", false, "print every item of the first batch once, with the result that it has after all retries")
@@ -71,7 +72,7 @@ func firstBatch(ctx context.Context, client *api.Client, b *api.Batch) (*api.Bat
 	for b.RetryOf != "" {
 		earlier, err := client.Batch(ctx, b.RetryOf, 0)
 		if errors.Is(err, &api.Problem{Code: api.CodeNotFound}) {
-			return nil, fmt.Errorf("batch %s is a retry of %s, which has expired or was deleted: leave out --retries to print only the items of the retry", b.ID, b.RetryOf)
+			return nil, fmt.Errorf("batch %s is a retry of %s, which has expired or was deleted: leave out --retries and --csv to print only the items of the retry", b.ID, b.RetryOf)
 		} else if err != nil {
 			return nil, fmt.Errorf("look for batch %s: %w", b.RetryOf, err)
 		}

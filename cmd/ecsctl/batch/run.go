@@ -54,18 +54,20 @@ The flags for limits, retries and time apply to each item, as in ecsctl run.`,
 		Example: `  ecsctl batch run --input urls.txt --network egress --parallel 20 curlimages/curl:8.9.1 curl -fsS
   seq 1000 | ecsctl batch run --json --file ./job.py:/job.py python:3.13-slim python /job.py --seed {}
   ecsctl batch run --input days.txt --key report-7 --output /out:./reports my/report:7
+  ecsctl batch run --name prices --table shops.csv --csv my/crawler:3 crawl {url} >prices.csv
   ecsctl batch run --table cities.csv --dry-run my/report:7 report --city {name} --year {year}
   find scans -name '*.png' -print0 | ecsctl batch run -0 --file {}:/in.png --output /out:text/{} my/ocr:2`,
 		Args: cli.AtLeastOne("an image"),
 	}
 	flags := c.Flags()
 	r := &runner{Env: e, template: run.NewTemplate(flags), how: declarePrinting(flags), pace: declarePace(flags), source: declareSource(flags)}
+	r.how.declareCSV("; stores all columns of --table in the cluster, also with --detach, except those that only --secret-env uses")
 	flags.Lookup("parallel").Usage += " (default: as many as the cluster has capacity for, up to 10000)"
 	flags.BoolVar(&r.dryRun, "dry-run", false, "check the input and the files, and print each item's command instead of running it; needs no cluster")
 	run.GroupFlags(c,
 		run.FlagGroup{Title: "Common Flags", Names: "name input table parallel rate env secret secret-env file output network allow-host memory cpus timeout detach dry-run"},
 		run.FlagGroup{Title: "Input Flags", Names: "null placeholder separator header-line"},
-		run.FlagGroup{Title: "Printing Flags", Names: "json tag unordered progress"})
+		run.FlagGroup{Title: "Printing Flags", Names: "csv fields json tag unordered progress"})
 	c.PreRunE = func(*cobra.Command, []string) error {
 		if err := r.pace.check(flags); err != nil {
 			return err

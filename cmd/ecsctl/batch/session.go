@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"ecs/cmd/ecsctl/internal/cli"
+	"ecs/internal/resultcsv"
 	"ecs/proto/api"
 )
 
@@ -26,6 +27,7 @@ type session struct {
 
 	printed int // how many items were printed completely, or skipped
 	report  report
+	table   *resultcsv.Table // for --csv; nil until the first result
 }
 
 func newSession(e *cli.Env, client *api.Client, how *printing) *session {
@@ -84,7 +86,7 @@ func (s *session) printAll(ctx context.Context, b *api.Batch) error {
 			s.report.add(&item{BatchResult: r})
 			continue
 		}
-		it, err := s.fetch(ctx, b, r)
+		it, next, err := s.fetchRendered(ctx, b, r, place == 0)
 		if err != nil {
 			return err
 		}
@@ -94,7 +96,7 @@ func (s *session) printAll(ctx context.Context, b *api.Batch) error {
 		} else {
 			s.report.add(it)
 		}
-		next, ok := it.render(s.how), true
+		ok := true
 		if place != s.printed {
 			ok, err = false, waiting.put(place, next)
 		}
@@ -117,6 +119,9 @@ func (s *session) printAll(ctx context.Context, b *api.Batch) error {
 	if !s.how.failed && s.printed < b.Counts.Items {
 		return fmt.Errorf("the cluster has sent no result for item %d", s.printed)
 	}
+	if s.how.csv {
+		return s.finishTable(ctx, b)
+	}
 	return nil
 }
 
@@ -126,7 +131,7 @@ func (s *session) brokeOff(ctx context.Context, b *api.Batch, cause error) error
 		return fmt.Errorf("the cluster no longer has batch %s: %w", b.ID, cause)
 	}
 	if s.how.retries && errors.Is(cause, &api.Problem{Code: api.CodeBadRequest}) {
-		return fmt.Errorf("the control node may be too old for --retries; upgrade it, or print each batch by itself: %w", cause)
+		return fmt.Errorf("the control node may be too old for --retries and --csv; upgrade it, or print each batch by itself: %w", cause)
 	}
 	if cli.IsWriteError(cause) && s.abandons {
 		s.cancel(ctx, b.ID) // nobody else would
