@@ -1406,6 +1406,8 @@ paths:
         - {name: after, in: query, description: Returns only the results whose `position` is greater than this number., schema: {type: integer, minimum: 0, default: 0}}
         - {name: limit, in: query, description: The maximum number of entries on one page., schema: {type: integer, minimum: 1, maximum: 1000, default: 1000}}
         - {name: failed, in: query, description: 'Returns only the results of items that failed. Cancelled items do not count as failed.', schema: {type: boolean, default: false}}
+        - {name: min_index, in: query, description: 'Returns only the results whose `index` is at least this number. To get a large batch in the order of its input, read and sort one range of indexes after the other.', schema: {type: integer, minimum: 0, default: 0}}
+        - {name: max_index, in: query, description: Returns only the results whose `index` is at most this number., schema: {type: integer, minimum: 0}}
         - {name: unsuccessful, in: query, description: Returns only the results of items that failed or were cancelled., schema: {type: boolean, default: false}}
         - name: retries
           in: query

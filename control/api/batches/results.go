@@ -29,12 +29,13 @@ const (
 
 // resultsQuery is what a request for results asks for.
 type resultsQuery struct {
-	after, limit int
-	unsuccessful bool
-	failed       bool
-	retries      bool
-	wait         time.Duration
-	inline       int64
+	after, limit       int
+	minIndex, maxIndex int
+	unsuccessful       bool
+	failed             bool
+	retries            bool
+	wait               time.Duration
+	inline             int64
 }
 
 // omits reports whether the request does not want the result of an item that has ended like this.
@@ -47,6 +48,12 @@ func resultsQueryOf(r *route.Request) (o resultsQuery, err error) {
 		if o.after, err = strconv.Atoi(text); err != nil || o.after < 0 {
 			return o, route.BadParameter("after", "must be 0, the position of a result, or next from the previous page")
 		}
+	}
+	if o.minIndex, err = indexOf(r, "min_index", 0); err != nil {
+		return o, err
+	}
+	if o.maxIndex, err = indexOf(r, "max_index", api.MaxBatchItems); err != nil {
+		return o, err
 	}
 	if o.limit, err = r.Limit(api.MaxBatchResults, api.MaxBatchResults); err != nil {
 		return o, err
@@ -65,6 +72,19 @@ func resultsQueryOf(r *route.Request) (o resultsQuery, err error) {
 	}
 	o.inline, err = r.MaxInline(api.DefaultInline)
 	return o, err
+}
+
+// indexOf reads a parameter that is the index of an item.
+func indexOf(r *route.Request, name string, absent int) (int, error) {
+	text := r.Query.Get(name)
+	if text == "" {
+		return absent, nil
+	}
+	index, err := strconv.Atoi(text)
+	if err != nil || index < 0 {
+		return 0, route.BadParameter(name, "must be the index of an item, which counts from 0")
+	}
+	return index, nil
 }
 
 // results serves GET /v2/batches/{id}/results.
@@ -199,6 +219,9 @@ func (p *resultsPage) fill(ctx context.Context) error {
 // candidates returns the indexes in Ends of the results that the page may have, and where the next page would then begin.
 func (p *resultsPage) candidates() (ends []int, next int) {
 	for next = p.query.after; next < len(p.batch.Ends); next++ {
+		if index := p.batch.Ends[next].Index(); index < p.query.minIndex || index > p.query.maxIndex {
+			continue
+		}
 		// A retry may have given an unsuccessful item any other outcome.
 		if e := p.batch.Ends[next]; p.query.omits(e) && (e.Succeeded() || len(p.retries) == 0) {
 			continue

@@ -72,19 +72,20 @@ func (b batchRow) Progress() (parts []segment) {
 }
 
 type batchList struct {
+	Name    string // empty for all batches
 	Batches []batchRow
 	Pager   pager
 }
 
 func batchesPage(t *request) error {
-	f := t.query("owner", "cursor")
+	f := t.query("owner", "name", "cursor")
 	q := t.owned(f)
 	q.Set("limit", strconv.Itoa(perPage))
 	var list api.BatchList
 	if err := t.v.Ask("/v2/batches?"+q.Encode(), &list); err != nil {
 		return err
 	}
-	return t.renderLive("batches", page{Title: "Batches", Nav: "batches", Data: batchList{batchRows(list.Batches), t.pager(f, list.Next)}})
+	return t.renderLive("batches", page{Title: "Batches", Nav: "batches", Data: batchList{f.Get("name"), batchRows(list.Batches), t.pager(f, list.Next)}})
 }
 
 type batchView struct {
@@ -99,6 +100,7 @@ func batchPage(t *request) (err error) {
 	if err := t.v.Ask(t.subject("batches"), &v.Batch); err != nil {
 		return err
 	}
+	t.id = v.ID // the address may have had a name
 	v.Own = v.Owner == t.r.Caller.Owner
 	if v.Items, err = listTasks(t, url.Values{"batch": {v.ID}, "owner": {v.Owner}}); err != nil {
 		return err
@@ -109,5 +111,5 @@ func batchPage(t *request) (err error) {
 			return err
 		}
 	}
-	return t.renderLive("batch", page{Title: "Batch " + v.ID, Nav: "batches", Data: v})
+	return t.renderLive("batch", page{Title: "Batch " + cmp.Or(v.Name, v.ID), Nav: "batches", Data: v})
 }

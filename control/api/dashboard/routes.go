@@ -53,6 +53,7 @@ func (d *Dashboard) Protocol() route.Protocol {
 
 		{Method: "GET", Path: "batches", Handle: d.page(batchesPage)},
 		{Method: "GET", Path: "batches/:id", Handle: d.page(batchPage)},
+		{Method: "GET", Path: "batches/:id/results.csv", Handle: d.page(downloadCSV)},
 		{Method: "POST", Path: "batches/:id/cancel", Handle: d.page(action("batches", "cancel"))},
 		{Method: "POST", Path: "batches/:id/retry", Handle: d.page(action("batches", "retry"))},
 
