@@ -6,6 +6,7 @@ import (
 	"context"
 	"encoding/json"
 	"fmt"
+	"io"
 	"iter"
 	"net/http"
 	"net/url"
@@ -33,30 +34,59 @@ func (c *Client) SubmitBatchSeq(ctx context.Context, r BatchRequest, items iter.
 	if err != nil {
 		return nil, err
 	}
-	header := http.Header{HeaderIdempotencyKey: {cmp.Or(key, newKey())}, "Content-Type": {BatchType}}
-	return store[Batch](ctx, c, call{path: "/v2/batches", header: header, body: body})
+	return c.submitBatch(ctx, call{body: body}, key)
+}
+
+// StreamBatch is like SubmitBatchSeq, but keeps no item in memory. Instead it reads items several times, also
+// concurrently, and must get the same items each time.
+func (c *Client) StreamBatch(ctx context.Context, r BatchRequest, items iter.Seq[BatchItem], key string) (*Batch, error) {
+	var q call
+	if err := encodePieces(r, items, func(piece []byte) error { q.size += int64(len(piece)); return ctx.Err() }); err != nil {
+		return nil, err
+	}
+	q.open = func() io.ReadCloser {
+		body, w := io.Pipe()
+		go func() {
+			w.CloseWithError(encodePieces(r, items, func(piece []byte) error { _, err := w.Write(piece); return err }))
+		}()
+		return body
+	}
+	return c.submitBatch(ctx, q, key)
+}
+
+func (c *Client) submitBatch(ctx context.Context, q call, key string) (*Batch, error) {
+	q.path, q.header = "/v2/batches", http.Header{HeaderIdempotencyKey: {cmp.Or(key, newKey())}, "Content-Type": {BatchType}}
+	return store[Batch](ctx, c, q)
 }
 
 // encodeBatch returns a body of the type BatchType, whose first line is head.
 func encodeBatch(head any, items iter.Seq[BatchItem]) ([]byte, error) {
 	// One buffer that doubles as it grows would take up to four times the size of the body.
-	const pieceSize = 1 << 20
 	var pieces [][]byte
+	err := encodePieces(head, items, func(piece []byte) error { pieces = append(pieces, bytes.Clone(piece)); return nil })
+	return slices.Concat(pieces...), err
+}
+
+// encodePieces passes the body of encodeBatch to take, in pieces that are valid only during the call.
+func encodePieces(head any, items iter.Seq[BatchItem], take func([]byte) error) error {
+	const pieceSize = 256 << 10
 	var body bytes.Buffer
 	lines := json.NewEncoder(&body)
 	lines.SetEscapeHTML(false)
 	err := lines.Encode(head)
 	for item := range items {
-		err = cmp.Or(err, lines.Encode(&item))
-		if body.Len() >= pieceSize {
-			pieces = append(pieces, bytes.Clone(body.Bytes()))
+		if err == nil && body.Len() >= pieceSize {
+			if err := take(body.Bytes()); err != nil {
+				return err
+			}
 			body.Reset()
 		}
+		err = cmp.Or(err, lines.Encode(&item))
 	}
 	if err != nil {
-		return nil, fmt.Errorf("encode batch: %w", err)
+		return fmt.Errorf("encode batch: %w", err)
 	}
-	return slices.Concat(append(pieces, body.Bytes())...), nil
+	return take(body.Bytes())
 }
 
 // store makes a call that creates a batch or a schedule. One try may take longer than the client's patience, which

@@ -167,6 +167,9 @@ type call struct {
 	query        url.Values
 	header       http.Header
 	body         []byte
+	// open replaces body, unless it is nil. It returns the same size bytes for each try.
+	open func() io.ReadCloser
+	size int64
 	// from is encoded as JSON and becomes the body, unless it is nil.
 	from any
 	// wait is how long the service may delay the answer.
@@ -312,6 +315,10 @@ func (c *Client) send(ctx context.Context, endpoint string, q call) (*http.Respo
 	req, err := http.NewRequestWithContext(ctx, q.method, target, bytes.NewReader(q.body))
 	if err != nil {
 		return nil, err
+	}
+	if q.open != nil {
+		req.Body, req.ContentLength = q.open(), q.size
+		req.GetBody = func() (io.ReadCloser, error) { return q.open(), nil }
 	}
 	maps.Copy(req.Header, q.header)
 	if q.body != nil && req.Header.Get("Content-Type") == "" {

@@ -19,7 +19,7 @@ import (
 type copier struct {
 	outputs *results.Outputs
 	folders *folder.Set
-	records []record // if this command has read the input; otherwise the results tell what their items were made from
+	input   *input // if this command has read the input; otherwise the results tell what their items were made from
 
 	stale      int // how many files of earlier runs lie among the copied ones
 	firstStale string
@@ -30,12 +30,12 @@ func newCopier(outputs *results.Outputs) *copier {
 }
 
 // checkInput makes sure that each item of a new batch gets a place of its own.
-func (c *copier) checkInput(records []record) error {
+func (c *copier) checkInput(in *input) error {
 	if len(c.folders.Names()) == 0 {
 		return nil
 	}
-	c.records, c.folders.Describe = records, func(index int) string { return records[index].String() }
-	for i, r := range records {
+	c.input, c.folders.Describe = in, func(index int) string { return in.record(index).String() }
+	for i, r := range in.records {
 		if _, err := c.folders.Places(i, r.Values); err != nil {
 			return err
 		}
@@ -66,8 +66,8 @@ func (c *copier) checkResults(ctx context.Context, client *api.Client, b *api.Ba
 // places returns where the files of an item go. A retried item gets the places that it had in the first batch.
 func (c *copier) places(r *api.BatchResult) ([]string, error) {
 	values := pattern.NewValues(r.Name, r.Cells)
-	if r.OriginalIndex < len(c.records) {
-		values = c.records[r.OriginalIndex].Values
+	if c.input != nil && r.OriginalIndex < c.input.count() {
+		values = c.input.record(r.OriginalIndex).Values
 	} else if r.Name == "" && len(r.Args) == 1 {
 		values.Line = r.Args[0]
 	}

@@ -18,10 +18,10 @@ type line struct {
 	text   string
 }
 
-// readLines returns the lines that have more than white space, without changing them. It stops at
+// scanLines passes on the lines that have more than white space, without changing them. It stops at
 // the first line that can't be an argument, and at the limits of a batch. With null, a line ends with a NUL
 // byte, and only empty ones are left out.
-func readLines(from io.Reader, null bool) (lines []line, err error) {
+func scanLines(from io.Reader, null bool, each func(line) error) error {
 	const tooLong = "line %d is longer than the 128 KiB that an argument can have: the input must have one item on each line"
 	in := bufio.NewScanner(textfile.NewReader(from))
 	in.Buffer(nil, 2*task.MaxArgBytes)
@@ -33,27 +33,27 @@ func readLines(from io.Reader, null bool) (lines []line, err error) {
 		// Files that were joined with cat have a byte-order mark in a later line.
 		content := bytes.TrimLeft(in.Bytes(), "\ufeff")
 		if bytes.IndexByte(content, 0) >= 0 {
-			return nil, fmt.Errorf("line %d has a NUL byte, which an argument can't have: the input must be text with one item on each line, in UTF-8, or in UTF-16 with a byte-order mark; use -0 if NUL bytes separate the items", number)
+			return fmt.Errorf("line %d has a NUL byte, which an argument can't have: the input must be text with one item on each line, in UTF-8, or in UTF-16 with a byte-order mark; use -0 if NUL bytes separate the items", number)
 		}
 		if err := textfile.CheckUTF8(content, number); err != nil {
-			return nil, err
+			return err
 		}
 		switch size += len(content); {
 		case len(content) > task.MaxArgBytes:
-			return nil, fmt.Errorf(tooLong, number)
+			return fmt.Errorf(tooLong, number)
 		case len(content) == 0, !null && len(bytes.TrimSpace(content)) == 0:
 			continue
-		case len(lines) == api.MaxBatchItems:
-			return nil, fmt.Errorf("line %d is one too many, because a batch can have at most %d items: split the input", number, api.MaxBatchItems)
 		case size > api.MaxBatchBody:
-			return nil, fmt.Errorf("line %d is beyond the 1 GiB that a batch can have: split the input", number)
+			return fmt.Errorf("line %d is beyond the 1 GiB that a batch can have: split the input", number)
 		}
-		lines = append(lines, line{number, string(content)})
+		if err := each(line{number, string(content)}); err != nil {
+			return err
+		}
 	}
 	if errors.Is(in.Err(), bufio.ErrTooLong) {
-		return nil, fmt.Errorf(tooLong, number)
+		return fmt.Errorf(tooLong, number)
 	}
-	return lines, in.Err()
+	return in.Err()
 }
 
 // splitLines is a bufio.SplitFunc for lines that end with LF, CRLF or CR.

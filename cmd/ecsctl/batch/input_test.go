@@ -2,6 +2,7 @@ package batch
 
 import (
 	"bytes"
+	"io"
 	"slices"
 	"strings"
 	"testing"
@@ -101,4 +102,11 @@ func FuzzReadLines(f *testing.F) {
 			last = l.number
 		}
 	})
+}
+
+func readLines(from io.Reader, null bool) (lines []line, err error) {
+	if err := scanLines(from, null, func(l line) error { lines = append(lines, l); return nil }); err != nil {
+		return nil, err
+	}
+	return lines, nil
 }

@@ -25,7 +25,7 @@ const uploadBytes = 32 << 20
 // itemFiles are the files that each item has of its own. They are looked up once to check them and again
 // to send them, so that only a number for each item stays in memory.
 type itemFiles struct {
-	records     []record
+	*input
 	flags       []fileFlag
 	followLinks bool
 	sizes       []int64 // about how large each item's tar is; set by addTo
@@ -54,7 +54,7 @@ func divideFiles(in *input, values []string, followLinks bool) (own *itemFiles, 
 		}
 	}
 	if flags != nil {
-		own = &itemFiles{records: in.records, flags: flags, followLinks: followLinks}
+		own = &itemFiles{input: in, flags: flags, followLinks: followLinks}
 	}
 	return own, shared, nil
 }
@@ -115,7 +115,7 @@ func (f fileFlag) checkValues(v pattern.Values) (err error) {
 
 // find looks up the files of one item.
 func (f *itemFiles) find(index int) (*pack.Files, error) {
-	found, values := pack.New(f.followLinks), f.records[index].Values
+	found, values := pack.New(f.followLinks), f.record(index).Values
 	for _, flag := range f.flags {
 		if err := flag.checkValues(values); err != nil {
 			return nil, err
@@ -134,7 +134,7 @@ func (f *itemFiles) addTo(ctx context.Context, e *cli.Env, request *api.BatchReq
 	var faults []error
 	warned, sum := false, sha256.New()
 	fmt.Fprintln(sum, request.Task.FilesDigest)
-	f.sizes = make([]int64, len(f.records))
+	f.sizes = make([]int64, f.count())
 	for i, r := range f.records {
 		if ctx.Err() != nil {
 			return context.Cause(ctx)
@@ -188,7 +188,7 @@ func (f *itemFiles) write(index int, tar io.Writer) error {
 		err = found.Write(tar)
 	}
 	if err != nil {
-		return fmt.Errorf("%s: %w", f.records[index], err)
+		return fmt.Errorf("%s: %w", f.record(index), err)
 	}
 	return nil
 }

@@ -35,7 +35,7 @@ type plan struct {
 // newPlan reads the input, and leaves in the template only what all items share.
 func newPlan(ctx context.Context, e *cli.Env, from *source, template *run.Template, how *printing, command []string) (*plan, error) {
 	words := slices.Concat(command, template.Variables(), template.Files(), how.outputs.Locals())
-	in, err := from.read(ctx, e, pattern.Names(words...), pattern.Names(template.Secrets()...))
+	in, err := from.read(ctx, e, pattern.Names(words...), pattern.Names(template.Secrets()...), how.csv)
 	if err != nil {
 		return nil, err
 	}
@@ -163,11 +163,15 @@ func (p *plan) item(r record) api.BatchItem {
 	return api.BatchItem{Args: fill(p.command[p.common:], r.Values), Env: fill(p.env, r.Values), SecretEnv: p.secretsOf(r)}
 }
 
-// labelledItem is like item, but adds the name and the cells if they fit. An item runs without them too.
+// labelledItem is like item, but describes the input as well. An item runs without its name and cells too, so they
+// are left out if they do not fit, unless --csv has asked for them.
 func (p *plan) labelledItem(r record) api.BatchItem {
 	item := p.item(r)
 	if item.Cells = r.ByColumn(); !slices.Equal(item.Args, []string{r.Line}) {
 		item.Name = r.Line
+	}
+	if item.Line, item.Row = r.number, r.stored; p.stored != nil {
+		return item
 	}
 	// Encoding is slow, and only a large item needs it: JSON has at most six bytes for each byte or end of a text.
 	size := len(r.Line)
@@ -175,9 +179,20 @@ func (p *plan) labelledItem(r record) api.BatchItem {
 		size += len(text) + 1
 	}
 	if size > api.MaxBodyV2/8 && encodedSize(item) > api.MaxBodyV2 {
-		return p.item(r)
+		item.Name, item.Cells = "", nil
 	}
 	return item
+}
+
+// header returns the columns that the batch stores. Without --csv, the results know the used ones, if there are results.
+func (p *plan) header() []string {
+	switch {
+	case p.stored != nil:
+		return p.stored.names
+	case p.count() == 0:
+		return slices.Sorted(slices.Values(p.used[:p.shown]))
+	}
+	return nil
 }
 
 // items makes each item only when it is needed, because all of them would take much more memory than their records.
@@ -197,13 +212,19 @@ func (p *plan) checkSizes() error {
 	for _, r := range p.records {
 		item := p.item(r)
 		size := encodedSize(item)
-		switch total += size; {
+		withRow := size
+		if p.stored != nil {
+			withRow = encodedSize(p.labelledItem(r))
+		}
+		switch total += withRow; {
 		case size > api.MaxBodyV2:
 			return fmt.Errorf("%s: its arguments and variables are longer than the 256 KiB that an item can have in JSON: send large data with --file", r)
 		case slices.ContainsFunc(item.Args, func(word string) bool { return len(word) > task.MaxArgBytes }):
 			return fmt.Errorf("%s makes an argument longer than the 128 KiB that it can have: send large data with --file", r)
 		case slices.ContainsFunc(item.SecretEnv, func(variable string) bool { return len(variable) > task.MaxArgBytes }):
 			return fmt.Errorf("%s makes a variable of --secret-env longer than the 128 KiB that it can have", r)
+		case withRow > api.MaxBodyV2:
+			return fmt.Errorf("%s is longer than the 256 KiB that an item can have together with what --csv stores: remove large columns, or use --json", r)
 		case total > api.MaxBatchBody:
 			return fmt.Errorf("%s is beyond the 1 GiB that a batch can have: split the input, or move the first placeholder towards the end of the command, because each item repeats the words after it", r)
 		}
@@ -217,13 +238,20 @@ func encodedSize(item api.BatchItem) int {
 	return len(encoded) + 1
 }
 
-func hasLabel(item api.BatchItem) bool { return item.Name != "" || len(item.Cells) > 0 }
-
-// submit submits the items. It leaves out their names and cells if the cluster takes them only that way.
+// submit submits the items. If the cluster takes them only that way, it leaves out their line numbers, and then their names and
+// cells too. It never leaves out what --csv prints.
 func (p *plan) submit(ctx context.Context, client *api.Client, request api.BatchRequest, key string) (*api.Batch, error) {
-	b, err := client.SubmitBatchSeq(ctx, request, p.items(p.labelledItem), key)
-	if mayBeForLabels(err) && slices.ContainsFunc(p.records, func(r record) bool { return hasLabel(p.labelledItem(r)) }) {
-		b, err = client.SubmitBatchSeq(ctx, request, p.items(p.item), key)
+	unnumbered := func(r record) api.BatchItem {
+		item := p.labelledItem(r)
+		item.Line = 0
+		return item
+	}
+	b, err := client.StreamBatch(ctx, request, p.items(p.labelledItem), key)
+	if isTooOldFor(err, "line") {
+		b, err = client.StreamBatch(ctx, request, p.items(unnumbered), key)
+	}
+	if mayBeForLabels(err) && p.stored == nil {
+		b, err = client.StreamBatch(ctx, request, p.items(p.item), key)
 	}
 	return b, p.explain(err)
 }
@@ -258,12 +286,12 @@ func (p *plan) explain(err error) error {
 		if strings.HasPrefix(f.Pointer, "/items/") && strings.HasSuffix(f.Pointer, "/secret_env") && cli.IsUnknownMember(f) {
 			return errors.New("--secret-env: the cluster is too old for secrets that differ between the items, and has to be upgraded")
 		}
-		if f.Pointer == "/name" && cli.IsUnknownMember(f) {
-			return errors.New("--name: the cluster is too old for names of batches: upgrade it, or use the batch's id")
+		if slices.Contains([]string{"/name", "/columns", "/allow_empty"}, f.Pointer) && cli.IsUnknownMember(f) {
+			return errors.New("the cluster is too old for --csv and --name: upgrade it, or use --json and the batch's id")
 		}
 		var index int
-		if _, err := fmt.Sscanf(f.Pointer, "/items/%d", &index); err == nil && index >= 0 && index < len(p.records) {
-			return fmt.Errorf("%s: %s", p.records[index], f.Detail)
+		if _, err := fmt.Sscanf(f.Pointer, "/items/%d", &index); err == nil && index >= 0 && index < p.count() {
+			return fmt.Errorf("%s: %s", p.record(index), f.Detail)
 		}
 		if f.Pointer == "/item_files" {
 			return errors.New("--file: files for each item need a cluster of this release that has an object store: ask an operator for that, or send the whole directory to all items")

@@ -109,7 +109,8 @@ func (r *runner) run(ctx context.Context, client *api.Client, args []string) err
 		return err
 	}
 	request.Parallel, request.Rate, request.Halt = r.pace.parallel, r.pace.rate, r.pace.halt
-	if len(p.records) == 0 {
+	request.Columns = p.header()
+	if p.count() == 0 {
 		return r.runNothing(ctx, client, p, request, args)
 	}
 	if warning := p.misplaced(&request.Task); warning != "" {
@@ -118,7 +119,7 @@ func (r *runner) run(ctx context.Context, client *api.Client, args []string) err
 	if err := p.checkSizes(); err != nil {
 		return err
 	}
-	if err := r.how.copier.checkInput(p.records); err != nil {
+	if err := r.how.copier.checkInput(p.input); err != nil {
 		return err
 	}
 	key := r.template.Key()
@@ -132,7 +133,11 @@ func (r *runner) run(ctx context.Context, client *api.Client, args []string) err
 		return p.printPreviews(r.Stdout, &request.Task, r.how)
 	}
 	return start(ctx, r.Env, client, r.how, r.template.Detach(), key, uploads{r.template.LaterFiles(), p.files}, func(ctx context.Context) (*api.Batch, error) {
-		return p.submit(ctx, client, request, key)
+		b, err := p.submit(ctx, client, request, key)
+		if err == nil && request.Columns != nil && !slices.Equal(b.Columns, request.Columns) {
+			r.Say("warning: --key continues batch %s, which has not stored the columns of this table: use another key to store them", b.ID)
+		}
+		return b, err
 	})
 }
 
@@ -148,12 +153,11 @@ func (r *runner) runNothing(ctx context.Context, client *api.Client, p *plan, re
 	}
 	if !r.dryRun {
 		request.AllowEmpty = true
-		request.Task.FilesTar, request.Task.AwaitFiles, request.Task.FilesDigest = nil, false, ""
 		// There is nothing to continue, so --key stays free for a command that has items.
 		err := start(ctx, r.Env, client, r.how, r.template.Detach(), "", uploads{}, func(ctx context.Context) (*api.Batch, error) {
 			return client.SubmitBatch(ctx, request, nil, "")
 		})
-		if request.Name != "" || !isTooOldFor(err, "allow_empty") {
+		if request.Name != "" || r.how.csv || !isTooOldFor(err, "allow_empty") {
 			return p.explain(err)
 		}
 		if r.template.Detach() {

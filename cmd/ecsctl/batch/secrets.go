@@ -48,7 +48,7 @@ func (p *plan) divideSecrets(e *cli.Env, all []string) (shared []string, err err
 func (p *plan) checkSecret(value string, parsed pattern.Pattern) (warning string, err error) {
 	const noColumn = "its braces name no column of a --table, so all items get them as they are"
 	const literal = "if the braces are a part of the secret, export the variable and give --secret-env only its name"
-	if len(p.records) == 0 {
+	if p.count() == 0 {
 		return "", nil
 	}
 	for _, name := range pattern.Names(value) {
@@ -61,8 +61,8 @@ func (p *plan) checkSecret(value string, parsed pattern.Pattern) (warning string
 		case known && p.isShown(name): // such as the user in postgres://{user}:{password}@host
 			warning = fmt.Sprintf("{%s} is not kept secret, because it also stands in the command, --env, --file or --output", name)
 		case known:
-			if at := slices.IndexFunc(p.records, func(r record) bool { return r.row[slices.Index(p.used, name)] == "" }); at >= 0 && warning == "" {
-				warning = fmt.Sprintf("{%s} is empty in %s, which is an item like every row", name, p.records[at])
+			if r, found := p.firstWhere(func(r record) bool { return r.row[slices.Index(p.used, name)] == "" }); found && warning == "" {
+				warning = fmt.Sprintf("{%s} is empty in %s, which is an item like every row", name, r)
 			}
 		case !p.isTable && whole && name == "" && p.appends:
 			warning = "{} stays as it is, and each line becomes an argument, which is not secret; for secrets, use --table and {column}"
@@ -70,7 +70,7 @@ func (p *plan) checkSecret(value string, parsed pattern.Pattern) (warning string
 			if warning == "" && p.hasStrayBraces(value) {
 				warning = noColumn
 			}
-		case !p.isTable && strings.Contains(strings.ToLower(p.records[0].Line), strings.ToLower(name)):
+		case !p.isTable && strings.Contains(strings.ToLower(p.record(0).Line), strings.ToLower(name)):
 			return "", errors.New("the input seems to be a table, whose whole lines would become arguments, which are not secret: read it with --table; " + literal)
 		case p.isTable && text.Similar(name, p.columns) != "":
 			return "", fmt.Errorf("there is no such column: did you mean {%s}? Or, %s", text.Similar(name, p.columns), literal)

@@ -147,7 +147,7 @@ func (s *service) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		answer.Encode(api.BatchList{Batches: []api.Batch{{ID: otherID}}})
 	case route == "GET /v2/batches/"+otherID:
 		answer.Encode(api.Batch{ID: otherID})
-	case route == "GET /v2/batches/ID":
+	case route == "GET /v2/batches/ID", route == "GET /v2/batches/prices":
 		answer.Encode(s.batch())
 	case route == "POST /v2/batches/ID/cancel":
 		s.cancel()

@@ -2,8 +2,8 @@ package batch
 
 import (
 	"bufio"
+	"cmp"
 	"context"
-	"errors"
 	"fmt"
 	"io"
 	"io/fs"
@@ -31,26 +31,6 @@ type source struct {
 	flags          *pflag.FlagSet
 	secret         []string // those of format.Wanted that only --secret-env uses
 }
-
-// input is all that the items are made from.
-type input struct {
-	records []record
-	isTable bool
-	columns []string // of the first table
-	used    []string // the columns that the command line names, in its spelling
-	// shown is how many of used stand outside of --secret-env. They come first.
-	shown int
-}
-
-// record is the line or row of one item.
-type record struct {
-	pattern.Values          // without the cells that only --secret-env uses
-	row            []string // a cell for each of input.used
-	file           string   // for messages
-	number         int      // of its line
-}
-
-func (r record) String() string { return fmt.Sprintf("line %d of %s", r.number, r.file) }
 
 func declareSource(flags *pflag.FlagSet) *source {
 	s := &source{flags: flags, format: table.Options{MaxRows: api.MaxBatchItems}}
@@ -101,17 +81,18 @@ func isDevice(stdin io.Reader) bool {
 	return err == nil && info.Mode()&fs.ModeCharDevice != 0
 }
 
-// read reads all files. Of a table it keeps the columns that have one of the shown or secret names.
-func (s *source) read(ctx context.Context, e *cli.Env, shown, secret []string) (*input, error) {
+// read reads all files. Of a table it keeps the columns that have one of the shown or secret names, and with
+// wholeRows also the others.
+func (s *source) read(ctx context.Context, e *cli.Env, shown, secret []string, wholeRows bool) (*input, error) {
 	in := &input{isTable: len(s.tables) > 0}
 	s.secret = slices.DeleteFunc(secret, func(name string) bool { return slices.Contains(shown, name) })
 	s.format.Wanted = slices.Concat(shown, s.secret)
+	if wholeRows {
+		in.stored = &storedColumns{shown: shown, secret: s.secret}
+	}
 	for _, name := range slices.Concat(s.inputs, s.tables) {
 		if err := s.readFile(ctx, e, name, in); err != nil {
 			return nil, err
-		}
-		if len(in.records) > api.MaxBatchItems {
-			return nil, fmt.Errorf("%s is one too many, because a batch can have at most %d items: split the input", in.records[api.MaxBatchItems], api.MaxBatchItems)
 		}
 	}
 	return in, nil
@@ -145,28 +126,30 @@ func (s *source) readFile(ctx context.Context, e *cli.Env, name string, in *inpu
 }
 
 func (s *source) addLines(in *input, file string, from io.Reader) (warnings []string, err error) {
-	lines, err := readLines(from, s.null)
+	var beginning []string
+	padded := 0
+	err = scanLines(from, s.null, func(l line) error {
+		if len(beginning) < 20 {
+			beginning = append(beginning, l.text)
+		}
+		if padded == 0 && isPadded(l.text) {
+			padded = l.number
+		}
+		return in.add(record{Values: pattern.Values{Line: l.text}, file: file, number: l.number})
+	})
 	if err != nil {
 		return nil, err
 	}
-	in.records = slices.Grow(in.records, len(lines))
-	for _, l := range lines {
-		in.records = append(in.records, record{Values: pattern.Values{Line: l.text}, file: file, number: l.number})
-	}
 	if s.null {
-		if len(lines) == 1 && strings.HasSuffix(lines[0].text, "\n") {
+		if len(beginning) == 1 && strings.HasSuffix(beginning[0], "\n") {
 			warnings = append(warnings, "the whole input is one item, because --null does not split it at line breaks")
 		}
 		return warnings, nil
 	}
-	if at := slices.IndexFunc(lines, func(l line) bool { return isPadded(l.text) }); at >= 0 {
-		warnings = append(warnings, fmt.Sprintf("line %d begins or ends with white space, which stays in the argument, as it does for all lines", lines[at].number))
+	if padded > 0 {
+		warnings = append(warnings, fmt.Sprintf("line %d begins or ends with white space, which stays in the argument, as it does for all lines", padded))
 	}
-	var beginning strings.Builder
-	for _, l := range lines[:min(len(lines), 20)] {
-		beginning.WriteString(l.text + "\n")
-	}
-	if slices.Contains([]string{".csv", ".tsv"}, strings.ToLower(filepath.Ext(file))) || table.Resembles(beginning.String()) {
+	if slices.Contains([]string{".csv", ".tsv"}, strings.ToLower(filepath.Ext(file))) || table.Resembles(strings.Join(beginning, "\n")+"\n") {
 		warnings = append(warnings, "the input looks like a table, but each whole line becomes an item; with --table, {column} stands for a cell of each row")
 	}
 	return warnings, nil
@@ -175,36 +158,37 @@ func (s *source) addLines(in *input, file string, from io.Reader) (warnings []st
 func isPadded(value string) bool { return value != strings.TrimSpace(value) }
 
 func (s *source) addRows(in *input, file string, from io.Reader) (warnings []string, err error) {
-	content, err := io.ReadAll(io.LimitReader(from, api.MaxBatchBody+1))
-	if err != nil {
-		return nil, err
-	} else if len(content) > api.MaxBatchBody {
-		return nil, errors.New("it is larger than the 1 GiB that a batch can have: split the table")
-	}
-	t, err := table.Read(content, s.format)
+	const longestLabel = 200
+	t, err := table.Scan(from, s.format, func(found []string, row table.Row) (err error) {
+		for i, name := range found {
+			if warnings == nil && isPadded(row.Cells[i]) {
+				warnings = append(warnings, fmt.Sprintf("{%s} in line %d begins or ends with white space, which stays, as it does in all cells", name, row.Line))
+			}
+		}
+		r := record{row: row.Cells, file: file, number: row.Line}
+		r.Line = cli.Shorten(strings.Join(strings.Fields(strings.Join(row.Cells[:s.countShown(found)], " ")), " "), longestLabel)
+		if in.stored != nil {
+			r.stored, err = in.stored.arrange(row.Header, row.All)
+		}
+		return cmp.Or(err, in.add(r))
+	})
 	switch {
 	case err != nil || len(t.Columns) == 0:
 		return nil, err
 	case len(t.Found) == 0 && slices.ContainsFunc(s.secret, pattern.LikeAName):
 		return nil, errNoHeader
 	case in.columns == nil:
-		in.columns, in.used = t.Columns, t.Found
-		in.shown = len(slices.DeleteFunc(slices.Clone(t.Found), func(name string) bool { return slices.Contains(s.secret, name) }))
+		in.columns, in.used, in.shown = t.Columns, t.Found, s.countShown(t.Found)
 	case !slices.Equal(t.Found, in.used):
 		return nil, fmt.Errorf("every table needs all columns that you use, but this one has %s, and the first one has %s", pattern.List(t.Columns), pattern.List(in.columns))
 	}
-	const longestLabel = 200
-	warnings, padded := t.Notes, false
-	in.records = slices.Grow(in.records, len(t.Rows))
-	for _, row := range t.Rows {
-		for i, name := range t.Found {
-			if !padded && isPadded(row.Cells[i]) {
-				padded, warnings = true, append(warnings, fmt.Sprintf("{%s} in line %d begins or ends with white space, which stays, as it does in all cells", name, row.Line))
-			}
-		}
-		cells := row.Cells[:in.shown]
-		label := cli.Shorten(strings.Join(strings.Fields(strings.Join(cells, " ")), " "), longestLabel)
-		in.records = append(in.records, record{pattern.Values{Line: label, Columns: t.Found[:in.shown], Cells: cells}, row.Cells, file, row.Line})
+	if in.stored != nil { // a table without rows has columns too
+		_, err = in.stored.arrange(t.Header, nil)
 	}
-	return warnings, nil
+	return append(t.Notes, warnings...), err
+}
+
+// countShown returns how many of the found columns stand outside of --secret-env.
+func (s *source) countShown(found []string) int {
+	return len(slices.DeleteFunc(slices.Clone(found), func(name string) bool { return slices.Contains(s.secret, name) }))
 }

@@ -33,7 +33,7 @@ func candidates(from scanner, separators []string) (all []candidate) {
 	for _, separator := range separators {
 		s := from
 		s.separator = separator
-		for before, above := 0, 0; before < searchedRows && s.rest != ""; {
+		for before, above := 0, 0; before < searchedRows && s.hasMore(); {
 			r, err := s.next()
 			if err != nil { // the separator is wrong, or a title has a stray quote
 				s.skipLine()
@@ -51,16 +51,16 @@ func candidates(from scanner, separators []string) (all []candidate) {
 }
 
 // findHeader returns the header of a file that is not blank.
-func findHeader(content string, o Options) (candidate, error) {
-	from, separators := scanner{rest: content, line: 1}, usualSeparators
-	if told := separatorLine().FindStringSubmatch(content); told != nil {
+func findHeader(content window, o Options) (candidate, error) {
+	from, separators := scanner{window: content, line: 1}, usualSeparators
+	if told := separatorLine().FindStringSubmatch(content.beginning()); told != nil && from.hasMore() {
 		o.Separator = cmp.Or(o.Separator, told[1])
 		from.skipLine()
 	}
 	if o.Separator != "" {
 		separators = []string{o.Separator}
 	}
-	for from.line < o.HeaderLine && from.rest != "" {
+	for from.line < o.HeaderLine && from.hasMore() {
 		from.skipLine()
 	}
 	all := candidates(from, separators)
@@ -147,7 +147,7 @@ func Resembles(lines string) bool {
 	if beginsAsJSON().MatchString(lines) || separatorLine().MatchString(lines) {
 		return true
 	}
-	all := candidates(scanner{rest: lines, line: 1}, usualSeparators)
+	all := candidates(scanner{window: window{rest: lines}, line: 1}, usualSeparators)
 	if len(all) == 0 {
 		return false
 	}

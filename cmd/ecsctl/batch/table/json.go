@@ -1,28 +1,36 @@
 package table
 
 import (
-	"bytes"
+	"cmp"
 	"encoding/json"
 	"errors"
 	"fmt"
 	"slices"
 	"strings"
+	"unicode"
 
 	"ecs/internal/lazy"
+	"ecs/internal/text"
 )
 
 // beginsAsJSON matches the beginning of an object, or of an array of objects, also below comments.
 var beginsAsJSON = lazy.Regexp(`^(\s*(#|//).*[\r\n])*\s*(\[\s*)?\{\s*["'}]`)
 
 // readJSON reads a row from each object. An object may have several lines, as jq prints it.
-func readJSON(content string, o Options) (*Table, error) {
-	t, known := new(Table), make(map[string]bool)
-	for line, rest := 1, content; !isBlank(rest); {
-		object := strings.TrimLeft(rest, " \t\n")
-		line += strings.Count(rest[:len(rest)-len(object)], "\n")
+func (t *Table) readJSON(content *window, o Options) error {
+	known := make(map[string]bool)
+	lacks := make([]int, len(o.Wanted)) // the first line without each name
+	for line := 1; content.hasMore(); {
+		object := strings.TrimLeftFunc(content.rest, unicode.IsSpace)
+		line += strings.Count(withLF(content.rest[:len(content.rest)-len(object)]), "\n")
+		if content.rest = object; object == "" {
+			continue
+		}
 		names, values, length, err := members(object)
-		if err != nil {
-			return nil, fmt.Errorf("line %d is not an object of JSON Lines: %w", line, withUsualCause(object, err))
+		if err != nil && content.extend() { // the object may go on
+			continue
+		} else if err != nil {
+			return fmt.Errorf("line %d is not an object of JSON Lines: %w", line, withUsualCause(withLF(object), err))
 		}
 		for _, name := range names {
 			if !known[name] {
@@ -31,31 +39,37 @@ func readJSON(content string, o Options) (*Table, error) {
 		}
 		row, err := rowOf(line, names, values, o.Wanted)
 		if err == nil && len(names) > 0 {
-			err = t.add(row, o.MaxRows)
+			err = t.addObject(row, lacks, o)
 		}
 		if err != nil {
-			return nil, err
+			return err
 		}
-		line, rest = line+strings.Count(object[:length], "\n"), object[length:]
+		line, content.rest = line+strings.Count(withLF(object[:length]), "\n"), object[length:]
 	}
-	t.Found = slices.DeleteFunc(slices.Clone(o.Wanted), func(name string) bool { return Match(t.Columns, name) == nil })
-	if len(t.Found) == 0 {
-		t.Rows = nil
-	}
-	for i, row := range t.Rows {
-		for _, name := range t.Found {
-			if row.Cells[slices.Index(o.Wanted, name)] == absent {
-				return nil, fmt.Errorf("line %d lacks the field %q, which other lines have: add it, with null for an empty cell", row.Line, name)
-			}
-		}
-		t.Rows[i].Cells = slices.DeleteFunc(row.Cells, func(cell string) bool { return cell == absent })
-	}
-	return t, nil
+	return nil
 }
 
-// members reads the object at the beginning of text. A map would hide a name that stands twice.
-func members(text string) (names []string, values []json.RawMessage, length int, err error) {
-	in := json.NewDecoder(strings.NewReader(text))
+// addObject adds a row of rowOf, which must have the same wanted fields as all others.
+func (t *Table) addObject(row Row, lacks []int, o Options) error {
+	for i, name := range o.Wanted {
+		if row.Cells[i] == absent {
+			lacks[i] = cmp.Or(lacks[i], row.Line)
+		} else if !slices.Contains(t.Found, name) {
+			t.Found = append(t.Found, name)
+		}
+		if lacks[i] > 0 && slices.Contains(t.Found, name) {
+			return fmt.Errorf("line %d lacks the field %q, which other lines have: add it, with null for an empty cell", lacks[i], name)
+		}
+	}
+	if row.Cells = slices.DeleteFunc(row.Cells, func(cell string) bool { return cell == absent }); len(row.Cells) == 0 {
+		return nil
+	}
+	return t.add(row, o.MaxRows)
+}
+
+// members reads the object at the beginning of content. A map would hide a name that stands twice.
+func members(content string) (names []string, values []json.RawMessage, length int, err error) {
+	in := json.NewDecoder(strings.NewReader(content))
 	if first, _ := in.Token(); first == json.Delim('[') {
 		return nil, nil, 0, errors.New("it begins an array, which `jq -c '.[]'` turns into a line for each object")
 	} else if first != json.Delim('{') {
@@ -103,7 +117,10 @@ const absent = "\x00"
 
 // rowOf returns a row with a cell, or absent, for each wanted name.
 func rowOf(line int, names []string, values []json.RawMessage, wanted []string) (Row, error) {
-	row := Row{line, make([]string, len(wanted))}
+	row := Row{line, make([]string, len(wanted)), names, make([]string, len(values))}
+	for i, value := range values {
+		row.All[i] = text.OfJSON(value)
+	}
 	for i, name := range wanted {
 		switch at := Match(names, name); {
 		case len(at) > 1:
@@ -112,21 +129,11 @@ func rowOf(line int, names []string, values []json.RawMessage, wanted []string) 
 			row.Cells[i] = absent
 			continue
 		default:
-			row.Cells[i] = cellOf(values[at[0]])
+			row.Cells[i] = row.All[at[0]]
 		}
 		if strings.Contains(row.Cells[i], "\x00") {
 			return row, fmt.Errorf("line %d has a NUL character in %q, which a cell can't have: remove it", line, name)
 		}
 	}
 	return row, nil
-}
-
-// cellOf returns the text of a string, "" for null, and any other value as the file spells it.
-func cellOf(value json.RawMessage) (cell string) {
-	if json.Unmarshal(value, &cell) == nil {
-		return cell
-	}
-	var compact bytes.Buffer
-	_ = json.Compact(&compact, value) // the decoder has checked it
-	return compact.String()
 }

@@ -12,6 +12,7 @@ const noSeparator = "\x00"
 type record struct {
 	line  int
 	cells []string
+	text  string // as the file has it
 }
 
 // filled returns how many cells have more than white space.
@@ -36,7 +37,7 @@ func withLF(text string) string {
 // encoding/csv does not serve here. It either refuses a cell such as 5" disk, or lets a quote that is never
 // closed swallow the rest of the file.
 type scanner struct {
-	rest      string
+	window
 	line      int // of the beginning of rest
 	separator string
 	trims     bool // spaces around a cell without quotes only align the columns
@@ -52,24 +53,30 @@ func (s *scanner) skipLine() {
 }
 
 func (s *scanner) next() (record, error) {
-	r := record{line: s.line}
+	r := record{line: s.line, text: s.rest}
 	for more := true; more; s.rest, more = strings.CutPrefix(s.rest, s.separator) {
-		cell, err := s.cell()
+		cell, err := s.cell(&r)
 		if err != nil {
 			return r, err
 		}
 		r.cells = append(r.cells, cell)
 	}
 	s.skipLine()
+	r.text = r.text[:len(r.text)-len(s.rest)]
 	return r, nil
 }
 
-// cell reads up to the next separator or end of a line that is not in quotes.
-func (s *scanner) cell() (string, error) {
+// cell reads up to the next separator or end of a line that is not in quotes. If that takes more of the file, it
+// adds this to the text of the record.
+func (s *scanner) cell(of *record) (string, error) {
 	plain := s.rest[:s.endOfCell(s.rest)]
 	if strings.HasPrefix(strings.TrimLeft(plain, " "), `"`) {
 		_, quoted, _ := strings.Cut(s.rest, `"`)
 		inside, after, closed := cutAtClosingQuote(quoted)
+		if had := len(s.rest); !closed && s.extend() {
+			of.text += s.rest[had:]
+			return s.cell(of)
+		}
 		if end := s.endOfCell(after); closed && isBlank(after[:end]) {
 			s.rest, s.line = after[end:], s.line+strings.Count(withLF(inside), "\n")
 			return strings.ReplaceAll(inside, `""`, `"`), nil

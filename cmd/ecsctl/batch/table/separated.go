@@ -42,30 +42,29 @@ func seemsSeveralRows(text, separator string, width int) bool {
 
 // separated reads the rows below the header of a CSV or TSV file.
 type separated struct {
-	Table
+	*Table
 	header  record
 	indexes []int // of the columns in Found
 	// These are the first lines that have fewer cells than the header, as many, and more.
 	short, exact, long int
 }
 
-func readSeparated(content string, o Options) (*Table, error) {
-	if isBlank(content) {
-		return new(Table), nil
-	}
-	header, err := findHeader(content, o)
+// readSeparated reads a CSV or TSV file that is not blank.
+func (t *Table) readSeparated(content *window, o Options) error {
+	header, err := findHeader(*content, o)
 	if err != nil {
-		return nil, err
+		return err
 	}
-	t := &separated{header: header.record}
-	if err := t.findColumns(o.Wanted); err != nil || len(t.Found) == 0 {
-		return &t.Table, err
+	*content = window{} // it would keep the whole file in memory
+	rows := &separated{Table: t, header: header.record}
+	if err := rows.findColumns(o.Wanted); err != nil || len(t.Found) == 0 {
+		return err
 	}
 	if header.before > 0 {
 		t.note("the header is line %d, and the lines above it are left out", header.line)
 	}
 	header.body.trims = isAligned(header.cells)
-	return &t.Table, t.readRows(header.body, o.MaxRows)
+	return rows.readRows(&header.body, o.MaxRows)
 }
 
 func (t *separated) findColumns(wanted []string) error {
@@ -81,15 +80,14 @@ func (t *separated) findColumns(wanted []string) error {
 			t.Found, t.indexes = append(t.Found, name), append(t.indexes, at[0])
 		}
 	}
-	t.Columns = slices.DeleteFunc(names, isBlank)
+	t.Header, t.Columns = names, slices.DeleteFunc(slices.Clone(names), isBlank)
 	return nil
 }
 
-func (t *separated) readRows(body scanner, most int) error {
+func (t *separated) readRows(body *scanner, most int) error {
 	var last record
 	repeated, joined := 0, 0
-	for body.rest != "" {
-		rest := body.rest
+	for body.hasMore() {
 		r, err := body.next()
 		switch {
 		case err != nil:
@@ -100,13 +98,13 @@ func (t *separated) readRows(body scanner, most int) error {
 			if repeated = cmp.Or(repeated, r.line); len(t.Columns) > 1 { // a single word may well be data
 				continue
 			}
-		case len(t.Rows) == 1 && belongsToHeader(last, r):
+		case t.rows == 1 && belongsToHeader(last, r):
 			t.note("line %d looks like units or a rule below the header, but is an item like every row", last.line)
 		}
 		if err := t.addRow(r, most); err != nil {
 			return err
 		}
-		if joined == 0 && seemsSeveralRows(rest[:len(rest)-len(body.rest)], body.separator, len(t.header.cells)) {
+		if joined == 0 && seemsSeveralRows(r.text, body.separator, len(t.header.cells)) {
 			joined = r.line
 		}
 		last = r
@@ -146,7 +144,7 @@ func (t *separated) addRow(r record, most int) error {
 	if t.long > 0 && t.exact > 0 {
 		return fmt.Errorf(tooMany, t.long, width, t.header.line)
 	}
-	row := Row{r.line, make([]string, len(t.Found))}
+	row := Row{r.line, make([]string, len(t.Found)), t.Header, r.cells}
 	for i, name := range t.Found {
 		if t.indexes[i] >= len(r.cells) {
 			return fmt.Errorf("line %d ends before the column %q: add separators for its empty cells, or remove the line", r.line, name)

@@ -7,53 +7,70 @@
 package table
 
 import (
+	"bufio"
 	"bytes"
+	"cmp"
 	"errors"
 	"fmt"
+	"io"
 	"slices"
 	"strings"
 
 	"golang.org/x/text/unicode/norm"
-
-	"ecs/internal/text/textfile"
 )
 
 // Options say what to read from a table.
 type Options struct {
 	// Wanted are the names of the columns to read. It is no error if the table lacks some.
 	Wanted []string
-	// Separator stands between the cells. If it is empty, Read finds it.
+	// Separator stands between the cells. If it is empty, Scan finds it.
 	Separator string
-	// HeaderLine is the number of the line with the columns' names. If it is 0, Read finds it.
+	// HeaderLine is the number of the line with the columns' names. If it is 0, Scan finds it.
 	HeaderLine int
 	// MaxRows is how many rows the table may have.
 	MaxRows int
 }
 
-// Table is the wanted columns of a file.
+// Table describes a file whose rows have been read.
 type Table struct {
 	Columns []string // all names, as the file spells them; none if the file is empty
+	Header  []string // like Columns, but with "" for each column without a name; none for JSON Lines
 	Found   []string // those of Options.Wanted that the table has
-	Rows    []Row    // none if Found is empty
 	Notes   []string // sentences for the user about lines that were left out or look wrong
+
+	rows int
+	take func(found []string, row Row) error
 }
 
 // Row is a row that is not empty.
 type Row struct {
 	Line  int      // where it begins, from 1
 	Cells []string // one for each name in Table.Found
+	// All are the cells of all columns, and Header has their names. A row may have fewer cells, or additional empty ones.
+	Header, All []string
 }
 
-// Read reads a table. Its content decides the format.
-func Read(file []byte, o Options) (*Table, error) {
-	content, err := decode(file)
-	switch {
-	case err != nil:
+// Scan reads a table, whose content decides the format. It passes each row to take together with Table.Found, unless
+// that is empty. Its memory does not grow with the number of rows. After an error, the rows so far must not be used.
+func Scan(file io.Reader, o Options, take func(found []string, row Row) error) (*Table, error) {
+	in := bufio.NewReader(file)
+	if err := refuseOtherFormats(in); err != nil {
 		return nil, err
-	case beginsAsJSON().MatchString(content) && o.Separator == "" && o.HeaderLine == 0:
-		return readJSON(withLF(content), o)
 	}
-	return readSeparated(content, o)
+	d, t := newDecoder(in), &Table{take: take}
+	content := window{more: &piece{from: d}}
+	var err error
+	switch beginning := content.beginning(); {
+	case isBlank(beginning):
+	case beginsAsJSON().MatchString(beginning) && o.Separator == "" && o.HeaderLine == 0:
+		err = t.readJSON(&content, o)
+	default:
+		err = t.readSeparated(&content, o)
+	}
+	if err := cmp.Or(d.err, err); err != nil {
+		return nil, err
+	}
+	return t, nil
 }
 
 // otherFormats has the beginnings of files that people take for tables.
@@ -66,26 +83,20 @@ var otherFormats = []struct{ begins, advice string }{
 	{"```", "line 1 is a code fence of Markdown: remove the lines with ```"},
 }
 
-// decode returns the text of a file. Its line breaks stay as they are, because they may be a part of a cell.
-func decode(file []byte) (string, error) {
+func refuseOtherFormats(file *bufio.Reader) error {
+	first, err := file.Peek(8)
+	if err != nil && !errors.Is(err, io.EOF) {
+		return err
+	}
 	for _, format := range otherFormats {
-		if bytes.HasPrefix(file, []byte(format.begins)) {
-			return "", errors.New(format.advice)
+		if bytes.HasPrefix(first, []byte(format.begins)) {
+			return errors.New(format.advice)
 		}
 	}
-	if at := bytes.IndexByte(file, 0); at == 0 || at == 1 {
-		return "", errors.New("line 1 has a NUL byte, so the file is probably UTF-16 without a byte-order mark: save it as UTF-8")
+	if at := bytes.IndexByte(first, 0); at == 0 || at == 1 {
+		return errors.New("line 1 has a NUL byte, so the file is probably UTF-16 without a byte-order mark: save it as UTF-8")
 	}
-	decoded, err := textfile.Decode(file)
-	if err != nil {
-		return "", err
-	}
-	content := string(decoded)
-	if before, _, found := strings.Cut(content, "\x00"); found {
-		return "", fmt.Errorf("line %d has a NUL byte, which a cell can't have: remove it, or save the file as UTF-8", 1+strings.Count(withLF(before), "\n"))
-	}
-	// Files that were joined with cat have a byte-order mark in a later line.
-	return strings.ReplaceAll(strings.ReplaceAll(strings.TrimLeft(content, "\ufeff"), "\n\ufeff", "\n"), "\r\ufeff", "\r"), nil
+	return nil
 }
 
 // Match returns the indexes of the columns that a name stands for. Letter case, white space and
@@ -105,11 +116,11 @@ func fold(name string) string {
 }
 
 func (t *Table) add(row Row, most int) error {
-	if len(t.Rows) == most {
+	if t.rows == most {
 		return fmt.Errorf("line %d is one too many, because a batch can have at most %d items: split the table", row.Line, most)
 	}
-	t.Rows = append(t.Rows, row)
-	return nil
+	t.rows++
+	return t.take(t.Found, row)
 }
 
 func (t *Table) note(format string, args ...any) {

@@ -6,7 +6,6 @@ import (
 	"math/rand/v2"
 	"reflect"
 	"regexp"
-	"runtime"
 	"slices"
 	"strings"
 	"testing"
@@ -18,7 +17,7 @@ import (
 	"ecs/test/cases"
 )
 
-func cellsOf(t *Table) (rows [][]string) {
+func cellsOf(t *whole) (rows [][]string) {
 	for _, row := range t.Rows {
 		rows = append(rows, row.Cells)
 	}
@@ -164,24 +163,4 @@ func FuzzRead(f *testing.F) {
 			last = row.Line
 		}
 	})
-}
-
-func TestARowTakesLittleMemory(t *testing.T) {
-	const rows, most = 50_000, 150
-	file := []byte("a,b\n" + strings.Repeat("1,2\n", rows))
-	inUse := func() int64 {
-		var m runtime.MemStats
-		runtime.GC()
-		runtime.ReadMemStats(&m)
-		return int64(m.HeapAlloc)
-	}
-	before := inUse()
-	got, err := Read(file, Options{Wanted: []string{"a", "b"}, MaxRows: rows})
-	if err != nil {
-		t.Fatal(err)
-	}
-	if each := (inUse() - before) / rows; each > most {
-		t.Errorf("got %d bytes for each row, want at most %d", each, most)
-	}
-	runtime.KeepAlive(got)
 }

@@ -1,0 +1,89 @@
+package batch
+
+import (
+	"fmt"
+	"os"
+	"strings"
+	"testing"
+
+	"ecs/internal/resultcsv"
+	"ecs/proto/api"
+)
+
+const ofResult = ",outcome,exit_code,stdout\n"
+
+func TestEveryKindOfInputBecomesATable(t *testing.T) {
+	t.Chdir(t.TempDir())
+	os.WriteFile("more.tsv", []byte("note\tURL\tPW\nn\tb\thidden\n"), 0o600)
+	w := newTeam(t)
+	for _, c := range []struct{ input, command, want string }{
+		{"sku,url\n007,a\n,\n-3,c\n", "--table - i {url}", "sku,url" + ofResult + "\"007\",a,exited,0,a\n-3,c,exited,0,c\n"},
+		{"sku,url\n", "--table - i {url}", "sku,url" + ofResult},
+		{"", "--table - i {url}", "input" + ofResult},
+		{"", "i", "input" + ofResult},
+		{"a\n\n=b\n", "i x{}", "input" + ofResult + "a,exited,0,xa\n\"'=b\",exited,0,\"x=b\"\n"},
+		{"u,,n,n,stdout\na,1,2,3,4\nb\n", "--table - i {u}", "u,column_2,n,n_2,input_stdout" + ofResult + "a,1,2,3,4,exited,0,a\nb,,,,,exited,0,b\n"},
+		{`{"u":"a","pw":"hidden"}{"x":"\u0001","PW":"hidden","U":"b"}`, "--table - --secret-env P={pw} i {u}", "u,x" + ofResult + "a,,exited,0,a\nb,\"\\x01\",exited,0,b\n"},
+		{"pw,url,sku\nhidden,a,1\n", "--table - --table more.tsv --secret-env P={pw} i {url}", "url,sku,note" + ofResult + "a,1,,exited,0,a\nb,,n,exited,0,b\n"},
+	} {
+		w.prints(c.want, c.input, "batch run --csv "+c.command)
+		w.ecsctl(0, c.input, "batch run --csv --detach --name later "+c.command)
+		w.prints(c.want, "", "batch results --csv --api-key bob later")
+	}
+}
+
+func TestATableHasTheResultsOfRetries(t *testing.T) {
+	w := newTeam(t)
+	_, stderr := w.ecsctl(1, "sku,u\n1,a!\n2,b\n", "batch run --csv --table - i {u}")
+	mentions(t, stderr, "ecsctl batch retry 0", "ecsctl batch results --csv 0")
+	w.mended.Store(1)
+	w.ecsctl(0, "", "batch retry --last")
+	w.prints("sku,u"+ofResult+"1,\"a!\",exited,0,\"a!\"\n2,b,exited,0,b\n", "", "batch results --csv --last")
+	w.prints("2,b,exited,0,b\n", "", "batch results --csv --skip 1 --last")
+}
+
+func TestUnusedColumnsLeaveTheMachineOnlyOnRequest(t *testing.T) {
+	const file = "private,u,pw\nsalary,a,hidden\n"
+	for flag, want := range map[string]int{"-d": 0, "--csv": 1} {
+		s := newService(t, 1)
+		s.run(file, "run", "-d", flag, "--table", "-", "--secret-env", "P={pw}", "i", "{u}")
+		if sent := fmt.Sprint(s.head, s.submitted); strings.Count(sent, "private") != want || strings.Count(sent, "salary") != want || strings.Count(sent, "hidden") != 1 {
+			t.Errorf("%s: the cluster got %s", flag, sent)
+		}
+	}
+	w := newTeam(t)
+	w.ecsctl(0, file, "batch run --key k --table - i {u}")
+	mentions(t, w.prints("u"+ofResult+"a,exited,0,a\n", "", "batch results --csv --last"), "only the columns that the command uses")
+	w.prints("u"+ofResult, "", "batch results --csv --failed --last")
+	_, stderr := w.ecsctl(0, file, "batch run --key k --csv -d --table - i {u}")
+	mentions(t, stderr, "has not stored the columns")
+	w.ecsctl(0, "private,u\n", "batch run --table - i {u}")
+	w.prints("u"+ofResult, "", "batch results --csv --last")
+	_, stderr = w.ecsctl(1, "u,page\na,"+strings.Repeat("x", api.MaxBodyV2), "batch run --csv --table - i {u}")
+	mentions(t, stderr, "line 2", "remove large columns")
+}
+
+func TestARowThatLacksSomethingFailsTheCommand(t *testing.T) {
+	for want, change := range map[string]func(*api.BatchResult){
+		"is incomplete":        func(r *api.BatchResult) { r.Stdout.Bytes, r.Stdout.Kept = 99, 99 },
+		"was truncated":        func(r *api.BatchResult) { r.Stdout.Bytes, r.Stdout.Truncated = 99, true },
+		"that a cell can have": func(r *api.BatchResult) { r.Stdout.Bytes = resultcsv.MaxStdout + 1 },
+		"has deleted":          func(r *api.BatchResult) { r.Stdout, r.Forgotten = nil, true },
+	} {
+		r := exited(0, 0, "12", "")
+		change(&r)
+		stdout, stderr, status := newService(t, 2, exited(1, 0, "b", ""), r).run("", "results", "--csv", id)
+		if mentions(t, stderr, want); status != 1 || stdout != "input"+ofResult+"arg0,output_missing,0,\narg1,exited,0,b\n" {
+			t.Errorf("%s: got status %d and %q", want, status, stdout)
+		}
+	}
+}
+
+func TestFieldsOfStdoutBecomeColumns(t *testing.T) {
+	s := newService(t, 2, exited(0, 0, `{"price":-1.50,"outcome":[1, 2]}`, ""), exited(1, 0, "oops", ""))
+	stdout, stderr, status := s.run("", "results", "--csv", "--fields", "price, outcome,typo", id)
+	mentions(t, stdout, ",stdout,price,stdout_outcome,typo\n", `,-1.50,"[1,2]",`+"\n", "oops,,,\n")
+	if mentions(t, stderr, "not one JSON object", "the field typo"); status != 1 {
+		t.Errorf("got status %d", status)
+	}
+}
