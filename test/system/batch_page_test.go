@@ -23,8 +23,8 @@ func TestBatchesPage(t *testing.T) {
 		return printed, err
 	}, page)
 	r.Names["busybox"] = harness.Busybox
-	for _, section := range []string{"Run a batch", "Retry the failed items", "Take the items from a table", "Send files",
-		"Collect result files", "Use the HTTP API"} {
+	for _, section := range []string{"Run a batch", "Retry the failed items", "Take the items from a table", "Get a table back",
+		"Send files", "Collect result files", "Use the HTTP API"} {
 		r.Run("guide.md", section)
 	}
 
