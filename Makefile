@@ -182,6 +182,12 @@ test-million: ## run a detached batch of a million items in a simulated cluster 
 	@test/scripts/setup/go.sh
 	TMPDIR=/dev/shm GOMEMLIMIT=8GiB $(GO) test -count 1 -timeout 3h -run '^TestADetachedBatchKeepsEveryResult' -v ./test/simulation -detached-items 1000000
 
+.PHONY: test-csv
+test-csv: ## read the CSV of a batch with pandas and LibreOffice, and measure the memory for a million rows
+	@test/scripts/setup/go.sh
+	@test/scripts/setup/tools.sh python3-pandas soffice
+	$(GO) test -tags long -count 1 -timeout 30m -v ./test/system/tables
+
 .PHONY: test-dist
 test-dist: ## make and check the packages for amd64 and arm64; `make test-all` does so for this machine's only
 	@test/scripts/setup/go.sh

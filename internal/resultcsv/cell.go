@@ -22,16 +22,9 @@ var (
 
 // line returns cells as a line of CSV.
 func (t *Table) line(cells []string) (line []byte) {
-	for _, original := range cells {
-		cell := withoutControls(original)
-		if cell != original {
-			t.escaped++
-		}
-		if utf8.RuneCountInString(cell) > longestInExcel {
+	for _, cell := range cells {
+		if cell = t.harmless(cell); utf8.RuneCountInString(cell) > longestInExcel {
 			t.long++
-		}
-		if isFormula(cell) {
-			cell = "'" + cell
 		}
 		// Excel takes a file that begins with ID for another format.
 		if !bare().MatchString(cell) || line == nil && strings.HasPrefix(cell, "ID") {
@@ -41,6 +34,18 @@ func (t *Table) line(cells []string) (line []byte) {
 	}
 	line[len(line)-1] = '\n'
 	return line
+}
+
+// harmless returns a cell that neither a spreadsheet nor a terminal obeys. It does not change such a cell again.
+func (t *Table) harmless(original string) string {
+	cell := withoutControls(original)
+	if cell != original {
+		t.escaped++
+	}
+	if isFormula(cell) {
+		return "'" + cell
+	}
+	return cell
 }
 
 // withoutControls escapes the bytes that are not UTF-8, and all control characters except tab, LF and CRLF.

@@ -57,6 +57,9 @@ func (t *Table) Header() []byte {
 		inputs = []string{"input"}
 	}
 	names := slices.Concat(inputs, resultColumns, t.fields)
+	for i, name := range names { // names must differ in the form that a reader gets
+		names[i] = t.harmless(strings.ReplaceAll(name, "\r\n", "\n"))
+	}
 	// A name belongs to the result's column, or else to the first that has it. Only the other columns are renamed.
 	owner := map[string]int{"": -1}
 	for i, name := range resultColumns {
@@ -81,7 +84,7 @@ func (t *Table) Header() []byte {
 			name = "input_" + name
 		}
 		for names[i] = name; isTaken(names[i]); tried[name]++ {
-			names[i] = name + "_" + strconv.Itoa(tried[name]+2)
+			names[i] = t.harmless(name + "_" + strconv.Itoa(tried[name]+2))
 		}
 		owner[names[i]] = i
 	}

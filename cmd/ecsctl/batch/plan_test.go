@@ -76,7 +76,7 @@ func TestBracesInANameWorkAsBeforeAndGetAWarning(t *testing.T) {
 func TestARowSendsOnlyTheCellsThatAreNamed(t *testing.T) {
 	s := newService(t, 1)
 	_, stderr, _ := s.run("id;city;password\n07;New York;x\n", strings.Fields("run -d --table - -e A={id} -e B={id} -e B={{id}} i run {{x}} {city} -v")...)
-	want := []api.BatchItem{{Args: []string{"New York", "-v"}, Env: []string{"A=07"}, Name: "New York 07", Cells: map[string]string{"id": "07", "city": "New York"}}}
+	want := []api.BatchItem{{Args: []string{"New York", "-v"}, Env: []string{"A=07"}, Name: "New York 07", Line: 2, Cells: map[string]string{"id": "07", "city": "New York"}}}
 	if task := s.head.Task; !reflect.DeepEqual(s.submitted, want) || !slices.Equal(task.Command, []string{"run", "{x}"}) || !slices.Equal(task.Env, []string{"B={id}"}) {
 		t.Errorf("got %+v after %q and %q: %s", s.submitted, task.Command, task.Env, stderr)
 	}

@@ -33,7 +33,7 @@ func TestRunSendsTheFlagsOnceAndALineForEachItem(t *testing.T) {
 		t.Fatalf("got %q, %q, status %d, want the id", stdout, stderr, status)
 	}
 	head, task := s.head, s.head.Task
-	if want := []api.BatchItem{{Args: []string{"a", "-v"}, Name: "a"}, {Args: []string{"b c", "-v"}, Name: "b c"}}; !reflect.DeepEqual(s.submitted, want) {
+	if want := []api.BatchItem{{Args: []string{"a", "-v"}, Name: "a", Line: 1}, {Args: []string{"b c", "-v"}, Name: "b c", Line: 3}}; !reflect.DeepEqual(s.submitted, want) {
 		t.Errorf("items: got %v, want %v", s.submitted, want)
 	}
 	if head.Parallel != 7 || task.Network != "egress" || !slices.Equal(task.Command, []string{"get"}) || task.FilesDigest == "" || task.AwaitFiles {

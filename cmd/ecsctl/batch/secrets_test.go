@@ -20,7 +20,7 @@ func TestASecretCellIsSentOnlyAsASecret(t *testing.T) {
 		args = append(args, "--secret-env", variable)
 	}
 	_, stderr, _ := s.run(customers, append(args, "i", "crawl", "--as={user}")...)
-	want := []api.BatchItem{{Args: []string{"--as=ann"}, SecretEnv: []string{"P=hunter2", "Q=<hunter2>"}, Name: "ann", Cells: map[string]string{"user": "ann"}}}
+	want := []api.BatchItem{{Args: []string{"--as=ann"}, SecretEnv: []string{"P=hunter2", "Q=<hunter2>"}, Name: "ann", Line: 2, Cells: map[string]string{"user": "ann"}}}
 	if !reflect.DeepEqual(s.submitted, want) || !slices.Equal(s.head.Task.SecretEnv, literals) || stderr != "" {
 		t.Errorf("got %+v after %q: %s", s.submitted, s.head.Task.SecretEnv, stderr)
 	}

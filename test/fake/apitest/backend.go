@@ -266,7 +266,7 @@ func (b *Backend) newBatches(log *slog.Logger) *batch.Service {
 	if err != nil {
 		b.T.Fatal(err)
 	}
-	b.batches = batch.New(b, place.Possible, box, log, batch.Keeping{MaxFinished: func() int { return 100_000 }})
+	b.batches = batch.New(b, place.Possible, box, log, batch.Keeping{MaxFinished: func() int { return 100_000 }, Agents: agents{}})
 	return b.batches
 }
 

@@ -105,3 +105,17 @@ func (b *Browser) CookiesFor(path string) []*http.Cookie {
 	}
 	return b.client.Jar.Cookies(u)
 }
+
+// Download begins to fetch a file, and returns its content, which can be read until the test ends.
+func (b *Browser) Download(path string) io.Reader {
+	b.w.T.Helper()
+	resp, err := b.client.Get(b.w.URL + path)
+	if err != nil {
+		b.w.T.Fatal(err)
+	}
+	b.w.T.Cleanup(func() { resp.Body.Close() })
+	if !strings.HasPrefix(resp.Header.Get("Content-Disposition"), "attachment") {
+		b.w.T.Fatalf("%s: got %s, want a file", path, resp.Status)
+	}
+	return resp.Body
+}

@@ -68,6 +68,9 @@ type agents struct {
 	discardError error
 }
 
+// Probe implements batch.Agents.
+func (agents) Probe(context.Context, *task.Task) error { return nil }
+
 // Discard implements api.Agents.
 func (a agents) Discard(context.Context, *task.Task) error { return a.discardError }
 

@@ -185,7 +185,7 @@ func streamOf(text string) task.Stream {
 // batch adds a batch that was submitted some time ago, and starts its items evenly over a period.
 func (w *workload) batch(j job, items int, ago, period time.Duration) {
 	at := w.now.Add(-ago)
-	b := &state.Batch{Template: j.task(at, 0), Items: items, Parallel: 1000}
+	b := &state.Batch{Template: j.task(at, 0), Name: j.name, Items: items, Parallel: 1000}
 	last := len(b.Template.Spec.Command) - 1
 	b.Template.ID, b.Template.Spec.Command = b.ID()[:state.BatchIDLength], b.Template.Spec.Command[:last]
 	w.storeBatch(at, *b, func(i int) []string { return j.task(at, i).Spec.Command[last:] })

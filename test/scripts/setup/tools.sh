@@ -36,6 +36,7 @@ packages_of() {
 	node) echo nodejs ;;
 	protoc) echo protobuf-compiler ;;
 	qemu-system-x86_64) echo qemu-system-x86 ;;
+	soffice) echo libreoffice-calc-nogui ;;
 	ssh) echo openssh-client ;;
 	wine) echo wine wine64 ;;
 	x86_64-w64-mingw32-ld) echo binutils-mingw-w64-x86-64 ;;
