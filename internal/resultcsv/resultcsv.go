@@ -165,7 +165,7 @@ func (t *Table) Warnings() (all []string) {
 		all = append(all, "the table has only the columns that the command uses: `ecsctl batch run --csv` stores all, also with --detach")
 	}
 	if t.objects > 0 && len(t.unseen) > 0 {
-		all = append(all, fmt.Sprintf("no item has printed the field %s: check the spelling in --fields", strings.Join(t.unseen, " or ")))
+		all = append(all, fmt.Sprintf("no item has printed the field %s: check its spelling", strings.Join(t.unseen, " or ")))
 	}
 	if t.escaped > 0 {
 		all = append(all, fmt.Sprintf(`in %d of the cells, control characters or bytes that are not UTF-8 are written like \x1b: --json prints the exact output`, t.escaped))

@@ -1,8 +1,14 @@
 package batch
 
 import (
+	"bytes"
+	"encoding/json"
 	"fmt"
+	"io"
+	"net/http"
+	"net/http/httptest"
 	"os"
+	"path"
 	"strings"
 	"testing"
 
@@ -85,5 +91,30 @@ func TestFieldsOfStdoutBecomeColumns(t *testing.T) {
 	mentions(t, stdout, ",stdout,price,stdout_outcome,typo\n", `,-1.50,"[1,2]",`+"\n", "oops,,,\n")
 	if mentions(t, stderr, "not one JSON object", "the field typo"); status != 1 {
 		t.Errorf("got status %d", status)
+	}
+}
+
+func TestAnOlderClusterGetsNoLinesAndNeverAPartOfATable(t *testing.T) {
+	s := newService(t, 1)
+	older := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		body, _ := io.ReadAll(r.Body)
+		for _, pointer := range []string{"/columns", "/items/0/line"} {
+			if bytes.Contains(body, []byte(`"`+path.Base(pointer)+`":`)) {
+				w.WriteHeader(http.StatusBadRequest)
+				json.NewEncoder(w).Encode(api.Problem{Code: api.CodeInvalidTask, Errors: []api.Fault{{Pointer: pointer, Detail: "is not a known member"}}})
+				return
+			}
+		}
+		r.Body = io.NopCloser(bytes.NewReader(body))
+		s.ServeHTTP(w, r)
+	}))
+	defer older.Close()
+	s.url = older.URL
+	_, stderr, status := s.run("u\na", "run", "-d", "--csv", "--table", "-", "i", "{u}")
+	if mentions(t, stderr, "too old for --csv"); status != 1 || s.submitted != nil {
+		t.Errorf("with --csv: got status %d after %+v", status, s.submitted)
+	}
+	if _, stderr, status = s.run("u\na", "run", "-d", "--table", "-", "i", "{u}"); status != 0 || s.submitted[0].Cells["u"] != "a" {
+		t.Errorf("got status %d after %+v: %s", status, s.submitted, stderr)
 	}
 }

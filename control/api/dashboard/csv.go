@@ -38,7 +38,7 @@ func downloadCSV(t *request) error {
 	file := &csvFile{forwarder{ResponseWriter: t.w, visit: &visit{t.d, t.w, t.r}}, cmp.Or(b.Name, b.ID) + ".csv"}
 	err := writeCSV(t.r.Context(), file, t.v, b)
 	if err != nil && file.begun {
-		t.d.Log.WarnContext(t.r.Context(), "the download of a batch's table broke off", "batch", b.ID, "err", err)
+		t.d.Log.WarnContext(t.r.Context(), "the download of a batch's table was interrupted", "batch", b.ID, "err", err)
 		panic(http.ErrAbortHandler) // a regular end would make the browser keep a part of the table as the whole
 	}
 	return err
