@@ -35,6 +35,10 @@ func downloadCSV(t *request) error {
 	if !b.Finished() {
 		return errStillRunning
 	}
+	if b.OutdatedBecause != "" {
+		return &api.Problem{Status: http.StatusConflict, Title: "Outdated", Code: api.CodeStale,
+			Detail: b.OutdatedBecause + "; to get the table anyway, use the page of batch " + b.ID}
+	}
 	file := &csvFile{forwarder{ResponseWriter: t.w, visit: &visit{t.d, t.w, t.r}}, cmp.Or(b.Name, b.ID) + ".csv"}
 	err := writeCSV(t.r.Context(), file, t.v, b)
 	if err != nil && file.begun {

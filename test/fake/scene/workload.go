@@ -79,6 +79,7 @@ func (s *Scene) Work(tasks int, failing bool) *Scene {
 		at = at.Add(time.Duration(float64(time.Hour) / float64(tasks) * 2 * w.random.Float64() / w.load(at)))
 	}
 	w.batch(jobs[0], tasks/30, 40*time.Minute, 10*time.Minute)
+	w.Pages["batch-finished"] = w.Pages["batch"]
 	w.batch(jobs[1], tasks/12, 14*time.Minute, 20*time.Minute)
 	w.storeImages()
 	w.useSecrets()
