@@ -65,7 +65,7 @@ The flags for limits, retries and time apply to each item, as in ecsctl run.`,
 	flags.Lookup("parallel").Usage += " (default: as many as the cluster has capacity for, up to 10000)"
 	flags.BoolVar(&r.dryRun, "dry-run", false, "check the input and the files, and print each item's command instead of running it; needs no cluster")
 	run.GroupFlags(c,
-		run.FlagGroup{Title: "Common Flags", Names: "name input table parallel rate env secret secret-env file output network allow-host memory cpus timeout detach dry-run"},
+		run.FlagGroup{Title: "Common Flags", Names: "input table name parallel rate env secret secret-env file output network allow-host memory cpus timeout detach dry-run"},
 		run.FlagGroup{Title: "Input Flags", Names: "null placeholder separator header-line"},
 		run.FlagGroup{Title: "Printing Flags", Names: "csv fields json tag unordered progress"})
 	c.PreRunE = func(*cobra.Command, []string) error {
