@@ -12,6 +12,7 @@ import (
 	"net/url"
 	"slices"
 	"strconv"
+	"sync"
 	"time"
 )
 
@@ -30,44 +31,48 @@ func (c *Client) SubmitBatch(ctx context.Context, r BatchRequest, items []BatchI
 
 // SubmitBatchSeq is like SubmitBatch, but keeps only the items' JSON in memory. It reads items once, before it sends anything.
 func (c *Client) SubmitBatchSeq(ctx context.Context, r BatchRequest, items iter.Seq[BatchItem], key string) (*Batch, error) {
-	body, err := encodeBatch(r, items)
-	if err != nil {
+	// One buffer that doubles as it grows would take up to four times the size of the body.
+	var pieces [][]byte
+	if err := encodePieces(r, items, func(piece []byte) error { pieces = append(pieces, bytes.Clone(piece)); return nil }); err != nil {
 		return nil, err
 	}
-	return c.submitBatch(ctx, call{body: body}, key)
+	q := submission(key)
+	q.body = slices.Concat(pieces...)
+	return store[Batch](ctx, c, q)
 }
 
 // StreamBatch is like SubmitBatchSeq, but keeps no item in memory. Instead it reads items several times, also
 // concurrently, and must get the same items each time.
 func (c *Client) StreamBatch(ctx context.Context, r BatchRequest, items iter.Seq[BatchItem], key string) (*Batch, error) {
-	var q call
-	if err := encodePieces(r, items, func(piece []byte) error { q.size += int64(len(piece)); return ctx.Err() }); err != nil {
+	return storeStreamed[Batch](ctx, c, submission(key), r, items)
+}
+
+// submission returns the call that submits a batch, without its body.
+func submission(key string) call {
+	return call{path: "/v2/batches", header: http.Header{HeaderIdempotencyKey: {cmp.Or(key, newKey())}, "Content-Type": {BatchType}}}
+}
+
+// storeStreamed is like store, but encodes the body again for each try. It returns only when it no longer reads items.
+func storeStreamed[T any](ctx context.Context, c *Client, q call, head any, items iter.Seq[BatchItem]) (*T, error) {
+	if err := encodePieces(head, items, func(piece []byte) error { q.size += int64(len(piece)); return ctx.Err() }); err != nil {
 		return nil, err
 	}
+	var encoders sync.WaitGroup
+	defer encoders.Wait()
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
 	q.open = func() io.ReadCloser {
 		body, w := io.Pipe()
-		go func() {
-			w.CloseWithError(encodePieces(r, items, func(piece []byte) error { _, err := w.Write(piece); return err }))
-		}()
+		encoders.Go(func() {
+			defer context.AfterFunc(ctx, func() { w.CloseWithError(ctx.Err()) })()
+			w.CloseWithError(encodePieces(head, items, func(piece []byte) error { _, err := w.Write(piece); return err }))
+		})
 		return body
 	}
-	return c.submitBatch(ctx, q, key)
+	return store[T](ctx, c, q)
 }
 
-func (c *Client) submitBatch(ctx context.Context, q call, key string) (*Batch, error) {
-	q.path, q.header = "/v2/batches", http.Header{HeaderIdempotencyKey: {cmp.Or(key, newKey())}, "Content-Type": {BatchType}}
-	return store[Batch](ctx, c, q)
-}
-
-// encodeBatch returns a body of the type BatchType, whose first line is head.
-func encodeBatch(head any, items iter.Seq[BatchItem]) ([]byte, error) {
-	// One buffer that doubles as it grows would take up to four times the size of the body.
-	var pieces [][]byte
-	err := encodePieces(head, items, func(piece []byte) error { pieces = append(pieces, bytes.Clone(piece)); return nil })
-	return slices.Concat(pieces...), err
-}
-
-// encodePieces passes the body of encodeBatch to take, in pieces that are valid only during the call.
+// encodePieces passes a body of the type BatchType to take, in pieces that are valid only during the call. head is its first line.
 func encodePieces(head any, items iter.Seq[BatchItem], take func([]byte) error) error {
 	const pieceSize = 256 << 10
 	var body bytes.Buffer

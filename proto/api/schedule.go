@@ -122,14 +122,11 @@ func (c *Client) ScheduleTask(ctx context.Context, r ScheduleRequest) (_ *Schedu
 	return store[Schedule](ctx, c, q)
 }
 
-// ScheduleBatch is like ScheduleTask, but each run is a batch of the items. It reads items once.
-func (c *Client) ScheduleBatch(ctx context.Context, r ScheduleRequest, items iter.Seq[BatchItem]) (_ *Schedule, err error) {
+// ScheduleBatch is like ScheduleTask, but each run is a batch of the items. It reads items as StreamBatch does.
+func (c *Client) ScheduleBatch(ctx context.Context, r ScheduleRequest, items iter.Seq[BatchItem]) (*Schedule, error) {
 	q := ScheduleRef{Name: r.Name}.call(http.MethodPut, "")
-	if q.body, err = encodeBatch(r, items); err != nil {
-		return nil, err
-	}
 	q.header = http.Header{"Content-Type": {BatchType}}
-	return store[Schedule](ctx, c, q)
+	return storeStreamed[Schedule](ctx, c, q, r, items)
 }
 
 // ScheduleListOptions select schedules. The zero value selects the first page of the caller's own.

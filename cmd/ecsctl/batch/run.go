@@ -48,13 +48,15 @@ waiting for its end. If this command is killed or loses the cluster, the batch c
 To follow it again, repeat a command that had --key, or use ecsctl batch results.
 
 With --name prices, the other batch commands take prices for the newest run of that name.
-An empty input is a run too.
+An empty input is a run too. With --schedule, the cluster stores the batch with its input,
+and runs it at those times; see ecsctl schedules.
 
 The flags for limits, retries and time apply to each item, as in ecsctl run.`,
 		Example: `  ecsctl batch run --input urls.txt --network egress --parallel 20 curlimages/curl:8.9.1 curl -fsS
   seq 1000 | ecsctl batch run --json --file ./job.py:/job.py python:3.13-slim python /job.py --seed {}
   ecsctl batch run --input days.txt --key report-7 --output /out:./reports my/report:7
   ecsctl batch run --name prices --table shops.csv --csv my/crawler:3 crawl {url} >prices.csv
+  ecsctl batch run --name prices --schedule '0 3 * * *' --table shops.csv --csv my/crawler:3 crawl {url}
   ecsctl batch run --table cities.csv --dry-run my/report:7 report --city {name} --year {year}
   find scans -name '*.png' -print0 | ecsctl batch run -0 --file {}:/in.png --output /out:text/{} my/ocr:2`,
 		Args: cli.AtLeastOne("an image"),
@@ -69,6 +71,9 @@ The flags for limits, retries and time apply to each item, as in ecsctl run.`,
 		run.FlagGroup{Title: "Input Flags", Names: "null placeholder separator header-line"},
 		run.FlagGroup{Title: "Printing Flags", Names: "csv fields json tag unordered progress"})
 	c.PreRunE = func(*cobra.Command, []string) error {
+		if err := r.template.Schedule().Check(); err != nil {
+			return cli.Exit(cli.ExitUsage, err)
+		}
 		if err := r.pace.check(flags); err != nil {
 			return err
 		}
@@ -132,6 +137,9 @@ func (r *runner) run(ctx context.Context, client *api.Client, args []string) err
 	if r.dryRun {
 		return p.printPreviews(r.Stdout, &request.Task, r.how)
 	}
+	if r.template.Schedule().Given() {
+		return r.schedule(ctx, client, p, request)
+	}
 	return start(ctx, r.Env, client, r.how, r.template.Detach(), key, uploads{r.template.LaterFiles(), p.files}, func(ctx context.Context) (*api.Batch, error) {
 		b, err := p.submit(ctx, client, request, key)
 		if err == nil && request.Columns != nil && !slices.Equal(b.Columns, request.Columns) {
@@ -152,6 +160,9 @@ func (r *runner) runNothing(ctx context.Context, client *api.Client, p *plan, re
 		return cli.Usagef("the input has no items: write --input FILE or --table FILE before the image, because everything after it is the command")
 	}
 	if !r.dryRun {
+		if r.template.Schedule().Given() {
+			return r.schedule(ctx, client, p, request)
+		}
 		request.AllowEmpty = true
 		// There is nothing to continue, so --key stays free for a command that has items.
 		err := start(ctx, r.Env, client, r.how, r.template.Detach(), "", uploads{}, func(ctx context.Context) (*api.Batch, error) {

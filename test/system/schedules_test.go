@@ -1,0 +1,40 @@
+//go:build full
+
+package system
+
+import "testing"
+
+// TestScheduledRuns checks with real containers what each run looks up again, and that the clock starts a run.
+func TestScheduledRuns(t *testing.T) {
+	t.Parallel()
+	r := newPageReader(t, "batches/schedules.md", `{"role":"run"}`)
+	t.Cleanup(func() { removeImage(t, "ecs.internal/nightly") })
+	r.save(t, "job.sh", `echo "$(cat /version /in) $TOKEN $SHARED $OWN" | tr '\n' ' '`)
+	r.save(t, "rows.csv", "sku,file,password\n\nA7,a.txt,p1\n")
+	r.save(t, "a.txt", "first\n")
+	r.save(t, "functions", r.Names.In(`set -e
+		exec 2>>log
+		trap '[ $? = 0 ] || cat log' EXIT
+		release() {
+			echo v$1 >version
+			printf 'FROM busybox\nCOPY version /\n' >Dockerfile
+			ecsctl build -t nightly . >&2
+			echo t$1 | ecsctl secrets set TOKEN >&2
+		}
+		store() {
+			ecsctl batch run --name prices --schedule '0 0 29 2 *' --csv --table rows.csv --file job.sh:/job.sh --file {file}:/in \
+				--secret TOKEN --secret-env SHARED=s --secret-env OWN={password} ecs.internal/nightly sh /job.sh
+		}
+		night() { ecsctl schedules start prices >&2; ecsctl batch results --csv prices; }`))
+	check := func(script, want string) { t.Helper(); r.check(t, ". ./functions; "+r.Names.In(script), want) }
+	const header = "sku,file,outcome,exit_code,stdout\n"
+
+	check(`ecsctl run --name tick --schedule '* * * * *' busybox echo {}; ecsctl run busybox echo by hand`, "by hand\n")
+	check(`release 1; store; echo second >a.txt; night`, header+`A7,a.txt,exited,0,"v1 first t1 s p1 "`+"\n")
+	check(`release 2; night`, header+`A7,a.txt,exited,0,"v2 first t2 s p1 "`+"\n")
+	check(`store; night; ecsctl batch retry prices`, header+`A7,a.txt,exited,0,"v2 second t2 s p1 "`+"\n")
+	check(`echo sku,file,password >rows.csv; store; night`, header)
+	check(`ecsctl batch show --last || echo none; ecsctl logs --last`, "none\nby hand\n")
+	check(`for try in $(seq 90); do ecsctl batch results tick && break; sleep 1; done`, "{}\n")
+	check(`ecsctl schedules rm tick prices; ecsctl schedules ls -q; ecsctl images rm nightly >&2`, "tick\nprices\n")
+}
