@@ -8,6 +8,7 @@ import "testing"
 func TestScheduledRuns(t *testing.T) {
 	t.Parallel()
 	r := newPageReader(t, "batches/schedules.md", `{"role":"run"}`)
+	r.follow("Run a batch or a task on a schedule")
 	t.Cleanup(func() { removeImage(t, "ecs.internal/nightly") })
 	r.save(t, "job.sh", `echo "$(cat /version /in) $TOKEN $SHARED $OWN" | tr '\n' ' '`)
 	r.save(t, "rows.csv", "sku,file,password\n\nA7,a.txt,p1\n")

@@ -98,11 +98,6 @@ func TestRecipesPage(t *testing.T) {
 	r.check(t, "cat predictions.txt; ecsctl images rm model >/dev/null 2>&1", "1 weights\n2 weights\n")
 }
 
-func TestSchedulesPage(t *testing.T) {
-	t.Parallel()
-	newPageReader(t, "batches/schedules.md", `{"role":"run"}`).follow("Run a batch or a task on a schedule")
-}
-
 func TestOtherCloudsPage(t *testing.T) {
 	t.Parallel()
 	r := newPageReader(t, "operate/other-clouds.md", `{"role":"admin"}`)

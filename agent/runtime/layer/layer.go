@@ -3,6 +3,28 @@
 // The files are hostile. The package follows no link, and opens only directories and regular files, even if they are
 // replaced meanwhile. It takes only names from an overlay's upper directory, and everything else from the merged
 // root, where the kernel has resolved renamed directories and files whose content stayed in the image (metacopy).
+//
+// # The steps of a save
+//
+// A save has the files of one moment:
+//
+//  1. The agent compares the inode and ctime of each file that the sandbox has written with an index of the saved
+//     layers. It keeps that index on its disk, and a lost index only makes the save larger. If nothing differs, a
+//     periodic save ends here.
+//  2. It copies the differing files to a temporary file while the sandbox runs.
+//  3. It compares again. If nothing has changed, an instant of freeze before the copy was enough. Otherwise it freezes
+//     the sandbox while it compares once more and copies the rest.
+//  4. It sends the copies that match the last comparison. The control node stores them, and records the image in the
+//     log.
+//
+// A ctime proves nothing if it is from the current clock tick, or if a process has a writable mapping of the file. The
+// agent copies or hashes such files during the freeze. Files are stored whole, so a large file that keeps changing
+// prolongs every freeze. If the disk has no room for the copies, the sandbox stays frozen until the layer is sent.
+// Above about half a million changed files there is no index, and each save copies all of them during the freeze.
+//
+// The agent merges its upper layers when there are eight or more, or when replaced files make the layers half as large
+// again as the sandbox's files. A merge waits while the owner's quota has no room for it. If no process of a sandbox
+// has run, the agent does not even compare its files (agent/runtime/container/rest.go).
 package layer
 
 import (
