@@ -118,7 +118,7 @@ func (d *Draft) Add(item Item) error {
 		}
 	}
 	m := &ecsv1.BatchItem{Args: item.Args, Env: item.Env, SecretEnv: item.SecretEnv, HasStdin: item.Stdin != nil, Stdin: item.Stdin,
-		Skipped: uint32(item.Original - d.items)}
+		Skipped: uint32(item.Original - d.items), Row: item.Row}
 	d.hasSecrets = d.hasSecrets || len(item.SecretEnv) > 0
 	// The encodings of two lists together are that of one list, so the sum does not depend on where pieces are cut.
 	work, err := proto.Marshal(&ecsv1.BatchItems{Items: []*ecsv1.BatchItem{m}})
@@ -126,7 +126,7 @@ func (d *Draft) Add(item Item) error {
 		return fmt.Errorf("encode an item of a batch: %w", err)
 	}
 	d.sum.Write(work)
-	m.Name, m.Cells, m.Line, m.Row = item.Name, item.Cells, uint64(item.Line), item.Row
+	m.Name, m.Cells, m.Line = item.Name, item.Cells, uint64(item.Line)
 	d.open.Items, d.openBytes = append(d.open.Items, m), d.openBytes+proto.Size(m)
 	d.items++
 	if len(d.open.Items) < pieceItems && d.openBytes < pieceBytes {
@@ -179,7 +179,7 @@ func (d *Draft) Complete(tars ...[]byte) error {
 	return nil
 }
 
-// Sum returns a hash of the items of a complete draft, without their names and cells. Stored batches depend on
+// Sum returns a hash of the items of a complete draft, without their names, cells and lines. Stored batches depend on
 // it, because it decides whether a request with their idempotency key is a repetition. It covers their secrets, so
 // it may be stored only within a keyed hash.
 func (d *Draft) Sum() []byte { return d.sum.Sum(nil) }

@@ -127,7 +127,7 @@ type BatchItem struct {
 	Name  string            `json:"name,omitempty"`
 	Cells map[string]string `json:"cells,omitempty"`
 	// Line is the number of the input's line on which the item begins, from 1. Row has a cell for each of
-	// BatchRequest.Columns, or fewer. The cluster treats both like Name.
+	// BatchRequest.Columns, or fewer. The cluster treats both like Name, except that Row counts for the idempotency key.
 	Line int      `json:"line,omitzero"`
 	Row  []string `json:"row,omitempty"`
 }

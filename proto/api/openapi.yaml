@@ -4136,7 +4136,7 @@ components:
         name: {type: string, description: 'The input that the item was made from, such as a line of a file. The name is returned in the item''s result, and the program does not see it. The name is ignored when requests with the same `Idempotency-Key` are compared.'}
         cells: {type: object, additionalProperties: {type: string}, description: 'If the item was made from a row of a table, the values of that row by column. Like `name`, the cells are returned in the result, are hidden from the program, and are ignored when requests are compared.'}
         line: {type: integer, minimum: 1, description: 'The number of the line of the input on which the item begins. The cluster treats it like `name`.'}
-        row: {type: array, items: {type: string}, description: 'The item''s whole row, with at most one cell for each of the batch''s `columns`. The cluster treats it like `name`.'}
+        row: {type: array, items: {type: string}, description: 'The item''s whole row, with at most one cell for each of the batch''s `columns`. It counts for the `Idempotency-Key`.'}
 
     Batch:
       type: object

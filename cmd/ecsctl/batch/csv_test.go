@@ -48,6 +48,17 @@ func TestATableHasTheResultsOfRetries(t *testing.T) {
 	w.prints("2,b,exited,0,b\n", "", "batch results --csv --skip 1 --last")
 }
 
+func TestAKeyDoesNotPrintTheRowsOfAnotherTable(t *testing.T) {
+	const command = "batch run --key k --csv --table - i {u}"
+	w := newTeam(t)
+	w.ecsctl(0, "sku,u\n1,a\n", command)
+	w.prints("sku,u"+ofResult+"1,a,exited,0,a\n", "sku,u\n\n1,a\n", command)
+	_, stderr := w.ecsctl(1, "sku,u\n2,a\n", command)
+	mentions(t, stderr, "use another key")
+	_, stderr = w.ecsctl(0, "id,u\n1,a\n", command)
+	mentions(t, stderr, "has not stored the columns")
+}
+
 func TestUnusedColumnsLeaveTheMachineOnlyOnRequest(t *testing.T) {
 	const file = "private,u,pw\nsalary,a,hidden\n"
 	for flag, want := range map[string]int{"-d": 0, "--csv": 1} {
@@ -61,8 +72,8 @@ func TestUnusedColumnsLeaveTheMachineOnlyOnRequest(t *testing.T) {
 	w.ecsctl(0, file, "batch run --key k --table - i {u}")
 	mentions(t, w.prints("u"+ofResult+"a,exited,0,a\n", "", "batch results --csv --last"), "only the columns that the command uses")
 	w.prints("u"+ofResult, "", "batch results --csv --failed --last")
-	_, stderr := w.ecsctl(0, file, "batch run --key k --csv -d --table - i {u}")
-	mentions(t, stderr, "has not stored the columns")
+	_, stderr := w.ecsctl(1, file, "batch run --key k --csv -d --table - i {u}")
+	mentions(t, stderr, "use another key")
 	w.ecsctl(0, "private,u\n", "batch run --table - i {u}")
 	w.prints("u"+ofResult, "", "batch results --csv --last")
 	_, stderr = w.ecsctl(1, "u,page\na,"+strings.Repeat("x", api.MaxBodyV2), "batch run --csv --table - i {u}")
