@@ -78,6 +78,9 @@ func (p *plan) checkSecret(value string, parsed pattern.Pattern) (warning string
 			warning = noColumn
 		}
 	}
+	if p.isTable && p.stored != nil && pattern.Stray(value, p.used, p.columns) != "" {
+		return "", errors.New("its braces name no column, so --csv would store and print the column that you meant: check the spelling, or, " + literal)
+	}
 	return warning, nil
 }
 

@@ -66,3 +66,13 @@ func TestAnOlderClusterRunsNoItemWithoutItsSecret(t *testing.T) {
 		t.Error("got status 0")
 	}
 }
+
+func TestAMisspelledSecretColumnIsNotStoredForCSV(t *testing.T) {
+	for _, value := range []string{"Bearer {password}", "{password}", "{token:s}", "{u}:{tokn}"} {
+		s := newService(t, 1)
+		_, stderr, status := s.run("u,token\na,hidden\n", "run", "-d", "--csv", "--table", "-", "--secret-env", "T="+value, "i", "{u}")
+		if status != 2 || s.submitted != nil || !strings.Contains(stderr, "--csv would store") {
+			t.Errorf("%s: got status %d after %+v: %s", value, status, s.submitted, stderr)
+		}
+	}
+}

@@ -6,7 +6,7 @@ from collections.abc import Iterable, Mapping, Sequence
 from typing import Any
 
 from ._items import cell_text, row_of
-from ._pattern import for_secret
+from ._pattern import for_secret, stray
 
 
 class KeptColumns:
@@ -17,6 +17,16 @@ class KeptColumns:
         self._seen: set[str] = set()
         self._secret_env = secret_env
         self._add(columns)
+
+    def check_secrets(self, first: Mapping[Any, object]) -> None:
+        """Refuse braces that may be a misspelled column, whose secrets would be kept. `first` is the first row."""
+        self._add(row_of(first))
+        for name, _, value in (variable.partition("=") for variable in self._secret_env):
+            if stray(value, self._seen):
+                raise ValueError(
+                    f"secret_env: the braces in {name} name no column, so keep_columns would store the column that you "
+                    "meant: check the spelling, or use the option secrets if the braces are a part of the secret"
+                )
 
     def row(self, value: Mapping[Any, object]) -> list[str]:
         """Return a cell for each of `names`."""

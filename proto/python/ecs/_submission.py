@@ -76,6 +76,8 @@ class Submission:
         if not first:
             self._files = {}
             return 0
+        if self._kept and isinstance(first[0], Mapping):
+            self._kept.check_secrets(first[0])
         template = Template(self._task, self._files, placeholder, first[0], inputs, self._folders.columns)
         refuse_columns(self._head, template.columns)
         self._task, self._files = template.task, template.files

@@ -17,6 +17,13 @@ class Runs(Case):
         self.assertEqual(head["columns"], ["a", "b", "c"])
         self.assertEqual([item["row"] for item in items], [["1", "private"], ["2", "", "3"]])
 
+    def test_a_misspelled_secret_column_is_not_kept(self):
+        client, rows = self.client(self.node(STORED, STORED)), [{"a": 1, "token": "hidden"}]
+        for value in "Bearer {password}", "{password}", "{token:s}", "{a}:{tokn}":
+            with self.assertRaisesRegex(ValueError, "keep_columns would store"):
+                client.submit_batch("image", ["{a}"], rows, secret_env={"T": value}, keep_columns=True)
+        client.submit_batch("image", ["{a}"], rows, secret_env={"T": '{"key": "{token}"}'}, keep_columns=True)
+
     def test_an_earlier_release_gets_the_cells_without_the_line(self):
         (self.dir / "t").write_text("a,b\n1,2\n")
         rows = pickle.loads(pickle.dumps(ecs.read_table(self.dir / "t")))
