@@ -18,6 +18,9 @@ var (
 	// bare matches the words and numbers that need no quotes. encoding/csv would also leave a;=1+1 without them,
 	// which a spreadsheet may split at the semicolon, and 007, which it could then not tell from a number.
 	bare = lazy.Regexp(`^([\pL_][\pL\pN_./:-]*|-?(0|[1-9]\d{0,14})(\.\d+)?|)$`)
+	// innerFormula matches what begins a formula for a spreadsheet that splits at semicolons or tabs instead of commas, as is usual
+	// in many countries. Quotes do not protect a cell then.
+	innerFormula = lazy.Regexp(`([;\t\n][ "]*)=`)
 )
 
 // line returns cells as a line of CSV.
@@ -41,6 +44,10 @@ func (t *Table) harmless(original string) string {
 	cell := withoutControls(original)
 	if cell != original {
 		t.escaped++
+	}
+	if strings.Contains(cell, "=") && innerFormula().MatchString(cell) {
+		cell = innerFormula().ReplaceAllString(cell, "$1'=")
+		t.defused++
 	}
 	if isFormula(cell) {
 		return "'" + cell

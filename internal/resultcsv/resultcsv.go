@@ -38,6 +38,7 @@ type Table struct {
 	unseen        []string // the fields that no object has had so far
 	objects       int
 	escaped, long int // how many cells have escape sequences, and how many are too long for a spreadsheet
+	defused       int // how many cells have got an apostrophe inside
 }
 
 // New returns the table for a batch. sample is any of its results, or nil if there is none. fields are the members
@@ -169,6 +170,9 @@ func (t *Table) Warnings() (all []string) {
 	}
 	if t.escaped > 0 {
 		all = append(all, fmt.Sprintf(`in %d of the cells, control characters or bytes that are not UTF-8 are written like \x1b: --json prints the exact output`, t.escaped))
+	}
+	if t.defused > 0 {
+		all = append(all, fmt.Sprintf("in %d of the cells, = after a semicolon, tab or line break is written as '=, because a spreadsheet might evaluate it: --json prints the exact output", t.defused))
 	}
 	if t.long > 0 {
 		all = append(all, fmt.Sprintf("in %d of the cells, there are more than the %d characters that Excel can hold: read the table with a program such as pandas", t.long, longestInExcel))

@@ -18,12 +18,15 @@ if list(frame.sku) != skus or list(frame.change) != changes:
     print("pandas has moved rows or changed numbers")
 else:
     for got, want in zip(frame.stdout.fillna(""), stdouts):
+        want = re.sub('([;\t\n][ "]*)=', r"\1'=", want)
         if got not in (want, "'" + want) and not re.search("[\x00\x1b\ufffd]|\r(?!\n)", want):
             print(f"pandas has changed {want!r:.80} into {got!r:.80}")
 
 TABLE = "{urn:oasis:names:tc:opendocument:xmlns:table:1.0}"
 # The second import also splits at semicolons and tabs, as the dialog does, and trims spaces. The third takes quoted cells as text.
-for separators, as_text, trims in [("44", "false", "false"), ("44/59/9", "false", "true"), ("44", "true", "false")]:
+# The last two do not split at commas, so they cannot keep the rows, but must not evaluate anything either.
+for separators, as_text, trims in [("44", "false", "false"), ("44/59/9", "false", "true"), ("44", "true", "false"),
+                                   ("59", "false", "true"), ("9", "false", "false")]:
     options = f"CSV:{separators},34,76,1,,1033,{as_text},false,false,false,{trims},0,true"
     subprocess.run(["soffice", f"-env:UserInstallation={file.parent.as_uri()}/profile", "--headless", f"--infilter={options}",
                     "--convert-to", "fods", "--outdir", file.parent, file], check=True, capture_output=True)
@@ -35,5 +38,5 @@ for separators, as_text, trims in [("44", "false", "false"), ("44/59/9", "false"
     rows = [["".join(cell.itertext()).strip() for cell in row] for row in sheet.iter(TABLE + "table-row")][1:]
     want = [[sku if as_text == "true" else sku[2:], str(change)] for sku, change in zip(skus, changes)]
     moved = [(row, stdout) for row, first, stdout in zip(rows, want, stdouts) if row[:2] != first or any(row[6:])]
-    if moved or len(rows) != len(want):
+    if "44" in separators and (moved or len(rows) != len(want)):
         print(f"LibreOffice has moved {moved!r:.300} with {options}")
