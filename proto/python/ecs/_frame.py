@@ -51,8 +51,11 @@ def _name(label: object) -> str:
 
 
 def _cells(column: Any) -> Iterator[object]:
-    # One missing value is enough for pandas to make floats of a column of whole numbers.
-    is_whole = column.dtype.kind == "f" and all(abs(n) < _EXACT_BELOW and n % 1 == 0 for n in column.dropna())
+    # One missing value is enough for pandas to make floats of a column of whole numbers. They stay floats when
+    # fillna("") or astype("category") gives the column another type.
+    only_floats = column.dtype.kind == "f"
+    floats = (n for n in column.dropna() if only_floats or isinstance(n, float))
+    is_whole = all(abs(n) < _EXACT_BELOW and n % 1 == 0 for n in floats)
     values = column.astype(str) if column.dtype.kind == "M" else column  # which gives dates no time of day
     for value, is_missing in zip(values.array, column.isna()):
-        yield None if is_missing else int(value) if is_whole else value
+        yield None if is_missing else int(value) if is_whole and (only_floats or isinstance(value, float)) else value

@@ -17,6 +17,12 @@ class Frames(Planned):
         self.assertEqual(self.commands(["{id}"], frame[["id"]][::-1]), [["8"], [""], ["7"]])
         self.assertEqual(self.commands(["{id}"], frame.dropna()), [["7"], ["8"]])
 
+    def test_whole_numbers_stay_whole_in_columns_of_other_types(self):
+        frame = pd.DataFrame({"id": [7, None]})
+        for changed in frame.astype(object).fillna(""), frame.astype("category"):
+            self.assertEqual(self.commands(["{id}"], changed), [["7"], [""]])
+        self.assertEqual(self.commands(["{id}"], pd.DataFrame({"id": [7.0, "007", True]})), [["7"], ["007"], ["true"]])
+
     def test_every_type_has_a_missing_value(self):
         for dtype, value, want in [
             ("Int64", 7, "7"), ("Float64", 7, "7"), ("float32", 0.1, "0.1"), ("boolean", True, "true"),
