@@ -23,13 +23,14 @@ else:
             print(f"pandas has changed {want!r:.80} into {got!r:.80}")
 
 TABLE = "{urn:oasis:names:tc:opendocument:xmlns:table:1.0}"
-# The second import also splits at semicolons and tabs, as the dialog does, and trims spaces. The third takes quoted cells as text.
-# The last two do not split at commas, so they cannot keep the rows, but must not evaluate anything either.
+# The second import also splits at semicolons and tabs, as the dialog does, and trims spaces. The third takes quoted
+# cells as text. The last two do not split at commas, so they cannot keep the rows, but must not evaluate anything.
 for separators, as_text, trims in [("44", "false", "false"), ("44/59/9", "false", "true"), ("44", "true", "false"),
                                    ("59", "false", "true"), ("9", "false", "false")]:
     options = f"CSV:{separators},34,76,1,,1033,{as_text},false,false,false,{trims},0,true"
-    subprocess.run(["soffice", f"-env:UserInstallation={file.parent.as_uri()}/profile", "--headless", f"--infilter={options}",
-                    "--convert-to", "fods", "--outdir", file.parent, file], check=True, capture_output=True)
+    subprocess.run(["soffice", f"-env:UserInstallation={file.parent.as_uri()}/profile", "--headless",
+                    f"--infilter={options}", "--convert-to", "fods", "--outdir", file.parent, file],
+                   check=True, capture_output=True)
     sheet = ElementTree.parse(file.with_suffix(".fods"))
     file.with_suffix(".fods").unlink()
     formulas = [cell.get(TABLE + "formula") for cell in sheet.iter() if cell.get(TABLE + "formula")]
