@@ -36,7 +36,7 @@ func (s *Service) Retry(ctx context.Context, b state.Batch, r Retry) (*state.Bat
 		return nil, nothingToRetry("the batch has not finished: wait for it, or cancel it first")
 	case !old.Stored():
 		return nil, nothingToRetry("the batch was cancelled before all its items had arrived: submit it again")
-	case old.Template.Spec.AwaitFiles && old.Template.StoredFiles == nil:
+	case old.Template.Spec.AwaitFiles && old.Template.StoredFiles == nil && old.SharedFilesOf == "":
 		return nil, nothingToRetry("the batch ended before its files had arrived: submit it again" + orRetry(old))
 	case old.HoldsItemFiles() && old.ItemFilesStored() < old.Items:
 		return nil, nothingToRetry(fmt.Sprintf("the batch ended when the files of only the first %d of its %d items had arrived: submit it again",
@@ -53,7 +53,7 @@ func (s *Service) Retry(ctx context.Context, b state.Batch, r Retry) (*state.Bat
 	if err != nil {
 		return nil, err
 	}
-	b.RetryOf, b.ItemFilesOf, b.Name, b.Columns = r.Of.ID(), r.Of.ItemFilesOf, r.Of.Name, r.Of.Columns
+	b.RetryOf, b.ItemFilesOf, b.SharedFilesOf, b.Name, b.Columns = r.Of.ID(), r.Of.ItemFilesOf, r.Of.SharedFilesOf, r.Of.Name, r.Of.Columns
 	return s.Submit(ctx, b, d)
 }
 

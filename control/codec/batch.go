@@ -193,7 +193,8 @@ func RenderBatch(b *state.Batch) api.Batch {
 	t := b.Template
 	v := api.Batch{ID: string(t.ID), Owner: t.Owner, SubmittedBy: t.SubmittedBy, CID: t.CID, IdempotencyKey: t.Key,
 		State: api.BatchRunning, Cancelled: b.WasCancelled(), Counts: RenderCounts(b), ResultsGone: b.ResultsGone(), Parallel: b.Parallel,
-		RetryOf: string(b.RetryOf), SubmittedAt: t.SubmittedAt, FinishedAt: b.FinishedAt, FilesStored: t.StoredFiles != nil, Spec: renderSpec(&t.Spec)}
+		RetryOf: string(b.RetryOf), SubmittedAt: t.SubmittedAt, FinishedAt: b.FinishedAt, FilesStored: t.StoredFiles != nil || b.SharedFilesOf != "",
+		Spec: renderSpec(&t.Spec)}
 	v.Rate, v.Halt, v.Halted = b.Rate, renderHalt(b.Halt), b.Halted
 	v.Name, v.Columns, v.Scheduled = b.Name, b.Columns, b.InputOf != ""
 	switch {
@@ -201,7 +202,7 @@ func RenderBatch(b *state.Batch) api.Batch {
 		v.State = api.BatchFinished
 	case b.Uploading():
 		v.State = api.BatchUploading
-	case b.CopiesFilesOf() != "":
+	case b.AwaitsFiles() && b.RetryOf != "":
 		v.State, v.WaitingBecause = api.BatchUploading, "its files are being copied in the object store"
 	case b.AwaitsFiles():
 		v.State, v.WaitingBecause = api.BatchUploading, "its files have not arrived yet"

@@ -102,7 +102,7 @@ func (c *change) removeBatch(id task.ID) {
 			c.useImage(b.Template, -1)
 		}
 		c.countStored(b.Template.Owner, -b.storedBytes())
-		c.releaseInput(cmp.Or(b.InputOf, b.ItemFilesOf))
+		c.releaseInput(cmp.Or(b.SharedFilesOf, b.ItemFilesOf))
 	}
 }
 
@@ -166,7 +166,7 @@ func (c *change) beginBatch(id task.ID, asked *Batch) Outcome {
 	t.Seq, t.SubmittedAt, t.Repository, t.StoredFiles = c.nextSeq(), c.now, "", nil
 	b := &Batch{Template: &t, Items: asked.Items, Parallel: asked.Parallel, Quota: asked.Quota, RetryOf: asked.RetryOf,
 		Rate: asked.Rate, Halt: asked.Halt, OriginalItems: asked.OriginalItems, Name: asked.Name, Columns: asked.Columns, Timing: asked.Timing,
-		PieceCount: asked.PieceCount, PieceBytes: asked.PieceBytes, ItemFilesOf: asked.ItemFilesOf, StoredAt: c.now}
+		PieceCount: asked.PieceCount, PieceBytes: asked.PieceBytes, ItemFilesOf: asked.ItemFilesOf, SharedFilesOf: asked.SharedFilesOf, StoredAt: c.now}
 	if b.Timing != nil {
 		if err := c.refuseInput(b); err != nil {
 			return Outcome{Err: err}

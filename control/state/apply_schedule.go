@@ -32,6 +32,7 @@ func (cmd ChangeSchedule) apply(c *change) Outcome {
 	case cmd.Remove:
 		c.schedules.byName.Remove(s)
 		c.releaseInput(s.Input.ID())
+		c.stopUploads(s, c.nextSeq())
 	default:
 		next := *s
 		next.Paused = cmd.Paused
@@ -104,6 +105,9 @@ func (c *change) startRun(s *Schedule, r *Run, cmd SettleRun) error {
 	}
 	asked := *s.Input
 	asked.Template, asked.Quota, asked.Name, asked.Timing = cmd.Template, cmd.Quota, s.Name, nil
+	if s.Input.Template.StoredFiles != nil {
+		asked.SharedFilesOf = s.Input.ID()
+	}
 	if err := c.beginBatch(asked.ID(), &asked).Err; err != nil {
 		r.Reason, r.Refused = refusalOfRun(err), true
 		return err
@@ -129,7 +133,9 @@ func refusalOfRun(err error) string {
 func (c *change) recordRun(s *Schedule, r Run) {
 	r.Seq, r.Reason = c.nextSeq(), strings.ToValidUTF8(r.Reason[:min(len(r.Reason), maxRunReason)], "")
 	t, earlier := s.Input.Template, s.Runs
-	if r.Batch == "" && !s.Paused && c.copyOf == "" && len(t.Webhook) > 0 && c.refuseWebhook(t.Owner, t.Webhook) == nil {
+	ceilings, _ := c.access.ceilings.Get([]byte(t.Owner))
+	mayCall := len(t.Webhook) > 0 && c.copyOf == "" && MayUseWebhooks(ceilings) && c.refuseWebhook(t.Owner, t.Webhook) == nil
+	if r.Batch == "" && !s.Paused && mayCall {
 		d := c.newDelivery(t)
 		d.Of, d.Name, d.Run = fmt.Sprintf("%s-%d", t.ID, r.DueAt.Unix()), s.Name, new(r)
 		c.deliveries.add(d)

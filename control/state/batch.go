@@ -42,6 +42,8 @@ type Batch struct {
 	// names the input whose Pieces it shares.
 	Timing  *Timing
 	InputOf task.ID
+	// SharedFilesOf is the input whose Template.StoredFiles a run and its retries read, instead of having a copy.
+	SharedFilesOf task.ID
 
 	// OriginalItems is how many items the first of a series of retried batches had. It is 0 before LogVersionWholeBatches.
 	OriginalItems int

@@ -1,7 +1,6 @@
 package state
 
 import (
-	"cmp"
 	"fmt"
 	"slices"
 
@@ -11,11 +10,11 @@ import (
 
 // Limits on the memory for batches, in bytes. Apply depends on them.
 const (
-	// MaxOwnBatchBytes is for the batches of one owner, and maxBatchBytes for all.
+	// MaxOwnBatchBytes is for the batches of one owner, and MaxBatchBytes for all.
 	MaxOwnBatchBytes = 128 << 20
-	maxBatchBytes    = 512 << 20
-	// minBatchBytes is the least that a batch counts as, which also limits the number of batches.
-	minBatchBytes = 128 << 10
+	MaxBatchBytes    = 512 << 20
+	// MinBatchBytes is the least that a batch counts as, which also limits the number of batches.
+	MinBatchBytes = 128 << 10
 )
 
 // ErrBatchTooLarge refuses a batch that exceeds MaxOwnBatchBytes by itself.
@@ -24,7 +23,7 @@ var ErrBatchTooLarge = &task.Error{Code: task.CodeTooLarge,
 
 // Bytes estimates the memory that the batch uses once it has finished.
 func (b *Batch) Bytes() int64 {
-	return max(minBatchBytes, b.inputBytes()+8*int64(b.Items))
+	return max(MinBatchBytes, b.inputBytes()+8*int64(b.Items))
 }
 
 // inputBytes estimates the memory for what the caller has sent.
@@ -36,19 +35,24 @@ func (b *Batch) inputBytes() int64 {
 	return n
 }
 
-// worth orders finished batches by how much their owner would miss them. Without it, a schedule that runs every
-// minute would displace the results of one that runs every night.
-func worth(b *Batch) int {
-	switch {
-	case b.Superseded || b.Timing != nil:
-		return 0
-	case b.InputOf != "" && b.Items <= 1: // the schedule keeps the outcome, and the record of the task stays
-		return 1
+// sortForRemoval puts first the finished batches that their owner would miss least. These are the superseded runs of the names that have
+// most of them, so that a schedule for every minute does not displace the results of one for every night. Otherwise the oldest come first.
+func sortForRemoval(finished []*Batch) {
+	slices.SortStableFunc(finished, func(a, b *Batch) int { return a.FinishedAt.Compare(b.FinishedAt) })
+	spare, newer := make(map[*Batch]int), make(map[[2]string]int)
+	for _, b := range slices.Backward(finished) {
+		if name := [2]string{b.Template.Owner, b.Name}; b.Superseded {
+			newer[name]++
+			spare[b] = newer[name]
+		}
+		if b.InputOf != "" && b.Items <= 1 { // its schedule keeps the outcome, and the record of its task stays
+			spare[b] += keptRuns
+		}
 	}
-	return 2
+	slices.SortStableFunc(finished, func(a, b *Batch) int { return spare[b] - spare[a] })
 }
 
-// findRoomForBatch returns the finished batches that must go for a new one, by worth and then the oldest first. It takes those
+// findRoomForBatch returns the finished batches that must go for a new one, in the order of sortForRemoval. It takes those
 // of another owner only while that one has more than the new batch's owner would have. If that is not enough,
 // it returns the refusal.
 func (c *change) findRoomForBatch(b *Batch) (victims []task.ID, _ error) {
@@ -73,7 +77,10 @@ func (c *change) findRoomForBatch(b *Batch) (victims []task.ID, _ error) {
 			finished = append(finished, other)
 		}
 	}
-	slices.SortStableFunc(finished, func(a, b *Batch) int { return cmp.Or(worth(a)-worth(b), a.FinishedAt.Compare(b.FinishedAt)) })
+	if total <= MaxBatchBytes { // every scheduled run gets here, so sort only those that may have to go
+		finished = slices.DeleteFunc(finished, func(old *Batch) bool { return old.Template.Owner != owner || used[owner] <= MaxOwnBatchBytes })
+	}
+	sortForRemoval(finished)
 	free := func(may func(of string) bool) {
 		finished = slices.DeleteFunc(finished, func(old *Batch) bool {
 			of := old.Template.Owner
@@ -85,8 +92,8 @@ func (c *change) findRoomForBatch(b *Batch) (victims []task.ID, _ error) {
 		})
 	}
 	free(func(of string) bool { return of == owner && used[owner] > MaxOwnBatchBytes })
-	free(func(of string) bool { return total > maxBatchBytes && used[of] > used[owner] })
-	free(func(of string) bool { return total > maxBatchBytes && of == owner })
+	free(func(of string) bool { return total > MaxBatchBytes && used[of] > used[owner] })
+	free(func(of string) bool { return total > MaxBatchBytes && of == owner })
 	switch {
 	case used[owner] > MaxOwnBatchBytes && c.logVersion >= LogVersionWholeBatches && needed[b.RetryOf]:
 		return nil, &task.Error{Code: task.CodeNoRoom, Message: fmt.Sprintf("this retry, the batches that it repeats and the unfinished batches of %s would take more than %d MiB, which is its limit: "+
@@ -94,8 +101,8 @@ func (c *change) findRoomForBatch(b *Batch) (victims []task.ID, _ error) {
 	case used[owner] > MaxOwnBatchBytes:
 		return nil, &task.Error{Code: task.CodeNoRoom, Message: fmt.Sprintf("the unfinished batches of %s would take more than %d MiB, which is its limit: wait for one to finish, or cancel one",
 			access.OwnerText(owner), MaxOwnBatchBytes>>20)}
-	case total > maxBatchBytes:
-		return nil, &task.Error{Code: task.CodeNoRoom, Message: fmt.Sprintf("the batches of all keys would take more than %d MiB, which is the limit: wait for one to finish", maxBatchBytes>>20)}
+	case total > MaxBatchBytes:
+		return nil, &task.Error{Code: task.CodeNoRoom, Message: fmt.Sprintf("the batches of all keys would take more than %d MiB, which is the limit: wait for one to finish", MaxBatchBytes>>20)}
 	}
 	return victims, nil
 }

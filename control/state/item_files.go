@@ -60,9 +60,11 @@ func (b *Batch) continuesWith(next task.Bundle) bool {
 		next.First <= stored && stored < next.End() && next.End() <= b.Items
 }
 
-// refuseItemFiles refuses a new batch whose items could not get their own files.
+// refuseItemFiles refuses a new batch whose items could not get the files that another batch holds for them.
 func (c *change) refuseItemFiles(b *Batch) error {
 	switch holder := c.batchOrInput(b.ItemFilesOf); {
+	case b.SharedFilesOf != "" && c.schedules.current().Input(b.SharedFilesOf) == nil:
+		return ErrItemFilesGone
 	case b.ItemFilesOf == "":
 	case c.logVersion < LogVersionWholeBatches:
 		return ErrLogVersionPending("a batch with files for each item")

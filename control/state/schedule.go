@@ -18,6 +18,11 @@ type Timing struct {
 	Overlap        bool // a run may start while a batch of this name is unfinished
 }
 
+// SameTimes reports whether both have the same due times.
+func (t *Timing) SameTimes(other *Timing) bool {
+	return t.Cron == other.Cron && t.TimeZone == other.TimeZone
+}
+
 // Schedule starts copies of a stored batch. A Schedule in a snapshot never changes.
 type Schedule struct {
 	Owner, Name string

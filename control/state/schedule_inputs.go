@@ -3,6 +3,7 @@ package state
 import (
 	"fmt"
 	"iter"
+	"slices"
 	"time"
 
 	"ecs/control/state/tree"
@@ -136,12 +137,25 @@ func (c *change) adoptInput(b *Batch) Outcome {
 		defer c.releaseInput(old.Input.ID())
 	}
 	// With the same times, a run that is due at this moment still starts. Other times count only from now on.
-	if old == nil || old.Input.Timing.Cron != b.Timing.Cron || old.Input.Timing.TimeZone != b.Timing.TimeZone {
+	if old == nil || !old.Input.Timing.SameTimes(b.Timing) {
 		s.Through, s.GapAfter = later(s.Through, c.now), later(s.GapAfter, c.now)
 	}
+	if s.StartedSeq == 0 && s.Position(c.now).Sub(c.now) > leastGap { // it was stored while the clock was wrong
+		s.DueTimes = DueTimes{Through: c.now, Uncertain: s.Uncertain}
+	}
+	c.stopUploads(&s, b.Template.Seq)
 	s.Input, s.Revision = b, c.nextSeq()
 	c.schedules.byName.Insert(&s)
 	return Outcome{}
+}
+
+// stopUploads ends the incomplete inputs of a schedule that began before a Seq, which would otherwise undo a newer change.
+func (c *change) stopUploads(s *Schedule, before uint64) {
+	for _, b := range slices.Collect(batchesNamed(c.batches.byID, s.Owner, "")) {
+		if b.Timing != nil && b.Timing.Name == s.Name && b.Template.Seq < before {
+			StopBatch{Batch: b.ID(), Outcome: task.Cancelled, Reason: "the schedule was replaced or removed"}.apply(c)
+		}
+	}
 }
 
 func later(a, b time.Time) time.Time {
@@ -177,7 +191,7 @@ func (c *change) releaseInput(id task.ID) {
 // needsFilesOf reports whether a run, or a later retry of it, may read the files that the object store has for an input.
 func (c *change) needsFilesOf(input *Batch) bool {
 	for b := range batchesNamed(c.batches.byID, input.Template.Owner, input.Timing.Name) {
-		if b.ItemFilesOf == input.ID() || b.InputOf == input.ID() && b.AwaitsFiles() {
+		if b.ItemFilesOf == input.ID() || b.SharedFilesOf == input.ID() {
 			return true
 		}
 	}

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"ecs/control/state"
+	"ecs/internal/access"
 	"ecs/internal/task"
 )
 
@@ -92,7 +93,7 @@ func checkSchedule(t *testing.T, w *world, started map[time.Time]task.ID) {
 		if !b.Finished() {
 			unfinished++
 		}
-		if (b.ItemFilesOf != "" || b.AwaitsFiles()) && sn.Schedules().Input(b.InputOf) == nil || unfinished > 1 {
+		if (b.ItemFilesOf != "" || b.Template.Spec.AwaitFiles) && sn.Schedules().Input(b.InputOf) == nil || unfinished > 1 {
 			t.Fatalf("%s has lost its files, or is one of %d unfinished runs", b.ID(), unfinished)
 		}
 	}
@@ -104,15 +105,15 @@ func checkSchedule(t *testing.T, w *world, started map[time.Time]task.ID) {
 func TestAFrequentScheduleDoesNotDisplaceTheNightlyResults(t *testing.T) {
 	w := newWorld(t)
 	for n := range 12 {
-		name := []string{"nightly", "frequent"}[min(n, 1)]
+		name := []string{"nightly", "frequent"}[min(n/2, 1)]
 		input := anInput(100+n, 2, name)
-		input.Begin.PieceBytes = state.MaxOwnBatchBytes / 5
+		input.Begin.PieceBytes = state.MaxOwnBatchBytes / 7
 		w.must(input)
 		w.must(aRun(w, name, n, n))
 		w.must(state.StopBatch{Batch: batchID(n), Outcome: task.Cancelled})
 	}
-	if w.sn().Batch(batchID(0)) == nil || w.sn().Batch(batchID(1)) != nil {
-		t.Error("the early runs of the frequent schedule should have gone, and the nightly one stayed")
+	if w.sn().Batch(batchID(0)) == nil || w.sn().Batch(batchID(2)) != nil {
+		t.Error("the early runs of the frequent schedule should have gone, and the nightly ones stayed")
 	}
 }
 
@@ -132,5 +133,35 @@ func TestOwnersCannotTakeAllRoomForSchedules(t *testing.T) {
 	wantCode(t, store(6, "e", "large", 9<<20), task.CodeTooMany)
 	if err := store(7, "e", "small", 7<<20); err != nil {
 		t.Error(err)
+	}
+}
+
+func TestASlowUploadDoesNotUndoALaterChangeOfItsSchedule(t *testing.T) {
+	for _, later := range []state.Command{anInput(3, 1, "a"), state.ChangeSchedule{Owner: "ann", Name: "a", Remove: true}} {
+		w, slow := newWorld(t), anInput(2, 1, "a")
+		slow.Begin.Template.Spec.AwaitFiles = true
+		w.all(anInput(1, 1, "a"), slow, later)
+		wantCode(t, w.do(state.NoteStoredFiles{Of: slow.ID, Files: task.StoredFiles{Name: "f", Bytes: 1}}).Err, task.CodeStale)
+	}
+}
+
+func TestARefusedRunCallsNoWebhookThatTheQuotasForbid(t *testing.T) {
+	w, input := newWorld(t), anInput(1, 1, "a")
+	input.Begin.Template.Webhook = []byte("sealed")
+	w.must(input)
+	w.must(state.PutKey{Key: access.Key{ID: "ann", Role: access.Run, Hash: "h", Ceilings: access.Ceilings{Networks: []string{"none"}}}})
+	if w.must(aRun(w, "a", 2, 1)); !w.sn().Schedules().Find("ann", "a").Runs[0].Refused || w.sn().DeliveryCount() > 0 {
+		t.Error("the run has started, or its webhook is called")
+	}
+}
+
+func TestStoringAScheduleAgainRepairsItAfterAWrongClock(t *testing.T) {
+	w := newWorld(t)
+	right := w.now
+	w.now = aDueTime
+	w.must(anInput(1, 1, "a"))
+	w.now = right
+	if w.must(anInput(2, 1, "a")); w.sn().Schedules().Find("ann", "a").Position(w.now).After(w.now) {
+		t.Error("the schedule still waits for the wrong date")
 	}
 }

@@ -1,7 +1,6 @@
 package state
 
 import (
-	"cmp"
 	"iter"
 
 	"ecs/control/state/tree"
@@ -77,15 +76,7 @@ func (sn *Snapshot) WatchUnsupplied() <-chan struct{} { return sn.unsuppliedChan
 // AwaitsFiles reports whether the batch waits for its files to arrive in the object store. No item
 // starts before that.
 func (b *Batch) AwaitsFiles() bool {
-	return b.Template.Spec.AwaitFiles && b.Template.StoredFiles == nil && b.StopAs == ""
-}
-
-// CopiesFilesOf returns the batch or the input whose shared files the leader still has to copy for this batch, or "".
-func (b *Batch) CopiesFilesOf() task.ID {
-	if !b.AwaitsFiles() {
-		return ""
-	}
-	return cmp.Or(b.RetryOf, b.InputOf)
+	return b.Template.Spec.AwaitFiles && b.Template.StoredFiles == nil && b.SharedFilesOf == "" && b.StopAs == ""
 }
 
 // FilesToCopy returns the batches of which a retry still needs the files, either for its own copy or for the

@@ -8,6 +8,7 @@ package crontab
 import (
 	"errors"
 	"fmt"
+	"strconv"
 	"strings"
 	"sync"
 	"time"
@@ -58,7 +59,16 @@ func parseFields(expression string) (*cron.SpecSchedule, error) {
 	case n != 5:
 		return nil, fmt.Errorf("it needs 5 fields, but has %d", n)
 	}
-	parsed, err := parser.Parse("TZ=UTC " + expression)
+	fields := strings.Fields(expression)
+	for i, whole := range []string{"*/60", "*/24"} { // the parser refuses these steps, which are common and mean what they say
+		if fields[i] == whole {
+			fields[i] = "0"
+		}
+	}
+	parsed, err := parser.Parse("TZ=UTC " + strings.Join(fields, " "))
+	if word, ok := errors.AsType[*strconv.NumError](err); ok {
+		err = fmt.Errorf("%q is neither a number nor a name that its field can have", word.Num)
+	}
 	if err != nil {
 		return nil, err
 	}

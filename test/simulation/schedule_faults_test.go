@@ -174,3 +174,15 @@ func TestAScheduleRecoversFromAClockThatWasFarOff(t *testing.T) {
 		}
 	})
 }
+
+func TestOverlappingRunsThatHangAreLimited(t *testing.T) {
+	clock := &wallClock{speed: 30}
+	simulation.Bubble(t, simulation.Options{Controls: 1, Agents: 1, ScheduleClock: clock.read}, func(c *simulation.Cluster) {
+		r := aSchedule("a", "* * * * *", "sleep", "1h")
+		r.Overlap = true
+		must(c.Client.As("user").ScheduleTask(c.T.Context(), r))
+		clock.set(time.Now())
+		time.Sleep(4 * time.Minute)
+		wantLastRun(c, c.Client.As("user"), api.RunSkipped, "100 earlier batches")
+	})
+}

@@ -151,6 +151,9 @@ func TestRunsKeepTheFilesOfAScheduleThatWasReplaced(t *testing.T) {
 		time.Sleep(time.Minute)
 		retry := prints(must(client.RetryBatch(ctx, first, "")), "11")
 		prints(must(client.StartSchedule(ctx, "a", "")), "22")
+		if kept, inputs := c.Leader().Snapshot().StoredBy("user"), int64(4*len(tarWith("1", "own"))); kept > inputs+100 {
+			c.T.Errorf("%d bytes are stored for inputs of %d, so the runs have copies", kept, inputs)
+		}
 		hasOld := func() bool { return strings.Contains(strings.Join(store.Names(), " "), old) }
 		if !hasOld() {
 			c.T.Fatal("the store has no folder for the first input")

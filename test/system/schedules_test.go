@@ -31,11 +31,15 @@ func TestScheduledRuns(t *testing.T) {
 	const header = "sku,file,outcome,exit_code,stdout\n"
 
 	check(`ecsctl run --name tick --schedule '* * * * *' busybox echo {}; ecsctl run busybox echo by hand`, "by hand\n")
+	check(`ecsctl run --name stale --overlap --schedule '* * * * *' busybox echo old; ecsctl schedules pause stale >&2
+		ecsctl schedules start stale >&2; ecsctl batch results "$(ecsctl batch ls -q -n 1 stale)"`, "old\n")
 	check(`release 1; store; echo second >a.txt; night`, header+`A7,a.txt,exited,0,"v1 first t1 s p1 "`+"\n")
 	check(`release 2; night`, header+`A7,a.txt,exited,0,"v2 first t2 s p1 "`+"\n")
 	check(`store; night; ecsctl batch retry prices`, header+`A7,a.txt,exited,0,"v2 second t2 s p1 "`+"\n")
 	check(`echo sku,file,password >rows.csv; store; night`, header)
 	check(`ecsctl batch show --last || echo none; ecsctl logs --last`, "none\nby hand\n")
 	check(`for try in $(seq 90); do ecsctl batch results tick && break; sleep 1; done`, "{}\n")
-	check(`ecsctl schedules rm tick prices; ecsctl schedules ls -q; ecsctl images rm nightly >&2`, "tick\nprices\n")
+	check(`for try in $(seq 90); do ecsctl logs stale >&2 || break; sleep 1; done
+		ecsctl wait stale || ecsctl batch results stale || grep -c 'was paused' log`, "3\n")
+	check(`ecsctl schedules rm tick prices stale; ecsctl schedules ls -q; ecsctl images rm nightly >&2`, "tick\nprices\nstale\n")
 }

@@ -72,7 +72,7 @@ func isColleagues(b *api.Batch, client *api.Client) bool {
 func origin(b *api.Batch, client *api.Client) string {
 	text := "batch " + b.ID + ", submitted " + cli.When(b.SubmittedAt, time.Now())
 	if b.Scheduled {
-		text += " on schedule"
+		text += " by its schedule"
 	}
 	if isColleagues(b, client) {
 		text += " by the key " + b.SubmittedBy

@@ -22,7 +22,6 @@ func (t *Template) scheduleTask(ctx context.Context, e *cli.Env, args []string) 
 	if err != nil {
 		return err
 	}
-	request.Task.Labels[api.NameLabel] = request.Name // so that commands such as ecsctl logs find the newest task
 	s, err := client.ScheduleTask(ctx, api.ScheduleRequest{Timing: t.Schedule().Timing, BatchRequest: request})
 	if err != nil {
 		return ByFlags(schedules.Explain(err))

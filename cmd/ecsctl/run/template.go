@@ -31,7 +31,7 @@ var inBatch = map[string]string{
 	"file":          "local file or directory for every item, `SRC:DST[:mode]`, sent once, up to 32MiB compressed, or 4GiB if the cluster has an object store; with {} or {column} in SRC, each item gets its own; mode is octal, by default that of SRC",
 	"output":        "keep `PATH` when an item has ended; with PATH:LOCAL it is copied into LOCAL/000000 for the first item, and so on, or named after the item if LOCAL has {} or {column}",
 	"max-output":    "keep up to `SIZE` of each output stream of an item, and its end (default 64MiB; more needs an object store)",
-	"retention":     "`DURATION` for which the batch and its results are kept, counted from the batch's end (default 24h, at most 168h)",
+	"retention":     "`DURATION` for which the batch and its results are kept, counted from the batch's end (default 24h, or 7d with --schedule; at most 7d)",
 	"total-timeout": "`DURATION` that an item may take, from when it becomes a task (default: no limit)",
 }
 

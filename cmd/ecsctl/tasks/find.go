@@ -77,7 +77,8 @@ func findLast(ctx context.Context, client *api.Client) (*api.Task, error) {
 		}
 		if _, known := scheduled[t.Batch]; !known {
 			b, err := client.Batch(ctx, t.Batch, 0)
-			if scheduled[t.Batch] = err == nil && b.Scheduled; !errors.Is(err, &api.Problem{Code: api.CodeNotFound}) {
+			// A batch that is gone may have been scheduled, because such batches make room for others first.
+			if scheduled[t.Batch] = err != nil || b.Scheduled; !errors.Is(err, &api.Problem{Code: api.CodeNotFound}) {
 				lookupErr = errors.Join(lookupErr, err)
 			}
 		}
@@ -160,7 +161,23 @@ func Find(ctx context.Context, client *api.Client, ref string) (string, error) {
 	case len(found.Tasks) > 1:
 		return "", cli.Usagef("%s is the beginning of several ids, such as %s and %s: add characters", ref, found.Tasks[0].ID, found.Tasks[1].ID)
 	}
-	return found.Tasks[0].ID, nil
+	return found.Tasks[0].ID, refuseOutdated(ctx, client, ref, &found.Tasks[0])
+}
+
+// refuseOutdated returns an error if t is the newest task of a name only because a later run of its schedule has no task.
+func refuseOutdated(ctx context.Context, client *api.Client, name string, t *api.Task) error {
+	if t.State != api.StateFinished || t.Spec.Labels[api.NameLabel] != name || api.CheckName(name) != nil {
+		return nil
+	}
+	s, err := client.Schedule(ctx, api.ScheduleRef{Name: name}) // most names have none, and neither have earlier releases
+	if err != nil || s.Spec.Labels[api.NameLabel] != name || len(s.Runs) == 0 {
+		return nil
+	}
+	if r := s.Runs[0]; (r.Batch == "" || r.Batch != t.Batch) && r.Last().After(t.FinishedAt) {
+		return fmt.Errorf("the newest run of schedule %s has no task (%s: %s): use `ecsctl batch results %[1]s`, or give the id of the older task, %[4]s",
+			name, r.State, r.Details(), t.ID)
+	}
+	return nil
 }
 
 // Completion in a shell offers up to maxOffered tasks, as many as are found within offerWithin.

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"io"
 	"log/slog"
+	"maps"
 	"mime"
 	"net/http"
 	"strings"
@@ -56,6 +57,9 @@ func (h *Schedules) put(w http.ResponseWriter, r *route.Request) error {
 		h.Batches.refuseAndDrain(w, r, body, err)
 		return nil
 	}
+	if err := h.Batches.Schedules.SkipLateRun(r.Context(), r.Caller.Owner, head.Timing); err != nil {
+		return err
+	}
 	r.Header.Del(api.HeaderIdempotencyKey) // repeating the request does no harm
 	got, err := h.Submitter.Submit(r, submissionOf(head, draft))
 	if err != nil {
@@ -102,6 +106,9 @@ func (h *Schedules) read(r *route.Request, body io.Reader, draft *batch.Draft) (
 	if err != nil {
 		return nil, err
 	}
+	labels := map[string]string{api.NameLabel: name} // so that commands such as ecsctl logs find the newest task
+	maps.Copy(labels, head.Spec.Labels)
+	head.Spec.Labels = labels
 	return head, cmp.Or(draft.Add(batch.Item{}), draft.Complete(head.Spec.FilesTar))
 }
 

@@ -5,6 +5,7 @@ import (
 	"net/url"
 	"strings"
 	"testing"
+	"time"
 
 	"ecs/control/codec"
 	"ecs/control/state"
@@ -70,6 +71,15 @@ func TestABadScheduleLeavesTheEarlierOne(t *testing.T) {
 	}
 	if got := w.Do(http.MethodGet, "/v2/schedules/a", ""); string(got.Body) != string(want.Body) {
 		t.Errorf("got %s, want %s", got.Body, want.Body)
+	}
+}
+
+func TestALateRunIsRecordedWhenItsScheduleGetsOtherTimes(t *testing.T) {
+	w := apitest.NewWorld(t, func(c *apitest.Config) { c.Now = func() time.Time { return time.Now().Add(72 * time.Hour) } })
+	w.Do(http.MethodPut, "/v2/schedules/a", nightly)
+	s := apitest.DecodeAs[api.Schedule](t, w.Do(http.MethodPut, "/v2/schedules/a", strings.Replace(nightly, "0 3", "0 4", 1)))
+	if len(s.Runs) != 2 || !strings.Contains(s.Runs[0].Reason, "other times") {
+		t.Errorf("got the runs %+v", s.Runs)
 	}
 }
 

@@ -23,14 +23,11 @@ const (
 	lookEvery = time.Second
 	// settledAtOnce is how many commands of one owner may wait for the log.
 	settledAtOnce = 16
-	// maxRuns is how many runs of one owner's schedules may be unfinished. Further runs wait, so that half of the
-	// owner's batches remain for its other work.
-	maxRuns = 512
 )
 
 // Why the leader skips due times.
 const (
-	reasonMissed    = "the next run was due before this one could start: the cluster was down, its clock jumped, or the owner had too many unfinished batches"
+	reasonMissed    = "the next run was due before this one could start: the cluster was down, its clock jumped, or too many batches were unfinished"
 	reasonUncertain = "the cluster was restored or recovered, and cannot know whether the run had started before that"
 )
 
@@ -116,11 +113,11 @@ func (st *starter) look(sn *state.Snapshot, now time.Time) (due []*upcoming, nex
 	return due, next
 }
 
-func (st *starter) upcomingOf(s *state.Schedule, now time.Time) *upcoming {
+func (x *Service) upcomingOf(s *state.Schedule, now time.Time) *upcoming {
 	times, err := timesOf(s)
 	u := &upcoming{Schedule: s, times: times, position: s.Position(now)}
 	if err != nil {
-		st.Log.Error("a schedule cannot run while this node leads: update the node's package tzdata", "schedule", s.Name, "owner", s.Owner, "err", err)
+		x.Log.Error("a schedule cannot run while this node leads: update the node's package tzdata", "schedule", s.Name, "owner", s.Owner, "err", err)
 		return u
 	}
 	u.first = times.Next(u.position)
@@ -133,18 +130,15 @@ func (st *starter) settleAll(ctx context.Context, sn *state.Snapshot, due []*upc
 	if len(due) == 0 {
 		return nil
 	}
-	runs, bytes, unfinished := st.room(sn)
+	room := roomOf(sn, st.owner)
 	proposals, ctx := errgroup.WithContext(ctx)
 	proposals.SetLimit(settledAtOnce)
 	for _, u := range due {
 		cmd := u.command(now)
 		who, stopped := st.runsAs(sn, u.Schedule)
-		cmd.Run.Reason = cmp.Or(stopped, u.WhySkip(false, unfinished[u.Name]), cmd.Run.Reason)
-		if cmd.Run.Reason == "" {
-			if runs <= 0 || bytes < u.Input.Bytes() {
-				continue
-			}
-			runs, bytes = runs-1, bytes-u.Input.Bytes()
+		cmd.Run.Reason = cmp.Or(stopped, room.whySkip(u.Schedule), cmd.Run.Reason)
+		if cmd.Run.Reason == "" && !room.take(u.Input) {
+			continue
 		}
 		proposals.Go(func() (err error) {
 			if cmd.Run.Reason == "" {
@@ -156,20 +150,6 @@ func (st *starter) settleAll(ctx context.Context, sn *state.Snapshot, due []*upc
 		})
 	}
 	return proposals.Wait()
-}
-
-// room returns how many more runs the owner may start, how much memory they may take, and its unfinished batches by name.
-func (st *starter) room(sn *state.Snapshot) (runs int, bytes int64, unfinished map[string]*state.Batch) {
-	runs, bytes, unfinished = maxRuns, state.MaxOwnBatchBytes, make(map[string]*state.Batch)
-	for b := range sn.Batches() {
-		if b.Template.Owner != st.owner || b.Finished() {
-			continue
-		}
-		if bytes, unfinished[b.Name] = bytes-b.Bytes(), b; b.InputOf != "" {
-			runs--
-		}
-	}
-	return runs, bytes, unfinished
 }
 
 // command returns the next command for a schedule, as far as the clock decides it. Its run has no Reason if it may start.
@@ -208,13 +188,12 @@ func (st *starter) propose(ctx context.Context, cmd state.SettleRun) error {
 	return err
 }
 
-// reasonOf returns the text of a refusal for the record of a run. Some messages list their faults already.
+// reasonOf returns the text of a refusal for the record of a run, without JSON pointers, because nobody has sent a request.
 func reasonOf(err error) string {
-	if refusal, ok := errors.AsType[*task.Error](err); ok && len(refusal.Faults) > 0 {
-		if detail := refusal.Faults[0].Detail; !strings.Contains(refusal.Message, detail) {
-			return detail
-		}
-		return refusal.Message
+	refusal, ok := errors.AsType[*task.Error](err)
+	if !ok || len(refusal.Faults) == 0 {
+		return err.Error()
 	}
-	return err.Error()
+	f := refusal.Faults[0]
+	return "the task's field " + strings.ReplaceAll(strings.TrimPrefix(f.Pointer, "/"), "/", ".") + " was refused: " + f.Detail
 }

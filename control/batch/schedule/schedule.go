@@ -9,6 +9,7 @@
 package schedule
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -71,6 +72,25 @@ func (x *Service) runsAs(sn *state.Snapshot, s *state.Schedule) (who access.Prin
 		stopped = fmt.Sprintf("the key %s, which stored the schedule, was revoked or may no longer run tasks; store the schedule again with another key", key)
 	}
 	return who, stopped
+}
+
+// SkipLateRun must precede the replacement of a schedule. New times count only from the replacement on, so a run that is
+// late under the old ones would otherwise vanish without a record.
+func (x *Service) SkipLateRun(ctx context.Context, owner string, next *state.Timing) error {
+	s, now := x.State.Snapshot().Schedules().Find(owner, next.Name), x.Now()
+	if s == nil || s.Input.Timing.SameTimes(next) {
+		return nil
+	}
+	u := x.upcomingOf(s, now)
+	if u.times == nil || u.first.After(now) {
+		return nil
+	}
+	cmd := u.command(now)
+	cmd.Run.Reason = cmp.Or(cmd.Run.Reason, "the schedule got other times before the run could start")
+	if err := x.State.Change(ctx, cmd, "skip a run of schedule "+s.Name); err != nil {
+		return err
+	}
+	return x.SkipLateRun(ctx, owner, next) // of several due times, the newest needs a command of its own
 }
 
 // Start starts an additional run of a schedule, and returns its batch. key is the idempotency key, and may be empty. Errors

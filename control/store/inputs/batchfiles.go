@@ -28,7 +28,8 @@ var errNoTurn = errors.New("other items of the batch are getting their files")
 type batchFiles struct {
 	keeper   *Keeper
 	batch    *state.Batch
-	tars     [][]byte // from Batches.OpenFiles
+	shared   *task.Task // the template of the batch or of its schedule, whose StoredFiles all items get
+	tars     [][]byte   // from Batches.OpenFiles
 	original func(b *state.Batch, index int) (int, error)
 	turns    chan struct{} // a semaphore, held while the store is read or tars are joined
 }
@@ -37,8 +38,8 @@ type batchFiles struct {
 func (f *batchFiles) of(item task.ID) source {
 	return func(ctx context.Context, send func(io.Reader) error) error {
 		switch {
-		case f.batch.Template.StoredFiles != nil:
-			return f.keeper.stored(f.batch.Template).read(ctx, func(shared *storedReader) error { return f.offer(ctx, item, shared, send) })
+		case f.shared.StoredFiles != nil:
+			return f.keeper.stored(f.shared).read(ctx, func(shared *storedReader) error { return f.offer(ctx, item, shared, send) })
 		case len(f.tars) == 1 && f.batch.ItemFilesOf == "":
 			return send(bytes.NewReader(f.tars[0]))
 		}

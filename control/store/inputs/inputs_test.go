@@ -152,6 +152,7 @@ func TestItemsTakeTurnsWithoutAMinuteOfSilence(t *testing.T) {
 			t.Fatal(err)
 		}
 		from := &batchFiles{keeper: w.keeper, batch: &state.Batch{Template: w.Snapshot().Task("t")}, tars: [][]byte{nil}, turns: make(chan struct{}, 2)}
+		from.shared = from.batch.Template
 		var reading, supplied atomic.Int32
 		var all sync.WaitGroup
 		for range 5 {

@@ -1,6 +1,7 @@
 package inputs
 
 import (
+	"cmp"
 	"context"
 	"io"
 	"sync"
@@ -85,7 +86,7 @@ func (s *Sender) follow(ctx context.Context, sn *state.Snapshot) error {
 	}
 	sources := make(map[task.ID]*batchFiles)
 	for b := range sn.Batches() {
-		if b.CopiesFilesOf() != "" {
+		if b.RetryOf != "" && b.AwaitsFiles() {
 			s.keep(ctx, task.AttemptID{Task: b.ID()}, func(ctx context.Context) { s.copy(ctx, b) })
 		}
 		from, err := s.sourceOf(ctx, b)
@@ -126,12 +127,13 @@ func (s *Sender) sourceOf(ctx context.Context, b *state.Batch) (*batchFiles, err
 	case b.Started == 0 || b.Finished() || b.WasCancelled():
 	case s.sources[b.ID()] != nil:
 		return s.sources[b.ID()], nil
-	case b.Template.StoredFiles != nil || b.Template.Spec.FilesTarSize > 0 || b.ItemFilesOf != "":
+	case b.Template.StoredFiles != nil || b.SharedFilesOf != "" || b.Template.Spec.FilesTarSize > 0 || b.ItemFilesOf != "":
 		tars, err := s.batches.OpenFiles(ctx, b)
 		if tars == nil {
 			return nil, err
 		}
-		return &batchFiles{keeper: s.keeper, batch: b, tars: tars, original: s.batches.OriginalIndex, turns: make(chan struct{}, readsAtOnce)}, nil
+		holder := cmp.Or(s.keeper.log.Snapshot().Schedules().Input(b.SharedFilesOf), b)
+		return &batchFiles{keeper: s.keeper, batch: b, shared: holder.Template, tars: tars, original: s.batches.OriginalIndex, turns: make(chan struct{}, readsAtOnce)}, nil
 	}
 	return nil, nil
 }

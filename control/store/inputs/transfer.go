@@ -41,18 +41,18 @@ func (s *Sender) send(ctx context.Context, t *task.Task, from source) {
 	}
 }
 
-// copy copies the files of a batch to its retry, or those of a schedule to its run, because the original's folder may be deleted first.
+// copy copies the files of a batch to the batch that retries it, because the original's folder may be deleted first.
 func (s *Sender) copy(ctx context.Context, b *state.Batch) {
 	backoff := wait.Backoff{First: time.Second, Longest: 30 * time.Second}
 	for {
 		err := objectstore.ErrNotFound
-		if old := s.keeper.log.Snapshot().BatchOrInput(b.CopiesFilesOf()); old != nil && old.Template.StoredFiles != nil {
+		if old := s.keeper.log.Snapshot().Batch(b.RetryOf); old != nil && old.Template.StoredFiles != nil {
 			err = s.keeper.stored(old.Template).read(ctx, func(tar *storedReader) error { return s.keeper.KeepForBatch(ctx, b, tar) })
 		}
 		if err == nil || ctx.Err() != nil || errors.Is(err, state.ErrFilesNotAwaited) {
 			return
 		}
-		s.keeper.logger.Warn("can't copy the files for a retry or a scheduled run", "batch", b.ID(), "err", err)
+		s.keeper.logger.Warn("can't copy the files of a batch for its retry", "batch", b.ID(), "err", err)
 		if s.cancelled(ctx, b.ID(), err) || backoff.Wait(ctx) != nil {
 			return
 		}

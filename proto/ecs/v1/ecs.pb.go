@@ -5949,6 +5949,7 @@ type Batch struct {
 	Columns       []string        `protobuf:"bytes,42,rep,name=columns,proto3" json:"columns,omitempty"`
 	Timing        *ScheduleTiming `protobuf:"bytes,43,opt,name=timing,proto3" json:"timing,omitempty"`
 	InputOf       string          `protobuf:"bytes,44,opt,name=input_of,json=inputOf,proto3" json:"input_of,omitempty"`
+	SharedFilesOf string          `protobuf:"bytes,45,opt,name=shared_files_of,json=sharedFilesOf,proto3" json:"shared_files_of,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -6154,6 +6155,13 @@ func (x *Batch) GetTiming() *ScheduleTiming {
 func (x *Batch) GetInputOf() string {
 	if x != nil {
 		return x.InputOf
+	}
+	return ""
+}
+
+func (x *Batch) GetSharedFilesOf() string {
+	if x != nil {
+		return x.SharedFilesOf
 	}
 	return ""
 }
@@ -18463,7 +18471,7 @@ const file_ecs_v1_ecs_proto_rawDesc = "" +
 	"\x05count\x18\x02 \x01(\rR\x05count\x12\x14\n" +
 	"\x05owner\x18\x03 \x01(\tR\x05owner\x12\x1b\n" +
 	"\timage_key\x18\x04 \x01(\tR\bimageKey\x12%\n" +
-	"\x05login\x18\x05 \x01(\v2\x0f.ecs.v1.SecretsR\x05login\"\x8d\x06\n" +
+	"\x05login\x18\x05 \x01(\v2\x0f.ecs.v1.SecretsR\x05login\"\xb5\x06\n" +
 	"\x05Batch\x12(\n" +
 	"\btemplate\x18\x01 \x01(\v2\f.ecs.v1.TaskR\btemplate\x12\x14\n" +
 	"\x05items\x18\x02 \x01(\rR\x05items\x12\x1a\n" +
@@ -18496,7 +18504,8 @@ const file_ecs_v1_ecs_proto_rawDesc = "" +
 	"superseded\x12\x18\n" +
 	"\acolumns\x18* \x03(\tR\acolumns\x12.\n" +
 	"\x06timing\x18+ \x01(\v2\x16.ecs.v1.ScheduleTimingR\x06timing\x12\x19\n" +
-	"\binput_of\x18, \x01(\tR\ainputOf\"^\n" +
+	"\binput_of\x18, \x01(\tR\ainputOf\x12&\n" +
+	"\x0fshared_files_of\x18- \x01(\tR\rsharedFilesOf\"^\n" +
 	"\x06Bundle\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x14\n" +
 	"\x05bytes\x18\x02 \x01(\x03R\x05bytes\x12\x14\n" +

@@ -69,9 +69,9 @@ class Batch:
     The batch keeps running even if your Python program ends.
 
     If you find a batch by its name, the first request chooses the newest run, and the object stays with that run.
-    `results`, `failures`, `retry`, `cancel` and `delete` then include the run's retries, whereas `status` and `wait`
-    describe its first batch. If the schedule of that name has failed to start a later run, `results`, `failures` and
-    `retry` raise Error, so that old data cannot pass for new.
+    `status` then describes the run's first batch, and the other methods include its retries. If the schedule of that
+    name has failed to start a later run, `wait`, `results`, `failures` and `retry` raise Error, so that old data
+    cannot pass for new.
     """
 
     _kind = "batch"
@@ -101,9 +101,9 @@ class Batch:
             self._path, self.id = path("batches", record["id"]), record["id"]
         return record
 
-    def _run(self, current: bool = False) -> list[str]:
+    def _run(self, current: bool = False, deadline: float = NEVER) -> list[str]:
         """Return the batch's id, and for a name also those of its retries. `current` refuses an outdated run."""
-        retries = self._fetch().get("retries", []) if self._name else []
+        retries = self._fetch(deadline).get("retries", []) if self._name else []
         if current and self._outdated_because:
             error = Error(
                 f"the newest run of {self._name} is outdated: {self._outdated_because}; "
@@ -131,9 +131,15 @@ class Batch:
         """Return the batch's status once every item has ended. After `timeout` seconds, raise WaitTimeout instead."""
         deadline = deadline_in(timeout)
         try:
-            if self._name:
-                self._fetch(deadline)
-            return _status(self._transport.wait(Request("GET", self._path, deadline=deadline), f"batch {self.id}"))
+            first, *retries = (
+                self._transport.wait(Request("GET", path("batches", id), deadline=deadline), f"batch {id}")
+                for id in self._run(True, deadline)
+            )
+            if retries:  # the last retry has run all items that had not succeeded
+                counts, last = first["counts"], retries[-1]["counts"]
+                counts.update(failed=last["failed"], cancelled=last["cancelled"])
+                counts["succeeded"] = counts["items"] - last["failed"] - last["cancelled"]
+            return _status(first)
         except WaitTimeout as error:
             error.batch = self.id
             raise

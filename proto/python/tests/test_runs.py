@@ -33,12 +33,20 @@ class Runs(Case):
 
     def test_an_outdated_run_can_only_be_cancelled_or_deleted(self):
         run = {"id": "0a", "retries": ["0b"]}
-        node = self.node(answer({**run, "outdated_because": "it was skipped"}), *[answer(run)] * 5)
+        node = self.node(answer({**run, "outdated_because": "it was skipped"}), *[answer(run)] * 6)
         batch = self.client(node).batch("prices")
-        for method in batch.results, batch.failures, batch.retry:
+        for method in batch.results, batch.failures, batch.retry, batch.wait:
             self.assertRaisesRegex(ecs.Error, "it was skipped.*'0a'", method)
         batch.cancel()
         self.assertEqual([seen.path for seen in node.seen[-2:]], ["/v2/batches/0a/cancel", "/v2/batches/0b/cancel"])
+
+    def test_waiting_for_a_name_counts_its_retries(self):
+        def batch(id, items, failed, **more):
+            counts = dict(items=items, waiting=0, running=0, succeeded=items - failed, failed=failed, cancelled=0)
+            return answer({"id": id, "state": "finished", "counts": counts, **more})
+        node = self.node(batch("0a", 5, 3, retries=["0b"]), batch("0a", 5, 3), batch("0b", 3, 1))
+        status = self.client(node).batch("prices").wait()
+        self.assertEqual((status.items, status.succeeded, status.failed), (5, 4, 1))
 
     def test_an_unfinished_batch_is_not_one_with_nothing_to_retry(self):
         counts = dict(items=1, waiting=0, running=1, succeeded=0, failed=0, cancelled=0)
