@@ -308,7 +308,9 @@ class Asyncio(Case):
     def test_ctrl_c_cancels_run(self):
         command, label = sh("echo; exec sleep 300"), uuid.uuid4().hex
         call = f"ecs.AsyncClient().run({IMAGE!r}, {command}, labels={{'run': {label!r}}}, on_output=print)"
-        self.interrupt(f"import asyncio; asyncio.run({call})")
+        # asyncio sleeps through a signal that arrives just before it waits, unless its loop handles any signal itself.
+        wakeable = "asyncio.get_running_loop().add_signal_handler(signal.SIGUSR1, print)"
+        self.interrupt(f"import asyncio\nasync def main(): {wakeable}; await {call}\nasyncio.run(main())")
         id = subprocess.check_output(["ecsctl", "tasks", "ls", "-q", "--label", f"run={label}"], text=True).strip()
         self.assertEqual(self.client.task(id).wait(timeout=60).outcome, "cancelled")
 
