@@ -28,8 +28,8 @@ package version
 //	   sandboxes outlive a restore; idle timeouts, and deadlines that move while a sandbox is in use;
 //	   saves of running sandboxes, and rollbacks; the links to a task's ports can be revoked;
 //	   stored secrets, rules that add headers, and secrets of single items; batches with a name, with
-//	   the columns of their table or without items; schedules
+//	   the columns of their table or without items; schedules (release 1.4.0)
 //
-// Those up to 8 are released, and so cannot change. Once the newest is released, a new stored field, a new
-// command or another effect of an entry needs the next number. The one in log_next.go then rises too.
+// All of them are released, and so cannot change. A new stored field, a new command or another effect
+// of an entry needs the next number. The one in log_next.go then rises too.
 const Log = 9
