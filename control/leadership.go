@@ -67,6 +67,10 @@ func (s *Server) lead(ctx context.Context, term uint64) error {
 	if err := s.replica.Barrier(ctx); err != nil {
 		return fmt.Errorf("apply the entries before term %d: %w", term, err)
 	}
+	// No key is valid before that, so schedules would be stopped.
+	if err := wait.Signal(ctx, s.peers.Synced()); err != nil {
+		return err
+	}
 	s.settings.Refresh() // the parts below must not begin with the settings of an older state
 	if err := s.Roster.NameCluster(ctx); err != nil {
 		return err

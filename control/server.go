@@ -3,6 +3,7 @@ package control
 import (
 	"context"
 	"errors"
+	"iter"
 	"path/filepath"
 	"strings"
 	"sync"
@@ -93,6 +94,7 @@ type Server struct {
 
 	keyring   *auth.Keyring // nil if Config.Auth is set
 	authority *ca.Authority
+	enforcer  *ca.Enforcer
 
 	public, operator *api.Handler // for the HTTP port and for the admin socket
 	endWaits         func()       // sends waiting and attached clients to other nodes
@@ -143,6 +145,7 @@ func New(cfg Config) (*Server, error) {
 		Given: cfg.GivenKey, First: cfg.FirstKey, Log: cfg.Log, Audit: cfg.Audit})
 	s.authority = ca.New(ca.Config{Signer: cfg.Authority, State: s.peers, Gossip: s.Members, GossipKeys: cfg.Gossip.Keys,
 		Keyring: s.keyring, Peer: cfg.Peer, Log: cfg.Log, Audit: cfg.Audit})
+	s.enforcer = ca.NewEnforcer(s.peers, cfg.Guard, cfg.Log)
 	s.Rotator = gossipkey.New(gossipkey.Config{Raft: s.replica, Peers: s.peers, Directory: s.directory, Gossip: s.Members,
 		Keys: cfg.Gossip.Keys, Seal: cfg.Seal, Peer: cfg.Peer, Log: cfg.Log, Audit: cfg.Audit})
 
@@ -214,10 +217,11 @@ func (s *Server) replicaConfig() replica.Config {
 		c.Dir = filepath.Join(s.cfg.DataDir, "raft")
 	}
 	c.Store, c.Logger, c.Metrics, c.Fatal = s.store, s.cfg.Log, s.cfg.Metrics, s.cfg.Fatal
-	// The scheduler and the comparer need the replica, so they do not exist yet.
+	// The scheduler, the comparer and the enforcer need the replica, so they do not exist yet.
 	c.Compose = func(batch []state.Command) func([]state.Outcome) { return s.scheduler.Compose(batch) }
 	c.Applied, c.Restored = s.applied, s.history.Restored
 	c.Marked = func(sn *state.Snapshot) { s.comparer.Marked(sn) }
+	c.Unapplied = func(entries iter.Seq[[]byte]) { s.enforcer.ObeyStored(entries) }
 	c.Closed = true
 	return c
 }
@@ -299,7 +303,7 @@ func (s *Server) Run(ctx context.Context) error {
 	g.Go(func() error { return s.monitor.Run(life) })
 	g.Go(func() error { return s.copier.Run(life) })
 	g.Go(func() error { return s.backUp(life) })
-	g.Go(func() error { return s.authority.EnforceRevocations(life, s.cfg.Guard) })
+	g.Go(func() error { return s.enforcer.Run(life) })
 	open, closePublic := context.WithCancel(life)
 	defer closePublic()
 	answered := make(chan struct{})

@@ -34,20 +34,27 @@ const (
 
 // admitter counts each request against the limits of its key or address.
 type admitter struct {
+	gate     *route.Gate
 	callers  *limit.Callers
 	unread   *limit.Budget
 	large    *limit.Budget
 	draining *limit.Limiter // by address, and for all of them together
 }
 
-func newAdmitter(callers *limit.Callers) *admitter {
-	return &admitter{callers: callers, unread: limit.NewBudget(maxUnread), large: limit.NewBudget(maxLargeBodies), draining: limit.New(limit.MaxCallers)}
+func newAdmitter(gate *route.Gate) *admitter {
+	return &admitter{gate: gate, callers: gate.Callers, draining: limit.New(limit.MaxCallers),
+		unread: limit.NewBudget(maxUnread), large: limit.NewBudget(maxLargeBodies)}
 }
 
 // admit finds out who the caller is, and counts the request. Unless there is an error, call end when the request is done.
 func (a *admitter) admit(r *route.Request, p *route.Protocol) (end func(), err error) {
 	r.BodyMemory = a.large
-	if r.Caller, err = p.Identify(r); err != nil {
+	behind := a.gate.RefuseWhileBehind()
+	caller, err := p.Identify(r) // runs in any case, because it also removes tokens from the path that is logged
+	if behind != nil && r.Route.Role != route.Anybody {
+		return nil, behind
+	}
+	if r.Caller = caller; err != nil {
 		return nil, err
 	}
 	if r.Caller.Key == "" {

@@ -159,7 +159,7 @@ func New(s Services, callers auth.Authenticator) *Handler {
 	built := &templates.Resource{Env: foreign, Images: s.StoredImages}
 	stored := &e2bsecrets.Resource{Env: foreign}
 
-	h.middleware = middleware{env: env, admitter: newAdmitter(gate.Callers),
+	h.middleware = middleware{env: env, admitter: newAdmitter(gate),
 		routers: []*router{newRouter(proxy.Protocol()), newRouter(inside.Protocol(code.Routes(foreign))), newRouter(pages.Protocol()),
 			newRouter(boxes.Protocol()), newRouter(built.Protocol()), newRouter(stored.Protocol()), own},
 		active:   &activeRequests{keys: callers, log: s.Log, all: make(map[*activeRequest]struct{})},

@@ -173,6 +173,8 @@ func (stuck) Holder(string) (access.Principal, string, bool) { return access.Pri
 
 func (stuck) Remembered(string, string) (access.Principal, bool) { return access.Principal{}, false }
 
+func (stuck) Behind() bool { return false }
+
 func (stuck) StillValid(access.Principal) bool { return true }
 
 func (stuck) Changed() (<-chan struct{}, time.Duration) { return nil, 0 }

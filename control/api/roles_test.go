@@ -103,6 +103,8 @@ func (keyPerRole) Holder(string) (access.Principal, string, bool) {
 	return access.Principal{}, "", true
 }
 
+func (keyPerRole) Behind() bool { return false }
+
 func (keyPerRole) StillValid(access.Principal) bool { return true }
 
 // TestRoutesNeedTheirRoles sends a request to every route with every role, and without a key.

@@ -32,6 +32,9 @@ const (
 
 // Authenticator checks API keys. Its methods may be called concurrently. Keyring and Operator implement it.
 type Authenticator interface {
+	// Behind reports whether this node may not know of revocations yet, because it has just started. No key is valid
+	// until Behind returns false, which it then does for ever.
+	Behind() bool
 	Remembered(key, secret string) (access.Principal, bool)
 	Authenticate(ctx context.Context, a Attempt) (access.Principal, error)
 	// Holder returns the principal of a key without checking a secret. stamp changes when
@@ -142,9 +145,16 @@ func (k *Keyring) find(key string) (entry, bool) {
 	return entry{access.Principal{Key: key, Owner: key, Role: k.fileRole, Proof: sha256.Sum256([]byte(h.stored))}, h}, true
 }
 
+// Behind implements Authenticator. After a start, the state is that of the last snapshot until a leader says which later
+// entries are committed.
+func (k *Keyring) Behind() bool { return k.record != nil && !k.record.CaughtUp() }
+
 // Holder returns the principal of a key without checking a secret. stamp changes when the
-// key's secret does. ok is false if the key is not valid.
+// key's secret does. ok is false if the key is not valid, or this node is Behind.
 func (k *Keyring) Holder(key string) (who access.Principal, stamp string, ok bool) {
+	if k.Behind() {
+		return access.Principal{}, "", false
+	}
 	e, ok := k.find(key)
 	return e.Principal, e.stored, ok
 }
@@ -152,7 +162,7 @@ func (k *Keyring) Holder(key string) (who access.Principal, stamp string, ok boo
 // Remembered accepts a key and its secret if checking them takes only microseconds, because the
 // secret has a fast hash or was verified before. Otherwise the caller must use Authenticate.
 func (k *Keyring) Remembered(key, secret string) (access.Principal, bool) {
-	if len(key) > maxSecret || len(secret) > maxSecret {
+	if k.Behind() || len(key) > maxSecret || len(secret) > maxSecret {
 		return access.Principal{}, false
 	}
 	e, ok := k.find(key)
@@ -202,7 +212,7 @@ func (k *Keyring) Authenticate(ctx context.Context, a Attempt) (access.Principal
 	if p, ok := k.Remembered(a.Key, a.Secret); ok {
 		return p, nil
 	}
-	if k.record != nil && !k.record.CaughtUp() {
+	if k.Behind() {
 		return access.Principal{}, ErrBehind
 	}
 	if err := k.mayGuess(a); err != nil {

@@ -251,3 +251,19 @@ func BenchmarkKnownKey(b *testing.B) {
 		})
 	}
 }
+
+// The state of a node that has just started lacks the revocations since its last snapshot.
+func TestAStartingNodeAcceptsNoKeyOfItsSnapshot(t *testing.T) {
+	r := newRecord(t)
+	r.put("old", HashSecret("secret"), access.Run)
+	k := NewKeyring(nil, access.Run, r)
+	for _, starting := range []bool{true, false} {
+		r.starting = starting
+		_, remembered := k.Remembered("old", "secret")
+		_, _, held := k.Holder("old")
+		_, err := k.Authenticate(t.Context(), Attempt{"old", "secret", "1.2.3.4"})
+		if remembered == starting || held == starting || errors.Is(err, ErrBehind) != starting {
+			t.Errorf("starting %v: got remembered %v, held %v, and %v", starting, remembered, held, err)
+		}
+	}
+}

@@ -18,6 +18,9 @@ func (Operator) who() access.Principal {
 	return access.Principal{Key: operatorName, Owner: operatorName, Role: access.Admin}
 }
 
+// Behind implements Authenticator. The admin socket must work without a leader.
+func (Operator) Behind() bool { return false }
+
 // Remembered implements Authenticator.
 func (o Operator) Remembered(string, string) (access.Principal, bool) { return o.who(), true }
 

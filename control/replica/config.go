@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"errors"
 	"fmt"
+	"iter"
 	"log/slog"
 	"time"
 
@@ -61,6 +62,10 @@ type Config struct {
 	// Restored, if set, is called with the state of a snapshot, at the start and when the leader has
 	// sent one. No entry is applied until it returns.
 	Restored func(sn *state.Snapshot)
+
+	// Unapplied, if set, is called once at the start, before Raft answers anybody, with the stored entries that
+	// follow the snapshot. They may not be committed, and are applied only when a leader says that they are.
+	Unapplied func(entries iter.Seq[[]byte])
 
 	// Fatal, if set, is called once, from any goroutine, when the node can't continue:
 	// its disk hangs, is full, broken or read-only, this version can't read the log, or

@@ -139,6 +139,9 @@ func (n *Node) start(stores *Stores, log *parallelLog, admission *state.Incarnat
 	machine := &fsm{store: n.cfg.Store, gate: n.gate, transport: up.transport, changed: &n.applied, applied: n.cfg.Applied,
 		marked: n.cfg.Marked, restored: n.cfg.Restored, fail: n.failure.report}
 	err := errors.Join(stores.dropOutdatedLog(n.cfg.Logger), n.gate.loadIncarnation(stores.Stable))
+	if err == nil && n.cfg.Unapplied != nil {
+		n.cfg.Unapplied(stores.afterSnapshot)
+	}
 	if err == nil {
 		up.raft, err = raft.NewRaft(n.cfg.forRaft(logger), machine, stores.Log, stores.Stable, stores.Snapshots, up.transport)
 	}

@@ -132,3 +132,23 @@ func diskBroken(err error) bool {
 	}
 	return false
 }
+
+// afterSnapshot yields the data of the commands that follow the newest snapshot. It ends at the first error, which Raft
+// reports when it reads the same entries at its start.
+func (s *Stores) afterSnapshot(yield func([]byte) bool) {
+	next, err := s.Log.FirstIndex()
+	if err != nil {
+		return
+	}
+	if newest, _ := s.Snapshots.List(); len(newest) > 0 {
+		next = max(next, newest[0].Index+1)
+	}
+	last, err := s.Log.LastIndex()
+	for ; err == nil && next > 0 && next <= last; next++ {
+		var entry raft.Log
+		err = s.Log.GetLog(next, &entry)
+		if err == nil && entry.Type == raft.LogCommand && !yield(entry.Data) {
+			return
+		}
+	}
+}

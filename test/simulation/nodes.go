@@ -407,6 +407,8 @@ func (anyone) Authenticate(context.Context, auth.Attempt) (access.Principal, err
 	return access.Principal{}, auth.ErrWrongSecret
 }
 
+func (anyone) Behind() bool { return false }
+
 func (anyone) StillValid(access.Principal) bool { return true }
 
 func (anyone) Changed() (<-chan struct{}, time.Duration) { return nil, 0 }

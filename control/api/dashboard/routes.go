@@ -81,14 +81,18 @@ func (d *Dashboard) Protocol() route.Protocol {
 
 // identify returns the key of the request's session, if it has one. It ignores the session in requests for assets, so they
 // are always rate-limited by address.
-func (d *Dashboard) identify(r *route.Request) (who access.Principal, _ error) {
-	if !strings.HasPrefix(r.URL.Path, base+"assets/") {
-		who, _ = d.Sessions.Visitor(r)
+func (d *Dashboard) identify(r *route.Request) (access.Principal, error) {
+	if strings.HasPrefix(r.URL.Path, base+"assets/") {
+		return access.Principal{}, nil
 	}
+	if err := d.Gate.RefuseWhileBehind(); err != nil {
+		return access.Principal{}, err
+	}
+	who, _ := d.Sessions.Visitor(r)
 	return who, nil
 }
 
-// refuse shows why a limit has refused a request.
+// refuse shows why a request was not admitted.
 func (d *Dashboard) refuse(w http.ResponseWriter, r *route.Request, err error) {
 	p, _ := d.Problems.Describe(r, err)
 	d.begin(w, r).fail(p)

@@ -38,6 +38,9 @@ func (r *Request) Refused() bool {
 	if r.Relayed && r.Code == "" {
 		return false
 	}
+	if r.Code == api.CodeNoLeader && r.Caller.Key == "" { // its credentials could not be checked
+		return true
+	}
 	return r.Status == http.StatusUnauthorized || r.Status == http.StatusForbidden || r.Status == http.StatusTooManyRequests ||
 		slices.Contains([]api.Code{api.CodeQueueFull, api.CodeBusy,
 			api.CodeUnauthorized, api.CodeForbidden, api.CodeRateLimited}, r.Code) // E2B's streams have status 200 even when refused

@@ -23,6 +23,16 @@ type Gate struct {
 	Callers *limit.Callers
 }
 
+// RefuseWhileBehind returns an error until this node knows which keys are valid. Call it before a check of
+// credentials, and prefer its error, so that callers try again instead of taking their credentials for wrong.
+func (g *Gate) RefuseWhileBehind() error {
+	if !g.Keys.Behind() {
+		return nil
+	}
+	return &api.Problem{Code: api.CodeNoLeader, Detail: "this control node has found no leader since it started, so it can't check " +
+		"credentials; try again or use another node. A leader needs a majority of the control nodes"}
+}
+
 // Check returns the principal of a key. Unless this node remembers the secret from an earlier check, the request counts
 // against the limits of its address until the secret is verified.
 func (g *Gate) Check(r *Request, key, secret string) (access.Principal, error) {

@@ -30,15 +30,16 @@ import (
 // authority is a control node's gRPC port over mutual TLS, with a real store
 // behind it. It is also the State of its Authority.
 type authority struct {
-	t      *testing.T
-	ca     *pki.CA
-	s      *Authority
-	store  *state.Store
-	synced chan struct{}
-	node   *pki.Node
-	addr   string
-	index  uint64
-	sync   func() error // called by Sync
+	t        *testing.T
+	ca       *pki.CA
+	s        *Authority
+	enforcer *Enforcer
+	store    *state.Store
+	synced   chan struct{}
+	node     *pki.Node
+	addr     string
+	index    uint64
+	sync     func() error // called by Sync
 }
 
 func newAuthority(t *testing.T) *authority {
@@ -51,6 +52,7 @@ func newAuthority(t *testing.T) *authority {
 	a := &authority{t: t, ca: ca, store: state.NewStore(state.Limits{}), synced: make(chan struct{}), sync: func() error { return nil }}
 	a.node, _ = a.issue(pki.RoleControl, "c1", time.Now(), time.Hour)
 	a.s = New(Config{Signer: &Signer{CA: ca}, State: a, Peer: pki.FromContext, Log: slog.New(slog.NewTextHandler(t.Output(), nil))})
+	a.enforcer = NewEnforcer(a, a.node, a.s.cfg.Log)
 	l, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
 		t.Fatal(err)
@@ -61,7 +63,7 @@ func newAuthority(t *testing.T) *authority {
 	ctx, cancel := context.WithCancel(t.Context())
 	served, watched := make(chan error, 1), make(chan error, 1)
 	go func() { served <- server.Serve(l) }()
-	go func() { watched <- a.s.EnforceRevocations(ctx, a.node) }()
+	go func() { watched <- a.enforcer.Run(ctx) }()
 	t.Cleanup(func() { server.Stop(); cancel(); <-served; <-watched })
 	return a
 }
@@ -303,17 +305,17 @@ func TestRevocationOfANodeCountsForCertificatesOfBefore(t *testing.T) {
 	}
 	old := leaf(time.Now().Add(-time.Hour))
 	old.Subject.CommonName = "n1"
-	if a.s.revoked(old) {
+	if a.enforcer.refuses(old) {
 		t.Error("nothing is revoked yet")
 	}
 	a.apply(state.RevokeCertificate{Certificate: access.Revoked{Node: "n1"}})
 	later := leaf(time.Now().Add(time.Minute))
 	later.Subject.CommonName = "n1"
-	if !a.s.revoked(old) || a.s.revoked(later) {
-		t.Errorf("got old %v, later %v", a.s.revoked(old), a.s.revoked(later))
+	if !a.enforcer.refuses(old) || a.enforcer.refuses(later) {
+		t.Errorf("got old %v, later %v", a.enforcer.refuses(old), a.enforcer.refuses(later))
 	}
 	a.apply(state.RevokeCertificate{Certificate: access.Revoked{Serial: pki.SerialOf(later)}})
-	if !a.s.revoked(later) {
+	if !a.enforcer.refuses(later) {
 		t.Error("a serial number does not count")
 	}
 }

@@ -2,7 +2,6 @@ package ca
 
 import (
 	"context"
-	"crypto/x509"
 	"fmt"
 	"log/slog"
 	"time"
@@ -31,36 +30,6 @@ func (a *Authority) Revoke(ctx context.Context, r access.Revoked) error {
 // maxCertificateLife is the lifetime of the CA certificate. No certificate that the CA issues is valid for longer.
 const maxCertificateLife = 10 * 366 * 24 * time.Hour
 
-// revoked reports whether the replicated state lists a certificate as revoked.
-func (a *Authority) revoked(cert *x509.Certificate) bool {
-	sn := a.cfg.State.Snapshot()
-	if sn.RevokedSerial(pki.SerialOf(cert)) != nil {
-		return true
-	}
-	r := sn.RevokedNode(cert.Subject.CommonName)
-	// NotBefore lies a little before the moment of issue, so a certificate that
-	// was issued right after a revocation is refused too: the node asks again.
-	return r != nil && cert.NotBefore.Before(r.RevokedAt)
-}
-
-// EnforceRevocations makes guard refuse revoked certificates, and closes open connections when their
-// certificates are revoked, until ctx ends. With a nil guard it does nothing.
-func (a *Authority) EnforceRevocations(ctx context.Context, guard *pki.Node) error {
-	if guard == nil {
-		return nil
-	}
-	guard.Revoked(a.revoked)
-	for {
-		changed := a.cfg.State.Snapshot().WatchRevoked()
-		if cut := guard.Recheck(); cut > 0 {
-			a.cfg.Log.Warn("connections cut: their certificates are revoked", "connections", cut)
-		}
-		if err := wait.Signal(ctx, changed); err != nil {
-			return err
-		}
-	}
-}
-
 // Renew implements rpc.CertificatesServer. The new certificate has the same identity as the caller's TLS client certificate. Renew first
 // checks the client certificate again, against an up-to-date list of revocations.
 func (a *Authority) Renew(ctx context.Context, req *ecsv1.RenewRequest) (*ecsv1.RenewAnswer, error) {
@@ -79,7 +48,7 @@ func (a *Authority) Renew(ctx context.Context, req *ecsv1.RenewRequest) (*ecsv1.
 	if err := a.cfg.State.Sync(ctx); err != nil {
 		return &ecsv1.RenewAnswer{Refusal: wire.FromError(errNoLeader)}, nil
 	}
-	if a.revoked(present) {
+	if revokedIn(a.cfg.State.Snapshot(), present) {
 		return nil, status.Errorf(codes.PermissionDenied, "renew the certificate of %s: %v", id, pki.ErrRevoked)
 	}
 	cert, err := signer.CA.Sign(req.GetRequest(), id, time.Now(), pki.NodeLifetime)

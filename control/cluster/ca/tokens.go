@@ -41,7 +41,7 @@ type State interface {
 
 // Config configures an Authority.
 type Config struct {
-	Signer     *Signer // nil: this node signs nothing, but still enforces revocations
+	Signer     *Signer // nil: this node signs nothing
 	State      State
 	Gossip     *gossip.Members
 	GossipKeys *gossip.Keyring

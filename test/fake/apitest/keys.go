@@ -25,6 +25,9 @@ const (
 // Pairs are API keys and their secrets.
 type Pairs map[string]string
 
+// Behind implements auth.Authenticator.
+func (Pairs) Behind() bool { return false }
+
 // Remembered implements auth.Authenticator.
 func (p Pairs) Remembered(key, secret string) (access.Principal, bool) {
 	return access.Principal{Key: key, Owner: key, Role: roles[key]}, p[key] != "" && p[key] == secret

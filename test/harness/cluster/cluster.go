@@ -179,6 +179,7 @@ type Node struct {
 	Zone   string `json:"zone"`
 	PID    int    `json:"pid"`
 	HTTP   string `json:"http"`
+	RPC    string `json:"rpc"`
 	Health string `json:"health"`
 	Leader bool   `json:"leader"`
 	// FencePID is the process id of an agent's fence.
