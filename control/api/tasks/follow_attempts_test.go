@@ -1,4 +1,4 @@
-package stream_test
+package tasks_test
 
 import (
 	"context"
