@@ -214,7 +214,7 @@ test-clients: ## check the API's description with linters and generated clients 
 .PHONY: reference
 reference: ## regenerate the references of commands, settings, metrics, the HTTP API, MCP and Python in docs/reference
 	@test/scripts/setup/tools.sh python3
-	$(GO) test -vet=off -count 1 -run '^Test(Reference.*Fresh$$|DocumentedMetrics)' ./test/lint ./internal/telemetry ./control/api/docs ./cmd/ecsctl/mcp -update
+	$(GO) test -vet=off -count 1 -run '^Test(Reference.*Fresh$$|DocumentedMetrics)' ./test/lint ./internal/telemetry/measure ./control/api/docs ./cmd/ecsctl/mcp -update
 	python3 -B proto/python/reference.py >docs/reference/python.md
 
 .PHONY: cross

@@ -18,6 +18,7 @@ import (
 	"ecs/internal/task"
 	"ecs/internal/task/wire"
 	"ecs/internal/telemetry"
+	"ecs/internal/telemetry/measure"
 	ecsv1 "ecs/proto/ecs/v1"
 	"ecs/proto/ecs/v1/rpc"
 	"ecs/test/simulation/memnet"
@@ -130,7 +131,7 @@ func newCluster(t *testing.T, dir string, options ...func(*Config)) *cluster {
 				grpc.WithContextDialer(c.net.Host("a1").DialFunc()))
 		},
 		Now: func() time.Duration { return time.Since(start) + time.Duration(c.skew.Load()) },
-		Log: telemetry.NewLogger(testWriter{t}, -4), Metrics: telemetry.Discard(), disks: c.disks}
+		Log: telemetry.NewLogger(testWriter{t}, -4), Metrics: measure.Discard(), disks: c.disks}
 	for _, o := range options {
 		o(&cfg)
 	}

@@ -7,14 +7,14 @@ import (
 	"testing/synctest"
 	"time"
 
-	"ecs/internal/telemetry"
+	"ecs/internal/telemetry/measure"
 )
 
 func TestAFailingDutyStartsAgainAndLeavesTheOthersAlone(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 		defer cancel()
-		all := &duties{log: slog.New(slog.DiscardHandler), metrics: telemetry.Discard()}
+		all := &duties{log: slog.New(slog.DiscardHandler), metrics: measure.Discard()}
 		var failing, lasting, done int
 		all.start(ctx, "failing", func(context.Context) error { failing++; return context.DeadlineExceeded })
 		all.start(ctx, "lasting", func(ctx context.Context) error { lasting++; <-ctx.Done(); return ctx.Err() })

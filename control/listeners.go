@@ -17,21 +17,21 @@ import (
 	"ecs/control/peer"
 	"ecs/control/sandbox/pause"
 	"ecs/control/store/images"
-	"ecs/internal/telemetry"
+	"ecs/internal/telemetry/logrpc"
 	"ecs/proto/ecs/v1/rpc"
 )
 
 func (s *Server) serveRPC(ctx context.Context) error {
 	options := append(rpc.ServerOptions(), s.takeover.ServerOptions(s.cfg.Peer)...)
 	server := grpc.NewServer(append(options, grpc.Creds(s.cfg.ServerCreds),
-		grpc.ChainUnaryInterceptor(telemetry.UnaryServerCID()),
-		grpc.ChainStreamInterceptor(telemetry.StreamServerCID()))...)
+		grpc.ChainUnaryInterceptor(logrpc.UnaryServerCID()),
+		grpc.ChainStreamInterceptor(logrpc.StreamServerCID()))...)
 	rpc.RegisterSessionsServer(server, s.sessions)
 	peers := peer.NewService(s.peers, s.cfg.Peer, peer.Handlers{Explain: s.scheduler.ExplainAsLeader, Images: s.scheduler.ImagesAsLeader,
 		Join: s.Roster.Admit, Leave: s.Roster.Leave, Go: s.Departure.Go, Upgrade: s.upgrader.FinalizeSoon,
 		Hash: s.comparer.Hash, Compared: s.comparer.Compared, Tries: s.webhooks.Tries})
 	rpc.RegisterPeersServer(server, peers)
-	rpc.RegisterLogsServer(server, telemetry.NewLogServer(s.cfg.Recent, peers.Authorize))
+	rpc.RegisterLogsServer(server, logrpc.NewLogServer(s.cfg.Recent, peers.Authorize))
 	rpc.RegisterCertificatesServer(server, s.authority)
 	rpc.RegisterGossipKeysServer(server, s.Rotator)
 	rpc.RegisterMovesServer(server, &pause.Server{Service: s.sandboxes.Pauses, Sync: s.peers.Sync, Peer: s.cfg.Peer})

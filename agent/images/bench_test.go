@@ -6,7 +6,7 @@ import (
 	"testing"
 
 	"ecs/agent/runtime"
-	"ecs/internal/telemetry"
+	"ecs/internal/telemetry/measure"
 )
 
 // BenchmarkEnsureLocal measures the cost of Ensure for a task whose image is on the
@@ -14,7 +14,7 @@ import (
 func BenchmarkEnsureLocal(b *testing.B) {
 	s := newStore()
 	s.images["docker.io/library/mine:1"] = runtime.StoredImage{ID: "sha256:abc"}
-	i := New(Config{Store: s, Log: slog.New(slog.DiscardHandler), Metrics: telemetry.Discard()})
+	i := New(Config{Store: s, Log: slog.New(slog.DiscardHandler), Metrics: measure.Discard()})
 	for b.Loop() {
 		if _, err := i.Ensure(context.Background(), Request{Ref: "mine:1", Owner: "o"}); err != nil {
 			b.Fatal(err)

@@ -18,7 +18,7 @@ import (
 	"ecs/agent/runtime"
 	"ecs/agent/runtime/direct"
 	"ecs/internal/task"
-	"ecs/internal/telemetry"
+	"ecs/internal/telemetry/measure"
 	"ecs/test/fake/registry"
 )
 
@@ -38,7 +38,7 @@ func newEngine(t *testing.T) engine {
 		t.Fatalf("no Docker Engine answers (%v); run: test/scripts/setup/engine.sh up", err)
 	}
 	e := engine{client: c, Runtime: direct.New(direct.Config{
-		Client: c, Cluster: "images-test", Node: "n1", Log: slog.New(slog.DiscardHandler), Metrics: telemetry.Discard(),
+		Client: c, Cluster: "images-test", Node: "n1", Log: slog.New(slog.DiscardHandler), Metrics: measure.Discard(),
 	})}
 	t.Cleanup(func() { _ = c.Close() })
 	return e
@@ -54,7 +54,7 @@ func (e engine) removeLater(t *testing.T, ref string) {
 }
 
 func (e engine) images(change func(*images.Config)) *images.Images {
-	cfg := images.Config{Store: e, Log: slog.New(slog.DiscardHandler), Metrics: telemetry.Discard()}
+	cfg := images.Config{Store: e, Log: slog.New(slog.DiscardHandler), Metrics: measure.Discard()}
 	if change != nil {
 		change(&cfg)
 	}

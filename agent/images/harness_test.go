@@ -13,7 +13,7 @@ import (
 
 	"ecs/agent/runtime"
 	"ecs/internal/task"
-	"ecs/internal/telemetry"
+	"ecs/internal/telemetry/measure"
 	"ecs/test/fake/registry"
 )
 
@@ -140,7 +140,7 @@ func newBench(t *testing.T, change func(*Config)) *bench {
 
 func (b *bench) images(t *testing.T, change func(*Config)) *Images {
 	cfg := Config{
-		Store: b.store, Platform: "linux/amd64", Metrics: telemetry.Discard(),
+		Store: b.store, Platform: "linux/amd64", Metrics: measure.Discard(),
 		Log: slog.New(slog.NewTextHandler(b.log, &slog.HandlerOptions{Level: slog.LevelDebug})),
 	}
 	if change != nil {

@@ -18,7 +18,7 @@ import (
 	"ecs/agent/runtime/container"
 	"ecs/agent/runtime/docker"
 	"ecs/internal/task"
-	"ecs/internal/telemetry"
+	"ecs/internal/telemetry/measure"
 	ecsv1 "ecs/proto/ecs/v1"
 	"ecs/test/harness/engine"
 	testimages "ecs/test/images"
@@ -80,8 +80,8 @@ func TestAnInterruptedLoadLeavesNothingOnTheDisk(t *testing.T) {
 			}
 			log, life, source := slog.New(slog.DiscardHandler), container.NewLifetime(nil), new(interruptedSource)
 			defer life.End(context.Canceled)
-			store := docker.NewImages(docker.NewEngine(c, "images-test", "n1", log, telemetry.Discard()), life)
-			images := New(Config{Store: store, Node: source, Log: log, Metrics: telemetry.Discard(),
+			store := docker.NewImages(docker.NewEngine(c, "images-test", "n1", log, measure.Discard()), life)
+			images := New(Config{Store: store, Node: source, Log: log, Metrics: measure.Discard(),
 				Stored: StoredConfig{Blobs: source, Load: store.Load, Repository: "ecs.internal/a", File: t.TempDir() + "/images.json"}})
 			defer images.stored.loaded.file.writing.Wait()
 

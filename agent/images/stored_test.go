@@ -18,7 +18,7 @@ import (
 	"ecs/agent/images/blobs"
 	"ecs/agent/runtime"
 	"ecs/internal/task"
-	"ecs/internal/telemetry"
+	"ecs/internal/telemetry/measure"
 	"ecs/internal/wait"
 	ecsv1 "ecs/proto/ecs/v1"
 )
@@ -45,7 +45,7 @@ func withStored(t *testing.T, test func(*storedBench)) {
 	file := t.TempDir() + "/images.json"
 	synctest.Test(t, func(t *testing.T) {
 		b := &storedBench{t: t, store: newStore(), spare: 1 << 50, stop: func() {}}
-		b.cfg = Config{Store: b.store, CacheBytes: 20 << 30, CacheFile: file + ".pulled", Log: slog.New(slog.DiscardHandler), Metrics: telemetry.Discard(),
+		b.cfg = Config{Store: b.store, CacheBytes: 20 << 30, CacheFile: file + ".pulled", Log: slog.New(slog.DiscardHandler), Metrics: measure.Discard(),
 			Stored: StoredConfig{Blobs: b, Load: b.load, Repository: "ecs.internal/a", File: file}, Node: b}
 		b.restart()
 		defer func() { b.stop() }()

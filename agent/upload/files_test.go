@@ -14,7 +14,7 @@ import (
 	"ecs/internal/objectstore"
 	"ecs/internal/objectstore/storetest"
 	"ecs/internal/task"
-	"ecs/internal/telemetry"
+	"ecs/internal/telemetry/measure"
 )
 
 // container has the same tar at every path.
@@ -39,7 +39,7 @@ func TestVeryManyFilesWaitOnlyForThoseOfTheirOwner(t *testing.T) {
 	const count = task.MaxOutputsEntries + 1
 	many, few := withFiles(t, count), withFiles(t, 3)
 	synctest.Test(t, func(t *testing.T) {
-		s := New(nil, telemetry.Discard())
+		s := New(nil, measure.Discard())
 		upload := func(owner string, f Files) <-chan int {
 			a := &Attempt{Service: s, owner: owner, log: slog.New(slog.DiscardHandler), folder: objectstore.Folder{Store: new(storetest.Memory), Path: "c/t"}}
 			entries := make(chan int, 1)

@@ -16,7 +16,7 @@ import (
 	"ecs/agent/runtime/fake"
 	"ecs/agent/warm"
 	"ecs/internal/task"
-	"ecs/internal/telemetry"
+	"ecs/internal/telemetry/measure"
 )
 
 // bench is a pool on a fake engine, with a lease that is renewed.
@@ -40,7 +40,7 @@ func inBubble(t *testing.T, slots int, test func(b *bench)) {
 		engine.Slow(10*time.Millisecond, 150*time.Millisecond)
 		b := &bench{T: t, engine: engine}
 		b.Pool = warm.New(warm.Config{Runtime: counted{engine.For(node), b}, Count: slots, Memory: 1 << 30, NodeMemory: 1 << 30,
-			Now: engine.Now, Log: slog.New(slog.DiscardHandler), Metrics: telemetry.Discard()})
+			Now: engine.Now, Log: slog.New(slog.DiscardHandler), Metrics: measure.Discard()})
 		ctx, cancel := context.WithCancel(t.Context())
 		var all sync.WaitGroup
 		all.Go(func() { b.Pool.Run(ctx) })

@@ -35,6 +35,8 @@ import (
 	"ecs/internal/pki"
 	"ecs/internal/task"
 	"ecs/internal/telemetry"
+	"ecs/internal/telemetry/logrpc"
+	"ecs/internal/telemetry/measure"
 	"ecs/internal/version"
 	"ecs/proto/ecs/v1/rpc"
 )
@@ -111,7 +113,7 @@ func (o *options) run(ctx context.Context, log *slog.Logger, ring *telemetry.Rin
 		Leave: func() { leaving.begin(agent.ErrForGood) }, Preempted: leaving.notice, GossipAddr: members.Addr,
 	})
 	host.Agent = a
-	exported.Observe(telemetry.Node(version.String(), func() []string { return append([]string{o.DataDir}, a.EngineDirs()...) }))
+	exported.Observe(measure.Node(version.String(), func() []string { return append([]string{o.DataDir}, a.EngineDirs()...) }))
 	o.running.Store(&runningAgent{a, leaving})
 	log.Info("serving", "node", id.ID, "name", o.Name, "cluster", id.Cluster, "zone", o.Zone, "output", outputAddr,
 		"milli_cpu", o.capacity.MilliCPU, "memory", o.capacity.Memory)
@@ -126,7 +128,7 @@ func (o *options) run(ctx context.Context, log *slog.Logger, ring *telemetry.Rin
 				rpc.RegisterContainersServer(server, output.NewContainers(a.Programs))
 				rpc.RegisterDownloadsServer(server, output.NewDownloads(a.Downloads))
 				rpc.RegisterNetworksServer(server, output.NewNetworks(a))
-				rpc.RegisterLogsServer(server, telemetry.NewLogServer(ring, nil))
+				rpc.RegisterLogsServer(server, logrpc.NewLogServer(ring, nil))
 			})
 		}}
 	renewal := node.Renewal{Node: o.node, Name: o.Name, File: data.RenewedCert(), Dial: dial, Log: log,
@@ -188,8 +190,8 @@ func emptyDir(path string) (string, error) {
 }
 
 // exported returns the metrics of this process.
-func (o *options) exported() *telemetry.Metrics {
-	m := telemetry.NewMetrics(telemetry.Agent, o.metrics.Old)
+func (o *options) exported() *measure.Metrics {
+	m := measure.NewMetrics(measure.Agent, o.metrics.Old)
 	m.Observe(func(set func(string, float64, ...string)) {
 		set("ecs_certificate_expiry_timestamp_seconds", float64(o.node.Expires().Unix()), "node")
 	})
@@ -285,7 +287,7 @@ func (o *options) serveOutput(ctx context.Context, listener net.Listener, guard 
 	server := grpc.NewServer(append(rpc.ServerOptions(),
 		grpc.Creds(credentials.NewTLS(o.node.ServerTLS(pki.RoleControl, pki.RoleAgent))),
 		grpc.ChainUnaryInterceptor(guard.Unary()),
-		grpc.ChainStreamInterceptor(guard.Stream(), telemetry.StreamServerCID()))...)
+		grpc.ChainStreamInterceptor(guard.Stream(), logrpc.StreamServerCID()))...)
 	register(server)
 	stopped := context.AfterFunc(ctx, server.Stop)
 	defer stopped()

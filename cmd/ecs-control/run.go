@@ -28,6 +28,7 @@ import (
 	"ecs/internal/pki"
 	"ecs/internal/pki/clusterfiles"
 	"ecs/internal/telemetry"
+	"ecs/internal/telemetry/measure"
 	"ecs/internal/version"
 )
 
@@ -91,7 +92,7 @@ func (o *options) run(ctx context.Context, log *slog.Logger, ring *telemetry.Rin
 		return err
 	}
 	peers, lookup := data.Peers(log), o.Lookup(id.ID, log)
-	measured := telemetry.NewMetrics(telemetry.Control, o.metrics.Old)
+	measured := measure.NewMetrics(measure.Control, o.metrics.Old)
 	cfg, err := o.config(ctx, log, measured, ports, func(ctx context.Context, members []gossip.Member) []string {
 		return slices.Concat(peers, lookup.Rejoin(ctx, members))
 	})
@@ -115,7 +116,7 @@ func (o *options) run(ctx context.Context, log *slog.Logger, ring *telemetry.Rin
 		return err
 	}
 	measured.Observe(server.Health.Measure)
-	measured.Observe(telemetry.Node(version.String(), func() []string { return []string{o.DataDir} }))
+	measured.Observe(measure.Node(version.String(), func() []string { return []string{o.DataDir} }))
 	// These goroutines return only when their context ends, so their errors say nothing.
 	var upkeep sync.WaitGroup
 	defer upkeep.Wait()
@@ -169,7 +170,7 @@ func (o *options) run(ctx context.Context, log *slog.Logger, ring *telemetry.Rin
 	return err
 }
 
-func (o *options) config(ctx context.Context, log *slog.Logger, measured *telemetry.Metrics, ports listeners, rejoin func(context.Context, []gossip.Member) []string) (control.Config, error) {
+func (o *options) config(ctx context.Context, log *slog.Logger, measured *measure.Metrics, ports listeners, rejoin func(context.Context, []gossip.Member) []string) (control.Config, error) {
 	id := o.node.Identity()
 	cfg := control.Config{
 		ID: id.ID, Name: o.Name, Zone: o.Zone, Version: version.String(), Cluster: id.Cluster,

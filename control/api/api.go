@@ -57,6 +57,7 @@ import (
 	"ecs/control/view"
 	"ecs/internal/task"
 	"ecs/internal/telemetry"
+	"ecs/internal/telemetry/measure"
 )
 
 // Agents calls the agents of tasks; see relay.Relay.
@@ -116,7 +117,7 @@ type Handler struct {
 
 // New returns a handler that checks its callers with an Authenticator. It panics if the declaration of a route is not valid.
 func New(s Services, callers auth.Authenticator) *Handler {
-	s.Stats = cmp.Or(s.Stats, telemetry.Discard())
+	s.Stats = cmp.Or(s.Stats, measure.Discard())
 	env := s.env()
 	output := stream.NewReader(s.State, s.Agents, s.Log)
 	batchRoutes := &batches.Resource{Env: env, Batches: s.State.Batches, Schedules: s.Schedules, Keeper: s.Files, Tries: s.Webhooks.Tries, Output: output}

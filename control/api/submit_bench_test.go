@@ -21,6 +21,7 @@ import (
 	"ecs/internal/access"
 	"ecs/internal/task"
 	"ecs/internal/telemetry"
+	"ecs/internal/telemetry/measure"
 	"ecs/test/fake/apitest"
 )
 
@@ -73,7 +74,7 @@ func (fullQueue) RetryAfter(string, task.Code) time.Duration { return time.Secon
 
 // benchmarkSubmit uses a connection, a log and metrics as in production.
 func benchmarkSubmit(b *testing.B, queue route.Queue, want string) {
-	stats := telemetry.NewMetrics(telemetry.Control, true).Sink
+	stats := measure.NewMetrics(measure.Control, true).Sink
 	log, _ := telemetry.NewLoggerWithRing(io.Discard, slog.LevelInfo, slog.String("node", "c1"))
 	backend := instant{state.NewStore(state.Limits{})}
 	s := httpapi.NewServer(apitest.NewHandler(apitest.Config{Tasks: backend, Reader: backend, Sealer: apitest.Seals{},

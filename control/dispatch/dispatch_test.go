@@ -19,7 +19,7 @@ import (
 	"ecs/internal/pki"
 	"ecs/internal/task"
 	"ecs/internal/task/wire"
-	"ecs/internal/telemetry"
+	"ecs/internal/telemetry/measure"
 	ecsv1 "ecs/proto/ecs/v1"
 	"ecs/proto/ecs/v1/rpc"
 )
@@ -122,7 +122,7 @@ func leading(t *testing.T, f func(b *bench)) {
 			},
 			OpenSecrets: func(task.ID, []byte) (task.Secrets, error) { return task.Secrets{}, errors.New("none") },
 			Now:         func() time.Duration { return time.Since(start) + time.Hour },
-			Logger:      slog.New(slog.DiscardHandler), Metrics: telemetry.Discard()})
+			Logger:      slog.New(slog.DiscardHandler), Metrics: measure.Discard()})
 		b.done.Go(func() { _ = b.srv.Lead(b.ctx, 7) })
 		synctest.Wait()
 		f(b)

@@ -15,7 +15,7 @@ import (
 	"ecs/internal/gossip"
 	"ecs/internal/pki"
 	"ecs/internal/task"
-	"ecs/internal/telemetry"
+	"ecs/internal/telemetry/measure"
 	ecsv1 "ecs/proto/ecs/v1"
 	"ecs/test/simulation/memnet"
 )
@@ -52,7 +52,7 @@ func leaderAlone(t *testing.T, f func(t *testing.T, s *Client)) {
 		cfg := replica.DefaultConfig()
 		cfg.ID, cfg.Stores, cfg.Store = "c1", replica.MemStores(), state.NewStore(state.Limits{})
 		cfg.Stream = replica.NewStream(l, "c1:7449", host.DialFunc())
-		cfg.Logger, cfg.Metrics = slog.New(slog.NewTextHandler(io.Discard, nil)), telemetry.Discard()
+		cfg.Logger, cfg.Metrics = slog.New(slog.NewTextHandler(io.Discard, nil)), measure.Discard()
 		raft := replica.New(cfg)
 		s := NewClient(raft, cfg.Store, NewDirectory("c1", raft, gossip.New(gossip.Config{Self: gossip.Member{ID: "c1"}})), nil, cfg.Logger)
 		ctx, cancel := context.WithCancel(t.Context())

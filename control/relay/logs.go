@@ -17,6 +17,7 @@ import (
 	"ecs/internal/pki"
 	"ecs/internal/task"
 	"ecs/internal/telemetry"
+	"ecs/internal/telemetry/logrpc"
 	"ecs/proto/api"
 	ecsv1 "ecs/proto/ecs/v1"
 	"ecs/proto/ecs/v1/rpc"
@@ -68,7 +69,7 @@ func (l *Logs) Logs(ctx context.Context, search LogSearch) api.LogList {
 	sources := l.sources()
 	g := logCollector{search: search, owned: l.owned(search.Owner)}
 	g.found = api.LogList{CID: search.CID, Asked: len(sources), Lines: []json.RawMessage{}, Silent: []api.SilentNode{}}
-	ask := &ecsv1.LogRequest{Cid: search.CID, Owner: search.Owner, Lines: uint32(search.Lines), Bytes: telemetry.MaxLogBytes}
+	ask := &ecsv1.LogRequest{Cid: search.CID, Owner: search.Owner, Lines: uint32(search.Lines), Bytes: logrpc.MaxLogBytes}
 	var all errgroup.Group
 	all.SetLimit(maxLogRequests)
 	for _, from := range sources {
@@ -100,7 +101,7 @@ func (l *Logs) sources() []logSource {
 
 func (l *Logs) askForLogs(ctx context.Context, from logSource, ask *ecsv1.LogRequest) (*ecsv1.LogAnswer, error) {
 	if from.addr == "" {
-		return telemetry.FindLogs(l.recent, ask), nil
+		return logrpc.FindLogs(l.recent, ask), nil
 	}
 	ctx, cancel := context.WithTimeout(ctx, logsWithin)
 	defer cancel()

@@ -15,7 +15,7 @@ import (
 
 	"ecs/control/state"
 	"ecs/internal/task"
-	"ecs/internal/telemetry"
+	"ecs/internal/telemetry/measure"
 	"ecs/test/simulation/memnet"
 )
 
@@ -96,7 +96,7 @@ func (m *member) start() {
 	cfg := DefaultConfig()
 	cfg.ID, cfg.Stores, cfg.Store = m.name, m.stores, m.store
 	cfg.Stream = NewStream(l, l.Addr().String(), host.DialFunc())
-	cfg.Logger, cfg.Metrics = logger(m.c.t, m.name), telemetry.Discard()
+	cfg.Logger, cfg.Metrics = logger(m.c.t, m.name), measure.Discard()
 	if m.c.tune != nil {
 		m.c.tune(&cfg)
 	}

@@ -20,7 +20,7 @@ import (
 	"ecs/control/state"
 	"ecs/internal/pki"
 	"ecs/internal/task"
-	"ecs/internal/telemetry"
+	"ecs/internal/telemetry/measure"
 )
 
 // diskNode is a node with its log on disk and TLS over loopback.
@@ -87,7 +87,7 @@ func (d *diskNode) start(t testing.TB) {
 	cfg.ID, cfg.Addr, cfg.Dir = d.id, d.addr, d.dir
 	cfg.Stream = NewTLSStream(l, d.addr, d.cert.ServerTLS(pki.RoleControl), d.cert.DialFunc(pki.RoleControl))
 	cfg.Store = state.NewStore(state.Limits{})
-	cfg.Logger, cfg.Metrics = logger(t, d.id), telemetry.Discard()
+	cfg.Logger, cfg.Metrics = logger(t, d.id), measure.Discard()
 	cfg.Fatal = func(err error) { t.Errorf("%s: fatal: %v", d.id, err) }
 	d.store, d.node = cfg.Store, New(cfg)
 	ctx, cancel := context.WithCancel(context.Background())
@@ -182,7 +182,7 @@ func TestRestartFromDiskKeepsTheState(t *testing.T) {
 		}
 	}
 	second := New(Config{ID: "x", Dir: nodes[0].dir, Stream: NewStream(listen(t), "x:1", nil),
-		Store: state.NewStore(state.Limits{}), Logger: logger(t, "x"), Metrics: telemetry.Discard()})
+		Store: state.NewStore(state.Limits{}), Logger: logger(t, "x"), Metrics: measure.Discard()})
 	if err := second.Run(t.Context()); err == nil || !strings.Contains(err.Error(), "another process") {
 		t.Errorf("a second node in the same directory: got %v, want it refused", err)
 	}

@@ -18,7 +18,7 @@ import (
 	"ecs/control/webhook/target"
 	"ecs/internal/pki/seal"
 	"ecs/internal/task"
-	"ecs/internal/telemetry"
+	"ecs/internal/telemetry/measure"
 	ecsv1 "ecs/proto/ecs/v1"
 	"ecs/test/simulation/memnet"
 )
@@ -49,7 +49,7 @@ func bubble(t *testing.T, receive http.HandlerFunc, f func(w *world), changes ..
 		if w.box, err = seal.NewBox(make([]byte, seal.KeySize)); err != nil {
 			t.Fatal(err)
 		}
-		cfg := Config{State: w, Seal: w.box, Log: slog.New(slog.NewTextHandler(&w.log, &slog.HandlerOptions{Level: slog.LevelDebug})), Metrics: telemetry.Discard(),
+		cfg := Config{State: w, Seal: w.box, Log: slog.New(slog.NewTextHandler(&w.log, &slog.HandlerOptions{Level: slog.LevelDebug})), Metrics: measure.Discard(),
 			Dial: func(ctx context.Context, _, _ string) (net.Conn, error) {
 				return network.Host("leader").Dial(ctx, "tcp", "receiver:80")
 			}}

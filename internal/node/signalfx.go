@@ -11,7 +11,7 @@ import (
 	"strings"
 
 	"ecs/internal/pki"
-	"ecs/internal/telemetry"
+	"ecs/internal/telemetry/measure"
 	"ecs/internal/telemetry/signalfx"
 )
 
@@ -53,7 +53,7 @@ func (s *SignalFx) Enabled() bool { return s.token != "" }
 
 // Run sends the metrics of a node until ctx ends, with the node's name, zone and cluster as
 // dimensions. It returns at once if it is not enabled.
-func (s *SignalFx) Run(ctx context.Context, m *telemetry.Metrics, log *slog.Logger, p *Place, id pki.Identity) error {
+func (s *SignalFx) Run(ctx context.Context, m *measure.Metrics, log *slog.Logger, p *Place, id pki.Identity) error {
 	if !s.Enabled() {
 		return nil
 	}

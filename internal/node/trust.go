@@ -15,7 +15,7 @@ import (
 
 	"ecs/internal/pki"
 	"ecs/internal/pki/clusterfiles"
-	"ecs/internal/telemetry"
+	"ecs/internal/telemetry/logrpc"
 	"ecs/proto/ecs/v1/rpc"
 )
 
@@ -84,7 +84,7 @@ func Dialer(node *pki.Node, role pki.Role, more ...grpc.DialOption) func(addr st
 		// The scheme passthrough keeps gRPC from resolving the address itself and caching the result.
 		return grpc.NewClient("passthrough:///"+addr, slices.Concat(rpc.DialOptions(), []grpc.DialOption{
 			grpc.WithTransportCredentials(creds),
-			grpc.WithChainUnaryInterceptor(telemetry.UnaryClientCID()),
-			grpc.WithChainStreamInterceptor(telemetry.StreamClientCID())}, more)...)
+			grpc.WithChainUnaryInterceptor(logrpc.UnaryClientCID()),
+			grpc.WithChainStreamInterceptor(logrpc.StreamClientCID())}, more)...)
 	}
 }

@@ -1,9 +1,7 @@
-// Package telemetry provides structured logs, metrics, the correlation id that connects
-// the log lines of one request, and a buffer of the most recent log lines.
+// Package telemetry provides structured logs, the correlation id that connects the log lines of one request,
+// and a buffer of the most recent log lines. It starts no goroutine: the owner of an AsyncWriter calls its Run.
 //
-// It starts no goroutine: the owner of an AsyncWriter calls its Run. Only NewMetrics
-// changes global state: it sets the default instance of go-metrics, so that the metrics
-// of raft and memberlist are in the same registry.
+// ecs-fence imports this package, so whatever needs gRPC or Prometheus belongs in the packages below it.
 package telemetry
 
 import (

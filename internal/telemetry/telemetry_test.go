@@ -7,16 +7,10 @@ import (
 	"fmt"
 	"io"
 	"log/slog"
-	"net/http/httptest"
 	"strings"
 	"sync"
 	"testing"
-	"testing/synctest"
 	"time"
-
-	"github.com/armon/go-metrics"
-	"google.golang.org/grpc"
-	"google.golang.org/grpc/metadata"
 )
 
 func decode(t *testing.T, line []byte) map[string]any {
@@ -142,74 +136,3 @@ func TestRingIsSafeForConcurrentUse(t *testing.T) {
 	}
 	all.Wait()
 }
-
-func TestMetricsOfLibrariesLandInTheSameRegistry(t *testing.T) {
-	m := NewMetrics(Control, true)
-	m.Sink.IncrCounter([]string{"own"}, 3)
-	metrics.IncrCounter([]string{"raft", "apply"}, 2)
-	rec := httptest.NewRecorder()
-	m.Handler().ServeHTTP(rec, httptest.NewRequest("GET", "/metrics", nil))
-	for _, want := range []string{"ecs_own 3", "ecs_raft_apply 2", "go_goroutines", "process_resident_memory_bytes"} {
-		if !strings.Contains(rec.Body.String(), want) {
-			t.Errorf("/metrics lacks %q", want)
-		}
-	}
-}
-
-func TestDiscardNeitherFeedsNorReplacesTheRealMetrics(t *testing.T) {
-	kept := NewMetrics(Control, true)
-	synctest.Test(t, func(*testing.T) { // it fails if a goroutine remains
-		m := Discard()
-		m.IncrCounter([]string{"unwanted", "counter"}, 1)
-		m.AddSample([]string{"unwanted", "sample"}, 1)
-	})
-	metrics.IncrCounter([]string{"library"}, 2)
-	rec := httptest.NewRecorder()
-	kept.Handler().ServeHTTP(rec, httptest.NewRequest("GET", "/metrics", nil))
-	if got := rec.Body.String(); strings.Contains(got, "unwanted") || !strings.Contains(got, "ecs_library 2") {
-		t.Errorf("got these metrics, want ecs_library and no unwanted ones:\n%s", got)
-	}
-}
-
-func TestCorrelationIDTravelsOverGRPC(t *testing.T) {
-	for _, tc := range []struct{ sent, want string }{
-		{"abc-1", "abc-1"}, {"", ""}, {"bad\nid", ""},
-	} {
-		ctx := WithCID(context.Background(), tc.sent)
-		var arrived context.Context
-		invoke := func(ctx context.Context, _ string, _, _ any, _ *grpc.ClientConn, _ ...grpc.CallOption) error {
-			md, _ := metadata.FromOutgoingContext(ctx)
-			arrived = metadata.NewIncomingContext(context.Background(), md)
-			return nil
-		}
-		if err := UnaryClientCID()(ctx, "/m", nil, nil, nil, invoke); err != nil {
-			t.Fatal(err)
-		}
-		got, _ := UnaryServerCID()(arrived, nil, nil, func(ctx context.Context, _ any) (any, error) { return CID(ctx), nil })
-		if got != tc.want {
-			t.Errorf("sent %q over a call: got %q, want %q", tc.sent, got, tc.want)
-		}
-		stream := func(ctx context.Context, _ *grpc.StreamDesc, _ *grpc.ClientConn, _ string, _ ...grpc.CallOption) (grpc.ClientStream, error) {
-			md, _ := metadata.FromOutgoingContext(ctx)
-			arrived = metadata.NewIncomingContext(context.Background(), md)
-			return nil, nil
-		}
-		if _, err := StreamClientCID()(ctx, nil, nil, "/m", stream); err != nil {
-			t.Fatal(err)
-		}
-		err := StreamServerCID()(nil, serverStream{ctx: arrived}, nil, func(_ any, s grpc.ServerStream) error {
-			got = CID(s.Context())
-			return nil
-		})
-		if err != nil || got != tc.want {
-			t.Errorf("sent %q over a stream: got %q, %v, want %q", tc.sent, got, err, tc.want)
-		}
-	}
-}
-
-type serverStream struct {
-	grpc.ServerStream
-	ctx context.Context
-}
-
-func (s serverStream) Context() context.Context { return s.ctx }

@@ -11,7 +11,7 @@ import (
 
 	"go.yaml.in/yaml/v3"
 
-	"ecs/internal/telemetry"
+	"ecs/internal/telemetry/measure"
 )
 
 type alerts struct {
@@ -73,8 +73,8 @@ func checkMetrics(t *testing.T, where, expr string) {
 	}
 	for _, name := range names {
 		found := false
-		for _, d := range telemetry.Definitions() {
-			found = found || name == d.Name || d.Kind == telemetry.Histogram && name == d.Name+"_bucket"
+		for _, d := range measure.Definitions() {
+			found = found || name == d.Name || d.Kind == measure.Histogram && name == d.Name+"_bucket"
 		}
 		if !found {
 			t.Errorf("%s uses %s, which does not exist", where, name)

@@ -10,7 +10,7 @@ import (
 	"strings"
 	"testing"
 
-	"ecs/internal/telemetry"
+	"ecs/internal/telemetry/measure"
 )
 
 // promtool runs Prometheus's tool, which test/scripts/setup/promtool.sh downloads.
@@ -38,10 +38,10 @@ func TestAlertsFireWhenTheyShould(t *testing.T) {
 
 // Names, units and help texts follow Prometheus's conventions.
 func TestMetricsAreConventional(t *testing.T) {
-	for _, program := range []string{telemetry.Control, telemetry.Agent} {
-		m := telemetry.NewMetrics(program, false)
+	for _, program := range []string{measure.Control, measure.Agent} {
+		m := measure.NewMetrics(program, false)
 		m.Observe(func(set func(string, float64, ...string)) {
-			for _, d := range telemetry.Definitions() {
+			for _, d := range measure.Definitions() {
 				if d.Observed() && (d.Program == "" || d.Program == program) {
 					set(d.Name, 1, d.Labels...)
 				}

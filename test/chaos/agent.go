@@ -26,6 +26,7 @@ import (
 	"ecs/internal/pki"
 	"ecs/internal/task"
 	"ecs/internal/telemetry"
+	"ecs/internal/telemetry/measure"
 	"ecs/proto/ecs/v1/rpc"
 	"ecs/test/chaos/procs"
 	"ecs/test/fake/broken"
@@ -103,7 +104,7 @@ func (o *processAgent) run(ctx context.Context, log *slog.Logger, _ *telemetry.R
 	}
 	members := gossip.New(gossip.Config{
 		Self: gossip.Member{ID: id.ID, Role: string(pki.RoleAgent), Zone: o.Zone, Version: "chaos", MilliCPU: capacity.MilliCPU, Memory: capacity.Memory},
-		Name: id.ID, Keys: keys, Label: id.Cluster, BindAddr: o.GossipAddr, Join: o.Join, Logger: log, Metrics: telemetry.Discard(),
+		Name: id.ID, Keys: keys, Label: id.Cluster, BindAddr: o.GossipAddr, Join: o.Join, Logger: log, Metrics: measure.Discard(),
 	})
 	dial := identity.Dialer(o.node, pki.RoleControl, new(staleReporter).option())
 	var openStore func(string) (objectstore.Store, error)
@@ -117,7 +118,7 @@ func (o *processAgent) run(ctx context.Context, log *slog.Logger, _ *telemetry.R
 		Controls:  func() ([]string, <-chan struct{}) { return controlAddrs(members) },
 		Dial:      func(_ context.Context, addr string) (*grpc.ClientConn, error) { return dial(addr) },
 		DialAgent: identity.Dialer(o.node, pki.RoleAgent),
-		Now:       daemon.Boottime, JournalDir: data.Path("journal"), Grace: -1, Log: log, Metrics: telemetry.Discard(),
+		Now:       daemon.Boottime, JournalDir: data.Path("journal"), Grace: -1, Log: log, Metrics: measure.Discard(),
 	})
 	guard := &output.Guard{Peer: pki.FromContext, Grants: a}
 	server := grpc.NewServer(append(rpc.ServerOptions(), grpc.Creds(credentials.NewTLS(o.node.ServerTLS(pki.RoleControl, pki.RoleAgent))),

@@ -23,7 +23,7 @@ import (
 	"ecs/internal/pki"
 	"ecs/internal/task"
 	"ecs/internal/task/wire"
-	"ecs/internal/telemetry"
+	"ecs/internal/telemetry/measure"
 	"ecs/internal/version"
 	ecsv1 "ecs/proto/ecs/v1"
 )
@@ -120,7 +120,7 @@ func checkAssignment(t *testing.T, log *memLog, id task.ID, want task.Spec, secr
 			NewReferee: func() dispatch.Referee { return place.NewReferee() },
 			Peer:       func(context.Context) (pki.Identity, error) { return pki.Identity{Role: pki.RoleAgent, ID: "a1"}, nil },
 			Now:        func() time.Duration { return time.Hour },
-			Logger:     slog.New(slog.DiscardHandler), Metrics: telemetry.Discard()})
+			Logger:     slog.New(slog.DiscardHandler), Metrics: measure.Discard()})
 		agent := &fakeAgent{ctx: t.Context(), hello: &ecsv1.Hello{Node: wire.FromNode(node), Rules: version.Log}}
 		go func() { _ = server.Lead(t.Context(), 1) }()
 		synctest.Wait()

@@ -111,6 +111,8 @@ func TestImportsPointInward(t *testing.T) {
 	for _, small := range []string{"ecs/cmd/ecs-init", "ecs/cmd/ecs-helper"} {
 		never(small, "regexp", "golang.org/x/text")
 	}
+	// The fence is the last line of defence, so it should have little code that can fail.
+	never("ecs/cmd/ecs-fence", "google.golang.org", "github.com/prometheus", "github.com/armon", "ecs/proto/ecs")
 	siblings := []string{"ecs/control/dispatch", "ecs/control/place", "ecs/control/replica"}
 	for _, from := range siblings {
 		for _, to := range siblings {

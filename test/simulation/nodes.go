@@ -37,6 +37,8 @@ import (
 	"ecs/internal/pki/seal"
 	"ecs/internal/task"
 	"ecs/internal/telemetry"
+	"ecs/internal/telemetry/logrpc"
+	"ecs/internal/telemetry/measure"
 	"ecs/internal/version"
 	"ecs/proto/ecs/v1/rpc"
 	"ecs/test/fake/broken"
@@ -121,7 +123,7 @@ func (c *Cluster) gossipConfig(h *memnet.Host, keys *gossip.Keyring) gossip.Conf
 		c.T.Fatalf("gossip transport of %s: %v", h.Name(), err)
 	}
 	return gossip.Config{Name: h.Name(), Keys: keys, Label: "bubble", Transport: transport, Join: c.join(),
-		Logger: c.logger(h.Name()), Metrics: telemetry.Discard()}
+		Logger: c.logger(h.Name()), Metrics: measure.Discard()}
 }
 
 // FinalizeAfter is how long all control nodes must run a version before its log version is
@@ -197,7 +199,7 @@ func (n *Control) Start() {
 		Stores: n.stores, DataDir: n.dir, SegmentSize: 4 << 10, Gossip: gossiping,
 		SnapshotEntries: c.opts.SnapshotEntries, SnapshotInterval: snapshotInterval,
 		ServerCreds: insecure.NewCredentials(), DialPeer: dialer(h), DialAgent: dialer(h), DialWebhook: h.Dial, Peer: peerOf,
-		Seal: box, Auth: anyone{}, Log: c.logger(h.Name()), Recent: c.ring(h.Name()), Audit: audit, Metrics: telemetry.Discard(),
+		Seal: box, Auth: anyone{}, Log: c.logger(h.Name()), Recent: c.ring(h.Name()), Audit: audit, Metrics: measure.Discard(),
 		Now: since(time.Now()), DrainFor: c.opts.Drain, Settings: c.localSettings(),
 		ScheduleClock: func() time.Time { return c.opts.ScheduleClock(h.Name()) },
 		Objects:       objects.Config{Store: c.opts.Store, URL: "memory://"},
@@ -317,7 +319,7 @@ func (a *Agent) Start() {
 		Dial:      func(_ context.Context, addr string) (*grpc.ClientConn, error) { return dial(addr) },
 		DialAgent: dial,
 		OpenStore: func(string) (objectstore.Store, error) { return c.opts.Store, nil },
-		Now:       a.clock, Log: log, Metrics: telemetry.Discard(), Grace: time.Second,
+		Now:       a.clock, Log: log, Metrics: measure.Discard(), Grace: time.Second,
 		WarmCount: 4, WarmMemory: 1 << 30,
 	})
 	recent := c.ring(h.Name())
@@ -330,7 +332,7 @@ func (a *Agent) Start() {
 		rpc.RegisterContainersServer(server, output.NewContainers(a.agent.Programs))
 		rpc.RegisterDownloadsServer(server, output.NewDownloads(a.agent.Downloads))
 		rpc.RegisterNetworksServer(server, output.NewNetworks(a.agent))
-		rpc.RegisterLogsServer(server, telemetry.NewLogServer(recent, nil))
+		rpc.RegisterLogsServer(server, logrpc.NewLogServer(recent, nil))
 		served := make(chan struct{})
 		go func() { defer close(served); _ = server.Serve(l) }()
 		life, stop := context.WithCancel(context.WithoutCancel(ctx))

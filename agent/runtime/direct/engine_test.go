@@ -23,7 +23,7 @@ import (
 	"ecs/agent/runtime"
 	"ecs/agent/runtime/direct"
 	"ecs/internal/task"
-	"ecs/internal/telemetry"
+	"ecs/internal/telemetry/measure"
 	"ecs/test/harness/programs"
 	"ecs/test/images"
 )
@@ -126,7 +126,7 @@ func runtimeWith(t testing.TB, cfg direct.Config) *direct.Runtime {
 		cfg.Fence = outer
 	}
 	if cfg.Metrics == nil {
-		cfg.Metrics = telemetry.Discard()
+		cfg.Metrics = measure.Discard()
 	}
 	if cfg.Log == nil {
 		cfg.Log = slog.New(slog.NewTextHandler(t.Output(), nil))

@@ -24,7 +24,7 @@ import (
 	"ecs/agent/runtime/container/initwire"
 	"ecs/agent/runtime/direct"
 	"ecs/internal/task"
-	"ecs/internal/telemetry"
+	"ecs/internal/telemetry/measure"
 	"ecs/test/images"
 )
 
@@ -249,7 +249,7 @@ func TestRemovalIsTriedAgain(t *testing.T) {
 func TestEngineThatIsNotThere(t *testing.T) {
 	t.Parallel()
 	for _, host := range []string{"unix:///nonexistent/engine.sock", "no such address"} {
-		r := direct.New(direct.Config{Host: host, Cluster: "c", Node: "n", Log: slog.New(slog.DiscardHandler), Metrics: telemetry.Discard()})
+		r := direct.New(direct.Config{Host: host, Cluster: "c", Node: "n", Log: slog.New(slog.DiscardHandler), Metrics: measure.Discard()})
 		t.Cleanup(func() { r.Close(context.Background()) })
 		if _, err := r.Probe(t.Context()); err == nil {
 			t.Errorf("%s: probe: got none, want an error", host)

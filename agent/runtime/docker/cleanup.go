@@ -15,7 +15,7 @@ import (
 
 	"ecs/agent/runtime/container"
 	"ecs/agent/runtime/container/initwire"
-	"ecs/internal/telemetry"
+	"ecs/internal/telemetry/measure"
 )
 
 // RemoveProbeImages removes the images without a name that probes have left.
@@ -37,7 +37,7 @@ func RemoveProbeImages(ctx context.Context, c *client.Client, cluster string) er
 // RemoveContainers removes the containers that one agent of a cluster has on an engine, with
 // their directories, and returns how many it removed. An empty node stands for all agents.
 func RemoveContainers(ctx context.Context, c *client.Client, cluster, node string) (removed int, err error) {
-	e := NewEngine(c, cluster, node, slog.New(slog.DiscardHandler), telemetry.Discard())
+	e := NewEngine(c, cluster, node, slog.New(slog.DiscardHandler), measure.Discard())
 	only := e.ownFilter()
 	if node == "" {
 		only = clusterFilter(cluster)

@@ -12,14 +12,14 @@ import (
 	"github.com/docker/docker/api/types/container"
 
 	"ecs/internal/task"
-	"ecs/internal/telemetry"
+	"ecs/internal/telemetry/measure"
 	"ecs/test/images"
 )
 
 // The engine continues a call of an agent's process that has ended, so that call can overlap with the
 // next process's call for the same attempt.
 func TestCreateReplacesAContainerThatIsStillBeingCreated(t *testing.T) {
-	e := NewEngine(NewClient(""), rand.Text(), "n1", slog.New(slog.DiscardHandler), telemetry.Discard())
+	e := NewEngine(NewClient(""), rand.Text(), "n1", slog.New(slog.DiscardHandler), measure.Discard())
 	defer e.client.Close()
 	if err := images.Ensure(t.Context(), e.client); err != nil {
 		t.Fatal(err)

@@ -10,14 +10,14 @@ import (
 
 	"github.com/docker/docker/api/types/container"
 
-	"ecs/internal/telemetry"
+	"ecs/internal/telemetry/measure"
 	"ecs/test/images"
 )
 
 // A file system can have quotas that the engine does not use. The container is made without
 // them then; most engines for tests have none.
 func TestAContainerIsMadeWhereTheEngineRefusesItsDiskLimit(t *testing.T) {
-	r := NewEngine(NewClient(""), "", "", slog.New(slog.DiscardHandler), telemetry.Discard())
+	r := NewEngine(NewClient(""), "", "", slog.New(slog.DiscardHandler), measure.Discard())
 	defer r.client.Close()
 	if err := images.Ensure(t.Context(), r.client); err != nil {
 		t.Fatal(err)

@@ -26,7 +26,7 @@ import (
 	"ecs/internal/pki"
 	"ecs/internal/pki/clusterfiles"
 	"ecs/internal/task"
-	"ecs/internal/telemetry"
+	"ecs/internal/telemetry/measure"
 	"ecs/internal/wait"
 	"ecs/proto/ecs/v1/rpc"
 )
@@ -139,7 +139,7 @@ func newAgent(cfg Config, ca *pki.CA, i int, dir string, log *slog.Logger) (func
 		Runtime:    engine, Images: engine.Images(), Spool: files,
 		Controls: func() ([]string, <-chan struct{}) { return cfg.Controls, never },
 		Dial:     func(_ context.Context, addr string) (*grpc.ClientConn, error) { return dial(addr) },
-		Now:      now, Grace: -1, Log: log, Metrics: telemetry.Discard(),
+		Now:      now, Grace: -1, Log: log, Metrics: measure.Discard(),
 	})
 	if !cfg.Watches {
 		return a.Run, nil

@@ -1,4 +1,4 @@
-package telemetry
+package logrpc
 
 import (
 	"context"
@@ -6,6 +6,8 @@ import (
 
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/metadata"
+
+	"ecs/internal/telemetry"
 )
 
 // UnaryClientCID sends the context's correlation id with a call.
@@ -46,8 +48,8 @@ type cidStream struct {
 func (s cidStream) Context() context.Context { return s.ctx }
 
 func outgoing(ctx context.Context) context.Context {
-	if cid := CID(ctx); cid != "" && printable(cid) {
-		return metadata.AppendToOutgoingContext(ctx, CIDMetadata, cid)
+	if cid := telemetry.CID(ctx); cid != "" && printable(cid) {
+		return metadata.AppendToOutgoingContext(ctx, telemetry.CIDMetadata, cid)
 	}
 	return ctx
 }
@@ -59,8 +61,8 @@ func printable(s string) bool {
 }
 
 func incoming(ctx context.Context) context.Context {
-	if cids := metadata.ValueFromIncomingContext(ctx, CIDMetadata); len(cids) > 0 {
-		return WithCID(ctx, cids[0])
+	if cids := metadata.ValueFromIncomingContext(ctx, telemetry.CIDMetadata); len(cids) > 0 {
+		return telemetry.WithCID(ctx, cids[0])
 	}
 	return ctx
 }

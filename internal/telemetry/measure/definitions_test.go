@@ -1,4 +1,4 @@
-package telemetry
+package measure
 
 import (
 	"flag"
@@ -14,13 +14,13 @@ import (
 var update = flag.Bool("update", false, "write docs/reference/metrics.md")
 
 const pageHead = "# Metrics\n\n" +
-	"<!-- `make reference` writes this page from internal/telemetry/definitions.go. Change that file, not the page. -->\n\n" +
+	"<!-- `make reference` writes this page from internal/telemetry/measure/definitions.go. Change that file, not the page. -->\n\n" +
 	"[Monitor a cluster](../operate/monitoring.md) explains how to collect these metrics and set up alerts.\n\n" +
 	"| metric | type | on | labels | meaning |\n|---|---|---|---|---|\n"
 
 // The documentation has the metrics that are exported, and no others.
 func TestDocumentedMetricsAreTheExportedOnes(t *testing.T) {
-	const path = "../../docs/reference/metrics.md"
+	const path = "../../../docs/reference/metrics.md"
 	var want strings.Builder
 	want.WriteString(pageHead)
 	for _, d := range Definitions() {

@@ -1,4 +1,8 @@
-package telemetry
+// Package measure defines the metrics of the daemons, and exports them for Prometheus.
+//
+// Only NewMetrics changes global state: it sets the default instance of go-metrics, so that the metrics
+// of raft and memberlist are in the same registry.
+package measure
 
 import (
 	"net/http"

@@ -1,4 +1,6 @@
-package telemetry
+// Package logrpc connects the logs of different nodes over gRPC. It passes on the correlation id of a request, and
+// serves the recent log lines that have such an id.
+package logrpc
 
 import (
 	"context"
@@ -6,6 +8,7 @@ import (
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
+	"ecs/internal/telemetry"
 	ecsv1 "ecs/proto/ecs/v1"
 	"ecs/proto/ecs/v1/rpc"
 )
@@ -19,13 +22,13 @@ const (
 // LogServer implements rpc.LogsServer with the Ring of its process.
 type LogServer struct {
 	rpc.UnimplementedLogsServer
-	ring  *Ring
+	ring  *telemetry.Ring
 	admit func(context.Context) error
 }
 
 // NewLogServer serves the lines in ring to callers that admit accepts; nil: to all
 // callers. ring may be nil.
-func NewLogServer(ring *Ring, admit func(context.Context) error) *LogServer {
+func NewLogServer(ring *telemetry.Ring, admit func(context.Context) error) *LogServer {
 	return &LogServer{ring: ring, admit: admit}
 }
 
@@ -43,11 +46,11 @@ func (s *LogServer) Find(ctx context.Context, q *ecsv1.LogRequest) (*ecsv1.LogAn
 }
 
 // FindLogs answers q with lines from ring, which may be nil.
-func FindLogs(ring *Ring, q *ecsv1.LogRequest) *ecsv1.LogAnswer {
+func FindLogs(ring *telemetry.Ring, q *ecsv1.LogRequest) *ecsv1.LogAnswer {
 	if ring == nil {
 		return &ecsv1.LogAnswer{}
 	}
-	found := ring.Find(Search{CID: q.GetCid(), Owner: q.GetOwner(),
+	found := ring.Find(telemetry.Search{CID: q.GetCid(), Owner: q.GetOwner(),
 		Lines: int(min(q.GetLines(), MaxLogLines)), Bytes: int(min(q.GetBytes(), MaxLogBytes))})
 	answer := &ecsv1.LogAnswer{Lines: found.Lines, Cut: found.Cut}
 	if !found.Since.IsZero() {
