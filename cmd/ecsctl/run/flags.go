@@ -106,6 +106,7 @@ func (o *options) table() []flag {
 		{"isolation", &r.Isolation, "/isolation", "`KIND` of container: default, or gvisor for one with a kernel of its own"},
 		{"zone", &r.Placement.Zones, "/placement/zones", "`ZONE` where the task may run (default: any)"},
 		{"constraint", &r.Placement.Constraints, "/placement/constraints", "`CONDITION` on the labels of the node: disk==ssd, disk!=hdd, 'rack in (a,b)', licensed, '!spot'"},
+		{"spread", &r.Placement.Spread, "/placement/spread", "`POLICY` for choosing a node: spread (default) prefers the emptiest, and pack the fullest"},
 		{"priority", &r.Priority, "/priority", "order of your waiting tasks: those with the highest `NUMBER` first, from -100 to 100"},
 
 		{"retry", &o.retry, "/retry/infrastructure", "retry an attempt that the cluster lost up to `N` times (default 3)"},

@@ -24,7 +24,7 @@ var taskGroups = []FlagGroup{
 	{"Retry Flags", "retry-program retry-on backoff halt retry at-most-once key"},
 	{"Timeout Flags", "total-timeout queue-timeout stop-timeout stop-signal lease"},
 	{"Schedule Flags", "schedule time-zone overlap"},
-	{"Placement Flags", "zone constraint priority"},
+	{"Placement Flags", "zone constraint spread priority"},
 }
 
 // GroupFlags makes the help of a command that submits tasks list its flags in groups. The given groups
