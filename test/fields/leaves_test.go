@@ -1,6 +1,7 @@
 package fields
 
 import (
+	"net/url"
 	"reflect"
 	"slices"
 	"strings"
@@ -19,7 +20,7 @@ func (l leaf) below(typ reflect.Type) (all []leaf) {
 	for typ.Kind() == reflect.Pointer || typ.Kind() == reflect.Slice {
 		typ = typ.Elem()
 	}
-	if typ.Kind() != reflect.Struct {
+	if typ.Kind() != reflect.Struct || typ == reflect.TypeFor[url.URL]() {
 		return []leaf{l}
 	}
 	for i := range typ.NumField() {
@@ -77,6 +78,8 @@ func fill(t *testing.T, v reflect.Value, n int64) {
 		v.Set(reflect.ValueOf(n).Convert(v.Type()))
 	case kind == reflect.Slice, kind == reflect.Pointer:
 		fill(t, element(v), n)
+	case v.Type() == reflect.TypeFor[url.URL]():
+		v.Set(reflect.ValueOf(url.URL{Scheme: "https", Host: "x.example.com", Path: "/x"}))
 	case kind == reflect.Map:
 		v.Set(reflect.MakeMap(v.Type()))
 		v.SetMapIndex(reflect.Zero(v.Type().Key()), reflect.Zero(v.Type().Elem()))
