@@ -10,6 +10,7 @@ import (
 	"fmt"
 	"io"
 	"os"
+	"os/exec"
 	"path/filepath"
 	"regexp"
 	"slices"
@@ -90,12 +91,28 @@ func TestDirectConformance(t *testing.T) {
 // The other tests would also pass with runc, which steps in if crun refuses the engine's configuration.
 func TestDirectStartsUseTheInstalledCrun(t *testing.T) {
 	c := rootEngine(t)
-	if err := oci.CheckVersion(t.Context(), "crun"); err != nil {
-		t.Skip(err)
+	want := "runc"
+	if hasFitCrun(t) {
+		want = "crun"
 	}
-	if e, err := directRuntime(t, c, newCluster(t, c), false).Probe(t.Context()); err != nil || e.Direct != "crun" {
-		t.Errorf("got %+v, %v; want crun", e, err)
+	if e, err := directRuntime(t, c, newCluster(t, c), false).Probe(t.Context()); err != nil || e.Direct != want {
+		t.Errorf("got %+v, %v; want %s", e, err, want)
 	}
+}
+
+// hasFitCrun reports whether crun 1.8.1 or later is installed, which the manual promises to use. It does not ask
+// package oci, because a fault there would then change the expectation too.
+func hasFitCrun(t *testing.T) bool {
+	said, err := exec.CommandContext(t.Context(), "crun", "--version").Output()
+	if errors.Is(err, exec.ErrNotFound) {
+		return false
+	}
+	var major, minor, patch int
+	read, _ := fmt.Sscanf(string(said), "crun version %d.%d.%d", &major, &minor, &patch) // 1.21 has only two numbers.
+	if err != nil || read < 2 {
+		t.Fatalf("crun --version: got %q, %v; want a version", said, err)
+	}
+	return slices.Compare([]int{major, minor, patch}, []int{1, 8, 1}) >= 0
 }
 
 func TestCommandsInDirectContainers(t *testing.T) {
