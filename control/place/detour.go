@@ -267,6 +267,11 @@ func (r router) trial(t *task.Task) *host {
 	return nil
 }
 
+// hasRoute reports whether route would find a node. Unlike route, it does not count the task as placed.
+func (r router) hasRoute(t *task.Task) bool {
+	return r.trial(t) != nil || r.choose(t, r.filter(t)) != nil
+}
+
 // route returns the node for a task of a shape, or nil.
 func (r router) route(t *task.Task, shape uint64) *host {
 	if s := r.trial(t); s != nil {
@@ -277,8 +282,16 @@ func (r router) route(t *task.Task, shape uint64) *host {
 		return s
 	}
 	usual := r.search(t, &q)
-	if usual == nil || r.images == nil || r.hasWarm(usual, shape) {
+	switch {
+	case usual == nil:
+		return nil
+	case r.hasWarm(usual, shape):
+		return r.relieve(t, q, usual)
+	case r.images == nil:
 		return usual
 	}
-	return r.nearImage(t, &q, usual)
+	if near := r.nearImage(t, &q, usual); near != usual {
+		return r.relieve(t, q, near)
+	}
+	return usual
 }

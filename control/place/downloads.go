@@ -14,7 +14,7 @@ const (
 	reportWithin = 15 * time.Second
 	// crossingsLast is the interval at which downloads.crossings is cleared.
 	crossingsLast = 10 * time.Minute
-	// maxHistory limits downloads.crossings and downloads.relatives, because callers choose their keys.
+	// maxHistory limits downloads.crossings, downloads.crowding and downloads.relatives, because callers choose their keys.
 	maxHistory = 1 << 14
 	// maxRelatives is how many images of one repository are remembered.
 	maxRelatives = 4
@@ -29,6 +29,7 @@ type downloads struct {
 
 	since     time.Time              // when crossings was last cleared
 	crossings map[task.Work]int      // how many tasks have followed an image into a busier zone
+	crowding  map[task.Work]int      // how many have followed it to a crowded node since it last spread; see relieve
 	relatives map[task.Work][]string // the images of a repository that were last downloaded
 }
 
@@ -58,6 +59,7 @@ func (d *downloads) of(owner, ref string) inventory.Slots {
 
 func (d *downloads) add(one download) {
 	d.all = append(d.all, one)
+	delete(d.crowding, task.Work{Owner: one.owner, Image: one.refs[0]})
 	for _, ref := range one.refs {
 		key := task.Work{Owner: one.owner, Image: ref}
 		d.nodes[key] = d.nodes[key].With(one.to)
@@ -105,6 +107,9 @@ func (d *downloads) expire(now time.Time, progressOf func(download) progress) {
 		d.since = now
 		clear(d.crossings)
 	}
+	if len(d.crowding) > maxHistory { // It does not expire, because tasks may take hours.
+		clear(d.crowding)
+	}
 	if len(d.relatives) > maxHistory {
 		clear(d.relatives)
 	}
@@ -112,7 +117,8 @@ func (d *downloads) expire(now time.Time, progressOf func(download) progress) {
 
 // findDownloads begins the memory of downloads with those that an earlier leader has caused.
 func (p *Planner) findDownloads() {
-	p.downloads = &downloads{nodes: map[task.Work]inventory.Slots{}, crossings: map[task.Work]int{}, relatives: map[task.Work][]string{}}
+	p.downloads = &downloads{nodes: map[task.Work]inventory.Slots{}, crossings: map[task.Work]int{},
+		crowding: map[task.Work]int{}, relatives: map[task.Work][]string{}}
 	if p.c.images == nil {
 		return
 	}

@@ -19,6 +19,7 @@ func (p *Planner) Again(sn *state.Snapshot, h Hints) *Planner {
 	for _, d := range p.downloads.all {
 		next.downloads.add(d)
 	}
+	next.downloads.crowding = maps.Clone(p.downloads.crowding)
 	next.reviewKept()
 	return next
 }

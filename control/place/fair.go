@@ -106,7 +106,7 @@ func (p *Planner) next(q *queue) (*task.Task, state.Decision) {
 			continue
 		}
 		if name := p.reached(q.ceilings, q.claimed, t); name != "" {
-			if name == access.FieldRunning || name == access.FieldStored || !tooLarge(q.ceilings, t) && p.router().route(t, p.c.shapeOf(t)) != nil {
+			if name == access.FieldRunning || name == access.FieldStored || !tooLarge(q.ceilings, t) && p.router().hasRoute(t) {
 				if p.passes.of[t.ID] != nil { // it did not fit in an earlier call
 					p.didNotFit(q, turn{task: t, share: q.share, atCeiling: true})
 				}

@@ -93,7 +93,7 @@ type imageSearch struct {
 	query *query
 	usual *host
 	image wantedImage
-	// needsCopy means that a download is forbidden or has failed. Then only reported images count, however busy their nodes are.
+	// With needsCopy, only reported images count, however busy their nodes are.
 	needsCopy bool
 	zoneLimit int // the most live attempts that the node's zone may have
 }
@@ -107,7 +107,7 @@ func (r router) nearImage(t *task.Task, q *query, usual *host) *host {
 		return usual
 	}
 	x := imageSearch{router: r, task: t, query: q, usual: usual, image: image, zoneLimit: usual.zone.live,
-		needsCopy: t.Spec.Pull == task.PullNever || len(t.PassedOn()) > 0}
+		needsCopy: needsCopy(t)}
 	work := task.Work{Owner: t.Owner, Image: image.ref}
 	if r.downloads.crossings[work] < popularAfter && !inLargeBatch(r.sn, t) {
 		x.zoneLimit += max(imageLead-1, usual.zone.live/8) // large zones differ by more through chance alone
@@ -119,6 +119,9 @@ func (r router) nearImage(t *task.Task, q *query, usual *host) *host {
 	}
 	return found
 }
+
+// needsCopy reports whether a download of the task's image is forbidden or has failed.
+func needsCopy(t *task.Task) bool { return t.Spec.Pull == task.PullNever || len(t.PassedOn()) > 0 }
 
 func inLargeBatch(sn *state.Snapshot, t *task.Task) bool {
 	if t.Batch == "" {

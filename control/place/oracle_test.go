@@ -138,7 +138,8 @@ func drawWarm(w *world, rng *rand.Rand, nodes int) map[task.NodeID]map[uint64]in
 
 // naive places tasks by checking every node for every task. It implements exactly the
 // rules in the package comment, for a new planner: no task was passed yet, so no node is kept free.
-// keep_test.go tests the rules for those.
+// keep_test.go tests the rules for those. Rule 6 needs more tasks of one image than draw makes, and is tested in
+// relief_test.go.
 func naive(sn *state.Snapshot, h place.Hints) []state.Decision {
 	nodes := make([]*task.Node, 0)
 	for n := range sn.Nodes() {

@@ -25,6 +25,8 @@
 //     emptiest node (or the fullest, if the task asks for that), then the lowest ID.
 //  5. If that node would have to download the image, another one that is as good by the rules 1 and 2 and by its team
 //     takes its place if it has less to download, and is not much busier (see imageSearch).
+//  6. After 16 tasks of one image have gone to much busier nodes for a warm container or by rule 5, the next one goes
+//     to the emptiest node. That node then has the image and warm containers too (see router.relieve).
 package place
 
 import (

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"ecs/internal/task"
+	"ecs/proto/api"
 	"ecs/test/simulation"
 )
 
@@ -32,4 +33,33 @@ func TestATaskFindsItsImageAmongThousands(t *testing.T) {
 			}
 		}
 	})
+}
+
+// The other agent always has enough capacity, the image and mostly a warm container.
+func TestAnAgentThatJoinsOrRejoinsGetsItemsOfARunningBatch(t *testing.T) {
+	for name, join := range map[string]func(*simulation.Cluster) *simulation.Agent{
+		"a new agent": (*simulation.Cluster).AddAgent,
+		"an agent that has the image, after a reboot": func(c *simulation.Cluster) *simulation.Agent {
+			c.Agents[1].Restart()
+			return c.Agents[1]
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			o := simulation.Options{Controls: 1, Agents: 2, Zones: []string{"a"}, Capacity: task.Capacity{MilliCPU: 4000, Memory: 16 << 30}}
+			simulation.Bubble(t, o, func(c *simulation.Cluster) {
+				r := api.BatchRequest{Task: simulation.Script("sleep", "8s"), Parallel: 10, Rate: 1}
+				r.Task.Image = "registry.example/app:1"
+				c.Agents[1].Engine().Images().Add(r.Task.Image)
+				c.Agents[1].Crash()
+				b := startBatch(c, r, make([]api.BatchItem, 100))
+				c.Until(2*time.Minute, "20 items have ended", func() bool { return b.counts().Succeeded >= 20 })
+				id := join(c).ID()
+				c.Until(time.Minute, "the agent runs three items", func() bool {
+					n := c.Leader().Snapshot().Node(id)
+					return n != nil && n.Attempts >= 3
+				})
+				b.results()
+			})
+		})
+	}
 }
