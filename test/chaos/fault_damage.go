@@ -6,6 +6,7 @@ import (
 	"path"
 	"strings"
 	"syscall"
+	"time"
 
 	"ecs/proto/api"
 	"ecs/test/chaos/check"
@@ -118,9 +119,14 @@ func (c *cluster) fetchNow(ctx context.Context, id string) (fetches []check.Fetc
 	return fetches
 }
 
-// awaitFile waits until the store has a file. Early in a run there may be no snapshot yet.
+// awaitFile waits until the store has a file. Early in a run there may be no snapshot yet. An agent whose starts hung
+// in an earlier fault is set aside, and may get no task for up to 5 minutes.
 func (s store) awaitFile(ctx context.Context, n *node) error {
-	ctx, cancel := context.WithTimeout(ctx, 90*second)
+	within := 90 * second
+	if !n.control {
+		within += 5 * time.Minute
+	}
+	ctx, cancel := context.WithTimeout(ctx, within)
 	defer cancel()
 	return until(ctx, "a file of "+s.name+" on "+n.name, func() bool { return damage.Possible(string(n.disk()), s.patterns...) })
 }
