@@ -22,12 +22,12 @@ func Load(e *cli.Env) *cobra.Command {
 			"if the service is too slow for the rate. Endpoints are used in turn. If one can't be reached or\n" +
 			"returns 503, another one gets the request. The exit status is 1 if a request failed.\n\n" +
 			"Kinds: " + strings.Join(loadtest.Kinds(), ", ") + ".\nThe kinds run, submit and v1 start containers.",
-		Args: cli.NoArgs, Example: "  ecsctl load"}
+		Args: cli.NoArgs, Example: "  ecsctl load --image busybox"}
 	t := loadtest.Target{}
 	f := c.Flags()
 	f.Float64Var(&t.Rate, "rate", 10, "send `N` requests per second")
 	cli.DurationVar(f, &t.Duration, "duration", 30*time.Second, "`DURATION` of the test")
-	f.StringVar(&t.Image, "image", "ecs-demo/busybox:1", "`IMAGE` to run; it needs echo")
+	f.StringVar(&t.Image, "image", "ecs-demo/busybox:1", "`IMAGE` to run; it needs echo; only make demo creates the default")
 	f.Uint64Var(&t.Seed, "seed", 1, "`SEED` for the order of the requests")
 	mix := f.String("mix", "run=1,noop=9", "`KINDS` of requests with their weights")
 	tsv := f.String("tsv", "", "also write the table to `FILE`")

@@ -20,8 +20,8 @@ func Verify(e *cli.Env) *cobra.Command {
 			"is 1 if a response was not as described in the API. The command runs a few tasks, and drains a node\n" +
 			"only with --drain. It skips operations that the key's role does not allow, and waits if a rate limit\n" +
 			"of the key is reached.",
-		Args: cli.NoArgs, Example: "  ecsctl verify"}
-	image := c.Flags().String("image", "ecs-demo/busybox:1", "`IMAGE` to run; it needs sh, echo, sleep and cat")
+		Args: cli.NoArgs, Example: "  ecsctl verify --image busybox"}
+	image := c.Flags().String("image", "ecs-demo/busybox:1", "`IMAGE` to run; it needs sh, echo, sleep and cat; only make demo creates the default")
 	drain := c.Flags().Bool("drain", false, "also drain a node, and undrain it at once")
 	c.RunE = func(c *cobra.Command, _ []string) error {
 		list, key, secret, roots, err := e.Target.Access()
