@@ -6,7 +6,6 @@ import (
 	"bytes"
 	"context"
 	"debug/elf"
-	"flag"
 	"fmt"
 	"os"
 	"os/exec"
@@ -33,8 +32,6 @@ var built = struct {
 	byArch map[string]*packages
 }{byArch: map[string]*packages{}}
 
-var architectures = flag.String("architectures", runtime.GOARCH, "the `LIST` of architectures whose packages TestPackages checks")
-
 func TestMain(m *testing.M) {
 	os.Exit(func() int {
 		var err error
@@ -55,12 +52,21 @@ func TestMain(m *testing.M) {
 	}())
 }
 
-// TestPackages checks only this machine's architecture by default, because Go needs minutes to compile
-// everything for another one. `make test-dist` checks all.
+// TestPackages checks only this machine's architecture, because Go needs minutes to compile
+// everything for another one. `make test-dist` checks all, with TestAWholeRelease.
 func TestPackages(t *testing.T) {
-	for arch := range strings.SplitSeq(*architectures, ",") {
-		buildPackages(t, arch)()
-	}
+	dist := buildPackages(t, runtime.GOARCH)()
+
+	// Only the build is replaced. These files have a development version, so they get the names of a release.
+	c := newClone(t, "1.5.0", `rename='s/[0-9]+\.[0-9]+\.[0-9]+[^_-]*/1.5.0/'
+		for file in $(ls "$DIST"); do ln -s "$DIST/$file" "$(echo "$file" | sed -E "$rename")"; done
+		sed -E -i "$rename" SHA256SUMS`)
+	c.env = append(c.env, "DIST="+dist)
+	c.mustRelease()
+	downloads := c.download()
+
+	addLaptops(t, downloads)
+	checkManual(t, downloads, runtime.GOARCH)
 }
 
 // buildPackages begins to build the packages for an architecture, if no test has done so
@@ -102,13 +108,15 @@ func buildPackages(t *testing.T, arch string) (done func() string) {
 // what `make dist` makes.
 func checkPackages(t *testing.T, dir, arch string) {
 	t.Helper()
-	for kind, want := range map[string]int{"*.deb": 3, "*.tar.gz": 1, "*.tar": 2, "ecs_client-*-py3-none-any.whl": 1} {
+	for kind, want := range map[string]int{
+		"*_" + arch + ".deb": 3, "ecs_*_linux_" + arch + ".tar.gz": 1, "*_" + arch + ".tar": 2, "ecs_client-*-py3-none-any.whl": 1,
+	} {
 		if found, err := filepath.Glob(dir + "/" + kind); err != nil || len(found) != want {
 			t.Errorf("got %v, %v, want %d of %s", found, err, want, kind)
 		}
 	}
 	for _, name := range []string{"ecs-control", "ecs-agent", "ecsctl"} {
-		found, err := filepath.Glob(dir + "/" + name + "_*.deb")
+		found, err := filepath.Glob(dir + "/" + name + "_*_" + arch + ".deb")
 		if err != nil || len(found) != 1 {
 			t.Fatalf("got %v, %v, want one package %s", found, err, name)
 		}
