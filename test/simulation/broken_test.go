@@ -92,7 +92,8 @@ func TestMistakesStayQuickAndCheapAndSetNoNodeAside(t *testing.T) {
 func TestANodeReturnsWithoutATrialAndStaysAsideThroughAnElection(t *testing.T) {
 	simulation.Bubble(t, simulation.Options{Agents: 2}, func(c *simulation.Cluster) {
 		c.Agents[0].Break(broken.NoRegistry)
-		runItems(c, "a", simulation.Script("exit", "0"), 4)
+		// A second item could be placed in the simulated instant in which the node is set aside, and so count as a trial.
+		runItems(c, "a", simulation.Script("exit", "0"), 1)
 		c.Leader().Crash()
 		c.Until(time.Minute, "the next leader has the node set aside", func() bool { return c.Leader() != nil && len(setAsideNodes(c)) == 1 })
 		c.Until(4*time.Minute, "the record expires", func() bool { return len(setAsideNodes(c)) == 0 })
