@@ -20,7 +20,8 @@ from typing import Any, Iterator
 # Only the types of these members are kept, because their values may differ between runs or versions.
 VARYING = {"sandboxID", "envdAccessToken", "envdVersion", "domain", "startedAt", "endAt", "pid", "modifiedTime",
            "size", "message", "trafficAccessToken", "buildID", "createdAt", "updatedAt", "url", "present", "logs",
-           "logEntries", "watcherId", "timestamp", "timestampUnix", "memUsed", "diskUsed", "diskTotal"}
+           "logEntries", "watcherId", "timestamp", "timestampUnix", "memUsed", "diskUsed", "diskTotal",
+           "secretID"}
 STREAM = "application/connect+json"
 # In a stream, a byte of flags and a length come before each message.
 PREFIX = struct.Struct(">BI")
@@ -57,7 +58,7 @@ def send(url: str, key: str, known: dict[str, str], call: dict[str, Any]) -> htt
     call = json.loads(re.sub(r"\{(\w+)\}", lambda name: known[name[1]], json.dumps({**call, "answer": None})))
     method, path = call["call"].replace(url, "").split()
     headers = {"Content-Type": call.get("type", "application/json")}
-    if re.search("/(sandboxes|snapshots|templates)", path):
+    if re.search("/(sandboxes|secrets|snapshots|templates)", path):
         headers["X-Api-Key"] = "e2b_" + key.encode().hex()
     else:
         headers.update({"E2b-Sandbox-Id": known["sandboxID"], "X-Access-Token": known["envdAccessToken"]})
