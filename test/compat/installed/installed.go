@@ -42,6 +42,16 @@ func UseShippedRuntime(t *testing.T, dir string) {
 		map[string]any{"runtime": shipped.Runtime(), "warm_count": shipped.WarmCount(), "warm_memory": nil})
 }
 
+// ChangeAgents gives the agents of the cluster in dir settings in YAML, which replace those of the same names.
+func ChangeAgents(t *testing.T, dir, settings string) {
+	t.Helper()
+	var members map[string]any
+	if err := yaml.Unmarshal([]byte(settings), &members); err != nil {
+		t.Fatal(err)
+	}
+	change(t, filepath.Join(dir, "a*", "config.yaml"), yaml.Marshal, members)
+}
+
 // change sets members in the YAML or JSON files that match a pattern. The value nil removes one.
 func change(t *testing.T, pattern string, marshal func(any) ([]byte, error), members map[string]any) {
 	t.Helper()

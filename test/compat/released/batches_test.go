@@ -5,8 +5,8 @@ package released
 import (
 	"bytes"
 	"context"
-	"encoding/json"
 	"slices"
+	"strings"
 	"testing"
 	"time"
 
@@ -22,7 +22,7 @@ func (c *revived) checkBatches(ctx context.Context, t *testing.T) {
 	t.Helper()
 	requests := readJSON[map[string]string](t, c.from, batchesFile)
 	for _, b := range answerOf[api.BatchList](t, c.from, "/v2/batches").Batches {
-		if b.RetryOf == "" {
+		if b.RetryOf == "" && !b.Scheduled {
 			c.repeat(ctx, t, "/v2/batches", api.BatchType, b.IdempotencyKey, []byte(requests[b.IdempotencyKey]), b.ID)
 		}
 		if b.Finished() {
@@ -65,11 +65,32 @@ func (c *revived) checkMovedResults(ctx context.Context, t *testing.T) {
 	}
 }
 
-// answerOf returns what the release answered to a GET request.
-func answerOf[T any](t *testing.T, r release, path string) (v T) {
+// checkNamedBatch finds the newer of two batches by its name, and retries its failed item, which prints its own secret.
+func (c *revived) checkNamedBatch(ctx context.Context, t *testing.T) {
 	t.Helper()
-	if err := json.Unmarshal(readJSON[map[string]json.RawMessage](t, r, answersFile)[path], &v); err != nil {
-		t.Fatalf("%s in %s: %v", path, answersFile, err)
+	const first = "shop,note,outcome,exit_code,stdout\nnorth,\"with, comma\",exited,0,first\n"
+	c.printsTable(t, "prices", first+"south,grün,exited,1,second\n")
+	id := answerOf[api.Batch](t, c.from, "/v2/batches/prices").ID
+	_, err := c.client.RetryBatchWith(ctx, id, api.BatchRetry{Env: []string{"PASS=yes"}}, "")
+	must(t, "retry the named batch", err)
+	c.printsTable(t, "prices", first+"south,grün,exited,0,second\n")
+}
+
+// checkSchedule starts a run, whose items need the rows, secrets and files that the release has stored.
+func (c *revived) checkSchedule(ctx context.Context, t *testing.T) {
+	t.Helper()
+	run, err := c.client.StartSchedule(ctx, recordedSchedule, "")
+	must(t, "start the schedule", err)
+	c.printsTable(t, run.ID, "city,note,outcome,exit_code,stdout\n"+
+		"Oslo,north,exited,0,Oslo.canary-stored.secret.first.sent\n"+
+		"Rome,south,exited,0,Rome.canary-stored.secret.second.sent\n")
+}
+
+// printsTable waits for the results of a batch, and compares them as CSV.
+func (c *revived) printsTable(t *testing.T, batch, want string) {
+	t.Helper()
+	// The status is not 0 if an item has failed.
+	if out, err := c.try("batch", "results", "--csv", batch); !strings.Contains(strings.ReplaceAll(out, "\r", ""), want) {
+		t.Errorf("got %q and %v for the batch %s, want the table %q", out, err, batch, want)
 	}
-	return v
 }

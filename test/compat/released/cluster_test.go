@@ -22,10 +22,12 @@ import (
 	"github.com/docker/docker/api/types/image"
 	"github.com/docker/docker/client"
 
+	"ecs/control/state"
 	"ecs/ops/devcluster"
 	"ecs/proto/api"
 	"ecs/test/compat/installed"
 	"ecs/test/compat/released/releases"
+	"ecs/test/harness/internet"
 	"ecs/test/harness/lock"
 	"ecs/test/harness/ports"
 	"ecs/test/harness/programs"
@@ -57,6 +59,9 @@ func goOn(t *testing.T, r release, programs string) {
 	ctx, cancel := context.WithTimeout(t.Context(), 3*time.Minute)
 	defer cancel()
 	events := receiveWebhooks(t)
+	if r.LogVersion >= state.LogVersionBackups {
+		checkStoredBackup(t, r, programs)
+	}
 	c := revive(t, r, programs)
 	c.untilReady(ctx, t)
 	c.checkTasks(ctx, t)
@@ -78,6 +83,9 @@ func goOn(t *testing.T, r release, programs string) {
 		c.checkE2BToken(ctx, t)
 		c.checkE2B(t)
 	}
+	if r.has(layersFile) {
+		c.checkLayers(ctx, t)
+	}
 	if r.has(pausedFile) {
 		c.checkMovedResults(ctx, t)
 		c.checkImages(ctx, t)
@@ -85,6 +93,13 @@ func goOn(t *testing.T, r release, programs string) {
 		c.checkLogin(ctx, t)
 		c.checkPaused(ctx, t)
 		c.checkHosts(ctx, t)
+	}
+	if r.LogVersion >= state.LogVersionSchedules {
+		c.checkNamedBatch(ctx, t)
+		c.checkSchedule(ctx, t)
+	}
+	if r.LogVersion >= state.LogVersionRunningSaves {
+		c.checkPeriodicSave(ctx, t)
 	}
 	if r.has(settingsFile) {
 		c.checkSettings(ctx, t)
@@ -98,6 +113,15 @@ func goOn(t *testing.T, r release, programs string) {
 	c.ecsctl(t, "dev", "status", "--dir", c.dir)
 	c.ecsctl(t, "dev", "remove", "--dir", c.dir, "a3")
 	c.end(t)
+}
+
+// checkStoredBackup restores the backup in the object store to a control node, and verifies the layers and results in the store.
+func checkStoredBackup(t *testing.T, r release, programs string) {
+	t.Helper()
+	test := exec.Command(filepath.Join(programs, "ecsctl"), "cluster", "backup", "test", storeURL(r.unpack(t)), "--key", r.path(backupKey))
+	if out, err := test.CombinedOutput(); err != nil || !bytes.Contains(out, []byte("is good: a control node was ready")) {
+		t.Errorf("the backup in the store cannot be restored: %v\n%s", err, out)
+	}
 }
 
 // demoImage creates the image that the cluster's tasks use. It removes it afterwards
@@ -133,6 +157,7 @@ type revived struct {
 	endpoint          string // the URL of one control node
 	http              *http.Client
 	client            *api.Client
+	internet          *internet.Internet // all that tasks with a list of hosts can reach
 }
 
 // build makes the programs of this version, and gives their directory.
@@ -170,6 +195,13 @@ func revive(t *testing.T, r release, programs string) *revived {
 	if r.Number != releases.All()[0].Number {
 		scheme, transport.TLSClientConfig = "https://", c.makeInstallation(t, contexts)
 	}
+	if r.has(pausedFile) {
+		var err error
+		c.internet, err = internet.Start()
+		must(t, "start servers for the sandboxes", err)
+		t.Cleanup(func() { must(t, "stop the servers", c.internet.Close()) })
+		installed.ChangeAgents(t, c.dir, c.internet.AgentSettings())
+	}
 	c.http = &http.Client{Transport: transport}
 	var endpoints []string
 	for _, n := range c.Nodes {
@@ -185,6 +217,9 @@ func revive(t *testing.T, r release, programs string) *revived {
 	}
 	t.Cleanup(c.client.Close)
 	t.Cleanup(func() { c.kill(t) })
+	if r.has(layersFile) {
+		r.installLayers(t)
+	}
 	for _, n := range c.Nodes {
 		if n.Role == api.NodeAgent {
 			reboot(t, filepath.Join(c.dir, n.Name, "data"))
@@ -208,13 +243,16 @@ func (c *revived) makeInstallation(t *testing.T, contexts []string) *tls.Config 
 	return &tls.Config{RootCAs: trust.Roots()}
 }
 
-var address = regexp.MustCompile(`127\.0\.0\.1:\d+`)
+var (
+	address = regexp.MustCompile(`127\.0\.0\.1:\d+`)
+	// recordedIn matches the directories in which the releases' clusters were created.
+	recordedIn = regexp.MustCompile(`/tmp/(rel|ecs-record)/dev`)
+)
 
 // relocate replaces the cluster's old directory and ports in all its files and in further
 // ones. It returns a map from the old to the new addresses.
 func relocate(t *testing.T, dir string, files ...string) map[string]string {
 	t.Helper()
-	const old = "/tmp/rel/dev" // where it was created
 	files = append(files, filepath.Join(dir, "cluster.json"))
 	for _, pattern := range []string{"*/*.yaml", "*/data/peers", "*/data/controls"} {
 		found, err := filepath.Glob(filepath.Join(dir, pattern))
@@ -233,7 +271,7 @@ func relocate(t *testing.T, dir string, files ...string) map[string]string {
 		if err != nil {
 			t.Fatal(err)
 		}
-		text = address.ReplaceAllFunc(bytes.ReplaceAll(text, []byte(old), []byte(dir)), func(a []byte) []byte {
+		text = address.ReplaceAllFunc(recordedIn.ReplaceAllLiteral(text, []byte(dir)), func(a []byte) []byte {
 			if moved[string(a)] == "" {
 				moved[string(a)] = fmt.Sprintf("127.0.0.1:%d", free[len(moved)])
 			}

@@ -38,8 +38,9 @@ func (c *revived) checkTasks(ctx context.Context, t *testing.T) {
 				delete(task, field)
 			}
 		}
-		if task["idempotency_key"] == hostsSandbox { // it is paused once its loss is noticed
+		if key := task["idempotency_key"]; key == hostsSandbox || key == savedSandbox { // it is paused once its loss is noticed
 			delete(task, "deadline")
+			delete(task, "image_digest")
 		}
 		if task["stored"] == false { // see checkCopied
 			delete(task, "stored")
@@ -154,7 +155,9 @@ func (c *revived) checkUnfinished(ctx context.Context, t *testing.T) {
 	ran := 0
 	for _, task := range readJSON[[]api.Task](t, c.from, "tasks.json") {
 		switch {
-		case task.State == api.StateFinished, task.Spec.Labels[printsLabel] != "", task.Paused != nil, task.IdempotencyKey == hostsSandbox:
+		case task.State == api.StateFinished, task.Spec.Labels[printsLabel] != "", task.Paused != nil:
+			continue
+		case task.IdempotencyKey == hostsSandbox, task.IdempotencyKey == savedSandbox:
 			continue
 		case task.Spec.Delivery == "at_most_once":
 			want[task.ID] = "node_lost"

@@ -54,7 +54,7 @@ func TestObjectsOpenWhole(t *testing.T) {
 // openStore opens the object store of the killed cluster in dir. Only the moved results of batches need box.
 func openStore(t *testing.T, sn *state.Snapshot, dir string, box *seal.Box) *objects.Store {
 	t.Helper()
-	directory, err := connect.Open("file://"+filepath.Join(dir, "objects"), "")
+	directory, err := connect.Open(storeURL(dir), "")
 	if err != nil {
 		t.Fatal(err)
 	}

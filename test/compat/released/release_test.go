@@ -8,6 +8,7 @@ import (
 	"slices"
 	"testing"
 
+	"ecs/proto/api"
 	"ecs/test/compat/released/releases"
 )
 
@@ -26,6 +27,16 @@ func eachWith(t *testing.T, file string, test func(*testing.T, release)) {
 	for _, r := range releases.All() {
 		if r := release(r); r.has(file) {
 			t.Run(r.Number, func(t *testing.T) { test(t, r) })
+		}
+	}
+}
+
+// eachSince runs a subtest for every release that has a log version.
+func eachSince(t *testing.T, logVersion uint32, test func(*testing.T, release)) {
+	t.Helper()
+	for _, r := range releases.All() {
+		if r.LogVersion >= logVersion {
+			t.Run(r.Number, func(t *testing.T) { test(t, release(r)) })
 		}
 	}
 }
@@ -63,6 +74,20 @@ func readJSON[T any](t *testing.T, r release, name string) (v T) {
 	return v
 }
 
+// savedSandbox is the idempotency key of the running sandbox that has only periodic saves.
+const savedSandbox = "running-saved"
+
+// task returns the recorded task with an idempotency key.
+func (r release) task(t *testing.T, key string) api.Task {
+	t.Helper()
+	tasks := readJSON[[]api.Task](t, r, "tasks.json")
+	i := slices.IndexFunc(tasks, func(task api.Task) bool { return task.IdempotencyKey == key })
+	if i < 0 {
+		t.Fatalf("tasks.json has no task with the key %s", key)
+	}
+	return tasks[i]
+}
+
 // unpack returns a directory with the files of the killed cluster. They get the current time, because
 // an agent deletes output whose files are older than its retention.
 func (r release) unpack(t *testing.T) string {
@@ -75,4 +100,11 @@ func (r release) unpack(t *testing.T) string {
 		t.Fatalf("unpack the killed cluster: %v\n%s", err, out)
 	}
 	return dir
+}
+
+func must(t *testing.T, what string, err error) {
+	t.Helper()
+	if err != nil {
+		t.Fatalf("%s: %v", what, err)
+	}
 }

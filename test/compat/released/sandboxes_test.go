@@ -12,10 +12,11 @@ import (
 	"net/url"
 	"os"
 	"path"
-	"slices"
 	"strings"
 	"testing"
 
+	"ecs/control/state"
+	"ecs/internal/version"
 	"ecs/proto/api"
 	"ecs/test/compat/hostlist"
 	"ecs/test/images"
@@ -54,8 +55,10 @@ func (c *revived) checkPaused(ctx context.Context, t *testing.T) {
 			t.Errorf("with %s: got %d %s, want the sandbox's secret variable: %t", tt.name, status, answer, tt.opens)
 		}
 	}
-	if err := box.RevokeLinks(ctx); !errors.Is(err, &api.Problem{Code: api.CodeUpgrade}) {
-		t.Errorf("got %v for a revocation of links before the upgrade is finalized", err)
+	if c.from.LogVersion < state.LogVersionPortLinks {
+		if err := box.RevokeLinks(ctx); !errors.Is(err, &api.Problem{Code: api.CodeUpgrade}) {
+			t.Errorf("got %v for a revocation of links before the upgrade is finalized", err)
+		}
 	}
 	_, err = box.Pause(ctx)
 	must(t, "pause the sandbox", err)
@@ -67,7 +70,9 @@ func (c *revived) checkRevocation(ctx context.Context, t *testing.T) {
 	old := readJSON[struct{ SandboxID, TrafficAccessToken, Link string }](t, c.from, pausedFile)
 	link, err := url.Parse(old.Link)
 	must(t, "parse the link", err)
-	c.ecsctl(t, "cluster", "upgrade", "finalize")
+	if c.from.LogVersion < version.Log {
+		c.ecsctl(t, "cluster", "upgrade", "finalize")
+	}
 	box := c.client.Sandbox(old.SandboxID)
 	must(t, "revoke the links", box.RevokeLinks(ctx))
 	for path, token := range map[string]string{link.Path + "page": "", "/page": old.TrafficAccessToken} {
@@ -86,17 +91,11 @@ func (c *revived) checkRevocation(ctx context.Context, t *testing.T) {
 // pause, and the list of hosts that it got after that.
 func (c *revived) checkHosts(ctx context.Context, t *testing.T) {
 	t.Helper()
-	hostlist.ServeNames(t, "127.0.0.2:8609") // the script record has put this address into the agent's settings
-	tasks := readJSON[[]api.Task](t, c.from, "tasks.json")
-	box := c.client.Sandbox(tasks[slices.IndexFunc(tasks, func(task api.Task) bool { return task.IdempotencyKey == hostsSandbox })].ID)
-	until(ctx, t, func() string {
-		if task, err := c.client.Get(ctx, box.ID()); err != nil || task.Paused == nil {
-			return fmt.Sprintf("got %v, want the lost sandbox to be paused: %v", asJSON(t, task), err)
-		}
-		return ""
-	})
+	lost := c.untilPaused(ctx, t, hostsSandbox)
+	box := c.client.Sandbox(lost.ID)
 	_, err := box.Resume(ctx, 0)
 	must(t, "resume the lost sandbox", err)
+	must(t, "acknowledge the loss", box.AcknowledgeRollback(ctx, lost.Rollback))
 	hasFiles(ctx, t, box, map[string]string{"pushed": "pushed", "written": hostsSandbox})
 	installShell(ctx, t, box)
 	hostlist.Check(ctx, t, box, "a.listed.invalid", "dropped.invalid")
@@ -104,6 +103,38 @@ func (c *revived) checkHosts(ctx context.Context, t *testing.T) {
 	if out, err := c.try("--context", "listed", "run", "--allow-host", "dropped.invalid", images.Demo, "true"); err == nil || !strings.Contains(out, "*.listed.invalid") {
 		t.Errorf("got %v and %q for a host that the key may not reach, want a refusal that names its list", err, out)
 	}
+}
+
+// checkPeriodicSave uses the lost sandbox that was never paused. It must report its rollback once, and then have the files
+// of its last periodic save, and its stored secrets.
+func (c *revived) checkPeriodicSave(ctx context.Context, t *testing.T) {
+	t.Helper()
+	lost, savedAt := c.untilPaused(ctx, t, savedSandbox), c.from.task(t, savedSandbox).SavedAt.Add(c.by)
+	if lost.Paused.Cause != api.PauseLost || lost.Rollback == nil || !lost.Rollback.To.Equal(savedAt) {
+		t.Errorf("got %v, want a rollback to the save of %v", asJSON(t, lost), savedAt)
+	}
+	box := c.client.Sandbox(lost.ID)
+	if _, err := box.Stat(ctx, "/"); !errors.Is(err, &api.Problem{Code: api.CodeRolledBack}) {
+		t.Errorf("got %v for the first call, want %s", err, api.CodeRolledBack)
+	}
+	hasFiles(ctx, t, box, map[string]string{"pushed": "pushed", "written": savedSandbox})
+	installShell(ctx, t, box)
+	c.checkSecrets(ctx, t, box)
+	must(t, "close the sandbox", box.Close(ctx))
+}
+
+// untilPaused returns the recorded sandbox with an idempotency key once the cluster has noticed the loss of its container.
+func (c *revived) untilPaused(ctx context.Context, t *testing.T, key string) (task *api.Task) {
+	t.Helper()
+	id := c.from.task(t, key).ID
+	until(ctx, t, func() string {
+		var err error
+		if task, err = c.client.Get(ctx, id); err != nil || task.Paused == nil {
+			return fmt.Sprintf("got %v, want the lost sandbox to be paused: %v", asJSON(t, task), err)
+		}
+		return ""
+	})
+	return task
 }
 
 // hasFiles compares all files in /srv, by their names.
@@ -136,11 +167,4 @@ func busybox(t *testing.T) []byte {
 	program, err := os.ReadFile("/bin/busybox")
 	must(t, "read busybox", err)
 	return program
-}
-
-func must(t *testing.T, what string, err error) {
-	t.Helper()
-	if err != nil {
-		t.Fatalf("%s: %v", what, err)
-	}
 }

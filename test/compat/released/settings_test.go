@@ -32,7 +32,12 @@ func (c *revived) checkSettings(ctx context.Context, t *testing.T) {
 // TestRecordOpensWhole compares all recorded figures.
 func (c *revived) checkUsage(ctx context.Context, t *testing.T) {
 	t.Helper()
-	const want = 3 // team-finished ended under the release, and team-running and team-waiting since then
+	var want int64
+	for _, task := range readJSON[[]api.Task](t, c.from, "tasks.json") {
+		if task.Owner == "team:crawlers" { // team-running and team-waiting have ended under this version
+			want++
+		}
+	}
 	report, err := c.client.Usage(ctx, api.UsageOptions{Owner: "team:crawlers"})
 	if err != nil || len(report.Owners) != 1 || report.Owners[0].Total.Tasks != want {
 		t.Errorf("got the usage %+v, want %d tasks of the team: %v", report, want, err)

@@ -137,29 +137,27 @@ func (r release) checkRecord(t *testing.T, sn *state.Snapshot, dir string) {
 	}
 }
 
-// answersFile has the release's answers about batches, webhooks, images, logins and usage, by the path of the request.
+// answersFile has the release's answers about all that it stores besides tasks, by the path of the request.
 const answersFile = "answers.json"
+
+// answerOf returns what the release answered to a GET request.
+func answerOf[T any](t *testing.T, r release, path string) (v T) {
+	t.Helper()
+	if err := json.Unmarshal(readJSON[map[string]json.RawMessage](t, r, answersFile)[path], &v); err != nil {
+		t.Fatalf("%s in %s: %v", path, answersFile, err)
+	}
+	return v
+}
 
 // serve returns a function that answers GET requests from a restored state, for the key in the
 // cluster's htpasswd file.
 func serve(t *testing.T, sn *state.Snapshot, dir string, now time.Time) func(path string) any {
 	t.Helper()
-	file, err := auth.NewHtpasswd(filepath.Join(dir, "htpasswd"))
-	if err != nil {
-		t.Fatal(err)
-	}
-	key, err := clusterfiles.ReadKey(filepath.Join(dir, clusterfiles.SealKey))
-	if err != nil {
-		t.Fatal(err)
-	}
-	box, err := seal.NewBox(key)
-	if err != nil {
-		t.Fatal(err)
-	}
+	keys, box := openKeys(t, dir)
 	log := slog.New(slog.NewTextHandler(t.Output(), &slog.HandlerOptions{Level: slog.LevelError}))
 	noTries := func(context.Context, []string) map[string]*ecsv1.DeliveryTries { return nil }
 	keeping := batch.Keeping{Store: openStore(t, sn, dir, box), Problem: func() error { return nil }, MaxFinished: func() int { return 1000 }}
-	handler := apitest.NewHandler(apitest.Config{Now: func() time.Time { return now }, Reader: still{sn}, Auth: auth.NewKeyring(file, access.Admin, nil), Sealer: box,
+	handler := apitest.NewHandler(apitest.Config{Now: func() time.Time { return now }, Reader: still{sn}, Auth: keys, Sealer: box,
 		Outputs: relay.New(still{sn}, nil, keeping.Store, log),
 		Batches: batch.New(stillLog{sn: sn}, nil, box, log, keeping), Services: apitest.Services{Webhooks: webhooks.Backend{Tries: noTries}, Log: log}})
 	t.Cleanup(handler.Close)
@@ -174,6 +172,18 @@ func serve(t *testing.T, sn *state.Snapshot, dir string, now time.Time) func(pat
 		}
 		return answer
 	}
+}
+
+// openKeys returns the API keys in the htpasswd file of the cluster in dir, and what decrypts its secrets.
+func openKeys(t *testing.T, dir string) (*auth.Keyring, *seal.Box) {
+	t.Helper()
+	file, err := auth.NewHtpasswd(filepath.Join(dir, "htpasswd"))
+	must(t, "read htpasswd", err)
+	key, err := clusterfiles.ReadKey(filepath.Join(dir, clusterfiles.SealKey))
+	must(t, "read the seal key", err)
+	box, err := seal.NewBox(key)
+	must(t, "use the seal key", err)
+	return auth.NewKeyring(file, access.Admin, nil), box
 }
 
 // still is a Reader of a state that does not change.

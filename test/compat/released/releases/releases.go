@@ -15,14 +15,16 @@ type Release struct {
 
 // All returns the releases, the oldest first.
 func All() []Release {
-	before130 := []string{"paused.json", "settings.json"}
+	before140 := []string{"layers.tar.gz"}
+	before130 := append([]string{"paused.json", "settings.json"}, before140...)
 	before120 := append([]string{"answers.json", "batch-requests.json", "e2b.json", "ecs.descriptor", "python.names", "objects", "ecs-helper"}, before130...)
 	before110 := append([]string{"cluster.backup", "contexts.yaml"}, before120...)
 	return []Release{
 		{Number: "1.0.0", Commit: "3cfa8d8", LogVersion: 2, Lacks: before110},
 		{Number: "1.1.0", Commit: "7d91bcc", LogVersion: 6, Lacks: before120},
 		{Number: "1.2.0", Commit: "42028db9", LogVersion: 7, Lacks: before130},
-		{Number: "1.3.0", Commit: "e2a493a2", LogVersion: 8},
+		{Number: "1.3.0", Commit: "e2a493a2", LogVersion: 8, Lacks: before140},
+		{Number: "1.4.0", Commit: "348c5b0f", LogVersion: 9},
 	}
 }
 

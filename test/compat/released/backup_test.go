@@ -1,0 +1,43 @@
+package released
+
+import (
+	"path/filepath"
+	"testing"
+
+	"ecs/control/state"
+	"ecs/internal/task"
+	"ecs/ops/backup"
+)
+
+// storeURL returns the URL of the object store of the killed cluster in dir.
+func storeURL(dir string) string { return "file://" + filepath.Join(dir, "objects") }
+
+// This test only reads the backup. The function checkStoredBackup starts a control node from it.
+func TestTheBackupInTheStoreOpensWhole(t *testing.T) {
+	eachSince(t, state.LogVersionBackups, func(t *testing.T, r release) {
+		url := storeURL(r.unpack(t))
+		found, err := backup.Source{Place: url}.Read(t.Context(), string(r.read(t, backupKey)))
+		must(t, "find and decrypt the backup", err)
+		saved, err := backup.Parse(found.Files)
+		must(t, "parse the backup", err)
+		if last, _ := r.restore(t).Snapshot().Backups().Newest(state.BackupInStore); last.ID != found.Name {
+			t.Errorf("got the backup %s, but the cluster has recorded %+v", found.Name, last)
+		}
+		want := r.task(t, savedSandbox)
+		if got := saved.State.Task(task.ID(want.ID)); got == nil || got.Saved == nil || !got.Saved.At.Equal(want.SavedAt) {
+			t.Errorf("got the sandbox %+v, want it with its save of %v", got, want.SavedAt)
+		}
+		if saved.State.Schedules().Find(want.Owner, recordedSchedule) == nil || saved.State.Secrets().Find(want.Owner, "STORED") == nil {
+			t.Error("the backup lacks the schedule or the secret")
+		}
+		store, _, err := backup.OpenStore(url, "")
+		must(t, "open the store", err)
+		layers, err := saved.CheckLayers(t.Context(), store, true)
+		if err != nil || layers.Images == 0 || layers.Paused != 1 || len(layers.Broken) > 0 {
+			t.Errorf("got the layers %+v, want whole images and one paused sandbox: %v", layers, err)
+		}
+		if missing, all, err := saved.CheckResults(t.Context(), store); err != nil || missing > 0 || all == 0 {
+			t.Errorf("%d of %d results are missing: %v", missing, all, err)
+		}
+	})
+}
