@@ -12,6 +12,8 @@ export CGO_ENABLED := 0
 go_flags := -trimpath -gcflags=all=-dwarf=false -ldflags=-w
 # Google's generated clients are very large and only wait for the network, so they are not optimised.
 go_flags += '-gcflags=google.golang.org/api/...=-dwarf=false -N -l'
+# This package is compiled again for each resource of the API that has tests, and only connects the parts.
+go_flags += '-gcflags=ecs/test/fake/apitest=-dwarf=false -N -l'
 # The compiler and the linker collect garbage less often. The tests do not inherit these variables.
 go_flags += '-toolexec=env GOGC=400 GOMEMLIMIT=2GiB'
 # The caller's flags come last, so that they win. A nested make finds ours among them.
@@ -69,7 +71,7 @@ demo-gce: ## show the life of a cluster on Google Compute Engine, with a fake of
 TEST ?=
 
 .PHONY: test
-test: ## the quick tests: all packages, the real engine and one cluster; installs at most Docker and busybox
+test: ## the quick tests: real and simulated clusters, and most packages of the daemons and ecsctl; installs at most Docker and busybox
 	@test/scripts/run quick $(TEST)
 
 .PHONY: test-all
@@ -84,13 +86,14 @@ test-long: ## what takes too long for CI, as root; it skips the phases that have
 .PHONY: check
 check: export GOGC := 400
 check: export GOMEMLIMIT := 4GiB
-check: check-python check-js ## gofmt, vet, staticcheck, tidy go.mod, check-python and check-js
+check: check-python check-js ## gofmt, vet, staticcheck, tidy go.mod, actionlint, check-python and check-js
 	@test/scripts/setup/go.sh
 	@unformatted=$$(gofmt -l $$(git ls-files -co --exclude-standard '*.go')); [ -z "$$unformatted" ] || { echo "gofmt would change:" $$unformatted; exit 1; }
 	$(GO) vet -tags full,long,measure ./...
 	$(GO) vet ./agent/images ./agent/runtime/direct ./agent/runtime/docker ./agent/runtime/egress ./cmd/ecs-init ./test/harness/scale # these have other files without the tags
 	$(GO) tool staticcheck -tags full,long,measure ./...
 	$(GO) mod tidy -diff
+	@test/scripts/check-workflows
 
 .PHONY: check-python
 check-python: ## flake8 on all Python code, mypy on the client and the interpreter, and whether the Python reference is fresh
@@ -189,10 +192,10 @@ test-csv: ## read the CSV of a batch with pandas and LibreOffice, and measure th
 	$(GO) test -tags long -count 1 -timeout 30m -v ./test/system/tables
 
 .PHONY: test-dist
-test-dist: ## make and check the packages for amd64 and arm64; `make test-all` does so for this machine's only
+test-dist: ## make a whole release, publish it to a fake of GitHub and check it; `make test-all` does so for this machine's packages
 	@test/scripts/setup/go.sh
-	@test/scripts/setup/tools.sh python3
-	$(GO) test -tags full -count 1 -timeout 30m -run '^TestPackages$$' ./test/system/machine -architectures amd64,arm64
+	@test/scripts/setup/tools.sh python3 gh git
+	$(GO) test -tags full,long -count 1 -timeout 90m -run '^TestAWholeRelease$$' ./test/system/machine
 
 .PHONY: test-runtimes
 test-runtimes: ## the long tests of gVisor and of direct starts: conformance, escapes, allowlists, 100 faults, 10,000 tasks, Debian's kernel

@@ -1,0 +1,68 @@
+# What the quick tier leaves to the full one; sourced by test/scripts/run. A new test of a product package is in the quick
+# tier unless it is named here.
+#
+# `make test` may take 1.5 times as long as a cold `make build`. Each package costs one to three seconds of processor time
+# for compiling and linking, however short its tests are. So the quick tier has the packages of the daemons and of ecsctl
+# whose tests no other package repeats, and leaves out the slowest tests. bin/test-UID/events.json has each test's time.
+# shellcheck shell=bash disable=SC2034
+
+# These are patterns of import paths after ecs/, and include the packages below them.
+later_packages=(
+	# Tools for operators, and the commands that only call them
+	ops 'cmd/ecsctl/(dep|dev|statuspage)'
+	# Tools for tests, benchmarks, earlier releases, and the rules for code and manual
+	'test/(bench|cases|chaos|compat|fake|harness|images|lint|scripts|simulation/.*|system)' agent/runtime/fake
+	# Libraries that seldom change, and that the tests of their users also run
+	'internal/(atomicfile|backupfile|cgroup|daemon|gce|gossip|node|objectstore|pki|tarfile|telemetry|text|version|wait)'
+	proto/ecs
+	# Small packages that are expensive to link, and that the tests of control/api or control/api/e2b also run
+	'control/api/(dashboard/session|docs|porttoken|e2b/(envd|secrets|templates))'
+)
+
+# These tests repeat random rounds, work at a large scale, or wait for a long timeout.
+later_tests=(
+	# With real processes
+	TestAJoinIsRepeatedAfterEachFailure TestANewControlNodeDropsNoSettingSilently TestEveryAttemptGetsTheEndOfTheInput
+	TestFilesArriveAlikeAtEverySize TestFilesThatATaskLeftAreFetched TestFilesWaitForRoomOnTheNode
+	TestInputThatATaskCannotTakeIsReported TestMCPAllowsRootsUsualStepsAsFarAsTheKeyDoes
+	TestMCPAnswersWhileTheClusterCannotServeIt TestMCPGivesALongCommandInParts TestMCPInAnExhaustedSandbox
+	TestMCPRunsCodeAndShowsItsImages TestNoGracePeriodExtendsTheLongestRun TestRandomTreesComeBackEqual
+	TestRestartedAgentAdoptsWithoutLosingAByte TestSlowReaderLosesNothing
+	TestUndeliveredInputIsReportedWhateverTheTiming TestV1ProgramThatRunsOutOfMemoryExitsWith137
+	TestVerifyAndLoadPassOnAWholeCluster
+
+	# In a simulated cluster
+	TestABatchSaysThatTheStoreRefusesAResult TestABatchWaitsWhileTheStoreCannotTakeItsRecords
+	TestACopyDuringAMoveIsNotLost TestADetachedBatchKeepsEveryResultThroughKillsAndAnOutage
+	TestAFailingStoreCostsNoBackup TestAFollowerMakesTheBackupThatTheLeaderCannot TestAForgottenIdleTaskEndsAfterAnHour
+	TestAHalfBrokenNodeFailsNoItemAndReturns TestALeaderThatDiesDuringABackupCostsNoBackup TestALongOutageFailsNoItem
+	TestALongQueueOfOneKeyHardlyDelaysAnother TestALostLeaderFencesNobody TestANodeWithAnotherStateHeals
+	TestAProgramThatEndsSlowlyNeverOverlaps TestARecordWaitsForItsCopyWhileTheStateHasRoom
+	TestARestoreKeepsTheSandboxesThatStillRun TestAllReadersFindAResultThatHasMoved
+	TestAnAbsentAgentNeitherStopsABatchNorKeepsItsResultsFromTheStore TestAnOutageDoesNotLetABatchOverflowTheSpool
+	TestBackupsThatAreMissingForAWhileStayWhole TestClusterGrowsFromOneAndOneToFiveAndTwentyAndBackUnderLoad
+	TestDamagedFilesLoseNoTask TestEveryEndIsAuditedOnce TestEveryItemGetsTheFilesAndItsOwnInput
+	TestFiveTimesTheCapacity TestHandoverGoesOnUnderAnotherLeader TestLargeFilesWaitForTheStore
+	TestMuchOutputOfOneKeyDisplacesNoneOfAnother TestNoDelayMakesItemsStartTogether
+	TestNoNodeHealsWhileNoStateHasAMajority TestNothingRunsTwiceAtOnceAfterARecovery
+	TestOutputGoesToAnotherWhenItsReceiverDies TestPromisesHoldUnderFaults TestRandomKeptBackupsAreWhole
+	TestRestartedAgentContinuesAnUpload TestRestoredBackupsDoNotHarmTheLiveCluster
+	TestResultWaitsOnItsAgentWhileTheStoreFails TestResultsAreKeptFromTheEndOfTheirBatch
+	TestResultsMayExceedWhatAnAgentKeeps TestSchedulesRunThroughFaultsAndChangesOfTheClocks
+	TestTaskRunsAgainIfItsAgentLeavesBeforeTheFilesAreStored TestTheGossipKeyRotatesUnderLoad
+	TestTheLastBackupHasItsResults TestTheRecordsThatStayOfACancelledBatchStopNoLaterOne
+	TestThousandsOfSchedulesOfOneOwnerDoNotDelayAnother
+
+	# In the packages of the product
+	TestAResponseWithoutAKnownEndDoesNotStallTheNextHost TestAThousandNodesOfWhichFiftyAreBrokenBesideATeamWithBadTasks
+	TestAnOwnerCannotUseUpTheRecordsOfImages TestBacklogKeepsLittleInMemoryAndLeavesNoFile
+	TestDamagedFilesGiveTheRightBytesOrAnError TestEveryItemHasOneEndWhateverHappens TestEverySaveHasTheFilesOfItsFreeze
+	TestFilesThatDoNotCome TestForgettingTasksChangesNoOthers TestKeptNodesNeverStopTheCluster
+	TestLinksLeadThroughAllOfTheOutput TestManyCommitsMergeOnlyTheirChanges
+	TestManyEntriesNeedLittleMemoryAndKeepTheirTimes TestManySavesStoreAtMostTwiceTheFiles
+	TestNoOrderOfEventsPassesACeiling TestNoProgramOutlivesItsLeaseOverRestarts
+	TestNothingIsLostOrDuplicatedWhileNodesFail TestOpenAndClosedPortsOfPrivateAddressesLookAlike
+	TestRandomCommandsKeepTheInvariants TestRestartsInterruptNothing TestRunRefusesWhatCannotWork
+	TestSchedulesKeepTheirPromisesWhateverIsProposed TestTwoThatLeaveHandLargeOutputToOne
+	TestVeryManyFilesWaitOnlyForThoseOfTheirOwner
+)
