@@ -163,7 +163,9 @@ func TestManyEntriesNeedLittleMemoryAndKeepTheirTimes(t *testing.T) {
 			w.WriteHeader(&tar.Header{Name: fmt.Sprint("top/file", i), Size: 3, PAXRecords: map[string]string{"comment": large["comment"][:1+i*700]}})
 			w.Write([]byte("abc"))
 		}
-		runtime.GC()
+		for range 3 { // What the unpacker allocates during a collection survives it.
+			runtime.GC()
+		}
 		runtime.ReadMemStats(&memory)
 		return w.Close()
 	}}, &Budget{Bytes: 1 << 30})
