@@ -56,6 +56,20 @@ func TestAnAgentNeedsTheKeyOfAnIntactImage(t *testing.T) {
 	}
 }
 
+// starting is the state of a node that has not found a leader since its start.
+type starting struct{ *apitest.Backend }
+
+func (starting) CaughtUp() bool { return false }
+
+func TestAStartingNodeGivesAgentsNoImages(t *testing.T) {
+	log := starting{&apitest.Backend{T: t, Store: state.NewStore(state.Limits{})}}
+	asAgent := func(context.Context) (pki.Identity, error) { return pki.Identity{Role: pki.RoleAgent}, nil }
+	server := images.NewServer(images.New(log, nil, slog.New(slog.DiscardHandler)), asAgent)
+	if _, err := server.Manifest(t.Context(), &ecsv1.BlobRequest{Id: "any"}); status.Code(err) != codes.Unavailable {
+		t.Errorf("got %v, want Unavailable", err)
+	}
+}
+
 type pieces struct {
 	grpc.ServerStream
 	bytes.Buffer

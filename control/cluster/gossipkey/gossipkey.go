@@ -232,8 +232,8 @@ func (r *Rotator) Ring(ctx context.Context, held *ecsv1.GossipHeld) (*ecsv1.Goss
 	if err != nil {
 		return nil, err
 	}
-	if id, _ := r.cfg.Raft.Leader(); id == "" {
-		// This node's state may be outdated.
+	if id, _ := r.cfg.Raft.Leader(); id == "" || !r.cfg.Peers.CaughtUp() {
+		// This node's state may be outdated, and so may lack the caller's revocation.
 		return &ecsv1.GossipRing{Refusal: wire.FromError(peer.ErrNoLeader)}, nil
 	}
 	switch refusal, err := peer.Refusal(r.confirmRing(ctx, caller.ID, held.GetVersion())); {

@@ -35,6 +35,7 @@ import (
 type State interface {
 	Snapshot() *state.Snapshot
 	Sync(ctx context.Context) error
+	CaughtUp() bool
 	Change(ctx context.Context, cmd state.Command, what string) error
 }
 

@@ -126,6 +126,9 @@ func (s *Server) stateWith(ctx context.Context, ids ...string) (state.Images, er
 	if peer, err := s.peer(ctx); err != nil || peer.Role != pki.RoleAgent {
 		return all, status.Error(codes.PermissionDenied, "only agents may read stored images")
 	}
+	if !s.state.CaughtUp() { // the agent's certificate may have been revoked while this node was down
+		return all, status.Error(codes.Unavailable, "the replicated state is not up to date yet")
+	}
 	if !slices.ContainsFunc(ids, func(id string) bool { b := all.BlobByID(id); return b == nil || b.Digest == "" }) {
 		return all, nil
 	}

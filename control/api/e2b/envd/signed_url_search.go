@@ -85,6 +85,9 @@ func (s *signers) accept(p route.Protocol) route.Protocol {
 // identify checks the signature of a request, and sets the header that names its sandbox.
 func (s *signers) identify(r *route.Request) (who access.Principal, err error) {
 	r.Action = r.Route.Name
+	if err := s.api.Gate.RefuseWhileBehind(); err != nil { // a search would count valid URLs as guesses
+		return who, err
+	}
 	signed, err := parseSignature(r.Method, r.URL.Query(), s.api.Now())
 	if err != nil {
 		return who, s.api.Gate.Refuse(r, err.Error())
