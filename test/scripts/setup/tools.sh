@@ -32,14 +32,17 @@ packages_of() {
 	gcc) echo gcc libc6-dev ;;
 	ip) echo iproute2 ;;
 	mkfs.ext4) echo e2fsprogs ;;
+	modprobe) echo kmod ;;
 	musl-gcc) echo musl-tools gcc ;;
 	node) echo nodejs ;;
 	protoc) echo protobuf-compiler ;;
+	qemu-system-aarch64) echo qemu-system-arm ;;
 	qemu-system-x86_64) echo qemu-system-x86 ;;
 	soffice) echo libreoffice-calc-nogui ;;
 	ssh) echo openssh-client ;;
 	wine) echo wine wine64 ;;
 	x86_64-w64-mingw32-ld) echo binutils-mingw-w64-x86-64 ;;
+	xz) echo xz-utils ;;
 	*) echo "$1" ;;
 	esac
 }
