@@ -2,12 +2,15 @@ package main
 
 import (
 	"os"
+	"path/filepath"
 	"strings"
 	"testing"
+	"time"
 
 	"ecs/cmd/ecsctl/contexts"
 	"ecs/cmd/ecsctl/internal/cli"
 	"ecs/cmd/ecsctl/internal/cli/clitest"
+	"ecs/internal/pki/clusterfiles"
 	"ecs/proto/api"
 )
 
@@ -110,5 +113,22 @@ func TestAKeyWithoutAnAddressIsForThisMachine(t *testing.T) {
 	urls, key, secret, _, err := inHome(home, "ECS_KEY=a", "ECS_SECRET=b").Target.Access()
 	if err != nil || len(urls) != 1 || urls[0] != cli.DefaultEndpoint || key != "a" || secret != "b" {
 		t.Errorf("got %v, %s, %s, %v, want the default endpoint", urls, key, secret, err)
+	}
+}
+
+func TestAContextFindsItsAuthorityFromAnyDirectory(t *testing.T) {
+	home := t.TempDir()
+	t.Chdir(home)
+	if _, err := clusterfiles.Init("ca", "test", time.Now()); err != nil {
+		t.Fatal(err)
+	}
+	relative := filepath.Join("ca", clusterfiles.CACert)
+	i := inHome(home, "ECS_ENDPOINT=https://127.0.0.1:1", "ECS_KEY=k", "ECS_SECRET=s", "ECS_CA_CERT="+relative)
+	if status := i.Run([]string{"context", "add", "one"}); status != 0 {
+		t.Fatalf("got status %d: %s", status, i.Err)
+	}
+	saved, err := os.ReadFile(filepath.Join(home, "ecs/contexts.yaml"))
+	if want := filepath.Join(home, relative); err != nil || !strings.Contains(string(saved), want) {
+		t.Errorf("got %s and %v, want the path %s", saved, err, want)
 	}
 }

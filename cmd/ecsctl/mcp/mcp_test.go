@@ -55,7 +55,7 @@ func TestOnlyTheUserAllowsNetworkAndImages(t *testing.T) {
 func TestPagesAddUpToTheFile(t *testing.T) {
 	for encoding, file := range map[string][]byte{
 		api.EncodingUTF8:   []byte("a" + strings.Repeat("😀", mostRead)),
-		api.EncodingBase64: bytes.Repeat([]byte{0x80}, 2*mostRead),
+		api.EncodingBase64: bytes.Repeat([]byte{0x80}, 3*mostRead),
 	} {
 		var all []byte
 		for offset := int64(0); ; {
