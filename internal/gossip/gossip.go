@@ -115,7 +115,9 @@ func (m *Members) Run(ctx context.Context) error {
 	if err != nil {
 		return errors.Join(fmt.Errorf("gossip: start on %s: %w", m.cfg.BindAddr, err), network.Shutdown())
 	}
-	_, _ = m.changeSelf(func(self *Member) { self.GossipAddr = addrOf(list.LocalNode()) }) // the address is not encoded
+	// memberlist holds its lock while it reports a member to the view, so it must not be called under the view's lock.
+	addr := addrOf(list.LocalNode())
+	_, _ = m.changeSelf(func(self *Member) { self.GossipAddr = addr }) // the address is not encoded
 	m.staying.Store(list)
 	m.joiner.open(list, network)
 	close(m.ready)
