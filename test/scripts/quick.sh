@@ -2,21 +2,24 @@
 # tier unless it is named here.
 #
 # `make test` may take 1.5 times as long as a cold `make build`. Each package costs one to three seconds of processor time
-# for compiling and linking, however short its tests are. So the quick tier has the packages of the daemons and of ecsctl
-# whose tests no other package repeats, and leaves out the slowest tests. bin/test-UID/events.json has each test's time.
+# for compiling and linking, however short its tests are. So the quick tier has the central packages of the daemons and of
+# ecsctl, and leaves out their slowest tests. bin/test-UID/events.json has each test's time.
 # shellcheck shell=bash disable=SC2034
 
 # These are patterns of import paths after ecs/, and include the packages below them.
 later_packages=(
 	# Tools for operators, and the commands that only call them
-	ops 'cmd/ecsctl/(dep|dev|statuspage)'
+	ops 'cmd/ecsctl/(cluster|dep|dev|statuspage)'
 	# Tools for tests, benchmarks, earlier releases, and the rules for code and manual
 	'test/(bench|cases|chaos|compat|fake|harness|images|lint|scripts|simulation/.*|system)' agent/runtime/fake
 	# Libraries that seldom change, and that the tests of their users also run
 	'internal/(atomicfile|backupfile|cgroup|daemon|gce|gossip|node|objectstore|pki|tarfile|telemetry|text|version|wait)'
 	proto/ecs
-	# Small packages that are expensive to link, and that the tests of control/api or control/api/e2b also run
-	'control/api/(dashboard/session|docs|porttoken|e2b/(envd|secrets|templates))'
+	# What the real clusters also run
+	'cmd/ecs-(agent|control)' 'control$' 'control/api/(join|v1)'
+	# Packages whose few tests are expensive to compile and link
+	'control/api/(cluster|docs|images|logs|network|nodes|overview|porttoken|usage|webhooks)'
+	'control/api/(dashboard/session|e2b/(envd|secrets|templates))' agent/artifactregistry
 )
 
 # These tests repeat random rounds, work at a large scale, or wait for a long timeout.
@@ -37,29 +40,31 @@ later_tests=(
 	TestAFailingStoreCostsNoBackup TestAFollowerMakesTheBackupThatTheLeaderCannot TestAForgottenIdleTaskEndsAfterAnHour
 	TestAHalfBrokenNodeFailsNoItemAndReturns TestALeaderThatDiesDuringABackupCostsNoBackup TestALongOutageFailsNoItem
 	TestALongQueueOfOneKeyHardlyDelaysAnother TestALostLeaderFencesNobody TestANodeWithAnotherStateHeals
-	TestAProgramThatEndsSlowlyNeverOverlaps TestARecordWaitsForItsCopyWhileTheStateHasRoom
-	TestARestoreKeepsTheSandboxesThatStillRun TestAllReadersFindAResultThatHasMoved
-	TestAnAbsentAgentNeitherStopsABatchNorKeepsItsResultsFromTheStore TestAnOutageDoesNotLetABatchOverflowTheSpool
-	TestBackupsThatAreMissingForAWhileStayWhole TestClusterGrowsFromOneAndOneToFiveAndTwentyAndBackUnderLoad
-	TestDamagedFilesLoseNoTask TestEveryEndIsAuditedOnce TestEveryItemGetsTheFilesAndItsOwnInput
-	TestFiveTimesTheCapacity TestHandoverGoesOnUnderAnotherLeader TestLargeFilesWaitForTheStore
-	TestMuchOutputOfOneKeyDisplacesNoneOfAnother TestNoDelayMakesItemsStartTogether
-	TestNoNodeHealsWhileNoStateHasAMajority TestNothingRunsTwiceAtOnceAfterARecovery
-	TestOutputGoesToAnotherWhenItsReceiverDies TestPromisesHoldUnderFaults TestRandomKeptBackupsAreWhole
-	TestRestartedAgentContinuesAnUpload TestRestoredBackupsDoNotHarmTheLiveCluster
+	TestAPausedSandboxResumesAfterARestoreOnAnotherMachine TestAProgramThatEndsSlowlyNeverOverlaps
+	TestARecordWaitsForItsCopyWhileTheStateHasRoom TestARestoreKeepsTheSandboxesThatStillRun
+	TestAllReadersFindAResultThatHasMoved TestAnAbsentAgentNeitherStopsABatchNorKeepsItsResultsFromTheStore
+	TestAnOutageDoesNotLetABatchOverflowTheSpool TestBackupsThatAreMissingForAWhileStayWhole
+	TestClusterGrowsFromOneAndOneToFiveAndTwentyAndBackUnderLoad TestDamagedFilesLoseNoTask TestEveryEndIsAuditedOnce
+	TestEveryEndIsDeliveredThroughFailuresAndChangesOfLeader TestEveryItemGetsTheFilesAndItsOwnInput
+	TestFiveTimesTheCapacity TestHandoverGoesOnUnderAnotherLeader TestHistoryCountsEachTaskOnceAcrossLeadersAndSnapshots
+	TestLargeFilesWaitForTheStore TestLaterAttemptsGetTheStoredFiles TestMuchOutputOfOneKeyDisplacesNoneOfAnother
+	TestNoDelayMakesItemsStartTogether TestNoNodeHealsWhileNoStateHasAMajority TestNothingRunsTwiceAtOnceAfterARecovery
+	TestOutputGoesToAnotherWhenItsReceiverDies TestOutputOutlivesAgentsThatLeave TestPromisesHoldUnderFaults
+	TestRandomKeptBackupsAreWhole TestRestartedAgentContinuesAnUpload TestRestoredBackupsDoNotHarmTheLiveCluster
 	TestResultWaitsOnItsAgentWhileTheStoreFails TestResultsAreKeptFromTheEndOfTheirBatch
 	TestResultsMayExceedWhatAnAgentKeeps TestSchedulesRunThroughFaultsAndChangesOfTheClocks
-	TestTaskRunsAgainIfItsAgentLeavesBeforeTheFilesAreStored TestTheGossipKeyRotatesUnderLoad
-	TestTheLastBackupHasItsResults TestTheRecordsThatStayOfACancelledBatchStopNoLaterOne
-	TestThousandsOfSchedulesOfOneOwnerDoNotDelayAnother
+	TestTaskRunsAgainIfItsAgentLeavesBeforeTheFilesAreStored TestTheFirstAdminKeyIsToldAgain
+	TestTheGossipKeyRotatesUnderLoad TestTheLastBackupHasItsResults
+	TestTheRecordsThatStayOfACancelledBatchStopNoLaterOne TestThousandsOfSchedulesOfOneOwnerDoNotDelayAnother
 
 	# In the packages of the product
-	TestAResponseWithoutAKnownEndDoesNotStallTheNextHost TestAThousandNodesOfWhichFiftyAreBrokenBesideATeamWithBadTasks
-	TestAnOwnerCannotUseUpTheRecordsOfImages TestBacklogKeepsLittleInMemoryAndLeavesNoFile
-	TestDamagedFilesGiveTheRightBytesOrAnError TestEveryItemHasOneEndWhateverHappens TestEverySaveHasTheFilesOfItsFreeze
-	TestFilesThatDoNotCome TestForgettingTasksChangesNoOthers TestKeptNodesNeverStopTheCluster
-	TestLinksLeadThroughAllOfTheOutput TestManyCommitsMergeOnlyTheirChanges
-	TestManyEntriesNeedLittleMemoryAndKeepTheirTimes TestManySavesStoreAtMostTwiceTheFiles
+	TestAFloodAtAPublicPortHarmsNobodyElse TestAResponseWithoutAKnownEndDoesNotStallTheNextHost
+	TestAThousandNodesOfWhichFiftyAreBrokenBesideATeamWithBadTasks TestAnOwnerCannotUseUpTheRecordsOfImages
+	TestBacklogKeepsLittleInMemoryAndLeavesNoFile TestDamagedFilesGiveTheRightBytesOrAnError
+	TestEveryItemHasOneEndWhateverHappens TestEverySaveHasTheFilesOfItsFreeze TestFilesThatDoNotCome
+	TestForgettingTasksChangesNoOthers TestKeptNodesNeverStopTheCluster TestLinksLeadThroughAllOfTheOutput
+	TestManyEntriesNeedLittleMemoryAndKeepTheirTimes
+	TestManySavesStoreAtMostTwiceTheFiles TestNextAndLatestAgreeWithAWalkThroughTheMinutes
 	TestNoOrderOfEventsPassesACeiling TestNoProgramOutlivesItsLeaseOverRestarts
 	TestNothingIsLostOrDuplicatedWhileNodesFail TestOpenAndClosedPortsOfPrivateAddressesLookAlike
 	TestRandomCommandsKeepTheInvariants TestRestartsInterruptNothing TestRunRefusesWhatCannotWork

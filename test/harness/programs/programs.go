@@ -19,6 +19,7 @@ import (
 	"os/exec"
 	"path"
 	"path/filepath"
+	"slices"
 	"strings"
 
 	"ecs/test/harness/lock"
@@ -29,7 +30,8 @@ var All = []string{"ecs/cmd/ecs-agent", "ecs/cmd/ecs-control", "ecs/cmd/ecs-fenc
 
 // Install builds the main packages with these import paths, unless they are up to date, and copies the
 // programs into the existing directory dir. They are linked statically and without the race detector. The
-// working directory must be inside this module, as it is in tests.
+// working directory must be inside this module, as it is in tests. If ECS_TEST_PROGRAMS names a directory
+// with the six programs, they are copied from there.
 //
 // Call Install from a test and not from TestMain. Go's test cache records only the files that are used
 // while tests run, so from TestMain it would miss changes in the programs' sources.
@@ -41,15 +43,19 @@ func Install(ctx context.Context, dir string, packages ...string) error {
 	if err := dependOnSources(ctx, root, packages); err != nil {
 		return err
 	}
-	built := filepath.Join(root, "bin", fmt.Sprint("test-", os.Geteuid())) // a user cannot replace those of root
 	unlock, err := lock.Take(ctx, "programs")
 	if err != nil {
 		return err
 	}
 	defer unlock()
-	// Without -buildvcs=false the programs would contain the commit id, and be linked again after every commit.
-	if _, err := goCommand(ctx, append([]string{"build", "-race=false", "-buildvcs=false", "-ldflags=-s -w", "-o", built + "/"}, packages...)...); err != nil {
-		return err
+	built := os.Getenv("ECS_TEST_PROGRAMS")
+	if built == "" || slices.ContainsFunc(packages, func(p string) bool { return !slices.Contains(All, p) }) {
+		built = filepath.Join(root, "bin", fmt.Sprint("test-", os.Geteuid())) // a user cannot replace those of root
+		// Without -buildvcs=false the programs would contain the commit id, and be linked again after every commit.
+		build := []string{"build", "-race=false", "-buildvcs=false", "-ldflags=-s -w", "-o", built + "/"}
+		if _, err := goCommand(ctx, append(build, packages...)...); err != nil {
+			return err
+		}
 	}
 	// Another process copies them. If the test opened them itself, its cached result would depend on their
 	// time of modification, which every build changes.
