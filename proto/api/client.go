@@ -207,9 +207,12 @@ func uncertain(err error) bool {
 		return p.Status >= http.StatusInternalServerError && p.Code != CodeNoLeader && p.Code != CodeBusy &&
 			p.Code != CodeNoAuthority && p.Code != CodeNotYet
 	}
-	var dial *net.OpError
-	unconnected := errors.As(err, &dial) && dial.Op == "dial" || errors.As(err, new(*tls.CertificateVerificationError))
-	return !unconnected
+	return !dialFailed(err) && !errors.As(err, new(*tls.CertificateVerificationError))
+}
+
+func dialFailed(err error) bool {
+	failed, ok := errors.AsType[*net.OpError](err)
+	return ok && failed.Op == "dial"
 }
 
 // answerWithin is how long the service may take to answer in addition to call.wait.
@@ -255,9 +258,11 @@ func (c *Client) repeat(ctx context.Context, timeout time.Duration, try func(end
 }
 
 // round tries every endpoint once, starting with the one that answered last. A negative
-// pause means that repeating cannot help.
+// pause means that repeating cannot help. If all endpoints fail, the error of one that was
+// reached is preferred, because it says more than that another one is down.
 func (c *Client) round(ctx context.Context, try func(endpoint string) error) (pause time.Duration, err error) {
 	first, untrusted := c.last.Load(), 0
+	var ofReached error
 	for i := range uint32(len(c.endpoints)) {
 		n := (first + i) % uint32(len(c.endpoints))
 		err = try(c.endpoints[n])
@@ -271,6 +276,9 @@ func (c *Client) round(ctx context.Context, try func(endpoint string) error) (pa
 		if _, ok := errors.AsType[*tls.CertificateVerificationError](err); ok {
 			untrusted++
 		}
+		if !dialFailed(err) {
+			ofReached = err
+		}
 		if p, ok := errors.AsType[*Problem](err); ok {
 			switch {
 			case p.Status == http.StatusTooManyRequests || p.Code == CodeQueueFull:
@@ -283,6 +291,9 @@ func (c *Client) round(ctx context.Context, try func(endpoint string) error) (pa
 	}
 	if untrusted == len(c.endpoints) {
 		return -1, err
+	}
+	if ofReached != nil {
+		return pause, ofReached
 	}
 	return pause, err
 }

@@ -176,6 +176,20 @@ func TestSubmitWaitsOnAtAnotherNode(t *testing.T) {
 	}
 }
 
+func TestClientReportsTheAnswerOfTheNodeThatIsUp(t *testing.T) {
+	leaderless := node(t, func(w http.ResponseWriter, _ *http.Request) {
+		refuse(w, http.StatusServiceUnavailable, CodeNoLeader, "")
+	})
+	c, err := New([]string{gone(t), leaderless, gone(t)}, "k", "s", WithPatience(0))
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer c.Close()
+	if _, err := c.Cluster(t.Context()); !errors.Is(err, &Problem{Code: CodeNoLeader}) {
+		t.Errorf("got %v, want no_leader", err)
+	}
+}
+
 func TestClientLosesPatience(t *testing.T) {
 	c, err := New([]string{gone(t)}, "k", "s", WithPatience(200*time.Millisecond))
 	if err != nil {
