@@ -13,41 +13,55 @@ import (
 	"ecs/proto/api"
 )
 
-// Cluster returns the checks for a cluster. The client may use any of its control nodes.
+// Cluster returns the checks for a cluster, which must run in order. The client may use any of its control nodes.
+// If the first check gets no status of the cluster, the others do not apply, because each would wait and fail alike.
+// Without a leader, those of the replicated state do not apply either, because a restarted node has an old one.
 func Cluster(client *api.Client, visitor Visitor) []Check {
-	look := func(judge func(*api.Cluster) []Finding) func(context.Context) []Finding {
-		return func(ctx context.Context) []Finding {
-			c, err := client.Cluster(ctx)
-			if err != nil {
-				return []Finding{fault("See \"No leader\" in the runbooks (ops/runbooks/README.md).", "the cluster does not respond: %v", err)}
-			}
-			return judge(c)
+	var status *api.Cluster
+	controlNodes := func(ctx context.Context) []Finding {
+		c, err := client.Cluster(ctx)
+		if err != nil {
+			return []Finding{fault(`See "No leader" in the runbooks (ops/runbooks/README.md).`, "the cluster can't be checked: %v", err)}
 		}
+		status = c
+		return voters(status)
+	}
+	ofStatus := func(name string, judge func(*api.Cluster) []Finding) Check {
+		return Check{name, func(context.Context) []Finding {
+			if status == nil {
+				return nil
+			}
+			return judge(status)
+		}}
+	}
+	withLeader := func(c Check) Check {
+		return Check{c.Name, func(ctx context.Context) []Finding {
+			if status == nil || status.Leader == "" {
+				return nil
+			}
+			return c.run(ctx)
+		}}
 	}
 	return []Check{
-		{"control nodes", look(voters)}, {"data", look(data)}, {"shared settings", look(sameSettings)}, {"versions", look(versions)}, {"certificates", look(certificates)},
-		{"agents", func(ctx context.Context) []Finding {
-			nodes, err := client.Nodes(ctx)
-			if err != nil {
-				return []Finding{fault("Look at the control nodes first.", "the agents can't be listed: %v", err)}
-			}
-			var controls []api.Voter
-			if c, err := client.Cluster(ctx); err == nil { // the check of the control nodes reports an error
-				controls = c.Voters
-			}
-			return slices.Concat(agents(nodes), ages(nodes, time.Now()), runtimes(nodes), hostLists(nodes), privateNetworks(nodes, controls))
-		}},
-		{"object store", func(ctx context.Context) []Finding { return objectStore(client.CheckObjectStore(ctx)) }},
-		{"backups", look(backups)},
-		visitor.Check(client),
-		{"scaler", func(ctx context.Context) []Finding {
-			c, err := client.Cluster(ctx)
-			if err != nil {
-				return nil // the other checks report it
-			}
-			return scaler(c)
-		}},
+		{"control nodes", controlNodes},
+		ofStatus("data", data),
+		ofStatus("shared settings", sameSettings),
+		ofStatus("versions", versions),
+		ofStatus("certificates", certificates),
+		withLeader(Check{"agents", func(ctx context.Context) []Finding { return allAgents(ctx, client, status.Voters) }}),
+		withLeader(Check{"object store", func(ctx context.Context) []Finding { return objectStore(client.CheckObjectStore(ctx)) }}),
+		withLeader(ofStatus("backups", backups)),
+		withLeader(visitor.Check(client)),
+		withLeader(ofStatus("scaler", scaler)),
 	}
+}
+
+func allAgents(ctx context.Context, client *api.Client, controls []api.Voter) []Finding {
+	nodes, err := client.Nodes(ctx)
+	if err != nil {
+		return []Finding{fault("Look at the control nodes first.", "the agents can't be listed: %v", err)}
+	}
+	return slices.Concat(agents(nodes), ages(nodes, time.Now()), runtimes(nodes), hostLists(nodes), privateNetworks(nodes, controls))
 }
 
 func voters(c *api.Cluster) []Finding {

@@ -7,6 +7,7 @@ import (
 	"path/filepath"
 	"runtime"
 	"testing"
+	"time"
 
 	"ecs/test/harness/runbook"
 	"ecs/test/images"
@@ -95,6 +96,8 @@ func (c *threeMachines) runbooks(r *runbook.Runner) {
 	all(c.t, c.machines[1:], crash)
 	r.Run("README.md", "No leader")
 	all(c.t, c.machines[1:], crash)
+	m1.Run("systemctl restart ecs-control")
+	m1.Await(time.Minute, "{ ecsctl doctor --cluster || true; } | grep 'there is no leader'")
 	r.Run("README.md", "Lost majority")
 
 	all(c.t, c.machines[:2], "systemctl stop ecs-control")

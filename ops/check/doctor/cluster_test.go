@@ -1,0 +1,56 @@
+package doctor
+
+import (
+	"io"
+	"net/http"
+	"net/http/httptest"
+	"strings"
+	"sync/atomic"
+	"testing"
+
+	"ecs/proto/api"
+)
+
+// examineCluster runs the checks against a control node that gives the same answer to every request.
+func examineCluster(t *testing.T, status int, answer string) (found []Finding, requests int32) {
+	t.Helper()
+	var asked atomic.Int32
+	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
+		asked.Add(1)
+		w.WriteHeader(status)
+		io.WriteString(w, answer)
+	}))
+	defer server.Close()
+	client, err := api.New([]string{server.URL}, "key", "secret", api.WithPatience(0))
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer client.Close()
+	found = Run(t.Context(), Cluster(client, Visitor{}))
+	return found, asked.Load()
+}
+
+func TestAClusterThatGivesNoStatusIsAskedOnce(t *testing.T) {
+	found, requests := examineCluster(t, http.StatusServiceUnavailable, `{"code": "no_leader", "detail": "it has found no leader"}`)
+	if len(found) != 1 || found[0].Severity != Fault || !strings.Contains(found[0].Detail, "found no leader") {
+		t.Errorf("got %+v, want one fault with the node's answer", found)
+	}
+	if requests != 1 {
+		t.Errorf("the cluster was asked %d times, want once", requests)
+	}
+}
+
+func TestTheStateOfANodeWithoutALeaderIsNotJudged(t *testing.T) {
+	found, requests := examineCluster(t, http.StatusOK, `{"backups": {"off": "the cluster has no key for backups"}}`)
+	if len(found) == 0 || found[0].Severity != Fault || !strings.Contains(found[0].Detail, "no leader") {
+		t.Fatalf("got %+v, want a fault that names the missing leader first", found)
+	}
+	for _, f := range found {
+		if f.Check == "backups" || f.Check == "agents" || f.Check == "object store" {
+			t.Errorf("got %+v from a state that may be old", f)
+		}
+	}
+	if requests != 1 {
+		t.Errorf("the cluster was asked %d times, want once", requests)
+	}
+}
