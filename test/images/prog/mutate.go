@@ -109,7 +109,10 @@ func (m *mutator) anything() string {
 func (m *mutator) place() string {
 	if m.IntN(8) == 0 {
 		path := m.anything()
-		_ = os.RemoveAll(path) // then making the new one fails
+		// RemoveAll opens the parent of a missing file, which blocks if a named pipe has replaced that.
+		if _, err := os.Lstat(path); err == nil {
+			_ = os.RemoveAll(path) // after an error, making the new one fails
+		}
 		return path
 	}
 	dir := m.ofType(fs.ModeDir, m.roots...)
