@@ -67,7 +67,8 @@ func allAgents(ctx context.Context, client *api.Client, controls []api.Voter) []
 func voters(c *api.Cluster) []Finding {
 	var found []Finding
 	if c.Leader == "" {
-		found = append(found, fault("See \"No leader\" in the runbooks.", "there is no leader, so no task is accepted"))
+		found = append(found, fault(`If other control nodes have a leader, this one is cut off or was removed. Otherwise see "No leader" in the runbooks.`,
+			"control node %s sees no leader, so it accepts no task, and the agents, the object store and the backups are not checked", nameOf(c, c.Node)))
 	}
 	if !c.Health.Ready {
 		found = append(found, fault("See \"A control node's health check fails\" in the runbooks.", "control node %s is not ready: %s", nameOf(c, c.Node), strings.Join(c.Health.Reasons, "; ")))

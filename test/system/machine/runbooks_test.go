@@ -97,7 +97,7 @@ func (c *threeMachines) runbooks(r *runbook.Runner) {
 	r.Run("README.md", "No leader")
 	all(c.t, c.machines[1:], crash)
 	m1.Run("systemctl restart ecs-control")
-	m1.Await(time.Minute, "{ ecsctl doctor --cluster || true; } | grep 'there is no leader'")
+	m1.Await(time.Minute, "{ ecsctl doctor --cluster || true; } | grep 'm1 sees no leader'")
 	r.Run("README.md", "Lost majority")
 
 	all(c.t, c.machines[:2], "systemctl stop ecs-control")
