@@ -258,8 +258,8 @@ func (c *Client) repeat(ctx context.Context, timeout time.Duration, try func(end
 }
 
 // round tries every endpoint once, starting with the one that answered last. A negative
-// pause means that repeating cannot help. If all endpoints fail, the error of one that was
-// reached is preferred, because it says more than that another one is down.
+// pause means that repeating cannot help. If all endpoints fail, it prefers the error of
+// a reachable one, such as no_leader, to a failure to connect.
 func (c *Client) round(ctx context.Context, try func(endpoint string) error) (pause time.Duration, err error) {
 	first, untrusted := c.last.Load(), 0
 	var ofReached error

@@ -79,7 +79,7 @@ func Doctor(e *cli.Env) *cobra.Command {
 // for the one in the settings. The visitor says how users reach that cluster.
 func clusterToCheck(ctx context.Context, e *cli.Env) (*api.Client, doctor.Visitor, error) {
 	daemon := admin.NewClient(enroll.ControlDir)
-	// A node without a leader does not count as a member, and after a restart only its socket answers.
+	// Member is false without a leader. The socket is needed most then, because a restarted node accepts no API key.
 	if about, err := daemon.About(ctx); err == nil && (about.Member || about.Controls > 0) {
 		client, err := daemon.API()
 		// The node does not know whether its users come through a load balancer on the port of HTTPS.

@@ -15,7 +15,7 @@ import (
 
 // Cluster returns the checks for a cluster, which must run in order. The client may use any of its control nodes.
 // If the first check gets no status of the cluster, the others do not apply, because each would wait and fail alike.
-// Without a leader, those of the replicated state do not apply either, because a restarted node has an old one.
+// Without a leader, the checks of the replicated state are skipped, because that state may be outdated.
 func Cluster(client *api.Client, visitor Visitor) []Check {
 	var status *api.Cluster
 	controlNodes := func(ctx context.Context) []Finding {
@@ -67,8 +67,11 @@ func allAgents(ctx context.Context, client *api.Client, controls []api.Voter) []
 func voters(c *api.Cluster) []Finding {
 	var found []Finding
 	if c.Leader == "" {
-		found = append(found, fault(`If other control nodes have a leader, this one is cut off or was removed. Otherwise see "No leader" in the runbooks.`,
-			"control node %s sees no leader, so it accepts no task, and the agents, the object store and the backups are not checked", nameOf(c, c.Node)))
+		const remedy = "If other control nodes have a leader, this one is cut off or was removed. " +
+			`Otherwise see "No leader" in the runbooks.`
+		const detail = "control node %s sees no leader, so it accepts no task, " +
+			"and the agents, the object store and the backups are not checked"
+		found = append(found, fault(remedy, detail, nameOf(c, c.Node)))
 	}
 	if !c.Health.Ready {
 		found = append(found, fault("See \"A control node's health check fails\" in the runbooks.", "control node %s is not ready: %s", nameOf(c, c.Node), strings.Join(c.Health.Reasons, "; ")))

@@ -109,7 +109,7 @@ func (m *mutator) anything() string {
 func (m *mutator) place() string {
 	if m.IntN(8) == 0 {
 		path := m.anything()
-		// RemoveAll opens the parent of a missing file, which blocks if a named pipe has replaced that.
+		// If the file is missing, RemoveAll opens its parent. That blocks if the parent is now a named pipe.
 		if _, err := os.Lstat(path); err == nil {
 			_ = os.RemoveAll(path) // after an error, making the new one fails
 		}
