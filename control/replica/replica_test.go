@@ -10,6 +10,8 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/hashicorp/raft"
+
 	"ecs/control/state"
 	"ecs/internal/task"
 	"ecs/test/harness/scale"
@@ -328,12 +330,14 @@ func TestLeadershipReportsTheTerm(t *testing.T) {
 		if now, _, _ := next.node.Leadership(); next == l || now <= term {
 			t.Errorf("got %s in term %d, want another leader in a later term than %d", next.name, now, term)
 		}
-		// Transfer it back, so that l has led twice.
-		for next != l {
-			if err := next.node.TransferLeadership(t.Context()); err != nil {
-				t.Fatal(err)
-			}
-			next = c.leader()
+		// Transfer it back, so that l has led twice. The target is named, because Raft prefers the first of
+		// equally complete voters and would hardly ever choose the third.
+		id, address := raft.ServerID(l.name), raft.ServerAddress(fmt.Sprintf("%s:%d", l.name, raftPort))
+		if err := next.node.raft.up.Load().raft.LeadershipTransferToServer(id, address).Error(); err != nil {
+			t.Fatal(err)
+		}
+		if last := c.leader(); last != l {
+			t.Fatalf("got the leader %s, want %s again", last.name, l.name)
 		}
 		if again, leading, _ := l.node.Leadership(); !leading || again <= term {
 			t.Errorf("got leading %v in term %d, want a later term than %d", leading, again, term)
