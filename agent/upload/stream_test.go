@@ -7,6 +7,7 @@ import (
 	"testing"
 
 	"ecs/internal/objectstore"
+	"ecs/internal/task"
 )
 
 func FuzzParseProgress(f *testing.F) {
@@ -24,4 +25,23 @@ func FuzzParseProgress(f *testing.F) {
 			t.Errorf("got the unusable progress %+v", p)
 		}
 	})
+}
+
+func TestAStreamIsTruncatedOnlyIfTheStoreLacksBytes(t *testing.T) {
+	for _, tt := range []struct {
+		stored    int64
+		truncated bool
+		tail      string
+	}{
+		{stored: 50, truncated: true, tail: "6789"},
+		{stored: 98, truncated: true, tail: "89"},
+		{stored: 100},
+	} {
+		got := task.Stream{Bytes: 100, Kept: 10, Truncated: true, Tail: []byte("6789")} // as the spool describes it
+		s := stream{stored: progress{Name: "stdout-a", Bytes: tt.stored}}
+		s.describe(&got)
+		if got.Kept != tt.stored || got.Truncated != tt.truncated || string(got.Tail) != tt.tail {
+			t.Errorf("got %d kept bytes, truncated %v and the tail %q, want %+v", got.Kept, got.Truncated, got.Tail, tt)
+		}
+	}
 }
