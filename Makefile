@@ -170,7 +170,7 @@ test-upgrade: ## upgrade clusters of every release node by node, in every order,
 	$(GO) test -tags full,long -v -timeout 3h $(UPGRADE) ./test/compat/upgrade ./test/compat/released -all
 
 .PHONY: test-damage
-test-damage: ## damage the files of control nodes with many more seeds than `make test`, in memory
+test-damage: ## damage the files of control nodes with many more seeds than `make test-all`, in memory
 	@test/scripts/setup/go.sh
 	TMPDIR=/dev/shm $(GO) test -count 1 -timeout 1h -run '^TestDamagedFilesLoseNoTask$$' ./test/simulation -damages 1000
 	TMPDIR=/dev/shm $(GO) test -count 1 -timeout 1h -run '^TestDamageIsNoticedOrLosesNothing$$' -v ./control/replica/storage -damages 10000

@@ -2,7 +2,7 @@
 // be read completely, and everything that programs could use still exists.
 // docs/internals/compatibility.md describes the guarantees.
 //
-//   - make test opens the stored data of every release, and checks that the release's routes, flags and exported Go
+//   - go test opens the stored data of every release, and checks that the release's routes, flags and exported Go
 //     names still exist. The tests also refuse additions to a released log version.
 //   - make test-all also checks E2B's routes and the Python client's names. It checks that the current version can start
 //     from the data of a cluster that was killed with kill -9. That data comes from the oldest and the latest release.
