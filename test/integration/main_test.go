@@ -1,7 +1,7 @@
 //go:build engine || full
 
 // Package integration tests real processes with a real Docker Engine, as a user would. Its tests
-// belong to the quick tier and share one cluster. Those that need a cluster of their own, a
+// share one cluster, and most are in the quick tier. Those that need a cluster of their own, a
 // browser or other programs are in test/system.
 package integration
 
