@@ -330,8 +330,8 @@ func TestLeadershipReportsTheTerm(t *testing.T) {
 		if now, _, _ := next.node.Leadership(); next == l || now <= term {
 			t.Errorf("got %s in term %d, want another leader in a later term than %d", next.name, now, term)
 		}
-		// Transfer it back, so that l has led twice. The target is named, because Raft prefers the first of
-		// equally complete voters and would hardly ever choose the third.
+		// Transfer it back, so that l has led twice. If no target is named, Raft chooses the first voter
+		// with a complete log, so the other two nodes could keep choosing each other.
 		id, address := raft.ServerID(l.name), raft.ServerAddress(fmt.Sprintf("%s:%d", l.name, raftPort))
 		if err := next.node.raft.up.Load().raft.LeadershipTransferToServer(id, address).Error(); err != nil {
 			t.Fatal(err)

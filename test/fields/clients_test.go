@@ -35,7 +35,7 @@ func TestEveryMemberHasAFlag(t *testing.T) {
 
 const optionsFile = "proto/python/ecs/_options.py"
 
-// This test reads the tables from which the client's function members builds a request, so that it needs no Python.
+// The Python client builds its requests from tables of options. This test reads them as text, so it needs no Python.
 func TestEveryMemberHasAPythonOption(t *testing.T) {
 	source, err := os.ReadFile("../../" + optionsFile)
 	check(t, err)
