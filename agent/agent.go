@@ -26,6 +26,7 @@ import (
 	"github.com/armon/go-metrics"
 	"google.golang.org/grpc"
 
+	"ecs/agent/disk"
 	"ecs/agent/handover"
 	"ecs/agent/health"
 	"ecs/agent/images"
@@ -76,8 +77,11 @@ type Config struct {
 	Runtime             runtime.Runtime
 	Images              images.Provider
 	Spool               *spool.Spool
-	// ImageCache, optional, looks after the images that Images fetches; see ImageNode.
+	// ImageCache, optional, looks after the images that Images fetches.
 	ImageCache *images.Images
+	// Disk decides about the node's disks. The agent runs it. Default: a manager for the engine's disks and for that
+	// of JournalDir.
+	Disk *disk.Manager
 	// OutputAge is how long the output of finished tasks is kept at most, even if their
 	// retention is longer. Default: spool.MaxAge.
 	OutputAge time.Duration
@@ -135,8 +139,6 @@ type Config struct {
 	Grace   time.Duration
 	Log     *slog.Logger
 	Metrics *metrics.Metrics
-
-	disks func(dirs ...string) []health.Disk // see health.Config
 }
 
 // Agent runs attempts on one node.
@@ -171,19 +173,25 @@ func New(cfg Config) *Agent {
 		cfg.Removals = DefaultRemovals
 	}
 	cfg.Log = cfg.Log.With("node", cfg.ID)
+	if cfg.Disk == nil {
+		cfg.Disk = disk.New(disk.Config{DataDir: cfg.JournalDir, Log: cfg.Log})
+	}
 	a := &Agent{cfg: cfg, journal: journal.New(cfg.JournalDir, cfg.Log), reporter: session.NewReporter()}
 	a.warm = warm.New(warm.Config{Runtime: cfg.Runtime, Count: cfg.WarmCount, Memory: cfg.WarmMemory, NodeMemory: cfg.Capacity.Memory,
 		Removals: cfg.Removals, Now: cfg.Now, Log: cfg.Log, Metrics: cfg.Metrics})
 	a.prewarmer = warm.NewPrewarmer(cfg.Images, a.warm, cfg.Log)
 	a.lease = lease.New(cfg.Now, a.warm, a.journal, cfg.Log)
-	a.health = health.New(health.Config{Runtime: cfg.Runtime, Images: cfg.Images, Journal: a.journal, Dir: cfg.JournalDir,
-		Cache: cfg.ImageCache, Disks: cfg.disks, Unfit: cfg.Unfit, Removed: a.warm.Removed, Log: cfg.Log})
+	a.health = health.New(health.Config{Runtime: cfg.Runtime, Images: cfg.Images, Journal: a.journal,
+		Unfit: cfg.Unfit, Removed: a.warm.Removed, Log: cfg.Log})
 	a.uploads = upload.New(cfg.OpenStore, cfg.Metrics)
 	a.pressure = pressure.New(cfg.Capacity, cfg.Metrics)
 	a.runners = runner.NewFactory(runner.Config{Node: cfg.ID, OutputAddr: cfg.OutputAddr, FilesDir: cfg.FilesDir, Pressure: a.pressure,
 		Memory: cfg.Capacity.Memory, Removals: cfg.Removals, Runtime: cfg.Runtime, Images: cfg.Images, Warm: a.warm, Spool: cfg.Spool,
-		Cache: cfg.ImageCache, Uploads: a.uploads, Journal: a.journal, Lease: a.lease, Reporter: a.reporter, Health: a.health, Log: cfg.Log, Metrics: cfg.Metrics})
-	a.supervisor = newSupervisor(a.runners, a.lease, a.reporter, a.journal, cfg.Spool, cfg.ImageCache.Surveyor(), cfg.Metrics)
+		Disk: cfg.Disk, Damage: cfg.ImageCache.Damage(), Uploads: a.uploads, Journal: a.journal, Lease: a.lease, Reporter: a.reporter, Health: a.health, Log: cfg.Log, Metrics: cfg.Metrics})
+	a.supervisor = newSupervisor(a.runners, a.lease, a.reporter, a.journal, cfg.Spool, cfg.ImageCache.Damage(), cfg.Metrics)
+	if cfg.ImageCache != nil {
+		cfg.ImageCache.SetUsers(imageUsers{a.supervisor, a.warm})
+	}
 	a.sender, a.receiver = handover.NewSender(cfg.Spool, cfg.Log), handover.NewReceiver(cfg.Spool, cfg.DialAgent, cfg.Log)
 	a.mover = &move.Mover{Leader: a.leader, Dial: cfg.Dial}
 	var spoolFree func() int64
@@ -191,7 +199,7 @@ func New(cfg Config) *Agent {
 		spoolFree = cfg.Spool.Free
 	}
 	a.session = session.New(session.Config{Controls: cfg.Controls, Dial: cfg.Dial, Now: cfg.Now, Leave: cfg.Leave, Node: a.describe,
-		SpoolFree: spoolFree, Attempts: a.supervisor, Reporter: a.reporter, Lease: a.lease, Health: a.health, Warm: a.warm,
+		SpoolFree: spoolFree, Attempts: a.supervisor, Reporter: a.reporter, Lease: a.lease, Health: a.health, Disk: cfg.Disk, Warm: a.warm,
 		Prewarmer: a.prewarmer, Sender: a.sender, Receiver: a.receiver, Log: cfg.Log, Metrics: cfg.Metrics})
 	return a
 }
@@ -218,12 +226,13 @@ func (a *Agent) Run(ctx context.Context) (err error) {
 	loops.Go(func() { a.supervisor.run(life) })
 	loops.Go(func() { a.lease.Watch(life) })
 	loops.Go(func() { a.lease.SaveChanges(life) })
-	loops.Go(func() { a.pressure.Run(life) }) // adopted tasks need it before the node is ready
+	// Adopted tasks need these two before the node is ready.
+	loops.Go(func() { a.pressure.Run(life) })
+	loops.Go(func() { a.cfg.Disk.Run(life, a.diskNode()) })
 	if !a.prepare(ctx) {
 		return a.died(ctx)
 	}
 	loops.Go(func() { a.health.Run(life) })
-	loops.Go(func() { a.health.WatchDisk(life, a.supervisor) })
 	loops.Go(func() { a.warm.Run(life) })
 	loops.Go(func() { a.prewarmer.Run(life) })
 	loops.Go(func() { a.receiver.Run(life) })

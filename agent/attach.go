@@ -130,7 +130,7 @@ func (a *Agent) Programs() (map[task.AttemptID]output.Program, error) {
 	return all, a.supervisor.do(func() {
 		for id, m := range a.supervisor.attempts {
 			if c := m.Container(); c != nil && !m.ended {
-				all[id] = output.Program{Spec: m.spec, Container: c, Disk: a.health}
+				all[id] = output.Program{Spec: m.spec, Container: c, Disk: a.cfg.Disk}
 			}
 		}
 	})

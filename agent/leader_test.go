@@ -14,6 +14,7 @@ import (
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/credentials/insecure"
 
+	"ecs/agent/disk"
 	"ecs/agent/spool"
 	"ecs/internal/task"
 	"ecs/internal/task/wire"
@@ -131,7 +132,7 @@ func newCluster(t *testing.T, dir string, options ...func(*Config)) *cluster {
 				grpc.WithContextDialer(c.net.Host("a1").DialFunc()))
 		},
 		Now: func() time.Duration { return time.Since(start) + time.Duration(c.skew.Load()) },
-		Log: telemetry.NewLogger(testWriter{t}, -4), Metrics: measure.Discard(), disks: c.disks}
+		Log: telemetry.NewLogger(testWriter{t}, -4), Metrics: measure.Discard()}
 	for _, o := range options {
 		o(&cfg)
 	}
@@ -148,6 +149,7 @@ func (c *cluster) install() {
 		c.t.Fatal(err)
 	}
 	c.spool, c.cfg.Spool = sp, sp
+	c.cfg.Disk = disk.New(disk.Config{Measure: c.measure, Log: c.cfg.Log})
 	c.agent = New(c.cfg)
 }
 

@@ -16,12 +16,12 @@ func TestAnImageIsInUseUntilItsAttemptEnds(t *testing.T) {
 		spec.Stored.Digest = "sha256:" + strings.Repeat("a", 64)
 		stored := c.assignFor("ann", "t2", spec)
 		synctest.Wait()
-		if got, want := (&ImageNode{c.agent}).Running(), (map[string][]string{"ann": {"sha256:" + spec.PinnedImage()}, "bob": {"sha256:program"}}); !reflect.DeepEqual(got, want) {
+		if got, want := (imageUsers{supervisor: c.agent.supervisor}).Running(), (map[string][]string{"ann": {"sha256:" + spec.PinnedImage()}, "bob": {"sha256:program"}}); !reflect.DeepEqual(got, want) {
 			t.Errorf("got %v, want %v", got, want)
 		}
 		c.result(stored, 5*time.Second)
 		time.Sleep(time.Second) // its container is removed
-		if got := (&ImageNode{c.agent}).Running(); len(got) > 0 {
+		if got := (imageUsers{supervisor: c.agent.supervisor}).Running(); len(got) > 0 {
 			t.Errorf("got %v after the attempt has ended, want nothing", got)
 		}
 	})

@@ -9,13 +9,11 @@ import (
 
 	"github.com/armon/go-metrics"
 
-	"ecs/agent/health"
-	"ecs/agent/images"
+	"ecs/agent/images/damage"
 	"ecs/agent/journal"
 	"ecs/agent/lease"
 	"ecs/agent/move"
 	"ecs/agent/runner"
-	"ecs/agent/runtime"
 	"ecs/agent/session"
 	"ecs/agent/spool"
 	"ecs/internal/task"
@@ -34,7 +32,7 @@ type supervisor struct {
 	reporter *session.Reporter
 	journal  *journal.Journal
 	spool    *spool.Spool
-	surveyor *images.Surveyor
+	damage   *damage.Detector
 	metrics  *metrics.Metrics
 
 	calls     chan func()
@@ -76,8 +74,8 @@ type waiter struct {
 	done  chan struct{}
 }
 
-func newSupervisor(f *runner.Factory, l *lease.Lease, r *session.Reporter, j *journal.Journal, sp *spool.Spool, sv *images.Surveyor, m *metrics.Metrics) *supervisor {
-	return &supervisor{factory: f, lease: l, reporter: r, journal: j, spool: sp, surveyor: sv, metrics: m,
+func newSupervisor(f *runner.Factory, l *lease.Lease, r *session.Reporter, j *journal.Journal, sp *spool.Spool, d *damage.Detector, m *metrics.Metrics) *supervisor {
+	return &supervisor{factory: f, lease: l, reporter: r, journal: j, spool: sp, damage: d, metrics: m,
 		calls: make(chan func()), stopped: make(chan struct{}), leftovers: make(chan struct{}, 1), erasing: make(chan struct{}, DefaultRemovals),
 		attempts: map[task.AttemptID]*attempt{}, recent: newRecent()}
 }
@@ -291,28 +289,8 @@ func (s *supervisor) Unsettled(ctx context.Context, awaitAbandoned bool) (runnin
 	return running, err
 }
 
-// Running implements health.Attempts.
+// Running returns how many attempts have not ended.
 func (s *supervisor) Running() int { return int(s.running.Load()) }
-
-// Programs implements health.Attempts.
-func (s *supervisor) Programs() (map[task.AttemptID]*health.Program, error) {
-	all := map[task.AttemptID]*health.Program{}
-	return all, s.do(func() {
-		for id, m := range s.attempts {
-			if m.done {
-				continue
-			}
-			kill := func(reason string) { // do fails only when nothing runs any more
-				_ = s.do(func() { m.Stop(&runner.Stopped{Outcome: task.Exited, Reason: reason}, 0) })
-			}
-			all[id] = &health.Program{Owner: m.Owner(), Container: m.Container(), DiskLimit: m.spec.Resources.Disk, Ended: m.ended, Kill: kill, Log: m.Log(),
-				HasImage: m.Image() != runtime.Image{}, Layers: s.surveyor.Layers(m.Image().ID)}
-			if t := m.Guarded(); t != nil && m.spec.Idle {
-				all[id].Sandbox = t
-			}
-		}
-	})
-}
 
 // unended returns the runner of an attempt that has not ended, or nil.
 func (s *supervisor) unended(id task.AttemptID) (r *runner.Runner) {

@@ -37,10 +37,10 @@ var (
 // connect before the attempt is ready, and again after a broken connection. The newest sender
 // replaces the others.
 type Arrival struct {
-	makeRoom func(ctx context.Context, bytes int64)
-	ready    chan struct{} // closed when the attempt is ready for its files
-	over     chan struct{} // closed when the attempt has stopped waiting
-	turn     chan struct{} // a semaphore, held by the sender whose files are being stored
+	space Space
+	ready chan struct{} // closed when the attempt is ready for its files
+	over  chan struct{} // closed when the attempt has stopped waiting
+	turn  chan struct{} // a semaphore, held by the sender whose files are being stored
 
 	mu         sync.Mutex
 	replace    context.CancelCauseFunc // ends the newest sender; nil: there was none
@@ -51,9 +51,9 @@ type Arrival struct {
 	path       string                  // the path of the tar, once it has arrived
 }
 
-// NewArrival returns an Arrival whose attempt is not ready yet. It calls makeRoom if the disk lacks so many bytes.
-func NewArrival(makeRoom func(ctx context.Context, bytes int64)) *Arrival {
-	return &Arrival{makeRoom: makeRoom, ready: make(chan struct{}), over: make(chan struct{}), turn: make(chan struct{}, 1)}
+// NewArrival returns an Arrival whose attempt is not ready yet.
+func NewArrival(space Space) *Arrival {
+	return &Arrival{space: space, ready: make(chan struct{}), over: make(chan struct{}), turn: make(chan struct{}, 1)}
 }
 
 // Close ends the wait, and returns the path of the tar if it has arrived.
@@ -103,12 +103,7 @@ func (a *Arrival) Receive(ctx context.Context, dir string, begin func() error, n
 	if err := begin(); err != nil {
 		return err
 	}
-	makeRoom := func(bytes int64) {
-		ctx, cancel := context.WithTimeout(ctx, silenceTimeout/3)
-		defer cancel()
-		a.makeRoom(ctx, bytes)
-	}
-	path, err := receiveWithRoom(dir, &pieceReader{ctx: ctx, to: a, next: next}, InputLimits(), makeRoom)
+	path, err := Receive(ctx, dir, &pieceReader{ctx: ctx, to: a, next: next}, InputLimits(), a.space)
 	if err == nil && !a.take(path) {
 		err = errors.Join(ErrNotAwaited, os.Remove(path))
 	}

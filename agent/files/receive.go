@@ -5,6 +5,7 @@ import (
 	"bufio"
 	"cmp"
 	"compress/gzip"
+	"context"
 	"errors"
 	"fmt"
 	"io"
@@ -13,19 +14,11 @@ import (
 	"slices"
 	"strings"
 
-	"golang.org/x/sys/unix"
-
 	"ecs/agent/runtime/container/initwire"
 	"ecs/internal/task"
 )
 
 const (
-	// spare is what has to stay free on the disk, besides the space for the unpacked files, or 1/smallDisk of it if that is less.
-	spare, smallDisk = 1 << 30, 20
-	// looks is how often the free space is checked while that many bytes arrive.
-	looks = 16
-	// small is the size up to which a tar needs no spare space: a node that takes tasks has that much.
-	small   = 4 << 20
 	buffer  = 256 << 10
 	maxPath = 4095
 )
@@ -49,20 +42,16 @@ func InputLimits() Limits { return Limits{Bytes: task.MaxSentBytes, Entries: tas
 // for Verify.
 // After an error there is no file. The error is a *Refused or ErrDiskFull, or comes from the
 // reader or the disk.
-func Receive(dir string, from io.Reader, l Limits) (name string, err error) {
-	return receiveWithRoom(dir, from, l, nil)
-}
-
-// receiveWithRoom is Receive, but calls makeRoom if the disk lacks so many bytes. That may be nil.
-func receiveWithRoom(dir string, from io.Reader, l Limits, makeRoom func(bytes int64)) (name string, err error) {
-	f, err := os.CreateTemp(dir, "files-")
+func Receive(ctx context.Context, dir string, from io.Reader, l Limits, space Space) (name string, err error) {
+	created, err := os.CreateTemp(dir, "files-")
 	if err != nil {
 		return "", err
 	}
+	f := newTarFile(ctx, created, space)
 	sum := newChecksum()
-	out := bufio.NewWriterSize(io.MultiWriter(&file{File: f, nextLook: small, makeRoom: makeRoom}, sum), buffer)
+	out := bufio.NewWriterSize(io.MultiWriter(f, sum), buffer)
 	arriving := &source{from: from, left: l.Bytes}
-	if err = store(out, arriving, l); err != nil {
+	if err = store(out, arriving, l, &f.size.Inodes); err != nil {
 		err = cmp.Or(arriving.err, err) // the tar ended because of the sender's error
 	} else {
 		err = out.Flush()
@@ -77,8 +66,8 @@ func receiveWithRoom(dir string, from io.Reader, l Limits, makeRoom func(bytes i
 	return name, nil
 }
 
-// store checks a tar while it copies it.
-func store(out io.Writer, from io.Reader, l Limits) error {
+// store checks a tar while it copies it. It counts the entries as they arrive.
+func store(out io.Writer, from io.Reader, l Limits, entries *int64) error {
 	start := bufio.NewReader(from)
 	from = start
 	// These are gzip's magic number and its only method. An error of Peek comes again with the next read.
@@ -89,7 +78,7 @@ func store(out io.Writer, from io.Reader, l Limits) error {
 		}
 		from = &source{from: decompressed{plain}, left: l.Bytes}
 	}
-	if err := check(io.TeeReader(from, out), l); err != nil {
+	if err := check(io.TeeReader(from, out), l, entries); err != nil {
 		return err
 	}
 	// Some programs fill the last block of a tar, and gzip has its checksum at the end.
@@ -131,54 +120,13 @@ func (s *source) Read(p []byte) (int, error) {
 	return n, err
 }
 
-// file writes to the disk as long as there is space.
-type file struct {
-	*os.File
-	makeRoom func(bytes int64)
-	written  int64
-	nextLook int64 // the free space is checked before the file grows beyond this size
-}
-
-// look checks that the disk has the bytes which are needed to go on until the next look, and to unpack the tar.
-func (f *file) look() (need int64, err error) {
-	var disk unix.Statfs_t
-	if err := unix.Fstatfs(int(f.Fd()), &disk); err != nil {
-		return 0, fmt.Errorf("find the free space of the disk: %w", err)
-	}
-	keep := min(spare, int64(disk.Blocks)*disk.Bsize/smallDisk)
-	if need = f.written + 2*keep/looks; int64(disk.Bavail)*disk.Bsize < need+keep {
-		return need, ErrDiskFull
-	}
-	f.nextLook += keep / looks
-	return need, nil
-}
-
-func (f *file) Write(p []byte) (int, error) {
-	if f.written+int64(len(p)) > f.nextLook {
-		need, err := f.look()
-		if errors.Is(err, ErrDiskFull) && f.makeRoom != nil {
-			f.makeRoom(need)
-			_, err = f.look()
-		}
-		if err != nil {
-			return 0, err
-		}
-	}
-	n, err := f.File.Write(p)
-	f.written += int64(n)
-	if errors.Is(err, unix.ENOSPC) || errors.Is(err, unix.EDQUOT) {
-		err = ErrDiskFull
-	}
-	return n, err
-}
-
 // check reads a tar to its end.
-func check(from io.Reader, l Limits) error {
+func check(from io.Reader, l Limits, entries *int64) error {
 	in, left := tar.NewReader(from), l.Bytes
-	for entries := 0; ; entries++ {
+	for ; ; *entries++ {
 		h, err := in.Next()
 		switch {
-		case errors.Is(err, io.EOF) && entries == 0:
+		case errors.Is(err, io.EOF) && *entries == 0:
 			return refused("the tar is empty")
 		case errors.Is(err, io.EOF):
 			return nil
@@ -186,7 +134,7 @@ func check(from io.Reader, l Limits) error {
 			return refused("what arrived is not a complete tar: %v", err)
 		case err != nil:
 			return err
-		case entries == l.Entries:
+		case *entries == int64(l.Entries):
 			return refused("the tar has more than %d entries", l.Entries)
 		}
 		// A sparse file is longer than its part of the tar.

@@ -40,7 +40,7 @@ func TestWhatArrivesIsStored(t *testing.T) {
 	dir := t.TempDir()
 	sent := tarOf(t, tar.Header{Typeflag: tar.TypeDir, Name: "./"}, file("src/a", 700_000), tar.Header{Typeflag: tar.TypeLink, Name: "b", Linkname: "src/a"},
 		tar.Header{Typeflag: tar.TypeSymlink, Name: "c", Linkname: "../../etc/passwd"})
-	path, err := files.Receive(dir, iotest.HalfReader(bytes.NewReader(append(sent, make([]byte, 9000)...))), files.Limits{Bytes: 1 << 20, Entries: 4})
+	path, err := files.Receive(t.Context(), dir, iotest.HalfReader(bytes.NewReader(append(sent, make([]byte, 9000)...))), files.Limits{Bytes: 1 << 20, Entries: 4}, files.Space{})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -61,7 +61,7 @@ func compressed(t testing.TB, plain []byte) []byte {
 
 func TestACompressedTarIsStoredPlain(t *testing.T) {
 	plain := tarOf(t, file("src/a", 700_000))
-	path, err := files.Receive(t.TempDir(), iotest.OneByteReader(bytes.NewReader(compressed(t, plain))), files.InputLimits())
+	path, err := files.Receive(t.Context(), t.TempDir(), iotest.OneByteReader(bytes.NewReader(compressed(t, plain))), files.InputLimits(), files.Space{})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -103,7 +103,7 @@ func TestRefusedTars(t *testing.T) {
 		"at a file's end":         {io.MultiReader(bytes.NewReader(good[:512+5120]), iotest.ErrReader(broken)), "broken"},
 	} {
 		dir := t.TempDir()
-		_, err := files.Receive(dir, c.from, files.Limits{Bytes: 25_000, Entries: 2})
+		_, err := files.Receive(t.Context(), dir, c.from, files.Limits{Bytes: 25_000, Entries: 2}, files.Space{})
 		if err == nil || !strings.Contains(err.Error(), c.want) {
 			t.Errorf("%s: got %v, want %s", name, err, c.want)
 		}
@@ -123,7 +123,7 @@ func FuzzReceive(f *testing.F) {
 	f.Add(compressed(f, tarOf(f, file("a", 600))))
 	f.Fuzz(func(t *testing.T, b []byte) {
 		l := files.Limits{Bytes: 50_000, Entries: 20}
-		path, err := files.Receive(t.TempDir(), bytes.NewReader(b), l)
+		path, err := files.Receive(t.Context(), t.TempDir(), bytes.NewReader(b), l, files.Space{})
 		if err != nil {
 			return
 		}

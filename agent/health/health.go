@@ -1,5 +1,4 @@
-// Package health measures what a node can offer, finds the reasons why it should take no tasks,
-// and ends programs that fill its disk.
+// Package health measures what a node can offer, and collects the reasons why it should take no tasks.
 package health
 
 import (
@@ -7,9 +6,9 @@ import (
 	"context"
 	"fmt"
 	"log/slog"
+	"os"
 	"slices"
 	"sync"
-	"sync/atomic"
 	"time"
 
 	"ecs/agent/images"
@@ -37,11 +36,8 @@ type Config struct {
 	Runtime runtime.Runtime
 	Images  images.Provider
 	Journal interface{ Check() error }
-	Dir     string                      // a directory on the disk where the agent stores output
-	Disks   func(dirs ...string) []Disk // measures file systems; nil asks the kernel
-	Unfit   func() string               // optional; returns another reason to take no tasks
-	Removed func(refs []string)         // is called with images that were removed from the engine
-	Cache   *images.Images              // optional; removes images when the disk is short
+	Unfit   func() string       // optional; returns another reason to take no tasks
+	Removed func(refs []string) // is called with images that were removed from the engine
 	Log     *slog.Logger
 }
 
@@ -53,9 +49,6 @@ type Monitor struct {
 	features chan struct{} // one slot; see FeaturesChanged
 	missing  chan struct{} // one slot: there is an image that is not in the list
 	failed   chan struct{} // one slot: an attempt was interrupted, so the engine may be down
-
-	questions chan func(context.Context, *diskWatch) // see ask
-	relieved  atomic.Bool                            // the disk of the containers is short, but images or tasks are giving way
 
 	mu struct {
 		sync.Mutex
@@ -72,11 +65,8 @@ type Monitor struct {
 
 // New returns a Monitor. Run starts its checks.
 func New(cfg Config) *Monitor {
-	if cfg.Disks == nil {
-		cfg.Disks = Disks
-	}
 	return &Monitor{cfg: cfg, changed: make(chan struct{}, 1), features: make(chan struct{}, 1),
-		missing: make(chan struct{}, 1), failed: make(chan struct{}, 1), questions: make(chan func(context.Context, *diskWatch))}
+		missing: make(chan struct{}, 1), failed: make(chan struct{}, 1)}
 }
 
 // StateChanged receives a signal when State has changed, so that a heartbeat is due.
@@ -98,7 +88,6 @@ func (h *Monitor) Run(ctx context.Context) {
 		case <-probe.C:
 			slow = h.probe(ctx, slow)
 			h.checkJournal()
-			h.checkDisks()
 			probed = time.Now()
 			probe.Reset(probeEvery)
 		case <-h.failed:
@@ -194,6 +183,20 @@ func (h *Monitor) checkJournal() {
 		h.cfg.Log.Warn("the agent's journal", "unfit", why)
 		wait.Notify(h.changed)
 	}
+}
+
+// SetDiskProblem records why the node's disks allow no new tasks. why is "" if they allow them again.
+func (h *Monitor) SetDiskProblem(why string) {
+	h.mu.Lock()
+	h.mu.disk = why
+	h.mu.Unlock()
+	wait.Notify(h.changed)
+}
+
+// TouchDisk makes a tiny write to the disk of images and containers. It blocks while that disk hangs.
+func (h *Monitor) TouchDisk() {
+	engine := h.Engine()
+	_ = os.Chtimes(cmp.Or(engine.Layers, engine.Dir), time.Now(), time.Time{}) // A disk that refuses it does not hang.
 }
 
 // Leave marks the node as leaving, so that it gets no more tasks. why is task.LeavingStopped or one of its kind.

@@ -7,15 +7,16 @@ import (
 	"path/filepath"
 	"slices"
 	"sync"
-	"sync/atomic"
 	"time"
 
+	"ecs/agent/images/damage"
 	"ecs/agent/runtime"
 	"ecs/internal/task"
+	"ecs/internal/wait"
 )
 
 const (
-	// justAsked is how long an image is safe after a task has asked for it, because Node.Running may not show that yet.
+	// justAsked is how long an image is safe after a task has asked for it, because Users.Running may not show that yet.
 	justAsked = time.Second
 	// idleAfter is how long an image must have been unused before it is removed although the disk is not short.
 	idleAfter = time.Minute
@@ -23,19 +24,19 @@ const (
 	stuckFor = 10 * time.Second
 )
 
-// shelf is a list of images that this agent has fetched.
-type shelf interface {
-	// list returns the images, and marks the running ones as just used. For running, see Node.Running.
+// imageSet is a list of images that this agent has fetched.
+type imageSet interface {
+	// list returns the images, and marks the running ones as just used. For running, see Users.Running.
 	list(running map[string][]string) []cached
 	// remove removes an image, or only forgets one that is gone or no longer the agent's. It returns runtime.ErrImageInUse
 	// if a container uses the image.
 	remove(ctx context.Context, name string) (removed bool, err error)
 }
 
-// cached is an image of a shelf at one moment.
+// cached is an image of an imageSet at one moment.
 type cached struct {
-	shelf  shelf
-	name   string // on its shelf
+	set    imageSet
+	name   string // in its set
 	owner  string
 	used   time.Time
 	inUse  bool
@@ -65,17 +66,17 @@ func sizeOf(images []cached) (total int64) {
 
 // collector removes pulled and stored images. Its methods are safe for concurrent use.
 type collector struct {
-	cfg      Config
-	shelves  []shelf
-	surveyor *Surveyor
-	removed  atomic.Int64  // counts the images
-	stuck    sync.Map      // by name: when the engine has last refused to remove the image
-	turn     chan struct{} // one slot, held during removals
+	cfg    Config
+	sets   []imageSet
+	damage *damage.Detector
+	users  Users
+	stuck  sync.Map      // by name: when the engine has last refused to remove the image
+	turn   chan struct{} // one slot, held during removals
 }
 
 func (c *collector) list() (all []cached) {
-	running := c.cfg.Node.Running()
-	for _, s := range c.shelves {
+	running := c.users.Running()
+	for _, s := range c.sets {
 		all = append(all, s.list(running)...)
 	}
 	return all
@@ -114,23 +115,34 @@ func (c *collector) alone(ctx context.Context, do func()) {
 	}
 }
 
-// removeWhile removes images that were not used for a time, as long as more returns true for the remaining ones.
-func (c *collector) removeWhile(ctx context.Context, age time.Duration, why string, more func(unused []cached) bool) {
+// removeOne removes the next of the images that have been unused for the given time, if wanted returns true for those
+// images. It reports whether it has tried to remove one.
+func (c *collector) removeOne(ctx context.Context, age time.Duration, why string, wanted func([]cached) bool) bool {
+	tried := false
 	c.alone(ctx, func() {
-		for unused := c.unused(age); len(unused) > 0 && ctx.Err() == nil && more(unused); unused = c.unused(age) {
+		if unused := c.unused(age); len(unused) > 0 && wanted(unused) {
 			c.remove(ctx, nextOf(unused), why)
+			tried = true
 		}
 	})
+	return tried
 }
 
-// makeRoom removes images until the disks have that much to spare, or none is left.
-func (c *collector) makeRoom(ctx context.Context, need Space) {
-	if short := func([]cached) bool { return !c.cfg.Node.Room().Spare.covers(need) }; short(nil) {
-		c.removeWhile(ctx, justAsked, "the disk is short", short)
+// removeUnused implements disk.Cache.RemoveUnused. If all unused images were in use a moment ago, it waits until one of
+// them may be removed. The disk manager would otherwise end a task although an image could still go.
+func (c *collector) removeUnused(ctx context.Context) (found bool) {
+	const why = "the disk is short"
+	always := func([]cached) bool { return true }
+	if c.removeOne(ctx, justAsked, why, always) {
+		return true
 	}
+	if len(c.unused(0)) == 0 || wait.Sleep(ctx, justAsked) != nil {
+		return false
+	}
+	return c.removeOne(ctx, justAsked, why, always)
 }
 
-// trim removes idle images beyond Config.CacheBytes, and those that leave little room for what tasks write.
+// trim removes the records of failed pulls, and idle images beyond Config.CacheBytes.
 func (c *collector) trim(ctx context.Context) {
 	c.alone(ctx, func() {
 		for _, image := range c.unused(idleAfter) {
@@ -139,12 +151,12 @@ func (c *collector) trim(ctx context.Context) {
 			}
 		}
 	})
-	c.removeWhile(ctx, idleAfter, "the cache is full", func(unused []cached) bool {
-		room, size := c.cfg.Node.Room(), sizeOf(unused)
-		// A few images stay on a large disk that something else has filled, because their removal would hardly help.
-		lacks := room.Comfort - room.Spare.Bytes
-		return c.cfg.CacheBytes > 0 && size > c.cfg.CacheBytes || lacks > 0 && size > lacks/4 || room.Spare.Inodes < room.Comfort
-	})
+	tooLarge := func(idle []cached) bool { return c.cfg.CacheBytes > 0 && sizeOf(idle) > c.cfg.CacheBytes }
+	for ctx.Err() == nil {
+		if !c.removeOne(ctx, idleAfter, "the cache is full", tooLarge) {
+			return
+		}
+	}
 }
 
 // removeDamaged removes those of the named images that are still damaged. It removes none while one is in use, and reports
@@ -152,7 +164,7 @@ func (c *collector) trim(ctx context.Context) {
 func (c *collector) removeDamaged(ctx context.Context, names []string) (gone bool) {
 	whole := func(name string) bool { // another task may have repaired it
 		found, err := c.cfg.Store.Inspect(ctx, name)
-		return !errors.As(err, new(*runtime.UnreadableImage)) && len(c.surveyor.damagedWith(found.ID)) == 0
+		return !errors.As(err, new(*runtime.UnreadableImage)) && len(c.damage.DamagedWith(found.ID)) == 0
 	}
 	c.alone(ctx, func() {
 		group := slices.DeleteFunc(c.list(), func(image cached) bool { return !slices.Contains(names, image.name) || whole(image.name) })
@@ -162,10 +174,10 @@ func (c *collector) removeDamaged(ctx context.Context, names []string) (gone boo
 	return gone
 }
 
-// remove removes an image unless a container uses it, and reports whether its shelf no longer has the image.
+// remove removes an image unless a container uses it, and reports whether its set no longer has the image.
 func (c *collector) remove(ctx context.Context, image cached, why string) bool {
-	id := cmp.Or(c.surveyor.IDOf(image.name), image.name)
-	removed, err := image.shelf.remove(ctx, image.name)
+	id := cmp.Or(c.damage.IDOf(image.name), image.name)
+	removed, err := image.set.remove(ctx, image.name)
 	if err != nil {
 		if c.stuck.Store(image.name, time.Now()); !errors.Is(err, runtime.ErrImageInUse) && ctx.Err() == nil {
 			c.cfg.Log.Warn("an image can't be removed", "id", id, "err", err)
@@ -176,38 +188,36 @@ func (c *collector) remove(ctx context.Context, image cached, why string) bool {
 		c.cfg.Log.Info("image removed", "id", id, "owner", image.owner, "why", why)
 	}
 	c.stuck.Delete(image.name)
-	c.removed.Add(1)
-	c.surveyor.forget(image.name)
+	c.damage.Forget(image.name)
 	return true
 }
 
-// engineShelf is the shelf for a list of images of the engine.
-type engineShelf struct {
+// engineImageSet is the imageSet for a list of images of the engine.
+type engineImageSet struct {
 	images interface {
 		list(running map[string][]string) []cached
 		forget(name string)
 	}
-	cfg      *Config
-	surveyor *Surveyor
+	collector *collector
 }
 
-func (s engineShelf) list(running map[string][]string) []cached {
+func (s engineImageSet) list(running map[string][]string) []cached {
 	all := s.images.list(running)
 	for i := range all {
-		all[i].shelf = s
+		all[i].set = s
 	}
 	return all
 }
 
-// remove implements shelf. A pulled image that somebody has tagged is theirs from then on.
-func (s engineShelf) remove(ctx context.Context, name string) (removed bool, err error) {
-	found, err := s.cfg.Store.Inspect(ctx, name)
+// remove implements imageSet. A pulled image that somebody has tagged is theirs from then on.
+func (s engineImageSet) remove(ctx context.Context, name string) (removed bool, err error) {
+	found, err := s.collector.cfg.Store.Inspect(ctx, name)
 	if errors.As(err, new(*runtime.UnreadableImage)) {
-		found.ID, err = s.surveyor.IDOf(name), nil
+		found.ID, err = s.collector.damage.IDOf(name), nil
 	}
 	if err == nil && (!found.Tagged || task.IsStoredImage(name)) {
-		s.cfg.Node.Release(ctx, found.ID)
-		err = s.cfg.Store.Remove(ctx, name)
+		s.collector.users.Release(ctx, found.ID)
+		err = s.collector.cfg.Store.Remove(ctx, name)
 		removed = err == nil
 	}
 	if err != nil && !errors.Is(err, runtime.ErrNoImage) {

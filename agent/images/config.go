@@ -9,6 +9,7 @@ import (
 
 	"github.com/armon/go-metrics"
 
+	"ecs/agent/disk"
 	"ecs/agent/runtime"
 	"ecs/agent/runtime/layerstore"
 )
@@ -43,10 +44,10 @@ type Config struct {
 	StallAfter time.Duration
 	// CacheBytes limits the size of the pulled and stored images that are not in use. With 0, only the disks limit it.
 	CacheBytes int64
-	// CacheFile lists the pulled images, and SurveyFile keeps what the Surveyor has measured.
-	CacheFile, SurveyFile string
-	// Node is optional. Without it, the disks never run short.
-	Node Node
+	// CacheFile lists the pulled images, and LayersFile keeps the measurements of package damage.
+	CacheFile, LayersFile string
+	// Disk grants the space for downloads. Without it, the disk is assumed to have enough.
+	Disk *disk.Manager
 	// Stored is for the images in the cluster's object store.
 	Stored StoredConfig
 	// AnswerWithin is how long a registry may take to answer. Default 10 s.
@@ -58,9 +59,6 @@ type Config struct {
 func (c Config) withDefaults() Config {
 	if c.DefaultRegistry == dockerHub {
 		c.DefaultRegistry = ""
-	}
-	if c.Node == nil {
-		c.Node = roomyNode{}
 	}
 	if c.Direct == nil {
 		c.Direct = engineOnly{layerstore.New(c.Log)}

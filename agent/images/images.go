@@ -35,6 +35,8 @@ import (
 
 	lru "github.com/hashicorp/golang-lru/v2"
 
+	"ecs/agent/disk"
+	"ecs/agent/images/damage"
 	"ecs/agent/runtime"
 	"ecs/internal/shares"
 	"ecs/internal/task"
@@ -113,7 +115,7 @@ type Images struct {
 
 	collector  *collector
 	downloads  *downloads
-	surveyor   *Surveyor
+	damage     *damage.Detector
 	turnedAway *lru.Cache[task.ID, struct{}] // the tasks that were sent to look for another node
 }
 
@@ -130,13 +132,13 @@ func New(cfg Config) *Images {
 		turnedAway: newLRU[task.ID, struct{}](permissions),
 		turns:      newTurns(cfg.Concurrency),
 		pulled:     openPulled(cfg.CacheFile, cfg.Log),
-		surveyor:   openSurveyor(cfg.SurveyFile, cfg.Log),
+		damage:     damage.Open(cfg.LayersFile, cfg.Log),
 	}
-	i.collector = &collector{cfg: cfg, surveyor: i.surveyor, turn: make(chan struct{}, 1)}
-	i.downloads = &downloads{node: cfg.Node, collector: i.collector, wake: make(chan struct{}, 1)}
-	i.unpacker = &unpacker{store: cfg.Direct.Layers(), turns: i.turns, downloads: i.downloads, surveyor: i.surveyor, meters: &i.meters, claims: shares.NewTurns(1)}
+	i.collector = &collector{cfg: cfg, users: noUsers{}, damage: i.damage, turn: make(chan struct{}, 1)}
+	i.downloads = &downloads{disk: cfg.Disk}
+	i.unpacker = &unpacker{store: cfg.Direct.Layers(), turns: i.turns, downloads: i.downloads, damage: i.damage, meters: &i.meters, claims: shares.NewTurns(1)}
 	i.stored = &storedImages{cfg: cfg, unpacker: i.unpacker, meters: &i.meters,
-		turns: i.turns, downloads: i.downloads, surveyor: i.surveyor, loaded: openInventory(cfg.Stored.File, cfg.Log)}
+		turns: i.turns, downloads: i.downloads, damage: i.damage, loaded: openInventory(cfg.Stored.File, cfg.Log)}
 	i.stored.aborted, i.stored.abort = context.WithCancel(context.Background())
 	i.pulled.gone = func(name string) {
 		for _, asked := range i.names.Keys() {
@@ -145,8 +147,8 @@ func New(cfg Config) *Images {
 			}
 		}
 	}
-	i.unpacked = &unpackedImages{store: cfg.Direct.Layers(), cfg: cfg, gone: i.pulled.gone}
-	i.collector.shelves = []shelf{i.unpacked, engineShelf{i.pulled, &cfg, i.surveyor}, engineShelf{i.stored, &cfg, i.surveyor}}
+	i.unpacked = &unpackedImages{store: cfg.Direct.Layers(), cfg: cfg, collector: i.collector, gone: i.pulled.gone}
+	i.collector.sets = []imageSet{i.unpacked, engineImageSet{i.pulled, i.collector}, engineImageSet{i.stored, i.collector}}
 	return i
 }
 
@@ -170,13 +172,13 @@ func newLRU[K comparable, V any](size int) *lru.Cache[K, V] {
 func (i *Images) Ensure(ctx context.Context, q Request) (runtime.Image, error) {
 	q.returned = q.Task != "" && i.turnedAway.Contains(q.Task)
 	image, err := i.find(ctx, q)
-	for q.returned && errors.Is(err, errImpatient) { // it has shared the download of a task that could go elsewhere
+	for q.returned && errors.Is(err, disk.ErrTryElsewhere) { // it has shared the download of a task that could go elsewhere
 		image, err = i.find(ctx, q)
 	}
 	if names := i.damaged(ctx, image, err); len(names) > 0 {
 		image, err = i.repair(ctx, q, image, names)
 	}
-	if errors.Is(err, errNoRoom) || errors.Is(err, ErrDamaged) {
+	if errors.Is(err, disk.ErrNoSpace) || errors.Is(err, ErrDamaged) {
 		i.turnedAway.Add(q.Task, struct{}{})
 	}
 	return image, err

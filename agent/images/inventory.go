@@ -8,6 +8,7 @@ import (
 	"sync"
 	"time"
 
+	"ecs/agent/images/listfile"
 	"ecs/internal/task"
 	ecsv1 "ecs/proto/ecs/v1"
 )
@@ -22,7 +23,7 @@ const (
 
 // inventory knows the stored images that this agent has loaded into the engine. Its methods are safe for concurrent use.
 type inventory struct {
-	file *listFile
+	file *listfile.File
 
 	mu     sync.Mutex
 	images map[task.ImageKey]*loadedImage
@@ -49,8 +50,8 @@ type loadedLayer struct {
 }
 
 func openInventory(path string, log *slog.Logger) *inventory {
-	v := &inventory{file: &listFile{path: path, log: log}, images: make(map[task.ImageKey]*loadedImage)}
-	for key, image := range readList[task.ImageKey, loadedImage](v.file, "stored images will be fetched again") {
+	v := &inventory{file: listfile.New(path, log), images: make(map[task.ImageKey]*loadedImage)}
+	for key, image := range listfile.Read[task.ImageKey, loadedImage](v.file, "stored images will be fetched again") {
 		v.images[key] = &image
 	}
 	return v
@@ -71,7 +72,7 @@ func (v *inventory) touch(key task.ImageKey, ref string) bool {
 	return true
 }
 
-// list is shelf.list for the complete images, with their keys as names.
+// list implements imageSet for the complete images, with their keys as names.
 func (v *inventory) list(running map[string][]string) (all []cached) {
 	v.mu.Lock()
 	defer v.mu.Unlock()
@@ -133,7 +134,7 @@ func (v *inventory) end(key task.ImageKey, ref string, complete bool) {
 	image.loading, image.Complete, image.Used = false, complete, time.Now()
 	v.mu.Unlock()
 	v.touch(key, ref)
-	v.file.writeSoon(&v.mu, v.images)
+	v.file.WriteSoon(&v.mu, v.images)
 }
 
 // adopt adds an image as incomplete, unless it is known.
@@ -225,4 +226,4 @@ func (i *loadedImage) hold(held, gone map[string]bool) (added bool) {
 	return added
 }
 
-func (v *inventory) save() { v.file.write(&v.mu, v.images) }
+func (v *inventory) save() { v.file.Write(&v.mu, v.images) }

@@ -75,7 +75,7 @@ func (i *Images) fetch(ctx context.Context, ref reference, digest string, q Requ
 	began := time.Now()
 	corrupt := 0
 	err = retry(ctx, func() (again bool, err error) {
-		err = i.downloads.run(ctx, q, fixed(0), func(ctx context.Context, expect func(int64)) error {
+		err = i.downloads.run(ctx, q, fixed(0), func(ctx context.Context, expect func(total, written int64)) error {
 			return i.pullOnce(ctx, ref, name, q.Auth, expect)
 		})
 		if errors.Is(err, errTooLarge) {
@@ -104,14 +104,14 @@ func (i *Images) fetch(ctx context.Context, ref reference, digest string, q Requ
 	if err != nil {
 		return runtime.StoredImage{}, fmt.Errorf("find %s after its pull: %w", name, err)
 	}
-	i.surveyor.fetched(stored.ID, name, digest, began)
+	i.damage.Fetched(stored.ID, name, digest, began)
 	i.pulled.touch(name, stored)
 	return stored, nil
 }
 
 // pullOnce cancels a pull that receives no data for too long. The engine itself would
 // wait forever. It also cancels one whose layers exceed the limit, and then returns errTooLarge.
-func (i *Images) pullOnce(ctx context.Context, ref reference, name string, auth *task.RegistryAuth, expect func(int64)) error {
+func (i *Images) pullOnce(ctx context.Context, ref reference, name string, auth *task.RegistryAuth, expect func(total, written int64)) error {
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
 	watch := time.AfterFunc(i.cfg.StallAfter, func() { cancel(errStalled) })
@@ -129,7 +129,8 @@ func (i *Images) pullOnce(ctx context.Context, ref reference, name string, auth 
 		if i.cfg.MaxBytes >= 0 && size > i.cfg.MaxBytes {
 			cancel(errTooLarge)
 		} else {
-			expect(2 * min(size, 1<<50)) // the engine has each layer packed and unpacked for a while
+			size = min(size, 1<<50)
+			expect(2*size, min(arrived, size)) // The engine has each layer both packed and unpacked for a while.
 		}
 	})
 	if err != nil && errors.Is(context.Cause(ctx), errTooLarge) {

@@ -8,13 +8,14 @@ import (
 	"sync"
 	"time"
 
+	"ecs/agent/images/listfile"
 	"ecs/agent/runtime"
 )
 
 // pulledImages knows the images that this agent has had the engine pull. Images that anybody else brought to the engine
 // are not among them. Its methods are safe for concurrent use.
 type pulledImages struct {
-	file *listFile
+	file *listfile.File
 	gone func(name string) // is called for each image that is forgotten
 
 	mu     sync.Mutex
@@ -30,8 +31,8 @@ type use struct {
 }
 
 func openPulled(path string, log *slog.Logger) *pulledImages {
-	p := &pulledImages{file: &listFile{path: path, log: log}}
-	p.images = readList[string, use](p.file, "images that were pulled earlier will not be removed")
+	p := &pulledImages{file: listfile.New(path, log)}
+	p.images = listfile.Read[string, use](p.file, "images that were pulled earlier will not be removed")
 	return p
 }
 
@@ -43,7 +44,7 @@ func (p *pulledImages) begin(name, owner string) (end func()) {
 		u.Used, u.Owner, u.pulls = time.Now(), owner, u.pulls+pulls
 		p.images[name] = u
 		p.mu.Unlock()
-		p.file.writeSoon(&p.mu, p.images)
+		p.file.WriteSoon(&p.mu, p.images)
 	}
 	change(1)
 	return func() { change(-1) }
@@ -59,7 +60,7 @@ func (p *pulledImages) touch(name string, image runtime.StoredImage) {
 	}
 }
 
-// list is shelf.list.
+// list implements imageSet.
 func (p *pulledImages) list(running map[string][]string) (all []cached) {
 	digests := slices.Concat(slices.Collect(maps.Values(running))...)
 	p.mu.Lock()
@@ -86,4 +87,4 @@ func (p *pulledImages) forget(name string) {
 	p.save()
 }
 
-func (p *pulledImages) save() { p.file.write(&p.mu, p.images) }
+func (p *pulledImages) save() { p.file.Write(&p.mu, p.images) }

@@ -50,7 +50,7 @@ func TestARemovedImageIsNoLongerPresent(t *testing.T) {
 	b := newBench(t, nil)
 	digest := b.push(t, "app", "1")
 	b.mustEnsure(t, "ann", b.host+"/app:1", nil, digest)
-	b.collector.removeWhile(t.Context(), 0, "a test", func([]cached) bool { return true })
+	b.collector.removeOne(t.Context(), 0, "a test", func([]cached) bool { return true })
 	if present := b.Present(t.Context()); len(present)+len(b.store.images) > 0 {
 		t.Errorf("got %v as present and %v on the engine, want nothing", present, b.store.images)
 	}
@@ -66,7 +66,7 @@ func TestPullsThatEndTogetherAreAllStored(t *testing.T) {
 		pulling.Go(func() { p.begin(strconv.Itoa(i), "ann") })
 	}
 	pulling.Wait()
-	p.file.writing.Wait()
+	p.file.Wait()
 	if got := len(openPulled(file, log).images); got != pulls {
 		t.Errorf("got %d images in the stored list, want %d", got, pulls)
 	}

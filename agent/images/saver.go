@@ -28,7 +28,7 @@ type saver struct {
 // Origin implements runtime.Saver.
 func (s saver) Origin(ctx context.Context) (runtime.Origin, error) {
 	origin, err := s.Saver.Origin(ctx)
-	if len(s.images.surveyor.damagedWith(s.id)) > 0 {
+	if len(s.images.damage.DamagedWith(s.id)) > 0 {
 		origin.ID, origin.Layers = rand.Text(), nil
 	}
 	if err == nil {
@@ -40,7 +40,7 @@ func (s saver) Origin(ctx context.Context) (runtime.Origin, error) {
 // WriteLayer implements runtime.Saver.
 func (s saver) WriteLayer(ctx context.Context, layers []runtime.Layer, count int, to io.Writer) (int64, error) {
 	onDisk, err := s.Saver.WriteLayer(ctx, layers, count, to)
-	if err == nil && slices.ContainsFunc(layers[len(layers)-count:], func(l runtime.Layer) bool { return s.images.surveyor.hasChanged(ctx, l.Dir) }) {
+	if err == nil && slices.ContainsFunc(layers[len(layers)-count:], func(l runtime.Layer) bool { return s.images.damage.HasChanged(ctx, l.Dir) }) {
 		return 0, fmt.Errorf("%w: its node has just found its image damaged: try again", runtime.ErrSaveLater)
 	}
 	return onDisk, err

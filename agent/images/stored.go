@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"ecs/agent/images/blobs"
+	"ecs/agent/images/damage"
 	"ecs/agent/runtime"
 	"ecs/agent/runtime/layerstore"
 	"ecs/agent/runtime/layerstore/unpack"
@@ -46,7 +47,7 @@ type storedImages struct {
 	loads     sharedCalls[downloadKey, runtime.StoredImage]
 	loaded    *inventory
 	downloads *downloads
-	surveyor  *Surveyor
+	damage    *damage.Detector
 	unpacker  *unpacker
 	meters    *meters
 	// abort ends the engine's loads when the agent stops.

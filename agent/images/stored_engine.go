@@ -58,7 +58,7 @@ func (s *storedImages) loadIntoEngine(ctx context.Context, q Request, m *ecsv1.I
 		return image, 0, errors.New("the engine does not show the image that it has just loaded")
 	}
 	_, digest, _ := strings.Cut(q.Ref, "@")
-	s.surveyor.fetched(image.ID, s.tag(q.Key), digest, began)
+	s.damage.Fetched(image.ID, s.tag(q.Key), digest, began)
 	return image, fetched, nil
 }
 
@@ -74,7 +74,7 @@ func (s *storedImages) load(ctx context.Context, q Request, m *ecsv1.ImageManife
 	for _, l := range m.GetLayers()[has.layers:] {
 		fetched, needed = fetched+l.GetBytes(), needed+sizeInArchive(l)+l.GetUnpacked()
 	}
-	return fetched, s.downloads.run(ctx, q, fixed(needed), func(download context.Context, _ func(int64)) error {
+	return fetched, s.downloads.run(ctx, q, fixed(needed), func(download context.Context, _ func(int64, int64)) error {
 		sent := new(counter)
 		defer s.meters.show(downloadKey{name: string(q.Key)}, func() (done, total int64) { return sent.Load(), fetched })()
 		return s.send(download, q.Key, m, has, sent)

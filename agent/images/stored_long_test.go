@@ -14,6 +14,7 @@ import (
 	"github.com/docker/docker/client"
 	"golang.org/x/sys/unix"
 
+	"ecs/agent/disk/disktest"
 	"ecs/agent/images/blobs"
 	"ecs/agent/runtime/container"
 	"ecs/agent/runtime/docker"
@@ -29,16 +30,15 @@ const halfALayer = 100 << 20
 // interruptedSource sends half of a layer each time. First the disk runs short, then the rest is lost, and then it is too slow.
 type interruptedSource struct {
 	Blobs
-	roomyNode
 	tries atomic.Int32
 	short atomic.Bool
 }
 
-func (s *interruptedSource) Room() Room {
+func (s *interruptedSource) free() int64 {
 	if s.short.Load() {
-		return Room{Spare: Space{Bytes: -1}}
+		return 0
 	}
-	return s.roomyNode.Room()
+	return 50 << 30
 }
 
 func (*interruptedSource) Manifest(context.Context, string) (*ecsv1.ImageManifest, error) {
@@ -81,9 +81,9 @@ func TestAnInterruptedLoadLeavesNothingOnTheDisk(t *testing.T) {
 			log, life, source := slog.New(slog.DiscardHandler), container.NewLifetime(nil), new(interruptedSource)
 			defer life.End(context.Canceled)
 			store := docker.NewImages(docker.NewEngine(c, "images-test", "n1", log, measure.Discard()), life)
-			images := New(Config{Store: store, Node: source, Log: log, Metrics: measure.Discard(),
+			images := New(Config{Store: store, Disk: disktest.Start(t, source.free), Log: log, Metrics: measure.Discard(),
 				Stored: StoredConfig{Blobs: source, Load: store.Load, Repository: "ecs.internal/a", File: t.TempDir() + "/images.json"}})
-			defer images.stored.loaded.file.writing.Wait()
+			defer images.stored.loaded.file.Wait()
 
 			before := free()
 			_, err = images.Ensure(t.Context(), Request{Ref: "ecs.internal/app:1@a", Key: "a"})

@@ -15,6 +15,8 @@ import (
 	"testing/synctest"
 	"time"
 
+	"ecs/agent/disk"
+	"ecs/agent/disk/disktest"
 	"ecs/agent/images/blobs"
 	"ecs/agent/runtime"
 	"ecs/internal/task"
@@ -28,7 +30,7 @@ import (
 type storedBench struct {
 	*Images
 	*store
-	roomyNode
+	noUsers
 	t     *testing.T
 	cfg   Config
 	stop  func()
@@ -46,17 +48,18 @@ func withStored(t *testing.T, test func(*storedBench)) {
 	synctest.Test(t, func(t *testing.T) {
 		b := &storedBench{t: t, store: newStore(), spare: 1 << 50, stop: func() {}}
 		b.cfg = Config{Store: b.store, CacheBytes: 20 << 30, CacheFile: file + ".pulled", Log: slog.New(slog.DiscardHandler), Metrics: measure.Discard(),
-			Stored: StoredConfig{Blobs: b, Load: b.load, Repository: "ecs.internal/a", File: file}, Node: b}
+			Stored: StoredConfig{Blobs: b, Load: b.load, Repository: "ecs.internal/a", File: file}}
 		b.restart()
 		defer func() { b.stop() }()
 		test(b)
 	})
 }
 
-func (b *storedBench) Room() (r Room) {
-	r.Size = 25 << 30
-	b.with(func() { r.Spare.Bytes = b.spare - int64(len(b.images))<<30 })
-	return r
+// measure describes a disk of 25 GiB on which each image takes 1 GiB. Images are removed when less than 2 GiB is free.
+func (b *storedBench) measure(string) (disk.Sample, bool) {
+	s := disk.Sample{Size: disk.Amount{Bytes: 25 << 30}}
+	b.with(func() { s.Free.Bytes = 2<<30 + b.spare - int64(len(b.images))<<30 })
+	return s, true
 }
 
 func (b *storedBench) Running() (digests map[string][]string) {
@@ -74,7 +77,11 @@ func (b *storedBench) restart() {
 	b.stop()
 	ctx, cancel := context.WithCancel(b.t.Context())
 	var running sync.WaitGroup
+	b.cfg.Disk = disk.New(disk.Config{Measure: b.measure, Log: b.cfg.Log})
 	b.Images, b.stop = New(b.cfg), func() { cancel(); running.Wait() }
+	b.SetUsers(b)
+	space, node := b.cfg.Disk, disktest.Idle(b.DiskCache())
+	running.Go(func() { space.Run(ctx, node) })
 	running.Go(func() { b.Run(ctx) })
 }
 
@@ -194,12 +201,14 @@ func TestStoredImagesGiveWayToTheLimitAndTheDisk(t *testing.T) {
 		b.after(time.Hour, "ABCDEFGHIJ abcdefghi abcdefghij") // shared layers count once
 		b.want("x", "x")
 		b.after(time.Hour, "abcdefghi abcdefghij x")
-		b.with(func() { b.spare = 4 << 30 })
+		b.with(func() { b.spare = 6 << 30 })
 		if err := b.get(b.t.Context(), strings.Repeat("z", 30)); err == nil || outcome(err) != "" || !strings.Contains(err.Error(), "too little free space") {
 			b.t.Errorf("got %v, want an error of the node, so that another one is tried", err)
 		}
 		b.want("y", "y")
-		b.after(0, "abcdefghij x y")
+		b.after(time.Hour, "abcdefghij x y")
+		b.with(func() { b.spare = 4 << 30 })
+		b.after(time.Hour, "y") // Idle images go until a sixth of the disk is free.
 	})
 }
 
@@ -308,7 +317,7 @@ func TestAShortDiskEndsTheArchiveAndNotTheRequestToTheEngine(t *testing.T) {
 			if loads++; loads > 1 {
 				return b.load(ctx, archive)
 			}
-			b.with(func() { b.spare = -1 })
+			b.with(func() { b.spare = -1 << 30 })
 			defer b.with(func() { b.spare = 1 << 50 })
 			if _, err := io.Copy(io.Discard, archive); err != nil || ctx.Err() != nil {
 				b.t.Errorf("the archive ended with %v and the request with %v, want no errors", err, ctx.Err())

@@ -30,12 +30,12 @@ func (s *storedImages) removeObsolete(ctx context.Context, c *collector) {
 	}
 	c.alone(ctx, func() {
 		for _, key := range s.loaded.obsolete(gone) {
-			c.remove(ctx, cached{shelf: engineShelf{s, &s.cfg, s.surveyor}, name: s.tag(key)}, "the cluster no longer has it, or its load has failed")
+			c.remove(ctx, cached{set: engineImageSet{s, c}, name: s.tag(key)}, "the cluster no longer has it, or its load has failed")
 		}
 	})
 }
 
-// list is shelf.list.
+// list implements imageSet.
 func (s *storedImages) list(running map[string][]string) []cached {
 	all := s.loaded.list(running)
 	for i := range all {

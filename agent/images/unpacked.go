@@ -10,16 +10,17 @@ import (
 	"ecs/internal/task"
 )
 
-// unpackedImages is the shelf of the node's layerstore.Store. The names on it are the ids of that store.
+// unpackedImages is the imageSet of the node's layerstore.Store. The names on it are the ids of that store.
 type unpackedImages struct {
-	store *layerstore.Store
-	cfg   Config
-	gone  func(name string) // see pulledImages
+	store     *layerstore.Store
+	cfg       Config
+	collector *collector
+	gone      func(name string) // see pulledImages
 	// obsolete has the ids of the images that the cluster no longer has. Their successors may need their layers.
 	obsolete sync.Map
 }
 
-// list implements shelf.
+// list implements imageSet.
 func (u *unpackedImages) list(running map[string][]string) (all []cached) {
 	users := make(map[string][]string)
 	for owner, digests := range running {
@@ -28,7 +29,7 @@ func (u *unpackedImages) list(running map[string][]string) (all []cached) {
 		}
 	}
 	for _, item := range u.store.List() {
-		image := cached{shelf: u, name: item.ID, owner: item.Owner, used: item.Used}
+		image := cached{set: u, name: item.ID, owner: item.Owner, used: item.Used}
 		if owners := users[item.Digest]; slices.Contains(owners, item.Owner) || item.Repository != "" && len(owners) > 0 {
 			image.inUse, image.used = true, time.Now()
 			u.store.Touch(item.ID)
@@ -41,10 +42,10 @@ func (u *unpackedImages) list(running map[string][]string) (all []cached) {
 	return all
 }
 
-// remove implements shelf.
+// remove implements imageSet.
 func (u *unpackedImages) remove(ctx context.Context, id string) (removed bool, err error) {
 	image, unread := u.store.Read(id)
-	u.cfg.Node.Release(ctx, id)
+	u.collector.users.Release(ctx, id)
 	_, obsolete := u.obsolete.Load(id)
 	if err := u.store.Remove(id, obsolete); err != nil {
 		return false, err
@@ -72,7 +73,8 @@ func (u *unpackedImages) refs() (all []string) {
 }
 
 // removeObsolete removes the stored images and layers that the cluster no longer has.
-func (u *unpackedImages) removeObsolete(ctx context.Context, c *collector) {
+func (u *unpackedImages) removeObsolete(ctx context.Context) {
+	c := u.collector
 	stored := slices.DeleteFunc(u.store.List(), func(item layerstore.Item) bool { return item.Name == "" || item.Repository != "" })
 	asked := u.store.Blobs()
 	for _, item := range stored {
@@ -89,18 +91,19 @@ func (u *unpackedImages) removeObsolete(ctx context.Context, c *collector) {
 		if gone[item.Name] {
 			u.obsolete.Store(item.ID, true)
 			c.alone(ctx, func() {
-				c.remove(ctx, cached{shelf: u, name: item.ID, owner: item.Owner}, "the cluster no longer has it")
+				c.remove(ctx, cached{set: u, name: item.ID, owner: item.Owner}, "the cluster no longer has it")
 			})
 		}
 	}
 }
 
 // removeUseless removes what is damaged or incomplete, and the layers that no image has had for keepReplaced.
-func (u *unpackedImages) removeUseless(ctx context.Context, c *collector) {
-	u.store.Retire(c.surveyor.damagedDirs()...)
+func (u *unpackedImages) removeUseless(ctx context.Context) {
+	c := u.collector
+	u.store.Retire(c.damage.DamagedDirs()...)
 	for _, item := range u.store.List() {
 		if item.Useless || item.Name == "" && time.Since(item.Used) > keepReplaced {
-			c.alone(ctx, func() { c.remove(ctx, cached{shelf: u, name: item.ID, owner: item.Owner}, "no task can use it") })
+			c.alone(ctx, func() { c.remove(ctx, cached{set: u, name: item.ID, owner: item.Owner}, "no task can use it") })
 		}
 	}
 }

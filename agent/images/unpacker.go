@@ -13,6 +13,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"ecs/agent/cores"
+	"ecs/agent/images/damage"
 	"ecs/agent/runtime"
 	"ecs/agent/runtime/layerstore"
 	"ecs/agent/runtime/layerstore/unpack"
@@ -59,7 +60,7 @@ type unpacker struct {
 	store     *layerstore.Store
 	turns     *turns
 	downloads *downloads
-	surveyor  *Surveyor
+	damage    *damage.Detector
 	meters    *meters
 	// The images of an owner take turns at each missing layer, so that only the first downloads it.
 	claims   *shares.Turns
@@ -104,7 +105,7 @@ func (u *unpacker) fetch(ctx context.Context, q Request, r recipe, persist func(
 	}
 	image, err := draft.Commit(ctx, r.Record)
 	if err == nil {
-		u.surveyor.fetched(image.ID, image.ID, image.Digest, began)
+		u.damage.Fetched(image.ID, image.ID, image.Digest, began)
 	}
 	return runtime.StoredImage{ID: image.ID, Platform: image.Platform}, fetched, err
 }
@@ -147,7 +148,7 @@ func (u *unpacker) download(ctx context.Context, q Request, draft *layerstore.Dr
 		}
 		return bytes
 	}
-	return u.downloads.run(ctx, q, need, func(ctx context.Context, _ func(int64)) error {
+	return u.downloads.run(ctx, q, need, func(ctx context.Context, _ func(int64, int64)) error {
 		defer cores.UseAll()()
 		layers, ctx := errgroup.WithContext(ctx)
 		layers.SetLimit(min(max(goruntime.GOMAXPROCS(0), leastLayersAtOnce), mostLayersAtOnce))
@@ -177,7 +178,7 @@ func (u *unpacker) unpack(ctx context.Context, draft *layerstore.Draft, c *claim
 // find returns an unpacked image if the request can use one, or runtime.ErrNoImage.
 func (u *unpacker) find(name string, q Request) (runtime.StoredImage, error) {
 	if q.unpacked {
-		u.store.Retire(u.surveyor.damagedDirs()...)
+		u.store.Retire(u.damage.DamagedDirs()...)
 		if image, ok := u.store.Find(name, q.Owner, q.Ref); ok {
 			return runtime.StoredImage{ID: image.ID, Platform: image.Platform}, nil
 		}

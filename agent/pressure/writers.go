@@ -23,7 +23,7 @@ const (
 	signalTimeout = 5 * time.Second
 )
 
-// KillWriters implements health.Sandbox.
+// KillWriters implements disk.Sandbox.
 func (t *Task) KillWriters(ctx context.Context, why string, all bool) {
 	t.announce("disk", why)
 	if t.inGVisor() {
@@ -48,10 +48,10 @@ func (t *Task) KillWriters(ctx context.Context, why string, all bool) {
 	t.kill(victims)
 }
 
-// WasTold implements health.Sandbox.
+// WasTold implements disk.Sandbox.
 func (t *Task) WasTold() bool { return t.container.WasTold() }
 
-// BlockWrites implements health.Sandbox. It changes the soft limit for the size of files, which new commands
+// BlockWrites implements disk.Sandbox. It changes the soft limit for the size of files, which new commands
 // inherit from PID 1.
 func (t *Task) BlockWrites(block bool) {
 	if t.inGVisor() {

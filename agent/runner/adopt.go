@@ -42,7 +42,7 @@ func (f *Factory) Adopt(ctx context.Context, left journal.Record) *Runner {
 		Store: upload.Place{URL: left.StoreURL, Folder: left.StoreFolder}})
 	r.left, r.arrival = &left, nil // the container has its files already
 	r.hosts.give(&left.Spec)
-	r.image.Store(&runtime.Image{ID: f.cfg.Cache.Surveyor().IDOf(left.Digest), Digest: left.Digest})
+	r.image.Store(&runtime.Image{ID: f.cfg.Damage.IDOf(left.Digest), Digest: left.Digest})
 	r.record.base.Begun, r.record.base.Digest = left.Begun, left.Digest
 	r.times.Timings, r.times.startedAt = left.Timings, left.Begun
 	if left.Stop != nil {

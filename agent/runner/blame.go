@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"ecs/agent/images"
+	"ecs/agent/images/damage"
 	"ecs/agent/runtime"
 	"ecs/internal/task"
 )
@@ -27,7 +28,7 @@ func (l *launcher) diagnose(err error) error {
 	permitted := l.stall.end()
 	ctx, cancel := context.WithTimeout(l.life.work, examineWithin)
 	defer cancel()
-	l.cfg.Cache.Surveyor().Use(ctx, l.image.ID, l.container.handle, err != nil)
+	l.cfg.Damage.ObserveStart(ctx, l.image.ID, l.container.handle, err != nil)
 	failure, known := errors.AsType[*runtime.Failure](err)
 	switch {
 	case err == nil, l.life.work.Err() != nil, permitted && !known && !errors.As(err, new(runtime.NotStarted)):
@@ -37,10 +38,10 @@ func (l *launcher) diagnose(err error) error {
 	case known && failure.Cause == runtime.InTask:
 		return unstarted{err, task.BlameTask}
 	}
-	switch condition := l.cfg.Cache.Surveyor().Examine(ctx, l.image.ID, resultOf(runtime.Exit{}, err).Reason); {
-	case condition == images.Damaged:
+	switch condition := l.cfg.Damage.Examine(ctx, l.image.ID, resultOf(runtime.Exit{}, err).Reason); {
+	case condition == damage.Damaged:
 		return unstarted{fmt.Errorf("%w: %s", images.ErrDamaged, resultOf(runtime.Exit{}, err).Reason), task.BlameNode}
-	case condition == images.Whole && known && failure.Cause == runtime.InTaskOrImage:
+	case condition == damage.Intact && known && failure.Cause == runtime.InTaskOrImage:
 		return unstarted{err, task.BlameTask} // another node would have to fetch the image only to say the same
 	}
 	return unstarted{err, task.BlameNode}
@@ -48,11 +49,11 @@ func (l *launcher) diagnose(err error) error {
 
 // unlessDamaged has the image of a failed program checked. A shell or the dynamic loader exits with 126 or 127 if it misses a
 // file. On a damaged image that is the node's failure, so unlessDamaged returns a result after which the task's retries apply.
-func unlessDamaged(ctx context.Context, s *images.Surveyor, image runtime.Image, result *task.Result) *task.Result {
+func unlessDamaged(ctx context.Context, detector *damage.Detector, image runtime.Image, result *task.Result) *task.Result {
 	if result.Outcome != task.Exited || result.ExitCode == 0 {
 		return result
 	}
-	damaged := s.Recheck(image.ID)
+	damaged := detector.Recheck(image.ID)
 	ctx, cancel := context.WithTimeout(ctx, examineWithin)
 	defer cancel()
 	if code := result.ExitCode; (code == 126 || code == 127) && damaged(ctx) {

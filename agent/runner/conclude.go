@@ -26,8 +26,9 @@ const (
 // After an infrastructure outcome, and after most ends of a sandbox with saved files, the next attempt may follow at once. These are
 // never reported before the engine has confirmed the end. Other outcomes are final: after
 // confirmTimeout they are reported without the confirmation.
-func (r *Runner) conclude(exit runtime.Exit, err error) (result *task.Result, spooled, repeatable bool) {
-	result = unlessDamaged(r.life.work, r.cfg.Cache.Surveyor(), r.Image(), resultOf(exit, err))
+func (r *Runner) conclude(began time.Time, exit runtime.Exit, err error) (result *task.Result, spooled, repeatable bool) {
+	result = unlessDamaged(r.life.work, r.cfg.Damage, r.Image(), resultOf(exit, err))
+	blameDisk(r.life.work, r.cfg.Disk, began, result)
 	if result.Outcome == task.Interrupted {
 		r.cfg.Health.AttemptInterrupted()
 	}
@@ -55,6 +56,7 @@ func (r *Runner) conclude(exit runtime.Exit, err error) (result *task.Result, sp
 	r.output.entry.KeepFor(r.assigned.Spec.Retention)
 	result.Stdout, result.Stderr = r.output.entry.Finish()
 	describeLimit(result, r.assigned.Spec.Timeouts)
+	explainByDisk(r.life.work, r.cfg.Disk, &r.assigned, began, result)
 	if r.upload != nil && !r.life.abandoned() {
 		r.upload.finish(result)
 	}

@@ -19,7 +19,7 @@ func (l *launcher) awaitFiles() (err error) {
 	case l.tar != "":
 		return nil
 	case len(l.Spec.FilesTar) > 0:
-		l.tar, err = storeTar(l.cfg.FilesDir, l.Spec.FilesTar)
+		l.tar, err = l.storeTar()
 		return err
 	case l.arrival == nil:
 		return nil
@@ -34,8 +34,9 @@ func (l *launcher) awaitFiles() (err error) {
 }
 
 // storeTar stores the tar of a request, and returns its path.
-func storeTar(dir string, tar []byte) (string, error) {
-	path, err := files.Receive(dir, bytes.NewReader(tar), files.InputLimits())
+func (l *launcher) storeTar() (string, error) {
+	space := files.Space{Disk: l.cfg.Disk, Owner: l.Owner, Task: l.ID.Task}
+	path, err := files.Receive(l.life.work, l.cfg.FilesDir, bytes.NewReader(l.Spec.FilesTar), files.InputLimits(), space)
 	if refused, ok := errors.AsType[*files.Refused](err); ok {
 		return "", &runtime.Failure{Outcome: task.StartFailed, Cause: runtime.InTask, Reason: "the files of the request (files_tar) can't be used: " + refused.Reason}
 	}

@@ -9,6 +9,7 @@ import (
 	"testing"
 	"time"
 
+	"ecs/agent/files"
 	"ecs/internal/task"
 )
 
@@ -18,7 +19,7 @@ func TestAStopEndsTheCheckOfInputFiles(t *testing.T) {
 	if err := errors.Join(w.WriteHeader(&tar.Header{Typeflag: tar.TypeReg, Name: "f"}), w.Close()); err != nil {
 		t.Fatal(err)
 	}
-	path, err := storeTar(t.TempDir(), sent.Bytes())
+	path, err := files.Receive(t.Context(), t.TempDir(), &sent, files.InputLimits(), files.Space{})
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -22,8 +22,10 @@ import (
 
 	"github.com/armon/go-metrics"
 
+	"ecs/agent/disk"
 	"ecs/agent/files"
 	"ecs/agent/images"
+	"ecs/agent/images/damage"
 	"ecs/agent/journal"
 	"ecs/agent/lease"
 	"ecs/agent/pressure"
@@ -75,7 +77,8 @@ type Config struct {
 	Removals             int
 	Runtime              runtime.Runtime
 	Images               images.Provider
-	Cache                *images.Images // may be nil
+	Damage               *damage.Detector // may be nil
+	Disk                 *disk.Manager
 	Warm                 *warm.Pool
 	Pressure             *pressure.Guard
 	Spool                *spool.Spool
@@ -161,7 +164,7 @@ func (f *Factory) New(ctx context.Context, a Assignment) *Runner {
 	r.record = recorder{journal: f.cfg.Journal, log: log, times: &r.times,
 		base: journal.Record{AttemptID: a.ID, Spec: a.Spec, CID: a.CID, Owner: a.Owner, StoreURL: a.Store.URL, StoreFolder: a.Store.Folder}}
 	if a.Spec.AwaitFiles {
-		r.arrival = files.NewArrival(func(ctx context.Context, bytes int64) { f.cfg.Cache.MakeRoom(ctx, a.Owner, a.ID.Task, bytes) })
+		r.arrival = files.NewArrival(files.Space{Disk: f.cfg.Disk, Owner: a.Owner, Task: a.ID.Task})
 	}
 	return r
 }
@@ -176,8 +179,9 @@ func (r *Runner) Run(over func(result *task.Result, spooled bool)) (leftover boo
 	r.endPreemption = func() { calm(); started() }
 	defer r.endPreemption()
 	endHosts := r.hosts.keep(r.life.agent, r.log)
+	began := time.Now()
 	exit, err := r.execute()
-	result, spooled, repeatable := r.conclude(exit, err)
+	result, spooled, repeatable := r.conclude(began, exit, err)
 	endHosts()
 	if r.upload != nil {
 		r.upload.Close()

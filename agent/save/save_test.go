@@ -20,6 +20,8 @@ import (
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
+	"ecs/agent/disk"
+	"ecs/agent/disk/disktest"
 	"ecs/agent/runtime"
 	"ecs/agent/use"
 	"ecs/internal/task"
@@ -78,6 +80,11 @@ func noise() []byte {
 	return content
 }
 
+// withSpare returns the manager of a disk that has so many bytes more than a copy must leave free.
+func withSpare(t *testing.T, spare func() int64) *disk.Manager {
+	return disktest.Start(t, func() int64 { return 2<<30 + spare() })
+}
+
 func TestTheDiskIsUsedOnlyIfItHasRoom(t *testing.T) {
 	want := noise()
 	for spare, buffered := range map[int64]bool{1 << 30: true, 2 << 20: false, 1: false, -1: false} {
@@ -92,8 +99,7 @@ func TestTheDiskIsUsedOnlyIfItHasRoom(t *testing.T) {
 				t.Errorf("with %d bytes to spare, %d were sent during the pause", spare, c.got.Len())
 			}
 			return nil
-		}), dir)
-		s.spare = func() int64 { return spare }
+		}), dir, withSpare(t, func() int64 { return spare }))
 		if err := c.changes(s, "a"); err != nil {
 			t.Fatal(err)
 		}
@@ -114,7 +120,7 @@ func TestTheDiskIsUsedOnlyIfItHasRoom(t *testing.T) {
 func TestZerosTakeNoRoomOnTheDisk(t *testing.T) {
 	zeros := make([]byte, 1<<20)
 	want, dir := slices.Concat(zeros, zeros, noise()[:len(zeros)], zeros, zeros, zeros), t.TempDir()
-	err := withSpool(t.Context(), dir, func() int64 { return 3 << 20 }, func(_ context.Context, s runtime.Spool) error {
+	err := withSpool(t.Context(), dir, withSpare(t, func() int64 { return 3 << 20 }), func(_ context.Context, s runtime.Spool) error {
 		for piece := range slices.Chunk(want, len(zeros)) {
 			if _, err := s.Write(piece); err != nil {
 				return err
@@ -137,13 +143,13 @@ func TestZerosTakeNoRoomOnTheDisk(t *testing.T) {
 
 func TestTasksGetTheDiskBackFromASlowCaller(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		s := NewServer(files(func(_ context.Context, to io.Writer) error { _, err := to.Write(noise()); return err }), t.TempDir())
 		var spare atomic.Int64
 		spare.Store(1 << 30)
-		s.spare = spare.Load
+		write := func(_ context.Context, to io.Writer) error { _, err := to.Write(noise()); return err }
+		s := NewServer(files(write), t.TempDir(), withSpare(t, spare.Load))
 		c := &caller{ctx: t.Context(), onData: func() {
 			spare.Store(-1)
-			time.Sleep(2 * diskCheck)
+			time.Sleep(time.Second)
 			if left := filesIn(s.dir); len(left) > 0 {
 				t.Errorf("%v is still there", left)
 			}
@@ -157,7 +163,7 @@ func TestTasksGetTheDiskBackFromASlowCaller(t *testing.T) {
 func TestErrorsHaveTheirCodes(t *testing.T) {
 	for cause, want := range map[error]codes.Code{runtime.ErrEnded: codes.NotFound, runtime.ErrCannotSave: codes.FailedPrecondition,
 		runtime.ErrTooLarge: codes.OutOfRange, runtime.ErrSaveLater: codes.ResourceExhausted, io.EOF: codes.Unavailable} {
-		s := NewServer(files(func(context.Context, io.Writer) error { return fmt.Errorf("%w: why", cause) }), t.TempDir())
+		s := NewServer(files(func(context.Context, io.Writer) error { return fmt.Errorf("%w: why", cause) }), t.TempDir(), nil)
 		c := &caller{ctx: t.Context()}
 		if err := c.changes(s, "a"); status.Code(err) != want || c.got.Len() > 0 {
 			t.Errorf("got %v after %d bytes, want %s", err, c.got.Len(), want)
@@ -169,7 +175,7 @@ func TestOneOwnerLeavesPlacesForOthers(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var begun atomic.Int64
 		finish := make(chan struct{})
-		s := NewServer(files(func(context.Context, io.Writer) error { begun.Add(1); <-finish; return nil }), t.TempDir())
+		s := NewServer(files(func(context.Context, io.Writer) error { begun.Add(1); <-finish; return nil }), t.TempDir(), nil)
 		var calls sync.WaitGroup
 		for _, owner := range append(slices.Repeat([]task.ID{"greedy"}, 2*places), "modest") {
 			calls.Go(func() {

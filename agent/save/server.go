@@ -11,7 +11,7 @@ import (
 	"google.golang.org/grpc/status"
 
 	"ecs/agent/cores"
-	"ecs/agent/health"
+	"ecs/agent/disk"
 	"ecs/agent/output"
 	"ecs/agent/runtime"
 	"ecs/agent/use"
@@ -41,15 +41,15 @@ type Server struct {
 	rpc.UnimplementedSavesServer
 	attempts Attempts
 	dir      string
-	left     []string     // the files of earlier processes
-	spare    func() int64 // see health.SpareDisk
+	left     []string // the files of earlier processes
+	disk     *disk.Manager
 	// The pools are separate, because a caller may ask for the base before it has read the changes.
 	changes, bases *shares.Pool
 }
 
-// NewServer returns a server that keeps changes in dir until they are sent.
-func NewServer(attempts Attempts, dir string) *Server {
-	return &Server{attempts: attempts, dir: dir, left: filesIn(dir), spare: func() int64 { return health.SpareDisk(dir) },
+// NewServer returns a server that keeps changes in dir until they are sent. space may be nil.
+func NewServer(attempts Attempts, dir string, space *disk.Manager) *Server {
+	return &Server{attempts: attempts, dir: dir, left: filesIn(dir), disk: space,
 		changes: shares.NewPool(places), bases: shares.NewPool(places)}
 }
 
@@ -70,7 +70,7 @@ func (s *Server) Changes(q *ecsv1.SaveRequest, stream grpc.ServerStreamingServer
 	}
 	return s.serve(ctx, q, s.changes, func(files runtime.Saver) error {
 		return sendChanges(ctx, q, files, stream.Send, func(to *layerSender) error {
-			return withSpool(ctx, s.dir, s.spare, func(ctx context.Context, spool runtime.Spool) error {
+			return withSpool(ctx, s.dir, s.disk, func(ctx context.Context, spool runtime.Spool) error {
 				changes, err := files.WriteChanges(ctx, to, requestOf(q, spool))
 				if err != nil {
 					return err

@@ -17,6 +17,7 @@ import (
 	"github.com/armon/go-metrics"
 	"google.golang.org/grpc"
 
+	"ecs/agent/disk"
 	"ecs/agent/handover"
 	"ecs/agent/health"
 	"ecs/agent/lease"
@@ -87,6 +88,7 @@ type Config struct {
 	Reporter  *Reporter
 	Lease     *lease.Lease
 	Health    *health.Monitor
+	Disk      *disk.Manager
 	Warm      *warm.Pool
 	Prewarmer *warm.Prewarmer
 	Sender    *handover.Sender

@@ -223,6 +223,7 @@ func (l *leaderStream) handle(m *ecsv1.ControlMessage) (answered bool, err error
 			return false, errVoid
 		}
 		l.cfg.Warm.Drain(kind.Heartbeat.GetDrain())
+		l.cfg.Disk.SetQueuedOwners(kind.Heartbeat.GetQueuedOwners())
 		l.cfg.Prewarmer.Update(kind.Heartbeat.GetWishes())
 		return true, nil
 	case *ecsv1.ControlMessage_Assignment:

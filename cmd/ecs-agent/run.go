@@ -18,8 +18,8 @@ import (
 
 	"ecs/agent"
 	"ecs/agent/artifactregistry"
+	"ecs/agent/disk"
 	"ecs/agent/fence"
-	"ecs/agent/health"
 	"ecs/agent/images"
 	"ecs/agent/images/blobs"
 	"ecs/agent/output"
@@ -90,11 +90,11 @@ func (o *options) run(ctx context.Context, log *slog.Logger, ring *telemetry.Rin
 	ctx, leaving := withLeaving(ctx)
 	dial := node.Dialer(o.node, pki.RoleControl, rpc.AgentDialOptions()...)
 	controlAddrs := func() []string { addrs, _ := controls(members); return addrs }
-	host := new(agent.ImageNode)
+	disks := disk.New(disk.Config{DataDir: o.DataDir, Log: log})
 	download := node.Dialer(o.node, pki.RoleControl, rpc.DownloadDialOptions()...)
 	stored := images.StoredConfig{Blobs: &blobs.Client{Controls: controlAddrs, Dial: download}, Load: engine.Load, File: data.Path("stored-images.json"),
 		Repository: docker.StoredRepository(id.Cluster, id.ID)}
-	pulled := images.New(images.Config{Store: engine, Direct: engine, DropPartial: engine.DropPartial, Stored: stored, DefaultRegistry: o.defaultRegistry, Insecure: o.insecure, Node: host, SurveyFile: data.Path("image-layers.json"),
+	pulled := images.New(images.Config{Store: engine, Direct: engine, DropPartial: engine.DropPartial, Stored: stored, DefaultRegistry: o.defaultRegistry, Insecure: o.insecure, Disk: disks, LayersFile: data.Path("image-layers.json"),
 		DenyLocal: o.localImages.Value == "deny", CacheBytes: int64(o.imageCache), CacheFile: data.Path("pulled-images.json"), Log: log, Metrics: measured})
 	files, err := emptyDir(data.Path("files"))
 	if err != nil {
@@ -103,7 +103,7 @@ func (o *options) run(ctx context.Context, log *slog.Logger, ring *telemetry.Rin
 	a := agent.New(agent.Config{
 		ID: task.NodeID(id.ID), Name: o.Name, Zone: o.Zone, Version: version.String(), NotReady: o.notReady(members),
 		Capacity: o.capacity, Attributes: o.attributes, OutputAddr: outputAddr, Runtime: engine, Spool: outputs, OutputAge: o.spoolAge,
-		Images: artifactregistry.Wrap(pulled, o.repositories), ImageCache: pulled,
+		Images: artifactregistry.Wrap(pulled, o.repositories), ImageCache: pulled, Disk: disks,
 		Controls:  func() ([]string, <-chan struct{}) { return controls(members) },
 		Dial:      func(_ context.Context, addr string) (*grpc.ClientConn, error) { return dial(addr) },
 		DialAgent: node.Dialer(o.node, pki.RoleAgent), HandOver: grace(o.handOver),
@@ -112,12 +112,11 @@ func (o *options) run(ctx context.Context, log *slog.Logger, ring *telemetry.Rin
 		Unfit: func() string { return errorText(outer.Healthy()) },
 		Leave: func() { leaving.begin(agent.ErrForGood) }, Preempted: leaving.notice, GossipAddr: members.Addr,
 	})
-	host.Agent = a
 	exported.Observe(measure.Node(version.String(), func() []string { return append([]string{o.DataDir}, a.EngineDirs()...) }))
 	o.running.Store(&runningAgent{a, leaving})
 	log.Info("serving", "node", id.ID, "name", o.Name, "cluster", id.Cluster, "zone", o.Zone, "output", outputAddr,
 		"milli_cpu", o.capacity.MilliCPU, "memory", o.capacity.Memory)
-	saves := save.NewServer(a, data.Path("saves"))
+	saves := save.NewServer(a, data.Path("saves"), disks)
 	services := []service{members.Run, outer.Run, saves.Run,
 		func(ctx context.Context) error {
 			guard := &output.Guard{Peer: pki.FromContext, Grants: a}
@@ -178,8 +177,8 @@ func (o *options) run(ctx context.Context, log *slog.Logger, ring *telemetry.Rin
 
 // spoolLimit lowers the default size of the spool on a small disk, which the output of one owner would otherwise fill.
 func (o *options) spoolLimit() int64 {
-	if disks := health.Disks(o.DataDir); o.spoolSize == defaultSpoolSize && len(disks) > 0 && disks[0].Size > 0 {
-		return min(defaultSpoolSize, disks[0].Size/4)
+	if sample, ok := disk.Measure(o.DataDir); ok && o.spoolSize == defaultSpoolSize {
+		return min(defaultSpoolSize, sample.Size.Bytes/4)
 	}
 	return int64(o.spoolSize)
 }

@@ -39,8 +39,13 @@ func (s *session) answerHeartbeat(c check) error {
 		return errors.Join(errLeaseOver, s.stream.Send(s.message(refused(true, "the lease has expired"))))
 	}
 	s.heartbeatAnswered()
-	return s.stream.Send(s.message(&ecsv1.ControlMessage{Kind: &ecsv1.ControlMessage_Heartbeat{
-		Heartbeat: &ecsv1.HeartbeatAnswer{Number: c.number, Drain: s.draining(), Wishes: s.prewarmRequests()}}}))
+	answer := &ecsv1.HeartbeatAnswer{
+		Number:       c.number,
+		Drain:        s.draining(),
+		Wishes:       s.prewarmRequests(),
+		QueuedOwners: queuedOwners(s.cfg.Snapshot(), s.node),
+	}
+	return s.stream.Send(s.message(&ecsv1.ControlMessage{Kind: &ecsv1.ControlMessage_Heartbeat{Heartbeat: answer}}))
 }
 
 // heartbeatFirst answers a heartbeat if one is due, so that it does not wait behind other messages.

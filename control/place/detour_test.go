@@ -24,6 +24,7 @@ type fleet struct {
 	reports map[time.Time][]state.Command
 	// fails returns how and after what time a node fails to start a task. The outcome is empty if it starts.
 	fails func(task.NodeID, *task.Task) (task.Outcome, time.Duration)
+	blame task.Blame // of the failed starts, if not task.BlameNode
 	runs  time.Duration
 	ids   []task.ID
 	aside map[task.NodeID]bool // at any time
@@ -71,7 +72,7 @@ func (f *fleet) run(d time.Duration) {
 			f.commit(state.Place{Decisions: []state.Decision{d}})
 			id := task.AttemptID{Task: d.Task, Attempt: d.Attempt, Epoch: d.Epoch}
 			if outcome, after := f.fails(d.Node, f.task(d.Task)); outcome != "" {
-				f.later(after, state.Finish{AttemptID: id, Result: task.Result{Outcome: outcome, Blame: task.BlameNode}})
+				f.later(after, state.Finish{AttemptID: id, Result: task.Result{Outcome: outcome, Blame: cmp.Or(f.blame, task.BlameNode)}})
 			} else {
 				f.later(500*time.Millisecond, state.Progress{AttemptID: id, StartedAt: f.now})
 				f.later(f.runs, state.Finish{AttemptID: id, StartedAt: f.now, Result: task.Result{Outcome: task.Exited, HasExit: true}})
@@ -195,6 +196,25 @@ func TestTheEndOfASharedFaultSetsNoNodeAside(t *testing.T) {
 		}
 		if f.want("t9", task.Exited); len(f.aside) > 0 {
 			t.Errorf("of %d nodes, %v were set aside", nodes, f.aside)
+		}
+	}
+}
+
+func TestAShortDiskSetsNoNodeAsideForThoseWhoSufferFromIt(t *testing.T) {
+	for blame, want := range map[task.Blame]bool{task.BlameNode: true, task.BlameDisk: false} {
+		f := newFleet(t, 2)
+		f.blame = blame
+		f.fails = func(n task.NodeID, _ *task.Task) (task.Outcome, time.Duration) {
+			if n == nodeID(0) {
+				return task.Interrupted, 0
+			}
+			return "", 0
+		}
+		id := f.add("ann", "app", 1)
+		f.run(5 * time.Second)
+		f.want(id, task.Exited)
+		if got := f.aside[nodeID(0)]; got != want {
+			t.Errorf("with the blame %q, the node was set aside: %t", blame, got)
 		}
 	}
 }

@@ -51,6 +51,8 @@ type failure struct {
 	at     time.Time
 	start  uint64 // see startOf
 	healed bool   // the node has started the same since
+	// diskWasShort keeps the node from being set aside. The node itself takes no tasks while its disk is short.
+	diskWasShort bool
 }
 
 // batchRecord has the failed starts of a batch.
@@ -102,7 +104,7 @@ func (f *Referee) failed(sn *state.Snapshot, t *task.Task, r *task.Result, now t
 	last := *t.Live()
 	last.Outcome, last.Reason, last.EndedAt = r.Outcome, r.Reason, now
 	d := detour{task: t, failed: append(slices.Clip(t.PassedOn()), last)}
-	f.failures.Add(keyOf(t, last.Node, r.Outcome), &failure{at: now, start: startOf(&t.Spec)})
+	f.failures.Add(keyOf(t, last.Node, r.Outcome), &failure{at: now, start: startOf(&t.Spec), diskWasShort: r.Blame == task.BlameDisk})
 	batch := f.batchOf(sn, t)
 	if !batch.hopeless(sn, d, r) && worthPassingOn(sn, d, r) {
 		return true
@@ -188,7 +190,7 @@ func (f *Referee) started(t *task.Task) (disproved []int32) {
 			return ok && other.at.After(a.PlacedAt.Add(-sharedWithin)) && (a.Outcome != task.StartFailed || other.start == startOf(&t.Spec))
 		}
 		own, known := f.failures.Peek(keyOf(t, a.Node, a.Outcome))
-		excused := known && own.healed || t.Spec.Pull == task.PullNever && a.Outcome == task.ImageNotFound
+		excused := known && (own.healed || own.diskWasShort) || t.Spec.Pull == task.PullNever && a.Outcome == task.ImageNotFound
 		if a.Node != live.Node && !excused && !shared(live.Node) && !shared("") {
 			disproved = append(disproved, int32(a.Number))
 		}

@@ -13,6 +13,7 @@ type Blame string
 const (
 	BlameTask Blame = "task" // every node would fail in the same way
 	BlameNode Blame = "node" // another node may succeed
+	BlameDisk Blame = "disk" // like BlameNode, but the node's disk was short, which says nothing about this kind of task
 )
 
 // NeverStarted reports whether the program of the attempt has certainly not started.

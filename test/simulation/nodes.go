@@ -328,7 +328,7 @@ func (a *Agent) Start() {
 		server := grpc.NewServer(append(rpc.ServerOptions(), grpc.ChainUnaryInterceptor(guard.Unary()), grpc.ChainStreamInterceptor(guard.Stream()))...)
 		rpc.RegisterOutputServer(server, output.New(files, guard))
 		rpc.RegisterAttachServer(server, output.NewAttach(a.agent))
-		rpc.RegisterSavesServer(server, save.NewServer(a.agent, a.dir))
+		rpc.RegisterSavesServer(server, save.NewServer(a.agent, a.dir, nil))
 		rpc.RegisterContainersServer(server, output.NewContainers(a.agent.Programs))
 		rpc.RegisterDownloadsServer(server, output.NewDownloads(a.agent.Downloads))
 		rpc.RegisterNetworksServer(server, output.NewNetworks(a.agent))

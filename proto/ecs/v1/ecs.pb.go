@@ -12404,10 +12404,12 @@ func (x *Welcome) GetImageChanges() bool {
 }
 
 type HeartbeatAnswer struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Number        uint64                 `protobuf:"varint,1,opt,name=number,proto3" json:"number,omitempty"`
-	Drain         bool                   `protobuf:"varint,2,opt,name=drain,proto3" json:"drain,omitempty"`  // no more tasks will be placed on the node for now
-	Wishes        []*Wish                `protobuf:"bytes,3,rep,name=wishes,proto3" json:"wishes,omitempty"` // all prewarm requests for the node
+	state  protoimpl.MessageState `protogen:"open.v1"`
+	Number uint64                 `protobuf:"varint,1,opt,name=number,proto3" json:"number,omitempty"`
+	Drain  bool                   `protobuf:"varint,2,opt,name=drain,proto3" json:"drain,omitempty"`  // no more tasks will be placed on the node for now
+	Wishes []*Wish                `protobuf:"bytes,3,rep,name=wishes,proto3" json:"wishes,omitempty"` // all prewarm requests for the node
+	// While the node is unhealthy: up to two owners whose queued tasks could otherwise run on it. Since release 1.5.0.
+	QueuedOwners  []string `protobuf:"bytes,4,rep,name=queued_owners,json=queuedOwners,proto3" json:"queued_owners,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -12459,6 +12461,13 @@ func (x *HeartbeatAnswer) GetDrain() bool {
 func (x *HeartbeatAnswer) GetWishes() []*Wish {
 	if x != nil {
 		return x.Wishes
+	}
+	return nil
+}
+
+func (x *HeartbeatAnswer) GetQueuedOwners() []string {
+	if x != nil {
+		return x.QueuedOwners
 	}
 	return nil
 }
@@ -19040,11 +19049,12 @@ const file_ecs_v1_ecs_proto_rawDesc = "" +
 	"\aWelcome\x12%\n" +
 	"\x06forget\x18\x01 \x03(\v2\r.ecs.v1.TokenR\x06forget\x12\x14\n" +
 	"\x05lease\x18\x02 \x01(\x03R\x05lease\x12$\n" +
-	"\rimage_changes\x18\xac\x02 \x01(\bR\fimageChanges\"e\n" +
+	"\rimage_changes\x18\xac\x02 \x01(\bR\fimageChanges\"\x8a\x01\n" +
 	"\x0fHeartbeatAnswer\x12\x16\n" +
 	"\x06number\x18\x01 \x01(\x04R\x06number\x12\x14\n" +
 	"\x05drain\x18\x02 \x01(\bR\x05drain\x12$\n" +
-	"\x06wishes\x18\x03 \x03(\v2\f.ecs.v1.WishR\x06wishes\"\xe2\x02\n" +
+	"\x06wishes\x18\x03 \x03(\v2\f.ecs.v1.WishR\x06wishes\x12#\n" +
+	"\rqueued_owners\x18\x04 \x03(\tR\fqueuedOwners\"\xe2\x02\n" +
 	"\n" +
 	"Assignment\x12#\n" +
 	"\x05token\x18\x01 \x01(\v2\r.ecs.v1.TokenR\x05token\x12 \n" +

@@ -148,14 +148,6 @@ func (s *stage) chattr(pattern string) (repair func()) {
 	return func() { s.must(exec.Command("chattr", append([]string{"-i"}, paths...)...).Run()) }
 }
 
-func (s *stage) takeInodes() (repair func()) {
-	dir := filepath.Join(string(s.engines[0].Disk), "inodes")
-	s.must(os.Mkdir(dir, 0o700))
-	for i := 0; os.WriteFile(filepath.Join(dir, strconv.Itoa(i)), nil, 0o600) == nil; i++ {
-	}
-	return func() { s.must(os.RemoveAll(dir)) }
-}
-
 func TestDirectStartsReturnAfterAShortageOfInodes(t *testing.T) {
 	s := newStage(t, 1)
 	s.prints("run", s.app, "sleep", "0")

@@ -1,4 +1,5 @@
-package images
+// Package listfile keeps a list of images in a file for the agent's next process.
+package listfile
 
 import (
 	"context"
@@ -13,16 +14,22 @@ import (
 	"ecs/internal/atomicfile"
 )
 
-// listFile keeps a map as JSON for the agent's next process. It does nothing if its path is empty.
-type listFile struct {
+// File keeps a map as JSON for the agent's next process. It does nothing if its path is empty.
+type File struct {
 	path    string
 	log     *slog.Logger
 	saving  sync.Mutex     // several pulls may end at the same time
-	writing sync.WaitGroup // see writeSoon
+	writing sync.WaitGroup // see WriteSoon
 }
 
-// readList returns the map in a file, or an empty one. loss tells the operator what follows if the file is damaged.
-func readList[K ~string, V any](f *listFile, loss string) map[K]V {
+// New returns the File at a path.
+func New(path string, log *slog.Logger) *File { return &File{path: path, log: log} }
+
+// Wait returns when the writes that WriteSoon has begun are complete.
+func (f *File) Wait() { f.writing.Wait() }
+
+// Read returns the map in a file, or an empty one. loss tells the operator what follows if the file is damaged.
+func Read[K ~string, V any](f *File, loss string) map[K]V {
 	var list map[K]V
 	text, err := os.ReadFile(f.path)
 	if err == nil {
@@ -37,8 +44,8 @@ func readList[K ~string, V any](f *listFile, loss string) map[K]V {
 	return list
 }
 
-// write replaces the file by the list, which it reads under the lock.
-func (f *listFile) write(lock sync.Locker, list any) {
+// Write replaces the file by the list, which it reads under the lock.
+func (f *File) Write(lock sync.Locker, list any) {
 	if f.path == "" {
 		return
 	}
@@ -55,12 +62,12 @@ func (f *listFile) write(lock sync.Locker, list any) {
 	}
 }
 
-// writeSoon is write, but goes on in the background after a second, so that a disk which hangs does not hold a task.
-func (f *listFile) writeSoon(lock sync.Locker, list any) {
+// WriteSoon is Write, but goes on in the background after a second, so that a disk which hangs does not hold a task.
+func (f *File) WriteSoon(lock sync.Locker, list any) {
 	written, done := context.WithTimeout(context.Background(), time.Second)
 	f.writing.Go(func() {
 		defer done()
-		f.write(lock, list)
+		f.Write(lock, list)
 	})
 	<-written.Done()
 }

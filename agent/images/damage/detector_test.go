@@ -1,4 +1,4 @@
-package images
+package damage
 
 import (
 	"context"
@@ -20,12 +20,12 @@ type overlay struct {
 
 func (o overlay) ImageDirs(context.Context) []string { return []string{o.dir} }
 
-func TestTheSurveyorRemembersLayersOverARestart(t *testing.T) {
+func TestTheDetectorRemembersLayersOverARestart(t *testing.T) {
 	for name, tt := range map[string]struct {
 		change func(file string, c *overlay) error
 		want   Condition
 	}{
-		"unchanged":                    {func(string, *overlay) error { return nil }, Whole},
+		"unchanged":                    {func(string, *overlay) error { return nil }, Intact},
 		"a lost file":                  {func(file string, _ *overlay) error { return os.Remove(file) }, Damaged},
 		"an empty file":                {func(file string, _ *overlay) error { return os.Truncate(file, 0) }, Damaged},
 		"another mode":                 {func(file string, _ *overlay) error { return os.Chmod(file, 0o600) }, Damaged},
@@ -33,20 +33,20 @@ func TestTheSurveyorRemembersLayersOverARestart(t *testing.T) {
 	} {
 		list, began, c := filepath.Join(t.TempDir(), "list"), time.Now(), overlay{dir: t.TempDir()}
 		examine := func(fetched bool) Condition {
-			s := openSurveyor(list, slog.New(slog.DiscardHandler))
+			s := Open(list, slog.New(slog.DiscardHandler))
 			ctx, cancel := context.WithCancel(t.Context())
 			var running sync.WaitGroup
 			defer running.Wait()
 			defer cancel()
-			running.Go(func() { s.run(ctx) })
+			running.Go(func() { s.Run(ctx) })
 			if fetched {
-				s.fetched("id", "name", "digest", began)
+				s.Fetched("id", "name", "digest", began)
 			}
-			s.Use(ctx, s.IDOf("digest"), c, true)
+			s.ObserveStart(ctx, s.IDOf("digest"), c, true)
 			return s.Examine(ctx, "id", "no such program")
 		}
 		file := filepath.Join(c.dir, "program")
-		if err := os.WriteFile(file, []byte("text"), 0o755); err != nil || examine(true) != Whole {
+		if err := os.WriteFile(file, []byte("text"), 0o755); err != nil || examine(true) != Intact {
 			t.Fatalf("%s: a new layer is not whole: %v", name, err)
 		}
 		if err, got := tt.change(file, &c), examine(false); err != nil || got != tt.want {

@@ -1,4 +1,5 @@
-package images
+// Package damage notices when the unpacked layers of an image lose or change files.
+package damage
 
 import (
 	"context"
@@ -10,6 +11,7 @@ import (
 
 	lru "github.com/hashicorp/golang-lru/v2"
 
+	"ecs/agent/images/listfile"
 	"ecs/agent/runtime"
 	"ecs/internal/wait"
 )
@@ -23,15 +25,17 @@ const (
 	freshFor = 5 * time.Minute
 	// maxCleared limits the failures that are remembered for an image.
 	maxCleared = 64
+	// maxRecent limits the layers whose last measurement is remembered.
+	maxRecent = 10_000
 )
 
-// Condition is what a Surveyor knows about the files of an image.
+// Condition is what a Detector knows about the files of an image.
 type Condition int
 
 // The conditions.
 const (
 	Unknown Condition = iota
-	Whole
+	Intact
 	Damaged
 )
 
@@ -50,9 +54,9 @@ type recentLayer struct {
 	due time.Time
 }
 
-// survey is the record of one image.
-type survey struct {
-	Name         string    `json:"name"` // on its shelf
+// imageRecord is the record of one image.
+type imageRecord struct {
+	Name         string    `json:"name"` // under which the cache knows it
 	Digest       string    `json:"digest"`
 	Began, Ended time.Time // of its download
 	Layers       []Layer   `json:"layers"`
@@ -65,24 +69,27 @@ type survey struct {
 	cleared []string      // failures after which it was found unchanged
 }
 
-// Surveyor notices when the unpacked layers of the images that this agent has fetched lose or change files. The engine never
-// checks them, and does not fetch a layer that it believes it has. The Surveyor does not read the contents of files.
-// Its methods are safe for concurrent use. A nil Surveyor knows nothing.
-type Surveyor struct {
-	file *listFile
+// Detector notices when the unpacked layers of the images that this agent has fetched lose or change files. The engine never
+// checks them, and does not fetch a layer that it believes it has. The Detector does not read the contents of files.
+// Its methods are safe for concurrent use. A nil Detector knows nothing.
+type Detector struct {
+	file *listfile.File
+	log  *slog.Logger
 	wake chan struct{} // one slot
 	// recent keeps a base from being walked for each of the many images that share it.
 	recent *lru.Cache[string, recentLayer]
 
 	mu      sync.Mutex
-	images  map[string]*survey // by id
-	damaged map[string]bool    // by Layer.Dir
+	images  map[string]*imageRecord // by id
+	damaged map[string]bool         // by Layer.Dir
 }
 
-func openSurveyor(path string, log *slog.Logger) *Surveyor {
-	s := &Surveyor{file: &listFile{path: path, log: log}, wake: make(chan struct{}, 1), images: map[string]*survey{}, damaged: map[string]bool{},
-		recent: newLRU[string, recentLayer](knownNames)}
-	for id, image := range readList[string, survey](s.file, "damage to images that were fetched earlier will not be noticed") {
+// Open returns a Detector that keeps its measurements in the file at path.
+func Open(path string, log *slog.Logger) *Detector {
+	recent, _ := lru.New[string, recentLayer](maxRecent) // It fails only for a size below 1.
+	s := &Detector{file: listfile.New(path, log), log: log, wake: make(chan struct{}, 1), images: map[string]*imageRecord{}, damaged: map[string]bool{},
+		recent: recent}
+	for id, image := range listfile.Read[string, imageRecord](s.file, "damage to images that were fetched earlier will not be noticed") {
 		for _, l := range image.Layers {
 			image.dirs = append(image.dirs, l.Dir)
 		}
@@ -91,18 +98,18 @@ func openSurveyor(path string, log *slog.Logger) *Surveyor {
 	return s
 }
 
-// fetched begins the record of an image whose download has just ended.
-func (s *Surveyor) fetched(id, name, digest string, began time.Time) {
-	s.forget(name)
+// Fetched begins the record of an image whose download has just ended.
+func (s *Detector) Fetched(id, name, digest string, began time.Time) {
+	s.Forget(name)
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.images[id] == nil {
-		s.images[id] = &survey{Name: name, Digest: digest, Began: began, Ended: time.Now()}
+		s.images[id] = &imageRecord{Name: name, Digest: digest, Began: began, Ended: time.Now()}
 	}
 }
 
-// forget drops the record of an image that has left the node.
-func (s *Surveyor) forget(name string) {
+// Forget drops the record of an image that has left the node.
+func (s *Detector) Forget(name string) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	for id, image := range s.images {
@@ -115,9 +122,9 @@ func (s *Surveyor) forget(name string) {
 	maps.DeleteFunc(s.damaged, func(dir string, _ bool) bool { return s.layerLocked(dir) == nil })
 }
 
-// Use tells that a container of the image with that id has been started, or has failed to start. c may be nil. The image
+// ObserveStart tells that a container of the image with that id has been started, or has failed to start. c may be nil. The image
 // is measured in the background if that is due.
-func (s *Surveyor) Use(ctx context.Context, id string, c runtime.Container, failed bool) {
+func (s *Detector) ObserveStart(ctx context.Context, id string, c runtime.Container, failed bool) {
 	if s == nil {
 		return
 	}
@@ -137,7 +144,7 @@ func (s *Surveyor) Use(ctx context.Context, id string, c runtime.Container, fail
 	if image.dirs == nil {
 		image.dirs = dirs
 	} else if dirs != nil && !slices.Equal(dirs, image.dirs) && image.next == nil { // somebody else has fetched it again
-		image = &survey{Name: image.Name, Digest: image.Digest, dirs: dirs}
+		image = &imageRecord{Name: image.Name, Digest: image.Digest, dirs: dirs}
 		s.images[id] = image
 	}
 	if image.dirs != nil && time.Now().After(image.due) {
@@ -145,7 +152,7 @@ func (s *Surveyor) Use(ctx context.Context, id string, c runtime.Container, fail
 	}
 }
 
-func (s *Surveyor) orderLocked(image *survey) (done <-chan struct{}) {
+func (s *Detector) orderLocked(image *imageRecord) (done <-chan struct{}) {
 	if image.next == nil {
 		image.next, image.due = make(chan struct{}), time.Now().Add(recheckAfter)
 		wait.Notify(s.wake)
@@ -155,7 +162,7 @@ func (s *Surveyor) orderLocked(image *survey) (done <-chan struct{}) {
 
 // Examine returns the condition of an image after a start has failed with that text. It measures the image unless the same
 // failure has occurred while it was unchanged, and returns Unknown if ctx ends first.
-func (s *Surveyor) Examine(ctx context.Context, id, failure string) Condition {
+func (s *Detector) Examine(ctx context.Context, id, failure string) Condition {
 	if s == nil {
 		return Unknown
 	}
@@ -181,12 +188,12 @@ func (s *Surveyor) Examine(ctx context.Context, id, failure string) Condition {
 	case image.Layers == nil || slices.ContainsFunc(image.Layers, func(l Layer) bool { return !l.Fresh }):
 		return Unknown
 	}
-	return Whole
+	return Intact
 }
 
 // Recheck has the image of a failed program measured, unless that has just been done. The returned function waits for the
 // measurement until its context ends, and reports whether the image is damaged.
-func (s *Surveyor) Recheck(id string) (damaged func(context.Context) bool) {
+func (s *Detector) Recheck(id string) (damaged func(context.Context) bool) {
 	if s == nil {
 		return func(context.Context) bool { return false }
 	}
@@ -198,12 +205,12 @@ func (s *Surveyor) Recheck(id string) (damaged func(context.Context) bool) {
 		done = s.orderLocked(image)
 	}
 	return func(ctx context.Context) bool {
-		return (done == nil || wait.Signal(ctx, done) == nil) && len(s.damagedWith(id)) > 0
+		return (done == nil || wait.Signal(ctx, done) == nil) && len(s.DamagedWith(id)) > 0
 	}
 }
 
 // IDOf returns the id of the image with that name or digest, or "".
-func (s *Surveyor) IDOf(ref string) string {
+func (s *Detector) IDOf(ref string) string {
 	if s == nil || ref == "" {
 		return ""
 	}
@@ -218,7 +225,7 @@ func (s *Surveyor) IDOf(ref string) string {
 }
 
 // Layers returns the layers of the image with that id, or nil if they are not known. The caller must not change them.
-func (s *Surveyor) Layers(id string) []Layer {
+func (s *Detector) Layers(id string) []Layer {
 	if s == nil {
 		return nil
 	}
@@ -230,12 +237,12 @@ func (s *Surveyor) Layers(id string) []Layer {
 	return nil
 }
 
-func (s *Surveyor) damagedLocked(image *survey) bool {
+func (s *Detector) damagedLocked(image *imageRecord) bool {
 	return slices.ContainsFunc(image.dirs, func(dir string) bool { return s.damaged[dir] })
 }
 
-// hasChanged measures one layer now, and reports whether that shows it to be damaged.
-func (s *Surveyor) hasChanged(ctx context.Context, dir string) bool {
+// HasChanged measures one layer now, and reports whether that shows it to be damaged.
+func (s *Detector) HasChanged(ctx context.Context, dir string) bool {
 	now, _, err := measureLayer(ctx, dir)
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -245,14 +252,14 @@ func (s *Surveyor) hasChanged(ctx context.Context, dir string) bool {
 	return s.damaged[dir]
 }
 
-func (s *Surveyor) damagedDirs() []string {
+func (s *Detector) DamagedDirs() []string {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return slices.Collect(maps.Keys(s.damaged))
 }
 
-// damagedWith returns the names of the images that have a damaged layer of the one with that id.
-func (s *Surveyor) damagedWith(id string) (names []string) {
+// DamagedWith returns the names of the images that have a damaged layer of the one with that id.
+func (s *Detector) DamagedWith(id string) (names []string) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if image := s.images[id]; image != nil && s.damagedLocked(image) {
@@ -266,7 +273,7 @@ func (s *Surveyor) damagedWith(id string) (names []string) {
 }
 
 // layerLocked returns the first measurement of a directory, or nil.
-func (s *Surveyor) layerLocked(dir string) *Layer {
+func (s *Detector) layerLocked(dir string) *Layer {
 	for _, image := range s.images {
 		if i := slices.IndexFunc(image.Layers, func(l Layer) bool { return l.Dir == dir }); i >= 0 {
 			return &image.Layers[i]
@@ -275,13 +282,13 @@ func (s *Surveyor) layerLocked(dir string) *Layer {
 	return nil
 }
 
-// run measures images on demand, one at a time, until ctx ends.
-func (s *Surveyor) run(ctx context.Context) {
-	defer s.file.write(&s.mu, s.images)
+// Run measures images on demand, one at a time, until ctx ends.
+func (s *Detector) Run(ctx context.Context) {
+	defer s.file.Write(&s.mu, s.images)
 	var nextWrite time.Time
 	for wait.Signal(ctx, s.wake) == nil {
 		s.mu.Lock()
-		wanted := make(map[*survey]chan struct{})
+		wanted := make(map[*imageRecord]chan struct{})
 		for _, image := range s.images {
 			if image.next != nil {
 				wanted[image], image.next = image.next, nil
@@ -292,7 +299,7 @@ func (s *Surveyor) run(ctx context.Context) {
 			first := s.measure(ctx, image)
 			if close(done); first && time.Now().After(nextWrite) {
 				began := time.Now()
-				s.file.write(&s.mu, s.images)
+				s.file.Write(&s.mu, s.images)
 				nextWrite = time.Now().Add(recheckShare * time.Since(began)) // the file is large with thousands of images
 			}
 		}
@@ -300,7 +307,7 @@ func (s *Surveyor) run(ctx context.Context) {
 }
 
 // measure compares the layers of an image with their first measurements, and reports whether this was its own first.
-func (s *Surveyor) measure(ctx context.Context, image *survey) (first bool) {
+func (s *Detector) measure(ctx context.Context, image *imageRecord) (first bool) {
 	began := time.Now()
 	var layers []Layer
 	s.mu.Lock()
@@ -327,7 +334,7 @@ func (s *Surveyor) measure(ctx context.Context, image *survey) (first bool) {
 		if before := s.layerLocked(now.Dir); before != nil {
 			if layers[i] = *before; before.Sum != now.Sum && !s.damaged[now.Dir] {
 				s.damaged[now.Dir] = true
-				s.file.log.Warn("a layer of an image is damaged, so the image will be fetched again", "dir", now.Dir, "files", now.Inodes, "before", before.Inodes)
+				s.log.Warn("a layer of an image is damaged, so the image will be fetched again", "dir", now.Dir, "files", now.Inodes, "before", before.Inodes)
 			}
 		}
 	}

@@ -1,11 +1,12 @@
 package agent
 
 import (
+	"errors"
 	"strings"
 	"testing"
 	"time"
 
-	"ecs/agent/health"
+	"ecs/agent/disk"
 	"ecs/internal/task"
 )
 
@@ -14,12 +15,13 @@ const gib = 1 << 30
 // setFreeSpace gives the node a disk of 100 GiB, of which free returns the free bytes.
 func (c *cluster) setFreeSpace(free func() int64) { c.freeSpace.Store(&free) }
 
-// disks implements health.Config.Disks. Without setFreeSpace, no disk can be examined.
-func (c *cluster) disks(...string) []health.Disk {
-	if free := c.freeSpace.Load(); free != nil {
-		return []health.Disk{{Dir: "/d", Free: (*free)(), Size: 100 * gib}}
+// measure implements disk.Config.Measure. Without setFreeSpace, no disk can be examined.
+func (c *cluster) measure(string) (disk.Sample, bool) {
+	free := c.freeSpace.Load()
+	if free == nil {
+		return disk.Sample{}, false
 	}
-	return nil
+	return disk.Sample{Dir: "/d", Size: disk.Amount{Bytes: 100 * gib}, Free: disk.Amount{Bytes: (*free)()}}, true
 }
 
 // onDisk runs a test on a node whose disk has 100 GiB, of which so many bytes are free.
@@ -83,15 +85,42 @@ func TestWhoFillsTheDiskIsEnded(t *testing.T) {
 }
 
 // The disk is full because of something else, so ending programs would not help.
-func TestNobodyIsEndedForTheFilesOfOthers(t *testing.T) {
+func TestAProgramThatFailsOnADiskFullOfOtherFilesIsRetried(t *testing.T) {
 	onDisk(t, 4*gib, func(c *cluster) {
-		tok := c.assign("t", command("write 50000000;sleep 1m;exit 3"))
+		fails := command("write 20000000;sleep 1m;exit 3")
+		fails.InfrastructureRetries = 2
+		once := fails
+		once.Delivery = task.AtMostOnce
+		retried, notRetried := c.assign("retried", fails), c.assign("once", once)
+		succeeds := c.assign("succeeds", command("sleep 1m"))
 		time.Sleep(5 * time.Second)
 		c.engine.disk.Store(1 << 20)
-		if r := c.result(tok, 2*time.Minute).result; r.ExitCode != 3 {
-			t.Errorf("got %+v, want exit code 3", r)
+
+		const reason = "the disk of its node was full, mostly because of files that this task had not written"
+		r := c.result(retried, 2*time.Minute).result
+		if r.Outcome != task.Interrupted || r.HasExit || r.Reason != "the program exited with 3, and "+reason {
+			t.Errorf("got %+v, want an infrastructure failure", r)
+		}
+		r = c.result(notRetried, time.Second).result
+		if r.Outcome != task.Exited || r.ExitCode != 3 || r.Reason != reason {
+			t.Errorf("got %+v, want exit code 3 with a reason", r)
+		}
+		r = c.result(succeeds, time.Second).result
+		if r.Outcome != task.Exited || r.ExitCode != 0 || r.Reason != "" {
+			t.Errorf("got %+v, want a plain success", r)
 		}
 	})
+}
+
+func TestAStartThatFailsOnAShortDiskBlamesTheDisk(t *testing.T) {
+	for free, want := range map[int64]task.Blame{50 * gib: task.BlameNode, gib / 2: task.BlameDisk} {
+		onDisk(t, free, func(c *cluster) {
+			c.engine.fail("create", errors.New("no space left on device"))
+			if r := c.result(c.assign("t", command("exit 0")), time.Second).result; r.Blame != want {
+				t.Errorf("with %d bytes free: got %+v, want the blame %q", free, r, want)
+			}
+		})
+	}
 }
 
 func TestAProgramThatWritesNothingIsNotExamined(t *testing.T) {

@@ -1,0 +1,89 @@
+package agent
+
+import (
+	"cmp"
+	"context"
+	"slices"
+
+	"ecs/agent/disk"
+	"ecs/agent/runner"
+	"ecs/agent/warm"
+	"ecs/internal/task"
+)
+
+// diskNode connects the disk manager with the other parts of the agent.
+func (a *Agent) diskNode() disk.Node {
+	node := disk.Node{
+		EngineDirs: func() (containers, other string) {
+			engine := a.health.Engine()
+			return cmp.Or(engine.Layers, engine.Dir), engine.Dir
+		},
+		Attempts:     a.supervisor.attemptsOnDisk,
+		SetUnhealthy: a.health.SetDiskProblem,
+	}
+	if a.cfg.ImageCache != nil {
+		node.Cache = a.cfg.ImageCache.DiskCache()
+	}
+	return node
+}
+
+// attemptsOnDisk implements disk.Node.Attempts.
+func (s *supervisor) attemptsOnDisk() (map[task.AttemptID]*disk.Attempt, error) {
+	all := map[task.AttemptID]*disk.Attempt{}
+	err := s.do(func() {
+		for id, m := range s.attempts {
+			if !m.done {
+				all[id] = s.describeForDisk(m)
+			}
+		}
+	})
+	return all, err
+}
+
+func (s *supervisor) describeForDisk(m *attempt) *disk.Attempt {
+	image := m.Image()
+	described := &disk.Attempt{
+		Owner:     m.Owner(),
+		Container: m.Container(),
+		Limit:     m.spec.Resources.Disk,
+		HasImage:  image.ID != "" || image.Digest != "",
+		Ended:     m.ended,
+		Log:       m.Log(),
+		Kill: func(reason string) {
+			// This call fails only when nothing runs any more.
+			_ = s.do(func() { m.Stop(&runner.Stopped{Outcome: task.Exited, Reason: reason}, 0) })
+		},
+	}
+	for _, l := range s.damage.Layers(image.ID) {
+		size := disk.Amount{Bytes: l.Bytes, Inodes: l.Inodes}
+		described.Layers = append(described.Layers, disk.Layer{Dir: l.Dir, Size: size})
+	}
+	if guarded := m.Guarded(); guarded != nil && m.spec.Idle {
+		described.Sandbox = guarded
+	}
+	return described
+}
+
+// imageUsers implements images.Users.
+type imageUsers struct {
+	supervisor *supervisor
+	warm       *warm.Pool
+}
+
+// Release implements images.Users.
+func (u imageUsers) Release(ctx context.Context, id string) { u.warm.Release(ctx, id) }
+
+// Running implements images.Users.
+func (u imageUsers) Running() map[string][]string {
+	digests := make(map[string][]string)
+	// This call fails only when nothing runs any more.
+	_ = u.supervisor.do(func() {
+		for _, m := range u.supervisor.attempts {
+			digest, owner := m.Image().Digest, m.Owner()
+			if digest != "" && !m.done && !slices.Contains(digests[owner], digest) {
+				digests[owner] = append(digests[owner], digest)
+			}
+		}
+	})
+	return digests
+}

@@ -1,0 +1,34 @@
+// Package disktest runs a disk.Manager for the tests of the packages that reserve space.
+package disktest
+
+import (
+	"log/slog"
+	"sync"
+	"testing"
+
+	"ecs/agent/disk"
+	"ecs/internal/task"
+)
+
+// Idle returns a node without tasks. cache may be nil.
+func Idle(cache disk.Cache) disk.Node {
+	return disk.Node{
+		EngineDirs:   func() (containers, other string) { return "", "" },
+		Attempts:     func() (map[task.AttemptID]*disk.Attempt, error) { return nil, nil },
+		Cache:        cache,
+		SetUnhealthy: func(string) {},
+	}
+}
+
+// Start runs the manager of an idle node until the end of the test. The node's disk has 128 GiB, of which free returns
+// the free bytes.
+func Start(t *testing.T, free func() int64) *disk.Manager {
+	measure := func(string) (disk.Sample, bool) {
+		return disk.Sample{Size: disk.Amount{Bytes: 128 << 30}, Free: disk.Amount{Bytes: free()}}, true
+	}
+	manager := disk.New(disk.Config{Measure: measure, Log: slog.New(slog.DiscardHandler)})
+	var running sync.WaitGroup
+	t.Cleanup(running.Wait)
+	running.Go(func() { manager.Run(t.Context(), Idle(nil)) })
+	return manager
+}

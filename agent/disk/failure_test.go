@@ -1,0 +1,59 @@
+package disk
+
+import (
+	"testing"
+	"time"
+)
+
+func TestWhoseFilesMadeAProgramFail(t *testing.T) {
+	for name, tt := range map[string]struct {
+		foreign, neighbour, own int64 // of 100,000 MiB
+		exitsAfter              time.Duration
+		saysNoSpace             bool
+		want                    Cause
+	}{
+		"plenty of space":                {own: 50_000, saysNoSpace: true, want: NotTheDisk},
+		"a short disk":                   {foreign: 99_500, own: 10, exitsAfter: time.Second, want: NotTheDisk},
+		"a low disk and its own message": {foreign: 98_500, own: 10, saysNoSpace: true, want: OthersFiles},
+		"files of no task":               {foreign: 99_950, own: 50, want: OthersFiles},
+		"a larger neighbour":             {neighbour: 85_000, own: 15_000, want: OthersFiles},
+		"a neighbour that is gone since": {neighbour: 85_000, own: 15_000, exitsAfter: 30 * time.Second, want: OthersFiles},
+		"a full disk long ago":           {neighbour: 85_000, own: 15_000, exitsAfter: time.Hour, want: NotTheDisk},
+		"its own files, never counted":   {neighbour: 20_000, own: 80_000, want: OwnFiles},
+	} {
+		onNode(t, 100_000-tt.foreign, func(n *testNode) {
+			failure := Failure{StartedAt: time.Now(), SaysNoSpace: tt.saysNoSpace}
+			neighbour, failing := &program{owner: "bob", sandbox: true}, &program{owner: "ann"}
+			n.start(neighbour, failing)
+			neighbour.write(tt.neighbour)
+			time.Sleep(2 * time.Second)
+			failing.write(tt.own)
+			time.Sleep(tt.exitsAfter)
+			failing.exit()
+			if got, _ := n.Explain(n.t.Context(), failing.id(), failure); got != tt.want {
+				t.Errorf("%s: got cause %d, want %d", name, got, tt.want)
+			}
+		})
+	}
+}
+
+// The removal of the failed task would end the shortage, and its retry would fail in the same way.
+func TestASandboxGivesWayAfterASmallerOwnerHasFailed(t *testing.T) {
+	onNode(t, 100_000, func(n *testNode) {
+		failure := Failure{StartedAt: time.Now()}
+		box := &program{owner: "hog", written: 97_000, sandbox: true, countTakes: 300 * time.Millisecond}
+		failing := &program{owner: "ann"}
+		n.start(box, failing)
+		time.Sleep(2 * time.Second)
+		failing.write(3000)
+		failing.exit()
+		cause, _ := n.Explain(n.t.Context(), failing.id(), failure)
+		time.Sleep(fastPause)
+		if cause != OthersFiles || !box.wasKilled() {
+			t.Errorf("got cause %d, and the sandbox was ended: %t", cause, box.wasKilled())
+		}
+		if !n.WasShortSince(n.t.Context(), failure.StartedAt) {
+			t.Error("the shortage is forgotten")
+		}
+	})
+}

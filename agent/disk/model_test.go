@@ -1,0 +1,260 @@
+package disk
+
+import (
+	"fmt"
+	"math/rand/v2"
+	"slices"
+	"time"
+
+	"ecs/internal/task"
+)
+
+// model is a disk with random contents. It carries out the actions of Decide, with delays and without any I/O.
+type model struct {
+	random *rand.Rand
+	now    time.Time
+	size   Amount
+
+	foreign Amount   // files that the agent cannot remove
+	partial Amount   // remains of failed downloads
+	unused  []Amount // images
+	tasks   []*modelTask
+	claims  []*modelClaim
+	queued  []string
+
+	running       Step
+	lastProgress  time.Time
+	short         bool
+	wasFull       bool
+	countingSince time.Time
+}
+
+type modelTask struct {
+	Task
+	files      Amount        // what it really has on the disk
+	countTakes time.Duration // below countTimeout
+	cleansUp   bool          // it is a sandbox whose owner deletes its files once it is blocked
+}
+
+type modelClaim struct {
+	Claim
+	files Amount // what its holder has written
+}
+
+var modelOwners = []string{"ann", "bob", "cat"}
+
+func newModel(seed uint64) *model {
+	r := rand.New(rand.NewPCG(seed, 99))
+	m := &model{random: r, now: time.Unix(1e9, 0)}
+	m.size.Bytes = []int64{1 << 30, 20 << 30, 2 << 40}[r.IntN(3)]
+	if r.IntN(5) > 0 {
+		m.size.Inodes = m.size.Bytes >> 14
+	}
+	if r.IntN(3) == 0 {
+		m.partial = m.someAmount()
+	}
+	for range r.IntN(4) {
+		m.unused = append(m.unused, m.someAmount())
+	}
+	layers := []Layer{{"a", m.someAmount()}, {"b", m.someAmount()}, {"c", m.someAmount()}}
+	for i := range r.IntN(7) {
+		m.addTask(i, layers)
+	}
+	for range r.IntN(4) {
+		m.addClaim()
+	}
+	m.queued = modelOwners[:r.IntN(3)]
+
+	// Foreign files fill the rest of the disk, up to a random level of one resource.
+	empty := Sample{Size: m.size}
+	rest := m.sample().Free.minus(empty.at(level(3 * r.Float64() * r.Float64())))
+	if m.size.Inodes > 0 && r.IntN(2) == 0 {
+		m.foreign.Inodes = rest.Inodes
+	} else {
+		m.foreign.Bytes = rest.Bytes
+	}
+	return m
+}
+
+// someAmount returns up to the minimum free space, and mostly much less.
+func (m *model) someAmount() Amount {
+	part := func() Amount { return Sample{Size: m.size}.at(level(m.random.Float64() * m.random.Float64())) }
+	return Amount{Bytes: part().Bytes, Inodes: part().Inodes}
+}
+
+func (m *model) addTask(number int, layers []Layer) {
+	r := m.random
+	t := &modelTask{files: m.someAmount().times(float64(r.IntN(3)))}
+	t.ID = task.AttemptID{Task: task.ID(fmt.Sprint(number))}
+	t.Owner = modelOwners[r.IntN(len(modelOwners))]
+	t.HasImage = true
+	t.HasLimit = r.IntN(3) == 0
+	t.IsSandbox = r.IntN(2) == 0
+	t.Layers = layers[r.IntN(len(layers)):][:r.IntN(2)]
+	t.countTakes = time.Duration(r.IntN(5)) * time.Second
+	t.cleansUp = r.IntN(3) == 0
+	m.tasks = append(m.tasks, t)
+}
+
+func (m *model) addClaim() {
+	r := m.random
+	c := &modelClaim{}
+	c.Kind = Kind(r.IntN(3))
+	c.Owner = modelOwners[r.IntN(len(modelOwners))]
+	c.Need = m.someAmount()
+	c.LastResort = r.IntN(2) == 0
+	c.Overflowed = c.Kind == Download && r.IntN(4) == 0
+	if r.IntN(2) == 0 {
+		c.WaitingSince = m.now
+	} else {
+		c.GrantedAt = m.now
+		c.files = m.someAmount()
+	}
+	m.claims = append(m.claims, c)
+}
+
+func (m *model) sample() Sample {
+	used := m.foreign.plus(m.partial)
+	for _, image := range m.unused {
+		used = used.plus(image)
+	}
+	for _, c := range m.claims {
+		used = used.plus(c.files)
+	}
+	for _, t := range m.tasks {
+		used = used.plus(t.files)
+	}
+	for _, l := range m.layersInUse() {
+		used = used.plus(l)
+	}
+	return Sample{Dir: "/d", Size: m.size, Free: m.size.minus(used)}
+}
+
+func (m *model) layersInUse() map[string]Amount {
+	all := map[string]Amount{}
+	for _, t := range m.tasks {
+		for _, l := range t.Layers {
+			all[l.Dir] = l.Size
+		}
+	}
+	return all
+}
+
+func (m *model) state() State {
+	s := State{Sample: m.sample(), Now: m.now, WasShort: m.short, WasFull: m.wasFull}
+	s.CountingSince = m.countingSince
+	s.QueuedOwners = m.queued
+	s.Cache = CacheState{Partial: !m.partial.isZero(), Unused: len(m.unused) > 0, Running: m.running}
+	s.Cache.LastProgress = m.lastProgress
+	for _, c := range m.claims {
+		s.Reservations = append(s.Reservations, c.Claim)
+	}
+	for _, t := range m.tasks {
+		t.Outdated = !t.ended() && (m.countingSince.IsZero() || m.now.Sub(m.countingSince) < t.countTakes)
+		if !t.Outdated {
+			t.Written = t.files
+		}
+		s.Tasks = append(s.Tasks, t.Task)
+	}
+	return s
+}
+
+// apply carries out the actions for a state, and lets time pass.
+func (m *model) apply(s State, actions []Action) {
+	m.short = s.isShort()
+	m.wasFull = m.short && (m.wasFull || s.below(levelFull))
+	m.finishEarlierActions()
+	counting := false
+	for _, a := range actions {
+		switch a.Step {
+		case DropPartial, RemoveImage:
+			m.running = a.Step
+		case RevokeCopy, RevokeDownload:
+			m.claims[a.Index].RevokedAt = m.now
+		case Answer:
+			m.claims[a.Index].recordAnswer(a.Err, m.now)
+		case CountFiles:
+			counting = true
+		case BlockSandbox:
+			m.tasks[a.Index].AskedAt = m.now
+		case EndTask:
+			m.tasks[a.Index].AskedAt = m.now
+			m.tasks[a.Index].EndedAt = m.now
+		}
+	}
+	if !counting {
+		m.countingSince = time.Time{}
+	} else if m.countingSince.IsZero() {
+		m.countingSince = m.now
+	}
+	m.now = m.now.Add(time.Duration(500+m.random.IntN(3000)) * time.Millisecond)
+	m.endClaims()
+	m.updateTasks()
+}
+
+func (m *model) finishEarlierActions() {
+	switch m.running {
+	case DropPartial:
+		m.partial = Amount{}
+	case RemoveImage:
+		m.unused = m.unused[1:]
+		m.lastProgress = m.now
+	}
+	m.running = 0
+}
+
+// endClaims ends the reservations that were refused or revoked, and those whose holders are done.
+func (m *model) endClaims() {
+	m.claims = slices.DeleteFunc(m.claims, func(c *modelClaim) bool {
+		done := c.granted() && m.now.Sub(c.GrantedAt) > 20*time.Second
+		if c.Kind == Download && (done || c.revoked()) {
+			m.partial = m.partial.plus(c.files)
+		}
+		return done || c.revoked() || !c.granted() && !c.waiting()
+	})
+}
+
+func (m *model) updateTasks() {
+	before := m.layersInUse()
+	m.tasks = slices.DeleteFunc(m.tasks, func(t *modelTask) bool {
+		return t.ended() && m.now.Sub(t.EndedAt) > 4*time.Second
+	})
+	after := m.layersInUse()
+	for _, dir := range []string{"a", "b", "c"} {
+		_, stillUsed := after[dir]
+		if size, wasUsed := before[dir]; wasUsed && !stillUsed {
+			m.unused = append(m.unused, size)
+		}
+	}
+	for _, t := range m.tasks {
+		if t.asked() && !t.ended() && t.cleansUp {
+			t.files = Amount{}
+		}
+		if m.countingSince.IsZero() && !t.ended() {
+			t.AskedAt = time.Time{}
+		}
+	}
+}
+
+// heldBy returns what each owner's running tasks really hold. It is independent of the type holdings.
+func (m *model) heldBy(r Resource) map[string]int64 {
+	held := map[string]int64{}
+	users := map[string][]string{}
+	for _, t := range m.tasks {
+		for _, l := range t.Layers {
+			users[l.Dir] = append(users[l.Dir], t.Owner)
+		}
+	}
+	for _, t := range m.tasks {
+		if t.ended() {
+			continue
+		}
+		held[t.Owner] += t.files.of(r)
+		for _, l := range t.Layers {
+			if !slices.ContainsFunc(users[l.Dir], func(owner string) bool { return owner != t.Owner }) {
+				held[t.Owner] += l.Size.of(r) / int64(len(users[l.Dir]))
+			}
+		}
+	}
+	return held
+}

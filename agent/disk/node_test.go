@@ -1,0 +1,221 @@
+package disk
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"log/slog"
+	"slices"
+	"sync"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"ecs/agent/runtime"
+	"ecs/internal/task"
+	"ecs/internal/wait"
+)
+
+const mib = 1 << 20
+
+// testNode is a Manager on a disk of 100 GiB, for which the minimum is 1,024 MiB. Its sizes are in MiB.
+type testNode struct {
+	*Manager
+	t *testing.T
+
+	mu        sync.Mutex
+	empty     int64 // what would be free without the programs, the images and the partial layers
+	programs  []*program
+	images    []int64
+	partial   int64
+	dropFails int // how many further calls of DropPartial fail
+	hangs     bool
+	unhealthy string
+	events    []string
+}
+
+// program is an attempt on a testNode. The node's lock guards its fields.
+type program struct {
+	runtime.Container
+	node *testNode
+
+	owner      string
+	written    int64
+	perSecond  int64 // how much it writes in addition
+	countTakes time.Duration
+	image      string // the name of its only layer, which has 4,000 MiB
+	limit      int64
+	sandbox    bool
+
+	began   time.Time
+	endedAt time.Time
+	reason  string // why it was killed
+	blocked bool
+}
+
+// removalTakes is how long the files of a program stay after its end.
+const removalTakes = 4 * time.Second
+
+func onNode(t *testing.T, empty int64, test func(n *testNode)) {
+	t.Helper()
+	synctest.Test(t, func(t *testing.T) {
+		n := &testNode{t: t, empty: empty}
+		n.Manager = New(Config{Measure: n.measure, Log: slog.New(slog.DiscardHandler)})
+		node := Node{
+			EngineDirs:   func() (string, string) { return "/d", "/d" },
+			Attempts:     n.attempts,
+			Cache:        n,
+			SetUnhealthy: func(why string) { n.with(func() { n.unhealthy = why }) },
+		}
+		go n.Run(t.Context(), node) // The bubble waits for it.
+		synctest.Wait()
+		test(n)
+	})
+}
+
+func (n *testNode) with(do func()) {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	do()
+}
+
+func (n *testNode) start(all ...*program) {
+	n.with(func() {
+		for _, p := range all {
+			p.node = n
+			p.began = time.Now()
+		}
+		n.programs = append(n.programs, all...)
+	})
+}
+
+func (n *testNode) isHealthy() (healthy bool) {
+	n.with(func() { healthy = n.unhealthy == "" })
+	return healthy
+}
+
+func (n *testNode) measure(string) (Sample, bool) {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	free := (n.empty - n.partial) * mib
+	for _, image := range n.images {
+		free -= image * mib
+	}
+	for _, p := range n.programs {
+		if !p.removed() {
+			free -= p.size()
+		}
+	}
+	return Sample{Dir: "/d", Size: Amount{Bytes: 100 << 30}, Free: Amount{Bytes: max(0, free)}}, true
+}
+
+func (n *testNode) attempts() (map[task.AttemptID]*Attempt, error) {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	all := map[task.AttemptID]*Attempt{}
+	for _, p := range n.programs {
+		if p.removed() {
+			continue
+		}
+		a := &Attempt{Owner: p.owner, Container: p, Limit: p.limit * mib, HasImage: true, Kill: p.kill, Log: n.cfg.Log}
+		// The supervisor learns of an exit a while after a count has begun to find nothing.
+		a.Ended = p.ended() && time.Since(p.endedAt) > removalTakes/2
+		if p.image != "" {
+			a.Layers = []Layer{{Dir: p.image, Size: Amount{Bytes: 4000 * mib}}}
+		}
+		if p.sandbox {
+			a.Sandbox = p
+		}
+		all[p.id()] = a
+	}
+	return all, nil
+}
+
+func (n *testNode) DropPartial(context.Context) error {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	if n.dropFails > 0 {
+		n.dropFails--
+		return errors.New("a prune operation is already running")
+	}
+	if n.partial > 0 {
+		n.events = append(n.events, "partial")
+	}
+	n.partial = 0
+	return nil
+}
+
+func (n *testNode) RemoveUnused(ctx context.Context) (found bool) {
+	takes := 300 * time.Millisecond
+	n.with(func() {
+		found = len(n.images) > 0
+		if n.hangs {
+			takes = time.Hour
+		}
+	})
+	if !found || wait.Sleep(ctx, takes) != nil {
+		return false
+	}
+	n.with(func() {
+		n.images = n.images[1:]
+		n.events = append(n.events, "image")
+	})
+	return true
+}
+
+func (n *testNode) RemoveIdle(context.Context, Amount) bool { return false }
+
+func (p *program) id() task.AttemptID {
+	return task.AttemptID{Task: task.ID(fmt.Sprint(slices.Index(p.node.programs, p)))}
+}
+
+func (p *program) ended() bool   { return !p.endedAt.IsZero() && !time.Now().Before(p.endedAt) }
+func (p *program) removed() bool { return p.ended() && time.Since(p.endedAt) > removalTakes }
+
+func (p *program) size() int64 {
+	ran := time.Since(p.began)
+	if p.ended() {
+		ran = p.endedAt.Sub(p.began)
+	}
+	return p.written*mib + int64(ran.Seconds()*float64(p.perSecond*mib))
+}
+
+// Written finds no files after the end of the program, as with a real container.
+func (p *program) Written(ctx context.Context) (written runtime.Written, err error) {
+	if err := wait.Sleep(ctx, p.countTakes); err != nil {
+		return written, err
+	}
+	p.node.with(func() {
+		if !p.ended() {
+			written = runtime.Written{Bytes: p.size(), Inodes: 1}
+		}
+	})
+	return written, nil
+}
+
+func (p *program) kill(reason string) {
+	p.node.with(func() {
+		p.reason = reason
+		p.node.events = append(p.node.events, "kill "+p.owner)
+		if !p.ended() {
+			p.endedAt = time.Now()
+		}
+	})
+}
+
+func (p *program) write(size int64) { p.node.with(func() { p.written = size }) }
+func (p *program) exit()            { p.node.with(func() { p.endedAt = time.Now() }) }
+
+func (p *program) wasKilled() (killed bool) {
+	p.node.with(func() { killed = p.reason != "" })
+	return killed
+}
+
+func (p *program) isBlocked() (blocked bool) {
+	p.node.with(func() { blocked = p.blocked })
+	return blocked
+}
+
+func (p *program) KillWriters(context.Context, string, bool) {}
+func (p *program) BlockWrites(block bool)                    { p.node.with(func() { p.blocked = block }) }
+func (p *program) WasTold() bool                             { return false }

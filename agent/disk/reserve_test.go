@@ -1,0 +1,131 @@
+package disk
+
+import (
+	"errors"
+	"testing"
+	"time"
+)
+
+func download(owner string, size int64) Request {
+	return Request{Kind: Download, Owner: owner, Task: "new", Need: Amount{Bytes: size * mib}, Revoke: func(error) {}}
+}
+
+func lastResort(q Request) Request {
+	q.LastResort = true
+	return q
+}
+
+func (n *testNode) mustReserve(q Request) *Reservation {
+	n.t.Helper()
+	r, err := n.Reserve(n.t.Context(), q)
+	if err != nil {
+		n.t.Fatalf("%+v: %v", q, err)
+	}
+	return r
+}
+
+// wantAnswer checks the answer to a request, and that it takes about the given time.
+func (n *testNode) wantAnswer(q Request, want error, after time.Duration) {
+	n.t.Helper()
+	began := time.Now()
+	r, err := n.Reserve(n.t.Context(), q)
+	if took := time.Since(began); err != want || took < after || took > after+2*time.Second {
+		n.t.Errorf("%+v: got %v after %s, want %v after %s", q, err, took, want, after)
+	}
+	if err == nil {
+		r.Release()
+	}
+}
+
+// Downloads must leave 1,280 MiB free, so this node has 1,000 MiB for them.
+const with1000 = 2280
+
+func TestASlowDownloadDoesNotKeepItsSpaceFromOthers(t *testing.T) {
+	onNode(t, with1000, func(n *testNode) {
+		n.mustReserve(download("slow", 900))
+		n.wantAnswer(download("ann", 100), nil, 0)
+		n.wantAnswer(lastResort(download("ann", 2000)), ErrNoSpace, 0)
+		n.wantAnswer(download("ann", 500), ErrTryElsewhere, firstTryTimeout)
+		n.wantAnswer(lastResort(download("ann", 500)), nil, reservationLifetime-firstTryTimeout-time.Second)
+	})
+}
+
+func TestUnusedImagesGoForAReservationThatCanFit(t *testing.T) {
+	onNode(t, 9000, func(n *testNode) {
+		n.with(func() { n.images = []int64{2000, 2000, 2000} })
+		n.wantAnswer(download("ann", 200_000), ErrNoSpace, 0)
+		n.wantAnswer(Request{Kind: Copy, Need: Amount{Bytes: 2000 * mib}}, ErrNoSpace, 0)
+		if len(n.images) != 3 {
+			t.Errorf("%d images are left, want all", len(n.images))
+		}
+		n.wantAnswer(Request{Kind: Input, Need: Amount{Bytes: 2000 * mib}}, nil, 0)
+		if len(n.images) != 2 {
+			t.Errorf("%d images are left, want 2", len(n.images))
+		}
+	})
+}
+
+func TestADownloadIsRevokedBeforeTheDiskIsShort(t *testing.T) {
+	onNode(t, with1000, func(n *testNode) {
+		var revoked error
+		q := download("ann", 10)
+		q.Revoke = func(why error) { revoked = why }
+		r := n.mustReserve(q)
+		if err := r.Resize(n.t.Context(), Amount{Bytes: 1001 * mib}); err != ErrNoSpace {
+			t.Errorf("got %v for a size that does not fit, want a refusal", err)
+		}
+		n.with(func() { n.partial = 1001 })
+		time.Sleep(2 * slowPause)
+		r.Abort()
+		if !errors.As(revoked, new(*Overflow)) || !n.isHealthy() {
+			t.Errorf("the download was revoked with %v, and the node says %q", revoked, n.unhealthy)
+		}
+		n.wantAnswer(download("ann", 1000), nil, 0) // Its remains have been dropped.
+	})
+}
+
+func TestOnlyALargerOwnerGivesWayToAReservation(t *testing.T) {
+	onNode(t, with1000+5000, func(n *testNode) {
+		box := &program{owner: "hog", written: 5000, sandbox: true}
+		n.start(box)
+		n.wantAnswer(lastResort(download("hog", 2000)), ErrNoSpace, 0)
+		n.wantAnswer(lastResort(download("ann", 5500)), ErrNoSpace, 0)
+		n.wantAnswer(download("ann", 2000), ErrTryElsewhere, firstTryTimeout)
+		if box.isBlocked() || !n.isHealthy() {
+			t.Fatal("the sandbox was asked to give way")
+		}
+		n.SetQueuedOwners([]string{"ann"})
+		time.AfterFunc(shortGrace/2, func() {
+			if !box.isBlocked() || n.isHealthy() {
+				t.Error("the sandbox is not blocked, or the node takes tasks meanwhile")
+			}
+		})
+		n.wantAnswer(lastResort(download("ann", 2000)), nil, shortGrace+removalTakes)
+		if !box.wasKilled() || !n.isHealthy() {
+			t.Errorf("the sandbox was ended: %t, and the node says %q", box.wasKilled(), n.unhealthy)
+		}
+	})
+}
+
+func TestProgramsGetTimeToEndBeforeTheyGiveWayToAReservation(t *testing.T) {
+	onNode(t, with1000+5000, func(n *testNode) {
+		n.start(&program{owner: "hog", written: 5000})
+		n.wantAnswer(lastResort(download("ann", 2000)), nil, taskEndTimeout+removalTakes)
+	})
+}
+
+func TestWithoutAMeasurableDiskEverythingIsGranted(t *testing.T) {
+	m := New(Config{DataDir: "/no/such/directory"})
+	done := make(chan struct{})
+	t.Cleanup(func() { <-done })
+	go func() {
+		defer close(done)
+		m.Run(t.Context(), Node{EngineDirs: func() (string, string) { return "", "" }})
+	}()
+	if _, err := m.Reserve(t.Context(), download("ann", 1<<30)); err != nil {
+		t.Error(err)
+	}
+	if s, ok := Measure("/"); !ok || s.Free.Bytes > s.Size.Bytes || s.Size.Bytes <= 0 {
+		t.Errorf("got %+v for the root's disk", s)
+	}
+}

@@ -1,0 +1,195 @@
+package disk
+
+import (
+	"fmt"
+	"slices"
+	"time"
+)
+
+const (
+	// countTimeout is how long the choice of a task waits for a new count of every task's files.
+	countTimeout = 10 * time.Second
+	// urgentCountTimeout replaces countTimeout if the disk is critical and it is already clear who fills it.
+	urgentCountTimeout = 200 * time.Millisecond
+	// taskEndTimeout is how long a reservation waits for other tasks to end by themselves before a task is ended for it.
+	// The time starts again whenever an image is removed or a download ends.
+	taskEndTimeout = 2 * time.Minute
+
+	// longGrace is how long a blocked sandbox may take to delete files if no other owner needs the node.
+	longGrace = 5 * time.Minute
+	// shortGrace replaces longGrace if the disk is critical, or if another owner's tasks run on the node or wait for it.
+	shortGrace = 10 * time.Second
+	// stopGrace is how long a sandbox without any grace is spared to see whether killing its processes is enough.
+	// That frees the deleted files that the processes had open.
+	stopGrace = time.Second
+
+	// growthTolerance is how many bytes the files of a sandbox may grow before the sandbox counts as writing.
+	growthTolerance = 1 << 20
+)
+
+// giveWay returns the actions against the task that has to give way, if there is one. A task gives way because the
+// disk is short, or because one of the unmet reservations needs its space.
+func (s *State) giveWay(unmet []*Claim) []Action {
+	if s.isShort() {
+		h := s.holdings(s.lack(s.neededForTasks()))
+		if s.tasksHaveFilledDisk(h) {
+			return s.askFirst(h)
+		}
+	}
+	for _, c := range unmet {
+		if !s.mayEndTasks(c) {
+			continue
+		}
+		if h := s.holdings(s.lack(s.neededFor(c))); s.mustGiveWayTo(c, h) {
+			return s.askFirst(h)
+		}
+	}
+	return nil
+}
+
+// tasksHaveFilledDisk reports whether an owner has written enough to be held responsible for a shortage. If something
+// else has filled the disk, the running tasks continue, and may use half of the minimum free space.
+func (s *State) tasksHaveFilledDisk(h holdings) bool {
+	threshold := writesSignificant
+	if s.below(levelShort / 2) {
+		threshold = writesNoticeable
+	}
+	return h.first >= 0 && h.mostWritten() >= s.at(threshold).of(h.resource)
+}
+
+// mayEndTasks reports whether a reservation has run out of harmless ways to get its space.
+func (s *State) mayEndTasks(c *Claim) bool {
+	if !c.LastResort {
+		return false
+	}
+	if !s.otherTaskWillEnd(c) {
+		return true
+	}
+	return s.Now.Sub(c.WaitingSince) > taskEndTimeout && s.Now.Sub(s.Cache.LastProgress) > taskEndTimeout
+}
+
+// mustGiveWayTo reports whether the owner who holds the most has to give way to a reservation. That owner must hold
+// more than the reservation's owner would hold with the reserved space. Nobody therefore gives way to their own task.
+func (s *State) mustGiveWayTo(c *Claim, h holdings) bool {
+	if h.first < 0 {
+		return false
+	}
+	need := c.Need.atLeast(s.at(writesSignificant)).of(h.resource)
+	return h.held[s.Tasks[h.first].Owner] > h.held[c.Owner]+need
+}
+
+// askFirst blocks or ends the task that gives way first, unless there is a reason to wait.
+func (s *State) askFirst(h holdings) []Action {
+	if s.countsArePending(h) || s.endedTasksFreeEnough(h) {
+		return nil
+	}
+	first := &s.Tasks[h.first]
+	if first.IsSandbox && s.hasGrace(first) {
+		return s.blockSandboxes(h)
+	}
+	return []Action{{Step: EndTask, Index: h.first, Reason: s.whyEnded(h)}}
+}
+
+// countsArePending reports whether files that have not been counted yet could change which task gives way. That is
+// likely at first, because the task with the most files takes the longest to count.
+func (s *State) countsArePending(h holdings) bool {
+	timeout := countTimeout
+	if s.below(levelCritical) && s.isObvious(h) {
+		timeout = urgentCountTimeout
+	}
+	if !s.CountingSince.IsZero() && s.Now.Sub(s.CountingSince) >= timeout {
+		return false
+	}
+	for i, t := range s.Tasks {
+		if i == h.first && s.below(levelCritical) {
+			continue // The rest of its files can only confirm the choice.
+		}
+		if t.Outdated {
+			return true
+		}
+		if h.first < 0 {
+			continue
+		}
+		// A program that has exited may have filled the disk. The removal of its container then ends the shortage.
+		if owner := s.Tasks[h.first].Owner; t.Owner != owner && t.Uncounted.of(h.resource) > h.held[owner] {
+			return true
+		}
+	}
+	return false
+}
+
+// isObvious reports whether the first task is still writing fast, or its owner holds most of the disk.
+func (s *State) isObvious(h holdings) bool {
+	if h.first < 0 {
+		return false
+	}
+	first := &s.Tasks[h.first]
+	writesFast := !first.Outdated && first.Growth.of(h.resource) >= s.at(levelCritical).of(h.resource)
+	return writesFast || h.held[first.Owner] > s.Size.of(h.resource)/2
+}
+
+// endedTasksFreeEnough reports whether the removal of containers will free what the disk lacks.
+func (s *State) endedTasksFreeEnough(h holdings) bool {
+	most := h.held[s.Tasks[h.first].Owner]
+	var freed int64
+	for owner, leaving := range h.leaving {
+		// On a disk that was full, the tasks of a smaller owner have probably failed. Their retries need the space again.
+		if !s.WasFull || leaving+h.held[owner] >= most {
+			freed += leaving
+		}
+	}
+	return freed >= h.lack
+}
+
+// hasGrace reports whether a sandbox that has to give way still gets time to delete files.
+func (s *State) hasGrace(sandbox *Task) bool {
+	othersRun := slices.ContainsFunc(s.Tasks, func(t Task) bool { return t.Owner != sandbox.Owner })
+	othersWait := slices.ContainsFunc(s.QueuedOwners, func(owner string) bool { return owner != sandbox.Owner })
+	critical := s.below(levelCritical)
+
+	grace := longGrace
+	switch {
+	case s.below(levelFull), othersRun && (critical || s.WasFull):
+		grace = 0
+	case othersRun, othersWait, critical:
+		grace = shortGrace
+	}
+	if !sandbox.asked() || sandbox.Stopping {
+		return grace > 0 || s.CountingSince.IsZero() || s.Now.Sub(s.CountingSince) < stopGrace
+	}
+	return s.Now.Sub(sandbox.AskedAt) < grace
+}
+
+// blockSandboxes blocks the first task, which is a sandbox, and the other sandboxes of its owner that are writing.
+func (s *State) blockSandboxes(h holdings) (actions []Action) {
+	owner := s.Tasks[h.first].Owner
+	for i, t := range s.Tasks {
+		if !t.IsSandbox || t.Owner != owner || t.asked() || t.ended() {
+			continue
+		}
+		if i == h.first || weight(t.Growth) > growthTolerance {
+			actions = append(actions, Action{Step: BlockSandbox, Index: i, Resource: h.resource})
+		}
+	}
+	return actions
+}
+
+// weight returns a size in bytes that also grows with empty files, each of which counts as 1 KiB.
+func weight(a Amount) int64 { return a.Bytes + a.Inodes<<10 }
+
+// whyEnded explains to its owner why the first task is ended.
+func (s *State) whyEnded(h holdings) string {
+	first := &s.Tasks[h.first]
+	written := h.written[first.Owner]
+	images := h.held[first.Owner] - written
+	switch {
+	case h.resource == Inodes:
+		return fmt.Sprintf("the disk of its node had nearly no inodes left, and its key or team had the most files: "+
+			"%d, of which this task had %d", h.held[first.Owner], h.ofTask[h.first])
+	case images > written:
+		return fmt.Sprintf("the disk of its node was nearly full, and its key or team held the most: "+
+			"%s of images, and %s that its tasks had written", rounded(images), rounded(written))
+	}
+	return fmt.Sprintf("the disk of its node was nearly full, and it had written most: %s of the %s of its key or team",
+		rounded(first.Written.Bytes), rounded(written))
+}

@@ -1,0 +1,226 @@
+package disk
+
+import (
+	"slices"
+	"strings"
+	"testing"
+	"time"
+)
+
+// In each case, only the first program has to give way.
+func TestTheOwnerWhoHoldsTheMostGivesWay(t *testing.T) {
+	for name, all := range map[string][]*program{
+		"with several small tasks": {{owner: "hog", written: 900}, {owner: "hog", written: 800}, {owner: "ann", written: 1500}},
+		"with a slow count":        {{owner: "hog", written: 9000, countTakes: 3 * time.Second}, {owner: "ann", written: 900}},
+		"with an image":            {{owner: "hog", written: 900, image: "own"}, {owner: "ann", written: 1000}},
+		"without a limit":          {{owner: "hog", written: 900}, {owner: "hog", written: 2000, limit: 3000}},
+		"beside a shared image": {
+			{owner: "hog", written: 900}, {owner: "ann", written: 1, image: "base"}, {owner: "bob", written: 1, image: "base"},
+		},
+	} {
+		empty := int64(700)
+		for _, p := range all {
+			empty += p.written
+		}
+		onNode(t, empty, func(n *testNode) {
+			n.start(all...)
+			time.Sleep(time.Minute)
+			for i, p := range all {
+				if p.wasKilled() != (i == 0) {
+					t.Errorf("%s: program %d was killed: %t", name, i, p.wasKilled())
+				}
+			}
+			if !n.isHealthy() {
+				t.Errorf("%s: the node takes no tasks after the shortage", name)
+			}
+		})
+	}
+}
+
+func TestThingsGiveWayInTheirOrder(t *testing.T) {
+	onNode(t, 20_000, func(n *testNode) {
+		revoke := func(what string) func(error) {
+			return func(error) { n.with(func() { n.events = append(n.events, what) }) }
+		}
+		copied := n.mustReserve(Request{Kind: Copy, Revoke: revoke("copy")})
+		n.with(func() {
+			n.partial = 10
+			n.images = []int64{10, 10}
+			n.dropFails = dropTries - 1 // Good images must not go because the engine is busy for a moment.
+		})
+		n.start(&program{owner: "hog", written: 19_500})
+		time.Sleep(3 * time.Second)
+		copied.Release()
+		time.Sleep(time.Minute)
+		if want := []string{"copy", "partial", "image", "image", "kill hog"}; !slices.Equal(n.events, want) {
+			t.Errorf("got %q, want %q", n.events, want)
+		}
+	})
+}
+
+func TestAnEngineThatHangsDoesNotProtectAWriter(t *testing.T) {
+	onNode(t, 20_000, func(n *testNode) {
+		n.with(func() {
+			n.images = []int64{10}
+			n.hangs = true
+		})
+		hog := &program{owner: "hog", written: 19_500}
+		n.start(hog)
+		time.Sleep(cleanupTimeout + 2*time.Second)
+		if !hog.wasKilled() {
+			t.Error("the program that has filled the disk still runs")
+		}
+	})
+}
+
+func TestNobodyGivesWayForTheFilesOfAProgramThatHasExited(t *testing.T) {
+	for _, countTakes := range []time.Duration{0, 700 * time.Millisecond, 3 * time.Second} {
+		for _, exitsAfter := range []time.Duration{0, time.Second, time.Hour} {
+			for _, written := range []int64{200, 900} {
+				onNode(t, 9100+written, func(n *testNode) {
+					ann, hog := &program{owner: "ann", written: written}, &program{owner: "hog", countTakes: countTakes}
+					n.start(ann, hog)
+					time.Sleep(1500 * time.Millisecond)
+					n.with(func() {
+						hog.written = 9000
+						hog.endedAt = time.Now().Add(exitsAfter)
+					})
+					time.Sleep(time.Minute)
+					if ann.wasKilled() || !n.isHealthy() {
+						t.Errorf("a count of %s, an exit after %s, and %d MiB of ann: ann was killed: %t, the node is healthy: %t",
+							countTakes, exitsAfter, written, ann.wasKilled(), n.isHealthy())
+					}
+				})
+			}
+		}
+	}
+}
+
+func TestSlowCountsDoNotProtectAProgramThatIsFillingTheDisk(t *testing.T) {
+	for name, hog := range map[string]*program{
+		"it still writes":         {owner: "hog", written: 9000, perSecond: 2000},
+		"it has most of the disk": {owner: "hog", written: 60_000},
+	} {
+		onNode(t, hog.written+200+hog.perSecond*5/4, func(n *testNode) {
+			n.start(hog, &program{owner: "ann", countTakes: time.Hour})
+			time.Sleep(longestPause + 2*urgentCountTimeout + slowPause)
+			if !hog.wasKilled() {
+				t.Errorf("%s, but it was not killed", name)
+			}
+		})
+	}
+}
+
+func TestNobodyIsEndedForFilesThatNoTaskHasWritten(t *testing.T) {
+	onNode(t, 1000, func(n *testNode) {
+		small := &program{owner: "ann", written: 300}
+		n.start(small)
+		time.Sleep(time.Hour)
+		want := "the disk with /d is nearly full: 1000MiB are free, and tasks need 1GiB"
+		if small.wasKilled() || n.unhealthy != want {
+			t.Errorf("the program was killed: %t, and the node says %q", small.wasKilled(), n.unhealthy)
+		}
+		for _, free := range []int64{1500, 1600} {
+			n.with(func() { n.empty = free + small.written })
+			time.Sleep(2 * time.Second)
+			if n.isHealthy() != (free == 1600) {
+				t.Errorf("with %d MiB free, the node is healthy: %t", free, n.isHealthy())
+			}
+		}
+	})
+}
+
+func TestASandboxGetsTimeToDeleteFiles(t *testing.T) {
+	for name, tt := range map[string]struct {
+		free   int64
+		other  bool // another owner's task runs
+		queued []string
+		grace  time.Duration
+	}{
+		"alone":                      {free: 700, grace: longGrace},
+		"its own tasks wait":         {free: 700, queued: []string{"hog"}, grace: longGrace},
+		"another owner's tasks wait": {free: 700, queued: []string{"hog", "ann"}, grace: shortGrace},
+		"beside another owner":       {free: 700, other: true, grace: shortGrace},
+		"alone on a critical disk":   {free: 200, grace: shortGrace},
+		"critical, beside another":   {free: 200, other: true},
+		"alone on a full disk":       {free: 10},
+	} {
+		onNode(t, 9000+tt.free, func(n *testNode) {
+			box := &program{owner: "hog", written: 9000, sandbox: true}
+			n.start(box)
+			if tt.other {
+				n.start(&program{owner: "ann"})
+			}
+			n.SetQueuedOwners(tt.queued)
+			time.Sleep(tt.grace)
+			if box.wasKilled() || tt.grace > 0 && (!box.isBlocked() || n.isHealthy()) {
+				t.Errorf("%s: during its grace, killed: %t, blocked: %t, healthy: %t",
+					name, box.wasKilled(), box.isBlocked(), n.isHealthy())
+			}
+			time.Sleep(2 * time.Second)
+			if !box.wasKilled() || !strings.Contains(box.reason, "it had written most: 9000MiB") {
+				t.Errorf("%s: after its grace, the reason for its end is %q", name, box.reason)
+			}
+		})
+	}
+}
+
+func TestASandboxIsEndedOnlyAsTheLastResort(t *testing.T) {
+	for name, tt := range map[string]struct {
+		limit          int64
+		sizes          []int64 // for two minutes each; 10,000 fill the disk
+		blocked, ended bool
+	}{
+		"far beyond its limit":       {10, []int64{5000, 5000, 5000, 5000}, false, false},
+		"it grows further":           {10, []int64{20, 3000, 3010, 3010}, true, false},
+		"it deletes files":           {10, []int64{20, 30, 5}, false, false},
+		"it grows despite the block": {10, []int64{20, 30, 600, 1200}, true, true},
+		"the node is short":          {0, []int64{9700, 9700}, true, false},
+		"it frees the node's disk":   {0, []int64{9700, 100, 100, 100}, false, false},
+		"the node stays short":       {0, []int64{9700, 9700, 9700}, true, true},
+	} {
+		onNode(t, 10_000, func(n *testNode) {
+			box := &program{owner: "hog", limit: tt.limit, sandbox: true}
+			n.start(box)
+			for _, size := range tt.sizes {
+				box.write(size)
+				time.Sleep(2 * time.Minute)
+			}
+			if box.isBlocked() != tt.blocked || box.wasKilled() != tt.ended {
+				t.Errorf("%s: got blocked %t and ended %t", name, box.isBlocked(), box.wasKilled())
+			}
+		})
+	}
+}
+
+func TestMetricsDoNotDelayTheCountsThatProtectTheDisk(t *testing.T) {
+	onNode(t, 10_000, func(n *testNode) {
+		hog := &program{owner: "hog", written: 7, countTakes: 500 * time.Millisecond}
+		n.start(hog)
+		for _, want := range []int64{0, 7} {
+			if used, _ := n.DiskUse(n.t.Context(), hog.id()); used.Bytes != want*mib {
+				t.Errorf("got %d bytes, want %d MiB", used.Bytes, want)
+			}
+			time.Sleep(time.Second)
+		}
+		hog.write(9500)
+		time.Sleep(2 * time.Second)
+		if !hog.wasKilled() {
+			t.Error("the program that has filled the disk still runs")
+		}
+	})
+}
+
+func TestACountThatOutlastsItsProgramDoesNotForgetItsFiles(t *testing.T) {
+	many := Amount{Inodes: 9000}
+	for name, late := range map[string]count{
+		"its end is not known yet":    {of: &tracked{written: many}},
+		"its files are being removed": {of: &tracked{written: many, endedAt: time.Now()}, size: Amount{Inodes: 50}},
+	} {
+		late.of.Attempt = new(Attempt)
+		new(counter).finish(late)
+		if late.of.written != many {
+			t.Errorf("%s: the program has %+v, want %+v", name, late.of.written, many)
+		}
+	}
+}

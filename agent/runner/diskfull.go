@@ -1,0 +1,67 @@
+package runner
+
+import (
+	"bytes"
+	"context"
+	"fmt"
+	"time"
+
+	"ecs/agent/disk"
+	"ecs/internal/task"
+)
+
+// noSpaceMessages are the usual ways in which programs report a full disk, in lower case.
+var noSpaceMessages = []string{"no space left", "enospc", "disk is full", "disk full", "enough free space"}
+
+// blameDisk marks a failed start that a shortage of the node's disk may have caused. The leader then does not set the
+// node aside for the task's owner, because the node stops taking tasks by itself until the shortage is over.
+func blameDisk(ctx context.Context, manager *disk.Manager, began time.Time, result *task.Result) {
+	if result.Blame == task.BlameNode && result.Outcome == task.Interrupted && manager.WasShortSince(ctx, began) {
+		result.Blame = task.BlameDisk
+	}
+}
+
+// explainByDisk changes the result of a program that has failed on a full disk. If other files than the program's own
+// have filled the disk, the result becomes an infrastructure failure, so that the task is retried. A task that cannot
+// be retried keeps its exit code, and only gets a reason.
+func explainByDisk(ctx context.Context, manager *disk.Manager, a *Assignment, began time.Time, result *task.Result) {
+	failedByItself := result.Outcome == task.Exited && result.ExitCode != 0 && result.Exceeded == ""
+	if !failedByItself || a.Spec.Idle {
+		return
+	}
+	failure := disk.Failure{StartedAt: began, SaysNoSpace: saysNoSpace(result)}
+	cause, lacking := manager.Explain(ctx, a.ID, failure)
+	if cause == disk.NotTheDisk {
+		return
+	}
+	reason := "the disk of its node was full"
+	if lacking == disk.Inodes {
+		reason = "the disk of its node had no inodes left"
+	}
+	if cause == disk.OwnFiles {
+		result.Reason = reason + ", mostly because of this task's own files"
+		return
+	}
+	result.Reason = reason + ", mostly because of files that this task had not written"
+	if a.Spec.Delivery == task.AtMostOnce || a.Spec.InfrastructureRetries == 0 {
+		return
+	}
+	result.Reason = fmt.Sprintf("the program exited with %d, and %s", result.ExitCode, result.Reason)
+	result.Outcome = task.Interrupted
+	result.HasExit = false
+	result.ExitCode = 0
+	result.Signal = ""
+}
+
+// saysNoSpace searches the parts of a program's output that are in its result.
+func saysNoSpace(result *task.Result) bool {
+	for _, part := range [][]byte{result.Stderr.Head, result.Stderr.Tail, result.Stdout.Head, result.Stdout.Tail} {
+		part = bytes.ToLower(part)
+		for _, message := range noSpaceMessages {
+			if bytes.Contains(part, []byte(message)) {
+				return true
+			}
+		}
+	}
+	return false
+}

@@ -1,0 +1,47 @@
+package dispatch
+
+import (
+	"slices"
+
+	"ecs/control/state"
+	"ecs/internal/task"
+)
+
+// maxQueuesRead limits the groups of waiting tasks that are read for one heartbeat.
+const maxQueuesRead = 256
+
+// queuedOwners returns up to two owners whose waiting tasks could go to a node if that node were healthy. It returns
+// nothing for a healthy node.
+//
+// A sandbox that has filled the node's disk gets less time to clean up if another owner waits. Two names are enough,
+// because at least one of them is not the owner of that sandbox.
+func queuedOwners(sn *state.Snapshot, id task.NodeID) (owners []string) {
+	node := sn.Node(id)
+	if node == nil || node.Unfit == "" || node.Drain {
+		return nil
+	}
+	read := 0
+	for owner := range sn.Owners() {
+		for t := range sn.Heads(owner) {
+			read++
+			if mayRunOn(node, t) {
+				owners = append(owners, owner)
+				break
+			}
+			if read >= maxQueuesRead {
+				break
+			}
+		}
+		if len(owners) == 2 || read >= maxQueuesRead {
+			break
+		}
+	}
+	return owners
+}
+
+// mayRunOn reports whether a task's placement rules allow a node.
+func mayRunOn(node *task.Node, t *task.Task) bool {
+	rules := &t.Spec.Placement
+	inZone := len(rules.Zones) == 0 || slices.Contains(rules.Zones, node.Zone)
+	return inZone && state.OpenTo(node, t.Owner) && node.Unmet(rules.Constraints) == nil
+}

@@ -1,0 +1,147 @@
+//go:build full
+
+package nodes_test
+
+import (
+	"fmt"
+	"os"
+	"path/filepath"
+	"strconv"
+	"strings"
+	"testing"
+	"time"
+
+	"ecs/proto/api"
+	harness "ecs/test/harness/cluster"
+	"ecs/test/harness/scale"
+)
+
+// resource is the bytes or the inodes of a disk.
+type resource struct {
+	name string
+	// fill returns a script that leaves so many thousandths of the resource free on the disk of a1.
+	fill func(s *stage, leave uint64) string
+	// item is a script that needs about 2 % of the resource.
+	item string
+	// take uses up the resource on a1.
+	take func(*stage) (repair func())
+	// problem is a part of the reason why a node without the resource takes no tasks.
+	problem string
+}
+
+var resources = []resource{
+	{
+		name: "bytes",
+		fill: func(s *stage, leave uint64) string {
+			d := s.disk()
+			return fmt.Sprintf("mkdir /fill; fallocate -l %d /fill/large", int64(d.Bavail-d.Blocks*leave/1000)*d.Bsize)
+		},
+		item:    "head -c 20000000 /dev/zero >/data",
+		take:    (*stage).takeBytes,
+		problem: "is nearly full",
+	},
+	{
+		name: "inodes",
+		fill: func(s *stage, leave uint64) string {
+			d := s.disk()
+			return fmt.Sprintf("mkdir /fill; cd /fill; seq %d | xargs touch", d.Ffree-d.Files*leave/1000)
+		},
+		item:    "seq 1000 | xargs touch",
+		take:    (*stage).takeInodes,
+		problem: "has nearly no inodes left",
+	},
+}
+
+// sandboxOnA1 starts a sandbox on the first agent, and waits until it runs.
+func (s *stage) sandboxOnA1() (id string) {
+	id = s.prints("run", "-d", "--idle", "--constraint", "node.name==a1", s.app)
+	s.prints("exec", id, "sleep", "0")
+	return id
+}
+
+// emptyDisk returns a function that waits until a1 takes tasks, and has nearly as much space as it has now.
+func (s *stage) emptyDisk() (await func()) {
+	s.prints("run", "--constraint", "node.name==a1", s.app, "sleep", "0") // The image stays on the disk.
+	before := s.disk()
+	return func() {
+		harness.Within(s.t, time.Minute, "a1 has its space back and takes tasks", func() bool {
+			d := s.disk()
+			return d.Bavail+d.Blocks/500 > before.Bavail && d.Ffree+d.Files/500 > before.Ffree && s.node("a1").Unfit == ""
+		})
+	}
+}
+
+// takeInodes uses up the inodes of a1's disk with files that belong to no task.
+func (s *stage) takeInodes() (repair func()) {
+	dir := filepath.Join(string(s.engines[0].Disk), "inodes")
+	s.must(os.Mkdir(dir, 0o700))
+	for i := 0; os.WriteFile(filepath.Join(dir, strconv.Itoa(i)), nil, 0o600) == nil; i++ {
+	}
+	return func() { s.must(os.RemoveAll(dir)) }
+}
+
+// takeBytes is like takeInodes for the bytes.
+func (s *stage) takeBytes() (repair func()) {
+	s.must(s.engines[0].Disk.Fill())
+	return func() { s.must(s.engines[0].Disk.Free()) }
+}
+
+// A disk is short below 50 thousandths. Above that level the batch itself fills the disk, so its items need retries.
+func TestARestingSandboxFailsNoItemOfAnotherTeam(t *testing.T) {
+	s := newStage(t, 2)
+	hog, other := s.team("hog"), s.team("other")
+	awaitEmptyDisk := s.emptyDisk()
+	for _, r := range resources {
+		for _, leave := range scale.Of([]uint64{23}, []uint64{14, 23, 35, 47, 56, 80}) {
+			t.Logf("the sandbox leaves %d thousandths of the %s", leave, r.name)
+			box := hog.sandboxOnA1()
+			hog.Ecsctl("exec", box, "sh", "-c", r.fill(s, leave)) // The agent may kill the script.
+			request := api.TaskRequest{Image: s.app, Command: harness.Sh(r.item + " && sleep 0.2")}
+			if leave < 50 {
+				request.Delivery = api.DeliveryAtMostOnce
+				harness.Within(t, 10*time.Second, "the sandbox is blocked", func() bool {
+					_, _, code := hog.Ecsctl("exec", box, "sh", "-c", "head -c 10000 /dev/zero >/probe")
+					return code != 0
+				})
+				if why := s.node("a1").Unfit; !strings.Contains(why, r.problem) {
+					t.Errorf("a1 is unhealthy because %q, want %q", why, r.problem)
+				}
+			}
+			other.batch(request, 40)
+			if s.node("a1").Recent.Suspect {
+				t.Error("a1 is set aside for the team that has not filled its disk")
+			}
+			hog.Ecsctl("cancel", box) // The agent may have ended the sandbox already.
+			awaitEmptyDisk()
+		}
+	}
+}
+
+func TestATaskThatFailsOnAFullDiskIsRetried(t *testing.T) {
+	s := newStage(t, 1)
+	awaitEmptyDisk := s.emptyDisk()
+	for _, r := range resources {
+		// The scripts hide the error message, and write too little to be held responsible for the full disk.
+		script := `sleep 2; for i in $(seq 25); do echo x >/$i || exit 7; sleep 0.1; done 2>/dev/null`
+		retried := s.prints("run", "-d", s.app, "sh", "-c", script)
+		once := s.prints("run", "-d", "--at-most-once", s.app, "sh", "-c", script)
+		harness.Within(t, time.Minute, "both tasks run", func() bool {
+			return s.Task(0, retried).State == api.StateRunning && s.Task(0, once).State == api.StateRunning
+		})
+		repair := r.take(s)
+		got := s.Await(t, once, time.Minute)
+		if harness.CodeOf(got) == "0" || len(got.Attempts) != 1 || !strings.Contains(got.Reason, "the disk of its node") {
+			t.Errorf("%s: the at_most_once task ended with %s after %d attempts, because %q",
+				r.name, harness.CodeOf(got), len(got.Attempts), got.Reason)
+		}
+		harness.Within(t, time.Minute, "the first attempt has ended", func() bool {
+			return s.Task(0, retried).State != api.StateRunning
+		})
+		repair()
+		got = s.Await(t, retried, time.Minute)
+		if harness.CodeOf(got) != "0" || got.Attempts[0].Outcome != api.OutcomeInterrupted {
+			t.Errorf("%s: the task ended with %s after the attempts %+v", r.name, harness.CodeOf(got), got.Attempts)
+		}
+		awaitEmptyDisk()
+	}
+}
