@@ -7,18 +7,18 @@ import (
 	"time"
 
 	"ecs/agent/files"
-	"ecs/agent/output"
 	"ecs/agent/runner"
 	"ecs/agent/runtime"
+	"ecs/agent/server"
 	"ecs/agent/use"
 	"ecs/internal/task"
 	"ecs/internal/wait"
 )
 
-var _ output.Attempts = (*Agent)(nil)
+var _ server.Attempts = (*Agent)(nil)
 
 // Input writes p to the standard input of an attempt's program, and closes it if eof is
-// set. See output.Attempts.
+// set. See server.Attempts.
 func (a *Agent) Input(ctx context.Context, id task.AttemptID, p []byte, eof bool) error {
 	c, err := a.program(id)
 	if err != nil {
@@ -45,12 +45,12 @@ func (a *Agent) Signal(ctx context.Context, id task.AttemptID, signal syscall.Si
 	return c.Signal(ctx, signal)
 }
 
-// SendFiles stores the tar that an attempt waits for. See output.Attempts.
+// SendFiles stores the tar that an attempt waits for. See server.Attempts.
 func (a *Agent) SendFiles(ctx context.Context, id task.AttemptID, begin func() error, next func(context.Context) ([]byte, error)) error {
 	r := a.supervisor.unended(id)
 	switch {
 	case r == nil:
-		return output.ErrNoAttempt
+		return server.ErrNoAttempt
 	case r.Arrival() == nil:
 		return files.ErrNotAwaited
 	}
@@ -61,7 +61,7 @@ func (a *Agent) SendFiles(ctx context.Context, id task.AttemptID, begin func() e
 // may have learnt of the attempt before this node.
 const startWait = 3 * time.Second
 
-// Tunnel opens a stream to the helper in an attempt's container. See output.Attempts.
+// Tunnel opens a stream to the helper in an attempt's container. See server.Attempts.
 func (a *Agent) Tunnel(ctx context.Context, id task.AttemptID) (io.ReadWriteCloser, error) {
 	r, err := a.awaitProgram(ctx, id)
 	if err != nil {
@@ -74,7 +74,7 @@ func (a *Agent) Tunnel(ctx context.Context, id task.AttemptID) (io.ReadWriteClos
 	return c.Tunnel(ctx)
 }
 
-// Use implements output.Attempts and save.Attempts.
+// Use implements server.Attempts and save.Attempts.
 func (a *Agent) Use(ctx context.Context, id task.AttemptID) (*use.Meter, error) {
 	r, err := a.awaitProgram(ctx, id)
 	if err != nil {
@@ -101,11 +101,11 @@ func (a *Agent) EndSaved(id task.AttemptID) {
 	_ = a.supervisor.Stop(id, &runner.Stopped{Outcome: task.Paused}, task.NoGrace) // it fails only when nothing runs any more
 }
 
-// AwaitHosts implements output.HostLists.
+// AwaitHosts implements server.HostLists.
 func (a *Agent) AwaitHosts(ctx context.Context, id task.AttemptID, version uint64) ([]task.RefusedHost, error) {
 	r := a.supervisor.awaitUnended(ctx, id)
 	if r == nil {
-		return nil, output.ErrNoAttempt
+		return nil, server.ErrNoAttempt
 	}
 	if err := r.Hosts().Await(ctx, version); err != nil {
 		return nil, err
@@ -113,40 +113,40 @@ func (a *Agent) AwaitHosts(ctx context.Context, id task.AttemptID, version uint6
 	return r.Hosts().Refused(), nil
 }
 
-// awaitProgram returns the runner of an attempt whose program runs within startWait, or output.ErrNoAttempt.
+// awaitProgram returns the runner of an attempt whose program runs within startWait, or server.ErrNoAttempt.
 func (a *Agent) awaitProgram(ctx context.Context, id task.AttemptID) (*runner.Runner, error) {
 	soon, cancel := context.WithTimeout(ctx, startWait)
 	defer cancel()
 	r := a.supervisor.awaitUnended(soon, id)
 	if r == nil || wait.Signal(soon, r.Settled()) != nil || r.Container() == nil || r.Saved() {
-		return nil, output.ErrNoAttempt
+		return nil, server.ErrNoAttempt
 	}
 	return r, nil
 }
 
 // Programs returns the attempts whose program runs. It fails when the agent has stopped.
-func (a *Agent) Programs() (map[task.AttemptID]output.Program, error) {
-	all := map[task.AttemptID]output.Program{}
+func (a *Agent) Programs() (map[task.AttemptID]server.Program, error) {
+	all := map[task.AttemptID]server.Program{}
 	return all, a.supervisor.do(func() {
 		for id, m := range a.supervisor.attempts {
 			if c := m.Container(); c != nil && !m.ended {
-				all[id] = output.Program{Spec: m.spec, Container: c, Disk: a.cfg.Disk}
+				all[id] = server.Program{Spec: m.spec, Container: c, Disk: a.cfg.Disk}
 			}
 		}
 	})
 }
 
-// MayRead implements output.Grants.
+// MayRead implements server.Grants.
 func (a *Agent) MayRead(ctx context.Context, node string, id task.AttemptID) error {
 	return a.sender.MayRead(ctx, node, id)
 }
 
-// program returns the container in which the attempt's program runs, or output.ErrNoAttempt.
+// program returns the container in which the attempt's program runs, or server.ErrNoAttempt.
 func (a *Agent) program(id task.AttemptID) (runtime.Container, error) {
 	if r := a.supervisor.unended(id); r != nil && r.Container() != nil {
 		return r.Container(), nil
 	}
-	return nil, output.ErrNoAttempt
+	return nil, server.ErrNoAttempt
 }
 
 // Downloads returns the progress of the attempts that wait for the download of their image.

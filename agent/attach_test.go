@@ -6,9 +6,9 @@ import (
 	"testing"
 	"time"
 
-	"ecs/agent/output"
 	"ecs/agent/runtime"
 	"ecs/agent/runtime/fake"
+	"ecs/agent/server"
 	"ecs/internal/task"
 )
 
@@ -35,8 +35,8 @@ func TestProgramsAreReachedAlsoAfterARestart(t *testing.T) {
 		if got := c.result(tok, 5*time.Second).result; got.ExitCode != 3 || string(got.Stdout.Head) != "one two\n7 9\n" {
 			t.Errorf("got %+v with %q, want what was given and the size", got, got.Stdout.Head)
 		}
-		if err := c.agent.Input(c.t.Context(), tok, nil, true); !errors.Is(err, output.ErrNoAttempt) {
-			t.Errorf("input after the end: got %v, want %v", err, output.ErrNoAttempt)
+		if err := c.agent.Input(c.t.Context(), tok, nil, true); !errors.Is(err, server.ErrNoAttempt) {
+			t.Errorf("input after the end: got %v, want %v", err, server.ErrNoAttempt)
 		}
 		if err := c.agent.Input(c.t.Context(), closed, []byte("x"), false); !errors.Is(err, runtime.ErrNoInput) {
 			t.Errorf("input that was not asked for: got %v, want %v", err, runtime.ErrNoInput)

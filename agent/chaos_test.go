@@ -7,6 +7,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"ecs/agent/images/imagestest"
 	"ecs/agent/runtime/fake"
 	"ecs/internal/task"
 	"ecs/test/harness/scale"
@@ -147,5 +148,5 @@ func TestKilledAgentTouchesNothing(t *testing.T) {
 			}
 		})
 		engine.Crash()
-	}, func(cfg *Config) { cfg.Runtime, cfg.Images = engine, engine.Images() })
+	}, func(cfg *Config) { cfg.Runtime, cfg.Images = engine, imagestest.New() })
 }

@@ -12,8 +12,8 @@ import (
 	"time"
 
 	"ecs/agent/files"
-	"ecs/agent/output"
 	"ecs/agent/runtime/fake"
+	"ecs/agent/server"
 	"ecs/internal/task"
 )
 
@@ -104,8 +104,8 @@ func TestFilesThatDoNotCome(t *testing.T) {
 		if err := c.agent.SendFiles(c.t.Context(), other, begun, nil); !errors.Is(err, files.ErrNotAwaited) {
 			t.Errorf("got %v, want %v", err, files.ErrNotAwaited)
 		}
-		if err := c.agent.SendFiles(c.t.Context(), task.AttemptID{Task: "none"}, begun, nil); !errors.Is(err, output.ErrNoAttempt) {
-			t.Errorf("got %v, want %v", err, output.ErrNoAttempt)
+		if err := c.agent.SendFiles(c.t.Context(), task.AttemptID{Task: "none"}, begun, nil); !errors.Is(err, server.ErrNoAttempt) {
+			t.Errorf("got %v, want %v", err, server.ErrNoAttempt)
 		}
 		ended := make(chan error)
 		go func() {

@@ -13,6 +13,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"ecs/agent/images/imagestest"
 	"ecs/agent/journal"
 	"ecs/agent/runtime"
 	"ecs/agent/runtime/fake"
@@ -26,7 +27,7 @@ func inRestarts(t *testing.T, test func(c *cluster, engine *fake.Engine), option
 	dir := t.TempDir()
 	synctest.Test(t, func(t *testing.T) {
 		engine := fake.NewEngine()
-		options = append([]func(*Config){func(cfg *Config) { cfg.Runtime, cfg.Images = engine.For("n1"), engine.Images() }}, options...)
+		options = append([]func(*Config){func(cfg *Config) { cfg.Runtime, cfg.Images = engine.For("n1"), imagestest.New() }}, options...)
 		c := newCluster(t, dir, options...)
 		engine.SetClock(c.cfg.Now)
 		c.run()

@@ -1,3 +1,11 @@
+// Package files receives the input files that a caller sends for a task. They travel as a tar, which is not trusted.
+// Receive checks the tar while it arrives, so that the caller learns at once why it is refused. The memory that Receive
+// uses does not depend on the size of the files.
+//
+// A small tar is part of the request and of the Raft log (files_tar). The caller sends a large one afterwards
+// (await_files), and a control node forwards it to the agent of the current attempt. In both cases the agent checks and
+// stores the tar, and links it into the container's /.ecs. ecs-init unpacks it, and makes the program's user the owner
+// of the files. If the stored tar is damaged, the attempt ends as interrupted before its program starts.
 package files
 
 import (
@@ -33,6 +41,12 @@ func refused(format string, args ...any) error { return &Refused{fmt.Sprintf(for
 
 // ErrDiskFull means that the files would fill the disk.
 var ErrDiskFull = errors.New("the disk of the task's node has no space for the files")
+
+// Limits are the maximum size of a tar in bytes, and its maximum number of entries.
+type Limits struct {
+	Bytes   int64
+	Entries int
+}
 
 // InputLimits returns the limits of a task.
 func InputLimits() Limits { return Limits{Bytes: task.MaxSentBytes, Entries: task.MaxSentEntries} }

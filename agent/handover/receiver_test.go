@@ -20,7 +20,7 @@ import (
 	grpcstatus "google.golang.org/grpc/status"
 	"google.golang.org/grpc/test/bufconn"
 
-	"ecs/agent/output"
+	"ecs/agent/server"
 	"ecs/agent/spool"
 	"ecs/internal/pki"
 	"ecs/internal/task"
@@ -172,7 +172,7 @@ func TestWhatWasTakenOutlivesBoth(t *testing.T) {
 	leaver := NewSender(nil, nil)
 	close(leaver.asked)
 	caller := pki.Identity{Role: pki.RoleAgent, ID: "taker"}
-	from.serve("leaver", output.New(source, &output.Guard{Grants: leaver,
+	from.serve("leaver", server.New(source, &server.Guard{Grants: leaver,
 		Peer: func(context.Context) (pki.Identity, error) { return caller, nil }}))
 	out := bytesOf(3<<20, 1)
 	m := takeOf("t1", "leaver", out)
@@ -365,7 +365,7 @@ func TestTwoThatLeaveHandLargeOutputToOne(t *testing.T) {
 	requests, outs := map[string]*ecsv1.Take{}, map[string][]byte{}
 	for i, name := range []string{"first", "second"} {
 		source := spoolIn(t, t.TempDir())
-		from.serve(name, output.New(source, nil))
+		from.serve(name, server.New(source, nil))
 		for k := range each {
 			id := fmt.Sprintf("%s%d", name, k)
 			outs[id] = bytesOf(size, byte(i*each+k))

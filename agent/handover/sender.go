@@ -145,7 +145,7 @@ func (h *Sender) Grant(m *ecsv1.Grant) {
 	h.mu.granted = make(chan struct{})
 }
 
-// MayRead implements output.Grants. It waits a short time for the leader's grant.
+// MayRead implements server.Grants. It waits a short time for the leader's grant.
 func (h *Sender) MayRead(ctx context.Context, node string, id task.AttemptID) error {
 	if wait.IsClosed(h.asked) && h.awaitGrant(ctx, node, id) {
 		return nil

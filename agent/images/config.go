@@ -11,7 +11,7 @@ import (
 
 	"ecs/agent/disk"
 	"ecs/agent/runtime"
-	"ecs/agent/runtime/layerstore"
+	"ecs/agent/runtime/unpackstore"
 )
 
 // Config holds the settings of New.
@@ -61,7 +61,7 @@ func (c Config) withDefaults() Config {
 		c.DefaultRegistry = ""
 	}
 	if c.Direct == nil {
-		c.Direct = engineOnly{layerstore.New(c.Log)}
+		c.Direct = engineOnly{unpackstore.New(c.Log)}
 	}
 	c.Platform = cmp.Or(c.Platform, "linux/"+goruntime.GOARCH)
 	if c.Concurrency <= 0 {

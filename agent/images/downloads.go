@@ -7,7 +7,7 @@ import (
 
 	"ecs/agent/disk"
 	"ecs/agent/runtime"
-	"ecs/agent/runtime/layerstore/unpack"
+	"ecs/agent/runtime/unpackstore/unpack"
 )
 
 // maxOverflows is how often a download is tried that turns out to be larger than the free space.

@@ -17,7 +17,7 @@
 //     engine has it under a tag that no task can name.
 //
 // For a container that is started directly, the agent downloads and unpacks the layers itself (package
-// layerstore). For the others, the engine does.
+// unpackstore). For the others, the engine does.
 //
 // Callers share the engine's pulls, each after its own check. The engine pulls by digest, which
 // leaves no tag in the engine. That distinguishes them from local images, even if the

@@ -6,7 +6,7 @@ import (
 	"fmt"
 
 	"ecs/agent/runtime"
-	"ecs/agent/runtime/layerstore"
+	"ecs/agent/runtime/unpackstore"
 	"ecs/internal/task"
 )
 
@@ -14,7 +14,7 @@ import (
 // has the image is not enough, because it may have been pulled for another caller.
 func (i *Images) withoutPull(ctx context.Context, ref reference, q Request) (runtime.Image, error) {
 	last, ran := i.names.Peek(ref.asked)
-	if !ran && !i.unpacked.has(func(image layerstore.Image) bool { return image.Repository == ref.repository() }) {
+	if !ran && !i.unpacked.has(func(image unpackstore.Image) bool { return image.Repository == ref.repository() }) {
 		held, err := i.cfg.Store.Holds(ctx, ref.repository())
 		if err != nil {
 			return runtime.Image{}, err

@@ -15,8 +15,8 @@ import (
 	"github.com/google/go-containerregistry/pkg/v1/types"
 
 	"ecs/agent/runtime"
-	"ecs/agent/runtime/layerstore"
-	"ecs/agent/runtime/layerstore/unpack"
+	"ecs/agent/runtime/unpackstore"
+	"ecs/agent/runtime/unpackstore/unpack"
 	"ecs/proto/api"
 )
 
@@ -87,7 +87,7 @@ func (p directPuller) recipe(ctx context.Context, ref reference, digest string, 
 	r.Repository, r.limit = ref.repository(), maxUnpacked
 	for n, l := range m.Layers {
 		id := c.RootFS.DiffIDs[n]
-		r.add(part{Wanted: layerstore.Wanted{Content: id}, Source: unpack.Source{Copy: blob(l, maxUnpacked), DiffID: id}, packed: l.Size, unpacked: leastGrowth * l.Size})
+		r.add(part{Wanted: unpackstore.Wanted{Content: id}, Source: unpack.Source{Copy: blob(l, maxUnpacked), DiffID: id}, packed: l.Size, unpacked: leastGrowth * l.Size})
 	}
 	return r, p.images.checkPlatform(ref, r.Platform)
 }

@@ -16,8 +16,8 @@ import (
 	"testing"
 	"time"
 
-	"ecs/agent/runtime/layerstore"
-	"ecs/agent/runtime/layerstore/unpack"
+	"ecs/agent/runtime/unpackstore"
+	"ecs/agent/runtime/unpackstore/unpack"
 	"ecs/internal/task"
 	"ecs/test/fake/layers"
 	"ecs/test/fake/registry"
@@ -34,7 +34,7 @@ func directBench(t *testing.T) *bench {
 		t.Skip("unpacking layers needs root")
 	}
 	b := newBench(t, func(c *Config) {
-		store := layerstore.New(c.Log)
+		store := unpackstore.New(c.Log)
 		if err := store.Open(t.TempDir(), false); err != nil {
 			t.Fatal(err)
 		}

@@ -13,8 +13,8 @@ import (
 	"ecs/agent/images/blobs"
 	"ecs/agent/images/damage"
 	"ecs/agent/runtime"
-	"ecs/agent/runtime/layerstore"
-	"ecs/agent/runtime/layerstore/unpack"
+	"ecs/agent/runtime/unpackstore"
+	"ecs/agent/runtime/unpackstore/unpack"
 	"ecs/internal/task"
 	ecsv1 "ecs/proto/ecs/v1"
 )
@@ -139,7 +139,7 @@ func (s *storedImages) unpack(ctx context.Context, q Request, m *ecsv1.ImageMani
 	}
 	for _, l := range m.GetLayers()[len(r.Layers):] {
 		read := func(ctx context.Context, to io.Writer) error { return s.cfg.Stored.Blobs.Copy(ctx, to, l.GetId()) }
-		r.add(part{Wanted: layerstore.Wanted{Content: contentOf(l), Blob: l.GetId()}, Source: unpack.Source{Copy: read, Digest: l.GetDigest()},
+		r.add(part{Wanted: unpackstore.Wanted{Content: contentOf(l), Blob: l.GetId()}, Source: unpack.Source{Copy: read, Digest: l.GetDigest()},
 			packed: l.GetBytes(), unpacked: l.GetUnpacked()})
 		r.limit += 2*l.GetUnpacked() + 1<<20 // that size was measured without following the layer's links
 	}

@@ -6,13 +6,13 @@ import (
 	"sync"
 	"time"
 
-	"ecs/agent/runtime/layerstore"
+	"ecs/agent/runtime/unpackstore"
 	"ecs/internal/task"
 )
 
-// unpackedImages is the imageSet of the node's layerstore.Store. The names on it are the ids of that store.
+// unpackedImages is the imageSet of the node's unpackstore.Store. The names on it are the ids of that store.
 type unpackedImages struct {
-	store     *layerstore.Store
+	store     *unpackstore.Store
 	cfg       Config
 	collector *collector
 	gone      func(name string) // see pulledImages
@@ -57,8 +57,8 @@ func (u *unpackedImages) remove(ctx context.Context, id string) (removed bool, e
 }
 
 // has reports whether any usable image fulfils a condition.
-func (u *unpackedImages) has(matches func(layerstore.Image) bool) bool {
-	return slices.ContainsFunc(u.store.List(), func(item layerstore.Item) bool { return !item.Useless && matches(item.Image) })
+func (u *unpackedImages) has(matches func(unpackstore.Image) bool) bool {
+	return slices.ContainsFunc(u.store.List(), func(item unpackstore.Item) bool { return !item.Useless && matches(item.Image) })
 }
 
 // refs returns the entries for Images.Present.
@@ -75,7 +75,7 @@ func (u *unpackedImages) refs() (all []string) {
 // removeObsolete removes the stored images and layers that the cluster no longer has.
 func (u *unpackedImages) removeObsolete(ctx context.Context) {
 	c := u.collector
-	stored := slices.DeleteFunc(u.store.List(), func(item layerstore.Item) bool { return item.Name == "" || item.Repository != "" })
+	stored := slices.DeleteFunc(u.store.List(), func(item unpackstore.Item) bool { return item.Name == "" || item.Repository != "" })
 	asked := u.store.Blobs()
 	for _, item := range stored {
 		asked = append(asked, item.Name)

@@ -15,8 +15,8 @@ import (
 	"ecs/agent/cores"
 	"ecs/agent/images/damage"
 	"ecs/agent/runtime"
-	"ecs/agent/runtime/layerstore"
-	"ecs/agent/runtime/layerstore/unpack"
+	"ecs/agent/runtime/unpackstore"
+	"ecs/agent/runtime/unpackstore/unpack"
 	"ecs/internal/shares"
 	"ecs/internal/task"
 )
@@ -26,26 +26,26 @@ const leastLayersAtOnce, mostLayersAtOnce = 3, 8
 
 // Direct is a runtime that can start containers without the engine; see direct.Runtime.
 type Direct interface {
-	Layers() *layerstore.Store
+	Layers() *unpackstore.Store
 	RunsUnpacked(ctx context.Context, s task.Shape) (bool, error)
 }
 
 // engineOnly is the Direct of a runtime that cannot.
-type engineOnly struct{ empty *layerstore.Store }
+type engineOnly struct{ empty *unpackstore.Store }
 
-func (e engineOnly) Layers() *layerstore.Store                            { return e.empty }
+func (e engineOnly) Layers() *unpackstore.Store                           { return e.empty }
 func (engineOnly) RunsUnpacked(context.Context, task.Shape) (bool, error) { return false, nil }
 
 // recipe describes an image from a registry or from the object store.
 type recipe struct {
-	layerstore.Record
+	unpackstore.Record
 	parts []part // the layers that it does not borrow from the engine
 	limit int64  // see unpack.Budget
 }
 
 // part is one layer of a recipe.
 type part struct {
-	layerstore.Wanted
+	unpackstore.Wanted
 	unpack.Source
 	packed, unpacked int64 // bytes; the second may be a guess
 }
@@ -55,9 +55,9 @@ func (r *recipe) add(p part) {
 	r.Layers, r.parts = append(r.Layers, runtime.Layer{Content: p.Content}), append(r.parts, p)
 }
 
-// unpacker downloads the layers that the node's layerstore.Store lacks. Its methods are safe for concurrent use.
+// unpacker downloads the layers that the node's unpackstore.Store lacks. Its methods are safe for concurrent use.
 type unpacker struct {
-	store     *layerstore.Store
+	store     *unpackstore.Store
 	turns     *turns
 	downloads *downloads
 	damage    *damage.Detector
@@ -129,7 +129,7 @@ func (u *unpacker) progress(claims []*claim) (done, total int64) {
 }
 
 // download gets layers when it is the owner's turn and the disk has room. The largest begin first, because they end last.
-func (u *unpacker) download(ctx context.Context, q Request, draft *layerstore.Draft, claims []*claim, limit int64, persist func()) error {
+func (u *unpacker) download(ctx context.Context, q Request, draft *unpackstore.Draft, claims []*claim, limit int64, persist func()) error {
 	if len(claims) == 0 {
 		return nil
 	}
@@ -160,7 +160,7 @@ func (u *unpacker) download(ctx context.Context, q Request, draft *layerstore.Dr
 	})
 }
 
-func (u *unpacker) unpack(ctx context.Context, draft *layerstore.Draft, c *claim, budget *unpack.Budget) error {
+func (u *unpacker) unpack(ctx context.Context, draft *unpackstore.Draft, c *claim, budget *unpack.Budget) error {
 	if ctx.Err() != nil || c.done.Load() {
 		return context.Cause(ctx)
 	}
@@ -188,9 +188,9 @@ func (u *unpacker) find(name string, q Request) (runtime.StoredImage, error) {
 
 // imageConfig is what a node needs of an OCI image configuration.
 type imageConfig struct {
-	OS           string              `json:"os"`
-	Architecture string              `json:"architecture"`
-	Config       layerstore.Settings `json:"config"`
+	OS           string               `json:"os"`
+	Architecture string               `json:"architecture"`
+	Config       unpackstore.Settings `json:"config"`
 	RootFS       struct {
 		Type    string   `json:"type"`
 		DiffIDs []string `json:"diff_ids"`

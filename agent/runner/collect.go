@@ -7,8 +7,8 @@ import (
 	"sync/atomic"
 	"time"
 
-	"ecs/agent/files"
 	"ecs/agent/runtime"
+	"ecs/agent/runtime/collect"
 	"ecs/agent/spool"
 	"ecs/internal/shares"
 	"ecs/internal/task"
@@ -90,13 +90,13 @@ func (c *collection) collectUntilStopped(upload *storer) (task.Outputs, error) {
 }
 
 // spoolLimits returns the limits of the task's files in a cluster without an object store.
-func (c *collection) spoolLimits() files.Limits {
-	limits := files.OutputLimits()
+func (c *collection) spoolLimits() collect.Limits {
+	limits := collect.OutputLimits()
 	limits.Bytes = min(limits.Bytes, c.assigned.Spec.OutputsLimit())
 	return limits
 }
 
-func (c *collection) collectToSpool(ctx context.Context, limits files.Limits) (task.Outputs, error) {
+func (c *collection) collectToSpool(ctx context.Context, limits collect.Limits) (task.Outputs, error) {
 	return c.collector.collect(ctx, c.assigned.Owner, c.container.handle, c.assigned.Spec.Outputs, c.output.entry, limits)
 }
 
@@ -114,7 +114,7 @@ type collector struct{ slots *shares.Pool }
 func newCollector() collector { return collector{shares.NewPool(2 * collectSlots)} }
 
 // collect waits for a free slot, and then stores the files at the paths in the spool.
-func (c collector) collect(ctx context.Context, owner string, from files.Source, paths []string, entry *spool.Entry, limits files.Limits) (task.Outputs, error) {
+func (c collector) collect(ctx context.Context, owner string, from collect.Source, paths []string, entry *spool.Entry, limits collect.Limits) (task.Outputs, error) {
 	if ctx.Err() != nil {
 		return task.Outputs{}, context.Cause(ctx)
 	}
@@ -124,13 +124,13 @@ func (c collector) collect(ctx context.Context, owner string, from files.Source,
 		return task.Outputs{}, context.Cause(turn)
 	}
 	defer c.slots.Release(owner, 1)
-	ctx, cancel := context.WithTimeoutCause(ctx, collectTimeout, files.ErrCollectTimeout)
+	ctx, cancel := context.WithTimeoutCause(ctx, collectTimeout, collect.ErrTimeout)
 	defer cancel()
 	to, err := entry.Tar()
 	if err != nil {
 		return task.Outputs{}, err
 	}
-	kept, err := files.Collect(ctx, from, paths, to, limits)
+	kept, err := collect.Outputs(ctx, from, paths, to, limits)
 	if err == nil {
 		err = to.Keep()
 	}
@@ -147,7 +147,7 @@ func lostReason(err error) string {
 	if stop, ok := errors.AsType[*Stopped](err); ok {
 		return "the task was stopped before they were collected: " + stop.Reason
 	}
-	for _, known := range []error{errLeaving, files.ErrCollectTimeout, errCollectTurn, errUnconfirmed, files.ErrSpoolFull} {
+	for _, known := range []error{errLeaving, collect.ErrTimeout, errCollectTurn, errUnconfirmed, collect.ErrSpoolFull} {
 		if errors.Is(err, known) {
 			return known.Error()
 		}

@@ -6,7 +6,7 @@ import (
 	"sync/atomic"
 	"time"
 
-	"ecs/agent/files"
+	"ecs/agent/runtime/collect"
 	"ecs/agent/upload"
 	"ecs/internal/objectstore"
 	"ecs/internal/task"
@@ -89,7 +89,7 @@ func (s *storer) try(cut, uploading context.Context) (kept task.Outputs, stalled
 		kept, err = c.collectLeast() // the container has failed, perhaps only for its many files
 		return kept, false, err
 	}
-	limits := files.Limits{Bytes: min(job.Bytes, c.output.spool.TarRoom()), Entries: task.MaxStoredEntries}
+	limits := collect.Limits{Bytes: min(job.Bytes, c.output.spool.TarRoom()), Entries: task.MaxStoredEntries}
 	kept, err = c.collectToSpool(cut, limits)
 	if err != nil {
 		limits = c.spoolLimits()

@@ -119,7 +119,7 @@ var ErrGone = errors.New("the attempt has no container on this engine")
 
 // Image is an image that is present on the node and that the task may use.
 type Image struct {
-	ID     string // its full id in the engine or in package layerstore, "sha256:..."; what Create runs
+	ID     string // its full id in the engine or in package unpackstore, "sha256:..."; what Create runs
 	Digest string // the registry's manifest digest, or ID for a local image
 	// Offline says that the node has used its copy because the image's source does not answer. Only a task's later attempts find that out.
 	Offline bool

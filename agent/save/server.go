@@ -12,8 +12,8 @@ import (
 
 	"ecs/agent/cores"
 	"ecs/agent/disk"
-	"ecs/agent/output"
 	"ecs/agent/runtime"
+	"ecs/agent/server"
 	"ecs/agent/use"
 	"ecs/internal/shares"
 	"ecs/internal/tarfile/packed"
@@ -28,15 +28,15 @@ const places = 8
 
 // Attempts finds the attempts that run on this node.
 type Attempts interface {
-	// Saver returns the files of an attempt and the owner of its task, or output.ErrNoAttempt.
+	// Saver returns the files of an attempt and the owner of its task, or server.ErrNoAttempt.
 	Saver(ctx context.Context, id task.AttemptID) (files runtime.Saver, owner string, err error)
-	// Use returns the meter of an attempt, or output.ErrNoAttempt.
+	// Use returns the meter of an attempt, or server.ErrNoAttempt.
 	Use(ctx context.Context, id task.AttemptID) (*use.Meter, error)
 	// EndSaved ends an attempt with the outcome task.Paused.
 	EndSaved(id task.AttemptID)
 }
 
-// Server implements rpc.SavesServer. It leaves it to output.Guard to check who calls.
+// Server implements rpc.SavesServer. It leaves it to server.Guard to check who calls.
 type Server struct {
 	rpc.UnimplementedSavesServer
 	attempts Attempts
@@ -190,7 +190,7 @@ func (s *Server) serve(ctx context.Context, q *ecsv1.SaveRequest, pool *shares.P
 		return nil
 	case ctx.Err() != nil:
 		return status.FromContextError(ctx.Err()).Err()
-	case errors.Is(err, output.ErrNoAttempt), errors.Is(err, runtime.ErrEnded):
+	case errors.Is(err, server.ErrNoAttempt), errors.Is(err, runtime.ErrEnded):
 		code = codes.NotFound
 	case errors.Is(err, runtime.ErrCannotSave):
 		// The answer of the API has this beginning as its title.

@@ -5,7 +5,7 @@ import (
 	"errors"
 	"time"
 
-	"ecs/agent/files"
+	"ecs/agent/runtime/collect"
 	"ecs/internal/objectstore"
 	"ecs/internal/shares"
 	"ecs/internal/task"
@@ -21,7 +21,7 @@ const crowdedTurns = 4
 
 // Files is the request to upload the files of a container whose program has ended.
 type Files struct {
-	From  files.Source
+	From  collect.Source
 	Paths []string
 	Bytes int64 // the limit of the tar
 	// Silence is how long the container may deliver nothing that is kept.
@@ -32,7 +32,7 @@ type Files struct {
 }
 
 // Files uploads a container's files as one tar. The error is objectstore.ErrStalled, ErrUnusable, or an error of
-// files.Collect. After an error, final is true if the store is unusable or was already given filesPatience.
+// collect.Outputs. After an error, final is true if the store is unusable or was already given filesPatience.
 func (a *Attempt) Files(ctx context.Context, f Files) (stored task.Outputs, final bool, err error) {
 	if a.broken != nil {
 		return task.Outputs{}, true, a.broken
@@ -59,10 +59,10 @@ func (a *Attempt) tryFiles(ctx context.Context, f Files, turn *turn) (stored tas
 	defer to.to.Discard()
 	collecting, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
-	to.silent = time.AfterFunc(f.Silence, func() { cancel(files.ErrCollectTimeout) })
+	to.silent = time.AfterFunc(f.Silence, func() { cancel(collect.ErrTimeout) })
 	defer to.silent.Stop()
-	limits := files.Limits{Bytes: f.Bytes, Entries: task.MaxStoredEntries}
-	if stored, err = files.Collect(collecting, f.From, f.Paths, to, limits); err == nil {
+	limits := collect.Limits{Bytes: f.Bytes, Entries: task.MaxStoredEntries}
+	if stored, err = collect.Outputs(collecting, f.From, f.Paths, to, limits); err == nil {
 		err = to.to.Close()
 	}
 	if err != nil {
@@ -81,7 +81,7 @@ type turn struct {
 	taken bool
 }
 
-// Crowded implements files.CrowdSink. It takes a turn if one is free.
+// Crowded implements collect.CrowdSink. It takes a turn if one is free.
 func (p *turn) Crowded() error {
 	if p.taken = p.taken || p.among.Take(p.owner, 1); !p.taken {
 		return errCrowded
@@ -111,7 +111,7 @@ type sink struct {
 	silent  *time.Timer // ends the collection; it does not run while the store is awaited
 }
 
-// Reserve implements files.Sink.
+// Reserve implements collect.Sink.
 func (s *sink) Reserve(n int64) bool {
 	if s.room -= n; s.room < 0 {
 		s.to.Patience = filesPatience
@@ -119,7 +119,7 @@ func (s *sink) Reserve(n int64) bool {
 	return true
 }
 
-// Write implements files.Sink.
+// Write implements collect.Sink.
 func (s *sink) Write(p []byte) (int, error) {
 	s.silent.Stop()
 	defer s.silent.Reset(s.silence)

@@ -11,7 +11,7 @@ import (
 
 	"google.golang.org/grpc"
 
-	"ecs/agent/output"
+	"ecs/agent/server"
 	"ecs/internal/pki"
 )
 
@@ -56,7 +56,7 @@ func TestTheOutputPortLetsInControlNodesAndAgents(t *testing.T) {
 	}
 	ctx, cancel := context.WithCancel(t.Context())
 	served := make(chan error, 1)
-	guard := &output.Guard{Peer: pki.FromContext}
+	guard := &server.Guard{Peer: pki.FromContext}
 	go func() {
 		served <- o.serveOutput(ctx, listener, guard, func(grpc.ServiceRegistrar) {})
 	}()

@@ -19,14 +19,14 @@ import (
 	"ecs/agent"
 	"ecs/agent/artifactregistry"
 	"ecs/agent/disk"
-	"ecs/agent/fence"
 	"ecs/agent/images"
 	"ecs/agent/images/blobs"
-	"ecs/agent/output"
 	"ecs/agent/runtime/direct"
 	"ecs/agent/runtime/docker"
-	"ecs/agent/runtime/layerstore"
+	"ecs/agent/runtime/fence"
+	"ecs/agent/runtime/unpackstore"
 	"ecs/agent/save"
+	"ecs/agent/server"
 	"ecs/agent/spool"
 	"ecs/internal/daemon"
 	"ecs/internal/daemon/admin"
@@ -119,15 +119,15 @@ func (o *options) run(ctx context.Context, log *slog.Logger, ring *telemetry.Rin
 	saves := save.NewServer(a, data.Path("saves"), disks)
 	services := []service{members.Run, outer.Run, saves.Run,
 		func(ctx context.Context) error {
-			guard := &output.Guard{Peer: pki.FromContext, Grants: a}
-			return o.serveOutput(ctx, listener, guard, func(server grpc.ServiceRegistrar) {
-				rpc.RegisterOutputServer(server, output.New(outputs, guard))
-				rpc.RegisterAttachServer(server, output.NewAttach(a))
-				rpc.RegisterSavesServer(server, saves)
-				rpc.RegisterContainersServer(server, output.NewContainers(a.Programs))
-				rpc.RegisterDownloadsServer(server, output.NewDownloads(a.Downloads))
-				rpc.RegisterNetworksServer(server, output.NewNetworks(a))
-				rpc.RegisterLogsServer(server, logrpc.NewLogServer(ring, nil))
+			guard := &server.Guard{Peer: pki.FromContext, Grants: a}
+			return o.serveOutput(ctx, listener, guard, func(grpcServer grpc.ServiceRegistrar) {
+				rpc.RegisterOutputServer(grpcServer, server.New(outputs, guard))
+				rpc.RegisterAttachServer(grpcServer, server.NewAttach(a))
+				rpc.RegisterSavesServer(grpcServer, saves)
+				rpc.RegisterContainersServer(grpcServer, server.NewContainers(a.Programs))
+				rpc.RegisterDownloadsServer(grpcServer, server.NewDownloads(a.Downloads))
+				rpc.RegisterNetworksServer(grpcServer, server.NewNetworks(a))
+				rpc.RegisterLogsServer(grpcServer, logrpc.NewLogServer(ring, nil))
 			})
 		}}
 	renewal := node.Renewal{Node: o.node, Name: o.Name, File: data.RenewedCert(), Dial: dial, Log: log,
@@ -166,7 +166,7 @@ func (o *options) run(ctx context.Context, log *slog.Logger, ring *telemetry.Rin
 	end()
 	err = errors.Join(err, adminServer.Wait())
 	if leaving.left() {
-		err = errors.Join(err, data.Forget(), layerstore.Destroy(engine.Layers().Dir())) // a node that joins again has another id
+		err = errors.Join(err, data.Forget(), unpackstore.Destroy(engine.Layers().Dir())) // a node that joins again has another id
 	}
 	if err == nil && leaving.preempted() {
 		log.Info("waiting for the machine to be switched off")
@@ -282,15 +282,15 @@ func grace(d time.Duration) time.Duration {
 	return d
 }
 
-func (o *options) serveOutput(ctx context.Context, listener net.Listener, guard *output.Guard, register func(grpc.ServiceRegistrar)) error {
-	server := grpc.NewServer(append(rpc.ServerOptions(),
+func (o *options) serveOutput(ctx context.Context, listener net.Listener, guard *server.Guard, register func(grpc.ServiceRegistrar)) error {
+	grpcServer := grpc.NewServer(append(rpc.ServerOptions(),
 		grpc.Creds(credentials.NewTLS(o.node.ServerTLS(pki.RoleControl, pki.RoleAgent))),
 		grpc.ChainUnaryInterceptor(guard.Unary()),
 		grpc.ChainStreamInterceptor(guard.Stream(), logrpc.StreamServerCID()))...)
-	register(server)
-	stopped := context.AfterFunc(ctx, server.Stop)
+	register(grpcServer)
+	stopped := context.AfterFunc(ctx, grpcServer.Stop)
 	defer stopped()
-	if err := server.Serve(listener); err != nil {
+	if err := grpcServer.Serve(listener); err != nil {
 		return fmt.Errorf("serve output: %w", err)
 	}
 	return nil

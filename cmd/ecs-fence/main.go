@@ -1,5 +1,5 @@
 // Command ecs-fence ends the containers of tasks on this machine at their deadlines, from
-// outside, even if the agent or the engine can't do so any more. See ecs/agent/fence.
+// outside, even if the agent or the engine can't do so any more. See ecs/agent/runtime/fence.
 package main
 
 import (
@@ -13,7 +13,7 @@ import (
 	"path/filepath"
 	"syscall"
 
-	"ecs/agent/fence"
+	"ecs/agent/runtime/fence"
 	"ecs/internal/daemon"
 	"ecs/internal/telemetry"
 )

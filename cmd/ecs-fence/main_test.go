@@ -13,7 +13,7 @@ import (
 	"testing"
 	"time"
 
-	"ecs/agent/fence"
+	"ecs/agent/runtime/fence"
 	"ecs/internal/daemon"
 )
 

@@ -15,8 +15,8 @@ import (
 	"google.golang.org/grpc/credentials"
 
 	"ecs/agent"
-	"ecs/agent/output"
-	"ecs/agent/runtime/fake"
+	"ecs/agent/images/imagestest"
+	"ecs/agent/server"
 	"ecs/agent/spool"
 	"ecs/internal/daemon"
 	"ecs/internal/gossip"
@@ -111,7 +111,7 @@ func (o *processAgent) run(ctx context.Context, log *slog.Logger, _ *telemetry.R
 	if o.uploads {
 		openStore = func(url string) (objectstore.Store, error) { return connect.Open(url, "") }
 	}
-	node := broken.Node{Runtime: engine, Provider: fake.NewEngine().Images(), Fault: faultIn(o.attempts)}
+	node := broken.Node{Runtime: engine, Provider: imagestest.New(), Fault: faultIn(o.attempts)}
 	a := agent.New(agent.Config{
 		ID: task.NodeID(id.ID), Name: o.Name, Zone: o.Zone, Version: "chaos", Capacity: capacity, OutputAddr: listener.Addr().String(),
 		Runtime: node, Images: node, Spool: files, OpenStore: openStore,
@@ -120,22 +120,22 @@ func (o *processAgent) run(ctx context.Context, log *slog.Logger, _ *telemetry.R
 		DialAgent: identity.Dialer(o.node, pki.RoleAgent),
 		Now:       daemon.Boottime, JournalDir: data.Path("journal"), Grace: -1, Log: log, Metrics: measure.Discard(),
 	})
-	guard := &output.Guard{Peer: pki.FromContext, Grants: a}
-	server := grpc.NewServer(append(rpc.ServerOptions(), grpc.Creds(credentials.NewTLS(o.node.ServerTLS(pki.RoleControl, pki.RoleAgent))),
+	guard := &server.Guard{Peer: pki.FromContext, Grants: a}
+	grpcServer := grpc.NewServer(append(rpc.ServerOptions(), grpc.Creds(credentials.NewTLS(o.node.ServerTLS(pki.RoleControl, pki.RoleAgent))),
 		grpc.ChainUnaryInterceptor(guard.Unary()), grpc.ChainStreamInterceptor(guard.Stream()))...)
-	rpc.RegisterOutputServer(server, output.New(files, guard))
-	rpc.RegisterAttachServer(server, output.NewAttach(a))
-	return o.live(ctx, a, server, listener, members)
+	rpc.RegisterOutputServer(grpcServer, server.New(files, guard))
+	rpc.RegisterAttachServer(grpcServer, server.NewAttach(a))
+	return o.live(ctx, a, grpcServer, listener, members)
 }
 
 // live runs the agent and its services until it has left.
-func (o *processAgent) live(ctx context.Context, a *agent.Agent, server *grpc.Server, listener net.Listener, members *gossip.Members) error {
+func (o *processAgent) live(ctx context.Context, a *agent.Agent, grpcServer *grpc.Server, listener net.Listener, members *gossip.Members) error {
 	life, stop := context.WithCancel(context.WithoutCancel(ctx))
 	defer stop()
 	health := &http.Server{Addr: o.healthAddr, Handler: http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { tell(w, a.Status()) })}
 	var g errgroup.Group
 	g.Go(func() error { return members.Run(life) })
-	g.Go(func() error { return server.Serve(listener) })
+	g.Go(func() error { return grpcServer.Serve(listener) })
 	g.Go(func() error {
 		if err := health.ListenAndServe(); !errors.Is(err, http.ErrServerClosed) {
 			return fmt.Errorf("serve health: %w", err)
@@ -144,7 +144,7 @@ func (o *processAgent) live(ctx context.Context, a *agent.Agent, server *grpc.Se
 	})
 	err := a.Run(ctx)
 	stop()
-	server.Stop()
+	grpcServer.Stop()
 	_ = health.Close() // no client waits for an answer
 	if rest := g.Wait(); !errors.Is(rest, context.Canceled) {
 		err = errors.Join(err, rest)

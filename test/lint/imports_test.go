@@ -105,6 +105,15 @@ func TestImportsPointInward(t *testing.T) {
 			never(path, "ecs/cmd", "github.com/spf13/cobra")
 		}
 	}
+	for path, p := range all {
+		for _, dep := range p.Deps {
+			if below(path, "ecs/agent/runtime") && below(dep, "ecs/agent") && !below(dep, "ecs/agent/runtime") {
+				t.Errorf("%s depends on %s, which stands above it", path, dep)
+			}
+		}
+	}
+	never("ecs/agent/disk", "ecs/agent/health", "ecs/agent/images", "ecs/agent/files", "ecs/agent/save")
+	never("ecs/agent/images", "ecs/agent/health")
 	never("ecs/agent/runtime/container", "ecs/agent/runtime/docker", "ecs/agent/runtime/direct", "github.com/docker/docker/client")
 	never("ecs/agent/runtime/docker", "ecs/agent/runtime/direct")
 	// These start in every container, and for every call on files.

@@ -12,6 +12,7 @@ later_packages=(
 	ops 'cmd/ecsctl/(cluster|dep|dev|statuspage)'
 	# Tools for tests, benchmarks, earlier releases, and the rules for code and manual
 	'test/(bench|cases|chaos|compat|fake|fields|harness|images|lint|scripts|simulation/.*|system)' agent/runtime/fake
+	agent/images/imagestest
 	# Libraries that the tests of their users also run
 	internal proto
 	# What the real or the simulated clusters also run

@@ -337,7 +337,7 @@ func get(c *simulation.Cluster, id string) api.Task {
 func TestAProgramThatEndsSlowlyNeverOverlaps(t *testing.T) {
 	simulation.Bubble(t, simulation.Options{Agents: 16, SlowKill: 3900 * time.Millisecond, Seed: 7}, func(c *simulation.Cluster) {
 		for _, a := range c.Agents {
-			a.Engine().Images().Add(simulation.Script().Image)
+			a.Images().Add(simulation.Script().Image)
 		}
 		time.Sleep(31 * time.Second) // until all have reported the image, so that each gets its share of the tasks
 		for i := range 80 {

@@ -19,9 +19,10 @@ import (
 	"google.golang.org/grpc/peer"
 
 	"ecs/agent"
-	"ecs/agent/output"
+	"ecs/agent/images/imagestest"
 	"ecs/agent/runtime/fake"
 	"ecs/agent/save"
+	"ecs/agent/server"
 	"ecs/agent/spool"
 	"ecs/control"
 	"ecs/control/auth"
@@ -252,6 +253,7 @@ type Agent struct {
 	host    *memnet.Host
 	zone    string
 	engine  *fake.Engine
+	images  *imagestest.Images
 	dir     string
 	disk    ringDisk
 	boot    int
@@ -264,7 +266,7 @@ type Agent struct {
 
 func newAgent(c *Cluster, i int) *Agent {
 	a := &Agent{c: c, host: c.Net.Host(fmt.Sprintf("a%d", i+1)), zone: c.opts.Zones[i%len(c.opts.Zones)],
-		engine: fake.NewEngine(), dir: c.T.TempDir()}
+		engine: fake.NewEngine(), images: imagestest.New(), dir: c.T.TempDir()}
 	a.powerOn()
 	if slow := c.opts.SlowKill; slow > 0 {
 		// Each engine has its own random source, because kills come from many goroutines.
@@ -305,7 +307,7 @@ func (a *Agent) Start() {
 	members := gossip.New(cfg)
 	a.members = members
 	dial := dialer(h)
-	node := broken.Node{Runtime: a.engine.For(h.Name()), Provider: a.engine.Images(), Fault: func() broken.Fault { return *cmp.Or(a.fault.Load(), new(broken.Fault)) }}
+	node := broken.Node{Runtime: a.engine.For(h.Name()), Provider: a.images, Fault: func() broken.Fault { return *cmp.Or(a.fault.Load(), new(broken.Fault)) }}
 	a.agent = agent.New(agent.Config{
 		ID: a.ID(), Name: h.Name(), Zone: a.zone, Version: "test", Capacity: c.opts.Capacity,
 		GossipAddr: members.Addr,
@@ -324,24 +326,24 @@ func (a *Agent) Start() {
 	})
 	recent := c.ring(h.Name())
 	a.launch(c, h.Name(), func(ctx context.Context) error {
-		guard := &output.Guard{Peer: peerOf, Grants: a.agent}
-		server := grpc.NewServer(append(rpc.ServerOptions(), grpc.ChainUnaryInterceptor(guard.Unary()), grpc.ChainStreamInterceptor(guard.Stream()))...)
-		rpc.RegisterOutputServer(server, output.New(files, guard))
-		rpc.RegisterAttachServer(server, output.NewAttach(a.agent))
-		rpc.RegisterSavesServer(server, save.NewServer(a.agent, a.dir, nil))
-		rpc.RegisterContainersServer(server, output.NewContainers(a.agent.Programs))
-		rpc.RegisterDownloadsServer(server, output.NewDownloads(a.agent.Downloads))
-		rpc.RegisterNetworksServer(server, output.NewNetworks(a.agent))
-		rpc.RegisterLogsServer(server, logrpc.NewLogServer(recent, nil))
+		guard := &server.Guard{Peer: peerOf, Grants: a.agent}
+		grpcServer := grpc.NewServer(append(rpc.ServerOptions(), grpc.ChainUnaryInterceptor(guard.Unary()), grpc.ChainStreamInterceptor(guard.Stream()))...)
+		rpc.RegisterOutputServer(grpcServer, server.New(files, guard))
+		rpc.RegisterAttachServer(grpcServer, server.NewAttach(a.agent))
+		rpc.RegisterSavesServer(grpcServer, save.NewServer(a.agent, a.dir, nil))
+		rpc.RegisterContainersServer(grpcServer, server.NewContainers(a.agent.Programs))
+		rpc.RegisterDownloadsServer(grpcServer, server.NewDownloads(a.agent.Downloads))
+		rpc.RegisterNetworksServer(grpcServer, server.NewNetworks(a.agent))
+		rpc.RegisterLogsServer(grpcServer, logrpc.NewLogServer(recent, nil))
 		served := make(chan struct{})
-		go func() { defer close(served); _ = server.Serve(l) }()
+		go func() { defer close(served); _ = grpcServer.Serve(l) }()
 		life, stop := context.WithCancel(context.WithoutCancel(ctx))
 		gossiped, watched := make(chan struct{}), make(chan struct{})
 		go func() { defer close(gossiped); _ = members.Run(life) }()
 		go func() { defer close(watched); a.disk.follow(life, c, h, keys, members) }()
 		err := a.agent.Run(ctx)
 		stop()
-		server.Stop()
+		grpcServer.Stop()
 		<-served
 		<-gossiped
 		<-watched
@@ -351,6 +353,9 @@ func (a *Agent) Start() {
 
 // Break gives the agent a fault that its heartbeats do not show. The empty one repairs it.
 func (a *Agent) Break(f broken.Fault) { a.fault.Store(&f) }
+
+// Images returns the images of the machine.
+func (a *Agent) Images() *imagestest.Images { return a.images }
 
 // Crash ends the whole machine: engine, programs and agent.
 func (a *Agent) Crash() {

@@ -14,7 +14,7 @@ func TestATaskFindsItsImageAmongThousands(t *testing.T) {
 	simulation.Bubble(t, simulation.Options{Controls: 1}, func(c *simulation.Cluster) {
 		holder := c.Agents[2]
 		for i := range 5000 {
-			holder.Engine().Images().Add(fmt.Sprintf("registry.example/i%04d:1", i))
+			holder.Images().Add(fmt.Sprintf("registry.example/i%04d:1", i))
 		}
 		for round, image := range []string{"registry.example/i4998:1", "registry.example/i4999:1"} {
 			if round > 0 { // a new leader must get the whole list again
@@ -49,7 +49,7 @@ func TestAnAgentThatJoinsOrRejoinsGetsItemsOfARunningBatch(t *testing.T) {
 			simulation.Bubble(t, o, func(c *simulation.Cluster) {
 				r := api.BatchRequest{Task: simulation.Script("sleep", "8s"), Parallel: 10, Rate: 1}
 				r.Task.Image = "registry.example/app:1"
-				c.Agents[1].Engine().Images().Add(r.Task.Image)
+				c.Agents[1].Images().Add(r.Task.Image)
 				c.Agents[1].Crash()
 				b := startBatch(c, r, make([]api.BatchItem, 100))
 				c.Until(2*time.Minute, "20 items have ended", func() bool { return b.counts().Succeeded >= 20 })

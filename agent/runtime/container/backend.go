@@ -7,7 +7,7 @@
 // Output comes from init, and not from Docker's attach stream, because that stream can lose the end of the output, and
 // blocks a program whose reader is slow.
 //
-// To save a container's files, the package freezes the cgroup when package layer asks for it. For a commit, it thaws the
+// To save a container's files, the package freezes the cgroup when package savewriter asks for it. For a commit, it thaws the
 // cgroup before it sends the tar. The fence ends a frozen container like any other, and an agent thaws a frozen
 // container that it adopts.
 package container
@@ -23,7 +23,7 @@ import (
 	"ecs/agent/runtime"
 	"ecs/agent/runtime/container/initwire"
 	"ecs/agent/runtime/mountinfo"
-	"ecs/agent/runtime/overlay"
+	"ecs/agent/runtime/overlaymount"
 )
 
 // Backend is one container as seen by whatever starts it. Everything that is not listed
@@ -51,7 +51,7 @@ type Backend interface {
 	// Origin describes the container's image. It does not set Included.
 	Origin(ctx context.Context) (runtime.Origin, error)
 	// Layers returns the layers of that image. root is the overlay that the container has mounted at "/".
-	Layers(ctx context.Context, root mountinfo.Mount) (overlay.Layers, error)
+	Layers(ctx context.Context, root mountinfo.Mount) (overlaymount.Layers, error)
 	// CopyOut does what runtime.Container.CopyOut describes.
 	CopyOut(ctx context.Context, path string) (io.ReadCloser, error)
 	// Remove removes the container in any state.

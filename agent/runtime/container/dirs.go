@@ -13,14 +13,14 @@ import (
 	"sync"
 
 	"ecs/agent/runtime/container/initwire"
-	"ecs/agent/runtime/layer"
+	"ecs/agent/runtime/savewriter"
 	"ecs/internal/atomicfile"
 	"ecs/internal/task"
 )
 
 const (
 	recordEnd = ".json"
-	// historyEnd ends the name of a container's layer.History, which is beside its directory, out of its reach.
+	// historyEnd ends the name of a container's savewriter.History, which is beside its directory, out of its reach.
 	historyEnd = ".saves"
 	// offlineName is the directory of offlineFiles.
 	offlineName = "offline"
@@ -141,7 +141,7 @@ func withoutEnd(name string) string {
 	return strings.TrimSuffix(strings.TrimSuffix(name, recordEnd), historyEnd)
 }
 
-func (h Dir) history() layer.History { return layer.History(h.Path + historyEnd) }
+func (h Dir) history() savewriter.History { return savewriter.History(h.Path + historyEnd) }
 
 // RelatedPaths returns the paths of a container's directory and record, given one of them.
 func RelatedPaths(name string) (found []string) {

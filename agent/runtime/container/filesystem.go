@@ -10,8 +10,8 @@ import (
 
 	"ecs/agent/runtime"
 	"ecs/agent/runtime/container/initwire"
-	"ecs/agent/runtime/layer"
 	"ecs/agent/runtime/mountinfo"
+	"ecs/agent/runtime/savewriter"
 	"ecs/internal/cgroup"
 )
 
@@ -90,14 +90,14 @@ func (f fileSystem) otherMounts(dir Dir) (volumes, foreign []string, err error) 
 }
 
 // owners returns how the engine's userns-remap has shifted users and groups.
-func (f fileSystem) owners() (uids, gids layer.IDMap, err error) {
+func (f fileSystem) owners() (uids, gids savewriter.IDMap, err error) {
 	own, _ := os.Readlink("/proc/self/ns/user") // a kernel without user namespaces has neither link
 	if its, _ := os.Readlink(f.path("ns/user")); its == own {
 		return nil, nil, nil
 	}
-	read := func(name string) layer.IDMap {
+	read := func(name string) savewriter.IDMap {
 		text, unread := os.ReadFile(f.path(name))
-		ids, invalid := layer.ParseIDMap(string(text))
+		ids, invalid := savewriter.ParseIDMap(string(text))
 		err = errors.Join(err, unread, invalid)
 		return ids
 	}

@@ -7,7 +7,7 @@ import (
 	"log/slog"
 	"sync/atomic"
 
-	"ecs/agent/runtime/hostproxy"
+	"ecs/agent/runtime/allowlist"
 	"ecs/internal/task"
 )
 
@@ -15,19 +15,19 @@ import (
 // For other containers it does nothing.
 type hostFilter struct {
 	wanted  bool
-	service *hostproxy.Service // nil if the node offers no network
+	service *allowlist.Service // nil if the node offers no network
 	procs   *processes
 	life    *Lifetime
 
 	owner   string
-	initial hostproxy.State
+	initial allowlist.State
 	headers *task.Headers // the first ones; nil for an adopted container
-	sockets *hostproxy.Sockets
-	proxy   atomic.Pointer[hostproxy.Proxy]
+	sockets *allowlist.Sockets
+	proxy   atomic.Pointer[allowlist.Proxy]
 }
 
 // openSockets prepares the container's network namespace. A warm container does that before it has a task.
-func (h *hostFilter) openSockets(ctx context.Context, open func(pid int) (*hostproxy.Sockets, error)) error {
+func (h *hostFilter) openSockets(ctx context.Context, open func(pid int) (*allowlist.Sockets, error)) error {
 	if !h.wanted {
 		return nil
 	}
@@ -55,9 +55,9 @@ func (h *hostFilter) serve(dir Dir) {
 	}
 	service, record := h.service, h.procs.record()
 	if service == nil { // there are no sockets either, and the proxy only keeps the state
-		service = hostproxy.NewService(hostproxy.Config{})
+		service = allowlist.NewService(allowlist.Config{})
 	}
-	proxy := service.Serve(h.sockets, h.owner, h.initial, func(s hostproxy.State) error {
+	proxy := service.Serve(h.sockets, h.owner, h.initial, func(s allowlist.State) error {
 		record.Hosts = &s
 		return dir.write(record)
 	})
@@ -80,7 +80,7 @@ func (h *hostFilter) prepareHeaders(dir Dir) error {
 }
 
 // restore takes the state in the record of an adopted container, which is nil if it has never changed.
-func (h *hostFilter) restore(saved *hostproxy.State) {
+func (h *hostFilter) restore(saved *allowlist.State) {
 	if saved == nil {
 		return
 	}
@@ -92,7 +92,7 @@ func (h *hostFilter) restore(saved *hostproxy.State) {
 
 // reopenSockets is openSockets for an adopted container. A failure is no reason to lose the task and its files.
 func (h *hostFilter) reopenSockets(ctx context.Context, log *slog.Logger) {
-	if err := h.openSockets(ctx, hostproxy.Reopen); err != nil {
+	if err := h.openSockets(ctx, allowlist.Reopen); err != nil {
 		log.Error("an adopted task reaches none of its hosts", "err", err)
 	}
 }

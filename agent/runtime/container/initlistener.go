@@ -9,8 +9,8 @@ import (
 	"os"
 	"time"
 
-	"ecs/agent/fence"
 	"ecs/agent/runtime/container/initwire"
+	"ecs/agent/runtime/fence"
 	"ecs/internal/wait"
 )
 

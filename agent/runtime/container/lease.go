@@ -7,8 +7,8 @@ import (
 	"sync"
 	"time"
 
-	"ecs/agent/fence"
 	"ecs/agent/runtime"
+	"ecs/agent/runtime/fence"
 	"ecs/internal/cgroup"
 	"ecs/internal/task"
 )

@@ -13,8 +13,8 @@ import (
 	"strings"
 
 	"ecs/agent/runtime"
+	"ecs/agent/runtime/allowlist"
 	"ecs/agent/runtime/container/initwire"
-	"ecs/agent/runtime/hostproxy"
 	"ecs/internal/cgroup"
 	"ecs/internal/task"
 )
@@ -26,8 +26,8 @@ type Driver interface {
 	// Find returns the container of a record, and the attempt ID with which it was built. The
 	// error is runtime.ErrGone if this agent has no such container.
 	Find(ctx context.Context, r Record) (Backend, task.AttemptID, error)
-	// List returns this agent's containers and its templates.
-	List(ctx context.Context) (containers, templates []Summary, err error)
+	// List returns this agent's containers and its reference containers.
+	List(ctx context.Context) (containers, references []Summary, err error)
 	// Remove removes a container in any state.
 	Remove(ctx context.Context, id string) error
 }
@@ -40,7 +40,7 @@ type Config struct {
 	Dirs   *Dirs
 	Starts *StartQueue
 	Fence  Fence              // nil: there is no fence
-	Hosts  *hostproxy.Service // nil: tasks can't have a list of hosts
+	Hosts  *allowlist.Service // nil: tasks can't have a list of hosts
 	// StartFailed receives the error of every container that could not be built or launched.
 	StartFailed func(error)
 	// Life ends all goroutines of the containers. The containers themselves keep running.
@@ -196,7 +196,7 @@ func (m *Manager) removeUnrecorded(ctx context.Context, t task.AttemptID) error 
 // (moby, libnetwork, Network.ResolveIP).
 func Name(t task.AttemptID, on task.Network) string {
 	name := fmt.Sprintf("%s-%d", t.Task, t.Attempt)
-	if on == task.NetworkEgress && t.Attempt != 0 { // templates and warm containers are named after no task
+	if on == task.NetworkEgress && t.Attempt != 0 { // reference containers and warm containers are named after no task
 		sum := sha256.Sum256([]byte(name))
 		name = hex.EncodeToString(sum[:16])
 	}

@@ -11,9 +11,9 @@ import (
 	"sync/atomic"
 	"time"
 
-	"ecs/agent/fence"
 	"ecs/agent/runtime"
 	"ecs/agent/runtime/container/initwire"
+	"ecs/agent/runtime/fence"
 	"ecs/internal/cgroup"
 	"ecs/internal/task"
 	"ecs/internal/wait"

@@ -14,7 +14,7 @@ import (
 	"strings"
 	"time"
 
-	"ecs/agent/runtime/hostproxy"
+	"ecs/agent/runtime/allowlist"
 	"ecs/internal/atomicfile"
 	"ecs/internal/task"
 )
@@ -28,21 +28,21 @@ type Record struct {
 	CPU       time.Duration `json:"cpu,omitempty"` // see countCPU
 	GVisor    bool          `json:"gvisor,omitempty"`
 	// A container that was started directly also records its own directory, the task id in its
-	// template's attempt ID, and its image's stop signal.
+	// reference container's attempt ID, and its image's stop signal.
 	Direct     string `json:"direct,omitempty"`
-	Template   string `json:"template,omitempty"`
+	Reference  string `json:"template,omitempty"`
 	StopSignal string `json:"stop_signal,omitempty"`
 	Port       Port   `json:"port,omitzero"` // only if it has a network
-	// SharedTemplate replaces Template if the container's image is not that of its template. Earlier releases would
-	// save such a container with the template's image, and fail instead.
-	SharedTemplate string `json:"shared_template,omitempty"`
+	// SharedReference replaces Reference if the container's image is not that of its reference container. Earlier releases would
+	// save such a container with the reference container's image, and fail instead.
+	SharedReference string `json:"shared_template,omitempty"`
 	// StartWeight is the CPU weight for StartMilliCPU.
 	StartWeight int64 `json:"start_weight,omitempty"`
 	// LongPauses means that its init reads waiting renewals before it acts on the end of its lease. That of earlier
 	// releases does not, and so must be thawed within the lease that it knows.
 	LongPauses bool `json:"long_pauses,omitempty"`
 	// Hosts is set once the task's list of hosts has changed, or has refused something.
-	Hosts *hostproxy.State `json:"hosts,omitempty"`
+	Hosts *allowlist.State `json:"hosts,omitempty"`
 }
 
 // Port is the record of an egress.Port.
@@ -61,10 +61,10 @@ func (h *Dirs) owners(keep func(task.AttemptID) bool) (map[string]task.AttemptID
 	return found, err
 }
 
-// Templates returns the templates of the attempts for which keep returns true, or nil if they are not all known.
-func (h *Dirs) Templates(keep func(task.AttemptID) bool) map[string]bool {
+// References returns the reference containers of the attempts for which keep returns true, or nil if they are not all known.
+func (h *Dirs) References(keep func(task.AttemptID) bool) map[string]bool {
 	found := map[string]bool{}
-	if damaged, err := h.eachRecord(keep, func(_ task.AttemptID, r Record) { found[cmp.Or(r.Template, r.SharedTemplate)] = true }); damaged || err != nil {
+	if damaged, err := h.eachRecord(keep, func(_ task.AttemptID, r Record) { found[cmp.Or(r.Reference, r.SharedReference)] = true }); damaged || err != nil {
 		return nil
 	}
 	return found

@@ -23,7 +23,7 @@ type listedDriver struct {
 	refusal    error // of Remove
 }
 
-func (d *listedDriver) List(context.Context) (containers, templates []Summary, err error) {
+func (d *listedDriver) List(context.Context) (containers, references []Summary, err error) {
 	return slices.Clone(d.containers), nil, nil
 }
 

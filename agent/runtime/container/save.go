@@ -11,9 +11,9 @@ import (
 	"slices"
 	"sync"
 
-	"ecs/agent/fence"
 	"ecs/agent/runtime"
-	"ecs/agent/runtime/layer"
+	"ecs/agent/runtime/fence"
+	"ecs/agent/runtime/savewriter"
 	"ecs/internal/cgroup"
 	"ecs/internal/wait"
 )
@@ -73,7 +73,7 @@ func engineLayers(diffIDs, dirs []string) (layers []runtime.Layer) {
 
 // WriteBase implements runtime.Saver.
 func (s saver) WriteBase(ctx context.Context, to io.Writer) error {
-	return s.writeImage(ctx, to, layer.Source{Omit: generated})
+	return s.writeImage(ctx, to, savewriter.Source{Omit: generated})
 }
 
 // WriteLayer implements runtime.Saver.
@@ -82,7 +82,7 @@ func (s saver) WriteLayer(ctx context.Context, layers []runtime.Layer, count int
 	for _, l := range slices.Backward(layers) {
 		dirs = append(dirs, l.Dir)
 	}
-	from := layer.Source{Unpacked: dirs[:count], OnDisk: &onDisk}
+	from := savewriter.Source{Unpacked: dirs[:count], OnDisk: &onDisk}
 	if count > 1 {
 		from.Below = dirs[count:]
 	}
@@ -91,7 +91,7 @@ func (s saver) WriteLayer(ctx context.Context, layers []runtime.Layer, count int
 }
 
 // writeImage writes files of the container's image.
-func (s saver) writeImage(ctx context.Context, to io.Writer, from layer.Source) error {
+func (s saver) writeImage(ctx context.Context, to io.Writer, from savewriter.Source) error {
 	return s.whileRunning(ctx, func(ctx context.Context) error {
 		files, err := s.procs.fileSystem()
 		if err != nil {
@@ -109,13 +109,13 @@ func (s saver) writeImage(ctx context.Context, to io.Writer, from layer.Source) 
 			return err
 		}
 		if from.Unpacked != nil {
-			return layer.Write(ctx, to, from)
+			return savewriter.Write(ctx, to, from)
 		}
 		if from.Root, err = layers.Open(); err != nil {
 			return fmt.Errorf("%w: its node cannot read its image: %w", runtime.ErrCannotSave, err)
 		}
 		defer from.Root.Close()
-		return layer.Write(ctx, to, from)
+		return savewriter.Write(ctx, to, from)
 	})
 }
 
@@ -123,7 +123,7 @@ func (s saver) writeImage(ctx context.Context, to io.Writer, from layer.Source) 
 func (s saver) Unchanged(ctx context.Context, q runtime.SaveRequest) bool {
 	return s.rest.unchanged(activityOf(s.procs, s.freezer.helper, q.Saved), func() (same bool) {
 		err := s.whileRunning(ctx, func(ctx context.Context) error {
-			same = layer.Container{History: s.dir.history(), Touched: touched, Open: s.open}.Unchanged(ctx, q)
+			same = savewriter.Container{History: s.dir.history(), Touched: touched, Open: s.open}.Unchanged(ctx, q)
 			return nil
 		})
 		return same && err == nil
@@ -137,7 +137,7 @@ func (s saver) WriteChanges(ctx context.Context, to io.Writer, q runtime.SaveReq
 
 // save needs the container only until its last freeze, so the files are still sent if it ends later.
 func (s saver) save(ctx context.Context, to io.Writer, q runtime.SaveRequest, frozen func(context.Context, func(context.Context) error) error) (c runtime.Changes, err error) {
-	files := layer.Container{History: s.dir.history(), Open: s.open, Running: s.whileRunning}
+	files := savewriter.Container{History: s.dir.history(), Open: s.open, Running: s.whileRunning}
 	files.Frozen = func(ctx context.Context, do func(context.Context) error) error {
 		return s.whileRunning(ctx, func(ctx context.Context) error {
 			return frozen(ctx, func(ctx context.Context) error {
@@ -174,8 +174,8 @@ func (s saver) Suspend(ctx context.Context, to io.Writer, q runtime.SaveRequest,
 	return err
 }
 
-// open does what layer.Container.Open describes. Nothing is kept between calls, because a program can rename the directories above a mount.
-func (s saver) open(ctx context.Context) (from layer.Source, err error) {
+// open does what savewriter.Container.Open describes. Nothing is kept between calls, because a program can rename the directories above a mount.
+func (s saver) open(ctx context.Context) (from savewriter.Source, err error) {
 	pids, err := cgroup.Pids(s.procs.cgroup)
 	if err != nil {
 		return from, err
@@ -190,7 +190,7 @@ func (s saver) open(ctx context.Context) (from layer.Source, err error) {
 	if from.Volumes, from.Omit, err = files.otherMounts(s.dir); err != nil {
 		return from, err
 	}
-	from.Writers = layer.WritersAmong(ctx, pids)
+	from.Writers = savewriter.WritersAmong(ctx, pids)
 	if upper := files.upperDir(); upper != "" {
 		layers, err := s.backend.Layers(ctx, files.rootMount())
 		if err != nil {

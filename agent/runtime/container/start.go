@@ -6,10 +6,10 @@ import (
 	"fmt"
 	"time"
 
-	"ecs/agent/fence"
 	"ecs/agent/runtime"
+	"ecs/agent/runtime/allowlist"
 	"ecs/agent/runtime/container/initwire"
-	"ecs/agent/runtime/hostproxy"
+	"ecs/agent/runtime/fence"
 	"ecs/internal/cgroup"
 	"ecs/internal/task"
 	"ecs/internal/wait"
@@ -99,7 +99,7 @@ func (c *container) startInit(ctx context.Context) (*initConn, phase, error) {
 	}
 	if err == nil {
 		if err = c.recordAndFence(ctx); err == nil {
-			err = c.hosts.openSockets(ctx, hostproxy.Open)
+			err = c.hosts.openSockets(ctx, allowlist.Open)
 		}
 		if err != nil {
 			l.conn.Close()

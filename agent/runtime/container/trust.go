@@ -8,8 +8,8 @@ import (
 	"slices"
 	"strings"
 
+	"ecs/agent/runtime/allowlist"
 	"ecs/agent/runtime/container/initwire"
-	"ecs/agent/runtime/hostproxy"
 	"ecs/internal/atomicfile"
 	"ecs/internal/task"
 )
@@ -47,7 +47,7 @@ func withTrust(env []string) (_, own []string) {
 }
 
 // giveTrust writes the files that withTrust names. They are no part of the container's files, so no saved image has them.
-func (h Dir) giveTrust(p *hostproxy.Proxy) error {
+func (h Dir) giveTrust(p *allowlist.Proxy) error {
 	authority, roots, err := p.Trust()
 	if err != nil {
 		return err

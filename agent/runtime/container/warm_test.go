@@ -11,9 +11,9 @@ import (
 	"testing"
 	"time"
 
-	"ecs/agent/fence"
 	"ecs/agent/runtime"
 	"ecs/agent/runtime/container/initwire"
+	"ecs/agent/runtime/fence"
 	"ecs/internal/task"
 )
 

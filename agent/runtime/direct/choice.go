@@ -37,12 +37,12 @@ var ociPrograms = sync.OnceValues(oci.Prepare)
 // choice decides whether containers are started directly, and with which OCI runtime. It finds
 // that out with a probe.
 type choice struct {
-	mode      Mode
-	engine    *docker.Engine
-	prober    *docker.Prober
-	templates *templates
-	life      *container.Lifetime
-	log       *slog.Logger
+	mode       Mode
+	engine     *docker.Engine
+	prober     *docker.Prober
+	references *references
+	life       *container.Lifetime
+	log        *slog.Logger
 
 	probe  docker.FeatureProbe
 	on     atomic.Bool
@@ -151,11 +151,11 @@ func (c *choice) try(ctx context.Context, engine system.Info) error {
 		return err
 	}
 	return c.prober.WithEmptyImage(ctx, func(s task.Shape) (err error) {
-		// The image can't be removed while its template is being made, so this wait ends only with c.life.
-		if _, err := c.templates.acquire(context.WithoutCancel(ctx), s, s.Image); err != nil {
+		// The image can't be removed while its reference container is being made, so this wait ends only with c.life.
+		if _, err := c.references.acquire(context.WithoutCancel(ctx), s, s.Image); err != nil {
 			return err
 		}
-		defer c.templates.release(s.Image)
+		defer c.references.release(s.Image)
 		c.trying.Store(s.Image)
 		defer c.trying.Store("")
 		for i, program := range programs {

@@ -12,9 +12,9 @@ import (
 	"github.com/docker/docker/api/types/container"
 	"github.com/docker/docker/client"
 
-	"ecs/agent/fence"
 	"ecs/agent/runtime"
 	"ecs/agent/runtime/direct"
+	"ecs/agent/runtime/fence"
 	"ecs/agent/runtime/runtimetest"
 	"ecs/internal/task"
 	"ecs/test/images"

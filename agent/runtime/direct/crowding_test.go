@@ -7,13 +7,13 @@ import (
 	"ecs/internal/task"
 )
 
-func TestANodeTakesNoTasksBeforeTemplatesFillItsBridge(t *testing.T) {
+func TestANodeTakesNoTasksBeforeReferencesFillItsBridge(t *testing.T) {
 	for _, c := range []struct {
 		images, containers int
 		network            string
 		crowded            bool
 	}{{1, 1016, "n", false}, {400, 400, "n", false}, {500, 500, "n", true}, {1000, 1000, "", false}} {
-		ts := &templates{usedBy: map[string]*template{}}
+		ts := &references{usedBy: map[string]*reference{}}
 		for i := range c.containers {
 			made, _ := ts.use(task.Shape{Image: fmt.Sprint(i % c.images)}, attachment{network: c.network}, fmt.Sprint(i))
 			ts.release(string(made.attemptID.Task))

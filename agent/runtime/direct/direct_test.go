@@ -214,7 +214,7 @@ func compareConfigs(t *testing.T, c *client.Client, cluster string, theirs, ours
 	shim, dir := strings.Fields(string(stat))[3], directDirs(t, c, cluster, string(ours.request.AttemptID.Task)+".")[0]
 	rlimits := 1 + strings.Count(ours.request.Spec.Shape().Ulimits, "nofile") // there is always one for core dumps
 	want, got := ociConfig(t, "/proc/"+shim+"/cwd", rlimits), ociConfig(t, dir, rlimits)
-	// The first copy of a template has the rules for system calls, and later ones have the filter that crun made of them.
+	// The first copy of a reference container has the rules for system calls, and later ones have the filter that crun made of them.
 	if notes, _ := got["annotations"].(map[string]any); notes["run.oci.seccomp_bpf_data"] != nil {
 		if delete(notes, "run.oci.seccomp_bpf_data"); len(notes) == 0 {
 			delete(got, "annotations")
@@ -247,7 +247,7 @@ func isolationIsTheEngines(t *testing.T, network task.Network) {
 	r := directRuntime(t, c, cluster, egress)
 	theirs, ours := startWaiting(t, newRuntime(t, c, cluster, "n2", egress), busybox, s, view), startWaiting(t, r, busybox, s, view)
 	compareConfigs(t, c, cluster, theirs, ours)
-	unpacked := startWaiting(t, r, unpackedCopy(t, r, images.Busybox), s, view) // its template has another image
+	unpacked := startWaiting(t, r, unpackedCopy(t, r, images.Busybox), s, view) // its reference container has another image
 	compareConfigs(t, c, cluster, theirs, unpacked)
 	_, want := theirs.finish(t)
 	for _, w := range []*waiting{ours, startWaiting(t, r, busybox, s, view), unpacked} { // the second may get the compiled filter of the first
@@ -367,7 +367,7 @@ func TestDirectFilesStayInTheirContainer(t *testing.T) {
 	}
 }
 
-// An agent that is restarted with the runtime docker keeps a task of direct and its template, until it has ended.
+// An agent that is restarted with the runtime docker keeps a task of direct and its reference container, until it has ended.
 func TestDirectTaskIsAdoptedInAnotherMode(t *testing.T) {
 	c := rootEngine(t)
 	cfg := direct.Config{Client: c, Cluster: newCluster(t, c), Node: "n1", Mode: direct.ModeDirect, StateDir: stateDir(t)}
@@ -379,7 +379,7 @@ func TestDirectTaskIsAdoptedInAnotherMode(t *testing.T) {
 	err := first.Close(t.Context())
 	cfg.Mode = direct.ModeDocker
 	next := runtimeWith(t, cfg)
-	templatesAfterReap := func(keep bool) int {
+	referencesAfterReap := func(keep bool) int {
 		_, err := next.Reap(t.Context(), func(tok task.AttemptID) bool { return keep && tok == w.request.AttemptID })
 		left, failed := c.ContainerList(t.Context(), container.ListOptions{All: true, Filters: of(cfg.Cluster, "n1")})
 		if err != nil || failed != nil {
@@ -387,7 +387,7 @@ func TestDirectTaskIsAdoptedInAnotherMode(t *testing.T) {
 		}
 		return len(left)
 	}
-	if n := min(templatesAfterReap(true), templatesAfterReap(true)); n != 1 || err != nil {
+	if n := min(referencesAfterReap(true), referencesAfterReap(true)); n != 1 || err != nil {
 		t.Errorf("got %d templates and %v, want 1", n, err)
 	}
 	adopted, err := next.Adopt(t.Context(), runtime.Adoption{AttemptID: w.request.AttemptID, Spec: w.request.Spec, Output: w.request.Output})
@@ -398,7 +398,7 @@ func TestDirectTaskIsAdoptedInAnotherMode(t *testing.T) {
 	if _, out := w.finish(t); out != "hi\n" {
 		t.Errorf("got %q", out)
 	}
-	if n, dirs := templatesAfterReap(false), directDirs(t, c, cfg.Cluster, ""); n != 0 || len(dirs) != 0 {
+	if n, dirs := referencesAfterReap(false), directDirs(t, c, cfg.Cluster, ""); n != 0 || len(dirs) != 0 {
 		t.Errorf("%d templates and %v are left", n, dirs)
 	}
 }

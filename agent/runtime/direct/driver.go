@@ -21,7 +21,7 @@ import (
 	"ecs/agent/runtime/docker"
 	"ecs/agent/runtime/egress"
 	"ecs/agent/runtime/mountinfo"
-	"ecs/agent/runtime/overlay"
+	"ecs/agent/runtime/overlaymount"
 	"ecs/internal/cgroup"
 	"ecs/internal/task"
 	"ecs/internal/wait"
@@ -43,14 +43,14 @@ func Containers(engine system.Info, cluster, node string) ([]string, error) {
 // driver implements container.Driver for both kinds of containers. The id of one that is started
 // directly is the name of its container.Dir, and so begins with its attempt ID.
 type driver struct {
-	engine    *docker.Engine
-	fallback  *docker.Driver
-	templates *templates
-	choice    *choice
-	unpacked  *unpackedImages
-	ports     *portRemover
-	dirName   string
-	used      atomic.Pointer[string] // the directory of the containers, once there were some
+	engine     *docker.Engine
+	fallback   *docker.Driver
+	references *references
+	choice     *choice
+	unpacked   *unpackedImages
+	ports      *portRemover
+	dirName    string
+	used       atomic.Pointer[string] // the directory of the containers, once there were some
 }
 
 // Build leaves a container to the engine if it can't be started directly.
@@ -75,7 +75,7 @@ func (d *driver) Build(ctx context.Context, p container.Plan) (container.Backend
 	return d.fallback.Build(ctx, p)
 }
 
-// build makes a container that is started directly. It needs the engine only if there is no template for it yet.
+// build makes a container that is started directly. It needs the engine only if there is no reference container for it yet.
 func (d *driver) build(ctx context.Context, p container.Plan, engine system.Info) (container.Backend, error) {
 	dir := filepath.Join(docker.DataDir(engine), d.dirName)
 	d.used.Store(&dir)
@@ -93,18 +93,18 @@ func (d *driver) build(ctx context.Context, p container.Plan, engine system.Info
 		return nil, err
 	}
 	if own != nil {
-		shape.Image = own.Base // a template of that image keeps the borrowed layers on the engine
+		shape.Image = own.Base // a reference container of that image keeps the borrowed layers on the engine
 	}
-	from, err := d.templates.acquire(ctx, shape, id)
+	from, err := d.references.acquire(ctx, shape, id)
 	if err != nil {
 		return nil, own.withoutBase(err)
 	}
 	record := container.Record{Container: id, Direct: filepath.Join(dir, id)}
 	image := from.Image
 	if own == nil {
-		record.Template, record.StopSignal = string(from.attemptID.Task), from.stopSignal
+		record.Reference, record.StopSignal = string(from.attemptID.Task), from.stopSignal
 	} else {
-		record.SharedTemplate, record.StopSignal = string(from.attemptID.Task), own.settings.StopSignal
+		record.SharedReference, record.StopSignal = string(from.attemptID.Task), own.settings.StopSignal
 		image, err = own.pin(record.Direct, from.Image)
 	}
 	var made *oci.Container
@@ -112,10 +112,10 @@ func (d *driver) build(ctx context.Context, p container.Plan, engine system.Info
 		made, err = from.Create(record.Direct, image, oci.Init{Dir: p.Dir.Path, Nonce: p.Nonce}, limitsOf(p.Shape, engine))
 	}
 	if err != nil {
-		d.templates.release(id)
+		d.references.release(id)
 		return nil, errors.Join(err, os.RemoveAll(record.Direct))
 	}
-	return &backend{Container: made, driver: d, template: from, record: record}, nil
+	return &backend{Container: made, driver: d, reference: from, record: record}, nil
 }
 
 func (d *driver) Find(ctx context.Context, r container.Record) (container.Backend, task.AttemptID, error) {
@@ -129,9 +129,9 @@ func (d *driver) Find(ctx context.Context, r container.Record) (container.Backen
 	return &backend{Container: oci.At(r.Direct), driver: d, record: r}, t, nil
 }
 
-// List returns this agent's containers, however they were started, and its templates.
-func (d *driver) List(ctx context.Context) (containers, templates []container.Summary, err error) {
-	if containers, templates, err = d.fallback.List(ctx); err != nil {
+// List returns this agent's containers, however they were started, and its reference containers.
+func (d *driver) List(ctx context.Context) (containers, references []container.Summary, err error) {
+	if containers, references, err = d.fallback.List(ctx); err != nil {
 		return nil, nil, err
 	}
 	engine, err := d.engine.Facts(ctx)
@@ -141,7 +141,7 @@ func (d *driver) List(ctx context.Context) (containers, templates []container.Su
 	dir := filepath.Join(docker.DataDir(engine.Info), d.dirName)
 	ids, err := oci.List(dir)
 	if errors.Is(err, unix.EACCES) {
-		return containers, templates, nil // only root starts containers directly
+		return containers, references, nil // only root starts containers directly
 	}
 	var direct []container.Summary
 	for _, id := range ids {
@@ -150,7 +150,7 @@ func (d *driver) List(ctx context.Context) (containers, templates []container.Su
 			direct = append(direct, container.Summary{ID: id, AttemptID: t})
 		}
 	}
-	return append(direct, containers...), templates, err
+	return append(direct, containers...), references, err
 }
 
 func (d *driver) Remove(ctx context.Context, id string) error {
@@ -168,7 +168,7 @@ func (d *driver) remove(ctx context.Context, c *oci.Container) error {
 		d.engine.CountLeak()
 		return err
 	}
-	d.templates.release(c.ID())
+	d.references.release(c.ID())
 	return nil
 }
 
@@ -184,11 +184,11 @@ func (d *driver) removeEmptyDir(ctx context.Context) {
 // backend implements container.Backend for a container that is started directly.
 type backend struct {
 	*oci.Container
-	driver   *driver
-	template *template // nil if an earlier process has started the container
-	record   container.Record
-	port     atomic.Pointer[egress.Port] // set by Launch; nil without network
-	removed  sync.Once
+	driver    *driver
+	reference *reference // nil if an earlier process has started the container
+	record    container.Record
+	port      atomic.Pointer[egress.Port] // set by Launch; nil without network
+	removed   sync.Once
 }
 
 func (b *backend) Record() container.Record {
@@ -200,7 +200,7 @@ func (b *backend) Record() container.Record {
 }
 
 func (b *backend) Outdated() bool {
-	return b.template == nil || b.driver.templates.outdated(b.template)
+	return b.reference == nil || b.driver.references.outdated(b.reference)
 }
 
 func (b *backend) Remove(ctx context.Context) error {
@@ -214,19 +214,19 @@ func (b *backend) Launch(ctx context.Context) (mayRun bool, err error) {
 	ctx, cancel := context.WithTimeout(ctx, launchTimeout)
 	defer cancel()
 	defer func() {
-		// The template's files or its bridge may be the cause. So may the task, which must not cost others a new template each time.
-		if err != nil && ctx.Err() == nil && time.Since(b.template.made) > templateDoubted {
-			b.driver.templates.retire(b.template)
+		// The reference container's files or its bridge may be the cause. So may the task, which must not cost others a new reference container each time.
+		if err != nil && ctx.Err() == nil && time.Since(b.reference.made) > referenceDoubted {
+			b.driver.references.retire(b.reference)
 		}
 	}()
-	if err := b.Start(ctx, b.driver.choice.program()); err != nil || b.template.bridge == nil {
+	if err := b.Start(ctx, b.driver.choice.program()); err != nil || b.reference.bridge == nil {
 		return true, err
 	}
-	port, err := connect(b.Container, b.template.bridge)
-	// Placement leaves a port for each task, but unused templates and the containers of ended tasks may still have it.
+	port, err := connect(b.Container, b.reference.bridge)
+	// Placement leaves a port for each task, but unused reference containers and the containers of ended tasks may still have it.
 	for end := time.Now().Add(portWithin); errors.Is(err, egress.ErrFull) && time.Now().Before(end) && wait.Sleep(ctx, portPause) == nil; {
-		b.driver.templates.drop(ctx, func(t *template) bool { return t.attached.network != "" })
-		port, err = connect(b.Container, b.template.bridge)
+		b.driver.references.drop(ctx, func(t *reference) bool { return t.attached.network != "" })
+		port, err = connect(b.Container, b.reference.bridge)
 	}
 	b.port.Store(&port)
 	return true, err
@@ -264,14 +264,14 @@ func (*backend) LayerSize(context.Context, string) (runtime.Written, error) {
 	return runtime.Written{}, errors.ErrUnsupported
 }
 
-// Origin describes the pinned image or that of the template. Both are kept as long as the container is.
+// Origin describes the pinned image or that of the reference container. Both are kept as long as the container is.
 func (b *backend) Origin(ctx context.Context) (runtime.Origin, error) {
-	if b.record.SharedTemplate != "" {
+	if b.record.SharedReference != "" {
 		return pinnedOrigin(b.Container)
 	}
-	return b.driver.engine.Origin(ctx, container.Name(task.AttemptID{Task: task.ID(b.record.Template)}, task.NetworkNone))
+	return b.driver.engine.Origin(ctx, container.Name(task.AttemptID{Task: task.ID(b.record.Reference)}, task.NetworkNone))
 }
 
-func (b *backend) Layers(context.Context, mountinfo.Mount) (overlay.Layers, error) {
+func (b *backend) Layers(context.Context, mountinfo.Mount) (overlaymount.Layers, error) {
 	return b.Container.Layers()
 }

@@ -19,9 +19,9 @@ import (
 	"github.com/docker/docker/api/types/filters"
 	"github.com/docker/docker/client"
 
-	"ecs/agent/fence"
 	"ecs/agent/runtime"
 	"ecs/agent/runtime/direct"
+	"ecs/agent/runtime/fence"
 	"ecs/internal/task"
 	"ecs/internal/telemetry/measure"
 	"ecs/test/harness/programs"

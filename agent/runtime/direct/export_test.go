@@ -15,11 +15,11 @@ func (r *Runtime) SkipDirectProbe(tried *Runtime) {
 	r.choice.on.Store(tried.choice.on.Load())
 }
 
-// RetireTemplates does what the end of the engine does to the templates.
-func (r *Runtime) RetireTemplates() {
-	r.templates.mu.Lock()
-	defer r.templates.mu.Unlock()
-	for _, t := range r.templates.all {
+// RetireReferences does what the end of the engine does to the reference containers.
+func (r *Runtime) RetireReferences() {
+	r.references.mu.Lock()
+	defer r.references.mu.Unlock()
+	for _, t := range r.references.all {
 		t.retired = true
 	}
 }

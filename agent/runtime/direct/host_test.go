@@ -163,8 +163,8 @@ func networkSuitsTheHost(t *testing.T, mode direct.Mode) {
 	}
 }
 
-// A warm container whose template has ended may have lost its bridge, or have other limits than a new one.
-func TestWarmContainerOfAnEndedTemplateIsNotUsed(t *testing.T) {
+// A warm container whose reference container has ended may have lost its bridge, or have other limits than a new one.
+func TestWarmContainerOfAnEndedReferenceIsNotUsed(t *testing.T) {
 	c := rootEngine(t)
 	cluster := newCluster(t, c)
 	r := directRuntime(t, c, cluster, false)
@@ -176,7 +176,7 @@ func TestWarmContainerOfAnEndedTemplateIsNotUsed(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer warm.Remove(t.Context())
-	r.RetireTemplates()
+	r.RetireReferences()
 	if _, err := warm.Bind(t.Context(), o); !errors.Is(err, runtime.ErrWarmGone) {
 		t.Errorf("got %v, want %v", err, runtime.ErrWarmGone)
 	}

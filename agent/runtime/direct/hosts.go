@@ -7,16 +7,16 @@ import (
 	"github.com/docker/docker/api/types/system"
 
 	"ecs/agent/runtime"
+	"ecs/agent/runtime/allowlist"
+	"ecs/agent/runtime/allowlist/authority"
 	"ecs/agent/runtime/container"
 	"ecs/agent/runtime/docker"
 	"ecs/agent/runtime/egress"
-	"ecs/agent/runtime/hostproxy"
-	"ecs/agent/runtime/hostproxy/authority"
 )
 
 // hostLists is the node's offer of task.NetworkHosts.
 type hostLists struct {
-	service  *hostproxy.Service // nil if egress is off
+	service  *allowlist.Service // nil if egress is off
 	hasRoots bool
 	works    atomic.Bool // a probe of the kernel has succeeded
 }
@@ -27,7 +27,7 @@ func newHostLists(cfg Config) *hostLists {
 	}
 	guard := &egress.Guard{Policy: cfg.Reach}
 	roots := authority.LoadRoots(cfg.HostsCA)
-	return &hostLists{hasRoots: roots != nil, service: hostproxy.NewService(hostproxy.Config{Resolver: hostproxy.NewResolver(cfg.HostsDNS),
+	return &hostLists{hasRoots: roots != nil, service: allowlist.NewService(allowlist.Config{Resolver: allowlist.NewResolver(cfg.HostsDNS),
 		Hostname: container.Hostname, Permits: guard.Permits, Roots: roots, Metrics: cfg.Metrics})}
 }
 
@@ -40,7 +40,7 @@ func (h *hostLists) describe(engine system.Info, e *runtime.Engine) {
 	case e.GVisor && !docker.GVisorUsesKernelNetwork(engine):
 		err = errors.New("the agent can't receive connections from gVisor's own network stack: install runsc with --network=host")
 	case !h.works.Load():
-		err = hostproxy.Probe()
+		err = allowlist.Probe()
 		h.works.Store(err == nil)
 	}
 	if e.Hosts = err == nil; !e.Hosts {

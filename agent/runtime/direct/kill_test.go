@@ -19,7 +19,7 @@ import (
 
 	"github.com/docker/docker/api/types/events"
 
-	"ecs/agent/fence"
+	"ecs/agent/runtime/fence"
 	"ecs/internal/cgroup"
 	"ecs/internal/task"
 	"ecs/test/images"

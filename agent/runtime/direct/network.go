@@ -14,8 +14,8 @@ import (
 	"ecs/internal/task"
 )
 
-// attachment is the part of the machine's network settings that a template is made for. It is zero for a
-// template without network. When the settings change, new containers get another template.
+// attachment is the part of the machine's network settings that a reference container is made for. It is zero for a
+// reference container without network. When the settings change, new containers get another reference container.
 type attachment struct {
 	network     string // the name of the engine's network and of its bridge
 	nameServers string // as lines of resolv.conf
@@ -68,9 +68,9 @@ func nameServerLines(servers []netip.Addr) (lines string) {
 	return lines
 }
 
-// openBridge returns the bridge for the copies of a template. It also changes the template's files, because the
+// openBridge returns the bridge for the copies of a reference container. It also changes the reference container's files, because the
 // copies lack the engine's name server and have other addresses. An error that will last is an oci.Unsupported.
-func openBridge(t *oci.Template, to attachment) (*egress.Bridge, error) {
+func openBridge(t *oci.Reference, to attachment) (*egress.Bridge, error) {
 	bridge, err := egress.OpenBridge(to.network)
 	if errors.Is(err, egress.ErrFull) {
 		return nil, err

@@ -15,8 +15,8 @@ import (
 	"testing"
 	"time"
 
-	"ecs/agent/fence"
 	"ecs/agent/runtime"
+	"ecs/agent/runtime/fence"
 	"ecs/internal/cgroup"
 	"ecs/internal/sandbox"
 	"ecs/internal/task"

@@ -1,5 +1,5 @@
 // Package direct is the runtime that the agent uses. Depending on its Mode, it starts the
-// containers of tasks directly, with crun or runc. It uses package docker for their templates,
+// containers of tasks directly, with crun or runc. It uses package docker for their reference containers,
 // for local images and for the containers that only the engine can start.
 //
 // In every mode it adopts and removes containers of both kinds, because an earlier process of the
@@ -27,8 +27,8 @@ import (
 	"ecs/agent/runtime/direct/oci"
 	"ecs/agent/runtime/docker"
 	"ecs/agent/runtime/egress"
-	"ecs/agent/runtime/layerstore"
-	"ecs/agent/runtime/layerstore/unpack"
+	"ecs/agent/runtime/unpackstore"
+	"ecs/agent/runtime/unpackstore/unpack"
 	"ecs/internal/netguard"
 	"ecs/internal/task"
 )
@@ -82,7 +82,7 @@ type Runtime struct {
 	containers *container.Manager
 	viaEngine  *docker.Driver
 	driver     *driver
-	templates  *templates
+	references *references
 	choice     *choice
 	prober     *docker.Prober
 	hosts      *hostLists
@@ -108,12 +108,12 @@ func New(cfg Config) *Runtime {
 	starts, name := container.NewStartQueue(cfg.Starts), dirName(cfg.Cluster, cfg.Node)
 	r.Images = docker.NewImages(engine, r.life)
 	r.viaEngine = docker.NewDriver(engine, r.Images, r.dirs, network)
-	r.templates = &templates{engine: engine, driver: r.viaEngine, images: r.Images, empty: docker.NewEmptyImage(r.Images), dirs: r.dirs, starts: starts,
-		network: network, dirName: name, life: r.life, log: cfg.Log, usedBy: map[string]*template{}}
-	r.prober = docker.NewProber(engine, r.life, r.StartWarm, r.templates.dropImage)
-	r.choice = &choice{mode: cfg.Mode, engine: engine, prober: r.prober, templates: r.templates, life: r.life, log: cfg.Log}
-	r.driver = &driver{engine: engine, fallback: r.viaEngine, templates: r.templates, choice: r.choice, dirName: name,
-		unpacked: &unpackedImages{store: layerstore.New(cfg.Log), dirName: layersName(cfg.Cluster, cfg.Node), engine: r.Images},
+	r.references = &references{engine: engine, driver: r.viaEngine, images: r.Images, empty: docker.NewEmptyImage(r.Images), dirs: r.dirs, starts: starts,
+		network: network, dirName: name, life: r.life, log: cfg.Log, usedBy: map[string]*reference{}}
+	r.prober = docker.NewProber(engine, r.life, r.StartWarm, r.references.dropImage)
+	r.choice = &choice{mode: cfg.Mode, engine: engine, prober: r.prober, references: r.references, life: r.life, log: cfg.Log}
+	r.driver = &driver{engine: engine, fallback: r.viaEngine, references: r.references, choice: r.choice, dirName: name,
+		unpacked: &unpackedImages{store: unpackstore.New(cfg.Log), dirName: layersName(cfg.Cluster, cfg.Node), engine: r.Images},
 		ports:    &portRemover{life: r.life, log: cfg.Log}}
 	r.containers = container.NewManager(container.Config{Driver: r.driver, Image: r.driver.unpacked.config, Dirs: r.dirs,
 		Starts: starts, Fence: cfg.Fence, Hosts: r.hosts.service, StartFailed: r.choice.startFailed, Life: r.life, Log: cfg.Log})
@@ -126,10 +126,10 @@ func New(cfg Config) *Runtime {
 // Cleanup removes it.
 func (r *Runtime) Close(ctx context.Context) error {
 	r.life.End(errors.New("the agent is shutting down"))
-	r.templates.drop(ctx, func(*template) bool { return true })
-	r.templates.empty.Remove(ctx)
+	r.references.drop(ctx, func(*reference) bool { return true })
+	r.references.empty.Remove(ctx)
 	r.driver.removeEmptyDir(ctx)
-	if network := r.templates.network; network != nil {
+	if network := r.references.network; network != nil {
 		network.Close()
 	}
 	if r.ownClient != nil {
@@ -152,15 +152,15 @@ func (r *Runtime) Probe(ctx context.Context) (runtime.Engine, error) {
 	}
 	_ = r.openLayers(facts.Info) // in every mode, so that those of an earlier process are removed in time
 	if e.Direct != "" && e.Egress {
-		e.DirectEgressWhy = attachmentOf(r.templates.network.LastOffer()).obstacle()
+		e.DirectEgressWhy = attachmentOf(r.references.network.LastOffer()).obstacle()
 	}
 	network := ""
 	if e.Egress {
-		network = r.templates.network.LastOffer().Name
+		network = r.references.network.LastOffer().Name
 	}
 	e.MaxContainers = maxContainers(network)
 	if network != "" && e.Unfit == "" {
-		e.Unfit = r.templates.crowding(egress.Room(network))
+		e.Unfit = r.references.crowding(egress.Room(network))
 	}
 	r.hosts.describe(facts.Info, &e)
 	e.Exec, e.Saves = r.dirs.HasHelper(), os.Geteuid() == 0
@@ -190,7 +190,7 @@ func (r *Runtime) probeStarts(ctx context.Context, engine system.Info, e *runtim
 }
 
 // Layers returns the store of the images that containers can have if RunsUnpacked says so.
-func (r *Runtime) Layers() *layerstore.Store { return r.driver.unpacked.store }
+func (r *Runtime) Layers() *unpackstore.Store { return r.driver.unpacked.store }
 
 func (r *Runtime) openLayers(engine system.Info) error {
 	if err := r.Layers().Open(filepath.Join(docker.DataDir(engine), r.driver.unpacked.dirName), docker.UsesContainerd(engine)); err != nil {
@@ -200,7 +200,7 @@ func (r *Runtime) openLayers(engine system.Info) error {
 }
 
 // RunsUnpacked reports whether a container of that shape can have an image of Layers, whatever s.Image is. If so, it has the
-// container's template made while the caller gets the image. If that shows that only the engine can start the container,
+// container's reference container made while the caller gets the image. If that shows that only the engine can start the container,
 // Create returns runtime.ErrNoImage, and the next call returns false.
 func (r *Runtime) RunsUnpacked(ctx context.Context, s task.Shape) (bool, error) {
 	if !r.choice.wanted() || !unpack.Possible() || oci.CheckParent() != nil {
@@ -214,7 +214,7 @@ func (r *Runtime) RunsUnpacked(ctx context.Context, s task.Shape) (bool, error) 
 	if directly, err := r.choice.startsDirectly(ctx, s, engine); !directly {
 		return false, err
 	}
-	return r.templates.expect(s), r.openLayers(engine.Info)
+	return r.references.expect(s), r.openLayers(engine.Info)
 }
 
 // Create implements runtime.Runtime.
@@ -234,22 +234,22 @@ func (r *Runtime) Adopt(ctx context.Context, a runtime.Adoption) (runtime.Contai
 
 // Reap implements runtime.Runtime.
 func (r *Runtime) Reap(ctx context.Context, keep func(task.AttemptID) bool) (int, error) {
-	r.templates.drop(ctx, nil)
-	containers, templates, err := r.driver.List(ctx)
+	r.references.drop(ctx, nil)
+	containers, references, err := r.driver.List(ctx)
 	if err != nil {
 		return 0, fmt.Errorf("list containers: %w", err)
 	}
 	// The first call leaves slow work to the next one, because the agent may have to wait for it
 	// before it can renew the leases of adopted attempts.
 	quickly := !r.reaped.Swap(true) && r.dirs.HasAttempts()
-	needed := r.templates.needed(keep)
+	needed := r.references.needed(keep)
 	if quickly {
 		needed = func(task.AttemptID) bool { return true }
 	}
 	gone, err := r.containers.RemoveUnclaimed(ctx, containers, keep, quickly)
-	err = errors.Join(err, r.templates.reap(ctx, templates, needed))
+	err = errors.Join(err, r.references.reap(ctx, references, needed))
 	if left := r.dirs.Sweep(func(t task.AttemptID) bool {
-		if docker.IsTemplate(t) {
+		if docker.IsReference(t) {
 			return needed(t)
 		}
 		return r.containers.Claims(t, keep)
@@ -259,13 +259,13 @@ func (r *Runtime) Reap(ctx context.Context, keep func(task.AttemptID) bool) (int
 	return gone, err
 }
 
-// Remove implements runtime.ImageStore. An unused template must not keep its image on the engine.
+// Remove implements runtime.ImageStore. An unused reference container must not keep its image on the engine.
 func (r *Runtime) Remove(ctx context.Context, ref string) error {
 	if r.choice.wanted() {
 		if found, err := r.LookUp(ctx, ref); err == nil {
-			r.templates.dropImage(ctx, found.ID)
+			r.references.dropImage(ctx, found.ID)
 		} else if !errors.Is(err, runtime.ErrNoImage) { // the engine does not tell the id of a damaged image
-			r.templates.drop(ctx, func(*template) bool { return true })
+			r.references.drop(ctx, func(*reference) bool { return true })
 		}
 	}
 	return r.Images.Remove(ctx, ref)
@@ -298,7 +298,7 @@ func CleanupNode(ctx context.Context, c *client.Client, cluster, node string) (r
 }
 
 // removeContainers removes both kinds of containers of one node, or of all if node is empty.
-// Those that were started directly go first, because they use the files of templates, which
+// Those that were started directly go first, because they use the files of reference containers, which
 // are containers of the engine.
 func removeContainers(ctx context.Context, c *client.Client, cluster, node string) (int, error) {
 	direct, errDirect := removeDirect(ctx, c, cluster, node)
@@ -321,7 +321,7 @@ func removeDirect(ctx context.Context, c *client.Client, cluster, node string) (
 	}
 	dirs, err = filepath.Glob(filepath.Join(docker.DataDir(engine), layersName(cluster, cmp.Or(node, "*"))))
 	for _, dir := range dirs {
-		err = errors.Join(err, layerstore.Destroy(dir))
+		err = errors.Join(err, unpackstore.Destroy(dir))
 	}
 	return removed, err
 }

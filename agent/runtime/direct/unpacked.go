@@ -16,29 +16,29 @@ import (
 	"ecs/agent/runtime/container"
 	"ecs/agent/runtime/direct/oci"
 	"ecs/agent/runtime/docker"
-	"ecs/agent/runtime/layerstore"
-	"ecs/agent/runtime/overlay"
+	"ecs/agent/runtime/overlaymount"
+	"ecs/agent/runtime/unpackstore"
 	"ecs/internal/task"
 )
 
-// pinFile is the link with which a container keeps its image; see layerstore.Store.Pin.
+// pinFile is the link with which a container keeps its image; see unpackstore.Store.Pin.
 const pinFile = "image.json"
 
-// layersName is the name of the directory of an agent's layerstore.Store, beside that of its containers.
+// layersName is the name of the directory of an agent's unpackstore.Store, beside that of its containers.
 func layersName(cluster, node string) string { return "ecs-layers@" + cluster + "@" + node }
 
 // unpackedImages gives containers the images that the agent has unpacked itself.
 type unpackedImages struct {
-	store   *layerstore.Store
+	store   *unpackstore.Store
 	dirName string
 	engine  *docker.Images
 }
 
 // unpackedImage is one of them.
 type unpackedImage struct {
-	layerstore.Image
-	store    *layerstore.Store
-	settings layerstore.Settings
+	unpackstore.Image
+	store    *unpackstore.Store
+	settings unpackstore.Settings
 }
 
 // read returns nil if the id is not that of an unpacked image.
@@ -75,7 +75,7 @@ func imageGone(err error) error {
 	return err
 }
 
-// withoutBase handles the error of the image's template. If the image cannot use the layers that it has borrowed from the
+// withoutBase handles the error of the image's reference container. If the image cannot use the layers that it has borrowed from the
 // engine, it is retired, so that it is fetched again. i may be nil.
 func (i *unpackedImage) withoutBase(err error) error {
 	if i == nil || i.Base == "" || !errors.Is(err, runtime.ErrNoImage) && !errors.As(err, new(oci.Unsupported)) {
@@ -85,11 +85,11 @@ func (i *unpackedImage) withoutBase(err error) error {
 	return imageGone(runtime.ErrNoImage)
 }
 
-// pin keeps the image for the container with that directory, and returns its files. template has those of its template.
-func (i *unpackedImage) pin(dir string, template oci.Image) (oci.Image, error) {
-	image := oci.Image{Layers: overlay.Layers{Base: i.store.Dir(), Lower: i.Lower(), Options: template.Layers.Options},
+// pin keeps the image for the container with that directory, and returns its files. reference container has those of its reference container.
+func (i *unpackedImage) pin(dir string, reference oci.Image) (oci.Image, error) {
+	image := oci.Image{Layers: overlaymount.Layers{Base: i.store.Dir(), Lower: i.Lower(), Options: reference.Layers.Options},
 		Volumes: slices.Sorted(maps.Keys(i.settings.Volumes))}
-	kept := template.Layers.ImageDirs()
+	kept := reference.Layers.ImageDirs()
 	if slices.ContainsFunc(image.Layers.Lower, func(dir string) bool { return filepath.IsAbs(dir) && !slices.Contains(kept, dir) }) {
 		return image, i.withoutBase(runtime.ErrNoImage)
 	}
@@ -98,7 +98,7 @@ func (i *unpackedImage) pin(dir string, template oci.Image) (oci.Image, error) {
 
 // pinnedOrigin describes the unpacked image of a container.
 func pinnedOrigin(c *oci.Container) (runtime.Origin, error) {
-	r, err := layerstore.ReadRecord(filepath.Join(c.Dir(), pinFile))
+	r, err := unpackstore.ReadRecord(filepath.Join(c.Dir(), pinFile))
 	mounted, unknown := c.Layers()
 	if err = cmp.Or(err, unknown); err != nil {
 		return runtime.Origin{}, fmt.Errorf("read the record of the container's image: %w", err)

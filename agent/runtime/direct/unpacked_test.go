@@ -12,8 +12,8 @@ import (
 
 	"ecs/agent/runtime"
 	"ecs/agent/runtime/direct"
-	"ecs/agent/runtime/layerstore"
-	"ecs/agent/runtime/layerstore/unpack"
+	"ecs/agent/runtime/unpackstore"
+	"ecs/agent/runtime/unpackstore/unpack"
 	"ecs/internal/task"
 	"ecs/test/images"
 )
@@ -24,7 +24,7 @@ func unpackedCopy(t *testing.T, r *direct.Runtime, name string) runtime.Image {
 	config, err := exec.Command("docker", "inspect", "--format", "{{json .Config}}", name).Output()
 	draft := r.Layers().Begin("owner", "")
 	defer draft.Close()
-	err = errors.Join(err, draft.Unpack(t.Context(), layerstore.Wanted{Content: name}, unpack.Source{Copy: func(_ context.Context, to io.Writer) error {
+	err = errors.Join(err, draft.Unpack(t.Context(), unpackstore.Wanted{Content: name}, unpack.Source{Copy: func(_ context.Context, to io.Writer) error {
 		export := exec.Command("sh", "-ec", "id=$(docker create $0 true); docker export $id; docker rm -v $id >&2", name)
 		export.Stdout = to
 		return export.Run()
@@ -32,14 +32,14 @@ func unpackedCopy(t *testing.T, r *direct.Runtime, name string) runtime.Image {
 	if err != nil {
 		t.Fatal(err)
 	}
-	image, err := draft.Commit(t.Context(), layerstore.Record{Image: layerstore.Image{Layers: []runtime.Layer{{Content: name}}}, Config: config})
+	image, err := draft.Commit(t.Context(), unpackstore.Record{Image: unpackstore.Image{Layers: []runtime.Layer{{Content: name}}}, Config: config})
 	if err != nil {
 		t.Fatal(err)
 	}
 	return runtime.Image{ID: image.ID}
 }
 
-func TestUnpackedImagesShareATemplateAndAreKeptByTheirContainers(t *testing.T) {
+func TestUnpackedImagesShareAReferenceAndAreKeptByTheirContainers(t *testing.T) {
 	t.Parallel()
 	c := rootEngine(t)
 	cluster := newCluster(t, c)

@@ -134,9 +134,9 @@ func (d *Driver) create(ctx context.Context, p container.Plan, engine Facts, gvi
 			return "", err
 		}
 	}
-	if IsTemplate(p.AttemptID) {
+	if IsReference(p.AttemptID) {
 		config.Cmd, config.StopSignal = []string{initwire.Hold}, "SIGKILL"
-		// An engine that restarts then starts the template before it answers any call. Otherwise a prune
+		// An engine that restarts then starts the reference container before it answers any call. Otherwise a prune
 		// could remove it, and with it the layers and the network of containers that still run.
 		host.RestartPolicy.Name = engineapi.RestartPolicyAlways
 	}
@@ -174,8 +174,8 @@ func (d *Driver) Find(ctx context.Context, r container.Record) (container.Backen
 	return nil, task.AttemptID{}, runtime.ErrGone
 }
 
-// List returns this agent's containers and its templates.
-func (d *Driver) List(ctx context.Context) (containers, templates []container.Summary, err error) {
+// List returns this agent's containers and its reference containers.
+func (d *Driver) List(ctx context.Context) (containers, references []container.Summary, err error) {
 	var found []engineapi.Summary
 	err = d.engine.call(ctx, "list", shortCall, func(ctx context.Context) (err error) {
 		found, err = d.engine.client.ContainerList(ctx, engineapi.ListOptions{All: true, Filters: d.engine.ownFilter()})
@@ -184,16 +184,16 @@ func (d *Driver) List(ctx context.Context) (containers, templates []container.Su
 	for _, c := range found {
 		t, _ := attemptIDOf(c.Labels)
 		s := container.Summary{ID: c.ID, AttemptID: t, Exited: c.State == engineapi.StateExited}
-		if IsTemplate(t) { // labelTemplate proves nothing, because an image can set it
-			templates = append(templates, s)
+		if IsReference(t) { // labelReference proves nothing, because an image can set it
+			references = append(references, s)
 		} else {
 			containers = append(containers, s)
 		}
 	}
-	return containers, templates, err
+	return containers, references, err
 }
 
-// Restart starts a template again that has exited.
+// Restart starts a reference container again that has exited.
 func (d *Driver) Restart(ctx context.Context, id string) error {
 	return d.engine.client.ContainerStart(ctx, id, engineapi.StartOptions{})
 }

@@ -13,7 +13,7 @@ import (
 	"ecs/agent/runtime"
 )
 
-// EmptyImage is the image of the templates whose copies bring their own layers. It is safe for concurrent use.
+// EmptyImage is the image of the reference containers whose copies bring their own layers. It is safe for concurrent use.
 type EmptyImage struct {
 	images *Images
 	tag    string // no task can name it, and the agent's next process finds it again
@@ -38,7 +38,7 @@ func (e *EmptyImage) ID(ctx context.Context) (string, error) {
 	return found.ID, err
 }
 
-// Remove removes the image if this process has used it, and no template does.
+// Remove removes the image if this process has used it, and no reference container does.
 func (e *EmptyImage) Remove(ctx context.Context) {
 	e.mu.Lock()
 	defer e.mu.Unlock()

@@ -20,22 +20,22 @@ const (
 	// labelWarm marks containers that were started as warm containers, for people and
 	// their filters.
 	labelWarm = "ecs.parked"
-	// labelTemplate marks templates in the same way.
-	labelTemplate = "ecs.template"
+	// labelReference marks reference containers in the same way.
+	labelReference = "ecs.template"
 )
 
-// templatePrefix begins the task id in the attempt ID of a template.
-const templatePrefix = "template-"
+// referencePrefix begins the task id in the attempt ID of a reference container.
+const referencePrefix = "template-"
 
-// NewTemplateID returns an attempt ID for which Driver.Build makes a template: a container
+// NewReferenceID returns an attempt ID for which Driver.Build makes a reference container: a container
 // whose init only waits, so that its configuration and its layers can be copied.
-func NewTemplateID() task.AttemptID {
-	return task.AttemptID{Task: task.ID(templatePrefix + strings.ToLower(rand.Text()))}
+func NewReferenceID() task.AttemptID {
+	return task.AttemptID{Task: task.ID(referencePrefix + strings.ToLower(rand.Text()))}
 }
 
-// IsTemplate reports whether an attempt ID is a template's.
-func IsTemplate(t task.AttemptID) bool {
-	return t.Attempt == 0 && strings.HasPrefix(string(t.Task), templatePrefix)
+// IsReference reports whether an attempt ID is a reference container's.
+func IsReference(t task.AttemptID) bool {
+	return t.Attempt == 0 && strings.HasPrefix(string(t.Task), referencePrefix)
 }
 
 func (e *Engine) labels(t task.AttemptID) map[string]string {
@@ -46,8 +46,8 @@ func (e *Engine) labels(t task.AttemptID) map[string]string {
 		labelAttempt: strconv.Itoa(t.Attempt),
 		labelEpoch:   strconv.FormatUint(t.Epoch, 10),
 	}
-	if IsTemplate(t) {
-		labels[labelTemplate] = "true"
+	if IsReference(t) {
+		labels[labelReference] = "true"
 	} else if t.Attempt == 0 {
 		labels[labelWarm] = "true"
 	}

@@ -9,7 +9,7 @@ import (
 
 	"ecs/agent/runtime"
 	"ecs/agent/runtime/mountinfo"
-	"ecs/agent/runtime/overlay"
+	"ecs/agent/runtime/overlaymount"
 )
 
 // Origin describes the image of the container with that name or id.
@@ -36,10 +36,10 @@ func (b *backend) Origin(ctx context.Context) (runtime.Origin, error) {
 	return b.engine.Origin(ctx, b.record.Container)
 }
 
-func (b *backend) Layers(ctx context.Context, root mountinfo.Mount) (overlay.Layers, error) {
+func (b *backend) Layers(ctx context.Context, root mountinfo.Mount) (overlaymount.Layers, error) {
 	engine, err := b.engine.Facts(ctx)
 	if err != nil {
-		return overlay.Layers{}, err
+		return overlaymount.Layers{}, err
 	}
-	return overlay.LayersOf(root, filepath.Join(engine.DockerRootDir, engine.Driver)), nil
+	return overlaymount.LayersOf(root, filepath.Join(engine.DockerRootDir, engine.Driver)), nil
 }

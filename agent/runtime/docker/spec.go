@@ -164,9 +164,9 @@ func storageOptions(want task.Resources, engine Facts) map[string]string {
 	return map[string]string{"size": strconv.FormatInt(want.Disk, 10)}
 }
 
-// TemplateShape returns the shape of the template for containers of shape s. It has the default resources, because
+// ReferenceShape returns the shape of the reference container for containers of shape s. It has the default resources, because
 // each copy gets its own, and only those ulimits that the engine sets.
-func TemplateShape(s task.Shape) task.Shape {
+func ReferenceShape(s task.Shape) task.Shape {
 	set := ulimits(s.Limits())
 	var kept []string
 	for _, u := range s.Limits() {

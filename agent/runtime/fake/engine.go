@@ -61,7 +61,6 @@ type Engine struct {
 		rand       *rand.Rand
 		made       int64 // containers so far
 	}
-	images *Images
 }
 
 // name identifies a container: the engine has one at a time for each.
@@ -88,7 +87,7 @@ var _ runtime.Runtime = (*Engine)(nil)
 
 // NewEngine makes an engine without containers.
 func NewEngine() *Engine {
-	e := &Engine{images: newImages()}
+	e := &Engine{}
 	e.mu.containers, e.mu.processes = map[name]*container{}, map[string]*process{}
 	began := time.Now()
 	e.mu.now = func() time.Duration { return time.Since(began) }
@@ -142,9 +141,6 @@ func (e *Engine) Orphan(node string) {
 		}
 	}
 }
-
-// Images returns the replacement for package images.
-func (e *Engine) Images() *Images { return e.images }
 
 // History returns all runs of programs, in order of their start, crashes included.
 func (e *Engine) History() []Run {

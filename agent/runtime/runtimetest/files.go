@@ -13,8 +13,8 @@ import (
 	"strings"
 	"testing"
 
-	"ecs/agent/files"
 	"ecs/agent/runtime"
+	"ecs/agent/runtime/collect"
 	"ecs/internal/task"
 )
 
@@ -41,12 +41,12 @@ func (a *archive) Reserve(n int64) bool { a.space -= n; return a.space >= 0 }
 
 // collected returns the collected files, and the entries as text: "path content", "path/"
 // or "path -> target".
-func (a *attempt) collected(l files.Limits, paths ...string) (task.Outputs, string) {
+func (a *attempt) collected(l collect.Limits, paths ...string) (task.Outputs, string) {
 	a.t.Helper()
 	ctx, cancel := context.WithTimeout(a.ctx, timeout)
 	defer cancel()
 	to := &archive{space: 1 << 30}
-	done, err := files.Collect(ctx, a.c, paths, to, l)
+	done, err := collect.Outputs(ctx, a.c, paths, to, l)
 	if err != nil {
 		a.t.Fatalf("collect: %v", err)
 	}
@@ -88,7 +88,7 @@ func filesAreCollected(t *testing.T, h Harness) {
 	a := leaving(t, h, "0s", File{Path: "/out/a", Content: "alpha"}, File{Path: "/out/sub/deep/b", Content: "beta"}, File{Path: "/out/empty"},
 		File{Path: "/out/l", Link: "/etc/passwd"}, File{Path: "/single", Content: "one"}, File{Path: "/link", Link: "out/sub"})
 	a.exit()
-	done, got := a.collected(files.OutputLimits(), "/out", "/none", "/single", "/out2/x", "/single/x", "/link")
+	done, got := a.collected(collect.OutputLimits(), "/out", "/none", "/single", "/out2/x", "/single/x", "/link")
 	a.remove()
 	wantFiles(t, got, "out/\nout/a alpha\nout/empty/\nout/l -> /etc/passwd\nout/sub/\nout/sub/deep/\nout/sub/deep/b beta\nsingle one\nlink/\nlink/deep/\nlink/deep/b beta\n")
 	if fmt.Sprint(done.Missing) != "[1 3 4]" || done.Entries != 11 || done.Truncated {
@@ -101,7 +101,7 @@ func outputsAreCreated(t *testing.T, h Harness) {
 	h.Image, s.Command = h.Leave("0s", File{Path: "/out/a", Content: "alpha"})
 	a := create(t, h, s.WithDefaults(task.V2, true)).start()
 	a.exit()
-	_, got := a.collected(files.OutputLimits(), s.Outputs...)
+	_, got := a.collected(collect.OutputLimits(), s.Outputs...)
 	a.remove()
 	wantFiles(t, got, "out/\nout/a alpha\nnew/empty/\n")
 }
@@ -111,7 +111,7 @@ func filesBehindALoop(t *testing.T, h Harness) {
 	a := leaving(t, h, "0s", File{Path: "/out/a", Content: "alpha"}, File{Path: "/out/self", Link: "self"},
 		File{Path: "/loop", Link: "/loop"}, File{Path: "/there", Link: "back"}, File{Path: "/back", Link: "there"})
 	a.exit()
-	done, got := a.collected(files.OutputLimits(), "/loop", "/loop/x", "/there", "/back/x/y", "/out/self/not a directory", "/out")
+	done, got := a.collected(collect.OutputLimits(), "/loop", "/loop/x", "/there", "/back/x/y", "/out/self/not a directory", "/out")
 	a.remove()
 	wantFiles(t, got, "out/\nout/a alpha\nout/self -> self\n")
 	if fmt.Sprint(done.Missing) != "[0 1 2 3 4]" || done.Entries != 3 {
@@ -122,7 +122,7 @@ func filesBehindALoop(t *testing.T, h Harness) {
 func filesAreCutAtAnEntry(t *testing.T, h Harness) {
 	a := leaving(t, h, "0s", File{Path: "/out/a", Content: "alpha"}, File{Path: "/out/b", Content: strings.Repeat("x", 5000)}, File{Path: "/z", Content: "z"})
 	a.exit()
-	for limits, want := range map[files.Limits]string{
+	for limits, want := range map[collect.Limits]string{
 		{Bytes: 1024 + 512 + 1024 + 512 + 4999, Entries: 10}: "out/\nout/a alpha\nz z\n",
 		{Bytes: 1 << 20, Entries: 2}:                         "out/\nout/a alpha\n",
 		{Bytes: 1 << 20, Entries: 1}:                         "out/\n",
@@ -143,14 +143,14 @@ func filesAfterAKill(t *testing.T, h Harness) {
 	a.until("left")
 	a.kill()
 	a.exit()
-	_, got := a.collected(files.OutputLimits(), "/out")
+	_, got := a.collected(collect.OutputLimits(), "/out")
 	wantFiles(t, got, "out so far\n")
 	a, err := a.adopt(h.Restart(t))
 	if err != nil {
 		t.Fatalf("adopt: %v", err)
 	}
 	_, _ = a.wait() // the exit does not matter here
-	_, got = a.collected(files.OutputLimits(), "/out")
+	_, got = a.collected(collect.OutputLimits(), "/out")
 	wantFiles(t, got, "out so far\n")
 	a.remove()
 	if _, err := a.c.CopyOut(t.Context(), "/out"); err == nil || errors.Is(err, runtime.ErrNoPath) {
@@ -174,7 +174,7 @@ func filesAfterARestart(t *testing.T, h Harness) {
 	if exit := a.exit(); exit.Code != 0 || exit.Interrupted != "" {
 		t.Errorf("got %+v, want code 0", exit)
 	}
-	_, got := a.collected(files.OutputLimits(), "/out")
+	_, got := a.collected(collect.OutputLimits(), "/out")
 	wantFiles(t, got, "out/\nout/a alpha\n")
 	a.remove()
 }

@@ -26,12 +26,12 @@ const (
 // Container is one container. Its methods are safe for concurrent use, but Remove must not be called
 // during Start.
 type Container struct {
-	dir      string
-	parent   string    // of its cgroup; empty: plainParent
-	template *Template // nil unless this process has created it
-	image    Image     // the same
-	settings Init      // the same
-	limits   Limits    // the same
+	dir       string
+	parent    string     // of its cgroup; empty: plainParent
+	reference *Reference // nil unless this process has created it
+	image     Image      // the same
+	settings  Init       // the same
+	limits    Limits     // the same
 
 	mu   sync.Mutex
 	root *os.File // its root file system; nil: not mounted by this process
@@ -46,8 +46,8 @@ type Init struct {
 
 // Create makes a container without starting it. The last element of dir, a new directory, is its id, which no
 // other container of the machine may have.
-func (t *Template) Create(dir string, image Image, in Init, limits Limits) (*Container, error) {
-	c := &Container{dir: dir, template: t, image: image, settings: in, limits: limits, parent: t.config.parent}
+func (t *Reference) Create(dir string, image Image, in Init, limits Limits) (*Container, error) {
+	c := &Container{dir: dir, reference: t, image: image, settings: in, limits: limits, parent: t.config.parent}
 	if c.parent == "" {
 		var err error
 		if c.parent, err = cgroupParent(); err != nil {
@@ -105,7 +105,7 @@ func (c *Container) PID() int {
 	return c.init.pid
 }
 
-// AppendTo adds text to the container's copy of one of Template.Files.
+// AppendTo adds text to the container's copy of one of Reference.Files.
 func (c *Container) AppendTo(name, text string) error {
 	f, err := os.OpenFile(c.path(filepath.Base(name)), os.O_WRONLY|os.O_CREATE|os.O_APPEND, 0o644)
 	if err != nil {
@@ -160,7 +160,7 @@ func (c *Container) Remove(ctx context.Context) error {
 		}
 		p.close()
 	}
-	if c.template != nil {
+	if c.reference != nil {
 		CollectOrphans()
 	}
 	if err == nil {

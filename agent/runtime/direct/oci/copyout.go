@@ -16,7 +16,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"ecs/agent/runtime"
-	"ecs/agent/runtime/overlay"
+	"ecs/agent/runtime/overlaymount"
 	"ecs/internal/task"
 )
 
@@ -81,7 +81,7 @@ func (c *Container) openDir(name string) (int, error) {
 	if c.root == nil { // an earlier process has started it
 		l, err := c.Layers()
 		if err == nil {
-			err = overlay.Isolated(func() (err error) { c.root, err = mount(l, c.dir, false); return err })
+			err = overlaymount.Isolated(func() (err error) { c.root, err = mount(l, c.dir, false); return err })
 		}
 		if err != nil {
 			return 0, fmt.Errorf("open the files of container %s: %v", c.ID(), err) // not to be taken for a missing path

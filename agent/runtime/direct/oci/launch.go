@@ -16,7 +16,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"ecs/agent/runtime/container"
-	"ecs/agent/runtime/overlay"
+	"ecs/agent/runtime/overlaymount"
 	"ecs/internal/cgroup"
 )
 
@@ -38,7 +38,7 @@ func (c *Container) Start(ctx context.Context, program string) error {
 	defer starting.Add(-1)
 	var err error
 	var launching sync.WaitGroup
-	launching.Go(func() { err = overlay.Isolated(func() error { return c.launch(ctx, program) }) })
+	launching.Go(func() { err = overlaymount.Isolated(func() error { return c.launch(ctx, program) }) })
 	// This call has to begin first, and a new goroutine may have to wait for a processor until the OCI runtime runs.
 	// Overlapping starts don't need it, because one has made the move that the next would wait for.
 	if alone {
@@ -58,7 +58,7 @@ func (c *Container) Start(ctx context.Context, program string) error {
 	return err
 }
 
-// launch does the work of Start. It must be called in overlay.Isolated.
+// launch does the work of Start. It must be called in overlaymount.Isolated.
 func (c *Container) launch(ctx context.Context, program string) error {
 	unix.Umask(0o022) // of this thread alone
 	isCrun := filepath.Base(program) == "crun"
@@ -72,14 +72,14 @@ func (c *Container) launch(ctx context.Context, program string) error {
 	if err := c.run(ctx, program); err != nil {
 		return err
 	}
-	c.template.keepFilter(c)
+	c.reference.keepFilter(c)
 	return nil
 }
 
-// prepare writes the configuration and makes the mounts that the OCI runtime needs. It must be called in overlay.Isolated.
+// prepare writes the configuration and makes the mounts that the OCI runtime needs. It must be called in overlaymount.Isolated.
 func (c *Container) prepare(forCrun bool) error {
-	config := c.template.config
-	if compiled := c.template.compiled.Load(); forCrun && compiled != nil {
+	config := c.reference.config
+	if compiled := c.reference.compiled.Load(); forCrun && compiled != nil {
 		config = compiled
 	}
 	text, err := config.withLimits(c.limits).copyFor(c, c.settings)

@@ -10,7 +10,7 @@ import (
 
 const shmDir = "/dev/shm"
 
-// Limits are the settings in which the copies of a template may differ from it, in the units of the engine's API.
+// Limits are the settings in which the copies of a reference container may differ from it, in the units of the engine's API.
 // All must be positive.
 type Limits struct {
 	Memory, MemorySwap  int64 // bytes; the second includes the first

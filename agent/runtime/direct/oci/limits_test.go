@@ -25,12 +25,12 @@ var usual = Limits{Memory: 256 << 20, MemorySwap: 256 << 20, CPUShares: 256, Nan
 func TestCopiesHaveTheirOwnLimits(t *testing.T) {
 	other := Limits{Memory: 1<<40 + 1, MemorySwap: 1<<40 + 2, CPUShares: 2, NanoCPUs: 384e9, Pids: 17, Shm: 4097}
 	for _, swap := range []string{`"swap":N,`, `"swap":-1,`, ""} { // the last two are for a kernel that does not count swap
-		template := limited(t, usual, swap, "")
-		got, want := template.withLimits(other), limited(t, other, swap, "")
+		reference := limited(t, usual, swap, "")
+		got, want := reference.withLimits(other), limited(t, other, swap, "")
 		if !sameJSON(got.linux, want.linux) || !sameJSON(got.mounts, want.mounts) {
 			t.Errorf("got %s and %s, want %s and %s", got.linux, got.mounts, want.linux, want.mounts)
 		}
-		if err := template.checkLimits(usual); err != nil {
+		if err := reference.checkLimits(usual); err != nil {
 			t.Errorf("after a copy was made: %v", err)
 		}
 	}

@@ -1,7 +1,7 @@
 // Package oci runs containers with an OCI runtime (crun or runc) alone, without the engine and its
-// shim. Each is a copy of a template: a container that the engine runs, usually of an empty
+// shim. Each is a copy of a reference container: a container that the engine runs, usually of an empty
 // image. So the isolation is that of the installed engine, whatever its
-// version and settings are. Package direct decides which templates exist.
+// version and settings are. Package direct decides which reference containers exist.
 //
 // A container's root file system is mounted only in its own mount namespace, so the kernel removes the mount
 // however the container or the agent ends. Apart from that, a container has only a directory and a cgroup.
@@ -29,7 +29,7 @@ import (
 // seccomp filters there.
 const stateDir = ".state"
 
-// Unsupported is the error for a machine or a template with which containers can't be started directly.
+// Unsupported is the error for a machine or a reference container with which containers can't be started directly.
 type Unsupported string
 
 // Error returns the reason.

@@ -9,7 +9,7 @@ import (
 
 	securejoin "github.com/cyphar/filepath-securejoin"
 
-	"ecs/agent/runtime/overlay"
+	"ecs/agent/runtime/overlaymount"
 )
 
 // These entries of a container's directory make up its root file system.
@@ -22,12 +22,12 @@ const (
 
 // Image is what the root file system of a container is made of.
 type Image struct {
-	Layers  overlay.Layers
+	Layers  overlaymount.Layers
 	Volumes []string // they become plain directories
 }
 
-// mount mounts the root file system of the container in dir and opens it. It must be called in overlay.Isolated.
-func mount(l overlay.Layers, dir string, writable bool) (*os.File, error) {
+// mount mounts the root file system of the container in dir and opens it. It must be called in overlaymount.Isolated.
+func mount(l overlaymount.Layers, dir string, writable bool) (*os.File, error) {
 	root, upper, lower := filepath.Join(dir, rootDir), filepath.Join(dir, upperDir), strings.Join(l.Lower, ":")
 	options := []string{"lowerdir=" + upper + ":" + lower}
 	if writable {
@@ -39,7 +39,7 @@ func mount(l overlay.Layers, dir string, writable bool) (*os.File, error) {
 }
 
 // Layers returns the layers of the container's image.
-func (c *Container) Layers() (l overlay.Layers, err error) {
+func (c *Container) Layers() (l overlaymount.Layers, err error) {
 	text, err := os.ReadFile(c.path(layersFile))
 	if err == nil {
 		err = json.Unmarshal(text, &l)
@@ -48,7 +48,7 @@ func (c *Container) Layers() (l overlay.Layers, err error) {
 }
 
 // Fits reports whether the layers can be mounted for containers with a directory of about that name.
-func (t *Template) Fits(dir string) bool {
+func (t *Reference) Fits(dir string) bool {
 	const otherOptions = 200
 	return len(strings.Join(t.Image.Layers.Lower, ":"))+2*len(dir)+otherOptions < os.Getpagesize()
 }

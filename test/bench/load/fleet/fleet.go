@@ -19,6 +19,7 @@ import (
 	"google.golang.org/grpc"
 
 	"ecs/agent"
+	"ecs/agent/images/imagestest"
 	"ecs/agent/runtime/fake"
 	"ecs/agent/spool"
 	"ecs/internal/gossip"
@@ -136,7 +137,7 @@ func newAgent(cfg Config, ca *pki.CA, i int, dir string, log *slog.Logger) (func
 	a := agent.New(agent.Config{
 		ID: task.NodeID(name), Name: name, Zone: cfg.Zones[i%len(cfg.Zones)], Version: "fleet", Capacity: cfg.Capacity,
 		OutputAddr: "127.0.0.1:9", // not used: the output of the programs fits into the replicated state
-		Runtime:    engine, Images: engine.Images(), Spool: files,
+		Runtime:    engine, Images: imagestest.New(), Spool: files,
 		Controls: func() ([]string, <-chan struct{}) { return cfg.Controls, never },
 		Dial:     func(_ context.Context, addr string) (*grpc.ClientConn, error) { return dial(addr) },
 		Now:      now, Grace: -1, Log: log, Metrics: measure.Discard(),

@@ -1,0 +1,101 @@
+package allowlist
+
+import (
+	"context"
+	"fmt"
+	"io"
+	"net"
+	"net/netip"
+	"os"
+	"strings"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"golang.org/x/sys/unix"
+)
+
+// fill writes until everything on the way to the other end is full, and returns how many bytes have left this end.
+func (e end) fill() int64 {
+	e.SetWriteDeadline(time.Now().Add(200 * time.Millisecond))
+	for piece := make([]byte, 64<<10); ; {
+		if _, err := e.Write(piece); err != nil {
+			return int64(infoOf(e).Bytes_acked) - 2 // a SYN and a greeting may have counted
+		}
+	}
+}
+
+func TestAResetThatAWriteHasMetDoesNotArriveAsTheEnd(t *testing.T) {
+	w := newWorld(t)
+	b := w.task("*")
+	for first := range 2 {
+		ends := []end{b.dial("203.0.113.1:9000").say("a"), w.accept().hear("a")}
+		sent := ends[first].fill()
+		ends[first].SetLinger(0)
+		ends[first].Close()
+		if _, err := ends[1-first].Write([]byte("ack")); err != nil {
+			continue // on a busy machine the way was not full, and the reset has arrived already
+		}
+		if n, err := io.Copy(io.Discard, ends[1-first]); err == nil || os.IsTimeout(err) || n < sent {
+			t.Errorf("end %d: read %d of %d bytes and %v, want all and a reset", 1-first, n, sent, err)
+		}
+	}
+}
+
+func TestAProgramThatOnlyWritesLearnsThatItsHostHasGone(t *testing.T) {
+	w := newWorld(t)
+	program, host := w.task("*").dial("203.0.113.1:9000"), w.accept()
+	host.fill()
+	host.Close()
+	if _, err := program.Write(make([]byte, 64<<20)); err == nil || os.IsTimeout(err) {
+		t.Errorf("got %v, want a reset", err)
+	}
+}
+
+func TestADialEndsWhenItsProgramHasGivenUp(t *testing.T) {
+	t.Parallel()
+	w, ended := newWorld(t), make(chan struct{})
+	w.service.dial = func(ctx context.Context, _ *net.Dialer, _ netip.AddrPort) (*net.TCPConn, error) {
+		defer close(ended)
+		<-ctx.Done()
+		return nil, ctx.Err()
+	}
+	w.task("*").dial("203.0.113.1:9000").Close()
+	select {
+	case <-ended:
+	case <-time.After(patience):
+		t.Error("the dial goes on")
+	}
+}
+
+func TestAnAddressKeepsItsServerWhenNamesMoveOrShareIt(t *testing.T) {
+	w := newWorld(t)
+	b := w.task("good.test:22", "*.pages.test")
+	old := netip.MustParseAddr(b.lookUp("good.test"))
+	for i := range 10 {
+		b.dialer.names.remember(fmt.Sprintf("p%d.pages.test", i), resolved{[]netip.Addr{old}, time.Now(), nil})
+	}
+	b.dialer.names.remember("good.test", resolved{[]netip.Addr{old.Next()}, time.Now(), nil})
+	b.dial("203.0.113.1:22")
+	w.accept()
+	w.wantDials("203.0.113.1:22")
+}
+
+func TestTinyChunksAreReadAtALimitedRate(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		p, began := NewService(Config{}).Serve(nil, "team", State{}, nil), time.Now()
+		defer p.Close()
+		from := newLineReader(strings.NewReader(strings.Repeat("1\r\na\r\n", stepRate)+"0\r\n\r\n"), func(steps int) error { return p.dialer.spend(t.Context(), steps) })
+		if err := (&request{chunked: true}).forward(io.Discard, from); err != nil || time.Since(began).Round(time.Second) != 2*time.Second {
+			t.Errorf("got %v after %s, want 2s", err, time.Since(began))
+		}
+	})
+}
+
+func TestUrgentDataDoesNotStallAConnection(t *testing.T) {
+	w := newWorld(t)
+	program, host := w.task("*").dial("203.0.113.1:21").say("a"), w.accept().hear("a")
+	must(0, onSocket(program, func(fd int) error { return unix.Send(fd, []byte("!"), unix.MSG_OOB) }))
+	program.say("ABOR").CloseWrite()
+	host.hear("ABOR").wantEOF()
+}

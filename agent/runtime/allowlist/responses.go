@@ -1,0 +1,135 @@
+package allowlist
+
+import (
+	"bufio"
+	"errors"
+	"io"
+	"strconv"
+	"strings"
+)
+
+// errLastResponse says that the response of another host must not follow, because the program might take it for a part of
+// this host's data.
+var errLastResponse = errors.New("the host has not sent one whole response for each request")
+
+// responseBuffer is in bytes. The rest of a longer body or chunk stays in the kernel.
+const responseBuffer = 16 << 10
+
+// responseCopier copies a host's HTTP responses unchanged, and finds their ends. It holds no byte back while it waits for more.
+type responseCopier struct {
+	from  io.Reader
+	to    io.Writer
+	copyN func(length int64) error // from the one to the other
+	lines *lineReader
+
+	unsent []byte // what has been read and not yet written
+	err    error  // the first error of reading or writing
+}
+
+func newResponseCopier(to io.Writer, from io.Reader, copyN func(int64) error, spend spender) *responseCopier {
+	c := &responseCopier{from: from, to: to, copyN: copyN}
+	c.lines = &lineReader{r: bufio.NewReaderSize(c, responseBuffer), spend: spend}
+	return c
+}
+
+// Read is for c.lines, which asks for more only if all earlier bytes belong to the current response.
+func (c *responseCopier) Read(p []byte) (n int, _ error) {
+	if c.flush(0) == nil {
+		n, c.err = c.from.Read(p)
+		c.unsent = append(c.unsent, p[:n]...)
+	}
+	return n, c.err
+}
+
+// flush writes what has been read, except for a number of bytes at the end.
+func (c *responseCopier) flush(keep int) error {
+	if n := len(c.unsent) - keep; n > 0 && c.err == nil {
+		_, c.err = c.to.Write(c.unsent[:n])
+		c.unsent = append(c.unsent[:0], c.unsent[n:]...)
+	}
+	return c.err
+}
+
+// more waits for the first byte of a response, and reports whether there is one.
+func (c *responseCopier) more() bool {
+	_, err := c.lines.r.Peek(1)
+	return err == nil
+}
+
+// copyResponse copies the response to one request, with the interim responses before it. After an error, only flush may be called.
+func (c *responseCopier) copyResponse(toHEAD bool) error {
+	status, values, err := c.readHead()
+	for err == nil && status/100 == 1 {
+		status, values, err = c.readHead()
+	}
+	switch coding, coded := values["transfer-encoding"]; {
+	case err != nil, toHEAD, status == 204, status == 304:
+	case !coded:
+		_, err = c.copyData(values["content-length"], 10)
+	case coding == "chunked":
+		err = c.copyChunks()
+	default:
+		err = errLastResponse
+	}
+	if err != nil {
+		return err
+	}
+	return c.flush(c.lines.r.Buffered())
+}
+
+// readHead fails for a response after which the connection ends, or changes its protocol.
+func (c *responseCopier) readHead() (status int, values map[string]string, _ error) {
+	c.lines.used = 0
+	first, err := c.lines.next()
+	words := strings.Fields(first)
+	if err != nil || len(words) < 2 || words[0] != "HTTP/1.1" && words[0] != "HTTP/1.0" {
+		return 0, nil, errLastResponse
+	}
+	if status, err = strconv.Atoi(words[1]); err != nil || status == 101 {
+		return 0, nil, errLastResponse
+	}
+	text, values, err := c.lines.fields()
+	_, connection, _ := strings.Cut("\n"+strings.ToLower(string(text)), "\nconnection:")
+	connection, _, _ = strings.Cut(connection, "\n")
+	if strings.Contains(connection, "close") || words[0] == "HTTP/1.0" && (!strings.Contains(connection, "keep-alive") || values["transfer-encoding"] != "") {
+		err = errLastResponse
+	}
+	return status, values, err
+}
+
+func (c *responseCopier) copyChunks() error {
+	for {
+		c.lines.used = 0
+		line, err := c.lines.next()
+		if err != nil {
+			return err
+		}
+		digits, _, _ := strings.Cut(line, ";")
+		length, err := c.copyData(strings.TrimRight(digits, " \t"), 16)
+		if err != nil {
+			return err
+		}
+		if length == 0 {
+			_, _, err = c.lines.fields()
+			return err
+		}
+		if rest, err := c.lines.next(); err != nil || rest != "" {
+			return errLastResponse
+		}
+	}
+}
+
+// copyData copies a body or a chunk whose length has these digits.
+func (c *responseCopier) copyData(digits string, base int) (length uint64, err error) {
+	if length, err = strconv.ParseUint(digits, base, 63); err != nil {
+		return 0, errLastResponse
+	}
+	if length <= responseBuffer {
+		_, err = c.lines.r.Discard(int(length))
+		return length, err
+	}
+	if buffered, _ := c.lines.r.Discard(c.lines.r.Buffered()); c.flush(0) == nil {
+		c.err = c.copyN(int64(length) - int64(buffered))
+	}
+	return length, c.err
+}

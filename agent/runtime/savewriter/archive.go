@@ -1,0 +1,149 @@
+package savewriter
+
+import (
+	"archive/tar"
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"os"
+	"strconv"
+	"strings"
+	"time"
+
+	"golang.org/x/sys/unix"
+
+	"ecs/agent/runtime"
+	"ecs/internal/tarfile"
+)
+
+const (
+	xattrRecord = "SCHILY.xattr."
+	capability  = "security.capability"
+	// maxXattrs is Linux's limit for a list of names and for a value. Here it also limits those of one file together.
+	maxXattrs = 64 << 10
+)
+
+// archive writes entries to a tar.
+type archive struct {
+	from      Source
+	out       *tar.Writer
+	buffer    []byte                       // at least maxXattrs
+	firstName func(*entry) (string, error) // see links.note
+	disk      tarfile.Footprint
+	size      total // unlike that of the survey, it includes extended attributes
+}
+
+func (a *archive) add(ctx context.Context, e *entry) error {
+	// Only the format PAX keeps fractions of seconds, which build tools compare.
+	h := &tar.Header{Format: tar.FormatPAX, Typeflag: tar.TypeReg, Name: e.path, Mode: int64(e.stat.Mode & 0o7777), ModTime: time.Unix(e.stat.Mtim.Unix())}
+	if e.kind() != 0 {
+		h.Uid, h.Gid = a.from.UIDs.inside(e.stat.Uid), a.from.GIDs.inside(e.stat.Gid)
+	}
+	switch e.kind() {
+	case unix.S_IFREG, unix.S_IFDIR:
+		return a.addOpened(ctx, e, h)
+	case unix.S_IFIFO:
+		h.Typeflag = tar.TypeFifo
+	case unix.S_IFCHR, unix.S_IFBLK:
+		h.Typeflag, h.Devmajor, h.Devminor = tar.TypeChar, int64(unix.Major(e.stat.Rdev)), int64(unix.Minor(e.stat.Rdev))
+		if e.kind() == unix.S_IFBLK {
+			h.Typeflag = tar.TypeBlock
+		}
+	case unix.S_IFLNK:
+		n, err := unix.Readlinkat(e.handle, "", a.buffer)
+		if err != nil {
+			return unreadable(e.path, err)
+		}
+		h.Typeflag, h.Linkname = tar.TypeSymlink, string(a.buffer[:n])
+	}
+	return a.writeHeader(e, h, 0)
+}
+
+func (a *archive) writeHeader(e *entry, h *tar.Header, xattrBytes int) error {
+	if err := a.size.add(e, max(h.Size, int64(xattrBytes))); err != nil {
+		return err
+	}
+	if a.from.OnDisk != nil {
+		*a.from.OnDisk += a.disk.Add("/"+e.path, h.Size)
+	}
+	return a.out.WriteHeader(h)
+}
+
+// open opens a directory or a regular file for reading.
+func (e *entry) open() (*os.File, error) {
+	// Opening the name again could open a device. Without O_NONBLOCK, the call would wait for a program that has a lease on the file.
+	fd, err := unix.Open("/proc/self/fd/"+strconv.Itoa(e.handle), unix.O_RDONLY|unix.O_NOATIME|unix.O_NONBLOCK|unix.O_CLOEXEC, 0)
+	if err != nil {
+		return nil, unreadable(e.path, err)
+	}
+	return os.NewFile(uintptr(fd), "the file"), nil
+}
+
+// addOpened adds a directory or a regular file.
+func (a *archive) addOpened(ctx context.Context, e *entry, h *tar.Header) error {
+	f, err := e.open()
+	if err != nil {
+		return err
+	}
+	defer f.Close()
+	switch h.Linkname, err = a.firstName(e); {
+	case err != nil:
+		return err
+	case h.Linkname != "":
+		h.Typeflag = tar.TypeLink
+	case e.isRegular():
+		h.Size = e.stat.Size
+	default:
+		h.Typeflag, h.Name = tar.TypeDir, h.Name+"/"
+	}
+	// A hard link needs them too, because engines set its owner, which removes the file's capabilities.
+	xattrBytes, err := a.addXattrs(int(f.Fd()), e, h)
+	if err == nil {
+		err = a.writeHeader(e, h, xattrBytes)
+	}
+	for left := h.Size; left > 0 && err == nil; left -= int64(len(a.buffer)) {
+		piece := a.buffer[:min(left, int64(len(a.buffer)))]
+		if _, err := io.ReadFull(f, piece); err != nil {
+			return unreadable(e.path, err)
+		}
+		if _, err = a.out.Write(piece); err == nil {
+			err = context.Cause(ctx)
+		}
+	}
+	return err
+}
+
+// addXattrs puts the file's capabilities and its attributes "user.*" into its header, and returns their size. The
+// others belong to the machine, as SELinux labels do, or would be instructions for overlayfs.
+func (a *archive) addXattrs(fd int, e *entry, h *tar.Header) (bytes int, err error) {
+	n, err := unix.Flistxattr(fd, nil)
+	if n == 0 || errors.Is(err, unix.ENOTSUP) {
+		return 0, nil
+	}
+	if n, err = unix.Flistxattr(fd, a.buffer[:maxXattrs]); err != nil {
+		return 0, unreadable(e.path, err)
+	}
+	h.PAXRecords = map[string]string{}
+	for name := range strings.SplitSeq(string(a.buffer[:n]), "\x00") {
+		if a.from.Unpacked != nil && name == a.from.markPrefix()+"metacopy" {
+			return 0, entangled(e.path)
+		}
+		isACL := a.from.Unpacked != nil && a.from.UIDs == nil && strings.HasPrefix(name, "system.posix_acl_")
+		if name != capability && !isACL && (!strings.HasPrefix(name, "user.") || strings.HasPrefix(name, "user.overlay.")) {
+			continue
+		}
+		if n, err = unix.Fgetxattr(fd, name, a.buffer[:maxXattrs]); err != nil {
+			return 0, unreadable(e.path, err)
+		}
+		if bytes += len(name) + n; bytes > maxXattrs || strings.Contains(name, "=") {
+			return 0, fmt.Errorf(`%w: the extended attributes of %s have more than %d bytes, or "=" in a name: remove them`, runtime.ErrCannotSave, quoted(e.path), maxXattrs)
+		}
+		value := a.buffer[:n]
+		if name == capability {
+			value = a.from.UIDs.capabilityInside(value)
+		}
+		h.PAXRecords[xattrRecord+name] = string(value)
+	}
+	return bytes, nil
+}

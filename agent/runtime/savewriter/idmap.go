@@ -1,0 +1,54 @@
+package savewriter
+
+import (
+	"encoding/binary"
+	"fmt"
+	"slices"
+	"strings"
+)
+
+// nobody is the owner that Linux shows in a user namespace for an id that is not mapped.
+const nobody = 65534
+
+// IDMap translates the users or groups of the host to those of a container. Nil leaves them as they are.
+type IDMap []idRange
+
+type idRange struct{ inside, outside, length uint32 }
+
+// ParseIDMap parses /proc/PID/uid_map or gid_map of a process in another user namespace.
+func ParseIDMap(text string) (IDMap, error) {
+	var m IDMap
+	for line := range strings.Lines(text) {
+		var r idRange
+		if _, err := fmt.Sscan(line, &r.inside, &r.outside, &r.length); err != nil {
+			return nil, fmt.Errorf("read the range of ids %q: %w", line, err)
+		}
+		m = append(m, r)
+	}
+	return m, nil
+}
+
+func (m IDMap) inside(id uint32) int {
+	if m == nil {
+		return int(id)
+	}
+	for _, r := range m {
+		if id >= r.outside && id-r.outside < r.length {
+			return int(r.inside + id - r.outside)
+		}
+	}
+	return nobody
+}
+
+// capabilityInside returns a file's capabilities as the container sees them. Those that were set in a user namespace
+// have revision 3, which ends with the host's id of its root, and would have no effect on another machine
+// (vfs_ns_cap_data in Linux, include/uapi/linux/capability.h).
+func (m IDMap) capabilityInside(value []byte) []byte {
+	const revisionAt, rootAt = 3, 20
+	if len(value) != rootAt+4 || value[revisionAt] != 3 || m.inside(binary.LittleEndian.Uint32(value[rootAt:])) != 0 {
+		return value
+	}
+	value = slices.Clone(value[:rootAt])
+	value[revisionAt] = 2
+	return value
+}

@@ -1,0 +1,234 @@
+package server
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"sync"
+	"syscall"
+
+	lru "github.com/hashicorp/golang-lru/v2"
+	"google.golang.org/grpc"
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/status"
+
+	"ecs/agent/runtime"
+	"ecs/agent/use"
+	"ecs/internal/task"
+	"ecs/internal/task/wire"
+	"ecs/internal/wait"
+	ecsv1 "ecs/proto/ecs/v1"
+	"ecs/proto/ecs/v1/rpc"
+)
+
+// ErrNoAttempt is returned by Attempts if no program of the attempt runs.
+var ErrNoAttempt = errors.New("no program of this attempt runs on this node")
+
+// Attempts gives access to running programs. Its methods return nil, ErrNoAttempt,
+// runtime.ErrNoInput if the standard input is closed or was never open, the error of ctx,
+// or any other error.
+type Attempts interface {
+	// Input writes p to a program's standard input and closes it if eof is set. It blocks
+	// while the program does not read. It takes all of p, or nothing if it fails, so that
+	// the call can be repeated.
+	Input(ctx context.Context, tok task.AttemptID, p []byte, eof bool) error
+	// Resize sets the size of a program's terminal, if it has one.
+	Resize(ctx context.Context, tok task.AttemptID, rows, cols uint16) error
+	// Signal sends a signal to a program.
+	Signal(ctx context.Context, tok task.AttemptID, signal syscall.Signal) error
+	// SendFiles stores the tar that an attempt waits for. It calls begin once the attempt is
+	// ready, and then next for each piece, until that returns io.EOF. It also returns
+	// files.ErrNotAwaited, files.ErrReplaced, *files.Refused, files.ErrDiskFull and the errors of begin and
+	// next.
+	SendFiles(ctx context.Context, tok task.AttemptID, begin func() error, next func(context.Context) ([]byte, error)) error
+	// Tunnel opens a stream to the helper in an attempt's container. It waits a few seconds for an
+	// attempt that is about to run. It also returns the errors of runtime.Tunneler.
+	Tunnel(ctx context.Context, tok task.AttemptID) (io.ReadWriteCloser, error)
+	// Use returns the meter of an attempt. It waits as Tunnel does.
+	Use(ctx context.Context, tok task.AttemptID) (*use.Meter, error)
+}
+
+// Limits of the input for one program.
+const (
+	maxPiece   = 32 << 10 // bytes of one piece of input
+	maxAhead   = 8        // pieces that are not acknowledged
+	maxWriters = 1024     // size of the cache of their progress
+	maxName    = 64       // bytes of a writer's name
+)
+
+// AttachServer implements rpc.AttachServer. Its status codes are
+//
+//	NotFound            no program of the attempt runs on this node
+//	FailedPrecondition  its standard input is closed or was never open
+//	InvalidArgument     an invalid message
+//	Canceled, DeadlineExceeded  the caller's context has ended
+type AttachServer struct {
+	rpc.UnimplementedAttachServer
+	attempts Attempts
+	writers  *lru.Cache[writer, *progress]
+	mu       sync.Mutex             // guards senders, and the creation of a writer's progress
+	senders  map[task.AttemptID]int // see countSender
+}
+
+// writer is a client that sends input to one attempt, over any number of connections.
+type writer struct {
+	tok  task.AttemptID
+	name string
+}
+
+// progress is how much of a writer's input the program has got. The connection that
+// currently writes holds lock.
+type progress struct {
+	lock  chan struct{}
+	taken int64
+	ended bool
+}
+
+// NewAttach makes a server for the programs of a.
+func NewAttach(a Attempts) *AttachServer {
+	writers, err := lru.New[writer, *progress](maxWriters)
+	if err != nil {
+		panic(err) // only for a size that is not positive
+	}
+	return &AttachServer{attempts: a, writers: writers, senders: map[task.AttemptID]int{}}
+}
+
+// Attach handles the messages of one writer, until the writer ends the stream or there is
+// an error.
+func (s *AttachServer) Attach(stream grpc.BidiStreamingServer[ecsv1.AttachInput, ecsv1.AttachAck]) error {
+	ctx, cancel := context.WithCancel(stream.Context())
+	var giving sync.WaitGroup
+	defer giving.Wait()
+	defer cancel()
+	messages, over := make(chan *ecsv1.AttachInput), make(chan error, 2)
+	go wait.Forward(ctx, stream.Recv, messages, over)
+	var first *ecsv1.AttachInput
+	select {
+	case first = <-messages:
+	case err := <-over:
+		return ended(err)
+	}
+	w := writer{tok: wire.ToAttemptID(first.GetToken()), name: first.GetWriter()}
+	if len(w.name) > maxName {
+		return status.Errorf(codes.InvalidArgument, "the writer's name has %d bytes, at most %d are possible", len(w.name), maxName)
+	}
+	pieces := make(chan *ecsv1.InputData, maxAhead)
+	giving.Go(func() { over <- s.writePieces(ctx, w, pieces, stream.Send) })
+	for m := first; ; {
+		if err := s.dispatch(ctx, w.tok, m, pieces); err != nil {
+			return err
+		}
+		select {
+		case m = <-messages:
+		case err := <-over:
+			return ended(err)
+		}
+	}
+}
+
+// dispatch queues a piece of input. A resize or a signal takes effect at once.
+func (s *AttachServer) dispatch(ctx context.Context, tok task.AttemptID, m *ecsv1.AttachInput, pieces chan<- *ecsv1.InputData) error {
+	switch m.GetKind().(type) {
+	case *ecsv1.AttachInput_Data:
+		if n := len(m.GetData().GetData()); n > maxPiece {
+			return status.Errorf(codes.InvalidArgument, "the piece of input has %d bytes, at most %d are possible", n, maxPiece)
+		}
+		select {
+		case pieces <- m.GetData():
+			return nil
+		default:
+			return status.Errorf(codes.InvalidArgument, "more than %d unacknowledged pieces of input", maxAhead)
+		}
+	case *ecsv1.AttachInput_Resize:
+		size := m.GetResize()
+		if size.GetRows() > 1<<16-1 || size.GetCols() > 1<<16-1 {
+			return status.Errorf(codes.InvalidArgument, "a terminal can't have %d rows and %d columns", size.GetRows(), size.GetCols())
+		}
+		return answer(s.attempts.Resize(ctx, tok, uint16(size.GetRows()), uint16(size.GetCols())))
+	case *ecsv1.AttachInput_Signal:
+		return answer(s.attempts.Signal(ctx, tok, syscall.Signal(m.GetSignal())))
+	}
+	return nil // the message only identifies the writer
+}
+
+// writePieces writes the pieces to the program in order and acknowledges each.
+func (s *AttachServer) writePieces(ctx context.Context, w writer, pieces <-chan *ecsv1.InputData, ack func(*ecsv1.AttachAck) error) error {
+	p := s.progress(w)
+	select {
+	case p.lock <- struct{}{}:
+		defer func() { <-p.lock }()
+	case <-ctx.Done(): // an earlier connection of this writer still writes
+		return ctx.Err()
+	}
+	for {
+		select {
+		case piece := <-pieces:
+			if err := s.writePiece(ctx, w.tok, p, piece); err != nil {
+				return err
+			}
+			if err := ack(&ecsv1.AttachAck{Taken: p.taken, Ended: p.ended}); err != nil {
+				return err
+			}
+		case <-ctx.Done():
+			return ctx.Err()
+		}
+	}
+}
+
+// writePiece writes the part of a piece that the program does not have yet. An offset
+// beyond the known progress is accepted, because the writer may have been connected to an
+// earlier process of the agent.
+func (s *AttachServer) writePiece(ctx context.Context, tok task.AttemptID, p *progress, piece *ecsv1.InputData) error {
+	if piece.GetOffset() < 0 {
+		return status.Errorf(codes.InvalidArgument, "the input's offset is negative: %d", piece.GetOffset())
+	}
+	data := piece.GetData()
+	data = data[min(int64(len(data)), max(0, p.taken-piece.GetOffset())):]
+	eof := piece.GetEnd() && !p.ended
+	if len(data) > 0 || eof {
+		if err := s.attempts.Input(ctx, tok, data, eof); err != nil {
+			return answer(err)
+		}
+	}
+	p.taken = max(p.taken, piece.GetOffset()+int64(len(piece.GetData())))
+	p.ended = p.ended || eof
+	return nil
+}
+
+func (s *AttachServer) progress(w writer) *progress {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	p, ok := s.writers.Get(w)
+	if !ok {
+		p = &progress{lock: make(chan struct{}, 1)}
+		s.writers.Add(w, p)
+	}
+	return p
+}
+
+// answer converts an error of Attempts to a status.
+func answer(err error) error {
+	switch {
+	case err == nil:
+		return nil
+	case errors.Is(err, ErrNoAttempt):
+		return status.Error(codes.NotFound, err.Error())
+	case errors.Is(err, runtime.ErrNoInput):
+		return status.Error(codes.FailedPrecondition, err.Error())
+	case errors.Is(err, context.Canceled), errors.Is(err, context.DeadlineExceeded):
+		return status.FromContextError(err).Err()
+	}
+	return fmt.Errorf("write input: %w", err)
+}
+
+// ended converts the end of the writer's stream to a status.
+func ended(err error) error {
+	switch {
+	case errors.Is(err, context.Canceled), errors.Is(err, context.DeadlineExceeded):
+		return status.FromContextError(err).Err()
+	case errors.Is(err, io.EOF):
+		return nil
+	}
+	return err
+}

@@ -1,0 +1,88 @@
+package server
+
+import (
+	"context"
+
+	"google.golang.org/grpc"
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/status"
+
+	"ecs/internal/pki"
+	"ecs/internal/task"
+	"ecs/proto/ecs/v1/rpc"
+)
+
+// Grants decides which output other agents may read.
+type Grants interface {
+	// MayRead returns nil if the leader has assigned the attempt's output to that node.
+	// It may wait a short time for the leader's message, and ends with ctx.
+	MayRead(ctx context.Context, node string, tok task.AttemptID) error
+}
+
+// Guard decides who may make which requests on an agent's output port: control nodes all
+// of them, other agents only reads of output that they take over.
+type Guard struct {
+	// Peer returns the identity in the caller's certificate.
+	Peer   func(context.Context) (pki.Identity, error)
+	Grants Grants
+}
+
+// Unary checks the permission of calls.
+func (g *Guard) Unary() grpc.UnaryServerInterceptor {
+	return func(ctx context.Context, req any, _ *grpc.UnaryServerInfo, handle grpc.UnaryHandler) (any, error) {
+		if err := g.Control(ctx); err != nil {
+			return nil, err
+		}
+		return handle(ctx, req)
+	}
+}
+
+// Stream checks the permission of streams, except for Read: there it depends on the
+// attempt, so the Server checks it.
+func (g *Guard) Stream() grpc.StreamServerInterceptor {
+	return func(srv any, s grpc.ServerStream, info *grpc.StreamServerInfo, handle grpc.StreamHandler) error {
+		if info.FullMethod != rpc.Output_Read_FullMethodName {
+			if err := g.Control(s.Context()); err != nil {
+				return err
+			}
+		}
+		return handle(srv, s)
+	}
+}
+
+// Control returns an error unless the caller is a control node.
+func (g *Guard) Control(ctx context.Context) error {
+	peer, err := g.peer(ctx)
+	if err != nil {
+		return err
+	}
+	if peer.Role != pki.RoleControl {
+		return status.Errorf(codes.PermissionDenied, "%s %s is not allowed to make this request", peer.Role, peer.ID)
+	}
+	return nil
+}
+
+// read returns an error unless the caller may read the attempt's output.
+func (g *Guard) read(ctx context.Context, tok task.AttemptID) error {
+	peer, err := g.peer(ctx)
+	switch {
+	case err != nil:
+		return err
+	case peer.Role == pki.RoleControl:
+		return nil
+	case peer.Role != pki.RoleAgent:
+		return status.Errorf(codes.PermissionDenied, "%s %s is not allowed to read output", peer.Role, peer.ID)
+	}
+	if err := g.Grants.MayRead(ctx, peer.ID, tok); err != nil {
+		return status.Error(codes.PermissionDenied, err.Error())
+	}
+	return nil
+}
+
+func (g *Guard) peer(ctx context.Context) (pki.Identity, error) {
+	peer, err := g.Peer(ctx)
+	if err != nil {
+		return peer, status.Errorf(codes.Unauthenticated, "can't identify the caller: %v", err)
+	}
+	return peer, nil
+}

@@ -1,0 +1,41 @@
+package server
+
+import (
+	"context"
+
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/status"
+
+	"ecs/internal/task"
+	"ecs/internal/task/wire"
+	ecsv1 "ecs/proto/ecs/v1"
+	"ecs/proto/ecs/v1/rpc"
+)
+
+// HostLists knows the lists of hosts of a node's attempts.
+type HostLists interface {
+	// AwaitHosts waits until an attempt can use no list that is older than version, and returns the hosts that it has been
+	// refused. It also waits for an attempt that has not been assigned yet. It fails when the attempt or ctx has ended.
+	AwaitHosts(ctx context.Context, id task.AttemptID, version uint64) ([]task.RefusedHost, error)
+}
+
+// Networks implements rpc.NetworksServer.
+type Networks struct {
+	rpc.UnimplementedNetworksServer
+	lists HostLists
+}
+
+// NewNetworks returns a Networks.
+func NewNetworks(lists HostLists) *Networks { return &Networks{lists: lists} }
+
+// Await implements rpc.NetworksServer.
+func (s *Networks) Await(ctx context.Context, q *ecsv1.NetworkRequest) (*ecsv1.NetworkAnswer, error) {
+	refused, err := s.lists.AwaitHosts(ctx, wire.ToAttemptID(q.GetToken()), q.GetHostsVersion())
+	switch {
+	case ctx.Err() != nil:
+		return nil, status.FromContextError(ctx.Err()).Err()
+	case err != nil:
+		return nil, status.Error(codes.NotFound, err.Error())
+	}
+	return &ecsv1.NetworkAnswer{RefusedHosts: wire.FromRefusedHosts(refused)}, nil
+}

@@ -1,0 +1,99 @@
+package server
+
+import (
+	"context"
+	"errors"
+	"io"
+	"sync"
+
+	"google.golang.org/grpc"
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/status"
+
+	"ecs/agent/runtime"
+	"ecs/internal/task/wire"
+	"ecs/internal/wait"
+	ecsv1 "ecs/proto/ecs/v1"
+)
+
+// tunnelPiece is how many bytes one message to a control node carries at most.
+const tunnelPiece = 64 << 10
+
+type tunnelStream = grpc.BidiStreamingServer[ecsv1.TunnelPiece, ecsv1.TunnelPiece]
+
+// Tunnel implements rpc.AttachServer. It passes bytes on without reading them, until the helper has
+// ended the call or the control node has cancelled it.
+func (s *AttachServer) Tunnel(stream tunnelStream) error {
+	first, err := stream.Recv()
+	if err != nil {
+		return ended(err)
+	}
+	id := wire.ToAttemptID(first.GetToken())
+	if !first.GetPassive() {
+		meter, err := s.attempts.Use(stream.Context(), id)
+		if err != nil {
+			return tunnelStatus(err)
+		}
+		defer meter.Begin()() // before the call waits for a frozen container, so that a pause for lack of use gives way
+	}
+	helper, err := s.attempts.Tunnel(stream.Context(), id)
+	if err != nil {
+		return tunnelStatus(err)
+	}
+	ctx, cancel := context.WithCancel(stream.Context())
+	var passing sync.WaitGroup
+	defer passing.Wait()
+	defer cancel()
+	passing.Go(func() {
+		<-ctx.Done()
+		helper.Close()
+	})
+	passing.Go(func() { passToHelper(ctx, first, stream, helper) })
+	for buf := make([]byte, tunnelPiece); ; {
+		n, err := helper.Read(buf)
+		if n > 0 {
+			if err := stream.Send(&ecsv1.TunnelPiece{Data: buf[:n]}); err != nil {
+				return err
+			}
+		}
+		switch {
+		case errors.Is(err, io.EOF):
+			return nil
+		case err != nil:
+			return tunnelStatus(err)
+		}
+	}
+}
+
+// passToHelper ends without an error, because the other direction shows how the call has ended.
+func passToHelper(ctx context.Context, m *ecsv1.TunnelPiece, stream tunnelStream, helper io.Writer) {
+	received, over := make(chan *ecsv1.TunnelPiece), make(chan error, 1)
+	go wait.Forward(ctx, stream.Recv, received, over)
+	for {
+		if _, err := helper.Write(m.GetData()); err != nil {
+			return
+		}
+		select {
+		case m = <-received:
+		case <-over:
+			return
+		case <-ctx.Done():
+			return
+		}
+	}
+}
+
+func tunnelStatus(err error) error {
+	code := codes.Unavailable
+	switch {
+	case errors.Is(err, ErrNoAttempt), errors.Is(err, runtime.ErrEnded):
+		code = codes.NotFound
+	case errors.Is(err, runtime.ErrNoHelper):
+		code = codes.FailedPrecondition
+	case errors.Is(err, runtime.ErrTooManyCalls):
+		code = codes.ResourceExhausted
+	case errors.Is(err, runtime.ErrPaused):
+		code = codes.Aborted
+	}
+	return status.Error(code, err.Error())
+}
