@@ -1,8 +1,8 @@
-// Package runtime defines how the agent runs containers. Package direct implements it with
-// Docker Engine and crun or runc, and package fake in memory. Both pass the tests of runtimetest.
+// Package runtime defines how the agent runs containers. Package direct implements Runtime with Docker Engine and crun
+// or runc. Package fake implements Runtime in memory. Both implementations pass the tests of package runtimetest.
 //
-// How output and the exit status leave the container is up to the implementation: the
-// runner only sees a Sink and an Exit.
+// Each implementation decides how the output and the exit status leave the container. The runner sees only a Sink and
+// an Exit.
 package runtime
 
 import (
@@ -21,59 +21,81 @@ import (
 // another agent's labels. All methods are safe for concurrent use and return when ctx
 // ends.
 type Runtime interface {
-	// Probe asks the engine to describe itself. An error means that the node can't run
-	// tasks now; its text is shown to people.
+	// Probe asks the engine to describe itself. An error means that the node can't run tasks now. The error's text is
+	// shown to people.
 	Probe(ctx context.Context) (Engine, error)
-	// Create makes the container of one attempt without starting it. It can be repeated:
-	// a container that an earlier Create made for the same attempt is replaced. Errors are
-	// *Failure where the outcome is known: StartFailed, or ImageNotFound with ErrNoImage
-	// when the image was removed meanwhile (pulling it again may help). Any other error
-	// is the engine's and counts as Interrupted.
+	// Create makes the container of one attempt without starting it. Create can be called again for the same attempt,
+	// and then replaces the earlier container.
+	//
+	// If the attempt's outcome is known, the error is a *Failure with StartFailed or ImageNotFound. ImageNotFound comes
+	// with ErrNoImage and means that the image was removed meanwhile, so pulling it again may help. Any other error
+	// comes from the engine and counts as Interrupted.
 	Create(ctx context.Context, o StartRequest) (Container, error)
-	// StartWarm makes and starts a warm container: it has no attempt yet, and its init
-	// waits for a start request. Its errors are those of Create.
+	// StartWarm makes and starts a warm container. A warm container has no attempt yet, and its init (PID 1) waits for
+	// a start request. StartWarm returns the same errors as Create.
 	StartWarm(ctx context.Context, p WarmSpec) (WarmContainer, error)
-	// Adopt takes over the container of an attempt that an earlier process of this agent
-	// started, whether its program still runs or has ended. Wait, Kill and Remove can
-	// then be used as after Start. It returns ErrGone if there is no such container, or
-	// if its program was never started. A container whose record is damaged or missing counts
-	// as none, and is removed.
+	// Adopt takes over the container of an attempt that an earlier process of this agent started. The program may still
+	// run or may have ended. Wait, Kill and Remove can then be used as after Start.
+	//
+	// Adopt returns ErrGone if there is no such container, or if the program was never started. If the container's
+	// record is damaged or missing, Adopt removes the container and also returns ErrGone.
 	Adopt(ctx context.Context, a Adoption) (Container, error)
-	// Reap removes every container with this agent's labels for whose attempt keep
-	// returns false, running or not, and returns how many it removed. A warm container
-	// that was bound belongs to its attempt. One that was not is kept until Remove if
-	// this process made it, and removed if an earlier process did. A process's first call may
-	// only end the containers if there are many, and leave their removal to the next.
-	// Create may be called for an attempt while Reap removes its earlier container. Reap then spares the new one.
+	// Reap removes this agent's containers, running or not, unless keep returns true for their attempt. It returns how
+	// many containers it removed.
+	//
+	// A warm container that was bound to an attempt belongs to that attempt. An unbound warm container is kept until
+	// Remove if this process made it, and is removed if an earlier process made it.
+	//
+	// If there are many containers to remove, the first Reap of a process may only kill them and leave their removal to
+	// the next Reap. Create may be called for an attempt while Reap removes the attempt's earlier container. Reap then
+	// spares the new container.
 	Reap(ctx context.Context, keep func(task.AttemptID) bool) (int, error)
 }
 
 // Engine describes a container engine.
 type Engine struct {
-	Description  string // for people: "Docker 20.10.24, API 1.41, cgroup v1"
-	Version      string
-	APIVersion   string
-	MilliCPU     int64 // of the machine
-	Memory       int64
-	Dir          string // where the engine stores images, containers and volumes; empty: unknown
-	Layers       string // where the containers' own files are, if not in Dir
-	Unfit        string // why the node should take no tasks although the engine works
-	Egress       bool   // tasks can have NetworkEgress, with the hosts blocked
-	EgressWhy    string // why Egress is false
-	Hosts        bool   // tasks can have NetworkHosts
-	HostsWhy     string // why Hosts is false
-	Headers      bool   // tasks can have a Spec.Authority
-	GVisor       bool   // tasks can have IsolationGVisor
-	GVisorWhy    string // why GVisor is false although the engine has gVisor
-	Setuid       bool   // tasks with the default isolation can have Spec.AllowSetuid
-	GVisorSetuid bool   // so can those with IsolationGVisor
-	Exec         bool   // tasks can have Spec.Exec
-	Saves        bool   // the files of containers can be saved
-	Direct       string // the OCI runtime that starts containers without the engine; empty: none does
-	DirectWhy    string // why none does although that was asked for
-	// DirectEgressWhy is why the engine starts the tasks with NetworkEgress although Direct is set.
+	// Description is a text for people, such as "Docker 20.10.24, API 1.41, cgroup v1".
+	Description string
+	Version     string
+	APIVersion  string
+	// MilliCPU and Memory are the totals of the machine.
+	MilliCPU int64
+	Memory   int64
+	// Dir is the directory in which the engine stores images, containers and volumes. It is empty if it is unknown.
+	Dir string
+	// Layers is the directory that holds the containers' own files. It is empty if those files are in Dir.
+	Layers string
+	// Unfit, if set, is the reason why the node should take no tasks although the engine works.
+	Unfit string
+	// Egress is true if tasks can use NetworkEgress, with access to the cluster's own machines blocked.
+	Egress bool
+	// EgressWhy is the reason why Egress is false.
+	EgressWhy string
+	// Hosts is true if tasks can use NetworkHosts.
+	Hosts bool
+	// HostsWhy is the reason why Hosts is false.
+	HostsWhy string
+	// Headers is true if tasks can set Spec.Authority, which lets the agent add headers to their requests.
+	Headers bool
+	// GVisor is true if tasks can use IsolationGVisor.
+	GVisor bool
+	// GVisorWhy is the reason why GVisor is false although the engine has gVisor.
+	GVisorWhy string
+	// Setuid is true if tasks with the default isolation can set Spec.AllowSetuid.
+	Setuid bool
+	// GVisorSetuid is true if tasks with IsolationGVisor can set Spec.AllowSetuid.
+	GVisorSetuid bool
+	// Exec is true if tasks can set Spec.Exec.
+	Exec bool
+	// Saves is true if the files of containers can be saved.
+	Saves bool
+	// Direct names the OCI runtime that starts containers without the engine. It is empty if the engine starts them.
+	Direct string
+	// DirectWhy is the reason why Direct is empty although the agent is configured to start containers directly.
+	DirectWhy string
+	// DirectEgressWhy is the reason why the engine still starts the tasks with NetworkEgress although Direct is set.
 	DirectEgressWhy string
-	// MaxContainers is how many containers of tasks and warm ones the machine can have together; 0: any number.
+	// MaxContainers is how many containers the machine can hold, including warm containers. Zero means no limit.
 	MaxContainers int
 }
 
@@ -81,21 +103,21 @@ type Engine struct {
 type StartRequest struct {
 	AttemptID task.AttemptID
 	CID       string
-	Owner     string // of the task
+	Owner     string // Owner is the task's owner.
 	Spec      task.Spec
 	SecretEnv []string
-	Headers   *task.Headers // set if the spec has an Authority
+	Headers   *task.Headers // Headers is set if the spec has an Authority.
 	Image     Image
 	Output    Sink
-	// Tar is the path of a tar whose files Start creates in the container before it starts the
-	// program; empty: none. The caller removes it once Start has returned.
+	// Tar is the path of a tar archive, or empty. Start unpacks the archive in the container before it starts the
+	// program. The caller removes the archive once Start has returned.
 	Tar string
-	// Deadline returns the current end of the attempt's lease, as CLOCK_BOOTTIME. It is
-	// called right before the program starts; after that, Renew extends the lease.
+	// Deadline returns the current end of the attempt's lease, on the clock CLOCK_BOOTTIME. Deadline is called right
+	// before the program starts. From then on, Container.Renew extends the lease.
 	Deadline func() time.Duration
-	// CheckStart is called right before the program starts, after all waiting, by the goroutine
-	// of Start. If it returns an error, the program does not start and Start returns that
-	// error. It can be called twice. Nil permits the start.
+	// CheckStart is called by the goroutine of Start after all waiting, right before the program starts. If CheckStart
+	// returns an error, the program does not start and Start returns that error. CheckStart may be called twice. A nil
+	// CheckStart permits the start.
 	CheckStart func() error
 }
 
@@ -104,12 +126,13 @@ type Adoption struct {
 	AttemptID task.AttemptID
 	Owner     string
 	Spec      task.Spec
-	Deadline  func() time.Duration // as in StartRequest
-	// Output receives the rest of the streams, beginning at the offsets Stdout and
-	// Stderr: the number of bytes that an earlier process has stored or dropped. If the
-	// container no longer holds the first of these bytes (a disk was full), they are
-	// lost. The rest still follows, and a writer that is a Skipper is told how many are
-	// missing.
+	// Deadline returns the current end of the attempt's lease, like StartRequest.Deadline.
+	Deadline func() time.Duration
+	// Output receives the rest of the two streams, beginning at the offsets Stdout and Stderr. Each offset is the
+	// number of bytes that an earlier process has stored or dropped.
+	//
+	// The container may no longer hold the first bytes after an offset, because a disk was full. Those bytes are lost,
+	// and the later bytes are still delivered. A writer that implements Skipper is told how many bytes are missing.
 	Output         Sink
 	Stdout, Stderr int64
 }
@@ -119,29 +142,32 @@ var ErrGone = errors.New("the attempt has no container on this engine")
 
 // Image is an image that is present on the node and that the task may use.
 type Image struct {
-	ID     string // its full id in the engine or in package unpackstore, "sha256:..."; what Create runs
-	Digest string // the registry's manifest digest, or ID for a local image
-	// Offline says that the node has used its copy because the image's source does not answer. Only a task's later attempts find that out.
+	// ID is the image's full ID ("sha256:...") in the engine or in package unpackstore. Create runs the image by this
+	// ID.
+	ID string
+	// Digest is the manifest digest from the registry. For a local image it equals ID.
+	Digest string
+	// Offline means that the node uses its own copy of the image while the image's source does not respond. The node
+	// checks for this only from a task's second attempt on.
 	Offline bool
 }
 
 // UnreadableImage is the error of an engine that lists an image but has lost files of it.
 type UnreadableImage struct {
-	Ref string // as the caller has given it
+	Ref string // Ref is the image reference as the caller gave it.
 	Err error
 }
 
 // Error implements error.
 func (e *UnreadableImage) Error() string { return e.Err.Error() }
 
-// Sink receives the program's output. Its writers block only while an attached reader is behind,
-// and only for a limited time. When they are full they don't fail, but drop and count the bytes.
-// Each writer is used by one goroutine.
+// Sink receives the program's output. Its writers block only while an attached reader is behind, and only for a limited
+// time. A full writer does not fail: it drops the bytes and counts them. Each writer is used by one goroutine.
 //
-// Once more than task.HeadBytes of a stream have been written, everything for which Write
-// has returned is on disk (if the disk accepts it), so the runtime need not keep it.
-// Until then the runtime keeps every byte that no Adopt has reported as stored, until
-// Kill or Remove, so that a later process can adopt the container.
+// Once more than task.HeadBytes of a stream have been written, all bytes of completed Writes are on disk (if the disk
+// accepts them), so the runtime need not keep them. Before that point, the runtime must keep the stream's bytes until
+// Kill or Remove, so that a later process can adopt the container. The runtime may drop only the bytes that an Adopt
+// has reported as stored.
 type Sink struct{ Stdout, Stderr io.Writer }
 
 // Skipper is implemented by a Sink's writer that wants to know about lost bytes. Skip is
@@ -151,29 +177,27 @@ type Skipper interface{ Skip(bytes int64) }
 // Container is the container of one attempt. Its methods may be called from different
 // goroutines.
 type Container interface {
-	// Start calls the start request's CheckStart, starts the program and returns when it runs or
-	// has already ended. A *Failure (StartFailed) means that the program could not be
-	// started because of the task (no such command, unknown user, ...).
+	// Start calls StartRequest.CheckStart and starts the program. It returns when the program runs or has already
+	// ended. A *Failure (StartFailed) means that the task itself prevents the start, for example because its command or
+	// its user does not exist.
 	Start(ctx context.Context) error
-	// Wait blocks until the program has ended and all its output is in the Sink. It is
-	// called once, after Start returned nil. When it returns without an error, no process
-	// of the container is left. A *Failure (StartFailed) reports what Start could not
-	// know yet: the program was never executed. Any other error means that it is unknown
-	// how the program ended.
+	// Wait blocks until the program has ended and all its output is in the Sink. Wait is called once, after Start has
+	// returned nil. When Wait returns without an error, no process of the container is left. A *Failure (StartFailed)
+	// means that the program was never executed, which Start could not know yet. Any other error means that it is
+	// unknown how the program ended.
 	//
-	// The exit status and the output that the container still holds are kept until
-	// Remove. If the agent is killed before it has stored the exit status, the process
-	// that adopts the container gets the same one.
+	// The container keeps the exit status and its remaining output until Remove. If the agent is killed before it has
+	// stored the exit status, the process that adopts the container gets the same exit status.
 	Wait(ctx context.Context) (Exit, error)
 	// Kill ends every process of the container. It is idempotent. A nil error means that
 	// no process is left and none will start: a container that was not started yet can't
 	// be started any more.
 	Kill(ctx context.Context) error
-	// Renew moves the end of the lease, as CLOCK_BOOTTIME. Init ends the program
-	// task.FenceAhead before it, and the fence ends the container task.OuterFenceAhead
-	// before it; neither needs the agent for that. They learn the new end within a
-	// second. Renew never blocks and ignores an end that is not later than the current
-	// one. It may be called during Start.
+	// Renew moves the end of the lease, which is a time on the clock CLOCK_BOOTTIME. Init ends the program
+	// task.FenceAhead before the lease ends. The fence ends the container task.OuterFenceAhead before the lease ends.
+	// Both work without the agent, and both learn the new end within a second.
+	//
+	// Renew never blocks, and may be called during Start. It ignores an end that is not later than the current end.
 	Renew(end time.Duration)
 	// Input writes p to the program's standard input and closes it if eof is set. It
 	// blocks while the program does not read. It returns ErrNoInput if the start request did not
@@ -181,31 +205,31 @@ type Container interface {
 	Input(ctx context.Context, p []byte, eof bool) error
 	// Resize sets the terminal's size. It does nothing without a terminal.
 	Resize(ctx context.Context, rows, cols uint16) error
-	// Stop sends the program its stop signal: the spec's, its image's or SIGTERM.
+	// Stop sends the program its stop signal. The signal comes from the spec, or else from the image, and defaults to
+	// SIGTERM.
 	Stop(ctx context.Context) error
 	// Signal sends the program a signal.
 	Signal(ctx context.Context, signal syscall.Signal) error
-	// Written returns what the running program occupies on the node's disks, with
-	// volumes and with deleted files that it has open. It reads all directories that the
-	// program has changed. With an error it returns what was found until then.
+	// Written returns how much disk space the running program occupies on the node. The count includes volumes, and
+	// deleted files that the program still has open. Written reads all directories that the program has changed. After
+	// an error, it returns the error together with what it has counted so far.
 	Written(ctx context.Context) (Written, error)
-	// Stats returns what the container uses now. It is called after Start has returned nil, or
-	// after Adopt. What it can't find out before ctx ends is 0.
+	// Stats returns the container's current resource usage. It is called after Start has returned nil, or after Adopt.
+	// A value that Stats can't determine before ctx ends is 0.
 	Stats(ctx context.Context) Stats
-	// CopyOut returns a tar of the file or directory at an absolute and clean path. It is
-	// called after Wait or Kill. Names begin with the path's last element. Symbolic links
-	// on the way are followed inside the container; one at the end of the path is not.
-	// ErrNoPath: there is nothing at the path, or it leads through a loop of links.
+	// CopyOut returns a tar archive of the file or directory at path, which must be absolute and clean. CopyOut is
+	// called after Wait or Kill. The names in the archive begin with the path's last element. Symbolic links within the
+	// path are followed inside the container, but a link in the last element is not followed. ErrNoPath means that
+	// there is nothing at the path, or that the path leads through a loop of links.
 	//
-	// The caller closes the reader. Reads fail once ctx has ended. Remove may wait for
-	// the reader until then.
+	// The caller closes the reader. Reads fail once ctx has ended. Remove may wait for an open reader until ctx ends.
 	CopyOut(ctx context.Context, path string) (io.ReadCloser, error)
 	// Remove removes the container in any state, with its volumes and everything made for
 	// it. It is idempotent.
 	Remove(ctx context.Context) error
 }
 
-// Written is what files take on disks.
+// Written is the disk space and the number of inodes that files occupy.
 type Written struct{ Bytes, Inodes int64 }
 
 // Layered is implemented by containers whose image may be unpacked in directories of this machine.
@@ -214,16 +238,18 @@ type Layered interface {
 	ImageDirs(ctx context.Context) []string
 }
 
-// Tunneler is implemented by the containers of a runtime whose Engine has Exec.
+// Tunneler is implemented by the containers of a runtime that reports Engine.Exec.
 type Tunneler interface {
-	// Tunnel opens a stream for one call to the container's helper (package sandbox). It is called
-	// after Start has returned nil, or after Adopt, and waits a few seconds for a helper that is about to
-	// connect. For the helper of an idle task it waits until ctx ends. Closing the stream ends its reads
-	// and writes. Its errors are ErrNoHelper, ErrEnded, ErrTooManyCalls, ErrPaused and those of a broken connection.
+	// Tunnel opens a stream for one call to the container's helper process (see package sandbox). Tunnel is called
+	// after Start has returned nil, or after Adopt. It waits a few seconds for a helper that is about to connect. If
+	// the task has Spec.Idle, Tunnel waits for the helper until ctx ends.
+	//
+	// Closing the stream ends its reads and writes. Tunnel returns ErrNoHelper, ErrEnded, ErrTooManyCalls, ErrPaused or
+	// the error of a broken connection.
 	Tunnel(ctx context.Context) (io.ReadWriteCloser, error)
 }
 
-// The errors of Tunneler.Tunnel.
+// Tunneler.Tunnel returns these errors.
 var (
 	ErrNoHelper     = errors.New("the process that runs commands in the task's container does not respond: a program of the task may have killed it")
 	ErrEnded        = errors.New("the task's program has ended")
@@ -234,80 +260,92 @@ var (
 // Local is implemented by containers whose processes run on this machine.
 type Local interface{ Tenant() Tenant }
 
-// Tenant is what package pressure needs of a container, after Start has returned nil or after Adopt.
+// Tenant is the view of a container that package pressure uses when the node runs short of memory or processes. A
+// Tenant may be used after Start has returned nil, or after Adopt.
 type Tenant interface {
 	Tunneler
-	// Cgroup returns the container's directory for package cgroup, or "" if that is unknown.
+	// Cgroup returns the container's cgroup directory as package cgroup expects it, or "" if the directory is unknown.
 	Cgroup() string
-	// Tell leaves a sentence that says why processes are about to be killed. Commands that are running
-	// report it, and so does Exit.Shortage.
+	// Tell stores a sentence that explains why processes are about to be killed. Commands that are running in the
+	// container report the sentence, and so does Exit.Shortage.
 	Tell(why string) error
-	// WasTold reports whether Tell was called, also by an earlier process.
+	// WasTold reports whether this process or an earlier agent process has called Tell.
 	WasTold() bool
-	// HoldPids lowers the container's limit of processes and threads, those of PID 1 included. 0 restores it.
+	// HoldPids lowers the container's limit on processes and threads to most. PID 1 and its threads count against the
+	// limit. HoldPids(0) restores the original limit.
 	HoldPids(most int64) error
-	// Evict begins to kill all processes and PID 1, which frees all of the container's memory.
+	// Evict begins to kill all processes, including PID 1, which frees all of the container's memory.
 	Evict()
 }
 
-// Stats describes a running container. Only its ID is left once it was removed.
+// Stats describes a running container. After the container's removal, only ID is set.
 type Stats struct {
-	ID     string        // the last part of its cgroup's name contains it
-	PID    int           // on the host: of its init, or of gVisor's sandbox
-	CPU    time.Duration // processor time since the program's start
-	Memory int64         // bytes, as `docker stats` counts them
+	// ID identifies the container. The last element of the container's cgroup path contains the ID.
+	ID string
+	// PID is the process ID on the host of the container's init, or of gVisor's sandbox process.
+	PID int
+	// CPU is the processor time used since the program's start.
+	CPU time.Duration
+	// Memory is the memory in use, in bytes, as `docker stats` counts it.
+	Memory int64
 }
 
 // Exit is how a program ended.
 type Exit struct {
-	Code      int
-	Signal    string // such as "SIGKILL", if a signal ended it and that is known
-	OOMKilled bool   // the kernel killed it because it was out of memory
-	// Shortage is set if processes were killed because the node ran short, and says so. With the
-	// code of SIGKILL, the program was one of them.
+	Code int
+	// Signal names the signal that ended the program, such as "SIGKILL". It is empty if no such signal is known.
+	Signal string
+	// OOMKilled means that the kernel killed the program for lack of memory.
+	OOMKilled bool
+	// Shortage is set if processes were killed because the node ran short of a resource, and explains the shortage. If
+	// Code is the exit code for SIGKILL, the program itself was among the killed processes.
 	Shortage string
-	// Interrupted is not empty when the container was killed or removed by something
-	// other than the agent, or when the engine went away. It says which.
+	// Interrupted is set if something other than the agent killed or removed the container, or if the engine went away.
+	// The text says what happened.
 	Interrupted string
-	// RunLimit means that the program was ended at its run limit. It got its stop signal then, and
-	// Timeouts.AfterStop later it was killed if it was still there.
+	// RunLimit means that the program was ended because it reached its run limit. The program got its stop signal at
+	// the limit, and was killed if it still ran Timeouts.AfterStop later.
 	RunLimit bool
 	// Lapsed means that the program was ended because its lease was over.
 	Lapsed bool
 	// Repeatable means that the container reports the same exit to every process that adopts it,
 	// until it is removed. Only the usage may differ.
 	Repeatable bool
-	// ArgsDropped is as in task.Result.
+	// ArgsDropped means that the image's ENTRYPOINT has the shell form, which does not pass on the task's command.
 	ArgsDropped bool
-	// User is the program's user as its task or image names it. It is empty if neither names
-	// one, or if it is not known.
-	User      string
-	Usage     task.Usage // of the program and its children; zero if unknown
+	// User is the program's user, as named by the task or the image. It is empty if neither names a user, or if the
+	// user is unknown.
+	User string
+	// Usage covers the program and its children. It is zero if it is unknown.
+	Usage     task.Usage
 	StartedAt time.Time
-	Run       time.Duration // the program's own time
-	Output    time.Duration // from its end until its output was complete
+	// Run is how long the program ran.
+	Run time.Duration
+	// Output is the time from the program's end until its output was complete.
+	Output time.Duration
 }
 
-// Failure is an error whose outcome is known.
+// Failure is an error that determines the outcome of the attempt.
 type Failure struct {
 	Outcome task.Outcome
-	Reason  string // one sentence for the caller
-	Err     error  // what the engine or registry said, or nil
+	Reason  string // Reason explains the failure to the caller in one sentence.
+	Err     error  // Err is the error from the engine or the registry, or nil.
 	Cause   Cause
 }
 
 // Cause says where the cause of a Failure can lie.
 type Cause int
 
-// The causes.
+// These are the values of Cause. With Anywhere the node may be at fault. With InTask only the task can be at fault.
 const (
-	Anywhere      Cause = iota
-	InTaskOrImage       // every node with a whole copy of the image would fail in the same way
+	Anywhere Cause = iota
+	// InTaskOrImage means that every node with an intact copy of the image would fail in the same way.
+	InTaskOrImage
 	InTask
 )
 
-// NotStarted is an error of Start after which the program has certainly not started and never will, although CheckStart has
-// permitted it.
+// NotStarted is an error of Start. It guarantees that the program has not started and never will, even if CheckStart
+// has permitted the start.
 type NotStarted struct{ Err error }
 
 // Error returns the text of the cause.
@@ -353,45 +391,46 @@ var ErrImageInUse = errors.New("a container uses the image")
 // ImageStore is the engine's image store. Package images decides which images to pull and
 // which tasks may use them.
 type ImageStore interface {
-	// Inspect finds an image by its canonical reference (never by id). It returns
-	// ErrNoImage if there is none, and may return an *UnreadableImage.
+	// Inspect finds an image by its canonical reference, never by its ID. It returns ErrNoImage if there is no such
+	// image, and may return an *UnreadableImage.
 	Inspect(ctx context.Context, ref string) (StoredImage, error)
-	// Pull fetches repository@digest with the task's own credentials until ctx ends. It
-	// creates no tag. progress is called whenever bytes have arrived, with their sum and the total size of the
-	// layers whose download has begun. Errors are *Failure where the outcome is known.
+	// Pull fetches repository@digest with the task's own credentials, and gives up when ctx ends. It creates no tag.
+	// Pull calls progress whenever bytes have arrived. arrived is the number of bytes so far, and size is the total
+	// size of the layers whose download has begun. If the attempt's outcome is known, the error is a *Failure.
 	Pull(ctx context.Context, ref string, auth *task.RegistryAuth, progress func(arrived, size int64)) error
-	// PullSettings returns how the engine pulls at the moment.
+	// PullSettings returns the engine's current settings for pulls.
 	PullSettings(ctx context.Context) (PullSettings, error)
 	// List returns every tagged reference on the engine.
 	List(ctx context.Context) ([]string, error)
-	// Holds reports whether the engine has any image by a digest of the repository, whose
-	// name is canonical.
+	// Holds reports whether the engine has any image under a reference of the form repository@digest. The repository's
+	// name must be canonical.
 	Holds(ctx context.Context, repository string) (bool, error)
-	// Remove removes repository@digest, or a tag. It returns ErrNoImage if the engine does not have
-	// it, and ErrImageInUse if a container uses it.
+	// Remove removes a reference, which is repository@digest or a tag. It returns ErrNoImage if the engine does not
+	// have the reference, and ErrImageInUse if a container uses the image.
 	Remove(ctx context.Context, ref string) error
 }
 
 // PullSettings say which registries an engine trusts, and which images it can unpack.
 type PullSettings struct {
-	Version string // of the engine
-	NoZstd  bool   // it can't unpack layers that are compressed with zstd
+	Version string // Version is the engine's version.
+	NoZstd  bool   // NoZstd means that the engine can't unpack layers that are compressed with zstd.
 	// Insecure ("host" or "host:port") and InsecureNetworks are the registries that need
 	// neither a valid certificate nor TLS.
 	Insecure         []string
 	InsecureNetworks []netip.Prefix
-	// CertsDir has a directory of certificates for each registry that needs some. Empty: there
-	// is none.
+	// CertsDir contains one subdirectory for each registry that needs its own certificates. CertsDir is empty if the
+	// engine has no such directory.
 	CertsDir string
-	Mirrors  []string // URLs that are tried before Docker Hub
-	// These are the engine's proxies, in the form of the usual variables. The engine replaces their logins by "xxxxx".
+	Mirrors  []string // Mirrors are the URLs that the engine tries before Docker Hub.
+	// These are the engine's proxy settings, in the format of the usual environment variables. The engine replaces the
+	// credentials in them by "xxxxx".
 	HTTPProxy, HTTPSProxy, NoProxy string
 }
 
 // StoredImage is an image in the engine's store.
 type StoredImage struct {
 	ID       string
-	Platform string // "linux/amd64"
-	Bytes    int64  // on the disk, with layers that other images share
-	Tagged   bool   // it has a tag
+	Platform string // Platform has the form "linux/amd64".
+	Bytes    int64  // Bytes is the size on disk, including layers that are shared with other images.
+	Tagged   bool   // Tagged is true if the image has at least one tag.
 }

@@ -1,15 +1,15 @@
-// Package container runs a task's program in a container whose PID 1 is ecs-init, whoever
-// has started that container. It owns the connection to init, the container's lease, and the
-// directory and record through which the agent's next process adopts the container.
+// Package container runs a task's program in a container whose PID 1 is ecs-init ("init"), no matter what has started
+// the container. The package owns the connection to init and the container's lease. It also owns the directory and the
+// record through which the agent's next process adopts the container.
 //
-// It knows no engine. A Driver makes the containers, and a Backend stands for one of them.
+// The package does not depend on any engine. A Driver makes the containers, and a Backend represents one container.
 //
-// Output comes from init, and not from Docker's attach stream, because that stream can lose the end of the output, and
+// Output comes from init, and not from Docker's attach stream. The attach stream can lose the end of the output, and it
 // blocks a program whose reader is slow.
 //
-// To save a container's files, the package freezes the cgroup when package savewriter asks for it. For a commit, it thaws the
-// cgroup before it sends the tar. The fence ends a frozen container like any other, and an agent thaws a frozen
-// container that it adopts.
+// To save a container's files, the package freezes the container's cgroup when package savewriter asks for a freeze.
+// For a commit, the cgroup is thawed before the tar is sent. The fence ends a frozen container like any other
+// container. An agent that adopts a frozen container thaws it.
 package container
 
 import (
@@ -26,44 +26,47 @@ import (
 	"ecs/agent/runtime/overlaymount"
 )
 
-// Backend is one container as seen by whatever starts it. Everything that is not listed
-// here goes through the container's init and its cgroup.
+// Backend controls one container through the engine or OCI runtime that starts it. All operations that are not listed
+// here go through the container's init and its cgroup.
 type Backend interface {
-	// Record returns the backend's part of the container's record. Only Launch may change it.
+	// Record returns the backend's part of the container's record. Only Launch may change that part.
 	Record() Record
-	// Launch starts the container's init. mayRun is false only if that has certainly not happened.
+	// Launch starts the container's init. mayRun is false only if init has certainly not started.
 	Launch(ctx context.Context) (mayRun bool, err error)
 	// Wait blocks until the container has ended, or until the backend has lost track of it.
 	Wait(ctx context.Context) (code int, err error)
 	// State returns ErrNotFound if the container was removed.
 	State(ctx context.Context) (State, error)
-	// Outdated reports whether a new container would differ from this one, because the machine's settings have changed.
+	// Outdated reports whether the machine's settings have changed, so that a new container would differ from this
+	// container.
 	Outdated() bool
 	// Kill is called when the container could not be killed through its cgroup.
 	Kill(ctx context.Context) error
-	// KilledFromOutside returns the signal that someone else has sent and that explains the exit code, or 0.
+	// KilledFromOutside returns the signal that explains the exit code, if someone other than the agent has sent such a
+	// signal. Otherwise it returns 0.
 	KilledFromOutside(ctx context.Context, code int, reported Reported) (unix.Signal, error)
-	// EndedWithEngine reports whether the program may have ended because the engine did.
+	// EndedWithEngine reports whether the program may have ended because the engine stopped.
 	EndedWithEngine(ctx context.Context, e initwire.Exit) bool
-	// LayerSize measures the container's writable layer if its mounts don't show where that is.
-	// upperDir is the relative path that they show instead, or empty if the root is no overlay.
+	// LayerSize measures the container's writable layer. It is called if the container's mounts don't show the layer's
+	// absolute path. upperDir is the relative path that the mounts show, or empty if the root is not an overlay mount.
 	LayerSize(ctx context.Context, upperDir string) (runtime.Written, error)
-	// Origin describes the container's image. It does not set Included.
+	// Origin describes the container's image. The caller sets the field Included.
 	Origin(ctx context.Context) (runtime.Origin, error)
-	// Layers returns the layers of that image. root is the overlay that the container has mounted at "/".
+	// Layers returns the layers of the container's image. root is the overlay that the container has mounted at "/".
 	Layers(ctx context.Context, root mountinfo.Mount) (overlaymount.Layers, error)
 	// CopyOut does what runtime.Container.CopyOut describes.
 	CopyOut(ctx context.Context, path string) (io.ReadCloser, error)
 	// Remove removes the container in any state.
 	Remove(ctx context.Context) error
-	// Close releases what this process holds of the container, which keeps running.
+	// Close releases the resources that this process holds for the container. The container keeps running.
 	Close()
 }
 
 // State is what a Backend knows about its container.
 type State struct {
-	Running   bool
-	PID       int // of its init while it runs, if the backend knows it
+	Running bool
+	// PID is the process ID of the running init, if the backend knows it.
+	PID       int
 	ExitCode  int
 	OOMKilled bool
 }
@@ -78,17 +81,17 @@ var (
 	ErrSilentInit = fmt.Errorf("its init did not connect in %s", initTimeout)
 )
 
-// Refused is the error of a Launch that the OCI runtime or the kernel has refused.
+// Refused is the error that Launch returns if the OCI runtime or the kernel has refused to start the container.
 type Refused struct{ Err error }
 
 // Error returns the text of the cause.
 func (r Refused) Error() string { return r.Err.Error() }
 
-// Ended is the result of Backend.Wait. It is also the error of a start whose init has ended
-// before it connected.
+// Ended is the result of Backend.Wait. A start also fails with this error if init ends before it has connected.
 type Ended struct {
 	Code int
-	Err  error // the backend lost track of the container, for example because the engine restarted
+	// Err is set if the backend lost track of the container, for example because the engine restarted.
+	Err error
 }
 
 // Error says how the container ended.

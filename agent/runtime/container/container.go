@@ -19,15 +19,15 @@ import (
 	"ecs/internal/task"
 )
 
-// phase is how far the start of a container has come.
+// phase says how far the start of a container has progressed.
 type phase int
 
 const (
 	created      phase = iota
-	starting           // Start is under way
-	running            // init has the start request; the program may have ended since
-	refused            // the program was never started and will not be
-	maybeRunning       // init has no start request, but the container may run or start later
+	starting           // Start is in progress.
+	running            // Init has the start request. The program may have ended since then.
+	refused            // The program was never started and never will be.
+	maybeRunning       // Init has no start request, but the container may be running or may start later.
 )
 
 var (
@@ -37,37 +37,41 @@ var (
 
 // container implements runtime.Container. It is the container of one attempt, or a warm container.
 type container struct {
-	runtime.HostFilter // the public side of hosts
+	// The embedded HostFilter is the same object as hosts, and exposes its exported methods.
+	runtime.HostFilter
 
-	hosts       *hostFilter
-	judge       *exitJudge
-	backend     Backend
-	procs       *processes
-	limits      *allowance
-	lease       *lease
-	link        *link
-	weight      *weight
-	helper      *helperLink
-	pause       *pause
-	rest        rest
-	dir         Dir
-	warm        *warmState // nil unless it was started as a warm container
+	hosts   *hostFilter
+	judge   *exitJudge
+	backend Backend
+	procs   *processes
+	limits  *allowance
+	lease   *lease
+	link    *link
+	weight  *weight
+	helper  *helperLink
+	pause   *pause
+	rest    rest
+	dir     Dir
+	// warm is nil unless the container was started as a warm container.
+	warm        *warmState
 	starts      *StartQueue
 	startFailed func(error)
-	life        *Lifetime    // ends with Remove, or with the Manager's
-	log         *slog.Logger // names the task and attempt, once the container has one
+	// life ends when Remove is called or when the Manager's lifetime ends.
+	life *Lifetime
+	// log names the task and the attempt, once the container has an attempt.
+	log *slog.Logger
 
-	// assign sets these fields.
-	request    *initwire.StartRequest // nil once init has it
-	tar        string                 // see runtime.StartRequest
-	checkStart func() error           // see runtime.StartRequest
+	// The method assign sets the following fields.
+	request    *initwire.StartRequest // request becomes nil once it has been sent to init.
+	tar        string                 // tar is a copy of runtime.StartRequest.Tar.
+	checkStart func() error           // checkStart is a copy of runtime.StartRequest.CheckStart.
 	stopSignal syscall.Signal
 	resources  task.Resources
-	idle       bool // see task.Spec
+	idle       bool // idle is true if the task has no program of its own (task.Spec.Idle).
 
-	stopping  atomic.Bool   // Stop was called
-	stopped   chan struct{} // closed by the first Kill or Remove
-	startDone chan struct{} // closed when Start has returned
+	stopping  atomic.Bool   // stopping is true once Stop has been called.
+	stopped   chan struct{} // stopped is closed by the first Kill or Remove.
+	startDone chan struct{} // startDone is closed when Start has returned.
 
 	mu struct {
 		sync.Mutex
@@ -76,7 +80,7 @@ type container struct {
 	}
 }
 
-// assign gives the container its attempt. request is nil if init has it already.
+// assign binds the container to an attempt. request is nil if init already has its start request.
 func (c *container) assign(o runtime.StartRequest, request *initwire.StartRequest) {
 	c.lease.current, c.checkStart, c.request, c.tar = o.Deadline, o.CheckStart, request, o.Tar
 	if request != nil {
@@ -98,8 +102,8 @@ func (c *container) assign(o runtime.StartRequest, request *initwire.StartReques
 
 // Renew implements runtime.Container.
 func (c *container) Renew(end time.Duration) {
-	// A warm container that was just bound gets the lease with its start request in a moment.
-	// Sending it now would only wake more processes.
+	// A warm container that was just bound to an attempt is about to get the lease with its start request. Sending the
+	// lease now would only wake init and the fence once more.
 	if !c.lease.extend(end) || c.phase() == created && c.warm.isBound() {
 		return
 	}
@@ -138,7 +142,8 @@ func (c *container) Resize(_ context.Context, rows, cols uint16) error {
 // Stop implements runtime.Container.
 func (c *container) Stop(ctx context.Context) error {
 	c.stopping.Store(true)
-	c.pause.interrupt(runtime.ErrEnded) // the program needs its grace period
+	// A frozen program could not use its grace period, so any pause has to end.
+	c.pause.interrupt(runtime.ErrEnded)
 	return c.Signal(ctx, c.stopSignal)
 }
 

@@ -20,29 +20,30 @@ import (
 
 const (
 	recordEnd = ".json"
-	// historyEnd ends the name of a container's savewriter.History, which is beside its directory, out of its reach.
+	// historyEnd is the suffix of the name of a container's savewriter.History. The history is stored beside the
+	// container's directory, so that the container can't access it.
 	historyEnd = ".saves"
-	// offlineName is the directory of offlineFiles.
+	// offlineName is the name of the directory that holds the offlineFiles.
 	offlineName = "offline"
 )
 
-// offlineFiles are the files in /etc of a container without network. Init writes its hosts.
+// offlineFiles are the files in /etc of a container without a network. /etc/hosts is not among them, because init
+// writes that file.
 var offlineFiles = map[string]string{
 	"hostname":    Hostname + "\n",
 	"resolv.conf": "# no network, except for the task's list of hosts if it has one\nnameserver 127.0.0.1\n",
 }
 
-// Dirs is the agent's state directory. Each container has a directory there, which is mounted
-// in the container. Beside it is a record, with which the agent's next process finds the
-// container again.
+// Dirs is the agent's state directory. Each container has a subdirectory there, which is mounted in the container.
+// Beside each subdirectory is a record file, with which the agent's next process finds the container again.
 type Dirs struct {
 	root         string
 	init, helper *program
-	mu           sync.Mutex // guards the offline files
+	mu           sync.Mutex // mu is held while the offlineFiles are checked and written.
 
 	listed struct {
 		sync.Mutex
-		dirs map[task.AttemptID]Dir // the last result of list, which may be outdated
+		dirs map[task.AttemptID]Dir // dirs caches the last result of Dirs.list, and may be outdated.
 	}
 }
 
@@ -50,24 +51,24 @@ type Dirs struct {
 // and ecs-helper is expected in the same directory.
 func NewDirs(root, binary string) *Dirs {
 	return &Dirs{root: root,
-		// Every user may execute init, but not read it. The helper must be readable, because with
-		// userns-remap the kernel would otherwise hide its own files in /proc from it.
+		// Every user may execute init, but not read it. The helper must be readable: with userns-remap, the kernel
+		// would otherwise deny the helper access to its own files in /proc.
 		init:   &program{root: root, source: binary, prefix: "init-", mode: 0o711, role: "the program that is PID 1 of containers"},
 		helper: &program{root: root, source: filepath.Join(filepath.Dir(binary), "ecs-helper"), prefix: "helper-", mode: 0o755, role: "the program that reads and writes files in containers"}}
 }
 
-// Install copies the program that is PID 1 to where directories can link to it, and
-// returns the copy's path.
+// Install copies ecs-init into the state directory, so that the containers' directories can hard-link to it. Install
+// returns the path of the copy.
 func (h *Dirs) Install() (string, error) { return h.init.install() }
 
-// HasHelper reports whether ecs-helper is installed, without which tasks can't accept commands.
+// HasHelper reports whether ecs-helper is installed. Without ecs-helper, tasks can't accept commands.
 func (h *Dirs) HasHelper() bool {
 	_, err := os.Stat(h.helper.source)
 	return err == nil
 }
 
-// OfflineFiles returns the paths of the files that containers without network need in /etc.
-// The engine supplies only some of them for such containers, or none.
+// OfflineFiles returns the host paths of the files that a container without a network needs in /etc. For such a
+// container, the engine supplies only some of these files, or none.
 func (h *Dirs) OfflineFiles() (files []string, err error) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
@@ -87,20 +88,20 @@ func (h *Dirs) OfflineFiles() (files []string, err error) {
 	return files, nil
 }
 
-// Dir is what one container has on the host: a directory, which keeps its name, and a
-// record, whose name contains the attempt. Both names end in the same random number.
+// Dir holds the paths of one container's directory and record on the host. The directory is never renamed. The record's
+// name contains the attempt ID. Both names end in the same random number.
 type Dir struct{ Path, record string }
 
 // Plan is what a Driver needs to build a container.
 type Plan struct {
 	AttemptID task.AttemptID
 	Shape     task.Shape
-	Dir       Dir    // to be mounted at initwire.Dir
-	Nonce     string // for init's environment
+	Dir       Dir    // Dir must be mounted in the container at initwire.Dir.
+	Nonce     string // Nonce must be passed to init in its environment.
 }
 
-// Plan makes the directory of a new container, with a link to the program that is PID 1. It
-// removes the records of earlier containers of the same attempt.
+// Plan makes the directory of a new container and hard-links ecs-init into it. Plan also removes the records of earlier
+// containers of the same attempt.
 func (h *Dirs) Plan(t task.AttemptID, s task.Shape) (Plan, error) {
 	binary, err := h.Install()
 	if err != nil {
@@ -120,8 +121,8 @@ func (h *Dirs) Plan(t task.AttemptID, s task.Shape) (Plan, error) {
 	return Plan{t, s, Dir{path, path + recordEnd}, rand.Text()}, nil
 }
 
-// assign renames the record of a warm container for its attempt. Like Plan, it removes the records
-// of earlier containers of the same attempt.
+// assign renames the record of a warm container, so that the name contains attempt t. Like Plan, assign removes the
+// records of earlier containers of the same attempt.
 func (h *Dirs) assign(warm Dir, t task.AttemptID) (Dir, error) {
 	if err := h.forget(t); err != nil {
 		return Dir{}, fmt.Errorf("forget an earlier container: %w", err)
@@ -133,8 +134,8 @@ func (h *Dirs) assign(warm Dir, t task.AttemptID) (Dir, error) {
 	return Dir{warm.Path, to}, nil
 }
 
-// suffixOf returns the random number at the end of a name, which is the same for
-// everything of one container.
+// suffixOf returns the random number at the end of a name. A container's directory, record and history all have the
+// same number.
 func suffixOf(name string) string { return filepath.Ext(withoutEnd(name)) }
 
 func withoutEnd(name string) string {
@@ -146,7 +147,8 @@ func (h Dir) history() savewriter.History { return savewriter.History(h.Path + h
 // RelatedPaths returns the paths of a container's directory and record, given one of them.
 func RelatedPaths(name string) (found []string) {
 	root := filepath.Dir(name)
-	entries, _ := os.ReadDir(root) // the directory was removed, or is on another machine
+	// ReadDir fails if the directory was removed or is on another machine. There are no related paths then.
+	entries, _ := os.ReadDir(root)
 	for _, e := range entries {
 		if _, ok := AttemptIDOfDir(e.Name()); ok && suffixOf(e.Name()) == suffixOf(name) {
 			found = append(found, filepath.Join(root, e.Name()))
@@ -155,14 +157,16 @@ func RelatedPaths(name string) (found []string) {
 	return found
 }
 
-// DirPrefix is the prefix of the names of an attempt's record and directory (a warm
-// container's directory keeps its first name). A random number follows, as an attempt can
-// have several containers.
+// DirPrefix returns the prefix of the names of an attempt's record and directory. A random number follows the prefix,
+// because an attempt can have several containers. The directory of a warm container keeps its original name, and so
+// does not get the attempt's prefix.
 func DirPrefix(t task.AttemptID) string { return fmt.Sprintf("%s.%d.%d.", t.Task, t.Attempt, t.Epoch) }
 
 // AttemptIDOfDir parses the name of a directory or record.
 func AttemptIDOfDir(name string) (t task.AttemptID, ok bool) {
-	var part [3]string // number, epoch, attempt; from the end, as a task id may contain dots
+	// The parts are the random number, the epoch and the attempt. They are cut from the end of the name, because a task
+	// ID may contain dots.
+	var part [3]string
 	name = withoutEnd(name)
 	for i := range part {
 		dot := strings.LastIndexByte(name, '.')
@@ -176,8 +180,8 @@ func AttemptIDOfDir(name string) (t task.AttemptID, ok bool) {
 	return task.AttemptID{Task: task.ID(name), Attempt: attempt, Epoch: epoch}, err1 == nil && err2 == nil
 }
 
-// NamesOf returns the names of an attempt's directories and records in dir, which need not exist. Every start
-// calls it, so it neither sorts nor parses the names of the other attempts.
+// NamesOf returns the names of an attempt's directories and records in dir, which need not exist. Every start calls
+// NamesOf, so to save time it neither sorts the names nor parses the names of other attempts.
 func NamesOf(dir string, t task.AttemptID) ([]string, error) {
 	f, err := os.Open(dir)
 	if errors.Is(err, fs.ErrNotExist) {
@@ -193,7 +197,8 @@ func NamesOf(dir string, t task.AttemptID) ([]string, error) {
 		if !strings.HasPrefix(name, prefix) {
 			return true
 		}
-		of, ok := AttemptIDOfDir(name) // a task id may contain dots
+		// A task ID may contain dots, so the name of another task's attempt can have the same prefix.
+		of, ok := AttemptIDOfDir(name)
 		return !ok || of != t
 	}), err
 }
@@ -205,9 +210,11 @@ func (h *Dirs) Sweep(keep func(task.AttemptID) bool) error {
 		return nil
 	}
 	if err != nil {
-		return err // an incomplete listing could lack the record that claims a directory
+		// An incomplete listing could lack the record that protects a directory from removal.
+		return err
 	}
-	claimed := map[string]bool{} // by number: a warm container's directory is not named after its attempt
+	// claimed is keyed by the random number, because a warm container's directory is not named after its attempt.
+	claimed := map[string]bool{}
 	for _, e := range entries {
 		if t, ok := AttemptIDOfDir(e.Name()); ok && keep(t) {
 			claimed[suffixOf(e.Name())] = true
@@ -221,9 +228,9 @@ func (h *Dirs) Sweep(keep func(task.AttemptID) bool) error {
 	return err
 }
 
-// giveTar makes a tar visible in the container, where every user may read it: with
-// userns-remap, the container's root is another user than this process. It is a link, so the
-// tar must be on the same file system.
+// giveTar makes a tar archive visible in the container. The archive is made readable for all users, because with
+// userns-remap the container's root is not the user of this process. giveTar creates a hard link, so the archive must
+// be on the same file system as the container's directory.
 func (h Dir) giveTar(path string) error {
 	to := filepath.Join(h.Path, initwire.Tar)
 	err := os.Chmod(path, 0o644)

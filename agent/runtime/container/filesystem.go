@@ -15,19 +15,19 @@ import (
 	"ecs/internal/cgroup"
 )
 
-// generated are the paths that every container gets anew, relative to its root.
+// generated lists the paths that are created anew for every container. They are relative to the container's root.
 var generated = []string{initwire.Dir[1:], ".dockerenv", "dev", "proc", "sys", "etc/hosts", "etc/hostname", "etc/resolv.conf"}
 
-// touched are the directories that have generated files or initwire.GVisorWorkdir.
+// touched lists the directories that a start modifies, because they contain generated files or initwire.GVisorWorkdir.
 var touched = []string{"etc", "tmp"}
 
 // fileSystem is the view that a running container has of its files.
 type fileSystem struct {
-	pid    int // of a process that has this view
+	pid    int // pid identifies a process that has this view.
 	mounts []mountinfo.Mount
 }
 
-// fileSystem returns runtime.ErrEnded if the container has ended.
+// fileSystem returns the container's view of its files, or runtime.ErrEnded if the container has ended.
 func (p *processes) fileSystem() (fileSystem, error) {
 	pids, err := cgroup.Pids(p.cgroup)
 	if err != nil {
@@ -41,7 +41,8 @@ func (p *processes) fileSystemAmong(pids []int) (fileSystem, error) {
 	if i < 0 {
 		return fileSystem{}, runtime.ErrEnded
 	}
-	// A program can't have a mount namespace of its own, because that needs SYS_ADMIN.
+	// This process sees the same mounts as the program. The program can't create its own mount namespace, because that
+	// needs SYS_ADMIN.
 	f := fileSystem{pid: pids[i]}
 	text, err := os.ReadFile(f.path("mountinfo"))
 	f.mounts = mountinfo.Parse(string(text))
@@ -59,12 +60,16 @@ func (f fileSystem) rootMount() (root mountinfo.Mount) {
 	return root
 }
 
-// upperDir returns the directory of the container's changes, which may be relative, or "" if its root is no overlay.
+// upperDir returns the overlay directory that holds the container's changes. The path may be relative. It is "" if the
+// container's root is not an overlay mount.
 func (f fileSystem) upperDir() string { return f.rootMount().Option("upperdir") }
 
-// otherMounts returns the paths of the volumes, and those of all that does not belong into an image.
+// otherMounts returns the paths of the container's volumes. In foreign it returns the paths that do not belong in a
+// saved image, which are the generated paths and the remaining mounts.
 func (f fileSystem) otherMounts(dir Dir) (volumes, foreign []string, err error) {
-	// A link in the image can move this directory away from initwire.Dir, and gVisor's file server can write to it.
+	// The mount of the container's directory must not be taken for a volume, so it is recognized with os.SameFile. Its
+	// path is unreliable, because a symbolic link in the image can move it away from initwire.Dir. The mount may also
+	// be writable, because gVisor's file server can write to it.
 	agents, err := os.Stat(dir.Path)
 	if err != nil {
 		return nil, nil, err
@@ -80,7 +85,8 @@ func (f fileSystem) otherMounts(dir Dir) (volumes, foreign []string, err error) 
 		if top, _, _ := strings.Cut(name, "/"); name == "" || slices.Contains(generated, top) {
 			continue
 		}
-		if info, err := root.Lstat(name); m.Writable && (err != nil || info.IsDir() && !os.SameFile(info, agents)) { // saving it reports the error
+		// If Lstat fails for a writable mount, the mount counts as a volume, and saving the volume reports the error.
+		if info, err := root.Lstat(name); m.Writable && (err != nil || info.IsDir() && !os.SameFile(info, agents)) {
 			volumes = append(volumes, name)
 		} else {
 			foreign = append(foreign, name)
@@ -89,9 +95,10 @@ func (f fileSystem) otherMounts(dir Dir) (volumes, foreign []string, err error) 
 	return volumes, foreign, nil
 }
 
-// owners returns how the engine's userns-remap has shifted users and groups.
+// owners returns the maps by which the engine's userns-remap shifts the container's user and group IDs.
 func (f fileSystem) owners() (uids, gids savewriter.IDMap, err error) {
-	own, _ := os.Readlink("/proc/self/ns/user") // a kernel without user namespaces has neither link
+	// On a kernel without user namespaces, both Readlink calls fail, and their empty results are equal.
+	own, _ := os.Readlink("/proc/self/ns/user")
 	if its, _ := os.Readlink(f.path("ns/user")); its == own {
 		return nil, nil, nil
 	}

@@ -11,22 +11,23 @@ import (
 	"ecs/internal/task"
 )
 
-// hostFilter connects a container with task.NetworkHosts to its proxy, and implements runtime.HostFilter.
-// For other containers it does nothing.
+// hostFilter connects a container that has task.NetworkHosts to the proxy that enforces its allowlist. It implements
+// runtime.HostFilter. For other containers, hostFilter does nothing.
 type hostFilter struct {
 	wanted  bool
-	service *allowlist.Service // nil if the node offers no network
+	service *allowlist.Service // service is nil if the node offers no network to tasks.
 	procs   *processes
 	life    *Lifetime
 
 	owner   string
 	initial allowlist.State
-	headers *task.Headers // the first ones; nil for an adopted container
+	headers *task.Headers // headers are the task's initial headers, or nil for an adopted container.
 	sockets *allowlist.Sockets
 	proxy   atomic.Pointer[allowlist.Proxy]
 }
 
-// openSockets prepares the container's network namespace. A warm container does that before it has a task.
+// openSockets opens the proxy's sockets in the container's network namespace. For a warm container, openSockets is
+// called before the container has a task.
 func (h *hostFilter) openSockets(ctx context.Context, open func(pid int) (*allowlist.Sockets, error)) error {
 	if !h.wanted {
 		return nil
@@ -39,7 +40,7 @@ func (h *hostFilter) openSockets(ctx context.Context, open func(pid int) (*allow
 	if err != nil {
 		return fmt.Errorf("connect the container to its allowlist: %w", err)
 	}
-	if !h.procs.contains(pid) { // the process id was reused meanwhile
+	if !h.procs.contains(pid) { // The container has ended, and its PID may have been reused.
 		sockets.Close()
 		return errors.New("the container has ended")
 	}
@@ -54,7 +55,8 @@ func (h *hostFilter) serve(dir Dir) {
 		return
 	}
 	service, record := h.service, h.procs.record()
-	if service == nil { // there are no sockets either, and the proxy only keeps the state
+	// Without a service there are no sockets either. The proxy then only keeps the allowlist's state.
+	if service == nil {
 		service = allowlist.NewService(allowlist.Config{})
 	}
 	proxy := service.Serve(h.sockets, h.owner, h.initial, func(s allowlist.State) error {
@@ -65,7 +67,8 @@ func (h *hostFilter) serve(dir Dir) {
 	h.life.Go(func() { <-h.life.Done(); proxy.Close() })
 }
 
-// prepareHeaders gives the proxy of a new container its headers, and the container the certificates that its programs must trust.
+// prepareHeaders passes the task's headers to the proxy of a new container. It also gives the container the
+// certificates that its programs must trust.
 func (h *hostFilter) prepareHeaders(dir Dir) error {
 	if !h.initial.AddsHeaders {
 		return nil
@@ -79,7 +82,8 @@ func (h *hostFilter) prepareHeaders(dir Dir) error {
 	return dir.giveTrust(h.proxy.Load())
 }
 
-// restore takes the state in the record of an adopted container, which is nil if it has never changed.
+// restore applies the allowlist state from the record of an adopted container. saved is nil if the state has never
+// changed.
 func (h *hostFilter) restore(saved *allowlist.State) {
 	if saved == nil {
 		return
@@ -90,7 +94,8 @@ func (h *hostFilter) restore(saved *allowlist.State) {
 	}
 }
 
-// reopenSockets is openSockets for an adopted container. A failure is no reason to lose the task and its files.
+// reopenSockets opens the proxy's sockets for an adopted container. A failure is only logged, because failing the
+// adoption would lose the task and its files.
 func (h *hostFilter) reopenSockets(ctx context.Context, log *slog.Logger) {
 	if err := h.openSockets(ctx, allowlist.Reopen); err != nil {
 		log.Error("an adopted task reaches none of its hosts", "err", err)

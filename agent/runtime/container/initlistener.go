@@ -15,13 +15,13 @@ import (
 )
 
 const (
-	// unreadyEnd ends a socket's temporary name, until its permissions are set.
+	// unreadyEnd is the suffix of the temporary name that a socket has until its permissions are set.
 	unreadyEnd = ".new"
 	// helloTimeout is how long a connected process may take to send its Hello.
 	helloTimeout = 5 * time.Second
 )
 
-// initListener accepts the connection of an attempt's init, or of its helper. It is open only while one is
+// initListener accepts the connection of a container's init or helper. The listener is open only while a connection is
 // expected.
 type initListener struct {
 	dir  *os.File
@@ -29,8 +29,8 @@ type initListener struct {
 	l    *net.UnixListener
 }
 
-// listenForInit opens the socket in the container's directory. The kernel limits a socket's path
-// to 107 bytes, so the directory is named by its descriptor.
+// listenForInit opens the socket in the container's directory. The kernel limits a socket's path to 107 bytes, so the
+// path refers to the directory through its file descriptor in /proc/self/fd.
 func listenForInit(path string) (*initListener, error) { return listenAt(path, initwire.Socket) }
 
 func listenAt(path, name string) (*initListener, error) {
@@ -66,8 +66,7 @@ func (d *initListener) unlink(name string) error {
 	return nil
 }
 
-// close is idempotent. It also removes the socket, so that no process in the container
-// can connect.
+// close closes the listener and removes the socket, so that no process in the container can connect. It is idempotent.
 func (d *initListener) close() {
 	if d.l != nil {
 		_ = d.unlink(d.name)
@@ -77,10 +76,11 @@ func (d *initListener) close() {
 	d.dir.Close()
 }
 
-// accept returns the connection of the container's PID 1 after its Hello, and its pid on
-// the host. All other connections are closed.
+// accept waits until the container's init has connected and sent its Hello. It returns the connection and the peer's
+// PID on the host. Connections from all other processes are closed.
 func (d *initListener) accept(ctx context.Context, procs *processes) (*initConn, int, error) {
-	listener := d.l // d.l is nil after close
+	// The callback below uses this copy, because close sets d.l to nil.
+	listener := d.l
 	unwatch := context.AfterFunc(ctx, func() { listener.SetDeadline(time.Unix(1, 0)) })
 	defer unwatch()
 	for {
@@ -99,8 +99,9 @@ func (d *initListener) accept(ctx context.Context, procs *processes) (*initConn,
 	}
 }
 
-// acceptUnless is accept for an init that may never come. Whenever it has waited for one of the timeouts
-// in vain, it passes the error to giveUp, and returns the result unless that is nil.
+// acceptUnless is like accept, but for an init that may never connect. Each try lasts for the next duration from
+// timeouts. After a failed try, acceptUnless passes the error to giveUp. If giveUp returns an error, acceptUnless
+// returns that error. Otherwise it tries again.
 func (d *initListener) acceptUnless(ctx context.Context, procs *processes, timeouts wait.Backoff, giveUp func(error) error) (*initConn, error) {
 	for {
 		soon, cancel := context.WithTimeout(ctx, timeouts.Next())
@@ -152,7 +153,7 @@ func verifyPeer(conn *net.UnixConn, procs *processes) (*initConn, int, error) {
 	return l, pid, conn.SetReadDeadline(time.Time{})
 }
 
-// PeerPID returns the process at the other end of a connection.
+// PeerPID returns the PID of the process at the other end of a connection.
 func PeerPID(conn *net.UnixConn) (int, error) {
 	peer, err := fence.PeerOf(conn)
 	if err != nil {

@@ -14,15 +14,16 @@ import (
 )
 
 const (
-	// noLease is how long a container may run whose start request has no lease.
+	// noLease is how long a container may run if its start request has no lease.
 	noLease = 365 * 24 * time.Hour
-	// fenceTimeout is how long the fence may take to answer.
+	// fenceTimeout is how long the fence may take to respond.
 	fenceTimeout = 5 * time.Second
-	// The fence gets lease renewals in steps of 3 s, so the deadline that it has confirmed for
-	// a warm container may be older than the lease. The program starts without waiting for a
-	// newer one if the confirmed deadline is at most fenceLag behind and at least fencedFor away.
-	// The renewal follows within a second. If the agent dies in that second, its next process
-	// has that much less time to adopt the program.
+	// The lease of a warm container is renewed only in steps of 3 s, so the deadline that the fence has confirmed may
+	// be older than the lease. The program starts without waiting for a new confirmation if two conditions hold: the
+	// confirmed deadline lags by at most fenceLag, and it is at least fencedFor in the future.
+	//
+	// The fence then gets the renewal within a second. If the agent dies in that second, the older deadline stays in
+	// force, and the agent's next process has less time to adopt the program.
 	fenceLag  = 5 * time.Second
 	fencedFor = 3 * time.Second
 )
@@ -36,17 +37,17 @@ type Fence interface {
 	Kill(ctx context.Context, id string) error
 }
 
-// lease is the time until which a container may run. It keeps the fence informed of that time.
+// lease holds the time until which a container may run, and keeps the fence informed of that time.
 type lease struct {
 	procs   *processes
-	fence   Fence                // nil: there is no fence
-	current func() time.Duration // see runtime.StartRequest.Deadline; may be nil
+	fence   Fence                // fence is nil if the node has no fence.
+	current func() time.Duration // current is the attempt's runtime.StartRequest.Deadline, and may be nil.
 
 	mu    sync.Mutex
 	until time.Duration
 }
 
-// begin reads the current end of the lease. After that, extend moves it.
+// begin reads the current end of the lease. Later renewals arrive through extend.
 func (l *lease) begin() {
 	if l.current == nil {
 		l.extend(fence.Boottime() + noLease)
@@ -61,7 +62,8 @@ func (l *lease) end() time.Duration {
 	return l.until
 }
 
-// extend moves the end of the lease, unless that would shorten it, and reports whether it did.
+// extend moves the end of the lease to a later time, and reports whether the end has moved. It never shortens the
+// lease.
 func (l *lease) extend(end time.Duration) bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -70,7 +72,7 @@ func (l *lease) extend(end time.Duration) bool {
 	return later
 }
 
-// addToFence returns when the fence has confirmed the end of the lease.
+// addToFence registers the container with the fence, and waits until the fence has confirmed the deadline.
 func (l *lease) addToFence(ctx context.Context) error {
 	if l.fence == nil {
 		return nil
@@ -80,15 +82,15 @@ func (l *lease) addToFence(ctx context.Context) error {
 	return l.fence.Add(ctx, fence.Entry{ID: l.procs.id(), Cgroup: l.procs.cgroup, Deadline: l.end() - task.OuterFenceAhead})
 }
 
-// renewFence sends the fence a new end of the lease without waiting for the answer.
+// renewFence sends the fence a new end of the lease without waiting for the response.
 func (l *lease) renewFence(end time.Duration) {
 	if l.fence != nil {
 		l.fence.Renew(l.procs.id(), end-task.OuterFenceAhead)
 	}
 }
 
-// updateFence is for a warm container that is about to start its program. It waits for the
-// fence only if the deadline that the fence has confirmed is too old.
+// updateFence sends the fence the current lease of a warm container that is about to start its program. It waits for a
+// confirmation only if the deadline that the fence last confirmed is too old.
 func (l *lease) updateFence(ctx context.Context) error {
 	if l.fence == nil {
 		return nil
@@ -112,8 +114,8 @@ func (l *lease) killByFence(ctx context.Context) bool {
 	return l.fence != nil && l.fence.Kill(ctx, l.procs.id()) == nil && cgroup.Empty(l.procs.cgroup)
 }
 
-// removeFromFence is for a container that has ended. A failure does no harm, because the
-// fence then finds nothing to kill at the deadline.
+// removeFromFence unregisters an ended container from the fence. A failure does no harm, because the fence then finds
+// nothing to kill at the deadline.
 func (l *lease) removeFromFence(ctx context.Context, log *slog.Logger) {
 	if l.fence == nil || l.procs.cgroup == "" {
 		return

@@ -18,14 +18,15 @@ import (
 )
 
 const (
-	// While it waits for a connection, a link checks whether the container still has
-	// processes. The pauses between the checks grow from firstRedial to longestRedial.
+	// While a link waits for init to reconnect, it checks whether the container still has processes. The interval
+	// between the checks grows from firstRedial to longestRedial.
 	firstRedial   = 5 * time.Millisecond
 	longestRedial = 100 * time.Millisecond
-	// adoptTimeout is how long the init of an adopted container may take to reconnect. It
-	// tries at least every second.
+	// adoptTimeout is how long the init of an adopted container may take to reconnect. Init tries to connect at least
+	// once a second.
 	adoptTimeout = 10 * time.Second
-	// adoptCheck is the first pause between those checks in an adoption, of which there may be a thousand.
+	// adoptCheck replaces firstRedial during an adoption. It is longer, because an agent may adopt a thousand
+	// containers at once.
 	adoptCheck = 250 * time.Millisecond
 	// stateTimeout is how long the backend may take to say whether the container runs.
 	stateTimeout = 10 * time.Second
@@ -42,29 +43,33 @@ type link struct {
 	life  *Lifetime
 	procs *processes
 	lease *lease
-	dir   string // has the socket
+	dir   string // dir is the container's directory, which contains the socket for init.
 
-	// assign sets these fields.
+	// The method assign sets the following fields.
 	sink  runtime.Sink
 	input *input
 	log   *slog.Logger
 
-	conn    atomic.Pointer[initConn] // nil: not connected
-	report  initReport
-	started chan struct{} // closed when init reports the program's start, or after done
-	done    chan struct{} // closed when init has reported everything, or can't any more
+	// conn is nil while init is not connected.
+	conn   atomic.Pointer[initConn]
+	report initReport
+	// started is closed when init reports the program's start. If init never reports a start, started is closed right
+	// after done.
+	started chan struct{}
+	// done is closed when init has reported everything, or can no longer report anything.
+	done chan struct{}
 }
 
-// initReport is what init has reported. Each field is written once, by follow, before
-// started or done is closed.
+// initReport holds what init has reported. The method follow writes each field once, before it closes link.started or
+// link.done.
 type initReport struct {
 	started *initwire.Started
 	failed  *initwire.Failed
 	exit    *initwire.Exit
-	at      time.Duration // when the exit, or the loss of init, became known
-	lost    error         // why init will report nothing more, or nil
-	used    task.Usage    // when init was lost
-	sink    error         // the sink's first error
+	at      time.Duration // at is the time when the agent learned of the exit or lost init.
+	lost    error         // lost is the reason why init will report nothing more, or nil.
+	used    task.Usage    // used is the container's resource usage at the time when init was lost.
+	sink    error         // sink is the first error that a write to the sink returned.
 }
 
 func newLink(life *Lifetime, procs *processes, lease *lease, dir string) *link {
@@ -98,8 +103,8 @@ func (k *link) send(m initwire.Message) error {
 	return nil
 }
 
-// follow reads init's messages until init has reported how the program ended, or can't
-// any more. Only follow writes to the sink.
+// follow reads init's messages until init has reported how the program ended, or until init is lost. Only follow writes
+// to the sink.
 func (k *link) follow(l *initConn) {
 	for {
 		err := k.listen(l)
@@ -107,7 +112,8 @@ func (k *link) follow(l *initConn) {
 			break
 		}
 		k.report.at = fence.Boottime()
-		k.report.used = k.procs.usage() // the engine removes the cgroup soon
+		// The usage is read now, because the engine soon removes the cgroup of a container that has ended.
+		k.report.used = k.procs.usage()
 		k.disconnect(l)
 		if l, err = k.awaitReconnect(l.have, l.acked, err); err != nil {
 			k.report.lost = err
@@ -120,7 +126,8 @@ func (k *link) follow(l *initConn) {
 	}
 	close(k.done)
 	if k.report.started == nil {
-		close(k.started) // after done, so that Start sees the reason
+		// started is closed after done, so that Start can see why the program did not start.
+		close(k.started)
 	}
 	if l != nil {
 		<-k.life.Done()
@@ -145,7 +152,7 @@ func (k *link) listen(l *initConn) error {
 	}
 }
 
-// handleFrame handles one message; over reports whether it was the last.
+// handleFrame handles one message from init. over is true if the message was init's final report.
 func (k *link) handleFrame(l *initConn, f initwire.Frame) (over bool, err error) {
 	switch f.Kind {
 	case initwire.KindStdout:
@@ -188,7 +195,8 @@ func (k *link) writeOutput(l *initConn, f initwire.Frame, to io.Writer, have *in
 	skipLost(to, have, offset)
 	if known := *have - offset; known < int64(len(data)) {
 		if _, err := to.Write(data[known:]); err != nil && k.report.sink == nil {
-			k.report.sink = err // the sink has counted them anyway
+			// The offset still advances, because the sink counts the bytes even if the write fails.
+			k.report.sink = err
 		}
 		*have += int64(len(data)) - known
 	}
@@ -196,8 +204,8 @@ func (k *link) writeOutput(l *initConn, f initwire.Frame, to io.Writer, have *in
 	return nil
 }
 
-// skipLost tells the sink about the bytes before an offset that it does not have. An earlier
-// process acknowledged them, but could not store them, or what it stored was damaged.
+// skipLost tells the sink how many bytes it is missing before offset, and advances *have to offset. Bytes are missing
+// if an earlier agent process acknowledged them but could not store them, or if the stored bytes were damaged.
 func skipLost(to io.Writer, have *int64, offset int64) {
 	if gap := offset - *have; gap > 0 {
 		if s, ok := to.(runtime.Skipper); ok {
@@ -207,8 +215,8 @@ func skipLost(to io.Writer, have *int64, offset int64) {
 	}
 }
 
-// awaitReconnect waits until init reconnects, as long as the container has processes and
-// the lease lasts. Later renewals don't count, because init does not learn of them.
+// awaitReconnect waits until init reconnects. It gives up when the container has no more processes or the lease ends.
+// Renewals during the wait don't count, because a disconnected init does not learn of them.
 func (k *link) awaitReconnect(have, acked initwire.Position, broken error) (*initConn, error) {
 	until := k.lease.end() - task.OuterFenceAhead
 	for {
@@ -275,8 +283,8 @@ func (k *link) awaitAdoptedInit(ctx context.Context) (*initConn, error) {
 	return nil, nil
 }
 
-// resume continues on a new connection. Init keeps everything that is not
-// acknowledged and sends it again, as a later process may need it.
+// resume continues the conversation on a new connection. Init resends all unacknowledged output, which it keeps because
+// a later agent process may need it.
 func (k *link) resume(l *initConn, have, acked initwire.Position) error {
 	if err := l.begin(k.life, acked); err != nil {
 		l.close()
@@ -289,14 +297,14 @@ func (k *link) resume(l *initConn, have, acked initwire.Position) error {
 		k.disconnect(l)
 		return err
 	}
-	// No further output may come that would show a gap. This comes last, because the next try
-	// after an error starts from the same position and would count the gap again.
+	// Lost output is reported now, because the program may write nothing more that would reveal the gap. This step
+	// comes last: after an error, the next try starts from the same position and would count the gap again.
 	skipLost(k.sink.Stdout, &l.have.Stdout, l.hello.Stdout)
 	skipLost(k.sink.Stderr, &l.have.Stderr, l.hello.Stderr)
 	return nil
 }
 
-// lostCause says why init will not reconnect, or returns nil if it still may.
+// lostCause returns the reason why init will not reconnect, or nil if init may still reconnect.
 func (k *link) lostCause(until time.Duration) error {
 	if cause := context.Cause(k.life); cause != nil {
 		return cause

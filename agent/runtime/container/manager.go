@@ -21,9 +21,9 @@ import (
 
 // Driver makes, finds and removes the containers of one agent.
 type Driver interface {
-	// Build makes a container without starting it. It replaces an earlier one of the same attempt.
+	// Build makes a container without starting it. The new container replaces an earlier container of the same attempt.
 	Build(ctx context.Context, p Plan) (Backend, error)
-	// Find returns the container of a record, and the attempt ID with which it was built. The
+	// Find returns the container that a record describes, and the attempt ID with which the container was built. The
 	// error is runtime.ErrGone if this agent has no such container.
 	Find(ctx context.Context, r Record) (Backend, task.AttemptID, error)
 	// List returns this agent's containers and its reference containers.
@@ -39,17 +39,17 @@ type Config struct {
 	Image  func(ctx context.Context, id string) (ImageConfig, error)
 	Dirs   *Dirs
 	Starts *StartQueue
-	Fence  Fence              // nil: there is no fence
-	Hosts  *allowlist.Service // nil: tasks can't have a list of hosts
+	Fence  Fence              // Fence is nil if the node has no fence.
+	Hosts  *allowlist.Service // Hosts is nil if tasks can't have an allowlist of hosts.
 	// StartFailed receives the error of every container that could not be built or launched.
 	StartFailed func(error)
-	// Life ends all goroutines of the containers. The containers themselves keep running.
+	// When Life ends, all goroutines that serve the containers end. The containers themselves keep running.
 	Life *Lifetime
 	Log  *slog.Logger
 }
 
-// Manager creates and adopts the containers of one agent, and knows which attempts its warm
-// containers were given to. It is safe for concurrent use.
+// Manager creates and adopts the containers of one agent. It also tracks the attempt to which each warm container was
+// bound. It is safe for concurrent use.
 type Manager struct {
 	cfg    Config
 	owners warmOwners
@@ -106,7 +106,8 @@ func (m *Manager) newContainer(p *processes, dir Dir, network task.Network) *con
 	life.Go(func() {
 		<-life.Done()
 		pause.interrupt(context.Cause(life))
-		_ = pause.await(context.Background()) // an agent that shuts down leaves no container frozen
+		// Wait for the thaw, so that an agent that shuts down leaves no container frozen.
+		_ = pause.await(context.Background())
 		p.backend.Close()
 	})
 	lease := &lease{procs: p, fence: m.cfg.Fence}
@@ -128,7 +129,8 @@ func (m *Manager) Adopt(ctx context.Context, a runtime.Adoption) (runtime.Contai
 	if err == nil {
 		if err = c.resumeAdopted(ctx, initwire.Position{Stdout: a.Stdout, Stderr: a.Stderr}); err != nil {
 			c.life.End(err)
-			c.warm.disown() // Reap still finds the attempt in the record
+			// Reap can still find the container's attempt, because the record names it.
+			c.warm.disown()
 		}
 	}
 	if err != nil {
@@ -170,7 +172,8 @@ func (m *Manager) find(ctx context.Context, a runtime.Adoption) (*container, err
 	c.assign(runtime.StartRequest{AttemptID: a.AttemptID, Owner: a.Owner, Spec: a.Spec, Output: a.Output, Deadline: a.Deadline}, nil)
 	c.hosts.restore(rec.Hosts)
 	c.stopSignal = stopSignal(a.Spec, backend.Record().StopSignal)
-	if isWarmAttemptID(builtAs) { // only the record says which attempt the warm container was bound to
+	// The container was built as a warm container, so only its record says which attempt it was bound to.
+	if isWarmAttemptID(builtAs) {
 		c.warm = &warmState{attemptID: builtAs, owners: &m.owners}
 		m.owners.bind(builtAs, a.AttemptID)
 	}
@@ -179,9 +182,9 @@ func (m *Manager) find(ctx context.Context, a runtime.Adoption) (*container, err
 	return c, nil
 }
 
-// removeUnrecorded removes every container in which an attempt without a record may run: those that
-// were built for it, and the warm containers of an earlier process that no record names. This can't be
-// left to Reap, because the next attempt may start as soon as the end of this one is reported.
+// removeUnrecorded removes every container that might run attempt t, which has no usable record. These are the
+// containers that were built for t, and an earlier process's warm containers that no record names. The removal can't be
+// left to Reap, because the task's next attempt may start as soon as the end of t is reported.
 func (m *Manager) removeUnrecorded(ctx context.Context, t task.AttemptID) error {
 	found, _, err := m.cfg.Driver.List(ctx)
 	if err == nil {
@@ -190,21 +193,23 @@ func (m *Manager) removeUnrecorded(ctx context.Context, t task.AttemptID) error 
 	return err
 }
 
-// Name returns the name of an attempt's container. It is the same each time, so that a container
-// whose creation was not confirmed is found again. On a network the name hides the task, because
-// the engine's name server tells every container the names of its neighbours' addresses
-// (moby, libnetwork, Network.ResolveIP).
+// Name returns the name of an attempt's container. The name is deterministic, so that a container can be found even if
+// its creation was never confirmed.
+//
+// With task.NetworkEgress, the name contains a hash instead of the task ID. The reason is that the engine's DNS server
+// lets every container look up its neighbours' names by their addresses (moby, libnetwork, Network.ResolveIP).
 func Name(t task.AttemptID, on task.Network) string {
 	name := fmt.Sprintf("%s-%d", t.Task, t.Attempt)
-	if on == task.NetworkEgress && t.Attempt != 0 { // reference containers and warm containers are named after no task
+	// Attempt 0 marks a reference container or a warm container, whose name contains no real task ID to hide.
+	if on == task.NetworkEgress && t.Attempt != 0 {
 		sum := sha256.Sum256([]byte(name))
 		name = hex.EncodeToString(sum[:16])
 	}
 	return "ecs-" + name
 }
 
-// ShortID shortens the id of an engine's container as the docker command does. The id of a
-// container that was started directly contains dots, and stays whole.
+// ShortID shortens the ID of an engine's container as the docker command does. The ID of a directly started container
+// contains dots and is returned unchanged.
 func ShortID(id string) string {
 	if strings.Contains(id, ".") {
 		return id

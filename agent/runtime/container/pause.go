@@ -20,15 +20,16 @@ import (
 )
 
 const (
-	// pausedFile exists in a container's directory while the agent may have frozen it. It tells the agent's next
-	// process that this was not `docker pause`.
+	// pausedFile exists in a container's directory while the agent may have frozen the container. The file tells the
+	// agent's next process that the freeze came from the agent and not from `docker pause`.
 	pausedFile = "paused"
-	// pauseWithin is how long a container may take to come to rest. A system call has to end first.
+	// pauseWithin is how long freezing a container may take. A process freezes only after its current system call has
+	// ended.
 	pauseWithin = 30 * time.Second
-	// callWait is how long a new call waits for the end of a pause. It is less than a control node waits for a
-	// reply, so the caller learns that nothing has happened, and can try again.
+	// callWait is how long a new call waits for the end of a pause. It is shorter than a control node's timeout for the
+	// response. The caller therefore learns that the call had no effect, and can retry.
 	callWait = 15 * time.Second
-	// backlogCheck is how often the messages that wait for a frozen init are measured.
+	// backlogCheck is how often the agent measures the backlog of messages that wait for a frozen init.
 	backlogCheck = 250 * time.Millisecond
 )
 
@@ -38,16 +39,17 @@ var (
 	errResumed  = fmt.Errorf("%w: its container was ended or resumed from outside", runtime.ErrSaveLater)
 )
 
-// pause says whether the agent has frozen a container. There is one pause at a time.
+// pause tracks whether the agent has frozen a container. A container has at most one pause at a time.
 type pause struct {
 	mu     sync.Mutex
-	over   chan struct{} // closed at the end of the pause; nil: there is none
+	over   chan struct{} // over is closed when the pause ends. It is nil while there is no pause.
 	cancel context.CancelCauseFunc
-	final  bool // the container is killed instead of thawed
+	final  bool // final means that the pause ends by killing the container instead of thawing it.
 }
 
-// makeFinal makes the current pause the container's last, unless ctx, which is that of the pause, has ended. It calls
-// ending before the container can be killed.
+// makeFinal arranges that the current pause ends by killing the container, and reports whether it succeeded. ctx must
+// be the context of the pause, and makeFinal fails if ctx has ended. On success, makeFinal calls ending before the
+// container can be killed.
 func (p *pause) makeFinal(ctx context.Context, ending func()) bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -63,7 +65,8 @@ func (p *pause) isFinal() bool {
 	return p.final
 }
 
-// begin waits for the end of other pauses. interrupt calls cancel from then on, until end.
+// begin waits until no other pause is in progress, and then begins a new pause. Until end is called, interrupt cancels
+// the new pause by calling cancel.
 func (p *pause) begin(ctx context.Context, cancel context.CancelCauseFunc) error {
 	for p.await(ctx) == nil {
 		p.mu.Lock()
@@ -100,7 +103,8 @@ func (p *pause) await(ctx context.Context) error {
 	return nil
 }
 
-// admitCall is like await, but returns runtime.ErrPaused after callWait, and runtime.ErrEnded after the last pause.
+// admitCall waits for the end of the current pause, like await. It returns runtime.ErrPaused if the wait exceeds
+// callWait, and runtime.ErrEnded if the pause was final.
 func (p *pause) admitCall(ctx context.Context) error {
 	ctx, cancel := context.WithTimeoutCause(ctx, callWait, runtime.ErrPaused)
 	defer cancel()
@@ -113,7 +117,7 @@ func (p *pause) admitCall(ctx context.Context) error {
 	return nil
 }
 
-// interrupt makes the current pause fail and end soon, if there is one.
+// interrupt cancels the current pause, if there is one. The pause then fails with the error why and ends soon.
 func (p *pause) interrupt(why error) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -124,8 +128,9 @@ func (p *pause) interrupt(why error) {
 
 // freezer freezes and thaws a container.
 //
-// Init is frozen too. Renewals of the lease are still sent, and wait in its connection, where it reads them before it
-// acts on the end of its lease. That also works if the agent is killed. The fence gets its renewals as always.
+// A freeze also stops init. The agent still sends lease renewals, which queue up in init's connection. After the thaw,
+// init reads these renewals before it acts on the end of its lease. This works even if the agent is killed meanwhile.
+// The fence gets its renewals as usual.
 type freezer struct {
 	procs    *processes
 	lease    *lease
@@ -133,19 +138,20 @@ type freezer struct {
 	helper   *helperLink
 	pause    *pause
 	life     *Lifetime
-	stopping *atomic.Bool // see container
+	stopping *atomic.Bool // stopping is true once the container's Stop has been called.
 	dir      Dir
 	log      *slog.Logger
 }
 
-// newFreezer needs a container that has its attempt, because the directory and the logger change until then.
+// newFreezer must be called only after the container has its attempt. It copies the container's Dir and logger, and
+// both change when the attempt is assigned.
 func newFreezer(c *container) freezer {
 	return freezer{procs: c.procs, lease: c.lease, link: c.link, helper: c.helper, pause: c.pause, life: c.life,
 		stopping: &c.stopping, dir: c.dir, log: c.log}
 }
 
-// during calls do while the container is frozen. It thaws the container as soon as the context of do ends, even
-// if do is blocked, and then returns the cause.
+// during freezes the container and calls do. If the context passed to do ends, the container is thawed at once, even
+// while do is blocked, and during returns the context's cause.
 func (f freezer) during(ctx context.Context, do func(context.Context) error) error {
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
@@ -173,7 +179,7 @@ func (f freezer) during(ctx context.Context, do func(context.Context) error) err
 	return err
 }
 
-// check returns an error if the container is no longer frozen. ctx is that of the pause.
+// check returns an error if the container is no longer frozen. ctx must be the context of the pause.
 func (f freezer) check(ctx context.Context) error {
 	if ctx.Err() == nil && !cgroup.Frozen(f.procs.cgroup) {
 		return errResumed
@@ -181,8 +187,8 @@ func (f freezer) check(ctx context.Context) error {
 	return context.Cause(ctx)
 }
 
-// hold freezes the container, closes frozen, and thaws it when ctx has ended. It ends ctx with fail if the
-// container cannot stay frozen.
+// hold freezes the container and then closes the channel frozen. It thaws the container when ctx ends. If the container
+// cannot be frozen or cannot stay frozen, hold cancels ctx by calling fail.
 func (f freezer) hold(ctx context.Context, fail context.CancelCauseFunc, frozen chan<- struct{}) {
 	l := f.link.conn.Load()
 	switch {
@@ -201,7 +207,9 @@ func (f freezer) hold(ctx context.Context, fail context.CancelCauseFunc, frozen 
 	toInit := sendQueue{l.conn}
 	defer toInit.widen()()
 	if conn := f.helper.conn.Load(); conn != nil {
-		defer sendQueue{conn}.widen()() // for writes that have begun, which yamux would give up after some seconds
+		// A larger queue lets writes to the helper finish that have already begun. If they blocked, yamux would give up
+		// on them after a few seconds.
+		defer sendQueue{conn}.widen()()
 	}
 	defer f.thaw()
 	if err := f.freeze(ctx, toInit); err != nil {
@@ -229,7 +237,8 @@ func (f freezer) limit() (time.Duration, error) {
 func (f freezer) freeze(ctx context.Context, toInit sendQueue) error {
 	ctx, cancel := context.WithTimeout(ctx, pauseWithin)
 	defer cancel()
-	err := toInit.awaitEmpty(ctx) // otherwise one pause after another could keep init from ever reading
+	// Init must first read its queued messages. Otherwise back-to-back pauses could keep init from ever reading.
+	err := toInit.awaitEmpty(ctx)
 	if err == nil {
 		err = os.WriteFile(f.dir.pausedFile(), nil, 0o600)
 	}
@@ -245,8 +254,9 @@ func (f freezer) freeze(ctx context.Context, toInit sendQueue) error {
 	return fmt.Errorf("%w: its node cannot pause it: %w", runtime.ErrCannotSave, err)
 }
 
-// thaw undoes a freeze by this process or an earlier one. After the last pause it kills the container instead. It
-// also does so if the lease has ended meanwhile, because the programs would run for a moment before init ends them.
+// thaw undoes a freeze by this agent process or an earlier one. After a final pause, thaw kills the container instead.
+// It also kills the container if the lease has ended during the freeze, because the programs would otherwise run for a
+// moment before init ends them.
 func (f freezer) thaw() {
 	if !f.dir.isPaused() {
 		return

@@ -19,49 +19,53 @@ import (
 	"ecs/internal/task"
 )
 
-// Record is what the agent's next process has to know about an attempt that may have
-// started. Agents of other releases read and write it too.
+// Record holds what the agent's next process needs to know about an attempt that may have started. Agents of other
+// releases also read and write records, so the format must stay compatible.
 type Record struct {
-	Container string        `json:"container"` // its id
-	Nonce     string        `json:"nonce"`
-	Cgroup    string        `json:"cgroup"`
-	CPU       time.Duration `json:"cpu,omitempty"` // see countCPU
-	GVisor    bool          `json:"gvisor,omitempty"`
-	// A container that was started directly also records its own directory, the task id in its
-	// reference container's attempt ID, and its image's stop signal.
+	Container string `json:"container"` // Container is the container's ID.
+	Nonce     string `json:"nonce"`
+	Cgroup    string `json:"cgroup"`
+	// CPU is the processor time that the container used before its program started.
+	CPU    time.Duration `json:"cpu,omitempty"`
+	GVisor bool          `json:"gvisor,omitempty"`
+	// The next fields are for a container that was started without the engine. Direct is that container's own
+	// directory. Reference is the task ID in the attempt ID of its reference container. StopSignal is the stop signal
+	// of its image.
 	Direct     string `json:"direct,omitempty"`
 	Reference  string `json:"template,omitempty"`
 	StopSignal string `json:"stop_signal,omitempty"`
-	Port       Port   `json:"port,omitzero"` // only if it has a network
-	// SharedReference replaces Reference if the container's image is not that of its reference container. Earlier releases would
-	// save such a container with the reference container's image, and fail instead.
+	Port       Port   `json:"port,omitzero"` // Port is set only if the container has a network.
+	// SharedReference is set instead of Reference if the container and its reference container have different images.
+	// If Reference were set, an earlier release would save the container with the wrong image. Without Reference, the
+	// earlier release fails the save instead.
 	SharedReference string `json:"shared_template,omitempty"`
-	// StartWeight is the CPU weight for StartMilliCPU.
+	// StartWeight is the CPU weight with which the container was started. It corresponds to StartMilliCPU.
 	StartWeight int64 `json:"start_weight,omitempty"`
-	// LongPauses means that its init reads waiting renewals before it acts on the end of its lease. That of earlier
-	// releases does not, and so must be thawed within the lease that it knows.
+	// LongPauses means that the container's init reads queued renewals before it acts on the end of its lease. The init
+	// of earlier releases does not read them first, so it must be thawed before the last lease that it has seen ends.
 	LongPauses bool `json:"long_pauses,omitempty"`
-	// Hosts is set once the task's list of hosts has changed, or has refused something.
+	// Hosts is set once the task's allowlist has changed or has refused a host.
 	Hosts *allowlist.State `json:"hosts,omitempty"`
 }
 
-// Port is the record of an egress.Port.
+// Port is the stored form of an egress.Port.
 type Port struct {
 	Address netip.Addr `json:"address"`
 	Index   int        `json:"index"`
 	Bridge  int        `json:"bridge"`
 }
 
-// owners returns the attempts of containers by container id, as recorded. A damaged record counts
-// as deleted, and the adoption of its attempt logs it. A record that can't be read for another
-// reason is an error if keep returns true for its attempt.
+// owners maps container IDs to attempts, using the records of the attempts for which keep returns true. A damaged
+// record is treated as deleted, and is logged when its attempt is adopted. If a record can't be read for another
+// reason, owners returns an error.
 func (h *Dirs) owners(keep func(task.AttemptID) bool) (map[string]task.AttemptID, error) {
 	found := map[string]task.AttemptID{}
 	_, err := h.eachRecord(keep, func(t task.AttemptID, r Record) { found[r.Container] = t })
 	return found, err
 }
 
-// References returns the reference containers of the attempts for which keep returns true, or nil if they are not all known.
+// References returns the set of reference containers that are used by the attempts for which keep returns true. It
+// returns nil if the set may be incomplete, because a record is damaged or unreadable.
 func (h *Dirs) References(keep func(task.AttemptID) bool) map[string]bool {
 	found := map[string]bool{}
 	if damaged, err := h.eachRecord(keep, func(_ task.AttemptID, r Record) { found[cmp.Or(r.Reference, r.SharedReference)] = true }); damaged || err != nil {
@@ -70,14 +74,15 @@ func (h *Dirs) References(keep func(task.AttemptID) bool) map[string]bool {
 	return found
 }
 
-// HasAttempts reports whether there is a record of an attempt.
+// HasAttempts reports whether any attempt has a record. The records of unbound warm containers don't count.
 func (h *Dirs) HasAttempts() (some bool) {
-	_, _ = h.eachRecord(func(t task.AttemptID) bool { some = some || !isWarmAttemptID(t); return false }, nil) // Reap reports errors
+	// The error is ignored here, because Reap reports it.
+	_, _ = h.eachRecord(func(t task.AttemptID) bool { some = some || !isWarmAttemptID(t); return false }, nil)
 	return some
 }
 
-// eachRecord calls do with the records of the attempts that are kept, and reports whether it has
-// left out a damaged one.
+// eachRecord calls do with the record of each attempt for which keep returns true. It skips damaged records, and
+// reports whether there were any.
 func (h *Dirs) eachRecord(keep func(task.AttemptID) bool, do func(task.AttemptID, Record)) (damaged bool, err error) {
 	entries, err := os.ReadDir(h.root)
 	if errors.Is(err, fs.ErrNotExist) {
@@ -101,14 +106,14 @@ func (h *Dirs) eachRecord(keep func(task.AttemptID) bool, do func(task.AttemptID
 	return damaged, err
 }
 
-// errDamaged means that reading a record again would not help.
+// errDamaged means that a record's content is invalid, so reading the record again would not help.
 var errDamaged = errors.New("the record is damaged")
 
-// checksumMember begins the last member of a record, which has the checksum of the text before it.
-// Earlier releases ignore it, and write none.
+// checksumMember begins the last JSON field of a record. That field holds the checksum of all the text before it.
+// Earlier releases ignore the field and do not write it.
 const checksumMember = `,"crc32c":`
 
-// sealRecord ends a JSON object, which lacks its closing brace, with its checksum.
+// sealRecord takes a JSON object without its closing brace, and appends the checksum field and the brace.
 func sealRecord(text []byte) []byte {
 	return fmt.Appendf(nil, "%s%s%d}", text, checksumMember, crc32.Checksum(text, crc32.MakeTable(crc32.Castagnoli)))
 }
@@ -129,7 +134,7 @@ func readRecord(path string) (r Record, err error) {
 
 // find returns the record of an attempt that may have started.
 func (h *Dirs) find(t task.AttemptID) (Dir, Record, error) {
-	// One listing serves all adoptions, which would otherwise take quadratic time.
+	// The directory listing is cached. Listing the directory for each adoption would take quadratic time.
 	h.listed.Lock()
 	defer h.listed.Unlock()
 	r, err := readRecord(h.listed.dirs[t].record)

@@ -16,11 +16,11 @@ import (
 	"ecs/internal/task"
 )
 
-// listedDriver has containers that can only be listed and removed.
+// listedDriver is a Driver that supports only List and Remove.
 type listedDriver struct {
 	Driver
 	containers []Summary
-	refusal    error // of Remove
+	refusal    error // If refusal is set, Remove fails with this error.
 }
 
 func (d *listedDriver) List(context.Context) (containers, references []Summary, err error) {
@@ -34,7 +34,7 @@ func (d *listedDriver) Remove(_ context.Context, id string) error {
 	return d.refusal
 }
 
-// The next attempt may start as soon as this one is reported as gone.
+// Adopt must remove the container before it returns ErrGone, because the task's next attempt may then start at once.
 func TestAnAttemptWithoutAUsableRecordIsGoneOnceItsContainerIs(t *testing.T) {
 	mine, other := task.AttemptID{Task: "t", Attempt: 1, Epoch: 2}, task.AttemptID{Task: "t", Attempt: 2, Epoch: 2}
 	for _, kind := range []string{"cut", "deleted"} {
@@ -61,7 +61,8 @@ func TestAnAttemptWithoutAUsableRecordIsGoneOnceItsContainerIs(t *testing.T) {
 	}
 }
 
-// Only its record says which attempt a warm container was given to.
+// Only the record says which attempt a warm container was bound to. If an attempt has no record, Adopt must therefore
+// remove every warm container of an earlier process that no record names.
 func TestAnAttemptWithoutARecordIsGoneOnceItsWarmContainerIs(t *testing.T) {
 	warm := func(id string) Summary {
 		return Summary{ID: id, AttemptID: task.AttemptID{Task: task.ID(warmPrefix + id)}}
@@ -127,7 +128,7 @@ func TestNoChangedBitAltersARecord(t *testing.T) {
 func TestFindSeesChangesSinceItsListing(t *testing.T) {
 	dirs, id := NewDirs(t.TempDir(), ""), task.AttemptID{Task: "t", Attempt: 1, Epoch: 2}
 	for _, number := range []string{"1", "2", "3"} {
-		// The directory of a warm container keeps its first name.
+		// The directory of a warm container keeps its original name, so only the record is named after the attempt.
 		want := Dir{filepath.Join(dirs.root, "parked-x.0.0."+number), filepath.Join(dirs.root, DirPrefix(id)+number+recordEnd)}
 		if err := errors.Join(os.Mkdir(want.Path, 0o700), want.write(Record{Container: number})); err != nil {
 			t.Fatal(err)

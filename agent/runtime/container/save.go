@@ -18,8 +18,8 @@ import (
 	"ecs/internal/wait"
 )
 
-// saver implements runtime.Saver. It reads the files itself, because the engine does not know containers that
-// were started directly, and its commit leaves out volumes.
+// saver implements runtime.Saver. It reads the container's files itself instead of using the engine's commit. The
+// engine does not know the containers that were started directly, and its commit leaves out volumes.
 type saver struct {
 	backend Backend
 	procs   *processes
@@ -27,8 +27,8 @@ type saver struct {
 	rest    *rest
 	dir     Dir
 	life    *Lifetime
-	stopped <-chan struct{} // see container
-	ended   <-chan struct{} // see link.done
+	stopped <-chan struct{} // stopped is closed by the container's first Kill or Remove.
+	ended   <-chan struct{} // ended is closed when init has reported the program's end, or is lost.
 }
 
 // Saver implements runtime.Saveable.
@@ -54,10 +54,12 @@ func (s saver) Origin(ctx context.Context) (origin runtime.Origin, err error) {
 	return origin, err
 }
 
-// engineLayers pairs the digests of an image's layers with the engine's directories, which begin with the top one.
+// engineLayers pairs the digests of an image's layers with the engine's directories for those layers. diffIDs begins
+// with the lowest layer, and dirs begins with the top layer.
 //
-// Such a directory can depend on the layers below it: BuildKit leaves new directories marked as opaque, and containerd
-// copies the modes of parents that a tar does not list. So its content is named by its chain ID (OCI image specification).
+// Each layer's content is identified by its chain ID (see the OCI image specification), because the content of a
+// directory can depend on the layers below it. BuildKit leaves new directories marked as opaque. When a tar does not
+// list a parent directory, containerd copies that directory's mode from the lower layers.
 func engineLayers(diffIDs, dirs []string) (layers []runtime.Layer) {
 	if len(diffIDs) != len(dirs) {
 		return nil
@@ -135,7 +137,8 @@ func (s saver) WriteChanges(ctx context.Context, to io.Writer, q runtime.SaveReq
 	return s.save(ctx, to, q, s.freezer.during)
 }
 
-// save needs the container only until its last freeze, so the files are still sent if it ends later.
+// save writes the container's changes, and calls frozen for each freeze. It needs the container only until the last
+// freeze, so the files are still sent if the container ends after that.
 func (s saver) save(ctx context.Context, to io.Writer, q runtime.SaveRequest, frozen func(context.Context, func(context.Context) error) error) (c runtime.Changes, err error) {
 	files := savewriter.Container{History: s.dir.history(), Open: s.open, Running: s.whileRunning}
 	files.Frozen = func(ctx context.Context, do func(context.Context) error) error {
@@ -147,8 +150,9 @@ func (s saver) save(ctx context.Context, to io.Writer, q runtime.SaveRequest, fr
 		})
 	}
 	c.Layers, err = files.Save(ctx, to, q)
-	if wait.IsClosed(s.stopped) { // the index may have been written after the container's removal
-		_ = os.RemoveAll(string(files.History)) // Dirs.Sweep tries again
+	// Save may have written an index to the history after the container was removed, so the history is removed again.
+	if wait.IsClosed(s.stopped) {
+		_ = os.RemoveAll(string(files.History)) // If the removal fails, Dirs.Sweep retries it.
 	}
 	return c, err
 }
@@ -174,7 +178,8 @@ func (s saver) Suspend(ctx context.Context, to io.Writer, q runtime.SaveRequest,
 	return err
 }
 
-// open does what savewriter.Container.Open describes. Nothing is kept between calls, because a program can rename the directories above a mount.
+// open does what savewriter.Container.Open describes. It caches nothing between calls, because a program can rename the
+// directories above a mount point.
 func (s saver) open(ctx context.Context) (from savewriter.Source, err error) {
 	pids, err := cgroup.Pids(s.procs.cgroup)
 	if err != nil {
@@ -203,7 +208,8 @@ func (s saver) open(ctx context.Context) (from savewriter.Source, err error) {
 			return from, fmt.Errorf("%w: its node's agent cannot read the engine's directory: %w", runtime.ErrCannotSave, err)
 		}
 		from.UserXattr = layers.UserXattr()
-		if inMemory(upper) { // tmpfs need not set ctime even for the first write to a mapping
+		// On tmpfs, even the first write to a memory mapping may leave ctime unchanged, so any file may have changed.
+		if inMemory(upper) {
 			from.Writers.Unknown = true
 		}
 	}
@@ -213,13 +219,14 @@ func (s saver) open(ctx context.Context) (from savewriter.Source, err error) {
 	return from, err
 }
 
-// whileRunning calls do with a context that ends with the program. It fails if the program has ended by the time
-// that do returns, because the removal of the container or of its image may then have hidden files from do.
+// whileRunning calls do with a context that ends when the program ends. whileRunning fails if the program has ended by
+// the time do returns. In that case do may have missed files, because the container or its image may have been removed.
 func (s saver) whileRunning(ctx context.Context, do func(context.Context) error) error {
 	switch {
 	case os.Geteuid() != 0:
 		return fmt.Errorf("%w: the agent of its node does not run as root: an operator has to start it as root", runtime.ErrCannotSave)
-	case s.procs.earlyInit && s.procs.inGVisor(): // see initwire.GVisorWorkdir
+	// An earlier release did not use initwire.GVisorWorkdir, so gVisor may keep the files of /tmp in memory.
+	case s.procs.earlyInit && s.procs.inGVisor():
 		return fmt.Errorf("%w: an earlier release of ECS has started it in gVisor, which may hide the files in /tmp: use a new task", runtime.ErrCannotSave)
 	case s.procs.cgroup == "":
 		return fmt.Errorf("%w: the agent of its node cannot see the cgroups of containers", runtime.ErrCannotSave)

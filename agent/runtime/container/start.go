@@ -44,8 +44,8 @@ func (c *container) Start(ctx context.Context) error {
 	return nil
 }
 
-// start starts the container. It starts the program only when both init and the fence are
-// able to end it at the end of its lease.
+// start starts the container. It starts the program only once both init and the fence are able to end the program when
+// the lease expires.
 func (c *container) start(ctx context.Context) (phase, error) {
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
@@ -71,13 +71,14 @@ func (c *container) start(ctx context.Context) (phase, error) {
 	}
 	if err := l.begin(ctx, initwire.Position{}, c.finalRequest(l)); err != nil {
 		l.close()
-		return running, runtime.NotStarted{Err: err} // init has at most a part of the request
+		// Init has received at most a part of the request, so the program can't start.
+		return running, runtime.NotStarted{Err: err}
 	}
 	return running, c.awaitProgram(ctx, l)
 }
 
-// startInit starts the container, records it and adds it to the fence. It returns the connection
-// to its init, which waits for a start request.
+// startInit starts the container, writes its record and registers it with the fence. It returns the connection to the
+// container's init, which then waits for a start request.
 func (c *container) startInit(ctx context.Context) (*initConn, phase, error) {
 	listener, err := listenForInit(c.dir.Path)
 	if err != nil {
@@ -90,7 +91,7 @@ func (c *container) startInit(ctx context.Context) (*initConn, phase, error) {
 	} else if mayRun && context.Cause(ctx) == errKilled && !errors.Is(err, errKilled) {
 		err = errors.Join(err, errKilled)
 	}
-	listener.close() // init needs no second connection
+	listener.close() // Init connects only once during the start.
 	if err != nil && ctx.Err() == nil {
 		c.startFailed(err)
 	}
@@ -118,7 +119,8 @@ func (c *container) awaitInit(ctx context.Context, listener *initListener) (*ini
 	c.life.Go(func() {
 		c.judge.watch(c.life)
 		if c.life.Err() == nil {
-			fail(fmt.Errorf("its init has ended: %w", c.judge.end)) // without effect once init has connected
+			// This call has no effect if init has already connected.
+			fail(fmt.Errorf("its init has ended: %w", c.judge.end))
 		}
 	})
 	l, pid, err := listener.accept(ctx, c.procs)
@@ -143,9 +145,9 @@ func (c *container) recordAndFence(ctx context.Context) error {
 	return c.lease.addToFence(ctx)
 }
 
-// checkAllowed asks whether the program may still start, as the wait for the engine may
-// have been long. Then it gives the container the files that were sent for the program, its helper,
-// its list of hosts and its own CPU weight.
+// checkAllowed asks whether the program may still start, because the wait for the engine may have been long. It then
+// prepares the container: it provides the input files and the helper, starts the allowlist proxy, and lowers the CPU
+// weight to the task's own weight.
 func (c *container) checkAllowed(ctx context.Context) error {
 	if c.checkStart != nil {
 		if err := c.checkStart(); err != nil {
@@ -173,7 +175,8 @@ func (c *container) checkAllowed(ctx context.Context) error {
 	return context.Cause(ctx)
 }
 
-// finalRequest returns the start request with the current lease, and with what depends on the container's cgroup.
+// finalRequest returns the start request, completed with the current lease and the OOM score. The score is set this
+// late because it depends on the container's cgroup.
 func (c *container) finalRequest(l *initConn) initwire.StartRequest {
 	c.request.Lease = c.lease.end() - task.FenceAhead
 	request := *c.request
@@ -182,14 +185,15 @@ func (c *container) finalRequest(l *initConn) initwire.StartRequest {
 	return request
 }
 
-// awaitProgram waits until init, which has the start request, reports that the program runs or
-// could not be started.
+// awaitProgram is called once init has the start request. It waits until init reports that the program runs or could
+// not be started.
 func (c *container) awaitProgram(ctx context.Context, l *initConn) error {
 	told := c.request.Lease
-	c.request = nil // frees files and input, which may be large
+	c.request = nil // The request holds files and input, which may be large and can be freed now.
 	c.link.conn.Store(l)
 	c.link.input.attach(l)
-	if end := c.lease.end() - task.FenceAhead; end > told { // the lease was renewed meanwhile
+	// If the lease was renewed after the start request was built, init needs the new end.
+	if end := c.lease.end() - task.FenceAhead; end > told {
 		l.renew(end)
 	}
 	c.life.Go(func() { c.link.follow(l) })
@@ -197,7 +201,8 @@ func (c *container) awaitProgram(ctx context.Context, l *initConn) error {
 		return context.Cause(ctx)
 	}
 	if c.tar != "" {
-		if err := c.dir.dropTar(); err != nil { // the tar is removed with the container at the latest
+		// A failure is only logged, because removing the container also removes the tar.
+		if err := c.dir.dropTar(); err != nil {
 			c.log.Warn("could not remove the files that were sent", "container", c.procs.String(), "err", err)
 		}
 	}
@@ -207,18 +212,20 @@ func (c *container) awaitProgram(ctx context.Context, l *initConn) error {
 	return nil
 }
 
-// resumeAdopted takes the place of Start for an adopted container. It adds the container to the
-// fence and reconnects to init. If the container has ended without a report of init, Wait returns
-// what can still be found out.
+// resumeAdopted takes the place of Start for an adopted container. It registers the container with the fence and
+// reconnects to init. If the container has ended without a report from init, Wait later returns whatever can still be
+// determined.
 func (c *container) resumeAdopted(ctx context.Context, from initwire.Position) error {
 	c.lease.begin()
-	// An error of the fence does not matter if the container has ended.
+	// An error from the fence does not matter if the container has already ended.
 	err := c.lease.addToFence(ctx)
 	if err != nil && !errors.Is(err, fence.ErrEnded) && (c.procs.cgroup == "" || !cgroup.Empty(c.procs.cgroup)) {
 		return err
 	}
 	newFreezer(c).thaw()
-	_ = c.weight.lower() // the earlier process may have left a boost, which is no reason to lose the task
+	// The earlier agent process may have left the CPU weight boosted. The error is ignored, because a wrong weight is
+	// better than a lost task.
+	_ = c.weight.lower()
 	c.life.Go(func() { c.judge.watch(c.life) })
 	l, err := c.link.awaitAdoptedInit(ctx)
 	if l == nil {

@@ -14,20 +14,25 @@ import (
 	"ecs/internal/task"
 )
 
-// wgetSettings is a file in initwire.Dir. Debian's wget ignores all bundleVariables, so it gets the authority in its settings.
+// wgetSettings is the name of a configuration file for wget in initwire.Dir. Debian's wget ignores all bundleVariables,
+// so this file points wget to the task's certificate authority.
 const wgetSettings = "wgetrc"
 
-// bundleVariables name the file of authorities for OpenSSL and Go, and for the programs and libraries that have their own variable.
+// bundleVariables are the environment variables that name a file of trusted certificate authorities. OpenSSL and Go
+// read the first variable. The other variables belong to individual programs and libraries.
 var bundleVariables = []string{"SSL_CERT_FILE", "CURL_CA_BUNDLE", "GIT_SSL_CAINFO", "REQUESTS_CA_BUNDLE", "PIP_CERT", "HTTPLIB2_CA_CERTS",
 	"NODE_EXTRA_CA_CERTS", "DENO_CERT", "AWS_CA_BUNDLE", "GRPC_DEFAULT_SSL_ROOTS_FILE_PATH", "CARGO_HTTP_CAINFO"}
 
-// withTrust returns an environment whose programs trust the task's authority. A variable that names a file already gets a copy
-// of that file with the authority, so that its own authorities stay trusted. own has those files, for initwire.StartRequest.Bundles.
+// withTrust returns env with variables that make programs trust the task's certificate authority. If a variable already
+// names a file, the variable is pointed to a copy of that file with the task's authority added, so that the file's own
+// authorities stay trusted. own lists those original files, for initwire.StartRequest.Bundles.
 func withTrust(env []string) (_, own []string) {
 	var set []string
 	for _, name := range bundleVariables {
 		bundle := path.Join(initwire.Dir, initwire.Bundle)
-		if name == "NODE_EXTRA_CA_CERTS" { // Node.js keeps its own roots, and would parse all of the bundle at each start
+		// Node.js gets only the task's authority. It keeps its built-in root certificates anyway, and would parse the
+		// whole bundle at each start.
+		if name == "NODE_EXTRA_CA_CERTS" {
 			bundle = path.Join(initwire.Dir, initwire.Authority)
 		}
 		for _, e := range env {
@@ -46,7 +51,8 @@ func withTrust(env []string) (_, own []string) {
 	return task.WithVariables(env, set), own
 }
 
-// giveTrust writes the files that withTrust names. They are no part of the container's files, so no saved image has them.
+// giveTrust writes the certificate files and the wget settings that withTrust refers to. These files are in the mounted
+// initwire.Dir, so they never become part of a saved image.
 func (h Dir) giveTrust(p *allowlist.Proxy) error {
 	authority, roots, err := p.Trust()
 	if err != nil {

@@ -17,8 +17,8 @@ import (
 	"ecs/internal/task"
 )
 
-// TestUnreadableRecords: a damaged record claims no container. One that only can't be read at
-// the moment may claim any.
+// A damaged record protects no container from removal. A record that is only temporarily unreadable protects all warm
+// containers, because it might name any of them.
 func TestUnreadableRecords(t *testing.T) {
 	r := NewManager(Config{Dirs: NewDirs(t.TempDir(), "")})
 	mine, other := task.AttemptID{Task: "mine", Attempt: 1, Epoch: 2}, task.AttemptID{Task: "other", Attempt: 1, Epoch: 2}
@@ -61,8 +61,8 @@ func TestUnreadableRecords(t *testing.T) {
 	}
 }
 
-// TestWarmDirectoryBecomesAnAttempts: the directory is mounted, so it keeps its path, but
-// belongs to the attempt from then on.
+// When a warm container is bound to an attempt, its directory keeps its path, because the directory is mounted. The
+// directory still belongs to the attempt from then on.
 func TestWarmDirectoryBecomesAnAttempts(t *testing.T) {
 	h := NewDirs(t.TempDir(), os.Args[0])
 	mine, other := task.AttemptID{Task: "a.b", Attempt: 1, Epoch: 2}, task.AttemptID{Task: "other", Attempt: 1, Epoch: 2}
@@ -100,7 +100,7 @@ func TestWarmDirectoryBecomesAnAttempts(t *testing.T) {
 	}
 }
 
-// TestClaimsEnd: Reap removes a warm container's owner when the attempt is not kept.
+// When an attempt is no longer kept, Reap forgets that a warm container was bound to the attempt.
 func TestClaimsEnd(t *testing.T) {
 	r := NewManager(Config{Dirs: NewDirs(t.TempDir(), "")})
 	place, owner := task.AttemptID{Task: warmPrefix + "p"}, task.AttemptID{Task: "t", Attempt: 1, Epoch: 1}
@@ -114,8 +114,8 @@ func TestClaimsEnd(t *testing.T) {
 	}
 }
 
-// TestFailedBindLeavesNoClaim: the first failed Bind removes the container from the
-// owners.
+// Only the first Bind of a warm container may remove the container from warmOwners when it fails. This test checks that
+// claim tells the first call from later calls.
 func TestFailedBindLeavesNoClaim(t *testing.T) {
 	b := &warmState{gone: make(chan struct{})}
 	if usable, first := b.claim(); !usable || !first {
@@ -131,7 +131,7 @@ func TestFailedBindLeavesNoClaim(t *testing.T) {
 	}
 }
 
-// outerFence counts the calls to the fence.
+// outerFence is a fake Fence that records the calls to Add and counts the calls to Renew.
 type outerFence struct {
 	Fence
 	adds   []time.Duration
@@ -151,8 +151,8 @@ func (f *outerFence) Holds(string) time.Duration { return f.holds }
 func TestFenceConfirmsWhatItDoesNotNearlyKnow(t *testing.T) {
 	bad := errors.New("bad")
 	for name, tt := range map[string]struct {
-		lasts  time.Duration // remaining time until the fence's deadline
-		lag    time.Duration // how much older the confirmed deadline is
+		lasts  time.Duration // lasts is the time left until the deadline that the fence should have.
+		lag    time.Duration // lag is how far the confirmed deadline is behind that deadline.
 		answer error
 		asked  bool
 		want   error
@@ -180,8 +180,8 @@ func TestFenceConfirmsWhatItDoesNotNearlyKnow(t *testing.T) {
 
 func (f *outerFence) Renew(string, time.Duration) { f.renewals++ }
 
-// A bound container starts in a moment, with the lease as it is then. Until that,
-// renewals wake neither init nor the fence.
+// A warm container that was just bound is about to get the current lease with its start request. Until the start
+// begins, renewals must wake neither init nor the fence.
 func TestBoundContainerHearsOfItsLeaseWithItsStartRequest(t *testing.T) {
 	end := fence.Boottime() + time.Hour
 	for name, tt := range map[string]struct {
@@ -206,21 +206,22 @@ func TestBoundContainerHearsOfItsLeaseWithItsStartRequest(t *testing.T) {
 	}
 }
 
-// If the start is cancelled while the start request is sent, the start request is never completed.
+// If the start is cancelled while the start request is being sent, init never receives the rest of the request.
 func TestCutStartRequestIsNeverCompleted(t *testing.T) {
 	ours, theirs := connect(t)
 	l := newInitConn(ours)
-	go l.write() // as in a warm container
+	go l.write() // In a warm container, the writer also runs before the start request is sent.
 	ctx, cancel := context.WithCancel(t.Context())
 	sent := make(chan error, 1)
-	request := initwire.StartRequest{Argv: []string{"sh"}, Input: make([]byte, initwire.KindStartRequest.MaxPayload()-1000)} // more than a socket takes
+	// The request is larger than the socket's buffer, so sending it blocks.
+	request := initwire.StartRequest{Argv: []string{"sh"}, Input: make([]byte, initwire.KindStartRequest.MaxPayload()-1000)}
 	go func() { sent <- l.resume(ctx, initwire.Position{}, request) }()
 	in := initwire.NewReader(theirs)
 	if f, err := in.Next(); err != nil || f.Kind != initwire.KindResume {
 		t.Fatalf("got %v, %v", f.Kind, err)
 	}
 	cancel()
-	l.renew(time.Minute) // another message must not extend the write's time limit
+	l.renew(time.Minute) // A further message must not extend the deadline of the interrupted write.
 	select {
 	case err := <-sent:
 		if err == nil {
@@ -231,7 +232,7 @@ func TestCutStartRequestIsNeverCompleted(t *testing.T) {
 	}
 	read := make(chan []byte, 1)
 	go func() {
-		rest, _ := io.ReadAll(theirs) // the bytes up to the end are checked
+		rest, _ := io.ReadAll(theirs) // The error is ignored, because the test checks only the bytes received.
 		read <- rest
 	}()
 	l.renew(time.Hour)

@@ -1,8 +1,7 @@
-// Package fake is a container engine in memory for tests of whole clusters. It passes the
-// same conformance tests as the real one. It uses only the package time for waiting, so
-// it works inside testing/synctest.
+// Package fake is an in-memory container engine for tests of whole clusters. It passes the same conformance tests as
+// the real runtime. All its delays use package time, so it works inside testing/synctest.
 //
-// A program is Spec.Command, read as a script. Its steps are separated by ";".
+// The engine interprets Spec.Command as a script, whose steps are separated by ";". These steps exist:
 //
 //	print WORD...    writes the words to stdout, without a newline
 //	eprint WORD...   writes them to stderr
@@ -22,12 +21,12 @@
 //	fill PATH N      writes a file of N bytes
 //	mkdir PATH
 //	link PATH TARGET creates a symbolic link
-//	reach NAME...    prints the names that the list of hosts allows; the others count as refused
+//	reach NAME...    prints the names that the allowlist permits; the other names count as refused
 //
-// If the first word is none of these, the image does not have the command. An idle task runs until
-// it is stopped.
+// If the first word is not one of these steps, the engine acts as if the image lacked the command. A task with
+// Spec.Idle runs until it is stopped.
 //
-// Programs and their output outlive the agent: see Orphan.
+// Programs and their output outlive the agent's process. Orphan simulates the end of that process.
 package fake
 
 import (
@@ -42,7 +41,7 @@ import (
 	"ecs/internal/task"
 )
 
-// defaultNode is the agent of the Engine's own methods.
+// defaultNode is the agent on whose behalf the Engine's own runtime.Runtime methods act.
 const defaultNode = "node"
 
 // Engine is a container engine on one machine. It is safe for concurrent use.
@@ -50,20 +49,20 @@ type Engine struct {
 	mu struct {
 		sync.Mutex
 		containers map[name]*container
-		history    []*Run // in order of their start
+		history    []*Run // history lists the runs in the order of their start.
 		processes  map[string]*process
 		now        func() time.Duration
 		down       error
 		create     time.Duration
 		start      time.Duration
 		copying    time.Duration
-		kill       time.Duration // the longest
+		kill       time.Duration // kill is the longest delay of a kill, as set by SlowKill.
 		rand       *rand.Rand
-		made       int64 // containers so far
+		made       int64 // made counts the containers that have been created.
 	}
 }
 
-// name identifies a container: the engine has one at a time for each.
+// name identifies a container. The engine has at most one container with a given name at a time.
 type name struct {
 	task    task.ID
 	attempt int
@@ -72,15 +71,14 @@ type name struct {
 // Run is one run of a program.
 type Run struct {
 	AttemptID task.AttemptID
-	Container int64 // the container's number
+	Container int64 // Container is the serial number of the container.
 	StartedAt time.Time
-	EndedAt   time.Time // zero while it runs
-	// Lease is the end of the attempt's lease as last known to the container; zero
-	// without a lease.
+	EndedAt   time.Time // EndedAt is zero while the program runs.
+	// Lease is the last end of the attempt's lease that the container knew. It is zero if the attempt has no lease.
 	Lease time.Time
 }
 
-// process is one run of an agent's process.
+// process represents an agent's process from its start until Orphan closes dead.
 type process struct{ dead chan struct{} }
 
 var _ runtime.Runtime = (*Engine)(nil)
@@ -101,8 +99,7 @@ func (e *Engine) SetClock(now func() time.Duration) {
 	e.mu.now = now
 }
 
-// Now returns the time of that clock. By default it is the time since the engine was
-// made.
+// Now returns the time on the clock that leases use. By default, this is the time since the engine was made.
 func (e *Engine) Now() time.Duration {
 	e.mu.Lock()
 	now := e.mu.now
@@ -110,7 +107,7 @@ func (e *Engine) Now() time.Duration {
 	return now()
 }
 
-// For returns the engine as another agent sees it, until the next Orphan of that agent.
+// For returns the engine as the agent of the given node sees it. The result works until Orphan is called for that node.
 func (e *Engine) For(node string) runtime.Runtime {
 	e.mu.Lock()
 	defer e.mu.Unlock()
@@ -120,9 +117,9 @@ func (e *Engine) For(node string) runtime.Runtime {
 	return view{e, node, e.mu.processes[node]}
 }
 
-// Orphan simulates the end of an agent's process: its calls hang until their context
-// ends, and the output of its programs is kept for the next process to adopt them. Node
-// "" is the agent of the engine's own methods.
+// Orphan simulates the end of an agent's process. Calls from that process then hang until their context ends. The
+// output of the agent's programs is kept for the next process, which can adopt the programs. An empty node means the
+// agent that uses the Engine's own methods.
 func (e *Engine) Orphan(node string) {
 	e.mu.Lock()
 	defer e.mu.Unlock()
@@ -142,7 +139,7 @@ func (e *Engine) Orphan(node string) {
 	}
 }
 
-// History returns all runs of programs, in order of their start, crashes included.
+// History returns all runs of programs in the order of their start, including the runs that a Crash has ended.
 func (e *Engine) History() []Run {
 	e.mu.Lock()
 	defer e.mu.Unlock()
@@ -168,7 +165,7 @@ func (e *Engine) Crash() {
 	clear(e.mu.containers)
 }
 
-// SetDown makes every call fail with err until it is set to nil. Programs continue.
+// SetDown makes every call to the engine fail with err, until SetDown(nil) is called. Programs keep running.
 func (e *Engine) SetDown(err error) {
 	e.mu.Lock()
 	defer e.mu.Unlock()
@@ -182,28 +179,28 @@ func (e *Engine) Slow(create, start time.Duration) {
 	e.mu.create, e.mu.start = create, start
 }
 
-// SlowCopy sets how long each read of a copy from a container takes.
+// SlowCopy sets how long each Read takes on a reader that CopyOut has returned.
 func (e *Engine) SlowCopy(piece time.Duration) {
 	e.mu.Lock()
 	defer e.mu.Unlock()
 	e.mu.copying = piece
 }
 
-// SlowKill makes a program run on for a random time of up to most before a kill ends it.
+// SlowKill delays every kill by a random duration between zero and most. The program keeps running during the delay.
 func (e *Engine) SlowKill(most time.Duration, seed uint64) {
 	e.mu.Lock()
 	defer e.mu.Unlock()
 	e.mu.kill, e.mu.rand = most, rand.New(rand.NewPCG(seed, seed))
 }
 
-// KillFromOutside kills a program like another client of the engine, and reports whether
-// it was running.
+// KillFromOutside kills a program as another client of the engine would, and reports whether the program was running.
 func (e *Engine) KillFromOutside(tok task.AttemptID) bool {
 	c := e.find(tok)
 	return c != nil && c.interrupt("the container was killed from outside ECS (SIGKILL)")
 }
 
-// RemoveFromOutside does the same and also removes the container.
+// RemoveFromOutside kills a program and removes its container, as another client of the engine would. It reports
+// whether the container existed.
 func (e *Engine) RemoveFromOutside(tok task.AttemptID) bool {
 	c := e.find(tok)
 	if c == nil {
@@ -223,8 +220,7 @@ func (e *Engine) Forget(tok task.AttemptID) {
 	}
 }
 
-// Containers returns the attempts of a node that have a container, or those of all nodes
-// if node is empty.
+// Containers returns the attempts that have a container on the given node, or on any node if node is empty.
 func (e *Engine) Containers(node string) []task.AttemptID {
 	e.mu.Lock()
 	defer e.mu.Unlock()
@@ -283,7 +279,7 @@ func (e *Engine) Reap(ctx context.Context, keep func(task.AttemptID) bool) (int,
 	return e.For(defaultNode).Reap(ctx, keep)
 }
 
-// delays are the durations of calls.
+// delays holds the durations that Slow and SlowCopy have set.
 type delays struct{ create, start, copying time.Duration }
 
 func (e *Engine) delays() delays {
@@ -292,7 +288,7 @@ func (e *Engine) delays() delays {
 	return delays{create: e.mu.create, start: e.mu.start, copying: e.mu.copying}
 }
 
-// drawLinger returns a random time for the end of a program.
+// drawLinger returns a random duration for which a killed program keeps running, within the limit set by SlowKill.
 func (e *Engine) drawLinger() time.Duration {
 	e.mu.Lock()
 	defer e.mu.Unlock()

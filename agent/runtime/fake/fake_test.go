@@ -44,7 +44,7 @@ func TestConformance(t *testing.T) {
 	})
 }
 
-// leave returns the script that writes files.
+// leave returns a script that creates the files, prints "left" and then sleeps.
 func leave(sleep string, files []runtimetest.File) []string {
 	var script []string
 	for _, f := range files {
@@ -100,7 +100,7 @@ func TestCrashEndsEverythingAndTellsNobody(t *testing.T) {
 		if len(runs) != 2 || !runs[0].StartedAt.Equal(began) || !runs[0].EndedAt.Equal(began.Add(time.Second)) || !runs[1].EndedAt.Equal(began) {
 			t.Errorf("history: got %+v, want both runs, the long one until the crash", runs)
 		}
-		// What the agent does before it ends too has no effect.
+		// The agent may still call Kill and Remove before the crash ends it too. These calls have no effect.
 		if err := c.Kill(t.Context()); err != nil {
 			t.Errorf("kill: %v", err)
 		}
@@ -193,7 +193,7 @@ func TestSlowCallsEndWithTheirContext(t *testing.T) {
 	})
 }
 
-// A program that ends during its start also ran under its lease.
+// History must record the lease even for a program that ends before Start has returned.
 func TestAProgramThatEndsAtOnceRanUnderItsLease(t *testing.T) {
 	e := fake.NewEngine()
 	one := e.For("one")

@@ -18,11 +18,11 @@ import (
 	"ecs/internal/task"
 )
 
-// File is something that a program leaves: a file with content, a link to a target, or
-// otherwise a directory.
+// File describes a file that a test program creates. It is a regular file if Content is set, a symbolic link if Link is
+// set, and otherwise a directory.
 type File struct{ Path, Content, Link string }
 
-// leaving makes a container whose program writes files and then sleeps.
+// leaving starts a container whose program creates the files and then sleeps.
 func leaving(t *testing.T, h Harness, sleep string, files ...File) *attempt {
 	t.Helper()
 	var s task.Spec
@@ -31,7 +31,7 @@ func leaving(t *testing.T, h Harness, sleep string, files ...File) *attempt {
 	return create(t, h, s.WithDefaults(task.V2, true)).start()
 }
 
-// archive is a sink like the agent's.
+// archive is an in-memory destination for collect.Outputs. Like the agent's destination, it has limited space.
 type archive struct {
 	bytes.Buffer
 	space int64
@@ -39,8 +39,8 @@ type archive struct {
 
 func (a *archive) Reserve(n int64) bool { a.space -= n; return a.space >= 0 }
 
-// collected returns the collected files, and the entries as text: "path content", "path/"
-// or "path -> target".
+// collected runs collect.Outputs on the paths. It returns the result, and a listing of the tar with one line for each
+// entry. A line has the form "path content", "path/" or "path -> target".
 func (a *attempt) collected(l collect.Limits, paths ...string) (task.Outputs, string) {
 	a.t.Helper()
 	ctx, cancel := context.WithTimeout(a.ctx, timeout)
@@ -106,7 +106,7 @@ func outputsAreCreated(t *testing.T, h Harness) {
 	wantFiles(t, got, "out/\nout/a alpha\nnew/empty/\n")
 }
 
-// filesBehindALoop checks that a loop of links only affects its own path.
+// filesBehindALoop checks that a loop of symbolic links affects only the paths that lead through the loop.
 func filesBehindALoop(t *testing.T, h Harness) {
 	a := leaving(t, h, "0s", File{Path: "/out/a", Content: "alpha"}, File{Path: "/out/self", Link: "self"},
 		File{Path: "/loop", Link: "/loop"}, File{Path: "/there", Link: "back"}, File{Path: "/back", Link: "there"})
@@ -136,8 +136,8 @@ func filesAreCutAtAnEntry(t *testing.T, h Harness) {
 	a.remove()
 }
 
-// filesAfterAKill also has the agent's next process collect files that an earlier one
-// may have collected already.
+// filesAfterAKill checks that the files of a killed program can be collected. It also checks that the agent's next
+// process can collect the same files again.
 func filesAfterAKill(t *testing.T, h Harness) {
 	a := leaving(t, h, "1m", File{Path: "/out", Content: "so far"})
 	a.until("left")
@@ -149,7 +149,7 @@ func filesAfterAKill(t *testing.T, h Harness) {
 	if err != nil {
 		t.Fatalf("adopt: %v", err)
 	}
-	_, _ = a.wait() // the exit does not matter here
+	_, _ = a.wait() // This test does not check how the program ended.
 	_, got = a.collected(collect.OutputLimits(), "/out")
 	wantFiles(t, got, "out so far\n")
 	a.remove()
@@ -161,7 +161,8 @@ func filesAfterAKill(t *testing.T, h Harness) {
 func filesAfterARestart(t *testing.T, h Harness) {
 	a := leaving(t, h, "0s", File{Path: "/out/a", Content: "alpha"})
 	a.exit()
-	content, err := a.c.CopyOut(t.Context(), "/out") // the process ends during the copy
+	// This copy is still open when the agent restarts below.
+	content, err := a.c.CopyOut(t.Context(), "/out")
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -180,7 +181,8 @@ func filesAfterARestart(t *testing.T, h Harness) {
 }
 
 func copyEndsWithItsContext(t *testing.T, h Harness) {
-	const size = 100_000 // the engine may have sent all of it before the end
+	// The engine may send the whole file before the context is cancelled, so a complete copy is also accepted.
+	const size = 100_000
 	a := leaving(t, h, "0s", File{Path: "/out/a", Content: strings.Repeat("x", size)})
 	a.exit()
 	ctx, cancel := context.WithCancel(t.Context())
@@ -193,7 +195,7 @@ func copyEndsWithItsContext(t *testing.T, h Harness) {
 		t.Errorf("got %d bytes and a clean end, want an error", n)
 	}
 	content.Close()
-	a.remove() // nothing holds the container
+	a.remove() // The cancelled copy must not block the removal.
 }
 
 func writtenBytes(t *testing.T, h Harness) {
