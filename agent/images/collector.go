@@ -16,47 +16,55 @@ import (
 )
 
 const (
-	// justAsked is how long an image is safe after a task has asked for it, because Users.Running may not show that yet.
-	justAsked = time.Second
-	// idleAfter is how long an image must have been unused before it is removed although the disk is not short.
+	// requestGrace is how long an image is protected from removal after a task has asked for it. During that time,
+	// Users.Running may not list the image yet.
+	requestGrace = time.Second
+	// idleAfter is how long an image must have been unused before it may be removed from a disk that is not short.
 	idleAfter = time.Minute
-	// stuckFor is how long an image is left alone after the engine has refused to remove it.
-	stuckFor = 10 * time.Second
+	// retryRemovalAfter is how long the collector skips an image after its removal has failed.
+	retryRemovalAfter = 10 * time.Second
 )
 
 // imageSet is a list of images that this agent has fetched.
 type imageSet interface {
-	// list returns the images, and marks the running ones as just used. For running, see Users.Running.
+	// list returns the images of the set, and sets the last use of the running images to now. running is the result of
+	// Users.Running.
 	list(running map[string][]string) []cached
-	// remove removes an image, or only forgets one that is gone or no longer the agent's. It returns runtime.ErrImageInUse
-	// if a container uses the image.
+	// remove removes an image. If the image is already gone or no longer belongs to the agent, remove only drops its
+	// record, and removed is false. The error is runtime.ErrImageInUse if a container uses the image.
 	remove(ctx context.Context, name string) (removed bool, err error)
 }
 
-// cached is an image of an imageSet at one moment.
+// cached is a snapshot of one image of an imageSet.
 type cached struct {
 	set    imageSet
-	name   string // in its set
+	name   string // The name identifies the image within its set.
 	owner  string
 	used   time.Time
 	inUse  bool
 	layers []loadedLayer
 }
 
-// sizeOf returns the size of some images. The engine shares a layer only between images that have the same layers below it.
+// sizeOf returns the total size of the images, in which a shared layer counts once. The engine shares a layer only
+// between images that have the same layers below it.
 func sizeOf(images []cached) (total int64) {
-	type place struct {
-		below int
+	// A position identifies a layer together with the layers below it. Each position gets a number, starting at 1.
+	type position struct {
+		below int // This is the number of the position below, or 0 for the lowest layer.
 		id    string
 	}
-	numbers := make(map[place]int)
+	numbers := make(map[position]int)
 	for _, image := range images {
-		var at place
+		var at position
 		for _, l := range image.layers {
-			if at.id = l.ID; numbers[at] == 0 {
-				numbers[at], total = len(numbers)+1, total+l.Bytes
+			at.id = l.ID
+			if numbers[at] == 0 {
+				number := len(numbers) + 1
+				numbers[at] = number
+				total += l.Bytes
 			}
-			if !filepath.IsAbs(l.ID) { // the agent's own directories fit on any base
+			// An absolute ID is a directory that the agent has unpacked. Such a layer is shared whatever lies below it.
+			if !filepath.IsAbs(l.ID) {
 				at.below = numbers[at]
 			}
 		}
@@ -70,8 +78,10 @@ type collector struct {
 	sets   []imageSet
 	damage *damage.Detector
 	users  Users
-	stuck  sync.Map      // by name: when the engine has last refused to remove the image
-	turn   chan struct{} // one slot, held during removals
+	// failedAt maps the name of an image to the time at which its removal last failed.
+	failedAt sync.Map
+	// turn is a semaphore with a capacity of one. It is held during a removal.
+	turn chan struct{}
 }
 
 func (c *collector) list() (all []cached) {
@@ -82,16 +92,19 @@ func (c *collector) list() (all []cached) {
 	return all
 }
 
-// unused returns the images that can be removed and were not used for a time.
+// unused returns the images that can be removed now and have been unused for at least age.
 func (c *collector) unused(age time.Duration) []cached {
 	return slices.DeleteFunc(c.list(), func(image cached) bool {
-		refused, ok := c.stuck.Load(image.name)
-		return image.inUse || time.Since(image.used).Abs() < age || ok && time.Since(refused.(time.Time)) < stuckFor
+		failedAt, ok := c.failedAt.Load(image.name)
+		failedRecently := ok && time.Since(failedAt.(time.Time)) < retryRemovalAfter
+		usedRecently := time.Since(image.used).Abs() < age
+		return image.inUse || usedRecently || failedRecently
 	})
 }
 
-// nextOf returns the least recently used image of the owner who has the most, so that nobody displaces the few images of others.
-func nextOf(images []cached) (next cached) {
+// nextToRemove returns the least recently used image of the owner whose images take the most space. An owner with many
+// images therefore can't displace the few images of other owners.
+func nextToRemove(images []cached) (next cached) {
 	byOwner := make(map[string][]cached)
 	for _, image := range images {
 		byOwner[image.owner] = append(byOwner[image.owner], image)
@@ -99,13 +112,14 @@ func nextOf(images []cached) (next cached) {
 	most := int64(-1)
 	for _, own := range byOwner {
 		if size := sizeOf(own); size > most {
-			most, next = size, slices.MinFunc(own, func(a, b cached) int { return a.used.Compare(b.used) })
+			most = size
+			next = slices.MinFunc(own, func(a, b cached) int { return a.used.Compare(b.used) })
 		}
 	}
 	return next
 }
 
-// alone calls do while no other removal runs, unless ctx ends before.
+// alone waits until no other removal runs and then calls do. If ctx ends first, do is not called.
 func (c *collector) alone(ctx context.Context, do func()) {
 	select {
 	case c.turn <- struct{}{}:
@@ -115,13 +129,14 @@ func (c *collector) alone(ctx context.Context, do func()) {
 	}
 }
 
-// removeOne removes the next of the images that have been unused for the given time, if wanted returns true for those
-// images. It reports whether it has tried to remove one.
+// removeOne removes one of the images that have been unused for at least age. It first passes all those images to
+// wanted, and does nothing if wanted returns false. It reports whether it has tried to remove an image.
 func (c *collector) removeOne(ctx context.Context, age time.Duration, why string, wanted func([]cached) bool) bool {
 	tried := false
 	c.alone(ctx, func() {
-		if unused := c.unused(age); len(unused) > 0 && wanted(unused) {
-			c.remove(ctx, nextOf(unused), why)
+		unused := c.unused(age)
+		if len(unused) > 0 && wanted(unused) {
+			c.remove(ctx, nextToRemove(unused), why)
 			tried = true
 		}
 	})
@@ -129,20 +144,20 @@ func (c *collector) removeOne(ctx context.Context, age time.Duration, why string
 }
 
 // removeUnused implements disk.Cache.RemoveUnused. If all unused images were in use a moment ago, it waits until one of
-// them may be removed. The disk manager would otherwise end a task although an image could still go.
+// them may be removed. The disk manager would otherwise end a task although removing an image could still free space.
 func (c *collector) removeUnused(ctx context.Context) (found bool) {
 	const why = "the disk is short"
 	always := func([]cached) bool { return true }
-	if c.removeOne(ctx, justAsked, why, always) {
+	if c.removeOne(ctx, requestGrace, why, always) {
 		return true
 	}
-	if len(c.unused(0)) == 0 || wait.Sleep(ctx, justAsked) != nil {
+	if len(c.unused(0)) == 0 || wait.Sleep(ctx, requestGrace) != nil {
 		return false
 	}
-	return c.removeOne(ctx, justAsked, why, always)
+	return c.removeOne(ctx, requestGrace, why, always)
 }
 
-// trim removes the records of failed pulls, and idle images beyond Config.CacheBytes.
+// trim removes the records of failed pulls. It then removes idle images until they fit into Config.CacheBytes.
 func (c *collector) trim(ctx context.Context) {
 	c.alone(ctx, func() {
 		for _, image := range c.unused(idleAfter) {
@@ -159,17 +174,27 @@ func (c *collector) trim(ctx context.Context) {
 	}
 }
 
-// removeDamaged removes those of the named images that are still damaged. It removes none while one is in use, and reports
-// whether they are gone.
+// removeDamaged removes the named images that are still damaged, and reports whether all of them are gone. If any of
+// the damaged images is in use, it removes nothing.
 func (c *collector) removeDamaged(ctx context.Context, names []string) (gone bool) {
-	whole := func(name string) bool { // another task may have repaired it
+	// Another task may have repaired an image in the meantime.
+	isIntact := func(name string) bool {
 		found, err := c.cfg.Store.Inspect(ctx, name)
 		return !errors.As(err, new(*runtime.UnreadableImage)) && len(c.damage.DamagedWith(found.ID)) == 0
 	}
 	c.alone(ctx, func() {
-		group := slices.DeleteFunc(c.list(), func(image cached) bool { return !slices.Contains(names, image.name) || whole(image.name) })
-		gone = !slices.ContainsFunc(group, func(image cached) bool { return image.inUse }) &&
-			!slices.ContainsFunc(group, func(image cached) bool { return !c.remove(ctx, image, "it is damaged") })
+		damaged := slices.DeleteFunc(c.list(), func(image cached) bool {
+			return !slices.Contains(names, image.name) || isIntact(image.name)
+		})
+		if slices.ContainsFunc(damaged, func(image cached) bool { return image.inUse }) {
+			return
+		}
+		for _, image := range damaged {
+			if !c.remove(ctx, image, "it is damaged") {
+				return
+			}
+		}
+		gone = true
 	})
 	return gone
 }
@@ -179,7 +204,8 @@ func (c *collector) remove(ctx context.Context, image cached, why string) bool {
 	id := cmp.Or(c.damage.IDOf(image.name), image.name)
 	removed, err := image.set.remove(ctx, image.name)
 	if err != nil {
-		if c.stuck.Store(image.name, time.Now()); !errors.Is(err, runtime.ErrImageInUse) && ctx.Err() == nil {
+		c.failedAt.Store(image.name, time.Now())
+		if !errors.Is(err, runtime.ErrImageInUse) && ctx.Err() == nil {
 			c.cfg.Log.Warn("an image can't be removed", "id", id, "err", err)
 		}
 		return false
@@ -187,12 +213,12 @@ func (c *collector) remove(ctx context.Context, image cached, why string) bool {
 	if removed {
 		c.cfg.Log.Info("image removed", "id", id, "owner", image.owner, "why", why)
 	}
-	c.stuck.Delete(image.name)
+	c.failedAt.Delete(image.name)
 	c.damage.Forget(image.name)
 	return true
 }
 
-// engineImageSet is the imageSet for a list of images of the engine.
+// engineImageSet implements imageSet for images that the engine holds, whether they were pulled or loaded.
 type engineImageSet struct {
 	images interface {
 		list(running map[string][]string) []cached
@@ -209,13 +235,16 @@ func (s engineImageSet) list(running map[string][]string) []cached {
 	return all
 }
 
-// remove implements imageSet. A pulled image that somebody has tagged is theirs from then on.
+// remove implements imageSet. If somebody has tagged a pulled image, the image no longer belongs to the agent. It then
+// stays on the engine, and only its record is dropped.
 func (s engineImageSet) remove(ctx context.Context, name string) (removed bool, err error) {
 	found, err := s.collector.cfg.Store.Inspect(ctx, name)
 	if errors.As(err, new(*runtime.UnreadableImage)) {
-		found.ID, err = s.collector.damage.IDOf(name), nil
+		found.ID = s.collector.damage.IDOf(name)
+		err = nil
 	}
-	if err == nil && (!found.Tagged || task.IsStoredImage(name)) {
+	belongsToAgent := !found.Tagged || task.IsStoredImage(name)
+	if err == nil && belongsToAgent {
 		s.collector.users.Release(ctx, found.ID)
 		err = s.collector.cfg.Store.Remove(ctx, name)
 		removed = err == nil

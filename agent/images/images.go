@@ -1,27 +1,27 @@
-// Package images decides which image an attempt runs and whether its task may use it, and
-// pulls missing images. It removes those that it has fetched when the disk runs short or they are damaged.
+// Package images decides which image an attempt runs and whether its task may use that image. It pulls missing images.
+// It also removes the images that it has fetched when they are damaged or the disk runs short.
 //
 // The rules are:
 //
 //   - An image that the engine has under the requested tag is local: the operator built,
 //     loaded, imported, tagged or pulled it. Every task may run it without a request to
 //     a registry, unless Config.DenyLocal is set.
-//   - For any other image, the registry is asked for the digest of the reference, with
-//     the task's own credentials. The answer is valid for this caller and reference
-//     only: for Fresh without asking again, and for Stale if the registry can't be reached.
-//   - The image that runs is repository@digest. So a tag that is moved meanwhile has no
-//     effect, and an image that was pulled for one caller needs the same check for others.
-//   - With the policy always, local images and earlier answers of the registry don't count.
-//     With the policy never, nothing is pulled, but the check is the same.
-//   - A stored image comes from the control nodes, which have checked that it is the owner's. The
-//     engine has it under a tag that no task can name.
+//   - For any other image, the registry is asked for the digest of the reference, with the task's own credentials. The
+//     response is valid only for this caller and reference. It is reused for the duration Fresh, or for the duration
+//     Stale if the registry can't be reached.
+//   - The image that runs is always repository@digest. Moving the tag after the check therefore has no effect. An image
+//     that was pulled for one caller needs the same check for every other caller.
+//   - With the pull policy "always", local images and earlier responses of the registry are ignored. With the pull
+//     policy "never", nothing is pulled, but the permission check is the same.
+//   - A stored image comes from the control nodes, which have checked that it belongs to the task's owner. The engine
+//     has a stored image under a tag that no task can name.
 //
-// For a container that is started directly, the agent downloads and unpacks the layers itself (package
-// unpackstore). For the others, the engine does.
+// For a container that is started directly, the agent downloads and unpacks the layers itself (package unpackstore).
+// For all other containers, the engine downloads and unpacks them.
 //
-// Callers share the engine's pulls, each after its own check. The engine pulls by digest, which
-// leaves no tag in the engine. That distinguishes them from local images, even if the
-// agent has lost all its data.
+// Callers that need the same image share the engine's pull, but each caller first passes its own permission check. The
+// engine pulls by digest, which leaves no tag in the engine. The missing tag distinguishes pulled images from local
+// images, even if the agent has lost all its data.
 package images
 
 import (
@@ -43,9 +43,9 @@ import (
 )
 
 const (
-	// Fresh is how long a registry's permission is valid without asking again.
+	// Fresh is how long a registry's permission is valid before the registry is asked again.
 	Fresh = time.Minute
-	// Stale is how long it is valid while the registry can't be reached.
+	// Stale is how long a permission stays valid while the registry can't be reached.
 	Stale = time.Hour
 	// staleStep is how long a stale permission is used before the registry is asked
 	// again.
@@ -54,55 +54,63 @@ const (
 	// localRecheck is how long an image from a registry runs without checking again
 	// whether there is a local image of that name.
 	localRecheck = time.Second
-	// confirmWithin is how long the source of a present image may take to show that it answers, which then holds for confirmedFor.
+	// confirmWithin is how long a registry or the control nodes may take to confirm that they are reachable. A
+	// registry's confirmation then stays valid for the duration confirmedFor.
 	confirmWithin, confirmedFor = 2 * time.Second, 250 * time.Millisecond
 
-	permissions = 10_000 // size of the cache of permissions
-	knownNames  = 10_000 // size of the caches of image names
+	permissions = 10_000 // The cache of permissions holds this many entries.
+	knownNames  = 10_000 // Each cache of image names holds this many entries.
 )
 
-// Provider is what the users of *Images need of it.
+// Provider is the part of *Images that other packages need to get images.
 type Provider interface {
-	// Ensure makes sure that an image is present which the owner may use. Errors are
-	// *runtime.Failure where the outcome is known. It ends with ctx.
+	// Ensure makes sure that the requested image is on the node and that the owner may use it. An error is a
+	// *runtime.Failure if the task's outcome is known. Ensure returns when ctx ends.
 	Ensure(context.Context, Request) (runtime.Image, error)
-	// Present returns the images on the node, which placement prefers.
+	// Present returns the images on the node. Placement prefers nodes that already have a task's image.
 	Present(context.Context) []string
 }
 
 // Request asks for an image for a task.
 type Request struct {
-	Ref   string // as in the task; a name without a registry means the default registry
-	Owner string // the task's owner
+	// Ref is the image reference as the task gives it. A name without a registry means the default registry.
+	Ref   string
+	Owner string // Owner is the owner of the task.
 	Auth  *task.RegistryAuth
 	Pull  task.PullPolicy
-	// Shape is that of the container, and decides whether the engine needs the image.
+	// Shape is the shape of the task's container. It decides whether the engine must have the image.
 	Shape task.Shape
-	// Key is set for a stored image. Ref is then its task.Spec.PinnedImage.
+	// Key is set only for a stored image. In that case, Ref is the result of task.Spec.PinnedImage.
 	Key task.ImageKey
 	// Task is empty for a prewarm request.
 	Task task.ID
-	// Again says that the task has had an attempt before. The result then tells whether the image's source answers.
+	// Again is true if this is not the task's first attempt. Ensure then also checks whether the image's source
+	// responds, and reports the result in runtime.Image.Offline.
 	Again bool
-	// Progress, if it is not nil, is called a few times a second while Ensure waits for a download, and never after Ensure
-	// has returned. Both numbers are compressed bytes of the layers that the node lacks. total is 0 while it is unknown,
-	// for example while the download waits for its turn or for room. Progress must not block.
+	// Progress, if it is not nil, is called a few times a second while Ensure waits for a download, and never after
+	// Ensure has returned. Both numbers are compressed bytes of the layers that the node lacks. total is 0 while it is
+	// unknown, for example while the download waits for its turn or for disk space. Progress must not block.
 	Progress func(done, total int64)
 
-	unpacked bool // its container can have an image that the agent has unpacked itself
-	returned bool // the task was turned away before, so no other node can take it
+	// unpacked is true if the task's container can use an image that the agent has unpacked itself.
+	unpacked bool
+	// returned is true if this node has turned the task away before. The task's return shows that no other node can
+	// take it.
+	returned bool
 }
 
-// Images is safe for concurrent use. The goroutines that Ensure starts end before the last
-// Ensure that shares them returns, or else before Run returns.
+// Images provides the images for a node's tasks. It is safe for concurrent use. A goroutine that Ensure starts ends
+// before the last call of Ensure that shares its work returns, or at the latest before Run returns.
 type Images struct {
 	cfg     Config
 	callers callers
 	hosts   *hosts
 
-	allowed  *lru.Cache[permissionKey, permission]
-	names    *lru.Cache[string, string]    // by requested reference: the digest that it last meant on the engine
-	notLocal *lru.Cache[string, time.Time] // by requested reference: when the engine last had no local image of that name
+	allowed *lru.Cache[permissionKey, permission]
+	// names maps a requested reference to the digest of the image that was last used for it on this node.
+	names *lru.Cache[string, string]
+	// notLocal maps a requested reference to the last time at which the engine had no local image of that name.
+	notLocal *lru.Cache[string, time.Time]
 
 	checks, confirms sharedCalls[permissionKey, permission]
 	pulls            sharedCalls[downloadKey, pulled]
@@ -113,10 +121,11 @@ type Images struct {
 	pulled           *pulledImages
 	stored           *storedImages
 
-	collector  *collector
-	downloads  *downloads
-	damage     *damage.Detector
-	turnedAway *lru.Cache[task.ID, struct{}] // the tasks that were sent to look for another node
+	collector *collector
+	downloads *downloads
+	damage    *damage.Detector
+	// turnedAway holds the tasks that this node has refused, so that they would be placed on another node.
+	turnedAway *lru.Cache[task.ID, struct{}]
 }
 
 // New makes an Images with empty caches.
@@ -155,24 +164,25 @@ func New(cfg Config) *Images {
 func newLRU[K comparable, V any](size int) *lru.Cache[K, V] {
 	c, err := lru.New[K, V](size)
 	if err != nil {
-		panic(err) // only for a size below 1
+		panic(err) // lru.New fails only for a size below 1.
 	}
 	return c
 }
 
-// Ensure returns an image that is on the node and that the task may run, and pulls it
-// if necessary. It always checks that the node still has the image. So if an image is
-// removed before it runs, calling Ensure again pulls it again.
+// Ensure returns an image that is on the node and that the task may run. It pulls the image if necessary. Every call
+// checks that the node still has the image, so if an image is removed before it runs, another call pulls it again.
 //
-// If ctx is cancelled, a download that has begun goes on until ctx's deadline, for the caller's next try.
+// If ctx is cancelled, a download that has begun continues until ctx's deadline, so that the caller's retry can use it.
 //
-// An error is a *runtime.Failure (image_not_found, image_denied, image_unavailable,
-// image_invalid, or pull_timed_out at ctx's deadline) whose reason names the image, the
-// registry and what to do. Any other error is ctx's if it was cancelled, or the engine's.
+// An error is usually a *runtime.Failure (image_not_found, image_denied, image_unavailable, image_invalid, or
+// pull_timed_out at ctx's deadline) whose reason names the image, the registry and what to do. Any other error comes
+// from a cancelled ctx or from the node, for example from its engine.
 func (i *Images) Ensure(ctx context.Context, q Request) (runtime.Image, error) {
 	q.returned = q.Task != "" && i.turnedAway.Contains(q.Task)
 	image, err := i.find(ctx, q)
-	for q.returned && errors.Is(err, disk.ErrTryElsewhere) { // it has shared the download of a task that could go elsewhere
+	// ErrTryElsewhere means that this task has shared the download of a task that could go to another node. This task
+	// can't go elsewhere, so it tries again.
+	for q.returned && errors.Is(err, disk.ErrTryElsewhere) {
 		image, err = i.find(ctx, q)
 	}
 	if names := i.damaged(ctx, image, err); len(names) > 0 {
@@ -203,7 +213,8 @@ func (i *Images) find(ctx context.Context, q Request) (runtime.Image, error) {
 func (i *Images) ensure(ctx context.Context, ref reference, q Request) (runtime.Image, error) {
 	key := i.keyOf(ref, q)
 	if q.Pull == task.PullAlways {
-		// A check that is under way is not shared either: it may have begun before the push.
+		// This request does not even join a running check, because that check may have begun before the image was
+		// pushed.
 		p, err := i.check(ctx, ref, key, q.Auth)
 		if err != nil {
 			return runtime.Image{}, err
@@ -233,10 +244,11 @@ func (i *Images) ensure(ctx context.Context, ref reference, q Request) (runtime.
 	return image, err
 }
 
-// answers reports whether the registry of an image that the caller may use answers now.
+// answers reports whether the image's registry responds now. The caller must already have permission for the image.
 func (i *Images) answers(ctx context.Context, ref reference, key permissionKey, auth *task.RegistryAuth) bool {
 	if p, _ := i.allowed.Peek(key); time.Since(p.checked) < confirmedFor || time.Since(p.checked) > Fresh {
-		return time.Since(p.checked) < Fresh // an older permission is in use because the registry has just failed
+		// A permission older than Fresh is in use only because a request to the registry has just failed.
+		return time.Since(p.checked) < Fresh
 	}
 	ctx, cancel := context.WithTimeout(ctx, confirmWithin)
 	defer cancel()
@@ -244,7 +256,8 @@ func (i *Images) answers(ctx context.Context, ref reference, key permissionKey, 
 	return err == nil
 }
 
-// obtain returns the image with a digest that the caller may use, and pulls it if necessary.
+// obtain returns the image with the given digest, and pulls it if necessary. The caller's permission for that digest
+// must already have been checked.
 func (i *Images) obtain(ctx context.Context, ref reference, digest, caller string, q Request) (runtime.Image, error) {
 	stored, err := i.lookUp(ctx, ref.at(digest), &q)
 	if errors.Is(err, runtime.ErrNoImage) {
@@ -257,8 +270,9 @@ func (i *Images) obtain(ctx context.Context, ref reference, digest, caller strin
 	return i.accept(ref, digest, stored)
 }
 
-// lookUp finds repository@digest in a form that the request's container can have, and sets q.unpacked. Any container can
-// have an image that the engine has pulled, for example for an operator or for an earlier release.
+// lookUp finds the image repository@digest on the node, in a form that the request's container can use. It also sets
+// q.unpacked. Every container can use an image that the engine has pulled, for example for an operator or for an
+// earlier release of the agent.
 func (i *Images) lookUp(ctx context.Context, name string, q *Request) (image runtime.StoredImage, err error) {
 	if q.unpacked, err = i.cfg.Direct.RunsUnpacked(ctx, q.Shape); err != nil {
 		return image, err
@@ -279,10 +293,10 @@ func (i *Images) accept(ref reference, digest string, stored runtime.StoredImage
 	return runtime.Image{ID: stored.ID, Digest: digest}, nil
 }
 
-// local looks for an image that the engine has under the requested tag. Registry digests
-// don't show whether an image is local: with the containerd image store every image has
-// one, and with the other store a push adds them. A reference with a digest is never
-// local.
+// local looks for an image that the engine has under the requested tag. A reference with a digest is never local.
+//
+// Whether an image has a registry digest doesn't show whether it is local. With the containerd image store, every image
+// has such a digest. With the classic store, a push adds one.
 func (i *Images) local(ctx context.Context, ref reference) (runtime.Image, bool, error) {
 	// The engine also finds the tag of a stored image if "docker.io/" is put in front of it.
 	if i.cfg.DenyLocal || ref.digested() || task.IsStoredImage(strings.TrimPrefix(ref.local[0], dockerHub+"/")) {
@@ -301,9 +315,9 @@ func (i *Images) local(ctx context.Context, ref reference) (runtime.Image, bool,
 	return runtime.Image{}, false, nil
 }
 
-// Present returns the references that need no pull on this node, sorted and in the forms
-// that tasks may use. It is a hint for placement: an image may have been removed since,
-// and whether a task may use it is not checked.
+// Present returns the references that need no pull on this node, sorted and in the forms that tasks may use. The result
+// is only a hint for placement. An image may have been removed in the meantime, and Present does not check whether a
+// task may use an image.
 func (i *Images) Present(ctx context.Context) []string {
 	tags, err := i.cfg.Store.List(ctx)
 	if err != nil {
@@ -322,7 +336,7 @@ func (i *Images) Present(ctx context.Context) []string {
 	return slices.Sorted(maps.Keys(names))
 }
 
-// explain converts an error of ensure for the caller.
+// explain converts an error of ensure into the error that Ensure returns to its caller.
 func (i *Images) explain(ctx context.Context, ref reference, q Request, err error) error {
 	if errors.Is(ctx.Err(), context.DeadlineExceeded) {
 		return &runtime.Failure{

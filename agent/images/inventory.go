@@ -14,14 +14,15 @@ import (
 )
 
 const (
-	// keepReplaced is how long an image that the cluster no longer has is kept for the layers that it shares with
-	// its successor. An engine has no layers without an image.
+	// keepReplaced is how long the node keeps an image that the cluster no longer has, so that the image's successor
+	// can reuse the shared layers. The whole image must stay, because an engine keeps no layers without an image.
 	keepReplaced = 24 * time.Hour
-	// maxRefs limits the names under which one image is reported as present.
+	// maxRefs limits the number of names under which one image is reported as present.
 	maxRefs = 8
 )
 
-// inventory knows the stored images that this agent has loaded into the engine. Its methods are safe for concurrent use.
+// inventory lists the stored images that this agent has loaded into the engine. Its methods are safe for concurrent
+// use.
 type inventory struct {
 	file *listfile.File
 
@@ -30,22 +31,26 @@ type inventory struct {
 }
 
 type loadedImage struct {
-	Owner    string        `json:"owner"`
-	Layers   []loadedLayer `json:"layers"`
-	Refs     []string      `json:"refs"` // with which tasks have asked for it
-	Used     time.Time     `json:"used"`
-	Gone     time.Time     `json:"gone,omitzero"` // since when the cluster no longer has it
-	Complete bool          `json:"complete"`
-	Contents []string      `json:"contents,omitempty"` // of its layers, for placement
-	// Borrowed are the engine's digests of the lowest layers, if it has them from an image that is not a stored one.
+	Owner  string        `json:"owner"`
+	Layers []loadedLayer `json:"layers"`
+	// Refs are the references with which tasks have asked for the image.
+	Refs []string  `json:"refs"`
+	Used time.Time `json:"used"`
+	// Gone is the time at which the agent noticed that the cluster no longer has the image. Otherwise it is zero.
+	Gone     time.Time `json:"gone,omitzero"`
+	Complete bool      `json:"complete"`
+	// Contents are the content digests of the image's layers. They are reported for placement.
+	Contents []string `json:"contents,omitempty"`
+	// Borrowed holds the engine's digests of the lowest layers, if the engine has those layers from an image that is
+	// not a stored image.
 	Borrowed []string `json:"borrowed,omitempty"`
 	loading  bool
 }
 
 type loadedLayer struct {
 	ID    string `json:"id"`
-	Bytes int64  `json:"bytes"` // unpacked
-	// Zstd tells the layer from the copy without compression that an earlier release has loaded.
+	Bytes int64  `json:"bytes"` // This is the size of the unpacked layer.
+	// Zstd distinguishes this layer from an uncompressed copy of it that an earlier release of the agent has loaded.
 	Zstd bool `json:"zstd,omitempty"`
 }
 
@@ -57,7 +62,7 @@ func openInventory(path string, log *slog.Logger) *inventory {
 	return v
 }
 
-// touch records that a task asks for an image, and reports whether it was loaded completely.
+// touch records that a task asks for an image, and reports whether the image was loaded completely.
 func (v *inventory) touch(key task.ImageKey, ref string) bool {
 	v.mu.Lock()
 	defer v.mu.Unlock()
@@ -72,7 +77,7 @@ func (v *inventory) touch(key task.ImageKey, ref string) bool {
 	return true
 }
 
-// list implements imageSet for the complete images, with their keys as names.
+// list is like imageSet.list. It returns only the complete images, and uses their keys as their names.
 func (v *inventory) list(running map[string][]string) (all []cached) {
 	v.mu.Lock()
 	defer v.mu.Unlock()
@@ -91,8 +96,9 @@ func (v *inventory) list(running map[string][]string) (all []cached) {
 	return all
 }
 
-// begin records that an image is being loaded, and returns how many of its lowest layers the engine has in another image.
-// base has the digests of those that it has in an image from elsewhere.
+// begin records that an image is being loaded. The result says how many of the image's lowest layers the engine already
+// has in another image. base holds the digests of the lowest layers that the engine has in an image that is not a
+// stored image.
 func (v *inventory) begin(key task.ImageKey, owner string, layers []*ecsv1.ImageManifest_Layer, base []string) reuse {
 	image, present := &loadedImage{Owner: owner, loading: true, Borrowed: base}, len(base)
 	for _, l := range layers {
@@ -112,7 +118,7 @@ func (v *inventory) begin(key task.ImageKey, owner string, layers []*ecsv1.Image
 	return reuse{present, image.Borrowed}
 }
 
-// borrowNothing records that all layers of an image are being loaded after all.
+// borrowNothing records that an image reuses no layers of the engine after all, so all its layers are being loaded.
 func (v *inventory) borrowNothing(key task.ImageKey) {
 	v.mu.Lock()
 	defer v.mu.Unlock()
@@ -127,7 +133,7 @@ func (i *loadedImage) shares(other *loadedImage) (n int) {
 	return n
 }
 
-// end records the end of a load. An image that is not complete stays in the list, because the engine may have a part of it.
+// end records the end of a load. An incomplete image stays in the inventory, because the engine may have a part of it.
 func (v *inventory) end(key task.ImageKey, ref string, complete bool) {
 	v.mu.Lock()
 	image := v.images[key]
@@ -137,7 +143,7 @@ func (v *inventory) end(key task.ImageKey, ref string, complete bool) {
 	v.file.WriteSoon(&v.mu, v.images)
 }
 
-// adopt adds an image as incomplete, unless it is known.
+// adopt adds an image to the inventory as incomplete, unless the inventory already has it.
 func (v *inventory) adopt(key task.ImageKey) {
 	v.mu.Lock()
 	defer v.mu.Unlock()
@@ -146,7 +152,7 @@ func (v *inventory) adopt(key task.ImageKey) {
 	}
 }
 
-// forget removes an image, unless it is being loaded again.
+// forget removes an image from the inventory, unless the image is being loaded again.
 func (v *inventory) forget(key task.ImageKey) {
 	v.mu.Lock()
 	defer v.mu.Unlock()
@@ -155,8 +161,8 @@ func (v *inventory) forget(key task.ImageKey) {
 	}
 }
 
-// refs returns the names of the images that tasks can still ask for, and those of all layers.
-// Leaving a name out also ends its warm containers.
+// refs returns the references of the images that tasks can still ask for, and the references of the layers of all
+// complete images. When an image is missing from this list, its warm containers are ended too.
 func (v *inventory) refs() (all []string) {
 	v.mu.Lock()
 	defer v.mu.Unlock()
@@ -191,8 +197,8 @@ func (v *inventory) blobs() (ids []string) {
 	return slices.Compact(ids)
 }
 
-// obsolete returns the images that should be removed, given the blobs that are gone. An image
-// that the cluster no longer has stays for keepReplaced if it is the only one with a layer that can be used again.
+// obsolete returns the images that should be removed. gone holds the blobs that the cluster no longer has. An image
+// that the cluster no longer has is kept for up to keepReplaced if it is the only image that holds a reusable layer.
 func (v *inventory) obsolete(gone map[string]bool) (keys []task.ImageKey) {
 	v.mu.Lock()
 	defer v.mu.Unlock()
@@ -215,7 +221,8 @@ func (v *inventory) obsolete(gone map[string]bool) (keys []task.ImageKey) {
 	return keys
 }
 
-// hold adds the image's layers to held, up to the first that is gone, and reports whether one of them is new there.
+// hold adds the image's layers to held, from the lowest layer upwards, and stops at the first layer that is gone. It
+// reports whether any of these layers was not in held before.
 func (i *loadedImage) hold(held, gone map[string]bool) (added bool) {
 	for _, l := range i.Layers {
 		if gone[l.ID] {

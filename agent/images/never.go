@@ -10,8 +10,8 @@ import (
 	"ecs/internal/task"
 )
 
-// withoutPull returns an image of a registry for a task with the policy never. That the node
-// has the image is not enough, because it may have been pulled for another caller.
+// withoutPull returns a registry's image for a task whose pull policy is "never". The registry must give its permission
+// even if the node has the image, because the image may have been pulled for another caller.
 func (i *Images) withoutPull(ctx context.Context, ref reference, q Request) (runtime.Image, error) {
 	last, ran := i.names.Peek(ref.asked)
 	if !ran && !i.unpacked.has(func(image unpackstore.Image) bool { return image.Repository == ref.repository() }) {
@@ -25,7 +25,7 @@ func (i *Images) withoutPull(ctx context.Context, ref reference, q Request) (run
 	}
 	digest, stored, err := i.permitted(ctx, ref, q)
 	if errors.Is(err, runtime.ErrNoImage) && ran && last != digest {
-		// The tag has moved. The image that it meant before runs, as with docker run.
+		// The tag now points to an image that the node lacks. As with `docker run`, the tag's previous image is used.
 		digest, stored, err = i.permitted(ctx, ref.pinned(last), q)
 	}
 	if errors.Is(err, runtime.ErrNoImage) || outcome(err) != "" {
@@ -38,7 +38,7 @@ func (i *Images) withoutPull(ctx context.Context, ref reference, q Request) (run
 	return i.accept(ref, digest, stored)
 }
 
-// permitted looks on the node for the image that the registry gives to this caller.
+// permitted gets the digest that the registry permits this caller to use, and looks for that image on the node.
 func (i *Images) permitted(ctx context.Context, ref reference, q Request) (digest string, stored runtime.StoredImage, err error) {
 	p, err := i.permit(ctx, ref, i.keyOf(ref, q), q.Auth)
 	if err != nil {
@@ -48,8 +48,8 @@ func (i *Images) permitted(ctx context.Context, ref reference, q Request) (diges
 	return p.digest, stored, err
 }
 
-// notOnNode is the same failure for an image that is missing and for one that the caller may
-// not use. Otherwise callers could find out which private images others have run on a node.
+// notOnNode returns the same failure for a missing image and for an image that the caller may not use. Otherwise a
+// caller could find out which private images other callers have run on a node.
 func notOnNode(ref reference, err error) *runtime.Failure {
 	return &runtime.Failure{
 		Outcome: task.ImageNotFound,

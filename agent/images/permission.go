@@ -14,29 +14,28 @@ import (
 	"ecs/internal/task"
 )
 
-// permissionKey identifies a caller and a reference. A caller is an owner with certain
-// credentials, so permissions are shared neither between owners, nor between uses with
-// and without a password.
+// permissionKey identifies a caller and a reference. A caller is an owner together with a set of credentials. Owners
+// therefore never share a permission, and neither do requests with and without a password.
 type permissionKey struct {
-	ref    string // as the registry names it
+	ref    string // ref is the reference as the registry names it.
 	caller string
 }
 
-// permission records that a caller may use the image that a reference meant at that time.
+// permission records that a caller may use the image to which a reference pointed when the registry was asked.
 type permission struct {
 	digest  string
-	checked time.Time // when the registry answered
-	until   time.Time // when the registry is asked again
+	checked time.Time // The registry responded at this time.
+	until   time.Time // After this time, the registry is asked again.
 }
 
 func (p permission) fresh(now time.Time) bool { return now.Before(p.until) }
 
-// callers derives names from credentials that don't reveal them.
+// callers derives a caller's name from its owner and credentials. The name does not reveal the credentials.
 type callers struct{ key []byte }
 
 func newCallers() callers {
 	key := make([]byte, 32)
-	rand.Read(key) // never returns an error
+	rand.Read(key) // rand.Read never returns an error.
 	return callers{key: key}
 }
 
@@ -54,8 +53,8 @@ func (c callers) name(q Request) string {
 	return string(mac.Sum(nil))
 }
 
-// anonymous reports whether there are no credentials. A name without a password counts as
-// none, and is not sent to registries.
+// anonymous reports whether there are no credentials. A username without a password does not count as credentials, and
+// is not sent to registries.
 func anonymous(a *task.RegistryAuth) bool {
 	return a == nil || a.Username == "" || a.Password == ""
 }
@@ -64,8 +63,8 @@ func (i *Images) keyOf(ref reference, q Request) permissionKey {
 	return permissionKey{ref: ref.remote.Name(), caller: i.callers.name(q)}
 }
 
-// permit finds out whether the caller may use the image. It asks the registry unless its last
-// answer is fresh, once for all of the caller's tasks that wait for the answer.
+// permit finds out whether the caller may use the image. It asks the registry unless the last response is still fresh.
+// All of the caller's tasks that wait for the response share one request.
 func (i *Images) permit(ctx context.Context, ref reference, key permissionKey, auth *task.RegistryAuth) (permission, error) {
 	return i.checks.do(ctx, key, func(ctx context.Context, _ func()) (permission, error) {
 		if p, ok := i.allowed.Get(key); ok && p.fresh(time.Now()) {
@@ -79,7 +78,7 @@ func (i *Images) permit(ctx context.Context, ref reference, key permissionKey, a
 	})
 }
 
-// check asks the registry now, and caches its answer.
+// check asks the registry now, and caches the response.
 func (i *Images) check(ctx context.Context, ref reference, key permissionKey, auth *task.RegistryAuth) (permission, error) {
 	began := time.Now()
 	digest, err := i.resolve(ctx, ref, auth)
@@ -96,8 +95,8 @@ func (i *Images) check(ctx context.Context, ref reference, key permissionKey, au
 	return p, nil
 }
 
-// lastAnswer returns an earlier permission of a registry that can't be reached, provided that
-// the image is on the node. Otherwise it returns the error unreachable.
+// lastAnswer is called when a registry can't be reached. It returns the registry's earlier permission, provided that
+// the permission is younger than Stale and the image is on the node. Otherwise it returns the error unreachable.
 func (i *Images) lastAnswer(ctx context.Context, ref reference, key permissionKey, unreachable error) (permission, error) {
 	now := time.Now()
 	p, ok := i.allowed.Peek(key)

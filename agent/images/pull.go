@@ -11,7 +11,7 @@ import (
 	"ecs/internal/task"
 )
 
-// The reasons for which pullOnce cancels a pull.
+// These errors are the reasons for which pullOnce cancels a pull.
 var (
 	errStalled  = errors.New("no data received")
 	errTooLarge = errors.New("the layers are too large")
@@ -20,11 +20,11 @@ var (
 // pulled is the result of a shared pull.
 type pulled struct {
 	image runtime.StoredImage
-	by    string // the caller whose credentials it used
+	by    string // by is the caller whose credentials the pull used.
 }
 
-// pull gets an image by its digest, which the caller may use. Callers that
-// need the same image share a pull; see downloadKey.
+// pull downloads an image by its digest. The caller's permission for that digest must already have been checked.
+// Callers whose requests have the same downloadKey share one pull.
 func (i *Images) pull(ctx context.Context, ref reference, digest, caller string, q Request) (runtime.StoredImage, error) {
 	engine, err := i.cfg.Store.PullSettings(ctx)
 	if err != nil {
@@ -41,24 +41,24 @@ func (i *Images) pull(ctx context.Context, ref reference, digest, caller string,
 			stored, err := fetch(ctx, ref, digest, q, persist)
 			return pulled{image: stored, by: caller}, err
 		})
-		// If another caller's pull failed, the cause may be that account, so this caller
-		// tries again. Only corrupt data affects everyone.
+		// If the pull of another caller has failed, the cause may be that caller's account, so this caller tries again.
+		// Only corrupt data affects all callers.
 		if err == nil || p.by == caller || ctx.Err() != nil || outcome(err) == task.ImageInvalid {
 			return p.image, err
 		}
 	}
 }
 
-// fetch has the engine pull an image. It calls persist when the download begins, so that pulls which
-// nobody wants any more do not queue up.
+// fetch makes the engine pull an image. It calls persist, which lets the pull outlive its callers, only when the
+// download begins. Pulls that nobody wants any more therefore do not stay in the queue.
 func (i *Images) fetch(ctx context.Context, ref reference, digest string, q Request, persist func()) (runtime.StoredImage, error) {
 	name := ref.at(digest)
 	if stored, err := i.cfg.Store.Inspect(ctx, name); !errors.Is(err, runtime.ErrNoImage) {
-		return stored, err // an earlier pull has just finished
+		return stored, err // An earlier pull has just finished, or the engine has failed.
 	}
-	// Docker Hub counts each GET of a manifest as a pull, so its manifests are read only to explain a
-	// failure. Unlike a caller's own registry, it and the mirrors that the operator has chosen can be
-	// trusted to have the digest that they name.
+	// Docker Hub counts each GET of a manifest as a pull, so its manifests are read only to explain a failure. Skipping
+	// the check is safe, because Docker Hub and the operator's mirrors can be trusted to have the digest that they
+	// report. A caller's own registry can't be trusted in that way.
 	metered := ref.registry() == dockerHub
 	if !metered {
 		if err := i.checkManifest(ctx, ref, digest, q.Auth); err != nil {
@@ -90,7 +90,7 @@ func (i *Images) fetch(ctx context.Context, ref reference, digest string, q Requ
 					return false, why
 				}
 			}
-			corrupt++ // perhaps in transit
+			corrupt++ // The data may have been corrupted in transit, so the pull is retried once.
 			return corrupt == 1, err
 		}
 		return false, err
@@ -109,8 +109,9 @@ func (i *Images) fetch(ctx context.Context, ref reference, digest string, q Requ
 	return stored, nil
 }
 
-// pullOnce cancels a pull that receives no data for too long. The engine itself would
-// wait forever. It also cancels one whose layers exceed the limit, and then returns errTooLarge.
+// pullOnce makes one attempt to pull an image. It cancels the pull if no data arrives for Config.StallAfter, because
+// the engine itself would wait forever. It also cancels the pull if the layers exceed Config.MaxBytes, and then returns
+// errTooLarge.
 func (i *Images) pullOnce(ctx context.Context, ref reference, name string, auth *task.RegistryAuth, expect func(total, written int64)) error {
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
@@ -124,13 +125,14 @@ func (i *Images) pullOnce(ctx context.Context, ref reference, name string, auth 
 	err := i.cfg.Store.Pull(ctx, name, auth, func(arrived, size int64) {
 		total.Store(size)
 		done.Store(arrived)
-		watch.Stop() // making room takes time
+		watch.Stop() // expect may have to wait for disk space, and that wait must not count as a stall.
 		defer watch.Reset(i.cfg.StallAfter)
 		if i.cfg.MaxBytes >= 0 && size > i.cfg.MaxBytes {
 			cancel(errTooLarge)
 		} else {
 			size = min(size, 1<<50)
-			expect(2*size, min(arrived, size)) // The engine has each layer both packed and unpacked for a while.
+			// For a while, the engine holds each layer both compressed and unpacked.
+			expect(2*size, min(arrived, size))
 		}
 	})
 	if err != nil && errors.Is(context.Cause(ctx), errTooLarge) {

@@ -21,11 +21,13 @@ import (
 )
 
 const (
-	// maxLayers is twice what Docker Engine's classic store allows. So many still fit into one mount.
+	// maxLayers is twice the number of layers that Docker Engine's classic store allows. That many layers still fit
+	// into one mount.
 	maxLayers = 250
-	// maxUnpacked limits what the layers of one download may unpack to, in bytes.
+	// maxUnpacked limits the total unpacked size of the layers of one download, in bytes.
 	maxUnpacked = 64 << 30
-	// leastGrowth is how many times its size a layer is expected to need on the disk. A registry does not tell.
+	// leastGrowth is the factor by which a layer is expected to grow when it is unpacked. It is an estimate, because a
+	// registry does not report unpacked sizes.
 	leastGrowth = 2
 )
 
@@ -36,7 +38,7 @@ type directPuller struct{ images *Images }
 func (p directPuller) fetch(ctx context.Context, ref reference, digest string, q Request, persist func()) (image runtime.StoredImage, err error) {
 	unpacker, cfg := p.images.unpacker, &p.images.cfg
 	if image, err = unpacker.find(ref.at(digest), q); err == nil {
-		return image, nil // an earlier pull has just finished
+		return image, nil // An earlier pull has just finished.
 	}
 	began := time.Now()
 	defer func() { cfg.measure(metricPull, began, err) }()
@@ -45,7 +47,8 @@ func (p directPuller) fetch(ctx context.Context, ref reference, digest string, q
 		return image, err
 	}
 	image, fetched, err := unpacker.fetch(ctx, q, r, persist)
-	if errors.Is(err, unpack.ErrInvalid) { // perhaps in transit
+	if errors.Is(err, unpack.ErrInvalid) {
+		// The data may have been corrupted in transit, so the download is retried once.
 		image, fetched, err = unpacker.fetch(ctx, q, r, persist)
 	}
 	switch {
@@ -92,7 +95,8 @@ func (p directPuller) recipe(ctx context.Context, ref reference, digest string, 
 	return r, p.images.checkPlatform(ref, r.Platform)
 }
 
-// parseConfig parses the configuration of an image whose manifest has so many layers. Its errors are for the task's owner.
+// parseConfig parses the configuration of an image. layers is the number of layers in the image's manifest. The texts
+// of the errors are written for the task's owner.
 func parseConfig(text []byte, layers int) (c imageConfig, err error) {
 	if err := json.Unmarshal(text, &c); err != nil {
 		return c, fmt.Errorf("its configuration can't be read (%w)", err)

@@ -44,7 +44,7 @@ func directBench(t *testing.T) *bench {
 	return b
 }
 
-// pushOnBase pushes an image with a common base of 3 MiB.
+// pushOnBase pushes an image that consists of a top layer and a base layer of 3 MiB. All such images share the base.
 func (b *bench) pushOnBase(t *testing.T, repo, top string) (digest string) {
 	base := make([]byte, 3<<20)
 	rand.NewChaCha8([32]byte{}).Read(base)
@@ -55,7 +55,8 @@ func (b *bench) pushOnBase(t *testing.T, repo, top string) (digest string) {
 	return digest
 }
 
-// behind returns the address of a server that passes requests to the registry, but lets serve respond with the base.
+// behind starts a server in front of the registry and returns its address. Requests for the base layer are handled by
+// serve, which receives the layer's content. All other requests are passed to the registry.
 func (b *bench) behind(t *testing.T, serve func(w http.ResponseWriter, req *http.Request, base []byte)) string {
 	return serving(t, func(w http.ResponseWriter, req *http.Request) {
 		whole, got := req.Clone(req.Context()), httptest.NewRecorder()

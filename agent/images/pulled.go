@@ -12,22 +12,24 @@ import (
 	"ecs/agent/runtime"
 )
 
-// pulledImages knows the images that this agent has had the engine pull. Images that anybody else brought to the engine
-// are not among them. Its methods are safe for concurrent use.
+// pulledImages lists the images that the engine has pulled for this agent. It does not include images that anybody else
+// has brought to the engine. Its methods are safe for concurrent use.
 type pulledImages struct {
 	file *listfile.File
-	gone func(name string) // is called for each image that is forgotten
+	gone func(name string) // gone is called for each image that is forgotten.
 
 	mu     sync.Mutex
-	images map[string]use // by repository@digest
+	images map[string]use // The key is repository@digest.
 }
 
-// use is the last use of an image.
+// use records the last use of a pulled image.
 type use struct {
-	Bytes int64     `json:"bytes"` // as the engine reports them, with layers that it shares with others; 0 until a pull has succeeded
+	// Bytes is the image's size as the engine reports it, including layers that it shares with other images. It is 0
+	// until a pull has succeeded.
+	Bytes int64     `json:"bytes"`
 	Used  time.Time `json:"used"`
 	Owner string    `json:"owner,omitempty"`
-	pulls int       // that are under way
+	pulls int       // pulls counts the running pulls of the image.
 }
 
 func openPulled(path string, log *slog.Logger) *pulledImages {
@@ -36,7 +38,8 @@ func openPulled(path string, log *slog.Logger) *pulledImages {
 	return p
 }
 
-// begin records an image before its pull, because the engine may complete that although the agent has ended or given up.
+// begin records an image before its pull starts, because the engine may complete the pull even after the agent has
+// exited or given up.
 func (p *pulledImages) begin(name, owner string) (end func()) {
 	change := func(pulls int) {
 		p.mu.Lock()

@@ -30,7 +30,8 @@ func TestCacheRemovesWhatWasUnusedForLongestAfterARestart(t *testing.T) {
 			time.Sleep(time.Second)
 		}
 		i.pulled.touch("r@used", s.images["r@used"])
-		i.pulled.begin("r@unseen", "bob") // the agent ends before the engine has completed this pull
+		// This pull is never ended, as if the agent exited before the engine completed it.
+		i.pulled.begin("r@unseen", "bob")
 		s.images["r@unseen"] = runtime.StoredImage{Bytes: 100}
 		i.pulled.save()
 		i = New(cfg)
@@ -56,7 +57,7 @@ func TestARemovedImageIsNoLongerPresent(t *testing.T) {
 	}
 }
 
-// An image that is missing in the stored list would never be removed.
+// The list on the disk must have every pulled image, because an image that is missing from it would never be removed.
 func TestPullsThatEndTogetherAreAllStored(t *testing.T) {
 	file, log := filepath.Join(t.TempDir(), "pulled"), slog.New(slog.DiscardHandler)
 	p := openPulled(file, log)

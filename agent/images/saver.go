@@ -10,8 +10,9 @@ import (
 	"ecs/agent/runtime"
 )
 
-// Saver wraps the saver of an owner's container whose image has that id. The node then remembers where it has the layers
-// that the owner stores, and does not store a damaged layer under the name of the whole one. i may be nil.
+// Saver wraps files, which is the saver of an owner's container. id is the id of the container's image. The wrapper
+// records where the node has the layers that the owner stores. It also keeps a damaged layer from being stored under
+// the name of the intact layer. If i is nil, Saver returns files unchanged.
 func (i *Images) Saver(files runtime.Saver, owner, id string) runtime.Saver {
 	if i == nil {
 		return files

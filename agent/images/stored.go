@@ -19,28 +19,30 @@ import (
 	ecsv1 "ecs/proto/ecs/v1"
 )
 
-// maxBorrowed limits the bytes that the paths of the engine's layers take of the one page for the options of a mount.
+// maxBorrowed limits the total length, in bytes, of the paths of the layers that an image borrows from the engine.
+// These paths go into the options of a mount, which must fit into one memory page.
 const maxBorrowed = 2000
 
 // StoredConfig is what Images needs for stored images. It may be zero if no Request has a Key.
 type StoredConfig struct {
 	Blobs Blobs
-	// Load has the engine load an archive in the format of `docker save`.
+	// Load makes the engine load an archive in the format of `docker save`.
 	Load func(ctx context.Context, archive io.Reader) error
-	// Repository is where this agent tags the images; see docker.StoredRepository.
+	// Repository is the repository in which this agent tags the loaded images. It comes from docker.StoredRepository.
 	Repository string
-	// File keeps the list of the loaded images for the agent's next process.
+	// File is the path of the file that lists the loaded images for the agent's next process.
 	File string
 }
 
-// Blobs reads stored images from the control nodes; see blobs.Client.
+// Blobs reads stored images from the control nodes. blobs.Client implements it.
 type Blobs interface {
 	Manifest(ctx context.Context, config string) (*ecsv1.ImageManifest, error)
 	Copy(ctx context.Context, to io.Writer, id string) error
 	Existing(ctx context.Context, ids []string) ([]string, error)
 }
 
-// storedImages gets stored images, which it has unpacked or loads into the engine. Its methods are safe for concurrent use.
+// storedImages fetches stored images, and either unpacks them or loads them into the engine. Its methods are safe for
+// concurrent use.
 type storedImages struct {
 	cfg       Config
 	turns     *turns
@@ -50,10 +52,11 @@ type storedImages struct {
 	damage    *damage.Detector
 	unpacker  *unpacker
 	meters    *meters
-	// abort ends the engine's loads when the agent stops.
+	// aborted is the parent context of the engine's loads. abort cancels it when the agent stops.
 	aborted context.Context
 	abort   context.CancelFunc
-	listed  bool // the inventory has the engine's tags; used only by removeObsolete
+	// listed is true once the engine's tags have been added to the inventory. Only removeObsolete uses this field.
+	listed bool
 }
 
 func (s *storedImages) tag(key task.ImageKey) string {
@@ -67,7 +70,8 @@ func (s *storedImages) ensure(ctx context.Context, q Request) (_ runtime.Image, 
 		return runtime.Image{}, err
 	}
 	image, err := s.unpacker.find(string(q.Key), q)
-	// The containerd image store shows a tag before it has unpacked the image, so only the inventory says that a load is complete.
+	// The containerd image store shows a tag before it has unpacked the image, so only the inventory knows whether a
+	// load is complete.
 	if err != nil && s.loaded.touch(q.Key, q.Ref) {
 		image, err = s.cfg.Store.Inspect(ctx, s.tag(q.Key))
 	}
@@ -100,7 +104,7 @@ func (s *storedImages) answers(ctx context.Context, key task.ImageKey) bool {
 // fetch gets an image from the control nodes.
 func (s *storedImages) fetch(ctx context.Context, q Request, persist func()) (image runtime.StoredImage, err error) {
 	if image, err = s.unpacker.find(string(q.Key), q); err == nil {
-		return image, nil // an earlier download has just finished
+		return image, nil // An earlier download has just finished.
 	}
 	began := time.Now()
 	defer func() { s.cfg.measure(metricPull, began, err) }()
@@ -123,10 +127,12 @@ func (s *storedImages) fetch(ctx context.Context, q Request, persist func()) (im
 	return image, err
 }
 
-// contentOf returns runtime.Layer.Content. Control nodes of earlier releases do not send it.
+// contentOf returns the runtime.Layer.Content of a layer. Control nodes of earlier releases do not send that value, so
+// the layer's diff id is the fallback.
 func contentOf(l *ecsv1.ImageManifest_Layer) string { return cmp.Or(l.GetContent(), l.GetDiffId()) }
 
-// unpack is unpacker.fetch for a stored image. The engine has its lowest layers in base.
+// unpack downloads and unpacks a stored image with unpacker.fetch. base holds the lowest layers of the image that the
+// engine already has.
 func (s *storedImages) unpack(ctx context.Context, q Request, m *ecsv1.ImageManifest, base runtime.Origin, persist func()) (runtime.StoredImage, int64, error) {
 	var c imageConfig
 	if err := json.Unmarshal(m.GetConfig(), &c); err != nil {
@@ -141,12 +147,13 @@ func (s *storedImages) unpack(ctx context.Context, q Request, m *ecsv1.ImageMani
 		read := func(ctx context.Context, to io.Writer) error { return s.cfg.Stored.Blobs.Copy(ctx, to, l.GetId()) }
 		r.add(part{Wanted: unpackstore.Wanted{Content: contentOf(l), Blob: l.GetId()}, Source: unpack.Source{Copy: read, Digest: l.GetDigest()},
 			packed: l.GetBytes(), unpacked: l.GetUnpacked()})
-		r.limit += 2*l.GetUnpacked() + 1<<20 // that size was measured without following the layer's links
+		// The limit is generous, because the unpacked size was measured without following the layer's links.
+		r.limit += 2*l.GetUnpacked() + 1<<20
 	}
 	return s.unpacker.fetch(ctx, q, r, persist)
 }
 
-// explainStored converts an error for the task's owner.
+// explainStored converts the error of fetching a stored image into a failure that the task's owner can understand.
 func explainStored(name string, err error) error {
 	fail := func(outcome task.Outcome, format string, args ...any) error {
 		return &runtime.Failure{Outcome: outcome, Reason: "image " + name + " " + fmt.Sprintf(format, args...)}

@@ -15,10 +15,12 @@ import (
 	ecsv1 "ecs/proto/ecs/v1"
 )
 
-// The engine may go on with a load for loadGrace after the download was cancelled, and for stopGrace after the agent has stopped.
+// loadGrace is how long the engine may continue a load after the download was cancelled. stopGrace is how long the
+// engine may continue a load after the agent was told to stop.
 const loadGrace, stopGrace = 10 * time.Minute, 5 * time.Second
 
-// loadIntoEngine is like unpack, for a container that the engine starts.
+// loadIntoEngine downloads a stored image and loads it into the engine. It takes the place of unpack for a container
+// that the engine starts.
 func (s *storedImages) loadIntoEngine(ctx context.Context, q Request, m *ecsv1.ImageManifest, base runtime.Origin, persist func()) (image runtime.StoredImage, fetched int64, err error) {
 	engine, err := s.cfg.Store.PullSettings(ctx)
 	if err != nil {
@@ -44,10 +46,12 @@ func (s *storedImages) loadIntoEngine(ctx context.Context, q Request, m *ecsv1.I
 	began, has := time.Now(), s.loaded.begin(q.Key, q.Owner, m.GetLayers(), base.DiffIDs)
 	defer func() { s.loaded.end(q.Key, q.Ref, err == nil) }()
 	if has.layers > 0 && has.layers >= len(m.GetLayers())-1 {
-		release() // only its top layer is new, which others hardly share
+		// At most the top layer is new. Other images rarely share a top layer, so they need not wait for this load.
+		release()
 	}
 	fetched, err = s.load(ctx, q, m, has)
-	if errors.As(err, new(loadError)) && has.layers > 0 && ctx.Err() == nil { // somebody may have removed those layers from the engine
+	if errors.As(err, new(loadError)) && has.layers > 0 && ctx.Err() == nil {
+		// Somebody may have removed the reused layers from the engine, so the second try sends all layers.
 		s.loaded.borrowNothing(q.Key)
 		fetched, err = s.load(ctx, q, m, reuse{})
 	}
@@ -62,15 +66,16 @@ func (s *storedImages) loadIntoEngine(ctx context.Context, q Request, m *ecsv1.I
 	return image, fetched, nil
 }
 
-// loadError is the engine's refusal of an archive that it has received completely, or has stopped reading.
+// loadError means that the engine has refused an archive, either after receiving all of it or by no longer reading it.
 type loadError struct{ error }
 
 func (e loadError) Unwrap() error { return e.error }
 
-// load passes an image from the control nodes to the engine, except for the layers that it has.
-// It returns the size of what it has fetched.
+// load streams an image from the control nodes to the engine, and skips the layers that the engine already has. It
+// returns the total size of the fetched layers.
 func (s *storedImages) load(ctx context.Context, q Request, m *ecsv1.ImageManifest, has reuse) (fetched int64, err error) {
-	var needed int64 // the engine keeps the compressed layers at least until it has unpacked them
+	// The engine keeps the compressed layers at least until it has unpacked them, so both forms need disk space.
+	var needed int64
 	for _, l := range m.GetLayers()[has.layers:] {
 		fetched, needed = fetched+l.GetBytes(), needed+sizeInArchive(l)+l.GetUnpacked()
 	}
@@ -81,11 +86,11 @@ func (s *storedImages) load(ctx context.Context, q Request, m *ecsv1.ImageManife
 	})
 }
 
-// send does the work of load once there is room.
+// send does the work of load once the disk space is reserved.
 //
-// If the download fails or its context ends, the archive ends early, and the engine refuses it. The request to the engine
-// is cancelled only as a last resort, because the containerd image store keeps the files of a cancelled load for 24 hours, and
-// no prune frees them.
+// If the download fails or its context ends, the archive ends early, and the engine refuses it. The request to the
+// engine is cancelled only as a last resort, because the containerd image store keeps the files of a cancelled load for
+// 24 hours, and no prune frees them.
 func (s *storedImages) send(download context.Context, key task.ImageKey, m *ecsv1.ImageManifest, has reuse, sent *counter) error {
 	ctx, cancel := context.WithCancel(s.aborted)
 	defer cancel()
@@ -97,11 +102,11 @@ func (s *storedImages) send(download context.Context, key task.ImageKey, m *ecsv
 	written := make(chan error, 1)
 	go func() {
 		written <- writeArchive(w, s.tag(key), m, has, func(to io.Writer, l *ecsv1.ImageManifest_Layer) error { return s.copyLayer(writing, to, l, sent) })
-		_ = w.Close() // always nil
+		_ = w.Close() // Closing a pipe never fails.
 	}()
 	err := s.cfg.Stored.Load(ctx, archive)
 	stop()
-	_ = archive.Close() // always nil
+	_ = archive.Close() // Closing a pipe never fails.
 	if failed := <-written; errors.Is(failed, blobs.ErrLost) || errors.Is(failed, blobs.ErrUnavailable) {
 		return failed
 	}
@@ -111,7 +116,7 @@ func (s *storedImages) send(download context.Context, key task.ImageKey, m *ecsv
 	return nil
 }
 
-// copyLayer writes a layer in the form that its digest describes.
+// copyLayer downloads a layer and writes it in the form that its digest describes, which is either compressed or plain.
 func (s *storedImages) copyLayer(ctx context.Context, to io.Writer, l *ecsv1.ImageManifest_Layer, sent *counter) error {
 	download := func(to io.Writer) error { return s.cfg.Stored.Blobs.Copy(ctx, io.MultiWriter(to, sent), l.GetId()) }
 	if !isPlain(l) {

@@ -27,7 +27,8 @@ import (
 
 const halfALayer = 100 << 20
 
-// interruptedSource sends half of a layer each time. First the disk runs short, then the rest is lost, and then it is too slow.
+// interruptedSource sends only half of a layer on each try. During the first try, the disk runs short. During the
+// second try, the rest of the layer is reported as lost. Later tries hang until their context ends.
 type interruptedSource struct {
 	Blobs
 	tries atomic.Int32

@@ -25,8 +25,8 @@ import (
 	ecsv1 "ecs/proto/ecs/v1"
 )
 
-// storedBench plays the control nodes and the engine. The key of an image has one letter for each layer, which unpacks
-// to 1 GiB and takes a second to fetch.
+// storedBench simulates the control nodes and the engine. The key of an image has one letter for each layer. Each layer
+// unpacks to 1 GiB and takes a second to fetch.
 type storedBench struct {
 	*Images
 	*store
@@ -34,12 +34,12 @@ type storedBench struct {
 	t     *testing.T
 	cfg   Config
 	stop  func()
-	owner string // of the next request
+	owner string // get sends its requests as this owner.
 
-	// These are guarded by store.mu.
+	// The following fields are guarded by store.mu.
 	running map[string][]string
 	fetched string
-	removed []string // the blobs that the cluster no longer has
+	removed []string // removed lists the blobs that the cluster no longer has.
 	spare   int64
 }
 
@@ -55,7 +55,7 @@ func withStored(t *testing.T, test func(*storedBench)) {
 	})
 }
 
-// measure describes a disk of 25 GiB on which each image takes 1 GiB. Images are removed when less than 2 GiB is free.
+// measure simulates a disk of 25 GiB on which each image takes 1 GiB. Images are removed when less than 2 GiB is free.
 func (b *storedBench) measure(string) (disk.Sample, bool) {
 	s := disk.Sample{Size: disk.Amount{Bytes: 25 << 30}}
 	b.with(func() { s.Free.Bytes = 2<<30 + b.spare - int64(len(b.images))<<30 })
@@ -112,7 +112,8 @@ func (b *storedBench) Existing(_ context.Context, ids []string) (existing []stri
 	return existing, nil
 }
 
-// load accepts an archive if each layer is in it, or in an image with the same layers below it.
+// load simulates the engine's load. It accepts an archive if each layer is either in the archive, or in an image on the
+// engine that has the same layers below that layer.
 func (b *storedBench) load(_ context.Context, archive io.Reader) error {
 	var manifest []struct{ RepoTags, Layers []string }
 	has := map[string]bool{}
@@ -145,7 +146,7 @@ func (b *storedBench) get(ctx context.Context, key string) error {
 	return err
 }
 
-// want runs an image, and checks which layers were fetched since the last call.
+// want requests an image, and checks which layers were fetched since the last call of want.
 func (b *storedBench) want(key, fetched string) {
 	b.t.Helper()
 	err, got := b.get(b.t.Context(), key), ""
@@ -168,7 +169,7 @@ func TestOnlyMissingLayersAreFetched(t *testing.T) {
 		b.restart()
 		b.want("abd", "d")
 		b.want("xb", "xb")
-		b.with(func() { clear(b.images) }) // as `docker system prune` does
+		b.with(func() { clear(b.images) }) // This simulates `docker system prune`.
 		b.want("abd", "abd")
 		wantFailure(b.t, b.get(b.t.Context(), "a!"), task.ImageInvalid, "ecs.internal/app:1 is missing or damaged", "push or commit it again")
 	})
@@ -182,7 +183,7 @@ func TestImagesLeaveTheEngineWithTheirRecords(t *testing.T) {
 			b.removed, b.tags = []string{"ab", "b", "xy", "x", "y"}, []string{"ecs.internal/a:unrecorded"}
 			b.images[b.tags[0]] = runtime.StoredImage{}
 		})
-		b.after(time.Hour, "ab") // the cluster still has the layer a, in a newer image
+		b.after(time.Hour, "ab") // The image ab stays, because the cluster still has its layer a in a newer image.
 		if present := slices.DeleteFunc(b.Present(b.t.Context()), task.IsStoredLayerRef); len(present) > 0 {
 			b.t.Errorf("got %q as present, want neither removed images nor tags", present)
 		}
@@ -198,7 +199,7 @@ func TestStoredImagesGiveWayToTheLimitAndTheDisk(t *testing.T) {
 		b.want("ABCDEFGHIJ", "ABCDEFGHIJ")
 		b.want("abcdefghi", "abcdefghi")
 		b.want("abcdefghij", "j")
-		b.after(time.Hour, "ABCDEFGHIJ abcdefghi abcdefghij") // shared layers count once
+		b.after(time.Hour, "ABCDEFGHIJ abcdefghi abcdefghij") // All images fit, because shared layers count once.
 		b.want("x", "x")
 		b.after(time.Hour, "abcdefghi abcdefghij x")
 		b.with(func() { b.spare = 6 << 30 })
@@ -208,7 +209,7 @@ func TestStoredImagesGiveWayToTheLimitAndTheDisk(t *testing.T) {
 		b.want("y", "y")
 		b.after(time.Hour, "abcdefghij x y")
 		b.with(func() { b.spare = 4 << 30 })
-		b.after(time.Hour, "y") // Idle images go until a sixth of the disk is free.
+		b.after(time.Hour, "y") // Idle images are removed until a sixth of the disk is free.
 	})
 }
 
@@ -274,11 +275,11 @@ func TestADownloadOutlivesItsCallerUntilItsTimeLimit(t *testing.T) {
 		}
 		giveUp("abc", time.Minute)
 		giveUp("slow", 2*time.Second)
-		giveUp("queued", time.Minute) // both turns of the owner are taken
+		giveUp("queued", time.Minute) // This download never begins, because the owner already runs two.
 		b.after(time.Minute, "abc")
 		b.with(func() { b.fetched = "" })
 		giveUp("next", 2*time.Second)
-		b.want("next", "next") // it joins the download, which then outlasts the first limit
+		b.want("next", "next") // This request joins the download, which then outlasts the first caller's time limit.
 		giveUp("stopped", time.Minute)
 		b.stop()
 		b.after(time.Minute, "abc next")

@@ -7,7 +7,8 @@ import (
 	"ecs/internal/task"
 )
 
-// adoptTags adds the images to the inventory that an earlier process has not recorded, so that they are removed.
+// adoptTags finds the images that an earlier process has loaded into the engine but has not recorded. It adds them to
+// the inventory, so that they will be removed.
 func (s *storedImages) adoptTags(ctx context.Context) (ok bool) {
 	tags, err := s.cfg.Store.List(ctx)
 	for _, tag := range tags {
@@ -48,7 +49,8 @@ func (s *storedImages) forget(name string) {
 	s.loaded.forget(task.ImageKey(strings.TrimPrefix(name, s.tag(""))))
 }
 
-// goneBlobs returns those of some blobs that the cluster no longer has. ok is false if it has not been asked or has not answered.
+// goneBlobs asks the cluster about the blobs with the given ids, and returns the blobs that it no longer has. ok is
+// false if ids is empty or the request has failed.
 func (c *Config) goneBlobs(ctx context.Context, ids []string) (gone map[string]bool, ok bool) {
 	if len(ids) == 0 {
 		return nil, false

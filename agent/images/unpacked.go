@@ -10,13 +10,15 @@ import (
 	"ecs/internal/task"
 )
 
-// unpackedImages is the imageSet of the node's unpackstore.Store. The names on it are the ids of that store.
+// unpackedImages implements imageSet for the node's unpackstore.Store. The name of an image in this set is its id in
+// the store.
 type unpackedImages struct {
 	store     *unpackstore.Store
 	cfg       Config
 	collector *collector
-	gone      func(name string) // see pulledImages
-	// obsolete has the ids of the images that the cluster no longer has. Their successors may need their layers.
+	gone      func(name string) // gone is called with the repository@digest or key of each removed image.
+	// obsolete holds the ids of the images that the cluster no longer has. When such an image is removed, the layers
+	// that the cluster still has are kept, because the image's successor may need them.
 	obsolete sync.Map
 }
 
@@ -56,7 +58,7 @@ func (u *unpackedImages) remove(ctx context.Context, id string) (removed bool, e
 	return true, nil
 }
 
-// has reports whether any usable image fulfils a condition.
+// has reports whether matches returns true for any usable image.
 func (u *unpackedImages) has(matches func(unpackstore.Image) bool) bool {
 	return slices.ContainsFunc(u.store.List(), func(item unpackstore.Item) bool { return !item.Useless && matches(item.Image) })
 }
@@ -97,7 +99,8 @@ func (u *unpackedImages) removeObsolete(ctx context.Context) {
 	}
 }
 
-// removeUseless removes what is damaged or incomplete, and the layers that no image has had for keepReplaced.
+// removeUseless removes the images and layers that are damaged or incomplete. It also removes the layers that belong to
+// no image and have been unused for keepReplaced.
 func (u *unpackedImages) removeUseless(ctx context.Context) {
 	c := u.collector
 	u.store.Retire(c.damage.DamagedDirs()...)

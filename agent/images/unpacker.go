@@ -21,16 +21,17 @@ import (
 	"ecs/internal/task"
 )
 
-// One image unpacks a layer on each core, within these bounds. Each needs about 25 MiB of memory.
+// A download unpacks one layer per core at a time, but the number of layers stays within these bounds. Unpacking a
+// layer needs about 25 MiB of memory.
 const leastLayersAtOnce, mostLayersAtOnce = 3, 8
 
-// Direct is a runtime that can start containers without the engine; see direct.Runtime.
+// Direct is a runtime that can start containers without the engine. direct.Runtime implements it.
 type Direct interface {
 	Layers() *unpackstore.Store
 	RunsUnpacked(ctx context.Context, s task.Shape) (bool, error)
 }
 
-// engineOnly is the Direct of a runtime that cannot.
+// engineOnly implements Direct for a runtime that starts all containers through the engine.
 type engineOnly struct{ empty *unpackstore.Store }
 
 func (e engineOnly) Layers() *unpackstore.Store                           { return e.empty }
@@ -39,18 +40,18 @@ func (engineOnly) RunsUnpacked(context.Context, task.Shape) (bool, error) { retu
 // recipe describes an image from a registry or from the object store.
 type recipe struct {
 	unpackstore.Record
-	parts []part // the layers that it does not borrow from the engine
-	limit int64  // see unpack.Budget
+	parts []part // parts are the layers that the image does not borrow from the engine.
+	limit int64  // limit is the unpack.Budget for all parts together, in bytes.
 }
 
 // part is one layer of a recipe.
 type part struct {
 	unpackstore.Wanted
 	unpack.Source
-	packed, unpacked int64 // bytes; the second may be a guess
+	packed, unpacked int64 // Both sizes are in bytes. The unpacked size may be an estimate.
 }
 
-// add puts a layer on top of the others.
+// add puts a layer on top of the recipe's other layers.
 func (r *recipe) add(p part) {
 	r.Layers, r.parts = append(r.Layers, runtime.Layer{Content: p.Content}), append(r.parts, p)
 }
@@ -62,12 +63,14 @@ type unpacker struct {
 	downloads *downloads
 	damage    *damage.Detector
 	meters    *meters
-	// The images of an owner take turns at each missing layer, so that only the first downloads it.
-	claims   *shares.Turns
-	arriving sync.Map // by the name of a claim: the *counter of its download
+	// claims holds one lock for each owner and missing layer. If several images of an owner lack the same layer, only
+	// the first image downloads it.
+	claims *shares.Turns
+	// arriving maps the name of a claim to the *counter of its running download.
+	arriving sync.Map
 }
 
-// claim is the duty to get one layer.
+// claim stands for a layer that an image lacks. Whoever holds the claim's lock is responsible for the download.
 type claim struct {
 	part
 	name    string
@@ -75,11 +78,12 @@ type claim struct {
 	done    atomic.Bool
 }
 
-// fetch makes an image, and returns it with the number of bytes that it has downloaded. It calls persist when the download begins.
+// fetch downloads the missing layers of a recipe and adds the image to the store. It returns the image and the number
+// of downloaded bytes. It calls persist when the download begins.
 func (u *unpacker) fetch(ctx context.Context, q Request, r recipe, persist func()) (_ runtime.StoredImage, fetched int64, _ error) {
 	began, draft := time.Now(), u.store.Begin(q.Owner, r.Repository)
 	defer draft.Close()
-	// With one order for all images, no two can wait for each other.
+	// All images claim their layers in the same order, so two images can't deadlock.
 	parts := slices.SortedFunc(slices.Values(r.parts), func(a, b part) int { return cmp.Compare(a.Content, b.Content) })
 	var lacking, own []*claim
 	for _, p := range slices.CompactFunc(parts, func(a, b part) bool { return a.Content == b.Content }) {
@@ -115,7 +119,8 @@ func (c *claim) finish() {
 	c.release()
 }
 
-// progress also counts what another image is downloading for these claims.
+// progress returns the downloaded and the total bytes of the claimed layers. It includes the bytes of layers that are
+// being downloaded for another image.
 func (u *unpacker) progress(claims []*claim) (done, total int64) {
 	for _, c := range claims {
 		if bytes, ok := u.arriving.Load(c.name); ok {
@@ -128,7 +133,8 @@ func (u *unpacker) progress(claims []*claim) (done, total int64) {
 	return done, total
 }
 
-// download gets layers when it is the owner's turn and the disk has room. The largest begin first, because they end last.
+// download fetches the claimed layers once it is the owner's turn and the disk has space. The largest layers start
+// first, because they take the longest.
 func (u *unpacker) download(ctx context.Context, q Request, draft *unpackstore.Draft, claims []*claim, limit int64, persist func()) error {
 	if len(claims) == 0 {
 		return nil
@@ -186,7 +192,7 @@ func (u *unpacker) find(name string, q Request) (runtime.StoredImage, error) {
 	return runtime.StoredImage{}, runtime.ErrNoImage
 }
 
-// imageConfig is what a node needs of an OCI image configuration.
+// imageConfig holds the fields of an OCI image configuration that a node needs.
 type imageConfig struct {
 	OS           string               `json:"os"`
 	Architecture string               `json:"architecture"`
@@ -197,9 +203,10 @@ type imageConfig struct {
 	} `json:"rootfs"`
 }
 
-// recipeOf returns the recipe for an image without its layers.
+// recipeOf returns the recipe for an image. The caller still has to add the layers.
 func recipeOf(c imageConfig, name, ref, digest string) (r recipe) {
 	r.Name, r.Ref, r.Digest, r.Config = name, ref, digest, encode(c.Config)
-	r.Platform = cmp.Or(c.OS, "linux") + "/" + cmp.Or(c.Architecture, goruntime.GOARCH) // Docker Engine assumes the same
+	// Docker Engine uses the same defaults for a configuration without a platform.
+	r.Platform = cmp.Or(c.OS, "linux") + "/" + cmp.Or(c.Architecture, goruntime.GOARCH)
 	return r
 }

@@ -14,25 +14,25 @@ import (
 )
 
 const (
-	// tidyEvery is how often the cache is trimmed, and the cluster is asked which stored images it still has.
+	// tidyEvery is the interval at which Run trims the cache and asks the cluster which stored images it still has.
 	tidyEvery = 30 * time.Second
 	// repairWithin is how long a task waits for the containers of a damaged image to end.
 	repairWithin = 5 * time.Second
-	// repairPause is how often it checks whether they have ended.
+	// repairPause is the interval at which the waiting task checks whether those containers have ended.
 	repairPause = 250 * time.Millisecond
 )
 
-// ErrDamaged is the node's fault, so the task is tried again.
+// ErrDamaged means that the node's copy of an image is damaged. This is the node's fault, so the task is retried.
 var ErrDamaged = errors.New("the node's copy of the image is damaged, and will be fetched again once no container uses it")
 
-// Run looks after the images on the node until ctx ends. It then ends the pulls that have outlived their callers.
+// Run maintains the images on the node until ctx ends. It then cancels the pulls that have outlived their callers.
 func (i *Images) Run(ctx context.Context) {
 	var loops sync.WaitGroup
 	loops.Go(func() { i.damage.Run(ctx) })
 	loops.Go(func() { i.unpacked.store.Run(ctx) })
 	loops.Go(func() {
 		if wait.Signal(ctx, i.unpacked.store.Opened()) == nil {
-			i.unpacked.removeUseless(ctx) // an earlier process may have left partial layers
+			i.unpacked.removeUseless(ctx) // An earlier process may have left partial layers.
 		}
 	})
 	for wait.Sleep(ctx, tidyEvery) == nil {
@@ -60,10 +60,12 @@ func (i *Images) Damage() *damage.Detector {
 	return i.damage
 }
 
-// damaged returns the names of the fetched images that must be removed to repair what find has returned. The engine
-// keeps a layer as long as any image has it.
+// damaged takes the results of find, and returns the names of the fetched images that must be removed to repair the
+// found image. These are all images that share a damaged layer, because the engine keeps a layer as long as any image
+// has it.
 func (i *Images) damaged(ctx context.Context, image runtime.Image, err error) []string {
-	if i.unpacked.store.Has(image.ID) { // find has replaced its damaged layers
+	if i.unpacked.store.Has(image.ID) {
+		// The agent has unpacked this image itself, so find has already replaced any damaged layers.
 		return nil
 	}
 	lost, ok := errors.AsType[*runtime.UnreadableImage](err)
@@ -75,8 +77,9 @@ func (i *Images) damaged(ctx context.Context, image runtime.Image, err error) []
 	return append(i.damage.DamagedWith(id), lost.Ref)
 }
 
-// repair fetches a damaged image again. If containers hold it, a task that has found no other node gets it as it is, because
-// it may not need the damaged files.
+// repair removes a damaged image and fetches it again. The removal is impossible while containers use the image. In
+// that case, a task that has found no other node gets the damaged image, because the task may not need the damaged
+// files.
 func (i *Images) repair(ctx context.Context, q Request, damaged runtime.Image, names []string) (runtime.Image, error) {
 	for began := time.Now(); q.Pull != task.PullNever && time.Since(began) < repairWithin; {
 		if i.collector.removeDamaged(ctx, names) {

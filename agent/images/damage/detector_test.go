@@ -12,7 +12,7 @@ import (
 	"ecs/agent/runtime"
 )
 
-// overlay is a container whose image has one layer.
+// overlay is a fake container whose image has a single layer, which is unpacked in dir.
 type overlay struct {
 	runtime.Container
 	dir string

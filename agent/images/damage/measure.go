@@ -13,14 +13,18 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// measureLayer walks the directory of a layer, and also returns when that was last changed. Files that can't be read count as
-// missing. It fails only if ctx ends, or if the agent itself lacks descriptors, memory or the permission.
+// measureLayer walks the directory of a layer and returns its measurement. changed is the ctime of the directory
+// itself. Files that can't be read count as missing. measureLayer fails only if ctx ends, or if the agent itself lacks
+// file descriptors, memory or permissions.
 func measureLayer(ctx context.Context, dir string) (l Layer, changed time.Time, err error) {
 	l.Dir = dir
-	err = filepath.WalkDir(dir+"/", func(path string, _ fs.DirEntry, err error) error { // the slash follows the engine's link
+	// The engine may name a layer by a symbolic link. The trailing slash makes WalkDir follow that link.
+	err = filepath.WalkDir(dir+"/", func(path string, _ fs.DirEntry, err error) error {
 		var st unix.Stat_t
-		switch err = cmp.Or(err, unix.Lstat(path, &st)); {
-		case errors.Is(err, unix.EMFILE), errors.Is(err, unix.ENFILE), errors.Is(err, unix.ENOMEM), errors.Is(err, fs.ErrPermission):
+		statErr := unix.Lstat(path, &st)
+		err = cmp.Or(err, statErr)
+		switch {
+		case isAgentsFault(err):
 			return err
 		case err != nil:
 			return nil
@@ -28,12 +32,21 @@ func measureLayer(ctx context.Context, dir string) (l Layer, changed time.Time, 
 			changed = time.Unix(st.Ctim.Unix())
 		}
 		sum := fnv.New64a()
-		if fmt.Fprint(sum, path, st.Mode); st.Mode&unix.S_IFMT == unix.S_IFREG {
+		fmt.Fprint(sum, path, st.Mode)
+		if st.Mode&unix.S_IFMT == unix.S_IFREG {
 			fmt.Fprint(sum, " ", st.Size, st.Mtim.Sec)
 			l.Bytes += st.Blocks * 512 / max(1, int64(st.Nlink))
 		}
-		l.Inodes, l.Sum = l.Inodes+1, l.Sum+sum.Sum64()
+		l.Inodes++
+		l.Sum += sum.Sum64()
 		return ctx.Err()
 	})
 	return l, changed, err
+}
+
+// isAgentsFault reports whether err comes from a limit or the permissions of the agent. Such an error says nothing
+// about the layer.
+func isAgentsFault(err error) bool {
+	return errors.Is(err, unix.EMFILE) || errors.Is(err, unix.ENFILE) || errors.Is(err, unix.ENOMEM) ||
+		errors.Is(err, fs.ErrPermission)
 }

@@ -23,7 +23,7 @@ import (
 const slowPull = time.Minute
 
 // Images simulates the registry and the engine's images. The last part of an image's
-// name, after the last "/" and before ":" or "@", decides what happens:
+// name, after the last "/" and before ":" or "@", decides the result of Ensure:
 //
 //	missing      image_not_found
 //	denied       image_denied, and image_not_found without credentials
@@ -38,7 +38,7 @@ type Images struct {
 	present map[string]bool
 }
 
-// New returns a node without images.
+// New returns an Images for a node that has no images yet.
 func New() *Images { return &Images{present: map[string]bool{}} }
 
 // Add makes images present, as if they had been pulled.
@@ -50,7 +50,7 @@ func (i *Images) Add(refs ...string) {
 	}
 }
 
-// Ensure returns an image as package images does.
+// Ensure simulates images.Images.Ensure. The name of the image decides the result, as described at Images.
 func (i *Images) Ensure(ctx context.Context, q images.Request) (runtime.Image, error) {
 	if err := ctx.Err(); err != nil {
 		return runtime.Image{}, err
@@ -71,10 +71,10 @@ func (i *Images) Ensure(ctx context.Context, q images.Request) (runtime.Image, e
 		return runtime.Image{}, failure(task.ImageInvalid, "image %s is corrupt", q.Ref)
 	case "hang":
 		<-ctx.Done()
-		return runtime.Image{}, i.late(ctx, q.Ref)
+		return runtime.Image{}, i.interrupted(ctx, q.Ref)
 	case "slow":
 		if !i.has(q.Ref) && wait.Sleep(ctx, slowPull) != nil {
-			return runtime.Image{}, i.late(ctx, q.Ref)
+			return runtime.Image{}, i.interrupted(ctx, q.Ref)
 		}
 	}
 	i.Add(q.Ref)
@@ -96,8 +96,8 @@ func (i *Images) has(ref string) bool {
 	return i.present[ref]
 }
 
-// late returns the error of a pull that ctx has ended.
-func (i *Images) late(ctx context.Context, ref string) error {
+// interrupted returns the error for a pull that was interrupted because ctx ended.
+func (i *Images) interrupted(ctx context.Context, ref string) error {
 	if ctx.Err() == context.DeadlineExceeded {
 		return failure(task.PullTimedOut, "image %s was not there in time", ref)
 	}

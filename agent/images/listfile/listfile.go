@@ -14,29 +14,32 @@ import (
 	"ecs/internal/atomicfile"
 )
 
-// File keeps a map as JSON for the agent's next process. It does nothing if its path is empty.
+// File stores a map as JSON for the agent's next process. A File with an empty path stores nothing.
 type File struct {
-	path    string
-	log     *slog.Logger
-	saving  sync.Mutex     // several pulls may end at the same time
-	writing sync.WaitGroup // see WriteSoon
+	path string
+	log  *slog.Logger
+	// saving serializes the writes, because several pulls may end at the same time.
+	saving sync.Mutex
+	// writing tracks the goroutines that WriteSoon has started.
+	writing sync.WaitGroup
 }
 
-// New returns the File at a path.
+// New returns a File that is stored at path.
 func New(path string, log *slog.Logger) *File { return &File{path: path, log: log} }
 
 // Wait returns when the writes that WriteSoon has begun are complete.
 func (f *File) Wait() { f.writing.Wait() }
 
-// Read returns the map in a file, or an empty one. loss tells the operator what follows if the file is damaged.
-func Read[K ~string, V any](f *File, loss string) map[K]V {
+// Read returns the map that is stored in f, or an empty map if the file is missing or can't be read. If an existing
+// file can't be read, Read logs a warning that tells the operator the given consequence.
+func Read[K ~string, V any](f *File, consequence string) map[K]V {
 	var list map[K]V
 	text, err := os.ReadFile(f.path)
 	if err == nil {
 		err = json.Unmarshal(text, &list)
 	}
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
-		f.log.Warn("a list of images can't be read", "path", f.path, "consequence", loss, "err", err)
+		f.log.Warn("a list of images can't be read", "path", f.path, "consequence", consequence, "err", err)
 	}
 	if err != nil || list == nil {
 		return make(map[K]V)
@@ -44,7 +47,7 @@ func Read[K ~string, V any](f *File, loss string) map[K]V {
 	return list
 }
 
-// Write replaces the file by the list, which it reads under the lock.
+// Write replaces the file's content with list. It holds lock while it encodes list, but not while it writes the file.
 func (f *File) Write(lock sync.Locker, list any) {
 	if f.path == "" {
 		return
@@ -62,7 +65,8 @@ func (f *File) Write(lock sync.Locker, list any) {
 	}
 }
 
-// WriteSoon is Write, but goes on in the background after a second, so that a disk which hangs does not hold a task.
+// WriteSoon is like Write, but waits for at most a second, so that a hanging disk does not block a task. After that
+// second, the write continues in the background.
 func (f *File) WriteSoon(lock sync.Locker, list any) {
 	written, done := context.WithTimeout(context.Background(), time.Second)
 	f.writing.Go(func() {
