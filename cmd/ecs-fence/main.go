@@ -1,5 +1,5 @@
-// Command ecs-fence ends the containers of tasks on this machine at their deadlines, from
-// outside, even if the agent or the engine can't do so any more. See ecs/agent/runtime/fence.
+// Command ecs-fence kills the containers of this machine's tasks at their deadlines. It runs outside the containers,
+// and works even if the agent or the engine is down. Package ecs/agent/runtime/fence describes how it works.
 package main
 
 import (

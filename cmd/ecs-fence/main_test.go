@@ -17,7 +17,7 @@ import (
 	"ecs/internal/daemon"
 )
 
-// This test binary is also ecs-fence.
+// TestMain makes the test binary act as ecs-fence if ECS_FENCE_TEST is set.
 func TestMain(m *testing.M) {
 	if os.Getenv("ECS_FENCE_TEST") != "" {
 		main()

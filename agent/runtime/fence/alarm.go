@@ -12,13 +12,13 @@ import (
 func Boottime() time.Duration {
 	var now unix.Timespec
 	if err := unix.ClockGettime(unix.CLOCK_BOOTTIME, &now); err != nil {
-		panic(err) // every Linux since 2.6.39 has this clock, and another one would make deadlines wrong
+		// Every Linux since 2.6.39 has this clock. Falling back to another clock would make the deadlines wrong.
+		panic(err)
 	}
 	return time.Duration(now.Nano())
 }
 
-// alarm fires at a time of CLOCK_BOOTTIME, which continues while the machine is suspended
-// and is never set.
+// alarm is a timer on CLOCK_BOOTTIME. That clock keeps running while the machine is suspended, and cannot be set.
 type alarm struct{ file *os.File }
 
 func newAlarm() (*alarm, error) {
@@ -35,16 +35,18 @@ func (a *alarm) set(t time.Duration) error {
 	if err != nil {
 		return err
 	}
-	at := &unix.ItimerSpec{Value: unix.NsecToTimespec(max(int64(t), 1))} // 0 would disable it
-	if outer := raw.Control(func(fd uintptr) {
+	// The time must be at least 1, because 0 would disable the timer.
+	at := &unix.ItimerSpec{Value: unix.NsecToTimespec(max(int64(t), 1))}
+	controlErr := raw.Control(func(fd uintptr) {
 		err = unix.TimerfdSettime(int(fd), unix.TFD_TIMER_ABSTIME, at, nil)
-	}); outer != nil {
-		return outer
+	})
+	if controlErr != nil {
+		return controlErr
 	}
 	return err
 }
 
-// wait returns when the alarm has fired. The error is os.ErrClosed after close.
+// wait blocks until the alarm fires. After the alarm has been closed, wait returns os.ErrClosed.
 func (a *alarm) wait() error {
 	var times [8]byte
 	_, err := a.file.Read(times[:])

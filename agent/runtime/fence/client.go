@@ -13,44 +13,45 @@ import (
 	"ecs/internal/wait"
 )
 
-// Client manages the entries of one agent at a fence. It is safe for concurrent use. A
-// nil Client means that there is no fence: all methods succeed without an effect, except
-// for Kill.
+// Client manages the entries of one agent at a fence. It is safe for concurrent use. A nil Client means that there is
+// no fence: Kill then returns ErrNone, and all other methods succeed without an effect.
 type Client struct {
 	path string
 	log  *slog.Logger
-	wake chan struct{} // one slot: there is something to send
+	wake chan struct{} // This channel has a buffer of one. It signals that there is something to send.
 
 	mu struct {
 		sync.Mutex
 		seq     uint64
 		held    map[string]*heldEntry
-		calls   map[uint64]*call // requests without an answer
-		trouble error            // why the fence does not work, or nil
-		closed  bool             // Run has ended
+		calls   map[uint64]*call // These requests have no response yet. The key is request.Seq.
+		trouble error            // This error says why the fence is unhealthy. It is nil if the fence works.
+		closed  bool             // Run has ended, so all calls fail.
 	}
 }
 
 var errClosed = errors.New("the agent is shutting down")
 
-// heldEntry is an entry that the fence should have, until it is removed.
+// heldEntry is the client's copy of an entry that the fence should have. The copy is kept until the entry is removed.
 type heldEntry struct {
 	Entry
-	added bool // the fence has had it, and gets it again after a reconnection
-	moved bool // the new deadline was not sent yet
-	// confirmed is the latest deadline that the fence has confirmed; 0: none since the
-	// last reconnection.
+	// added means that the fence has accepted the entry. The client sends such an entry again after a reconnection.
+	added bool
+	// renewalPending means that the entry has a new deadline that has not been sent yet.
+	renewalPending bool
+	// confirmed is the latest deadline that the fence has confirmed. It is 0 if the fence has confirmed no deadline
+	// since the last reconnection.
 	confirmed time.Duration
 }
 
 // call is a request to the fence.
 type call struct {
 	request
-	sent   bool
-	answer chan answer // one slot; nil if no caller waits
+	sent     bool
+	response chan response // This channel has a buffer of one. It is nil if no caller waits for the response.
 }
 
-// New makes a Client of the fence that listens at path. Run connects it.
+// New makes a Client for the fence that listens at path. The Client does not connect until Run is called.
 func New(path string, log *slog.Logger) *Client {
 	c := &Client{path: path, log: log, wake: make(chan struct{}, 1)}
 	c.mu.held = make(map[string]*heldEntry)
@@ -59,10 +60,11 @@ func New(path string, log *slog.Logger) *Client {
 	return c
 }
 
-// Add makes the fence end e at its deadline. When it returns nil, the fence has confirmed
-// the entry and keeps it even if this process or the fence's ends. Without a connection
-// it waits for one until ctx ends. An existing entry with this id gets the new deadline,
-// or ErrEnded if that is too late.
+// Add makes the fence end e at its deadline. If Add returns nil, the fence has confirmed the entry, and keeps it even
+// if the agent or the fence restarts. If there is no connection, Add waits for one until ctx ends.
+//
+// If the fence already has an entry with this id, that entry gets the new deadline. Add returns ErrEnded if the entry
+// has already ended.
 func (c *Client) Add(ctx context.Context, e Entry) error {
 	if c == nil {
 		return nil
@@ -84,16 +86,16 @@ func (c *Client) Add(ctx context.Context, e Entry) error {
 		}
 		return fmt.Errorf("add %s to the fence: %w", e.ID, err)
 	}
-	// If it was renewed meanwhile, the new deadline has to be sent too.
 	h.added, h.confirmed = true, e.Deadline
-	if h.moved = h.Deadline != e.Deadline; h.moved {
+	// If Renew was called while Add waited for the response, the new deadline has to be sent too.
+	h.renewalPending = h.Deadline != e.Deadline
+	if h.renewalPending {
 		wait.Notify(c.wake)
 	}
 	return nil
 }
 
-// Holds returns the latest deadline that the fence has confirmed for an entry, or 0 if
-// the fence does not work.
+// Holds returns the latest deadline that the fence has confirmed for an entry. It returns 0 if the fence is unhealthy.
 func (c *Client) Holds(id string) time.Duration {
 	if c == nil {
 		return 0
@@ -106,10 +108,11 @@ func (c *Client) Holds(id string) time.Duration {
 	return 0
 }
 
-// Renew changes an entry's deadline to a later one. It never blocks: the newest deadline
-// is sent with the next request, within pingEvery, or at once if the confirmed one is
-// near. Without a connection it is sent after the next one is made. Unknown entries are
-// ignored.
+// Renew moves an entry's deadline to a later time. It never blocks, and it ignores unknown entries.
+//
+// The newest deadline is sent with the next request, which goes out within pingEvery. If the confirmed deadline is
+// near, the new deadline is sent at once. If there is no connection, the new deadline is sent after the client has
+// reconnected.
 func (c *Client) Renew(id string, deadline time.Duration) {
 	if c == nil {
 		return
@@ -117,16 +120,15 @@ func (c *Client) Renew(id string, deadline time.Duration) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if h := c.mu.held[id]; h != nil && deadline > h.Deadline {
-		h.Deadline, h.moved = deadline, true
+		h.Deadline, h.renewalPending = deadline, true
 		if h.confirmed < Boottime()+renewAhead {
 			wait.Notify(c.wake)
 		}
 	}
 }
 
-// Remove removes an entry whose program has ended. It can be repeated. From the call on
-// nothing is sent about the entry, even if the confirmation does not arrive before ctx
-// ends.
+// Remove removes an entry whose program has ended. It is idempotent. After the call, the client neither renews the
+// entry nor adds it again, even if ctx ends before the fence has confirmed the removal.
 func (c *Client) Remove(ctx context.Context, id string) error {
 	if c == nil {
 		return nil
@@ -138,8 +140,8 @@ func (c *Client) Remove(ctx context.Context, id string) error {
 	return nil
 }
 
-// Kill makes the fence kill an entry's processes at once. nil means that none is left.
-// The end of ctx ends the wait, not the kill.
+// Kill makes the fence kill an entry's processes at once. A nil error means that no process is left. If ctx ends, Kill
+// stops waiting, but the fence continues to kill the processes.
 func (c *Client) Kill(ctx context.Context, id string) error {
 	err := ErrNone
 	if c != nil {
@@ -156,14 +158,14 @@ func (c *Client) List(ctx context.Context) ([]Entry, error) {
 	if c == nil {
 		return nil, nil
 	}
-	a, err := c.call(ctx, request{Op: opList})
+	resp, err := c.call(ctx, request{Op: opList})
 	if err != nil {
 		return nil, fmt.Errorf("list what the fence holds: %w", err)
 	}
-	return a.Entries, nil
+	return resp.Entries, nil
 }
 
-// Healthy returns nil if the fence answers and works, and otherwise an error for people.
+// Healthy returns nil if the fence responds and works. Otherwise it returns an error whose text is shown to people.
 func (c *Client) Healthy() error {
 	if c == nil {
 		return nil
@@ -176,20 +178,20 @@ func (c *Client) Healthy() error {
 	return nil
 }
 
-// call sends a request and waits for its answer, over any number of connections: every
-// request can be repeated.
-func (c *Client) call(ctx context.Context, r request) (answer, error) {
-	waiting := make(chan answer, 1)
+// call sends a request and waits for the response. If the connection breaks, the request is sent again on the next
+// connection. That is safe, because every request is idempotent.
+func (c *Client) call(ctx context.Context, r request) (response, error) {
+	waiting := make(chan response, 1)
 	c.mu.Lock()
 	if c.mu.closed {
 		c.mu.Unlock()
-		return answer{}, errClosed
+		return response{}, errClosed
 	}
 	seq := c.queueLocked(r, waiting)
 	c.mu.Unlock()
 	select {
-	case a := <-waiting:
-		return a, a.err()
+	case resp := <-waiting:
+		return resp, resp.err()
 	case <-ctx.Done():
 	}
 	c.mu.Lock()
@@ -197,15 +199,15 @@ func (c *Client) call(ctx context.Context, r request) (answer, error) {
 	trouble := c.mu.trouble
 	c.mu.Unlock()
 	if trouble != nil {
-		return answer{}, fmt.Errorf("%w (%w)", ctx.Err(), trouble)
+		return response{}, fmt.Errorf("%w (%w)", ctx.Err(), trouble)
 	}
-	return answer{}, ctx.Err()
+	return response{}, ctx.Err()
 }
 
-func (c *Client) queueLocked(r request, waiting chan answer) uint64 {
+func (c *Client) queueLocked(r request, waiting chan response) uint64 {
 	c.mu.seq++
 	r.Seq = c.mu.seq
-	c.mu.calls[r.Seq] = &call{request: r, answer: waiting}
+	c.mu.calls[r.Seq] = &call{request: r, response: waiting}
 	wait.Notify(c.wake)
 	return r.Seq
 }
@@ -216,13 +218,14 @@ func (c *Client) forget(id string) {
 	delete(c.mu.held, id)
 }
 
-// resume restores the state of the fence on a new connection: unanswered requests are
-// sent again, and every entry too, because the fence may have restarted.
+// resume restores the state of the fence on a new connection. It queues again all requests for which a caller still
+// waits. It also queues all entries again, because the fence may have restarted.
 func (c *Client) resume() {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	for seq, unanswered := range c.mu.calls {
-		if unanswered.sent = false; unanswered.answer == nil {
+		unanswered.sent = false
+		if unanswered.response == nil {
 			delete(c.mu.calls, seq)
 		}
 	}
@@ -235,12 +238,12 @@ func (c *Client) resume() {
 }
 
 func (c *Client) addAgainLocked(h *heldEntry) {
-	h.moved, h.confirmed = false, 0
+	h.renewalPending, h.confirmed = false, 0
 	c.queueLocked(request{Op: opAdd, Entry: h.Entry}, nil)
 }
 
-// unsent returns the requests to send, in the order of their calls, and the changed
-// deadlines.
+// unsent returns the requests that have not been sent yet, and marks them as sent. The queued requests come first, in
+// the order of their calls. They are followed by renewals for the deadlines that have changed.
 func (c *Client) unsent() (requests []request) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -251,14 +254,14 @@ func (c *Client) unsent() (requests []request) {
 		}
 	}
 	slices.SortFunc(requests, func(a, b request) int { return cmp.Compare(a.Seq, b.Seq) })
-	var moved []renewal
+	var renewals []renewal
 	for _, h := range c.mu.held {
-		if h.added && h.moved {
-			h.moved = false
-			moved = append(moved, renewal{h.ID, h.Deadline})
+		if h.added && h.renewalPending {
+			h.renewalPending = false
+			renewals = append(renewals, renewal{h.ID, h.Deadline})
 		}
 	}
-	for part := range slices.Chunk(moved, renewalsPerRequest) {
+	for part := range slices.Chunk(renewals, renewalsPerRequest) {
 		c.mu.seq++
 		r := request{Seq: c.mu.seq, Op: opRenew, Renewals: part}
 		c.mu.calls[r.Seq] = &call{request: r, sent: true}
@@ -267,59 +270,61 @@ func (c *Client) unsent() (requests []request) {
 	return requests
 }
 
-// handleAnswer handles one answer.
-func (c *Client) handleAnswer(a answer) {
+// handleResponse updates the client's state from a response, and passes the response to the caller that waits for it.
+func (c *Client) handleResponse(resp response) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.mu.trouble = nil
-	if a.Trouble != "" {
-		c.mu.trouble = errors.New(a.Trouble)
+	if resp.Trouble != "" {
+		c.mu.trouble = errors.New(resp.Trouble)
 	}
-	for _, id := range a.Lost {
+	for _, id := range resp.Lost {
 		if h := c.mu.held[id]; h != nil && h.added {
 			c.addAgainLocked(h)
 		}
 	}
-	answered := c.mu.calls[a.Seq]
+	answered := c.mu.calls[resp.Seq]
 	if answered == nil {
 		return
 	}
-	delete(c.mu.calls, a.Seq)
+	delete(c.mu.calls, resp.Seq)
 	switch {
-	case answered.answer != nil:
-		answered.answer <- a
+	case answered.response != nil:
+		answered.response <- resp
 	case answered.Op == opRenew:
 		for _, r := range answered.Renewals {
-			if !slices.Contains(a.Lost, r.ID) {
+			if !slices.Contains(resp.Lost, r.ID) {
 				c.confirmLocked(r.ID, r.Deadline)
 			}
 		}
 	default:
-		c.addedAgainLocked(answered.Entry, a.err())
+		c.addedAgainLocked(answered.Entry, resp.err())
 	}
 }
 
 func (c *Client) confirmLocked(id string, deadline time.Duration) {
-	if h := c.mu.held[id]; h != nil && h.added { // else its Add has not finished
+	// If added is false, the entry's Add has not finished yet, and Add sets the confirmed deadline itself.
+	if h := c.mu.held[id]; h != nil && h.added {
 		h.confirmed = deadline
 	}
 }
 
-// addedAgainLocked handles the answer for an entry that was sent again.
+// addedAgainLocked handles the response for an entry that addAgainLocked has sent again.
 func (c *Client) addedAgainLocked(e Entry, err error) {
 	if err == nil {
 		c.confirmLocked(e.ID, e.Deadline)
 		return
 	}
 	c.log.Warn("the fence refused an entry that it had before", "id", e.ID, "err", err)
-	if h := c.mu.held[e.ID]; errors.Is(err, ErrEnded) {
-		delete(c.mu.held, e.ID) // its processes have ended
-	} else if h != nil {
-		h.moved = true // the next renewal reports it as lost, and then it is added again
+	if errors.Is(err, ErrEnded) {
+		delete(c.mu.held, e.ID) // The fence has ended the entry's processes, so there is nothing left to renew.
+	} else if h := c.mu.held[e.ID]; h != nil {
+		// The fence will report the entry as lost at the next renewal, and the client will then add it again.
+		h.renewalPending = true
 	}
 }
 
-// disconnected stores why there is no connection.
+// disconnected records why there is no connection. It reports whether the reason differs from the previous one.
 func (c *Client) disconnected(err error) (first bool) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -335,8 +340,8 @@ func (c *Client) failCalls() {
 	c.mu.closed, c.mu.trouble = true, errClosed
 	for seq, unanswered := range c.mu.calls {
 		delete(c.mu.calls, seq)
-		if unanswered.answer != nil {
-			unanswered.answer <- answer{Error: errClosed.Error()}
+		if unanswered.response != nil {
+			unanswered.response <- response{Error: errClosed.Error()}
 		}
 	}
 }

@@ -13,14 +13,14 @@ import (
 const (
 	// retryPause is the pause before a failed step is retried.
 	retryPause = 100 * time.Millisecond
-	// checkInterval is how often an empty cgroup is checked while it exists, because
-	// processes may be added to it.
+	// checkInterval is how often the emptied cgroup of an entry is checked. The checks continue while the cgroup
+	// exists, because new processes may be added to it.
 	checkInterval = time.Second
 	// stuckAfter is how long a kill may take before it is reported as a problem.
 	stuckAfter = 5 * time.Second
 )
 
-// kill ends an entry now, and waits until that is done.
+// kill ends an entry at once, and waits until its cgroup is empty.
 func (s *Server) kill(ctx context.Context, id string) error {
 	s.mu.Lock()
 	e := s.mu.entries[id]
@@ -29,7 +29,7 @@ func (s *Server) kill(ctx context.Context, id string) error {
 		return fmt.Errorf("the fence has no entry %s", id)
 	}
 	if !e.ending {
-		e.asked, e.Deadline = true, Boottime()
+		e.killRequested, e.Deadline = true, Boottime()
 		s.armLocked(e.Deadline)
 	}
 	s.mu.Unlock()
@@ -44,15 +44,17 @@ func (s *Server) kill(ctx context.Context, id string) error {
 	return nil
 }
 
-// endEntry kills the processes of an entry, and all that are added to its cgroup later,
-// until the cgroup is removed or the entry is.
+// endEntry kills the processes of an entry, including those that are added to its cgroup later. It continues until the
+// cgroup or the entry is removed.
 func (s *Server) endEntry(ctx context.Context, e *entry) {
 	var last string
-	for pause := retryPause; ; {
-		switch err := cgroup.Kill(ctx, e.Cgroup); {
+	pause := retryPause
+	for {
+		err := cgroup.Kill(ctx, e.Cgroup)
+		switch {
 		case err == nil:
 			pause, last = checkInterval, ""
-			if s.ended(e) {
+			if s.markEmptied(e) {
 				return
 			}
 		case ctx.Err() != nil:
@@ -67,8 +69,8 @@ func (s *Server) endEntry(ctx context.Context, e *entry) {
 	}
 }
 
-// storeEnded makes a restarted fence continue to end the entry, even if its client then
-// sends a later deadline.
+// storeEnded records in an entry's file that the entry is ending. A restarted fence then continues to kill the entry's
+// processes, even if the client sends a later deadline.
 func (s *Server) storeEnded(e *entry) {
 	s.files.Lock()
 	defer s.files.Unlock()
@@ -78,23 +80,24 @@ func (s *Server) storeEnded(e *entry) {
 	if removed {
 		return
 	}
-	if err := s.noteStoreResult(s.store.move(e.ID, endedDeadline)); err != nil {
+	if err := s.noteStoreResult(s.store.setDeadline(e.ID, endedDeadline)); err != nil {
 		s.log.Error("could not store that an entry has to be ended", "id", e.ID, "err", err)
 	}
 }
 
-// ended records that an entry's cgroup is empty, and reports whether the entry is done.
-func (s *Server) ended(e *entry) bool {
+// markEmptied records that an entry's cgroup is empty. It reports whether the entry is finished, which is the case once
+// the entry or its cgroup has been removed.
+func (s *Server) markEmptied(e *entry) bool {
 	s.mu.Lock()
 	if !e.emptied {
 		e.emptied = true
 		close(e.done)
-		s.log.Info("ended the processes of an entry", "id", e.ID, "took", Boottime()-e.since)
+		s.log.Info("ended the processes of an entry", "id", e.ID, "took", Boottime()-e.endingSince)
 	}
 	removed := e.removed
 	s.mu.Unlock()
 	if !removed && !cgroup.Exists(e.Cgroup) {
-		_ = s.remove(e.ID) // a failure is reported by trouble
+		_ = s.remove(e.ID) // Server.trouble reports a failure to the clients.
 		return true
 	}
 	return removed

@@ -10,27 +10,28 @@ import (
 	"ecs/internal/wait"
 )
 
-// endedDeadline in an entry's file means that it has to be ended in any case.
+// endedDeadline is the deadline that marks the file of an ending entry. A restarted fence ends such an entry at once
+// and accepts no renewal for it.
 const endedDeadline = time.Duration(0)
 
-// entry is an entry of the server, guarded by its lock. ID and Cgroup never change.
+// entry is the server's state of an Entry. Its fields are guarded by Server.mu. ID and Cgroup never change.
 type entry struct {
 	Entry
-	asked   bool          // a client has asked for its end before its deadline
-	ending  bool          // its end has begun, and can't be stopped
-	since   time.Duration // when its end began
-	done    chan struct{} // closed once emptied or removed
-	emptied bool          // the cgroup was empty after that
-	removed bool
-	written time.Duration // when the deadline was last written
-	stale   bool          // the file has an earlier deadline
+	killRequested bool          // A client has asked to kill the processes before the deadline.
+	ending        bool          // The fence has begun to kill the processes, which cannot be stopped.
+	endingSince   time.Duration // The fence began to kill the processes at this time.
+	done          chan struct{} // This channel is closed once the cgroup is emptied or the entry is removed.
+	emptied       bool          // The cgroup has been empty at least once since the kill began.
+	removed       bool
+	written       time.Duration // The deadline was last written to the entry's file at this time.
+	stale         bool          // The entry's file still has an earlier deadline.
 }
 
 func newEntry(e Entry) *entry {
 	return &entry{Entry: e, done: make(chan struct{}), written: Boottime()}
 }
 
-// add adds an entry.
+// add stores a new entry, or changes the deadline of an existing entry. peer is the process id of the client.
 func (s *Server) add(e Entry, peer int) error {
 	if err := e.check(); err != nil {
 		return err
@@ -62,14 +63,16 @@ func (s *Server) add(e Entry, peer int) error {
 	return nil
 }
 
-// addAgain changes the deadline of an existing entry.
+// addAgain changes the deadline of an existing entry. The result held reports whether the entry exists.
 func (s *Server) addAgain(e Entry) (held bool, err error) {
 	s.mu.Lock()
 	old := s.mu.entries[e.ID]
 	if old != nil && old.Cgroup != e.Cgroup {
 		err = fmt.Errorf("%s belongs to cgroup %s already", e.ID, old.Cgroup)
-	} else if old != nil && !s.moveLocked(old, e.Deadline) {
-		err = ErrEnded
+	} else if old != nil {
+		if ok := s.setDeadlineLocked(old, e.Deadline); !ok {
+			err = ErrEnded
+		}
 	}
 	s.mu.Unlock()
 	if old == nil || err != nil {
@@ -78,8 +81,8 @@ func (s *Server) addAgain(e Entry) (held bool, err error) {
 	return true, s.writeFiles(true)
 }
 
-// mayKill refuses a cgroup that was removed, and one with the machine's first process,
-// the fence or its client.
+// mayKill returns an error for a cgroup that no longer exists. It also returns an error for a cgroup that contains the
+// host's PID 1, the fence, or the client process peer.
 func (s *Server) mayKill(dir string, peer int) error {
 	pids, err := cgroup.Pids(dir)
 	switch {
@@ -93,8 +96,9 @@ func (s *Server) mayKill(dir string, peer int) error {
 	return nil
 }
 
-// moveLocked gives an entry a new deadline, unless the current one has passed.
-func (s *Server) moveLocked(e *entry, deadline time.Duration) bool {
+// setDeadlineLocked gives an entry a new deadline and returns true. If the entry is ending or its current deadline has
+// passed, setDeadlineLocked changes nothing and returns false.
+func (s *Server) setDeadlineLocked(e *entry, deadline time.Duration) bool {
 	if e.ending || e.Deadline <= Boottime() {
 		return false
 	}
@@ -103,15 +107,15 @@ func (s *Server) moveLocked(e *entry, deadline time.Duration) bool {
 	return true
 }
 
-// renew changes deadlines. It returns the ids for which that is not possible.
-func (s *Server) renew(moved []renewal) (lost []string) {
-	if len(moved) == 0 {
+// renew changes the deadlines of entries. It returns the ids of the entries that it could not renew.
+func (s *Server) renew(renewals []renewal) (lost []string) {
+	if len(renewals) == 0 {
 		return nil
 	}
 	s.mu.Lock()
-	for _, r := range moved {
+	for _, r := range renewals {
 		e := s.mu.entries[r.ID]
-		if e == nil || r.Deadline <= 0 || !s.moveLocked(e, r.Deadline) {
+		if e == nil || r.Deadline <= 0 || !s.setDeadlineLocked(e, r.Deadline) {
 			lost = append(lost, r.ID)
 		}
 	}
@@ -120,15 +124,15 @@ func (s *Server) renew(moved []renewal) (lost []string) {
 	return lost
 }
 
-// write updates the files. Unless all is set, those that were written recently are
-// updated later.
+// write saves the changed deadlines in the entries' files. Unless all is set, a file that was written less than
+// writeEvery ago is left for a later call.
 func (s *Server) write(all bool) {
 	s.files.Lock()
 	defer s.files.Unlock()
-	_ = s.writeFiles(all) // a failure is reported by trouble
+	_ = s.writeFiles(all) // Server.trouble reports a failure to the clients.
 }
 
-// writeFiles is write for callers that hold files.
+// writeFiles is like write, but the caller must hold s.files.
 func (s *Server) writeFiles(all bool) error {
 	var due []Entry
 	s.mu.Lock()
@@ -143,26 +147,28 @@ func (s *Server) writeFiles(all bool) error {
 		}
 	}
 	s.mu.Unlock()
-	var faults error
+	var errs error
 	for _, e := range due {
-		if err := s.store.move(e.ID, e.Deadline); err != nil {
-			faults = errors.Join(faults, fmt.Errorf("%s: %w", e.ID, err))
+		if err := s.store.setDeadline(e.ID, e.Deadline); err != nil {
+			errs = errors.Join(errs, fmt.Errorf("%s: %w", e.ID, err))
 		}
 	}
 	if len(due) == 0 {
 		return nil
 	}
-	return s.noteStoreResult(faults)
+	return s.noteStoreResult(errs)
 }
 
-// remove removes an entry. If its end has begun, that is finished.
+// remove removes an entry. If the fence has begun to kill the entry's processes, the kill continues until the cgroup is
+// empty.
 func (s *Server) remove(id string) error {
 	s.files.Lock()
 	defer s.files.Unlock()
 	s.mu.Lock()
 	if e := s.mu.entries[id]; e != nil {
 		delete(s.mu.entries, id)
-		if e.removed = true; !e.ending {
+		e.removed = true
+		if !e.ending {
 			close(e.done)
 		}
 	}
@@ -176,8 +182,7 @@ func (s *Server) sweep() {
 	s.sweepFiles()
 }
 
-// sweepFiles removes entries whose cgroup does not exist any more. The caller holds
-// files.
+// sweepFiles removes the entries whose cgroup no longer exists. The caller must hold s.files.
 func (s *Server) sweepFiles() {
 	for _, e := range s.list() {
 		if cgroup.Exists(e.Cgroup) {
@@ -185,14 +190,14 @@ func (s *Server) sweepFiles() {
 		}
 		s.mu.Lock()
 		held := s.mu.entries[e.ID]
-		drop := held != nil && !held.ending // an entry whose end has begun is removed by endEntry
+		drop := held != nil && !held.ending // An entry that is ending is removed by endEntry instead.
 		if drop {
 			delete(s.mu.entries, e.ID)
 			close(held.done)
 		}
 		s.mu.Unlock()
 		if drop {
-			_ = s.noteStoreResult(s.store.remove(e.ID)) // a failure is reported by trouble
+			_ = s.noteStoreResult(s.store.remove(e.ID)) // Server.trouble reports a failure to the clients.
 		}
 	}
 }
@@ -213,18 +218,20 @@ func (s *Server) count() int {
 	return len(s.mu.entries)
 }
 
-// noteStoreResult records whether the last change of the files worked.
+// noteStoreResult records whether the latest change to the entries' files has succeeded. The fence is unhealthy after a
+// failure, until a later change succeeds.
 func (s *Server) noteStoreResult(err error) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if s.mu.trouble = nil; err != nil {
+	s.mu.trouble = nil
+	if err != nil {
 		err = fmt.Errorf("write the fence's entries: %w", err)
 		s.mu.trouble = err
 	}
 	return err
 }
 
-// trouble returns what prevents the fence from working, or "".
+// trouble returns why the fence is unhealthy, or "" if it works.
 func (s *Server) trouble() string {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -232,7 +239,8 @@ func (s *Server) trouble() string {
 		return s.mu.trouble.Error()
 	}
 	for _, e := range s.mu.entries {
-		if took := Boottime() - e.since; e.ending && !e.emptied && took > stuckAfter {
+		took := Boottime() - e.endingSince
+		if e.ending && !e.emptied && took > stuckAfter {
 			return fmt.Sprintf("the processes of %s have not ended for %s", e.ID, took.Round(time.Second))
 		}
 	}

@@ -15,33 +15,33 @@ type Entry struct {
 	ID string `json:"id"`
 	// Cgroup is the directory under /sys/fs/cgroup whose processes are killed.
 	Cgroup string `json:"cgroup"`
-	// Deadline is the time since boot (CLOCK_BOOTTIME).
+	// Deadline is measured as the time since boot (CLOCK_BOOTTIME).
 	Deadline time.Duration `json:"deadline"`
 }
 
-// ErrEnded means that the deadline of an entry has passed, or that it was killed. That
-// can't be undone.
+// ErrEnded means that the deadline of an entry has passed, or that the entry's processes were killed. An entry that has
+// ended cannot be renewed.
 var ErrEnded = errors.New("the fence has ended it")
 
 // ErrNone means that no fence is configured.
 var ErrNone = errors.New("no fence is configured")
 
-// MaxEntries is how many containers a fence can hold.
+// MaxEntries is the maximum number of containers that a fence watches.
 const MaxEntries = 4096
 
-// Limits of a client's requests.
+// These constants limit the size of requests and responses.
 const (
 	maxID              = 128
 	maxPath            = 1024
 	maxLine            = 64 << 10
-	maxAnswer          = 8 << 20 // a list of every entry
+	maxResponse        = 8 << 20 // The largest response is the list of all entries.
 	renewalsPerRequest = 256
 )
 
-// The operations of a request.
+// These are the operations that a request can ask for.
 const (
 	opAdd    = "add"
-	opRenew  = "renew" // also used to check that the fence answers
+	opRenew  = "renew" // The client also sends this operation without renewals, as a ping.
 	opRemove = "remove"
 	opKill   = "kill"
 	opList   = "list"
@@ -59,33 +59,33 @@ type renewal struct {
 	Deadline time.Duration `json:"deadline"`
 }
 
-// answer is the answer to a request. Answers may arrive in any order.
-type answer struct {
+// response is the server's response to the request with the same Seq. Responses may arrive in any order.
+type response struct {
 	Seq   uint64 `json:"seq"`
 	Error string `json:"error,omitempty"`
-	Ended bool   `json:"ended,omitempty"` // the error is ErrEnded
-	// Lost are renewed entries that the server does not have, or has ended.
+	Ended bool   `json:"ended,omitempty"` // Ended means that the error is or wraps ErrEnded.
+	// Lost has the ids of the entries that the server could not renew, because they are unknown or have ended.
 	Lost []string `json:"lost,omitempty"`
-	// Trouble is what prevents the fence from working.
+	// Trouble says why the fence is unhealthy. It is empty if the fence works.
 	Trouble string  `json:"trouble,omitempty"`
 	Entries []Entry `json:"entries,omitempty"`
 }
 
-// err returns the answer's error for the caller.
-func (a answer) err() error {
+// err converts the response to the error that the caller gets, which is nil after a success.
+func (resp response) err() error {
 	switch {
-	case a.Ended && a.Error != "" && a.Error != ErrEnded.Error():
-		return fmt.Errorf("%w (%s)", ErrEnded, strings.TrimSuffix(a.Error, ": "+ErrEnded.Error()))
-	case a.Ended:
+	case resp.Ended && resp.Error != "" && resp.Error != ErrEnded.Error():
+		return fmt.Errorf("%w (%s)", ErrEnded, strings.TrimSuffix(resp.Error, ": "+ErrEnded.Error()))
+	case resp.Ended:
 		return ErrEnded
-	case a.Error != "":
-		return errors.New(a.Error)
+	case resp.Error != "":
+		return errors.New(resp.Error)
 	}
 	return nil
 }
 
-// check allows only cgroups below the top level of a hierarchy, because others must never
-// be killed.
+// check validates an entry. The cgroup must lie below the top level of a hierarchy, because the processes of other
+// cgroups must never be killed.
 func (e Entry) check() error {
 	rest, under := strings.CutPrefix(e.Cgroup, cgroup.Root+"/")
 	switch {

@@ -35,9 +35,9 @@ func TestCrashedFenceKeepsDeadlines(t *testing.T) {
 	r.Deadline = f.Deadline + 500*time.Millisecond
 	c.Renew("renewed", r.Deadline)
 	crash(first)
-	first = process(t, dir) // the client sends the entries
+	first = process(t, dir) // The client reconnects and sends its entries to the new fence.
 	awaitOnDisk(t, dir, r)
-	// No client is connected any more.
+	// The last fence starts without a client, so it knows the deadlines only from its files.
 	leave()
 	crash(first)
 	process(t, dir)
@@ -64,7 +64,9 @@ func TestHoldsWhatTheFenceHasConfirmed(t *testing.T) {
 	dir := t.TempDir()
 	stop := here(t, dir)
 	c, _ := connect(t, dir)
-	for _, lasts := range []time.Duration{time.Minute, renewAhead / 2} { // a renewal that can wait and one that can't
+	// The renewal of the first entry waits for the next ping. The second entry's deadline is near, so its renewal is
+	// sent at once.
+	for _, lasts := range []time.Duration{time.Minute, renewAhead / 2} {
 		e := mustAdd(t, c, lasts.String(), cgrouptest.Make(t), lasts)
 		if got := c.Holds(e.ID); got != e.Deadline {
 			t.Errorf("added for %s: holds %s, want %s", lasts, got, e.Deadline)
@@ -97,7 +99,7 @@ func TestConnectionWithoutRequestsLasts(t *testing.T) {
 	})
 }
 
-// asked returns the number of the client's next request, as if it had been sent.
+// asked waits for the client's next request, marks the request as sent, and returns its sequence number.
 func asked(t *testing.T, c *Client) uint64 {
 	t.Helper()
 	var requests []request
@@ -120,7 +122,7 @@ func TestRenewalDuringAnAddIsToldAtOnce(t *testing.T) {
 	case <-c.wake:
 	default:
 	}
-	c.handleAnswer(answer{Seq: seq})
+	c.handleResponse(response{Seq: seq})
 	if err := <-added; err != nil {
 		t.Fatal(err)
 	}
@@ -129,18 +131,18 @@ func TestRenewalDuringAnAddIsToldAtOnce(t *testing.T) {
 	}
 }
 
-// A restarted fence may have lost its entries.
+// A restarted fence may have lost its entries, so a confirmation from before the reconnection does not count.
 func TestHoldsNothingUntilANewFenceHasConfirmedIt(t *testing.T) {
 	t.Parallel()
 	c := New("none", slog.New(slog.DiscardHandler))
 	c.mu.held["x"] = &heldEntry{Entry: Entry{ID: "x", Deadline: time.Hour}, added: true, confirmed: time.Hour}
 	c.resume()
 	seq := asked(t, c)
-	c.handleAnswer(answer{}) // the fence answers
+	c.handleResponse(response{}) // The new fence responds to a ping, but has not confirmed the entry yet.
 	if got := c.Holds("x"); got != 0 {
 		t.Errorf("holds %s before it was added again", got)
 	}
-	c.handleAnswer(answer{Seq: seq})
+	c.handleResponse(response{Seq: seq})
 	if got := c.Holds("x"); got != time.Hour {
 		t.Errorf("holds %s after that", got)
 	}
@@ -270,8 +272,7 @@ func TestKillIsNowAndForGood(t *testing.T) {
 	if err := c.Kill(soon(t), "x"); err != nil || !cgroup.Empty(g.Dir) {
 		t.Errorf("got %v, want all processes ended", err)
 	}
-	// Processes that are added to the cgroup later are killed too, also by the next
-	// fence.
+	// Processes that are added to the cgroup later are killed too, even after the fence has restarted.
 	for range 2 {
 		g.Run(t, "sleep 60")
 		g.Until(t, 5*time.Second, "none", func(pids []int) bool { return len(pids) == 0 })
@@ -354,7 +355,7 @@ func TestGarbageOnTheSocketHarmsNobody(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		_, _ = io.WriteString(conn, garbage) // it may close the connection meanwhile
+		_, _ = io.WriteString(conn, garbage) // The fence may close the connection before it has read everything.
 		_ = conn.(*net.UnixConn).CloseWrite()
 		_, _ = io.Copy(io.Discard, conn)
 		conn.Close()
@@ -367,7 +368,7 @@ func TestGarbageOnTheSocketHarmsNobody(t *testing.T) {
 
 func TestOnlyRootIsServed(t *testing.T) {
 	t.Parallel()
-	cgrouptest.Make(t) // skips without root
+	cgrouptest.Make(t) // This call skips the test unless it runs as root.
 	dir, err := os.MkdirTemp("", "fence")
 	if err != nil {
 		t.Fatal(err)
@@ -459,8 +460,7 @@ func TestNoFenceIsNoObstacle(t *testing.T) {
 	}
 }
 
-// An agent without a fence must run as long as one with a fence, so Run must not return
-// by itself.
+// The agent stops when Run returns. So even without a fence, Run must not return before its context ends.
 func TestNoFenceIsKeptUntilTheEnd(t *testing.T) {
 	t.Parallel()
 	ctx, cancel := context.WithCancel(t.Context())

@@ -33,7 +33,7 @@ func unixPair(t *testing.T) (a, b *net.UnixConn) {
 	return end(fds[0]), end(fds[1])
 }
 
-// harmless reports whether none of the requests could end a process.
+// harmless reports whether the requests in text are safe to send, because none of them could kill a real process.
 func harmless(text []byte) bool {
 	for line := range bytes.Lines(text) {
 		var r request
@@ -46,8 +46,8 @@ func harmless(text []byte) bool {
 	return true
 }
 
-// FuzzRequests sends arbitrary requests to a fence. It answers every line or closes the
-// connection, and works for the next client.
+// FuzzRequests sends arbitrary requests to a fence. The fence must respond to every line or close the connection, and
+// must still work for the next client.
 func FuzzRequests(f *testing.F) {
 	if os.Geteuid() != 0 {
 		f.Skip("a fence needs root")
@@ -75,15 +75,16 @@ func FuzzRequests(f *testing.F) {
 			served := make(chan struct{})
 			go func() { defer close(served); s.client(context.Background(), far) }()
 			go func() {
-				_, _ = near.Write(said) // it may close the connection before the end
+				_, _ = near.Write(said) // The fence may close the connection before it has read everything.
 				_ = near.CloseWrite()
 			}()
-			answers, _ := io.ReadAll(near) // a reset, if it did not read everything
+			// The read fails with a connection reset if the fence has not read all of the requests.
+			answers, _ := io.ReadAll(near)
 			<-served
 			near.Close()
-			var last answer
+			var last response
 			for line := range bytes.Lines(answers) {
-				last = answer{}
+				last = response{}
 				if err := json.Unmarshal(line, &last); err != nil {
 					t.Fatalf("it answered %q", line)
 				}
@@ -95,8 +96,8 @@ func FuzzRequests(f *testing.F) {
 	})
 }
 
-// FuzzAnswers sends arbitrary answers to an agent. The connection ends, and the client
-// only drops entries that the fence reports as ended.
+// FuzzAnswers sends arbitrary responses to a Client. The connection must end with an error, and the client may drop
+// only the entries that the fence reports as ended.
 func FuzzAnswers(f *testing.F) {
 	f.Add([]byte(`{"seq":1}` + "\n"))
 	f.Add([]byte(`{"seq":1,"error":"x","ended":true}` + "\n" + `{"seq":2,"lost":["held"],"trouble":"no disk"}` + "\n"))
@@ -106,14 +107,14 @@ func FuzzAnswers(f *testing.F) {
 		c := New("none", slog.New(slog.DiscardHandler))
 		entry := Entry{ID: "held", Cgroup: "/sys/fs/cgroup/none/here", Deadline: time.Hour}
 		c.mu.held["held"] = &heldEntry{Entry: entry, added: true}
-		waiting := make(chan answer, 1)
+		waiting := make(chan response, 1)
 		c.mu.Lock()
 		c.queueLocked(request{Op: opList}, waiting)
 		c.addAgainLocked(c.mu.held["held"])
 		c.mu.Unlock()
 		near, far := net.Pipe()
 		go func() {
-			_, _ = far.Write(text) // it may close the connection before the end
+			_, _ = far.Write(text) // The client may close the connection before it has read everything.
 			far.Close()
 		}()
 		if err := c.receive(near, make(chan struct{}, 1)); err == nil {

@@ -17,10 +17,10 @@ import (
 	"ecs/internal/cgroup/cgrouptest"
 )
 
-// This test binary is also a fence, and a client that is not root.
+// These environment variables make the test binary act as a fence, or as a client that is not root.
 const (
-	beFence  = "FENCE_TEST_FENCE"  // the directory
-	beClient = "FENCE_TEST_CLIENT" // the socket
+	beFence  = "FENCE_TEST_FENCE"  // The value is the directory for the fence's socket and state.
+	beClient = "FENCE_TEST_CLIENT" // The value is the path of the socket to connect to.
 )
 
 func TestMain(m *testing.M) {
@@ -55,7 +55,7 @@ func config(dir string) ServerConfig {
 	return ServerConfig{Socket: filepath.Join(dir, "s"), StateDir: filepath.Join(dir, "state"), Log: slog.New(slog.DiscardHandler)}
 }
 
-// here runs a fence in this process. stop ends it, and can be called repeatedly.
+// here runs a fence in this process. The returned function stops the fence, and may be called more than once.
 func here(t *testing.T, dir string) (stop func()) {
 	t.Helper()
 	return hereWith(t, config(dir))
@@ -98,7 +98,7 @@ func crash(cmd *exec.Cmd) {
 	_, _ = cmd.Process.Wait()
 }
 
-// connect runs a client. stop ends it.
+// connect runs a client of the fence in dir. The returned function stops the client.
 func connect(t *testing.T, dir string) (c *Client, stop func()) {
 	t.Helper()
 	if os.Geteuid() != 0 {
@@ -134,8 +134,7 @@ func mustAdd(t *testing.T, c *Client, id string, g *cgrouptest.Group, in time.Du
 	return e
 }
 
-// wantKilled expects all processes to be killed after e's deadline, and not later than
-// the fence may be.
+// wantKilled checks that all processes of g are killed after e's deadline, and no later than the tolerated delay.
 func wantKilled(t *testing.T, g *cgrouptest.Group, e Entry) {
 	t.Helper()
 	const late = 2 * time.Second
@@ -147,7 +146,7 @@ func wantKilled(t *testing.T, g *cgrouptest.Group, e Entry) {
 	}
 }
 
-// wantAlive expects processes until the given time.
+// wantAlive checks that g still has processes until the given time.
 func wantAlive(t *testing.T, g *cgrouptest.Group, until time.Duration) {
 	t.Helper()
 	g.Until(t, time.Minute, "some", func(pids []int) bool {
@@ -182,7 +181,7 @@ func awaitOnDisk(t *testing.T, dir string, e Entry) {
 	})
 }
 
-// asNobody runs this binary as a user who is not root.
+// asNobody runs this binary as a client that is not root, and returns what the client has printed.
 func asNobody(t *testing.T, socket string) string {
 	t.Helper()
 	binary := filepath.Join(filepath.Dir(socket), "client")

@@ -33,7 +33,7 @@ func TestDeadlineKillsOnASaturatedMachine(t *testing.T) {
 	}
 }
 
-// saturate keeps every CPU busy with twice as many processes.
+// saturate runs the given number of busy processes until the test ends.
 func saturate(t *testing.T, number int) {
 	t.Helper()
 	g := cgrouptest.Make(t)

@@ -10,37 +10,36 @@ import (
 )
 
 const (
-	// fifoPriority is the lowest real-time priority. It precedes all processes without
-	// one, which includes all tasks.
+	// fifoPriority is the lowest real-time priority. It is enough to run before all processes without a real-time
+	// priority, which include all tasks.
 	fifoPriority = 1
 	niceness     = -20
 	oomScore     = "-999"
-	// passes limits how often new threads are searched for.
-	passes = 100
+	// maxPasses limits how many times raiseThreads looks for new threads.
+	maxPasses = 100
 )
 
-// Prioritise keeps a saturated machine from delaying this process: it gets priority over
-// all ordinary processes, is not swapped out, and is the last one that is killed if the
-// machine is out of memory. The error lists the steps that were not permitted; the others
-// are in effect.
+// Prioritise keeps a saturated machine from delaying this process. The process gets priority over all ordinary
+// processes, is not swapped out, and is killed last if the machine runs out of memory. The error lists the steps that
+// were not permitted. The remaining steps are in effect despite the error.
 func Prioritise() error {
-	faults := []error{raiseThreads()}
-	// MCL_ONFAULT locks only memory that is used. Without it, all of the address space
-	// that Go reserves would be allocated.
+	errs := []error{raiseThreads()}
+	// MCL_ONFAULT locks only the pages that are in use. Without this flag, the kernel would allocate all of the address
+	// space that Go reserves.
 	if err := unix.Mlockall(unix.MCL_CURRENT | unix.MCL_FUTURE | unix.MCL_ONFAULT); err != nil {
-		faults = append(faults, fmt.Errorf("lock memory: %w", err))
+		errs = append(errs, fmt.Errorf("lock memory: %w", err))
 	}
 	if err := os.WriteFile("/proc/self/oom_score_adj", []byte(oomScore), 0); err != nil {
-		faults = append(faults, fmt.Errorf("set oom_score_adj: %w", err))
+		errs = append(errs, fmt.Errorf("set oom_score_adj: %w", err))
 	}
-	return errors.Join(faults...)
+	return errors.Join(errs...)
 }
 
-// raiseThreads gives every thread of the process real-time priority, or the highest
-// ordinary one. A new thread inherits the priority of the thread that creates it. So it
-// is done when it finds no thread without the priority.
+// raiseThreads gives every thread of the process real-time priority or, if that is refused, the highest ordinary
+// priority. A new thread inherits the priority of the thread that creates it. raiseThreads is therefore done as soon as
+// one pass finds no thread that has to be raised.
 func raiseThreads() error {
-	for range passes {
+	for range maxPasses {
 		threads, err := os.ReadDir("/proc/self/task")
 		if err != nil {
 			return fmt.Errorf("list threads: %w", err)
@@ -51,11 +50,11 @@ func raiseThreads() error {
 			if err != nil {
 				return err
 			}
-			did, err := raise(tid)
+			changed, err := raise(tid)
 			if err != nil {
 				return fmt.Errorf("raise the priority: %w", err)
 			}
-			if did {
+			if changed {
 				raised++
 			}
 		}
@@ -66,7 +65,8 @@ func raiseThreads() error {
 	return errors.New("raise the priority: new threads were created all the time")
 }
 
-// raise reports whether the priority had to be changed. The thread may end meanwhile.
+// raise raises the priority of one thread, and reports whether a change was needed. It is not an error if the thread
+// has exited meanwhile.
 func raise(tid int) (bool, error) {
 	now, err := unix.SchedGetAttr(tid, 0)
 	if errors.Is(err, unix.ESRCH) {
@@ -75,10 +75,12 @@ func raise(tid int) (bool, error) {
 	if err != nil || now.Policy == unix.SCHED_FIFO || now.Nice == niceness {
 		return false, err
 	}
-	err = unix.SchedSetAttr(tid, &unix.SchedAttr{Size: unix.SizeofSchedAttr, Policy: unix.SCHED_FIFO, Priority: fifoPriority}, 0)
+	realTime := &unix.SchedAttr{Size: unix.SizeofSchedAttr, Policy: unix.SCHED_FIFO, Priority: fifoPriority}
+	err = unix.SchedSetAttr(tid, realTime, 0)
 	if errors.Is(err, unix.EPERM) || errors.Is(err, unix.EINVAL) {
-		// For example, the cgroup may have no real-time budget.
-		err = unix.SchedSetAttr(tid, &unix.SchedAttr{Size: unix.SizeofSchedAttr, Policy: unix.SCHED_NORMAL, Nice: niceness}, 0)
+		// The kernel has refused real-time priority, for example because the fence's cgroup has no real-time budget.
+		ordinary := &unix.SchedAttr{Size: unix.SizeofSchedAttr, Policy: unix.SCHED_NORMAL, Nice: niceness}
+		err = unix.SchedSetAttr(tid, ordinary, 0)
 	}
 	if errors.Is(err, unix.ESRCH) {
 		return false, nil

@@ -21,12 +21,12 @@ import (
 
 const (
 	maxConns     = 64
-	maxKills     = 256 // per client
+	maxKills     = 256 // Each client may have this many kill requests in progress.
 	writeTimeout = 3 * time.Second
 )
 
-// listen creates the socket, which only root may use. The lock of the state directory
-// ensures that no other fence uses the path.
+// listen creates the socket, which only root may use. It replaces an existing socket, because the lock on the state
+// directory ensures that no other fence uses the path.
 func listen(path string) (*net.UnixListener, error) {
 	if err := os.MkdirAll(filepath.Dir(path), 0o755); err != nil {
 		return nil, fmt.Errorf("make the socket's directory: %w", err)
@@ -43,7 +43,9 @@ func listen(path string) (*net.UnixListener, error) {
 	if err != nil {
 		return nil, fmt.Errorf("listen at %s: %w", path, err)
 	}
-	l.SetUnlinkOnClose(false) // the file may have been replaced by then; the next start removes it
+	// Closing the listener must not remove the socket file, because another file may have replaced it by then. The next
+	// start removes a leftover socket.
+	l.SetUnlinkOnClose(false)
 	if err := os.Chmod(path, 0o600); err != nil {
 		l.Close()
 		return nil, err
@@ -66,18 +68,22 @@ func (s *Server) serve(ctx context.Context, l *net.UnixListener) error {
 			return os.Remove(s.cfg.Socket)
 		case err != nil:
 			s.log.Error("could not accept a client, retrying", "err", err)
-			_ = wait.Sleep(ctx, retryPause) // another client may have to disconnect first
+			_ = wait.Sleep(ctx, retryPause) // Accepting may fail until another client has disconnected.
 			continue
 		}
-		if !g.TryGo(func() error { s.client(ctx, conn); return nil }) {
+		started := g.TryGo(func() error {
+			s.client(ctx, conn)
+			return nil
+		})
+		if !started {
 			s.log.Error("too many clients", "most", maxConns)
 			conn.Close()
 		}
 	}
 }
 
-// replies sends answers to one client.
-type replies struct {
+// responder sends responses to one client.
+type responder struct {
 	conn net.Conn
 	mu   struct {
 		sync.Mutex
@@ -85,13 +91,14 @@ type replies struct {
 	}
 }
 
-// send disconnects a client that does not read.
-func (r *replies) send(a answer) {
+// send writes one response. It closes the connection if the write fails or if the client does not read the response
+// within writeTimeout.
+func (r *responder) send(resp response) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	err := r.conn.SetWriteDeadline(time.Now().Add(writeTimeout))
 	if err == nil {
-		err = r.mu.out.Encode(a)
+		err = r.mu.out.Encode(resp)
 	}
 	if err != nil {
 		r.conn.Close()
@@ -107,15 +114,15 @@ func (s *Server) client(ctx context.Context, conn *net.UnixConn) {
 	kills.SetLimit(maxKills)
 	defer func() { _ = kills.Wait() }()
 	defer cancel()
-	back := &replies{conn: conn}
-	back.mu.out = json.NewEncoder(conn)
+	replies := &responder{conn: conn}
+	replies.mu.out = json.NewEncoder(conn)
 	peer, err := PeerOf(conn)
 	if err == nil && peer.Uid != 0 {
 		err = fmt.Errorf("only root may use the fence, not user %d", peer.Uid)
 	}
 	if err != nil {
 		s.log.Warn("refused a client", "err", err)
-		back.send(answer{Error: err.Error()})
+		replies.send(response{Error: err.Error()})
 		return
 	}
 	in := bufio.NewScanner(conn)
@@ -124,15 +131,20 @@ func (s *Server) client(ctx context.Context, conn *net.UnixConn) {
 		var r request
 		if err := json.Unmarshal(in.Bytes(), &r); err != nil {
 			s.log.Warn("a client sent an invalid request", "pid", peer.Pid, "err", err)
-			back.send(answer{Error: "invalid request: " + err.Error()})
+			replies.send(response{Error: "invalid request: " + err.Error()})
 			return
 		}
 		if r.Op != opKill {
-			back.send(s.answer(r, int(peer.Pid)))
+			replies.send(s.handle(r, int(peer.Pid)))
 			continue
 		}
-		if !kills.TryGo(func() error { back.send(s.reply(r, s.kill(ctx, r.ID))); return nil }) {
-			back.send(s.reply(r, errors.New("too many kills at once")))
+		started := kills.TryGo(func() error {
+			err := s.kill(ctx, r.ID)
+			replies.send(s.reply(r, err))
+			return nil
+		})
+		if !started {
+			replies.send(s.reply(r, errors.New("too many kills at once")))
 		}
 	}
 	if err := in.Err(); err != nil && ctx.Err() == nil {
@@ -140,8 +152,8 @@ func (s *Server) client(ctx context.Context, conn *net.UnixConn) {
 	}
 }
 
-// answer handles all requests except kills.
-func (s *Server) answer(r request, peer int) answer {
+// handle carries out any request except a kill, and returns the response.
+func (s *Server) handle(r request, peer int) response {
 	switch r.Op {
 	case opAdd:
 		return s.reply(r, s.add(r.Entry, peer))
@@ -149,36 +161,37 @@ func (s *Server) answer(r request, peer int) answer {
 		return s.reply(r, s.remove(r.ID))
 	case opRenew:
 		lost := s.renew(r.Renewals)
-		a := s.reply(r, nil)
-		a.Lost = lost
-		return a
+		resp := s.reply(r, nil)
+		resp.Lost = lost
+		return resp
 	case opList:
-		a := s.reply(r, nil)
-		a.Entries = s.list()
-		return a
+		resp := s.reply(r, nil)
+		resp.Entries = s.list()
+		return resp
 	}
 	return s.reply(r, fmt.Errorf("unknown operation %.40q", r.Op))
 }
 
-func (s *Server) reply(r request, err error) answer {
-	a := answer{Seq: r.Seq, Trouble: s.trouble(), Ended: errors.Is(err, ErrEnded)}
+func (s *Server) reply(r request, err error) response {
+	resp := response{Seq: r.Seq, Trouble: s.trouble(), Ended: errors.Is(err, ErrEnded)}
 	if err != nil {
-		a.Error = err.Error()
+		resp.Error = err.Error()
 	}
-	return a
+	return resp
 }
 
-// PeerOf returns the process at the other end of a connection, according to the kernel.
+// PeerOf returns the credentials of the process at the other end of a connection, as the kernel reports them.
 func PeerOf(conn *net.UnixConn) (*unix.Ucred, error) {
 	raw, err := conn.SyscallConn()
 	if err != nil {
 		return nil, err
 	}
 	var peer *unix.Ucred
-	if outer := raw.Control(func(fd uintptr) {
+	controlErr := raw.Control(func(fd uintptr) {
 		peer, err = unix.GetsockoptUcred(int(fd), unix.SOL_SOCKET, unix.SO_PEERCRED)
-	}); outer != nil {
-		return nil, outer
+	})
+	if controlErr != nil {
+		return nil, controlErr
 	}
 	return peer, err
 }

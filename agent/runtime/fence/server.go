@@ -13,11 +13,10 @@ import (
 )
 
 const (
-	// startGrace is how long a restarted fence waits before it ends entries whose
-	// deadline has passed meanwhile. A running agent reconnects within this time and
-	// sends the new deadlines.
+	// startGrace is how long a restarted fence waits before it ends the entries whose deadline has passed while the
+	// fence was down. A running agent reconnects within this time and sends the new deadlines.
 	startGrace = 500 * time.Millisecond
-	// writeEvery is the shortest interval at which an entry's deadline is written.
+	// writeEvery is the minimum time between two writes of an entry's renewed deadline to its file.
 	writeEvery = time.Second
 	// sweepEvery is how often the fence checks for removed cgroups.
 	sweepEvery = time.Minute
@@ -25,32 +24,33 @@ const (
 
 // ServerConfig holds the settings of NewServer.
 type ServerConfig struct {
-	Socket string // path; an existing file is replaced
-	// StateDir stores the entries for the next process. Only one fence may use it. It
-	// should be on a tmpfs.
+	// Socket is the path of the unix socket. An existing file at this path is replaced.
+	Socket string
+	// StateDir is the directory in which the entries are stored, so that they survive a restart of the fence. Only one
+	// fence may use the directory. It should be on a tmpfs.
 	StateDir string
 	Log      *slog.Logger
 }
 
-// Server is the fence.
+// Server is the fence itself. It accepts entries from clients, and kills their processes at their deadlines.
 type Server struct {
 	cfg   ServerConfig
-	pid   int // its own process id
+	pid   int // This is the fence's own process id.
 	log   *slog.Logger
 	store *store
 	alarm *alarm
-	kills sync.WaitGroup // the kills started by watch
-	stale chan struct{}  // one slot: a deadline has to be written
+	kills sync.WaitGroup // This group counts the goroutines that watch has started to end entries.
+	stale chan struct{}  // This channel has a buffer of one. It signals that a deadline has to be written.
 
-	// files serialises changes of the state directory. It is locked before mu, never
-	// while mu is held, so that a slow disk delays no deadline.
+	// files serialises changes to the state directory. It must be locked before mu and never while mu is held, so that
+	// a slow disk cannot delay a kill.
 	files sync.Mutex
 
 	mu struct {
 		sync.Mutex
 		entries map[string]*entry
-		armed   time.Duration // when the alarm fires; 0: never
-		trouble error         // the error of the last write
+		armed   time.Duration // The alarm fires at this time. The value 0 means that the alarm is not set.
+		trouble error         // This is the error of the latest write, or of a failure to set the alarm.
 	}
 }
 
@@ -61,14 +61,16 @@ func NewServer(cfg ServerConfig) *Server {
 	return s
 }
 
-// Run runs the fence until ctx ends. That ends no attempt: the next process continues
-// with the same entries.
+// Run runs the fence until ctx ends. Stopping the fence does not end any attempt, because the next fence process
+// continues with the same entries.
 func (s *Server) Run(ctx context.Context) (err error) {
-	if s.store, err = openStore(s.cfg.StateDir); err != nil {
+	s.store, err = openStore(s.cfg.StateDir)
+	if err != nil {
 		return err
 	}
 	defer func() { err = errors.Join(err, s.store.close()) }()
-	if s.alarm, err = newAlarm(); err != nil {
+	s.alarm, err = newAlarm()
+	if err != nil {
 		return err
 	}
 	defer s.alarm.close()
@@ -88,11 +90,11 @@ func (s *Server) Run(ctx context.Context) (err error) {
 	defer stop()
 	g.Go(func() error { return s.watch(ctx) })
 	g.Go(func() error { return s.serve(ctx, listener) })
-	g.Go(func() error { return s.keep(ctx) })
+	g.Go(func() error { return s.maintain(ctx) })
 	return g.Wait()
 }
 
-// load reads the entries of an earlier process.
+// load restores the entries that an earlier fence process has stored.
 func (s *Server) load() error {
 	entries, err := s.store.load(s.log)
 	if err != nil {
@@ -116,9 +118,11 @@ func (s *Server) armLocked(t time.Duration) {
 	if s.mu.armed != 0 && s.mu.armed <= t {
 		return
 	}
-	if err := s.alarm.set(t); errors.Is(err, os.ErrClosed) {
-		return // the next process continues
-	} else if err != nil {
+	err := s.alarm.set(t)
+	if errors.Is(err, os.ErrClosed) {
+		return // The fence is stopping. The next fence process will enforce the deadline.
+	}
+	if err != nil {
 		s.log.Error("could not set the alarm", "err", err)
 		s.mu.trouble = fmt.Errorf("set its alarm: %w", err)
 		return
@@ -137,16 +141,19 @@ func (s *Server) watch(ctx context.Context) error {
 			return fmt.Errorf("wait for the next deadline: %w", err)
 		}
 		for _, e := range s.due() {
-			if !e.asked { // this needs no lock, because asked does not change once the entry is ending
-				s.log.Warn("ending an attempt at its deadline", "id", e.ID, "cgroup", e.Cgroup, "late", Boottime()-e.Deadline)
+			// Reading killRequested needs no lock, because the field does not change once the entry is ending.
+			if !e.killRequested {
+				s.log.Warn("ending an attempt at its deadline",
+					"id", e.ID, "cgroup", e.Cgroup, "late", Boottime()-e.Deadline)
 			}
 			s.kills.Go(func() { s.endEntry(ctx, e) })
-			s.kills.Go(func() { s.storeEnded(e) }) // in parallel, so that a slow disk does not delay the kill
+			// The file is written concurrently, so that a slow disk does not delay the kill.
+			s.kills.Go(func() { s.storeEnded(e) })
 		}
 	}
 }
 
-// due returns the entries to end now, and sets the alarm for the next one.
+// due returns the entries whose deadline has passed, and marks them as ending. It sets the alarm for the next deadline.
 func (s *Server) due() (now []*entry) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -157,7 +164,7 @@ func (s *Server) due() (now []*entry) {
 		switch {
 		case e.ending:
 		case e.Deadline <= clock:
-			e.ending, e.since = true, clock
+			e.ending, e.endingSince = true, clock
 			now = append(now, e)
 		case next == 0 || e.Deadline < next:
 			next = e.Deadline
@@ -169,11 +176,11 @@ func (s *Server) due() (now []*entry) {
 	return now
 }
 
-// keep writes changed deadlines and removes entries whose cgroup does not exist any more.
-func (s *Server) keep(ctx context.Context) error {
+// maintain writes changed deadlines to the files, and removes the entries whose cgroup no longer exists.
+func (s *Server) maintain(ctx context.Context) error {
 	sweep := time.NewTicker(sweepEvery)
 	defer sweep.Stop()
-	var write <-chan time.Time // nil: there is nothing to write
+	var write <-chan time.Time // The channel is nil while there is nothing to write.
 	for {
 		select {
 		case <-s.stale:

@@ -15,49 +15,50 @@ import (
 )
 
 const (
-	// redialFirst and redialMost are the shortest and longest pause between attempts to
-	// connect. A restarted fence has to get the new deadlines soon (see startGrace).
-	redialFirst = 20 * time.Millisecond
-	redialMost  = 200 * time.Millisecond
-	// pingEvery is how often the client checks that the fence answers, and silenceTimeout
-	// how long an answer may take before the client reconnects.
-	pingEvery      = time.Second
+	// redialFirst and redialLongest are the shortest and the longest pause between attempts to connect. The pauses are
+	// short, because a restarted fence has to get the new deadlines within startGrace.
+	redialFirst   = 20 * time.Millisecond
+	redialLongest = 200 * time.Millisecond
+	// pingEvery is how often the client checks that the fence responds.
+	pingEvery = time.Second
+	// silenceTimeout is how long the client waits for a response before it reconnects.
 	silenceTimeout = 3 * time.Second
-	// A new deadline is sent at once if the confirmed one is less than renewAhead away.
-	// Otherwise it is sent with the next request, as each message wakes a process.
+	// A new deadline is sent at once if the confirmed deadline is less than renewAhead away. Otherwise the new deadline
+	// waits for the next request, because each additional message would wake the fence's process.
 	renewAhead = 3 * pingEvery
 )
 
 var errSilent = fmt.Errorf("it has not responded for %s", silenceTimeout)
 
-// Run keeps a connection to the fence until ctx ends. On every new connection it sends
-// all entries again. Calls before Run wait for it; calls after it fail. Without a fence
-// it only waits for ctx, because its return would end the agent.
+// Run keeps a connection to the fence until ctx ends. On every new connection, it sends all entries again. A request
+// that is made before Run starts waits for the connection. A request that is made after Run has returned fails.
+//
+// On a nil Client, Run only waits for ctx to end, because the agent would stop if Run returned earlier.
 func (c *Client) Run(ctx context.Context) error {
 	if c == nil {
 		<-ctx.Done()
 		return nil
 	}
-	pauses := wait.Backoff{First: redialFirst, Longest: redialMost}
+	pauses := wait.Backoff{First: redialFirst, Longest: redialLongest}
 	for ctx.Err() == nil {
 		began := time.Now()
 		err := c.session(ctx)
 		if ctx.Err() != nil {
 			break
 		}
-		if c.disconnected(err) {
+		if isNew := c.disconnected(err); isNew {
 			c.log.Warn("no connection to the fence", "socket", c.path, "err", err)
 		}
-		if time.Since(began) > redialMost {
+		if time.Since(began) > redialLongest {
 			pauses.Reset()
 		}
-		_ = pauses.Wait(ctx) // the loop checks ctx
+		_ = pauses.Wait(ctx) // Wait fails only if ctx has ended, which the loop's condition checks.
 	}
 	c.failCalls()
 	return nil
 }
 
-// session handles one connection. The error is the reason for its end.
+// session connects to the fence and uses the connection until it ends. The error says why the connection has ended.
 func (c *Client) session(ctx context.Context) error {
 	conn, err := dial(ctx, c.path)
 	if err != nil {
@@ -67,26 +68,27 @@ func (c *Client) session(ctx context.Context) error {
 	stop := context.AfterFunc(ctx, func() { conn.Close() })
 	defer stop()
 	defer conn.Close()
-	heard := make(chan struct{}, 1)
+	received := make(chan struct{}, 1)
 	c.resume()
-	g.Go(func() error { return c.receive(conn, heard) })
-	g.Go(func() error { return c.send(ctx, conn, heard) })
+	g.Go(func() error { return c.receive(conn, received) })
+	g.Go(func() error { return c.send(ctx, conn, received) })
 	return g.Wait()
 }
 
-func (c *Client) receive(conn net.Conn, heard chan<- struct{}) error {
+func (c *Client) receive(conn net.Conn, received chan<- struct{}) error {
 	in := bufio.NewScanner(conn)
-	in.Buffer(nil, maxAnswer)
+	in.Buffer(nil, maxResponse)
 	for in.Scan() {
-		var a answer
-		if err := json.Unmarshal(in.Bytes(), &a); err != nil {
+		var resp response
+		if err := json.Unmarshal(in.Bytes(), &resp); err != nil {
 			return fmt.Errorf("read its response: %w", err)
 		}
-		if a.Seq == 0 && a.Error != "" {
-			return errors.New(a.Error) // an error of the connection itself
+		if resp.Seq == 0 && resp.Error != "" {
+			// An error without a sequence number concerns the whole connection, not a single request.
+			return errors.New(resp.Error)
 		}
-		c.handleAnswer(a)
-		wait.Notify(heard)
+		c.handleResponse(resp)
+		wait.Notify(received)
 	}
 	if err := in.Err(); err != nil {
 		return fmt.Errorf("read its response: %w", err)
@@ -94,7 +96,7 @@ func (c *Client) receive(conn net.Conn, heard chan<- struct{}) error {
 	return errors.New("the fence closed the connection")
 }
 
-func (c *Client) send(ctx context.Context, conn net.Conn, heard <-chan struct{}) error {
+func (c *Client) send(ctx context.Context, conn net.Conn, received <-chan struct{}) error {
 	ping := time.NewTicker(pingEvery)
 	defer ping.Stop()
 	out := json.NewEncoder(conn)
@@ -119,14 +121,15 @@ func (c *Client) send(ctx context.Context, conn net.Conn, heard <-chan struct{})
 			if err := send(c.unsent()...); err != nil {
 				return err
 			}
-		case <-heard:
+		case <-received:
 			last = time.Now()
 		case <-ping.C:
 			if time.Since(last) > silenceTimeout {
 				return errSilent
 			}
 			requests := c.unsent()
-			if len(requests) == 0 { // otherwise the answers to these requests show that it works
+			// A ping is needed only if there are no other requests, because any response shows that the fence works.
+			if len(requests) == 0 {
 				requests = []request{{Op: opRenew}}
 			}
 			if err := send(requests...); err != nil {
@@ -147,7 +150,8 @@ func dial(ctx context.Context, path string) (net.Conn, error) {
 	defer done()
 	conn, err := new(net.Dialer).DialContext(ctx, "unix", name)
 	if op := new(net.OpError); errors.As(err, &op) {
-		err = op.Err // the rest may contain the shortened path
+		// Only the cause is returned, because the full error may show the shortened name instead of the real path.
+		err = op.Err
 	}
 	return conn, err
 }

@@ -7,13 +7,12 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// maxSocketName is the maximum length of a path in a socket's address, with a small
-// reserve.
+// maxSocketName is the maximum length of the path in a socket's address, minus a small safety margin.
 const maxSocketName = 100
 
-// socketName returns a name with which a socket at path can be created or connected,
-// until done is called: the path itself, or a shorter one through the open directory if
-// the path is too long for a socket's address.
+// socketName returns a name for listening on or connecting to the socket at path. The name is valid until done is
+// called. Normally the name is the path itself. If the path is too long for a socket's address, socketName opens the
+// socket's directory and returns a shorter name under /proc/self/fd.
 func socketName(path string) (name string, done func(), err error) {
 	if len(path) < maxSocketName {
 		return path, func() {}, nil

@@ -22,15 +22,15 @@ import (
 const (
 	bootFile  = "/proc/sys/kernel/random/boot_id"
 	lockFile  = "lock"
-	entryFile = ".entry" // suffix of an entry's file
-	// deadlineDigits is the width of a deadline in a file, so that it can be overwritten
-	// in place.
+	entryFile = ".entry" // The name of each entry's file ends with this suffix.
+	// deadlineDigits is the width of the deadline in a file. The width is fixed, so that the deadline can be
+	// overwritten in place.
 	deadlineDigits = 20
 )
 
-// store keeps entries in a directory, in one file each with four lines: deadline, boot
-// id, id and cgroup. It is meant for a tmpfs: the entries have to survive this process,
-// but not a reboot, which leaves no processes to kill.
+// store keeps entries in a directory. Each entry has one file with four lines: the deadline, the boot id, the entry's
+// id and the cgroup. The directory is meant to be on a tmpfs. The entries have to survive a restart of the fence, but
+// not a reboot, because a reboot leaves no processes to kill.
 type store struct {
 	dir  string
 	boot string
@@ -70,9 +70,9 @@ func (s *store) save(e Entry) error {
 	return atomicfile.Write(s.file(e.ID), text, 0o600)
 }
 
-// move overwrites the deadline. It has few bytes in one page, so if this process ends,
-// the file has either the old or the new one.
-func (s *store) move(id string, deadline time.Duration) error {
+// setDeadline overwrites the deadline in an entry's file. The write covers only a few bytes within one page, so even if
+// this process crashes, the file has either the old or the new deadline.
+func (s *store) setDeadline(id string, deadline time.Duration) error {
 	f, err := os.OpenFile(s.file(id), os.O_WRONLY, 0)
 	if err != nil {
 		return err
@@ -81,7 +81,7 @@ func (s *store) move(id string, deadline time.Duration) error {
 	return errors.Join(err, f.Close())
 }
 
-// remove can be repeated.
+// remove deletes the file of an entry. It is idempotent.
 func (s *store) remove(id string) error {
 	if err := os.Remove(s.file(id)); err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return err
@@ -89,8 +89,8 @@ func (s *store) remove(id string) error {
 	return nil
 }
 
-// load returns the entries of this boot and removes all others, and incomplete files. A
-// file that can't be read is kept.
+// load returns the entries that were stored during the current boot. It deletes the entries of earlier boots and the
+// temporary files of interrupted writes. A file that cannot be read or parsed is logged and kept.
 func (s *store) load(log *slog.Logger) ([]Entry, error) {
 	files, err := os.ReadDir(s.dir)
 	if err != nil {
@@ -106,7 +106,8 @@ func (s *store) load(log *slog.Logger) ([]Entry, error) {
 			var text []byte
 			var e Entry
 			var boot string
-			if text, err = os.ReadFile(name); err == nil {
+			text, err = os.ReadFile(name)
+			if err == nil {
 				e, boot, err = parseEntry(text)
 			}
 			if err == nil && boot == s.boot {

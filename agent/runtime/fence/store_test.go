@@ -27,7 +27,7 @@ func TestStoreGivesBackWhatIsOfThisBoot(t *testing.T) {
 		}
 	}
 	kept.Deadline += time.Minute
-	if err := s.move(kept.ID, kept.Deadline); err != nil {
+	if err := s.setDeadline(kept.ID, kept.Deadline); err != nil {
 		t.Fatal(err)
 	}
 	if err := s.remove("removed"); err != nil {
@@ -62,7 +62,8 @@ func TestStoreGivesBackWhatIsOfThisBoot(t *testing.T) {
 		t.Errorf("got %q, want the name of the broken file", said.String())
 	}
 	left, _ := os.ReadDir(dir)
-	if len(left) != 4 { // kept, broken, mine, lock
+	// The remaining files are the kept entry, the broken entry, the unrelated file "mine" and the lock file.
+	if len(left) != 4 {
 		t.Errorf("got %v, want 4 files", left)
 	}
 }

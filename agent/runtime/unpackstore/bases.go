@@ -10,14 +10,15 @@ import (
 // maxBases limits how many images Bases remembers for each owner.
 const maxBases = 256
 
-// Bases remembers the images of the engine whose layers an owner has saved from this node. A stored image that begins
-// with these layers can use the engine's copies. The zero value is ready to use, and its methods are safe for concurrent use.
+// Bases remembers, for each owner, the engine's images whose layers that owner has saved from this node. An image from
+// the object store that begins with the same layers can use the engine's copies of them. The zero value is ready to
+// use, and the methods are safe for concurrent use.
 type Bases struct {
 	mu      sync.Mutex
-	byOwner map[string][]runtime.Origin // the oldest first
+	byOwner map[string][]runtime.Origin // Each list begins with the oldest image.
 }
 
-// Note records the image of a container that is being saved, if that is an image of the engine.
+// Note records the image of a container that is being saved. It ignores an image that does not belong to the engine.
 func (b *Bases) Note(owner string, image runtime.Origin) {
 	if image.DiffIDs == nil || image.Layers == nil {
 		return
@@ -41,8 +42,9 @@ func (b *Bases) Forget(id string) {
 	}
 }
 
-// Below returns the owner's image that has the most of the lowest layers with these contents, cut down to those layers.
-// The result is zero if there is none. The caller must not change it.
+// Below takes the contents of an image's layers, the lowest first, and finds the owner's image that begins with the
+// longest run of the same layers. It returns that image with only the matching layers, or the zero value if no image
+// matches. The caller must not change the result.
 func (b *Bases) Below(owner string, contents []string) (best runtime.Origin) {
 	b.mu.Lock()
 	defer b.mu.Unlock()

@@ -17,7 +17,8 @@ import (
 	"ecs/internal/wait"
 )
 
-// nameLength is short, because the names of all layers of an image must fit into the options of one mount.
+// nameLength is the length of the name of a layer's directory. The names are short, because those of all layers of an
+// image must fit into the options of one mount.
 const nameLength = 10
 
 func isName(name string) bool { return len(name) == nameLength && !strings.ContainsAny(name, "./:,") }
@@ -26,8 +27,8 @@ var errOvertaken = errors.New("another owner has got the layer from the same rep
 
 // Wanted is a layer that an image needs.
 type Wanted struct {
-	Content string // see runtime.Layer
-	Blob    string // its id in the object store, or empty
+	Content string // This is the digest of the layer's files, as in runtime.Layer.
+	Blob    string // This is the layer's id in the object store. It is empty for a layer from a registry.
 }
 
 // Draft collects the layers of a new image, and keeps them from being removed until Close. Its methods are safe for
@@ -35,10 +36,12 @@ type Wanted struct {
 type Draft struct {
 	store             *Store
 	owner, repository string
-	held              map[string]*layer // by content; guarded by store.mu
+	// held has the Draft's layers by their content. It is guarded by store.mu.
+	held map[string]*layer
 }
 
-// Begin returns a Draft for an owner. repository is empty for a stored image. Otherwise it must have admitted the owner.
+// Begin returns a Draft for an owner. repository is empty for an image from the object store. Otherwise the caller must
+// have checked that the repository grants the owner access.
 func (s *Store) Begin(owner, repository string) *Draft {
 	return &Draft{store: s, owner: owner, repository: repository, held: map[string]*layer{}}
 }
@@ -58,7 +61,8 @@ func (d *Draft) allKeys(w Wanted) []string {
 	return d.ownKeys(w)
 }
 
-// Take adds a layer to the Draft, and reports whether the Store has a copy that the owner may use.
+// Take looks for a copy of a layer that the owner may use, and adds that copy to the Draft. It reports whether the
+// Draft now has the layer.
 func (d *Draft) Take(w Wanted) bool {
 	s := d.store
 	s.mu.Lock()
@@ -71,14 +75,16 @@ func (d *Draft) Take(w Wanted) bool {
 		default:
 			l.users++
 			d.held[w.Content] = l
-			s.addKeysLocked(l, d.ownKeys(w)...) // the repository has only named the layer, which proves nothing
+			// The repository's key is not added. The repository has only named the layer, which does not prove that the
+			// repository has the content.
+			s.addKeysLocked(l, d.ownKeys(w)...)
 		}
 	}
 	return d.held[w.Content] != nil
 }
 
-// Unpack downloads a layer that Take has not found, and adds it to the Draft. The source must prove w.Content. The errors
-// are those of unpack.Layer.
+// Unpack downloads a layer that Take has not found, and adds the layer to the Draft. The digests of the source must
+// prove that the layer has the content w.Content. Unpack returns the same errors as unpack.Layer.
 func (d *Draft) Unpack(ctx context.Context, w Wanted, from unpack.Source, budget *unpack.Budget) error {
 	err := d.create(w.Content, d.allKeys(w), func(dir string) (unpack.Result, error) {
 		result, err := unpack.Layer(ctx, dir, from, budget)
@@ -93,9 +99,10 @@ func (d *Draft) Unpack(ctx context.Context, w Wanted, from unpack.Source, budget
 	return err
 }
 
-// create makes a directory, has it filled, and writes its record.
+// create makes the directory of a new layer, calls fill to write the layer's files, and saves the layer's record.
 func (d *Draft) create(content string, keys []string, fill func(dir string) (unpack.Result, error)) error {
-	s, name := d.store, strings.ToLower(rand.Text()[:nameLength])
+	s := d.store
+	name := strings.ToLower(rand.Text()[:nameLength])
 	l := &layer{Keys: keys, Owner: d.owner, dir: filepath.Join(s.Dir(), name), users: 1}
 	if !filepath.IsAbs(l.dir) {
 		return errors.New("the directory of layers is not open")
@@ -107,40 +114,48 @@ func (d *Draft) create(content string, keys []string, fill func(dir string) (unp
 	}
 	l.Result, err = fill(l.dir)
 	s.mu.Lock()
-	if l.Boot = s.boot; err == nil {
+	l.Boot = s.boot
+	if err == nil {
 		err = l.save()
 	}
 	if err == nil {
-		s.layers[name], d.held[content] = l, l
+		s.layers[name] = l
+		d.held[content] = l
 		s.publishLocked(l)
 		wait.Notify(s.written)
 	}
 	s.mu.Unlock()
 	if err != nil {
-		_ = s.delete(l) // which has it tried again
+		_ = s.delete(l) // If this fails, List reports the layer as useless, so the deletion is retried later.
 	}
 	return err
 }
 
-// Commit makes an image of the Draft's layers. It fills in r's ID, Owner, Repository and Top, and the directories of
-// those layers that have none.
+// Commit makes an image from the Draft's layers. It fills in the fields ID, Owner, Repository and Top of r. It also
+// sets Dir for each layer of r that has no directory yet.
 func (d *Draft) Commit(ctx context.Context, r Record) (Image, error) {
 	s := d.store
-	r.ID, r.Owner, r.Repository, r.Layers = fmt.Sprintf("sha256:%x", sha256.Sum256([]byte(rand.Text()))), d.owner, d.repository, slices.Clone(r.Layers)
+	r.ID = fmt.Sprintf("sha256:%x", sha256.Sum256([]byte(rand.Text())))
+	r.Owner = d.owner
+	r.Repository = d.repository
+	r.Layers = slices.Clone(r.Layers)
 	var below []level
 	s.mu.Lock()
 	for i, part := range r.Layers {
 		at := level{dir: part.Dir}
-		if l := d.held[part.Content]; part.Dir == "" {
-			at, r.Layers[i].Dir = level{l.dir, l.Implies && s.inherits}, filepath.Base(l.dir)
+		if part.Dir == "" {
+			l := d.held[part.Content]
+			at = level{dir: l.dir, inherits: l.Implies && s.inherits}
+			r.Layers[i].Dir = filepath.Base(l.dir)
 		}
 		below = slices.Insert(below, 0, at)
 	}
 	s.mu.Unlock()
-	if err := d.create(r.ID, nil, func(dir string) (unpack.Result, error) {
+	err := d.create(r.ID, nil, func(dir string) (unpack.Result, error) {
 		bytes, err := writeTop(ctx, dir, below)
 		return unpack.Result{Bytes: bytes + int64(len(r.Config))}, err
-	}); err != nil {
+	})
+	if err != nil {
 		return Image{}, err
 	}
 	s.mu.Lock()
@@ -154,12 +169,14 @@ func (d *Draft) Commit(ctx context.Context, r Record) (Image, error) {
 	return r.Image, nil
 }
 
-// Close releases the Draft's layers. Those that no image has stay for another try, as items of List.
+// Close releases the Draft's layers. A layer that belongs to no image stays in the Store, so that a retry need not
+// download it again. List reports such a layer as a separate item.
 func (d *Draft) Close() {
 	d.store.mu.Lock()
 	defer d.store.mu.Unlock()
 	for _, l := range d.held {
-		l.users, l.used = l.users-1, time.Now()
+		l.users--
+		l.used = time.Now()
 	}
 	clear(d.held)
 }

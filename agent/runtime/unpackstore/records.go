@@ -25,9 +25,10 @@ const (
 	layerSuffix, imageSuffix = ".layer", ".image"
 	bootIDFile               = "/proc/sys/kernel/random/boot_id"
 
-	// flushAfter lets the task of a new image start before its layers are flushed, and lets many layers share one flush.
+	// flushAfter is the delay before new layers are flushed. The delay lets the task that needs the new image start
+	// first, and lets many layers share one flush.
 	flushAfter = 10 * time.Second
-	// lastFlushWithin limits how long an agent that stops waits for the disk.
+	// lastFlushWithin limits how long a stopping agent waits for its last flush.
 	lastFlushWithin = 3 * time.Second
 )
 
@@ -38,21 +39,23 @@ func isDamage(err error) bool { return errors.Is(err, errDamaged) || errors.Is(e
 // Record is all that is stored about an image.
 type Record struct {
 	Image
-	// Config is the member "config" of its OCI configuration. It can be large, so it is not kept in memory.
+	// Config is the field "config" of the image's OCI configuration. It can be large, so it is not kept in memory.
 	Config json.RawMessage `json:"config"`
 }
 
-// Settings are the members of Record.Config that have an effect on a task.
+// Settings are the fields of Record.Config that have an effect on a task.
 type Settings struct {
-	User, WorkingDir, StopSignal string              `json:",omitempty"`
-	Env                          []string            `json:",omitempty"`
-	Entrypoint, Cmd              strslice.StrSlice   `json:",omitempty"` // old builders have written a single string
-	Volumes                      map[string]struct{} `json:",omitempty"`
+	User, WorkingDir, StopSignal string   `json:",omitempty"`
+	Env                          []string `json:",omitempty"`
+	// StrSlice also accepts a single string, which old image builders have written instead of a list.
+	Entrypoint, Cmd strslice.StrSlice   `json:",omitempty"`
+	Volumes         map[string]struct{} `json:",omitempty"`
 }
 
 // ReadRecord reads the record of an image.
 func ReadRecord(path string) (r Record, err error) {
-	if err = readJSON(path, &r); err == nil && slices.ContainsFunc(r.ownDirs(), func(name string) bool { return !isName(name) }) {
+	err = readJSON(path, &r)
+	if err == nil && slices.ContainsFunc(r.ownDirs(), func(name string) bool { return !isName(name) }) {
 		err = errDamaged
 	}
 	return r, err
@@ -68,8 +71,9 @@ func (i *Image) ownDirs() (names []string) {
 	return append(names, i.Top)
 }
 
-// Lower returns the directories for the overlay of a container, the top one first. Linux refuses a directory that is named
-// twice, and the upper of two equal layers hides all of the lower one anyway.
+// Lower returns the lower directories for the overlay of a container, the topmost first. A layer that occurs twice is
+// listed only in its upper position, because Linux refuses a directory that is named twice. The overlay shows the same
+// files, because the upper copy would hide all of the lower copy anyway.
 func (i *Image) Lower() []string {
 	dirs := []string{i.Top}
 	for _, l := range slices.Backward(i.Layers) {
@@ -98,10 +102,12 @@ func writeJSON(path string, value any) error {
 
 func (l *layer) save() error { return writeJSON(l.dir+layerSuffix, l) }
 
-// Open reads what earlier processes have left in dir, which need not exist. It does nothing if that directory is open.
+// Open loads the layers and images that earlier processes have left in dir. The directory need not exist. Open does
+// nothing if the Store has already opened dir.
 //
-// inherits says what becomes of a directory that a layer uses but does not list. With containerd it keeps the owner and the mode
-// that it has in lower layers, while Docker Engine's classic store gives it to root.
+// inherits decides the owner and the mode of a directory that a layer uses but does not list. If inherits is true, the
+// directory keeps the owner and the mode that it has in lower layers, as with containerd. Otherwise the directory
+// belongs to root, as with Docker Engine's classic image store.
 func (s *Store) Open(dir string, inherits bool) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -116,12 +122,15 @@ func (s *Store) Open(dir string, inherits bool) error {
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return err
 	}
-	s.dir, s.inherits, s.boot = dir, inherits, strings.TrimSpace(string(boot))
+	s.dir = dir
+	s.inherits = inherits
+	s.boot = strings.TrimSpace(string(boot))
 	s.resetLocked()
 	for _, e := range entries {
 		if err := s.loadLocked(e.Name()); err != nil {
+			// A partly loaded Store is not kept. With records missing, layers that containers use would look unused.
 			s.dir = ""
-			s.resetLocked() // without all records, layers that containers use would look unused
+			s.resetLocked()
 			return err
 		}
 	}
@@ -130,43 +139,52 @@ func (s *Store) Open(dir string, inherits bool) error {
 	return nil
 }
 
-// Opened tells one receiver that Open has read a directory.
+// Opened returns a channel that receives a value after Open has read a directory. Only one receiver gets the value.
 func (s *Store) Opened() <-chan struct{} { return s.opened }
 
 func (s *Store) resetLocked() {
-	s.layers, s.byKey, s.images, s.byName = map[string]*layer{}, map[string]*layer{}, map[string]*image{}, map[string][]*image{}
+	s.layers = map[string]*layer{}
+	s.byKey = map[string]*layer{}
+	s.images = map[string]*image{}
+	s.byName = map[string][]*image{}
 }
 
 // loadLocked reads one entry of the directory.
 func (s *Store) loadLocked(entry string) (err error) {
-	path, suffix := filepath.Join(s.dir, entry), filepath.Ext(entry)
-	switch name := strings.TrimSuffix(entry, suffix); {
+	path := filepath.Join(s.dir, entry)
+	suffix := filepath.Ext(entry)
+	name := strings.TrimSuffix(entry, suffix)
+	switch {
 	case suffix == atomicfile.Suffix:
 		err = errDamaged
 	case !isName(name):
 	case suffix == "":
 		s.layerLocked(name)
 	case suffix == layerSuffix:
-		// After a power cut, any part of a layer may be missing if it had not been flushed.
 		l := s.layerLocked(name)
-		if err = readJSON(path, l); err == nil && (l.Boot == "" || l.Boot == s.boot) {
+		err = readJSON(path, l)
+		// A layer from an earlier boot is used only if it was flushed. Otherwise a power cut may have lost any part of
+		// the layer.
+		if err == nil && (l.Boot == "" || l.Boot == s.boot) {
 			s.publishLocked(l)
 		}
 	case suffix == imageSuffix:
 		var r Record
-		info, unseen := os.Stat(path)
-		if r, err = ReadRecord(path); err == nil && unseen == nil {
+		info, statErr := os.Stat(path)
+		r, err = ReadRecord(path)
+		if err == nil && statErr == nil {
 			s.addImageLocked(&image{Image: r.Image, file: path, used: info.ModTime()})
 		}
 	}
 	if isDamage(err) {
-		_ = os.Remove(path) // the next process would ignore it too
+		_ = os.Remove(path) // A failure is harmless, because the next process would ignore the file too.
 		return nil
 	}
 	return err
 }
 
-// layerLocked returns the layer with that name. If there is none, it adds one that is not whole.
+// layerLocked returns the layer with the given name. If the Store has no such layer, layerLocked adds one that is
+// marked as not usable.
 func (s *Store) layerLocked(name string) *layer {
 	if s.layers[name] == nil {
 		s.layers[name] = &layer{dir: filepath.Join(s.dir, name)}
@@ -175,7 +193,7 @@ func (s *Store) layerLocked(name string) *layer {
 }
 
 func (s *Store) publishLocked(l *layer) {
-	l.whole, l.used = true, time.Now()
+	l.usable, l.used = true, time.Now()
 	for _, key := range l.Keys {
 		s.byKey[key] = l
 	}
@@ -188,11 +206,12 @@ func (s *Store) addImageLocked(i *image) {
 		i.own = append(i.own, l)
 	}
 	i.refs = []string{i.Ref}
-	s.images[i.ID], s.byName[i.Name] = i, append(s.byName[i.Name], i)
+	s.images[i.ID] = i
+	s.byName[i.Name] = append(s.byName[i.Name], i)
 }
 
-// Run flushes new layers to the disk until ctx ends, so that they outlast the boot. No task waits for that, because no
-// container outlasts the boot either.
+// Run flushes new layers to the disk until ctx ends, so that the layers survive a reboot. Tasks do not wait for the
+// flush, because no container survives a reboot.
 func (s *Store) Run(ctx context.Context) {
 	for wait.Signal(ctx, s.written) == nil && wait.Sleep(ctx, flushAfter) == nil {
 		s.flush(ctx)
@@ -204,45 +223,51 @@ func (s *Store) Run(ctx context.Context) {
 
 func (s *Store) flush(ctx context.Context) {
 	s.mu.Lock()
-	dir, fresh := s.dir, slices.DeleteFunc(slices.Collect(maps.Values(s.layers)), func(l *layer) bool { return !l.whole || l.Boot == "" })
+	dir := s.dir
+	fresh := slices.DeleteFunc(slices.Collect(maps.Values(s.layers)), func(l *layer) bool {
+		return !l.usable || l.Boot == ""
+	})
 	s.mu.Unlock()
 	if len(fresh) == 0 {
 		return
 	}
 	err := syncFileSystem(ctx, dir)
 	if err != nil && ctx.Err() == nil {
-		s.log.Warn("new layers of images could not be flushed to the disk, so they will be fetched again", "dir", dir, "err", err)
+		s.log.Warn("new layers of images could not be flushed to the disk, so they will be fetched again",
+			"dir", dir, "err", err)
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	for _, l := range fresh {
-		if l.whole && err == nil {
+		if l.usable && err == nil {
 			l.Boot = ""
-			_ = l.save() // it is otherwise fetched again after the next boot
-		} else if failed, ok := errors.AsType[*exec.ExitError](err); ok && failed.Exited() { // Linux reports a lost write only once
+			_ = l.save() // If this fails, the layer is downloaded again after the next reboot.
+		} else if exitErr, ok := errors.AsType[*exec.ExitError](err); ok && exitErr.Exited() {
+			// Linux reports a lost write only once, so a retry could succeed although the layer is damaged.
 			s.retireLocked(l)
 		}
 	}
 }
 
-// syncFileSystem leaves the system call to a child. No signal interrupts that call, and an agent that is killed has to
-// be back within its leases. For the same reason, the child is not waited for once ctx has ended.
+// syncFileSystem flushes the file system that contains dir. A child process makes the system call, because no signal
+// can interrupt that call, and a killed agent has to restart before its leases expire. For the same reason,
+// syncFileSystem stops waiting for the child when ctx ends.
 func syncFileSystem(ctx context.Context, dir string) error {
 	child := exec.Command("sync", "-f", dir)
-	ended, err := child.StderrPipe()
+	stderr, err := child.StderrPipe()
 	if err == nil {
 		err = child.Start()
 	}
 	if err != nil {
 		return err
 	}
-	defer context.AfterFunc(ctx, func() { ended.Close() })()
-	said, err := io.ReadAll(ended)
+	defer context.AfterFunc(ctx, func() { stderr.Close() })()
+	output, err := io.ReadAll(stderr)
 	if err != nil {
 		return errors.Join(err, child.Process.Release())
 	}
 	if err := child.Wait(); err != nil {
-		return fmt.Errorf("%w: %s", err, said)
+		return fmt.Errorf("%w: %s", err, output)
 	}
 	return nil
 }

@@ -15,14 +15,14 @@ import (
 	"ecs/internal/atomicfile"
 )
 
-// Item is something that Remove can remove: an image, or a layer that no image has. Of the latter's Image, only ID and
-// Owner are set.
+// Item is something that Remove can remove: an image, or a layer that belongs to no image. For such a layer, only the
+// fields ID and Owner of Image are set.
 type Item struct {
 	Image
 	Used  time.Time
-	Refs  []string // with which tasks have last asked for it
-	Parts []Part   // the lowest first
-	// Useless means that no task can get it any more, because it is damaged or incomplete.
+	Refs  []string // These are the references with which tasks have most recently asked for the image.
+	Parts []Part   // The lowest layer comes first.
+	// Useless means that no new task can use the item, because the item is damaged or incomplete.
 	Useless bool
 }
 
@@ -37,7 +37,7 @@ func (s *Store) List() (all []Item) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	for _, i := range s.images {
-		item := Item{Image: i.Image, Used: i.used, Refs: i.refs, Useless: !i.whole()}
+		item := Item{Image: i.Image, Used: i.used, Refs: i.refs, Useless: !i.usable()}
 		for _, l := range i.own {
 			item.Parts = append(item.Parts, Part{l.dir, l.Bytes})
 		}
@@ -45,7 +45,12 @@ func (s *Store) List() (all []Item) {
 	}
 	for name, l := range s.layers {
 		if l.users == 0 {
-			all = append(all, Item{Image: Image{ID: name, Owner: l.Owner}, Used: l.used, Parts: []Part{{l.dir, l.Bytes}}, Useless: !l.whole || len(l.Keys) == 0})
+			all = append(all, Item{
+				Image:   Image{ID: name, Owner: l.Owner},
+				Used:    l.used,
+				Parts:   []Part{{l.dir, l.Bytes}},
+				Useless: !l.usable || len(l.Keys) == 0,
+			})
 		}
 	}
 	return all
@@ -72,7 +77,7 @@ func (s *Store) Blobs() (ids []string) {
 	return ids
 }
 
-// EachOwned calls do for each layer that an owner need not download.
+// EachOwned calls the function do for each pair of an owner and a layer that this owner can use without a download.
 func (s *Store) EachOwned(do func(owner, content string)) {
 	s.mu.Lock()
 	keys := slices.Collect(maps.Keys(s.byKey))
@@ -85,7 +90,8 @@ func (s *Store) EachOwned(do func(owner, content string)) {
 	}
 }
 
-// ForgetBlob records that the object store no longer has a blob. Its layer becomes useless unless an image has it.
+// ForgetBlob records that the object store no longer has a blob. The layer that was unpacked from the blob becomes
+// useless, unless an image or a Draft uses the layer, or another blob has the same content.
 func (s *Store) ForgetBlob(id string) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -101,8 +107,9 @@ func (l *layer) isStored() bool {
 	return slices.ContainsFunc(l.Keys, func(key string) bool { return strings.HasPrefix(key, blobPrefix) })
 }
 
-// Remove removes an item, and the layers that nothing else uses. With keepStored, those that the object store still has
-// stay as items of their own. The error is runtime.ErrImageInUse if a container or a Draft uses the item.
+// Remove removes an item and those of its layers that nothing else uses. If keepStored is set, an image's layers that
+// the object store still has are kept, and become separate items. Remove returns runtime.ErrImageInUse if a container
+// or a Draft uses the item.
 func (s *Store) Remove(id string, keepStored bool) error {
 	unused, err := s.detach(id, keepStored)
 	for _, l := range unused {
@@ -129,11 +136,15 @@ func (s *Store) detach(id string, keepStored bool) (unused []*layer, _ error) {
 			return nil, err
 		}
 		delete(s.images, id)
-		if s.byName[i.Name] = slices.DeleteFunc(s.byName[i.Name], func(other *image) bool { return other == i }); len(s.byName[i.Name]) == 0 {
+		s.byName[i.Name] = slices.DeleteFunc(s.byName[i.Name], func(other *image) bool { return other == i })
+		if len(s.byName[i.Name]) == 0 {
 			delete(s.byName, i.Name)
 		}
 		for _, l := range i.own {
-			if l.users, l.used = l.users-1, i.used; l.users == 0 && !(keepStored && l.whole && l.isStored()) {
+			l.users--
+			l.used = i.used
+			keep := keepStored && l.usable && l.isStored()
+			if l.users == 0 && !keep {
 				unused = append(unused, l)
 			}
 		}
@@ -145,10 +156,13 @@ func (s *Store) detach(id string, keepStored bool) (unused []*layer, _ error) {
 	return unused, nil
 }
 
-// delete deletes the files of a layer that is not in the Store. If that fails, the layer returns as a useless item.
+// delete deletes the files of a layer that is not registered in the Store. If the deletion fails, delete registers the
+// layer as a useless item.
 func (s *Store) delete(l *layer) error {
 	err := os.RemoveAll(l.dir + layerSuffix)
-	if err == nil && l.Boot == "" && exists(l.dir) { // the record must not come back after a power cut
+	// The removal of the record is flushed before the files are deleted. Otherwise a power cut could bring back the
+	// record of a layer whose files are gone.
+	if err == nil && l.Boot == "" && exists(l.dir) {
 		err = atomicfile.SyncDir(filepath.Dir(l.dir))
 	}
 	if err == nil {
@@ -162,10 +176,10 @@ func (s *Store) delete(l *layer) error {
 	return err
 }
 
-// Destroy deletes the directory of a Store that no agent and no container uses. If it is interrupted, no partial layer
-// has a record.
+// Destroy deletes the directory of a Store that no agent and no container uses. It deletes the layers' records first,
+// so that an interruption cannot leave a partly deleted layer with a record.
 func Destroy(dir string) error {
-	entries, _ := os.ReadDir(dir) // the removal reports errors
+	entries, _ := os.ReadDir(dir) // If the directory cannot be read, the final RemoveAll reports the error.
 	for _, e := range entries {
 		if filepath.Ext(e.Name()) != layerSuffix {
 			continue

@@ -1,12 +1,15 @@
-// Package unpackstore keeps the unpacked images of containers that are started directly. Docker Engine never sees them.
+// Package unpackstore keeps the unpacked images of containers that are started directly. Docker Engine never sees these
+// images.
 //
-// Each layer is a directory with a random name. Its record, NAME.layer, is written when the layer is complete and has
-// matched its digest, so a directory without a record is garbage. The record of an image is NAME.image. Each container
-// has a hard link to that, so the kernel counts the users of an image, also across restarts of the agent.
+// Each layer is a directory with a random name. The layer's record, the file NAME.layer, is written once the layer is
+// complete and has matched its digest. A directory without a record is therefore garbage. The record of an image is the
+// file NAME.image. Each container has a hard link to the record of its image, so the kernel counts the users of an
+// image, even across restarts of the agent.
 //
-// A layer is found only through its keys, each of which says who has proved to have its content: an owner, a repository
-// of a registry, or a blob of the object store. Equal layers without a common key are separate directories. Otherwise
-// the time of a download or the numbers of inodes would tell one owner what another has.
+// A layer can be found only through its keys. Each key names a party that has proved to have the layer's content: an
+// owner, a repository of a registry, or a blob of the object store. Equal layers without a common key are kept in
+// separate directories. If they shared a directory, download times or inode numbers would tell one owner which layers
+// another owner has.
 package unpackstore
 
 import (
@@ -23,70 +26,82 @@ import (
 	"ecs/agent/runtime/unpackstore/unpack"
 )
 
-// Store is the directory of one agent. It is empty until Open. Its methods are safe for concurrent use.
+// Store manages the directory with the unpacked images of one agent. A Store is empty until Open is called. Its methods
+// are safe for concurrent use.
 type Store struct {
 	// Bases are the images of the engine from which new images can borrow layers.
 	Bases Bases
 
-	log     *slog.Logger
-	written chan struct{} // one slot: there are layers to flush
-	opened  chan struct{} // one slot
+	log *slog.Logger
+	// written has a buffer of one. It tells Run that there are new layers to flush.
+	written chan struct{}
+	// opened has a buffer of one. It signals that Open has read a directory.
+	opened chan struct{}
 
-	mu       sync.Mutex
-	dir      string
-	boot     string
-	inherits bool              // see Open
-	layers   map[string]*layer // by name
+	mu   sync.Mutex
+	dir  string
+	boot string
+	// inherits is the argument of Open. If it is set, a directory that a layer uses but does not list keeps the owner
+	// and the mode that it has in lower layers.
+	inherits bool
+	layers   map[string]*layer // The key is the name of the layer's directory.
 	byKey    map[string]*layer
-	images   map[string]*image // by id
+	images   map[string]*image // The key is Image.ID.
 	byName   map[string][]*image
 }
 
-// layer is one directory. Its exported fields are its record.
+// layer is one directory of the Store. Its exported fields are saved in the layer's record.
 type layer struct {
 	Keys  []string `json:"keys"`
-	Owner string   `json:"owner"` // who has downloaded it
+	Owner string   `json:"owner"` // This owner has downloaded the layer.
 	unpack.Result
-	// Boot is the boot of the machine in which it was written, until it is known to be on the disk.
+	// Boot is the id of the machine's boot during which the layer was written. It is cleared once the layer has been
+	// flushed to the disk.
 	Boot string `json:"boot,omitempty"`
 
-	dir   string
-	whole bool // it has a record, and new containers may use it
-	users int  // images and drafts
-	used  time.Time
+	dir    string
+	usable bool // The layer has a record, and new containers may use the layer.
+	users  int  // This is the number of images and drafts that use the layer.
+	used   time.Time
 }
 
 // Image describes an image of a Store.
 type Image struct {
-	ID     string `json:"id"`     // random, in the form of an engine's id
-	Name   string `json:"name"`   // by which Find finds it
-	Ref    string `json:"ref"`    // with which a task has first asked for it
-	Digest string `json:"digest"` // see runtime.Image
-	Owner  string `json:"owner"`  // who has downloaded it
-	// Repository has served the image. It is empty for a stored image.
+	// ID is random. It has the same format as an image id of the engine.
+	ID string `json:"id"`
+	// Name is the name under which Find looks the image up.
+	Name string `json:"name"`
+	// Ref is the reference with which a task first asked for the image.
+	Ref string `json:"ref"`
+	// Digest is the value that tasks get as runtime.Image.Digest.
+	Digest string `json:"digest"`
+	// Owner is the owner who has downloaded the image.
+	Owner string `json:"owner"`
+	// Repository is the repository from which the image was pulled. It is empty for an image from the object store.
 	Repository string `json:"repository,omitempty"`
 	Platform   string `json:"platform"`
-	// Layers begin with the lowest. A relative Dir is a directory of the Store. An absolute one is borrowed from the
-	// engine's image with the id Base.
+	// Layers lists the layers, the lowest first. A relative Dir names a directory of the Store. An absolute Dir is
+	// borrowed from the engine's image whose id is Base.
 	Layers []runtime.Layer `json:"layers"`
 	Base   string          `json:"base,omitempty"`
-	Top    string          `json:"top"` // see writeTop
+	// Top names the directory of the Store that is mounted above all layers. writeTop fills that directory.
+	Top string `json:"top"`
 }
 
 type image struct {
 	Image
-	file  string
-	own   []*layer  // with Top
-	refs  []string  // see Item
-	noted time.Time // the value of used that the file has
-	used  time.Time
+	file       string
+	own        []*layer  // These are the image's directories in the Store, including Top.
+	refs       []string  // List reports these references as Item.Refs.
+	usedOnDisk time.Time // This value of used was last saved as the modification time of file.
+	used       time.Time
 }
 
-func (i *image) whole() bool {
-	return !slices.ContainsFunc(i.own, func(l *layer) bool { return !l.whole })
+func (i *image) usable() bool {
+	return !slices.ContainsFunc(i.own, func(l *layer) bool { return !l.usable })
 }
 
-// maxRefs limits Item.Refs.
+// maxRefs is the maximum length of Item.Refs.
 const maxRefs = 8
 
 const blobPrefix, ownerPrefix = "blob ", "owner "
@@ -101,17 +116,19 @@ func New(log *slog.Logger) *Store {
 	return &Store{log: log, written: make(chan struct{}, 1), opened: make(chan struct{}, 1)}
 }
 
-// Find returns an image with that name of which the owner may use every layer, and records its use under the reference ref.
-// The caller must have
-// checked that the owner may use the name.
+// Find returns an image that has the given name and whose layers the owner may all use. It records that the image was
+// used under the reference ref. The caller must have checked that the owner may use the name.
 func (s *Store) Find(name, owner, ref string) (Image, bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	for _, i := range s.byName[name] {
 		if s.checkLocked(i) && (i.Owner == owner || s.shareLocked(i, owner)) {
-			if i.used = time.Now(); i.used.Sub(i.noted) > time.Minute {
-				i.noted = i.used
-				_ = os.Chtimes(i.file, i.used, i.used) // it only orders the removals of the agent's next process
+			i.used = time.Now()
+			if i.used.Sub(i.usedOnDisk) > time.Minute {
+				i.usedOnDisk = i.used
+				// An error is harmless. The file's time only decides in which order images are removed after a restart
+				// of the agent.
+				_ = os.Chtimes(i.file, i.used, i.used)
 			}
 			if !slices.Contains(i.refs, ref) {
 				i.refs = slices.Concat(i.refs[max(0, len(i.refs)+1-maxRefs):], []string{ref})
@@ -122,24 +139,35 @@ func (s *Store) Find(name, owner, ref string) (Image, bool) {
 	return Image{}, false
 }
 
-// checkLocked reports whether an image is whole. An operator may have deleted directories to free the disk.
+// checkLocked reports whether an image is still usable. It first retires the image's layers whose files are missing,
+// because an operator may have deleted directories to free disk space.
 func (s *Store) checkLocked(i *image) bool {
 	for _, l := range i.own {
-		if l.whole && (!exists(l.dir) || filepath.Base(l.dir) == i.Top && !exists(i.file)) {
+		if !l.usable {
+			continue
+		}
+		isTop := filepath.Base(l.dir) == i.Top
+		if !exists(l.dir) || (isTop && !exists(i.file)) {
 			s.retireLocked(l)
 		}
 	}
-	return i.whole()
+	return i.usable()
 }
 
 func exists(path string) bool { return unix.Access(path, unix.F_OK) != unix.ENOENT }
 
-// shareLocked lets an owner use an image that another has downloaded, if its repository has served all of it. That is
-// not so if the first owner had some of its layers from elsewhere.
+// shareLocked lets an owner use an image that another owner has downloaded, and reports whether that is allowed. Each
+// layer must have come from the image's repository, or be a layer that this owner may use already. A layer has not come
+// from the repository if the first owner already had that layer from elsewhere.
 func (s *Store) shareLocked(i *image, owner string) bool {
 	for _, part := range i.Layers {
 		l := s.layers[part.Dir]
-		if l == nil || !slices.Contains(l.Keys, repositoryKey(i.Repository, part.Content)) && !slices.Contains(l.Keys, ownerKey(owner, part.Content)) {
+		if l == nil {
+			return false
+		}
+		fromRepository := slices.Contains(l.Keys, repositoryKey(i.Repository, part.Content))
+		alreadyOwned := slices.Contains(l.Keys, ownerKey(owner, part.Content))
+		if !fromRepository && !alreadyOwned {
 			return false
 		}
 	}
@@ -149,20 +177,21 @@ func (s *Store) shareLocked(i *image, owner string) bool {
 	return true
 }
 
-// addKeysLocked gives a layer those of the keys that no layer has.
+// addKeysLocked adds keys to a layer. It skips each key that already belongs to a layer.
 func (s *Store) addKeysLocked(l *layer, keys ...string) {
 	before := len(l.Keys)
 	for _, key := range keys {
 		if s.byKey[key] == nil {
-			l.Keys, s.byKey[key] = append(l.Keys, key), l
+			l.Keys = append(l.Keys, key)
+			s.byKey[key] = l
 		}
 	}
 	if len(l.Keys) > before {
-		_ = l.save() // a lost key costs the agent's next process a download
+		_ = l.save() // If the new keys are not saved, the only cost is a download after the agent restarts.
 	}
 }
 
-// dropKeysLocked takes the chosen keys from a layer.
+// dropKeysLocked removes from a layer the keys for which chosen returns true.
 func (s *Store) dropKeysLocked(l *layer, chosen func(key string) bool) {
 	l.Keys = slices.DeleteFunc(l.Keys, func(key string) bool {
 		if chosen(key) && s.byKey[key] == l {
@@ -172,8 +201,8 @@ func (s *Store) dropKeysLocked(l *layer, chosen func(key string) bool) {
 	})
 }
 
-// Retire keeps new containers from using damaged directories, and so from the images that have them. Running containers
-// keep them. The directories may be those of the engine.
+// Retire marks directories as damaged, so that new containers use neither these directories nor the images that contain
+// them. Running containers keep using the directories. A directory may belong to the Store or to the engine.
 func (s *Store) Retire(dirs ...string) {
 	if len(dirs) == 0 {
 		return
@@ -181,7 +210,7 @@ func (s *Store) Retire(dirs ...string) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	for _, l := range s.layers {
-		if l.whole && slices.Contains(dirs, l.dir) {
+		if l.usable && slices.Contains(dirs, l.dir) {
 			s.retireLocked(l)
 		}
 	}
@@ -209,12 +238,12 @@ func (s *Store) retireBaseLocked(id string) {
 }
 
 func (s *Store) retireLocked(l *layer) {
-	l.whole = false
+	l.usable = false
 	s.dropKeysLocked(l, func(string) bool { return true })
-	_ = os.Remove(l.dir + layerSuffix) // its deletion tries again
+	_ = os.Remove(l.dir + layerSuffix) // If this fails, Store.delete tries again when it deletes the layer.
 }
 
-// Has reports whether an id is that of an image of the Store.
+// Has reports whether the Store has an image with the given id.
 func (s *Store) Has(id string) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -237,12 +266,13 @@ func (s *Store) Read(id string) (Record, error) {
 	return r, err
 }
 
-// Pin keeps an image from being removed until the new file link is deleted, which must be on the same file system.
-// ReadRecord can read that file. The error is runtime.ErrNoImage if the image is gone or damaged.
+// Pin creates a hard link to an image's record at the path link, which must be on the same file system as the Store.
+// The image cannot be removed until the link is deleted. ReadRecord can read the link. Pin returns runtime.ErrNoImage
+// if the image is gone or damaged.
 func (s *Store) Pin(id, link string) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if i := s.images[id]; i != nil && i.whole() {
+	if i := s.images[id]; i != nil && i.usable() {
 		return os.Link(i.file, link)
 	}
 	return runtime.ErrNoImage

@@ -44,7 +44,8 @@ func add(ctx context.Context, d *Draft, w Wanted, l layers.Layer) error {
 	return d.Unpack(ctx, w, unpack.Source{DiffID: l.Digest, Copy: func(_ context.Context, to io.Writer) error { return l.Write(to) }}, &unpack.Budget{Bytes: 1 << 30})
 }
 
-// get makes an image with a layer for each letter, and checks which of them had to be downloaded.
+// get finds or makes an image with one layer for each letter. It checks that exactly the layers in want had to be
+// downloaded.
 func (b bench) get(owner, repository, letters, want string) Image {
 	b.t.Helper()
 	image, found := b.Find(repository+letters, owner, "")
@@ -72,7 +73,7 @@ func (b bench) get(owner, repository, letters, want string) Image {
 	return image
 }
 
-// tidy removes what is useless, and checks which layers are then on the disk.
+// tidy removes the useless items, and checks that exactly the layers in want remain on the disk.
 func (b bench) tidy(want string) {
 	b.t.Helper()
 	for _, item := range b.List() {
@@ -95,9 +96,11 @@ func TestALayerIsUsedOnlyByThoseWhoHaveProvedItsContent(t *testing.T) {
 	b.get("alice", "", "abc", "c")
 	b.get("alice", "bobs/", "a", "")
 	b = open(t, b.dir)
-	b.get("bob", "bobs/", "a", "a") // that repository has only named alice's layer
+	// The repository bobs/ has only named alice's layer and has never served it, so bob must download the layer.
+	b.get("bob", "bobs/", "a", "a")
 	b.get("bob", "", "bc", "bc")
-	b.get("carol", "private/", "ab", "") // the repository admits her too
+	// The repository private/ grants carol access too, so she shares the layers that it has served.
+	b.get("carol", "private/", "ab", "")
 	b.get("carol", "", "b", "")
 	b.get("dave", "private/", "ad", "d")
 }
@@ -114,7 +117,7 @@ func TestLayersStayWhileAnythingUsesThem(t *testing.T) {
 	b.tidy("ac")
 	b.ForgetBlob("alicec")
 	b.check(b.Remove(second.ID, true))
-	b.tidy("a") // for the image that has replaced it
+	b.tidy("a") // The object store still has layer a, so the layer is kept for a newer version of the image.
 	b.ForgetBlob("alicea")
 	b.tidy("")
 	if left, _ := os.ReadDir(b.dir); len(left) > 0 {
@@ -136,7 +139,8 @@ func TestDamagedLayersAreReplacedBesideTheirContainers(t *testing.T) {
 	b.get("alice", "r/", "ab", "ab")
 }
 
-// smallDisk mounts an ext4. cut loses all that has not reached its device, as a power cut does, and mounts it again.
+// smallDisk mounts a small ext4 file system. The function cut simulates a power cut: it discards all data that has not
+// reached the device, and mounts the file system again.
 func smallDisk(t *testing.T) (dir string, cut func()) {
 	dir, file := open(t, t.TempDir()).dir, t.TempDir()+"/disk"
 	sh := func(script string) {
@@ -157,7 +161,8 @@ func TestAPowerCutLeavesOnlyWholeLayersInUse(t *testing.T) {
 	b.flush(t.Context())
 	b.get("alice", "r/", "ab", "b")
 	records, _ := filepath.Glob(b.dir + "/*.*")
-	b.check(exec.Command("sync", records...).Run()) // the worst case: the records arrive before the files
+	// In the worst case, the records reach the disk before the layers' files do.
+	b.check(exec.Command("sync", records...).Run())
 	cut()
 	b = open(t, b.dir)
 	for _, l := range b.get("alice", "r/", "ab", "b").Layers {

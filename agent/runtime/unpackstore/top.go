@@ -14,12 +14,12 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// topBytes is about what the mount points and the records of an image take on a disk.
+// topBytes estimates the disk space that the mount points and the records of an image take.
 const topBytes = 32 << 10
 
-// writeTop fills the directory that lies on top of an image's layers. As in Docker Engine (moby, daemon/initlayer), it
-// hides what the image has at the paths on which something is mounted, so that no link can redirect those mounts.
-// It returns about how many bytes that takes.
+// writeTop fills the directory that is mounted above an image's layers. This directory hides whatever the image has at
+// the container's mount points, so that no symbolic link in the image can redirect a mount. Docker Engine does the same
+// (moby, daemon/initlayer). writeTop returns an estimate of the disk space that it has used.
 func writeTop(ctx context.Context, dir string, below merged) (bytes int64, err error) {
 	const mode = 0o755
 	for _, name := range []string{"dev", "etc", "proc", "sys"} {
@@ -33,22 +33,26 @@ func writeTop(ctx context.Context, dir string, below merged) (bytes int64, err e
 	etc := filepath.Join(dir, "etc")
 	err = cmp.Or(err, os.Symlink("/proc/mounts", filepath.Join(etc, "mtab")))
 	if theirs := below.child("etc"); len(theirs) > 0 {
-		err = cmp.Or(err, theirs.imitate(etc))
+		err = cmp.Or(err, theirs.copyMetadata(etc))
 	}
-	made, failed := below.restoreImplied(ctx, dir)
-	return topBytes + made*tarfile.DiskBlock, cmp.Or(err, failed)
+	made, restoreErr := below.restoreImplied(ctx, dir)
+	return topBytes + made*tarfile.DiskBlock, cmp.Or(err, restoreErr)
 }
 
 // level is a directory of one layer.
 type level struct {
-	dir      string
-	inherits bool // the layer has directories with overlaymount.ImpliedMark, which are to look like those of lower layers
+	dir string
+	// inherits means that the layer has directories with overlaymount.ImpliedMark, and that these directories should
+	// have the owner and the mode that they have in lower layers.
+	inherits bool
 }
 
-// merged has the directories that an overlay shows as one, the top one first. The overlay takes the owner and the mode from that one.
+// merged lists the directories that an overlay shows as a single directory, the topmost first. The overlay takes the
+// owner and the mode from the topmost directory.
 type merged []level
 
-// child returns a subdirectory, which is empty if the overlay has none of that name. It follows no link.
+// child returns the levels of the subdirectory with the given name. The result is empty if the overlay has no such
+// subdirectory. child does not follow symbolic links.
 func (m merged) child(name string) (found merged) {
 	for _, l := range m {
 		dirs, opaque := overlaymount.Subdirectory([]string{l.dir}, name, "trusted.overlay.")
@@ -62,22 +66,33 @@ func (m merged) child(name string) (found merged) {
 	return found
 }
 
-// listed returns the level whose owner and mode the directory should have.
+// listed returns the level whose owner and mode the merged directory should have. That is the topmost level that does
+// not inherit them from a lower level. If all levels inherit, listed returns the topmost level.
 func (m merged) listed() level {
-	return m[max(0, slices.IndexFunc(m, func(l level) bool { return !l.inherits || !overlaymount.HasMark(l.dir, overlaymount.ImpliedMark) }))]
+	i := slices.IndexFunc(m, func(l level) bool {
+		return !l.inherits || !overlaymount.HasMark(l.dir, overlaymount.ImpliedMark)
+	})
+	return m[max(0, i)]
 }
 
-// imitate makes a directory that looks like m.
-func (m merged) imitate(dir string) error {
+// copyMetadata creates dir if it is missing, and gives it the owner, the mode and the times that m should have.
+func (m merged) copyMetadata(dir string) error {
 	var st unix.Stat_t
 	if err := cmp.Or(unix.Lstat(m.listed().dir, &st), os.MkdirAll(dir, 0o755)); err != nil {
 		return err
 	}
-	return cmp.Or(os.Chown(dir, int(st.Uid), int(st.Gid)), unix.Chmod(dir, st.Mode&0o7777), unix.UtimesNano(dir, []unix.Timespec{st.Atim, st.Mtim}))
+	return cmp.Or(
+		os.Chown(dir, int(st.Uid), int(st.Gid)),
+		unix.Chmod(dir, st.Mode&0o7777),
+		unix.UtimesNano(dir, []unix.Timespec{st.Atim, st.Mtim}),
+	)
 }
 
-// restoreImplied covers the implied directories below m with their likes from lower layers, which it makes below top. It
-// returns how many directories that takes. The layers themselves can't be changed, because other images have them on other bases.
+// restoreImplied corrects the owner and the mode of the implied directories inside m. A directory is implied if a layer
+// uses it but does not list it. For each such directory, restoreImplied creates a directory inside top with the
+// metadata from a lower layer. It returns the number of directories that it has created.
+//
+// The layers themselves cannot be corrected, because other images use the same layers above different base layers.
 func (m merged) restoreImplied(ctx context.Context, top string) (made int64, err error) {
 	seen := make(map[string]bool)
 	for _, l := range m[:max(0, len(m)-1)] {
@@ -90,7 +105,9 @@ func (m merged) restoreImplied(ctx context.Context, top string) (made int64, err
 				return nil
 			}
 			child, copied := m.child(name), filepath.Join(top, name)
-			if info, _ := os.Lstat(copied); len(child) < 2 || info != nil && !info.IsDir() {
+			info, _ := os.Lstat(copied)
+			hiddenByTop := info != nil && !info.IsDir()
+			if len(child) < 2 || hiddenByTop {
 				return nil
 			}
 			seen[name] = true
@@ -99,7 +116,7 @@ func (m merged) restoreImplied(ctx context.Context, top string) (made int64, err
 				return err
 			}
 			made += below + 1
-			return child.imitate(copied)
+			return child.copyMetadata(copied)
 		}))
 	}
 	return made, err

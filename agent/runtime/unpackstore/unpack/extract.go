@@ -24,33 +24,41 @@ import (
 	"ecs/internal/tarfile"
 )
 
-// The library keeps the name of each file and the header of each directory until its tar ends. So it gets a layer in
-// parts, each of which ends after partMemory bytes of those. An entry counts with entryMemory besides its texts.
-const partMemory, entryMemory = 4 << 20, 200
+// containerd's archive library keeps the name of each file and the header of each directory in memory until its tar
+// ends. To limit that memory, a layer is passed to the library in several parts.
+const (
+	// partMemory is the number of bytes that the library may hold before the current part ends.
+	partMemory = 4 << 20
+	// entryMemory is the number of bytes that each entry and each PAX record counts for, in addition to its strings.
+	entryMemory = 200
+)
 
 var errSetUp = errors.New("prepare the directory of a layer")
 
-// Possible reports whether this process can unpack layers. The marks of overlayfs need the machine's own root.
+// Possible reports whether this process can unpack layers. Setting the extended attributes of overlayfs requires root
+// on the host. Root in a user namespace is not enough.
 func Possible() bool { return os.Geteuid() == 0 && !userns.RunningInUserNS() }
 
 // silenceLibrary turns off containerd's warnings, because a layer could cause one for each of its files.
 var silenceLibrary = sync.OnceFunc(func() { log.L.Logger.SetLevel(log.PanicLevel) })
 
-// extraction writes the files of one layer. It is also the reader of the current part.
+// extraction writes the files of one layer. It is also the io.Reader from which containerd's library reads the current
+// part of the tar.
 type extraction struct {
 	from      io.Reader
 	budget    *Budget
 	footprint tarfile.Footprint
 	result    Result
-	parent    string       // of the last entry
-	dirTimes  *gob.Encoder // of dirTime
+	parent    string       // This is the parent directory of the previous entry.
+	dirTimes  *gob.Encoder // The encoder writes one dirTime for each directory to a temporary file.
 
-	memory int   // that the library holds for this part
-	ending bool  // this part ends after the current entry
-	left   int64 // of that entry, in bytes
+	memory int   // The library holds about this many bytes for the current part.
+	ending bool  // The current part ends after the current entry.
+	left   int64 // If ending is set, this many bytes of the current entry are still unread.
 }
 
-// dirTime is the time of a directory, which the files of later parts would change.
+// dirTime is the modification time of a directory. The time is restored after the last part, because writing the files
+// of later parts changes it.
 type dirTime struct {
 	Path string
 	Time unix.Timespec
@@ -59,7 +67,9 @@ type dirTime struct {
 // extract writes the files of a tar into dir.
 func extract(ctx context.Context, dir string, from io.Reader, budget *Budget) (Result, error) {
 	silenceLibrary()
-	if !Possible() { // this also reads /proc for the library, which will not see it
+	// Possible also reads /proc and caches the result. The library needs that result, but cannot see /proc after the
+	// chroot.
+	if !Possible() {
 		return Result{}, fmt.Errorf("%w: it needs root", errSetUp)
 	}
 	times, err := os.CreateTemp(dir, "")
@@ -71,18 +81,20 @@ func extract(ctx context.Context, dir string, from io.Reader, budget *Budget) (R
 		return Result{}, fmt.Errorf("%w: %w", errSetUp, err)
 	}
 	x := &extraction{from: from, budget: budget, dirTimes: gob.NewEncoder(times)}
-	failed := overlaymount.Isolated(func() error {
-		if err := cmp.Or(unix.Chroot(dir), unix.Chdir("/")); err != nil { // of this thread alone
+	setUpErr := overlaymount.Isolated(func() error {
+		// Only this thread changes its root directory.
+		if err := cmp.Or(unix.Chroot(dir), unix.Chdir("/")); err != nil {
 			return err
 		}
 		unix.Umask(0)
-		if err = x.applyParts(ctx); err == nil {
+		err = x.applyParts(ctx)
+		if err == nil {
 			err = restoreTimes(io.NewSectionReader(times, 0, math.MaxInt64))
 		}
 		return nil
 	})
-	if failed != nil {
-		return Result{}, fmt.Errorf("%w: %w", errSetUp, failed)
+	if setUpErr != nil {
+		return Result{}, fmt.Errorf("%w: %w", errSetUp, setUpErr)
 	}
 	return x.result, err
 }
@@ -90,7 +102,8 @@ func extract(ctx context.Context, dir string, from io.Reader, budget *Budget) (R
 func (x *extraction) applyParts(ctx context.Context) error {
 	for {
 		x.memory, x.ending = 0, false
-		if _, err := archive.Apply(ctx, "/", x, archive.WithFilter(x.accept), archive.WithConvertWhiteout(x.admit)); err != nil || !x.ending {
+		_, err := archive.Apply(ctx, "/", x, archive.WithFilter(x.accept), archive.WithConvertWhiteout(x.admit))
+		if err != nil || !x.ending {
 			return err
 		}
 	}
@@ -120,69 +133,91 @@ func (x *extraction) accept(h *tar.Header) (bool, error) {
 	}
 	if parent := path.Dir(path.Join("/", h.Name)); parent != x.parent {
 		x.parent = parent
-		return true, x.imply(parent)
+		return true, x.makeImplied(parent)
 	}
 	return true, nil
 }
 
-// imply makes a missing directory and its parents, and marks them. It leaves links and other obstacles to the library.
-func (x *extraction) imply(dir string) error {
+// makeImplied creates a missing directory and its missing parents, and marks each with overlaymount.ImpliedMark. If a
+// symbolic link or another file is in the way, makeImplied leaves the path for the library to handle.
+func (x *extraction) makeImplied(dir string) error {
 	if _, err := os.Lstat(dir); dir == "/" || !errors.Is(err, fs.ErrNotExist) {
 		return nil
 	}
-	if err := x.imply(path.Dir(dir)); err != nil || os.Mkdir(dir, 0o755) != nil {
+	if err := x.makeImplied(path.Dir(dir)); err != nil {
 		return err
+	}
+	if err := os.Mkdir(dir, 0o755); err != nil {
+		return nil // The library handles this path when it writes the entry, and reports any error.
 	}
 	x.result.Implies = true
 	return cmp.Or(os.Lchown(dir, 0, 0), unix.Lsetxattr(dir, overlaymount.ImpliedMark, nil, 0))
 }
 
-// admit is called before each entry is written, with the path that results from the links on its way. It implements
-// archive.ConvertWhiteout.
+// admit implements archive.ConvertWhiteout. The library calls admit before it writes each entry. The argument at is the
+// entry's path after the symbolic links in its parent directories have been resolved.
 func (x *extraction) admit(h *tar.Header, at string) (write bool, err error) {
 	var content int64
 	if h.Typeflag == tar.TypeReg {
 		content = h.Size
 	}
 	need := x.footprint.Add(at, content)
-	if x.result.Bytes += need; x.budget.written.Add(need) > x.budget.Bytes {
+	x.result.Bytes += need
+	written := x.budget.written.Add(need)
+	if written > x.budget.Bytes {
 		return false, ErrTooLarge
 	}
-	if write, err = archive.OverlayConvertWhiteout(h, at); !write || err != nil {
+	write, err = archive.OverlayConvertWhiteout(h, at)
+	if !write || err != nil {
 		return false, err
 	}
 	sparse := false
 	x.memory += entryMemory + len(at)
 	for name, value := range h.PAXRecords {
-		x.memory, sparse = x.memory+entryMemory+len(name)+len(value), sparse || strings.HasPrefix(name, "GNU.sparse.")
+		x.memory += entryMemory + len(name) + len(value)
+		sparse = sparse || strings.HasPrefix(name, "GNU.sparse.")
 	}
 	if x.memory > 4*partMemory {
 		return false, errors.New("it has too many sparse files or attributes in a row")
 	}
-	// The header of a sparse file does not tell where its entry ends.
-	x.ending, x.left = x.memory > partMemory && !sparse, tarfile.Padded(content)
+	// A part cannot end after a sparse file, because the header of such a file does not tell where its entry ends.
+	x.ending = x.memory > partMemory && !sparse
+	x.left = tarfile.Padded(content)
 	if h.Typeflag == tar.TypeDir {
 		return true, x.keepDirectory(h, at)
 	}
 	return true, nil
 }
 
-// keepDirectory notes the time of a directory. It also detaches the header, which the library keeps, from the text
-// that it was parsed from. That can be a megabyte long whatever the header contains.
+// keepDirectory records the modification time of a directory. It also replaces the header, which the library keeps, by
+// a copy with newly allocated strings. The original strings point into the text from which the header was parsed. They
+// would keep that text in memory, and it can be a megabyte long even if the header's fields are short.
 func (x *extraction) keepDirectory(h *tar.Header, at string) error {
 	if x.result.Implies {
-		_ = unix.Lremovexattr(at, overlaymount.ImpliedMark) // a tar may list a directory after its files
+		// A tar may list a directory after the files in it. The directory is then no longer implied.
+		_ = unix.Lremovexattr(at, overlaymount.ImpliedMark)
 	}
 	records := make(map[string]string)
 	for name, value := range h.PAXRecords {
 		records[strings.Clone(name)] = strings.Clone(value)
 	}
-	*h = tar.Header{Typeflag: h.Typeflag, Name: strings.Clone(at), Mode: h.Mode, Uid: h.Uid, Gid: h.Gid, ModTime: h.ModTime, AccessTime: h.AccessTime, PAXRecords: records}
-	return x.dirTimes.Encode(dirTime{at, unix.Timespec{Sec: max(0, h.ModTime.Unix()), Nsec: int64(h.ModTime.Nanosecond())}})
+	*h = tar.Header{
+		Typeflag:   h.Typeflag,
+		Name:       strings.Clone(at),
+		Mode:       h.Mode,
+		Uid:        h.Uid,
+		Gid:        h.Gid,
+		ModTime:    h.ModTime,
+		AccessTime: h.AccessTime,
+		PAXRecords: records,
+	}
+	modTime := unix.Timespec{Sec: max(0, h.ModTime.Unix()), Nsec: int64(h.ModTime.Nanosecond())}
+	return x.dirTimes.Encode(dirTime{at, modTime})
 }
 
 func restoreTimes(list io.Reader) error {
-	for times := gob.NewDecoder(list); ; {
+	times := gob.NewDecoder(list)
+	for {
 		var dir dirTime
 		if err := times.Decode(&dir); err == io.EOF {
 			return nil
@@ -190,7 +225,7 @@ func restoreTimes(list io.Reader) error {
 			return err
 		}
 		if info, err := os.Lstat(dir.Path); err != nil || !info.IsDir() {
-			continue // a later entry has replaced it
+			continue // A later entry of the tar has replaced the directory.
 		}
 		if err := unix.UtimesNano(dir.Path, []unix.Timespec{dir.Time, dir.Time}); err != nil {
 			return err

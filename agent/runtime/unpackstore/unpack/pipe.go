@@ -11,19 +11,21 @@ import (
 
 const (
 	chunkSize = 256 << 10
-	// chunksAhead lets one step go on while the next is held up, for example by a run of small files.
+	// chunksAhead is the number of chunks that a pipe buffers. The buffer lets one step continue while the next step is
+	// slow, for example because it writes many small files.
 	chunksAhead = 32
 )
 
 var chunks = sync.Pool{New: func() any { return new([chunkSize]byte) }}
 
-// pipeline runs the steps of unpacking a layer on different cores. Its owner ends ctx and then waits for steps.
+// pipeline runs the steps of unpacking a layer concurrently. To stop a pipeline, cancel ctx and then call steps.Wait.
 type pipeline struct {
 	ctx   context.Context
 	steps sync.WaitGroup
 }
 
-// step starts write, and returns a reader of what that writes, followed by its error or io.EOF.
+// step runs write in a new goroutine, and returns a reader of the bytes that write produces. After the last byte, the
+// reader returns the error of write, or io.EOF if there was none.
 func (p *pipeline) step(write func(io.Writer) error) io.Reader {
 	out := &pipe{ctx: p.ctx, full: make(chan []byte, chunksAhead)}
 	p.steps.Go(func() {
@@ -37,10 +39,10 @@ func (p *pipeline) step(write func(io.Writer) error) io.Reader {
 type pipe struct {
 	ctx  context.Context
 	full chan []byte
-	end  error // valid once full is closed
+	end  error // Read returns this error after the last chunk. It is set before full is closed.
 
-	filling       []byte // belongs to the writer
-	taken, unread []byte // belong to the reader
+	filling       []byte // Only the writer uses this chunk.
+	taken, unread []byte // Only the reader uses these slices. taken is its chunk, and unread is the rest of it.
 }
 
 func (p *pipe) Write(data []byte) (n int, err error) {
@@ -49,7 +51,9 @@ func (p *pipe) Write(data []byte) (n int, err error) {
 			p.filling = chunks.Get().(*[chunkSize]byte)[:0]
 		}
 		fits := min(len(data)-n, chunkSize-len(p.filling))
-		if p.filling, n = append(p.filling, data[n:n+fits]...), n+fits; len(p.filling) == chunkSize {
+		p.filling = append(p.filling, data[n:n+fits]...)
+		n += fits
+		if len(p.filling) == chunkSize {
 			err = p.flush()
 		}
 	}
@@ -58,7 +62,8 @@ func (p *pipe) Write(data []byte) (n int, err error) {
 
 func (p *pipe) flush() error {
 	chunk := p.filling
-	if p.filling = nil; chunk == nil {
+	p.filling = nil
+	if chunk == nil {
 		return nil
 	}
 	return wait.Send(p.ctx, p.full, chunk)
@@ -69,7 +74,8 @@ func (p *pipe) Read(to []byte) (int, error) {
 		if p.taken != nil {
 			chunks.Put((*[chunkSize]byte)(p.taken[:chunkSize]))
 		}
-		if p.taken = <-p.full; p.taken == nil {
+		p.taken = <-p.full
+		if p.taken == nil {
 			return 0, p.end
 		}
 		p.unread = p.taken

@@ -1,7 +1,8 @@
 // Package unpack turns a layer of an image into a directory that overlayfs can mount. It downloads, decompresses,
-// checks and writes in one pass. It needs root.
+// verifies and writes the layer in one pass. It must run as root.
 //
-// Layers are hostile. containerd's library writes their files, on a thread whose root directory is that of the layer.
+// A layer may be malicious. Its files are therefore written on a thread whose root directory is the layer's directory.
+// containerd's archive library does the writing.
 package unpack
 
 import (
@@ -23,12 +24,12 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// A decoder of zstd keeps a window of its output in memory. Builders of images stay within usualWindow, and the
-// program zstd refuses more than maxWindow.
+// A zstd decoder keeps a window of its output in memory. Image builders use windows of at most usualWindow bytes. The
+// zstd command refuses windows of more than maxWindow bytes.
 const usualWindow, maxWindow = 16 << 20, 128 << 20
 
 var (
-	// ErrInvalid means that no node could unpack the layer as it has arrived.
+	// ErrInvalid means that the downloaded bytes are at fault, so no other node could unpack them either.
 	ErrInvalid = errors.New("a layer is corrupt or cannot be unpacked")
 	// ErrTooLarge means that the layers of an image have used up their Budget.
 	ErrTooLarge = errors.New("its layers unpack to more than the limit")
@@ -36,45 +37,52 @@ var (
 
 // Source is a tar, which may be compressed with gzip, zstd or bzip2.
 type Source struct {
-	// Copy writes the layer. It must return when ctx ends.
+	// Copy writes the layer to the given writer. It must return when ctx ends.
 	Copy func(ctx context.Context, to io.Writer) error
-	// Digest is the SHA-256 of what Copy writes, and DiffID that of the tar. One of them proves the content, so the other
-	// may be empty. Digest is cheaper to check.
+	// Digest is the SHA-256 of the bytes that Copy writes. DiffID is the SHA-256 of the uncompressed tar. Either digest
+	// proves the content, so one of the two may be empty. Digest is cheaper to check.
 	Digest, DiffID string
 }
 
-// Budget is what the layers of one image may use together. It is safe for concurrent use.
+// Budget limits the resources that all layers of one image may use together. It is safe for concurrent use.
 type Budget struct {
-	// Bytes limits the space on the disk, as tarfile.Footprint counts it, and also the size of the tars.
+	// Bytes limits the disk space of the unpacked files, as estimated by tarfile.Footprint. The same limit applies
+	// separately to the total size of the uncompressed tars.
 	Bytes int64
 
 	written, read atomic.Int64
-	largeWindow   sync.Mutex // only one layer at a time may exceed usualWindow
+	largeWindow   sync.Mutex // This lock lets only one layer at a time use a zstd window above usualWindow.
 }
 
 // Result describes an unpacked layer.
 type Result struct {
-	Bytes   int64 `json:"bytes"`             // about what it takes on the disk
-	Implies bool  `json:"implies,omitempty"` // it may have directories with overlaymount.ImpliedMark
+	// Bytes is an estimate of the disk space that the layer takes.
+	Bytes int64 `json:"bytes"`
+	// Implies means that the layer may have directories with overlaymount.ImpliedMark.
+	Implies bool `json:"implies,omitempty"`
 }
 
-// Layer unpacks a layer into an empty directory. After an error the
-// directory must not be used. The error wraps ErrInvalid or ErrTooLarge, or is that of Source.Copy, of ctx or of the disk.
+// Layer unpacks a layer into an empty directory. After an error, the directory must not be used. The error either wraps
+// ErrInvalid or ErrTooLarge, or it comes from Source.Copy, from ctx or from the disk.
 func Layer(ctx context.Context, dir string, from Source, budget *Budget) (result Result, err error) {
 	ctx, stop := context.WithCancelCause(ctx)
 	p := &pipeline{ctx: ctx}
 	defer p.steps.Wait()
 	defer stop(nil)
-	packed := p.checked(from.Digest, p.step(func(to io.Writer) error {
+	downloaded := p.step(func(to io.Writer) error {
 		err := from.Copy(ctx, to)
 		if err != nil {
 			stop(err)
 		}
 		return err
-	}))
-	plain := p.checked(from.DiffID, p.step(func(to io.Writer) error { return decompress(budgeted{to, budget}, packed, budget) }))
-	if result, err = extract(ctx, dir, plain, budget); err == nil {
-		_, err = io.Copy(io.Discard, plain) // the digests are compared at the end
+	})
+	packed := p.checked(from.Digest, downloaded)
+	decompressed := p.step(func(to io.Writer) error { return decompress(budgeted{to, budget}, packed, budget) })
+	plain := p.checked(from.DiffID, decompressed)
+	result, err = extract(ctx, dir, plain, budget)
+	if err == nil {
+		// The rest of the stream must be read, because the digests are compared only at its end.
+		_, err = io.Copy(io.Discard, plain)
 	}
 	switch {
 	case ctx.Err() != nil:
@@ -86,17 +94,23 @@ func Layer(ctx context.Context, dir string, from Source, budget *Budget) (result
 }
 
 func isNodesFault(err error, dir string) bool {
-	switch code, _ := errors.AsType[unix.Errno](err); code {
-	case unix.ENOSPC: // which is also the error for an attribute that is larger than a block
+	code, _ := errors.AsType[unix.Errno](err)
+	switch code {
+	case unix.ENOSPC:
+		// Linux also returns ENOSPC for an extended attribute that is larger than a block, which is the layer's fault.
+		if !strings.Contains(err.Error(), "failed to setxattr") {
+			return true
+		}
 		var disk unix.Statfs_t
-		return !strings.Contains(err.Error(), "failed to setxattr") || unix.Statfs(dir, &disk) != nil || disk.Bavail == 0
+		return unix.Statfs(dir, &disk) != nil || disk.Bavail == 0
 	case unix.EDQUOT, unix.EIO, unix.EROFS, unix.EUCLEAN, unix.EBADMSG, unix.ENOMEM, unix.EMFILE, unix.ENFILE:
 		return true
 	}
 	return errors.Is(err, errSetUp)
 }
 
-// checked returns a reader that fails at its end unless the content has that digest. An empty digest is not checked.
+// checked returns a reader with the same content as from. At the end of the content, the reader returns an error unless
+// the content has the given digest. An empty digest is not checked.
 func (p *pipeline) checked(digest string, from io.Reader) io.Reader {
 	if digest == "" {
 		return from
@@ -111,12 +125,15 @@ func (p *pipeline) checked(digest string, from io.Reader) io.Reader {
 	})
 }
 
-// decompress recognizes the format by its first bytes, as Docker Engine does, because media types are often wrong.
+// decompress writes the uncompressed tar. Like Docker Engine, it recognizes the compression format by the first bytes,
+// because media types are often wrong.
 func decompress(to io.Writer, packed io.Reader, budget *Budget) error {
 	from := bufio.NewReaderSize(packed, 64<<10)
-	start, _ := from.Peek(zstd.HeaderMaxSize + 4) // the next read returns an error again
+	start, _ := from.Peek(zstd.HeaderMaxSize + 4) // If Peek fails, the next read returns the same error.
 	var plain io.Reader = from
-	if frame := new(zstd.Header); frame.Decode(start) == nil {
+	frame := new(zstd.Header)
+	isZstd := frame.Decode(start) == nil
+	if isZstd {
 		window := uint64(usualWindow)
 		if frame.Skippable || cmp.Or(frame.WindowSize, frame.FrameContentSize) > window {
 			budget.largeWindow.Lock()
@@ -137,21 +154,23 @@ func decompress(to io.Writer, packed io.Reader, budget *Budget) error {
 		plain = decoder
 	} else if bytes.HasPrefix(start, []byte("BZh")) && bytes.Index(start, []byte("1AY&SY")) == 4 {
 		plain = bzip2.NewReader(from)
-	} else if bytes.HasPrefix(start, []byte("\xfd7zXZ\x00")) { // its header could make a decoder take gigabytes
+	} else if bytes.HasPrefix(start, []byte("\xfd7zXZ\x00")) {
+		// xz is refused, because its header could make a decoder allocate gigabytes.
 		return errors.New("it is compressed with xz instead of gzip or zstd")
 	}
 	_, err := io.Copy(to, plain)
 	return err
 }
 
-// budgeted is a writer that counts the bytes of a tar, which include headers and padding.
+// budgeted is a writer that counts all bytes of a tar against a Budget, including headers and padding.
 type budgeted struct {
 	to     io.Writer
 	budget *Budget
 }
 
 func (b budgeted) Write(p []byte) (int, error) {
-	if b.budget.read.Add(int64(len(p))) > b.budget.Bytes {
+	total := b.budget.read.Add(int64(len(p)))
+	if total > b.budget.Bytes {
 		return 0, ErrTooLarge
 	}
 	return b.to.Write(p)

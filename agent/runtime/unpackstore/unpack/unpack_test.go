@@ -36,7 +36,9 @@ func newDir(t *testing.T) string {
 	return t.TempDir()
 }
 
-// staysInside unpacks a layer beside a file whose directory the layer is told, and checks what has been written.
+// staysInside unpacks a layer into a directory that has another file next to it. The function layer gets the path of
+// their common parent, so that the layer can refer to that file. staysInside checks that nothing outside the layer's
+// directory has changed, and that the layer has stayed within its budget.
 func staysInside(t *testing.T, layer func(outside string) []byte) {
 	const limit = 256 << 10
 	outside := newDir(t)
@@ -163,7 +165,9 @@ func TestManyEntriesNeedLittleMemoryAndKeepTheirTimes(t *testing.T) {
 			w.WriteHeader(&tar.Header{Name: fmt.Sprint("top/file", i), Size: 3, PAXRecords: map[string]string{"comment": large["comment"][:1+i*700]}})
 			w.Write([]byte("abc"))
 		}
-		for range 3 { // What the unpacker allocates during a collection survives it.
+		// Memory that the unpacker allocates during a garbage collection survives that collection, so several are
+		// needed.
+		for range 3 {
 			runtime.GC()
 		}
 		runtime.ReadMemStats(&memory)
