@@ -21,21 +21,24 @@ import (
 	"ecs/internal/task"
 )
 
-// Mode says what starts the containers of tasks.
+// Mode selects whether the engine or an OCI runtime starts the containers of tasks.
 type Mode string
 
-// The modes. In each of them, the containers of an earlier process are adopted however they were started.
+// In every mode, the agent adopts the containers of an earlier process, however they were started.
 const (
-	ModeDocker Mode = "docker" // the engine, as for the empty Mode
-	ModeDirect Mode = "direct" // crun or runc; Probe fails where that does not work
-	ModeAuto   Mode = "auto"   // crun or runc where that works, and otherwise the engine
+	// ModeDocker has the engine start all containers. The empty Mode means the same.
+	ModeDocker Mode = "docker"
+	// ModeDirect starts containers with crun or runc. Probe fails on a machine where that does not work.
+	ModeDirect Mode = "direct"
+	// ModeAuto starts containers with crun or runc where that works, and otherwise with the engine.
+	ModeAuto Mode = "auto"
 )
 
-// ociPrograms returns the OCI runtimes, and prepares this process for them.
+// ociPrograms returns the paths of the installed OCI runtimes. The first call prepares this process to use them.
 var ociPrograms = sync.OnceValues(oci.Prepare)
 
-// choice decides whether containers are started directly, and with which OCI runtime. It finds
-// that out with a probe.
+// choice decides whether containers are started directly, and with which OCI runtime. To find out what works, it starts
+// test containers in a probe.
 type choice struct {
 	mode       Mode
 	engine     *docker.Engine
@@ -46,11 +49,11 @@ type choice struct {
 
 	probe  docker.FeatureProbe
 	on     atomic.Bool
-	index  atomic.Int32 // of the OCI runtime in ociPrograms
-	trying atomic.Value // the id of the image of a probe that is under way, or ""
+	index  atomic.Int32 // index is the position of the chosen OCI runtime in the result of ociPrograms.
+	trying atomic.Value // trying holds the id of the probe's image while a probe runs, and otherwise "".
 }
 
-// program returns the path of the OCI runtime, or "".
+// program returns the path of the chosen OCI runtime, or "" if this process can't use any.
 func (c *choice) program() string {
 	if programs, err := ociPrograms(); err == nil {
 		return programs[c.index.Load()]
@@ -60,10 +63,13 @@ func (c *choice) program() string {
 
 func (c *choice) wanted() bool { return c.mode == ModeDirect || c.mode == ModeAuto }
 
-// startsDirectly reports whether a container is started without the engine. Only the engine can
-// give a container a disk quota or gVisor, or spare it a no_new_privs that this process has. If no probe has a result yet,
-// startsDirectly waits for one, and the next describe reports it.
-// It returns an error if the container must be started directly and can't.
+// startsDirectly reports whether a container of shape s is started without the engine.
+//
+// A container needs the engine if it has a disk quota or runs in gVisor. It also needs the engine if it allows setuid
+// programs while this process has no_new_privs, because a directly started container would inherit that flag.
+//
+// If no probe has a result yet, startsDirectly waits for a probe, and the next call of describe reports the result.
+// startsDirectly returns an error if the mode requires a direct start and direct starts do not work.
 func (c *choice) startsDirectly(ctx context.Context, s task.Shape, engine docker.Facts) (bool, error) {
 	isProbe := s.Image != "" && c.trying.Load() == s.Image
 	if c.wanted() && c.probe.Last() == nil && !isProbe {
@@ -79,32 +85,36 @@ func (c *choice) startsDirectly(ctx context.Context, s task.Shape, engine docker
 	return works, nil
 }
 
-// startFailed passes the error of a failed start to the prober, except while this choice's own
-// probe runs. That probe expects failures, and goes on to the next OCI runtime.
+// startFailed passes the error of a failed start to the prober, except while the probe of direct starts runs. That
+// probe expects failures, and responds by trying the next OCI runtime.
 func (c *choice) startFailed(err error) {
 	if image, _ := c.trying.Load().(string); image == "" {
 		c.prober.StartFailed(err)
 	}
 }
 
-// hasPlainRuntime reports whether the engine's default runtime isolates no more than crun and runc do.
+// hasPlainRuntime reports whether the engine's default runtime is crun or runc. Any other runtime may isolate
+// containers more strongly than a direct start would.
 func hasPlainRuntime(engine system.Info) bool {
 	name := engine.DefaultRuntime
 	return slices.Contains([]string{"runc", "crun", "io.containerd.runc.v2"}, filepath.Base(cmp.Or(engine.Runtimes[name].Path, name)))
 }
 
-// describe records in e whether containers are started directly. It returns an error if they must be
-// and can't. It waits for a probe until ctx ends.
+// describe records in e whether containers are started directly. It returns an error if the mode requires direct starts
+// and they do not work. If it runs a probe, it waits for the result until ctx ends.
 func (c *choice) describe(ctx context.Context, engine system.Info, e *runtime.Engine) error {
-	oci.CollectOrphans() // a removal does that too, but a container may run for long
+	// Removing a container collects orphans too, but it may be a long time until the next removal.
+	oci.CollectOrphans()
 	if err := oci.CheckParent(); err != nil {
 		return c.explain(err, e)
 	}
-	if c.probe.Needed() || c.on.Load() && c.prober.Verdict() != nil { // for example after an upgrade of the engine
+	// Direct starts that have worked can begin to fail, for example after an upgrade of the engine. The probe is
+	// repeated in that case too.
+	if c.probe.Needed() || c.on.Load() && c.prober.Verdict() != nil {
 		c.choose(ctx, engine)
 	}
 	switch found := c.probe.Last(); {
-	case found == nil: // see startsDirectly
+	case found == nil: // No probe has a result yet. startsDirectly waits for the result when it needs it.
 	case found.Err == nil:
 		e.Direct = filepath.Base(c.program())
 	default:
@@ -113,7 +123,8 @@ func (c *choice) describe(ctx context.Context, engine system.Info, e *runtime.En
 	return nil
 }
 
-// explain records in e why containers are not started directly, or returns it if they must be.
+// explain records in e why containers are not started directly. If the mode requires direct starts, explain returns the
+// reason as an error instead.
 func (c *choice) explain(why error, e *runtime.Engine) error {
 	if c.mode == ModeDirect {
 		return fmt.Errorf("containers can't be started directly: %s; or set the agent's runtime to auto", docker.RemedyFor(why))
@@ -122,10 +133,11 @@ func (c *choice) explain(why error, e *runtime.Engine) error {
 	return nil
 }
 
-// choose runs the probe that decides whether containers are started directly. It waits for it until ctx ends.
+// choose runs the probe that decides whether containers are started directly. It waits for the result until ctx ends.
 func (c *choice) choose(ctx context.Context, engine system.Info) {
 	c.probe.Run(ctx, c.life, func(ctx context.Context) *docker.ProbeResult {
-		if oci.CheckParent() != nil { // the engine would start the probe's container
+		// Without a parent cgroup, the engine would start the probe's container, so the probe would prove nothing.
+		if oci.CheckParent() != nil {
 			return nil
 		}
 		err := c.try(ctx, engine)
@@ -137,8 +149,8 @@ func (c *choice) choose(ctx context.Context, engine system.Info) {
 	})
 }
 
-// try chooses the first OCI runtime that starts a container. An old crun refuses the configuration of a
-// new engine.
+// try chooses the first OCI runtime that succeeds in starting a container. It tries them in turn, because an old crun
+// refuses the configuration of a new engine.
 func (c *choice) try(ctx context.Context, engine system.Info) error {
 	programs, err := ociPrograms()
 	if err != nil {
@@ -151,7 +163,8 @@ func (c *choice) try(ctx context.Context, engine system.Info) error {
 		return err
 	}
 	return c.prober.WithEmptyImage(ctx, func(s task.Shape) (err error) {
-		// The image can't be removed while its reference container is being made, so this wait ends only with c.life.
+		// The image can't be removed while its reference container is being made. So this wait ignores ctx, and only
+		// the end of c.life interrupts it.
 		if _, err := c.references.acquire(context.WithoutCancel(ctx), s, s.Image); err != nil {
 			return err
 		}
@@ -165,7 +178,8 @@ func (c *choice) try(ctx context.Context, engine system.Info) error {
 			}
 			c.index.Store(int32(i))
 			if err = c.prober.StartAndRemove(ctx, s); err == nil {
-				err = c.prober.StartAndRemove(ctx, s) // with the seccomp filter that crun has compiled for the first
+				// The second start tests the seccomp filter that crun has compiled during the first start.
+				err = c.prober.StartAndRemove(ctx, s)
 			}
 			if err == nil {
 				break

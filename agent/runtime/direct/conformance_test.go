@@ -20,7 +20,7 @@ import (
 	"ecs/test/images"
 )
 
-// leave returns the shell script that writes files.
+// leave returns a shell script that creates the given files, prints "left", and then sleeps.
 func leave(sleep string, files []runtimetest.File) string {
 	var script strings.Builder
 	for _, f := range files {
@@ -46,7 +46,8 @@ func TestConformance(t *testing.T) {
 	runtimetest.Run(t, func(t *testing.T) runtimetest.Harness { return harness(t, c, newCluster(t, c), runtimeWith) })
 }
 
-// harness returns a harness whose faults and counts are for containers of the engine.
+// harness returns a conformance harness. Its functions that kill, remove and count containers see only the containers
+// of the engine.
 func harness(t *testing.T, c *client.Client, cluster string, start func(testing.TB, direct.Config) *direct.Runtime) runtimetest.Harness {
 	cfg := direct.Config{Client: c, Cluster: cluster, Node: "n1", StateDir: stateDir(t)}
 	one := start(t, cfg)

@@ -33,7 +33,8 @@ import (
 	"ecs/test/images"
 )
 
-// rootEngine is engine for tests that start containers directly.
+// rootEngine returns a client of the engine for a test that starts containers directly. It skips the test unless the
+// user is root.
 func rootEngine(t testing.TB) *client.Client {
 	c := engine(t)
 	if os.Geteuid() != 0 {
@@ -42,7 +43,8 @@ func rootEngine(t testing.TB) *client.Client {
 	return c
 }
 
-// directDirs returns the directories of the containers that node n1 has started directly and whose ids begin so.
+// directDirs returns the directories of the containers that node n1 has started directly and whose ids begin with
+// prefix.
 func directDirs(t testing.TB, c *client.Client, cluster, prefix string) (found []string) {
 	t.Helper()
 	info, err := c.Info(t.Context())
@@ -71,7 +73,7 @@ func TestDirectConformance(t *testing.T) {
 		each := func(t *testing.T, prefix string, do func(*oci.Container, context.Context) error) {
 			for _, dir := range directDirs(t, c, cluster, prefix) {
 				box := oci.At(dir)
-				box.Close() // so that the runtime gets the exit code
+				box.Close() // Otherwise this handle could collect the exit code, which the runtime needs.
 				if err := do(box, t.Context()); err != nil {
 					t.Fatal(err)
 				}
@@ -88,7 +90,8 @@ func TestDirectConformance(t *testing.T) {
 	})
 }
 
-// The other tests would also pass with runc, which steps in if crun refuses the engine's configuration.
+// The other tests would not notice if crun refused the engine's configuration, because the runtime then falls back to
+// runc.
 func TestDirectStartsUseTheInstalledCrun(t *testing.T) {
 	c := rootEngine(t)
 	want := "runc"
@@ -100,15 +103,16 @@ func TestDirectStartsUseTheInstalledCrun(t *testing.T) {
 	}
 }
 
-// hasFitCrun reports whether crun 1.8.1 or later is installed, which the manual promises to use. It does not ask
-// package oci, because a fault there would then change the expectation too.
+// hasFitCrun reports whether crun 1.8.1 or later is installed. The manual promises that the agent uses such a crun. The
+// function does not use package oci, because a bug there would then change the test's expectation too.
 func hasFitCrun(t *testing.T) bool {
 	said, err := exec.CommandContext(t.Context(), "crun", "--version").Output()
 	if errors.Is(err, exec.ErrNotFound) {
 		return false
 	}
 	var major, minor, patch int
-	read, _ := fmt.Sscanf(string(said), "crun version %d.%d.%d", &major, &minor, &patch) // 1.21 has only two numbers.
+	// Some versions, such as 1.21, have only two numbers.
+	read, _ := fmt.Sscanf(string(said), "crun version %d.%d.%d", &major, &minor, &patch)
 	if err != nil || read < 2 {
 		t.Fatalf("crun --version: got %q, %v; want a version", said, err)
 	}
@@ -120,7 +124,8 @@ func TestCommandsInDirectContainers(t *testing.T) {
 	checkHelper(t, directRuntime(t, c, newCluster(t, c), false), imageOf(t, c, images.Busybox), "")
 }
 
-// waiting is a program that has started and continues with the rest of its script after finish.
+// waiting is a container whose program has started and waits for input. finish lets the program run the rest of its
+// script.
 type waiting struct {
 	runtime.Container
 	request runtime.StartRequest
@@ -171,8 +176,9 @@ func directRuntime(t *testing.T, c *client.Client, cluster string, egress bool) 
 	return r
 }
 
-// ociConfig reads a configuration without the values that name its container, and with only that many
-// rlimits. The others are those that a container of the engine inherits.
+// ociConfig reads the OCI configuration in dir, and removes the values that differ from one container to the next. It
+// keeps only the first rlimits resource limits. A directly started container lists further limits, which a container of
+// the engine inherits instead.
 func ociConfig(t *testing.T, dir string, rlimits int) (config map[string]any) {
 	t.Helper()
 	text, err := os.ReadFile(filepath.Join(dir, "config.json"))
@@ -182,29 +188,33 @@ func ociConfig(t *testing.T, dir string, rlimits int) (config map[string]any) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	delete(config, "ociVersion") // copies name an older one, for the sake of crun
-	delete(config, "hooks")      // the engine's hook for its network
+	delete(config, "ociVersion") // Copies name an older version, so that crun accepts them.
+	delete(config, "hooks")      // Copies lack the hook with which the engine sets up the network.
 	delete(config["root"].(map[string]any), "path")
 	delete(config["linux"].(map[string]any), "cgroupsPath")
-	mounts := map[any]any{} // the engine does not keep their order
+	// The mounts are compared as a map, because the engine lists them in varying order.
+	mounts := map[any]any{}
 	for _, m := range config["mounts"].([]any) {
 		m := m.(map[string]any)
 		if mounts[m["destination"]] = m; m["type"] == "bind" {
 			options := m["options"].([]any)
 			if source, err := os.Stat(m["source"].(string)); err == nil && !source.IsDir() && slices.Contains(options, "rro") {
-				options[slices.Index(options, "rro")] = "ro" // the same for a file
+				options[slices.Index(options, "rro")] = "ro" // For a file, both options mean the same.
 			}
 			delete(m, "source")
 		}
 	}
 	config["mounts"] = mounts
 	process := config["process"].(map[string]any)
-	process["env"] = slices.DeleteFunc(process["env"].([]any), func(v any) bool { return strings.HasPrefix(v.(string), "PATH=") }) // the image's, which init does not use
-	process["rlimits"] = process["rlimits"].([]any)[:rlimits]                                                                      // the program's view has the inherited ones
+	// PATH comes from the image, and init does not use it.
+	process["env"] = slices.DeleteFunc(process["env"].([]any), func(v any) bool { return strings.HasPrefix(v.(string), "PATH=") })
+	// The inherited limits are compared elsewhere, by what the program reads from /proc/self/limits.
+	process["rlimits"] = process["rlimits"].([]any)[:rlimits]
 	return config
 }
 
-// compareConfigs compares the configuration of a container of the engine with that of one that was started directly.
+// compareConfigs compares the OCI configurations of two containers. The engine has started theirs, and the runtime has
+// started ours directly.
 func compareConfigs(t *testing.T, c *client.Client, cluster string, theirs, ours *waiting) {
 	t.Helper()
 	stat, err := os.ReadFile(fmt.Sprintf("/proc/%d/stat", inspect(t, c, theirs.request.AttemptID).State.Pid))
@@ -212,9 +222,11 @@ func compareConfigs(t *testing.T, c *client.Client, cluster string, theirs, ours
 		t.Fatal(err)
 	}
 	shim, dir := strings.Fields(string(stat))[3], directDirs(t, c, cluster, string(ours.request.AttemptID.Task)+".")[0]
-	rlimits := 1 + strings.Count(ours.request.Spec.Shape().Ulimits, "nofile") // there is always one for core dumps
+	// The engine always sets the limit on core dumps, and sets nofile if the task asks for it.
+	rlimits := 1 + strings.Count(ours.request.Spec.Shape().Ulimits, "nofile")
 	want, got := ociConfig(t, "/proc/"+shim+"/cwd", rlimits), ociConfig(t, dir, rlimits)
-	// The first copy of a reference container has the rules for system calls, and later ones have the filter that crun made of them.
+	// The first copy of a reference container has the seccomp rules. Later copies instead have the filter that crun has
+	// compiled from those rules.
 	if notes, _ := got["annotations"].(map[string]any); notes["run.oci.seccomp_bpf_data"] != nil {
 		if delete(notes, "run.oci.seccomp_bpf_data"); len(notes) == 0 {
 			delete(got, "annotations")
@@ -247,10 +259,12 @@ func isolationIsTheEngines(t *testing.T, network task.Network) {
 	r := directRuntime(t, c, cluster, egress)
 	theirs, ours := startWaiting(t, newRuntime(t, c, cluster, "n2", egress), busybox, s, view), startWaiting(t, r, busybox, s, view)
 	compareConfigs(t, c, cluster, theirs, ours)
-	unpacked := startWaiting(t, r, unpackedCopy(t, r, images.Busybox), s, view) // its reference container has another image
+	// The reference container of an unpacked image runs a different image than its copies, so this case is checked too.
+	unpacked := startWaiting(t, r, unpackedCopy(t, r, images.Busybox), s, view)
 	compareConfigs(t, c, cluster, theirs, unpacked)
 	_, want := theirs.finish(t)
-	for _, w := range []*waiting{ours, startWaiting(t, r, busybox, s, view), unpacked} { // the second may get the compiled filter of the first
+	// The second container may get the seccomp filter that crun has compiled for the first.
+	for _, w := range []*waiting{ours, startWaiting(t, r, busybox, s, view), unpacked} {
 		_, got := w.finish(t)
 		if diff := cmp.Diff(want, got); diff != "" || !strings.Contains(got, "Seccomp:\t2") || !strings.Contains(got, "50331648") {
 			t.Errorf("the program sees (-engine +direct):\n%s\n%s", diff, got)
@@ -258,7 +272,8 @@ func isolationIsTheEngines(t *testing.T, network task.Network) {
 	}
 }
 
-// Tasks of an engine of their own survive a prune, a forced removal of their image, and the engine's end.
+// Directly started tasks survive a prune, a forced removal of their image, and the end of the engine. The test runs its
+// own engine, so that it can stop it.
 func TestDirectTasksDoNotNeedTheEngine(t *testing.T) {
 	d := newDaemon(t)
 	c := clientAt(t, d.host())
@@ -304,7 +319,7 @@ func TestPruneAfterARestartSparesTheLayers(t *testing.T) {
 	}
 }
 
-// listOut returns the names and sizes of what is copied from a path.
+// listOut returns the names, sizes and link targets of the files that CopyOut returns for path.
 func listOut(t *testing.T, c runtime.Container, path string) (list string) {
 	t.Helper()
 	files, err := c.CopyOut(t.Context(), path)
@@ -348,10 +363,11 @@ func TestDirectFilesStayInTheirContainer(t *testing.T) {
 		}
 	})
 	r, outside := directRuntime(t, c, newCluster(t, c), false), t.TempDir()
-	for range 2 { // the second finds nothing of the first
+	for range 2 { // The second container must see none of the files that the first has written.
 		w := startWaiting(t, r, runtime.Image{ID: withVolume.ID}, task.Spec{},
 			"cd /data/v && ls; echo hi >a; ln a b; mkfifo c; ln -s / /abs; ln -s ../../../../../../../.. /rel; "+
-				// mv would copy the directory if it could not be renamed, and the file would then be another one.
+				// If the directory could not be renamed, mv would copy it. The open file would then not have the new
+				// path.
 				"exec 3</db/old/table; mv /db/old /db/new; readlink /proc/self/fd/3")
 		if exit, out := w.finish(t); exit.Code != 0 || out != "/db/new/table\n" {
 			t.Errorf("got %+v and %q, want an empty volume, and a directory of the image that was renamed", exit, out)
@@ -367,7 +383,8 @@ func TestDirectFilesStayInTheirContainer(t *testing.T) {
 	}
 }
 
-// An agent that is restarted with the runtime docker keeps a task of direct and its reference container, until it has ended.
+// An agent that is restarted in ModeDocker keeps a directly started task and its reference container until the task has
+// ended.
 func TestDirectTaskIsAdoptedInAnotherMode(t *testing.T) {
 	c := rootEngine(t)
 	cfg := direct.Config{Client: c, Cluster: newCluster(t, c), Node: "n1", Mode: direct.ModeDirect, StateDir: stateDir(t)}

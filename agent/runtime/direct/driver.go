@@ -30,18 +30,18 @@ import (
 // launchTimeout is how long the OCI runtime may take to start a container.
 const launchTimeout = time.Minute
 
-// dirName is the name of the directory of an agent's containers. It is in docker.DataDir, because
-// that is on the disk that the operator has chosen for containers.
+// dirName returns the name of the directory that holds an agent's directly started containers. The directory is in
+// docker.DataDir, so that it lies on the disk that the operator has chosen for containers.
 func dirName(cluster, node string) string { return "ecs-direct@" + cluster + "@" + node }
 
-// Containers returns the directories of the containers that the agents of a cluster have started
-// directly, and that the engine therefore does not list. node is a pattern for filepath.Match.
+// Containers returns the directories of the containers that the agents of a cluster have started directly. The engine
+// does not list these containers. node is a pattern for filepath.Match.
 func Containers(engine system.Info, cluster, node string) ([]string, error) {
 	return filepath.Glob(filepath.Join(docker.DataDir(engine), dirName(cluster, node), "[^.]*"))
 }
 
-// driver implements container.Driver for both kinds of containers. The id of one that is started
-// directly is the name of its container.Dir, and so begins with its attempt ID.
+// driver implements container.Driver both for directly started containers and for containers of the engine. The id of a
+// directly started container is the name of its container.Dir, so the id begins with the attempt ID.
 type driver struct {
 	engine     *docker.Engine
 	fallback   *docker.Driver
@@ -50,10 +50,12 @@ type driver struct {
 	unpacked   *unpackedImages
 	ports      *portRemover
 	dirName    string
-	used       atomic.Pointer[string] // the directory of the containers, once there were some
+	// used is the path of the directory of directly started containers. It is nil until such a container is built or
+	// listed.
+	used atomic.Pointer[string]
 }
 
-// Build leaves a container to the engine if it can't be started directly.
+// Build implements container.Driver. If the container can't be started directly, Build has the engine create it.
 func (d *driver) Build(ctx context.Context, p container.Plan) (container.Backend, error) {
 	engine, err := d.engine.Facts(ctx)
 	if err != nil {
@@ -69,13 +71,16 @@ func (d *driver) Build(ctx context.Context, p container.Plan) (container.Backend
 			return b, err
 		}
 	}
-	if d.unpacked.store.Has(p.Shape.Image) { // the caller asks for the image again, and then gets one of the engine
+	// The engine can't run an image that the agent has unpacked. After this error, the caller requests the image again
+	// and gets it from the engine.
+	if d.unpacked.store.Has(p.Shape.Image) {
 		return nil, imageGone(runtime.ErrNoImage)
 	}
 	return d.fallback.Build(ctx, p)
 }
 
-// build makes a container that is started directly. It needs the engine only if there is no reference container for it yet.
+// build makes a container that will be started directly. It needs the engine only if the matching reference container
+// does not exist yet.
 func (d *driver) build(ctx context.Context, p container.Plan, engine system.Info) (container.Backend, error) {
 	dir := filepath.Join(docker.DataDir(engine), d.dirName)
 	d.used.Store(&dir)
@@ -93,7 +98,9 @@ func (d *driver) build(ctx context.Context, p container.Plan, engine system.Info
 		return nil, err
 	}
 	if own != nil {
-		shape.Image = own.Base // a reference container of that image keeps the borrowed layers on the engine
+		// An unpacked image may borrow layers from a base image of the engine. A reference container of that base image
+		// keeps the engine from removing the layers.
+		shape.Image = own.Base
 	}
 	from, err := d.references.acquire(ctx, shape, id)
 	if err != nil {
@@ -141,7 +148,8 @@ func (d *driver) List(ctx context.Context) (containers, references []container.S
 	dir := filepath.Join(docker.DataDir(engine.Info), d.dirName)
 	ids, err := oci.List(dir)
 	if errors.Is(err, unix.EACCES) {
-		return containers, references, nil // only root starts containers directly
+		// Only root starts containers directly, so an agent that may not read the directory has none.
+		return containers, references, nil
 	}
 	var direct []container.Summary
 	for _, id := range ids {
@@ -159,7 +167,8 @@ func (d *driver) Remove(ctx context.Context, id string) error {
 	}
 	ctx, cancel := context.WithTimeout(ctx, docker.RemoveTimeout)
 	defer cancel()
-	return d.remove(ctx, oci.At(filepath.Join(*d.used.Load(), id))) // such an id comes from List or build, which set used
+	// The id of a directly started container comes from List or build. Both set d.used, so it is not nil here.
+	return d.remove(ctx, oci.At(filepath.Join(*d.used.Load(), id)))
 }
 
 func (d *driver) remove(ctx context.Context, c *oci.Container) error {
@@ -172,11 +181,11 @@ func (d *driver) remove(ctx context.Context, c *oci.Container) error {
 	return nil
 }
 
-// removeEmptyDir removes the directory of the containers if none is left.
+// removeEmptyDir removes the directory of directly started containers if no container is left in it.
 func (d *driver) removeEmptyDir(ctx context.Context) {
 	if dir := d.used.Load(); dir != nil {
 		if ids, err := oci.List(*dir); err == nil && len(ids) == 0 {
-			_, _ = oci.RemoveAll(ctx, *dir) // Cleanup removes what is left
+			_, _ = oci.RemoveAll(ctx, *dir) // If this fails, Cleanup removes the directory later.
 		}
 	}
 }
@@ -185,9 +194,9 @@ func (d *driver) removeEmptyDir(ctx context.Context) {
 type backend struct {
 	*oci.Container
 	driver    *driver
-	reference *reference // nil if an earlier process has started the container
+	reference *reference // reference is nil if an earlier process has started the container.
 	record    container.Record
-	port      atomic.Pointer[egress.Port] // set by Launch; nil without network
+	port      atomic.Pointer[egress.Port] // Launch sets port. It stays nil if the container has no network.
 	removed   sync.Once
 }
 
@@ -214,7 +223,9 @@ func (b *backend) Launch(ctx context.Context) (mayRun bool, err error) {
 	ctx, cancel := context.WithTimeout(ctx, launchTimeout)
 	defer cancel()
 	defer func() {
-		// The reference container's files or its bridge may be the cause. So may the task, which must not cost others a new reference container each time.
+		// A start may fail because the files or the bridge of the reference container are broken, so the reference
+		// container is replaced. But the task itself may be the cause. The minimum age keeps such a task from making
+		// other tasks wait for a new reference container after each failure.
 		if err != nil && ctx.Err() == nil && time.Since(b.reference.made) > referenceDoubted {
 			b.driver.references.retire(b.reference)
 		}
@@ -223,7 +234,8 @@ func (b *backend) Launch(ctx context.Context) (mayRun bool, err error) {
 		return true, err
 	}
 	port, err := connect(b.Container, b.reference.bridge)
-	// Placement leaves a port for each task, but unused reference containers and the containers of ended tasks may still have it.
+	// Placement allows for one port per task. The bridge can still be full for a while, because unused reference
+	// containers and the containers of ended tasks hold ports too.
 	for end := time.Now().Add(portWithin); errors.Is(err, egress.ErrFull) && time.Now().Before(end) && wait.Sleep(ctx, portPause) == nil; {
 		b.driver.references.drop(ctx, func(t *reference) bool { return t.attached.network != "" })
 		port, err = connect(b.Container, b.reference.bridge)
@@ -240,12 +252,12 @@ func (b *backend) State(ctx context.Context) (container.State, error) {
 		return container.State{Running: true}, nil
 	}
 	code, err := b.Wait(ctx)
-	oomKills, _ := cgroup.OOMKills(b.Cgroup()) // 0 if the kernel does not count them
+	oomKills, _ := cgroup.OOMKills(b.Cgroup()) // The count is 0 if the kernel does not count OOM kills.
 	return container.State{ExitCode: code, OOMKilled: oomKills > 0}, err
 }
 
-// KilledFromOutside recognises only a SIGKILL for init, which the kernel accepts from no process in
-// the container. Other signals can come from inside too, so they count as the program's own end.
+// KilledFromOutside recognises only a SIGKILL sent to init, because the kernel lets no process inside the container
+// send that signal to init. Other signals can also come from inside, so they count as the program's own end.
 func (b *backend) KilledFromOutside(ctx context.Context, _ int, reported container.Reported) (unix.Signal, error) {
 	if reported.Exit {
 		return 0, nil
@@ -259,12 +271,14 @@ func (b *backend) KilledFromOutside(ctx context.Context, _ int, reported contain
 
 func (*backend) EndedWithEngine(context.Context, initwire.Exit) bool { return false }
 
-// LayerSize is never needed, because the container's overlay mount names its layer with a full path.
+// LayerSize is never called, because the overlay mount of a directly started container shows the full path of its
+// writable layer.
 func (*backend) LayerSize(context.Context, string) (runtime.Written, error) {
 	return runtime.Written{}, errors.ErrUnsupported
 }
 
-// Origin describes the pinned image or that of the reference container. Both are kept as long as the container is.
+// Origin describes the container's image. That is either the unpacked image that the container has pinned, or the image
+// of its reference container. In both cases the image is kept for as long as the container exists.
 func (b *backend) Origin(ctx context.Context) (runtime.Origin, error) {
 	if b.record.SharedReference != "" {
 		return pinnedOrigin(b.Container)

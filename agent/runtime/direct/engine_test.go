@@ -28,7 +28,7 @@ import (
 	"ecs/test/images"
 )
 
-// initBinary is the program under test in the containers, outer the fence.
+// initBinary is the path of the ecs-init that runs in the tests' containers. outer is the client of the tests' fence.
 var (
 	initBinary string
 	outer      *fence.Client
@@ -66,8 +66,8 @@ func setUp(m *testing.M) int {
 	return code
 }
 
-// engine returns a client of this machine's engine, which has the test images. Without an
-// engine the test fails.
+// engine returns a client of this machine's engine, and makes sure that the engine has the test images. The test fails
+// if no engine responds.
 func engine(t testing.TB) *client.Client {
 	t.Helper()
 	c, err := client.NewClientWithOpts(client.FromEnv, client.WithAPIVersionNegotiation())
@@ -96,10 +96,10 @@ func signalsInit(t *testing.T) {
 
 var clusters atomic.Int64
 
-// newCluster names a cluster for this test and checks at the end that nothing of it is
-// left.
+// newCluster returns a new cluster name for this test. When the test ends, everything that the cluster has left on the
+// engine is removed.
 func newCluster(t testing.TB, c *client.Client) string {
-	// The count comes first, because a network is named after the first 8 characters.
+	// The counter comes first, because the name of a cluster's network uses only the first 8 characters.
 	cluster := fmt.Sprintf("%02x%06x", clusters.Add(1)%256, time.Now().UnixMilli()%0xffffff)
 	t.Cleanup(func() {
 		ctx, cancel := context.WithTimeout(context.Background(), time.Minute)
@@ -122,7 +122,7 @@ func runtimeWith(t testing.TB, cfg direct.Config) *direct.Runtime {
 		t.Fatal(err)
 	}
 	cfg.InitBinary = initBinary
-	if os.Geteuid() == 0 { // a fence serves only root
+	if os.Geteuid() == 0 { // The fence accepts requests only from root.
 		cfg.Fence = outer
 	}
 	if cfg.Metrics == nil {
@@ -136,7 +136,7 @@ func runtimeWith(t testing.TB, cfg direct.Config) *direct.Runtime {
 	return r
 }
 
-// stateDir returns a directory in which no attempt may have left anything at the end.
+// stateDir returns a new state directory. The test fails if an attempt has left anything in it at the end.
 func stateDir(t testing.TB) string {
 	dir := filepath.Join(t.TempDir(), "containers")
 	t.Cleanup(func() {
@@ -145,7 +145,9 @@ func stateDir(t testing.TB) string {
 			t.Error(err)
 		}
 		for _, e := range left {
-			if !strings.HasPrefix(e.Name(), "init-") && !strings.HasPrefix(e.Name(), "helper-") && !strings.HasPrefix(e.Name(), "template-") && e.Name() != "offline" { // shared by all containers
+			// These entries are shared by all containers, so they may remain. The prefix "template-" marks reference
+			// containers. It is a stored name and must stay.
+			if !strings.HasPrefix(e.Name(), "init-") && !strings.HasPrefix(e.Name(), "helper-") && !strings.HasPrefix(e.Name(), "template-") && e.Name() != "offline" {
 				t.Errorf("left in the state directory: %s", e.Name())
 			}
 		}
@@ -153,7 +155,7 @@ func stateDir(t testing.TB) string {
 	return dir
 }
 
-// imageOf returns a test image for Create.
+// imageOf returns the named test image in the form that Create needs.
 func imageOf(t testing.TB, c *client.Client, name string) runtime.Image {
 	t.Helper()
 	found, err := c.ImageInspect(t.Context(), name)

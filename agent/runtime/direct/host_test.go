@@ -52,8 +52,10 @@ func networkSuitsTheHost(t *testing.T, mode direct.Mode) {
 	lan(t)
 	cluster := newCluster(t, c)
 	host := c.DaemonHost()
-	reach := netguard.Policy{Closed: mode == direct.ModeDirect} // all of this holds with both defaults
-	fresh := func() *direct.Runtime {                           // one without cached results
+	// The modes use opposite defaults for the policy, because the test has to pass with both.
+	reach := netguard.Policy{Closed: mode == direct.ModeDirect}
+	// fresh returns a new runtime, which has no cached results.
+	fresh := func() *direct.Runtime {
 		return runtimeWith(t, direct.Config{Host: host, Cluster: cluster, Node: "n1", Mode: mode, Egress: true, Reach: reach, StateDir: stateDir(t)})
 	}
 	offered := func(r *direct.Runtime) runtime.Engine {
@@ -74,7 +76,7 @@ func networkSuitsTheHost(t *testing.T, mode direct.Mode) {
 		return strings.TrimSpace(res.stdout)
 	}
 
-	// An earlier release created the network, and a task still uses it.
+	// This sets up a network that an earlier release has created, and that a task still uses.
 	_, err := c.NetworkCreate(t.Context(), "ecs-"+cluster, network.CreateOptions{Driver: "bridge", Labels: map[string]string{"ecs.cluster": cluster},
 		Options: map[string]string{"com.docker.network.bridge.name": "ecs-" + cluster}})
 	if err != nil {
@@ -118,7 +120,8 @@ func networkSuitsTheHost(t *testing.T, mode direct.Mode) {
 	offered(r)
 	closed(r)
 
-	setForwarding := func(value string) { // of this network namespace
+	// setForwarding changes IP forwarding only in the test's own network namespace.
+	setForwarding := func(value string) {
 		t.Helper()
 		if err := os.WriteFile("/proc/sys/net/ipv4/ip_forward", []byte(value), 0); err != nil {
 			t.Fatal(err)
@@ -163,7 +166,8 @@ func networkSuitsTheHost(t *testing.T, mode direct.Mode) {
 	}
 }
 
-// A warm container whose reference container has ended may have lost its bridge, or have other limits than a new one.
+// A warm container must not be used after its reference container has ended. It may have lost its bridge, or have other
+// limits than a new container would get.
 func TestWarmContainerOfAnEndedReferenceIsNotUsed(t *testing.T) {
 	c := rootEngine(t)
 	cluster := newCluster(t, c)
@@ -182,7 +186,7 @@ func TestWarmContainerOfAnEndedReferenceIsNotUsed(t *testing.T) {
 	}
 }
 
-// The engine starts the containers whose network only it can provide.
+// If only the engine can provide a container's network, the engine starts that container.
 func TestEngineStepsInForTheNetwork(t *testing.T) {
 	if !apart(t, "--installed", "--dns="+ownAddress, "--default-address-pool=base=10.88.0.0/16,size=24") {
 		return
@@ -209,9 +213,9 @@ func TestANameServerOnLoopbackIsReported(t *testing.T) {
 	}
 }
 
-// withNFTables returns the address of an engine that claims to use nftables, as Engine 29
-// can. Of its own rules only address translation is left, and a replacement for the
-// program nft lists every interface.
+// withNFTables returns the address of a proxy for the engine, which reports that the engine uses nftables, as Engine 29
+// can. The caller has flushed the engine's iptables rules, except those for address translation. withNFTables also puts
+// a fake nft program on the PATH, which lists every network interface.
 func withNFTables(t *testing.T, c *client.Client) string {
 	t.Helper()
 	programs := t.TempDir()

@@ -14,11 +14,11 @@ import (
 	"ecs/agent/runtime/egress"
 )
 
-// hostLists is the node's offer of task.NetworkHosts.
+// hostLists provides task.NetworkHosts on this node, which lets a task reach only the hosts on its allowlist.
 type hostLists struct {
-	service  *allowlist.Service // nil if egress is off
+	service  *allowlist.Service // service is nil if egress is off.
 	hasRoots bool
-	works    atomic.Bool // a probe of the kernel has succeeded
+	works    atomic.Bool // works is true once a probe has shown that the kernel supports allowlists.
 }
 
 func newHostLists(cfg Config) *hostLists {
@@ -31,7 +31,7 @@ func newHostLists(cfg Config) *hostLists {
 		Hostname: container.Hostname, Permits: guard.Permits, Roots: roots, Metrics: cfg.Metrics})}
 }
 
-// describe records in e whether tasks can have a list. e.GVisor must be set.
+// describe records in e whether tasks can have an allowlist. The caller has to fill in e.GVisor first.
 func (h *hostLists) describe(engine system.Info, e *runtime.Engine) {
 	var err error
 	switch {

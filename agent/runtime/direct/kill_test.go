@@ -34,7 +34,7 @@ func TestKillDoesNotNeedTheEngine(t *testing.T) {
 	made := started(t, r, o)
 	programs := programsOf(t, inspect(t, c, o.AttemptID).State.Pid)
 	g.spoil(func(_ http.Handler, w http.ResponseWriter, r *http.Request) bool {
-		<-r.Context().Done() // the engine hangs
+		<-r.Context().Done() // The engine hangs: it never responds to a request.
 		return true
 	})
 	began := time.Now()
@@ -69,8 +69,8 @@ func programsOf(t *testing.T, initPID int) []int {
 	return slices.DeleteFunc(pids, func(pid int) bool { return pid == initPID })
 }
 
-// stop sends SIGSTOP, and waits until every thread has stopped. On a busy machine the other threads go on until
-// the one that got the signal is scheduled, and may still answer.
+// stop sends SIGSTOP to a process, and waits until all its threads have stopped. The wait matters on a busy machine:
+// until the thread that got the signal is scheduled, the other threads keep running and may still respond.
 func stop(t *testing.T, pid int) {
 	t.Helper()
 	if err := syscall.Kill(pid, syscall.SIGSTOP); err != nil {
@@ -91,7 +91,7 @@ func stop(t *testing.T, pid int) {
 	}
 }
 
-// An init that is stopped does not answer, so its container is killed without it.
+// An init that has received SIGSTOP does not respond, so the runtime has to kill the container without init's help.
 func TestKillDoesNotNeedInit(t *testing.T) {
 	t.Parallel()
 	signalsInit(t)
@@ -123,7 +123,7 @@ func TestStoppedInitDoesNotOutliveItsLease(t *testing.T) {
 	c := engine(t)
 	r := newRuntime(t, c, newCluster(t, c), "n1", false)
 	o := sleeper(t, c)
-	// The lease begins when the runtime first reads it, so that a slow start does not use it up.
+	// The lease begins when the runtime first reads the deadline, so that a slow start does not use up the lease.
 	o.Deadline = sync.OnceValue(func() time.Duration { return fence.Boottime() + 5*time.Second })
 	made := started(t, r, o)
 	pid := inspect(t, c, o.AttemptID).State.Pid
@@ -144,8 +144,8 @@ func TestStoppedInitDoesNotOutliveItsLease(t *testing.T) {
 	}
 }
 
-// If a removal finds the container running, the engine kills it, which takes one more
-// call of the OCI runtime for each task.
+// A container must have ended before it is removed. Otherwise the engine kills it, which costs one more execution of
+// the OCI runtime for each task.
 func TestEndedContainerIsRemovedWithoutAKill(t *testing.T) {
 	t.Parallel()
 	c := engine(t)

@@ -14,19 +14,20 @@ import (
 	"ecs/internal/task"
 )
 
-// attachment is the part of the machine's network settings that a reference container is made for. It is zero for a
-// reference container without network. When the settings change, new containers get another reference container.
+// attachment holds the network settings of the machine that a reference container was made for. When these settings
+// change, new containers get another reference container. The zero value means that there is no network.
 type attachment struct {
-	network     string // the name of the engine's network and of its bridge
-	nameServers string // as lines of resolv.conf
-	resolver    string // see docker.ResolverSettings
+	network     string // network is the name of the engine's network, and also of its bridge.
+	nameServers string // nameServers lists the name servers as lines of resolv.conf.
+	resolver    string // resolver is the machine's resolv.conf, from docker.ResolverSettings.
 }
 
 func attachmentOf(offer egress.Offer) attachment {
 	return attachment{offer.Name, nameServerLines(offer.NameServers), docker.ResolverSettings()}
 }
 
-// obstacle returns why only the engine can connect containers with these settings, or "".
+// obstacle returns why only the engine can connect containers to a network with these settings. It returns "" if the
+// agent can connect them itself.
 func (a attachment) obstacle() string {
 	if a.network == "" {
 		return ""
@@ -41,8 +42,9 @@ func (a attachment) obstacle() string {
 	return ""
 }
 
-// attachmentFor checks the network and its firewall rules, if the shape needs them. network is nil if
-// tasks can't have one. The error is an oci.Unsupported if only the engine can connect the container.
+// attachmentFor returns the attachment for a container of shape s. If the shape needs a network, attachmentFor first
+// checks the network and its firewall rules. network is nil if tasks can't have a network. The error is an
+// oci.Unsupported if the container has to be left to the engine.
 func attachmentFor(ctx context.Context, network *egress.Network, s task.Shape) (attachment, error) {
 	if s.Network != task.NetworkEgress {
 		return attachment{}, nil
@@ -54,8 +56,9 @@ func attachmentFor(ctx context.Context, network *egress.Network, s task.Shape) (
 	return attachmentOf(offer), err
 }
 
-// nameServerLines returns the lines of resolv.conf with which programs ask the servers themselves, or "" if they
-// can't. Only the engine's own name server can pass queries on to the machine's loopback addresses.
+// nameServerLines returns the lines of resolv.conf that make programs query the given servers directly. It returns ""
+// if programs can't do that. A container can't reach a server on a loopback address of the machine, because only the
+// engine's built-in name server can forward queries there.
 func nameServerLines(servers []netip.Addr) (lines string) {
 	for _, server := range servers {
 		if server.IsLoopback() {
@@ -68,8 +71,9 @@ func nameServerLines(servers []netip.Addr) (lines string) {
 	return lines
 }
 
-// openBridge returns the bridge for the copies of a reference container. It also changes the reference container's files, because the
-// copies lack the engine's name server and have other addresses. An error that will last is an oci.Unsupported.
+// openBridge returns the bridge for the copies of a reference container. It also adjusts resolv.conf and the hosts file
+// in t.Files, because the copies can't use the engine's name server and have their own addresses. A permanent error is
+// an oci.Unsupported.
 func openBridge(t *oci.Reference, to attachment) (*egress.Bridge, error) {
 	bridge, err := egress.OpenBridge(to.network)
 	if errors.Is(err, egress.ErrFull) {
@@ -85,7 +89,7 @@ func openBridge(t *oci.Reference, to attachment) (*egress.Bridge, error) {
 	return bridge, nil
 }
 
-// withoutLines removes empty lines, and those for whose words drop returns true.
+// withoutLines returns text without its empty lines and without the lines for which drop returns true.
 func withoutLines(text string, drop func(words []string) bool) string {
 	var kept strings.Builder
 	for line := range strings.Lines(text) {
@@ -96,7 +100,8 @@ func withoutLines(text string, drop func(words []string) bool) string {
 	return kept.String()
 }
 
-// connect connects a container that has started, and whose init waits for its program.
+// connect attaches a container to the bridge. The container must have started, and its init must still be waiting to
+// start the program.
 func connect(c *oci.Container, to *egress.Bridge) (egress.Port, error) {
 	port, err := to.Connect(c.PID())
 	if err == nil {

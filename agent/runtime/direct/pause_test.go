@@ -45,7 +45,8 @@ type onWrite func()
 
 func (f onWrite) Write(p []byte) (int, error) { f(); return len(p), nil }
 
-// whileFrozen saves the sandbox to a writer that is blocked until do returns.
+// whileFrozen saves the sandbox, and calls do while the save has frozen it. The save's first write blocks until do
+// returns.
 func (s *saving) whileFrozen(ctx context.Context, do func()) error {
 	first := true
 	_, err := s.saver().WriteChanges(ctx, onWrite(func() {
@@ -82,7 +83,8 @@ func (s *saving) checkFailedSaves() {
 	s.wantError(s.whileFrozen(s.t.Context(), func() { s.adopt(); s.sh("true") }), runtime.ErrSaveLater)
 }
 
-// checkOneMoment saves the sandbox several times at once, while a file moves between two directories.
+// checkOneMoment checks that a save captures a single moment. It runs several saves at once while a file moves between
+// two directories, and each save must contain the file exactly once.
 func (s *saving) checkOneMoment() {
 	s.sh("mkdir /x /y; echo travelling >/x/f; (while mv /x/f /y/f && mv /y/f /x/f; do :; done) >/dev/null 2>&1 &")
 	var all sync.WaitGroup
@@ -111,11 +113,12 @@ func (s *saving) checkEndWhileFrozen(end func()) (exit runtime.Exit) {
 	return exit
 }
 
-// shortLease is shorter than any that a task can have. Init ends the program task.FenceAhead before its end.
+// shortLease is shorter than any lease that a real task can have. Init ends the program task.FenceAhead before the
+// lease ends.
 const shortLease = 6 * time.Second
 
-// openWithLease replaces the sandbox by one with a lease, and renews that until stop is called. It renews so often
-// that the messages of a few seconds would fill a socket of the usual size.
+// openWithLease replaces the sandbox by a new sandbox with a lease, and renews the lease until stop is called. The
+// renewals are so frequent that a few seconds' worth of them would fill a socket buffer of the usual size.
 func (s *saving) openWithLease() (stop func()) {
 	s.deadline = func() time.Duration { return fence.Boottime() + shortLease }
 	s.open(images.Tree, false)
@@ -135,7 +138,8 @@ func (s *saving) keepRenewing() (stop func()) {
 	return func() { cancel(); renewing.Wait() }
 }
 
-// keepDownloading begins downloads that keep the helper writing. finish checks that they still work, and ends them.
+// keepDownloading starts downloads that keep the helper busy writing. The returned function checks that the downloads
+// still work, and ends them.
 func (s *saving) keepDownloading() (finish func()) {
 	s.sh("truncate -s 1000G /dev/shm/endless")
 	ctx, cancel := context.WithCancel(s.t.Context())
@@ -148,7 +152,8 @@ func (s *saving) keepDownloading() (finish func()) {
 			defer file.Close()
 			for last := false; !last; {
 				last = ctx.Err() != nil
-				if _, err := io.CopyN(io.Discard, file, 2<<20); err != nil { // more than can be on its way
+				// Each read is larger than the buffers on the way, so it succeeds only if the helper still writes.
+				if _, err := io.CopyN(io.Discard, file, 2<<20); err != nil {
 					s.t.Errorf("a download across the pause: %v", err)
 					return
 				}
@@ -158,8 +163,8 @@ func (s *saving) keepDownloading() (finish func()) {
 	return func() { cancel(); all.Wait() }
 }
 
-// checkLease shows that a sandbox and its calls outlive a pause that is longer than its lease, but only with renewals.
-// The pause of the long tests is also longer than the time limits of yamux.
+// checkLease checks that a sandbox and the calls into it survive a pause that is longer than the lease, but only if the
+// lease is renewed. In the long tests, the pause also exceeds the timeouts of yamux.
 func (s *saving) checkLease() {
 	ctx, stop := s.t.Context(), s.openWithLease()
 	var calls sync.WaitGroup
@@ -172,7 +177,7 @@ func (s *saving) checkLease() {
 			s.t.Errorf("an upload across the pause: got %+v, %v", e, err)
 		}
 	})
-	_, _ = to.Write(make([]byte, 1<<20)) // the upload reports errors
+	_, _ = to.Write(make([]byte, 1<<20)) // The goroutine of the upload reports any error.
 	finishDownloads := s.keepDownloading()
 	s.check(s.whileFrozen(ctx, func() {
 		calls.Go(func() { _, err := to.Write(make([]byte, 1<<20)); to.CloseWithError(err) })
@@ -197,7 +202,8 @@ func (s *saving) checkLease() {
 	}
 }
 
-// checkEarlierRelease gives a sandbox the record of an earlier release, and at last leaves it frozen to be reaped.
+// checkEarlierRelease checks the save of a sandbox whose record an earlier release has written. At the end, it freezes
+// the sandbox and checks that Reap removes it.
 func (s *saving) checkEarlierRelease() {
 	stop := s.openWithLease()
 	records, err := filepath.Glob(filepath.Join(s.cfg.StateDir, string(s.request.AttemptID.Task)+"*.json"))

@@ -2,6 +2,7 @@ package direct
 
 import (
 	"context"
+	"crypto/rand"
 	"errors"
 	"fmt"
 	"log/slog"
@@ -12,8 +13,6 @@ import (
 
 	"github.com/docker/docker/api/types/system"
 
-	"crypto/rand"
-
 	"ecs/agent/runtime/container"
 	"ecs/agent/runtime/direct/oci"
 	"ecs/agent/runtime/docker"
@@ -23,291 +22,344 @@ import (
 )
 
 const (
-	// A reference container that no container uses is removed after referenceIdle, or earlier if
-	// maxIdleReferences other unused ones were used more recently.
-	referenceIdle     = 5 * time.Minute
+	// referenceIdle is how long a reference container is kept after its last use.
+	referenceIdle = 5 * time.Minute
+	// maxIdleReferences is how many unused reference containers are kept. The least recently used are removed first.
 	maxIdleReferences = 16
-	// referenceDoubted is the age from which a reference container is replaced if one of its copies does not start.
+	// referenceDoubted is the age from which a reference container is replaced when one of its copies fails to start.
 	referenceDoubted = 30 * time.Second
 )
 
-// reference container is a container of the engine in which no program runs. Containers that are started directly
-// copy its configuration, put in their own limits, and use its layers or those of package unpackstore. It keeps running, because
-// `docker system prune` removes stopped containers, and then their images and networks.
+// reference is a reference container: a container that the engine has started, and in which no program runs.
+//
+// A directly started container is a copy of a reference container. The copy has the same configuration, but its own
+// limits. It uses either the layers of the reference container or layers from package unpackstore.
+//
+// A reference container keeps running, because `docker system prune` removes stopped containers, and then their images
+// and networks.
 type reference struct {
-	shape     task.Shape // a result of docker.ReferenceShape; without an image, the reference container has the empty one
+	// shape is a result of docker.ReferenceShape. If it names no image, the container runs docker.EmptyImage.
+	shape     task.Shape
 	attached  attachment
 	attemptID task.AttemptID
 	made      time.Time
-	ready     chan struct{} // closed when the next fields are set
+	ready     chan struct{} // ready is closed once the next group of fields is set.
 
 	*oci.Reference
-	original   container.Backend // nil if it could not be made
+	original   container.Backend // original is the engine's container, or nil if it could not be created.
 	dir        container.Dir
-	watch      *container.Lifetime // of the goroutine that waits for its end
-	stopSignal string              // of the image
-	bridge     *egress.Bridge      // nil without network
+	watch      *container.Lifetime // watch owns the goroutine that waits for the container to end.
+	stopSignal string              // stopSignal is the stop signal that the image names.
+	bridge     *egress.Bridge      // bridge is nil if the container has no network.
 	err        error
 
-	// reference containers.mu guards these fields.
-	users   int
-	used    time.Time
-	retired bool // new containers don't use it: it has failed or ended
-	// retryAt is when another reference container is tried, if this one has shown that only the engine can start its containers.
+	// references.mu guards the fields below.
+	users int
+	used  time.Time
+	// retired is true if the reference container has failed or ended. New containers then get another one.
+	retired bool
+	// retryAt is set if it turned out that only the engine can start containers of this shape. From that time on, the
+	// agent tries again with a new reference container.
 	retryAt time.Time
 }
 
-func (t *reference) usable() bool {
-	return !t.retired && (t.retryAt.IsZero() || time.Now().Before(t.retryAt))
+func (ref *reference) usable() bool {
+	return !ref.retired && (ref.retryAt.IsZero() || time.Now().Before(ref.retryAt))
 }
 
-// reference containers makes reference containers when they are needed, counts their users, and removes them again.
+// references makes reference containers when they are needed, counts their users, and removes them again.
 type references struct {
 	engine  *docker.Engine
 	driver  *docker.Driver
 	images  *docker.Images
 	empty   *docker.EmptyImage
-	network *egress.Network // nil if tasks can't have one
+	network *egress.Network // network is nil if tasks can't have a network.
 	dirs    *container.Dirs
 	starts  *container.StartQueue
-	dirName string // of the directory in which the copies will be
+	dirName string // dirName is the name of the directory that holds the directly started containers.
 	life    *container.Lifetime
 	log     *slog.Logger
 
 	mu     sync.Mutex
-	all    []*reference          // those of this process
-	usedBy map[string]*reference // by the id of a container
+	all    []*reference          // all lists the reference containers of this process.
+	usedBy map[string]*reference // usedBy maps the id of a container to the reference container that it uses.
 }
 
-// use makes the container with that id a user of the shape's reference container. If the reference container is new,
-// the caller has to make it. Meanwhile the reference container counts as a user of itself, so that it is not removed.
-func (ts *references) use(s task.Shape, to attachment, id string) (t *reference, isNew bool) {
-	ts.mu.Lock()
-	defer ts.mu.Unlock()
-	if i := slices.IndexFunc(ts.all, func(t *reference) bool { return t.shape == s && t.attached == to && t.usable() }); i >= 0 {
-		t = ts.all[i]
+// use registers the container with the given id as a user of the reference container for shape s.
+//
+// If isNew is true, the caller has to make the reference container by calling begin. Until it is made, the reference
+// container counts as its own user, so that it is not removed.
+func (rs *references) use(s task.Shape, to attachment, id string) (ref *reference, isNew bool) {
+	rs.mu.Lock()
+	defer rs.mu.Unlock()
+	i := slices.IndexFunc(rs.all, func(other *reference) bool {
+		return other.shape == s && other.attached == to && other.usable()
+	})
+	if i >= 0 {
+		ref = rs.all[i]
 	} else {
-		t, isNew = &reference{shape: s, attached: to, made: time.Now(), attemptID: docker.NewReferenceID(), ready: make(chan struct{}), users: 1}, true
-		ts.all, ts.usedBy[string(t.attemptID.Task)] = append(ts.all, t), t
+		isNew = true
+		ref = &reference{
+			shape:     s,
+			attached:  to,
+			made:      time.Now(),
+			attemptID: docker.NewReferenceID(),
+			ready:     make(chan struct{}),
+			users:     1,
+		}
+		rs.all = append(rs.all, ref)
+		rs.usedBy[string(ref.attemptID.Task)] = ref
 	}
-	t.users++
-	ts.usedBy[id] = t
-	return t, isNew
+	ref.users++
+	rs.usedBy[id] = ref
+	return ref, isNew
 }
 
 // release ends a container's use of its reference container. It is idempotent.
-func (ts *references) release(id string) {
-	ts.mu.Lock()
-	defer ts.mu.Unlock()
-	if t := ts.usedBy[id]; t != nil {
-		delete(ts.usedBy, id)
-		t.users, t.used = t.users-1, time.Now()
+func (rs *references) release(id string) {
+	rs.mu.Lock()
+	defer rs.mu.Unlock()
+	if ref := rs.usedBy[id]; ref != nil {
+		delete(rs.usedBy, id)
+		ref.users--
+		ref.used = time.Now()
 	}
 }
 
-func (ts *references) retire(t *reference) {
-	ts.mu.Lock()
-	defer ts.mu.Unlock()
-	t.retired = true
+func (rs *references) retire(ref *reference) {
+	rs.mu.Lock()
+	defer rs.mu.Unlock()
+	ref.retired = true
 }
 
-// outdated reports whether new containers of a reference container's shape would get another reference container.
-func (ts *references) outdated(t *reference) bool {
-	if t.bridge != nil && t.attached != attachmentOf(ts.network.LastOffer()) {
+// outdated reports whether a new container of the same shape would get another reference container than ref.
+func (rs *references) outdated(ref *reference) bool {
+	if ref.bridge != nil && ref.attached != attachmentOf(rs.network.LastOffer()) {
 		return true
 	}
-	ts.mu.Lock()
-	defer ts.mu.Unlock()
-	return t.retired
+	rs.mu.Lock()
+	defer rs.mu.Unlock()
+	return ref.retired
 }
 
-// has reports whether this process has the reference container with that attempt ID.
-func (ts *references) has(id task.AttemptID) bool {
-	ts.mu.Lock()
-	defer ts.mu.Unlock()
-	return slices.ContainsFunc(ts.all, func(t *reference) bool { return t.attemptID == id })
+// has reports whether this process has a reference container with the given attempt ID.
+func (rs *references) has(id task.AttemptID) bool {
+	rs.mu.Lock()
+	defer rs.mu.Unlock()
+	return slices.ContainsFunc(rs.all, func(ref *reference) bool { return ref.attemptID == id })
 }
 
-// takeUnused forgets and returns those unused reference containers that are retired, have been idle for
-// too long, are too many, or are selected by also, which may be nil.
-func (ts *references) takeUnused(also func(*reference) bool) (taken []*reference) {
-	ts.mu.Lock()
-	defer ts.mu.Unlock()
-	slices.SortFunc(ts.all, func(a, b *reference) int { return b.used.Compare(a.used) })
+// takeUnused takes the reference containers that should be removed out of rs.all, and returns them.
+//
+// It takes a reference container without users if that container is no longer usable, has been idle for referenceIdle,
+// or exceeds maxIdleReferences. The function also selects further unused containers to take, and may be nil.
+func (rs *references) takeUnused(also func(*reference) bool) (taken []*reference) {
+	rs.mu.Lock()
+	defer rs.mu.Unlock()
+	slices.SortFunc(rs.all, func(a, b *reference) int { return b.used.Compare(a.used) })
 	idle := 0
-	ts.all = slices.DeleteFunc(ts.all, func(t *reference) bool {
-		if t.users > 0 {
+	rs.all = slices.DeleteFunc(rs.all, func(ref *reference) bool {
+		if ref.users > 0 {
 			return false
 		}
-		if t.usable() && idle < maxIdleReferences && time.Since(t.used) < referenceIdle && (also == nil || !also(t)) {
+		worthKeeping := ref.usable() && idle < maxIdleReferences && time.Since(ref.used) < referenceIdle
+		if worthKeeping && (also == nil || !also(ref)) {
 			idle++
 			return false
 		}
-		taken = append(taken, t)
+		taken = append(taken, ref)
 		return true
 	})
 	return taken
 }
 
-// acquire returns the reference container of a shape, and makes it if necessary. release must follow unless
-// there is an error.
-func (ts *references) acquire(ctx context.Context, s task.Shape, id string) (*reference, error) {
-	to, err := attachmentFor(ctx, ts.network, s)
+// acquire returns the reference container for shape s, and makes it if necessary. Unless acquire returns an error, the
+// caller has to call release with the same id later.
+func (rs *references) acquire(ctx context.Context, s task.Shape, id string) (*reference, error) {
+	to, err := attachmentFor(ctx, rs.network, s)
 	if err != nil {
 		return nil, err
 	}
-	t, isNew := ts.use(docker.ReferenceShape(s), to, id)
+	ref, isNew := rs.use(docker.ReferenceShape(s), to, id)
 	if isNew {
-		ts.begin(t)
+		rs.begin(ref)
 	}
 	select {
-	case <-t.ready:
-		err = t.err
+	case <-ref.ready:
+		err = ref.err
 	case <-ctx.Done():
 		err = context.Cause(ctx)
 	}
 	if err != nil {
-		ts.release(id)
+		rs.release(id)
 		return nil, err
 	}
-	return t, nil
+	return ref, nil
 }
 
-// expect has the reference container of a shape made in the background, and reports false if it is known that the reference container is of no use.
-func (ts *references) expect(s task.Shape) bool {
+// expect begins to make the reference container for shape s in the background, unless it exists. It returns false if
+// it is already known that containers of this shape can't be started directly.
+func (rs *references) expect(s task.Shape) bool {
 	var to attachment
 	if s.Network == task.NetworkEgress {
-		if ts.network == nil || ts.network.LastOffer().Name == "" {
-			return ts.network != nil
+		if rs.network == nil {
+			return false
 		}
-		to = attachmentOf(ts.network.LastOffer())
+		if rs.network.LastOffer().Name == "" {
+			return true
+		}
+		to = attachmentOf(rs.network.LastOffer())
 	}
 	id := rand.Text()
-	t, isNew := ts.use(docker.ReferenceShape(s), to, id)
-	defer ts.release(id)
+	ref, isNew := rs.use(docker.ReferenceShape(s), to, id)
+	defer rs.release(id)
 	if isNew {
-		ts.begin(t)
+		rs.begin(ref)
 	}
-	if !wait.IsClosed(t.ready) {
+	if !wait.IsClosed(ref.ready) {
 		return to.obstacle() == ""
 	}
-	return !errors.As(t.err, new(oci.Unsupported))
+	return !errors.As(ref.err, new(oci.Unsupported))
 }
 
-// begin makes a new reference container in the background, because several containers may wait for it.
-func (ts *references) begin(t *reference) {
-	ts.life.Go(func() {
-		t.err = ts.make(ts.life, t)
-		if errors.As(t.err, new(oci.Unsupported)) {
-			ts.log.Info("containers of this kind can't be started directly, so the engine starts them", "image", t.shape.Image, "network", t.shape.Network, "why", t.err)
-			ts.mu.Lock()
-			t.retryAt = time.Now().Add(referenceIdle)
-			ts.mu.Unlock()
-		} else if t.err != nil {
-			ts.retire(t)
+// begin makes a new reference container. The work runs in the background, because several containers may wait for the
+// same reference container.
+func (rs *references) begin(ref *reference) {
+	rs.life.Go(func() {
+		ref.err = rs.make(rs.life, ref)
+		if errors.As(ref.err, new(oci.Unsupported)) {
+			rs.log.Info("containers of this kind can't be started directly, so the engine starts them",
+				"image", ref.shape.Image, "network", ref.shape.Network, "why", ref.err)
+			rs.mu.Lock()
+			ref.retryAt = time.Now().Add(referenceIdle)
+			rs.mu.Unlock()
+		} else if ref.err != nil {
+			rs.retire(ref)
 		}
-		ts.release(string(t.attemptID.Task))
-		close(t.ready)
-		ts.drop(ts.life, nil)
+		rs.release(string(ref.attemptID.Task))
+		close(ref.ready)
+		rs.drop(rs.life, nil)
 	})
 }
 
-// make has the engine start a reference container, and reads its configuration.
-func (ts *references) make(ctx context.Context, t *reference) error {
-	if why := t.attached.obstacle(); why != "" {
+// make asks the engine to start a reference container, and then reads the container's configuration.
+func (rs *references) make(ctx context.Context, ref *reference) error {
+	if why := ref.attached.obstacle(); why != "" {
 		return oci.Unsupported(why)
 	}
-	engine, err := ts.engine.Facts(ctx)
+	engine, err := rs.engine.Facts(ctx)
 	if err != nil {
 		return err
 	}
-	shape := t.shape
+	shape := ref.shape
 	if shape.Image == "" {
-		if shape.Image, err = ts.empty.ID(ctx); err != nil {
+		shape.Image, err = rs.empty.ID(ctx)
+		if err != nil {
 			return fmt.Errorf("create the image of a reference container: %w", err)
 		}
 	}
-	plan, err := ts.dirs.Plan(t.attemptID, shape)
+
+	plan, err := rs.dirs.Plan(ref.attemptID, shape)
 	if err != nil {
 		return fmt.Errorf("create a reference container: %w", err)
 	}
-	if t.original, err = ts.driver.Build(ctx, plan); err != nil {
+	ref.original, err = rs.driver.Build(ctx, plan)
+	if err != nil {
 		return errors.Join(fmt.Errorf("create a reference container: %w", err), plan.Dir.Remove())
 	}
-	t.dir, t.watch = plan.Dir, container.NewLifetime(ts.life)
-	if _, err := ts.starts.Launch(ctx, t.original); err != nil {
+	ref.dir = plan.Dir
+	ref.watch = container.NewLifetime(rs.life)
+	if _, err := rs.starts.Launch(ctx, ref.original); err != nil {
 		return fmt.Errorf("start a reference container: %w", err)
 	}
-	t.watch.Go(func() { // an engine that starts again may have other settings
-		_, _ = t.original.Wait(t.watch)
-		ts.retire(t)
+	// A reference container that has ended is retired, because the engine may have restarted with other settings.
+	ref.watch.Go(func() {
+		_, _ = ref.original.Wait(ref.watch)
+		rs.retire(ref)
 	})
-	image, err := ts.images.Config(ctx, shape.Image)
+
+	image, err := rs.images.Config(ctx, shape.Image)
 	if err != nil {
 		return err
 	}
-	state, err := t.original.State(ctx)
+	state, err := ref.original.State(ctx)
 	if err != nil {
 		return err
 	}
-	t.stopSignal = image.StopSignal
-	t.Reference, err = oci.Learn(state.PID, filepath.Join(engine.DockerRootDir, engine.Driver), limitsOf(t.shape, engine.Info))
-	if err == nil && !t.Fits(filepath.Join(docker.DataDir(engine.Info), ts.dirName, filepath.Base(t.dir.Path))) {
+	ref.stopSignal = image.StopSignal
+	driverDir := filepath.Join(engine.DockerRootDir, engine.Driver)
+	ref.Reference, err = oci.Learn(state.PID, driverDir, limitsOf(ref.shape, engine.Info))
+	if err != nil {
+		return err
+	}
+	typicalDir := filepath.Join(docker.DataDir(engine.Info), rs.dirName, filepath.Base(ref.dir.Path))
+	if !ref.Fits(typicalDir) {
 		return oci.Unsupported("the image has too many layers")
 	}
-	if err == nil && t.attached.network != "" {
-		t.bridge, err = openBridge(t.Reference, t.attached)
+	if ref.attached.network != "" {
+		ref.bridge, err = openBridge(ref.Reference, ref.attached)
 	}
 	return err
 }
 
-// limitsOf returns the limits that the engine would be asked to set for a container of that shape.
+// limitsOf returns the limits that the engine would be asked to set for a container of shape s.
 func limitsOf(s task.Shape, engine system.Info) oci.Limits {
 	r := docker.Limits(s, engine)
-	return oci.Limits{Memory: r.Memory, MemorySwap: r.MemorySwap, CPUShares: r.CPUShares, NanoCPUs: r.NanoCPUs,
-		Pids: *r.PidsLimit, Shm: docker.ShmSize(s.Resources)}
+	return oci.Limits{
+		Memory:     r.Memory,
+		MemorySwap: r.MemorySwap,
+		CPUShares:  r.CPUShares,
+		NanoCPUs:   r.NanoCPUs,
+		Pids:       *r.PidsLimit,
+		Shm:        docker.ShmSize(s.Resources),
+	}
 }
 
-// drop removes the reference containers that takeUnused returns. If that fails, reap removes them later.
-func (ts *references) drop(ctx context.Context, also func(*reference) bool) {
-	for _, t := range ts.takeUnused(also) {
-		if t.original == nil {
+// drop removes the reference containers that takeUnused returns. If a removal fails, reap retries it later.
+func (rs *references) drop(ctx context.Context, also func(*reference) bool) {
+	for _, ref := range rs.takeUnused(also) {
+		if ref.original == nil {
 			continue
 		}
-		err := t.original.Remove(ctx)
-		t.watch.End(nil)
+		err := ref.original.Remove(ctx)
+		ref.watch.End(nil)
 		if err == nil {
-			err = t.dir.Remove()
+			err = ref.dir.Remove()
 		}
 		if err != nil && ctx.Err() == nil {
-			ts.log.Warn("could not remove a reference container", "container", container.ShortID(t.original.Record().Container), "err", err)
+			id := container.ShortID(ref.original.Record().Container)
+			rs.log.Warn("could not remove a reference container", "container", id, "err", err)
 		}
 	}
 }
 
 // dropImage removes the unused reference containers of an image, so that the image can be removed.
-func (ts *references) dropImage(ctx context.Context, image string) {
-	ts.drop(ctx, func(t *reference) bool { return t.shape.Image == image })
+func (rs *references) dropImage(ctx context.Context, image string) {
+	rs.drop(ctx, func(ref *reference) bool { return ref.shape.Image == image })
 }
 
-// needed returns a function that reports whether a reference container is needed: either this process has
-// made it, or a container that is kept may use it.
-func (ts *references) needed(keep func(task.AttemptID) bool) func(task.AttemptID) bool {
-	recorded := sync.OnceValue(func() map[string]bool { return ts.dirs.References(keep) })
-	return func(t task.AttemptID) bool {
-		return ts.has(t) || recorded() == nil || recorded()[string(t.Task)]
+// needed returns a function that reports whether a reference container has to stay. It has to stay if this process has
+// made it, or if an attempt for which keep returns true may use it.
+func (rs *references) needed(keep func(task.AttemptID) bool) func(task.AttemptID) bool {
+	// recorded returns nil if some records can't be read. Any reference container may then be in use.
+	recorded := sync.OnceValue(func() map[string]bool { return rs.dirs.References(keep) })
+	return func(id task.AttemptID) bool {
+		return rs.has(id) || recorded() == nil || recorded()[string(id.Task)]
 	}
 }
 
-// reap removes reference containers that are not needed, and starts needed ones again that ended with the engine.
-func (ts *references) reap(ctx context.Context, found []container.Summary, needed func(task.AttemptID) bool) (err error) {
+// reap removes the reference containers in found that are not needed. It restarts needed reference containers that
+// have exited, which happens when the engine stops.
+func (rs *references) reap(
+	ctx context.Context, found []container.Summary, needed func(task.AttemptID) bool,
+) (err error) {
 	for _, c := range found {
 		switch {
 		case !needed(c.AttemptID):
-			err = errors.Join(err, ts.driver.Remove(ctx, c.ID))
+			err = errors.Join(err, rs.driver.Remove(ctx, c.ID))
 		case c.Exited:
-			if err := ts.driver.Restart(ctx, c.ID); err != nil {
-				ts.log.Warn("could not restart a reference container", "container", container.ShortID(c.ID), "err", err)
+			if err := rs.driver.Restart(ctx, c.ID); err != nil {
+				rs.log.Warn("could not restart a reference container", "container", container.ShortID(c.ID), "err", err)
 			}
 		}
 	}

@@ -13,7 +13,7 @@ import (
 	"ecs/test/images"
 )
 
-// limitsView prints the limits as the kernel has them, with cgroup v1 or v2.
+// limitsView is a script that prints the limits that the kernel applies to a container. It works with cgroup v1 and v2.
 const limitsView = `grep ' /dev/shm ' /proc/mounts; cat /proc/self/oom_score_adj /proc/self/limits; cd /sys/fs/cgroup
 	grep . memory.max memory.swap.max memory.low memory.high pids.max cpu.max memory/memory.limit_in_bytes memory/memory.memsw.limit_in_bytes \
 		memory/memory.soft_limit_in_bytes pids/pids.max cpu/cpu.cfs_quota_us cpu/cpu.cfs_period_us cpu/cpu.shares`
@@ -21,7 +21,7 @@ const limitsView = `grep ' /dev/shm ' /proc/mounts; cat /proc/self/oom_score_adj
 func TestOneReferenceGivesEveryTaskTheEnginesLimits(t *testing.T) {
 	specs := []task.Spec{
 		{Resources: task.Resources{Memory: 16 << 20, Pids: 8, MilliCPU: 10, MilliCPULimit: 333}},
-		{}, // it must not get the limits of the first
+		{}, // This task has the defaults, and must not inherit the limits of the first task.
 		{Resources: task.Resources{Memory: 1 << 40, Pids: task.MaxPids, MilliCPU: 1500, MilliCPULimit: 512_000}},
 		{Resources: task.Resources{Memory: 64<<20 + 1, Shm: 4097, MilliCPU: 1999}},
 		{Resources: task.Resources{Memory: 1 << 30, MemoryReservation: 8 << 20, Pids: 900, PidsReservation: 9}},

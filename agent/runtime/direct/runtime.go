@@ -1,9 +1,9 @@
-// Package direct is the runtime that the agent uses. Depending on its Mode, it starts the
-// containers of tasks directly, with crun or runc. It uses package docker for their reference containers,
-// for local images and for the containers that only the engine can start.
+// Package direct is the runtime that the agent uses. Depending on its Mode, it starts the containers of tasks directly,
+// which means with crun or runc and without Docker Engine. It uses package docker for reference containers, for local
+// images and for the containers that only the engine can start.
 //
-// In every mode it adopts and removes containers of both kinds, because an earlier process of the
-// agent may have had another mode.
+// In every mode, the package adopts and removes both directly started containers and containers of the engine, because
+// an earlier process of the agent may have run in another mode.
 package direct
 
 import (
@@ -33,50 +33,52 @@ import (
 	"ecs/internal/task"
 )
 
-// DefaultStarts is how many containers start at once. More would not be faster, because they
-// wait for the engine's own locks.
+// DefaultStarts is the default number of containers that start at once. A higher number would not be faster, because
+// the starts wait for the engine's own locks.
 const DefaultStarts = 4
 
 // Config holds the settings of New.
 type Config struct {
-	Client *client.Client // nil: one is made for Host
-	Host   string         // empty: $DOCKER_HOST, or the local socket
-	// Cluster and Node are the agent's labels. Agents that share an engine must differ in
-	// one of them.
+	// Client is the engine's client. If it is nil, New makes a client for Host.
+	Client *client.Client
+	// Host is the engine's address. The default is $DOCKER_HOST, or else the local socket.
+	Host string
+	// Cluster and Node are the labels that mark this agent's containers. Agents that share an engine must differ in at
+	// least one of the two.
 	Cluster, Node string
-	// Egress offers a network to tasks: one bridge for the whole cluster. iptables rules
-	// block the host's own ports, the metadata server and what Reach denies.
+	// Egress offers tasks a network, which is one bridge for the whole cluster. iptables rules block the host's own
+	// ports, the metadata server and the addresses that Reach denies.
 	Egress bool
-	// Reach says which addresses tasks may reach, with the network egress or with a list of hosts, which needs Egress too.
+	// Reach says which addresses tasks may reach. It applies both to tasks with task.NetworkEgress and to tasks with an
+	// allowlist of hosts. Allowlists work only if Egress is set.
 	Reach netguard.Policy
-	// HostsDNS are the name servers for tasks with a list of hosts. Empty: those of the machine.
+	// HostsDNS lists the name servers for tasks with an allowlist. The default is the machine's name servers.
 	HostsDNS []netip.AddrPort
-	// HostsCA has authorities as PEM, which are trusted for the servers that get added headers besides those of the machine.
+	// HostsCA holds certificate authorities in PEM format. When the agent adds headers to a task's requests, it
+	// verifies the server against these authorities and the machine's own.
 	HostsCA []byte
-	// Mode says what starts the containers of tasks.
+	// Mode selects whether the engine or an OCI runtime starts the containers of tasks.
 	Mode Mode
 	// InitBinary is the path of ecs-init, which is PID 1 of every container. Tasks can accept
 	// commands only if ecs-helper is in the same directory.
 	InitBinary string
-	// StateDir holds the directories and records of attempts, which the agent's next
-	// process reads. It must allow the execution of programs and belongs to this agent
-	// alone.
+	// StateDir holds the directories and records of attempts, which the agent's next process reads. Its file system
+	// must allow the execution of programs. No other agent may use the same directory.
 	StateDir string
-	// Starts is how many containers start at once. Default DefaultStarts.
-	// Agents that share an engine divide this number among them.
+	// Starts is how many containers start at once. The default is DefaultStarts. Agents that share an engine divide
+	// this number among them.
 	Starts int
-	// Fence ends containers from outside when their lease is over. Nil: there is no
-	// fence.
+	// Fence ends containers from outside when their lease is over. It is nil if the node has no fence.
 	Fence   container.Fence
 	Log     *slog.Logger
 	Metrics *metrics.Metrics
 }
 
-// Runtime implements runtime.Runtime, and runtime.ImageStore through the engine's images. It is
-// safe for concurrent use.
+// Runtime implements runtime.Runtime. It also implements runtime.ImageStore for the engine's images. It is safe for
+// concurrent use.
 type Runtime struct {
 	*docker.Images
-	ownClient  *client.Client // nil if the caller closes the client
+	ownClient  *client.Client // ownClient is nil if the caller has supplied the client and has to close it.
 	life       *container.Lifetime
 	dirs       *container.Dirs
 	containers *container.Manager
@@ -87,10 +89,11 @@ type Runtime struct {
 	prober     *docker.Prober
 	hosts      *hostLists
 
-	probed, reaped atomic.Bool // at least once
+	// probed and reaped record whether Probe and Reap have run at least once.
+	probed, reaped atomic.Bool
 }
 
-// New makes a Runtime without any I/O. If Host is wrong, every method returns an error.
+// New makes a Runtime without any I/O. If cfg.Host is invalid, every method of the Runtime returns an error.
 func New(cfg Config) *Runtime {
 	r := &Runtime{life: container.NewLifetime(nil), dirs: container.NewDirs(cfg.StateDir, cfg.InitBinary), hosts: newHostLists(cfg)}
 	if cfg.Starts <= 0 {
@@ -120,10 +123,9 @@ func New(cfg Config) *Runtime {
 	return r
 }
 
-// Close disconnects from every container and closes the client's connections. Nothing is
-// written to any sink after it. Containers keep running, and the agent's next process adopts
-// or removes them. The cluster's network stays too, because other agents may use it;
-// Cleanup removes it.
+// Close disconnects from every container and closes the client's connections. Nothing is written to any sink after
+// Close. Containers keep running, and the agent's next process adopts or removes them. The cluster's network stays too,
+// because other agents may use it. Cleanup removes the network.
 func (r *Runtime) Close(ctx context.Context) error {
 	r.life.End(errors.New("the agent is shutting down"))
 	r.references.drop(ctx, func(*reference) bool { return true })
@@ -150,7 +152,9 @@ func (r *Runtime) Probe(ctx context.Context) (runtime.Engine, error) {
 	if err != nil {
 		return runtime.Engine{}, err
 	}
-	_ = r.openLayers(facts.Info) // in every mode, so that those of an earlier process are removed in time
+	// The store is opened in every mode, so that the layers that an earlier process has unpacked are eventually
+	// removed.
+	_ = r.openLayers(facts.Info)
 	if e.Direct != "" && e.Egress {
 		e.DirectEgressWhy = attachmentOf(r.references.network.LastOffer()).obstacle()
 	}
@@ -167,11 +171,11 @@ func (r *Runtime) Probe(ctx context.Context) (runtime.Engine, error) {
 	return e, nil
 }
 
-// probeStarts records in e in which ways containers can start. It waits for probes for a quarter
-// of the time that ctx has left, because the other checks need the rest.
+// probeStarts records in e in which ways containers can be started. It waits for probes for at most a quarter of the
+// time that ctx has left, because Probe's other checks need the rest.
 func (r *Runtime) probeStarts(ctx context.Context, engine system.Info, e *runtime.Engine) error {
-	// Probes may take seconds on a busy machine. The first call runs none if there are attempts
-	// to adopt, because their leases are renewed only after it has returned.
+	// Probes may take seconds on a busy machine. So the first call runs no probe if there are attempts to adopt,
+	// because the agent renews their leases only after that call has returned.
 	mayTry := r.probed.Swap(true) || !r.dirs.HasAttempts()
 	if deadline, ok := ctx.Deadline(); ok {
 		var cancel context.CancelFunc
@@ -189,7 +193,8 @@ func (r *Runtime) probeStarts(ctx context.Context, engine system.Info, e *runtim
 	return r.prober.ProbeGVisor(ctx, engine, mayTry, e)
 }
 
-// Layers returns the store of the images that containers can have if RunsUnpacked says so.
+// Layers returns the store of the images that the agent unpacks itself. A container can use such an image if
+// RunsUnpacked returns true for its shape.
 func (r *Runtime) Layers() *unpackstore.Store { return r.driver.unpacked.store }
 
 func (r *Runtime) openLayers(engine system.Info) error {
@@ -199,9 +204,11 @@ func (r *Runtime) openLayers(engine system.Info) error {
 	return nil
 }
 
-// RunsUnpacked reports whether a container of that shape can have an image of Layers, whatever s.Image is. If so, it has the
-// container's reference container made while the caller gets the image. If that shows that only the engine can start the container,
-// Create returns runtime.ErrNoImage, and the next call returns false.
+// RunsUnpacked reports whether a container of shape s can use an image from Layers. It ignores s.Image.
+//
+// If the result is true, the reference container for the shape is made in the background while the caller gets the
+// image. It may then turn out that only the engine can start the container. In that case Create returns
+// runtime.ErrNoImage, and the next call of RunsUnpacked returns false.
 func (r *Runtime) RunsUnpacked(ctx context.Context, s task.Shape) (bool, error) {
 	if !r.choice.wanted() || !unpack.Possible() || oci.CheckParent() != nil {
 		return false, nil
@@ -239,8 +246,8 @@ func (r *Runtime) Reap(ctx context.Context, keep func(task.AttemptID) bool) (int
 	if err != nil {
 		return 0, fmt.Errorf("list containers: %w", err)
 	}
-	// The first call leaves slow work to the next one, because the agent may have to wait for it
-	// before it can renew the leases of adopted attempts.
+	// The first call leaves slow work to the second, because the agent may have to wait for the first call before it
+	// can renew the leases of adopted attempts.
 	quickly := !r.reaped.Swap(true) && r.dirs.HasAttempts()
 	needed := r.references.needed(keep)
 	if quickly {
@@ -259,22 +266,25 @@ func (r *Runtime) Reap(ctx context.Context, keep func(task.AttemptID) bool) (int
 	return gone, err
 }
 
-// Remove implements runtime.ImageStore. An unused reference container must not keep its image on the engine.
+// Remove implements runtime.ImageStore. It first removes the image's unused reference containers, because they would
+// keep the image on the engine.
 func (r *Runtime) Remove(ctx context.Context, ref string) error {
 	if r.choice.wanted() {
 		if found, err := r.LookUp(ctx, ref); err == nil {
 			r.references.dropImage(ctx, found.ID)
-		} else if !errors.Is(err, runtime.ErrNoImage) { // the engine does not tell the id of a damaged image
+		} else if !errors.Is(err, runtime.ErrNoImage) {
+			// The engine does not report the id of a damaged image, so all unused reference containers are removed.
 			r.references.drop(ctx, func(*reference) bool { return true })
 		}
 	}
 	return r.Images.Remove(ctx, ref)
 }
 
-// Cleanup removes everything that a cluster has on an engine: the containers of all its
-// agents with their directories and layers, its stored images, its network and its firewall rules. It returns how many
-// things it removed. Use it once the cluster is gone from this machine; containers of
-// agents that still run end as interrupted.
+// Cleanup removes everything that a cluster has on an engine: the containers of all its agents with their directories
+// and layers, its stored images, its network and its firewall rules. It returns how many containers, networks and rules
+// it removed.
+//
+// Call Cleanup once the cluster is gone from this machine. If an agent still runs, its containers end as interrupted.
 func Cleanup(ctx context.Context, c *client.Client, cluster string) (removed int, err error) {
 	if cluster == "" {
 		return 0, errors.New("clean up: no cluster named")
@@ -288,8 +298,8 @@ func Cleanup(ctx context.Context, c *client.Client, cluster string) (removed int
 	return removed, nil
 }
 
-// CleanupNode removes the containers of one agent of a cluster, with their directories and layers.
-// Use it once that agent is gone from this machine.
+// CleanupNode removes the containers of one agent of a cluster, with their directories and layers. Call it once that
+// agent is gone from this machine.
 func CleanupNode(ctx context.Context, c *client.Client, cluster, node string) (removed int, err error) {
 	if cluster == "" || node == "" {
 		return 0, errors.New("clean up: no cluster or no node named")
@@ -297,9 +307,9 @@ func CleanupNode(ctx context.Context, c *client.Client, cluster, node string) (r
 	return removeContainers(ctx, c, cluster, node)
 }
 
-// removeContainers removes both kinds of containers of one node, or of all if node is empty.
-// Those that were started directly go first, because they use the files of reference containers, which
-// are containers of the engine.
+// removeContainers removes the containers of one node, or of all nodes if node is empty. It removes the directly
+// started containers before the engine's, because they use the files of reference containers, which belong to the
+// engine.
 func removeContainers(ctx context.Context, c *client.Client, cluster, node string) (int, error) {
 	direct, errDirect := removeDirect(ctx, c, cluster, node)
 	others, err := docker.RemoveContainers(ctx, c, cluster, node)
@@ -317,7 +327,7 @@ func removeDirect(ctx context.Context, c *client.Client, cluster, node string) (
 		removed, err = removed+n, errors.Join(err, failed)
 	}
 	if err != nil {
-		return removed, err // containers may still use the layers
+		return removed, err // The layers stay, because the remaining containers may still use them.
 	}
 	dirs, err = filepath.Glob(filepath.Join(docker.DataDir(engine), layersName(cluster, cmp.Or(node, "*"))))
 	for _, dir := range dirs {

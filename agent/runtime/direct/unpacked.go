@@ -21,10 +21,12 @@ import (
 	"ecs/internal/task"
 )
 
-// pinFile is the link with which a container keeps its image; see unpackstore.Store.Pin.
+// pinFile is the name of a hard link in a container's directory. While the link exists, the container's unpacked image
+// is not removed. unpackstore.Store.Pin creates the link.
 const pinFile = "image.json"
 
-// layersName is the name of the directory of an agent's unpackstore.Store, beside that of its containers.
+// layersName returns the name of the directory of an agent's unpackstore.Store. That directory lies beside the
+// directory of the agent's containers.
 func layersName(cluster, node string) string { return "ecs-layers@" + cluster + "@" + node }
 
 // unpackedImages gives containers the images that the agent has unpacked itself.
@@ -34,14 +36,14 @@ type unpackedImages struct {
 	engine  *docker.Images
 }
 
-// unpackedImage is one of them.
+// unpackedImage is an image that the agent has unpacked itself.
 type unpackedImage struct {
 	unpackstore.Image
 	store    *unpackstore.Store
 	settings unpackstore.Settings
 }
 
-// read returns nil if the id is not that of an unpacked image.
+// read returns the unpacked image with the given id, or nil if the store has no such image.
 func (u *unpackedImages) read(id string) (*unpackedImage, error) {
 	if !u.store.Has(id) {
 		return nil, nil
@@ -54,7 +56,7 @@ func (u *unpackedImages) read(id string) (*unpackedImage, error) {
 	return i, json.Unmarshal(r.Config, &i.settings)
 }
 
-// config returns the settings of an image, whether it is unpacked here or by the engine.
+// config returns the settings of an image, whether the agent or the engine has unpacked it.
 func (u *unpackedImages) config(ctx context.Context, id string) (container.ImageConfig, error) {
 	i, err := u.read(id)
 	if err != nil {
@@ -67,7 +69,8 @@ func (u *unpackedImages) config(ctx context.Context, id string) (container.Image
 	return container.ImageConfig{Entrypoint: s.Entrypoint, Cmd: s.Cmd, Env: s.Env, Workdir: s.WorkingDir, User: s.User, StopSignal: s.StopSignal}, nil
 }
 
-// imageGone converts runtime.ErrNoImage as runtime.Runtime.Create describes it.
+// imageGone turns runtime.ErrNoImage into the Failure that runtime.Runtime.Create promises for a removed image. It
+// returns other errors unchanged.
 func imageGone(err error) error {
 	if errors.Is(err, runtime.ErrNoImage) {
 		return &runtime.Failure{Outcome: task.ImageNotFound, Reason: "the image was removed from the node before it could be run", Err: runtime.ErrNoImage}
@@ -75,8 +78,9 @@ func imageGone(err error) error {
 	return err
 }
 
-// withoutBase handles the error of the image's reference container. If the image cannot use the layers that it has borrowed from the
-// engine, it is retired, so that it is fetched again. i may be nil.
+// withoutBase returns the error to report when the image's reference container has failed with err. If err shows that
+// the image can't use the layers that it has borrowed from the engine, withoutBase retires the image, so that the image
+// is fetched again. The receiver may be nil.
 func (i *unpackedImage) withoutBase(err error) error {
 	if i == nil || i.Base == "" || !errors.Is(err, runtime.ErrNoImage) && !errors.As(err, new(oci.Unsupported)) {
 		return err
@@ -85,7 +89,8 @@ func (i *unpackedImage) withoutBase(err error) error {
 	return imageGone(runtime.ErrNoImage)
 }
 
-// pin keeps the image for the container with that directory, and returns its files. reference container has those of its reference container.
+// pin keeps the image from being removed while the container with the directory dir exists. It returns the layers and
+// volumes for that container. The parameter reference is the image of the container's reference container.
 func (i *unpackedImage) pin(dir string, reference oci.Image) (oci.Image, error) {
 	image := oci.Image{Layers: overlaymount.Layers{Base: i.store.Dir(), Lower: i.Lower(), Options: reference.Layers.Options},
 		Volumes: slices.Sorted(maps.Keys(i.settings.Volumes))}

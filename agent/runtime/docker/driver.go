@@ -27,12 +27,12 @@ type Driver struct {
 	data   *dataDirs
 }
 
-// NewDriver makes a Driver without any I/O. network is nil if tasks can't have one.
+// NewDriver makes a Driver without any I/O. network is nil if tasks can't have a network.
 func NewDriver(engine *Engine, images *Images, dirs *container.Dirs, network *egress.Network) *Driver {
 	return &Driver{engine: engine, images: images, dirs: dirs, egress: network, data: &dataDirs{machine: machineRoot, log: engine.log}}
 }
 
-// Describe checks that the engine is on this machine and answers, and describes it.
+// Describe checks that the engine runs on this machine and responds, and returns a description of the engine.
 func (d *Driver) Describe(ctx context.Context) (runtime.Engine, Facts, error) {
 	host := d.engine.client.DaemonHost()
 	if !strings.HasPrefix(host, "unix://") {
@@ -66,8 +66,8 @@ func (d *Driver) Describe(ctx context.Context) (runtime.Engine, Facts, error) {
 	return e, f, nil
 }
 
-// ProbeNetwork records in e whether tasks can have a network. It returns an error if they
-// could before and can't now.
+// ProbeNetwork records in e whether tasks can have a network. It returns an error if the network has worked before and
+// does not work now.
 func (d *Driver) ProbeNetwork(ctx context.Context, e *runtime.Engine) error {
 	if d.egress == nil {
 		e.EgressWhy = "tasks on this node can't have a network: egress is off"
@@ -77,7 +77,9 @@ func (d *Driver) ProbeNetwork(ctx context.Context, e *runtime.Engine) error {
 	case err == nil:
 		e.Egress = true
 	case d.egress.WasReady():
-		// If no node offered the network, the leader would refuse tasks that need it. This way they wait, however short the fault.
+		// The error marks the node as unhealthy, so tasks that need the network wait for it. If the node stopped
+		// offering the network instead, and no other node offered it, the leader would refuse those tasks even during a
+		// very short fault.
 		return err
 	default:
 		e.EgressWhy = runtime.Reason(err.Error())
@@ -85,8 +87,8 @@ func (d *Driver) ProbeNetwork(ctx context.Context, e *runtime.Engine) error {
 	return nil
 }
 
-// Build implements container.Driver. It needs one call to the engine, unless the task needs a
-// network or the container's name is in use.
+// Build implements container.Driver. It makes only one call to the engine, unless the task needs a network or the
+// container's name is in use.
 func (d *Driver) Build(ctx context.Context, p container.Plan) (container.Backend, error) {
 	engine, err := d.engine.Facts(ctx)
 	if err != nil {
@@ -118,7 +120,8 @@ func (d *Driver) Build(ctx context.Context, p container.Plan) (container.Backend
 	return b, nil
 }
 
-// create has the engine make a container, and returns its id. gvisor is the result of ociRuntime.
+// create asks the engine to create a container, and returns the container's id. gvisor is the engine's name for the
+// gVisor runtime, or "" if the container does not use gVisor.
 func (d *Driver) create(ctx context.Context, p container.Plan, engine Facts, gvisor string) (string, error) {
 	offline, err := d.dirs.OfflineFiles()
 	if err != nil {
@@ -136,13 +139,15 @@ func (d *Driver) create(ctx context.Context, p container.Plan, engine Facts, gvi
 	}
 	if IsReference(p.AttemptID) {
 		config.Cmd, config.StopSignal = []string{initwire.Hold}, "SIGKILL"
-		// An engine that restarts then starts the reference container before it answers any call. Otherwise a prune
-		// could remove it, and with it the layers and the network of containers that still run.
+		// With this policy, a restarting engine starts the reference container before it responds to any call.
+		// Otherwise a prune could remove the reference container, together with the layers and the network that running
+		// containers still use.
 		host.RestartPolicy.Name = engineapi.RestartPolicyAlways
 	}
 	id, err := d.engine.create(ctx, container.Name(p.AttemptID, p.Shape.Network), config, host)
 	if errors.Is(err, runtime.ErrNoImage) {
-		d.images.lookups.forget() // the engine's event about the removal may arrive later
+		// Cached lookups are dropped now, because the engine's event about the image's removal may arrive later.
+		d.images.lookups.forget()
 	}
 	return id, err
 }
@@ -184,7 +189,8 @@ func (d *Driver) List(ctx context.Context) (containers, references []container.S
 	for _, c := range found {
 		t, _ := attemptIDOf(c.Labels)
 		s := container.Summary{ID: c.ID, AttemptID: t, Exited: c.State == engineapi.StateExited}
-		if IsReference(t) { // labelReference proves nothing, because an image can set it
+		// The attempt ID decides here. labelReference proves nothing, because an image can set that label.
+		if IsReference(t) {
 			references = append(references, s)
 		} else {
 			containers = append(containers, s)
@@ -193,7 +199,7 @@ func (d *Driver) List(ctx context.Context) (containers, references []container.S
 	return containers, references, err
 }
 
-// Restart starts a reference container again that has exited.
+// Restart starts a reference container that has exited.
 func (d *Driver) Restart(ctx context.Context, id string) error {
 	return d.engine.client.ContainerStart(ctx, id, engineapi.StartOptions{})
 }
@@ -201,13 +207,13 @@ func (d *Driver) Restart(ctx context.Context, id string) error {
 // Remove implements container.Driver.
 func (d *Driver) Remove(ctx context.Context, id string) error { return d.engine.remove(ctx, id) }
 
-// create makes the container. It replaces a container of the same attempt, which an
-// earlier create left if its answer was lost. After an error no container of that name is
-// left, as far as the engine still answers; Reap removes the rest.
+// create creates the container with the given name. If an earlier call has lost its response and left a container of
+// the same attempt, create replaces that container. After an error, no container of that name is left, provided that
+// the engine still responds. Otherwise Reap removes the container later.
 func (e *Engine) create(ctx context.Context, name string, c *engineapi.Config, h *engineapi.HostConfig) (string, error) {
 	id, err := e.createOnce(ctx, name, c, h)
-	// While the engine still creates the earlier container, its name is taken but discard can't find it
-	// (moby, daemon.create reserves the name first and registers the container last).
+	// This has to be a loop. While the engine is still creating the earlier container, the name is taken but discard
+	// can't find the container (moby, daemon.create reserves the name first and registers the container last).
 	for pauses, began := retryPauses(), time.Now(); errdefs.IsConflict(err) && time.Since(began) < longCall && pauses.Wait(ctx) == nil; {
 		if err := e.discard(ctx, name); err != nil {
 			return "", fmt.Errorf("replace an earlier container: %w", err)
@@ -218,12 +224,13 @@ func (e *Engine) create(ctx context.Context, name string, c *engineapi.Config, h
 		return id, nil
 	}
 	if h.StorageOpt != nil && strings.Contains(err.Error(), "--storage-opt is supported only") {
-		// The file system has quotas, but the engine may not use them (moby, quota.NewControl).
+		// The file system supports quotas, but the engine is unable to use them (moby, quota.NewControl). So the
+		// container is created without a quota.
 		h.StorageOpt = nil
 		return e.create(ctx, name, c, h)
 	}
 	if !isRefusal(err) {
-		// The engine may have made it anyway.
+		// The engine may have created the container despite the error.
 		undo, cancel := context.WithTimeout(context.WithoutCancel(ctx), shortCall)
 		defer cancel()
 		if left := e.discard(undo, name); left != nil {
@@ -242,11 +249,11 @@ func (e *Engine) createOnce(ctx context.Context, name string, c *engineapi.Confi
 	return made.ID, err
 }
 
-// discard removes the container of that name if it is this agent's. It returns no error
-// if there is none, and one if it belongs to another program.
+// discard removes the container with the given name if it belongs to this agent. It returns nil if there is no such
+// container. It returns an error if the container belongs to another program.
 func (e *Engine) discard(ctx context.Context, name string) error {
 	var found engineapi.InspectResponse
-	// If the engine is starting the container, it answers only after that start.
+	// This call needs the long timeout. If the engine is starting the container, it responds only after the start.
 	err := e.call(ctx, "inspect", longCall, func(ctx context.Context) (err error) {
 		found, err = e.client.ContainerInspect(ctx, name)
 		return err

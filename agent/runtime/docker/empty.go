@@ -13,16 +13,19 @@ import (
 	"ecs/agent/runtime"
 )
 
-// EmptyImage is the image of the reference containers whose copies bring their own layers. It is safe for concurrent use.
+// EmptyImage is an image without files. A reference container runs this image if its copies bring their own layers. An
+// EmptyImage is safe for concurrent use.
 type EmptyImage struct {
 	images *Images
-	tag    string // no task can name it, and the agent's next process finds it again
-	mu     sync.Mutex
-	used   bool
+	// tag is a name that no task can refer to. The agent's next process finds the image again by this tag.
+	tag  string
+	mu   sync.Mutex
+	used bool
 }
 
 // NewEmptyImage makes an EmptyImage without any I/O.
 func NewEmptyImage(images *Images) *EmptyImage {
+	// The tag says "template" for a reference container. It is stored on the engine, so the name must stay.
 	return &EmptyImage{images: images, tag: StoredRepository(images.engine.cluster, images.engine.node) + "/template:empty"}
 }
 
@@ -38,17 +41,17 @@ func (e *EmptyImage) ID(ctx context.Context) (string, error) {
 	return found.ID, err
 }
 
-// Remove removes the image if this process has used it, and no reference container does.
+// Remove removes the image if this process has used it and no reference container still uses it.
 func (e *EmptyImage) Remove(ctx context.Context) {
 	e.mu.Lock()
 	defer e.mu.Unlock()
 	if e.used {
-		_ = e.images.Remove(ctx, e.tag) // RemoveStoredImages removes what is left
+		_ = e.images.Remove(ctx, e.tag) // If this fails, RemoveStoredImages removes the image later.
 	}
 }
 
-// importEmpty creates an image without files, whose tag may be empty, and returns its id, which is the
-// engine's last message. If the image is left behind, RemoveProbeImages finds it by its label.
+// importEmpty creates an image without files, and returns its id, which the engine sends as its last message. tag may
+// be empty. If an image without a tag is left behind, RemoveProbeImages finds it by its label.
 func (e *Engine) importEmpty(ctx context.Context, tag string) (id string, err error) {
 	var files bytes.Buffer
 	if err := tar.NewWriter(&files).Close(); err != nil {

@@ -12,7 +12,7 @@ import (
 	"ecs/agent/runtime/overlaymount"
 )
 
-// Origin describes the image of the container with that name or id.
+// Origin describes the image of a container. name is the container's name or id.
 func (e *Engine) Origin(ctx context.Context, name string) (origin runtime.Origin, err error) {
 	made, err := e.inspect(ctx, name)
 	if err != nil {

@@ -20,21 +20,19 @@ import (
 	"ecs/internal/task"
 )
 
-// initEnv removes variables that control Go programs, such as PID 1, from an image's
-// environment. A name without "=" removes the variable. With one processor from the beginning, Go
-// starts fewer threads.
+// initEnv overrides the variables of an image that would affect the Go runtime of PID 1. A name without "=" removes the
+// variable. GOMAXPROCS is 1 from the start, so that Go creates fewer threads.
 var initEnv = []string{"GODEBUG", "GOGC", "GOMAXPROCS=1", "GOMEMLIMIT", "GORACE", "GOTRACEBACK"}
 
-// containerConfig describes PID 1. Everything about the program itself is in init's
-// start request.
+// containerConfig returns the engine's configuration for PID 1. All settings of the task's program reach init later, in
+// the start request.
 //
-// Without network, NetworkDisabled is set: the runtime then makes an empty namespace with
-// a loopback interface, as for the network "none", but Engine 20.10 to 27 need not start
-// a copy of dockerd that registers the namespace. That takes 38 % of the CPU time of a
-// short task.
+// A container without a network gets NetworkDisabled. The OCI runtime then makes an empty network namespace with a
+// loopback interface, as it does for the network "none". But with only "none", Engine 20.10 to 27 would also start a
+// copy of dockerd to register the namespace, which takes 38 % of the CPU time of a short task.
 func containerConfig(p container.Plan, labels map[string]string) *engineapi.Config {
 	s := p.Shape
-	network := initwire.OfflineEnv // a name without a value removes the variable
+	network := initwire.OfflineEnv // A name without a value removes the variable.
 	if s.Network != task.NetworkEgress {
 		network += "=1"
 	}
@@ -52,10 +50,11 @@ func containerConfig(p container.Plan, labels map[string]string) *engineapi.Conf
 	}
 }
 
-// hostConfig describes what the container may do and use. Everything is denied or limited
-// unless the shape allows it. It depends on nothing else of a task, so that containers of
-// one shape are interchangeable: see runtime.Runtime.StartWarm. offline are the files for /etc
-// of a container without network.
+// hostConfig describes what the container may do and use. Everything is denied or limited unless the shape allows it.
+// offline lists the files that are mounted in /etc if the container has no network.
+//
+// The result depends on no setting of a task other than its shape. Containers of one shape are therefore
+// interchangeable, which runtime.Runtime.StartWarm relies on.
 func hostConfig(p container.Plan, network string, offline []string, engine Facts) *engineapi.HostConfig {
 	s, noInit := p.Shape, false
 	mounts := []mount.Mount{readOnly(p.Dir.Path, initwire.Dir)}
@@ -64,16 +63,17 @@ func hostConfig(p container.Plan, network string, offline []string, engine Facts
 			mounts = append(mounts, readOnly(file, "/etc/"+filepath.Base(file)))
 		}
 	}
-	// These capabilities become the bounding set. It includes Docker's defaults because the
-	// kernel refuses to execute a file that has a capability outside of this set. The program
-	// still gets only what its task asked for: init drops the others from the remaining sets,
-	// and with no_new_privs a file can't add any (cap_bprm_creds_from_file in security/commoncap.c).
-	// Without no_new_privs, init drops them from the program's bounding set too.
+	// These capabilities become the bounding set. The set includes Docker's defaults, because the kernel refuses to
+	// execute a file that has a capability outside of the bounding set.
+	//
+	// The program still gets only the capabilities that its task asked for. Init drops all further capabilities from
+	// the other sets, and no_new_privs keeps a file from adding any (cap_bprm_creds_from_file in security/commoncap.c).
+	// Without no_new_privs, init also drops them from the program's bounding set.
 	caps := slices.Concat(initwire.OwnCaps, task.DockerCaps(), s.Caps())
 	slices.Sort(caps)
 	privileges := "no-new-privileges"
 	if s.AllowSetuid {
-		privileges += "=false" // the engine's own default may be true
+		privileges += "=false" // The value is explicit, because the engine's own default may be true.
 	}
 	return &engineapi.HostConfig{
 		NetworkMode:   engineapi.NetworkMode(network),
@@ -92,9 +92,9 @@ func hostConfig(p container.Plan, network string, offline []string, engine Facts
 	}
 }
 
-// chownInit gives PID 1's program to the container's root, because only the owner can read the
-// file. If the root of a user namespace can't read a program, the kernel runs it as a process
-// outside of that namespace, which can't access its own /proc (would_dump in fs/exec.c).
+// chownInit makes the container's root user the owner of init's executable, because only the owner can read that file.
+// If the root user of a user namespace can't read an executable, the kernel treats the process as belonging outside of
+// that namespace. Such a process can't access its own files in /proc (would_dump in fs/exec.c).
 func chownInit(dir container.Dir, engine system.Info) error {
 	// With userns-remap, the engine names its data directory after the user and group that the
 	// container's root is mapped to (daemon.setupDaemonRoot).
@@ -121,20 +121,21 @@ func readOnly(source, target string) mount.Mount {
 }
 
 const (
-	// initFiles is how many open files PID 1 must be allowed.
+	// initFiles is the lowest limit on open files with which PID 1 can work.
 	initFiles = 1024
-	// The smallest and the largest CPU weight that the kernel accepts. The largest is that of 256 cores.
+	// minShares and maxShares are the smallest and the largest CPU weight that the kernel accepts. maxShares
+	// corresponds to 256 cores.
 	minShares, maxShares = 2, 1 << 18
 )
 
-// Limits converts a shape's resources for the engine. All are set, because zero means "no
-// limit" to the engine.
+// Limits converts the resources of a shape to the engine's format. It sets every limit, because the engine takes zero
+// to mean "no limit".
 func Limits(s task.Shape, engine system.Info) engineapi.Resources {
 	want := s.Resources
 	milliCPU := cmp.Or(want.MilliCPU, task.DefaultMilliCPU)
 	ceiling := cmp.Or(want.MilliCPULimit, max(task.DefaultMilliCPULimit, milliCPU))
 	if machine := int64(engine.NCPU) * 1000; machine > 0 {
-		ceiling = min(ceiling, machine) // the engine refuses more CPUs than the machine has
+		ceiling = min(ceiling, machine) // The engine refuses a limit above the machine's number of CPUs.
 	}
 	memory := memoryLimit(want)
 	pids := cmp.Or(want.Pids, task.DefaultPids) + container.InitPids
@@ -142,7 +143,7 @@ func Limits(s task.Shape, engine system.Info) engineapi.Resources {
 		CPUShares:  min(max(container.StartMilliCPU(want)*1024/1000, minShares), maxShares),
 		NanoCPUs:   ceiling * 1_000_000,
 		Memory:     memory,
-		MemorySwap: memory, // memory and swap together: no swap
+		MemorySwap: memory, // MemorySwap limits the sum of memory and swap, so this value allows no swap.
 		PidsLimit:  &pids,
 		Ulimits:    ulimits(s.Limits()),
 	}
@@ -150,13 +151,14 @@ func Limits(s task.Shape, engine system.Info) engineapi.Resources {
 
 func memoryLimit(want task.Resources) int64 { return cmp.Or(want.Memory, task.DefaultMemory) }
 
-// ShmSize returns the size of /dev/shm in bytes. The kernel counts what is stored there as the
-// container's memory, so a smaller size would only add a second limit, and a program that
-// maps a file beyond it ends with SIGBUS instead of a message.
+// ShmSize returns the size of /dev/shm in bytes. The default is the container's memory limit, because the kernel
+// already counts files in /dev/shm as the container's memory. A smaller default would only add a second limit, and a
+// program that maps a file beyond that limit dies of SIGBUS without a message.
 func ShmSize(want task.Resources) int64 { return cmp.Or(want.Shm, memoryLimit(want)) }
 
-// storageOptions has the engine limit what the program writes, if it can. The agent watches
-// every program that has a limit, because volumes don't count for the engine.
+// storageOptions returns the options with which the engine sets a disk quota for the container, or nil if the engine
+// sets no quota. The agent still watches every program that has a disk limit, because the engine's quota does not cover
+// volumes.
 func storageOptions(want task.Resources, engine Facts) map[string]string {
 	if !engine.SetsQuota(want) {
 		return nil
@@ -164,8 +166,8 @@ func storageOptions(want task.Resources, engine Facts) map[string]string {
 	return map[string]string{"size": strconv.FormatInt(want.Disk, 10)}
 }
 
-// ReferenceShape returns the shape of the reference container for containers of shape s. It has the default resources, because
-// each copy gets its own, and only those ulimits that the engine sets.
+// ReferenceShape returns the shape of the reference container for containers of shape s. The result has the default
+// resources, because each copy gets its own limits. Of the ulimits, it keeps only those that the engine sets.
 func ReferenceShape(s task.Shape) task.Shape {
 	set := ulimits(s.Limits())
 	var kept []string
@@ -178,10 +180,9 @@ func ReferenceShape(s task.Shape) task.Shape {
 	return s
 }
 
-// ulimits returns the limits that the engine sets for the whole container. Init sets those
-// of the program, but it can't raise a hard limit above its own. So the engine
-// has to set those whose default is low. There are no core dumps unless
-// the task asks for them.
+// ulimits returns the limits that the engine sets for the whole container. Init sets the program's limits, but it can't
+// raise a hard limit above its own. So the engine has to set the limits whose default is low. Core dumps are disabled
+// unless the task asks for them.
 func ulimits(asked []task.Ulimit) []*units.Ulimit {
 	core := &units.Ulimit{Name: "core"}
 	set := []*units.Ulimit{core}

@@ -17,35 +17,36 @@ import (
 )
 
 const (
-	// plainParent holds the cgroup of a container, unless its parentFile names another parent.
+	// plainParent is the parent of a container's cgroup, unless the container's parentFile names another parent.
 	plainParent = "/ecs"
 	parentFile  = "cgroup-parent"
 	pidFile     = "pid"
 )
 
-// Container is one container. Its methods are safe for concurrent use, but Remove must not be called
+// Container is a directly started container. Its methods are safe for concurrent use, but Remove must not be called
 // during Start.
 type Container struct {
-	dir       string
-	parent    string     // of its cgroup; empty: plainParent
-	reference *Reference // nil unless this process has created it
-	image     Image      // the same
-	settings  Init       // the same
-	limits    Limits     // the same
+	dir    string
+	parent string // parent is the parent of the container's cgroup. If it is empty, plainParent applies.
+	// The next four fields are set only if this process has created the container.
+	reference *Reference
+	image     Image
+	settings  Init
+	limits    Limits
 
 	mu   sync.Mutex
-	root *os.File // its root file system; nil: not mounted by this process
-	init *process // nil: not started, or not known to this process
+	root *os.File // root is the container's root file system, or nil if this process has not mounted it.
+	init *process // init is nil if the container has not started, or if this process does not know its init.
 }
 
 // Init holds the settings of ecs-init that differ from one container to the next.
 type Init struct {
-	Dir   string // mounted at initwire.Dir
+	Dir   string // Dir is the directory that is mounted at initwire.Dir in the container.
 	Nonce string
 }
 
-// Create makes a container without starting it. The last element of dir, a new directory, is its id, which no
-// other container of the machine may have.
+// Create makes a container in the new directory dir, without starting it. The last element of dir becomes the
+// container's id, and must be unique on the machine.
 func (t *Reference) Create(dir string, image Image, in Init, limits Limits) (*Container, error) {
 	c := &Container{dir: dir, reference: t, image: image, settings: in, limits: limits, parent: t.config.parent}
 	if c.parent == "" {
@@ -77,16 +78,16 @@ func (t *Reference) Create(dir string, image Image, in Init, limits Limits) (*Co
 	return c, nil
 }
 
-// At returns the container with that directory, which an earlier process may have made. Close or Remove
-// must follow.
+// At returns the container whose directory is dir. An earlier process may have made the container. The caller has to
+// call Close or Remove later.
 func At(dir string) *Container {
-	parent, _ := os.ReadFile(filepath.Join(dir, parentFile)) // most have none
+	parent, _ := os.ReadFile(filepath.Join(dir, parentFile)) // Most containers have no parentFile.
 	c := &Container{dir: dir, parent: string(parent)}
 	c.init = findProcess(c.path(pidFile), c.cgroupPath())
 	return c
 }
 
-// ID returns the container's id. The path of its cgroup contains it.
+// ID returns the container's id. The path of the container's cgroup contains this id.
 func (c *Container) ID() string { return filepath.Base(c.dir) }
 
 // Dir returns the container's directory.
@@ -105,17 +106,18 @@ func (c *Container) PID() int {
 	return c.init.pid
 }
 
-// AppendTo adds text to the container's copy of one of Reference.Files.
+// AppendTo appends text to the container's own copy of a file. name is a key of Reference.Files, such as Hosts.
 func (c *Container) AppendTo(name, text string) error {
 	f, err := os.OpenFile(c.path(filepath.Base(name)), os.O_WRONLY|os.O_CREATE|os.O_APPEND, 0o644)
 	if err != nil {
 		return err
 	}
 	_, err = f.WriteString(text)
-	return errors.Join(err, f.Chmod(0o644), f.Close()) // every user of the container reads it, whatever the agent's umask is
+	// Every user in the container must be able to read the file, whatever the agent's umask is.
+	return errors.Join(err, f.Chmod(0o644), f.Close())
 }
 
-// Exists reports whether the container was not removed.
+// Exists reports whether the container still exists, which it does until its directory is removed.
 func (c *Container) Exists() bool {
 	_, err := os.Stat(c.dir)
 	return !errors.Is(err, fs.ErrNotExist)
@@ -125,8 +127,9 @@ func (c *Container) path(name string) string { return filepath.Join(c.dir, name)
 func (c *Container) cgroupPath() string      { return filepath.Join(cmp.Or(c.parent, plainParent), c.ID()) }
 func (c *Container) state() string           { return filepath.Join(filepath.Dir(c.dir), stateDir) }
 
-// Wait waits for the end of the first process, and returns its exit code. That is 128 plus the signal's number
-// after a signal, and Unknown if another process started it. Wait fails if ctx ends or the container is closed.
+// Wait waits until the container's first process has ended, and returns its exit code. After a signal, the code is 128
+// plus the signal's number. The code is Unknown if another process has started the container. Wait fails if ctx ends or
+// the container is closed.
 func (c *Container) Wait(ctx context.Context) (code int, err error) {
 	c.mu.Lock()
 	init := c.init
@@ -145,7 +148,7 @@ func (c *Container) Kill(ctx context.Context) error {
 // Remove removes a container in any state, also after a reboot. It is idempotent. The directory is removed
 // last, because a later process needs it to find everything else.
 func (c *Container) Remove(ctx context.Context) error {
-	// A start that was cut off leaves processes whose parent is this one.
+	// An interrupted start leaves processes that have become children of this process, so Remove has to wait for them.
 	var orphans []*process
 	if pids, _ := cgroup.Pids(c.Cgroup()); len(pids) > 0 {
 		orphans = childrenAmong(pids)
@@ -165,7 +168,8 @@ func (c *Container) Remove(ctx context.Context) error {
 	}
 	if err == nil {
 		c.Close()
-		err = os.RemoveAll(filepath.Join(c.state(), c.ID())) // on disk if an earlier release has started it
+		// The OCI runtime's state is on the disk only if an earlier release of the agent has started the container.
+		err = os.RemoveAll(filepath.Join(c.state(), c.ID()))
 	}
 	if err == nil {
 		err = removeTree(ctx, c.dir)

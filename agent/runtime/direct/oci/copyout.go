@@ -20,9 +20,10 @@ import (
 	"ecs/internal/task"
 )
 
-// CopyOut does what runtime.Container.CopyOut describes. No process of the container may change files any more.
+// CopyOut implements runtime.Container.CopyOut. It may be called only when no process of the container can change files
+// any more.
 func (c *Container) CopyOut(ctx context.Context, name string) (io.ReadCloser, error) {
-	// As for the engine, a link into a loop of links counts as missing.
+	// A symbolic link that leads into a loop of links counts as missing, as it does for the engine.
 	if fd, err := c.openDir(name); err == nil {
 		unix.Close(fd)
 	} else if errors.Is(err, unix.ELOOP) {
@@ -43,7 +44,8 @@ func (c *Container) CopyOut(ctx context.Context, name string) (io.ReadCloser, er
 		defer unix.Close(parent)
 		defer context.AfterFunc(ctx, func() { to.CloseWithError(context.Cause(ctx)) })()
 		a := archive{out: tar.NewWriter(to), linked: map[[2]uint64]string{}}
-		err := a.add(parent, path.Clean("./"+path.Base(name))) // for "/" that is ".", and not the machine's root
+		// If name is "/", the prefix turns it into ".". An absolute path would refer to the root of the machine.
+		err := a.add(parent, path.Clean("./"+path.Base(name)))
 		if err == nil {
 			err = a.out.Close()
 		}
@@ -52,7 +54,7 @@ func (c *Container) CopyOut(ctx context.Context, name string) (io.ReadCloser, er
 	return s, nil
 }
 
-// stream is a tar that is written while it is read.
+// stream is a tar archive that a goroutine writes while the caller reads it.
 type stream struct {
 	*io.PipeReader
 	ctx  context.Context
@@ -67,27 +69,30 @@ func (s *stream) Read(p []byte) (int, error) {
 	return s.PipeReader.Read(p)
 }
 
-// Close waits for the writer.
+// Close closes the stream, and waits until the writing goroutine has ended.
 func (s *stream) Close() error {
 	err := s.PipeReader.Close()
 	<-s.done
 	return err
 }
 
-// openDir opens a directory of the container. Links on the way are followed inside its root.
+// openDir opens a directory of the container. Symbolic links in the path are resolved inside the container's root.
 func (c *Container) openDir(name string) (int, error) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if c.root == nil { // an earlier process has started it
+	// If an earlier process has started the container, this process has to mount the root file system first.
+	if c.root == nil {
 		l, err := c.Layers()
 		if err == nil {
 			err = overlaymount.Isolated(func() (err error) { c.root, err = mount(l, c.dir, false); return err })
 		}
 		if err != nil {
-			return 0, fmt.Errorf("open the files of container %s: %v", c.ID(), err) // not to be taken for a missing path
+			// The cause is not wrapped, so that the caller does not mistake it for a missing path.
+			return 0, fmt.Errorf("open the files of container %s: %v", c.ID(), err)
 		}
 	}
-	// The kernel can't follow ".." for this in a mount without a namespace: it answers EAGAIN each time.
+	// The path is resolved here and not by the kernel. In a mount that belongs to no namespace, openat2 can't confine
+	// ".." to the root, and fails with EAGAIN every time.
 	root := fmt.Sprintf("/proc/self/fd/%d", c.root.Fd())
 	resolved, err := securejoin.SecureJoin(root, name)
 	if err != nil {
@@ -104,17 +109,21 @@ func pathError(name string, err error) error {
 	return fmt.Errorf("open %s in the container: %w", name, err)
 }
 
-// archive writes files to a tar. It follows no link, and opens only directories and regular files.
+// archive writes files to a tar archive. It follows no symbolic links, and opens only directories and regular files.
 type archive struct {
-	out    *tar.Writer
-	linked map[[2]uint64]string // the first name of each file with several, by device and inode
-	listed int                  // names that were read from directories
+	out *tar.Writer
+	// linked maps the device and inode of a file with several hard links to the first name under which it was written.
+	linked map[[2]uint64]string
+	// listed counts the names that were read from directories.
+	listed int
 }
 
-// maxListed limits the names in memory, since a program may leave millions. The reader stops long before.
+// maxListed limits how many file names are held in memory, because a program may leave millions of files. The reader of
+// the archive stops long before this limit.
 const maxListed = 4 * task.MaxOutputsEntries
 
-// add writes the entry of dir that has the last element of name, with all that is below it.
+// add writes a file, or a directory with all its contents, to the archive under the given name. It finds the file in
+// the open directory dir, by the last element of name.
 func (a *archive) add(dir int, name string) error {
 	var st unix.Stat_t
 	if err := unix.Fstatat(dir, path.Base(name), &st, unix.AT_SYMLINK_NOFOLLOW); err != nil {
@@ -138,7 +147,8 @@ func (a *archive) add(dir int, name string) error {
 			}
 		}
 	default:
-		h.Typeflag = tar.TypeFifo // also for devices and sockets: the reader only counts them
+		// Devices and sockets are written as FIFOs too, because the reader only counts special files.
+		h.Typeflag = tar.TypeFifo
 	}
 	if err := a.out.WriteHeader(h); err != nil || h.Typeflag != tar.TypeDir && h.Typeflag != tar.TypeReg {
 		return err
@@ -147,7 +157,8 @@ func (a *archive) add(dir int, name string) error {
 }
 
 func (a *archive) addContent(dir int, name string, h *tar.Header) error {
-	if len(name) >= unix.PathMax { // each level has an open file
+	// This check limits the depth, because each level of directories keeps a file open.
+	if len(name) >= unix.PathMax {
 		return fmt.Errorf("read %.100s...: %w", name, unix.ENAMETOOLONG)
 	}
 	fd, err := unix.Openat(dir, path.Base(name), unix.O_RDONLY|unix.O_NOFOLLOW|unix.O_NONBLOCK|unix.O_CLOEXEC, 0)

@@ -22,16 +22,17 @@ import (
 
 const (
 	logFile = "log"
-	// kernelSlack is the timer slack of ordinary processes, in nanoseconds. The agent's is much larger.
+	// kernelSlack is the kernel's default timer slack, in nanoseconds. Containers must not inherit the agent's timer
+	// slack, which is much larger.
 	kernelSlack = 50_000
-	// finishWithin is how long the OCI runtime may continue when its start is cancelled.
+	// finishWithin is how long the OCI runtime may keep running after the start of a container was cancelled.
 	finishWithin = 3 * time.Second
 )
 
 // starting counts the calls of Start that are under way.
 var starting atomic.Int32
 
-// Start starts the first process with one execution of the OCI runtime. After an error, processes may remain
+// Start starts the container's first process by executing the OCI runtime once. After an error, processes may remain
 // until Remove is called. The error is a container.Refused unless ctx has ended.
 func (c *Container) Start(ctx context.Context, program string) error {
 	alone := starting.Add(1) == 1
@@ -39,8 +40,9 @@ func (c *Container) Start(ctx context.Context, program string) error {
 	var err error
 	var launching sync.WaitGroup
 	launching.Go(func() { err = overlaymount.Isolated(func() error { return c.launch(ctx, program) }) })
-	// This call has to begin first, and a new goroutine may have to wait for a processor until the OCI runtime runs.
-	// Overlapping starts don't need it, because one has made the move that the next would wait for.
+	// ExpectMove helps only if it begins before the OCI runtime moves the container into its cgroup. So it runs on this
+	// goroutine: a new goroutine might not get a processor until the OCI runtime is running. A start that overlaps with
+	// another does not need ExpectMove, because the other start has already made such a move.
 	if alone {
 		cgroup.ExpectMove()
 	}
@@ -51,7 +53,8 @@ func (c *Container) Start(ctx context.Context, program string) error {
 	case err != nil:
 		return container.Refused{Err: err}
 	}
-	init, err := openProcess(c.path(pidFile)) // a child keeps its id until it is waited for
+	// The process id can't have been reused, because a child keeps its id until its parent has waited for it.
+	init, err := openProcess(c.path(pidFile))
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.init = init
@@ -60,7 +63,7 @@ func (c *Container) Start(ctx context.Context, program string) error {
 
 // launch does the work of Start. It must be called in overlaymount.Isolated.
 func (c *Container) launch(ctx context.Context, program string) error {
-	unix.Umask(0o022) // of this thread alone
+	unix.Umask(0o022) // The umask changes only for this thread.
 	isCrun := filepath.Base(program) == "crun"
 	if err := c.prepare(isCrun); err != nil {
 		return err
@@ -76,7 +79,8 @@ func (c *Container) launch(ctx context.Context, program string) error {
 	return nil
 }
 
-// prepare writes the configuration and makes the mounts that the OCI runtime needs. It must be called in overlaymount.Isolated.
+// prepare writes the configuration and makes the mounts that the OCI runtime needs. It must be called in
+// overlaymount.Isolated.
 func (c *Container) prepare(forCrun bool) error {
 	config := c.reference.config
 	if compiled := c.reference.compiled.Load(); forCrun && compiled != nil {
@@ -96,7 +100,8 @@ func (c *Container) prepare(forCrun bool) error {
 	c.mu.Lock()
 	c.root = root
 	c.mu.Unlock()
-	// The OCI runtime is never asked about the container again, so its files can end with this namespace.
+	// The OCI runtime is never asked about the container again. So its state goes into a tmpfs, which disappears with
+	// this mount namespace.
 	if err = os.MkdirAll(c.state(), 0o700); err == nil {
 		err = unix.Mount("tmpfs", c.state(), "tmpfs", unix.MS_NOSUID|unix.MS_NODEV, "mode=700")
 	}
@@ -106,29 +111,34 @@ func (c *Container) prepare(forCrun bool) error {
 	return c.image.makeVolumes(c.path(rootDir))
 }
 
-// protect makes crun's file read-only in the thread's mount namespace. crun must not run from a file that a
-// container could overwrite (CVE-2019-5736). If it does, it makes such a mount or a copy itself and executes itself
-// again, which takes a sixth of its time (src/libcrun/cloned_binary.c). So a failure here costs only that time.
+// protect makes crun's executable read-only in the thread's mount namespace.
+//
+// crun must not run from a file that a container could overwrite (CVE-2019-5736). If its file is writable, crun makes a
+// read-only mount or a copy, and executes itself again (src/libcrun/cloned_binary.c). That takes a sixth of crun's run
+// time. So a failure in protect costs only time, and is safe.
 func protect(program string) {
 	if unix.Mount(program, program, "", unix.MS_BIND, "") == nil {
 		_ = unix.Mount("", program, "", unix.MS_BIND|unix.MS_REMOUNT|unix.MS_RDONLY, "")
 	}
 }
 
-// run executes the OCI runtime. It changes settings of the calling thread, which the container inherits.
+// run executes the OCI runtime. It first resets the timer slack and the scheduling policy of the calling thread,
+// because the container inherits them.
 func (c *Container) run(ctx context.Context, program string) error {
 	_ = unix.Prctl(unix.PR_SET_TIMERSLACK, kernelSlack, 0, 0, 0)
 	_ = unix.SchedSetAttr(0, &unix.SchedAttr{Policy: unix.SCHED_NORMAL}, 0)
-	// A runtime that is killed leaves children that nobody knows and waits for, so it may finish first.
+	// Killing the OCI runtime would leave child processes that nobody knows about or waits for. So after ctx has ended,
+	// the runtime gets finishWithin to finish.
 	late, kill := context.WithCancel(context.WithoutCancel(ctx))
 	defer kill()
 	defer context.AfterFunc(ctx, func() { time.AfterFunc(finishWithin, kill) })()
 	log := filepath.Join(c.state(), logFile)
-	// Init inherits the standard streams, so they are /dev/null, and errors go to a file.
+	// Init inherits the OCI runtime's standard streams. They are therefore /dev/null, and errors go to a log file.
 	cmd := exec.CommandContext(late, program, "--root", c.state(), "--log", log, "--log-format", "json",
 		"run", "--detach", "--pid-file", c.path(pidFile), "--bundle", c.dir, c.ID())
 	cmd.Env = []string{"PATH=" + os.Getenv("PATH")}
-	// If the agent is killed, no container may appear after its next process has looked for them.
+	// The OCI runtime dies with the agent. Otherwise a container could appear after the agent's next process has listed
+	// the containers.
 	cmd.SysProcAttr = &syscall.SysProcAttr{Setsid: true, Pdeathsig: syscall.SIGKILL}
 	if err := cmd.Run(); err != nil {
 		return fmt.Errorf("%s: %w: %s", filepath.Base(program), err, lastMessage(log))
@@ -138,7 +148,7 @@ func (c *Container) run(ctx context.Context, program string) error {
 
 // lastMessage returns the last message in the log of an OCI runtime.
 func lastMessage(file string) string {
-	text, _ := os.ReadFile(file) // it may have ended before it made one
+	text, _ := os.ReadFile(file) // The OCI runtime may have ended before it created the log.
 	last := struct{ Msg string }{"no message"}
 	for line := range strings.Lines(string(text)) {
 		_ = json.Unmarshal([]byte(line), &last)

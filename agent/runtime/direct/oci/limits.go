@@ -10,29 +10,30 @@ import (
 
 const shmDir = "/dev/shm"
 
-// Limits are the settings in which the copies of a reference container may differ from it, in the units of the engine's API.
-// All must be positive.
+// Limits holds the resource limits of a container, in the units of the engine's API. The copies of a reference
+// container may each have their own limits. All values must be positive.
 type Limits struct {
-	Memory, MemorySwap  int64 // bytes; the second includes the first
+	Memory, MemorySwap  int64 // Both are in bytes. MemorySwap limits the sum of memory and swap.
 	CPUShares, NanoCPUs int64
 	Pids                int64
-	Shm                 int64 // bytes
+	Shm                 int64 // Shm is the size of /dev/shm in bytes.
 }
 
-// child returns a member that is an object, or nil.
+// child returns the named field if it is an object, and otherwise nil.
 func (o object) child(name string) (child object) {
 	_ = json.Unmarshal(o[name], &child)
 	return child
 }
 
-// number returns a member that is an integer, or 0.
+// number returns the named field if it is an integer, and otherwise 0.
 func (o object) number(name string) (n int64) {
 	_ = json.Unmarshal(o[name], &n)
 	return n
 }
 
-// withLimit returns a copy in which a limit of a controller has another value. It adds no limit, because the
-// engine leaves out those that the kernel lacks, such as that on swap (moby, verifyPlatformContainerResources).
+// withLimit returns a copy of o in which the named limit of a cgroup controller has the given value. It changes only a
+// limit that is already set, because the engine leaves out limits that the kernel does not support, such as the limit
+// on swap (moby, verifyPlatformContainerResources).
 func (o object) withLimit(controller, name string, value int64) object {
 	limits := o.child(controller)
 	if limits.number(name) <= 0 {
@@ -41,8 +42,9 @@ func (o object) withLimit(controller, name string, value int64) object {
 	return o.with(controller, limits.with(name, value))
 }
 
-// withLimits returns the configuration that the engine would have written for these limits (moby, WithResources
-// and withMounts in daemon/oci_linux.go). It is the same for cgroup v1 and v2, because the OCI runtime converts it.
+// withLimits returns the configuration that the engine would have written for the limits l (moby, WithResources and
+// withMounts in daemon/oci_linux.go). The configuration is the same for cgroup v1 and v2, because the OCI runtime
+// converts the values.
 func (c config) withLimits(l Limits) *config {
 	if r := c.linux.child("resources"); r != nil {
 		c.linux = c.linux.with("resources", r.
@@ -62,8 +64,8 @@ func (c config) withLimits(l Limits) *config {
 	return &c
 }
 
-// checkLimits returns an Unsupported unless withLimits gives the same result as the engine, which has written
-// this configuration for the limits own.
+// checkLimits checks that withLimits sets limits in the same way as the engine. The engine has written c for the limits
+// own, so applying own again must change nothing. Otherwise checkLimits returns an Unsupported.
 func (c *config) checkLimits(own Limits) error {
 	ours := c.withLimits(own)
 	if len(c.linux.child("resources").child("unified")) > 0 || !sameJSON(c.linux, ours.linux) || !sameJSON(c.mounts, ours.mounts) {
@@ -72,7 +74,7 @@ func (c *config) checkLimits(own Limits) error {
 	return nil
 }
 
-// sameJSON compares what was read as JSON, whatever the order of its members is.
+// sameJSON reports whether a and b have the same JSON encoding, apart from the order of fields.
 func sameJSON(a, b any) bool {
 	var values [2]any
 	for i, value := range []any{a, b} {

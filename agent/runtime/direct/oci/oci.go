@@ -1,10 +1,10 @@
-// Package oci runs containers with an OCI runtime (crun or runc) alone, without the engine and its
-// shim. Each is a copy of a reference container: a container that the engine runs, usually of an empty
-// image. So the isolation is that of the installed engine, whatever its
-// version and settings are. Package direct decides which reference containers exist.
+// Package oci runs containers with only an OCI runtime (crun or runc), without the engine and its shim. Each container
+// is a copy of a reference container. A reference container is run by the engine, and usually has an empty image. The
+// copies are therefore isolated exactly as the installed engine would isolate them, whatever its version and settings
+// are. Package direct decides which reference containers exist.
 //
-// A container's root file system is mounted only in its own mount namespace, so the kernel removes the mount
-// however the container or the agent ends. Apart from that, a container has only a directory and a cgroup.
+// A container's root file system is mounted only in the container's own mount namespace, so the kernel removes the
+// mount however the container or the agent ends. Apart from that mount, a container has only a directory and a cgroup.
 package oci
 
 import (
@@ -25,19 +25,20 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// stateDir is the OCI runtime's directory, beside those of the containers. crun also keeps its compiled
-// seccomp filters there.
+// stateDir is the name of the OCI runtime's own directory, which lies beside the directories of the containers. crun
+// also keeps its compiled seccomp filters there.
 const stateDir = ".state"
 
-// Unsupported is the error for a machine or a reference container with which containers can't be started directly.
+// Unsupported is an error that says why containers can't be started directly on this machine, or from a certain
+// reference container.
 type Unsupported string
 
 // Error returns the reason.
 func (u Unsupported) Error() string { return string(u) }
 
-// Prepare checks that this process can start containers, and returns the paths of the OCI runtimes, the faster
-// one first. From then on this process is the parent of its orphaned descendants, so that it
-// learns how containers end. The error is an Unsupported.
+// Prepare checks that this process can start containers, and returns the paths of the installed OCI runtimes, fastest
+// first. It also makes this process a subreaper: orphaned descendants become its children, so it learns how containers
+// end. Any error is an Unsupported.
 func Prepare() (programs []string, err error) {
 	if os.Geteuid() != 0 {
 		return nil, Unsupported("the agent does not run as root")
@@ -50,7 +51,8 @@ func Prepare() (programs []string, err error) {
 	if programs == nil {
 		return nil, Unsupported("there is neither crun nor runc: apt-get install crun")
 	}
-	self, err := unix.PidfdOpen(os.Getpid(), unix.PIDFD_NONBLOCK) // as new as overlay's option volatile
+	// This call tests the kernel's version. PIDFD_NONBLOCK came with the same release as the overlay option volatile.
+	self, err := unix.PidfdOpen(os.Getpid(), unix.PIDFD_NONBLOCK)
 	if err == nil {
 		err = errors.Join(unix.Close(self), unix.Prctl(unix.PR_SET_CHILD_SUBREAPER, 1, 0, 0, 0))
 	}
@@ -60,7 +62,8 @@ func Prepare() (programs []string, err error) {
 	return programs, nil
 }
 
-// List returns the ids of the containers in a directory, in any state. Each has a directory of that name there.
+// List returns the ids of the containers in dir, whatever their state is. Each container has a subdirectory that is
+// named after its id.
 func List(dir string) (ids []string, err error) {
 	entries, err := os.ReadDir(dir)
 	if errors.Is(err, fs.ErrNotExist) {
@@ -74,7 +77,7 @@ func List(dir string) (ids []string, err error) {
 	return ids, err
 }
 
-// RemoveAll removes a directory with all its containers, and returns how many those were.
+// RemoveAll removes dir with all containers in it, and returns how many containers it removed.
 func RemoveAll(ctx context.Context, dir string) (int, error) {
 	ids, err := List(dir)
 	if err != nil {
@@ -82,7 +85,7 @@ func RemoveAll(ctx context.Context, dir string) (int, error) {
 	}
 	removed, err := container.RemoveAll(ctx, ids, func(ctx context.Context, id string) error {
 		if ctx.Err() != nil {
-			return nil // reported once, below
+			return nil // The context's error is reported once below, and not for each container.
 		}
 		return At(filepath.Join(dir, id)).Remove(ctx)
 	})
@@ -95,19 +98,21 @@ func RemoveAll(ctx context.Context, dir string) (int, error) {
 	return removed, os.RemoveAll(dir)
 }
 
-// hybridRoot is where a machine with cgroup v1 has v2.
+// hybridRoot is where a machine that uses cgroup v1 mounts the hierarchy of cgroup v2.
 const hybridRoot = cgroup.Root + "/unified"
 
-// prepareForCrun changes the thread, which has its own mount namespace, so that crun works on this machine. If that
-// fails, so does the probe, and the agent uses runc.
+// prepareForCrun adjusts the calling thread so that crun works on this machine. The thread must have its own mount
+// namespace. Errors are ignored here: they make the probe of crun fail, and the agent then uses runc.
 func prepareForCrun() {
-	// crun refuses a machine with controllers in hybridRoot ("cgroups in hybrid mode not supported"). All limits are in v1.
-	// It still writes files for that hierarchy, so it gets a file system for them that ends with the namespace.
+	// crun refuses to run if hybridRoot has controllers ("cgroups in hybrid mode not supported"). That hierarchy can be
+	// hidden, because all limits are set in cgroup v1. crun still writes files below hybridRoot, so it gets a tmpfs
+	// there, which disappears with the mount namespace.
 	if text, _ := os.ReadFile(hybridRoot + "/cgroup.controllers"); strings.TrimSpace(string(text)) != "" {
 		_ = unix.Mount("tmpfs", hybridRoot, "tmpfs", unix.MS_NOSUID|unix.MS_NODEV|unix.MS_NOEXEC, "mode=755")
 	}
-	// If crun has an AppArmor profile of its own, it adds the container's to it. The engine's profile then forbids signals within
-	// the container, whose label is no longer just its name (containers/crun, issue 1385).
+	// If crun has an AppArmor profile of its own, it stacks the container's profile on top. The container's label is
+	// then no longer just the name of the engine's profile, so that profile forbids signals within the container
+	// (containers/crun, issue 1385). Running crun unconfined avoids this.
 	if crunHasEmptyProfile() {
 		_ = os.WriteFile("/proc/thread-self/attr/apparmor/exec", []byte("exec unconfined"), 0)
 	}
@@ -115,6 +120,6 @@ func prepareForCrun() {
 
 // crunHasEmptyProfile reports whether AppArmor has a profile for crun that forbids nothing, as on Debian 13.
 var crunHasEmptyProfile = sync.OnceValue(func() bool {
-	text, _ := os.ReadFile("/sys/kernel/security/apparmor/profiles") // missing without AppArmor
+	text, _ := os.ReadFile("/sys/kernel/security/apparmor/profiles") // The file is missing without AppArmor.
 	return slices.Contains(strings.Split(string(text), "\n"), "crun (unconfined)")
 })

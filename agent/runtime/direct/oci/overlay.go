@@ -20,19 +20,21 @@ const (
 	layersFile = "layers.json"
 )
 
-// Image is what the root file system of a container is made of.
+// Image describes what the root file system of a container is made of.
 type Image struct {
 	Layers  overlaymount.Layers
-	Volumes []string // they become plain directories
+	Volumes []string // Volumes lists the paths of the image's volumes, which become plain directories.
 }
 
-// mount mounts the root file system of the container in dir and opens it. It must be called in overlaymount.Isolated.
+// mount mounts and opens the root file system of the container whose directory is dir. It must be called in
+// overlaymount.Isolated.
 func mount(l overlaymount.Layers, dir string, writable bool) (*os.File, error) {
 	root, upper, lower := filepath.Join(dir, rootDir), filepath.Join(dir, upperDir), strings.Join(l.Lower, ":")
 	options := []string{"lowerdir=" + upper + ":" + lower}
 	if writable {
-		// Without volatile, each removal writes the whole file system below to the disk. No container survives
-		// its machine (Linux, Documentation/filesystems/overlayfs.rst, "Volatile mount").
+		// Without the option volatile, each removal of a container would sync the whole underlying file system. The
+		// option is safe, because no container survives a crash of its machine (Linux,
+		// Documentation/filesystems/overlayfs.rst, "Volatile mount").
 		options = []string{"lowerdir=" + lower, "upperdir=" + upper, "workdir=" + filepath.Join(dir, workDir), "volatile"}
 	}
 	return l.Mount(root, options...)
@@ -47,16 +49,18 @@ func (c *Container) Layers() (l overlaymount.Layers, err error) {
 	return l, err
 }
 
-// Fits reports whether the layers can be mounted for containers with a directory of about that name.
+// Fits reports whether the image's layers can be mounted for a container whose directory has a path about as long as
+// dir. The kernel limits the options of a mount, which contain all these paths, to one page.
 func (t *Reference) Fits(dir string) bool {
 	const otherOptions = 200
 	return len(strings.Join(t.Image.Layers.Lower, ":"))+2*len(dir)+otherOptions < os.Getpagesize()
 }
 
-// makeVolumes makes the directories of volumes that the image does not have.
+// makeVolumes creates the directory of each volume below root, unless the image already has it.
 func (i Image) makeVolumes(root string) error {
 	for _, volume := range i.Volumes {
-		dir, err := securejoin.SecureJoin(root, volume) // no process can change the links yet
+		// The resolved path stays valid, because the container has no process yet that could change a symbolic link.
+		dir, err := securejoin.SecureJoin(root, volume)
 		if err == nil {
 			err = os.MkdirAll(dir, 0o755)
 		}

@@ -23,45 +23,48 @@ import (
 
 const configFile = "config.json"
 
-// specVersion replaces the engine's version 1.x of the OCI specification. crun 1.8.1 and 1.14.1 refuse all but 1.0
-// whatever the configuration contains, and later releases no longer look at it (containers/crun, pull request 1417).
+// specVersion replaces any version 1.x of the OCI specification that the engine names. crun 1.8.1 and 1.14.1 refuse
+// every version but 1.0, whatever the configuration contains. Later releases of crun ignore the version
+// (containers/crun, pull request 1417).
 const specVersion = "1.0.2"
 
-// The files that the engine writes for each container with a network.
+// The engine writes these files for each container that has a network.
 const (
 	Hosts      = "/etc/hosts"
 	ResolvConf = "/etc/resolv.conf"
 	hostname   = "/etc/hostname"
 )
 
-// networkHook is the program with which Engine 20.10 to 27 gives a container its network (moby, daemon/oci_linux.go).
-// Copies get theirs from the agent.
+// networkHook is the hook with which Engine 20.10 to 27 sets up a container's network (moby, daemon/oci_linux.go).
+// Copies do not need the hook, because the agent sets up their network.
 const networkHook = "libnetwork-setkey"
 
-// Reference is the configuration and the layers that containers copy from one that the engine runs.
-// It is safe for concurrent use.
+// Reference holds the configuration and the layers of a reference container, which the engine runs. Directly started
+// containers are copies of it. A Reference is safe for concurrent use.
 type Reference struct {
-	// Files has the content of Hosts, ResolvConf and the like if the reference container has a network. Every container gets
-	// copies that it may change. The map may be changed before the first container is made.
+	// Files maps paths such as Hosts and ResolvConf to their content, if the reference container has a network. Every
+	// container gets its own writable copy of these files. The caller may change the map until the first container is
+	// made.
 	Files map[string]string
-	// Image is the reference container's own.
+	// Image is the image of the reference container itself.
 	Image Image
 
-	config     *config
-	compiled   atomic.Pointer[config] // for crun, see keepFilter; nil: there is none
+	config *config
+	// compiled is the configuration with the seccomp filter that crun has compiled. It is nil until keepFilter sets it.
+	compiled   atomic.Pointer[config]
 	filterOnce sync.Once
-	root       unix.Stat_t // of the root directory
+	root       unix.Stat_t // root has the owner and the mode of the container's root directory.
 }
 
-// object is a JSON object. The OCI configuration is kept in these and not in structs, which would drop the
-// restrictions that a later engine adds.
+// object is a JSON object. The OCI configuration is kept in such objects, because structs would drop unknown fields,
+// and with them the restrictions that a later engine adds.
 type object map[string]json.RawMessage
 
-// with returns a copy in which a member has another value.
+// with returns a copy of o in which the named field has the given value.
 func (o object) with(name string, value any) object {
 	text, err := json.Marshal(value)
 	if err != nil {
-		panic(err) // values are texts, numbers and what was read as JSON
+		panic(err) // This can't happen: callers pass only strings, numbers, and values that were read from JSON.
 	}
 	changed := object{}
 	maps.Copy(changed, o)
@@ -69,7 +72,7 @@ func (o object) with(name string, value any) object {
 	return changed
 }
 
-// text returns a member that is a string, or "".
+// text returns the named field if it is a string, and otherwise "".
 func (o object) text(name string) (s string) {
 	_ = json.Unmarshal(o[name], &s)
 	return s
@@ -77,64 +80,79 @@ func (o object) text(name string) (s string) {
 
 // options returns the options of a mount.
 func (o object) options() (all []string) {
-	_ = json.Unmarshal(o["options"], &all) // there need not be any
+	_ = json.Unmarshal(o["options"], &all) // A mount need not have options.
 	return all
 }
 
-// config is an OCI configuration, with the parts that differ between containers taken out of it.
+// config is an OCI configuration. The parts that differ between containers have their own fields, so that copyFor can
+// replace them.
 type config struct {
 	all, process, linux, root object
 	mounts                    []object
 	env                       []string
 	rlimits                   []rlimit
-	files                     map[string]string // the engine's paths of Reference.Files
-	parent                    string            // the cgroup-parent that the operator has chosen, or ""
+	// files maps each key of Reference.Files to the path on the host where the engine has written that file.
+	files map[string]string
+	// parent is the cgroup-parent that the operator has set for the engine, or "".
+	parent string
 }
 
-// Learn reads the reference container from the first process of a running container, which was made with the limits own.
-// driverDir is the directory of the engine's storage driver. The error is an Unsupported if copies would not be as
-// isolated as the original.
+// Learn reads the configuration and the layers of a running reference container. pid is the container's first process,
+// and own holds the limits with which the container was created. driverDir is the directory of the engine's storage
+// driver. The error is an Unsupported if copies would be less isolated than the original.
 func Learn(pid int, driverDir string, own Limits) (*Reference, error) {
-	// containerd's shim is the parent, and works in the directory of the configuration.
+	// The parent of the process is containerd's shim, whose working directory contains the configuration.
 	shim := statusNumber(pid, "PPid")
 	text, err := os.ReadFile(fmt.Sprintf("/proc/%d/cwd/%s", shim, configFile))
 	if err != nil {
 		return nil, fmt.Errorf("read the engine's configuration of a container: %w", err)
 	}
 	if statusNumber(os.Getpid(), "Seccomp_filters") > statusNumber(shim, "Seccomp_filters") {
-		return nil, Unsupported("containers would inherit the agent's system call filters: remove the settings that make them from its unit (`systemctl cat ecs-agent`)")
+		return nil, Unsupported("containers would inherit the agent's system call filters: " +
+			"remove the settings that make them from its unit (`systemctl cat ecs-agent`)")
 	}
-	t := &Reference{Files: map[string]string{}}
+	ref := &Reference{Files: map[string]string{}}
 	config, err := parseConfig(text)
-	if err == nil {
-		err = config.checkLimits(own)
-	}
 	if err != nil {
 		return nil, err
 	}
-	t.config = config
+	if err := config.checkLimits(own); err != nil {
+		return nil, err
+	}
+	ref.config = config
 	for name, source := range config.files {
 		text, err := os.ReadFile(source)
 		if err != nil {
 			return nil, fmt.Errorf("read %s of a container: %w", name, err)
 		}
-		t.Files[name] = string(text)
+		ref.Files[name] = string(text)
 	}
-	mounts, err := os.ReadFile(fmt.Sprintf("/proc/%d/mountinfo", pid))
-	if err = errors.Join(err, unix.Stat(fmt.Sprintf("/proc/%d/root", pid), &t.root), config.inheritLimits(pid)); err != nil {
+
+	mounts, errMounts := os.ReadFile(fmt.Sprintf("/proc/%d/mountinfo", pid))
+	errRoot := unix.Stat(fmt.Sprintf("/proc/%d/root", pid), &ref.root)
+	errLimits := config.inheritLimits(pid)
+	if err := errors.Join(errMounts, errRoot, errLimits); err != nil {
 		return nil, fmt.Errorf("look at process %d of a container: %w", pid, err)
 	}
 	for _, m := range mountinfo.Parse(string(mounts)) {
-		if top, _, _ := strings.Cut(m.Point[1:], "/"); m.Point == "/" {
-			t.Image.Layers = overlaymount.LayersOf(m, driverDir)
-		} else if m.Writable && top != "proc" && top != "dev" && top != "sys" && isDir(fmt.Sprintf("/proc/%d/root%s", pid, m.Point)) {
-			t.Image.Volumes = append(t.Image.Volumes, m.Point)
+		top, _, _ := strings.Cut(m.Point[1:], "/")
+		mayBeVolume := m.Writable && !isKernelDir(top)
+		if m.Point == "/" {
+			ref.Image.Layers = overlaymount.LayersOf(m, driverDir)
+		} else if mayBeVolume && isDir(fmt.Sprintf("/proc/%d/root%s", pid, m.Point)) {
+			ref.Image.Volumes = append(ref.Image.Volumes, m.Point)
 		}
 	}
-	if len(t.Image.Layers.Lower) == 0 {
+	if len(ref.Image.Layers.Lower) == 0 {
 		return nil, Unsupported("the engine's image store does not use overlay mounts")
 	}
-	return t, nil
+	return ref, nil
+}
+
+// isKernelDir reports whether name is one of the top-level directories in which a container has the kernel's file
+// systems.
+func isKernelDir(name string) bool {
+	return name == "dev" || name == "proc" || name == "sys"
 }
 
 func isDir(path string) bool {
@@ -147,7 +165,7 @@ func isFile(path string) bool {
 	return err == nil && info.Mode().IsRegular()
 }
 
-// statusNumber returns a number of /proc/PID/status, or 0.
+// statusNumber returns the value of a numeric field of /proc/PID/status, or 0 if it can't be read.
 func statusNumber(pid int, name string) int {
 	text, _ := os.ReadFile(fmt.Sprintf("/proc/%d/status", pid))
 	_, rest, _ := strings.Cut(string(text), "\n"+name+":")
@@ -156,7 +174,8 @@ func statusNumber(pid int, name string) int {
 	return n
 }
 
-// parseConfig leaves out the container's volumes, which its copies must not share.
+// parseConfig parses the engine's OCI configuration of a container. It leaves out the mounts of the container's
+// volumes, because copies must not share them.
 func parseConfig(text []byte) (*config, error) {
 	c := config{files: map[string]string{}}
 	var parts struct {
@@ -164,29 +183,24 @@ func parseConfig(text []byte) (*config, error) {
 		Mounts               []object
 	}
 	var known knownParts
-	if err := errors.Join(json.Unmarshal(text, &c.all), json.Unmarshal(text, &parts), json.Unmarshal(text, &known)); err != nil {
+	err := errors.Join(json.Unmarshal(text, &c.all), json.Unmarshal(text, &parts), json.Unmarshal(text, &known))
+	if err != nil {
 		return nil, fmt.Errorf("read the engine's configuration of a container: %w", err)
 	}
-	c.process, c.linux, c.root, c.env, c.rlimits = parts.Process, parts.Linux, parts.Root, known.Process.Env, known.Process.Rlimits
+	c.process = parts.Process
+	c.linux = parts.Linux
+	c.root = parts.Root
+	c.env = known.Process.Env
+	c.rlimits = known.Process.Rlimits
 	for _, m := range parts.Mounts {
-		options := m.options()
-		has := func(option string) bool { return slices.Contains(options, option) }
-		switch bind := m.text("type") == "bind" || has("bind") || has("rbind"); {
-		case !bind || has("ro") || has("rro"):
-			// crun before 1.14.4 fails at "rro" for a file. Nothing can be mounted below one, so "ro" means the same.
-			if i := slices.Index(options, "rro"); i >= 0 && isFile(m.text("source")) {
-				options[i] = "ro"
-				m = m.with("options", options)
-			}
-			c.mounts = append(c.mounts, m)
-		case slices.Contains([]string{Hosts, ResolvConf, hostname}, m.text("destination")) && path.Base(m.text("source")) == path.Base(m.text("destination")):
-			c.mounts, c.files[m.text("destination")] = append(c.mounts, m), m.text("source")
-		case slices.Contains([]string{"dev", "proc", "sys"}, strings.Split(path.Clean("/"+m.text("destination")), "/")[1]):
-			return nil, Unsupported("the image has a volume at " + m.text("destination"))
+		if err := c.addMount(m); err != nil {
+			return nil, err
 		}
 	}
-	// The limits of an operator's cgroup-parent have to hold for the copies too.
-	switch group := c.linux.text("cgroupsPath"); {
+
+	// If the operator has set a cgroup-parent, its limits have to apply to the copies too.
+	group := c.linux.text("cgroupsPath")
+	switch {
 	case group == "", strings.HasPrefix(group, "system.slice:"), path.Dir(group) == "/docker":
 	case path.IsAbs(group) && path.Dir(group) != "/":
 		c.parent = path.Dir(group)
@@ -196,11 +210,45 @@ func parseConfig(text []byte) (*config, error) {
 	if strings.HasPrefix(c.all.text("ociVersion"), "1.") {
 		c.all = c.all.with("ociVersion", specVersion)
 	}
-	delete(c.all, "hooks") // check allows none that copies need
+	// Copies need no hooks: known.check refuses every hook except networkHook.
+	delete(c.all, "hooks")
 	return &c, known.check()
 }
 
-// knownParts are the members of a configuration whose meaning matters here.
+// addMount adds a mount of the reference container to c, unless the mount is a volume. It returns an Unsupported for a
+// volume in /dev, /proc or /sys.
+func (c *config) addMount(m object) error {
+	source := m.text("source")
+	destination := m.text("destination")
+	options := m.options()
+	has := func(option string) bool { return slices.Contains(options, option) }
+
+	isBind := m.text("type") == "bind" || has("bind") || has("rbind")
+	isReadOnly := has("ro") || has("rro")
+	isNetworkFile := slices.Contains([]string{Hosts, ResolvConf, hostname}, destination) &&
+		path.Base(source) == path.Base(destination)
+	top := strings.Split(path.Clean("/"+destination), "/")[1]
+
+	switch {
+	case !isBind || isReadOnly:
+		// crun before 1.14.4 fails if the mount of a file has the option "rro" (recursively read-only). Nothing can
+		// be mounted below a file, so "ro" means the same.
+		i := slices.Index(options, "rro")
+		if i >= 0 && isFile(source) {
+			options[i] = "ro"
+			m = m.with("options", options)
+		}
+		c.mounts = append(c.mounts, m)
+	case isNetworkFile:
+		c.mounts = append(c.mounts, m)
+		c.files[destination] = source
+	case isKernelDir(top):
+		return Unsupported("the image has a volume at " + destination)
+	}
+	return nil
+}
+
+// knownParts holds the fields of an OCI configuration that this package has to interpret.
 type knownParts struct {
 	Hooks   map[string][]struct{ Args []string }
 	Process struct {
@@ -211,7 +259,7 @@ type knownParts struct {
 	Linux struct{ Namespaces []struct{ Type, Path string } }
 }
 
-// check refuses a configuration with parts that copies of the container could not share.
+// check returns an Unsupported if the configuration has parts that copies of the container could not share.
 func (k *knownParts) check() error {
 	for _, hooks := range k.Hooks {
 		for _, hook := range hooks {
@@ -234,48 +282,56 @@ func (k *knownParts) check() error {
 	return nil
 }
 
-// copyFor returns the configuration of a container.
+// copyFor returns the configuration for the container to, as JSON.
 func (c *config) copyFor(to *Container, in Init) ([]byte, error) {
-	mounts, env := slices.Clone(c.mounts), slices.Clone(c.env)
+	mounts := slices.Clone(c.mounts)
 	for i, m := range mounts {
-		if at := m.text("destination"); at == initwire.Dir {
+		at := m.text("destination")
+		if at == initwire.Dir {
 			mounts[i] = m.with("source", in.Dir)
 		} else if c.files[at] != "" {
 			mounts[i] = m.with("source", to.path(path.Base(at)))
 		}
 	}
+	env := slices.Clone(c.env)
 	for i, e := range env {
 		if strings.HasPrefix(e, initwire.NonceEnv+"=") {
 			env[i] = initwire.NonceEnv + "=" + in.Nonce
 		}
 	}
-	return json.Marshal(c.all.with("mounts", mounts).
-		with("root", c.root.with("path", filepath.Join(to.dir, rootDir))).
-		with("linux", c.linux.with("cgroupsPath", to.cgroupPath())).
-		with("process", c.process.with("args", []string{initwire.Path}).with("env", env).with("rlimits", c.rlimits)))
+	root := c.root.with("path", filepath.Join(to.dir, rootDir))
+	linux := c.linux.with("cgroupsPath", to.cgroupPath())
+	process := c.process.with("args", []string{initwire.Path}).with("env", env).with("rlimits", c.rlimits)
+	return json.Marshal(c.all.with("mounts", mounts).with("root", root).with("linux", linux).with("process", process))
 }
 
-// filterAnnotation gives crun a compiled seccomp filter (crun(1), "Extensions to OCI").
+// filterAnnotation is the annotation that passes a compiled seccomp filter to crun (crun(1), "Extensions to OCI").
 const filterAnnotation = "run.oci.seccomp_bpf_data"
 
-// keepFilter lets later containers use the filter that crun has compiled for this one, which has started. That
-// is a fifth of the processor time of a short task. It must be called in the mount namespace of that start.
-func (t *Reference) keepFilter(c *Container) {
-	t.filterOnce.Do(func() {
+// keepFilter stores the seccomp filter that crun has compiled while starting c, so that later containers can reuse it.
+// Compiling the filter takes a fifth of the processor time of a short task. keepFilter must be called in the mount
+// namespace in which c was started.
+func (ref *Reference) keepFilter(c *Container) {
+	ref.filterOnce.Do(func() {
 		filter, err := os.ReadFile(filepath.Join(c.state(), c.ID(), "seccomp.bpf"))
-		var profile, annotations object
-		if err != nil || len(filter) == 0 || json.Unmarshal(t.config.linux["seccomp"], &profile) != nil {
+		if err != nil || len(filter) == 0 {
 			return
 		}
-		next := *t.config
-		// The rules are half of the text that crun parses. Without them, a profile that denies by default would deny
-		// everything if crun ever ignored the filter.
+		var profile object
+		if err := json.Unmarshal(ref.config.linux["seccomp"], &profile); err != nil {
+			return
+		}
+		next := *ref.config
+		// The rules make up half of the text that crun parses, so they are dropped where that is safe. It is safe if
+		// the profile denies by default: if crun ever ignored the compiled filter, every system call would be denied.
 		if profile.text("defaultAction") == "SCMP_ACT_ERRNO" {
 			delete(profile, "syscalls")
 			next.linux = next.linux.with("seccomp", profile)
 		}
-		_ = json.Unmarshal(next.all["annotations"], &annotations)                           // there need not be any
-		next.all = next.all.with("annotations", annotations.with(filterAnnotation, filter)) // JSON has bytes in base64
-		t.compiled.Store(&next)
+		var annotations object
+		_ = json.Unmarshal(next.all["annotations"], &annotations) // A configuration need not have annotations.
+		// The filter is a []byte, so JSON encodes it in base64, as crun expects.
+		next.all = next.all.with("annotations", annotations.with(filterAnnotation, filter))
+		ref.compiled.Store(&next)
 	})
 }
