@@ -1,5 +1,5 @@
-// Package agent runs attempts on one node. It wires the parts below it together, starts the node
-// and makes it leave, and supervises the attempts.
+// Package agent runs attempts on one node. It connects its subpackages with each other, takes the node into and out of
+// the cluster, and supervises the attempts.
 //
 // An Agent keeps a session with the cluster's leader (package session), runs each attempt that the
 // leader assigns (package runner), and reports the results. An attempt never outlives its lease
@@ -8,10 +8,13 @@
 // If an agent is killed, its programs keep running, and the journal describes them. The agent's
 // next process on the same boot adopts all attempts whose lease has not ended.
 //
-// An attempt is in the journal before its program starts. An agent that restarts within its own lease therefore knows
-// every running program, so it resumes its session at once and removes the other containers in the background. If that
-// lease has ended or the journal is damaged, an unknown program might still run, so the agent ends the other containers
-// before it registers again. It keeps the attempts whose longer leases have not ended.
+// An attempt is written to the journal before its program starts. An agent that restarts before its own lease ends
+// therefore knows every running program. Such an agent resumes its session at once, and removes unknown containers in
+// the background.
+//
+// If the agent's lease has ended or the journal is damaged, an unknown program might still run. The agent then ends the
+// unknown containers before it registers again. It still keeps the attempts that have a longer lease of their own, as
+// long as that lease has not ended.
 package agent
 
 import (
@@ -50,20 +53,20 @@ const (
 	DefaultGrace = 10 * time.Second
 	// DefaultRemovals is how many containers are removed at the same time.
 	DefaultRemovals = 4
-	// DefaultWarmMemory is the default memory budget for warm containers, if there are
-	// any, and MaxWarmCount their maximum number.
+	// DefaultWarmMemory is the default memory budget for warm containers, if they are enabled. MaxWarmCount is the
+	// maximum number of warm containers.
 	DefaultWarmMemory = 128 << 20
 	MaxWarmCount      = warm.MaxCount
-	// DefaultHandOver is how long a node that leaves for good waits at most for other agents to
-	// fetch its output.
+	// DefaultHandOver is the longest time that a node waits for other agents to fetch its output when it leaves the
+	// cluster permanently.
 	DefaultHandOver = 2 * time.Minute
 
 	// firstProbeTimeout is long, because the engine may have to set up networks first.
 	firstProbeTimeout = 30 * time.Second
 )
 
-// ErrKilled, as the cause of the end of Run's context, makes Run return at once, as if
-// the process had been killed: it ends, removes and reports nothing.
+// ErrKilled simulates a killed process. If Run's context is cancelled with this cause, Run returns at once. It does not
+// end attempts, remove containers or report results.
 var ErrKilled = errors.New("the agent was killed")
 
 // Config holds the settings of New. Fields without a default are required, unless they
@@ -71,71 +74,72 @@ var ErrKilled = errors.New("the agent was killed")
 type Config struct {
 	ID                  task.NodeID
 	Name, Zone, Version string
-	Capacity            task.Capacity     // see health.MeasureCapacity
-	Attributes          map[string]string // optional
-	OutputAddr          string            // host:port where this node's output is served
+	Capacity            task.Capacity     // Capacity usually comes from health.MeasureCapacity.
+	Attributes          map[string]string // Attributes is optional.
+	OutputAddr          string            // OutputAddr is the host:port that serves this node's output.
 	Runtime             runtime.Runtime
 	Images              images.Provider
 	Spool               *spool.Spool
-	// ImageCache, optional, looks after the images that Images fetches.
+	// ImageCache is optional. It manages the images that Images has fetched.
 	ImageCache *images.Images
-	// Disk decides about the node's disks. The agent runs it. Default: a manager for the engine's disks and for that
-	// of JournalDir.
+	// Disk manages the free space on the node's disks. The agent calls its Run method. The default is a manager for the
+	// engine's disks and for the disk that holds JournalDir.
 	Disk *disk.Manager
-	// OutputAge is how long the output of finished tasks is kept at most, even if their
-	// retention is longer. Default: spool.MaxAge.
+	// OutputAge is the longest time that the output of a finished task is kept, even if the task asks for a longer
+	// retention. The default is spool.MaxAge.
 	OutputAge time.Duration
-	// OpenStore returns the object store with the URL that the leader has named. It must not wait for
-	// the network. Nil: this node keeps all results itself.
+	// OpenStore returns the object store at the URL that the leader has named. It must not wait for the network. If
+	// OpenStore is nil, this node keeps all results itself.
 	OpenStore func(url string) (objectstore.Store, error)
 	// Controls returns the known gRPC addresses of control nodes, and a channel that is
 	// closed when they may have changed.
 	Controls func() (addrs []string, changed <-chan struct{})
-	// Dial makes a connection with TLS and keepalive. It need not connect yet.
+	// Dial creates a connection to a control node, with TLS and keepalive. It may return before the connection is
+	// established.
 	Dial func(ctx context.Context, addr string) (*grpc.ClientConn, error)
-	// DialAgent makes a connection with TLS to another agent's output port. Nil: this
-	// node does not take over output of others.
+	// DialAgent creates a TLS connection to another agent's output port. If DialAgent is nil, this node does not take
+	// over the output of agents that leave.
 	DialAgent func(addr string) (*grpc.ClientConn, error)
-	// HandOver is how long other agents may take to fetch this node's output when it
-	// leaves for good; see ErrForGood. Default DefaultHandOver; negative: not at all.
+	// HandOver is how long other agents may take to fetch this node's output when the node leaves permanently (see
+	// ErrForGood). The default is DefaultHandOver. A negative value disables the handover.
 	HandOver time.Duration
-	// Now is the clock of leases. It has to be CLOCK_BOOTTIME, which is never set and
-	// continues while the machine is suspended.
+	// Now is the clock that leases are measured with. It has to be CLOCK_BOOTTIME, which cannot be set and keeps
+	// running while the machine is suspended.
 	Now func() time.Duration
-	// JournalDir is the directory of the journal, which the agent needs to adopt its
-	// containers after a restart. Empty: it removes them instead.
+	// JournalDir is the directory of the journal, which the agent needs to adopt its containers after a restart. If
+	// JournalDir is empty, a restarted agent removes its containers instead.
 	JournalDir string
-	// FilesDir holds the files that callers send for tasks, until they are unpacked in their
-	// containers. It has to be on the file system of the runtime's directory. Default: the system's
+	// FilesDir holds the input files that callers send for tasks, until the files are unpacked in the tasks'
+	// containers. It has to be on the same file system as the runtime's directory. The default is the system's
 	// directory for temporary files.
 	FilesDir string
-	// BootID identifies the boot of the machine. Default: the kernel's id.
+	// BootID identifies the current boot of the machine. The default is the kernel's boot ID.
 	BootID string
-	// Removals is how many containers are removed at the same time. Default
-	// DefaultRemovals. Agents that share an engine divide this number among them.
+	// Removals is how many containers are removed at the same time. The default is DefaultRemovals. Agents that share
+	// an engine should divide this number among themselves.
 	Removals int
-	// Unfit, optional, returns why the node can't take tasks now, or "". It is called for
-	// every heartbeat and must not block.
+	// Unfit is optional. It returns why the node cannot take tasks now, or "" if it can. It is called for every
+	// heartbeat and must not block.
 	Unfit func() string
-	// Preempted, optional, returns the notice that the machine is being switched off, or nil. An
-	// agent that was only stopped calls it repeatedly while it leaves, because the notice can come
-	// later than the signal. It then moves its sandboxes and its output as if the notice had come first.
+	// Preempted is optional. It returns the notice that the machine is being switched off, or nil if there is none. The
+	// notice can arrive later than the stop signal, so an agent that got only the signal calls Preempted repeatedly
+	// while it leaves. If a notice arrives, the agent moves its sandboxes and its output as if the notice had come
+	// first.
 	Preempted func() *Preempt
-	// NotReady, optional, is called with the reason why the node can't register yet, and
-	// with "" once it can. It must not block.
+	// NotReady is optional. It is called with the reason why the node cannot register yet, and with "" once the node
+	// can register. It must not block.
 	NotReady func(why string)
-	// Leave, optional, is called when the leader asks the node to leave. It has to end
-	// Run's context, and must not block.
+	// Leave is optional. It is called when the leader asks the node to leave. It has to cancel Run's context, and must
+	// not block.
 	Leave func()
-	// GossipAddr, optional, returns this node's gossip address, by which others find it
-	// again.
+	// GossipAddr is optional. It returns this node's gossip address, which other nodes use to find this node again.
 	GossipAddr func() string
-	// WarmCount and WarmMemory are the budget for warm containers (package warm).
-	// Default: none.
+	// WarmCount and WarmMemory limit the number and the memory of warm containers (package warm). By default there are
+	// no warm containers.
 	WarmCount  int
 	WarmMemory int64
-	// Grace is how long running attempts may continue after the end of Run's context.
-	// Default DefaultGrace; negative: not at all.
+	// Grace is how long running attempts may continue after Run's context has ended. The default is DefaultGrace. A
+	// negative value means that there is no grace period.
 	Grace   time.Duration
 	Log     *slog.Logger
 	Metrics *metrics.Metrics
@@ -159,9 +163,10 @@ type Agent struct {
 	mover      *move.Mover
 	session    *session.Session
 
-	// prepare reads the journal only once, however often it retries.
+	// recovered is set once the journal has been read, so that prepare does not read it again when it retries.
 	recovered bool
-	unwanted  []journal.Record // attempts of an earlier process that were not adopted
+	// unwanted holds the attempts of an earlier process that were not adopted.
+	unwanted []journal.Record
 }
 
 // New makes an Agent. Run starts it.
@@ -204,21 +209,24 @@ func New(cfg Config) *Agent {
 	return a
 }
 
-// Run takes part in the cluster until ctx ends, and then leaves cleanly: it accepts no
-// new attempts, lets running ones continue for Grace, has its sandboxes moved, ends the rest without a report (the
-// leader places them elsewhere; if only the files of an ended program are missing, its
-// result is reported without them), sends its results, gives up the lease and removes its
-// containers. With ErrForGood or a Preempt, other agents fetch this node's output before
-// it gives up the lease. Each step has a time limit.
+// Run takes part in the cluster until ctx ends, and then leaves cleanly.
 //
-// The error lists what could not be ended or removed, or is ErrKilled.
+// To leave, the agent stops accepting attempts, lets the running attempts continue for Grace, and has its sandboxes
+// moved. It ends the remaining attempts without a report, so that the leader places them elsewhere. If a program has
+// already ended and only its files are still to be collected, its result is reported without the files. The agent then
+// sends its results, gives up the lease and removes its containers.
+//
+// If the cause of the end of ctx is ErrForGood or a Preempt, other agents fetch this node's output before the node
+// gives up the lease. Each step has a time limit.
+//
+// The error is ErrKilled, or it lists what could not be ended or removed.
 func (a *Agent) Run(ctx context.Context) (err error) {
 	defer func() {
 		if failed := a.journal.Close(); failed != nil {
 			err = errors.Join(err, fmt.Errorf("close the journal: %w", failed))
 		}
 	}()
-	// The goroutines outlive ctx: they stop after leaving.
+	// The goroutines outlive ctx, because the agent still needs them while it leaves.
 	life, stop := context.WithCancel(context.WithoutCancel(ctx))
 	var loops sync.WaitGroup
 	defer loops.Wait()
@@ -226,7 +234,7 @@ func (a *Agent) Run(ctx context.Context) (err error) {
 	loops.Go(func() { a.supervisor.run(life) })
 	loops.Go(func() { a.lease.Watch(life) })
 	loops.Go(func() { a.lease.SaveChanges(life) })
-	// Adopted tasks need these two before the node is ready.
+	// Adopted tasks need the pressure guard and the disk manager even before the node is ready.
 	loops.Go(func() { a.pressure.Run(life) })
 	loops.Go(func() { a.cfg.Disk.Run(life, a.diskNode()) })
 	if !a.prepare(ctx) {
@@ -256,13 +264,15 @@ func (a *Agent) Run(ctx context.Context) (err error) {
 	return nil
 }
 
-// PrepareRestart prepares for the end of the process without the end of Run: the next
-// process adopts everything that runs. No further program is started. It returns when no
-// start is pending, or when ctx ends. Until the process ends, the agent keeps its lease
-// and continues everything else.
+// PrepareRestart prepares the agent for its process to exit while Run is still in progress. The next process then
+// adopts all running attempts.
+//
+// After the call, the agent starts no further programs. PrepareRestart returns when no start is pending, or when ctx
+// ends. Until the process exits, the agent keeps its lease and continues all its other work.
 func (a *Agent) PrepareRestart(ctx context.Context) { a.runners.StopStarting(ctx) }
 
-// died stops all changes on disk if the end of ctx simulates the end of the process.
+// died checks whether ctx was cancelled with ErrKilled. If so, it stops all writes to the journal and the spool, as the
+// death of the process would, and returns ErrKilled.
 func (a *Agent) died(ctx context.Context) error {
 	if !errors.Is(context.Cause(ctx), ErrKilled) {
 		return nil
@@ -272,9 +282,8 @@ func (a *Agent) died(ctx context.Context) error {
 	return ErrKilled
 }
 
-// prepare waits until the engine works, adopts the attempts of an earlier process and
-// ends all other attempts: a Hello must name every attempt that runs on the node. It
-// returns false if ctx ended before.
+// prepare waits until the engine works, and adopts the attempts of an earlier process. It ends the attempts that it
+// does not adopt, because a Hello must name every attempt that runs on the node. It returns false if ctx ends first.
 func (a *Agent) prepare(ctx context.Context) bool {
 	pauses := wait.Backoff{First: 100 * time.Millisecond, Longest: 10 * time.Second}
 	for {

@@ -27,7 +27,7 @@ func (a *Agent) Input(ctx context.Context, id task.AttemptID, p []byte, eof bool
 	return c.Input(ctx, p, eof)
 }
 
-// Resize sets the size of an attempt's terminal, if it has one.
+// Resize sets the size of an attempt's terminal. It does nothing if the attempt has no terminal.
 func (a *Agent) Resize(ctx context.Context, id task.AttemptID, rows, cols uint16) error {
 	c, err := a.program(id)
 	if err != nil {
@@ -45,7 +45,7 @@ func (a *Agent) Signal(ctx context.Context, id task.AttemptID, signal syscall.Si
 	return c.Signal(ctx, signal)
 }
 
-// SendFiles stores the tar that an attempt waits for. See server.Attempts.
+// SendFiles stores the tar of input files that an attempt waits for. See server.Attempts.
 func (a *Agent) SendFiles(ctx context.Context, id task.AttemptID, begin func() error, next func(context.Context) ([]byte, error)) error {
 	r := a.supervisor.unended(id)
 	switch {
@@ -57,8 +57,8 @@ func (a *Agent) SendFiles(ctx context.Context, id task.AttemptID, begin func() e
 	return r.Arrival().Receive(ctx, a.cfg.FilesDir, begin, next)
 }
 
-// startWait is how long a call into a container waits for an attempt that is about to run. The caller
-// may have learnt of the attempt before this node.
+// startWait is how long a call into a container waits for the attempt's program to start. The wait is needed because
+// the caller may learn of the attempt before this node does.
 const startWait = 3 * time.Second
 
 // Tunnel opens a stream to the helper in an attempt's container. See server.Attempts.
@@ -98,7 +98,8 @@ func (a *Agent) Saver(ctx context.Context, id task.AttemptID) (files runtime.Sav
 
 // EndSaved implements save.Attempts.
 func (a *Agent) EndSaved(id task.AttemptID) {
-	_ = a.supervisor.Stop(id, &runner.Stopped{Outcome: task.Paused}, task.NoGrace) // it fails only when nothing runs any more
+	// Stop fails only after the supervisor has stopped, and then no attempt is left to end.
+	_ = a.supervisor.Stop(id, &runner.Stopped{Outcome: task.Paused}, task.NoGrace)
 }
 
 // AwaitHosts implements server.HostLists.
@@ -113,7 +114,8 @@ func (a *Agent) AwaitHosts(ctx context.Context, id task.AttemptID, version uint6
 	return r.Hosts().Refused(), nil
 }
 
-// awaitProgram returns the runner of an attempt whose program runs within startWait, or server.ErrNoAttempt.
+// awaitProgram waits up to startWait for an attempt's program to run, and returns the attempt's runner. It returns
+// server.ErrNoAttempt if the program does not run by then.
 func (a *Agent) awaitProgram(ctx context.Context, id task.AttemptID) (*runner.Runner, error) {
 	soon, cancel := context.WithTimeout(ctx, startWait)
 	defer cancel()

@@ -13,20 +13,20 @@ import (
 	"ecs/test/harness/scale"
 )
 
-// chaosSeeds is the number of random histories of TestNoProgramOutlivesItsLease.
+// chaosSeeds is the number of random fault sequences that TestNoProgramOutlivesItsLease tries.
 var chaosSeeds = scale.Of(12, 40)
 
-// With any faults of the network, the leaders and the agent's clock: a program under the
-// default lease has ended before the leader may place the next attempt, a registration
-// names everything that still runs, and no attempt runs twice.
+// This test injects random faults into the network, the leaders and the agent's clock, and checks three rules. A
+// program with the default lease ends before the leader may place the next attempt. A registration names every attempt
+// that still runs. No attempt runs twice.
 func TestNoProgramOutlivesItsLease(t *testing.T) {
 	for seed := range uint64(chaosSeeds) {
 		t.Run(fmt.Sprint("seed", seed), func(t *testing.T) { chaos(t, seed, false) })
 	}
 }
 
-// The same holds if the agent is killed from time to time, and restarted after a short or
-// long time.
+// The rules of TestNoProgramOutlivesItsLease also hold if the agent is killed from time to time, and restarted after a
+// random delay.
 func TestNoProgramOutlivesItsLeaseOverRestarts(t *testing.T) {
 	for seed := range uint64(chaosSeeds) {
 		t.Run(fmt.Sprint("seed", seed), func(t *testing.T) { chaos(t, seed, true) })
@@ -80,7 +80,8 @@ func shake(c *cluster, random *rand.Rand, step int) {
 	}
 }
 
-// checkHello runs while the leader reads a Hello, which must name all running attempts.
+// checkHello checks that the Hello of a new registration names all running attempts. It is called while the leader
+// reads the Hello.
 func checkHello(t *testing.T, engine *fake.Engine, h hello) {
 	if h.epoch != 0 {
 		return

@@ -32,7 +32,8 @@ func tarOf(t *testing.T, content string) []byte {
 	return b.Bytes()
 }
 
-// pieces returns the next function of a sender, which then returns err, or waits if it is nil.
+// pieces returns a next function for SendFiles that delivers b in pieces. After the last piece, the function returns
+// err. If err is nil, the function instead blocks until its context ends.
 func pieces(b []byte, err error) func(context.Context) ([]byte, error) {
 	return func(ctx context.Context) ([]byte, error) {
 		if len(b) > 0 {
@@ -54,13 +55,12 @@ func awaiting(script string) task.Spec {
 	return s
 }
 
-// TestFilesAreAwaited: the program starts when its files are there, however often a sender
-// has failed before.
+// The program starts once its files have arrived, no matter how many senders have failed before.
 func TestFilesAreAwaited(t *testing.T) {
 	inRestarts(t, func(c *cluster, _ *fake.Engine) {
 		tok := c.assign("t1", awaiting("cat /src"))
 		begun := func() error { return nil }
-		time.Sleep(50 * time.Second) // the files may come late
+		time.Sleep(50 * time.Second) // The attempt still accepts files that come this late.
 		broken := errors.New("broken")
 		good := tarOf(t, "text")
 		if err := c.agent.SendFiles(c.t.Context(), tok, begun, pieces(good[:700], broken)); !errors.Is(err, broken) {
@@ -71,7 +71,7 @@ func TestFilesAreAwaited(t *testing.T) {
 		}
 		hanging := make(chan error)
 		go func() { hanging <- c.agent.SendFiles(c.t.Context(), tok, begun, pieces(good[:700], nil)) }()
-		time.Sleep(50 * time.Second) // each piece starts the time again
+		time.Sleep(50 * time.Second) // The attempt keeps waiting, because each piece restarts its timeout.
 		if err := c.agent.SendFiles(c.t.Context(), tok, begun, pieces(good, io.EOF)); err != nil {
 			t.Errorf("got %v, want the files taken", err)
 		}
@@ -148,7 +148,8 @@ func TestTheTarOfARequest(t *testing.T) {
 	})
 }
 
-// A full disk is the node's fault, so the task may run elsewhere, whether or not its caller keeps trying.
+// A full disk is the node's fault, so the attempt is interrupted and the task may run elsewhere. This holds whether or
+// not the caller keeps sending the files.
 func TestAnAttemptWithoutDiskSpaceIsGivenUp(t *testing.T) {
 	inRestarts(t, func(c *cluster, _ *fake.Engine) {
 		once, often := c.assign("t1", awaiting("exit 0")), c.assign("t2", awaiting("exit 0"))

@@ -27,20 +27,20 @@ import (
 
 const rpcPort = 7448
 
-// cluster has three control nodes with one leader, an agent with its engine, and their
-// network, all within synctest.
+// cluster simulates three control nodes, of which one leads, an agent with its engine, and the network between them.
+// Everything runs in a synctest bubble.
 type cluster struct {
 	t       *testing.T
 	net     *memnet.Net
 	engine  *engine
 	library *library
 	dir     string
-	cfg     Config // of the next agent
+	cfg     Config // cfg is the configuration of the next agent that install creates.
 	spool   *spool.Spool
 	agent   *Agent
 	servers map[string]*grpc.Server
 
-	skew      atomic.Int64 // how far the lease's clock is ahead of the test's
+	skew      atomic.Int64 // skew is how far the lease's clock is ahead of the test's clock.
 	freeSpace atomic.Pointer[func() int64]
 	cancel    context.CancelFunc
 	kill      context.CancelCauseFunc
@@ -48,34 +48,34 @@ type cluster struct {
 	err       error
 
 	mu        sync.Mutex
-	leader    string // "c1", ...; "" while there is none
-	believed  string // where the others redirect to
+	leader    string // leader is a name such as "c1", or "" while no node leads.
+	believed  string // The control nodes that do not lead redirect the agent to this node.
 	term      uint64
-	epoch     uint64 // of the agent's registration
-	expired   bool   // the epoch has ended
-	mute      bool   // heartbeats are not answered
-	noAcks    bool   // statuses are not acknowledged
-	stale     bool   // statuses are acknowledged as stale
-	refuse    string // why registrations are refused
+	epoch     uint64 // epoch identifies the agent's current registration.
+	expired   bool   // The current epoch has ended.
+	mute      bool   // The leader does not respond to heartbeats.
+	noAcks    bool   // The leader does not acknowledge statuses.
+	stale     bool   // The leader acknowledges statuses as stale.
+	refuse    string // If refuse is set, the leader refuses registrations with this reason.
 	forget    []task.AttemptID
 	hellos    []hello
-	visits    []string // control nodes to which a stream was opened
+	visits    []string // visits lists the control nodes to which the agent has opened a stream.
 	beats     []*ecsv1.Heartbeat
-	warm      map[uint64]int // as reported by the agent
+	warm      map[uint64]int // warm holds the counts of warm containers that the agent has reported.
 	drain     bool
 	prewarms  []*ecsv1.Wish
 	statuses  []status
 	goodbye   time.Time
-	broken    int // streams that ended with an error
+	broken    int // broken counts the streams that have ended with an error.
 	line      rpc.Sessions_SessionServer
 	sending   sync.Mutex
-	lateTerms bool // welcomes have an earlier term
+	lateTerms bool // The leader puts an earlier term into each Welcome.
 
-	slowWelcome time.Duration // the delay of the answer to a Hello
-	// strict: a lease that is over for the leader is never renewed again.
+	slowWelcome time.Duration // slowWelcome delays the response to a Hello.
+	// If strict is set, the leader never renews a lease that has expired by its own clock.
 	strict   bool
-	answered map[uint64]time.Time // when each epoch was last answered
-	onHello  func(hello)          // called with every Hello to the leader
+	answered map[uint64]time.Time // answered holds the time of the leader's last response in each epoch.
+	onHello  func(hello)          // onHello is called with every Hello that the leader receives.
 }
 
 type hello struct {
@@ -94,8 +94,8 @@ type status struct {
 	timings   task.Timings
 }
 
-// inBubble runs a test with an agent within synctest. When the test begins, the agent is idle and
-// has connected to the leader, if it can. The test fails if a goroutine is still running at its end.
+// inBubble runs a test with an agent in a synctest bubble. When the test begins, the agent is idle, and it has
+// connected to the leader if that is possible. The test fails if a goroutine is still running at its end.
 func inBubble(t *testing.T, test func(c *cluster), options ...func(*Config)) {
 	t.Helper()
 	inBubbleAfter(t, func(*cluster) {}, test, options...)
@@ -141,7 +141,7 @@ func newCluster(t *testing.T, dir string, options ...func(*Config)) *cluster {
 	return c
 }
 
-// install makes an agent with the data of the previous one.
+// install creates a new agent on the data directory of the previous agent.
 func (c *cluster) install() {
 	c.t.Helper()
 	sp, err := spool.Open(filepath.Join(c.dir, "spool"), 64<<20, telemetry.NewLogger(io.Discard, 0))
@@ -223,14 +223,15 @@ func (c *cluster) connected(limit time.Duration) {
 // pause advances the lease's clock, as if the process had been paused for that long.
 func (c *cluster) pause(d time.Duration) { c.skew.Add(int64(d)) }
 
-// settings changes the leader's behaviour.
+// settings calls change under the cluster's lock, so that a test can alter the leader's behaviour.
 func (c *cluster) settings(change func()) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	change()
 }
 
-// seen reads what the leader has received.
+// seen waits until all goroutines are idle. It then calls read under the cluster's lock, so that a test can inspect
+// what the leader has received.
 func (c *cluster) seen(read func()) {
 	synctest.Wait()
 	c.mu.Lock()
@@ -260,13 +261,13 @@ func (c *cluster) assignAs(tok task.AttemptID, spec task.Spec) {
 
 func (c *cluster) cancelTask(tok task.AttemptID) { c.stopTask(tok, 0) }
 
-// stopTask cancels a task with another grace than its own; 0: its own.
+// stopTask cancels a task with the given grace period. If grace is 0, the task's own grace period applies.
 func (c *cluster) stopTask(tok task.AttemptID, grace time.Duration) {
 	c.say(&ecsv1.ControlMessage{Kind: &ecsv1.ControlMessage_Stop{Stop: &ecsv1.StopAttempt{
 		Token: wire.FromAttemptID(tok), Outcome: string(task.Cancelled), Grace: int64(grace)}}})
 }
 
-// say sends a message on the open session, with its term and epoch.
+// say sends a message to the agent on the open session, with the current term and epoch.
 func (c *cluster) say(m *ecsv1.ControlMessage) {
 	c.mu.Lock()
 	line := c.line
@@ -311,7 +312,7 @@ func (c *cluster) results(tok task.AttemptID) (n int) {
 	return n
 }
 
-// helloNumber waits for Hello number n (from 1).
+// helloNumber waits for the nth Hello and returns it. The first Hello has the number 1.
 func (c *cluster) helloNumber(n int, limit time.Duration) hello {
 	c.t.Helper()
 	c.until(fmt.Sprintf("hello number %d", n), limit, func() bool { return len(c.hellos) >= n })

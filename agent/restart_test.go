@@ -21,7 +21,7 @@ import (
 	"ecs/internal/telemetry"
 )
 
-// inRestarts runs a test with an agent on a fake engine that survives it.
+// inRestarts runs a test with an agent on a fake engine. The engine keeps running when the agent is killed.
 func inRestarts(t *testing.T, test func(c *cluster, engine *fake.Engine), options ...func(*Config)) {
 	t.Helper()
 	dir := t.TempDir()
@@ -44,7 +44,7 @@ func inRestarts(t *testing.T, test func(c *cluster, engine *fake.Engine), option
 	})
 }
 
-// killAgent simulates kill -9 of the agent: its programs continue without it.
+// killAgent simulates kill -9 of the agent. The programs of its tasks keep running.
 func (c *cluster) killAgent(engine *fake.Engine) {
 	synctest.Wait()
 	engine.Orphan("n1")
@@ -59,11 +59,12 @@ func (c *cluster) restart(engine *fake.Engine) { c.restartOn(engine.For("n1")) }
 func (c *cluster) restartOn(r runtime.Runtime) {
 	c.cfg.Runtime = r
 	c.install()
-	c.settings(func() { c.line = nil }) // before the next one can open its own
+	// The old session is cleared before the next agent runs, so that the new agent's session is not overwritten.
+	c.settings(func() { c.line = nil })
 	c.run()
 }
 
-// wantNoTrace checks that an agent that has left keeps nothing but output.
+// wantNoTrace checks that an agent that has left the cluster keeps nothing on its disk except the output of tasks.
 func (c *cluster) wantNoTrace() {
 	c.t.Helper()
 	left, err := journal.New(c.cfg.JournalDir, telemetry.NewLogger(io.Discard, 0)).Load()
@@ -93,9 +94,9 @@ func TestAgentKilledInAnyPhaseGivesOneResult(t *testing.T) {
 	const pullFor, createFor, startFor, runFor = time.Minute, 2 * time.Second, 2 * time.Second, 20 * time.Second
 	for _, tc := range []struct {
 		phase string
-		at    time.Duration // after the assignment
-		again bool          // it never started, so the leader assigns it again
-		mute  bool          // results are not acknowledged before the kill
+		at    time.Duration // The agent is killed this long after the assignment.
+		again bool          // The program has not started by then, so the leader assigns the attempt again.
+		mute  bool          // The leader acknowledges no results before the kill.
 	}{
 		{phase: "pulling", at: pullFor / 2, again: true},
 		{phase: "creating", at: pullFor + createFor/2, again: true},
@@ -162,10 +163,12 @@ func TestNoByteIsLostOrDoubledOverRestarts(t *testing.T) {
 		t.Run(fmt.Sprint(max), func(t *testing.T) {
 			inRestarts(t, func(c *cluster, engine *fake.Engine) {
 				c.connected(5 * time.Second)
-				time.Sleep(2 * time.Second) // because time 0 means no contact, and so no lease to resume
+				// A contact at time 0 counts as no contact, and the next agent would have no lease to resume.
+				time.Sleep(2 * time.Second)
 				tok := c.assign("t1", task.Spec{Image: "i", Command: append(slices.Clone(script), "exit", "0"), MaxOutput: int64(max)})
 				for i := range 6 {
-					if i > 0 { // the first agent has the output only in memory
+					// The first agent is killed early, while it has the output only in memory.
+					if i > 0 {
 						time.Sleep(2 * time.Second)
 					}
 					time.Sleep(300 * time.Millisecond)
@@ -187,9 +190,9 @@ func TestNoByteIsLostOrDoubledOverRestarts(t *testing.T) {
 	}
 }
 
-// The spool is swept right after the runners are started. How many of them have reopened
-// their output by then depends on the scheduler, so there are many. They have more output
-// than the engine sends again.
+// After a restart, the agent sweeps the spool right after it has started the runners. The Go scheduler decides how many
+// runners have reopened their output by then, so this test uses many attempts. Each attempt has more output than the
+// engine can send again.
 func TestSweepAfterARestartSparesWhatIsAboutToBeTakenUp(t *testing.T) {
 	inRestarts(t, func(c *cluster, engine *fake.Engine) {
 		c.connected(5 * time.Second)
@@ -220,7 +223,7 @@ func TestProgramEndsByItsLeaseWithoutAnAgent(t *testing.T) {
 	inRestarts(t, func(c *cluster, engine *fake.Engine) {
 		short := c.assign("short", command("sleep 1h"))
 		long := c.assign("long", withLease(command("sleep 40s;exit 4"), time.Minute))
-		time.Sleep(25 * time.Second) // long enough for renewals to matter
+		time.Sleep(25 * time.Second) // In this time, the leases have to be renewed several times.
 		epoch := c.epoch
 		c.killAgent(engine)
 		killed := c.now()
@@ -301,7 +304,7 @@ func TestContainerThatSaysItsLeaseIsOverIsAbandoned(t *testing.T) {
 		tok := c.assign("t1", command("sleep 1h"))
 		other := c.assign("t2", command("sleep 20s;exit 2"))
 		time.Sleep(time.Second)
-		// As if its clock differed from the agent's: it gets no renewal.
+		// The container gets no more renewals of its lease, as if its clock differed from the agent's clock.
 		engine.Forget(tok)
 		h := c.helloNumber(2, 15*time.Second)
 		if h.epoch != 0 || has(h.running, tok) || !has(h.running, other) {
@@ -318,7 +321,7 @@ func TestStopOutlivesTheAgentThatWasAsked(t *testing.T) {
 	inRestarts(t, func(c *cluster, engine *fake.Engine) {
 		tok := c.assign("t1", command("sleep 1h"))
 		time.Sleep(time.Second)
-		engine.SlowKill(time.Hour, 1) // so that the agent is killed during the kill
+		engine.SlowKill(time.Hour, 1) // The slow kill lets the agent die while it is still killing the container.
 		c.cancelTask(tok)
 		time.Sleep(10 * time.Millisecond)
 		c.killAgent(engine)
@@ -374,11 +377,12 @@ func TestContainerThatVanishedMeanwhileIsInterrupted(t *testing.T) {
 	})
 }
 
-// Ending a container also deletes its copy of the output.
+// Ending a container also deletes the container's copy of the output, so the agent has to store the output first.
 func TestOutputIsSecuredBeforeItsContainerIsEnded(t *testing.T) {
 	inRestarts(t, func(c *cluster, engine *fake.Engine) {
 		c.connected(5 * time.Second)
-		time.Sleep(2 * time.Second) // because time 0 means no contact, and so no lease to resume
+		// A contact at time 0 counts as no contact, and the next agent would have no lease to resume.
+		time.Sleep(2 * time.Second)
 		tok := c.assign("t1", command("echo out;sleep 1h"))
 		time.Sleep(runningAfter / 2)
 		engine.SlowKill(time.Hour, 1)
@@ -424,7 +428,8 @@ func TestUnfitForAReasonFromOutsideIsTold(t *testing.T) {
 		for _, want := range []string{"the fence is gone", "the fence is gone", "", "still"} {
 			c.seen(func() {
 				if want == last() && want != "" {
-					why.Store("another text for the same reason") // every change is committed
+					// The agent must keep reporting the first text, because each change would cost a Raft commit.
+					why.Store("another text for the same reason")
 				} else {
 					why.Store(want)
 				}

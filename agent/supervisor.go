@@ -20,12 +20,12 @@ import (
 	"ecs/internal/wait"
 )
 
-// errStopped means that the supervisor's run has returned.
+// errStopped means that supervisor.run has returned.
 var errStopped = errors.New("the supervisor has stopped")
 
-// supervisor manages the attempts of this node: it starts a runner for each and waits for
-// all of them. Its state belongs to the goroutine of run. Its methods pass a function to
-// that goroutine and wait until it is done.
+// supervisor manages the attempts of this node. It starts a runner for each attempt, and waits for all runners to end.
+// Only the goroutine that executes run touches the supervisor's state. The other methods pass a function to that
+// goroutine, and wait until the function has returned.
 type supervisor struct {
 	factory  *runner.Factory
 	lease    *lease.Lease
@@ -35,22 +35,25 @@ type supervisor struct {
 	damage   *damage.Detector
 	metrics  *metrics.Metrics
 
-	calls     chan func()
-	stopped   chan struct{}
-	leftovers chan struct{} // one slot: a runner or an earlier process has left a container to the sweeper
-	erasing   chan struct{} // one slot for each erase in progress
-	claimed   sync.Map      // the IDs of the attempts that have a container, or may get one
+	calls   chan func()
+	stopped chan struct{}
+	// leftovers wakes the sweeper when a runner or an earlier process has left a container behind.
+	leftovers chan struct{}
+	// erasing is a semaphore that limits the number of concurrent calls of erase.
+	erasing chan struct{}
+	// claimed holds the IDs of the attempts that have a container or may still get one.
+	claimed sync.Map
 
 	base     context.Context
 	attempts map[task.AttemptID]*attempt
 	recent   recent
-	live     int  // runners whose goroutine has not ended
-	leaving  bool // it starts only sandboxes
-	closed   bool // it starts nothing
+	live     int  // live counts the runners whose goroutine has not ended.
+	leaving  bool // While leaving is set, only sandboxes are started.
+	closed   bool // Once closed is set, no attempt is started.
 	waiters  []*waiter
 	runners  sync.WaitGroup
 
-	// Numbers for Status.
+	// Status reports these counts of running attempts and pending removals.
 	running, removals atomic.Int64
 }
 
@@ -59,13 +62,13 @@ type attempt struct {
 	*runner.Runner
 	id       task.AttemptID
 	spec     *task.Spec
-	ended    bool // its program and container have ended
-	reported bool // it has ended with a result, which the reporter has
-	acked    bool // the leader has acknowledged the result
-	done     bool // the container is removed, or left to the sweeper
-	erased   bool // erase was started
-	taken    bool // takeSandboxes has returned it
-	spooled  bool // it has output that only the spool has
+	ended    bool // The attempt's program and container have ended.
+	reported bool // The attempt has ended with a result, which goes to the reporter.
+	acked    bool // The leader has acknowledged the result.
+	done     bool // The container was removed, or was left to the sweeper.
+	erased   bool // The erase method was started for the attempt.
+	taken    bool // takeSandboxes has already returned the attempt.
+	spooled  bool // Some of the attempt's output exists only in the spool.
 }
 
 // waiter waits for a condition on the attempts.
@@ -80,8 +83,8 @@ func newSupervisor(f *runner.Factory, l *lease.Lease, r *session.Reporter, j *jo
 		attempts: map[task.AttemptID]*attempt{}, recent: newRecent()}
 }
 
-// run handles calls until ctx has ended and then all runners have. The runners stop with
-// ctx too, and leave behind what they have not ended or removed by then.
+// run handles calls until ctx has ended and all runners have returned. The runners also stop when ctx ends. They leave
+// behind any program or container that they have not ended or removed by then.
 func (s *supervisor) run(ctx context.Context) {
 	defer close(s.stopped)
 	s.base = ctx
@@ -113,7 +116,8 @@ func (s *supervisor) do(f func()) error {
 	}
 }
 
-// checkWaiters wakes the waiters whose condition holds, and updates the numbers.
+// checkWaiters wakes the waiters whose condition holds. It also updates the counts of running attempts and pending
+// removals.
 func (s *supervisor) checkWaiters() {
 	running, removing := 0, 0
 	for _, m := range s.attempts {
@@ -140,8 +144,7 @@ func (s *supervisor) checkWaiters() {
 	s.waiters = waiting
 }
 
-// await blocks until holds returns true. It is called on the supervisor's goroutine after
-// every change.
+// await blocks until holds returns true. The supervisor's goroutine calls holds after every change.
 func (s *supervisor) await(ctx context.Context, holds func() bool) error {
 	w := &waiter{holds: holds, done: make(chan struct{})}
 	if err := s.do(func() { s.waiters = append(s.waiters, w) }); err != nil {
@@ -153,13 +156,14 @@ func (s *supervisor) await(ctx context.Context, holds func() bool) error {
 	case <-s.stopped:
 		return errStopped
 	case <-ctx.Done():
-		_ = s.do(func() { w.holds = func() bool { return true } }) // removes the waiter
+		// A condition that is always true makes checkWaiters remove the waiter.
+		_ = s.do(func() { w.holds = func() bool { return true } })
 		return ctx.Err()
 	}
 }
 
-// Assign starts an attempt, unless it is known or does not belong to the current epoch. A node that is leaving
-// starts only sandboxes, so that they can be moved, and later none at all.
+// Assign starts an attempt, unless the attempt is already known or does not belong to the current epoch. A node that is
+// leaving starts only sandboxes, so that they can be moved. Later in its departure, the node starts nothing.
 func (s *supervisor) Assign(a runner.Assignment) error {
 	return s.do(func() {
 		if s.closed || s.leaving && !a.Spec.Idle || s.attempts[a.ID] != nil || s.recent.has(a.ID) {
@@ -176,7 +180,7 @@ func (s *supervisor) Assign(a runner.Assignment) error {
 	})
 }
 
-// launch starts a runner whose attempt is under the lease.
+// launch starts the runner of an attempt. The lease must already cover the attempt.
 func (s *supervisor) launch(m *attempt) {
 	s.attempts[m.id] = m
 	s.claimed.Store(m.id, true)
@@ -193,7 +197,8 @@ func (s *supervisor) ended(m *attempt, result *task.Result, spooled bool) {
 	if result != nil {
 		outcome = string(result.Outcome)
 	} else {
-		s.reporter.Acknowledge(m.id, true) // removes the report that it runs, if there is one
+		// This call drops any pending report that the attempt is running.
+		s.reporter.Acknowledge(m.id, true)
 	}
 	if errors.Is(m.Abandoned(), lease.ErrLapsed) {
 		s.metrics.IncrCounter([]string{"agent", "leases_lapsed"}, 1)
@@ -223,8 +228,8 @@ func (s *supervisor) forgetIfDone(m *attempt) {
 	}
 }
 
-// erase removes the files of an acknowledged attempt. It must not run on the supervisor's goroutine: when a
-// thousand tasks end together, the answers to heartbeats would wait behind the disk until the lease has lapsed.
+// erase removes the files of an acknowledged attempt. It must not run on the supervisor's goroutine. Otherwise, when a
+// thousand tasks end together, the responses to heartbeats would wait for the disk until the lease has lapsed.
 func (s *supervisor) erase(id task.AttemptID, spooled bool) {
 	s.erasing <- struct{}{}
 	defer func() { <-s.erasing }()
@@ -294,7 +299,8 @@ func (s *supervisor) Running() int { return int(s.running.Load()) }
 
 // unended returns the runner of an attempt that has not ended, or nil.
 func (s *supervisor) unended(id task.AttemptID) (r *runner.Runner) {
-	_ = s.do(func() { // do fails only when nothing runs any more
+	// do fails only after the supervisor has stopped, and then no attempt runs.
+	_ = s.do(func() {
 		if m := s.attempts[id]; m != nil && !m.ended {
 			r = m.Runner
 		}
@@ -310,18 +316,21 @@ func (s *supervisor) awaitUnended(ctx context.Context, id task.AttemptID) *runne
 	return s.unended(id)
 }
 
-// claims reports whether the attempt has a container or may get one. It does not block.
+// claims reports whether the attempt has a container or may still get one. It does not block.
 func (s *supervisor) claims(id task.AttemptID) bool {
 	_, claimed := s.claimed.Load(id)
 	return claimed
 }
 
-// leave prevents new attempts, except sandboxes that the leader has placed before it knew. It would not place those again.
+// leave stops the supervisor from starting new attempts, except for sandboxes. The leader may have placed a sandbox
+// here before it knew that the node is leaving, and it would not place that sandbox again.
 func (s *supervisor) leave() error { return s.do(func() { s.leaving = true }) }
 
-// takeSandboxes returns the unended sandboxes that it has not returned before. Once there are none, no more are started.
+// takeSandboxes returns the sandboxes that have not ended and that no earlier call has returned. If it finds none, the
+// supervisor starts no more sandboxes.
 func (s *supervisor) takeSandboxes() (all []move.Sandbox) {
-	_ = s.do(func() { // do fails only when nothing runs any more
+	// do fails only after the supervisor has stopped, and then no sandbox runs.
+	_ = s.do(func() {
 		for _, m := range s.attempts {
 			if isSandbox(m) && !m.ended && !m.taken {
 				m.taken = true
@@ -333,7 +342,7 @@ func (s *supervisor) takeSandboxes() (all []move.Sandbox) {
 	return all
 }
 
-// endForLeaving ends the chosen attempts that still run; see Runner.EndForLeaving.
+// endForLeaving calls Runner.EndForLeaving for each attempt that has not ended and for which chosen returns true.
 func (s *supervisor) endForLeaving(chosen func(*attempt) bool) error {
 	return s.do(func() {
 		for _, m := range s.attempts {

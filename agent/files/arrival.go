@@ -15,8 +15,8 @@ import (
 )
 
 const (
-	// silenceTimeout is how long an attempt waits for its files while none arrive, and
-	// arrivalTimeout how long it waits altogether.
+	// silenceTimeout is how long an attempt waits for its files while no data arrives. arrivalTimeout limits the whole
+	// wait, even if data keeps arriving.
 	silenceTimeout = time.Minute
 	arrivalTimeout = time.Hour
 	// diskFullTimeout is how long an attempt waits for disk space before it leaves the task to
@@ -27,28 +27,34 @@ const (
 var (
 	// ErrNotAwaited means that the attempt does not wait for files, or has stopped waiting.
 	ErrNotAwaited = errors.New("the attempt does not wait for files")
-	// ErrNeverReady means that the attempt has ended before it needed its files. The next one may need them.
+	// ErrNeverReady means that the attempt has ended before it needed its files. The task's next attempt may need them.
 	ErrNeverReady = errors.New("the attempt has ended before it needed its files")
 	// ErrReplaced means that a later sender has taken over.
 	ErrReplaced = errors.New("another request sends the files of this task now")
 )
 
-// Arrival passes the files that a caller sends to the attempt that waits for them. A sender may
-// connect before the attempt is ready, and again after a broken connection. The newest sender
-// replaces the others.
+// Arrival passes the files that a caller sends to the attempt that waits for them. A sender may connect before the
+// attempt is ready, and may connect again after a broken connection. A new sender replaces the earlier senders.
 type Arrival struct {
 	space Space
-	ready chan struct{} // closed when the attempt is ready for its files
-	over  chan struct{} // closed when the attempt has stopped waiting
-	turn  chan struct{} // a semaphore, held by the sender whose files are being stored
+	ready chan struct{} // ready is closed when the attempt is ready for its files.
+	over  chan struct{} // over is closed when the attempt has stopped waiting.
+	turn  chan struct{} // turn is a semaphore. The sender whose files are being stored holds it.
 
-	mu         sync.Mutex
-	replace    context.CancelCauseFunc // ends the newest sender; nil: there was none
-	heard      time.Time               // when something arrived last
-	problem    string                  // why the last sender failed
-	full       time.Time               // since when every sender has failed on a full disk; zero if the last one did not
-	unwritable bool                    // the last sender has failed on another error of the disk
-	path       string                  // the path of the tar, once it has arrived
+	mu sync.Mutex
+	// replace cancels the newest sender. It is nil until the first sender connects.
+	replace context.CancelCauseFunc
+	// heard is when data last arrived.
+	heard time.Time
+	// problem says why the last sender failed.
+	problem string
+	// full is the time since which every sender has failed on a full disk. It is zero if the last sender failed for
+	// another reason.
+	full time.Time
+	// unwritable means that the last sender failed on a disk error other than a full disk.
+	unwritable bool
+	// path is the path of the tar, once the tar has arrived.
+	path string
 }
 
 // NewArrival returns an Arrival whose attempt is not ready yet.
@@ -66,7 +72,7 @@ func (a *Arrival) Close() string {
 	return a.path
 }
 
-// note records that something has arrived.
+// note records that the sender is active, which restarts the silence timeout.
 func (a *Arrival) note() {
 	a.mu.Lock()
 	defer a.mu.Unlock()
@@ -128,8 +134,8 @@ func (a *Arrival) failed(err error) bool {
 	return time.Since(a.full) >= diskFullTimeout
 }
 
-// problemOf returns what the task's result says about a sender that failed. It hides errors of the
-// disk and of connections, because they contain paths and addresses of the node.
+// problemOf returns the text with which the task's result describes a sender's failure. It hides disk errors and
+// connection errors, because they contain paths and addresses of the node.
 func problemOf(err error) string {
 	if errors.As(err, new(*Refused)) {
 		return err.Error()
@@ -151,7 +157,7 @@ func (a *Arrival) take(path string) bool {
 
 // pieceReader reads the pieces of a tar.
 type pieceReader struct {
-	ctx  context.Context // ends when another sender replaces this one
+	ctx  context.Context // ctx ends when another sender replaces this sender.
 	to   *Arrival
 	next func(context.Context) ([]byte, error)
 	rest []byte
@@ -169,7 +175,7 @@ func (s *pieceReader) Read(p []byte) (n int, err error) {
 	return n, nil
 }
 
-// Await admits senders, waits for the files and returns the path of their tar. It is called once.
+// Await lets senders begin, waits for the files and returns the path of their tar. It may be called only once.
 func (a *Arrival) Await(ctx context.Context) (path string, err error) {
 	a.note()
 	close(a.ready)
@@ -197,7 +203,8 @@ func (a *Arrival) Await(ctx context.Context) (path string, err error) {
 	}
 }
 
-// end ends the wait. why is the reason if the files have not arrived.
+// end stops waiting and returns the path of the tar. If the tar has not arrived, end returns an error, for which why is
+// the default reason.
 func (a *Arrival) end(why string) (string, error) {
 	if path := a.Close(); path != "" {
 		return path, nil
@@ -205,7 +212,7 @@ func (a *Arrival) end(why string) (string, error) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	if !a.full.IsZero() {
-		return "", ErrDiskFull // the node's fault, so the attempt is repeated
+		return "", ErrDiskFull // A full disk is the node's fault, so the task is retried.
 	}
 	if a.unwritable {
 		return "", errors.New("the node can't store the files of the task: " + a.problem)

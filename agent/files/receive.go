@@ -1,11 +1,11 @@
-// Package files receives the input files that a caller sends for a task. They travel as a tar, which is not trusted.
-// Receive checks the tar while it arrives, so that the caller learns at once why it is refused. The memory that Receive
-// uses does not depend on the size of the files.
+// Package files receives the input files that a caller sends for a task. The files arrive as a tar, which is not
+// trusted. Receive checks the tar while it arrives, so that the caller learns at once if the tar is refused, and why.
+// The memory that Receive uses does not depend on the size of the files.
 //
-// A small tar is part of the request and of the Raft log (files_tar). The caller sends a large one afterwards
-// (await_files), and a control node forwards it to the agent of the current attempt. In both cases the agent checks and
-// stores the tar, and links it into the container's /.ecs. ecs-init unpacks it, and makes the program's user the owner
-// of the files. If the stored tar is damaged, the attempt ends as interrupted before its program starts.
+// A small tar is part of the request, and so of the Raft log (files_tar). The caller sends a large tar after the
+// request (await_files), and a control node forwards it to the agent of the current attempt. In both cases the agent
+// checks and stores the tar, and links it into the container's /.ecs. ecs-init unpacks the tar, and makes the program's
+// user the owner of the files. If the stored tar is damaged, the attempt ends as interrupted before its program starts.
 package files
 
 import (
@@ -48,14 +48,13 @@ type Limits struct {
 	Entries int
 }
 
-// InputLimits returns the limits of a task.
+// InputLimits returns the limits for the input files of a task.
 func InputLimits() Limits { return Limits{Bytes: task.MaxSentBytes, Entries: task.MaxSentEntries} }
 
-// Receive stores a tar in a new file in dir and returns its path. The tar may be compressed with
-// gzip; the file is not. Receive reads from until its end. The file's name ends with its checksum,
-// for Verify.
-// After an error there is no file. The error is a *Refused or ErrDiskFull, or comes from the
-// reader or the disk.
+// Receive reads a tar until the reader ends, stores it in a new file in dir, and returns the file's path. The tar may
+// be compressed with gzip, but it is stored uncompressed. The file's name ends with its checksum, which Verify uses.
+//
+// After an error, no file is left. The error is a *Refused or ErrDiskFull, or it comes from the reader or the disk.
 func Receive(ctx context.Context, dir string, from io.Reader, l Limits, space Space) (name string, err error) {
 	created, err := os.CreateTemp(dir, "files-")
 	if err != nil {
@@ -66,7 +65,8 @@ func Receive(ctx context.Context, dir string, from io.Reader, l Limits, space Sp
 	out := bufio.NewWriterSize(io.MultiWriter(f, sum), buffer)
 	arriving := &source{from: from, left: l.Bytes}
 	if err = store(out, arriving, l, &f.size.Inodes); err != nil {
-		err = cmp.Or(arriving.err, err) // the tar ended because of the sender's error
+		// An error of the sender takes precedence, because it is the reason why the tar ended early.
+		err = cmp.Or(arriving.err, err)
 	} else {
 		err = out.Flush()
 	}
@@ -80,11 +80,12 @@ func Receive(ctx context.Context, dir string, from io.Reader, l Limits, space Sp
 	return name, nil
 }
 
-// store checks a tar while it copies it. It counts the entries as they arrive.
+// store copies a tar to out and checks it on the way. It increments *entries for each entry that arrives.
 func store(out io.Writer, from io.Reader, l Limits, entries *int64) error {
 	start := bufio.NewReader(from)
 	from = start
-	// These are gzip's magic number and its only method. An error of Peek comes again with the next read.
+	// These bytes are gzip's magic number and its only compression method. An error of Peek can be ignored, because the
+	// next read returns it again.
 	if magic, _ := start.Peek(3); string(magic) == "\x1f\x8b\x08" {
 		plain, err := gzip.NewReader(start)
 		if err != nil {
@@ -95,12 +96,12 @@ func store(out io.Writer, from io.Reader, l Limits, entries *int64) error {
 	if err := check(io.TeeReader(from, out), l, entries); err != nil {
 		return err
 	}
-	// Some programs fill the last block of a tar, and gzip has its checksum at the end.
+	// Read the rest of the input. Some programs pad a tar to a full block, and gzip has its checksum at the end.
 	_, err := io.Copy(io.Discard, from)
 	return err
 }
 
-// decompressed reports the errors of gzip as faults of the tar.
+// decompressed wraps a gzip reader, and turns its errors into *Refused errors.
 type decompressed struct{ from io.Reader }
 
 func (d decompressed) Read(p []byte) (int, error) {
@@ -113,11 +114,11 @@ func (d decompressed) Read(p []byte) (int, error) {
 
 func damaged(err error) error { return refused("what arrived is not a complete gzip file: %v", err) }
 
-// source is the tar as it arrives.
+// source reads an arriving tar, and fails once the tar exceeds its size limit.
 type source struct {
 	from io.Reader
 	left int64
-	err  error // what went wrong, except for the end
+	err  error // err is the first error other than io.EOF.
 }
 
 func (s *source) Read(p []byte) (int, error) {
@@ -134,7 +135,7 @@ func (s *source) Read(p []byte) (int, error) {
 	return n, err
 }
 
-// check reads a tar to its end.
+// check reads a tar to its end, and refuses it if it exceeds a limit or has an entry that is not allowed.
 func check(from io.Reader, l Limits, entries *int64) error {
 	in, left := tar.NewReader(from), l.Bytes
 	for ; ; *entries++ {
@@ -151,7 +152,7 @@ func check(from io.Reader, l Limits, entries *int64) error {
 		case *entries == int64(l.Entries):
 			return refused("the tar has more than %d entries", l.Entries)
 		}
-		// A sparse file is longer than its part of the tar.
+		// The sizes of the files are limited separately, because a sparse file is larger than its data in the tar.
 		if left -= h.Size; left < 0 {
 			return refused("the files are too big")
 		}
@@ -165,7 +166,7 @@ func checkEntry(h *tar.Header) error {
 	names := []string{h.Name}
 	switch h.Typeflag {
 	case tar.TypeXGlobalHeader:
-		return nil // git archive writes one
+		return nil // A global header is allowed, because git archive writes one.
 	case tar.TypeReg, tar.TypeGNUSparse, tar.TypeDir, tar.TypeSymlink:
 	case tar.TypeLink:
 		names = append(names, h.Linkname)

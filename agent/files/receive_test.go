@@ -116,7 +116,7 @@ func TestRefusedTars(t *testing.T) {
 	}
 }
 
-// FuzzReceive: what is accepted can be read to its end, and has only allowed names.
+// FuzzReceive checks that every accepted tar can be read to its end, and that no name in it contains "..".
 func FuzzReceive(f *testing.F) {
 	f.Add(tarOf(f, file("a/b", 600), tar.Header{Typeflag: tar.TypeDir, Name: "d/"}, tar.Header{Typeflag: tar.TypeLink, Name: "l", Linkname: "a/b"}))
 	f.Add(tarOf(f, file(strings.Repeat("n/", 200)+"f", 1)))

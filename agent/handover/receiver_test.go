@@ -46,7 +46,7 @@ func spoolIn(t *testing.T, dir string) *spool.Spool {
 	return s
 }
 
-// leavers serve output, by the address in a transfer's request.
+// leavers simulates the output servers of leaving agents. The maps' key is the address that a transfer request names.
 type leavers struct {
 	t         *testing.T
 	listeners map[string]*bufconn.Listener
@@ -75,7 +75,7 @@ func (l *leavers) dial(addr string) (*grpc.ClientConn, error) {
 		grpc.WithContextDialer(func(ctx context.Context, _ string) (net.Conn, error) { return listener.DialContext(ctx) }))
 }
 
-// scripted serves the given output.
+// scripted is an output server that handles every read with a function from the test.
 type scripted struct {
 	rpc.UnimplementedOutputServer
 	read func(*ecsv1.OutputRequest, grpc.ServerStreamingServer[ecsv1.OutputChunk]) error
@@ -89,7 +89,7 @@ func (s *scripted) Read(q *ecsv1.OutputRequest, to grpc.ServerStreamingServer[ec
 type taker struct {
 	*Receiver
 	t   *testing.T
-	end func() // ends the process
+	end func() // end simulates the death of the receiver's process.
 }
 
 func taking(t *testing.T, s *spool.Spool, from *leavers) *taker {
@@ -116,7 +116,7 @@ func (r *taker) await() *ecsv1.Taken {
 			got = a
 			return nil
 		}); got != nil {
-			_ = err // there are more results
+			_ = err // An error only means that more results are waiting.
 			return got
 		}
 		select {
@@ -154,7 +154,7 @@ func wantNothing(t *testing.T, s *spool.Spool, dir string) {
 	}
 }
 
-// finished adds an attempt's output to the spool of an agent that leaves.
+// finished adds an attempt's output to the spool of a leaving agent.
 func finished(t *testing.T, s *spool.Spool, m *ecsv1.Take, out []byte) {
 	t.Helper()
 	e := s.Create(wire.ToAttemptID(m.GetToken()), 16<<20)
@@ -164,8 +164,8 @@ func finished(t *testing.T, s *spool.Spool, m *ecsv1.Take, out []byte) {
 	e.Finish()
 }
 
-// Output that was reported as received is available without the agent that left, also
-// after a restart of the receiver.
+// Once output is reported as received, it can be read without the agent that has left. This remains true after a
+// restart of the receiver.
 func TestWhatWasTakenOutlivesBoth(t *testing.T) {
 	from, dir := newLeavers(t), t.TempDir()
 	source := spoolIn(t, t.TempDir())
@@ -181,7 +181,7 @@ func TestWhatWasTakenOutlivesBoth(t *testing.T) {
 	r := taking(t, s, from)
 	leaver.Grant(&ecsv1.Grant{Token: m.GetToken(), Node: "taker"})
 	r.Start(m)
-	r.Start(m) // is answered together with the first
+	r.Start(m) // The repeated request shares one response with the first request.
 	if a := r.await(); a.GetProblem() != "" || a.GetToken().GetTask() != "t1" {
 		t.Fatalf("got %v, want it received", a)
 	}
@@ -265,7 +265,8 @@ func TestWhatDoesNotComeWholeIsNotTaken(t *testing.T) {
 	}
 }
 
-// half serves half of an output and waits; the rest follows when goOn is closed.
+// half returns a server that sends the first half of out, and then signals on began. The server sends the second half
+// once goOn is closed.
 func half(out []byte, began chan<- struct{}, goOn <-chan struct{}) *scripted {
 	return &scripted{read: func(_ *ecsv1.OutputRequest, to grpc.ServerStreamingServer[ecsv1.OutputChunk]) error {
 		if err := to.Send(&ecsv1.OutputChunk{Data: out[:len(out)/2]}); err != nil {
@@ -339,7 +340,8 @@ func TestAReceiverWithEnoughToDoSaysSo(t *testing.T) {
 	if a := r.await(); !a.GetBusy() || a.GetToken().GetTask() != "t99" {
 		t.Errorf("got %v, want the last one refused as busy", a)
 	}
-	go func() { // lets all of them start
+	// Each waiting transfer signals on began when it starts, and would block if nobody received the signal.
+	go func() {
 		for range maxWaitingTransfers {
 			<-began
 		}
@@ -403,7 +405,8 @@ func TestCancelledRequestsLeaveNothing(t *testing.T) {
 			<-began
 		}
 	}
-	// A waiting transfer, and then a running one, after which another may start.
+	// Cancel the waiting transfer first. Cancelling the running transfer frees a slot, in which the waiting transfer
+	// could otherwise start.
 	waits, works := requests[maxTransfers], requests[0]
 	r.Cancel(wire.ToAttemptID(waits.GetToken()))
 	r.Cancel(wire.ToAttemptID(works.GetToken()))

@@ -1,8 +1,8 @@
-// Package handover moves the output of finished tasks to other agents when a node leaves for good.
-// The leader chooses an agent for each output, and that agent fetches it from the leaving node.
+// Package handover moves the output of finished tasks to other agents when a node leaves permanently. The leader
+// chooses an agent for each output, and that agent fetches the output from the leaving node.
 //
-// The owners take turns, each beginning with its newest output. The receiving agents check lengths and hashes, and one
-// log entry records the new locations.
+// The leader takes one output of each owner in turn, and begins with each owner's newest output. The receiving agents
+// check lengths and hashes, and one Raft log entry records the new locations.
 package handover
 
 import (
@@ -21,24 +21,30 @@ import (
 )
 
 const (
-	// silenceTimeout is how long a Sender waits for the leader's first report of progress,
-	// which covers an election. Leaders of earlier versions don't send any.
+	// silenceTimeout is how long a Sender waits for the leader's first progress report. It is long enough for an
+	// election. Leaders of earlier versions send no such reports.
 	silenceTimeout = 15 * time.Second
-	// grantTimeout is how long a read may arrive before the leader's message that
-	// permits it, because they use different connections.
+	// grantTimeout is how long another agent's read waits for the leader's message that permits it. The read can arrive
+	// first, because it uses a different connection.
 	grantTimeout = 5 * time.Second
 )
 
-// errNotGranted means that no leader has assigned the output to the other agent.
+// errNotGranted means that no leader has assigned the output to the agent that wants to read it.
 var errNotGranted = errors.New("the leader has not permitted it")
 
 // Progress is the progress of moving a leaving node's output to other agents.
 type Progress struct {
-	Within         time.Duration // the time limit; 0: not started
-	Total, Moved   int           // results whose output is not all in the task's record
-	Lost           int           // results for which no agent had space
-	Bytes, ByBytes int64         // the size of all, and of those moved
-	Over           bool          // it is finished
+	// Within is the time limit of the handover. It is 0 if the handover has not started.
+	Within time.Duration
+	// Total counts the results that have more output than the task's record holds. Moved counts the results whose
+	// output has been moved.
+	Total, Moved int
+	// Lost counts the results whose output could not be moved, as when no agent had space for it.
+	Lost int
+	// Bytes is the size of all the output. ByBytes is the size of the output that has been moved.
+	Bytes, ByBytes int64
+	// Over means that the handover has finished.
+	Over bool
 }
 
 // String implements fmt.Stringer.
@@ -50,20 +56,20 @@ func (h Progress) String() string {
 type Sender struct {
 	spool *spool.Spool
 	log   *slog.Logger
-	asked chan struct{} // see Started
-	heard chan struct{} // closed with the leader's first message
-	over  chan struct{} // closed with its last message
+	asked chan struct{} // asked is closed when the handover begins. Started returns it.
+	heard chan struct{} // heard is closed when the leader's first progress report arrives.
+	over  chan struct{} // over is closed when the leader's last progress report arrives.
 
 	mu struct {
 		sync.Mutex
 		now     Progress
 		grants  map[readGrant]bool
-		granted chan struct{} // closed and replaced at every grant
+		granted chan struct{} // Every grant closes and replaces this channel, to wake the waiting reads.
 	}
 }
 
-// readGrant permits an agent to read an output. Several agents can have one for the same
-// output, as the leader asks another agent if the first is slow.
+// readGrant permits an agent to read an output. Several agents can have a grant for the same output, because the leader
+// asks another agent if the first is slow.
 type readGrant struct {
 	attemptID task.AttemptID
 	node      string
@@ -76,11 +82,12 @@ func NewSender(s *spool.Spool, log *slog.Logger) *Sender {
 	return h
 }
 
-// Started is closed when the handover begins. Every session then asks its leader to organise it.
+// Started returns a channel that is closed when the handover begins. Every session then asks its leader to organise the
+// handover.
 func (h *Sender) Started() <-chan struct{} { return h.asked }
 
-// Run waits until other agents have fetched this node's output. The rest is lost
-// after the time limit.
+// Run waits until other agents have fetched this node's output, but no longer than within. Output that has not been
+// fetched by then is lost.
 func (h *Sender) Run(ctx context.Context, within time.Duration) {
 	if _, disk := h.spool.Usage(); disk == 0 || within <= 0 {
 		return
@@ -121,8 +128,8 @@ func (h *Sender) Progress() Progress {
 	return h.mu.now
 }
 
-// Update stores the progress reported by the leader. A new leader counts again from 0,
-// without the output that was moved before.
+// Update stores the progress that the leader has reported. A new leader counts from 0 again, and does not count the
+// output that was moved before its term.
 func (h *Sender) Update(m *ecsv1.HandedOn) {
 	h.mu.Lock()
 	defer h.mu.Unlock()

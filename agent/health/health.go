@@ -20,13 +20,14 @@ import (
 const (
 	probeEvery   = 5 * time.Second
 	probeTimeout = 5 * time.Second
-	// probePause is the minimum time between two probes. Interrupted attempts trigger extra ones.
+	// probePause is the minimum time between two probes of the engine. It matters because each interrupted attempt
+	// triggers an extra probe.
 	probePause = time.Second
-	// slowProbes is how many consecutive probes have to time out before the node is
-	// unfit. A single one may do so while the machine starts many containers.
+	// slowProbes is how many consecutive probes have to time out before the node is unhealthy. One timeout is not
+	// enough, because a probe can be slow while the machine starts many containers.
 	slowProbes = 2
-	// imagesEvery is the interval at which the list of images is updated, which placement
-	// uses. imagesPause is the minimum pause between two updates.
+	// imagesEvery is the interval between regular updates of the list of images, which the leader uses to place tasks.
+	// imagesPause is the minimum pause between two updates.
 	imagesEvery = 30 * time.Second
 	imagesPause = 5 * time.Second
 )
@@ -36,30 +37,30 @@ type Config struct {
 	Runtime runtime.Runtime
 	Images  images.Provider
 	Journal interface{ Check() error }
-	Unfit   func() string       // optional; returns another reason to take no tasks
-	Removed func(refs []string) // is called with images that were removed from the engine
+	Unfit   func() string       // Unfit is optional. It returns a further reason to take no tasks, or "".
+	Removed func(refs []string) // Removed is called with the images that have disappeared from the engine.
 	Log     *slog.Logger
 }
 
-// Monitor knows whether the node can take tasks, and which images it has. Its methods are safe for
-// concurrent use.
+// Monitor knows whether the node can take tasks, and which images the node has. Its methods are safe for concurrent
+// use.
 type Monitor struct {
 	cfg      Config
-	changed  chan struct{} // one slot; see StateChanged
-	features chan struct{} // one slot; see FeaturesChanged
-	missing  chan struct{} // one slot: there is an image that is not in the list
-	failed   chan struct{} // one slot: an attempt was interrupted, so the engine may be down
+	changed  chan struct{} // StateChanged returns this channel.
+	features chan struct{} // FeaturesChanged returns this channel.
+	missing  chan struct{} // missing signals that an attempt uses an image that is not in the list.
+	failed   chan struct{} // failed signals that an attempt was interrupted, so the engine may be down.
 
 	mu struct {
 		sync.Mutex
 		engine  runtime.Engine
-		unfit   string // why the engine can't run tasks
-		journal string // why the journal can't be written
-		disk    string // which disk is nearly full
-		outer   string // the first reason from Config.Unfit, until it returns none
+		unfit   string // unfit says why the engine cannot run tasks.
+		journal string // journal says why the journal cannot be written.
+		disk    string // disk says why the node's disks allow no new tasks.
+		outer   string // outer keeps the first reason from Config.Unfit until that function returns "".
 		leaving string
 		images  []string
-		version int // counts the changes of images
+		version int // version counts the changes of the images field.
 	}
 }
 
@@ -69,14 +70,15 @@ func New(cfg Config) *Monitor {
 		missing: make(chan struct{}, 1), failed: make(chan struct{}, 1)}
 }
 
-// StateChanged receives a signal when State has changed, so that a heartbeat is due.
+// StateChanged returns a channel that receives a signal when the result of State has changed. The session then sends a
+// heartbeat at once.
 func (h *Monitor) StateChanged() <-chan struct{} { return h.changed }
 
-// FeaturesChanged receives a signal when the engine's features have changed, so that the leader
+// FeaturesChanged returns a channel that receives a signal when the engine's features have changed. The leader then
 // needs a new description of the node.
 func (h *Monitor) FeaturesChanged() <-chan struct{} { return h.features }
 
-// Run probes until ctx ends.
+// Run checks the engine and the journal, and updates the list of images, until ctx ends.
 func (h *Monitor) Run(ctx context.Context) {
 	probe, list := time.NewTimer(probeEvery), time.NewTimer(0)
 	defer probe.Stop()
@@ -107,7 +109,8 @@ func (h *Monitor) Run(ctx context.Context) {
 	}
 }
 
-// probe calls the engine once. slow is the number of consecutive probes that timed out.
+// probe calls the engine once. slow is the number of consecutive probes that have timed out, and probe returns the
+// updated number.
 func (h *Monitor) probe(ctx context.Context, slow int) int {
 	limited, cancel := context.WithTimeout(ctx, probeTimeout)
 	defer cancel()
@@ -151,8 +154,8 @@ func (h *Monitor) SetEngine(engine runtime.Engine) {
 func (h *Monitor) setUnfit(why string) {
 	h.mu.Lock()
 	before := h.mu.unfit
-	// Keep the first reason until the engine works again: engines vary the text, and
-	// every change is committed.
+	// Keep the first reason until the engine works again. Engines vary the text of their errors, and each change of the
+	// reason costs a Raft commit.
 	if changed := (before == "") != (why == ""); !changed {
 		h.mu.Unlock()
 		return
@@ -167,7 +170,7 @@ func (h *Monitor) setUnfit(why string) {
 	wait.Notify(h.changed)
 }
 
-// checkJournal checks whether attempts can be started.
+// checkJournal records whether the journal can be written. No attempt can start without the journal.
 func (h *Monitor) checkJournal() {
 	why := ""
 	if err := h.cfg.Journal.Check(); err != nil {
@@ -185,7 +188,7 @@ func (h *Monitor) checkJournal() {
 	}
 }
 
-// SetDiskProblem records why the node's disks allow no new tasks. why is "" if they allow them again.
+// SetDiskProblem records why the node's disks allow no new tasks. An empty reason means that the problem is over.
 func (h *Monitor) SetDiskProblem(why string) {
 	h.mu.Lock()
 	h.mu.disk = why
@@ -196,10 +199,12 @@ func (h *Monitor) SetDiskProblem(why string) {
 // TouchDisk makes a tiny write to the disk of images and containers. It blocks while that disk hangs.
 func (h *Monitor) TouchDisk() {
 	engine := h.Engine()
-	_ = os.Chtimes(cmp.Or(engine.Layers, engine.Dir), time.Now(), time.Time{}) // A disk that refuses it does not hang.
+	// The error is ignored, because a disk that refuses the write does not hang.
+	_ = os.Chtimes(cmp.Or(engine.Layers, engine.Dir), time.Now(), time.Time{})
 }
 
-// Leave marks the node as leaving, so that it gets no more tasks. why is task.LeavingStopped or one of its kind.
+// Leave marks the node as leaving, so that it gets no more tasks. why is one of the task.Leaving constants, such as
+// task.LeavingStopped.
 func (h *Monitor) Leave(why string) {
 	h.mu.Lock()
 	h.mu.leaving = why
@@ -213,7 +218,7 @@ func (h *Monitor) listImages(ctx context.Context) {
 	defer cancel()
 	list := h.cfg.Images.Present(limited)
 	if limited.Err() != nil {
-		return // the list may be incomplete
+		return // After a timeout, the list may be incomplete.
 	}
 	list = slices.Clone(list)
 	slices.Sort(list)
@@ -224,7 +229,7 @@ func (h *Monitor) listImages(ctx context.Context) {
 	var gone []string
 	if !same {
 		for _, ref := range h.mu.images {
-			// If the list is full, a missing image was not necessarily removed.
+			// A list of the maximum length may have been truncated, so an image that it lacks may still exist.
 			if _, found := slices.BinarySearch(list, ref); !found && len(list) < task.MaxHoldings {
 				gone = append(gone, ref)
 			}
@@ -240,8 +245,8 @@ func (h *Monitor) listImages(ctx context.Context) {
 	}
 }
 
-// ImageUsed is called with the image of an attempt, and triggers an update if it is not in the
-// list.
+// ImageUsed is called with the image of an attempt. If the list of images lacks that image, ImageUsed triggers an
+// update of the list.
 func (h *Monitor) ImageUsed(ref string) {
 	h.mu.Lock()
 	_, known := slices.BinarySearch(h.mu.images, ref)
@@ -258,9 +263,9 @@ func (h *Monitor) AttemptInterrupted() { wait.Notify(h.failed) }
 
 // State is the part of a heartbeat that describes the node.
 type State struct {
-	Unfit   string   // why the node takes no tasks; empty if it takes them
-	Images  []string // with stored layers, sorted; must not be modified
-	Version int      // increases whenever Images changes
+	Unfit   string   // Unfit says why the node takes no tasks. It is empty if the node is healthy.
+	Images  []string // Images is sorted and includes stored layers. It must not be modified.
+	Version int      // Version increases whenever Images changes.
 }
 
 // ImageNames returns Images without the stored layers.
@@ -277,7 +282,8 @@ func (h *Monitor) State() State {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	if outer == "" || h.mu.outer == "" {
-		h.mu.outer = outer // else keep the first reason
+		// While the problem lasts, its first reason is kept, because each change costs a Raft commit.
+		h.mu.outer = outer
 	}
 	return State{Unfit: cmp.Or(h.mu.leaving, h.mu.unfit, h.mu.engine.Unfit, h.mu.outer, h.mu.journal, h.mu.disk), Images: h.mu.images, Version: h.mu.version}
 }

@@ -1,11 +1,14 @@
 // Package pressure takes memory, process ids, terminals and disk space back from running tasks without ending them.
 //
-// An overbooked task has reserved less than its limit, so the limits of a node's tasks can add up to more than
-// the node has. A Guard watches a few totals while there are such tasks. When one of them gets close to its
-// bound, the tasks that are furthest above their reservations lose processes.
+// An overcommitted task has reserved less than its limit, so the limits of a node's tasks can add up to more than the
+// node has. While there are such tasks, a Guard watches the total use of a few resources. When a total gets close to
+// its limit, the Guard kills processes of the tasks that are furthest above their reservations.
 //
-// If memory runs out before the Guard acts, the kernel chooses by the scores that package container has set.
-// The disk is watched by package health, which acts through a Task.
+// If memory runs out before the Guard acts, the kernel chooses its victims by the OOM scores that package container has
+// set.
+//
+// The Guard does not watch the disk. Package disk does that, and it uses a Task to kill a sandbox's writing processes
+// or to block its writes.
 package pressure
 
 import (

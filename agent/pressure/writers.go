@@ -14,10 +14,12 @@ import (
 )
 
 const (
-	// A process counts as a writer if it has written leastWritten, and 1/writerPart of what the busiest one has.
+	// A process counts as a writer if it has written at least leastWritten bytes, and at least 1/writerPart as much as
+	// the process that has written the most.
 	leastWritten, writerPart = 1 << 20, 4
-	// blockedSize is the size beyond which files cannot grow while writes are blocked. It lets shells keep
-	// their here-documents in files. The value is odd so that it can be told from a program's own limit.
+	// blockedSize is the size beyond which files cannot grow while writes are blocked. It is large enough for shells to
+	// keep their here-documents in files. The value is unusual so that it can be distinguished from a limit that a
+	// program has set itself.
 	blockedSize = 4095
 	// signalTimeout is how long PID 1 may take to kill the processes inside gVisor.
 	signalTimeout = 5 * time.Second
@@ -36,10 +38,12 @@ func (t *Task) KillWriters(ctx context.Context, why string, all bool) {
 	}
 	_, victims := t.processes()
 	if !all {
-		// The kernel adds what a child has written to its parent, so this also finds a loop of short commands.
+		// The kernel adds the bytes that a child has written to the count of its parent. This count therefore also
+		// finds a shell that runs short commands in a loop.
 		written, least := map[int]int64{}, int64(leastWritten)
 		for _, p := range victims {
-			text, _ := os.ReadFile(p.path("io")) // the process may have ended
+			// The read fails if the process has ended, which then counts as having written nothing.
+			text, _ := os.ReadFile(p.path("io"))
 			written[p.pid] = numbers(string(text))["write_bytes"]
 			least = max(least, written[p.pid]/writerPart)
 		}
@@ -51,8 +55,8 @@ func (t *Task) KillWriters(ctx context.Context, why string, all bool) {
 // WasTold implements disk.Sandbox.
 func (t *Task) WasTold() bool { return t.container.WasTold() }
 
-// BlockWrites implements disk.Sandbox. It changes the soft limit for the size of files, which new commands
-// inherit from PID 1.
+// BlockWrites implements disk.Sandbox. It changes the soft limit on file size for every process of the task. New
+// commands inherit that limit from PID 1.
 func (t *Task) BlockWrites(block bool) {
 	if t.inGVisor() {
 		return
@@ -87,20 +91,22 @@ func limitFiles(p process, block bool) error {
 	return unix.Prlimit(p.pid, unix.RLIMIT_FSIZE, &limit, nil)
 }
 
-// asOwnerOf runs f on a thread with the real user and group of a process. An agent without the capability
-// SYS_RESOURCE needs these to change the limits of that process.
+// asOwnerOf runs f on a thread that has the real user ID and group ID of p. An agent without the capability
+// SYS_RESOURCE needs these IDs to change the limits of p.
 func asOwnerOf(p process, f func() error) error {
 	const unchanged = ^uintptr(0)
-	become := func(uid, gid int64) bool { // the functions of package unix would change all threads
+	// become uses raw system calls, because the functions of package unix would change the IDs of all threads.
+	become := func(uid, gid int64) bool {
 		_, _, group := unix.RawSyscall(unix.SYS_SETRESGID, uintptr(gid), unchanged, unchanged)
 		_, _, user := unix.RawSyscall(unix.SYS_SETRESUID, uintptr(uid), unchanged, unchanged)
 		return group == 0 && user == 0
 	}
 	runtime.LockOSThread()
 	uid, gid := os.Getuid(), os.Getgid()
-	become(p.uid, p.gid) // if this fails, so does f
+	become(p.uid, p.gid) // If this call fails, f fails too and returns the error.
 	err := f()
-	if become(int64(uid), int64(gid)) { // else the thread ends with its goroutine
+	// If the IDs cannot be restored, the thread stays locked, so that it ends together with its goroutine.
+	if become(int64(uid), int64(gid)) {
 		runtime.UnlockOSThread()
 	}
 	return err

@@ -13,8 +13,9 @@ import (
 	"ecs/internal/wait"
 )
 
-// Of the attempts whose lease lasts for at least ampleLease, promptAdoptions are adopted at once, and the others
-// adoptionPause apart. A thousand at once would delay the first heartbeat until the short leases have ended.
+// Adopting a thousand attempts at once would delay the first heartbeat until the short leases have ended. Attempts with
+// at least ampleLease left on their lease are therefore paced. The first promptAdoptions of these attempts are adopted
+// at once, and the rest are adopted adoptionPause apart.
 const (
 	ampleLease      = time.Minute
 	promptAdoptions = 16
@@ -24,7 +25,7 @@ const (
 // adoptions spaces out the adoptions that can wait. The busier the agent is, the longer each pause takes.
 type adoptions struct {
 	count atomic.Int64
-	turn  chan struct{} // one slot
+	turn  chan struct{} // turn is a semaphore that lets only one adoption pause at a time.
 }
 
 func (a *adoptions) await(ctx context.Context, leaseLeft time.Duration) {
@@ -32,15 +33,15 @@ func (a *adoptions) await(ctx context.Context, leaseLeft time.Duration) {
 		return
 	}
 	a.turn <- struct{}{}
-	_ = wait.Sleep(ctx, adoptionPause) // the adoption checks ctx
+	_ = wait.Sleep(ctx, adoptionPause) // The error is ignored, because the adoption checks ctx itself.
 	<-a.turn
 }
 
-// Adopt returns the runner of an attempt that an earlier process started. ctx is as for New.
+// Adopt returns the runner of an attempt that an earlier process started. ctx has the same meaning as for New.
 func (f *Factory) Adopt(ctx context.Context, left journal.Record) *Runner {
 	r := f.New(ctx, Assignment{ID: left.AttemptID, Spec: left.Spec, CID: left.CID, Owner: left.Owner,
 		Store: upload.Place{URL: left.StoreURL, Folder: left.StoreFolder}})
-	r.left, r.arrival = &left, nil // the container has its files already
+	r.left, r.arrival = &left, nil // The container already has its input files, so none are awaited.
 	r.hosts.give(&left.Spec)
 	r.image.Store(&runtime.Image{ID: f.cfg.Damage.IDOf(left.Digest), Digest: left.Digest})
 	r.record.base.Begun, r.record.base.Digest = left.Begun, left.Digest
@@ -51,9 +52,9 @@ func (f *Factory) Adopt(ctx context.Context, left journal.Record) *Runner {
 	return r
 }
 
-// adopt takes over the attempt's container and output from an earlier process. It retries
-// until it has them or knows that they are gone, even if the attempt is stopped or
-// abandoned meanwhile: otherwise a program that may still run could not be ended.
+// adopt takes over the attempt's container and output from an earlier process. It retries until it succeeds or learns
+// that the container is gone. It keeps retrying even if the attempt is stopped or abandoned meanwhile, because the
+// runner needs the container to end a program that may still run.
 func (r *Runner) adopt(stdout, stderr int64) error {
 	r.container.state = unadopted
 	_, age := r.cfg.Lease.State()

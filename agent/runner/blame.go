@@ -12,7 +12,7 @@ import (
 	"ecs/internal/task"
 )
 
-// examineWithin is how long the result of a failed start waits for the check of its image.
+// examineWithin is how long the runner waits for the damage check of an image before it reports a failure.
 const examineWithin = 10 * time.Second
 
 // unstarted is the error of an attempt whose program has certainly not started, and never will.
@@ -23,7 +23,8 @@ type unstarted struct {
 
 func (u unstarted) Unwrap() error { return u.error }
 
-// diagnose ends a launch. It returns its error, as an unstarted if the program has not started and nobody has stopped the attempt.
+// diagnose finishes a launch that has returned err. If the program has certainly not started and nobody has stopped the
+// attempt, diagnose returns an unstarted error, which says who is to blame. Otherwise it returns err unchanged.
 func (l *launcher) diagnose(err error) error {
 	permitted := l.stall.end()
 	ctx, cancel := context.WithTimeout(l.life.work, examineWithin)
@@ -42,13 +43,15 @@ func (l *launcher) diagnose(err error) error {
 	case condition == damage.Damaged:
 		return unstarted{fmt.Errorf("%w: %s", images.ErrDamaged, resultOf(runtime.Exit{}, err).Reason), task.BlameNode}
 	case condition == damage.Intact && known && failure.Cause == runtime.InTaskOrImage:
-		return unstarted{err, task.BlameTask} // another node would have to fetch the image only to say the same
+		// The image is intact, so another node would fetch it only to fail in the same way.
+		return unstarted{err, task.BlameTask}
 	}
 	return unstarted{err, task.BlameNode}
 }
 
-// unlessDamaged has the image of a failed program checked. A shell or the dynamic loader exits with 126 or 127 if it misses a
-// file. On a damaged image that is the node's failure, so unlessDamaged returns a result after which the task's retries apply.
+// unlessDamaged starts a damage check of the image if the program has failed. A shell or the dynamic loader exits with
+// 126 or 127 if a file is missing. On a damaged image, such an exit is the node's fault. In that case unlessDamaged
+// returns an interrupted result, so that the task's retries apply. Otherwise it returns result unchanged.
 func unlessDamaged(ctx context.Context, detector *damage.Detector, image runtime.Image, result *task.Result) *task.Result {
 	if result.Outcome != task.Exited || result.ExitCode == 0 {
 		return result

@@ -15,13 +15,13 @@ import (
 )
 
 const (
-	// collectTimeout limits the collection of an attempt's files into the spool. Before that, the
-	// attempt waits at most collectWait for a free slot. An upload takes no slot, and may take
-	// collectTimeout for each piece.
+	// collectTimeout limits the collection of an attempt's files into the spool. Before the collection, the attempt
+	// waits at most collectWait for a free slot. An upload to the object store needs no slot, and collectTimeout
+	// applies to each piece of the upload separately.
 	collectTimeout = 30 * time.Second
 	collectWait    = 45 * time.Second
-	// collectSlots is how many attempts of one owner collect files at the same time, which needs the
-	// engine and the spool's disk.
+	// collectSlots is how many attempts of one owner may collect files at the same time. The number is limited because
+	// collecting puts load on the engine and on the spool's disk.
 	collectSlots = 4
 )
 
@@ -40,20 +40,21 @@ type collection struct {
 	container *container
 	output    *output
 	times     *timeline
-	cancel    atomic.Pointer[context.CancelCauseFunc] // set once files are being collected
+	cancel    atomic.Pointer[context.CancelCauseFunc] // cancel is set once the collection has begun.
 }
 
-// collect stores the files that the task asked for. The outcome of the attempt does not
-// depend on it. It returns nil if the attempt is abandoned meanwhile, or if the program
-// never ran. upload is nil if the cluster has no object store.
+// collect stores the files that the task asked for. A failure to store them does not change the outcome of the attempt.
+// collect returns nil if the attempt is abandoned meanwhile, or if the program never ran. upload is nil if the cluster
+// has no object store.
 //
-// If another process adopts the attempt, it collects the files again: the container
+// If another agent process adopts the attempt, that process collects the files again. It can do so because the
+// container is kept until the leader has the result.
 // exists until the leader has the result.
 func (c *collection) collect(outcome task.Outcome, upload *storer) *task.Outputs {
 	if len(c.assigned.Spec.Outputs) == 0 || c.container.handle == nil || c.times.startedAt.IsZero() || !isProgramEnd(outcome) {
 		return nil
 	}
-	c.output.secure() // collecting may take some time
+	c.output.secure() // The output is saved first, because collecting may take a while.
 	began := time.Now()
 	kept, err := c.collectUntilStopped(upload)
 	took := time.Since(began)
@@ -78,7 +79,9 @@ func (c *collection) collectUntilStopped(upload *storer) (task.Outputs, error) {
 	}
 	within := c.life.attempt
 	if c.life.work.Err() == nil {
-		within = c.life.work // otherwise a stop has ended the program, and must not end the collection too
+		// A stop that arrives from now on ends the collection. An earlier stop has ended the program, and must not end
+		// the collection too.
+		within = c.life.work
 	}
 	ctx, cut := context.WithCancelCause(within)
 	defer cut(nil)
@@ -89,7 +92,7 @@ func (c *collection) collectUntilStopped(upload *storer) (task.Outputs, error) {
 	return c.collectToSpool(ctx, c.spoolLimits())
 }
 
-// spoolLimits returns the limits of the task's files in a cluster without an object store.
+// spoolLimits returns the limits that apply to the task's files in a cluster without an object store.
 func (c *collection) spoolLimits() collect.Limits {
 	limits := collect.OutputLimits()
 	limits.Bytes = min(limits.Bytes, c.assigned.Spec.OutputsLimit())
@@ -100,8 +103,9 @@ func (c *collection) collectToSpool(ctx context.Context, limits collect.Limits) 
 	return c.collector.collect(ctx, c.assigned.Owner, c.container.handle, c.assigned.Spec.Outputs, c.output.entry, limits)
 }
 
-// collectLeast keeps the files that a cluster without an object store would keep. There they would be
-// in the spool by now, so a stop of the task does not end this, and a node that leaves gives it some time.
+// collectLeast is the fallback after a failed upload. It stores in the spool the files that a cluster without an object
+// store would keep. Such a cluster would have collected the files by now, so a stop of the task does not cancel this
+// collection. If the node leaves, the collection may continue for LeaveGrace.
 func (c *collection) collectLeast() (task.Outputs, error) {
 	ctx, cancel := afterGrace(c.life.attempt, c.life.staying, LeaveGrace)
 	defer cancel()
@@ -141,8 +145,8 @@ func (c collector) collect(ctx context.Context, owner string, from collect.Sourc
 	return kept, nil
 }
 
-// lostReason returns the reason for the task's caller. Other errors contain paths of this
-// machine, so they are only logged.
+// lostReason returns the text that tells the task's caller why the files are lost. It passes on only known errors.
+// Other errors may contain paths of this machine, so they are only logged.
 func lostReason(err error) string {
 	if stop, ok := errors.AsType[*Stopped](err); ok {
 		return "the task was stopped before they were collected: " + stop.Reason
@@ -155,8 +159,8 @@ func lostReason(err error) string {
 	return "copying them failed on the node that ran the task; see the log of its agent"
 }
 
-// isProgramEnd reports whether the outcome is final because the program was run. Other
-// outcomes may lead to another attempt.
+// isProgramEnd reports whether the outcome is a final one that a program can have after it has run. Other outcomes may
+// lead to another attempt.
 func isProgramEnd(o task.Outcome) bool {
 	switch o {
 	case task.Exited, task.TimedOut, task.OOMKilled, task.Cancelled, task.DeadlineExceeded:

@@ -11,21 +11,21 @@ import (
 )
 
 const (
-	// answerTimeout is how long the removal of a container waits for the result to be
-	// committed, because the removal would slow down the machine and so the result.
+	// answerTimeout is how long the runner delays the removal of a container while it waits for the result to be
+	// committed. The removal would slow down the machine, and so delay the result.
 	answerTimeout = 2 * time.Second
-	// quickAnswer is how long the runner waits for the leader before it writes a result to the
-	// journal. It waits only if the container could report the same result again.
+	// quickAnswer is how long the runner waits for the leader's acknowledgement before it writes a result to the
+	// journal. The write is delayed only if the container could report the same result again.
 	quickAnswer = 50 * time.Millisecond
 )
 
-// conclude makes sure that the attempt has ended, and returns the result to report, or
-// nil if the attempt was abandoned. spooled means that callers may need what only the spool has. A
-// repeatable result is not in the journal yet.
+// conclude makes sure that the attempt has ended. It returns the result to report, or nil if the attempt was abandoned.
+// spooled means that callers may need output that exists only in the spool. repeatable means that the container can
+// report the result again, so the result has not been written to the journal yet.
 //
-// After an infrastructure outcome, and after most ends of a sandbox with saved files, the next attempt may follow at once. These are
-// never reported before the engine has confirmed the end. Other outcomes are final: after
-// confirmTimeout they are reported without the confirmation.
+// The next attempt may follow at once after an infrastructure outcome, and after most outcomes of a sandbox with saved
+// files. Such outcomes are therefore never reported before the engine has confirmed that the container has ended. Other
+// outcomes are final, so they are reported after confirmTimeout even without that confirmation.
 func (r *Runner) conclude(began time.Time, exit runtime.Exit, err error) (result *task.Result, spooled, repeatable bool) {
 	result = unlessDamaged(r.life.work, r.cfg.Damage, r.Image(), resultOf(exit, err))
 	blameDisk(r.life.work, r.cfg.Disk, began, result)
@@ -33,12 +33,14 @@ func (r *Runner) conclude(began time.Time, exit runtime.Exit, err error) (result
 		r.cfg.Health.AttemptInterrupted()
 	}
 	if result.Blame != "" && r.container.exists() {
-		r.container.state = ended // nothing of the program can run, so the next attempt need not wait for an engine that hangs
+		// The program can never start, so the next attempt need not wait for a confirmation from an engine that may
+		// hang.
+		r.container.state = ended
 	}
 	if result.Outcome.Infrastructure() {
 		r.container.ensureEnded(r.life.work)
 		if r.life.work.Err() != nil {
-			result = resultOf(exit, context.Cause(r.life.work)) // it was stopped meanwhile
+			result = resultOf(exit, context.Cause(r.life.work)) // The attempt was stopped during the wait.
 		}
 	}
 	if s := &r.assigned.Spec; result.Outcome == task.Paused || (s.Stored.Saved || s.PauseAtDeadline) && result.Outcome != task.Cancelled {
@@ -48,7 +50,8 @@ func (r *Runner) conclude(began time.Time, exit runtime.Exit, err error) (result
 		r.container.ensureEndedSoon(r.life.agent)
 	}
 	release := sync.OnceValue(func() bool { return r.cfg.Lease.Release(r.assigned.ID) })
-	// An upload may take long. Nothing runs any more, so the result must not be lost if the lease lapses meanwhile.
+	// An upload may take a long time, so the attempt is released from the lease first. The program has ended, and its
+	// result must not be lost if the lease lapses during the upload.
 	if r.upload != nil && !release() {
 		r.life.abandon(lease.ErrLapsed)
 	}
@@ -74,13 +77,13 @@ func (r *Runner) conclude(began time.Time, exit runtime.Exit, err error) (result
 	result.Attempt, result.ImageDigest = r.assigned.ID.Attempt, r.record.base.Digest
 	result.Usage, result.RefusedHosts, result.ArgsDropped = exit.Usage, r.hosts.Refused(), exit.ArgsDropped
 	if r.assigned.Spec.User == "" {
-		result.ImageUser = runtime.Reason(exit.User) // an image may name a very long one
+		result.ImageUser = runtime.Reason(exit.User) // Reason truncates the name, which may be very long.
 	}
 	if spooled = len(result.OnlyOnAgent()) > 0 || r.output.entry.HasWindow(); spooled {
 		result.Node, result.OutputAddr = r.cfg.Node, r.cfg.OutputAddr
 	}
-	// The container can repeat this exit and output for a process that adopts it. Usually the
-	// leader answers before the result needs to be written to the journal.
+	// A result is repeatable if the container can report the same exit and output to a process that adopts it. Such a
+	// result is not written to the journal yet, because the leader usually acknowledges it before that is needed.
 	repeatable = err == nil && exit.Repeatable && result.Outcome != task.Interrupted && !spooled && !result.UsesStore() && len(result.RefusedHosts) == 0
 	if !repeatable {
 		r.record.writeResult(result)
@@ -89,8 +92,8 @@ func (r *Runner) conclude(began time.Time, exit runtime.Exit, err error) (result
 	return result, spooled, repeatable
 }
 
-// report sends the result to the leader. It returns when that is committed, or after a
-// time limit once the result is in the journal.
+// report sends the result to the leader, and returns when the leader has committed it. If the commit takes too long,
+// report returns earlier, but only after the result is in the journal.
 func (r *Runner) report(result *task.Result, repeatable bool) {
 	answered := r.cfg.Reporter.Finished(r.assigned.ID, r.times.startedAt, result, r.times.Timings, r.times.endedAt)
 	if r.await(answered, quickAnswer) {
@@ -104,7 +107,7 @@ func (r *Runner) report(result *task.Result, repeatable bool) {
 	}
 }
 
-// await waits for an answer until the timeout or the end of the agent.
+// await reports whether the leader responds before the timeout passes and before the agent stops.
 func (r *Runner) await(answered <-chan struct{}, timeout time.Duration) bool {
 	select {
 	case <-answered:

@@ -12,7 +12,7 @@ import (
 	"ecs/internal/task"
 )
 
-// awaitFiles stores the task's files, if it has any. They are either part of its request, or its
+// awaitFiles stores the task's input files, if it has any. The files are either part of the task's request, or the
 // caller sends them now.
 func (l *launcher) awaitFiles() (err error) {
 	switch {
@@ -33,7 +33,7 @@ func (l *launcher) awaitFiles() (err error) {
 	return l.life.check()
 }
 
-// storeTar stores the tar of a request, and returns its path.
+// storeTar stores the tar that is part of the task's request, and returns its path.
 func (l *launcher) storeTar() (string, error) {
 	space := files.Space{Disk: l.cfg.Disk, Owner: l.Owner, Task: l.ID.Task}
 	path, err := files.Receive(l.life.work, l.cfg.FilesDir, bytes.NewReader(l.Spec.FilesTar), files.InputLimits(), space)
@@ -43,11 +43,12 @@ func (l *launcher) storeTar() (string, error) {
 	return path, err
 }
 
-// errFilesDamaged is the node's fault, so the attempt is repeated. It names no path, because the
-// task's caller sees it.
+// errFilesDamaged counts as the node's fault, so the task is retried. Its text names no path, because the task's caller
+// sees it.
 var errFilesDamaged = errors.New("the files that were sent for the task are damaged on its node")
 
-// verifyFiles checks the tar, which may have waited on the disk for a container and its start.
+// verifyFiles checks that the stored tar is undamaged. The tar may have been on the disk for a while, as the attempt
+// waited for its container to be created and started.
 func (l *launcher) verifyFiles() error {
 	if l.tar == "" {
 		return nil
@@ -77,14 +78,14 @@ func (l *launcher) dropFiles() {
 	}
 }
 
-// unpackTime is how long the start may take because of the files that were sent.
+// unpackTime returns the extra time that the start may take to unpack the input files.
 func (l *launcher) unpackTime() time.Duration {
 	if l.tar == "" {
 		return 0
 	}
 	info, err := os.Stat(l.tar)
 	if err != nil {
-		return 0 // the start will fail
+		return 0 // Without the tar, the start will fail anyway.
 	}
 	return time.Duration(info.Size()/unpackRate) * time.Second
 }

@@ -1,15 +1,18 @@
-// Package runner runs one attempt: it gets the image and a container, starts the program, waits for
-// its end, collects its files, uploads them if the cluster has an object store, reports the result and removes the container.
+// Package runner runs one attempt. It gets the image and a container, starts the program and waits for it to end. It
+// then collects the program's files, uploads them if the cluster has an object store, reports the result and removes
+// the container.
 //
-// A Runner takes these steps in one goroutine. Its lifetime says whether it may continue, a launcher
-// starts the program, a waiter sees it to its end, and its collection keeps the files. Its container tracks what the
-// engine has confirmed, and its recorder writes the journal. Its HostKeeper passes new lists of hosts to the container.
-// The runners of a node share a Factory, which limits how many of them collect files or
-// remove containers at the same time.
+// A Runner takes these steps in one goroutine, with the help of several types. A lifetime says whether the attempt may
+// continue. A launcher starts the program, a waiter waits for it to end, and a collection stores its files. A container
+// tracks what the engine has confirmed, and a recorder writes the journal. A HostKeeper passes changes of the host
+// allowlist to the container.
 //
-// ecs-init enforces timeouts.run. The leader enforces timeouts.total and cancellations, for which the runner sends the
-// stop signal, and SIGKILL after the grace period. The journal has the end of that period, so that a restart of the
-// agent does not extend it. The first request to stop decides the outcome.
+// The runners of a node share a Factory, which limits how many of them collect files or remove containers at the same
+// time.
+//
+// ecs-init enforces timeouts.run. The leader enforces timeouts.total and cancellations by asking the runner to stop the
+// attempt. The runner then sends the stop signal, and sends SIGKILL after the grace period. The journal records when
+// that period ends, so that a restart of the agent does not extend it. The first request to stop decides the outcome.
 package runner
 
 import (
@@ -38,7 +41,7 @@ import (
 	"ecs/internal/telemetry"
 )
 
-// LeaveGrace is the longest time between a program's stop signal and its kill if the node leaves.
+// LeaveGrace is the longest time between a program's stop signal and SIGKILL when the node leaves.
 const LeaveGrace = 5 * time.Second
 
 // Assignment is one attempt as the leader assigned it.
@@ -46,12 +49,13 @@ type Assignment struct {
 	ID         task.AttemptID
 	Spec       task.Spec
 	Secrets    task.Secrets
-	Headers    *task.Headers // set if the spec has an Authority
+	Headers    *task.Headers // Headers is set if the spec has an Authority.
 	CID, Owner string
-	Trace      string // W3C traceparent, or empty
+	Trace      string // Trace is a W3C traceparent, or empty.
 	Store      upload.Place
-	ImageKey   task.ImageKey // set for a stored image
-	// AwaitTurn returns when the rate of the task's batch lets the program start. It is nil if there is no rate.
+	ImageKey   task.ImageKey // ImageKey is set if the task uses a stored image.
+	// AwaitTurn blocks until the rate limit of the task's batch lets the program start. It is nil if there is no rate
+	// limit.
 	AwaitTurn func(context.Context, task.AttemptID) error
 }
 
@@ -73,11 +77,11 @@ type Health interface {
 type Config struct {
 	Node                 task.NodeID
 	OutputAddr, FilesDir string
-	Memory               int64 // the node's capacity
+	Memory               int64 // Memory is the node's memory capacity.
 	Removals             int
 	Runtime              runtime.Runtime
 	Images               images.Provider
-	Damage               *damage.Detector // may be nil
+	Damage               *damage.Detector // Damage may be nil.
 	Disk                 *disk.Manager
 	Warm                 *warm.Pool
 	Pressure             *pressure.Guard
@@ -95,7 +99,7 @@ type Config struct {
 type Factory struct {
 	cfg       Config
 	starts    pendingStarts
-	lastStart atomic.Pointer[time.Time] // see stallWatch
+	lastStart atomic.Pointer[time.Time] // lastStart is when a program last started on the node. stallWatch uses it.
 	adoptions adoptions
 	downloads downloads
 	collector collector
@@ -126,26 +130,32 @@ type Runner struct {
 	life      *lifetime
 	hosts     *HostKeeper
 	use       use.Meter
-	arrival   *files.Arrival  // nil if the task does not wait for files
-	left      *journal.Record // the record of an earlier process; nil if the attempt is new
+	arrival   *files.Arrival  // arrival is nil if the task does not wait for files.
+	left      *journal.Record // left is the journal record from an earlier process, or nil if the attempt is new.
 
-	live    atomic.Pointer[runtime.Container] // set once the program runs
-	image   atomic.Pointer[runtime.Image]     // set once the attempt has it
-	guarded atomic.Pointer[pressure.Task]     // set before live, if at all
-	settled chan struct{}                     // closed when the program runs, or when it is clear that it never will
+	// live is set once the program runs.
+	live atomic.Pointer[runtime.Container]
+	// image is set once the attempt has its image.
+	image atomic.Pointer[runtime.Image]
+	// guarded is set before live. It stays nil if package pressure cannot watch the container.
+	guarded atomic.Pointer[pressure.Task]
+	// settled is closed when the program runs, or when it is clear that the program will never run.
+	settled chan struct{}
 
 	// These fields belong to the goroutine of Run, except for collection.cancel.
-	container     container
-	record        recorder
-	times         timeline
-	output        output
-	collection    collection
-	upload        *storer // nil if the cluster has no object store
-	endPreemption func()  // lets the pool start warm containers again, and removals proceed
+	container  container
+	record     recorder
+	times      timeline
+	output     output
+	collection collection
+	upload     *storer // upload is nil if the cluster has no object store.
+	// endPreemption allows the background work again that Run holds back during the start. That work is starting warm
+	// containers and removing old containers.
+	endPreemption func()
 }
 
-// New returns the runner of a new attempt. ctx outlives the attempt. When it ends, the runner
-// gives up, and leaves behind what it has not ended or removed yet.
+// New returns the runner of a new attempt. ctx should outlive the attempt. When ctx ends, the runner gives up, and
+// leaves behind any program or container that it has not ended or removed yet.
 func (f *Factory) New(ctx context.Context, a Assignment) *Runner {
 	log := f.cfg.Log.With("task", a.ID.Task, "attempt", a.ID.Attempt, "cid", a.CID, "owner", a.Owner)
 	if id := telemetry.TraceID(a.Trace); id != "" {
@@ -154,7 +164,7 @@ func (f *Factory) New(ctx context.Context, a Assignment) *Runner {
 	r := &Runner{assigned: a, cfg: &f.cfg, starts: &f.starts, lastStart: &f.lastStart, adoptions: &f.adoptions, remover: f.remover, log: log,
 		downloads: &f.downloads, life: newLifetime(ctx, a.ID, f.cfg.Lease), hosts: newHostKeeper(&a.Spec, a.Headers), settled: make(chan struct{})}
 	r.container = container{log: log, metrics: f.cfg.Metrics, beforeEnd: func() {
-		if !r.life.abandoned() { // the output of an abandoned attempt is not needed
+		if !r.life.abandoned() { // The output of an abandoned attempt is not needed.
 			r.output.secure()
 		}
 	}}
@@ -169,11 +179,11 @@ func (f *Factory) New(ctx context.Context, a Assignment) *Runner {
 	return r
 }
 
-// Run runs the attempt. It calls over once, with the result that it will report, or with nil if
-// the attempt was abandoned and has ended. spooled means that the spool has to keep the output.
-// Run then removes the container, and returns true if it has left one to the sweeper.
+// Run runs the attempt. When the attempt has ended, Run calls over once. The result argument is the result that Run
+// will report, or nil if the attempt was abandoned. spooled means that the spool has to keep the output. Run then
+// removes the container. It returns true if it has left the container to the sweeper instead.
 func (r *Runner) Run(over func(result *task.Result, spooled bool)) (leftover bool) {
-	defer r.life.abandon(nil) // frees the contexts
+	defer r.life.abandon(nil) // This call releases the attempt's contexts.
 	defer r.output.securing.Wait()
 	calm, started := r.cfg.Warm.Preempt(), r.remover.burst.enter()
 	r.endPreemption = func() { calm(); started() }
@@ -189,8 +199,8 @@ func (r *Runner) Run(over func(result *task.Result, spooled bool)) (leftover boo
 	if result == nil {
 		over(nil, false)
 	} else {
-		// If the program will be run again, the task's record does not contain this attempt's
-		// output, so clients that follow the task read it from the spool.
+		// If the program will be retried, the task's record will not contain this attempt's output. Clients that follow
+		// the task then have to read that output from the spool.
 		again := r.assigned.Spec.ProgramRetries > 0 && r.assigned.Spec.ProgramFailed(result)
 		if !again && !spooled {
 			r.output.entry.EvictFirst()
@@ -200,7 +210,8 @@ func (r *Runner) Run(over func(result *task.Result, spooled bool)) (leftover boo
 	}
 	if r.container.exists() {
 		r.endPreemption()
-		if r.life.work.Err() == nil && r.container.state == ended { // a stopped program may be filling the disk
+		// The removal is not postponed after a stop, because a stopped program may be filling the disk.
+		if r.life.work.Err() == nil && r.container.state == ended {
 			r.remover.burst.await(r.life.agent, cmp.Or(exit.Usage.MemoryPeak, r.assigned.Spec.Resources.Memory))
 		}
 		r.remover.remove(r.life.agent, &r.container)
@@ -208,9 +219,9 @@ func (r *Runner) Run(over func(result *task.Result, spooled bool)) (leftover boo
 	return r.container.leftover
 }
 
-// execute runs the attempt until its program has ended or it can't continue. The error is a
-// *Stopped, errLeaving, an exceeded limit, a *runtime.Failure, the reason for an abandonment, or
-// an error of the engine.
+// execute runs the attempt until its program has ended or the attempt cannot continue. The error is a *Stopped,
+// errLeaving, an exceeded limit, a *runtime.Failure, the reason why the attempt was abandoned, or an error of the
+// engine.
 func (r *Runner) execute() (runtime.Exit, error) {
 	release := func() {}
 	defer func() { release() }()
@@ -273,7 +284,7 @@ func (r *Runner) Owner() string { return r.assigned.Owner }
 // Log returns the logger of the attempt.
 func (r *Runner) Log() *slog.Logger { return r.log }
 
-// Container returns the container once the program has been started, and nil before.
+// Container returns the attempt's container, or nil if the program has not been started yet.
 func (r *Runner) Container() runtime.Container {
 	if live := r.live.Load(); live != nil {
 		return *live
@@ -281,22 +292,24 @@ func (r *Runner) Container() runtime.Container {
 	return nil
 }
 
-// Image returns the image that the attempt uses. It is zero before the attempt has one, and may lack its ID after an adoption.
+// Image returns the image that the attempt uses, or the zero value if the attempt has no image yet. The ID may be empty
+// if the attempt was adopted.
 func (r *Runner) Image() runtime.Image { return *cmp.Or(r.image.Load(), &runtime.Image{}) }
 
-// Hosts returns the keeper of the attempt's list of hosts.
+// Hosts returns the HostKeeper that holds the attempt's host allowlist.
 func (r *Runner) Hosts() *HostKeeper { return r.hosts }
 
-// Guarded returns the task as package pressure knows it, or nil if it does not.
+// Guarded returns the attempt's handle in package pressure, or nil if that package does not watch the attempt.
 func (r *Runner) Guarded() *pressure.Task { return r.guarded.Load() }
 
-// Use returns the attempt's meter, for which the start or the adoption of the program is the first use.
+// Use returns the meter that tracks when the attempt was last used. The start or the adoption of the program counts as
+// the first use.
 func (r *Runner) Use() *use.Meter { return &r.use }
 
 // Settled returns a channel that is closed when the result of Container no longer changes.
 func (r *Runner) Settled() <-chan struct{} { return r.settled }
 
-// Arrival returns where a caller sends the attempt's files, or nil if it expects none.
+// Arrival returns the receiver of the attempt's input files, or nil if the attempt does not wait for files.
 func (r *Runner) Arrival() *files.Arrival { return r.arrival }
 
 // Abandon ends the attempt without a report. It does not block.
@@ -309,11 +322,12 @@ func (r *Runner) Abandoned() error { return context.Cause(r.life.attempt) }
 // after the grace period. A later call can only shorten that period.
 func (r *Runner) Stop(why *Stopped, grace time.Duration) { r.life.askToEnd(why, grace) }
 
-// Saved reports whether the attempt has been stopped with the outcome task.Paused, also by an earlier process.
+// Saved reports whether the attempt has been stopped with the outcome task.Paused, by this agent process or by an
+// earlier one.
 func (r *Runner) Saved() bool { return r.life.saved() }
 
-// EndForLeaving ends the attempt because the node leaves. There is no report, unless the
-// program has ended and only its files or their upload are missing.
+// EndForLeaving ends the attempt because the node is leaving. The attempt is reported only if its program has already
+// ended, and nothing is left to do but to collect or upload its files.
 func (r *Runner) EndForLeaving() {
 	r.life.leave(errLeaving)
 	switch cut := r.collection.cancel.Load(); {

@@ -12,22 +12,22 @@ import (
 	"ecs/internal/task"
 )
 
-// lastUpload is how long an upload continues when the node leaves, or when the task is stopped after
-// its program has ended.
+// lastUpload is how long an upload may still continue after the node has begun to leave. The same limit applies if the
+// task is stopped after its program has ended.
 const lastUpload = 3 * time.Second
 
-// reasonIncomplete explains why a result is shorter than its task allows.
+// reasonIncomplete tells the caller why a result has less output or fewer files than the task's limits allow.
 const reasonIncomplete = "only a part of the output or the files was kept, because the object store did not accept them in time and the agent had no space for them"
 
-// leastWait is how long an item waits at least for a store that fails; see storer.spares.
+// leastWait is the minimum time that a batch item waits for a failing object store. See storer.spares for the reason.
 const leastWait = 10 * time.Minute
 
-// storer brings the result of an attempt into the object store, and decides what happens if that fails.
+// storer uploads the result of an attempt to the object store, and decides what happens if the upload fails.
 type storer struct {
 	*upload.Attempt
 	collection *collection
-	incomplete bool        // files were left out because the store failed
-	gaveUp     atomic.Bool // the attempt has waited in vain, and must run again
+	incomplete bool        // incomplete means that files were left out because the store failed.
+	gaveUp     atomic.Bool // gaveUp means that the wait for the store has timed out, so the task must run again.
 }
 
 // newStorer starts to upload the output. It returns nil if the cluster has no object store.
@@ -35,19 +35,22 @@ func newStorer(c *collection, uploads *upload.Service) *storer {
 	if c.assigned.Store.URL == "" {
 		return nil
 	}
-	ctx, _ := afterGrace(c.life.attempt, c.life.staying, lastUpload) // it ends with the attempt
+	// The cancel function is not needed, because ctx ends together with the attempt.
+	ctx, _ := afterGrace(c.life.attempt, c.life.staying, lastUpload)
 	return &storer{collection: c, Attempt: uploads.Begin(ctx, c.assigned.Store, c.output.entry, c.assigned.Spec.MaxOutput, c.log)}
 }
 
-// spares reports whether the attempt waits for a store that fails, instead of losing a part of its result or
-// displacing other results in the spool. Items do, because a batch could fill any spool before it is read.
+// spares reports whether the attempt should wait for a failing object store. The alternative is to lose a part of its
+// result, or to evict other results from the spool. Only batch items wait, because a batch could fill any spool before
+// its results are read.
 func (s *storer) spares() bool {
 	c := s.collection
 	return c.assigned.ID.Task.IsItem() && s.Usable() && c.container.state == ended && c.life.work.Err() == nil && c.life.staying.Err() == nil
 }
 
-// waitsLonger reports whether such an attempt tries the store again. It keeps other tasks from its CPU and memory
-// meanwhile, so it waits only as long as it would take to run again, or leastWait. It then gives up, unless it may run only once.
+// waitsLonger reports whether an attempt that waits for the object store should try the store again. A waiting attempt
+// keeps its CPU and memory from other tasks. It therefore waits only as long as its program has run, but at least
+// leastWait. After that time it sets gaveUp, unless the task may run only once.
 func (s *storer) waitsLonger() bool {
 	c := s.collection
 	if !s.gaveUp.Load() && time.Since(c.times.endedAt) < max(leastWait, c.times.Run) {
@@ -57,8 +60,8 @@ func (s *storer) waitsLonger() bool {
 	return false
 }
 
-// collect uploads the task's files. If that fails, or soon after cut has ended, it keeps as many
-// as possible in the spool instead.
+// collect uploads the task's files. The upload is cancelled lastUpload after cut has ended. If the upload fails or is
+// cancelled, collect stores as many files as possible in the spool instead.
 func (s *storer) collect(cut context.Context) (task.Outputs, error) {
 	uploading, cancel := afterGrace(s.collection.life.attempt, cut, lastUpload)
 	defer cancel()
@@ -75,7 +78,7 @@ func (s *storer) collect(cut context.Context) (task.Outputs, error) {
 	}
 }
 
-// try is one try of collect. stalled is true if files are missing because the store did not accept them in time.
+// try does one round of collect. stalled is true if files are missing because the store did not accept them in time.
 func (s *storer) try(cut, uploading context.Context) (kept task.Outputs, stalled bool, err error) {
 	c := s.collection
 	job := upload.Files{From: c.container.handle, Paths: c.assigned.Spec.Outputs, Silence: collectTimeout,
@@ -86,7 +89,9 @@ func (s *storer) try(cut, uploading context.Context) (kept task.Outputs, stalled
 		return stored, false, err
 	case !errors.Is(err, objectstore.ErrStalled) && !errors.Is(err, upload.ErrUnusable) && uploading.Err() == nil:
 		c.output.entry.SpareOthers(false)
-		kept, err = c.collectLeast() // the container has failed, perhaps only for its many files
+		// The error came from the container and not from the store. The container may only have had too many files, so
+		// try again with the smaller limits of the spool.
+		kept, err = c.collectLeast()
 		return kept, false, err
 	}
 	limits := collect.Limits{Bytes: min(job.Bytes, c.output.spool.TarRoom()), Entries: task.MaxStoredEntries}
@@ -96,7 +101,7 @@ func (s *storer) try(cut, uploading context.Context) (kept task.Outputs, stalled
 		kept, err = c.collectLeast()
 	}
 	if err == nil && (!kept.Truncated || limits.Bytes == job.Bytes && kept.Entries < limits.Entries) {
-		return kept, false, nil // the store would have no more
+		return kept, false, nil // The spool has every file that an upload would have included.
 	}
 	stalled = true
 	if !final && cut.Err() == nil {
@@ -111,8 +116,9 @@ func (s *storer) try(cut, uploading context.Context) (kept task.Outputs, stalled
 	return kept, stalled, err
 }
 
-// finish waits until the store has the output of a result, and records that in the result. If the result
-// lacks something because the node leaves, or because the attempt has given up, the task runs again.
+// finish waits until the object store has the attempt's output, and records that in result. The task runs again if the
+// attempt has given up waiting for the store. A task that may be repeated also runs again if its result is incomplete
+// because the node is leaving.
 func (s *storer) finish(result *task.Result) {
 	c := s.collection
 	persist := func(fitsSpool bool) bool {
@@ -133,8 +139,8 @@ func (s *storer) finish(result *task.Result) {
 	}
 }
 
-// afterGrace returns a context that ends with parent, or a grace period after signal has ended. It then
-// has the cause of signal.
+// afterGrace returns a context that ends when parent ends, or one grace period after signal has ended. In the second
+// case, the context's cause is the cause of signal.
 func afterGrace(parent, signal context.Context, grace time.Duration) (context.Context, func()) {
 	ctx, cancel := context.WithCancelCause(parent)
 	unwatch := context.AfterFunc(signal, func() {

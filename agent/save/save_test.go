@@ -29,7 +29,8 @@ import (
 	ecsv1 "ecs/proto/ecs/v1"
 )
 
-// files is every attempt of a node. The id of each task is also its owner.
+// files is a fake that implements both Attempts and runtime.Saver. The function writes the files of every attempt. The
+// fake uses the ID of each task as its owner.
 type files func(context.Context, io.Writer) error
 
 func (f files) Saver(_ context.Context, id task.AttemptID) (runtime.Saver, string, error) {
@@ -76,11 +77,12 @@ func (c *caller) changes(s *Server, owner task.ID) error {
 
 func noise() []byte {
 	content := make([]byte, 3<<20)
-	_, _ = rand.NewChaCha8([32]byte{}).Read(content) // never fails
+	_, _ = rand.NewChaCha8([32]byte{}).Read(content) // ChaCha8.Read never fails.
 	return content
 }
 
-// withSpare returns the manager of a disk that has so many bytes more than a copy must leave free.
+// withSpare returns the manager of a fake disk on which a copy may use spare() bytes. The rest of the disk's free space
+// is the amount that a copy must leave free.
 func withSpare(t *testing.T, spare func() int64) *disk.Manager {
 	return disktest.Start(t, func() int64 { return 2<<30 + spare() })
 }
@@ -116,7 +118,8 @@ func TestTheDiskIsUsedOnlyIfItHasRoom(t *testing.T) {
 	}
 }
 
-// A sparse file costs its owner nothing, so its copy must not take the disk from other owners.
+// The holes of a sparse file do not count against its owner, so a copy of the file must not fill the disk that other
+// owners need.
 func TestZerosTakeNoRoomOnTheDisk(t *testing.T) {
 	zeros := make([]byte, 1<<20)
 	want, dir := slices.Concat(zeros, zeros, noise()[:len(zeros)], zeros, zeros, zeros), t.TempDir()

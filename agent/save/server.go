@@ -23,31 +23,33 @@ import (
 	"ecs/proto/ecs/v1/rpc"
 )
 
-// places is the size of the pool of each method. One owner can have half as many calls in progress, and its others wait.
+// places is the size of each pool that limits concurrent calls. One owner can have half that many calls in progress,
+// and the owner's further calls wait.
 const places = 8
 
 // Attempts finds the attempts that run on this node.
 type Attempts interface {
 	// Saver returns the files of an attempt and the owner of its task, or server.ErrNoAttempt.
 	Saver(ctx context.Context, id task.AttemptID) (files runtime.Saver, owner string, err error)
-	// Use returns the meter of an attempt, or server.ErrNoAttempt.
+	// Use returns the meter that tracks when an attempt was last used, or server.ErrNoAttempt.
 	Use(ctx context.Context, id task.AttemptID) (*use.Meter, error)
 	// EndSaved ends an attempt with the outcome task.Paused.
 	EndSaved(id task.AttemptID)
 }
 
-// Server implements rpc.SavesServer. It leaves it to server.Guard to check who calls.
+// Server implements rpc.SavesServer. It does not check the caller's identity, because server.Guard does that.
 type Server struct {
 	rpc.UnimplementedSavesServer
 	attempts Attempts
 	dir      string
-	left     []string // the files of earlier processes
+	left     []string // left lists the files that earlier processes have left in dir.
 	disk     *disk.Manager
-	// The pools are separate, because a caller may ask for the base before it has read the changes.
+	// Changes and base images have separate pools, because a caller may ask for the base image before it has read the
+	// changes.
 	changes, bases *shares.Pool
 }
 
-// NewServer returns a server that keeps changes in dir until they are sent. space may be nil.
+// NewServer returns a server that buffers a container's changes in dir until they are sent. space may be nil.
 func NewServer(attempts Attempts, dir string, space *disk.Manager) *Server {
 	return &Server{attempts: attempts, dir: dir, left: filesIn(dir), disk: space,
 		changes: shares.NewPool(places), bases: shares.NewPool(places)}
@@ -85,7 +87,8 @@ func requestOf(q *ecsv1.SaveRequest, spool runtime.Spool) runtime.SaveRequest {
 	return runtime.SaveRequest{Saved: q.GetSavedLayers(), Room: q.GetRoom(), Quota: q.GetQuota(), Spool: spool}
 }
 
-// unchanged returns false after an error, which the save then reports.
+// unchanged reports whether the attempt's files are unchanged. After an error it returns false, so that the save goes
+// ahead and reports the error.
 func (s *Server) unchanged(ctx context.Context, q *ecsv1.SaveRequest) bool {
 	files, owner, err := s.attempts.Saver(ctx, wire.ToAttemptID(q.GetToken()))
 	if err != nil || s.changes.Await(ctx, owner, 1) != nil {
@@ -119,7 +122,8 @@ func (s *Server) suspend(ctx context.Context, q *ecsv1.SaveRequest, stream grpc.
 	})
 }
 
-// sendChanges describes the image of a container, and then sends the layer that write writes and finishes.
+// sendChanges sends the description of a container's base image. It then calls write, which has to write the layer of
+// changes and finish it.
 func sendChanges(ctx context.Context, q *ecsv1.SaveRequest, files runtime.Saver, send func(*ecsv1.SavedPiece) error, write func(*layerSender) error) error {
 	origin, err := files.Origin(ctx)
 	if err != nil {
@@ -139,7 +143,8 @@ func sendChanges(ctx context.Context, q *ecsv1.SaveRequest, files runtime.Saver,
 	return write(&layerSender{zip: zip, send: send})
 }
 
-// layerSender compresses and sends a layer, or sends no data at all if nothing is written.
+// layerSender compresses and sends a layer. If nothing is written to it, it sends no data, not even an empty compressed
+// stream.
 type layerSender struct {
 	zip   *packed.Writer
 	send  func(*ecsv1.SavedPiece) error
@@ -173,7 +178,7 @@ func (s *Server) Base(q *ecsv1.SaveRequest, stream grpc.ServerStreamingServer[ec
 	})
 }
 
-// serve calls send when it is the turn of the attempt's owner.
+// serve calls send once the attempt's owner has a slot in pool. It converts errors to gRPC statuses.
 func (s *Server) serve(ctx context.Context, q *ecsv1.SaveRequest, pool *shares.Pool, send func(runtime.Saver) error) error {
 	files, owner, err := s.attempts.Saver(ctx, wire.ToAttemptID(q.GetToken()))
 	if err == nil {
@@ -193,7 +198,7 @@ func (s *Server) serve(ctx context.Context, q *ecsv1.SaveRequest, pool *shares.P
 	case errors.Is(err, server.ErrNoAttempt), errors.Is(err, runtime.ErrEnded):
 		code = codes.NotFound
 	case errors.Is(err, runtime.ErrCannotSave):
-		// The answer of the API has this beginning as its title.
+		// The prefix is removed, because the API's response already has the same text as its title.
 		return status.Error(codes.FailedPrecondition, strings.TrimPrefix(err.Error(), runtime.ErrCannotSave.Error()+": "))
 	case errors.Is(err, runtime.ErrTooLarge):
 		code = codes.OutOfRange

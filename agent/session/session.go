@@ -27,7 +27,7 @@ import (
 	"ecs/internal/wait"
 )
 
-// Reasons for the end of a session. Any other error is the connection's.
+// These errors are the reasons why a session ends. Any other error comes from the connection.
 var (
 	errSilent      = errors.New("no response in time")
 	errUnreachable = errors.New("no connection in time")
@@ -42,13 +42,13 @@ var (
 	errUnexpected  = errors.New("unexpected response")
 )
 
-// redirected means that the control node is not the leader. addr is the leader, or empty
-// if there is none.
+// redirected means that the control node is not the leader. addr is the leader's address, or empty if there is no
+// leader.
 type redirected struct{ addr string }
 
 func (r *redirected) Error() string { return fmt.Sprintf("not the leader, try %q", r.addr) }
 
-// replaced means that the control node does not answer, and that another one leads now.
+// replaced means that the control node does not respond, and that another control node leads now.
 type replaced struct{ by string }
 
 func (r *replaced) Error() string { return fmt.Sprintf("no response in time, and %s leads now", r.by) }
@@ -58,20 +58,21 @@ type refused struct{ reason string }
 
 func (r *refused) Error() string { return "refused: " + r.reason }
 
-// Attempts is the supervisor of the node's attempts. Its methods fail only after it has stopped.
+// Attempts is the supervisor of the node's attempts. Its methods fail only after the supervisor has stopped.
 type Attempts interface {
 	// Assign starts an attempt.
 	Assign(runner.Assignment) error
-	// Stop ends an attempt at the leader's request. grace is that of the request, or zero.
+	// Stop ends an attempt at the leader's request. grace is the grace period in the request, or zero if the request
+	// has none.
 	Stop(id task.AttemptID, why *runner.Stopped, grace time.Duration) error
-	// SetHosts replaces an attempt's list of hosts, unless that has a higher version, and its headers, unless the new ones are nil.
-	// It does not wait for the container.
+	// SetHosts replaces an attempt's host allowlist, unless the current allowlist has a higher version. It also
+	// replaces the attempt's headers, unless headers is nil. It does not wait until the container has the changes.
 	SetHosts(id task.AttemptID, version uint64, allowed []string, headers *task.Headers) error
-	// Answered handles the leader's answer to a status. final means that the status was the
-	// attempt's end, and stale that the task does not wait for the attempt any more.
+	// Answered handles the leader's acknowledgement of a status. final means that the status reported the attempt's
+	// end. stale means that the task no longer waits for this attempt.
 	Answered(id task.AttemptID, final, stale bool) error
-	// Unsettled returns the attempts that run, and those whose result the leader has not
-	// acknowledged. With awaitAbandoned, it first waits until all abandoned attempts have ended.
+	// Unsettled returns the running attempts, and the attempts whose result the leader has not acknowledged. If
+	// awaitAbandoned is set, it first waits until all abandoned attempts have ended.
 	Unsettled(ctx context.Context, awaitAbandoned bool) ([]Unsettled, error)
 }
 
@@ -82,8 +83,8 @@ type Config struct {
 	Dial      func(ctx context.Context, addr string) (*grpc.ClientConn, error)
 	Now       func() time.Duration
 	Leave     func()
-	Node      func() *task.Node // describes this node for a Hello
-	SpoolFree func() int64      // the space for other agents' output; nil if the node accepts none
+	Node      func() *task.Node // Node describes this node for a Hello.
+	SpoolFree func() int64      // SpoolFree returns the space for other agents' output. It is nil if none is accepted.
 	Attempts  Attempts
 	Reporter  *Reporter
 	Lease     *lease.Lease
@@ -101,15 +102,15 @@ type Config struct {
 // starts again when the connection breaks.
 type Session struct {
 	cfg      Config
-	farewell chan struct{}                // closed by Goodbye
-	current  atomic.Pointer[leaderStream] // the open stream, if there is one
+	farewell chan struct{}                // Goodbye closes this channel.
+	current  atomic.Pointer[leaderStream] // current is the open stream, or nil.
 
-	// These fields belong to the goroutine of Run. During a visit, it lends conns to the lookout.
+	// Only the goroutine of Run uses these fields. The exception is conns, which the lookout uses while visit runs.
 	conns   *connections
 	targets targets
-	newest  uint64 // the highest known term
-	epoch   uint64 // the last known epoch of this node, even if its lease is over
-	leader  string // the address of the last session
+	newest  uint64 // newest is the highest known term.
+	epoch   uint64 // epoch is the last known epoch of this node, even if its lease is over.
+	leader  string // leader is the address of the control node that had the last session.
 }
 
 // New returns a Session that is not connected. Run connects it.
@@ -126,17 +127,17 @@ func (s *Session) Leader() (addr string, term uint64, connected bool) {
 	return "", 0, false
 }
 
-// Goodbye tells the leader that all attempts have ended and that the node gives up its lease. Run
-// returns when the leader has answered. Goodbye does not block, and may be called only once.
+// Goodbye tells the leader that all attempts have ended and that the node gives up its lease. Run returns when the
+// leader has responded. Goodbye does not block, and may be called only once.
 func (s *Session) Goodbye() { close(s.farewell) }
 
-// Run keeps a session open until ctx ends or goodbye was sent.
+// Run keeps a session open until ctx ends, or until the leader has responded to Goodbye.
 func (s *Session) Run(ctx context.Context) {
 	defer s.conns.keep(ctx, nil)
 	for ctx.Err() == nil {
 		addr := s.choose(ctx)
 		if addr == "" {
-			continue // ctx has ended, or a control node has appeared
+			continue // Either ctx has ended, or the list of control nodes has changed.
 		}
 		err := s.visit(ctx, addr)
 		if ctx.Err() != nil || errors.Is(err, errSaidGoodbye) {
@@ -146,12 +147,12 @@ func (s *Session) Run(ctx context.Context) {
 	}
 }
 
-// choose returns the next control node to connect to, after a pause if necessary, or ""
-// to choose again.
+// choose returns the next control node to connect to, after a pause if necessary. If no control node is known, choose
+// waits for a change and returns "", and the caller has to call it again.
 func (s *Session) choose(ctx context.Context) string {
 	addrs, changed := s.cfg.Controls()
 	if len(addrs) == 0 && s.leader != "" {
-		addrs = []string{s.leader} // gossip knows no control node, so try the last leader
+		addrs = []string{s.leader} // Gossip knows no control node, so try the last leader.
 	}
 	addr, pause := s.targets.next(addrs, time.Now())
 	if addr == "" {
@@ -160,16 +161,17 @@ func (s *Session) choose(ctx context.Context) string {
 	}
 	s.conns.keep(ctx, append(slices.Clone(addrs), addr))
 	if pause > 0 {
-		_ = wait.Sleep(ctx, pause) // Run checks ctx
+		_ = wait.Sleep(ctx, pause) // The error is ignored, because Run checks ctx.
 	}
 	return addr
 }
 
-// After maxWarnings consecutive failures, further ones are only logged at debug level.
+// After maxWarnings consecutive failures, further failures are logged only at debug level.
 const maxWarnings = 10
 
-// handleFailure decides how to continue after a session has ended. It keeps the connection, because gRPC notices
-// a broken one. A leader that has stepped down under load must not also get a handshake from every agent.
+// handleFailure decides how to continue after a session has ended. It usually keeps the connection, because gRPC
+// notices by itself when a connection is broken. Reconnecting would also hit a leader that has stepped down under load
+// with a handshake from every agent.
 func (s *Session) handleFailure(addr string, err error) {
 	now := time.Now()
 	var redirect *redirected
@@ -213,17 +215,17 @@ func (s *Session) handleFailure(addr string, err error) {
 	}
 }
 
-// visit opens a session with one control node and returns when it ends, with the reason.
+// visit runs one session with a control node, and returns the reason why the session ended.
 func (s *Session) visit(ctx context.Context, addr string) error {
 	epoch, void := s.cfg.Lease.Begin()
-	// The leader treats attempts that the Hello does not name as ended, so they have to
-	// end first.
+	// The leader treats attempts that the Hello does not name as ended. Abandoned attempts are not named, so they have
+	// to end before a new registration.
 	running, err := s.cfg.Attempts.Unsettled(ctx, epoch == 0)
 	if err != nil {
 		return err
 	}
 	if wait.IsClosed(void) {
-		return errVoid // meanwhile the list of attempts has changed
+		return errVoid // The lease has lapsed meanwhile, so the list of attempts is outdated.
 	}
 	conn, err := s.conns.get(ctx, addr)
 	if err != nil {
@@ -245,13 +247,13 @@ func (s *Session) visit(ctx context.Context, addr string) error {
 		s.current.Store(nil)
 	}
 	if cause := context.Cause(ctx); cause != nil && !errors.Is(err, errSaidGoodbye) {
-		return cause // the cause, and not its effect on the stream
+		return cause // The stream's error is only a consequence of this cause.
 	}
 	return err
 }
 
-// broken explains a closed stream: without an error it means that the control node has
-// stopped.
+// broken turns the io.EOF of a closed stream into an error that says that the control node has ended the session. It
+// returns other errors unchanged.
 func broken(err error) error {
 	if errors.Is(err, io.EOF) {
 		return errors.New("the control node ended the session")

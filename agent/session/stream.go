@@ -26,7 +26,8 @@ import (
 const (
 	// openTimeout limits the time to connect.
 	openTimeout = time.Second
-	// helloTimeout limits the wait for the answer to a Hello. The lease of a later Welcome would have lapsed.
+	// helloTimeout limits the wait for the response to a Hello. If the Welcome came any later, the lease that it grants
+	// would already have lapsed.
 	helloTimeout = task.DefaultLease - task.FenceAhead
 )
 
@@ -36,23 +37,23 @@ type leaderStream struct {
 	targets    *targets
 	farewell   <-chan struct{}
 	addr       string
-	void       <-chan struct{} // closed when the Hello is no longer correct
-	ctx        context.Context // ends with the stream
+	void       <-chan struct{} // void is closed when the Hello is no longer valid.
+	ctx        context.Context // ctx ends together with the stream.
 	cancel     context.CancelCauseFunc
 	awaitTurn  func(context.Context, task.AttemptID) error
 	client     rpc.SessionsClient
 	stream     rpc.Sessions_SessionClient
-	epoch      uint64 // the node's last known epoch, which is that of this stream after its Welcome
-	term       uint64 // the highest known term, which is that of the leader after its Welcome
+	epoch      uint64 // epoch is the node's last known epoch. The Welcome updates it.
+	term       uint64 // term is the highest known term. The Welcome sets it to the leader's term.
 	heartbeats heartbeats
 	lookout    *lookout
-	images     imageReport // after the Welcome, only send uses it
-	// leaving means that goodbye is being sent or was sent. If the leader then closes the
-	// stream without an error, that is its answer.
+	images     imageReport // After the Welcome, only the send method uses images.
+	// leaving means that the Goodbye message is being sent or was sent. The leader confirms a Goodbye by closing the
+	// stream without an error.
 	leaving atomic.Bool
 }
 
-// open connects, sends the Hello and handles the answer.
+// open connects, sends the Hello and handles the response.
 func (l *leaderStream) open(ctx context.Context, conn *grpc.ClientConn, epoch uint64, running []Unsettled) error {
 	timeout := time.AfterFunc(openTimeout, func() { l.cancel(errUnreachable) })
 	defer timeout.Stop()
@@ -73,7 +74,8 @@ func (l *leaderStream) open(ctx context.Context, conn *grpc.ClientConn, epoch ui
 		hello.Replaces = new(l.epoch)
 	}
 	if err := stream.Send(&ecsv1.AgentMessage{Kind: &ecsv1.AgentMessage_Hello{Hello: hello}}); err != nil && !errors.Is(err, io.EOF) {
-		return fmt.Errorf("say hello: %w", err) // after io.EOF, Recv returns the reason
+		// An io.EOF from Send is not handled here, because the following Recv returns the actual reason.
+		return fmt.Errorf("say hello: %w", err)
 	}
 	m, err := stream.Recv()
 	if err != nil {
@@ -98,7 +100,9 @@ func (l *leaderStream) welcome(m *ecsv1.ControlMessage, resumed uint64, sent tim
 	}
 	l.term, l.epoch = m.GetTerm(), m.GetEpoch()
 	l.images = imageReport{asChanges: w.GetImageChanges()}
-	if l.epoch != resumed || len(forget) > 0 { // otherwise a disk that hangs would keep the agent from handing its tasks back
+	// The lease is saved only if the Welcome has changed it. If every session saved it, a disk that hangs would keep
+	// the agent from handing its tasks back to the leader.
+	if l.epoch != resumed || len(forget) > 0 {
 		l.cfg.Lease.Save()
 	}
 	l.cfg.Metrics.IncrCounter([]string{"agent", "sessions"}, 1)
@@ -114,7 +118,7 @@ func (l *leaderStream) welcome(m *ecsv1.ControlMessage, resumed uint64, sent tim
 	return nil
 }
 
-// checkRefused returns an error if the answer redirects or refuses this node.
+// checkRefused returns an error if the message redirects or refuses this node.
 func (l *leaderStream) checkRefused(m *ecsv1.ControlMessage) error {
 	if r := m.GetRedirect(); r != nil {
 		return &redirected{addr: r.GetRpcAddr()}
@@ -124,7 +128,7 @@ func (l *leaderStream) checkRefused(m *ecsv1.ControlMessage) error {
 	case r == nil:
 		return nil
 	case m.GetTerm() != 0 && m.GetTerm() < l.term:
-		return errOldTerm // a former leader can't decide that
+		return errOldTerm // A former leader has no authority to refuse the node.
 	case r.Replace != nil:
 		l.epoch = r.GetReplace()
 		return errOtherEpoch
@@ -179,7 +183,7 @@ func (l *leaderStream) handleMessages(ctx context.Context, in <-chan *ecsv1.Cont
 			if err != nil && !errors.Is(err, io.EOF) {
 				return fmt.Errorf("send to %s: %w", l.addr, err)
 			}
-			sent = nil // after io.EOF, received has the reason
+			sent = nil // The stream has ended or Goodbye was sent. The received channel will deliver the reason.
 		case err := <-received:
 			if l.leaving.Load() && errors.Is(err, io.EOF) {
 				return errSaidGoodbye
@@ -195,7 +199,7 @@ func (l *leaderStream) handleMessages(ctx context.Context, in <-chan *ecsv1.Cont
 	}
 }
 
-// handle processes one message and reports whether it answered a heartbeat.
+// handle processes one message, and reports whether the message was the response to a heartbeat.
 func (l *leaderStream) handle(m *ecsv1.ControlMessage) (answered bool, err error) {
 	if err := l.checkRefused(m); err != nil {
 		return false, err
@@ -204,7 +208,7 @@ func (l *leaderStream) handle(m *ecsv1.ControlMessage) (answered bool, err error
 	case m.GetTerm() < l.term:
 		return false, errOldTerm
 	case m.GetTerm() > l.term:
-		return false, errNewTerm // a new term requires a new Hello
+		return false, errNewTerm // A new term requires a new Hello.
 	case m.GetEpoch() != l.epoch:
 		return false, fmt.Errorf("%w: for epoch %d in epoch %d", errUnexpected, m.GetEpoch(), l.epoch)
 	}
@@ -245,7 +249,8 @@ func (l *leaderStream) handle(m *ecsv1.ControlMessage) (answered bool, err error
 		a := kind.Status
 		return false, l.cfg.Attempts.Answered(wire.ToAttemptID(a.GetToken()), a.GetFinal(), a.GetStale())
 	}
-	return false, nil // an unknown message is safe to ignore, because a newer leader does not rely on it
+	// An unknown message is safe to ignore, because a newer leader does not rely on the agent understanding it.
+	return false, nil
 }
 
 func (l *leaderStream) assign(a *ecsv1.Assignment) error {
@@ -257,7 +262,8 @@ func (l *leaderStream) assign(a *ecsv1.Assignment) error {
 	if a.GetPaced() {
 		o.AwaitTurn = l.awaitTurn
 	}
-	l.cfg.Warm.Assigned() // the leader has counted it already
+	// The leader may already have counted a warm container as used, so the pool has to report its counts again.
+	l.cfg.Warm.Assigned()
 	return l.cfg.Attempts.Assign(o)
 }
 
@@ -270,8 +276,8 @@ func stopFor(m *ecsv1.StopAttempt) *runner.Stopped {
 	return s
 }
 
-// send is the only sender after the Hello. It sends heartbeats, and statuses in between.
-// It returns nil once it has sent goodbye.
+// send is the only method that writes to the stream after the Hello. It sends heartbeats, and sends statuses between
+// them. It returns nil once it has sent the Goodbye message.
 func (l *leaderStream) send(ctx context.Context) error {
 	l.cfg.Reporter.resend(0)
 	tick := time.NewTicker(task.Heartbeat)
@@ -285,7 +291,7 @@ func (l *leaderStream) send(ctx context.Context) error {
 			l.cfg.Reporter.resend(resendAfter)
 			err = l.beat(&sent)
 			continue
-		default: // a long queue of statuses must not delay a heartbeat
+		default: // The tick is checked first, so that a long queue of statuses cannot delay a heartbeat.
 		}
 		if report := l.cfg.Reporter.take(); report != nil {
 			err = l.report(report)
@@ -301,7 +307,8 @@ func (l *leaderStream) send(ctx context.Context) error {
 		case <-l.cfg.Receiver.ResultsReady():
 			err = l.sendTransferResults()
 		case <-asked:
-			asked = nil // once per session, because a new leader does not know about it
+			// Each session requests the handover once, because a new leader does not know of an earlier request.
+			asked = nil
 			err = l.stream.Send(&ecsv1.AgentMessage{Kind: &ecsv1.AgentMessage_HandOn{HandOn: &ecsv1.HandOn{}}})
 		case <-l.farewell:
 			l.leaving.Store(true)
@@ -316,9 +323,9 @@ func (l *leaderStream) send(ctx context.Context) error {
 	return err
 }
 
-// sentVersions are the versions that were sent in the heartbeats of this session.
+// sentVersions records which versions of the node's state the heartbeats of this session have sent.
 type sentVersions struct {
-	warm uint64 // version of the warm containers; 0: nothing was sent
+	warm uint64 // warm is the version of the counts of warm containers, or 0 if none were sent.
 }
 
 // beat sends a heartbeat, with everything that has changed since the last one.
@@ -339,7 +346,7 @@ func (l *leaderStream) beat(sent *sentVersions) error {
 	return l.stream.Send(&ecsv1.AgentMessage{Kind: &ecsv1.AgentMessage_Heartbeat{Heartbeat: h}})
 }
 
-// sendTransferResults sends the results of transfers.
+// sendTransferResults tells the leader how the transfers of output from leaving agents have ended.
 func (l *leaderStream) sendTransferResults() error {
 	return l.cfg.Receiver.SendResults(func(a *ecsv1.Taken) error {
 		return l.stream.Send(&ecsv1.AgentMessage{Kind: &ecsv1.AgentMessage_Taken{Taken: a}})
@@ -350,15 +357,14 @@ func (l *leaderStream) report(r *report) error {
 	return l.stream.Send(&ecsv1.AgentMessage{Kind: &ecsv1.AgentMessage_Status{Status: r.wire()}})
 }
 
-// heartbeats stores when unanswered heartbeats were sent. Its methods are safe for
-// concurrent use.
+// heartbeats records the send time of each heartbeat that has no response yet. Its methods are safe for concurrent use.
 type heartbeats struct {
 	mu   sync.Mutex
 	last uint64
 	sent map[uint64]time.Duration
 }
 
-// next counts a heartbeat that is sent now.
+// next records that a heartbeat is sent now, and returns the heartbeat's number.
 func (b *heartbeats) next(now time.Duration) uint64 {
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -370,7 +376,7 @@ func (b *heartbeats) next(now time.Duration) uint64 {
 	return b.last
 }
 
-// answered returns when a heartbeat was sent, and removes it and all earlier ones.
+// answered returns when the heartbeat with that number was sent. It forgets that heartbeat and all earlier heartbeats.
 func (b *heartbeats) answered(number uint64) (sent time.Duration, known bool) {
 	b.mu.Lock()
 	defer b.mu.Unlock()

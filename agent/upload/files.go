@@ -11,28 +11,30 @@ import (
 	"ecs/internal/task"
 )
 
-// filesPatience is how long the upload of files waits for a store that accepts nothing, if the files
-// would not fit into the spool. The container keeps them meanwhile.
+// filesPatience is how long an upload waits for an object store that accepts no data, if the files would not fit into
+// the spool. The files stay in the container meanwhile.
 const filesPatience = 10 * time.Minute
 
-// crowdedTurns is the size of the pool for uploads with more than task.MaxOutputsEntries files. It gives two
-// turns to one owner, and three to all. The names of a million files take 40 MB of memory.
+// crowdedTurns is the size of the pool that limits concurrent uploads of more than task.MaxOutputsEntries files. With
+// this size, one owner can run two such uploads, and all owners together can run three. The limit is needed because the
+// names of a million files take 40 MB of memory.
 const crowdedTurns = 4
 
 // Files is the request to upload the files of a container whose program has ended.
 type Files struct {
 	From  collect.Source
 	Paths []string
-	Bytes int64 // the limit of the tar
-	// Silence is how long the container may deliver nothing that is kept.
+	Bytes int64 // Bytes is the maximum size of the tar.
+	// Silence is how long the collection may go on without adding any data to the tar.
 	Silence time.Duration
-	// Room is how many bytes the spool would take instead. For more, the upload waits much longer for
-	// a store that fails.
+	// Room is how many bytes the spool could take if the upload fails. If the tar grows beyond that size, the upload
+	// waits much longer (filesPatience) for a failing store.
 	Room int64
 }
 
 // Files uploads a container's files as one tar. The error is objectstore.ErrStalled, ErrUnusable, or an error of
-// collect.Outputs. After an error, final is true if the store is unusable or was already given filesPatience.
+// collect.Outputs. After an error, final is true if a retry is pointless, because the store is unusable or the upload
+// was already allowed to wait for filesPatience.
 func (a *Attempt) Files(ctx context.Context, f Files) (stored task.Outputs, final bool, err error) {
 	if a.broken != nil {
 		return task.Outputs{}, true, a.broken
@@ -41,7 +43,8 @@ func (a *Attempt) Files(ctx context.Context, f Files) (stored task.Outputs, fina
 	defer turn.leave()
 	stored, final, err = a.tryFiles(ctx, f, turn)
 	if errors.Is(err, errCrowded) {
-		// The upload begins again, because it must not hold one of the node's few buffers while it waits.
+		// The upload starts over once it has a turn, because it must not hold one of the node's few buffers while it
+		// waits.
 		if err = turn.await(ctx); err == nil {
 			stored, final, err = a.tryFiles(ctx, f, turn)
 		}
@@ -54,7 +57,8 @@ func (a *Attempt) Files(ctx context.Context, f Files) (stored task.Outputs, fina
 
 func (a *Attempt) tryFiles(ctx context.Context, f Files, turn *turn) (stored task.Outputs, final bool, err error) {
 	name := objectstore.NewName(task.StreamOutputs)
-	// The Writer outlives the time limit of the collection, after which Collect may still end the tar.
+	// The Writer uses ctx and not the collection's context, because collect.Outputs may still write the end of the tar
+	// after the collection has timed out.
 	to := &sink{turn: turn, to: a.uploader.Writer(ctx, a.owner, a.folder, name, 0), room: f.Room, silence: f.Silence}
 	defer to.to.Discard()
 	collecting, cancel := context.WithCancelCause(ctx)
@@ -74,7 +78,7 @@ func (a *Attempt) tryFiles(ctx context.Context, f Files, turn *turn) (stored tas
 
 var errCrowded = errors.New("other tasks are uploading very many files")
 
-// turn is the permission to upload very many files.
+// turn is the permission to upload more than task.MaxOutputsEntries files.
 type turn struct {
 	among *shares.Pool
 	owner string
@@ -106,9 +110,9 @@ func (p *turn) leave() {
 type sink struct {
 	*turn
 	to      *objectstore.Writer
-	room    int64 // how much more the spool would take
+	room    int64 // room is how many more bytes the spool could take.
 	silence time.Duration
-	silent  *time.Timer // ends the collection; it does not run while the store is awaited
+	silent  *time.Timer // silent cancels the collection. It is stopped while a write waits for the store.
 }
 
 // Reserve implements collect.Sink.

@@ -15,7 +15,8 @@ import (
 	"ecs/internal/pki"
 )
 
-// shown returns the configuration of a client with a certificate of that authority.
+// shown issues a certificate from ca. It returns a client configuration that presents the certificate, and the
+// certificate itself.
 func shown(t *testing.T, ca *pki.CA, role pki.Role, from time.Time) (*tls.Config, *tls.Certificate) {
 	t.Helper()
 	cert, key, err := ca.Issue(pki.Identity{Cluster: ca.Cluster(), Role: role, ID: "x"}, nil, from, time.Hour)
@@ -30,8 +31,8 @@ func shown(t *testing.T, ca *pki.CA, role pki.Role, from time.Time) (*tls.Config
 		GetClientCertificate: func(*tls.CertificateRequestInfo) (*tls.Certificate, error) { return &pair, nil }}, &pair
 }
 
-// TestTheOutputPortLetsInControlNodesAndAgents connects to the port, as the daemon serves
-// it, with every kind of certificate.
+// This test serves the output port in the same way as the daemon does, and connects to it with every kind of
+// certificate.
 func TestTheOutputPortLetsInControlNodesAndAgents(t *testing.T) {
 	now := time.Now()
 	ca, err := pki.NewCA("test", now)

@@ -152,7 +152,7 @@ func (o *options) run(ctx context.Context, log *slog.Logger, ring *telemetry.Rin
 	if err != nil {
 		return errors.Join(err, closeEngine(ctx, engine))
 	}
-	// The admin server stops last, so that the operator learns the result of a leave.
+	// The admin server stops last, so that it can tell the operator whether the node has left successfully.
 	life, end := context.WithCancel(context.WithoutCancel(ctx))
 	var adminServer errgroup.Group
 	adminServer.Go(func() error {
@@ -166,16 +166,20 @@ func (o *options) run(ctx context.Context, log *slog.Logger, ring *telemetry.Rin
 	end()
 	err = errors.Join(err, adminServer.Wait())
 	if leaving.left() {
-		err = errors.Join(err, data.Forget(), unpackstore.Destroy(engine.Layers().Dir())) // a node that joins again has another id
+		// The node's data is of no further use, because a node that joins again gets a new ID.
+		err = errors.Join(err, data.Forget(), unpackstore.Destroy(engine.Layers().Dir()))
 	}
 	if err == nil && leaving.preempted() {
 		log.Info("waiting for the machine to be switched off")
-		err = node.AwaitEnd(process) // after an error systemd starts the agent again
+		// The process waits only if there was no error. After an error it exits, so that systemd starts the agent
+		// again.
+		err = node.AwaitEnd(process)
 	}
 	return err
 }
 
-// spoolLimit lowers the default size of the spool on a small disk, which the output of one owner would otherwise fill.
+// spoolLimit returns the size limit of the spool. It lowers the default limit on a small disk, because the output of
+// one owner could otherwise fill that disk.
 func (o *options) spoolLimit() int64 {
 	if sample, ok := disk.Measure(o.DataDir); ok && o.spoolSize == defaultSpoolSize {
 		return min(defaultSpoolSize, sample.Size.Bytes/4)
@@ -183,7 +187,8 @@ func (o *options) spoolLimit() int64 {
 	return int64(o.spoolSize)
 }
 
-// emptyDir makes an empty directory. What an earlier process has left there is of no use.
+// emptyDir creates an empty directory at path. It deletes any files that an earlier process has left there, because
+// they are no longer needed.
 func emptyDir(path string) (string, error) {
 	return path, errors.Join(os.RemoveAll(path), os.MkdirAll(path, 0o700))
 }
@@ -197,7 +202,7 @@ func (o *options) exported() *measure.Metrics {
 	return m
 }
 
-// outerFence returns the client of ecs-fence, or nil if none is configured.
+// outerFence returns the client of ecs-fence, or nil if no fence is configured.
 func (o *options) outerFence(log *slog.Logger) *fence.Client {
 	if o.fenceSocket == "" {
 		log.Warn("no fence is configured (--fence-socket is empty): a task that blocks the first process of its container " +
@@ -207,7 +212,7 @@ func (o *options) outerFence(log *slog.Logger) *fence.Client {
 	return fence.New(o.fenceSocket, log)
 }
 
-// errorText returns an error's text, or "" without an error.
+// errorText returns the text of err, or "" if err is nil.
 func errorText(err error) string {
 	if err == nil {
 		return ""
@@ -218,10 +223,9 @@ func errorText(err error) string {
 // service runs until its context ends.
 type service func(context.Context) error
 
-// runUntilLeft runs the agent until it has left, and its services as long as it needs
-// them.
+// runUntilLeft runs the agent until it has left the cluster. The services keep running until the agent has stopped.
 func runUntilLeft(ctx context.Context, a *agent.Agent, services []service) error {
-	// If a service fails, the agent shuts down cleanly too. The services stop after it.
+	// If a service fails, the agent shuts down cleanly too. The other services stop after the agent.
 	ctx, leave := context.WithCancel(ctx)
 	defer leave()
 	life, stop := context.WithCancel(context.WithoutCancel(ctx))
@@ -241,8 +245,8 @@ func runUntilLeft(ctx context.Context, a *agent.Agent, services []service) error
 	return errors.Join(g.Wait(), err)
 }
 
-// notReady publishes through gossip the reason why this node can't register yet. Until it registers,
-// the replicated state does not even contain its name.
+// notReady returns a function that publishes through gossip why this node cannot register yet. The function also
+// publishes the node's name, because the replicated state has no name for a node that has not registered.
 func (o *options) notReady(members *gossip.Members) func(why string) {
 	return func(why string) {
 		members.Update(func(m *gossip.Member) {
@@ -266,7 +270,7 @@ func (o *options) gossip(ctx context.Context, log *slog.Logger, measured *metric
 
 // controls returns the gRPC addresses of the control nodes that gossip knows.
 func controls(members *gossip.Members) ([]string, <-chan struct{}) {
-	changed := members.ControlsChanged() // before the list, so that no change is missed
+	changed := members.ControlsChanged() // Get the channel before the list, so that no change is missed.
 	var addrs []string
 	for _, m := range members.Controls() {
 		addrs = append(addrs, m.RPCAddr)
@@ -274,7 +278,8 @@ func controls(members *gossip.Members) ([]string, <-chan struct{}) {
 	return addrs, changed
 }
 
-// grace converts the setting's 0 to the agent's value for "none".
+// grace converts a duration from the settings, where 0 means no time at all, for agent.Config. There, 0 would select
+// the default, and a negative value means no time at all.
 func grace(d time.Duration) time.Duration {
 	if d == 0 {
 		return -1
@@ -306,8 +311,8 @@ func closeEngine(ctx context.Context, engine *direct.Runtime) error {
 	return nil
 }
 
-// certificateWarning returns a warning if the node's certificate has expired or will
-// soon, or "".
+// certificateWarning returns a warning if the node's certificate has expired or will expire soon. Otherwise it returns
+// "".
 func (o *options) certificateWarning() string {
 	return pki.Ending(o.node.Identity(), o.Name, o.node.Expires(), time.Now())
 }

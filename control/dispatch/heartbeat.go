@@ -9,12 +9,12 @@ import (
 	ecsv1 "ecs/proto/ecs/v1"
 )
 
-// silentAfter is how long a connected agent may be silent before no more tasks are placed
-// on it. Its running tasks are not affected: only the lease decides about them.
+// silentAfter is how long a connected agent may be silent before no more tasks are placed on it. The agent's running
+// tasks are not affected, because they continue until the lease expires.
 const silentAfter = 2500 * time.Millisecond
 
-// receiveHeartbeat notes what a heartbeat reports, and asks for the leadership check after which it is
-// answered. It does not block.
+// receiveHeartbeat records what a heartbeat reports, and requests a check that this node still leads. The heartbeat
+// gets its response after that check. receiveHeartbeat does not block.
 func (s *session) receiveHeartbeat(h *ecsv1.Heartbeat) {
 	if h.GetHasImages() {
 		s.images.Replace(h.GetImages())
@@ -30,7 +30,8 @@ func (s *session) receiveHeartbeat(h *ecsv1.Heartbeat) {
 	s.lead.checks.ask(s.beats, h.GetNumber())
 }
 
-// answerHeartbeat renews the lease and answers a heartbeat whose check has ended. Only write may call it.
+// answerHeartbeat renews the lease and responds to a heartbeat whose leadership check has finished. Only the write
+// method may call it.
 func (s *session) answerHeartbeat(c check) error {
 	if c.err != nil {
 		return c.err
@@ -48,7 +49,8 @@ func (s *session) answerHeartbeat(c check) error {
 	return s.stream.Send(s.message(&ecsv1.ControlMessage{Kind: &ecsv1.ControlMessage_Heartbeat{Heartbeat: answer}}))
 }
 
-// heartbeatFirst answers a heartbeat if one is due, so that it does not wait behind other messages.
+// heartbeatFirst sends the response to a heartbeat if one is due, so that the response does not wait behind other
+// messages.
 func (s *session) heartbeatFirst() error {
 	select {
 	case c := <-s.beats.checked:
@@ -58,7 +60,7 @@ func (s *session) heartbeatFirst() error {
 	}
 }
 
-// addSession makes this the node's session and ends an older one.
+// addSession makes s the node's current session, and ends the node's previous session if there is one.
 func (s *session) addSession() {
 	s.lead.mu.Lock()
 	defer s.lead.mu.Unlock()
@@ -67,7 +69,8 @@ func (s *session) addSession() {
 	}
 	s.lastHeartbeat = s.cfg.Now()
 	s.lead.mu.sessions[s.node] = s
-	s.images = s.lead.images.Open(s.node) // under the lock, so that the newest session has the newest report
+	// Open is called under the lock, so that the newest session also owns the node's newest image report.
+	s.images = s.lead.images.Open(s.node)
 	s.lead.notifyLocked()
 }
 
@@ -92,7 +95,7 @@ func (s *session) heartbeatAnswered() {
 	s.lastHeartbeat = now
 }
 
-// maxWarm limits the shapes of warm containers that are stored for one agent.
+// maxWarm limits how many different shapes of warm containers the leader records for one agent.
 const maxWarm = 256
 
 func (s *session) setWarm(list []*ecsv1.Parked) {
@@ -108,25 +111,25 @@ func (s *session) setWarm(list []*ecsv1.Parked) {
 	}
 }
 
-// takeWarmLocked counts a warm container as used before the agent reports it.
+// takeWarmLocked counts a warm container as used, without waiting for the agent to report its use.
 func (s *session) takeWarmLocked(shape uint64) {
 	if s.warm[shape] == 0 {
 		return
 	}
-	warm := maps.Clone(s.warm) // Hints returns the old map
+	warm := maps.Clone(s.warm) // The map is copied, because callers of Hints may still read the old map.
 	warm[shape]--
 	s.warm = warm
 	s.lead.mu.warmVersion++
 }
 
-// draining reports whether no tasks are to be placed on the node.
+// draining reports whether the node is being drained, which means that it gets no new tasks.
 func (s *session) draining() bool {
 	n := s.cfg.Snapshot().Node(s.node)
 	return n != nil && n.Drain
 }
 
-// endSession ends the session of a node that was declared lost, and announces that the hints
-// may have changed.
+// endSession ends the session of a node that was declared lost. It also signals that the result of Hints may have
+// changed.
 func (t *leadership) endSession(node task.NodeID) {
 	t.mu.Lock()
 	defer t.mu.Unlock()

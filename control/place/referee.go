@@ -13,29 +13,37 @@ import (
 )
 
 const (
-	// maxPassedOn limits the attempts of a task that cost no retry, over all its retries.
+	// maxPassedOn limits how many attempts of a task may be passed on to another node without costing a retry. The
+	// limit applies to the task's whole life, across all its retries.
 	maxPassedOn = 2 * (usualTries + panelSize)
-	// A task is given up once several pulls have timed out after maxPulling in all, because its image is probably too large.
+	// A task is given up once at least two of its image pulls have timed out and have together taken maxPulling. Its
+	// image is then probably too large.
 	maxPulling = 10 * time.Minute
-	// sharedWithin is how long before an attempt the same failure of other nodes shows that they have shared its cause.
+	// If another node has failed in the same way less than sharedWithin before an attempt was placed, or at any later
+	// time, the two failures count as having a common cause.
 	sharedWithin = 10 * time.Second
-	// A batch of which no item has started is hopeless once hopelessItems of them have failed on all their nodes. So is one that
-	// has failed on three quarters of the nodes, if those are at least hopelessNodes.
+	// A batch in which no item has started is hopeless once hopelessItems of its items have failed on every node that
+	// they tried. Such a batch is also hopeless once it has failed on at least hopelessNodes nodes, and these are more
+	// than three quarters of the nodes that could run it.
 	hopelessItems, hopelessNodes = 8, 20
-	// The limits of a Referee's memory.
+	// These constants limit how many failures, batches and reasons for each batch a Referee remembers.
 	rememberedFailures, rememberedBatches, rememberedReasons = 1 << 15, 1 << 10, 32
 )
 
-// Referee decides for the leader whether a task that has not started is passed on to another node, and whether its later start
-// is evidence against the nodes that have failed. Its memory only avoids needless attempts and false evidence, so each leader
-// begins with a new one. It is safe for concurrent use.
+// Referee makes two decisions for the leader. When a task fails to start, the Referee decides whether the task is
+// passed on to another node. When the task starts later, the Referee decides whether that start is evidence against the
+// nodes that have failed.
+//
+// The Referee's records only serve to avoid needless attempts and false evidence, so each leader begins with a new
+// Referee. A Referee is safe for concurrent use.
 type Referee struct {
 	mu       sync.Mutex
 	failures *simplelru.LRU[failureKey, *failure]
 	batches  *simplelru.LRU[task.ID, *batchRecord]
 }
 
-// failureKey names a kind of failed starts on a node. An empty node stands for tasks that no node could start.
+// failureKey identifies a kind of failed start on a node. A key with an empty node stands for tasks that no node could
+// start.
 type failureKey struct {
 	node    task.NodeID
 	work    task.Work
@@ -46,31 +54,34 @@ func keyOf(t *task.Task, node task.NodeID, o task.Outcome) failureKey {
 	return failureKey{node, task.WorkOf(t, o), o}
 }
 
-// failure is the last one of its kind.
+// failure describes the most recent failed start with a given failureKey.
 type failure struct {
 	at     time.Time
-	start  uint64 // see startOf
-	healed bool   // the node has started the same since
-	// diskWasShort keeps the node from being set aside. The node itself takes no tasks while its disk is short.
+	start  uint64 // start is the result of startOf, which identifies the program and how it is started.
+	healed bool   // healed means that the node has since started the same program successfully.
+	// diskWasShort keeps the node from being set aside for this failure. The node stops taking tasks by itself while it
+	// is short of disk space.
 	diskWasShort bool
 }
 
-// batchRecord has the failed starts of a batch.
+// batchRecord records the failed starts of a batch's items.
 type batchRecord struct {
 	started bool
 	nodes   map[task.NodeID]bool
 	givenUp int
-	reasons map[string]task.Outcome // of the items that were given up
+	reasons map[string]task.Outcome // reasons has the failure reasons of the items that were given up.
 }
 
 // NewReferee returns a Referee that remembers nothing.
 func NewReferee() *Referee {
-	failures, _ := simplelru.NewLRU[failureKey, *failure](rememberedFailures, nil) // it fails only for a size below 1
+	// NewLRU fails only for a size below 1.
+	failures, _ := simplelru.NewLRU[failureKey, *failure](rememberedFailures, nil)
 	batches, _ := simplelru.NewLRU[task.ID, *batchRecord](rememberedBatches, nil)
 	return &Referee{failures: failures, batches: batches}
 }
 
-// Complete returns an agent's report, a state.Progress or a state.Finish, with the leader's decisions.
+// Complete adds the leader's decisions to an agent's report, and returns the report. The report is a state.Progress or
+// a state.Finish.
 func (f *Referee) Complete(sn *state.Snapshot, report state.Command, now time.Time) state.Command {
 	starting := func(id task.AttemptID) *task.Task {
 		if t := sn.UnfinishedTask(id.Task); t != nil && t.State == task.Assigned && t.IsLive(id.Attempt) && sn.LogVersion() >= state.LogVersionPassOn {
@@ -116,7 +127,8 @@ func (f *Referee) failed(sn *state.Snapshot, t *task.Task, r *task.Result, now t
 	return false
 }
 
-// worthPassingOn reports whether a further attempt may start the task. r is the result of the last failed one.
+// worthPassingOn reports whether a further attempt has a chance to start the task. r is the result of the last failed
+// attempt.
 func worthPassingOn(sn *state.Snapshot, d detour, r *task.Result) bool {
 	t, last := d.task, d.failed[len(d.failed)-1]
 	free := 0
@@ -127,7 +139,8 @@ func worthPassingOn(sn *state.Snapshot, d detour, r *task.Result) bool {
 	}
 	repeated := slices.ContainsFunc(d.failed[:len(d.failed)-1], func(a task.Attempt) bool { return a.Node == last.Node && a.Outcome == last.Outcome })
 	mistake, retried := d.mistake(sn) != nil, !t.RunsOnce() && t.Spec.InfrastructureRetries > 0
-	// An attempt takes the files once it has its image. A caller who expects no retry does not send them again.
+	// An attempt receives the task's input files once it has its image. A caller who expects no retry does not send the
+	// files again.
 	tookFiles := t.Spec.AwaitFiles && t.Batch == "" && t.StoredFiles == nil && r.ImageDigest != ""
 	if len(d.failed) >= usualTries+panelSize || free >= maxPassedOn || mistake && repeated || tookFiles && (mistake || !retried) {
 		return false
@@ -139,11 +152,12 @@ func worthPassingOn(sn *state.Snapshot, d detour, r *task.Result) bool {
 	if _, took := d.timeOf(task.Interrupted); mistake {
 		return best == untried || best == interruptedOnce && took < slowStart
 	}
-	// A task that has retries uses those for a second try on the same node, unless calls into it may be waiting for its start.
+	// A task that has retries must spend one of them for a second try on the same node. The exception is a task with
+	// Spec.Exec, because calls into it may be waiting for its start.
 	return best == untried || best != ruledOut && (r.Outcome != task.Interrupted || !retried || t.Spec.Exec)
 }
 
-// timeOf returns the number of the failed attempts with an outcome, and how long they have taken together.
+// timeOf returns how many of the failed attempts had outcome o, and how long these attempts have taken together.
 func (d detour) timeOf(o task.Outcome) (n int, took time.Duration) {
 	for _, a := range d.failed {
 		if a.Outcome == o {
@@ -153,8 +167,8 @@ func (d detour) timeOf(o task.Outcome) (n int, took time.Duration) {
 	return n, took
 }
 
-// StartedOffline notes that an attempt has started from its node's copy of the image, although that node could not reach
-// the registry either. It must be called before Complete.
+// StartedOffline notes that an attempt has started from its node's cached copy of the image, although that node could
+// not reach the registry either. StartedOffline must be called before Complete gets the same report.
 func (f *Referee) StartedOffline(sn *state.Snapshot, id task.AttemptID, now time.Time) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -168,14 +182,17 @@ func (f *Referee) StartedOffline(sn *state.Snapshot, id task.AttemptID, now time
 // failedStarts are the outcomes with which a task can be passed on.
 var failedStarts = []task.Outcome{task.ImageNotFound, task.ImageDenied, task.ImageUnavailable, task.ImageInvalid, task.PullTimedOut, task.StartFailed, task.Interrupted}
 
-// started notes the start of a task's live attempt, and returns the numbers of the earlier ones whose nodes are to blame.
+// started notes that a task's live attempt has started. It returns the numbers of the earlier attempts whose nodes are
+// to blame for their failures.
 func (f *Referee) started(t *task.Task) (disproved []int32) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	live := t.Live()
 	if b, ok := f.batches.Peek(t.Batch); ok {
 		b.started = true
-		maps.DeleteFunc(b.reasons, func(_ string, o task.Outcome) bool { return o != task.StartFailed }) // items share their image, but not their program
+		// The items of a batch share their image, so this start disproves the recorded image failures. StartFailed
+		// reasons remain valid, because the items can run different programs.
+		maps.DeleteFunc(b.reasons, func(_ string, o task.Outcome) bool { return o != task.StartFailed })
 	}
 	if f.failures.Len() > 0 {
 		for _, o := range failedStarts {
@@ -198,7 +215,7 @@ func (f *Referee) started(t *task.Task) (disproved []int32) {
 	return disproved
 }
 
-// batchOf returns the record of a task's batch, or nil if it is no item.
+// batchOf returns the record of a task's batch, or nil if the task does not belong to a batch.
 func (f *Referee) batchOf(sn *state.Snapshot, t *task.Task) *batchRecord {
 	batch := sn.Batch(t.Batch)
 	if batch == nil {
@@ -212,7 +229,8 @@ func (f *Referee) batchOf(sn *state.Snapshot, t *task.Task) *batchRecord {
 	return b
 }
 
-// hopeless notes a failed start, and reports whether other items have shown that no node does better. b may be nil.
+// hopeless notes an item's failed start. It reports whether other items of the batch have shown that no other node
+// would do better. b may be nil.
 func (b *batchRecord) hopeless(sn *state.Snapshot, d detour, r *task.Result) bool {
 	switch {
 	case b == nil:
@@ -222,7 +240,8 @@ func (b *batchRecord) hopeless(sn *state.Snapshot, d detour, r *task.Result) boo
 	case b.started:
 		return false
 	case b.givenUp >= hopelessItems:
-		// A broken node must not hide the mistake behind a failure of its own.
+		// The item is given up only if it failed like the earlier items. Otherwise a broken node's own failure would
+		// hide the caller's mistake.
 		return slices.Contains(slices.Collect(maps.Values(b.reasons)), r.Outcome)
 	}
 	if b.nodes[d.task.Live().Node] = true; len(b.nodes) < hopelessNodes {
@@ -237,7 +256,8 @@ func (b *batchRecord) hopeless(sn *state.Snapshot, d detour, r *task.Result) boo
 	return 4*len(b.nodes) > 3*all
 }
 
-// giveUp notes the failures of an item that several attempts have not started, except those that seem to be one node's own. b may be nil.
+// giveUp records the failures of an item that several attempts could not start. It skips the failures that seem to be
+// the fault of a single node. b may be nil.
 func (b *batchRecord) giveUp(d detour) {
 	if b == nil {
 		return

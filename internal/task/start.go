@@ -6,14 +6,20 @@ import (
 	"time"
 )
 
-// Blame is an agent's statement that the program of an attempt has certainly not started, and where the cause may lie.
+// Blame is an agent's statement that the program of an attempt has certainly not started. Its value says where the
+// cause may lie.
 type Blame string
 
-// The values of Blame. It is empty if the program may have started, and in the reports of agents before release 1.4.0.
+// These are the values of Blame. Blame is empty if the program may have started. It is also empty in the reports of
+// agents before release 1.4.0.
 const (
-	BlameTask Blame = "task" // every node would fail in the same way
-	BlameNode Blame = "node" // another node may succeed
-	BlameDisk Blame = "disk" // like BlameNode, but the node's disk was short, which says nothing about this kind of task
+	// BlameTask means that every node would fail in the same way.
+	BlameTask Blame = "task"
+	// BlameNode means that another node may succeed.
+	BlameNode Blame = "node"
+	// BlameDisk is like BlameNode, but the node was short of disk space. The failure therefore does not show that the
+	// node is unable to start this kind of task.
+	BlameDisk Blame = "disk"
 )
 
 // NeverStarted reports whether the program of the attempt has certainly not started.
@@ -21,15 +27,17 @@ func (r *Result) NeverStarted() bool {
 	return r.Blame != "" || r.Outcome.LikelyMistake() || r.Outcome.OfRegistry()
 }
 
-// LikelyMistake reports whether the outcome is a failed start that the caller has usually caused, as by a misspelled name.
+// LikelyMistake reports whether the outcome is a failed start that is usually the caller's mistake, such as a
+// misspelled name.
 func (o Outcome) LikelyMistake() bool {
 	return o == ImageNotFound || o == ImageDenied || o == ImageInvalid || o == StartFailed
 }
 
-// OfRegistry reports whether the outcome is a failed start that concerns a registry, and not one of its images.
+// OfRegistry reports whether the outcome is a failed start that concerns a whole registry rather than a single image.
 func (o Outcome) OfRegistry() bool { return o == ImageUnavailable || o == PullTimedOut }
 
-// PassedOn returns the newest ended attempts in a row that have Attempt.PassedOn, the oldest first. A resume begins a new row.
+// PassedOn returns the task's latest run of consecutive ended attempts that were passed on to another node (see
+// Attempt.PassedOn). The oldest attempt comes first. Attempts from before the task was last resumed are not included.
 func (t *Task) PassedOn() []Attempt {
 	ended := t.Attempts
 	if t.Live() != nil {
@@ -42,17 +50,19 @@ func (t *Task) PassedOn() []Attempt {
 	return ended[first:]
 }
 
-// Work is a kind of tasks that a node can fail to start. It always belongs to one owner. A caller who runs a registry can make
-// any node fail, so what happens to the tasks of one owner must prove nothing about those of another.
+// Work describes a kind of task that a node can fail to start. A Work always belongs to one owner, because a caller who
+// runs a registry can make starts fail on any node. The failures of one owner's tasks must therefore not count as
+// evidence about the tasks of another owner.
 type Work struct {
 	Owner string
-	// At most one of Registry and Image is set. With neither, the work has all images.
-	Registry string   // see Spec.Registry
-	Image    string   // see Spec.PinnedImage
-	Features Features // the tasks need at least these
+	// At most one of Registry and Image is set. If neither is set, the Work includes tasks with any image.
+	Registry string   // Registry is compared with the result of Spec.Registry.
+	Image    string   // Image is compared with the result of Spec.PinnedImage.
+	Features Features // The Work includes only tasks that need all of these features.
 }
 
-// WorkOf returns the work that is in doubt on a node where the task's start has failed with that outcome.
+// WorkOf returns the kind of task that a node may be unable to start, given that t has failed to start there with
+// outcome o.
 func WorkOf(t *Task, o Outcome) Work {
 	switch {
 	case o.OfRegistry():
@@ -69,10 +79,11 @@ func (w Work) Includes(t *Task) bool {
 		(w.Image == "" || w.Image == t.Spec.PinnedImage()) && (w.Features == 0 || w.Features&^t.Features() == 0)
 }
 
-// DefaultRegistry stands for the registry of names that have none, which is a setting of each agent.
+// DefaultRegistry stands for the registry of image names that contain no host. Each agent has its own setting for which
+// registry that is.
 const DefaultRegistry = "default"
 
-// Registry returns the host in the name of the image, or DefaultRegistry.
+// Registry returns the host in the image's name, or DefaultRegistry if the name contains no host.
 func (s *Spec) Registry() string {
 	if host, _, found := strings.Cut(s.PinnedImage(), "/"); found && (strings.ContainsAny(host, ".:") || host == "localhost") {
 		return host
@@ -80,19 +91,20 @@ func (s *Spec) Registry() string {
 	return DefaultRegistry
 }
 
-// SetAside records that a node has failed to start a task which another node then started. The node gets no such work while
-// other nodes can do it, except for one task at a time as a trial. Its times are by the leader's wall clock.
+// SetAside records that a node has failed to start a task which another node then started. The node gets no tasks of
+// this kind while other nodes can run them, except for one task at a time as a trial. The times in the record come from
+// the leader's wall clock.
 type SetAside struct {
 	Work
 	Outcome Outcome
 	Reason  string
 	Since   time.Time
-	TrialAt time.Time // when the next trial is due
-	Trials  int       // how many have failed
+	TrialAt time.Time // TrialAt is when the next trial is due.
+	Trials  int       // Trials counts the trials that have failed.
 }
 
-// Expires returns when the record is dropped because no task has come for a trial. A single failure may have been a passing
-// one, so it is dropped before the alert ECSAgentSetAside fires.
+// Expires returns when the record is dropped if no task arrives for a trial. A single failure may have been temporary,
+// so a record without failed trials is dropped before the alert ECSAgentSetAside fires.
 func (s *SetAside) Expires() time.Time {
 	if s.Trials == 0 {
 		return s.TrialAt.Add(3 * time.Minute)

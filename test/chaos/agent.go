@@ -32,7 +32,7 @@ import (
 	"ecs/test/fake/broken"
 )
 
-// The commands that make this program something other than the test.
+// With one of these subcommands, this binary acts as an agent or as a task's program instead of running the test.
 const (
 	agentCommand   = "agent"
 	programCommand = "program"
@@ -128,7 +128,7 @@ func (o *processAgent) run(ctx context.Context, log *slog.Logger, _ *telemetry.R
 	return o.live(ctx, a, grpcServer, listener, members)
 }
 
-// live runs the agent and its services until it has left.
+// live runs the agent and its services until the agent has left the cluster.
 func (o *processAgent) live(ctx context.Context, a *agent.Agent, grpcServer *grpc.Server, listener net.Listener, members *gossip.Members) error {
 	life, stop := context.WithCancel(context.WithoutCancel(ctx))
 	defer stop()
@@ -145,14 +145,14 @@ func (o *processAgent) live(ctx context.Context, a *agent.Agent, grpcServer *grp
 	err := a.Run(ctx)
 	stop()
 	grpcServer.Stop()
-	_ = health.Close() // no client waits for an answer
+	_ = health.Close() // Close may drop connections, because no client waits for a response.
 	if rest := g.Wait(); !errors.Is(rest, context.Canceled) {
 		err = errors.Join(err, rest)
 	}
 	return err
 }
 
-// tell writes the same answer as ecs-agent's readyz.
+// tell writes the same response as the readyz endpoint of ecs-agent.
 func tell(w http.ResponseWriter, s agent.Status) {
 	if !s.Connected {
 		http.Error(w, "no session with a leader", http.StatusServiceUnavailable)
@@ -162,7 +162,7 @@ func tell(w http.ResponseWriter, s agent.Status) {
 }
 
 func controlAddrs(members *gossip.Members) ([]string, <-chan struct{}) {
-	changed := members.ControlsChanged() // before the list, so that no change is missed
+	changed := members.ControlsChanged() // Get the channel before the list, so that no change is missed.
 	var addrs []string
 	for _, m := range members.Controls() {
 		addrs = append(addrs, m.RPCAddr)

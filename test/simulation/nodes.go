@@ -50,7 +50,7 @@ const (
 	httpPort, healthPort, rpcPort, raftPort, gossipPort, outputPort = 8448, 8080, 7448, 7449, 7946, 7450
 )
 
-// since returns a monotonic clock of the bubble.
+// since returns a monotonic clock that follows the simulated time of the synctest bubble.
 func since(start time.Time) func() time.Duration {
 	return func() time.Duration { return time.Since(start) + time.Hour }
 }
@@ -82,7 +82,7 @@ func dialer(h *memnet.Host) func(addr string) (*grpc.ClientConn, error) {
 	}
 }
 
-// process is the common part of both kinds of nodes.
+// process simulates the operating system process of a control node or an agent.
 type process struct {
 	cancel context.CancelCauseFunc
 	done   chan struct{}
@@ -127,25 +127,24 @@ func (c *Cluster) gossipConfig(h *memnet.Host, keys *gossip.Keyring) gossip.Conf
 		Logger: c.logger(h.Name()), Metrics: measure.Discard()}
 }
 
-// FinalizeAfter is how long all control nodes must run a version before its log version is
-// enabled.
+// FinalizeAfter is how long all control nodes must have run a release before that release's log version is enabled.
 const FinalizeAfter = time.Minute
 
-// Control is one control node. Its log survives crashes, its memory does not.
+// Control is one control node. Its Raft log survives a crash, but its in-memory state does not.
 type Control struct {
 	process
 	c      *Cluster
 	host   *memnet.Host
 	zone   string
-	late   bool // it joined an existing cluster, and forms none
+	late   bool // late means that the node joins an existing cluster, and does not bootstrap one.
 	stores *replica.Stores
-	dir    string // the data directory, in place of stores if Options.Disk is set
-	damage error  // with which the last process has ended
+	dir    string // dir is the data directory. It replaces stores if Options.Disk is set.
+	damage error  // damage is the error of the last process, if that process ended on damaged data.
 	disk   ringDisk
 	server *control.Server
-	label  string // of gossip, if the node belongs to a separate cluster
+	label  string // label is the gossip label, if the node belongs to a separate cluster.
 
-	// MayYield lets the node end in favour of another incarnation without failing the test.
+	// If MayYield is set, the test does not fail when the node stops in favour of another incarnation.
 	MayYield bool
 	yielded  error
 }
@@ -245,8 +244,8 @@ func (n *Control) Restart() {
 	n.Start()
 }
 
-// Agent is one agent with its own engine. Engine, clock and disk outlive the agent's
-// process; the disk also outlives a restart of the machine.
+// Agent is one agent with its own engine. The engine, the clock and the disk outlive the agent's process. The disk also
+// survives a restart of the machine.
 type Agent struct {
 	process
 	c       *Cluster
@@ -261,7 +260,7 @@ type Agent struct {
 	agent   *agent.Agent
 	members *gossip.Members
 	fault   atomic.Pointer[broken.Fault]
-	only    *Control // if set, the agent joins this node instead of the cluster
+	only    *Control // If only is set, the agent joins this control node instead of the cluster.
 }
 
 func newAgent(c *Cluster, i int) *Agent {
@@ -275,7 +274,7 @@ func newAgent(c *Cluster, i int) *Agent {
 	return a
 }
 
-// powerOn boots the machine again.
+// powerOn simulates a boot of the machine, which gives it a new boot ID and a new clock.
 func (a *Agent) powerOn() {
 	a.boot++
 	a.clock = since(time.Now())
@@ -351,13 +350,13 @@ func (a *Agent) Start() {
 	})
 }
 
-// Break gives the agent a fault that its heartbeats do not show. The empty one repairs it.
+// Break gives the agent a fault that its heartbeats do not show. An empty Fault repairs the agent.
 func (a *Agent) Break(f broken.Fault) { a.fault.Store(&f) }
 
 // Images returns the images of the machine.
 func (a *Agent) Images() *imagestest.Images { return a.images }
 
-// Crash ends the whole machine: engine, programs and agent.
+// Crash simulates a crash of the whole machine, which ends the engine, the programs and the agent.
 func (a *Agent) Crash() {
 	a.engine.Crash()
 	a.engine.Orphan(a.host.Name())
@@ -365,19 +364,19 @@ func (a *Agent) Crash() {
 	a.stop(agent.ErrKilled)
 }
 
-// Restart boots a crashed machine; no program is running on it.
+// Restart boots a crashed machine. None of its earlier programs is running afterwards.
 func (a *Agent) Restart() {
 	a.powerOn()
 	a.Revive()
 }
 
-// Kill ends the processes of several agents at the same time. Their programs continue.
+// Kill ends the processes of several agents at the same time. The programs of their tasks keep running.
 func (c *Cluster) Kill(agents ...*Agent) {
 	var all sync.WaitGroup
 	for _, a := range agents {
 		a.engine.Orphan(a.host.Name())
 		a.host.Crash(false)
-		all.Go(func() { a.stop(agent.ErrKilled) }) // gossip takes some time to end
+		all.Go(func() { a.stop(agent.ErrKilled) }) // The agents stop in parallel, because gossip is slow to end.
 	}
 	all.Wait()
 }
@@ -391,7 +390,8 @@ func (a *Agent) Revive() {
 // Operator is the only key that has the role operate.
 const Operator = "operator"
 
-// anyone accepts every key, and all but Operator with the role run. The key is the owner's name.
+// anyone is an authenticator that accepts every non-empty key, and uses the key as the owner's name. The keys Operator
+// and Admin get the roles operate and admin. All other keys get the role run.
 type anyone struct{}
 
 func (anyone) Remembered(key, _ string) (access.Principal, bool) {
@@ -434,12 +434,12 @@ func (n *Control) MakeKey(id, secret string) (hash string, err error) {
 	return n.Snapshot().Key(id).Hash, nil
 }
 
-// Drain has an agent get no more tasks, as an operator does through this node.
+// Drain stops an agent from getting new tasks, as if an operator had sent the request to this node.
 func (n *Control) Drain(agent task.NodeID) (*task.Node, error) {
 	return n.server.Roster.Drain(context.Background(), agent, true)
 }
 
-// Forget removes a lost agent by force, as an admin does through this node.
+// Forget removes a lost agent by force, as if an admin had sent the request to this node.
 func (n *Control) Forget(agent task.NodeID) error {
 	_, err := n.server.Roster.RequestLeave(context.Background(), string(agent), true)
 	return err

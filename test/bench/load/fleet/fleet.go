@@ -1,6 +1,6 @@
-// Package fleet runs many agents with in-memory engines in one process, to measure the
-// control nodes alone. Everything except the engine and gossip is real: sessions with
-// mutual TLS, leases, the spool, reports.
+// Package fleet runs many agents with in-memory engines in one process, so that a benchmark measures only the control
+// nodes. Everything except the engine and gossip is real, including the sessions with mutual TLS, the leases, the spool
+// and the reports.
 package fleet
 
 import (
@@ -9,7 +9,7 @@ import (
 	"fmt"
 	"log/slog"
 	"net/http"
-	_ "net/http/pprof" // on the default mux, which only -debug serves
+	_ "net/http/pprof" // This import adds handlers to the default mux, which is served only with -debug.
 	"os"
 	"path/filepath"
 	"runtime/debug"
@@ -34,19 +34,20 @@ import (
 
 // Config is the configuration of a fleet. All fields except Dir, Debug and Watches are required.
 type Config struct {
-	ClusterDir string   // of a dev cluster, whose authority signs the agents' certificates
-	Controls   []string // gRPC addresses
+	// ClusterDir is the directory of a dev cluster, whose certificate authority signs the agents' certificates.
+	ClusterDir string
+	Controls   []string // Controls lists the gRPC addresses of the control nodes.
 	Agents     int
 	Zones      []string
-	Capacity   task.Capacity // of each agent
-	Dir        string        // for the agents' spools; empty: the system's default
-	Debug      string        // address for profiles, host:port; empty: none
-	// Watches also gives each agent its two connections for revocations and gossip keys. When a control
-	// node fails, their handshakes are more than this one process can do for thousands of agents.
+	Capacity   task.Capacity // Capacity is the capacity of each agent.
+	Dir        string        // Dir holds the agents' spools. The default is the system's temporary directory.
+	Debug      string        // Debug is the host:port that serves profiles. If it is empty, none are served.
+	// Watches gives each agent the two extra connections that watch for revocations and gossip keys. With thousands of
+	// agents, this one process cannot keep up with the handshakes of these connections when a control node fails.
 	Watches bool
 }
 
-// LogFile, in Config.ClusterDir, gets the warnings and errors of all agents.
+// LogFile is the name of the file in Config.ClusterDir that receives the warnings and errors of all agents.
 const LogFile = "fleet.log"
 
 // Run runs the agents until ctx ends and all of them have left.
@@ -61,10 +62,10 @@ func Run(ctx context.Context, cfg Config) error {
 	}
 	defer os.RemoveAll(dir)
 	if cfg.Debug != "" {
-		go func() { _ = http.ListenAndServe(cfg.Debug, nil) }() // ends with the process
+		go func() { _ = http.ListenAndServe(cfg.Debug, nil) }() // The server runs until the process exits.
 	}
-	// The in-memory engines are not part of the measurement, so their garbage is
-	// collected less often.
+	// Garbage is collected less often than usual, because the cost of the in-memory engines is not meant to be
+	// measured.
 	debug.SetGCPercent(400)
 	file, err := os.Create(filepath.Join(cfg.ClusterDir, LogFile))
 	if err != nil {
@@ -81,8 +82,9 @@ func Run(ctx context.Context, cfg Config) error {
 			return err
 		}
 		running.Go(func() { failed <- run(ctx) })
-		// The handshakes of an agent take this long. Without a pause, thousands would time out in this one process.
-		_ = wait.Sleep(ctx, 5*time.Millisecond) // the agents check ctx
+		// The pause is about as long as the handshakes of one agent take. Without it, thousands of concurrent
+		// handshakes in this one process would time out.
+		_ = wait.Sleep(ctx, 5*time.Millisecond) // The error is ignored, because the agents check ctx.
 	}
 	running.Wait()
 	close(failed)
@@ -93,8 +95,8 @@ func Run(ctx context.Context, cfg Config) error {
 	return errors.Join(all...)
 }
 
-// watchDelays warns when goroutines wait long for the CPU. That delays all agents at once, which can't
-// happen to agents on machines of their own.
+// watchDelays logs a warning when goroutines have to wait long for the CPU. Such a wait delays all agents at once,
+// which cannot happen to agents that run on separate machines.
 func watchDelays(ctx context.Context, log *slog.Logger) {
 	const every, tolerable = 100 * time.Millisecond, time.Second
 	for began := time.Now(); wait.Sleep(ctx, every) == nil; began = time.Now() {
@@ -120,8 +122,8 @@ func newAgent(cfg Config, ca *pki.CA, i int, dir string, log *slog.Logger) (func
 		return nil, err
 	}
 	engine := fake.NewEngine()
-	// 200 agents would read the kernel's boot time continuously. The machine does not
-	// sleep during the measurement, so a monotonic clock is enough.
+	// With the real clock, 200 agents would constantly read the kernel's boot time. The machine is not suspended during
+	// the measurement, so a monotonic clock is enough.
 	began := time.Now()
 	now := func() time.Duration { return time.Since(began) }
 	engine.SetClock(now)
@@ -136,7 +138,8 @@ func newAgent(cfg Config, ca *pki.CA, i int, dir string, log *slog.Logger) (func
 	rings := &node.RingWatch{Keys: keys, Controls: controls, Dial: dial, Log: log}
 	a := agent.New(agent.Config{
 		ID: task.NodeID(name), Name: name, Zone: cfg.Zones[i%len(cfg.Zones)], Version: "fleet", Capacity: cfg.Capacity,
-		OutputAddr: "127.0.0.1:9", // not used: the output of the programs fits into the replicated state
+		// Nobody connects to OutputAddr, because the output of the programs fits into the replicated state.
+		OutputAddr: "127.0.0.1:9",
 		Runtime:    engine, Images: imagestest.New(), Spool: files,
 		Controls: func() ([]string, <-chan struct{}) { return cfg.Controls, never },
 		Dial:     func(_ context.Context, addr string) (*grpc.ClientConn, error) { return dial(addr) },
@@ -148,7 +151,7 @@ func newAgent(cfg Config, ca *pki.CA, i int, dir string, log *slog.Logger) (func
 	return func(ctx context.Context) error {
 		var watches sync.WaitGroup
 		defer watches.Wait()
-		watches.Go(func() { _ = revoked.Run(ctx) }) // both return only when ctx ends
+		watches.Go(func() { _ = revoked.Run(ctx) }) // Both watches return only when ctx ends.
 		watches.Go(func() { _ = rings.Run(ctx) })
 		return a.Run(ctx)
 	}, nil
