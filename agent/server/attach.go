@@ -22,53 +22,53 @@ import (
 	"ecs/proto/ecs/v1/rpc"
 )
 
-// ErrNoAttempt is returned by Attempts if no program of the attempt runs.
+// ErrNoAttempt is returned by the methods of Attempts if the attempt's program is not running on this node.
 var ErrNoAttempt = errors.New("no program of this attempt runs on this node")
 
-// Attempts gives access to running programs. Its methods return nil, ErrNoAttempt,
-// runtime.ErrNoInput if the standard input is closed or was never open, the error of ctx,
-// or any other error.
+// Attempts gives access to running programs. Its methods can fail with ErrNoAttempt, with the error of ctx, or with any
+// other error. They fail with runtime.ErrNoInput if the program's standard input is closed or was never open.
 type Attempts interface {
-	// Input writes p to a program's standard input and closes it if eof is set. It blocks
-	// while the program does not read. It takes all of p, or nothing if it fails, so that
-	// the call can be repeated.
+	// Input writes p to a program's standard input, and closes the input if eof is set. The call blocks while the
+	// program does not read. Input accepts either all of p or, if it fails, none of p, so the caller can retry.
 	Input(ctx context.Context, tok task.AttemptID, p []byte, eof bool) error
 	// Resize sets the size of a program's terminal, if it has one.
 	Resize(ctx context.Context, tok task.AttemptID, rows, cols uint16) error
 	// Signal sends a signal to a program.
 	Signal(ctx context.Context, tok task.AttemptID, signal syscall.Signal) error
-	// SendFiles stores the tar that an attempt waits for. It calls begin once the attempt is
-	// ready, and then next for each piece, until that returns io.EOF. It also returns
-	// files.ErrNotAwaited, files.ErrReplaced, *files.Refused, files.ErrDiskFull and the errors of begin and
-	// next.
-	SendFiles(ctx context.Context, tok task.AttemptID, begin func() error, next func(context.Context) ([]byte, error)) error
-	// Tunnel opens a stream to the helper in an attempt's container. It waits a few seconds for an
-	// attempt that is about to run. It also returns the errors of runtime.Tunneler.
+	// SendFiles stores the tar of input files that an attempt waits for. It calls begin once the attempt is ready. It
+	// then calls next for each piece of the tar, until next returns io.EOF. Its further errors are files.ErrNotAwaited,
+	// files.ErrNeverReady, files.ErrReplaced, *files.Refused, files.ErrDiskFull and the errors of begin and next.
+	SendFiles(
+		ctx context.Context, tok task.AttemptID, begin func() error, next func(context.Context) ([]byte, error),
+	) error
+	// Tunnel opens a stream to the helper process in an attempt's container. It waits a few seconds for an attempt that
+	// is about to run. It can also return the errors of runtime.Tunneler.
 	Tunnel(ctx context.Context, tok task.AttemptID) (io.ReadWriteCloser, error)
-	// Use returns the meter of an attempt. It waits as Tunnel does.
+	// Use returns the meter that records when an attempt is in use. Like Tunnel, it waits a few seconds for an attempt
+	// that is about to run.
 	Use(ctx context.Context, tok task.AttemptID) (*use.Meter, error)
 }
 
-// Limits of the input for one program.
+// These constants limit the input that clients send to programs.
 const (
-	maxPiece   = 32 << 10 // bytes of one piece of input
-	maxAhead   = 8        // pieces that are not acknowledged
-	maxWriters = 1024     // size of the cache of their progress
-	maxName    = 64       // bytes of a writer's name
+	maxPiece   = 32 << 10 // maxPiece limits the bytes in one piece of input.
+	maxAhead   = 8        // maxAhead limits the pieces that a writer has sent without an acknowledgement.
+	maxWriters = 1024     // maxWriters limits the writers whose progress the server remembers.
+	maxName    = 64       // maxName limits the bytes in a writer's name.
 )
 
 // AttachServer implements rpc.AttachServer. Its status codes are
 //
-//	NotFound            no program of the attempt runs on this node
-//	FailedPrecondition  its standard input is closed or was never open
-//	InvalidArgument     an invalid message
+//	NotFound            the attempt's program is not running on this node
+//	FailedPrecondition  the program's standard input is closed or was never open
+//	InvalidArgument     a message is invalid
 //	Canceled, DeadlineExceeded  the caller's context has ended
 type AttachServer struct {
 	rpc.UnimplementedAttachServer
 	attempts Attempts
 	writers  *lru.Cache[writer, *progress]
-	mu       sync.Mutex             // guards senders, and the creation of a writer's progress
-	senders  map[task.AttemptID]int // see countSender
+	mu       sync.Mutex             // mu guards senders, and the creation of a writer's progress.
+	senders  map[task.AttemptID]int // senders counts the running SendFiles calls of each attempt.
 }
 
 // writer is a client that sends input to one attempt, over any number of connections.
@@ -77,19 +77,19 @@ type writer struct {
 	name string
 }
 
-// progress is how much of a writer's input the program has got. The connection that
-// currently writes holds lock.
+// progress records how much of a writer's input the program has received. The connection that is currently writing
+// holds lock.
 type progress struct {
 	lock  chan struct{}
 	taken int64
 	ended bool
 }
 
-// NewAttach makes a server for the programs of a.
+// NewAttach returns a server that gives clients access to the programs of the given attempts.
 func NewAttach(a Attempts) *AttachServer {
 	writers, err := lru.New[writer, *progress](maxWriters)
 	if err != nil {
-		panic(err) // only for a size that is not positive
+		panic(err) // lru.New fails only if the size is not positive.
 	}
 	return &AttachServer{attempts: a, writers: writers, senders: map[task.AttemptID]int{}}
 }
@@ -98,8 +98,8 @@ func NewAttach(a Attempts) *AttachServer {
 // an error.
 func (s *AttachServer) Attach(stream grpc.BidiStreamingServer[ecsv1.AttachInput, ecsv1.AttachAck]) error {
 	ctx, cancel := context.WithCancel(stream.Context())
-	var giving sync.WaitGroup
-	defer giving.Wait()
+	var writing sync.WaitGroup
+	defer writing.Wait()
 	defer cancel()
 	messages, over := make(chan *ecsv1.AttachInput), make(chan error, 2)
 	go wait.Forward(ctx, stream.Recv, messages, over)
@@ -107,14 +107,15 @@ func (s *AttachServer) Attach(stream grpc.BidiStreamingServer[ecsv1.AttachInput,
 	select {
 	case first = <-messages:
 	case err := <-over:
-		return ended(err)
+		return streamStatus(err)
 	}
 	w := writer{tok: wire.ToAttemptID(first.GetToken()), name: first.GetWriter()}
 	if len(w.name) > maxName {
-		return status.Errorf(codes.InvalidArgument, "the writer's name has %d bytes, at most %d are possible", len(w.name), maxName)
+		return status.Errorf(codes.InvalidArgument,
+			"the writer's name has %d bytes, at most %d are possible", len(w.name), maxName)
 	}
 	pieces := make(chan *ecsv1.InputData, maxAhead)
-	giving.Go(func() { over <- s.writePieces(ctx, w, pieces, stream.Send) })
+	writing.Go(func() { over <- s.writePieces(ctx, w, pieces, stream.Send) })
 	for m := first; ; {
 		if err := s.dispatch(ctx, w.tok, m, pieces); err != nil {
 			return err
@@ -122,17 +123,20 @@ func (s *AttachServer) Attach(stream grpc.BidiStreamingServer[ecsv1.AttachInput,
 		select {
 		case m = <-messages:
 		case err := <-over:
-			return ended(err)
+			return streamStatus(err)
 		}
 	}
 }
 
-// dispatch queues a piece of input. A resize or a signal takes effect at once.
-func (s *AttachServer) dispatch(ctx context.Context, tok task.AttemptID, m *ecsv1.AttachInput, pieces chan<- *ecsv1.InputData) error {
+// dispatch handles one message. It queues a piece of input, but applies a resize or a signal at once.
+func (s *AttachServer) dispatch(
+	ctx context.Context, tok task.AttemptID, m *ecsv1.AttachInput, pieces chan<- *ecsv1.InputData,
+) error {
 	switch m.GetKind().(type) {
 	case *ecsv1.AttachInput_Data:
 		if n := len(m.GetData().GetData()); n > maxPiece {
-			return status.Errorf(codes.InvalidArgument, "the piece of input has %d bytes, at most %d are possible", n, maxPiece)
+			return status.Errorf(codes.InvalidArgument,
+				"the piece of input has %d bytes, at most %d are possible", n, maxPiece)
 		}
 		select {
 		case pieces <- m.GetData():
@@ -143,22 +147,26 @@ func (s *AttachServer) dispatch(ctx context.Context, tok task.AttemptID, m *ecsv
 	case *ecsv1.AttachInput_Resize:
 		size := m.GetResize()
 		if size.GetRows() > 1<<16-1 || size.GetCols() > 1<<16-1 {
-			return status.Errorf(codes.InvalidArgument, "a terminal can't have %d rows and %d columns", size.GetRows(), size.GetCols())
+			return status.Errorf(codes.InvalidArgument,
+				"a terminal can't have %d rows and %d columns", size.GetRows(), size.GetCols())
 		}
-		return answer(s.attempts.Resize(ctx, tok, uint16(size.GetRows()), uint16(size.GetCols())))
+		return attemptStatus(s.attempts.Resize(ctx, tok, uint16(size.GetRows()), uint16(size.GetCols())))
 	case *ecsv1.AttachInput_Signal:
-		return answer(s.attempts.Signal(ctx, tok, syscall.Signal(m.GetSignal())))
+		return attemptStatus(s.attempts.Signal(ctx, tok, syscall.Signal(m.GetSignal())))
 	}
-	return nil // the message only identifies the writer
+	return nil // A message without a kind only identifies the writer.
 }
 
-// writePieces writes the pieces to the program in order and acknowledges each.
-func (s *AttachServer) writePieces(ctx context.Context, w writer, pieces <-chan *ecsv1.InputData, ack func(*ecsv1.AttachAck) error) error {
+// writePieces writes the pieces to the program in order and acknowledges each piece.
+func (s *AttachServer) writePieces(
+	ctx context.Context, w writer, pieces <-chan *ecsv1.InputData, ack func(*ecsv1.AttachAck) error,
+) error {
 	p := s.progress(w)
+	// An earlier connection of the same writer may still be writing, so this connection waits for the lock.
 	select {
 	case p.lock <- struct{}{}:
 		defer func() { <-p.lock }()
-	case <-ctx.Done(): // an earlier connection of this writer still writes
+	case <-ctx.Done():
 		return ctx.Err()
 	}
 	for {
@@ -188,7 +196,7 @@ func (s *AttachServer) writePiece(ctx context.Context, tok task.AttemptID, p *pr
 	eof := piece.GetEnd() && !p.ended
 	if len(data) > 0 || eof {
 		if err := s.attempts.Input(ctx, tok, data, eof); err != nil {
-			return answer(err)
+			return attemptStatus(err)
 		}
 	}
 	p.taken = max(p.taken, piece.GetOffset()+int64(len(piece.GetData())))
@@ -207,8 +215,8 @@ func (s *AttachServer) progress(w writer) *progress {
 	return p
 }
 
-// answer converts an error of Attempts to a status.
-func answer(err error) error {
+// attemptStatus converts an error of Attempts to a gRPC status.
+func attemptStatus(err error) error {
 	switch {
 	case err == nil:
 		return nil
@@ -222,8 +230,8 @@ func answer(err error) error {
 	return fmt.Errorf("write input: %w", err)
 }
 
-// ended converts the end of the writer's stream to a status.
-func ended(err error) error {
+// streamStatus converts the error that ended a client's stream to a gRPC status. A normal end (io.EOF) becomes nil.
+func streamStatus(err error) error {
 	switch {
 	case errors.Is(err, context.Canceled), errors.Is(err, context.DeadlineExceeded):
 		return status.FromContextError(err).Err()

@@ -27,16 +27,16 @@ import (
 	"ecs/proto/ecs/v1/rpc"
 )
 
-// program simulates a running program: it records its input, and does not read while it
-// is full.
+// program simulates a running program and records its input. A test can set the field full to make the program stop
+// reading.
 type program struct {
 	tunnel  io.ReadWriteCloser
 	mu      sync.Mutex
 	read    strings.Builder
 	ends    int
-	happens []string      // resizes and signals
-	full    chan struct{} // if not nil, Input waits until it is closed
-	waiting chan struct{} // one for each Input that waits
+	happens []string      // happens records the resizes and signals.
+	full    chan struct{} // If full is not nil, Input blocks until full is closed.
+	waiting chan struct{} // waiting receives a value from each Input call that blocks.
 	fails   error
 }
 
@@ -112,7 +112,7 @@ func (p *program) state() (read string, ends int, happened string) {
 	return p.read.String(), p.ends, strings.Join(p.happens, " ")
 }
 
-// attachable serves p and returns a client.
+// attachable starts an attach server for the program p and returns a client of that server.
 func attachable(t *testing.T, p *program) rpc.AttachClient {
 	t.Helper()
 	l := bufconn.Listen(1 << 20)
@@ -148,9 +148,11 @@ func TestSentFiles(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		if _, err := stream.Header(); err == nil { // the attempt is ready, or there is an error
+		// Header returns once the attempt is ready or the call has failed.
+		if _, err := stream.Header(); err == nil {
 			for _, piece := range pieces {
-				_ = stream.Send(&ecsv1.FilesPiece{Data: []byte(piece)}) // CloseAndRecv returns the reason
+				// If Send fails, CloseAndRecv returns the reason.
+				_ = stream.Send(&ecsv1.FilesPiece{Data: []byte(piece)})
 			}
 		}
 		_, err = stream.CloseAndRecv()
@@ -238,7 +240,8 @@ func TestWriterThatComesBackDoublesNothing(t *testing.T) {
 	second := attach(t.Context(), t, c, attemptMessage(), "w")
 	second.send(0, "not taken", false)
 	second.acked(9, false)
-	second.send(0, "not taken, and more", false) // as if the acknowledgement had been lost
+	// The writer sends from offset 0 again, as if the acknowledgement had been lost.
+	second.send(0, "not taken, and more", false)
 	second.acked(19, false)
 	other := attach(t.Context(), t, c, attemptMessage(), "another")
 	other.send(0, "!", false)
@@ -315,7 +318,8 @@ func TestWriterMayNotRunAhead(t *testing.T) {
 	p := &program{full: make(chan struct{}), waiting: make(chan struct{}, 1)}
 	a := attach(t.Context(), t, attachable(t, p), attemptMessage(), "w")
 	for range 12 {
-		_ = a.Send(&ecsv1.AttachInput{Kind: &ecsv1.AttachInput_Data{Data: &ecsv1.InputData{Data: []byte("x")}}}) // the stream may have ended already
+		// Send may fail, because the server may already have ended the stream.
+		_ = a.Send(&ecsv1.AttachInput{Kind: &ecsv1.AttachInput_Data{Data: &ecsv1.InputData{Data: []byte("x")}}})
 	}
 	if _, err := a.Recv(); status.Code(err) != codes.InvalidArgument {
 		t.Errorf("got %v, want it refused", err)

@@ -16,21 +16,21 @@ import (
 )
 
 const (
-	// measureFor is how long the use of CPU is measured, as in `docker stats`. It spans many of the
-	// periods in which the kernel enforces a limit.
+	// measureFor is the interval over which CPU use is measured, as in `docker stats`. The interval spans many of the
+	// periods in which the kernel enforces a CPU limit.
 	measureFor = time.Second
-	// statsWithin is how long one look at all containers may wait for the engine.
+	// statsWithin is how long one sampling of all containers may wait for the engine.
 	statsWithin = time.Second
 )
 
-// Program is an attempt whose program runs.
+// Program describes an attempt whose program is running.
 type Program struct {
 	Spec      *task.Spec
 	Container runtime.Container
 	Disk      DiskMeter
 }
 
-// DiskMeter knows the size of the files of programs; see health.Monitor.
+// DiskMeter reports how much disk space the files of a program use. It is implemented by disk.Manager.
 type DiskMeter interface {
 	DiskUse(ctx context.Context, id task.AttemptID) (used runtime.Written, total int64)
 }
@@ -41,12 +41,12 @@ type Containers struct {
 	running func() (map[task.AttemptID]Program, error)
 }
 
-// NewContainers serves the containers of the programs that running returns.
+// NewContainers returns a server that lists containers. The server calls running to get the running programs.
 func NewContainers(running func() (map[task.AttemptID]Program, error)) *Containers {
 	return &Containers{running: running}
 }
 
-// sample is what a program's container has used until some moment.
+// sample holds the resource use of a program's container at one moment.
 type sample struct {
 	runtime.Stats
 	spec *task.Spec
@@ -54,32 +54,44 @@ type sample struct {
 	at   time.Time
 }
 
-// List looks at the containers twice, to find out how much CPU they use. It returns those that run
-// the second time.
+// List samples the containers twice to find out how much CPU they use. It returns the containers that are running at
+// the second sampling.
 func (s *Containers) List(ctx context.Context, q *ecsv1.ContainersRequest) (*ecsv1.ContainersAnswer, error) {
-	answer, began := new(ecsv1.ContainersAnswer), time.Now()
-	first, err := s.look(ctx, q.GetOnly())
+	response := new(ecsv1.ContainersAnswer)
+	began := time.Now()
+	first, err := s.takeSamples(ctx, q.GetOnly())
 	if err != nil || len(first) == 0 {
-		return answer, err
+		return response, err
 	}
 	if err := wait.Sleep(ctx, measureFor); err != nil {
 		return nil, status.FromContextError(err).Err()
 	}
-	second, err := s.look(ctx, q.GetOnly())
+	second, err := s.takeSamples(ctx, q.GetOnly())
 	for id, now := range second {
 		before, known := first[id]
-		if !known { // it has started meanwhile
+		if !known {
+			// The container has started after the first sampling.
 			before.at = began
 		}
 		cores := max(0, now.CPU-before.CPU).Seconds() / now.at.Sub(before.at).Seconds()
-		answer.Containers = append(answer.Containers, &ecsv1.RunningContainer{Token: wire.FromAttemptID(id), Id: now.ID, Image: now.spec.Image,
-			Pid: int32(now.PID), MilliCpu: int64(cores * 1000), CpuTime: int64(now.CPU), Memory: now.Memory, MemoryLimit: now.spec.Resources.Memory, Disk: now.disk})
+		response.Containers = append(response.Containers, &ecsv1.RunningContainer{
+			Token:       wire.FromAttemptID(id),
+			Id:          now.ID,
+			Image:       now.spec.Image,
+			Pid:         int32(now.PID),
+			MilliCpu:    int64(cores * 1000),
+			CpuTime:     int64(now.CPU),
+			Memory:      now.Memory,
+			MemoryLimit: now.spec.Resources.Memory,
+			Disk:        now.disk,
+		})
 	}
-	return answer, err
+	return response, err
 }
 
-// look samples all containers, or only one. Their files are counted between two looks.
-func (s *Containers) look(ctx context.Context, only *ecsv1.Token) (map[task.AttemptID]sample, error) {
+// takeSamples samples all containers, or just the container of the attempt only if that argument is not nil. Each call
+// has the containers' files counted in the background, so the next call can report a newer disk use.
+func (s *Containers) takeSamples(ctx context.Context, only *ecsv1.Token) (map[task.AttemptID]sample, error) {
 	programs, err := s.running()
 	if err != nil {
 		return nil, status.Error(codes.Unavailable, err.Error())

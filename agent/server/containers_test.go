@@ -12,7 +12,7 @@ import (
 	ecsv1 "ecs/proto/ecs/v1"
 )
 
-// busy is a container that has used some cores since its start.
+// busy is a fake container that has kept a constant number of cores busy since its start.
 type busy struct {
 	runtime.Container
 	cores   float64

@@ -15,16 +15,18 @@ type Downloads struct {
 	awaited func() map[task.AttemptID]task.Download
 }
 
-// NewDownloads serves the downloads that awaited returns.
+// NewDownloads returns a server that lists image downloads. The server calls awaited to get the download that each
+// attempt is waiting for.
 func NewDownloads(awaited func() map[task.AttemptID]task.Download) *Downloads {
 	return &Downloads{awaited: awaited}
 }
 
 // List returns the attempts that wait for the download of their image.
 func (s *Downloads) List(context.Context, *ecsv1.DownloadsRequest) (*ecsv1.DownloadsAnswer, error) {
-	answer := new(ecsv1.DownloadsAnswer)
+	response := new(ecsv1.DownloadsAnswer)
 	for id, d := range s.awaited() {
-		answer.Downloads = append(answer.Downloads, &ecsv1.AwaitedDownload{Token: wire.FromAttemptID(id), Done: d.Done, Total: d.Total})
+		download := &ecsv1.AwaitedDownload{Token: wire.FromAttemptID(id), Done: d.Done, Total: d.Total}
+		response.Downloads = append(response.Downloads, download)
 	}
-	return answer, nil
+	return response, nil
 }

@@ -16,12 +16,13 @@ import (
 	ecsv1 "ecs/proto/ecs/v1"
 )
 
-// SendFiles implements rpc.AttachServer. In addition to those of Attach, its status codes are
+// SendFiles implements rpc.AttachServer. It receives the tar of an attempt's input files. In addition to the status
+// codes of Attach, it returns
 //
 //	FailedPrecondition  the attempt does not wait for files
 //	InvalidArgument     the tar is refused
 //	ResourceExhausted   the disk has no space for the files
-//	Aborted             another request sends them now
+//	Aborted             another request is sending the files now
 func (s *AttachServer) SendFiles(stream grpc.ClientStreamingServer[ecsv1.FilesPiece, ecsv1.FilesStored]) error {
 	first, err := stream.Recv()
 	if err != nil {
@@ -51,24 +52,27 @@ func (s *AttachServer) SendFiles(stream grpc.ClientStreamingServer[ecsv1.FilesPi
 	case errors.Is(err, files.ErrDiskFull):
 		return status.Error(codes.ResourceExhausted, files.ErrDiskFull.Error())
 	}
-	return answer(err)
+	return attemptStatus(err)
 }
 
-// countSender changes the number of calls that send files to an attempt, and returns the number before.
+// countSender adds change to the number of calls that are sending files to an attempt. It returns the previous number.
 func (s *AttachServer) countSender(id task.AttemptID, change int) int {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	before := s.senders[id]
-	if s.senders[id] += change; s.senders[id] == 0 {
+	s.senders[id] += change
+	if s.senders[id] == 0 {
 		delete(s.senders, id)
 	}
 	return before
 }
 
-// pieces returns a function that returns the next piece of a tar.
-func pieces(life context.Context, stream grpc.ClientStreamingServer[ecsv1.FilesPiece, ecsv1.FilesStored]) func(context.Context) ([]byte, error) {
+// pieces returns a function that receives the next piece of the tar from the stream on each call.
+func pieces(
+	streamCtx context.Context, stream grpc.ClientStreamingServer[ecsv1.FilesPiece, ecsv1.FilesStored],
+) func(context.Context) ([]byte, error) {
 	received, over := make(chan *ecsv1.FilesPiece), make(chan error, 1)
-	go wait.Forward(life, stream.Recv, received, over)
+	go wait.Forward(streamCtx, stream.Recv, received, over)
 	return func(ctx context.Context) ([]byte, error) {
 		select {
 		case m := <-received:

@@ -14,20 +14,20 @@ import (
 
 // Grants decides which output other agents may read.
 type Grants interface {
-	// MayRead returns nil if the leader has assigned the attempt's output to that node.
-	// It may wait a short time for the leader's message, and ends with ctx.
+	// MayRead returns nil if the leader has assigned the attempt's output to the given node. It may wait a short time
+	// for the leader's message, but returns when ctx ends.
 	MayRead(ctx context.Context, node string, tok task.AttemptID) error
 }
 
-// Guard decides who may make which requests on an agent's output port: control nodes all
-// of them, other agents only reads of output that they take over.
+// Guard decides who may make which requests on an agent's output port. Control nodes may make all requests. Other
+// agents may only read the output that they are taking over.
 type Guard struct {
 	// Peer returns the identity in the caller's certificate.
 	Peer   func(context.Context) (pki.Identity, error)
 	Grants Grants
 }
 
-// Unary checks the permission of calls.
+// Unary returns an interceptor that allows unary calls only from control nodes.
 func (g *Guard) Unary() grpc.UnaryServerInterceptor {
 	return func(ctx context.Context, req any, _ *grpc.UnaryServerInfo, handle grpc.UnaryHandler) (any, error) {
 		if err := g.Control(ctx); err != nil {
@@ -37,8 +37,8 @@ func (g *Guard) Unary() grpc.UnaryServerInterceptor {
 	}
 }
 
-// Stream checks the permission of streams, except for Read: there it depends on the
-// attempt, so the Server checks it.
+// Stream returns an interceptor that allows streaming calls only from control nodes. The exception is Read: its
+// permission depends on the attempt in the request, so Server.Read checks the permission itself.
 func (g *Guard) Stream() grpc.StreamServerInterceptor {
 	return func(srv any, s grpc.ServerStream, info *grpc.StreamServerInfo, handle grpc.StreamHandler) error {
 		if info.FullMethod != rpc.Output_Read_FullMethodName {

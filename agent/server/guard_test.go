@@ -16,7 +16,7 @@ import (
 	"ecs/proto/ecs/v1/rpc"
 )
 
-// granted permits one node to read one attempt's output.
+// granted is a fake server.Grants. It allows only the node with this name to read, and only the output of attempt tok.
 type granted string
 
 func (g granted) MayRead(_ context.Context, node string, asked task.AttemptID) error {
@@ -26,7 +26,7 @@ func (g granted) MayRead(_ context.Context, node string, asked task.AttemptID) e
 	return nil
 }
 
-// onlyContext is a stream whose messages are never read.
+// onlyContext is a fake stream that provides only a context. Its messages are never read.
 type onlyContext struct {
 	grpc.ServerStream
 	ctx context.Context

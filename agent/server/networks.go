@@ -12,10 +12,11 @@ import (
 	"ecs/proto/ecs/v1/rpc"
 )
 
-// HostLists knows the lists of hosts of a node's attempts.
+// HostLists gives access to the host allowlists of a node's attempts.
 type HostLists interface {
-	// AwaitHosts waits until an attempt can use no list that is older than version, and returns the hosts that it has been
-	// refused. It also waits for an attempt that has not been assigned yet. It fails when the attempt or ctx has ended.
+	// AwaitHosts waits until an attempt can no longer use any allowlist that is older than version. It returns the
+	// hosts to which the attempt was refused access. If the attempt has not been assigned to the node yet, AwaitHosts
+	// waits for the assignment too. It fails when the attempt or ctx has ended.
 	AwaitHosts(ctx context.Context, id task.AttemptID, version uint64) ([]task.RefusedHost, error)
 }
 
@@ -25,7 +26,7 @@ type Networks struct {
 	lists HostLists
 }
 
-// NewNetworks returns a Networks.
+// NewNetworks returns a server through which control nodes wait for a new allowlist to take effect.
 func NewNetworks(lists HostLists) *Networks { return &Networks{lists: lists} }
 
 // Await implements rpc.NetworksServer.

@@ -1,8 +1,10 @@
-// Package server serves an agent's spool to the control nodes. It uses a separate port,
-// so that large transfers never delay a heartbeat.
+// Package server is the agent's gRPC server for output, attach, tunnels and the like. Through it, control nodes read an
+// attempt's output from the spool, attach to a program, send input files, open tunnels into a container, list
+// containers and image downloads, and wait for allowlist changes. The server uses a separate port, so that large
+// transfers never delay a heartbeat.
 //
-// A Guard checks permissions: control nodes, which have checked the owner of the output,
-// may read everything, and agents what the leader has assigned to them.
+// A Guard checks permissions. Control nodes may make every request, because they have already checked the task's owner.
+// Other agents may only read the output that the leader has assigned to them.
 package server
 
 import (
@@ -21,10 +23,10 @@ import (
 
 // Server implements rpc.OutputServer. Its status codes are
 //
-//	NotFound         the output is not here: it never was, or was released or evicted
-//	DataLoss         its file is damaged
-//	PermissionDenied the caller may not read it
-//	InvalidArgument  an unknown stream, or a negative offset or limit
+//	NotFound         the output was never on this node, or it was released or evicted
+//	DataLoss         the output's file is damaged
+//	PermissionDenied the caller may not read the output
+//	InvalidArgument  the stream is unknown, or the offset or limit is negative
 //	Canceled, DeadlineExceeded  the caller's context has ended
 type Server struct {
 	rpc.UnimplementedOutputServer
@@ -32,12 +34,12 @@ type Server struct {
 	guard *Guard
 }
 
-// New serves s to callers that guard permits; nil: to everyone.
+// New returns a server for the output in the spool s. The guard decides who may read. A nil guard allows every caller.
 func New(s *spool.Spool, guard *Guard) *Server { return &Server{spool: s, guard: guard} }
 
-// Read streams one stream of one attempt, finished or live, in chunks of at most 32 KiB.
-// With follow it continues until the stream ends, and an attached caller also gets what is not
-// kept. It ends at once when the caller disconnects.
+// Read sends one output stream of a finished or running attempt, in chunks of at most 32 KiB. If the request sets
+// Follow, Read continues until the output stream ends. If the request sets Attached, the caller also receives the
+// output that the spool does not keep. Read returns at once when the caller disconnects.
 func (s *Server) Read(q *ecsv1.OutputRequest, to grpc.ServerStreamingServer[ecsv1.OutputChunk]) error {
 	tok := task.AttemptID{
 		Task:    task.ID(q.GetToken().GetTask()),
@@ -65,13 +67,16 @@ func (s *Server) Read(q *ecsv1.OutputRequest, to grpc.ServerStreamingServer[ecsv
 	case err == nil:
 		return nil
 	case errors.Is(err, spool.ErrLost):
-		return status.Errorf(codes.NotFound, "%s of attempt %d of task %s: %v", q.GetStream(), tok.Attempt, tok.Task, err)
+		return status.Errorf(codes.NotFound,
+			"%s of attempt %d of task %s: %v", q.GetStream(), tok.Attempt, tok.Task, err)
 	case errors.Is(err, spool.ErrDamaged):
-		return status.Errorf(codes.DataLoss, "%s of attempt %d of task %s: %v", q.GetStream(), tok.Attempt, tok.Task, err)
+		return status.Errorf(codes.DataLoss,
+			"%s of attempt %d of task %s: %v", q.GetStream(), tok.Attempt, tok.Task, err)
 	case errors.Is(err, spool.ErrRequest):
 		return status.Error(codes.InvalidArgument, err.Error())
 	case errors.Is(err, context.Canceled), errors.Is(err, context.DeadlineExceeded):
 		return status.FromContextError(err).Err()
 	}
-	return err // from Send, which returns a gRPC status, or a file that can't be opened at the moment
+	// Any other error is a gRPC status from Send, or means that a file can't be opened at the moment.
+	return err
 }

@@ -26,7 +26,7 @@ var tok = task.AttemptID{Task: "01t", Attempt: 2, Epoch: 9}
 
 func attemptMessage() *ecsv1.Token { return &ecsv1.Token{Task: "01t", Attempt: 2, Epoch: 9} }
 
-// serve returns a spool and a client of its server.
+// serve starts an output server for a new spool. It returns the spool and a client of the server.
 func serve(t *testing.T) (*spool.Spool, rpc.OutputClient) {
 	t.Helper()
 	s, err := spool.Open(t.TempDir(), 1<<30, slog.New(slog.DiscardHandler))
@@ -158,5 +158,5 @@ func TestACallerThatLeavesEndsItsRead(t *testing.T) {
 	if _, err := stream.Recv(); status.Code(err) != codes.Canceled {
 		t.Errorf("got %v, want Canceled", err)
 	}
-	// The server's Stop at the end of the test waits for the handler.
+	// The test checks only the caller's side. The cleanup stops the server without waiting for the handler.
 }

@@ -16,17 +16,17 @@ import (
 	ecsv1 "ecs/proto/ecs/v1"
 )
 
-// tunnelPiece is how many bytes one message to a control node carries at most.
+// tunnelPiece is the maximum number of data bytes in one message to a control node.
 const tunnelPiece = 64 << 10
 
 type tunnelStream = grpc.BidiStreamingServer[ecsv1.TunnelPiece, ecsv1.TunnelPiece]
 
-// Tunnel implements rpc.AttachServer. It passes bytes on without reading them, until the helper has
-// ended the call or the control node has cancelled it.
+// Tunnel implements rpc.AttachServer. It relays bytes between a control node and the helper process in a container,
+// without interpreting them. It returns when the helper ends the call or the control node cancels the call.
 func (s *AttachServer) Tunnel(stream tunnelStream) error {
 	first, err := stream.Recv()
 	if err != nil {
-		return ended(err)
+		return streamStatus(err)
 	}
 	id := wire.ToAttemptID(first.GetToken())
 	if !first.GetPassive() {
@@ -34,7 +34,10 @@ func (s *AttachServer) Tunnel(stream tunnelStream) error {
 		if err != nil {
 			return tunnelStatus(err)
 		}
-		defer meter.Begin()() // before the call waits for a frozen container, so that a pause for lack of use gives way
+		// The use begins before the call waits for a frozen container. If the sandbox is being paused because it was
+		// idle, beginning a use cancels that pause.
+		endUse := meter.Begin()
+		defer endUse()
 	}
 	helper, err := s.attempts.Tunnel(stream.Context(), id)
 	if err != nil {
@@ -49,7 +52,8 @@ func (s *AttachServer) Tunnel(stream tunnelStream) error {
 		helper.Close()
 	})
 	passing.Go(func() { passToHelper(ctx, first, stream, helper) })
-	for buf := make([]byte, tunnelPiece); ; {
+	buf := make([]byte, tunnelPiece)
+	for {
 		n, err := helper.Read(buf)
 		if n > 0 {
 			if err := stream.Send(&ecsv1.TunnelPiece{Data: buf[:n]}); err != nil {
@@ -65,7 +69,8 @@ func (s *AttachServer) Tunnel(stream tunnelStream) error {
 	}
 }
 
-// passToHelper ends without an error, because the other direction shows how the call has ended.
+// passToHelper writes the data of m and of all further messages on the stream to the helper. It reports no error,
+// because Tunnel learns how the call has ended when it reads from the helper.
 func passToHelper(ctx context.Context, m *ecsv1.TunnelPiece, stream tunnelStream, helper io.Writer) {
 	received, over := make(chan *ecsv1.TunnelPiece), make(chan error, 1)
 	go wait.Forward(ctx, stream.Recv, received, over)

@@ -1,7 +1,7 @@
 // Package collect builds a tar of the files that a task's program has left in its container.
 //
-// The program has controlled every name, type and size, so nothing is trusted. The memory that a collection uses does
-// not depend on the size of the files.
+// The program controls every name, type and size, so the package trusts none of them. The memory that a collection uses
+// does not depend on the size of the files.
 package collect
 
 import (
@@ -23,26 +23,28 @@ import (
 )
 
 const (
-	block = 512 // the block size of tar
-	// trailer is the size of a tar's end.
+	// block is the block size of the tar format.
+	block = 512
+	// trailer is the number of zero bytes at the end of a tar.
 	trailer     = 2 * block
 	permissions = 0o7777
 	pieceBytes  = 256 << 10
 )
 
-// Source is a container whose program has ended: see runtime.Container.
+// Source is a container whose program has ended. Its method is that of runtime.Container.
 type Source interface {
 	CopyOut(ctx context.Context, path string) (io.ReadCloser, error)
 }
 
-// Sink receives the tar. Reserve is called before an entry is written, with its whole
-// size. If it returns false, the tar can't be completed and has to be dropped.
+// Sink receives the tar. Before an entry is written, Reserve is called with the entry's whole size. If Reserve returns
+// false, the tar can't be completed and has to be dropped.
 type Sink interface {
 	io.Writer
 	Reserve(n int64) bool
 }
 
-// CrowdSink is a Sink that limits how many collections have very many entries, each of which takes memory.
+// CrowdSink is a Sink that limits how many collections may have a very large number of entries. The limit is needed
+// because each entry takes memory.
 type CrowdSink interface {
 	Sink
 	// Crowded is called once, when Outputs has seen more than task.MaxOutputsEntries entries. Its error
@@ -61,32 +63,36 @@ func OutputLimits() Limits {
 	return Limits{Bytes: task.MaxOutputsBytes, Entries: task.MaxOutputsEntries}
 }
 
-// maxSkip is the size from which a file that is left out ends the collection of its path. To reach
-// the files after it, all of it would have to be read, including the holes of a sparse file.
+// maxSkip is the size of the largest file that can be skipped. If a larger file is left out, the collection of its
+// output path ends there. To reach the files after it, the whole file would have to be read, including the holes of a
+// sparse file.
 const maxSkip = 16 << 30
 
-// ErrTimeout, as the cause of the end of Outputs's context, means that the time for collecting is
-// over. If a file that is left out is being read then, what was collected before it is kept.
+// ErrTimeout is the cause with which a caller cancels the context of Outputs when the time for collecting is over. If
+// Outputs is skipping over a left-out file at that moment, it keeps the files that it has collected so far.
 var ErrTimeout = errors.New("the engine did not provide them in time")
 
 // ErrSpoolFull means that the sink has no space, although the limits allow more.
-var ErrSpoolFull = errors.New("the node has no space for the outputs: its spool is full, and all output in it belongs to running tasks")
+var ErrSpoolFull = errors.New(
+	"the node has no space for the outputs: its spool is full, and all output in it belongs to running tasks")
 
-// Outputs writes everything at the paths to one tar: files, directories and links, each under
-// its path without the leading slash. Devices and pipes are left out, and so are hard
-// links to anything that is not in the tar. A path that is itself a symbolic link is followed,
-// and what it leads to is written under the path's name. A file for which the limits leave no space is
-// left out, and the result names it; the ones after it may still fit. Too many entries end
-// the tar. The result also lists the paths that don't exist.
+// Outputs writes the files, directories and links at the paths to one tar. Each entry is named by its path without the
+// leading slash.
 //
-// After an error, of the source, the sink or ctx, the tar is unusable.
+//   - Devices and pipes are left out. A hard link is left out if its target is not in the tar.
+//   - If one of the paths is itself a symbolic link, the link is followed. Its target is written under the path's name.
+//   - A file that would exceed the size limit is left out, and the result names it. Later files may still fit.
+//   - The tar ends when the limit of entries is reached.
+//   - The result also lists the paths that don't exist.
+//
+// After an error from the source, the sink or ctx, the tar is unusable.
 func Outputs(ctx context.Context, from Source, paths []string, to Sink, l Limits) (task.Outputs, error) {
 	c := &collector{from: from, to: to, limits: l, sum: sha256.New(), linkable: make(map[nameHash]bool)}
 	if err := c.reserve(trailer); err != nil {
 		return task.Outputs{}, err
 	}
 	for i, p := range paths {
-		if c.late {
+		if c.timedOut {
 			c.leaveOut(p[1:], 0)
 			continue
 		}
@@ -112,17 +118,20 @@ type collector struct {
 	to     Sink
 	limits Limits
 	sum    hash.Hash
-	pieces [2][pieceBytes]byte // see copy
+	// pieces holds two buffers, so that the method copy can fill one while the other is being hashed.
+	pieces [2][pieceBytes]byte
 	done   task.Outputs
-	// seen counts all entries, including those left out; reserved counts bytes.
-	seen     int
+	// seen counts all entries, including the entries that were left out.
+	seen int
+	// reserved counts the bytes that have been reserved in the sink.
 	reserved int64
-	// linkable has the entries that a hard link may refer to, with false for those that were
-	// left out. Their names are hashed, because a name may be long and there may be
-	// limits.Entries of them.
+	// linkable holds the entries that a hard link may refer to. The value is false if the entry was left out. The names
+	// are hashed, because a name may be long and there may be limits.Entries names.
 	linkable map[nameHash]bool
-	skipping bool // the last entry was left out, and the next one comes after its content
-	late     bool // the time was over meanwhile
+	// skipping is true if the last entry was left out. Its content must still be read to reach the next entry.
+	skipping bool
+	// timedOut is true if the time for collecting ran out while an entry was being skipped.
+	timedOut bool
 }
 
 // nameHash is half of a SHA-256, which is enough to tell names apart.
@@ -149,14 +158,14 @@ func (c *collector) add(ctx context.Context, p string) error {
 // errLink means that a path is itself a symbolic link.
 var errLink = errors.New("the path is a symbolic link")
 
-// addFrom writes everything at real to the tar under the name p. Once there were too many
-// entries, it only checks whether the path exists.
+// addFrom writes everything at the path real to the tar, under the name p. Once the limit of entries has been exceeded,
+// addFrom only checks whether the path exists.
 func (c *collector) addFrom(ctx context.Context, real, p string) error {
 	content, err := c.from.CopyOut(ctx, real)
 	if err != nil {
 		return err
 	}
-	defer content.Close() // its error does not matter any more
+	defer content.Close() // An error from Close does not affect the data that has been read.
 	in := tar.NewReader(content)
 	for c.seen <= c.limits.Entries {
 		h, err := in.Next()
@@ -164,7 +173,7 @@ func (c *collector) addFrom(ctx context.Context, real, p string) error {
 		case errors.Is(err, io.EOF):
 			return nil
 		case err != nil && c.skipping && errors.Is(context.Cause(ctx), ErrTimeout):
-			c.late = true
+			c.timedOut = true
 			return nil
 		case err != nil:
 			return err
@@ -173,7 +182,8 @@ func (c *collector) addFrom(ctx context.Context, real, p string) error {
 		if h.Typeflag == tar.TypeSymlink && path.Clean(h.Name) == path.Base(real) {
 			return errLink
 		}
-		if c.seen++; c.seen > c.limits.Entries {
+		c.seen++
+		if c.seen > c.limits.Entries {
 			c.done.Truncated = true
 			return nil
 		}
@@ -182,7 +192,8 @@ func (c *collector) addFrom(ctx context.Context, real, p string) error {
 				return err
 			}
 		}
-		if plain := rewrite(h, real, p); plain != nil && c.hasTarget(plain) {
+		plain := rewrite(h, real, p)
+		if plain != nil && c.hasTarget(plain) {
 			if err := c.entry(plain, in); err != nil {
 				return err
 			}
@@ -194,15 +205,21 @@ func (c *collector) addFrom(ctx context.Context, real, p string) error {
 	return nil
 }
 
-// rewrite returns a new header with the fields that are kept, or nil for an entry to
-// leave out. It also leaves out names outside of real, and moves the others to p.
+// rewrite returns a new header that has only the fields that are kept, with the name moved from real to p. It returns
+// nil if the entry has to be left out: its type is not supported, or its name or hard link target is outside of real.
 func rewrite(h *tar.Header, real, p string) *tar.Header {
 	name, ok := rename(h.Name, real, p)
 	if !ok {
 		return nil
 	}
-	plain := &tar.Header{Typeflag: h.Typeflag, Name: name, Mode: h.Mode & permissions, Uid: h.Uid, Gid: h.Gid,
-		ModTime: h.ModTime.Truncate(time.Second)}
+	plain := &tar.Header{
+		Typeflag: h.Typeflag,
+		Name:     name,
+		Mode:     h.Mode & permissions,
+		Uid:      h.Uid,
+		Gid:      h.Gid,
+		ModTime:  h.ModTime.Truncate(time.Second),
+	}
 	switch h.Typeflag {
 	case tar.TypeReg:
 		plain.Size = h.Size
@@ -211,7 +228,8 @@ func rewrite(h *tar.Header, real, p string) *tar.Header {
 	case tar.TypeSymlink:
 		plain.Linkname = retarget(h, real, p)
 	case tar.TypeLink:
-		if plain.Linkname, ok = rename(h.Linkname, real, p); !ok {
+		plain.Linkname, ok = rename(h.Linkname, real, p)
+		if !ok {
 			return nil
 		}
 	default:
@@ -220,8 +238,8 @@ func rewrite(h *tar.Header, real, p string) *tar.Header {
 	return plain
 }
 
-// rename replaces the name's first element, which is the last one of real, by p without its
-// leading slash.
+// rename replaces the first element of name by p without its leading slash. It returns false unless that first element
+// equals the last element of real.
 func rename(name, real, p string) (string, bool) {
 	name = path.Clean(name)
 	rest, ok := strings.CutPrefix(name, path.Base(real))
@@ -244,7 +262,7 @@ func (c *collector) hasTarget(h *tar.Header) bool {
 	return there
 }
 
-// leaveOut notes the name of a file that did not fit, in the form that the log can hold.
+// leaveOut records a file that did not fit. The name is shortened and made valid UTF-8, so that the log can store it.
 func (c *collector) leaveOut(name string, size int64) {
 	c.done.Truncated = true
 	c.done.LeftOutCount++
@@ -253,7 +271,8 @@ func (c *collector) leaveOut(name string, size int64) {
 	}
 	name = strings.ToValidUTF8("/"+name, "\uFFFD")
 	if cut := len(name) - task.MaxLeftOutPath; cut > 0 {
-		name = "..." + strings.ToValidUTF8(name[cut+len("..."):], "") // the end of a path identifies it best
+		// The beginning is cut off, because the end of a path identifies the file best.
+		name = "..." + strings.ToValidUTF8(name[cut+len("..."):], "")
 	}
 	c.done.LeftOut = append(c.done.LeftOut, task.LeftOut{Path: name, Bytes: size})
 }
@@ -266,10 +285,11 @@ func (c *collector) entry(h *tar.Header, content io.Reader) error {
 	}
 	padding := -h.Size & (block - 1)
 	whole := int64(header.Len()) + h.Size + padding
-	// The first condition catches an overflow of the sum.
+	// h.Size is checked on its own, because a huge size can make the sum whole overflow.
 	if h.Size > c.limits.Bytes || whole > c.limits.Bytes-c.reserved {
 		if h.Typeflag == tar.TypeDir {
-			c.done.Truncated = true // its files don't fit either, and are named
+			// The result need not name the directory. Its files don't fit either, and the result names those files.
+			c.done.Truncated = true
 			return nil
 		}
 		c.leaveOut(h.Name, h.Size)
@@ -293,22 +313,26 @@ func (c *collector) entry(h *tar.Header, content io.Reader) error {
 	return c.write(make([]byte, padding))
 }
 
-// copy writes size bytes of content. It hashes one piece while it writes it and reads the next, because the
-// hash takes longer than everything else.
+// copy writes size bytes of content. Hashing takes longer than everything else, so each piece is hashed in the
+// background while the piece is written and the next piece is read.
 func (c *collector) copy(content io.Reader, size int64) error {
 	var hashing sync.WaitGroup
 	defer hashing.Wait()
 	for i := 0; size > 0; i++ {
 		piece := c.pieces[i%2][:min(size, pieceBytes)]
-		if _, err := io.ReadFull(content, piece); errors.Is(err, io.EOF) {
+		_, err := io.ReadFull(content, piece)
+		if errors.Is(err, io.EOF) {
 			return io.ErrUnexpectedEOF
-		} else if err != nil {
+		}
+		if err != nil {
 			return err
 		}
 		hashing.Wait()
 		hashing.Go(func() { c.sum.Write(piece) })
 		n, err := c.to.Write(piece)
-		if c.done.Bytes, size = c.done.Bytes+int64(n), size-int64(n); err != nil {
+		c.done.Bytes += int64(n)
+		size -= int64(n)
+		if err != nil {
 			return err
 		}
 	}

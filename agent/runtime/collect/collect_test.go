@@ -18,7 +18,7 @@ import (
 	"ecs/internal/task"
 )
 
-// engine returns the given content for its paths.
+// engine is a fake collect.Source. It maps each path to a function that returns the path's tar.
 type engine map[string]func() (io.Reader, error)
 
 func (e engine) CopyOut(_ context.Context, path string) (io.ReadCloser, error) {
@@ -33,7 +33,7 @@ func (e engine) CopyOut(_ context.Context, path string) (io.ReadCloser, error) {
 	return io.NopCloser(r), nil
 }
 
-// of returns a tar of headers, whose content is all "x".
+// of returns a function that builds a tar with the given headers. Every file is filled with the letter "x".
 func of(headers ...tar.Header) func() (io.Reader, error) {
 	return func() (io.Reader, error) {
 		var b bytes.Buffer
@@ -50,7 +50,7 @@ func of(headers ...tar.Header) func() (io.Reader, error) {
 	}
 }
 
-// sink has limited space, and may fail.
+// sink is a fake collect.Sink with limited space. Its writes fail if err is set.
 type sink struct {
 	bytes.Buffer
 	space int64
@@ -90,7 +90,7 @@ func headers(t *testing.T, b []byte) (all []tar.Header) {
 }
 
 func TestOnlyWhatIsWantedIsKept(t *testing.T) {
-	long := strings.Repeat("n", 200) + "\xff\n" // too long for USTAR, and invalid UTF-8
+	long := strings.Repeat("n", 200) + "\xff\n" // This name is too long for USTAR and is not valid UTF-8.
 	e := engine{"/a/out": of(
 		tar.Header{Typeflag: tar.TypeDir, Name: "out/", Mode: 0o755},
 		tar.Header{Typeflag: tar.TypeReg, Name: "out/suid", Mode: 0o6755, Size: 3, Uid: 1000, Uname: "root", ModTime: time.Unix(-5, 7),
@@ -141,7 +141,7 @@ func TestOnlyWhatIsWantedIsKept(t *testing.T) {
 func TestTarIsCutBeforeWhatDoesNotFit(t *testing.T) {
 	both := of(tar.Header{Typeflag: tar.TypeReg, Name: "o", Size: 1000}, tar.Header{Typeflag: tar.TypeReg, Name: "o/2", Size: 1000})
 	one := int64(1024 + 512 + 1024)
-	// A file that claims to have 8 EiB, as a sparse one may. It must not be read.
+	// The file in this tar claims to have 8 EiB, as a sparse file can. The collector must not read its content.
 	endless := func() (io.Reader, error) {
 		var b bytes.Buffer
 		err := tar.NewWriter(&b).WriteHeader(&tar.Header{Typeflag: tar.TypeReg, Name: "o", Size: 1<<63 - 1})
@@ -177,7 +177,7 @@ func TestTarIsCutBeforeWhatDoesNotFit(t *testing.T) {
 	}
 }
 
-// TestWhatDoesNotFitIsLeftOut: what comes after it is kept, and a link to it is left out too.
+// When a file does not fit, the files after it are still collected. A hard link to that file is left out too.
 func TestWhatDoesNotFitIsLeftOut(t *testing.T) {
 	long := strings.Repeat("a/", 200) + "\xff"
 	e := engine{"/o": of(tar.Header{Typeflag: tar.TypeDir, Name: "o/"},
@@ -218,7 +218,7 @@ func TestNamesOfWhatIsLeftOutAreLimited(t *testing.T) {
 	}
 }
 
-// TestTimeSpentOnWhatIsLeftOut: what was collected before is kept.
+// If the time runs out while a left-out file is being skipped, the files that were collected before it are kept.
 func TestTimeSpentOnWhatIsLeftOut(t *testing.T) {
 	for name, cause := range map[string]error{"the time is over": collect.ErrTimeout, "the task is stopped": errors.New("stopped")} {
 		ctx, cancel := context.WithCancelCause(t.Context())
@@ -240,13 +240,13 @@ func TestTimeSpentOnWhatIsLeftOut(t *testing.T) {
 	}
 }
 
-// ending is a reader that fails.
+// ending is a reader that always fails with the error that the function returns.
 type ending func() error
 
 func (e ending) Read([]byte) (int, error) { return 0, e() }
 
-// TestDevicesCountToo has millions of entries that are left out: reading them must end
-// too.
+// Devices and pipes count towards the limit of entries although they are left out. A container may have millions of
+// them, and the collection must still end.
 func TestDevicesCountToo(t *testing.T) {
 	var many []tar.Header
 	for i := range 1000 {

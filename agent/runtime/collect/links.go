@@ -11,11 +11,11 @@ import (
 	"ecs/agent/runtime/container/initwire"
 )
 
-// maxSteps limits the names that are looked up for one path, because each is a call to the engine.
+// maxSteps limits how many names are looked up for one path, because each lookup is a call to the engine.
 const maxSteps = 100
 
-// resolve returns the path without symbolic links that p leads to in the container. The error is
-// runtime.ErrNoPath if that is nothing, or a place that a task can't name as an output either.
+// resolve follows all symbolic links in p inside the container, and returns the resulting path. It returns
+// runtime.ErrNoPath if p leads nowhere, or leads to a place that a task may not name as an output.
 func resolve(ctx context.Context, from Source, p string) (string, error) {
 	real, rest := "/", strings.Split(p, "/")
 	for steps := 0; len(rest) > 0; {
@@ -26,7 +26,9 @@ func resolve(ctx context.Context, from Source, p string) (string, error) {
 			real = next
 			continue
 		}
-		if steps++; steps > maxSteps || slices.Contains([]string{"/proc", "/sys", "/dev", initwire.Dir}, next) {
+		steps++
+		forbidden := slices.Contains([]string{"/proc", "/sys", "/dev", initwire.Dir}, next)
+		if steps > maxSteps || forbidden {
 			return "", runtime.ErrNoPath
 		}
 		target, err := readLink(ctx, from, next)
@@ -53,7 +55,7 @@ func readLink(ctx context.Context, from Source, p string) (string, error) {
 	if err != nil {
 		return "", err
 	}
-	defer content.Close() // its error does not matter any more
+	defer content.Close() // An error from Close does not affect the data that has been read.
 	h, err := tar.NewReader(content).Next()
 	if err != nil || h.Typeflag != tar.TypeSymlink {
 		return "", err
@@ -61,16 +63,19 @@ func readLink(ctx context.Context, from Source, p string) (string, error) {
 	return h.Linkname, nil
 }
 
-// retarget returns the target for a link among files that are moved from real to p. If the target
-// reaches one of these files through the name real, it moves with them.
+// retarget returns the new target of a symbolic link, when the files at real are renamed to p in the tar. A target that
+// refers to one of these files through the name real is renamed too. Any other target stays as it is.
 func retarget(link *tar.Header, real, p string) string {
 	target := link.Linkname
-	// The link's name begins with the last element of real, which a target leaves with that many steps up.
+	// The link's name begins with the last element of real. A relative target that begins with the prefix up therefore
+	// climbs to the parent directory of real.
 	up := strings.Repeat("../", strings.Count(path.Clean(link.Name), "/"))
-	if rest, ok := strings.CutPrefix(target, up); ok && real != p && rest == path.Clean(rest) {
+	rest, ok := strings.CutPrefix(target, up)
+	if ok && real != p && rest == path.Clean(rest) {
 		target = path.Join(path.Dir(real), rest)
 	}
-	if rest, ok := strings.CutPrefix(target, real); ok && (rest == "" || rest[0] == '/') {
+	rest, ok = strings.CutPrefix(target, real)
+	if ok && (rest == "" || rest[0] == '/') {
 		return p + rest
 	}
 	return link.Linkname

@@ -11,8 +11,8 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// ImpliedMark is the attribute of a directory that the agent has made although its layer does not list it. Neither a layer
-// nor a container can set it.
+// ImpliedMark is the extended attribute that marks a directory which the agent has created although the layer has no
+// entry for it. Neither a layer nor a container can set this attribute.
 const ImpliedMark = "trusted.ecs.implied"
 
 // HasMark reports whether a file has an extended attribute.
@@ -21,8 +21,9 @@ func HasMark(path, attribute string) bool {
 	return err == nil
 }
 
-// Subdirectory looks up a name in lower directories as overlayfs does, and follows no link. It returns the directories that
-// would be merged, the top one first, and whether they hide those of further layers. marks is the prefix of overlayfs's attributes.
+// Subdirectory looks up a name in the lower directories parents as overlayfs does, without following symbolic links.
+// It returns the directories that overlayfs would merge, top layer first. opaque is true if the name is hidden in all
+// further layers. marks is the prefix of overlayfs's extended attributes.
 func Subdirectory(parents []string, name, marks string) (dirs []string, opaque bool) {
 	for _, parent := range parents {
 		dir := filepath.Join(parent, name)
@@ -33,14 +34,16 @@ func Subdirectory(parents []string, name, marks string) (dirs []string, opaque b
 		if !info.IsDir() {
 			return dirs, true
 		}
-		if dirs = append(dirs, dir); HasMark(dir, marks+"opaque") {
+		dirs = append(dirs, dir)
+		if HasMark(dir, marks+"opaque") {
 			return dirs, true
 		}
 	}
 	return dirs, false
 }
 
-// EachEntry calls do with the entries of a directory, which may have millions, until it fails or ctx ends.
+// EachEntry calls do for each entry of a directory, until do fails or ctx ends. It reads the entries in batches,
+// because a directory may have millions.
 func EachEntry(ctx context.Context, dir string, do func(fs.DirEntry) error) error {
 	f, err := os.Open(dir)
 	if err != nil {
@@ -49,11 +52,13 @@ func EachEntry(ctx context.Context, dir string, do func(fs.DirEntry) error) erro
 	defer f.Close()
 	for err == nil {
 		var some []fs.DirEntry
-		if some, err = f.ReadDir(128); err == io.EOF {
+		some, err = f.ReadDir(128)
+		if err == io.EOF {
 			return nil
 		}
 		for _, e := range some {
-			if err = cmp.Or(err, ctx.Err()); err == nil {
+			err = cmp.Or(err, ctx.Err())
+			if err == nil {
 				err = do(e)
 			}
 		}

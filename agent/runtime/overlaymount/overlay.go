@@ -18,20 +18,25 @@ import (
 // Layers are the layers of an image. They are stored as JSON for later processes of the agent.
 type Layers struct {
 	Base string `json:"base"`
-	// Lower are relative to Base, the top one first. The options of a mount must fit into a page.
-	Lower   []string `json:"lower"`
-	Options []string `json:"options"` // the other options of the mount
+	// Lower lists the directories of the layers, top layer first. The paths are relative to Base, because all options
+	// of a mount must fit into one memory page.
+	Lower []string `json:"lower"`
+	// Options holds the mount options other than the directories.
+	Options []string `json:"options"`
 }
 
-// LayersOf returns the layers below a container's own, or none if the mount is no overlay. Both image stores
-// have each layer two levels below one directory, and name them relative to it if there are many.
+// LayersOf returns the layers below a container's writable layer. It returns no layers if the mount is not an overlay.
+//
+// Both of the engine's image stores keep each layer two levels below one base directory. If there are many layers, the
+// mount options name them relative to that directory.
 func LayersOf(m mountinfo.Mount, driverDir string) Layers {
 	l := Layers{Base: driverDir}
 	if upper := m.Option("upperdir"); filepath.IsAbs(upper) {
 		l.Base = filepath.Dir(filepath.Dir(upper))
 	}
 	for option := range strings.SplitSeq(m.Options, ",") {
-		switch name, value, _ := strings.Cut(option, "="); name {
+		name, value, _ := strings.Cut(option, "=")
+		switch name {
 		case "lowerdir", "lowerdir+":
 			for dir := range strings.SplitSeq(mountinfo.Unescape(value), ":") {
 				l.Lower = append(l.Lower, strings.TrimPrefix(dir, l.Base+"/"))
@@ -40,16 +45,17 @@ func LayersOf(m mountinfo.Mount, driverDir string) Layers {
 			l.Options = append(l.Options, option)
 		}
 	}
-	// With redirect_dir, a directory of the image can be renamed. Programs count on that in the image's volumes,
-	// which the engine copies out of the image. The kernel refuses it to an engine in a user namespace.
+	// The option redirect_dir allows renaming a directory of the image. Programs rely on such renames in the image's
+	// volumes, which the engine would copy out of the image. The kernel refuses the option to an engine that runs in a
+	// user namespace.
 	if !l.UserXattr() {
 		l.Options = append(l.Options, "redirect_dir=on")
 	}
 	return l
 }
 
-// ImageDirs returns the full paths of the image's own layers, the top one first. It leaves out the layer that is put on
-// top of every image for the mount points.
+// ImageDirs returns the full paths of the image's own layers, top layer first. It leaves out the extra layer with the
+// mount points, which lies on top of every image.
 func (l Layers) ImageDirs() (dirs []string) {
 	for _, dir := range l.Lower[min(1, len(l.Lower)):] {
 		if !filepath.IsAbs(dir) {
@@ -60,13 +66,15 @@ func (l Layers) ImageDirs() (dirs []string) {
 	return dirs
 }
 
-// Isolated calls the function do on a thread with a mount namespace of its own, which ends with the call.
+// Isolated calls the function do on a thread that has its own mount namespace. The namespace ends with the call.
 func Isolated(do func() error) error {
 	done := make(chan error, 1)
 	go func() {
-		runtime.LockOSThread() // a goroutine that ends with this lock ends its thread
+		// When a goroutine ends while it is locked to its thread, the thread ends too.
+		runtime.LockOSThread()
 		if unix.Gettid() == os.Getpid() {
-			// The main thread would stay, and /proc/self would show its namespace.
+			// The main thread never ends, and /proc/self would show its new namespace. This goroutine therefore keeps
+			// the main thread occupied while the nested call runs on another thread.
 			defer runtime.UnlockOSThread()
 			done <- Isolated(do)
 			return
@@ -84,17 +92,17 @@ func Isolated(do func() error) error {
 	return <-done
 }
 
-// UserXattr reports whether overlayfs keeps its marks in the attributes "user.overlay.*".
+// UserXattr reports whether overlayfs keeps its own metadata in the extended attributes "user.overlay.*".
 func (l Layers) UserXattr() bool { return slices.Contains(l.Options, "userxattr") }
 
-// Mount mounts an overlay at root and opens it. The options name its directories, which may be relative to Base.
-// It must be called in Isolated. The file stays usable after the end of the namespace.
+// Mount mounts an overlay at root and opens it. The options name the overlay's directories, which may be relative to
+// Base. Mount must be called inside Isolated. The returned file stays usable after the mount namespace has ended.
 func (l Layers) Mount(root string, options ...string) (*os.File, error) {
 	text := strings.Join(slices.Concat(options, l.Options), ",")
 	if len(text) >= os.Getpagesize() {
 		return nil, errors.New("mount the root file system: the image has too many layers")
 	}
-	err := unix.Chdir(l.Base) // of this thread alone
+	err := unix.Chdir(l.Base) // Inside Isolated, this changes the working directory of this thread only.
 	if err == nil {
 		err = unix.Mount("overlay", root, "overlay", 0, text)
 	}
@@ -104,12 +112,17 @@ func (l Layers) Mount(root string, options ...string) (*os.File, error) {
 	return os.Open(root)
 }
 
-// Open returns the root directory of the image, for reading. Closing it leaves nothing behind.
+// Open returns the root directory of the image, for reading. No mount remains once the directory is closed.
 func (l Layers) Open() (root *os.File, err error) {
 	err = Isolated(func() error {
 		if len(l.Lower) != 1 {
-			root, err = l.Mount(l.Base, "lowerdir="+strings.Join(l.Lower, ":")) // any directory would do in this namespace
-		} else if err = unix.Chdir(l.Base); err == nil { // Linux refuses an overlay of one directory
+			// Any directory can serve as the mount point, because the mount namespace is private.
+			root, err = l.Mount(l.Base, "lowerdir="+strings.Join(l.Lower, ":"))
+			return err
+		}
+		// Linux refuses an overlay of one directory, so the only layer is opened directly.
+		err = unix.Chdir(l.Base)
+		if err == nil {
 			root, err = os.Open(l.Lower[0])
 		}
 		return err

@@ -20,23 +20,33 @@ import (
 const (
 	xattrRecord = "SCHILY.xattr."
 	capability  = "security.capability"
-	// maxXattrs is Linux's limit for a list of names and for a value. Here it also limits those of one file together.
+	// maxXattrs is Linux's limit in bytes for a list of attribute names and for one attribute value. This package also
+	// applies the limit to all extended attributes of one file together.
 	maxXattrs = 64 << 10
 )
 
 // archive writes entries to a tar.
 type archive struct {
-	from      Source
-	out       *tar.Writer
-	buffer    []byte                       // at least maxXattrs
-	firstName func(*entry) (string, error) // see links.note
+	from Source
+	out  *tar.Writer
+	// buffer has at least maxXattrs bytes, because extended attributes are read into it.
+	buffer []byte
+	// firstName returns the path that the entry must be a hard link to, or "" if the entry has content of its own.
+	firstName func(*entry) (string, error)
 	disk      tarfile.Footprint
-	size      total // unlike that of the survey, it includes extended attributes
+	// size is the size of the entries so far. It includes extended attributes, which the function scan does not count.
+	size total
 }
 
 func (a *archive) add(ctx context.Context, e *entry) error {
-	// Only the format PAX keeps fractions of seconds, which build tools compare.
-	h := &tar.Header{Format: tar.FormatPAX, Typeflag: tar.TypeReg, Name: e.path, Mode: int64(e.stat.Mode & 0o7777), ModTime: time.Unix(e.stat.Mtim.Unix())}
+	h := &tar.Header{
+		// Only the PAX format keeps fractions of seconds, which build tools compare.
+		Format:   tar.FormatPAX,
+		Typeflag: tar.TypeReg,
+		Name:     e.path,
+		Mode:     int64(e.stat.Mode & 0o7777),
+		ModTime:  time.Unix(e.stat.Mtim.Unix()),
+	}
 	if e.kind() != 0 {
 		h.Uid, h.Gid = a.from.UIDs.inside(e.stat.Uid), a.from.GIDs.inside(e.stat.Gid)
 	}
@@ -46,7 +56,9 @@ func (a *archive) add(ctx context.Context, e *entry) error {
 	case unix.S_IFIFO:
 		h.Typeflag = tar.TypeFifo
 	case unix.S_IFCHR, unix.S_IFBLK:
-		h.Typeflag, h.Devmajor, h.Devminor = tar.TypeChar, int64(unix.Major(e.stat.Rdev)), int64(unix.Minor(e.stat.Rdev))
+		h.Typeflag = tar.TypeChar
+		h.Devmajor = int64(unix.Major(e.stat.Rdev))
+		h.Devminor = int64(unix.Minor(e.stat.Rdev))
 		if e.kind() == unix.S_IFBLK {
 			h.Typeflag = tar.TypeBlock
 		}
@@ -72,8 +84,10 @@ func (a *archive) writeHeader(e *entry, h *tar.Header, xattrBytes int) error {
 
 // open opens a directory or a regular file for reading.
 func (e *entry) open() (*os.File, error) {
-	// Opening the name again could open a device. Without O_NONBLOCK, the call would wait for a program that has a lease on the file.
-	fd, err := unix.Open("/proc/self/fd/"+strconv.Itoa(e.handle), unix.O_RDONLY|unix.O_NOATIME|unix.O_NONBLOCK|unix.O_CLOEXEC, 0)
+	// The file is opened through its handle, because its name may refer to a device by now. Without O_NONBLOCK, the
+	// call would wait for a program that has a lease on the file.
+	const flags = unix.O_RDONLY | unix.O_NOATIME | unix.O_NONBLOCK | unix.O_CLOEXEC
+	fd, err := unix.Open("/proc/self/fd/"+strconv.Itoa(e.handle), flags, 0)
 	if err != nil {
 		return nil, unreadable(e.path, err)
 	}
@@ -87,7 +101,8 @@ func (a *archive) addOpened(ctx context.Context, e *entry, h *tar.Header) error 
 		return err
 	}
 	defer f.Close()
-	switch h.Linkname, err = a.firstName(e); {
+	h.Linkname, err = a.firstName(e)
+	switch {
 	case err != nil:
 		return err
 	case h.Linkname != "":
@@ -97,7 +112,8 @@ func (a *archive) addOpened(ctx context.Context, e *entry, h *tar.Header) error 
 	default:
 		h.Typeflag, h.Name = tar.TypeDir, h.Name+"/"
 	}
-	// A hard link needs them too, because engines set its owner, which removes the file's capabilities.
+	// A hard link needs the extended attributes too. Engines set the owner of each link that they unpack, and setting
+	// the owner removes the file's capabilities.
 	xattrBytes, err := a.addXattrs(int(f.Fd()), e, h)
 	if err == nil {
 		err = a.writeHeader(e, h, xattrBytes)
@@ -107,37 +123,45 @@ func (a *archive) addOpened(ctx context.Context, e *entry, h *tar.Header) error 
 		if _, err := io.ReadFull(f, piece); err != nil {
 			return unreadable(e.path, err)
 		}
-		if _, err = a.out.Write(piece); err == nil {
+		_, err = a.out.Write(piece)
+		if err == nil {
 			err = context.Cause(ctx)
 		}
 	}
 	return err
 }
 
-// addXattrs puts the file's capabilities and its attributes "user.*" into its header, and returns their size. The
-// others belong to the machine, as SELinux labels do, or would be instructions for overlayfs.
+// addXattrs puts the file's capabilities and its "user.*" attributes into the header, and returns their size. For
+// Source.Unpacked without an ID map, it also adds the ACLs. All other attributes are left out: they belong to the
+// machine, as SELinux labels do, or overlayfs would take them as instructions.
 func (a *archive) addXattrs(fd int, e *entry, h *tar.Header) (bytes int, err error) {
 	n, err := unix.Flistxattr(fd, nil)
 	if n == 0 || errors.Is(err, unix.ENOTSUP) {
 		return 0, nil
 	}
-	if n, err = unix.Flistxattr(fd, a.buffer[:maxXattrs]); err != nil {
+	n, err = unix.Flistxattr(fd, a.buffer[:maxXattrs])
+	if err != nil {
 		return 0, unreadable(e.path, err)
 	}
 	h.PAXRecords = map[string]string{}
 	for name := range strings.SplitSeq(string(a.buffer[:n]), "\x00") {
 		if a.from.Unpacked != nil && name == a.from.markPrefix()+"metacopy" {
-			return 0, entangled(e.path)
+			return 0, dependsOnOtherLayer(e.path)
 		}
 		isACL := a.from.Unpacked != nil && a.from.UIDs == nil && strings.HasPrefix(name, "system.posix_acl_")
-		if name != capability && !isACL && (!strings.HasPrefix(name, "user.") || strings.HasPrefix(name, "user.overlay.")) {
+		isUserAttribute := strings.HasPrefix(name, "user.") && !strings.HasPrefix(name, "user.overlay.")
+		if name != capability && !isACL && !isUserAttribute {
 			continue
 		}
-		if n, err = unix.Fgetxattr(fd, name, a.buffer[:maxXattrs]); err != nil {
+		n, err = unix.Fgetxattr(fd, name, a.buffer[:maxXattrs])
+		if err != nil {
 			return 0, unreadable(e.path, err)
 		}
-		if bytes += len(name) + n; bytes > maxXattrs || strings.Contains(name, "=") {
-			return 0, fmt.Errorf(`%w: the extended attributes of %s have more than %d bytes, or "=" in a name: remove them`, runtime.ErrCannotSave, quoted(e.path), maxXattrs)
+		bytes += len(name) + n
+		if bytes > maxXattrs || strings.Contains(name, "=") {
+			return 0, fmt.Errorf(
+				`%w: the extended attributes of %s have more than %d bytes, or "=" in a name: remove them`,
+				runtime.ErrCannotSave, quoted(e.path), maxXattrs)
 		}
 		value := a.buffer[:n]
 		if name == capability {

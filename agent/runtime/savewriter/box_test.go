@@ -23,22 +23,22 @@ import (
 	"ecs/proto/api"
 )
 
-// box is an overlay whose only process is the test, together with the store of its saves.
+// box is a fake container: an overlay whose only process is the test. It also stores the layers of its saves.
 type box struct {
 	t     testing.TB
 	dir   string
-	root  string // ends with a slash
+	root  string // root is the path of the merged directory, and ends with a slash.
 	files Container
-	saved []string          // the recorded layers
-	tars  map[string][]byte // by digest
-	whole bool              // the engine has no upper directory
+	saved []string          // saved lists the digests of the recorded layers.
+	tars  map[string][]byte // tars holds the content of each layer by its digest.
+	whole bool              // whole simulates an engine that has no upper directory.
 
-	room      int    // of the spool, in bytes
-	quota     int64  // see runtime.SaveRequest
-	meanwhile func() // is called again and again while a save lets the box run
+	room      int    // room is the capacity of the spool in bytes.
+	quota     int64  // quota is passed as runtime.SaveRequest.Quota.
+	meanwhile func() // meanwhile is called repeatedly during a save, while the box is not frozen.
 	onFreeze  func()
 	frozen    bool
-	// These are about the last save.
+	// The following fields describe the last save.
 	spool        []byte
 	copiedFrozen int
 }
@@ -119,7 +119,7 @@ func (b *box) request() runtime.SaveRequest {
 
 func (b *box) unchanged() bool { return b.files.Unchanged(b.t.Context(), b.request()) }
 
-// save returns the size of the new layer.
+// save saves the box's files and returns the size of the new layer.
 func (b *box) save() int {
 	b.t.Helper()
 	var layer bytes.Buffer
@@ -130,14 +130,14 @@ func (b *box) save() int {
 	if layer.Len() > 0 {
 		kept, b.tars[layers[len(layers)-1]] = layers[:len(layers)-1], layer.Bytes()
 	}
-	if len(layers) > mostLayers || len(kept) > len(b.saved) || !slices.Equal(kept, b.saved[:len(kept)]) {
+	if len(layers) > maxLayers || len(kept) > len(b.saved) || !slices.Equal(kept, b.saved[:len(kept)]) {
 		b.t.Fatalf("got the layers %q after %q", layers, b.saved)
 	}
 	b.saved = layers
 	return layer.Len()
 }
 
-// saveAndCompare shows that the saved layers have the files of the last freeze.
+// saveAndCompare saves the box, and checks that the saved layers hold the files as they were at the last freeze.
 func (b *box) saveAndCompare() {
 	b.t.Helper()
 	var want map[string]string
@@ -150,7 +150,7 @@ func (b *box) saveAndCompare() {
 	for i, digest := range b.saved {
 		name := fmt.Sprint(i, "-", digest[7:20])
 		if dirs = slices.Insert(dirs, 0, name); os.Mkdir(filepath.Join(b.dir, name), 0o755) != nil {
-			continue // it has been unpacked before
+			continue // An earlier call has already unpacked this layer.
 		}
 		from := unpack.Source{DiffID: digest, Copy: func(_ context.Context, to io.Writer) error { _, err := to.Write(b.tars[digest]); return err }}
 		_, err := unpack.Layer(b.t.Context(), filepath.Join(b.dir, name), from, &unpack.Budget{Bytes: api.MaxImageBytes})
@@ -163,7 +163,8 @@ func (b *box) saveAndCompare() {
 	}
 }
 
-// tree describes all that an image has to preserve. It fails for a name without a file.
+// tree describes, for each file below root, everything that an image has to preserve. It fails the test if a directory
+// lists a name that has no file.
 func (b *box) tree(root string) map[string]string {
 	files, first := map[string]string{}, map[inode]string{}
 	b.check(fs.WalkDir(os.DirFS(root), ".", func(name string, _ fs.DirEntry, err error) error {
@@ -173,7 +174,7 @@ func (b *box) tree(root string) map[string]string {
 		}
 		target, _ := os.Readlink(root + name)
 		attribute := make([]byte, 1)
-		_, _ = unix.Lgetxattr(root+name, "user.a", attribute) // most files have none
+		_, _ = unix.Lgetxattr(root+name, "user.a", attribute) // The error is ignored: most files lack this attribute.
 		files[name] = fmt.Sprintf("%o %d %v %s %v", e.stat.Mode, e.stat.Uid, e.stat.Mtim, target, attribute)
 		if !e.isRegular() {
 			return nil

@@ -12,16 +12,16 @@ import (
 	"ecs/agent/runtime"
 )
 
-// endOfTar is how many zeros end a tar.
+// endOfTar is the number of zero bytes at the end of a tar.
 const endOfTar = 1024
 
-var errMoved = errors.New("the file has changed since it was listed")
+var errChanged = errors.New("the file has changed since it was listed")
 
 // copier reads the items of a layer from a container, and keeps them in a spool until the layer is written.
 type copier struct {
 	spool   runtime.Spool
-	full    bool  // the spool takes nothing more, or there is none
-	size    int64 // of the spool
+	full    bool  // full is true if the spool accepts no more data, or if there is no spool.
+	size    int64 // size is the number of bytes in the spool.
 	spooled map[item]extent
 	buffer  []byte
 }
@@ -47,9 +47,10 @@ func (c *copier) has(i item) bool {
 	return ok && at.end <= c.size
 }
 
-// lacks returns how much work it is to copy the items that are not in the spool, in bytes.
-func (c *copier) lacks(items []item) (bytes int64) {
-	const opening = 16 << 10 // a file takes about as long to open as so many bytes take to copy
+// remainingWork estimates the work of copying the items that are not in the spool yet. The unit is bytes.
+func (c *copier) remainingWork(items []item) (bytes int64) {
+	// Opening a file takes about as long as copying this many bytes.
+	const opening = 16 << 10
 	for _, i := range items {
 		if !c.has(i) {
 			bytes += i.Size + opening
@@ -58,28 +59,35 @@ func (c *copier) lacks(items []item) (bytes int64) {
 	return bytes
 }
 
-// keep adds items to the spool until that is full. Unless the container is frozen, it skips those that could change without
-// getting another stamp. A copy of any other may be torn too, but then no later listing asks for it.
+// keep copies items to the spool until the spool is full.
+//
+// While the container runs, keep skips the files that could change without getting a new stamp. Any other file may also
+// change in the middle of its copy. Such a file gets a new stamp, so no later listing asks for the inconsistent copy.
 func (c *copier) keep(ctx context.Context, from Source, items []item, frozen bool) error {
 	r := c.reader(from, frozen)
 	defer r.finder.close()
 	out := bufio.NewWriterSize(c, copyAtOnce)
-	defer out.Flush() // an error sets c.full
+	defer out.Flush() // The error can be ignored, because a failed write sets c.full.
 	for _, i := range items {
 		if c.full || c.has(i) {
 			continue
 		}
 		start := c.size + int64(out.Buffered())
-		if err := r.write(ctx, out, i); err == nil {
+		err := r.write(ctx, out, i)
+		if err == nil {
 			c.spooled[i] = extent{start, c.size + int64(out.Buffered())}
-		} else if frozen && !c.full || ctx.Err() != nil {
+			continue
+		}
+		canSkip := !frozen || c.full
+		if !canSkip || ctx.Err() != nil {
 			return err
 		}
 	}
 	return nil
 }
 
-// writeLayer writes the items as a tar. It uses from only for those that are not in the spool, and it must then be frozen.
+// writeLayer writes the items as a tar. Items that are not in the spool are read from the source. If there are such
+// items, the container must be frozen.
 func (c *copier) writeLayer(ctx context.Context, to io.Writer, from Source, items []item) (err error) {
 	r := c.reader(from, true)
 	defer r.finder.close()
@@ -98,7 +106,8 @@ func (c *copier) writeLayer(ctx context.Context, to io.Writer, from Source, item
 }
 
 func (c *copier) replay(to io.Writer, at extent) error {
-	n, err := io.CopyBuffer(struct{ io.Writer }{to}, io.NewSectionReader(c.spool, at.start, at.end-at.start), c.buffer)
+	section := io.NewSectionReader(c.spool, at.start, at.end-at.start)
+	n, err := io.CopyBuffer(struct{ io.Writer }{to}, section, c.buffer)
 	if err == nil && n < at.end-at.start {
 		return io.ErrUnexpectedEOF
 	}
@@ -121,14 +130,16 @@ func (r *itemReader) write(ctx context.Context, to io.Writer, i item) (err error
 		return context.Cause(ctx)
 	}
 	a := &r.archive
-	a.out, a.firstName = tar.NewWriter(to), func(*entry) (string, error) { return i.linkTo, nil }
-	if dir, name := split(i.path); i.Kind == deleted {
+	a.out = tar.NewWriter(to)
+	a.firstName = func(*entry) (string, error) { return i.linkTo, nil }
+	if i.Kind == deleted {
+		dir, name := split(i.path)
 		err = a.add(ctx, &entry{path: join(dir, whiteoutPrefix+name)})
 	} else {
 		err = r.finder.with(i.path, func(e *entry) error {
 			if !r.frozen {
 				if stampOf(&e.stat) != i.Stamp || a.from.Writers.mayChange(e) {
-					return errMoved
+					return errChanged
 				}
 				a.out = tar.NewWriter(whileUnchanged{to, e.handle, i.Stamp})
 			}
@@ -144,7 +155,8 @@ func (r *itemReader) write(ctx context.Context, to io.Writer, i item) (err error
 	return a.out.Flush()
 }
 
-// whileUnchanged fails as soon as a large file changes. The rest of its copy would only take time, and room in the spool.
+// whileUnchanged is a writer that fails as soon as the large file that is being copied changes. Finishing the copy
+// would only waste time and space in the spool.
 type whileUnchanged struct {
 	to     io.Writer
 	handle int
@@ -152,9 +164,12 @@ type whileUnchanged struct {
 }
 
 func (w whileUnchanged) Write(p []byte) (int, error) {
-	var now unix.Stat_t
-	if len(p) == copyAtOnce && (unix.Fstat(w.handle, &now) != nil || stampOf(&now) != w.stamp) {
-		return 0, errMoved
+	if len(p) == copyAtOnce {
+		var now unix.Stat_t
+		err := unix.Fstat(w.handle, &now)
+		if err != nil || stampOf(&now) != w.stamp {
+			return 0, errChanged
+		}
 	}
 	return w.to.Write(p)
 }

@@ -5,15 +5,18 @@ import (
 	"slices"
 )
 
-// delta has the entries of a layer that turns the files of one listing into those of another, by their paths.
-// A directory in it is opaque only if it has to hide what the older layers have.
+// delta holds, by path, the entries of a layer that turns the files of an old listing into the files of a new listing.
+// A directory in a delta is opaque only if the directory has to hide the content of the older layers.
 type delta map[string]record
 
-// between compares two listings. from has the files of now.
+// between returns the delta that leads from the listing old to the listing now. The source from must hold the files
+// that now describes.
 //
-// It relies on a property of overlays: a file of the image that has been hidden never shows again.
+// The function relies on a property of overlays: once a file of the image has been hidden, it never reappears.
 func between(old, now listing, from Source) delta {
-	d, replaced, remaining := delta{}, map[string]bool{}, 0
+	d := delta{}
+	replaced := map[string]bool{}
+	remaining := 0
 	for path, r := range now.Files {
 		was := old.Files[path]
 		if was.Kind != absent {
@@ -48,24 +51,35 @@ func between(old, now listing, from Source) delta {
 
 func isBelow(path string, dirs map[string]bool) bool {
 	for path != "." {
-		if path, _ = split(path); dirs[path] {
+		path, _ = split(path)
+		if dirs[path] {
 			return true
 		}
 	}
 	return false
 }
 
-// addDeletions adds whiteouts only where they hide something, because Linux might list others as names without a file.
+// addDeletions adds whiteouts for the paths that are in the listing old but no longer exist. It adds a whiteout only
+// where the whiteout hides something, because Linux might list a needless whiteout as a name without a file.
 func (d delta) addDeletions(old, now listing, from Source, replaced map[string]bool) {
 	finder := finder{root: from.Root}
 	defer finder.close()
 	for path, was := range old.Files {
-		if dir, _ := split(path); was.Kind == deleted || now.Files[path].Kind != absent || dir != "." && !now.Files[dir].Kind.isDir() || isBelow(path, replaced) {
+		if was.Kind == deleted || now.Files[path].Kind != absent {
+			continue
+		}
+		dir, _ := split(path)
+		parentIsGone := dir != "." && !now.Files[dir].Kind.isDir()
+		if parentIsGone || isBelow(path, replaced) {
 			continue
 		}
 		exists := false
 		if old.Borrows {
-			_ = finder.with(path, func(e *entry) error { exists = e.isRegular() || e.isDir(); return nil }) // fails for a deleted file
+			// The call fails for a deleted file, and exists then stays false.
+			_ = finder.with(path, func(e *entry) error {
+				exists = e.isRegular() || e.isDir()
+				return nil
+			})
 		}
 		if !exists {
 			d[path] = record{Kind: deleted}
@@ -73,8 +87,9 @@ func (d delta) addDeletions(old, now listing, from Source, replaced map[string]b
 	}
 }
 
-// addLinksAndParents completes the layer. A hard link cannot lead into another layer, and a directory that a layer
-// only implies would lose its owner and mode.
+// addLinksAndParents adds all hard links and all parent directories of the delta's entries. The links are needed
+// because a hard link cannot point into another layer. The parents are needed because a directory without an entry of
+// its own would lose its owner and mode.
 func (d delta) addLinksAndParents(now listing) {
 	groups := map[uint64]bool{}
 	for _, r := range d {
@@ -99,7 +114,7 @@ func (d delta) addLinksAndParents(now listing) {
 // item is an entry of a delta. Equal items are written as the same bytes, unless their stamp is 0.
 type item struct {
 	path   string
-	linkTo string // the first name of its file, if this is not that
+	linkTo string // linkTo is the target if the item is written as a hard link, and "" otherwise.
 	record
 }
 
@@ -108,7 +123,8 @@ func (d delta) items() []item {
 	items, first := make([]item, 0, len(d)), map[uint64]string{}
 	for _, path := range slices.SortedFunc(maps.Keys(d), comparePaths) {
 		r := d[path]
-		if items = append(items, item{path, first[r.group], r}); r.group != 0 && first[r.group] == "" {
+		items = append(items, item{path, first[r.group], r})
+		if r.group != 0 && first[r.group] == "" {
 			first[r.group] = path
 		}
 	}

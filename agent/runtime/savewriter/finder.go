@@ -23,14 +23,14 @@ func join(dir, name string) string {
 	return dir + "/" + name
 }
 
-// finder opens files by their paths, and follows no link on the way. It must be closed.
+// finder opens files by their paths without following any symbolic link. A finder must be closed.
 type finder struct {
 	root *os.File
-	at   string
-	dir  *os.File // the directory at that path, in which the last file was; nil: there is none
+	at   string   // at is the path of dir.
+	dir  *os.File // dir is the directory of the previous file, kept open for the next lookup. It may be nil.
 }
 
-// with calls use with the entry at a path.
+// with opens the entry at path and passes it to use. The entry is valid only during that call.
 func (f *finder) with(path string, use func(*entry) error) error {
 	e := &entry{path: path}
 	dir, name := split(path)
@@ -55,10 +55,13 @@ func (f *finder) enter(dir string) error {
 	parent := f.root
 	for name := range strings.SplitSeq(dir, "/") {
 		next, err := openDir(int(parent.Fd()), name)
-		if f.close(); err != nil {
+		f.close()
+		if err != nil {
 			return err
 		}
-		f.dir, f.at, parent = next, dir, next
+		f.dir = next
+		f.at = dir
+		parent = next
 	}
 	return nil
 }

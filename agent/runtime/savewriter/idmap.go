@@ -10,7 +10,7 @@ import (
 // nobody is the owner that Linux shows in a user namespace for an id that is not mapped.
 const nobody = 65534
 
-// IDMap translates the users or groups of the host to those of a container. Nil leaves them as they are.
+// IDMap translates the host's user or group ids to the ids in a container. A nil IDMap leaves all ids unchanged.
 type IDMap []idRange
 
 type idRange struct{ inside, outside, length uint32 }
@@ -40,12 +40,15 @@ func (m IDMap) inside(id uint32) int {
 	return nobody
 }
 
-// capabilityInside returns a file's capabilities as the container sees them. Those that were set in a user namespace
-// have revision 3, which ends with the host's id of its root, and would have no effect on another machine
-// (vfs_ns_cap_data in Linux, include/uapi/linux/capability.h).
+// capabilityInside returns a file's capabilities as the container sees them.
+//
+// Capabilities that were set in a user namespace have revision 3, which ends with the host's id for the namespace's
+// root user. They would have no effect on another machine, so they are converted to revision 2, which has no such id.
+// The format is vfs_ns_cap_data in Linux's include/uapi/linux/capability.h.
 func (m IDMap) capabilityInside(value []byte) []byte {
 	const revisionAt, rootAt = 3, 20
-	if len(value) != rootAt+4 || value[revisionAt] != 3 || m.inside(binary.LittleEndian.Uint32(value[rootAt:])) != 0 {
+	isRevision3 := len(value) == rootAt+4 && value[revisionAt] == 3
+	if !isRevision3 || m.inside(binary.LittleEndian.Uint32(value[rootAt:])) != 0 {
 		return value
 	}
 	value = slices.Clone(value[:rootAt])

@@ -7,13 +7,13 @@ import (
 )
 
 const (
-	// maxLinkMemory limits the bytes that are kept about hard links. It is enough for about half a million files.
+	// maxLinkMemory limits the memory for tracking hard links, in bytes. It is enough for about half a million files.
 	maxLinkMemory = 128 << 20
-	// mapEntry is about what an entry of a map needs in addition to its text.
+	// mapEntry is roughly how many bytes a map entry needs in addition to its path.
 	mapEntry = 100
 )
 
-// links remembers each regular file with several names until all of them were seen.
+// links remembers each regular file that has several names (hard links) until all its names have been seen.
 type links struct {
 	open   map[inode]linkedFile
 	memory int
@@ -26,7 +26,8 @@ type linkedFile struct {
 	unseen uint64
 }
 
-// note returns the first path of the entry's file, or "" if this is the first.
+// note records one name of a file. It returns the path under which the file was first seen, or "" if the file has not
+// been seen before.
 func (l *links) note(e *entry) (first string, err error) {
 	if !e.isRegular() || e.stat.Nlink < 2 {
 		return "", nil
@@ -51,12 +52,15 @@ func (l *links) note(e *entry) (first string, err error) {
 // incomplete reports whether any file has names that were not seen.
 func (l *links) incomplete() bool { return len(l.open) > 0 }
 
-// lacksNames reports whether the entry is such a file.
+// lacksNames reports whether the entry is a file that was seen under some of its names, but not under all of them.
 func (l *links) lacksNames(e *entry) bool { return e.isRegular() && l.open[e.inode()].unseen > 0 }
 
 func (l *links) charge(bytes int) error {
-	if l.memory += bytes; l.memory > maxLinkMemory {
-		return fmt.Errorf("%w: too many of them have several hard links: delete some, such as the cache of a package manager", runtime.ErrTooLarge)
+	l.memory += bytes
+	if l.memory > maxLinkMemory {
+		return fmt.Errorf(
+			"%w: too many of them have several hard links: delete some, such as the cache of a package manager",
+			runtime.ErrTooLarge)
 	}
 	return nil
 }

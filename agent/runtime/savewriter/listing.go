@@ -15,21 +15,28 @@ import (
 	"ecs/proto/api"
 )
 
-// maxListingMemory limits a listing, in bytes. It is enough for about half a million files. Only tests change it.
+// maxListingMemory limits the memory of a listing, in bytes. It is enough for about half a million files. Only tests
+// change it.
 var maxListingMemory = 80 << 20
 
 var errTooMany = errors.New("the files are too many for a listing")
 
 // listing describes what Write would write for a container, without the content.
 type listing struct {
-	Files map[string]record // by path
-	// Borrows means that some of them may be unchanged files of the image; see survey.
+	// Files holds the record of each path.
+	Files map[string]record
+	// Borrows is true if Files may contain unchanged files of the image. The function scan adds such files when they
+	// are hard links to files of the layer.
 	Borrows bool
-	root    uint64 // the stamp of the top directory, which no layer has
+	// root is the stamp of the root directory. It is not in Files, because a layer has no entry for that directory.
+	root uint64
 }
 
-// fingerprint is the same for two listings only if nothing has changed from the beginning of the first until the beginning
-// of the second. A file that came and went meanwhile has changed the stamp of its directory. It is 0 if any stamp is.
+// fingerprint returns a hash of the listing, or 0 if any stamp is 0.
+//
+// Two listings have the same nonzero fingerprint only if nothing has changed between the start of the first listing and
+// the start of the second. Even a file that was created and deleted in between is noticed, because it has changed the
+// stamp of its directory.
 func (l listing) fingerprint() uint64 {
 	if l.root == 0 {
 		return 0
@@ -49,7 +56,7 @@ type kind uint8
 const (
 	absent kind = iota
 	deleted
-	file // or a symbolic link, or a named pipe
+	file // The kind file covers regular files, symbolic links and named pipes.
 	mergedDir
 	opaqueDir
 )
@@ -58,12 +65,15 @@ func (k kind) isDir() bool { return k >= mergedDir }
 
 // record describes one path of a listing.
 type record struct {
-	// Stamp changes whenever the file does. It is 0 if that cannot be promised.
+	// Stamp is a hash that changes whenever the file changes. It is 0 if a change could go unnoticed.
 	Stamp uint64
-	Size  int64 // in bytes, divided among the file's names
-	Kind  kind
-	Layer uint8  // the index of the layer that has this version, once it is saved
-	group uint64 // is the same for the hard links of a file, and 0 if it has one name
+	// Size is the file's size in bytes, divided by its number of hard links.
+	Size int64
+	Kind kind
+	// Layer is the position of the saved layer that holds this version of the file. It is set after the save.
+	Layer uint8
+	// group has the same value for all hard links of a file. It is 0 if the file has only one name.
+	group uint64
 }
 
 func (r record) same(as record) bool { return r.Kind == as.Kind && r.Stamp == as.Stamp && r.Stamp != 0 }
@@ -76,36 +86,44 @@ func hashOf(numbers ...uint64) uint64 {
 	return xxhash.Sum64(text) | 1
 }
 
-// stampOf relies on ctime, which no program can set. Times are only compared for equality, so the clock may be set back.
+// stampOf returns a hash of a file's metadata. It relies on ctime to reveal changes, because no program can set ctime.
+// Stamps are only compared for equality, so setting the clock back does no harm.
 func stampOf(s *unix.Stat_t) uint64 {
-	return hashOf(s.Dev, s.Ino, uint64(s.Ctim.Nano()), uint64(s.Mtim.Nano()), uint64(s.Size), uint64(s.Mode), uint64(s.Nlink))
+	return hashOf(s.Dev, s.Ino, uint64(s.Ctim.Nano()), uint64(s.Mtim.Nano()),
+		uint64(s.Size), uint64(s.Mode), uint64(s.Nlink))
 }
 
-// fileClock returns the time that Linux would give to a file now. It advances only every few milliseconds.
+// fileClock returns the timestamp that Linux would give to a file now. This clock advances only every few milliseconds.
 func fileClock() time.Time {
 	var now unix.Timespec
-	_ = unix.ClockGettime(unix.CLOCK_REALTIME_COARSE, &now) // every kernel has this clock
+	_ = unix.ClockGettime(unix.CLOCK_REALTIME_COARSE, &now) // The call cannot fail: every kernel has this clock.
 	return time.Unix(now.Unix())
 }
 
-// isRecent reports whether a change after the time settled could leave a file with the same ctime.
+// isRecent reports whether a file's ctime is so recent that the file could change again and keep the same ctime.
+// settled is the earliest ctime that such a further change can get.
 func isRecent(s *unix.Stat_t, settled time.Time) bool {
-	if s.Ctim.Nsec == 0 { // the file system may keep only seconds
+	if s.Ctim.Nsec == 0 {
+		// The file system may store only whole seconds.
 		settled = settled.Add(-time.Second)
 	}
 	changed := time.Unix(s.Ctim.Unix())
-	return !changed.Before(settled) && time.Until(changed) < time.Second // a later time is from before the clock was set back
+	// A ctime that lies a second or more in the future is not recent. It dates from before the clock was set back.
+	return !changed.Before(settled) && time.Until(changed) < time.Second
 }
 
-// list lists the files of a container. If they are not frozen, it leaves out those that vanish meanwhile. It
-// replaces the content of files, because filling new memory would prolong a freeze.
+// list returns a listing of a container's files. If the container is not frozen, files that vanish during the call are
+// left out. The map files is cleared and reused for the listing, because filling new memory would prolong a freeze.
 func list(ctx context.Context, from Source, frozen bool, files map[string]record) (listing, error) {
 	clear(files)
-	l, w := listing{Files: files}, newWalker(from)
-	w.makeLean(frozen)
-	settled, memory, mapped := fileClock().Add(-from.Writers.Lag), 0, map[string]inode{}
+	l := listing{Files: files}
+	w := newWalker(from)
+	w.setStatOnly(frozen)
+	settled := fileClock().Add(-from.Writers.Lag)
+	memory := 0
+	mapped := map[string]inode{}
 	var root unix.Stat_t
-	if unix.Fstat(int(from.Root.Fd()), &root) == nil && !isRecent(&root, settled) {
+	if err := unix.Fstat(int(from.Root.Fd()), &root); err == nil && !isRecent(&root, settled) {
 		l.root = stampOf(&root)
 	}
 	note := func(e *entry) error {
@@ -120,8 +138,10 @@ func list(ctx context.Context, from Source, frozen bool, files map[string]record
 		case e.isDir():
 			r.Kind = mergedDir
 		case e.isRegular():
-			if r.Size = e.stat.Size; e.stat.Nlink > 1 {
-				r.Size, r.group = r.Size/int64(e.stat.Nlink), hashOf(e.stat.Dev, e.stat.Ino)
+			r.Size = e.stat.Size
+			if e.stat.Nlink > 1 {
+				r.Size /= int64(e.stat.Nlink)
+				r.group = hashOf(e.stat.Dev, e.stat.Ino)
 			}
 		}
 		if isRecent(&e.stat, settled) {
@@ -130,13 +150,15 @@ func list(ctx context.Context, from Source, frozen bool, files map[string]record
 			mapped[at] = e.inode()
 		}
 		l.Files[at] = r
-		if memory += len(at) + mapEntry; memory > maxListingMemory {
+		memory += len(at) + mapEntry
+		if memory > maxListingMemory {
 			return errTooMany
 		}
 		return nil
 	}
 	var err error
-	if l.Borrows, err = survey(ctx, w, note); err == nil && l.Borrows {
+	l.Borrows, err = scan(ctx, w, note)
+	if err == nil && l.Borrows {
 		memory = 0
 		err = w.walk(ctx, from.Upper, note)
 	}
@@ -147,7 +169,7 @@ func list(ctx context.Context, from Source, frozen bool, files map[string]record
 	return l, context.Cause(ctx)
 }
 
-// stampContent makes the stamps of some files depend on their content.
+// stampContent mixes a hash of each given file's content into the file's stamp.
 func (l listing) stampContent(ctx context.Context, from Source, files map[string]inode) {
 	finder, sums := finder{root: from.Root}, map[inode]uint64{}
 	defer finder.close()
@@ -155,35 +177,40 @@ func (l listing) stampContent(ctx context.Context, from Source, files map[string
 	for path, inode := range files {
 		if _, done := sums[inode]; !done {
 			sums[inode] = 0
-			_ = finder.with(path, func(e *entry) (err error) { // the file then counts as changed, and copying it reports the error
+			// After an error the sum stays 0, so the file counts as changed. Copying the file then reports the error.
+			_ = finder.with(path, func(e *entry) (err error) {
 				sums[inode], err = contentSum(ctx, e, buffer())
 				return err
 			})
 		}
 		r := l.Files[path]
-		if r.Stamp = hashOf(r.Stamp, sums[inode]); sums[inode] == 0 {
+		r.Stamp = hashOf(r.Stamp, sums[inode])
+		if sums[inode] == 0 {
 			r.Stamp = 0
 		}
 		l.Files[path] = r
 	}
 }
 
-// contentSum returns 0 after an error.
+// contentSum returns a hash of a regular file's content. The hash is 0 only if there is an error.
 func contentSum(ctx context.Context, e *entry, buffer []byte) (uint64, error) {
 	if !e.isRegular() || e.stat.Size > api.MaxImageBytes {
-		return 0, errMoved
+		return 0, errChanged
 	}
 	f, err := e.open()
 	if err != nil {
 		return 0, err
 	}
 	defer f.Close()
-	for sum, content := xxhash.New(), io.LimitReader(f, e.stat.Size); err == nil && ctx.Err() == nil; {
+	sum := xxhash.New()
+	content := io.LimitReader(f, e.stat.Size)
+	for err == nil && ctx.Err() == nil {
 		var n int
-		if n, err = content.Read(buffer); err == io.EOF {
+		n, err = content.Read(buffer)
+		if err == io.EOF {
 			return sum.Sum64() | 1, nil
 		}
-		_, _ = sum.Write(buffer[:n]) // never fails
+		_, _ = sum.Write(buffer[:n]) // Writing to a hash never fails.
 	}
 	return 0, errors.Join(err, ctx.Err())
 }

@@ -17,7 +17,8 @@ import (
 	"ecs/test/harness/scale"
 )
 
-// mutate tries one change. The names are few, so that changes meet. Many of them fail, which does not matter.
+// mutate attempts one random change to the files. It uses few names, so that changes often affect the same file. Many
+// attempts fail, which does not matter.
 func (b *box) mutate(r *rand.Rand) {
 	pick := func() (name string) {
 		for range 1 + r.IntN(3) {
@@ -35,7 +36,8 @@ func (b *box) mutate(r *rand.Rand) {
 		return err
 	}
 	remove := func() error {
-		if _, err := os.Lstat(name); err != nil { // RemoveAll would open its parent, which may be a pipe
+		// For a missing name, RemoveAll would open the parent, which blocks if the parent is a named pipe.
+		if _, err := os.Lstat(name); err != nil {
 			return err
 		}
 		return os.RemoveAll(name)
@@ -69,7 +71,7 @@ func TestEverySaveHasTheFilesOfItsFreeze(t *testing.T) {
 			b.whole = seed%5 == 4
 			b.put("ballast", 200_000)
 			for i := range 20 {
-				b.put(fmt.Sprint("new", i), r.IntN(20_000)) // so that layers are worth keeping
+				b.put(fmt.Sprint("new", i), r.IntN(20_000)) // A new file makes each layer worth keeping.
 				for range r.IntN(12) {
 					b.mutate(r)
 				}
@@ -86,7 +88,7 @@ func TestEverySaveHasTheFilesOfItsFreeze(t *testing.T) {
 					b.meanwhile = func() { b.mutate(r) }
 				}
 				if b.saveAndCompare(); r.IntN(8) == 0 {
-					b.saved = before // the save was not recorded
+					b.saved = before // This simulates a save that was never recorded.
 				}
 			}
 		})
@@ -159,7 +161,7 @@ func TestSavesComeToRest(t *testing.T) {
 	}
 }
 
-// These changes have broken the incremental snapshots of other programs. Each script is followed by a save.
+// The changes in this test have broken the incremental snapshots of other programs. The test saves after each script.
 func TestKnownTraps(t *testing.T) {
 	for name, scripts := range map[string][]string{
 		"a directory becomes a link (GoogleContainerTools/kaniko#2308)": {"mkdir -p x/y z; touch x/y/f a/a/f", "rm -r x a; ln -s z x; ln -s b a", "rm x a; mkdir -p x/y a/a"},
@@ -217,7 +219,7 @@ func TestMergesWaitForRoomInTheQuota(t *testing.T) {
 	b.save()
 	b.check(os.Remove(b.root + "deleted"))
 	b.quota = 300_000
-	for i := range 2 * mostLayers {
+	for i := range 2 * maxLayers {
 		b.put(fmt.Sprint(i), 1000)
 		if size := b.save(); size > int(b.quota) || !b.unchanged() {
 			t.Fatalf("save %d has %d bytes, and Unchanged then returns %t", i, size, b.unchanged())
@@ -232,7 +234,7 @@ func TestMergesWaitForRoomInTheQuota(t *testing.T) {
 	}
 }
 
-// gVisor maps all memory of its programs like this, in thousands of pieces.
+// gVisor maps all memory of its programs as anonymous shared memory, in thousands of pieces.
 func TestSharedMemoryIsNoFile(t *testing.T) {
 	page, err := unix.Mmap(-1, 0, 1, unix.PROT_READ|unix.PROT_WRITE, unix.MAP_SHARED|unix.MAP_ANONYMOUS)
 	if err != nil {
@@ -268,7 +270,7 @@ func (b *box) checkMapping(name string) {
 	page[0]++
 	steps := 0
 	b.meanwhile = func() {
-		if steps++; steps == 3 { // after the first freeze
+		if steps++; steps == 3 { // The third call comes after the first freeze.
 			page[0]++
 			b.check(unix.Munmap(page))
 		}
@@ -278,7 +280,8 @@ func (b *box) checkMapping(name string) {
 
 func TestRecentFilesAreNotTrusted(t *testing.T) {
 	now := time.Now().Truncate(time.Second).Add(time.Millisecond)
-	for age, want := range map[time.Duration]bool{0: true, 1: false, time.Millisecond: true /* a whole second */, -time.Hour: false} {
+	// The age of one millisecond gives a ctime of whole seconds, as on a file system that stores no fractions.
+	for age, want := range map[time.Duration]bool{0: true, 1: false, time.Millisecond: true, -time.Hour: false} {
 		if got := isRecent(&unix.Stat_t{Ctim: unix.NsecToTimespec(now.Add(-age).UnixNano())}, now); got != want {
 			t.Errorf("a file of the age %s: got %t", age, got)
 		}
@@ -300,7 +303,8 @@ func TestTooManyFilesForAListingAreSaved(t *testing.T) {
 }
 
 func TestManySavesStoreAtMostTwiceTheFiles(t *testing.T) {
-	const unit = 20_000 // large enough for headers not to matter, which compress well
+	// The files are large enough that the tar headers do not matter. In a real store, the headers compress well.
+	const unit = 20_000
 	for name, change := range map[string]func(i int) (file, size int){
 		"adding":    func(i int) (int, int) { return i, unit },
 		"rewriting": func(i int) (int, int) { return min(i, 1), 10 * unit },
@@ -321,7 +325,7 @@ func TestManySavesStoreAtMostTwiceTheFiles(t *testing.T) {
 				for _, digest := range b.saved {
 					stored += len(b.tars[digest])
 				}
-				if stored > 2*own || written > 8*changed || len(b.files.History.names()) > mostLayers+1 {
+				if stored > 2*own || written > 8*changed || len(b.files.History.names()) > maxLayers+1 {
 					t.Fatalf("save %d: %d bytes are stored for %d, %d were written for %d, and there are %d indexes", i, stored, own, written, changed, len(b.files.History.names()))
 				}
 			}
@@ -330,11 +334,11 @@ func TestManySavesStoreAtMostTwiceTheFiles(t *testing.T) {
 }
 
 func TestLayersAreMergedAtTheLimitsOfAnImage(t *testing.T) {
-	u := usage{dead: make([]int64, mostLayers), added: 1, onDisk: leastSize}
-	for i := range mostLayers {
+	u := usage{dead: make([]int64, maxLayers), added: 1, onDisk: minEntrySize}
+	for i := range maxLayers {
 		u.live = append(u.live, 1<<(60-3*i))
 	}
-	if many, large := u.keep(leastSize), u.keep(leastSize-1); many != manyLayers-1 || large != 0 {
+	if many, large := u.keep(minEntrySize), u.keep(minEntrySize-1); many != manyLayers-1 || large != 0 {
 		t.Errorf("%d of too many layers are kept, and %d of too large ones", many, large)
 	}
 }

@@ -14,13 +14,15 @@ import (
 	"ecs/agent/runtime/overlaymount"
 )
 
-// unpackedWalker finds the entries of Source.Unpacked. Nothing changes those directories, so it can use paths.
+// unpackedWalker finds the entries of Source.Unpacked. Nothing changes those directories, so it is safe to open their
+// files by path.
 type unpackedWalker struct {
 	from  *Source
 	visit func(*entry) error
 }
 
-// content visits what the directory at that path has in some layers. below has that directory in the layers under them.
+// content visits the content of the directory whose path in the image is at. dirs holds that directory in each of the
+// layers that are being written, top layer first. below holds the same directory in the lower layers.
 func (w unpackedWalker) content(ctx context.Context, at string, dirs, below []string) error {
 	for i, dir := range dirs {
 		err := overlaymount.EachEntry(ctx, dir, func(e fs.DirEntry) error {
@@ -37,16 +39,19 @@ func (w unpackedWalker) content(ctx context.Context, at string, dirs, below []st
 }
 
 func anyHas(dirs []string, name string) bool {
-	return slices.ContainsFunc(dirs, func(dir string) bool { return unix.Lstat(path.Join(dir, name), new(unix.Stat_t)) == nil })
+	return slices.ContainsFunc(dirs, func(dir string) bool {
+		return unix.Lstat(path.Join(dir, name), new(unix.Stat_t)) == nil
+	})
 }
 
-// child visits an entry of the first of the directories.
+// child visits one entry of the directory dirs[0]. The entry's path in the image is at.
 func (w unpackedWalker) child(ctx context.Context, at string, dirs, below []string) (err error) {
 	e, name := &entry{path: at}, path.Base(at)
 	if err := checkPath(at, strings.Count(at, "/")+1); err != nil {
 		return err
 	}
-	if e.handle, err = unix.Open(path.Join(dirs[0], name), unix.O_PATH|unix.O_NOFOLLOW|unix.O_CLOEXEC, 0); err == nil {
+	e.handle, err = unix.Open(path.Join(dirs[0], name), unix.O_PATH|unix.O_NOFOLLOW|unix.O_CLOEXEC, 0)
+	if err == nil {
 		defer unix.Close(e.handle)
 		err = unix.Fstat(e.handle, &e.stat)
 	}
@@ -59,7 +64,8 @@ func (w unpackedWalker) child(ctx context.Context, at string, dirs, below []stri
 		return nil
 	case e.kind() != unix.S_IFCHR || e.stat.Rdev != 0:
 		return w.visit(e)
-	case len(w.from.Unpacked) > 1 && !anyHas(below, name): // Linux might list such a whiteout as a name without a file
+	case len(w.from.Unpacked) > 1 && !anyHas(below, name):
+		// The entry is a whiteout that hides nothing. Linux might list such a whiteout as a name without a file.
 		return nil
 	}
 	return w.visit(&entry{path: path.Join(path.Dir(at), whiteoutPrefix+name)})
@@ -70,14 +76,18 @@ func (w unpackedWalker) descend(ctx context.Context, e *entry, parents, below []
 	dirs, opaque := overlaymount.Subdirectory(parents, path.Base(e.path), marks)
 	below, _ = overlaymount.Subdirectory(below, path.Base(e.path), marks)
 	implied := overlaymount.HasMark(dirs[0], overlaymount.ImpliedMark)
-	if implied && len(w.from.Unpacked) > 1 || slices.ContainsFunc(slices.Concat(dirs, below), func(dir string) bool { return overlaymount.HasMark(dir, marks+"redirect") }) {
-		return entangled(e.path)
+	isRedirected := func(dir string) bool { return overlaymount.HasMark(dir, marks+"redirect") }
+	impliedInMerge := implied && len(w.from.Unpacked) > 1
+	if impliedInMerge || slices.ContainsFunc(slices.Concat(dirs, below), isRedirected) {
+		return dependsOnOtherLayer(e.path)
 	}
-	if !implied { // otherwise the original has not listed it either
+	// An implied directory gets no entry, because the original layer had no entry for it either.
+	if !implied {
 		err = w.visit(e)
 	}
 	if err == nil && opaque {
-		below, err = nil, w.visit(&entry{path: path.Join(e.path, opaqueMarker)})
+		below = nil
+		err = w.visit(&entry{path: path.Join(e.path, opaqueMarker)})
 	}
 	if err != nil {
 		return err
@@ -85,6 +95,6 @@ func (w unpackedWalker) descend(ctx context.Context, e *entry, parents, below []
 	return w.content(ctx, e.path, dirs, below)
 }
 
-func entangled(path string) error {
+func dependsOnOtherLayer(path string) error {
 	return fmt.Errorf("%w: %s depends on another layer of the image", runtime.ErrCannotSave, quoted(path))
 }

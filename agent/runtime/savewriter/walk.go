@@ -21,24 +21,31 @@ import (
 )
 
 const (
-	// maxPath leaves room below Linux's limit for the directory into which an engine unpacks the layer.
+	// maxPath limits the bytes of a path. It is below Linux's limit, because an engine prefixes each path with the
+	// directory into which it unpacks the layer.
 	maxPath = 3800
-	// maxDepth limits the open directories.
+	// maxDepth limits the nesting of directories, and with it the number of directories that are open at once.
 	maxDepth = 256
-	// namesAtOnce is how many names of a directory are in memory. It may have millions.
+	// namesAtOnce is how many names are read from a directory at a time. A directory may have millions of names.
 	namesAtOnce = 128
-	// A lean walker hands namesPerHelper names at a time to one of at most mostHelpers goroutines.
-	namesPerHelper, mostHelpers = 16, 8
+	// namesPerHelper is how many names a parallel walk hands to a helper goroutine at a time.
+	namesPerHelper = 16
+	// maxHelpers limits the helper goroutines of a parallel walk.
+	maxHelpers = 8
 
 	whiteoutPrefix = ".wh."
 	opaqueMarker   = whiteoutPrefix + whiteoutPrefix + ".opq"
 )
 
-// entry is a directory, regular file, symbolic link, named pipe, device or whiteout. It is valid during its visit.
+// entry is a directory, regular file, symbolic link, named pipe, device or whiteout. An entry is valid only until the
+// visit function that receives it returns.
 type entry struct {
-	path   string
-	handle int         // opened with O_PATH, except for a whiteout and in a lean walker
-	stat   unix.Stat_t // zero for a whiteout
+	path string
+	// handle is a descriptor that was opened with O_PATH. A whiteout has no handle. If walker.statOnly is set, only
+	// directories have a handle.
+	handle int
+	// stat is zero for a whiteout.
+	stat unix.Stat_t
 }
 
 func (e *entry) kind() uint32    { return e.stat.Mode & unix.S_IFMT }
@@ -50,25 +57,34 @@ func (e *entry) inode() inode    { return inode{e.stat.Dev, e.stat.Ino} }
 type walker struct {
 	from          Source
 	omit, volumes map[string]bool
-	included      map[string]map[string]bool // by directory, the names that are visited even if they have not changed
-	visit         func(*entry) error
+	// included holds, for each directory, the names that are visited even if they have not changed.
+	included map[string]map[string]bool
+	visit    func(*entry) error
 
-	// makeLean sets these fields.
-	lean, changing bool
-	helpers        chan struct{} // has a value for each further goroutine
+	// setStatOnly sets the following fields.
+	statOnly, changing bool
+	helpers            chan struct{} // helpers is a semaphore that holds one value for each running helper goroutine.
 }
 
-// directory is one that is being walked.
+// directory is a directory that the walker is visiting.
 type directory struct {
 	path   string
 	depth  int
 	handle int
-	whole  bool     // all that is below it belongs to the layer
-	upper  *os.File // nil if it is whole or has not changed
+	// whole is true if everything below the directory belongs to the layer, whether or not it has changed.
+	whole bool
+	// upper is the same directory in the overlay's upper layer. It is nil if whole is set or nothing in the directory
+	// has changed.
+	upper *os.File
 }
 
 func newWalker(from Source) *walker {
-	w := &walker{from: from, omit: map[string]bool{}, volumes: map[string]bool{}, included: map[string]map[string]bool{}}
+	w := &walker{
+		from:     from,
+		omit:     map[string]bool{},
+		volumes:  map[string]bool{},
+		included: map[string]map[string]bool{},
+	}
 	for _, name := range from.Omit {
 		w.omit[name] = true
 	}
@@ -79,15 +95,20 @@ func newWalker(from Source) *walker {
 	return w
 }
 
-// makeLean makes the walker open only directories. For a frozen container it uses several cores, and visits in no fixed order.
-// For another, it skips what it cannot read because a program has just removed or replaced it.
-func (w *walker) makeLean(frozen bool) {
-	if w.lean, w.changing = true, !frozen; frozen {
-		w.helpers = make(chan struct{}, min(2*goruntime.GOMAXPROCS(0), mostHelpers))
+// setStatOnly makes the walker open only directories, and merely stat all other files.
+//
+// If the container is frozen, the walker also uses several cores and visits the entries in no fixed order. If the
+// container runs, the walker skips entries that it cannot read because a program has just removed or replaced them.
+func (w *walker) setStatOnly(frozen bool) {
+	w.statOnly = true
+	w.changing = !frozen
+	if frozen {
+		w.helpers = make(chan struct{}, min(2*goruntime.GOMAXPROCS(0), maxHelpers))
 	}
 }
 
-// include has later walks visit a path and the directories above it. It returns about how many bytes of memory that takes.
+// include makes later walks visit a path and its parent directories. It returns roughly how many bytes of memory the
+// walker needs to remember them.
 func (w *walker) include(name string) (memory int) {
 	for ; name != "." && !w.included[path.Dir(name)][path.Base(name)]; name = path.Dir(name) {
 		if w.included[path.Dir(name)] == nil {
@@ -99,12 +120,13 @@ func (w *walker) include(name string) (memory int) {
 	return memory
 }
 
-// walk visits the changes in upper, or all files if that is nil. A directory comes before its content.
+// walk visits the changed files that upper names, or all files if upper is nil. A directory is visited before its
+// content.
 func (w *walker) walk(ctx context.Context, upper *os.File, visit func(*entry) error) error {
-	var one sync.Mutex
+	var mu sync.Mutex
 	w.visit = func(e *entry) error {
-		one.Lock()
-		defer one.Unlock()
+		mu.Lock()
+		defer mu.Unlock()
 		return visit(e)
 	}
 	return w.content(ctx, directory{path: ".", handle: int(w.from.Root.Fd()), whole: upper == nil, upper: upper})
@@ -114,13 +136,15 @@ func (w *walker) content(ctx context.Context, d directory) error {
 	if d.whole {
 		return w.list(ctx, d, d.handle, nil)
 	}
-	if err := w.children(ctx, d, slices.Sorted(maps.Keys(w.included[d.path]))); err != nil || d.upper == nil {
+	err := w.children(ctx, d, slices.Sorted(maps.Keys(w.included[d.path])))
+	if err != nil || d.upper == nil {
 		return err
 	}
 	return w.list(ctx, d, int(d.upper.Fd()), w.included[d.path])
 }
 
-// list visits those children of d whose names are in the directory listed, and are not done.
+// list reads names from the directory with the descriptor listed, and visits the children of d that have these names.
+// It skips the names in done.
 func (w *walker) list(ctx context.Context, d directory, listed int, done map[string]bool) (err error) {
 	dir, err := openDir(listed, ".")
 	if err != nil {
@@ -137,9 +161,11 @@ func (w *walker) list(ctx context.Context, d directory, listed int, done map[str
 		if err != nil {
 			return unreadable(d.path, err)
 		}
-		for names = slices.DeleteFunc(names, func(name string) bool { return done[name] }); len(names) > 0; {
+		names = slices.DeleteFunc(names, func(name string) bool { return done[name] })
+		for len(names) > 0 {
 			some := names[:min(len(names), namesPerHelper)]
-			if names = names[len(some):]; len(names) > 0 && w.takeHelper() {
+			names = names[len(some):]
+			if len(names) > 0 && w.takeHelper() {
 				helping.Go(func() error {
 					defer func() { <-w.helpers }()
 					return w.children(ctx, d, some)
@@ -165,7 +191,9 @@ func (w *walker) children(ctx context.Context, d directory, names []string) erro
 	for _, name := range names {
 		*e = entry{path: join(d.path, name)}
 		err := w.child(ctx, d, name, e)
-		if err != nil && !(w.changing && (errors.Is(err, unix.ENOENT) || errors.Is(err, unix.ENOTDIR) || errors.Is(err, unix.ELOOP))) {
+		vanished := errors.Is(err, unix.ENOENT) || errors.Is(err, unix.ENOTDIR) || errors.Is(err, unix.ELOOP)
+		canSkip := w.changing && vanished
+		if err != nil && !canSkip {
 			return err
 		}
 	}
@@ -179,11 +207,12 @@ func (w *walker) child(ctx context.Context, d directory, name string, e *entry) 
 	if err := checkPath(e.path, d.depth+1); err != nil {
 		return err
 	}
-	if w.lean {
+	if w.statOnly {
 		err = unix.Fstatat(d.handle, name, &e.stat, unix.AT_SYMLINK_NOFOLLOW)
 	}
-	if !w.lean || e.isDir() {
-		if e.handle, err = unix.Openat(d.handle, name, unix.O_PATH|unix.O_NOFOLLOW|unix.O_CLOEXEC, 0); err == nil {
+	if !w.statOnly || e.isDir() {
+		e.handle, err = unix.Openat(d.handle, name, unix.O_PATH|unix.O_NOFOLLOW|unix.O_CLOEXEC, 0)
+		if err == nil {
 			defer unix.Close(e.handle)
 			err = unix.Fstat(e.handle, &e.stat)
 		}
@@ -198,8 +227,8 @@ func (w *walker) child(ctx context.Context, d directory, name string, e *entry) 
 	case e.isRegular(), e.kind() == unix.S_IFLNK, e.kind() == unix.S_IFIFO:
 		return w.visit(e)
 	case d.depth == 0 || w.attribute(d.upper, "origin"):
-		// A socket or device may have replaced a file of the image. In a directory that the image does not have,
-		// Linux would list the whiteout as a name without a file.
+		// A socket or device is not saved, but it may have replaced a file of the image, so it becomes a whiteout. A
+		// directory that the image does not have gets no whiteout: Linux would list it there as a name without a file.
 		return w.whiteout(d, name)
 	}
 	return nil
@@ -226,7 +255,8 @@ func (w *walker) descend(ctx context.Context, parent directory, e *entry) error 
 			return unreadable(e.path, err)
 		}
 	}
-	// A layer cannot say that a directory was renamed, so that is copied whole too.
+	// Volumes and opaque directories are copied whole. A renamed directory (marked "redirect") is copied whole too,
+	// because a layer cannot express a rename.
 	if !d.whole && (w.volumes[d.path] || w.attribute(d.upper, "opaque") || w.attribute(d.upper, "redirect")) {
 		d.whole, d.upper = true, nil
 		if err := w.visit(&entry{path: path.Join(d.path, opaqueMarker)}); err != nil {
@@ -236,8 +266,9 @@ func (w *walker) descend(ctx context.Context, parent directory, e *entry) error 
 	return w.content(ctx, d)
 }
 
-// attribute reports whether overlayfs has marked an upper directory, which may be nil (Linux,
-// Documentation/filesystems/overlayfs.rst). If that is unknown it says yes, which loses no file.
+// attribute reports whether overlayfs has set the named attribute on an upper directory. It returns false if upper is
+// nil. It returns true if the attribute cannot be read, because that result never causes a file to be lost. Linux
+// describes the attributes in Documentation/filesystems/overlayfs.rst.
 func (w *walker) attribute(upper *os.File, name string) bool {
 	if upper == nil {
 		return false
@@ -258,9 +289,11 @@ func openDir(parent int, name string) (*os.File, error) {
 func checkPath(name string, depth int) error {
 	switch {
 	case strings.HasPrefix(path.Base(name), whiteoutPrefix):
-		return fmt.Errorf("%w: in an image, a name that begins with %q stands for a deleted file: rename or delete %s", runtime.ErrCannotSave, whiteoutPrefix, quoted(name))
+		return fmt.Errorf("%w: in an image, a name that begins with %q stands for a deleted file: rename or delete %s",
+			runtime.ErrCannotSave, whiteoutPrefix, quoted(name))
 	case len(name) >= maxPath || depth > maxDepth:
-		return fmt.Errorf("%w: a path can have at most %d bytes and %d levels: move or delete %s", runtime.ErrCannotSave, maxPath, maxDepth, quoted(name))
+		return fmt.Errorf("%w: a path can have at most %d bytes and %d levels: move or delete %s",
+			runtime.ErrCannotSave, maxPath, maxDepth, quoted(name))
 	}
 	return nil
 }

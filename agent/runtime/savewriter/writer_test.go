@@ -27,7 +27,7 @@ func sh(dir, script string) error {
 	return nil
 }
 
-// made returns a new directory in which a script has run.
+// made creates a temporary directory, runs the shell script in it, and returns the open directory.
 func made(t *testing.T, script string) *os.File {
 	t.Helper()
 	dir, err := os.Open(t.TempDir())
@@ -41,7 +41,8 @@ func made(t *testing.T, script string) *os.File {
 	return dir
 }
 
-// wantEntries compares the names in a layer, each followed by its content, its target and its extended attributes.
+// wantEntries writes a layer and compares its sorted entries with want. Each entry is described by its name, followed
+// by its content, its link target and the names of its extended attributes.
 func wantEntries(t *testing.T, from Source, want ...string) {
 	t.Helper()
 	var layer bytes.Buffer
@@ -95,7 +96,7 @@ func TestWhatNoImageCanHaveIsRefusedBeforeAnyCopy(t *testing.T) {
 	}
 }
 
-// The options of overlayfs depend on the machine, and change what is in the upper directory.
+// The mount options of overlayfs differ between machines, and they affect what the upper directory contains.
 func TestOptionsOfOverlaysGiveTheSameLayer(t *testing.T) {
 	if os.Geteuid() != 0 {
 		t.Skip("needs root to mount an overlay")

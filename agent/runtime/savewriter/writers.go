@@ -15,17 +15,19 @@ import (
 )
 
 const (
-	// mostMappings limits the shared mappings that are looked at.
-	mostMappings = 100_000
-	// asyncLag is how long an asynchronous write is assumed to take at most. Freezing its process does not wait for it.
+	// maxMappings limits how many shared mappings WritersAmong inspects.
+	maxMappings = 100_000
+	// asyncLag is the longest time that an asynchronous write is assumed to take. Freezing a process does not wait for
+	// its asynchronous writes.
 	asyncLag = 10 * time.Second
 )
 
 // Writers says how processes can change files without changing their ctime.
 type Writers struct {
-	// Mapped has the inode numbers of the files with shared mappings that can write. Only the first write to a clean page sets ctime.
+	// Mapped holds the inode numbers of the files that a process can write through a shared mapping. Only the first
+	// such write to a clean page sets ctime.
 	Mapped map[uint64]bool
-	// Unknown means that any file may be among them.
+	// Unknown is true if the mappings could not be inspected, so that any file may be mapped.
 	Unknown bool
 	// Lag is how long after its ctime a file can still change.
 	Lag time.Duration
@@ -37,12 +39,14 @@ func (w Writers) mayChange(e *entry) bool {
 	return e.isRegular() && (w.Unknown || w.Mapped[e.stat.Ino])
 }
 
-// WritersAmong inspects some processes, which needs root. The result is complete only if they are frozen.
+// WritersAmong inspects the memory mappings of the given processes, which needs root. The result is complete only if
+// the processes are frozen.
 func WritersAmong(ctx context.Context, pids []int) Writers {
-	w, left := Writers{Mapped: map[uint64]bool{}}, mostMappings
+	w, left := Writers{Mapped: map[uint64]bool{}}, maxMappings
 	for _, pid := range pids {
 		found, err := w.add(fmt.Sprint("/proc/", pid), &left)
-		if !found { // its first thread has ended, and others may go on
+		if !found {
+			// The first thread of the process has ended, but its other threads may still run.
 			threads, _ := os.ReadDir(fmt.Sprint("/proc/", pid, "/task"))
 			for ; len(threads) > 0 && !found && isHarmless(err); threads = threads[1:] {
 				found, err = w.add("/proc/"+threads[0].Name(), &left)
@@ -60,7 +64,8 @@ func isHarmless(err error) bool {
 	return err == nil || errors.Is(err, fs.ErrNotExist) || errors.Is(err, unix.ESRCH)
 }
 
-// add reports whether the thread with that directory has any memory.
+// add records the writable shared mappings of the thread whose directory in /proc is dir. left counts how many more
+// shared mappings may be inspected. found is true if the thread has any mapping at all.
 func (w *Writers) add(dir string, left *int) (found bool, err error) {
 	f, err := os.Open(dir + "/maps")
 	if err != nil {
@@ -73,15 +78,18 @@ func (w *Writers) add(dir string, left *int) (found bool, err error) {
 		if !shared || isSharedMemory(lines.Bytes()) {
 			continue
 		}
-		if *left--; *left < 0 {
+		*left--
+		if *left < 0 {
 			return true, errors.New("there are too many mappings")
 		}
 		if bytes.Contains(lines.Bytes(), []byte("[aio]")) || bytes.Contains(lines.Bytes(), []byte("[io_uring]")) {
 			w.Lag = asyncLag
 		}
-		// The mode of the link tells how the file was opened. The mapping's own permissions can change at any time.
+		// The mode of the link in map_files tells whether the file was opened for writing. The mapping's own
+		// permissions are no guide, because they can change at any time.
 		var link, file unix.Stat_t
-		if err = unix.Lstat(dir+"/map_files/"+name, &link); err == nil && link.Mode&unix.S_IWUSR != 0 {
+		err = unix.Lstat(dir+"/map_files/"+name, &link)
+		if err == nil && link.Mode&unix.S_IWUSR != 0 {
 			err = unix.Stat(dir+"/map_files/"+name, &file)
 			w.Mapped[file.Ino] = true
 		}
@@ -92,7 +100,8 @@ func (w *Writers) add(dir string, left *int) (found bool, err error) {
 	return found, lines.Err()
 }
 
-// memoryDevice is how /proc/PID/maps names the device of shared memory that is no file, or "" if that is unknown.
+// memoryDevice returns the device number that /proc/PID/maps shows for anonymous shared memory, or "" if the number is
+// unknown.
 var memoryDevice = sync.OnceValue(func() string {
 	fd, err := unix.MemfdCreate("", unix.MFD_CLOEXEC)
 	if err != nil {
@@ -106,8 +115,8 @@ var memoryDevice = sync.OnceValue(func() string {
 	return fmt.Sprintf("%02x:%02x", unix.Major(s.Dev), unix.Minor(s.Dev))
 })
 
-// isSharedMemory reports whether a line of /proc/PID/maps is about such memory. gVisor has thousands of these mappings, and
-// looking each one up would prolong the freeze.
+// isSharedMemory reports whether a line of /proc/PID/maps describes anonymous shared memory. gVisor has thousands of
+// these mappings, and looking each one up would prolong the freeze.
 func isSharedMemory(line []byte) bool {
 	const device = 3
 	fields := bytes.Fields(line)
@@ -122,5 +131,6 @@ func sharedMapping(line []byte) (name string, shared bool) {
 	}
 	var start, end uint64
 	_, err := fmt.Sscanf(string(addresses), "%x-%x", &start, &end)
-	return fmt.Sprintf("%x-%x", start, end), err == nil // without leading zeros
+	// The addresses are formatted again, because the names in map_files have no leading zeros.
+	return fmt.Sprintf("%x-%x", start, end), err == nil
 }
