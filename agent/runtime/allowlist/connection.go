@@ -12,26 +12,27 @@ import (
 	"ecs/internal/task"
 )
 
-// nameTimeout is how long a connection to a port of the web may wait before it names its host. Browsers open
-// connections in advance.
+// nameTimeout is how long a program may take to name its host on a connection to a web port (80 or 443). The timeout is
+// long because browsers open connections in advance.
 const nameTimeout = time.Minute
 
 // connection finds out which host a program's connection is for, and sends the program's data there.
 type connection struct {
 	*dialer
 	connections *share
-	headers     *headerTable // nil if the task cannot have added headers
+	headers     *headerTable // headers is nil if the task cannot have added headers.
 	inner       *side
 	spend       spender
-	to          netip.AddrPort // that the program has asked for
-	host        *upstream      // nil as long as there is none
+	to          netip.AddrPort // to is the address that the program has connected to.
+	host        *upstream      // host is nil while there is no connection to a host.
 }
 
-// send returns when the program has stopped sending, or was refused. It reads before it connects only on the
-// ports of the web, because in other protocols the server may speak first.
+// send forwards the program's data, and returns when the program has stopped sending or was refused. Only on the web
+// ports does send read from the program before it connects, because in other protocols the server may speak first.
 func (c *connection) send(ctx context.Context) error {
 	switch {
-	case c.to.Port() == hostlist.PortHTTPS && c.headers != nil: // whatever its address is, it may be for a host with headers
+	case c.to.Port() == hostlist.PortHTTPS && c.headers != nil:
+		// Whatever the address is, the handshake may name a host that gets added headers.
 		defer c.headers.forget(c.inner)
 		return c.sendTLS(ctx)
 	case c.policy.current().AllowsAddress(c.to):
@@ -41,15 +42,17 @@ func (c *connection) send(ctx context.Context) error {
 	case c.to.Port() == hostlist.PortHTTP:
 		return c.sendHTTP(ctx)
 	}
-	if c.names.recall(c.to) == "" {
+	if c.names.nameOf(c.to) == "" {
 		c.names.relearn(ctx)
 	}
-	return c.sendAll(ctx, c.names.recall(c.to), nil)
+	return c.sendAll(ctx, c.names.nameOf(c.to), nil)
 }
 
-// sendAll connects, and copies the program's data without looking at it. first has been read already.
+// sendAll connects to the host, and copies the program's data without inspecting it. first holds the bytes that the
+// caller has already read from the program.
 func (c *connection) sendAll(ctx context.Context, name string, first []byte) (err error) {
-	if c.host, err = c.connect(ctx, c.inner, target{name, c.to}); err != nil {
+	c.host, err = c.connect(ctx, c.inner, target{name, c.to})
+	if err != nil {
 		return err
 	}
 	c.host.startReceiving()
@@ -67,8 +70,8 @@ func (c *connection) sendTLS(ctx context.Context) (err error) {
 	name, hello := readHello(c.inner, c.spend)
 	c.limitReads(0)
 	switch {
-	case name != "" && c.headers != nil && c.headers.claim(ctx, name, c.inner):
-		err = c.open(ctx, name, hello)
+	case name != "" && c.headers != nil && c.headers.shouldIntercept(ctx, name, c.inner):
+		err = c.intercept(ctx, name, hello)
 	case c.headers != nil && c.policy.current().AllowsAddress(c.to):
 		err = c.sendAll(ctx, "", hello)
 	case name == "":
@@ -77,16 +80,16 @@ func (c *connection) sendTLS(ctx context.Context) (err error) {
 		err = c.sendAll(ctx, name, hello)
 	}
 	if errors.As(err, new(refusedError)) && len(hello) > 0 {
-		c.sayLast(alertAccessDenied)
+		c.sendRefusal(alertAccessDenied)
 	}
 	return err
 }
 
-// refuseUnnamed refuses a connection that has named no host. One that was opened to an allowed host and never
-// used is not worth a record.
+// refuseUnnamed refuses a connection that has named no host. It records no refusal if the program has connected to the
+// address of an allowed host and has never used the connection.
 func (c *connection) refuseUnnamed(unused bool) error {
 	switch {
-	case unused && c.names.recall(c.to) != "":
+	case unused && c.names.nameOf(c.to) != "":
 		return io.EOF
 	case !c.service.cfg.Permits(c.to.Addr()):
 		return c.policy.refuse(c.to.String(), task.HostDenied)
@@ -97,13 +100,14 @@ func (c *connection) refuseUnnamed(unused bool) error {
 // sendHTTP checks the host of each request, because a server often has other sites at the same address.
 func (c *connection) sendHTTP(ctx context.Context) error {
 	c.limitReads(nameTimeout)
-	for from := newLineReader(c.inner, c.spend); ; {
+	from := newLineReader(c.inner, c.spend)
+	for {
 		req, err := readRequest(from)
 		c.limitReads(0)
 		switch {
 		case err == nil:
 			err = c.sendRequest(ctx, req, from)
-		case errors.Is(err, errUnclear):
+		case errors.Is(err, errAmbiguous):
 			err = fmt.Errorf("%w, and %w", err, c.refuseUnnamed(false))
 		case c.host == nil:
 			return c.refuseUnnamed(true)
@@ -112,7 +116,9 @@ func (c *connection) sendHTTP(ctx context.Context) error {
 		}
 		if errors.As(err, new(refusedError)) && c.leaveHost() == nil {
 			text := "ECS has refused this request: " + err.Error() + ".\n"
-			c.sayLast(fmt.Appendf(nil, "HTTP/1.1 403 Forbidden\r\nContent-Type: text/plain\r\nContent-Length: %d\r\nConnection: close\r\n\r\n%s", len(text), text))
+			const format = "HTTP/1.1 403 Forbidden\r\nContent-Type: text/plain\r\nContent-Length: %d\r\n" +
+				"Connection: close\r\n\r\n%s"
+			c.sendRefusal(fmt.Appendf(nil, format, len(text), text))
 		}
 		if err != nil {
 			return err
@@ -120,7 +126,8 @@ func (c *connection) sendHTTP(ctx context.Context) error {
 	}
 }
 
-// sendRequest sends one request. One for a WebSocket gets a new connection, on which the first answer is its own.
+// sendRequest sends one request. A WebSocket request always gets a new connection to the host, so that the first
+// response on that connection is certain to belong to the request.
 func (c *connection) sendRequest(ctx context.Context, req *request, from *lineReader) (err error) {
 	if c.host != nil && c.host.target.name == req.name && !req.websocket {
 		c.host.pipeline.expect(req)
@@ -129,7 +136,8 @@ func (c *connection) sendRequest(ctx context.Context, req *request, from *lineRe
 	if err := c.leaveHost(); err != nil {
 		return err
 	}
-	if c.host, err = c.connect(ctx, c.inner, target{req.name, c.to}); err != nil {
+	c.host, err = c.connect(ctx, c.inner, target{req.name, c.to})
+	if err != nil {
 		return err
 	}
 	c.host.pipeline = newPipeline()
@@ -141,15 +149,18 @@ func (c *connection) sendRequest(ctx context.Context, req *request, from *lineRe
 	return req.forward(c.host.outer, from)
 }
 
-// sendWebSocket stops checking requests only once the server has agreed to the upgrade.
+// sendWebSocket sends a request for an upgrade to WebSocket. The proxy stops checking the program's data only if the
+// server agrees to the upgrade.
 func (c *connection) sendWebSocket(req *request, from *lineReader) error {
 	const agreed = "HTTP/1.1 101"
-	outer, status := c.host.outer, make([]byte, len(agreed))
+	outer := c.host.outer
+	status := make([]byte, len(agreed))
 	err := errors.Join(req.forward(outer, from), outer.SetReadDeadline(time.Now().Add(nameTimeout)))
 	if err == nil {
 		_, err = io.ReadFull(outer, status)
 	}
-	if err = errors.Join(err, outer.SetReadDeadline(time.Time{})); err != nil {
+	err = errors.Join(err, outer.SetReadDeadline(time.Time{}))
+	if err != nil {
 		return err
 	}
 	c.host.startResponses(status)
@@ -159,27 +170,29 @@ func (c *connection) sendWebSocket(req *request, from *lineReader) error {
 	return err
 }
 
-// leaveHost ends the connection to the current host. The task pays for it as for a new connection.
+// leaveHost ends the connection to the current host. Towards the task's rate limit, this counts as much as a new
+// connection.
 func (c *connection) leaveHost() (err error) {
 	if c.host != nil {
-		err, c.host = errors.Join(c.host.retire(), c.spend(stepRate/connectionRate)), nil
+		err = errors.Join(c.host.retire(), c.spend(stepRate/connectionRate))
+		c.host = nil
 	}
 	return err
 }
 
-// sayLast sends a refusal, and gives the program a moment to read it before the connection is reset.
-func (c *connection) sayLast(refusal []byte) {
+// sendRefusal sends a refusal, and gives the program a moment to read it before the connection is reset.
+func (c *connection) sendRefusal(refusal []byte) {
 	_ = c.inner.SetDeadline(time.Now().Add(time.Second))
 	if _, err := c.inner.Write(refusal); err == nil && c.inner.CloseWrite() == nil {
 		_, _ = io.CopyN(io.Discard, c.inner, maxDiscarded)
 	}
 }
 
-// limitReads sets a time limit for reading from the program, or removes it if it is 0.
+// limitReads sets a time limit for reading from the program. A limit of 0 removes the time limit.
 func (c *connection) limitReads(limit time.Duration) {
 	var end time.Time
 	if limit > 0 {
 		end = time.Now().Add(limit)
 	}
-	_ = c.inner.SetReadDeadline(end) // if it fails, the next read does too
+	_ = c.inner.SetReadDeadline(end) // If this call fails, the next read fails too.
 }

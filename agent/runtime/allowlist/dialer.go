@@ -16,9 +16,12 @@ import (
 	"ecs/internal/task"
 )
 
-// dialTimeout is how long a host may take to accept a connection. If it has further addresses, the next
-// one is tried after nextAddressAfter.
-const dialTimeout, nextAddressAfter = 30 * time.Second, 2 * time.Second
+const (
+	// dialTimeout is how long a host may take to accept a connection at the last address that is tried.
+	dialTimeout = 30 * time.Second
+	// nextAddressAfter replaces dialTimeout while the host has further addresses to try.
+	nextAddressAfter = 2 * time.Second
+)
 
 // dialCheck is the interval at which a dial checks whether its program has given up.
 const dialCheck = 1500 * time.Millisecond
@@ -29,21 +32,23 @@ type dialer struct {
 	owner         string
 	policy        *policy
 	names         *names
-	wide          share
+	largeBuffers  share
 	steps         *rate.Limiter
 	responseSteps *rate.Limiter
 	handshakes    *rate.Limiter
 }
 
-// spend waits until both the task and its owner may take a number of steps.
+// spend waits until the rate limits of the task and of its owner both allow a number of steps. The comment on stepRate
+// defines a step.
 func (d *dialer) spend(ctx context.Context, steps int) error {
 	if err := d.steps.WaitN(ctx, steps); err != nil {
 		return err
 	}
-	return d.service.paces.awaitSteps(ctx, d.owner, steps)
+	return d.service.limiters.awaitSteps(ctx, d.owner, steps)
 }
 
-// spendOnResponse is the spender for reading responses. It fails instead of slowing a download, whose rest is then copied unread.
+// spendOnResponse is the spender for parsing responses. Beyond the rate limit it fails instead of waiting, so that it
+// never slows a download. The rest of the host's data is then copied without being parsed.
 func (d *dialer) spendOnResponse(steps int) error {
 	if !d.responseSteps.AllowN(time.Now(), steps) {
 		return errLastResponse
@@ -51,8 +56,8 @@ func (d *dialer) spendOnResponse(steps int) error {
 	return nil
 }
 
-// addressesOf returns the addresses to try for a target. For a name they are only those that the agent has resolved
-// itself, because a program can claim any name for any address.
+// addressesOf returns the addresses to try for a target. For a target with a name, it returns only addresses that the
+// agent has resolved itself, because a program can claim any name for any address.
 func (d *dialer) addressesOf(ctx context.Context, t target) (all []netip.Addr, err error) {
 	asked := t.at.Addr()
 	switch {
@@ -63,8 +68,10 @@ func (d *dialer) addressesOf(ctx context.Context, t target) (all []netip.Addr, e
 	case hostlist.IsWebPort(t.at.Port()):
 		all, err = d.names.resolve(ctx, t.name)
 	default:
-		// Here the name was recalled from the address. If the name has moved since, the program still means that server.
-		if all = d.names.last(t.name).addresses; !slices.Contains(all, asked) {
+		// On other ports, the name comes from an earlier lookup that returned this address. If the name has moved to
+		// other addresses since then, the program still means the server at the old address.
+		all = d.names.last(t.name).addresses
+		if !slices.Contains(all, asked) {
 			return []netip.Addr{asked}, nil
 		}
 	}
@@ -72,7 +79,7 @@ func (d *dialer) addressesOf(ctx context.Context, t target) (all []netip.Addr, e
 	return slices.Concat(all[first:], all[:first]), err
 }
 
-// connect makes the counterpart of a program's connection, if the list allows its target.
+// connect connects to the target on behalf of a program's connection, if the allowlist allows the target.
 func (d *dialer) connect(ctx context.Context, inner *side, t target) (*upstream, error) {
 	addresses, err := d.addressesOf(ctx, t)
 	if err != nil {
@@ -81,15 +88,16 @@ func (d *dialer) connect(ctx context.Context, inner *side, t target) (*upstream,
 	return d.dialFirst(ctx, inner, t, addresses)
 }
 
-// connectByName is like connect for a connection whose TLS the agent makes. It waits for the task's turn to make a handshake. It
-// ignores the address that the program has asked for, and so also works if the list allows the name only with the entry *.
+// connectByName is like connect, but for a connection on which the agent itself is the TLS client. It waits until the
+// rate limits allow another handshake. It ignores the address that the program has connected to and always resolves
+// the name. It therefore also works if only the entry * of the allowlist allows the name.
 func (d *dialer) connectByName(ctx context.Context, inner *side, t target) (*upstream, error) {
 	addresses, err := d.names.resolve(ctx, t.name)
 	if err == nil {
 		err = d.handshakes.Wait(ctx)
 	}
 	if err == nil {
-		err = d.service.paces.awaitHandshake(ctx, d.owner)
+		err = d.service.limiters.awaitHandshake(ctx, d.owner)
 	}
 	if err != nil {
 		return nil, err
@@ -97,16 +105,19 @@ func (d *dialer) connectByName(ctx context.Context, inner *side, t target) (*ups
 	return d.dialFirst(ctx, inner, t, addresses)
 }
 
-// dialFirst connects to the first of a target's addresses that accepts. There must be at least one.
-func (d *dialer) dialFirst(ctx context.Context, inner *side, t target, addresses []netip.Addr) (u *upstream, err error) {
-	host := cmp.Or(t.name, d.names.recall(t.at), t.at.Addr().String())
+// dialFirst tries the addresses in order, and returns the first connection that succeeds. addresses must not be empty.
+func (d *dialer) dialFirst(
+	ctx context.Context, inner *side, t target, addresses []netip.Addr,
+) (u *upstream, err error) {
+	host := cmp.Or(t.name, d.names.nameOf(t.at), t.at.Addr().String())
 	end := d.policy.beginTry(fmt.Sprintf("%s:%d", host, t.at.Port()), task.HostTimedOut)
 	for i, addr := range addresses {
 		timeout := nextAddressAfter
 		if i == len(addresses)-1 {
 			timeout = dialTimeout
 		}
-		if u, err = d.dial(ctx, inner, target{t.name, netip.AddrPortFrom(addr, t.at.Port())}, timeout); err == nil {
+		u, err = d.dial(ctx, inner, target{t.name, netip.AddrPortFrom(addr, t.at.Port())}, timeout)
+		if err == nil {
 			break
 		}
 	}
@@ -116,7 +127,7 @@ func (d *dialer) dialFirst(ctx context.Context, inner *side, t target, addresses
 
 // dial is the only place where a connection leaves the machine for a task.
 func (d *dialer) dial(ctx context.Context, inner *side, t target, timeout time.Duration) (_ *upstream, err error) {
-	if err := d.service.paces.awaitDial(ctx, d.owner, t.at); err != nil {
+	if err := d.service.limiters.awaitDial(ctx, d.owner, t.at); err != nil {
 		return nil, err
 	}
 	if !d.service.cfg.Permits(t.at.Addr()) {
@@ -125,13 +136,18 @@ func (d *dialer) dial(ctx context.Context, inner *side, t target, timeout time.D
 	if !t.allowedBy(d.policy.current()) {
 		return nil, d.policy.refuse(t.String(), task.HostNotListed)
 	}
-	u := &upstream{dialer: d, target: t, inner: inner, wide: d.wide.take()}
+	u := &upstream{dialer: d, target: t, inner: inner, largeBuffer: d.largeBuffers.take()}
 	dialing, giveUp := context.WithCancel(ctx)
 	defer giveUp()
-	defer watch(dialCheck, inner.hasGivenUp, giveUp)()
-	outer, err := d.service.dial(dialing, &net.Dialer{Timeout: timeout, Control: func(_, _ string, raw syscall.RawConn) error {
-		return control(raw, func(fd int) error { return setOptions(fd, u.wide) })
-	}}, t.at)
+	stopWatching := watch(dialCheck, inner.hasGivenUp, giveUp)
+	defer stopWatching()
+	netDialer := &net.Dialer{
+		Timeout: timeout,
+		Control: func(_, _ string, raw syscall.RawConn) error {
+			return control(raw, func(fd int) error { return setOptions(fd, u.largeBuffer) })
+		},
+	}
+	outer, err := d.service.dial(dialing, netDialer, t.at)
 	if err == nil {
 		u.outer = &side{TCPConn: outer, web: inner.web}
 		u.unwatch = context.AfterFunc(ctx, func() { u.outer.Close() })

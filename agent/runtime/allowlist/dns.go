@@ -18,44 +18,44 @@ import (
 	"ecs/internal/task"
 )
 
-// The largest messages, in bytes.
+// These are the maximum sizes in bytes of a DNS message over UDP and over TCP.
 const (
 	maxDatagram = 512
 	maxMessage  = 1<<16 - 1
 )
 
-// nameServer answers the DNS queries of one task. It forwards no message, and only looks up allowed names
-// itself, so that a query can't carry data in its other fields or in the case of its letters.
+// nameServer answers the DNS queries of one task. It never forwards a query, and instead makes its own lookup if the
+// name is allowed. A program therefore can't leak data in a query's other fields or in the case of the name's letters.
 type nameServer struct {
 	names   *names
 	policy  *policy
 	lookups share
-	pace    *rate.Limiter
+	limiter *rate.Limiter
 }
 
-// serveDatagrams returns when ctx has ended and conn is closed.
+// serveDatagrams answers queries over UDP. It returns when ctx has ended and conn is closed.
 func (s *nameServer) serveDatagrams(ctx context.Context, conn *net.UDPConn) {
-	var answers errgroup.Group
-	answers.SetLimit(maxLookups)
-	for s.pace.Wait(ctx) == nil {
+	var responders errgroup.Group
+	responders.SetLimit(maxLookups)
+	for s.limiter.Wait(ctx) == nil {
 		query := make([]byte, maxDatagram)
 		n, from, err := conn.ReadFromUDPAddrPort(query)
 		if err != nil {
 			continue
 		}
-		answers.Go(func() (err error) {
-			if answer := s.answer(ctx, query[:n], maxDatagram); answer != nil {
-				_, err = conn.WriteToUDPAddrPort(answer, from)
+		responders.Go(func() (err error) {
+			if response := s.respond(ctx, query[:n], maxDatagram); response != nil {
+				_, err = conn.WriteToUDPAddrPort(response, from)
 			}
 			return err
 		})
 	}
-	_ = answers.Wait() // a program asks again if an answer is lost
+	_ = responders.Wait() // A program repeats its query if the response is lost.
 }
 
 // serveStream answers queries over TCP until the connection ends.
 func (s *nameServer) serveStream(ctx context.Context, conn io.ReadWriter) {
-	for s.pace.Wait(ctx) == nil {
+	for s.limiter.Wait(ctx) == nil {
 		var length uint16
 		if binary.Read(conn, binary.BigEndian, &length) != nil || length > maxDatagram {
 			return
@@ -64,45 +64,59 @@ func (s *nameServer) serveStream(ctx context.Context, conn io.ReadWriter) {
 		if _, err := io.ReadFull(conn, query); err != nil {
 			return
 		}
-		answer := s.answer(ctx, query, maxMessage)
-		if answer == nil {
+		response := s.respond(ctx, query, maxMessage)
+		if response == nil {
 			return
 		}
-		if _, err := conn.Write(append(binary.BigEndian.AppendUint16(nil, uint16(len(answer))), answer...)); err != nil {
+		prefix := binary.BigEndian.AppendUint16(nil, uint16(len(response)))
+		if _, err := conn.Write(append(prefix, response...)); err != nil {
 			return
 		}
 	}
 }
 
-// answer returns the answer to a query in at most limit bytes, or nil if the message is no query.
-func (s *nameServer) answer(ctx context.Context, query []byte, limit int) []byte {
+// respond returns the response to a query, which has at most limit bytes. It returns nil if the message is not a query.
+func (s *nameServer) respond(ctx context.Context, query []byte, limit int) []byte {
 	var parser dns.Parser
 	header, err := parser.Start(query)
 	if err != nil || header.Response {
 		return nil
 	}
-	m := dns.Message{Header: dns.Header{ID: header.ID, Response: true, OpCode: header.OpCode, RCode: dns.RCodeFormatError,
-		RecursionDesired: header.RecursionDesired, RecursionAvailable: true}}
+	m := dns.Message{Header: dns.Header{
+		ID:                 header.ID,
+		Response:           true,
+		OpCode:             header.OpCode,
+		RCode:              dns.RCodeFormatError,
+		RecursionDesired:   header.RecursionDesired,
+		RecursionAvailable: true,
+	}}
 	if q, err := parser.Question(); err == nil && header.OpCode == 0 && q.Class == dns.ClassINET {
 		var records []dns.ResourceBody
 		m.Questions = []dns.Question{q}
 		records, m.RCode = s.find(ctx, q)
 		for _, body := range records {
-			m.Answers = append(m.Answers, dns.Resource{Header: dns.ResourceHeader{Name: q.Name, Class: q.Class, TTL: uint32(addressAge / time.Second)}, Body: body})
+			m.Answers = append(m.Answers, dns.Resource{
+				Header: dns.ResourceHeader{Name: q.Name, Class: q.Class, TTL: uint32(addressAge / time.Second)},
+				Body:   body,
+			})
 		}
 	}
 	packed, err := m.Pack()
 	if err != nil || len(packed) > limit {
-		m.Answers, m.Truncated = nil, true
-		packed, _ = m.Pack() // nil if not even the question can be repeated
+		m.Answers = nil
+		m.Truncated = true
+		packed, _ = m.Pack() // packed is nil if even the question cannot be packed.
 	}
 	return packed
 }
 
-// find answers a question. A refused name "does not exist", because resolvers retry after the other errors.
+// find returns the records and the response code for a question. It reports a refused name as nonexistent, because
+// resolvers retry after every other error.
 func (s *nameServer) find(ctx context.Context, q dns.Question) ([]dns.ResourceBody, dns.RCode) {
 	name, ok := hostlist.Name(q.Name.String())
-	if !ok || strings.HasSuffix(name, ".arpa") && q.Type == dns.TypePTR { // many programs ask for the names of addresses, and do without
+	// Many programs make reverse lookups and work without the result, so these lookups are not recorded as refusals.
+	isReverseLookup := strings.HasSuffix(name, ".arpa") && q.Type == dns.TypePTR
+	if !ok || isReverseLookup {
 		return nil, dns.RCodeNameError
 	}
 	if strings.HasSuffix("."+name, ".localhost") || name == s.names.cfg.Hostname {
@@ -112,8 +126,10 @@ func (s *nameServer) find(ctx context.Context, q dns.Question) ([]dns.ResourceBo
 		return []dns.ResourceBody{&dns.AResource{A: listenAt.Addr().As4()}}, dns.RCodeSuccess
 	}
 	if !s.policy.current().Resolves(name) {
-		// apt asks for such a record before it asks for the address, and does without it.
-		if !strings.HasPrefix(name, "_http._tcp.") && !strings.HasPrefix(name, "_https._tcp.") || q.Type != dns.TypeSRV {
+		// apt asks for an SRV record of this form before it asks for the address. It works without the record, so the
+		// query is not recorded as a refusal.
+		isWebService := strings.HasPrefix(name, "_http._tcp.") || strings.HasPrefix(name, "_https._tcp.")
+		if !isWebService || q.Type != dns.TypeSRV {
 			_ = s.policy.refuse(name, task.HostNotListed)
 		}
 		return nil, dns.RCodeNameError
@@ -132,8 +148,9 @@ func (s *nameServer) find(ctx context.Context, q dns.Question) ([]dns.ResourceBo
 	return nil, dns.RCodeServerFailure
 }
 
-// lookUp returns the records that clients need to find a server. It has none of other types: AAAA would be of no
-// use, and with those of HTTPS a browser would encrypt the name in its handshake.
+// lookUp returns the records that clients need to find a server: A, MX, SRV and TXT. It returns no records of other
+// types. AAAA records would be useless, because the task has no IPv6. HTTPS records would make a browser encrypt the
+// server name in its TLS handshake.
 func (s *nameServer) lookUp(ctx context.Context, name string, kind dns.Type) (records []dns.ResourceBody, err error) {
 	switch kind {
 	case dns.TypeA:
@@ -142,27 +159,34 @@ func (s *nameServer) lookUp(ctx context.Context, name string, kind dns.Type) (re
 			records = append(records, &dns.AResource{A: addr.As4()})
 		}
 		return records, err
-	case dns.TypeAAAA: // if only the query for A failed, glibc would report for good that the name has no address
+	case dns.TypeAAAA:
+		// The AAAA query must fail whenever the A query fails. If only the A query failed, glibc would report a
+		// permanent error, which says that the name has no address.
 		_, err = s.names.resolve(ctx, name)
 		return nil, err
 	}
 	end := s.policy.beginTry(name, task.HostDNSFailed)
-	if records, err = s.lookUpOther(ctx, name, kind); isNotFound(err) { // the name may have records of other types
+	records, err = s.lookUpOther(ctx, name, kind)
+	if isNotFound(err) {
+		// The name may still have records of other types, so it must not be reported as nonexistent.
 		err = nil
 	}
 	end(err)
 	return records, err
 }
 
-// lookUpOther is lookUp for the records that are not addresses.
-func (s *nameServer) lookUpOther(ctx context.Context, name string, kind dns.Type) (records []dns.ResourceBody, _ error) {
+// lookUpOther looks up MX, SRV or TXT records. It returns nothing for other types.
+func (s *nameServer) lookUpOther(
+	ctx context.Context, name string, kind dns.Type,
+) (records []dns.ResourceBody, _ error) {
 	ctx, cancel := lookupContext(ctx)
 	defer cancel()
-	switch resolver := s.names.cfg.Resolver; kind {
+	resolver := s.names.cfg.Resolver
+	switch kind {
 	case dns.TypeMX:
 		found, err := resolver.LookupMX(ctx, name+".")
 		for _, r := range found {
-			host, _ := dns.NewName(r.Host) // the resolver has checked its length
+			host, _ := dns.NewName(r.Host) // NewName cannot fail, because the resolver has checked the name's length.
 			records = append(records, &dns.MXResource{Pref: r.Pref, MX: host})
 		}
 		return records, err
@@ -170,7 +194,8 @@ func (s *nameServer) lookUpOther(ctx context.Context, name string, kind dns.Type
 		_, found, err := resolver.LookupSRV(ctx, "", "", name+".")
 		for _, r := range found {
 			host, _ := dns.NewName(r.Target)
-			records = append(records, &dns.SRVResource{Priority: r.Priority, Weight: r.Weight, Port: r.Port, Target: host})
+			record := &dns.SRVResource{Priority: r.Priority, Weight: r.Weight, Port: r.Port, Target: host}
+			records = append(records, record)
 		}
 		return records, err
 	case dns.TypeTXT:

@@ -15,12 +15,13 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// fill writes until everything on the way to the other end is full, and returns how many bytes have left this end.
+// fill writes until all buffers on the way to the other end are full. It returns how many bytes have left this end.
 func (e end) fill() int64 {
 	e.SetWriteDeadline(time.Now().Add(200 * time.Millisecond))
 	for piece := make([]byte, 64<<10); ; {
 		if _, err := e.Write(piece); err != nil {
-			return int64(infoOf(e).Bytes_acked) - 2 // a SYN and a greeting may have counted
+			// The kernel's count may include the SYN and the one byte that the test has sent first.
+			return int64(infoOf(e).Bytes_acked) - 2
 		}
 	}
 }
@@ -34,7 +35,7 @@ func TestAResetThatAWriteHasMetDoesNotArriveAsTheEnd(t *testing.T) {
 		ends[first].SetLinger(0)
 		ends[first].Close()
 		if _, err := ends[1-first].Write([]byte("ack")); err != nil {
-			continue // on a busy machine the way was not full, and the reset has arrived already
+			continue // On a busy machine the buffers may not have been full, so the reset has already arrived.
 		}
 		if n, err := io.Copy(io.Discard, ends[1-first]); err == nil || os.IsTimeout(err) || n < sent {
 			t.Errorf("end %d: read %d of %d bytes and %v, want all and a reset", 1-first, n, sent, err)

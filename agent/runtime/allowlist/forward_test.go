@@ -23,7 +23,7 @@ import (
 	"ecs/agent/runtime/allowlist/authority"
 )
 
-// gRPC needs HTTP/2 and trailers (docker/sbx-releases#574), and sends an error as headers that end the stream.
+// gRPC needs HTTP/2 and trailers (docker/sbx-releases#574). It sends an error as a HEADERS frame that ends the stream.
 func TestGRPCGetsItsHeader(t *testing.T) {
 	w, ca := newWorld(t), must(authority.New([]byte("the public authority")))
 	w.service.cfg.Roots = authority.LoadRoots(ca.PEM())
@@ -52,7 +52,7 @@ func TestGRPCGetsItsHeader(t *testing.T) {
 	wantIn(t, fmt.Sprint(changes.Recv()), ":NOT_SERVING")
 }
 
-// Whatever the target of a request is, the server reads no other host from the request that it gets.
+// FuzzURLAt checks that no request target can make the server find another host in the forwarded request.
 func FuzzURLAt(f *testing.F) {
 	for _, target := range []string{"/a|b?c", "//other.test/", "x:https://other.test/", "https://other.test", "x:?a", "*", "/%2F@other.test"} {
 		f.Add(target)
@@ -69,7 +69,7 @@ func FuzzURLAt(f *testing.F) {
 	})
 }
 
-// The server ends each connection after a few requests, as in cloudflare/cloudflared#1273.
+// In this test, the server closes each connection after a few requests, as in cloudflare/cloudflared#1273.
 func TestRequestsOutliveTheServersConnection(t *testing.T) {
 	w := newWorld(t)
 	s, c := w.site("h2"), w.signedIn(bearer("token", "good.test"), "good.test").client(web)
@@ -109,7 +109,8 @@ func TestAKeptBodyIsWholeOrFails(t *testing.T) {
 	}
 }
 
-// A program that waits for the server's consent gets its refusal instead, as in cloudflare/sandbox-sdk#814.
+// A server may refuse an upload before the body is complete. The program must get that response, even if it is waiting
+// for "100 Continue", as in cloudflare/sandbox-sdk#814.
 func TestAnEarlyResponseArrivesDuringAnUpload(t *testing.T) {
 	w := newWorld(t)
 	s, b := w.site(), w.signedIn(bearer("token", "good.test"), "good.test")

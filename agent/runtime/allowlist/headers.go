@@ -13,25 +13,28 @@ import (
 	"ecs/internal/wait"
 )
 
-// headersWithin is how long a connection waits for the leader to send the headers after a restart of the agent. It outlasts an election.
-const headersWithin = 15 * time.Second
+// headersTimeout is how long a connection waits for the leader to send the headers after a restart of the agent. The
+// timeout is longer than a leader election.
+const headersTimeout = 15 * time.Second
 
 // headerTable holds the headers that are added to one task's requests. It is safe for concurrent use.
 type headerTable struct {
-	arrived chan struct{} // closed when there are headers
+	arrived chan struct{} // arrived is closed when the first headers arrive.
 
 	mu        sync.Mutex
-	headers   *task.Headers        // nil until the leader has sent them
-	authority *authority.Authority // nil until the leader has sent its key
-	// awaited has the hosts that had headers in the agent's earlier process. If it is nil, any host may have some.
+	headers   *task.Headers        // headers is nil until the leader has sent the headers.
+	authority *authority.Authority // authority is nil until the leader has sent the authority's key.
+	// awaited holds the hosts that had headers in the agent's previous process. If awaited is nil, those hosts are
+	// unknown, and any host may get headers.
 	awaited map[string]bool
-	// passing has the server names of the connections whose TLS is not opened.
-	passing map[*side]string
+	// passthrough holds the server name of each TLS connection that is not intercepted.
+	passthrough map[*side]string
 }
 
-// newHeaderTable returns a table that waits for the headers of some hosts, or of all hosts if hosts is nil.
+// newHeaderTable returns a table that expects headers for the given hosts. If hosts is nil, the table expects headers
+// for any host.
 func newHeaderTable(hosts []string) *headerTable {
-	t := &headerTable{arrived: make(chan struct{}), passing: map[*side]string{}}
+	t := &headerTable{arrived: make(chan struct{}), passthrough: map[*side]string{}}
 	if hosts != nil {
 		t.awaited = map[string]bool{}
 	}
@@ -41,15 +44,17 @@ func newHeaderTable(hosts []string) *headerTable {
 	return t
 }
 
-// replace takes new headers. It resets the connections to their hosts whose TLS is not opened, because those requests would silently lack the headers.
+// replace installs new headers. It resets each connection that leads to a host with headers but is not intercepted,
+// because the requests on such a connection would silently lack the headers.
 func (t *headerTable) replace(h *task.Headers) (err error) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	switch {
 	case h.Key == nil && t.headers != nil && bytes.Equal(h.Sum, t.headers.Sum):
-		return nil // the leader withholds the values, but they have not changed
+		return nil // The leader withholds the values, but the sum shows that the current values are still right.
 	case h.Key != nil && t.authority == nil:
-		if t.authority, err = authority.New(h.Key); err != nil {
+		t.authority, err = authority.New(h.Key)
+		if err != nil {
 			return err
 		}
 	}
@@ -57,7 +62,7 @@ func (t *headerTable) replace(h *task.Headers) (err error) {
 		close(t.arrived)
 	}
 	t.headers = h
-	for inner, name := range t.passing {
+	for inner, name := range t.passthrough {
 		if t.hasLocked(name) {
 			inner.Close()
 		}
@@ -65,7 +70,7 @@ func (t *headerTable) replace(h *task.Headers) (err error) {
 	return nil
 }
 
-// hasLocked reports whether a name has headers, or may get some when they arrive.
+// hasLocked reports whether a name has headers. Before the headers have arrived, it reports whether they are expected.
 func (t *headerTable) hasLocked(name string) (has bool) {
 	if t.headers != nil {
 		_, has = task.MatchHost(t.headers.ByHost, name)
@@ -75,7 +80,8 @@ func (t *headerTable) hasLocked(name string) (has bool) {
 	return has || t.awaited == nil
 }
 
-// hosts returns the hosts that have headers, as newHeaderTable takes them.
+// hosts returns the hosts that have headers, in the form that newHeaderTable takes. The result is nil only if the hosts
+// are unknown.
 func (t *headerTable) hosts() []string {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -88,19 +94,22 @@ func (t *headerTable) hosts() []string {
 	return nil
 }
 
-// claim reports whether a connection to a name must be opened, after waiting for headers that it may need. The caller must call
-// forget when the connection has ended.
-func (t *headerTable) claim(ctx context.Context, name string, inner *side) bool {
+// shouldIntercept reports whether a TLS connection to a name must be intercepted. If the name may get headers, it first
+// waits for the headers to arrive. It records a connection that is not intercepted, so the caller must call forget when
+// the connection has ended.
+func (t *headerTable) shouldIntercept(ctx context.Context, name string, inner *side) bool {
 	t.mu.Lock()
 	needed := t.hasLocked(name)
 	t.mu.Unlock()
 	if needed {
-		_ = wait.Either(ctx, headersWithin, t.arrived, nil) // without headers, there is no authority either
+		// If the headers do not arrive in time, the authority is missing too, and intercept refuses the connection.
+		_ = wait.Either(ctx, headersTimeout, t.arrived, nil)
 	}
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	if needed = t.hasLocked(name); !needed {
-		t.passing[inner] = name
+	needed = t.hasLocked(name)
+	if !needed {
+		t.passthrough[inner] = name
 	}
 	return needed
 }
@@ -108,10 +117,11 @@ func (t *headerTable) claim(ctx context.Context, name string, inner *side) bool 
 func (t *headerTable) forget(inner *side) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	delete(t.passing, inner)
+	delete(t.passthrough, inner)
 }
 
-// of returns the present headers of a name, which the caller must not change, and the task's authority or nil.
+// of returns the current headers for a name, and the task's authority. The caller must not change the headers. The
+// authority is nil until the leader has sent its key.
 func (t *headerTable) of(name string) (h task.HostHeaders, _ *authority.Authority) {
 	t.mu.Lock()
 	defer t.mu.Unlock()

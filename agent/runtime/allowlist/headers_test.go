@@ -18,13 +18,14 @@ import (
 	"ecs/internal/task"
 )
 
-// site is the HTTPS server behind all addresses of a world. It has valid certificates for all names but those below wild.test.
+// site is the HTTPS server behind all addresses of a world. It has a valid certificate for every name, except for the
+// subdomains of wild.test.
 type site struct {
 	*http.ServeMux
 	ca []byte
 
 	mu   sync.Mutex
-	seen []string // "SERVERNAME HOST TARGET AUTHORIZATION" of each request
+	seen []string // seen has an entry "SERVERNAME HOST TARGET AUTHORIZATION" for each request.
 }
 
 func (w *world) site(protocols ...string) *site {
@@ -32,7 +33,7 @@ func (w *world) site(protocols ...string) *site {
 	s := &site{ServeMux: http.NewServeMux(), ca: ca.PEM()}
 	w.service.cfg.Roots = authority.LoadRoots(s.ca)
 	s.HandleFunc("/", func(w http.ResponseWriter, r *http.Request) { fmt.Fprint(w, r.Proto, r.Header["Authorization"]) })
-	server := &http.Server{ErrorLog: silent, Handler: http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+	server := &http.Server{ErrorLog: discardLog, Handler: http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		s.mu.Lock()
 		s.seen = append(s.seen, fmt.Sprint(r.TLS.ServerName, " ", r.Host, " ", r.RequestURI, " ", r.Header["Authorization"]))
 		s.mu.Unlock()
@@ -65,7 +66,7 @@ func bearer(token string, hosts ...string) *task.Headers {
 	return h
 }
 
-// signedIn is a task with headers, whose programs trust its bundle.
+// signedIn is a task with added headers. Its programs trust the certificates that Proxy.Trust returns.
 type signedIn struct {
 	*box
 	roots *x509.CertPool
@@ -81,7 +82,7 @@ func (w *world) signedIn(h *task.Headers, allowed ...string) signedIn {
 	return b
 }
 
-// client connects to one address, whatever the host of a URL is.
+// client returns an HTTP client that always connects to the given address, whatever host a URL names.
 func (b signedIn) client(address string) *http.Client {
 	transport := &http.Transport{ForceAttemptHTTP2: true, TLSClientConfig: &tls.Config{RootCAs: b.roots},
 		DialContext: func(context.Context, string, string) (net.Conn, error) { return b.tryDial("tcp4", address) }}
@@ -106,7 +107,7 @@ func wantIn(t *testing.T, got, want string) {
 	}
 }
 
-// send writes a text on a new connection with a server name, and returns the response.
+// send opens a TLS connection with the given server name, writes text, and returns the response.
 func (b signedIn) send(name, text string) string {
 	conn := tls.Client(b.dial(web), &tls.Config{ServerName: name, RootCAs: b.roots})
 	defer conn.Close()
@@ -207,17 +208,18 @@ func TestChangesHoldOnOpenConnections(t *testing.T) {
 		w.wantDials(web)
 
 		missing := &task.Headers{Sum: []byte("second"), ByHost: map[string]task.HostHeaders{"good.test": {Missing: "it is gone"}}}
-		must(0, b.SetHeaders(missing)) // as after a restore, if nothing has changed
+		// The leader withholds the values, as it does after a restore. The sum is the same, so the old values stay.
+		must(0, b.SetHeaders(missing))
 		wantIn(t, answer(c.Get("https://good.test/")), "[second]")
 		missing.Sum = nil
 		must(0, b.SetHeaders(missing))
 		wantIn(t, answer(c.Get("https://good.test/")), "403 ECS has refused this request: it is gone.")
 		b.wantRefused("good.test no_secret")
 
-		passing := tls.Client(b.dial(web), &tls.Config{ServerName: "other.test", RootCAs: b.roots})
-		must(0, passing.Handshake())
+		passthrough := tls.Client(b.dial(web), &tls.Config{ServerName: "other.test", RootCAs: b.roots})
+		must(0, passthrough.Handshake())
 		must(0, b.SetHeaders(bearer("third", "other.test")))
-		wantIn(t, fmt.Sprint(io.ReadAll(passing)), "reset")
+		wantIn(t, fmt.Sprint(io.ReadAll(passthrough)), "reset")
 		wantIn(t, answer(c.Get("https://other.test/")), "[third]")
 		wantIn(t, answer(c.Get("https://good.test/")), "[]")
 
@@ -257,7 +259,7 @@ func TestBodiesFlowInBothDirectionsAtOnce(t *testing.T) {
 		s.HandleFunc("/echo", func(w http.ResponseWriter, r *http.Request) {
 			_ = http.NewResponseController(w).EnableFullDuplex()
 			w.Header()["Content-Length"], w.Header()["Trailer"] = r.URL.Query()["length"], r.URL.Query()["trailer"]
-			_, _ = io.Copy(&eager{ResponseWriter: w}, r.Body)
+			_, _ = io.Copy(&flushingWriter{ResponseWriter: w}, r.Body)
 			w.Header().Set("Grpc-Status", "0")
 		})
 		c := w.signedIn(bearer("token", "good.test"), "good.test").client(web)
@@ -305,7 +307,8 @@ func TestTheEndOfAResponseIsKept(t *testing.T) {
 
 func TestHandshakesAndStreamsArePaidFor(t *testing.T) {
 	w := newWorld(t)
-	w.service.pools.connections.perTask = 1 // it covers the program's connection, the agent's, and one stream
+	// One slot covers the program's connection, the agent's connection to the host, and one stream.
+	w.service.pools.connections.perTask = 1
 	s, b := w.site("h2"), w.signedIn(bearer("token", "good.test"), "good.test")
 	s.HandleFunc("/hold", func(w http.ResponseWriter, r *http.Request) {
 		_ = http.NewResponseController(w).Flush()

@@ -10,23 +10,23 @@ import (
 	"ecs/internal/hostlist"
 )
 
-// maxHead is how many bytes a ClientHello, or the head of a request, may have.
+// maxHead is the maximum size in bytes of a ClientHello, or of the head of an HTTP request.
 const maxHead = 64 << 10
 
-// These are from RFC 8446 and RFC 6066.
+// These TLS constants are from RFC 8446 and RFC 6066.
 const (
 	recordHandshake     = 22
 	messageClientHello  = 1
 	extensionServerName = 0
-	versionAndRandom    = 2 + 32 // bytes
+	versionAndRandom    = 2 + 32 // A ClientHello begins with 2 bytes of version and 32 random bytes.
 )
 
 // alertAccessDenied is the fatal TLS alert that clients report as "access denied".
 var alertAccessDenied = []byte{21, 3, 3, 0, 2, 2, 49}
 
-// readHello reads a ClientHello, which may span many packets and records. It returns the bytes that it has
-// read, and the server's name, or "" if they have no valid one. It does not use crypto/tls, which refuses
-// the names with a final dot that Python and Node.js send.
+// readHello reads a ClientHello, which may span many packets and records. It returns the server name and all bytes that
+// it has read. The name is "" if those bytes contain no valid server name. readHello does not use crypto/tls, because
+// that package refuses names with a final dot, which Python and Node.js send.
 func readHello(r io.Reader, spend spender) (name string, read []byte) {
 	var seen, message bytes.Buffer
 	r = io.TeeReader(io.LimitReader(r, maxHead), &seen)
@@ -40,7 +40,9 @@ func readHello(r io.Reader, spend spender) (name string, read []byte) {
 		}
 		var kind uint8
 		var hello cryptobyte.String
-		if s := cryptobyte.String(message.Bytes()); s.ReadUint8(&kind) && s.ReadUint24LengthPrefixed(&hello) {
+		s := cryptobyte.String(message.Bytes())
+		complete := s.ReadUint8(&kind) && s.ReadUint24LengthPrefixed(&hello)
+		if complete {
 			if kind == messageClientHello {
 				name = serverName(hello)
 			}
@@ -50,11 +52,17 @@ func readHello(r io.Reader, spend spender) (name string, read []byte) {
 	return name, seen.Bytes()
 }
 
-// serverName returns "" unless a ClientHello has exactly one name, because servers differ in which of several they take.
+// serverName returns the server name in a ClientHello. It returns "" unless there is exactly one name, because servers
+// differ in which of several names they use.
 func serverName(hello cryptobyte.String) (name string) {
 	var session, ciphers, compressions, extensions cryptobyte.String
-	if !hello.Skip(versionAndRandom) || !hello.ReadUint8LengthPrefixed(&session) || !hello.ReadUint16LengthPrefixed(&ciphers) ||
-		!hello.ReadUint8LengthPrefixed(&compressions) || !hello.ReadUint16LengthPrefixed(&extensions) || !hello.Empty() {
+	wellFormed := hello.Skip(versionAndRandom) &&
+		hello.ReadUint8LengthPrefixed(&session) &&
+		hello.ReadUint16LengthPrefixed(&ciphers) &&
+		hello.ReadUint8LengthPrefixed(&compressions) &&
+		hello.ReadUint16LengthPrefixed(&extensions) &&
+		hello.Empty()
+	if !wellFormed {
 		return ""
 	}
 	for found := false; !extensions.Empty(); {
@@ -66,9 +74,11 @@ func serverName(hello cryptobyte.String) (name string) {
 		if kind != extensionServerName {
 			continue
 		}
-		var form uint8 // 0 is a host name
-		if found || !data.ReadUint16LengthPrefixed(&list) || !data.Empty() || !list.ReadUint8(&form) || form != 0 ||
-			!list.ReadUint16LengthPrefixed(&text) || !list.Empty() {
+		var nameType uint8 // The type 0 stands for a host name.
+		hasOneHostName := data.ReadUint16LengthPrefixed(&list) && data.Empty() &&
+			list.ReadUint8(&nameType) && nameType == 0 &&
+			list.ReadUint16LengthPrefixed(&text) && list.Empty()
+		if found || !hasOneHostName {
 			return ""
 		}
 		found = true

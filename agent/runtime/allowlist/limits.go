@@ -6,39 +6,48 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// The limits of one task.
+// These limits apply to each task.
 const (
 	maxConnections = 1024
-	maxLookups     = 128 // programs usually send two queries for a name
-	// maxWide is how many connections get a large receive buffer, which
-	// a fast download from a distant host needs. The buffers count as the agent's memory, and not as the task's.
-	maxWide = 16
+	// maxLookups limits the concurrent DNS lookups. Programs usually send two queries for each name.
+	maxLookups = 128
+	// maxLargeBuffers is how many connections get a large receive buffer, which a fast download from a distant host
+	// needs. The buffers count as the agent's memory, and not as the task's.
+	maxLargeBuffers = 16
 )
 
-// What one connection can take of the agent's resources.
+// These are the amounts of the agent's file descriptors and memory that one connection can use.
 const (
-	connectionFiles  = 6 // two sockets, and a pipe for each direction
-	connectionMemory = 1 << 20
-	wideMemory       = 4 << 20
+	connectionFiles   = 6 // A connection has two sockets, and a pipe with two ends for each direction.
+	connectionMemory  = 1 << 20
+	largeBufferMemory = 4 << 20
 )
 
-// pools are the limits of all tasks of a node together.
-type pools struct{ connections, wide, lookups *pool }
+// pools holds the limits that all tasks of a node share.
+type pools struct{ connections, largeBuffers, lookups *pool }
 
-// poolsOfMachine leaves the agent an eighth of its descriptors. It stays below the quarter of the machine's
-// memory that the agent's unit allows, and keeps an owner's sockets near the sixteenth at which the kernel slows all of TCP.
+// poolsOfMachine returns pools whose sizes suit this machine. The sizes leave an eighth of the agent's file descriptors
+// for its other work. They keep the memory for connections below a quarter of the machine's memory, which is the limit
+// of the agent's systemd unit. They also keep the sockets of one owner near a sixteenth of the machine's memory, which
+// is where the kernel starts to slow down all TCP connections.
 func poolsOfMachine() pools {
 	var files unix.Rlimit
 	var machine unix.Sysinfo_t
-	_, _ = unix.Getrlimit(unix.RLIMIT_NOFILE, &files), unix.Sysinfo(&machine) // both fail only for a wrong pointer
+	// Both calls fail only for an invalid pointer.
+	_ = unix.Getrlimit(unix.RLIMIT_NOFILE, &files)
+	_ = unix.Sysinfo(&machine)
 	memory := machine.Totalram * uint64(machine.Unit)
 	connections := int(min(files.Cur/(connectionFiles+2), memory/6/connectionMemory))
-	return pools{connections: newPool(connections, maxConnections), lookups: newPool(connections, maxLookups),
-		wide: newPool(int(memory/64/wideMemory), maxWide)}
+	return pools{
+		connections:  newPool(connections, maxConnections),
+		lookups:      newPool(connections, maxLookups),
+		largeBuffers: newPool(int(memory/64/largeBufferMemory), maxLargeBuffers),
+	}
 }
 
-// pool divides a number of slots among tasks. A task gets at most half of what the others have left, and an
-// owner three quarters, so that there is room for the next task and the next owner.
+// pool divides a number of slots among tasks. A task gets at most half of the slots that the other tasks have left. An
+// owner gets at most three quarters of the slots that the other owners have left. Some capacity therefore remains for
+// the next task and for the next owner.
 type pool struct {
 	perTask int
 
@@ -55,10 +64,10 @@ func newPool(size, perTask int) *pool {
 type share struct {
 	pool  *pool
 	owner string
-	held  int // guarded by pool.mu
+	held  int // held counts the task's slots, and is guarded by pool.mu.
 }
 
-// take reports whether the task has got a slot, which it must then release.
+// take tries to take a slot for the task, and reports whether it has succeeded. The caller must release the slot.
 func (s *share) take() bool {
 	p := s.pool
 	p.mu.Lock()
@@ -78,7 +87,8 @@ func (s *share) release() {
 	defer p.mu.Unlock()
 	s.held--
 	p.free++
-	if p.byOwner[s.owner]--; p.byOwner[s.owner] == 0 {
+	p.byOwner[s.owner]--
+	if p.byOwner[s.owner] == 0 {
 		delete(p.byOwner, s.owner)
 	}
 }

@@ -14,17 +14,22 @@ import (
 )
 
 const (
-	// addressAge is how long the addresses of a name are used. It is short because Go's resolver does not tell the real TTL.
+	// addressAge is how long the addresses of a name are cached. The time is short because Go's resolver does not
+	// report the real TTL.
 	addressAge = 10 * time.Second
-	// failureAge is how long a failed lookup is used, so that a program's two queries for A and AAAA fail together.
+	// failureAge is how long a failed lookup is cached, so that a program's A and AAAA queries fail together.
 	failureAge    = 100 * time.Millisecond
 	lookupTimeout = 10 * time.Second
-	// These limit what is remembered for one task.
-	maxNames, maxKnownAddresses, maxNamesOfAddress = 256, 1024, 4
-	maxAddressesOfName                             = 12 // as many as fit into every answer over UDP
+	// These three constants limit the caches of one task.
+	maxNames          = 256
+	maxKnownAddresses = 1024
+	maxNamesOfAddress = 4
+	// maxAddressesOfName is the number of addresses that always fit into a DNS response over UDP.
+	maxAddressesOfName = 12
 )
 
-// names resolves the allowed names of one task, and remembers which addresses they have had. It is safe for concurrent use.
+// names resolves the allowed names of one task, and remembers which addresses each name has had. It is safe for
+// concurrent use.
 type names struct {
 	cfg      *Config
 	policy   *policy
@@ -32,7 +37,7 @@ type names struct {
 
 	mu        sync.Mutex
 	byName    *simplelru.LRU[string, resolved]
-	byAddress *simplelru.LRU[netip.Addr, []string] // the most recent name first
+	byAddress *simplelru.LRU[netip.Addr, []string] // Each list begins with the most recently resolved name.
 }
 
 type resolved struct {
@@ -48,13 +53,14 @@ func (r resolved) isStale() bool {
 
 func newNames(cfg *Config, p *policy) *names {
 	n := &names{cfg: cfg, policy: p}
-	n.byName, _ = simplelru.NewLRU[string, resolved](maxNames, nil) // it fails only for a size of 0
+	// NewLRU fails only for a size of 0.
+	n.byName, _ = simplelru.NewLRU[string, resolved](maxNames, nil)
 	n.byAddress, _ = simplelru.NewLRU[netip.Addr, []string](maxKnownAddresses, nil)
 	return n
 }
 
-// resolve returns those addresses of a name that tasks may reach. The caller must not change them. It refuses a name
-// that has none, and one that the list lacks, which it does not look up.
+// resolve returns the addresses of a name that tasks may reach. The caller must not change the result. resolve refuses
+// a name without any such address. It also refuses a name that the allowlist does not allow, without looking it up.
 func (n *names) resolve(ctx context.Context, name string) ([]netip.Addr, error) {
 	if !n.policy.current().Resolves(name) {
 		return nil, n.policy.refuse(name, task.HostNotListed)
@@ -63,7 +69,8 @@ func (n *names) resolve(ctx context.Context, name string) ([]netip.Addr, error) 
 	if known.isStale() {
 		end := n.policy.beginTry(name, task.HostDNSFailed)
 		addresses, err := n.lookUp(ctx, name)
-		if end(err); ctx.Err() != nil {
+		end(err)
+		if ctx.Err() != nil {
 			return nil, ctx.Err()
 		}
 		known = resolved{addresses, time.Now(), err}
@@ -75,7 +82,7 @@ func (n *names) resolve(ctx context.Context, name string) ([]netip.Addr, error) 
 	return known.addresses, known.err
 }
 
-// last returns the result of the last lookup of a name, which is zero if it is not known.
+// last returns the result of the last lookup of a name. It returns the zero value if the name is not in the cache.
 func (n *names) last(name string) resolved {
 	n.mu.Lock()
 	defer n.mu.Unlock()
@@ -86,9 +93,11 @@ func (n *names) last(name string) resolved {
 func (n *names) lookUp(ctx context.Context, name string) (permitted []netip.Addr, err error) {
 	ctx, cancel := lookupContext(ctx)
 	defer cancel()
-	all, err := n.cfg.Resolver.LookupNetIP(ctx, "ip4", name+".") // with the dot, no search domain is appended
+	// The final dot keeps the resolver from appending a search domain.
+	all, err := n.cfg.Resolver.LookupNetIP(ctx, "ip4", name+".")
 	for _, addr := range all {
-		if addr = addr.Unmap(); addr.Is4() && len(permitted) < maxAddressesOfName && n.cfg.Permits(addr) {
+		addr = addr.Unmap()
+		if addr.Is4() && len(permitted) < maxAddressesOfName && n.cfg.Permits(addr) {
 			permitted = append(permitted, addr)
 		}
 	}
@@ -96,7 +105,9 @@ func (n *names) lookUp(ctx context.Context, name string) (permitted []netip.Addr
 }
 
 func (n *names) remember(name string, r resolved) {
-	needed := n.policy.current().AllowsBeyondWeb(name) // on the ports of the web, a program says the name itself
+	// On the web ports, a program names its host itself. Only on other ports must the name be found by its address, so
+	// only a name that is allowed on such a port may displace another name.
+	needed := n.policy.current().AllowsBeyondWeb(name)
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	n.byName.Add(name, r)
@@ -110,8 +121,9 @@ func (n *names) remember(name string, r resolved) {
 	}
 }
 
-// recall returns a name that has had an address, or "". It prefers one for which the list allows the port.
-func (n *names) recall(to netip.AddrPort) string {
+// nameOf returns a name that has resolved to an address, or "" if no such name is known. It prefers a name for which
+// the allowlist allows the port.
+func (n *names) nameOf(to netip.AddrPort) string {
 	n.mu.Lock()
 	known, _ := n.byAddress.Get(to.Addr())
 	n.mu.Unlock()
@@ -119,14 +131,16 @@ func (n *names) recall(to netip.AddrPort) string {
 		return ""
 	}
 	list := n.policy.current()
-	return known[max(0, slices.IndexFunc(known, func(name string) bool { return list.AllowsName(name, to.Port()) }))]
+	allowed := slices.IndexFunc(known, func(name string) bool { return list.AllowsName(name, to.Port()) })
+	return known[max(0, allowed)]
 }
 
-// relearn looks up, only once, the names that the list allows on other ports than those of the web. A program may
-// have got their addresses from an earlier process of the agent, and not ask again.
+// relearn looks up the names that the allowlist allows on ports other than the web ports. Only the first call does so.
+// A program may have got the addresses of these names from an earlier process of the agent, and may never ask again.
 func (n *names) relearn(ctx context.Context) {
 	n.relearnt.Do(func() {
-		ctx, cancel := context.WithTimeout(ctx, lookupTimeout/5) // a refusal may be waiting
+		// The timeout is short, because it may delay the refusal of a connection.
+		ctx, cancel := context.WithTimeout(ctx, lookupTimeout/5)
 		defer cancel()
 		var lookups errgroup.Group
 		lookups.SetLimit(4)
@@ -139,6 +153,6 @@ func (n *names) relearn(ctx context.Context) {
 				return err
 			})
 		}
-		_ = lookups.Wait() // a name that has failed is looked up when the program asks for it
+		_ = lookups.Wait() // If the lookup of a name has failed, it is repeated when the program asks for the name.
 	})
 }

@@ -20,17 +20,17 @@ import (
 	"ecs/agent/runtime/nsthread"
 )
 
-// The agent's next process finds these in the containers that it adopts, so they must not change.
+// These addresses must not change, because the agent's next process expects them in the containers that it adopts.
 var (
-	// listenAt is where resolvers look for a name server by default. The same listener gets the redirected
-	// connections, so that all other ports remain for the task's programs.
+	// listenAt is where resolvers look for a name server by default. The TCP listener at this address also receives the
+	// redirected connections, so that all other ports stay free for the task's programs.
 	listenAt = netip.MustParseAddrPort("127.0.0.1:53")
-	// taskAddress is the source of a task's connections. Without an address besides 127.0.0.1, getaddrinfo
-	// may assume that there is no IPv4. RFC 7335 reserves this one for use inside a host.
+	// taskAddress is the source address of a task's connections. Without an address besides 127.0.0.1, getaddrinfo may
+	// assume that there is no IPv4. RFC 7335 reserves 192.0.0.2 for use inside a host.
 	taskAddress = netip.MustParseAddr("192.0.0.2")
 )
 
-// loopback is the first link of every namespace.
+// loopback is the loopback interface, which has the index 1 in every network namespace.
 var loopback = &netlink.Device{LinkAttrs: netlink.LinkAttrs{Index: 1, Name: "lo"}}
 
 // Sockets are the agent's sockets in the network namespace of a container. They keep that namespace
@@ -40,13 +40,14 @@ type Sockets struct {
 	connections *net.TCPListener
 }
 
-// Close is idempotent.
+// Close closes both sockets. It is idempotent.
 func (s *Sockets) Close() {
 	s.queries.Close()
 	s.connections.Close()
 }
 
-// Open prepares the network namespace of a process. No program of a task may run in it yet.
+// Open prepares the network namespace of a process, and returns the agent's sockets in that namespace. It must be
+// called before any program of the task runs in the namespace.
 func Open(pid int) (*Sockets, error) { return openIn(pid, redirect) }
 
 // Reopen returns new sockets for a namespace that an earlier process has prepared with Open.
@@ -59,7 +60,8 @@ func openIn(pid int, prepare func() error) (s *Sockets, err error) {
 	}
 	defer inside.Close()
 	err = nsthread.Run(func() (err error) {
-		if err = enter(inside); err == nil {
+		err = enter(inside)
+		if err == nil {
 			err = prepare()
 		}
 		if err == nil {
@@ -70,7 +72,8 @@ func openIn(pid int, prepare func() error) (s *Sockets, err error) {
 	return s, err
 }
 
-// enter moves the thread into a container's namespace. It refuses the machine's own, which redirect would cut off.
+// enter moves the calling thread into a container's network namespace. It refuses the machine's own namespace, because
+// redirect would cut the machine off from the network.
 func enter(inside netns.NsHandle) error {
 	home, err := netns.Get()
 	if err != nil {
@@ -83,7 +86,8 @@ func enter(inside netns.NsHandle) error {
 	return netns.Set(inside)
 }
 
-// Probe returns why this machine can't enforce lists, or nil. It tries the redirection in an empty namespace.
+// Probe returns why this machine can't enforce allowlists, or nil if it can. It tries the redirection in an empty
+// network namespace.
 func Probe() error {
 	if os.Geteuid() != 0 {
 		return errors.New("the agent does not run as root")
@@ -100,7 +104,7 @@ func Probe() error {
 			return err
 		}
 		defer s.Close()
-		// A dial of one address makes its socket on the calling thread, and so in the empty namespace.
+		// A dial to a single address creates its socket on the calling thread, and therefore in the empty namespace.
 		conn, err := net.DialTimeout("tcp4", "192.0.2.1:443", 5*time.Second)
 		if err != nil {
 			return fmt.Errorf("the kernel does not redirect connections: %w", err)
@@ -109,7 +113,7 @@ func Probe() error {
 	})
 }
 
-// redirect makes every IPv4 address a local one in the thread's namespace, and leads connections to listenAt.
+// redirect makes every IPv4 address local in the thread's namespace, and redirects TCP connections to listenAt.
 func redirect() error {
 	h, err := netlink.NewHandle(unix.NETLINK_ROUTE)
 	if err != nil {
@@ -121,7 +125,7 @@ func redirect() error {
 		return fmt.Errorf("list the container's links: %w", err)
 	}
 	for _, link := range links {
-		// Modules for tunnels add a link to every namespace, which is down and leads nowhere.
+		// Kernel modules for tunnels add a link to every namespace. Such a link is harmless, because it is down.
 		if a := link.Attrs(); a.Index != loopback.Index && a.Flags&net.FlagUp != 0 {
 			return fmt.Errorf("the container has the link %s, over which it could bypass its allowlist", a.Name)
 		}
@@ -130,29 +134,44 @@ func redirect() error {
 	if err != nil {
 		return fmt.Errorf("add the container's link: %w", err)
 	}
-	err = errors.Join(h.LinkSetUp(loopback),
+	err = errors.Join(
+		h.LinkSetUp(loopback),
 		h.AddrAdd(link, &netlink.Addr{IPNet: netlink.NewIPNet(taskAddress.AsSlice())}),
-		h.RouteAdd(&netlink.Route{Type: unix.RTN_LOCAL, Scope: unix.RT_SCOPE_HOST, LinkIndex: link.Attrs().Index,
-			Dst: &net.IPNet{IP: net.IPv4zero, Mask: net.CIDRMask(0, 32)}, Src: taskAddress.AsSlice()}))
+		h.RouteAdd(&netlink.Route{
+			Type:      unix.RTN_LOCAL,
+			Scope:     unix.RT_SCOPE_HOST,
+			LinkIndex: link.Attrs().Index,
+			Dst:       &net.IPNet{IP: net.IPv4zero, Mask: net.CIDRMask(0, 32)},
+			Src:       taskAddress.AsSlice(),
+		}),
+	)
 	if err != nil {
 		return fmt.Errorf("route the container's packets to its loopback interface: %w", err)
 	}
 	if err := addRules(); err != nil {
-		return fmt.Errorf("add the container's rules, which need Linux 5.9 with the modules nft_tproxy and nft_reject_ipv4: %w", err)
+		return fmt.Errorf(
+			"add the container's rules, which need Linux 5.9 with the modules nft_tproxy and nft_reject_ipv4: %w", err)
 	}
 	return nil
 }
 
-// addLink returns the link for taskAddress. Browsers and other programs believe that they are offline if only the
-// loopback interface has an address. Packets still pass through that interface, because their route is local.
+// addLink adds and returns the link that gets taskAddress. Browsers and other programs believe that they are offline if
+// only the loopback interface has an address. Packets still pass through the loopback interface, because their route
+// is local.
 //
-// The link is a veth pair with both ends in the namespace, so it leads nowhere. Unlike the module dummy, veth is in every
-// kernel on which Docker's networks work. Without it, the address goes to the loopback interface.
+// The link is a veth pair with both ends in the namespace, so it leads nowhere. A dummy link is not used, because some
+// kernels lack that module, whereas Docker's networks always need veth. If the kernel lacks veth too, addLink returns
+// the loopback interface.
 func addLink(h *netlink.Handle) (netlink.Link, error) {
-	// IPv6 needs 1280 bytes. Its link-local address would appear a second later, and make Chromium abort its requests.
+	// IPv6 needs an MTU of 1280 bytes, so a smaller MTU turns IPv6 off. With IPv6, a link-local address would appear a
+	// second later, and that change would make Chromium abort its requests.
 	const tooSmallForIPv6 = 1279
-	pair := &netlink.Veth{LinkAttrs: netlink.LinkAttrs{Name: "eth0", MTU: tooSmallForIPv6, Flags: net.FlagUp}, PeerName: "peer0"}
-	switch err := h.LinkAdd(pair); {
+	pair := &netlink.Veth{
+		LinkAttrs: netlink.LinkAttrs{Name: "eth0", MTU: tooSmallForIPv6, Flags: net.FlagUp},
+		PeerName:  "peer0",
+	}
+	err := h.LinkAdd(pair)
+	switch {
 	case errors.Is(err, unix.EOPNOTSUPP):
 		return loopback, nil
 	case err != nil:
@@ -161,34 +180,52 @@ func addLink(h *netlink.Handle) (netlink.Link, error) {
 	return pair, h.LinkSetUp(&netlink.Device{LinkAttrs: netlink.LinkAttrs{Name: pair.PeerName}})
 }
 
-// addRules adds these rules, which end with the namespace:
+// addRules adds the following nftables rules, which disappear together with the namespace:
 //
 //	ip daddr 127.0.0.0/8 accept
 //	ip daddr 192.0.0.2 accept
 //	meta l4proto tcp tproxy to 127.0.0.1:53 accept
 //	reject
 //
-// Unlike NAT, tproxy takes no entries in the table of tracked connections that the whole machine shares. Without
-// the last rule the container itself would answer for every address, for example to ping.
+// Unlike NAT, tproxy uses no entries in the connection tracking table, which the whole machine shares. Without the last
+// rule, the container itself would respond for every address, for example to a ping.
 func addRules() error {
-	const destination, portUnreachable = 16, 3 // an offset in the header of IPv4, and a code of ICMP
+	const (
+		destination     = 16 // This is the offset of the destination address in the IPv4 header.
+		portUnreachable = 3  // This is the ICMP code for "port unreachable".
+	)
 	accept := &expr.Verdict{Kind: expr.VerdictAccept}
 	acceptTo := func(prefix ...byte) []expr.Any {
-		return []expr.Any{&expr.Payload{DestRegister: 1, Base: expr.PayloadBaseNetworkHeader, Offset: destination, Len: uint32(len(prefix))},
-			&expr.Cmp{Register: 1, Data: prefix}, accept}
+		return []expr.Any{
+			&expr.Payload{
+				DestRegister: 1,
+				Base:         expr.PayloadBaseNetworkHeader,
+				Offset:       destination,
+				Len:          uint32(len(prefix)),
+			},
+			&expr.Cmp{Register: 1, Data: prefix},
+			accept,
+		}
 	}
 	var c nftables.Conn
 	table := c.AddTable(&nftables.Table{Name: "ecs", Family: nftables.TableFamilyIPv4})
-	chain := c.AddChain(&nftables.Chain{Name: "hosts", Table: table, Type: nftables.ChainTypeFilter,
-		Hooknum: nftables.ChainHookPrerouting, Priority: nftables.ChainPriorityMangle})
+	chain := c.AddChain(&nftables.Chain{
+		Name:     "hosts",
+		Table:    table,
+		Type:     nftables.ChainTypeFilter,
+		Hooknum:  nftables.ChainHookPrerouting,
+		Priority: nftables.ChainPriorityMangle,
+	})
 	for _, rule := range [][]expr.Any{
 		acceptTo(127),
 		acceptTo(taskAddress.AsSlice()...),
 		{
-			&expr.Meta{Key: expr.MetaKeyL4PROTO, Register: 1}, &expr.Cmp{Register: 1, Data: []byte{unix.IPPROTO_TCP}},
+			&expr.Meta{Key: expr.MetaKeyL4PROTO, Register: 1},
+			&expr.Cmp{Register: 1, Data: []byte{unix.IPPROTO_TCP}},
 			&expr.Immediate{Register: 1, Data: listenAt.Addr().AsSlice()},
 			&expr.Immediate{Register: 2, Data: binary.BigEndian.AppendUint16(nil, listenAt.Port())},
-			&expr.TProxy{Family: unix.NFPROTO_IPV4, RegAddr: 1, RegPort: 2}, accept,
+			&expr.TProxy{Family: unix.NFPROTO_IPV4, RegAddr: 1, RegPort: 2},
+			accept,
 		},
 		{&expr.Reject{Type: unix.NFT_REJECT_ICMP_UNREACH, Code: portUnreachable}},
 	} {
@@ -197,11 +234,12 @@ func addRules() error {
 	return c.Flush()
 }
 
-// listen opens the sockets in the thread's namespace. The local address of an accepted connection is the one
-// that the program has asked for.
+// listen opens the sockets in the thread's namespace. Because the listener is transparent, the local address of an
+// accepted connection is the address that the program has connected to.
 func listen() (*Sockets, error) {
 	config := net.ListenConfig{Control: func(_, _ string, raw syscall.RawConn) error {
-		return control(raw, func(fd int) error { // accepted sockets inherit these options
+		// Accepted sockets inherit these options from the listener.
+		return control(raw, func(fd int) error {
 			return errors.Join(unix.SetsockoptInt(fd, unix.SOL_IP, unix.IP_TRANSPARENT, 1), setOptions(fd, false))
 		})
 	}}
@@ -211,15 +249,17 @@ func listen() (*Sockets, error) {
 		return nil, err
 	}
 	s := &Sockets{connections: l.(*net.TCPListener)}
-	// Connections in the queue hold data too, so the queue is shorter than the one that Go asks for.
-	if err = onSocket(s.connections, func(fd int) error { return unix.Listen(fd, maxConnections/2) }); err == nil {
+	// Connections that wait to be accepted hold data too, so the backlog is made shorter than Go's default.
+	err = onSocket(s.connections, func(fd int) error { return unix.Listen(fd, maxConnections/2) })
+	if err == nil {
 		s.queries, err = net.ListenUDP("udp4", net.UDPAddrFromAddrPort(listenAt))
 	}
 	if err != nil {
 		l.Close()
 		return nil, err
 	}
-	// A program may send a thousand queries at once. With the default size it would only have to repeat them.
+	// A program may send a thousand queries at once, which overflows the default buffer. An error is ignored here,
+	// because the program then only has to repeat the lost queries.
 	_ = onSocket(s.queries, func(fd int) error { return setReceiveBuffer(fd, 1<<20) })
 	return s, nil
 }

@@ -12,22 +12,26 @@ import (
 	"ecs/internal/task"
 )
 
-// origin makes the connections to the host of one opened connection. It goes only to addresses that the agent has resolved
-// itself, and sends nothing before it has verified the server's certificate.
+// origin connects to the host on behalf of one intercepted connection. It connects only to addresses that the agent has
+// resolved itself, and sends no request before it has verified the server's certificate.
 type origin struct {
 	*connection
-	life context.Context // it ends with the program's connection
-	name string
-	work gate // the requests, and the connections to the host
+	lifetime context.Context // This context ends when the program's connection ends.
+	name     string
+	work     gate // work counts the running requests and the connections to the host.
 
-	// One connection to the host and one HTTP/2 request do not count towards the task's limit. These say whether each of the two is in use.
+	// One connection to the host and one HTTP/2 stream are free: they do not count towards the task's connection limit.
+	// These flags say whether the free connection and the free stream are in use.
 	oneConnection, oneStream atomic.Bool
 
-	protocols []string                 // that the program and the agent both speak
-	unused    atomic.Pointer[tls.Conn] // the connection that agree has made
+	// protocols are the application protocols that both the program and the agent support.
+	protocols []string
+	// unused holds the connection that negotiate has secured, until dialTLS takes it.
+	unused atomic.Pointer[tls.Conn]
 }
 
-// connect returns a new connection to the host, which ends with o.life at the latest. The task pays for its handshakes in advance.
+// connect returns a new TCP connection to the host, which is closed at the latest when o.lifetime ends. The TLS
+// handshakes that follow are counted towards the task's rate limit in advance.
 func (o *origin) connect() (_ net.Conn, err error) {
 	if !o.work.enter() {
 		return nil, net.ErrClosed
@@ -37,34 +41,47 @@ func (o *origin) connect() (_ net.Conn, err error) {
 		o.work.leave()
 		return nil, err
 	}
-	release := func() { free(); o.work.leave() }
-	u, err := o.connectByName(o.life, o.inner, target{o.name, o.to})
+	release := func() {
+		free()
+		o.work.leave()
+	}
+	u, err := o.connectByName(o.lifetime, o.inner, target{o.name, o.to})
 	if err != nil {
 		release()
 		return nil, err
 	}
-	_ = u.outer.SetLinger(-1) // TLS shows whether the data is complete, and a reset would only fill the server's log
+	// Closing this socket need not reset the connection, because TLS itself shows whether the data is complete. A reset
+	// would only fill the server's log.
+	_ = u.outer.SetLinger(-1)
 	conn := &metered{Conn: u.outer, spend: o.spend}
-	ended := sync.OnceFunc(func() { u.close(); release() })
-	unwatch := context.AfterFunc(o.life, ended)
-	conn.closed = func() { unwatch(); ended() }
+	ended := sync.OnceFunc(func() {
+		u.close()
+		release()
+	})
+	unwatch := context.AfterFunc(o.lifetime, ended)
+	conn.closed = func() {
+		unwatch()
+		ended()
+	}
 	return conn, nil
 }
 
-// takeSlot counts a connection to the host or an HTTP/2 request towards the task's limit, unless one says that the free slot is unused.
-func (o *origin) takeSlot(one *atomic.Bool) (release func(), _ error) {
+// takeSlot takes a slot for a connection to the host or for an HTTP/2 stream. It takes the free slot if freeInUse is
+// false. Otherwise the slot counts towards the task's connection limit.
+func (o *origin) takeSlot(freeInUse *atomic.Bool) (release func(), _ error) {
 	switch {
-	case one.CompareAndSwap(false, true):
-		return func() { one.Store(false) }, nil
+	case freeInUse.CompareAndSwap(false, true):
+		return func() { freeInUse.Store(false) }, nil
 	case o.connections.take():
 		return o.connections.release, nil
 	}
 	return nil, o.policy.refuse(o.name, task.HostTooManyConnections)
 }
 
-// secure verifies the server of a connection, and closes the connection if that fails.
+// secure performs the TLS handshake with the host, which verifies the server's certificate. It closes the connection if
+// the handshake fails.
 func (o *origin) secure(plain net.Conn) (*tls.Conn, error) {
-	ctx, cancel := context.WithTimeout(o.life, dialTimeout)
+	ctx, cancel := context.WithTimeout(o.lifetime, dialTimeout)
 	defer cancel()
 	conn := tls.Client(plain, &tls.Config{ServerName: o.name, RootCAs: o.service.roots(), NextProtos: o.protocols})
 	err := conn.HandshakeContext(ctx)
@@ -74,14 +91,16 @@ func (o *origin) secure(plain net.Conn) (*tls.Conn, error) {
 	plain.Close()
 	if unverified, ok := errors.AsType[*tls.CertificateVerificationError](err); ok {
 		_ = o.policy.refuse(o.name, task.HostBadCertificate)
-		err = fmt.Errorf("the node could not verify the server's certificate (%w); an operator can add a private authority with the agent's setting hosts_ca_file", unverified.Err)
+		err = fmt.Errorf("the node could not verify the server's certificate (%w); "+
+			"an operator can add a private authority with the agent's setting hosts_ca_file", unverified.Err)
 	}
 	return nil, err
 }
 
-// agree secures the first connection, and returns those of the program's protocols that the server speaks. If that fails, the
-// program's requests try again, and their responses can tell it the reason.
-func (o *origin) agree(first net.Conn, offered []string) []string {
+// negotiate secures the first connection to the host, and returns the protocol that the server has chosen from those
+// that the program has offered. If the handshake fails, negotiate returns all offered protocols. Each request of the
+// program then retries the handshake, so that the program learns the reason from an HTTP response.
+func (o *origin) negotiate(first net.Conn, offered []string) []string {
 	o.protocols = offered
 	conn, err := o.secure(first)
 	if err != nil {
@@ -94,10 +113,12 @@ func (o *origin) agree(first net.Conn, offered []string) []string {
 	return nil
 }
 
-// dialTLS is for an http.Transport.
+// dialTLS is the DialTLSContext function of the forwarder's http.Transport.
 func (o *origin) dialTLS(context.Context, string, string) (net.Conn, error) {
 	if conn := o.unused.Swap(nil); conn != nil {
-		if !conn.NetConn().(*metered).Conn.(*side).hasGivenUp() { // a server does not wait long for the first request
+		// The server may have closed the unused connection, because servers do not wait long for the first request.
+		outer := conn.NetConn().(*metered).Conn.(*side)
+		if !outer.hasGivenUp() {
 			return conn, nil
 		}
 		conn.Close()
@@ -113,14 +134,15 @@ func (o *origin) dialTLS(context.Context, string, string) (net.Conn, error) {
 	return conn, nil
 }
 
-// gate counts work that goroutines of net/http begin, which they can do even after their connection has ended.
+// gate counts the work that goroutines of net/http begin. Unlike a WaitGroup it can refuse new work, because those
+// goroutines may begin work even after their connection has ended.
 type gate struct {
 	mu      sync.Mutex
 	closed  bool
 	running sync.WaitGroup
 }
 
-// enter reports whether the work may begin. If so, the caller must call leave at its end.
+// enter reports whether new work may begin. If so, the caller must call leave when the work has ended.
 func (g *gate) enter() bool {
 	g.mu.Lock()
 	defer g.mu.Unlock()
@@ -132,7 +154,7 @@ func (g *gate) enter() bool {
 
 func (g *gate) leave() { g.running.Done() }
 
-// await lets no more work begin, and returns when all has ended.
+// await refuses all new work, and returns when the running work has ended.
 func (g *gate) await() {
 	g.mu.Lock()
 	g.closed = true

@@ -12,17 +12,23 @@ import (
 	"ecs/internal/task"
 )
 
-// overdueAfter is when a lookup or a dial that has not ended counts as failed, until it succeeds. Programs often give up
-// and end long before the agent's own timeouts.
+// overdueAfter is the time after which an unfinished lookup or dial is reported as failed. The report disappears if the
+// lookup or dial succeeds later. Programs often give up and exit long before the agent's own timeouts expire.
 const overdueAfter = 500 * time.Millisecond
 
-// outages are the reasons for which an allowed host was not reached.
-var outages = []task.HostRefusal{task.HostNotFound, task.HostDNSFailed, task.HostConnectionRefused, task.HostTimedOut, task.HostUnreachable}
+// outages are the reasons which say that a host is allowed but could not be reached.
+var outages = []task.HostRefusal{
+	task.HostNotFound,
+	task.HostDNSFailed,
+	task.HostConnectionRefused,
+	task.HostTimedOut,
+	task.HostUnreachable,
+}
 
 func (r Refusal) isOutage() bool { return slices.Contains(outages, r.Reason) }
 
-// beginTry notes the start of a lookup or a dial. ifSilent is the reason to report if there is no answer. The caller
-// must pass the result to end, which records a failure.
+// beginTry records the start of a lookup or a dial. ifSilent is the reason to report if no response arrives. The caller
+// must call end with the result of the lookup or dial, and end records the result if it is a failure.
 func (p *policy) beginTry(host string, ifSilent task.HostRefusal) (end func(error)) {
 	try := &Refusal{host, ifSilent, time.Now().Add(overdueAfter).UTC()}
 	p.mu.Lock()
@@ -42,11 +48,12 @@ func (p *policy) beginTry(host string, ifSilent task.HostRefusal) (end func(erro
 	}
 }
 
-// unreached returns the recorded refusals and the overdue tries, the most recent one last.
+// unreached returns the recorded refusals together with the overdue lookups and dials. The most recent entry is last.
 func (p *policy) unreached() []Refusal {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	all, now := slices.Clone(p.refused), time.Now()
+	all := slices.Clone(p.refused)
+	now := time.Now()
 	for try := range p.tries {
 		if now.After(try.LastAt) {
 			all = append(all, *try)
@@ -60,7 +67,7 @@ func (p *policy) unreached() []Refusal {
 	return kept
 }
 
-// outageOf returns the reason for the error of a lookup or a dial.
+// outageOf returns the reason to record for the error of a lookup or a dial.
 func outageOf(err error) task.HostRefusal {
 	switch {
 	case isNotFound(err):

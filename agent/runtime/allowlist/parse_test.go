@@ -29,14 +29,14 @@ type recordingConn struct {
 func (c *recordingConn) Read(p []byte) (int, error)  { return c.r.Read(p) }
 func (c *recordingConn) Write(p []byte) (int, error) { return c.written.Write(p) }
 
-// clientHello returns the first record of Go's client.
+// clientHello returns the first TLS record that Go's client sends for a server name.
 func clientHello(name string) []byte {
 	conn := &recordingConn{r: strings.NewReader("")}
 	_ = tls.Client(conn, &tls.Config{ServerName: name, InsecureSkipVerify: true}).Handshake()
 	return conn.written.Bytes()
 }
 
-// split divides a record into many.
+// split divides a TLS record into records with at most size bytes of payload.
 func split(record []byte, size byte) (records []byte) {
 	for part := range slices.Chunk(record[5:], int(size)) {
 		records = slices.Concat(records, record[:3], []byte{0, byte(len(part))}, part)
@@ -51,7 +51,7 @@ func TestTheNameOfAHelloMayEndInADot(t *testing.T) {
 	}
 }
 
-// FuzzHello checks that Go's server finds the same name as the proxy.
+// FuzzHello checks that Go's TLS server finds the same server name in a ClientHello as the proxy does.
 func FuzzHello(f *testing.F) {
 	f.Add(clientHello("good.test"))
 	f.Add(split(clientHello("a\x1b[2J.test"), 3))
@@ -91,13 +91,13 @@ var unclearRequests = []string{
 
 func TestRequestsThatAServerMightReadOtherwiseAreRefused(t *testing.T) {
 	for _, text := range append(unclearRequests, "GET / HTTP/1.1\r\nHost: good.test\r\n"+strings.Repeat("A: b\r\n", maxHead)) {
-		if _, err := readRequest(newLineReader(strings.NewReader(text), free)); !errors.Is(err, errUnclear) {
+		if _, err := readRequest(newLineReader(strings.NewReader(text), free)); !errors.Is(err, errAmbiguous) {
 			t.Errorf("%.100q: got %v, want a refusal", text, err)
 		}
 	}
 }
 
-// FuzzRequest checks that Go's server finds the same host and the same end in what the proxy forwards.
+// FuzzRequest checks that Go's HTTP server agrees with the proxy about the host and the end of a forwarded request.
 func FuzzRequest(f *testing.F) {
 	for _, text := range append(unclearRequests, get("good.test"), "PUT http://a.test/ HTTP/1.0\nHost: a.test\nContent-Length: 2\n\nhi",
 		"PUT / HTTP/1.1\r\nHost: a.test\r\nTransfer-Encoding: chunked\r\n\r\n1;x\r\na\r\n0\r\nA: b\r\n\r\n") {
@@ -112,7 +112,7 @@ func FuzzRequest(f *testing.F) {
 		rest := bufio.NewReaderSize(sent, 2*maxHead)
 		theirs, err := http.ReadRequest(rest)
 		if err != nil {
-			return // the server refuses it
+			return // A request that the server refuses is harmless.
 		}
 		_, err = io.Copy(io.Discard, theirs.Body)
 		host, _, _ := strings.Cut(theirs.Host, ":")
@@ -122,7 +122,7 @@ func FuzzRequest(f *testing.F) {
 	})
 }
 
-// FuzzQuery checks that no query makes the proxy ask for anything but the allowed name.
+// FuzzQuery checks that no DNS query makes the proxy look up anything but the allowed name.
 func FuzzQuery(f *testing.F) {
 	for _, name := range []string{"gOOd.test.", "x.good.test.", "\x1b.test."} {
 		for _, kind := range []dns.Type{dns.TypeA, dns.TypeTXT} {
@@ -133,7 +133,7 @@ func FuzzQuery(f *testing.F) {
 		z := &zone{}
 		p := NewService(Config{Resolver: z, Permits: testGuard.Permits}).Serve(nil, "team", State{Allowed: []string{"good.test"}}, nil)
 		defer p.Close()
-		answer := p.nameServer.answer(t.Context(), query, maxDatagram)
+		answer := p.nameServer.respond(t.Context(), query, maxDatagram)
 		if asked := z.questions(); asked != "" && asked != "good.test." || len(answer) > maxDatagram || answer != nil && new(dns.Message).Unpack(answer) != nil {
 			t.Errorf("asked for %q, and answered %q", asked, answer)
 		}

@@ -14,14 +14,16 @@ import (
 	"ecs/internal/wait"
 )
 
-// State is what a proxy hands on to the agent's next process. Agents of other releases read it too.
+// State is what a proxy stores for the agent's next process. That process may be of another release, so the format must
+// stay compatible.
 type State struct {
 	Version uint64    `json:"version"`
 	Allowed []string  `json:"allowed"`
 	Refused []Refusal `json:"refused,omitempty"`
-	// HeaderHosts are the hosts that get added headers, or nil if that is not known. The headers themselves are never stored.
+	// HeaderHosts are the hosts that get added headers. The field is nil if these hosts are unknown. The headers
+	// themselves are never stored.
 	HeaderHosts []string `json:"header_hosts,omitzero"`
-	// AddsHeaders says that the task has a task.Spec.Authority.
+	// AddsHeaders is true if the task can have added headers, which means that its spec has an Authority.
 	AddsHeaders bool `json:"-"`
 }
 
@@ -34,9 +36,9 @@ type Refusal struct {
 
 func (r Refusal) repeats(other Refusal) bool { return r.Host == other.Host && r.Reason == other.Reason }
 
-// target is where a connection leads.
+// target is the destination of a connection.
 type target struct {
-	name string // empty if the connection is to an address as such
+	name string // name is empty if the connection is to a bare address.
 	at   netip.AddrPort
 }
 
@@ -44,7 +46,7 @@ func (t target) allowedBy(list hostlist.List) bool {
 	return list.AllowsName(t.name, t.at.Port()) || list.AllowsAddress(t.at)
 }
 
-// String returns the entry that allows the target.
+// String returns the allowlist entry that would allow the target.
 func (t target) String() string {
 	switch {
 	case t.name == "":
@@ -55,23 +57,32 @@ func (t target) String() string {
 	return t.name + ":" + strconv.Itoa(int(t.at.Port()))
 }
 
-// policy holds a task's list, the connections that the list has allowed, and the hosts that were refused or not reached.
-// It is safe for concurrent use.
+// policy holds a task's allowlist, the task's open connections, and the hosts that were refused or not reached. It is
+// safe for concurrent use.
 type policy struct {
 	metrics *metrics.Metrics
-	unsaved chan struct{} // one slot: there is a new refusal
+	// unsaved signals that a new refusal has to be saved. It buffers one signal, so that the sender never waits.
+	unsaved chan struct{}
 
 	mu      sync.Mutex
 	version uint64
 	list    hostlist.List
 	open    map[*upstream]bool
 	refused []Refusal
-	tries   map[*Refusal]bool // the lookups and dials in progress, each with the time at which it is overdue
+	// tries holds the lookups and dials in progress. The LastAt of each key is the time at which it becomes overdue.
+	tries map[*Refusal]bool
 }
 
 func newPolicy(s State, m *metrics.Metrics) *policy {
-	return &policy{metrics: m, unsaved: make(chan struct{}, 1), version: s.Version, list: hostlist.Stored(s.Allowed),
-		open: map[*upstream]bool{}, tries: map[*Refusal]bool{}, refused: slices.Clone(s.Refused)}
+	return &policy{
+		metrics: m,
+		unsaved: make(chan struct{}, 1),
+		version: s.Version,
+		list:    hostlist.Stored(s.Allowed),
+		open:    map[*upstream]bool{},
+		tries:   map[*Refusal]bool{},
+		refused: slices.Clone(s.Refused),
+	}
 }
 
 func (p *policy) current() hostlist.List {
@@ -86,14 +97,15 @@ func (p *policy) state() State {
 	return State{Version: p.version, Allowed: p.list.Strings(), Refused: slices.Clone(p.refused)}
 }
 
-// replace takes a newer list, and resets the connections that it forbids.
+// replace installs an allowlist if its version is newer, and resets the connections that the new allowlist forbids.
 func (p *policy) replace(version uint64, list hostlist.List) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if version <= p.version {
 		return
 	}
-	p.version, p.list = version, list
+	p.version = version
+	p.list = list
 	for u := range p.open {
 		if !u.target.allowedBy(list) {
 			u.reset()
@@ -101,11 +113,16 @@ func (p *policy) replace(version uint64, list hostlist.List) {
 	}
 	p.refused = slices.DeleteFunc(p.refused, func(r Refusal) bool {
 		e, err := hostlist.ParseEntry(r.Host)
-		return (r.Reason == task.HostNotListed || r.Reason == task.HostUnnamed) && err == nil && (list.Covers(e) || e.IsName() && list.Resolves(r.Host))
+		refusedByList := r.Reason == task.HostNotListed || r.Reason == task.HostUnnamed
+		if !refusedByList || err != nil {
+			return false
+		}
+		return list.Covers(e) || e.IsName() && list.Resolves(r.Host)
 	})
 }
 
-// admit registers a new connection, unless the list has stopped allowing it while it was being made.
+// admit registers a new connection and returns true. It returns false if the allowlist has changed during the dial and
+// no longer allows the connection.
 func (p *policy) admit(u *upstream) bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -124,7 +141,8 @@ func (p *policy) forget(u *upstream) {
 // refuse records a refusal, and returns it as an error.
 func (p *policy) refuse(host string, reason task.HostRefusal) error {
 	if p.metrics != nil {
-		p.metrics.IncrCounterWithLabels([]string{"agent", "hosts_refused"}, 1, []metrics.Label{{Name: "reason", Value: string(reason)}})
+		labels := []metrics.Label{{Name: "reason", Value: string(reason)}}
+		p.metrics.IncrCounterWithLabels([]string{"agent", "hosts_refused"}, 1, labels)
 	}
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -136,10 +154,12 @@ func (p *policy) refuse(host string, reason task.HostRefusal) error {
 	return refusedError{host, reason}
 }
 
-// withRefusal appends a refusal. A full list loses its oldest outage if it has one, so that a crawler's dead links
-// do not hide what the allowlist has refused.
+// withRefusal appends r to all, and removes an earlier entry with the same host and reason. If all is full, its oldest
+// outage is dropped, or its oldest entry if it has no outage. Outages go first so that a crawler's dead links do not
+// hide the hosts that the allowlist has refused.
 func withRefusal(all []Refusal, r Refusal) []Refusal {
-	if all = slices.DeleteFunc(all, r.repeats); len(all) >= task.MaxRefusedHosts {
+	all = slices.DeleteFunc(all, r.repeats)
+	if len(all) >= task.MaxRefusedHosts {
 		oldest := max(0, slices.IndexFunc(all, Refusal.isOutage))
 		all = slices.Delete(all, oldest, oldest+1)
 	}

@@ -17,11 +17,12 @@ import (
 )
 
 const (
-	// drainTimeout is how long the last data of a program that has ended may take to leave.
+	// drainTimeout is how long the proxy keeps sending a program's last data after the program has ended.
 	drainTimeout = 2 * time.Second
-	// sendCheck is the interval at which a connection whose host may not be reading checks whether its program has given up.
-	sendCheck = hostPatience / 2
-	// savePause is the shortest time between two saves for new refusals.
+	// sendCheck is the interval at which a connection checks whether its program has given up. The connection would
+	// not notice otherwise while it is blocked on a host that does not read.
+	sendCheck = hostReadTimeout / 2
+	// savePause is the shortest time between two saves of the state that new refusals cause.
 	savePause = time.Second
 )
 
@@ -31,29 +32,48 @@ var errNoAuthority = errors.New("the task has no certificate authority")
 type Proxy struct {
 	sockets     *Sockets
 	policy      *policy
-	headers     *headerTable // nil unless State.AddsHeaders
+	headers     *headerTable // headers is nil unless State.AddsHeaders is set.
 	dialer      *dialer
 	nameServer  *nameServer
 	connections share
 
 	stop    context.CancelFunc
-	running sync.WaitGroup // all goroutines
-	sending sync.WaitGroup // the loop that accepts, and the connections whose program may still send
+	running sync.WaitGroup // running counts all goroutines of the proxy.
+	sending sync.WaitGroup // sending counts the accept loop and each connection whose program may still send.
 
 	saving sync.Mutex
-	save   func(State) error // nil after Close
+	save   func(State) error // Close sets save to nil, so that nothing is saved afterwards.
 }
 
-// Serve starts the proxy of an attempt, which the caller must close. If sockets is nil, the proxy only keeps the
-// state. save stores the state for the agent's next process.
+// Serve starts the proxy of an attempt. The caller must close the proxy. If sockets is nil, the proxy serves no traffic
+// and only keeps the state. The proxy calls save to store the state for the agent's next process.
 func (s *Service) Serve(sockets *Sockets, owner string, state State, save func(State) error) *Proxy {
 	ctx, stop := context.WithCancel(context.Background())
 	policy := newPolicy(state, s.cfg.Metrics)
 	names := newNames(&s.cfg, policy)
-	p := &Proxy{sockets: sockets, policy: policy, stop: stop, save: save, connections: share{pool: s.pools.connections, owner: owner},
-		dialer: &dialer{service: s, owner: owner, steps: rate.NewLimiter(stepRate, maxConnections), responseSteps: rate.NewLimiter(5*stepRate, stepRate),
-			handshakes: rate.NewLimiter(handshakeRate, handshakeBurst), policy: policy, names: names, wide: share{pool: s.pools.wide, owner: owner}},
-		nameServer: &nameServer{names: names, policy: policy, lookups: share{pool: s.pools.lookups, owner: owner}, pace: rate.NewLimiter(queryRate, 2*maxConnections)}}
+	p := &Proxy{
+		sockets:     sockets,
+		policy:      policy,
+		stop:        stop,
+		save:        save,
+		connections: share{pool: s.pools.connections, owner: owner},
+		dialer: &dialer{
+			service:       s,
+			owner:         owner,
+			steps:         rate.NewLimiter(stepRate, maxConnections),
+			responseSteps: rate.NewLimiter(5*stepRate, stepRate),
+			handshakes:    rate.NewLimiter(handshakeRate, handshakeBurst),
+			policy:        policy,
+			names:         names,
+			largeBuffers:  share{pool: s.pools.largeBuffers, owner: owner},
+		},
+		nameServer: &nameServer{
+			names:   names,
+			policy:  policy,
+			lookups: share{pool: s.pools.lookups, owner: owner},
+			limiter: rate.NewLimiter(queryRate, 2*maxConnections),
+		},
+	}
 	if state.AddsHeaders {
 		p.headers = newHeaderTable(state.HeaderHosts)
 	}
@@ -61,36 +81,46 @@ func (s *Service) Serve(sockets *Sockets, owner string, state State, save func(S
 		return p
 	}
 	p.sending.Add(1)
-	p.running.Go(func() { defer p.sending.Done(); p.accept(ctx) })
+	p.running.Go(func() {
+		defer p.sending.Done()
+		p.accept(ctx)
+	})
 	p.running.Go(func() { p.nameServer.serveDatagrams(ctx, sockets.queries) })
-	p.running.Go(func() { defer sockets.Close(); p.saveRefusals(ctx) })
+	p.running.Go(func() {
+		defer sockets.Close()
+		p.saveRefusals(ctx)
+	})
 	return p
 }
 
-// accept serves connections until ctx ends, or until none waits any more after Drain was called.
+// accept serves connections until ctx ends. After Drain was called, it also returns when the listener's queue is empty.
 func (p *Proxy) accept(ctx context.Context) {
-	l, pace := p.sockets.connections, rate.NewLimiter(connectionRate, maxConnections)
-	for draining := false; (!draining || queued(l) > 0) && pace.Wait(ctx) == nil; {
+	l := p.sockets.connections
+	limiter := rate.NewLimiter(connectionRate, maxConnections)
+	for draining := false; (!draining || queued(l) > 0) && limiter.Wait(ctx) == nil; {
 		inner, err := l.AcceptTCP()
 		if errors.Is(err, os.ErrDeadlineExceeded) {
 			draining = l.SetDeadline(time.Time{}) == nil
 		}
 		if err != nil {
-			continue // also if the agent has no descriptors for the moment
+			continue // Every error is retried, because the agent may be out of file descriptors only for a moment.
 		}
 		to := inner.LocalAddr().(*net.TCPAddr).AddrPort()
 		to = netip.AddrPortFrom(to.Addr().Unmap(), to.Port())
 		if !p.connections.take() {
-			_ = p.policy.refuse(target{p.dialer.names.recall(to), to}.String(), task.HostTooManyConnections)
+			_ = p.policy.refuse(target{p.dialer.names.nameOf(to), to}.String(), task.HostTooManyConnections)
 			inner.Close()
 			continue
 		}
 		p.sending.Add(1)
-		p.running.Go(func() { defer p.connections.release(); p.serve(ctx, inner, to) })
+		p.running.Go(func() {
+			defer p.connections.release()
+			p.serve(ctx, inner, to)
+		})
 	}
 }
 
-// serve returns when a connection has ended.
+// serve handles one connection of a program, and returns when the connection has ended.
 func (p *Proxy) serve(ctx context.Context, inner *net.TCPConn, to netip.AddrPort) {
 	sent := sync.OnceFunc(p.sending.Done)
 	defer sent()
@@ -102,18 +132,26 @@ func (p *Proxy) serve(ctx context.Context, inner *net.TCPConn, to netip.AddrPort
 	}
 	ctx, giveUp := context.WithCancel(ctx)
 	defer giveUp()
-	c := connection{dialer: p.dialer, connections: &p.connections, headers: p.headers, inner: &side{TCPConn: inner, web: hostlist.IsWebPort(to.Port())}, to: to,
-		spend: func(steps int) error { return p.dialer.spend(ctx, steps) }}
+	c := connection{
+		dialer:      p.dialer,
+		connections: &p.connections,
+		headers:     p.headers,
+		inner:       &side{TCPConn: inner, web: hostlist.IsWebPort(to.Port())},
+		to:          to,
+		spend:       func(steps int) error { return p.dialer.spend(ctx, steps) },
+	}
 	unwatch := watch(sendCheck, c.inner.isClosed, giveUp)
 	err := c.send(ctx)
-	if unwatch(); c.host != nil {
+	unwatch()
+	if c.host != nil {
 		c.host.endSending(err)
 		sent()
 		c.host.finish(err)
 	}
 }
 
-// saveRefusals saves the state after new refusals, until ctx ends. If that fails, a restart of the agent only loses them.
+// saveRefusals saves the state after each new refusal, until ctx ends. It ignores errors, because a failed save only
+// means that the new refusals are lost if the agent restarts.
 func (p *Proxy) saveRefusals(ctx context.Context) {
 	for wait.Signal(ctx, p.policy.unsaved) == nil {
 		_ = p.saveState()
@@ -132,18 +170,19 @@ func (p *Proxy) saveState() error {
 	}
 	state := p.policy.state()
 	if p.headers != nil {
-		state.AddsHeaders, state.HeaderHosts = true, p.headers.hosts()
+		state.AddsHeaders = true
+		state.HeaderHosts = p.headers.hosts()
 	}
 	return p.save(state)
 }
 
-// SetHosts does what runtime.HostFilter describes.
+// SetHosts replaces the allowlist, as runtime.HostFilter describes.
 func (p *Proxy) SetHosts(version uint64, allowed []string) error {
 	p.policy.replace(version, hostlist.Stored(allowed))
 	return p.saveState()
 }
 
-// SetHeaders does what runtime.HostFilter describes.
+// SetHeaders replaces the headers that are added to the task's requests, as runtime.HostFilter describes.
 func (p *Proxy) SetHeaders(h *task.Headers) error {
 	if p.headers == nil {
 		return errNoAuthority
@@ -154,25 +193,27 @@ func (p *Proxy) SetHeaders(h *task.Headers) error {
 	return p.saveState()
 }
 
-// Trust returns the certificate of the task's authority and the node's roots, as PEM. It fails before SetHeaders.
+// Trust returns the certificate of the task's certificate authority and the node's root certificates, both as PEM. It
+// fails until SetHeaders has supplied the authority's key.
 func (p *Proxy) Trust() (authority, roots []byte, _ error) {
 	if p.headers == nil {
 		return nil, nil, errNoAuthority
 	}
 	_, ca := p.headers.of("")
 	if ca == nil || p.dialer.service.cfg.Roots == nil {
-		return nil, nil, errors.New("the node lacks the task's key or the roots of public authorities, and so cannot add headers")
+		return nil, nil, errors.New(
+			"the node lacks the task's key or the roots of public authorities, and so cannot add headers")
 	}
 	return ca.PEM(), p.dialer.service.cfg.Roots.PEM, nil
 }
 
-// Hosts does what runtime.HostFilter describes.
+// Hosts returns the current allowlist and its version, as runtime.HostFilter describes.
 func (p *Proxy) Hosts() (version uint64, allowed []string) {
 	s := p.policy.state()
 	return s.Version, s.Allowed
 }
 
-// RefusedHosts does what runtime.HostFilter describes.
+// RefusedHosts returns the hosts that were refused or not reached, as runtime.HostFilter describes.
 func (p *Proxy) RefusedHosts() (hosts []task.RefusedHost) {
 	for _, r := range p.policy.unreached() {
 		hosts = append(hosts, task.RefusedHost(r))
@@ -180,8 +221,9 @@ func (p *Proxy) RefusedHosts() (hosts []task.RefusedHost) {
 	return hosts
 }
 
-// Drain is called once the program has ended. It passes on what the program has written last, for at most
-// drainTimeout, and then ends all connections. A program may end before its connection was even accepted.
+// Drain is called once the program has ended. It forwards the program's last data for at most drainTimeout, and then
+// ends all connections. Drain also serves the connections in the listener's queue, because a program may end before
+// the proxy has accepted its connection.
 func (p *Proxy) Drain() {
 	defer p.stop()
 	if p.sockets != nil && p.sockets.connections.SetDeadline(time.Unix(1, 0)) == nil {
@@ -190,7 +232,7 @@ func (p *Proxy) Drain() {
 	}
 }
 
-// Close ends all connections and closes the sockets. Nothing is saved after it has returned.
+// Close ends all connections and closes the sockets. The proxy saves nothing after Close has returned.
 func (p *Proxy) Close() {
 	p.stop()
 	p.running.Wait()

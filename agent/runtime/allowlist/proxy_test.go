@@ -46,7 +46,8 @@ func TestOnlyAllowedNamesAreLookedUp(t *testing.T) {
 func TestRecordsThatLeadToServersAreAnswered(t *testing.T) {
 	r := newWorld(t).task("*.test").resolver()
 	_, services, err := r.LookupSRV(t.Context(), "mongodb", "tcp", "good.test.")
-	texts, mail := must(r.LookupTXT(t.Context(), "good.test.")), must(r.LookupMX(t.Context(), "good.test.")) // the text needs TCP
+	// The TXT record is too long for UDP, so this lookup also tests DNS over TCP.
+	texts, mail := must(r.LookupTXT(t.Context(), "good.test.")), must(r.LookupMX(t.Context(), "good.test."))
 	if must(services, err)[0].Port != 27017 || len(texts[0]) != 800 || mail[0].Host != "mail.test." {
 		t.Errorf("got %v, %q and %v", services[0], texts, mail[0])
 	}
@@ -294,12 +295,12 @@ func TestANamespaceWithAWayOutIsRefused(t *testing.T) {
 
 func TestAnOwnerCannotUseUpThePortsForAHost(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		paces, host, made := newOwnerPaces(), netip.MustParseAddrPort("203.0.113.1:443"), 0
+		limiters, host, made := newOwnerLimiters(), netip.MustParseAddrPort("203.0.113.1:443"), 0
 		for began := time.Now(); time.Since(began) < time.Minute && made < 28_000; made++ {
-			must(0, paces.awaitDial(t.Context(), "greedy", host))
+			must(0, limiters.awaitDial(t.Context(), "greedy", host))
 		}
 		began := time.Now()
-		if must(0, paces.awaitDial(t.Context(), "other", host)); made > 21_000 || time.Since(began) > 0 {
+		if must(0, limiters.awaitDial(t.Context(), "other", host)); made > 21_000 || time.Since(began) > 0 {
 			t.Errorf("one owner has made %d connections in a minute, and another has waited for %s", made, time.Since(began))
 		}
 	})

@@ -14,32 +14,33 @@ import (
 	"ecs/internal/hostlist"
 )
 
-// errUnclear refuses a request of which a server might read another host, or another end, than the proxy.
-var errUnclear = errors.New("the request is not plain HTTP/1 with one host and one length")
+// errAmbiguous is the error for a request in which a server might find a different host, or a different end, than the
+// proxy does.
+var errAmbiguous = errors.New("the request is not plain HTTP/1 with one host and one length")
 
-// request is the head of a plain HTTP request. It is not read with net/http, which would refuse sloppy URLs that
-// crawlers meet, and change the order and the case of the headers.
+// request is the head of a plain HTTP request. The proxy does not parse requests with net/http, because that package
+// refuses the malformed URLs that crawlers come across. It would also change the order and the case of the headers.
 type request struct {
-	head      []byte // to be sent to the server
-	name      string // of the header Host; empty if that is an address or no valid name
-	length    int64  // of the body, unless it is chunked
+	head      []byte // head is the request line and the headers, as they are sent to the server.
+	name      string // name comes from the Host header, and is empty if that header has an address or an invalid name.
+	length    int64  // length is the size of the body in bytes, unless the body is chunked.
 	chunked   bool
 	websocket bool
-	isHEAD    bool // so its response has no body
+	isHEAD    bool // The response to a HEAD request has no body.
 }
 
 // lineReader reads the lines of a connection's requests or responses.
 type lineReader struct {
 	r     *bufio.Reader
 	spend spender
-	used  int // bytes of the current head or chunk, at most maxHead
+	used  int // used counts the bytes in the lines of the current head or chunk, which must not exceed maxHead.
 }
 
 func newLineReader(r io.Reader, spend spender) *lineReader {
 	return &lineReader{r: bufio.NewReader(r), spend: spend}
 }
 
-// next returns a line without its end. A stream that ends is io.ErrUnexpectedEOF.
+// next returns the next line without its line ending. It returns io.ErrUnexpectedEOF if the stream ends first.
 func (l *lineReader) next() (string, error) {
 	var line []byte
 	for {
@@ -47,10 +48,11 @@ func (l *lineReader) next() (string, error) {
 		if err := l.spend(1 + len(part)>>10); err != nil {
 			return "", err
 		}
-		line, l.used = append(line, part...), l.used+len(part)
+		line = append(line, part...)
+		l.used += len(part)
 		switch {
 		case l.used > maxHead:
-			return "", errUnclear
+			return "", errAmbiguous
 		case err == nil:
 			return strings.TrimSuffix(string(line[:len(line)-1]), "\r"), nil
 		case err == io.EOF:
@@ -61,8 +63,8 @@ func (l *lineReader) next() (string, error) {
 	}
 }
 
-// fields reads headers or trailers up to their empty line. It returns their text, and the values of those
-// that decide on the host and the length, with names and values in lower case.
+// fields reads headers or trailers up to the empty line that ends them. It returns their text, and the values of the
+// fields Host, Content-Length, Transfer-Encoding and Upgrade. The keys and values of that map are in lower case.
 func (l *lineReader) fields() (text []byte, values map[string]string, _ error) {
 	values = map[string]string{}
 	for {
@@ -72,18 +74,23 @@ func (l *lineReader) fields() (text []byte, values map[string]string, _ error) {
 		}
 		name, value, ok := strings.Cut(line, ":")
 		if !ok || !httpguts.ValidHeaderFieldName(name) || !httpguts.ValidHeaderFieldValue(value) {
-			return nil, nil, errUnclear
+			return nil, nil, errAmbiguous
 		}
-		switch name, value = strings.ToLower(name), strings.ToLower(strings.Trim(value, " \t")); name {
+		name = strings.ToLower(name)
+		value = strings.ToLower(strings.Trim(value, " \t"))
+		switch name {
 		case "upgrade":
 			if value != "websocket" {
-				continue // after an upgrade to HTTP/2, the hosts of further requests could not be checked
+				// The header is dropped. After an upgrade to HTTP/2, the hosts of later requests could not be checked.
+				continue
 			}
 			fallthrough
 		case "host", "content-length", "transfer-encoding":
-			// ToLower turns some letters of other scripts into those of ASCII, which a server would not do.
-			if _, twice := values[name]; twice || strings.ContainsFunc(line, func(c rune) bool { return c > unicode.MaxASCII }) {
-				return nil, nil, errUnclear
+			_, twice := values[name]
+			// Only ASCII is accepted, because ToLower maps some other letters to ASCII letters and a server does not.
+			nonASCII := strings.ContainsFunc(line, func(c rune) bool { return c > unicode.MaxASCII })
+			if twice || nonASCII {
+				return nil, nil, errAmbiguous
 			}
 			values[name] = value
 		}
@@ -91,26 +98,32 @@ func (l *lineReader) fields() (text []byte, values map[string]string, _ error) {
 	}
 }
 
-// readRequest reads the head of a request. It returns io.EOF if the stream ends before one.
+// readRequest reads the head of a request. It returns io.EOF if the stream ends before a request begins.
 func readRequest(lines *lineReader) (*request, error) {
 	first := ""
-	for lines.used = 0; first == ""; { // some clients send an empty line after a body
+	lines.used = 0
+	// Empty lines are skipped, because some clients send an empty line after a body.
+	for first == "" {
 		start, err := lines.r.Peek(1)
 		if err != nil {
 			return nil, err
 		}
 		if c := rune(start[0]); c != '\r' && c != '\n' && !httpguts.IsTokenRune(c) {
-			return nil, errUnclear // another protocol may never send the end of a line
+			// This is not HTTP. It is refused at once, because another protocol may never send a line ending.
+			return nil, errAmbiguous
 		}
-		if first, err = lines.next(); err != nil {
+		first, err = lines.next()
+		if err != nil {
 			return nil, err
 		}
 	}
 	method, rest, _ := strings.Cut(first, " ")
 	path, version, _ := strings.Cut(rest, " ")
-	if !httpguts.ValidHeaderFieldName(method) || strings.EqualFold(method, "CONNECT") || version != "HTTP/1.0" && version != "HTTP/1.1" ||
-		path == "" || strings.ContainsFunc(path, func(c rune) bool { return c < ' ' }) {
-		return nil, errUnclear
+	validMethod := httpguts.ValidHeaderFieldName(method) && !strings.EqualFold(method, "CONNECT")
+	validVersion := version == "HTTP/1.0" || version == "HTTP/1.1"
+	validPath := path != "" && !strings.ContainsFunc(path, func(c rune) bool { return c < ' ' })
+	if !validMethod || !validVersion || !validPath {
+		return nil, errAmbiguous
 	}
 	text, values, err := lines.fields()
 	if err != nil {
@@ -118,21 +131,25 @@ func readRequest(lines *lineReader) (*request, error) {
 	}
 	host := values["host"]
 	name, port, _ := strings.Cut(host, ":")
-	// A server takes the host from a whole URL, and ignores the header then.
-	if host == "" || strings.Trim(port, "0123456789") != "" || path[0] != '/' && path != "*" && !strings.HasPrefix(path, "http://"+host+"/") {
-		return nil, errUnclear
+	validHost := host != "" && strings.Trim(port, "0123456789") == ""
+	// If the request line has an absolute URL, a server takes the host from that URL and ignores the Host header. The
+	// URL must therefore name the same host as the header.
+	sameHost := path[0] == '/' || path == "*" || strings.HasPrefix(path, "http://"+host+"/")
+	if !validHost || !sameHost {
+		return nil, errAmbiguous
 	}
 	req := &request{head: append([]byte(first+"\r\n"), text...), isHEAD: method == "HEAD"}
 	req.name, _ = hostlist.Name(name)
 	length, hasLength := values["content-length"]
 	if coding, ok := values["transfer-encoding"]; ok {
-		if req.chunked = true; coding != "chunked" || hasLength || version == "HTTP/1.0" {
-			return nil, errUnclear
+		req.chunked = true
+		if coding != "chunked" || hasLength || version == "HTTP/1.0" {
+			return nil, errAmbiguous
 		}
 	} else if hasLength {
 		n, err := strconv.ParseUint(length, 10, 63)
 		if err != nil {
-			return nil, errUnclear
+			return nil, errAmbiguous
 		}
 		req.length = int64(n)
 	}
@@ -149,7 +166,7 @@ func (req *request) forward(to io.Writer, from *lineReader) error {
 	return err
 }
 
-// writeThenCopy writes a text, and then copies a number of bytes.
+// writeThenCopy writes text, and then copies length bytes from the reader.
 func writeThenCopy(to io.Writer, text []byte, from *lineReader, length int64) error {
 	_, err := to.Write(text)
 	if err == nil && length > 0 {
@@ -158,19 +175,20 @@ func writeThenCopy(to io.Writer, text []byte, from *lineReader, length int64) er
 	return err
 }
 
-// forwardChunk writes the frame of a chunk anew, so that the server can't find its end elsewhere.
+// forwardChunk forwards one chunk of a body, and reports whether more chunks follow. It writes the chunk's framing
+// itself instead of copying it, so that the server can't disagree with the proxy about where the chunk ends.
 func forwardChunk(to io.Writer, from *lineReader) (more bool, _ error) {
 	from.used = 0
 	line, err := from.next()
 	digits, _, _ := strings.Cut(line, ";")
 	length, wrong := strconv.ParseUint(strings.TrimRight(digits, " \t"), 16, 63)
 	if err != nil || wrong != nil {
-		return false, errUnclear
+		return false, errAmbiguous
 	}
 	if length == 0 {
 		trailers, values, err := from.fields()
 		if err != nil || len(values) > 0 {
-			return false, errUnclear
+			return false, errAmbiguous
 		}
 		_, err = to.Write(append([]byte("0\r\n"), trailers...))
 		return false, err
@@ -179,7 +197,7 @@ func forwardChunk(to io.Writer, from *lineReader) (more bool, _ error) {
 		return false, err
 	}
 	if rest, err := from.next(); err != nil || rest != "" {
-		return false, errUnclear
+		return false, errAmbiguous
 	}
 	_, err = io.WriteString(to, "\r\n")
 	return true, err

@@ -13,22 +13,25 @@ const maxResent = 256 << 10
 
 var errNotKept = errors.New("the server has closed its connection, and the request's body can't be sent again")
 
-// keptBody lets a transport send a request of HTTP/2 again. Servers routinely close a connection after a number of requests, and
-// name those that they have not processed. The program would send these again, but it has another connection than the server.
+// keptBody keeps the body of an HTTP/2 request, so that the transport can retry the request. Servers routinely close a
+// connection after a number of requests, and tell the client which requests they have not processed. A directly
+// connected program would retry those requests itself. Here the proxy must retry them, because the program's connection
+// ends at the proxy and stays open.
 type keptBody struct {
 	from  io.ReadCloser
-	sized bool        // the request has a Content-Length
-	ended atomic.Bool // from has been read to its end
+	sized bool        // sized is true if the request has a Content-Length.
+	ended atomic.Bool // ended is true once the original body has been read to its end.
 
-	mu   sync.Mutex // held while from is read
+	mu   sync.Mutex // mu is held during each read of the original body.
 	read int
-	kept []byte // all that has been read, unless that is more than maxResent
+	kept []byte // kept holds all bytes read so far. It is nil once more than maxResent bytes have been read.
 }
 
-// keepBody makes a request resendable.
+// keepBody replaces the body of a request by a keptBody, so that the request can be retried.
 func keepBody(r *http.Request) {
 	b := &keptBody{from: r.Body, sized: r.ContentLength > 0}
-	r.Body, r.GetBody = &keptReader{body: b}, func() (io.ReadCloser, error) { return &keptReader{body: b}, nil }
+	r.Body = &keptReader{body: b}
+	r.GetBody = func() (io.ReadCloser, error) { return &keptReader{body: b}, nil }
 }
 
 // keptReader reads a keptBody from its beginning.
@@ -51,7 +54,8 @@ func (r *keptReader) Read(p []byte) (n int, err error) {
 	default:
 		n, err = b.from.Read(p)
 		b.ended.Store(err == io.EOF)
-		if b.read += n; b.read <= maxResent {
+		b.read += n
+		if b.read <= maxResent {
 			b.kept = append(b.kept, p[:n]...)
 		} else {
 			b.kept = nil
@@ -61,7 +65,8 @@ func (r *keptReader) Read(p []byte) (n int, err error) {
 	return n, err
 }
 
-// Close interrupts the reading of an unfinished stream. Otherwise the transport would wait for a program that itself waits for a response.
+// Close interrupts a read of an unfinished body of unknown length. Otherwise the transport would wait for more data
+// from a program that is itself waiting for the response.
 func (r *keptReader) Close() error {
 	if r.body.sized || r.body.ended.Load() {
 		return nil

@@ -8,22 +8,24 @@ import (
 	"strings"
 )
 
-// errLastResponse says that the response of another host must not follow, because the program might take it for a part of
-// this host's data.
+// errLastResponse means that no response of another host may follow on the program's connection. The program might
+// mistake such a response for a part of the current host's data.
 var errLastResponse = errors.New("the host has not sent one whole response for each request")
 
-// responseBuffer is in bytes. The rest of a longer body or chunk stays in the kernel.
+// responseBuffer is the size in bytes of the buffer for parsing responses. The rest of a longer body or chunk is copied
+// inside the kernel.
 const responseBuffer = 16 << 10
 
-// responseCopier copies a host's HTTP responses unchanged, and finds their ends. It holds no byte back while it waits for more.
+// responseCopier copies a host's HTTP responses unchanged, and finds where each response ends. It writes all bytes that
+// it has read before it waits for more.
 type responseCopier struct {
 	from  io.Reader
 	to    io.Writer
-	copyN func(length int64) error // from the one to the other
+	copyN func(length int64) error // copyN copies bytes directly from the host to the program.
 	lines *lineReader
 
-	unsent []byte // what has been read and not yet written
-	err    error  // the first error of reading or writing
+	unsent []byte // unsent holds the bytes that have been read but not yet written.
+	err    error  // err is the first error of a read or a write.
 }
 
 func newResponseCopier(to io.Writer, from io.Reader, copyN func(int64) error, spend spender) *responseCopier {
@@ -32,7 +34,8 @@ func newResponseCopier(to io.Writer, from io.Reader, copyN func(int64) error, sp
 	return c
 }
 
-// Read is for c.lines, which asks for more only if all earlier bytes belong to the current response.
+// Read supplies c.lines with the host's data. It first writes all earlier bytes to the program. That is safe, because
+// c.lines asks for more data only if all earlier bytes belong to the current response.
 func (c *responseCopier) Read(p []byte) (n int, _ error) {
 	if c.flush(0) == nil {
 		n, c.err = c.from.Read(p)
@@ -41,7 +44,7 @@ func (c *responseCopier) Read(p []byte) (n int, _ error) {
 	return n, c.err
 }
 
-// flush writes what has been read, except for a number of bytes at the end.
+// flush writes the unsent bytes to the program, except for the last keep bytes.
 func (c *responseCopier) flush(keep int) error {
 	if n := len(c.unsent) - keep; n > 0 && c.err == nil {
 		_, c.err = c.to.Write(c.unsent[:n])
@@ -56,13 +59,15 @@ func (c *responseCopier) more() bool {
 	return err == nil
 }
 
-// copyResponse copies the response to one request, with the interim responses before it. After an error, only flush may be called.
+// copyResponse copies the response to one request, including any interim (1xx) responses before it. After an error, the
+// caller may only call flush.
 func (c *responseCopier) copyResponse(toHEAD bool) error {
 	status, values, err := c.readHead()
 	for err == nil && status/100 == 1 {
 		status, values, err = c.readHead()
 	}
-	switch coding, coded := values["transfer-encoding"]; {
+	coding, coded := values["transfer-encoding"]
+	switch {
 	case err != nil, toHEAD, status == 204, status == 304:
 	case !coded:
 		_, err = c.copyData(values["content-length"], 10)
@@ -77,7 +82,8 @@ func (c *responseCopier) copyResponse(toHEAD bool) error {
 	return c.flush(c.lines.r.Buffered())
 }
 
-// readHead fails for a response after which the connection ends, or changes its protocol.
+// readHead reads the status line and the headers of a response. It returns errLastResponse if the connection will end
+// or change its protocol after this response.
 func (c *responseCopier) readHead() (status int, values map[string]string, _ error) {
 	c.lines.used = 0
 	first, err := c.lines.next()
@@ -85,13 +91,16 @@ func (c *responseCopier) readHead() (status int, values map[string]string, _ err
 	if err != nil || len(words) < 2 || words[0] != "HTTP/1.1" && words[0] != "HTTP/1.0" {
 		return 0, nil, errLastResponse
 	}
-	if status, err = strconv.Atoi(words[1]); err != nil || status == 101 {
+	status, err = strconv.Atoi(words[1])
+	if err != nil || status == 101 {
 		return 0, nil, errLastResponse
 	}
 	text, values, err := c.lines.fields()
 	_, connection, _ := strings.Cut("\n"+strings.ToLower(string(text)), "\nconnection:")
 	connection, _, _ = strings.Cut(connection, "\n")
-	if strings.Contains(connection, "close") || words[0] == "HTTP/1.0" && (!strings.Contains(connection, "keep-alive") || values["transfer-encoding"] != "") {
+	endsAfterHTTP10 := words[0] == "HTTP/1.0" &&
+		(!strings.Contains(connection, "keep-alive") || values["transfer-encoding"] != "")
+	if strings.Contains(connection, "close") || endsAfterHTTP10 {
 		err = errLastResponse
 	}
 	return status, values, err
@@ -119,16 +128,18 @@ func (c *responseCopier) copyChunks() error {
 	}
 }
 
-// copyData copies a body or a chunk whose length has these digits.
+// copyData copies a body or a chunk. digits is the length of the data, written in the given base.
 func (c *responseCopier) copyData(digits string, base int) (length uint64, err error) {
-	if length, err = strconv.ParseUint(digits, base, 63); err != nil {
+	length, err = strconv.ParseUint(digits, base, 63)
+	if err != nil {
 		return 0, errLastResponse
 	}
 	if length <= responseBuffer {
 		_, err = c.lines.r.Discard(int(length))
 		return length, err
 	}
-	if buffered, _ := c.lines.r.Discard(c.lines.r.Buffered()); c.flush(0) == nil {
+	buffered, _ := c.lines.r.Discard(c.lines.r.Buffered())
+	if err := c.flush(0); err == nil {
 		c.err = c.copyN(int64(length) - int64(buffered))
 	}
 	return length, c.err

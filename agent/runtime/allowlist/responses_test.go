@@ -28,7 +28,7 @@ var wholeResponses = []string{
 	"HTTP/1.0 200 OK\r\nConnection: Keep-Alive\r\nContent-Length: 1\r\n\r\na",
 }
 
-// No other response may follow one of these.
+// lastResponses are responses after which no response of another host may follow on the same connection.
 var lastResponses = []string{
 	"", "no HTTP\n", statusOK, chunkedStart,
 	"HTTP/1.1 100 Continue\r\n\r\n",
@@ -48,7 +48,8 @@ func TestPipelinedRequestsGetTheResponsesOfTheirHosts(t *testing.T) {
 		program := b.dial("203.0.113.1:80").say(head + get("good.test") + get("other.test"))
 		first := w.accept().hear(head + get("good.test")).say(headReply + response)
 		program.hear(headReply + response)
-		_, _ = io.WriteString(first.wantEOF(), "HTTP/1.1 408 Request Timeout\r\n\r\n") // some servers say this as they close
+		// Some servers send a 408 response as they close the connection. That response must not reach the program.
+		_, _ = io.WriteString(first.wantEOF(), "HTTP/1.1 408 Request Timeout\r\n\r\n")
 		first.Close()
 		w.accept().hear(get("other.test")).say(reply("other"))
 		program.hear(reply("other"))
@@ -98,7 +99,8 @@ func TestAResponseWithoutAKnownEndDoesNotStallTheNextHost(t *testing.T) {
 	program.hear("no HTTP\n").wantEOF()
 }
 
-// FuzzResponse checks that the copy changes nothing, and that Go's client finds the same end of a response.
+// FuzzResponse checks that the copier changes no byte, and that Go's HTTP client agrees with the copier about where a
+// response ends.
 func FuzzResponse(f *testing.F) {
 	for _, text := range append(wholeResponses, lastResponses...) {
 		f.Add(text + statusOK)

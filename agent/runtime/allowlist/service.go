@@ -1,12 +1,14 @@
-// Package allowlist lets a container without a network reach the hosts on its task's list.
+// Package allowlist lets a container without a network reach the hosts on its task's allowlist.
 //
-// No link leads out of the container, so no packet can leave it. The agent opens two sockets inside its
-// network namespace. They receive its DNS queries and all its TCP connections, and the agent makes those that the
-// list allows from the machine's own namespace. If a socket, a rule or the agent is missing, the task reaches nothing.
+// No network link leads out of the container, so no packet can leave it. The agent opens two sockets inside the
+// container's network namespace, which receive the container's DNS queries and all its TCP connections. For each
+// connection that the allowlist allows, the agent connects to the host from the machine's own namespace. If a socket, a
+// firewall rule or the agent is missing, the task reaches nothing.
 //
-// The agent does not look into TLS, except for the hosts to whose requests a secret is added. There it verifies the server,
-// shows the program a certificate of package authority, and passes on each request with the header. The server name in the
-// program's handshake alone chooses the host, so the secret reaches no other one.
+// The agent decrypts TLS only for the hosts whose requests get a header with a secret. Such a connection is called
+// intercepted. The agent verifies the server, presents a certificate from package authority to the program, and
+// forwards each request with the header added. Only the server name in the program's handshake chooses the host, so the
+// secret reaches no other host.
 package allowlist
 
 import (
@@ -29,7 +31,8 @@ type Resolver interface {
 	LookupTXT(ctx context.Context, name string) ([]string, error)
 }
 
-// NewResolver returns a resolver that asks these servers in their order, or those of the machine if there are none.
+// NewResolver returns a resolver that asks the given name servers in order. If servers is empty, the resolver asks the
+// machine's name servers.
 func NewResolver(servers []netip.AddrPort) Resolver {
 	if len(servers) == 0 {
 		return net.DefaultResolver
@@ -37,7 +40,9 @@ func NewResolver(servers []netip.AddrPort) Resolver {
 	return &net.Resolver{PreferGo: true, Dial: func(ctx context.Context, network, _ string) (net.Conn, error) {
 		var try uint64
 		if tries, ok := ctx.Value(triesKey{}).(*atomic.Uint64); ok {
-			if network == "udp" { // TCP repeats a query whose answer was too long, at the same server
+			// Only a try over UDP moves on to the next server. A try over TCP repeats a query whose response was too
+			// long for UDP, so it must go to the same server.
+			if network == "udp" {
 				tries.Add(1)
 			}
 			try = tries.Load() - 1
@@ -48,7 +53,8 @@ func NewResolver(servers []netip.AddrPort) Resolver {
 
 type triesKey struct{}
 
-// lookupContext returns the context for one lookup. It counts the tries, so that each goes to the next server.
+// lookupContext returns the context for one lookup. The context counts the lookup's tries, so that each try goes to the
+// next name server.
 func lookupContext(ctx context.Context) (context.Context, context.CancelFunc) {
 	return context.WithTimeout(context.WithValue(ctx, triesKey{}, new(atomic.Uint64)), lookupTimeout)
 }
@@ -56,36 +62,40 @@ func lookupContext(ctx context.Context) (context.Context, context.CancelFunc) {
 // Config holds what a Service needs.
 type Config struct {
 	Resolver Resolver
-	Hostname string // of the containers
-	// Permits reports whether any task may reach an address. It is asked right before each connection.
+	// Hostname is the host name of the containers. It resolves to 127.0.0.1.
+	Hostname string
+	// Permits reports whether the node lets tasks reach an address at all. It is called right before each dial.
 	Permits func(netip.Addr) bool
-	Roots   *authority.Roots // nil if the node adds no headers
-	Metrics *metrics.Metrics // may be nil
+	Roots   *authority.Roots // Roots is nil if the node adds no headers.
+	Metrics *metrics.Metrics // Metrics may be nil, in which case refusals are not counted.
 }
 
 // Service is what the proxies of one node share. It is safe for concurrent use.
 type Service struct {
-	cfg     Config
-	pools   pools
-	paces   ownerPaces
-	buffers buffers
-	dial    func(context.Context, *net.Dialer, netip.AddrPort) (*net.TCPConn, error)
+	cfg      Config
+	pools    pools
+	limiters ownerLimiters
+	buffers  buffers
+	dial     func(context.Context, *net.Dialer, netip.AddrPort) (*net.TCPConn, error)
 }
 
 // NewService returns a Service whose limits suit this machine.
 func NewService(cfg Config) *Service {
-	return &Service{cfg: cfg, pools: poolsOfMachine(), paces: newOwnerPaces(), dial: dialTCP}
+	return &Service{cfg: cfg, pools: poolsOfMachine(), limiters: newOwnerLimiters(), dial: dialTCP}
 }
 
-// roots returns the authorities with which servers are verified.
+// roots returns the root certificates with which the agent verifies servers.
 func (s *Service) roots() *x509.CertPool {
-	if s.cfg.Roots == nil { // an adopted task may need them although the node no longer offers headers
+	if s.cfg.Roots == nil {
+		// An adopted task may still have added headers although the node no longer offers them. The empty pool trusts
+		// no server.
 		return x509.NewCertPool()
 	}
 	return s.cfg.Roots.Pool()
 }
 
-// dialTCP does not use d.DialTCP, which binds the socket first and so takes its port away from all other hosts.
+// dialTCP connects to an address. It does not use d.DialTCP, because that method binds the socket first. The source
+// port of a bound socket is unavailable for connections to all other hosts.
 func dialTCP(ctx context.Context, d *net.Dialer, to netip.AddrPort) (*net.TCPConn, error) {
 	conn, err := d.DialContext(ctx, "tcp4", to.String())
 	tcp, _ := conn.(*net.TCPConn)

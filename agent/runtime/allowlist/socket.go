@@ -15,9 +15,10 @@ import (
 )
 
 const (
-	// receiveBuffer is in bytes, and the kernel doubles it. unsentBytes limits what waits for a peer that does not read.
+	// receiveBuffer is the normal size in bytes of a socket's receive buffer. The kernel doubles this value.
 	receiveBuffer = 64 << 10
-	unsentBytes   = 32 << 10
+	// unsentBytes limits how much data waits in a socket for a peer that does not read.
+	unsentBytes = 32 << 10
 )
 
 func control(raw syscall.RawConn, do func(fd int) error) (err error) {
@@ -33,18 +34,23 @@ func onSocket(c syscall.Conn, do func(fd int) error) error {
 	return control(raw, do)
 }
 
-// setOptions limits the buffers of a new socket; see maxWide. It also makes closing the socket reset its
-// connection. Otherwise a download that the agent's death has cut off would look complete.
-func setOptions(fd int, wide bool) error {
+// setOptions limits the buffers of a new socket. The comment on maxLargeBuffers explains largeBuffer. setOptions also
+// makes closing the socket reset the connection. Without the reset, a download would look complete if the agent died in
+// the middle of it.
+func setOptions(fd int, largeBuffer bool) error {
 	size := receiveBuffer
-	if wide {
-		size = wideMemory / 2
+	if largeBuffer {
+		size = largeBufferMemory / 2
 	}
-	return errors.Join(unix.SetsockoptLinger(fd, unix.SOL_SOCKET, unix.SO_LINGER, &unix.Linger{Onoff: 1}),
-		unix.SetsockoptInt(fd, unix.SOL_TCP, unix.TCP_NOTSENT_LOWAT, unsentBytes), setReceiveBuffer(fd, size))
+	return errors.Join(
+		unix.SetsockoptLinger(fd, unix.SOL_SOCKET, unix.SO_LINGER, &unix.Linger{Onoff: 1}),
+		unix.SetsockoptInt(fd, unix.SOL_TCP, unix.TCP_NOTSENT_LOWAT, unsentBytes),
+		setReceiveBuffer(fd, size),
+	)
 }
 
-// setReceiveBuffer exceeds the machine's net.core.rmem_max if this process may do that.
+// setReceiveBuffer sets the size of a socket's receive buffer. The size can exceed the machine's net.core.rmem_max if
+// this process has the permission for that.
 func setReceiveBuffer(fd, bytes int) error {
 	if unix.SetsockoptInt(fd, unix.SOL_SOCKET, unix.SO_RCVBUFFORCE, bytes) == nil {
 		return nil
@@ -52,12 +58,14 @@ func setReceiveBuffer(fd, bytes int) error {
 	return unix.SetsockoptInt(fd, unix.SOL_SOCKET, unix.SO_RCVBUF, bytes)
 }
 
-// infoOf describes a socket. One that this process has closed appears as closed.
+// infoOf returns the kernel's TCP information about a socket. If this process has already closed the socket, the result
+// has the state "closed".
 func infoOf(c syscall.Conn) (info *unix.TCPInfo) {
-	if onSocket(c, func(fd int) (err error) {
+	err := onSocket(c, func(fd int) (err error) {
 		info, err = unix.GetsockoptTCPInfo(fd, unix.SOL_TCP, unix.TCP_INFO)
 		return err
-	}) != nil {
+	})
+	if err != nil {
 		return &unix.TCPInfo{State: unix.BPF_TCP_CLOSE}
 	}
 	return info
@@ -66,41 +74,44 @@ func infoOf(c syscall.Conn) (info *unix.TCPInfo) {
 // side is the agent's connection to a program or to a host. One goroutine at a time may read from it.
 type side struct {
 	*net.TCPConn
-	web  bool   // the connection is to a port of the web
-	read uint64 // bytes
+	web  bool   // web is true if the connection is for a web port (80 or 443).
+	read uint64 // read counts the bytes that have been read, for wasCutOff.
 }
 
 // Read implements io.Reader.
 func (s *side) Read(p []byte) (int, error) {
 	n, err := s.TCPConn.Read(p)
-	if s.read += uint64(n); err == io.EOF && s.wasCutOff() {
+	s.read += uint64(n)
+	if err == io.EOF && s.wasCutOff() {
 		err = unix.ECONNRESET
 	}
 	return n, err
 }
 
-// WriteTo implements io.WriterTo. On the ports of the web, data for a *net.TCPConn stays in the kernel. Elsewhere
-// that would not work, because splice stops for good at the urgent data that FTP, telnet and Oracle send.
+// WriteTo implements io.WriterTo. On the web ports, data for a *net.TCPConn is copied inside the kernel with splice. On
+// other ports WriteTo avoids splice, which stalls forever at the TCP urgent data that FTP, telnet and Oracle send.
 func (s *side) WriteTo(w io.Writer) (int64, error) {
 	if !s.web {
 		return io.Copy(w, struct{ io.Reader }{s})
 	}
 	n, err := io.Copy(w, s.TCPConn)
-	if s.read += uint64(n); err == nil && s.wasCutOff() {
+	s.read += uint64(n)
+	if err == nil && s.wasCutOff() {
 		err = unix.ECONNRESET
 	}
 	return n, err
 }
 
-// copyN copies a number of bytes within the kernel. It is only for the ports of the web; see WriteTo.
+// copyN copies length bytes inside the kernel. It may only be used on the web ports, for the reason given at WriteTo.
 func (s *side) copyN(to *net.TCPConn, length int64) error {
 	n, err := io.CopyN(to, s.TCPConn, length)
 	s.read += uint64(n)
 	return err
 }
 
-// wasCutOff reports whether the end that a read has found was really a reset. The kernel reports a reset only once,
-// and a write may have got it. It counts a FIN as a received byte, so after an orderly end it has received more than was read.
+// wasCutOff reports whether the EOF that a read has returned was really a reset. The kernel reports a reset only once,
+// and a write may already have consumed that error. The kernel counts a FIN as one received byte, so after an orderly
+// close the count of received bytes is greater than s.read.
 func (s *side) wasCutOff() bool {
 	info := infoOf(s)
 	return info.State == unix.BPF_TCP_CLOSE && info.Bytes_received <= s.read
@@ -109,22 +120,27 @@ func (s *side) wasCutOff() bool {
 // isClosed reports whether the connection was reset, or has ended in both directions.
 func (s *side) isClosed() bool { return infoOf(s).State == unix.BPF_TCP_CLOSE }
 
-// hasGivenUp reports whether a program no longer wants its connection. Outside of the web, a program may send its data
-// and close at once, and still expects that data to arrive.
+// hasGivenUp reports whether the peer no longer wants the connection. On ports other than the web ports, a program may
+// send its data, close at once, and still expect the data to arrive. On those ports, a close therefore counts as giving
+// up only if the program has sent nothing.
 func (s *side) hasGivenUp() bool {
 	info := infoOf(s)
-	return info.State == unix.BPF_TCP_CLOSE || info.State == unix.BPF_TCP_CLOSE_WAIT && (s.web || info.Bytes_received <= 1)
+	peerHasClosed := info.State == unix.BPF_TCP_CLOSE_WAIT
+	sentNothing := info.Bytes_received <= 1 // The kernel counts the FIN as one byte.
+	return info.State == unix.BPF_TCP_CLOSE || peerHasClosed && (s.web || sentNothing)
 }
 
 // awaitClosed blocks until isClosed is true.
 func (s *side) awaitClosed() {
 	if raw, err := s.SyscallConn(); err == nil {
-		_ = raw.Read(func(uintptr) bool { return s.isClosed() }) // it fails if this process closes the socket
+		// raw.Read fails if this process closes the socket, and isClosed is true in that case too.
+		_ = raw.Read(func(uintptr) bool { return s.isClosed() })
 	}
 }
 
-// flush waits until the peer has received all that was written, which a reset would discard. It also returns
-// when the connection is closed, and after the limit unless that is 0. It polls, because Go's poller has no event for an acknowledgement.
+// flush waits until the peer has acknowledged all written data, because a reset would discard the rest. It returns
+// early when the connection is closed or the time limit has passed. A limit of 0 means no limit. flush has to poll,
+// because Go's network poller has no event for an acknowledgement.
 func (s *side) flush(limit time.Duration) {
 	pauses := wait.Backoff{First: time.Millisecond, Longest: 250 * time.Millisecond}
 	for began := time.Now(); limit == 0 || time.Since(began) < limit; time.Sleep(pauses.Next()) {
@@ -134,8 +150,9 @@ func (s *side) flush(limit time.Duration) {
 	}
 }
 
-// watch polls gone. One interval after gone has returned true it calls giveUp, unless stop was called first. A goroutine
-// that waits for one socket does not notice what happens to the other one.
+// watch calls gone once per interval. One interval after gone has returned true, watch calls giveUp, unless stop was
+// called first. The polling is needed because a goroutine that is blocked on one socket of a proxied connection does
+// not notice what happens to the other socket.
 func watch(interval time.Duration, gone func() bool, giveUp func()) (stop func()) {
 	ctx, cancel := context.WithCancel(context.Background())
 	var watching sync.WaitGroup
@@ -147,8 +164,11 @@ func watch(interval time.Duration, gone func() bool, giveUp func()) (stop func()
 			}
 		}
 	})
-	return func() { cancel(); watching.Wait() }
+	return func() {
+		cancel()
+		watching.Wait()
+	}
 }
 
-// queued returns how many connections wait to be accepted. For a listener the kernel reports that in this field.
+// queued returns how many connections wait to be accepted. For a listener, the kernel reports that number in Unacked.
 func queued(l *net.TCPListener) int { return int(infoOf(l).Unacked) }

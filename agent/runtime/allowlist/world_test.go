@@ -32,7 +32,7 @@ func must[T any](v T, err error) T {
 	return v
 }
 
-// zone is a Resolver that records what it is asked.
+// zone is a fake Resolver that records the names that are looked up.
 type zone struct {
 	mu    sync.Mutex
 	asked []string
@@ -50,7 +50,8 @@ func (z *zone) note(name string) {
 func (z *zone) questions() string {
 	z.mu.Lock()
 	defer z.mu.Unlock()
-	return strings.Join(slices.Compact(slices.Clone(z.asked)), " ") // unlike net.Resolver, a zone does not merge simultaneous lookups
+	// Repeated names are dropped, because a zone does not merge simultaneous lookups as net.Resolver does.
+	return strings.Join(slices.Compact(slices.Clone(z.asked)), " ")
 }
 
 func (z *zone) LookupNetIP(_ context.Context, _, name string) (found []netip.Addr, err error) {
@@ -81,7 +82,8 @@ func (z *zone) LookupTXT(_ context.Context, name string) ([]string, error) {
 
 var testGuard = netguard.Guard{Allowed: []netip.Prefix{netip.MustParsePrefix("203.0.113.0/24")}}
 
-// world is a node whose fake dialer leads every connection to one listener in a namespace of the test.
+// world is a test node. Its fake dialer sends every outgoing connection to one listener, which is in a network
+// namespace of its own.
 type world struct {
 	*zone
 	t       testing.TB
@@ -138,7 +140,7 @@ func newWorld(t testing.TB) *world {
 	}
 	t.Cleanup(func() {
 		w.server.Close()
-		for _, p := range []*pool{w.service.pools.connections, w.service.pools.wide, w.service.pools.lookups} {
+		for _, p := range []*pool{w.service.pools.connections, w.service.pools.largeBuffers, w.service.pools.lookups} {
 			if len(p.byOwner) > 0 {
 				t.Errorf("slots are still taken: %v", p.byOwner)
 			}
@@ -168,12 +170,12 @@ func (w *world) own(c *net.TCPConn) end {
 	return end{c, w.t}
 }
 
-// box is the namespace of a task, with its proxy.
+// box is the network namespace of a task, together with the task's proxy.
 type box struct {
 	*Proxy
 	w     *world
 	ns    netns.NsHandle
-	saved State // valid after Close
+	saved State // saved is the state that the proxy has saved last. It may be read only after Close.
 }
 
 func (w *world) task(allowed ...string) *box {
@@ -196,7 +198,7 @@ func (b *box) dial(address string) end {
 	return b.w.own(must(b.tryDial("tcp4", address)).(*net.TCPConn))
 }
 
-// wantNoConnection allows for a reset that arrives before the dial has returned.
+// wantNoConnection checks that a connection to an address is reset. The reset may arrive before the dial has returned.
 func (b *box) wantNoConnection(address string) {
 	b.w.t.Helper()
 	if conn, err := b.tryDial("tcp4", address); !errors.Is(err, unix.ECONNRESET) {

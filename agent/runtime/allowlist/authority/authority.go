@@ -1,7 +1,9 @@
-// Package authority makes the certificates with which an agent stands between a task and the hosts that get added headers.
+// Package authority makes the certificates with which an agent intercepts a task's TLS connections to the hosts that
+// get added headers.
 //
-// Each such task has a certificate authority of its own, which only its container trusts. The authority follows from a key that
-// the leader derives and sends, so it is stored nowhere, and stays the same after a restart of the agent or on another node.
+// Each task with added headers has its own certificate authority, which only the task's container trusts. The agent
+// computes the authority from a key that the leader derives and sends. The authority is therefore stored nowhere, and
+// stays the same after a restart of the agent or on another node.
 package authority
 
 import (
@@ -20,9 +22,10 @@ import (
 )
 
 const (
-	// A host's certificate is valid from validFor before it is made until validFor after that. It is replaced after validFor/2.
+	// validFor is how long a host's certificate is valid, both before and after the moment at which it is made. The
+	// certificate is replaced after validFor/2.
 	validFor = 7 * 24 * time.Hour
-	// keptHosts is how many certificates of one task are kept.
+	// keptHosts is how many host certificates are cached for one task.
 	keptHosts = 128
 )
 
@@ -33,25 +36,38 @@ type Authority struct {
 	issued       *lru.Cache[string, *tls.Certificate]
 }
 
-// New returns the authority for a secret. Running containers have its certificate, so later releases must derive the same
-// key, subject and key identifier.
+// New returns the authority for a secret. Running containers already trust the authority's certificate, so later
+// releases must derive the same key, subject and key identifier from the secret.
 func New(secret []byte) (a *Authority, err error) {
 	scalar := sha256.Sum256(secret)
-	scalar[0] &= 0x7f // it must be less than the order of the curve
+	scalar[0] &= 0x7f // The private key must be less than the order of the curve.
 	a = &Authority{}
-	a.issued, _ = lru.New[string, *tls.Certificate](keptHosts) // it fails only for a size of 0
-	if a.key, err = ecdsa.ParseRawPrivateKey(elliptic.P256(), scalar[:]); err != nil {
+	a.issued, _ = lru.New[string, *tls.Certificate](keptHosts) // lru.New fails only for a size of 0.
+	a.key, err = ecdsa.ParseRawPrivateKey(elliptic.P256(), scalar[:])
+	if err != nil {
 		return nil, fmt.Errorf("derive the key of the task's authority: %w", err)
 	}
-	if a.hostKey, err = ecdsa.GenerateKey(elliptic.P256(), rand.Reader); err != nil {
+	a.hostKey, err = ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
+	if err != nil {
 		return nil, fmt.Errorf("make a key for the task's hosts: %w", err)
 	}
-	public, _ := a.key.PublicKey.Bytes() // the key is valid
-	id := sha256.Sum256(public)          // Python 3.13 refuses an authority without an identifier
-	a.cert = &x509.Certificate{Subject: pkix.Name{Organization: []string{"ECS"}, CommonName: fmt.Sprintf("ECS task authority %x", id[:8])},
-		SubjectKeyId: id[:20], NotBefore: time.Date(2020, 1, 1, 0, 0, 0, 0, time.UTC), NotAfter: time.Date(2100, 1, 1, 0, 0, 0, 0, time.UTC),
-		IsCA: true, BasicConstraintsValid: true, MaxPathLenZero: true, KeyUsage: x509.KeyUsageCertSign | x509.KeyUsageCRLSign}
-	if a.cert, err = a.sign(a.cert, a.key); err != nil {
+	public, _ := a.key.PublicKey.Bytes() // Bytes cannot fail, because the key is valid.
+	id := sha256.Sum256(public)          // Python 3.13 refuses an authority without a key identifier.
+	a.cert = &x509.Certificate{
+		Subject: pkix.Name{
+			Organization: []string{"ECS"},
+			CommonName:   fmt.Sprintf("ECS task authority %x", id[:8]),
+		},
+		SubjectKeyId:          id[:20],
+		NotBefore:             time.Date(2020, 1, 1, 0, 0, 0, 0, time.UTC),
+		NotAfter:              time.Date(2100, 1, 1, 0, 0, 0, 0, time.UTC),
+		IsCA:                  true,
+		BasicConstraintsValid: true,
+		MaxPathLenZero:        true,
+		KeyUsage:              x509.KeyUsageCertSign | x509.KeyUsageCRLSign,
+	}
+	a.cert, err = a.sign(a.cert, a.key)
+	if err != nil {
 		return nil, fmt.Errorf("make the certificate of the task's authority: %w", err)
 	}
 	return a, nil
@@ -70,14 +86,22 @@ func (a *Authority) PEM() []byte {
 	return pem.EncodeToMemory(&pem.Block{Type: certificateBlock, Bytes: a.cert.Raw})
 }
 
-// For returns a certificate for one host name. It has no other name, so that no client sends another host's requests over its connection.
+// For returns a certificate for one host name. The certificate lists no other name, so that no client reuses the
+// connection for requests to another host.
 func (a *Authority) For(name string) (*tls.Certificate, error) {
 	if cert, ok := a.issued.Get(name); ok && time.Until(cert.Leaf.NotAfter) > validFor/2 {
 		return cert, nil
 	}
-	leaf, err := a.sign(&x509.Certificate{Subject: pkix.Name{Organization: []string{"ECS"}}, DNSNames: []string{name},
-		NotBefore: time.Now().Add(-validFor), NotAfter: time.Now().Add(validFor), BasicConstraintsValid: true,
-		KeyUsage: x509.KeyUsageDigitalSignature, ExtKeyUsage: []x509.ExtKeyUsage{x509.ExtKeyUsageServerAuth}}, a.hostKey)
+	template := &x509.Certificate{
+		Subject:               pkix.Name{Organization: []string{"ECS"}},
+		DNSNames:              []string{name},
+		NotBefore:             time.Now().Add(-validFor),
+		NotAfter:              time.Now().Add(validFor),
+		BasicConstraintsValid: true,
+		KeyUsage:              x509.KeyUsageDigitalSignature,
+		ExtKeyUsage:           []x509.ExtKeyUsage{x509.ExtKeyUsageServerAuth},
+	}
+	leaf, err := a.sign(template, a.hostKey)
 	if err != nil {
 		return nil, fmt.Errorf("make a certificate for %s: %w", name, err)
 	}

@@ -22,7 +22,7 @@ func TestOnlyTheSameSecretGivesTheSameAuthority(t *testing.T) {
 			t.Errorf("%s: got %v and the authority's identifier %x", secret, err, cert.Leaf.AuthorityKeyId)
 		}
 	}
-	// A container that an earlier release has started trusts exactly this.
+	// Containers that an earlier release has started trust exactly this subject and key identifier.
 	const want = "CN=ECS task authority a140b69f1acc5f84,O=ECS a140b69f1acc5f8415f66178bee14211b13569ba"
 	if got := fmt.Sprintf("%s %x", first.cert.Subject, first.cert.SubjectKeyId); got != want {
 		t.Errorf("got %s, want %s", got, want)

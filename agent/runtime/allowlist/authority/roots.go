@@ -10,35 +10,47 @@ import (
 
 const certificateBlock = "CERTIFICATE"
 
-// systemFiles are where Debian, Fedora, openSUSE and Alpine keep their roots.
-var systemFiles = []string{"/etc/ssl/certs/ca-certificates.crt", "/etc/pki/tls/certs/ca-bundle.crt", "/etc/ssl/ca-bundle.pem", "/etc/ssl/cert.pem"}
+// systemFiles are the files in which Debian, Fedora, openSUSE and Alpine keep their root certificates.
+var systemFiles = []string{
+	"/etc/ssl/certs/ca-certificates.crt",
+	"/etc/pki/tls/certs/ca-bundle.crt",
+	"/etc/ssl/ca-bundle.pem",
+	"/etc/ssl/cert.pem",
+}
 
-// Roots are the authorities with which a node verifies the servers that get added headers. Tasks get them too, for all other servers.
+// Roots holds the root certificates with which a node verifies the servers that get added headers. Tasks get the same
+// certificates, with which their programs verify all other servers.
 type Roots struct {
 	PEM  []byte
 	Pool func() *x509.CertPool
 }
 
-// LoadRoots returns the roots of this machine together with more certificates in PEM, or nil if there are none at all.
+// LoadRoots returns the root certificates of this machine, together with the PEM certificates in more. It returns nil
+// if there are no certificates at all.
 func LoadRoots(more []byte) *Roots {
 	var all []byte
 	for _, path := range slices.Concat([]string{os.Getenv("SSL_CERT_FILE")}, systemFiles) {
-		text, _ := os.ReadFile(path) // a machine has only some of them
-		if all = Certificates(text); len(all) > 0 {
+		text, _ := os.ReadFile(path) // An error is normal, because a machine has only some of these files.
+		all = Certificates(text)
+		if len(all) > 0 {
 			break
 		}
 	}
-	if all = append(all, Certificates(more)...); len(all) == 0 {
+	all = append(all, Certificates(more)...)
+	if len(all) == 0 {
 		return nil
 	}
-	return &Roots{PEM: all, Pool: sync.OnceValue(func() *x509.CertPool { // most nodes never need it
+	// The pool is built on first use, because most nodes never need it.
+	lazyPool := sync.OnceValue(func() *x509.CertPool {
 		pool := x509.NewCertPool()
 		pool.AppendCertsFromPEM(all)
 		return pool
-	})}
+	})
+	return &Roots{PEM: all, Pool: lazyPool}
 }
 
-// Certificates returns the certificates in a text as PEM. It drops all else, because the text may also have a private key.
+// Certificates returns the certificates in a text as PEM. It drops everything else, because the text may also contain a
+// private key.
 func Certificates(text []byte) (only []byte) {
 	for block, rest := pem.Decode(text); block != nil; block, rest = pem.Decode(rest) {
 		if block.Type == certificateBlock {

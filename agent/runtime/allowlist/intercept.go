@@ -1,0 +1,194 @@
+package allowlist
+
+import (
+	"bytes"
+	"context"
+	"crypto/tls"
+	"errors"
+	"io"
+	"log"
+	"net"
+	"net/http"
+	"slices"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"ecs/internal/task"
+)
+
+const (
+	// idleTimeout is how long an intercepted connection stays open without a request.
+	idleTimeout = 5 * time.Minute
+	// maxFreeReads is how many free reads a connection can accumulate. The comment on metered explains free reads.
+	maxFreeReads = 256
+)
+
+// These sizes in bytes limit the agent's HTTP/2 buffers for one connection to about connectionMemory.
+const (
+	// http2Frame is the maximum size of a frame.
+	http2Frame = 16 << 10
+	// requestWindow is the flow control window for one request.
+	requestWindow = 128 << 10
+	// requestsWindow is the flow control window for all requests of a program's connection together.
+	requestsWindow = 256 << 10
+	// responseWindow is the flow control window for one response.
+	responseWindow = 512 << 10
+)
+
+// discardLog drops the log messages of net/http, because a program could fill the agent's log with them.
+var discardLog = log.New(io.Discard, "", 0)
+
+// intercept terminates the TLS of a program's connection to a host that gets added headers, and forwards the program's
+// requests. hello is the ClientHello, which the caller has already read from the program.
+func (c *connection) intercept(ctx context.Context, name string, hello []byte) error {
+	_, ca := c.headers.of(name)
+	if ca == nil {
+		return c.policy.refuse(name, task.HostNoSecret)
+	}
+	ctx, end := context.WithCancel(ctx)
+	host := &origin{connection: c, lifetime: ctx, name: name}
+	defer host.work.await()
+	defer end()
+	first, err := host.connect()
+	if err != nil {
+		return err
+	}
+	cert, err := ca.For(name)
+	if err != nil {
+		return err
+	}
+	helloParsed := false
+	inner := &replayed{side: c.inner, from: io.MultiReader(bytes.NewReader(hello), c.inner)}
+	conn := tls.Server(inner, &tls.Config{
+		GetConfigForClient: func(h *tls.ClientHelloInfo) (*tls.Config, error) {
+			helloParsed = true
+			offered := slices.DeleteFunc([]string{"h2", "http/1.1"}, func(p string) bool {
+				return !slices.Contains(h.SupportedProtos, p)
+			})
+			defer c.limitReads(nameTimeout)
+			return &tls.Config{
+				Certificates:           []tls.Certificate{*cert},
+				NextProtos:             host.negotiate(first, offered),
+				SessionTicketsDisabled: true,
+			}, nil
+		},
+	})
+	err = conn.HandshakeContext(ctx)
+	alert, _ := errors.AsType[*net.OpError](err)
+	c.limitReads(0)
+	switch {
+	case err == nil:
+		serveOne(ctx, conn, c.spend, newForwarder(host))
+	case !helloParsed:
+		// crypto/tls has rejected the ClientHello, as it does if the server name ends in a dot.
+		_ = c.policy.refuse(name, task.HostUnnamed)
+	case alert != nil && (alert.Op == "remote error" || alert.Op == "local error"):
+		// A program that does not trust the certificate sends an alert, which is normally a remote error. OpenSSL does
+		// not encrypt that alert, so crypto/tls reports a local error instead.
+		_ = c.policy.refuse(name, task.HostNotTrusted)
+	}
+	end()
+	c.inner.flush(0)
+	return nil
+}
+
+// serveOne serves HTTP on one connection until the connection has ended. The server reads the decrypted data through
+// metered, which applies the task's rate limit.
+func serveOne(ctx context.Context, conn *tls.Conn, spend spender, h http.Handler) {
+	l := &oneConnection{closed: make(chan struct{})}
+	l.conn = &metered{Conn: conn, spend: spend, closed: sync.OnceFunc(func() { close(l.closed) })}
+	server := &http.Server{
+		Handler:                      h,
+		Protocols:                    new(http.Protocols),
+		ErrorLog:                     discardLog,
+		DisableGeneralOptionsHandler: true,
+		ReadHeaderTimeout:            nameTimeout,
+		IdleTimeout:                  idleTimeout,
+		MaxHeaderBytes:               maxHead,
+		BaseContext:                  func(net.Listener) context.Context { return ctx },
+		HTTP2: &http.HTTP2Config{
+			MaxConcurrentStreams:          100,
+			MaxReadFrameSize:              http2Frame,
+			MaxReceiveBufferPerStream:     requestWindow,
+			MaxReceiveBufferPerConnection: requestsWindow,
+		},
+	}
+	server.Protocols.SetHTTP1(true)
+	server.Protocols.SetUnencryptedHTTP2(true)
+	_ = server.Serve(l) // Serve always returns the listener's error, which only says that the connection has ended.
+}
+
+// oneConnection is a listener that ends when its only connection is closed.
+type oneConnection struct {
+	conn     net.Conn
+	accepted bool
+	closed   chan struct{}
+}
+
+func (l *oneConnection) Accept() (net.Conn, error) {
+	if l.accepted {
+		<-l.closed
+		return nil, net.ErrClosed
+	}
+	l.accepted = true
+	return l.conn, nil
+}
+
+func (l *oneConnection) Addr() net.Addr { return l.conn.LocalAddr() }
+func (l *oneConnection) Close() error   { return nil }
+
+// metered is a connection on which each read counts as one step towards the task's rate limit. A read returns at most
+// one TLS record, or one HTTP/2 frame from a program. Each KiB that is written earns one free read, because an HTTP/2
+// receiver acknowledges the data, and the acknowledgement has to be read.
+type metered struct {
+	net.Conn
+	spend  spender
+	closed func() // Every call of Close calls closed, so the function must be idempotent.
+	free   atomic.Int64
+}
+
+func (m *metered) Read(p []byte) (int, error) {
+	n, err := m.Conn.Read(p)
+	switch {
+	case n == 0 || err != nil:
+	case m.free.Load() > 0:
+		m.free.Add(-1)
+	default:
+		err = m.spend(1)
+	}
+	return n, err
+}
+
+func (m *metered) Write(p []byte) (int, error) {
+	if m.free.Load() < maxFreeReads {
+		m.free.Add(int64(len(p) >> 10))
+	}
+	return m.Conn.Write(p)
+}
+
+// CloseWrite lets net/http end one direction of a connection.
+func (m *metered) CloseWrite() error {
+	if half, ok := m.Conn.(interface{ CloseWrite() error }); ok {
+		return half.CloseWrite()
+	}
+	return errors.ErrUnsupported
+}
+
+func (m *metered) Close() error {
+	defer m.closed()
+	return m.Conn.Close()
+}
+
+// replayed is a program's connection whose reads begin with the bytes that the proxy has already consumed. Its Close
+// method leaves the socket open, because closing the socket would discard the end of a response.
+type replayed struct {
+	*side
+	from io.Reader
+}
+
+func (r *replayed) Read(p []byte) (int, error) { return r.from.Read(p) }
+
+func (r *replayed) Close() error {
+	return errors.Join(r.CloseWrite(), r.SetDeadline(time.Unix(1, 0)))
+}

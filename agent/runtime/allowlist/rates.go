@@ -1,0 +1,79 @@
+package allowlist
+
+import (
+	"context"
+	"net/netip"
+	"runtime"
+
+	lru "github.com/hashicorp/golang-lru/v2"
+	"golang.org/x/time/rate"
+
+	"ecs/internal/hostlist"
+)
+
+// These rates are per second, and limit the CPU time that the agent spends on one task. A task that exceeds a rate has
+// to wait.
+const (
+	connectionRate = 200
+	queryRate      = 500
+	// handshakeRate and handshakeBurst limit the intercepted connections. Each intercepted connection costs two TLS
+	// handshakes and about 4 ms of CPU time.
+	handshakeRate  = 20
+	handshakeBurst = 200
+	// stepRate limits the parsing work, which is counted in steps. Reading any of the following is one step: a line of
+	// HTTP, each further KiB of a long line, a TLS record, or a part of an HTTP/2 frame. A single write of a program
+	// can cause thousands of steps.
+	stepRate = 10_000
+)
+
+// hostRate is how many connections per second all tasks of an owner together may make to one host. The machine has
+// 28,000 source ports for each host, and a closed connection occupies its port for another minute. The limit leaves
+// ports for the agent and for other owners, who may need the same host.
+const hostRate = 300
+
+// spender waits until the task's rate limit allows a number of steps. An error means that the connection must end.
+type spender func(steps int) error
+
+type ownerAndHost struct {
+	owner string
+	// host is zero in the key for the owner's steps. In the key for the owner's handshakes, only its port is set.
+	host netip.AddrPort
+}
+
+// ownerLimiters holds the rate limiters that all tasks of an owner share. It keeps only the recently used limiters.
+// That is enough, because a busy limiter has always been used recently.
+type ownerLimiters struct {
+	recent *lru.Cache[ownerAndHost, *rate.Limiter]
+}
+
+func newOwnerLimiters() ownerLimiters {
+	recent, _ := lru.New[ownerAndHost, *rate.Limiter](1 << 14) // lru.New fails only for a size of 0.
+	return ownerLimiters{recent}
+}
+
+func (p ownerLimiters) of(key ownerAndHost, perSecond int) *rate.Limiter {
+	limiter, ok := p.recent.Get(key)
+	if !ok {
+		limiter = rate.NewLimiter(rate.Limit(perSecond), 2*maxConnections)
+		p.recent.Add(key, limiter)
+	}
+	return limiter
+}
+
+// awaitDial waits until the owner may make another connection to a host. It returns an error if ctx ends first.
+func (p ownerLimiters) awaitDial(ctx context.Context, owner string, host netip.AddrPort) error {
+	return p.of(ownerAndHost{owner, host}, hostRate).Wait(ctx)
+}
+
+// awaitSteps waits until the owner may take a number of steps. An owner's rate is stepRate for each CPU core, and at
+// least twice stepRate.
+func (p ownerLimiters) awaitSteps(ctx context.Context, owner string, steps int) error {
+	return p.of(ownerAndHost{owner: owner}, stepRate*max(2, runtime.NumCPU())).WaitN(ctx, steps)
+}
+
+// awaitHandshake waits until the owner may make another TLS handshake. An owner's rate is handshakeRate for each CPU
+// core, and at least twice handshakeRate.
+func (p ownerLimiters) awaitHandshake(ctx context.Context, owner string) error {
+	key := ownerAndHost{owner, netip.AddrPortFrom(netip.Addr{}, hostlist.PortHTTPS)}
+	return p.of(key, handshakeRate*max(2, runtime.NumCPU())).Wait(ctx)
+}
