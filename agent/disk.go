@@ -51,7 +51,7 @@ func (s *supervisor) describeForDisk(m *attempt) *disk.Attempt {
 		Log:       m.Log(),
 		Kill: func(reason string) {
 			// This call fails only when nothing runs any more.
-			_ = s.do(func() { m.Stop(&runner.Stopped{Outcome: task.Exited, Reason: reason}, 0) })
+			_ = s.do(func() { stopForDisk(m.Runner, reason) })
 		},
 	}
 	for _, l := range s.damage.Layers(image.ID) {
@@ -62,6 +62,16 @@ func (s *supervisor) describeForDisk(m *attempt) *disk.Attempt {
 		described.Sandbox = guarded
 	}
 	return described
+}
+
+// stopForDisk ends an attempt because of its files or its image. If its program has not started, the task may run
+// elsewhere.
+func stopForDisk(r *runner.Runner, reason string) {
+	if r.Container() == nil {
+		r.Stop(&runner.Stopped{Outcome: task.Interrupted, Reason: reason}, 0)
+		return
+	}
+	r.Stop(&runner.Stopped{Outcome: task.Exited, Reason: "the program was killed: " + reason}, 0)
 }
 
 // imageUsers implements images.Users.

@@ -62,7 +62,7 @@ func (s *State) answer(c *Claim, freeing bool) (wait bool, err error) {
 	switch {
 	case !s.couldHold(c.Need):
 		return false, ErrNoSpace
-	case freeing && !s.has(s.wantedFor(c)):
+	case freeing && !s.has(s.wantedFor(c)) && s.timeWithoutProgress(c) < firstTryTimeout:
 		return true, nil // Unused images go first, so that the holder does not use up the tasks' margin.
 	case fits && s.mayBegin(c):
 		return false, nil
@@ -74,18 +74,26 @@ func (s *State) answer(c *Claim, freeing bool) (wait bool, err error) {
 		return false, ErrTryElsewhere
 	case s.has(s.neededFor(c)):
 		return true, nil // Only other reservations are in its way.
-	case s.tasksMayFree(c):
+	case freeing || s.tasksMayFree(c):
 		return true, nil
 	}
 	return false, ErrNoSpace
 }
 
+// timeWithoutProgress returns how long a reservation has waited since an image was last removed or a download ended.
+func (s *State) timeWithoutProgress(c *Claim) time.Duration {
+	return min(s.Now.Sub(c.WaitingSince), s.Now.Sub(s.Cache.LastProgress))
+}
+
 // neededFor returns the free space that a reservation needs if there are no others.
 func (s *State) neededFor(c *Claim) Amount {
-	if c.Kind == Copy {
+	switch c.Kind {
+	case Copy:
 		return s.at(levelLow).plus(c.Need)
+	case Download:
+		return s.at(levelReserve).plus(c.Need)
 	}
-	return s.at(levelReserve).plus(c.Need)
+	return s.at(levelShort).plus(c.Need)
 }
 
 // wantedFor returns the free space up to which unused images are removed for a reservation that waits.
@@ -134,7 +142,7 @@ func (s *State) tasksMayFree(c *Claim) bool {
 		return true
 	}
 	h := s.holdings(s.lack(s.neededFor(c)))
-	return s.countsArePending(h) || s.mustGiveWayTo(c, h)
+	return h.countsArePending() || h.mustGiveWayTo(c)
 }
 
 // otherTaskWillEnd reports whether the node has another task that will soon free its space without being asked.

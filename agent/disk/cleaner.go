@@ -11,7 +11,9 @@ import (
 
 const (
 	// cleanupTimeout is how long decisions wait for one step of the cache. After that, the engine is assumed to hang.
-	cleanupTimeout = 15 * time.Second
+	cleanupTimeout = 2 * time.Minute
+	// criticalCleanupTimeout replaces cleanupTimeout on a critical disk.
+	criticalCleanupTimeout = 15 * time.Second
 	// After the cache has found no image to remove, it is not asked again for unusedPause, or for idlePause in the case
 	// of idle images.
 	unusedPause = time.Second
@@ -27,11 +29,11 @@ const (
 type Cache interface {
 	// DropPartial frees the layers that failed downloads have left.
 	DropPartial(ctx context.Context) error
-	// RemoveUnused removes one image that no task uses. It returns false if there is none.
-	RemoveUnused(ctx context.Context) (found bool)
-	// RemoveIdle removes one image that no task has used for a minute. It returns false if there is none, or if all
-	// such images together would free only a small part of what the disk lacks.
-	RemoveIdle(ctx context.Context, lack Amount) (found bool)
+	// RemoveUnused removes one image that no task uses. It returns false if it could remove none.
+	RemoveUnused(ctx context.Context) (removed bool)
+	// RemoveIdle removes one image that no task has used for a minute. It returns false if it could remove none, or
+	// if all such images together would free only a small part of what the disk lacks.
+	RemoveIdle(ctx context.Context, lack Amount) (removed bool)
 }
 
 // cleaner runs the steps of the Cache in the background, and remembers what the Cache has left to free.
@@ -45,23 +47,28 @@ type cleaner struct {
 	began        time.Time // when the running step began
 	lastProgress time.Time
 
-	partial   bool      // failed downloads may have left layers, also those of an earlier process
-	dropAfter time.Time // when DropPartial may be tried again
-	// noUnusedAt and noIdleAt say when the cache last began a search that found no such image.
+	partial    bool      // failed downloads may have left layers, also those of an earlier process
+	dropAfter  time.Time // when DropPartial may be tried again
+	searchedAt time.Time // when the last search for an unused image began
+	// noUnusedAt and noIdleAt say when the cache last reported that it has no such image.
 	noUnusedAt time.Time
 	noIdleAt   time.Time
 }
 
 // state returns what the cache can free. lastRemoval is when a container was last removed, which may have left its
 // image unused.
-func (c *cleaner) state(now, lastRemoval time.Time) CacheState {
-	hangs := c.running != 0 && now.Sub(c.began) > cleanupTimeout
+func (c *cleaner) state(s Sample, lastRemoval time.Time) CacheState {
+	now, timeout := time.Now(), cleanupTimeout
+	if s.below(levelCritical) {
+		timeout = criticalCleanupTimeout
+	}
+	hangs := c.running != 0 && now.Sub(c.began) > timeout
 	if c.cache == nil || hangs {
 		return CacheState{LastProgress: c.lastProgress}
 	}
 	return CacheState{
 		Partial:      c.partial && !now.Before(c.dropAfter),
-		Unused:       now.Sub(c.noUnusedAt) > unusedPause || lastRemoval.After(c.noUnusedAt),
+		Unused:       now.Sub(c.noUnusedAt) > unusedPause || lastRemoval.After(c.searchedAt),
 		Idle:         now.Sub(c.noIdleAt) > idlePause,
 		Running:      c.running,
 		LastProgress: c.lastProgress,
@@ -110,9 +117,10 @@ func (c *cleaner) finish(ok bool) {
 	case ok:
 		c.lastProgress = time.Now()
 	case c.running == RemoveImage:
-		c.noUnusedAt = c.began
+		c.searchedAt = c.began
+		c.noUnusedAt = time.Now()
 	default:
-		c.noIdleAt = c.began
+		c.noIdleAt = time.Now()
 	}
 	c.running = 0
 }

@@ -14,6 +14,8 @@ const (
 	releaseTimeout = 15 * time.Second
 	// removalTimeout is how long the files of an ended task are expected to stay on the disk.
 	removalTimeout = 30 * time.Second
+	// recoveryTimeout is how long the free space has to stay at levelShort to end a shortage without levelRecovered.
+	recoveryTimeout = time.Minute
 )
 
 // Decide returns what has to be done about a disk now, in the order of the steps. It is pure.
@@ -48,7 +50,7 @@ func Decide(s State) []Action {
 
 // neededForTasks returns the free space below which the disk is short.
 func (s *State) neededForTasks() Amount {
-	if s.WasShort {
+	if s.WasShort && s.Now.Sub(s.BelowShortAt) < recoveryTimeout {
 		return s.at(levelRecovered)
 	}
 	return s.at(levelShort)

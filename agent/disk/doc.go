@@ -11,9 +11,11 @@
 //	1/6 of the disk    Images that have been unused for a minute are removed.
 //	2                  The remains of failed downloads are dropped. Copies for saves are cancelled.
 //	                   Then all unused images are removed, one at a time.
-//	1.25               Downloads are cancelled. Downloads and input files wait for space.
-//	1                  The disk is short until 1.5 is free again, and the node takes no new tasks.
+//	1.25               Running downloads are cancelled, and new ones wait for space.
+//	1                  The disk is short. The node takes no new tasks, and input files wait for space.
 //	                   Once nothing unused is left, a task of the owner who holds the most gives way.
+//
+// A shortage ends when 1.5 is free again, or when 1 has been free for a minute.
 //
 // A task gives way by being ended. A sandbox is first blocked from writing, and gets some time to delete files.
 //

@@ -1,16 +1,14 @@
 package disk
 
 import (
+	"maps"
 	"time"
+
+	"ecs/internal/task"
 )
 
-const (
-	// failureDelay is how long after a failed write a program is expected to exit.
-	failureDelay = time.Minute
-	// A program has filled the disk itself if it has written at least ownShare of the disk, and more than all other
-	// tasks together.
-	ownShare = 1.0 / 10
-)
+// failureDelay is how long after a failed write a program is expected to exit.
+const failureDelay = time.Minute
 
 // Failure describes a program that has exited with an error.
 type Failure struct {
@@ -25,7 +23,7 @@ type Cause int
 // The causes.
 const (
 	NotTheDisk  Cause = iota // the disk had enough space
-	OwnFiles                 // the program has filled the disk itself
+	OwnFiles                 // the program has filled the disk, alone or with similar tasks of its owner
 	OthersFiles              // the disk was full of other files, so the task deserves a retry
 )
 
@@ -36,11 +34,17 @@ type history struct {
 	shortAt time.Time // the last sample of a shortage
 	fullAt  time.Time // the last sample below levelFull
 
-	resource Resource // what was scarcer at lowAt
-	size     Amount   // of the disk
-	// mostWritten is the most that all tasks had written together since the disk has become low. It still includes a
-	// task that has been ended and removed since.
-	mostWritten Amount
+	lowest Sample // the sample with the least free space since the disk has become low
+	// writers has the tasks that have recently held noticeable files on the low disk. It still includes a task that
+	// has been ended and removed since.
+	writers map[task.AttemptID]pastWriter
+}
+
+// pastWriter is the most that a task had written while the disk was low.
+type pastWriter struct {
+	owner   string
+	written Amount
+	seenAt  time.Time
 }
 
 // record adds a sample to the history.
@@ -48,16 +52,22 @@ func (h *history) record(s *State) {
 	if !s.below(levelLow) {
 		return
 	}
-	if s.Now.Sub(h.lowAt) > failureDelay {
-		h.mostWritten = Amount{}
+	isNew := s.Now.Sub(h.lowAt) > failureDelay
+	if isNew {
+		h.writers = map[task.AttemptID]pastWriter{}
 	}
-	var written Amount
+	if isNew || s.below(levelFull) || s.headroom(0) < h.lowest.headroom(0) {
+		h.lowest = s.Sample
+	}
+	noticeable := s.at(writesNoticeable)
 	for _, t := range s.Tasks {
-		written = written.plus(t.Written)
+		written := t.Written.atLeast(h.writers[t.ID].written)
+		if !written.minus(noticeable).isZero() {
+			h.writers[t.ID] = pastWriter{owner: t.Owner, written: written, seenAt: s.Now}
+		}
 	}
-	h.mostWritten = h.mostWritten.atLeast(written)
-	h.resource = s.scarcer(s.lack(s.at(levelLow)))
-	h.size = s.Size
+	maps.DeleteFunc(h.writers, func(_ task.AttemptID, w pastWriter) bool { return s.Now.Sub(w.seenAt) > failureDelay })
+
 	h.lowAt = s.Now
 	if s.isShort() {
 		h.shortAt = s.Now
@@ -66,6 +76,9 @@ func (h *history) record(s *State) {
 		h.fullAt = s.Now
 	}
 }
+
+// lacking returns the resource that was scarcer.
+func (h *history) lacking() Resource { return h.lowest.scarcer(h.lowest.lack(h.lowest.at(levelLow))) }
 
 // explains reports whether a program has probably failed for lack of space. The kernel does not say whose writes have
 // failed. A full disk shortly before the exit therefore counts as proof. So does the program's own message together
@@ -76,15 +89,48 @@ func (h *history) explains(f Failure, now time.Time) bool {
 	return wasFull || wasLow && f.SaysNoSpace
 }
 
-// whoseFiles says who has filled the disk on which a program has failed. counted is the last count of the program's
-// files, and consumed is by how much the free space has shrunk since the program started.
-func (h *history) whoseFiles(counted, consumed Amount) Cause {
-	others := h.mostWritten.minus(counted)
-	// The program may have exited before its files were counted. It is then charged with what other tasks cannot
-	// account for.
-	own := counted.atLeast(consumed.minus(others)).of(h.resource)
-	if own >= h.size.times(ownShare).of(h.resource) && own > others.of(h.resource) {
+// whoseFiles says who has filled the disk on which a task has failed. In doubt it blames others, because a needless
+// retry does less harm than a lost task.
+//
+// The task is at fault if its owner has written fillerShare of the disk and more than all other owners together, and
+// the task has written at least half as much as that owner's largest task. tasks has all attempts on the node.
+func (h *history) whoseFiles(failed Task, tasks []Task) Cause {
+	r := h.lacking()
+	var ofOwner, ofOtherOwners, largestOfOwner int64
+	for id, w := range h.writers {
+		switch {
+		case id == failed.ID:
+		case w.owner == failed.Owner:
+			ofOwner += w.written.of(r)
+			largestOfOwner = max(largestOfOwner, w.written.of(r))
+		default:
+			ofOtherOwners += w.written.of(r)
+		}
+	}
+	own := h.estimate(failed, tasks, ofOwner+ofOtherOwners)
+	ofOwner += own
+	ownerHasFilled := ofOwner >= h.lowest.Size.times(fillerShare).of(r) && ofOwner > ofOtherOwners
+	if ownerHasFilled && 2*own >= largestOfOwner {
 		return OwnFiles
 	}
 	return OthersFiles
+}
+
+// estimate returns how much a failed task has probably written. ofOthers is what other tasks are known to have written.
+//
+// The program may have exited before its files were counted. It is then charged with the space that has been lost since
+// its start and that other tasks do not account for, unless another task that has exited could have taken that space.
+func (h *history) estimate(failed Task, tasks []Task, ofOthers int64) int64 {
+	r := h.lacking()
+	counted := failed.Written.of(r)
+	unexplained := failed.FreeAtStart.minus(h.lowest.Free).of(r) - ofOthers
+	if failed.CountedWhileShort || unexplained <= counted {
+		return counted
+	}
+	for _, t := range tasks {
+		if t.ID != failed.ID && !t.CountedWhileShort && t.Uncounted.of(r) >= unexplained {
+			return counted
+		}
+	}
+	return unexplained
 }

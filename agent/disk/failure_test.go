@@ -37,6 +37,39 @@ func TestWhoseFilesMadeAProgramFail(t *testing.T) {
 	}
 }
 
+func TestALongTaskIsNotChargedWithWhatOthersHaveWrittenAndDeleted(t *testing.T) {
+	onNode(t, 50_000, func(n *testNode) {
+		failure := Failure{StartedAt: time.Now()}
+		neighbour, failing := &program{owner: "bob"}, &program{owner: "ann", written: 10}
+		n.start(neighbour, failing)
+		for i := range int64(60) {
+			neighbour.write(i % 2 * 10_000)
+			time.Sleep(2 * time.Second)
+		}
+		neighbour.write(49_990)
+		neighbour.exit()
+		failing.exit()
+		if got, _ := n.Explain(n.t.Context(), failing.id(), failure); got != OthersFiles {
+			t.Errorf("got cause %d, want the files of others", got)
+		}
+	})
+}
+
+func TestOnlyTheSmallTasksOfAnOwnerWhoHasFilledTheDiskAreRetried(t *testing.T) {
+	onNode(t, 90_010, func(n *testNode) {
+		failure := Failure{StartedAt: time.Now()}
+		all := []*program{{written: 31_000}, {written: 30_000}, {written: 29_000}, {written: 10}}
+		n.start(all...)
+		time.Sleep(2 * time.Second)
+		for i, want := range map[int]Cause{1: OwnFiles, 2: OwnFiles, 3: OthersFiles} {
+			all[i].exit()
+			if got, _ := n.Explain(n.t.Context(), all[i].id(), failure); got != want {
+				t.Errorf("program %d: got cause %d, want %d", i, got, want)
+			}
+		}
+	})
+}
+
 // The removal of the failed task would end the shortage, and its retry would fail in the same way.
 func TestASandboxGivesWayAfterASmallerOwnerHasFailed(t *testing.T) {
 	onNode(t, 100_000, func(n *testNode) {

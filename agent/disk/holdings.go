@@ -11,8 +11,12 @@ const (
 	writesNoticeable  level = 1.0 / 8
 )
 
+// An owner who holds less than fillerShare of a disk is not considered to have filled that disk alone.
+const fillerShare = 1.0 / 10
+
 // holdings says who occupies how much of the resource that a disk lacks.
 type holdings struct {
+	state    *State
 	resource Resource
 	lack     int64
 
@@ -32,6 +36,7 @@ type holdings struct {
 func (s *State) holdings(lack Amount) holdings {
 	r := s.scarcer(lack)
 	h := holdings{
+		state:    s,
 		resource: r,
 		lack:     lack.of(r),
 		ofTask:   s.sharesOfImages(r),
@@ -49,7 +54,7 @@ func (s *State) holdings(lack Amount) holdings {
 			h.leaving[t.Owner] += h.ofTask[i]
 		}
 	}
-	h.first = s.firstToGiveWay(h)
+	h.first = h.firstToGiveWay()
 	return h
 }
 
@@ -83,7 +88,8 @@ func (s *State) sharesOfImages(r Resource) []int64 {
 // firstToGiveWay chooses among the running tasks of the owner who holds the most. The largest task without a disk limit
 // comes first, unless it is tiny, because a task with a limit has stayed within what it asked for. Otherwise the
 // largest task comes first.
-func (s *State) firstToGiveWay(h holdings) int {
+func (h holdings) firstToGiveWay() int {
+	s := h.state
 	noticeable := s.at(writesNoticeable).of(h.resource)
 	unlimited := func(i int) int64 {
 		if s.Tasks[i].HasLimit || h.ofTask[i] < noticeable {

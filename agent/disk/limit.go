@@ -58,14 +58,14 @@ type enforcer struct {
 
 // enforceLimits acts on the attempts that have exceeded their limits, and lifts the restrictions that are no longer
 // needed. It returns how many bytes can be written before another attempt may reach its limit.
-func (e enforcer) enforceLimits(ctx context.Context, diskIsShort bool) (headroom int64) {
+func (e enforcer) enforceLimits(ctx context.Context) (headroom int64) {
 	headroom = math.MaxInt64
 	for _, t := range e.counter.attempts {
 		if !t.isRunning() {
 			continue
 		}
 		if t.Sandbox != nil {
-			e.updateRestriction(ctx, t, diskIsShort)
+			e.updateRestriction(ctx, t)
 		} else if t.exceedsLimit() {
 			e.end(t, "it had "+t.describeExcess())
 		}
@@ -84,7 +84,7 @@ func (t *tracked) describeExcess() string {
 }
 
 // updateRestriction stops a sandbox that exceeds its limit or keeps writing, and lets it write again when it may.
-func (e enforcer) updateRestriction(ctx context.Context, t *tracked, diskIsShort bool) {
+func (e enforcer) updateRestriction(ctx context.Context, t *tracked) {
 	r := &t.restriction
 	if e.counter.since.IsZero() {
 		t.askedAt = time.Time{} // Nobody needs its space any more.
@@ -97,7 +97,7 @@ func (e enforcer) updateRestriction(ctx context.Context, t *tracked, diskIsShort
 	case t.counting: // The next call acts on the result.
 	case !t.exceedsLimit() && t.askedAt.IsZero():
 		knownToBeWithinLimit := t.Limit == 0 || !t.countedAt.IsZero()
-		if !r.writable && !diskIsShort && knownToBeWithinLimit {
+		if !r.writable && !e.counter.short && knownToBeWithinLimit {
 			e.unblock(ctx, t)
 		}
 	case r.endAbove > 0 && size > r.endAbove:
@@ -166,5 +166,5 @@ func (e enforcer) end(t *tracked, why string) {
 	// The task may have written everything that was consumed since its last count. Assuming so keeps a second task from
 	// being ended for the same files.
 	t.written = t.written.plus(e.counter.consumed.minus(t.consumedAtCount))
-	t.Kill("the program was killed: " + why)
+	t.Kill(why)
 }

@@ -34,13 +34,27 @@ type loop struct {
 	counter      counter
 	cleaner      cleaner
 	history      history
-	shortSince   map[uint64]time.Time // has the device of each disk that is short
-	unhealthy    bool
+	delays       delays
+	shortages    map[uint64]shortage // has an entry for the device of each disk that is short
+	reported     health
 	reporting    sync.Mutex // held during a count for DiskUse
 }
 
+// shortage records the times of a disk's current shortage.
+type shortage struct {
+	began        time.Time
+	belowShortAt time.Time // see State.BelowShortAt
+}
+
+// health is the state of the node as far as its disks decide it.
+type health struct {
+	unhealthy bool
+	short     bool // The node can also be unhealthy without a shortage, while a task gives way to a reservation.
+}
+
 func newLoop(ctx context.Context, m *Manager, node Node) *loop {
-	l := &loop{ctx: ctx, manager: m, node: node, timer: time.NewTimer(0), shortSince: map[uint64]time.Time{}}
+	l := &loop{ctx: ctx, manager: m, node: node, timer: time.NewTimer(0), shortages: map[uint64]shortage{}}
+	l.delays = newDelays()
 	l.counter = counter{
 		attempts: map[task.AttemptID]*tracked{},
 		results:  make(chan count),
@@ -103,8 +117,7 @@ func (l *loop) decide() {
 		}
 		reason = cmp.Or(reason, l.decideFor(v, tasks))
 		if v.hasContainers {
-			_, short := l.shortSince[v.Device]
-			headroom := enforcer{&l.counter}.enforceLimits(l.ctx, short)
+			headroom := enforcer{&l.counter}.enforceLimits(l.ctx)
 			l.counter.startDueCounts(l.ctx)
 			pause = min(pause, timeToWrite(headroom, slowPause))
 		}
@@ -156,11 +169,7 @@ func (l *loop) decideFor(v volume, tasks []*tracked) (unhealthy string) {
 	s := l.stateOf(v, held, tasks)
 	actions := Decide(s)
 
-	if !s.isShort() {
-		delete(l.shortSince, v.Device)
-	} else if !s.WasShort {
-		l.shortSince[v.Device] = s.Now
-	}
+	l.recordShortage(&s)
 	if v.hasContainers {
 		l.history.record(&s)
 		l.counter.keepUpToDate(slices.ContainsFunc(actions, func(a Action) bool { return a.Step == CountFiles }))
@@ -188,34 +197,52 @@ func (l *loop) decideFor(v volume, tasks []*tracked) (unhealthy string) {
 	return unhealthy
 }
 
+// stateOf brings the loop's records up to date with a sample, and returns the argument for Decide.
 func (l *loop) stateOf(v volume, held []*Reservation, tasks []*tracked) State {
 	s := State{Sample: v.Sample, Now: time.Now()}
-	shortSince, short := l.shortSince[v.Device]
-	s.WasShort = short
+	current, wasShort := l.shortages[v.Device]
+	s.WasShort = wasShort
+	s.BelowShortAt = current.belowShortAt
 	for _, r := range held {
 		s.Reservations = append(s.Reservations, r.claim)
 	}
 	if !v.hasContainers {
 		return s
 	}
-	s.WasFull = short && !l.history.fullAt.Before(shortSince)
-	s.Cache = l.cleaner.state(s.Now, l.counter.lastRemoval)
+	l.counter.setShort(s.isShort())
+	s.WasFull = wasShort && !l.history.fullAt.Before(current.began)
+	s.Cache = l.cleaner.state(v.Sample, l.counter.lastRemoval)
 	s.CountingSince = l.counter.since
 	s.QueuedOwners = *l.manager.queuedOwners.Load()
-	s.Tasks = make([]Task, len(tasks))
-	for i, t := range tasks {
-		s.Tasks[i] = l.counter.describe(t)
-	}
+	s.Tasks = l.counter.describeAll(tasks)
+	l.delays.update(&s)
+	s.Delays = l.delays.total
 	return s
 }
 
-// setUnhealthy reports a change of the node's health. The first reason stays until the node is healthy again, because
-// the cluster commits every new text to its log.
-func (l *loop) setUnhealthy(reason string) {
-	if l.unhealthy == (reason != "") {
+func (l *loop) recordShortage(s *State) {
+	if !s.isShort() {
+		delete(l.shortages, s.Device)
 		return
 	}
-	l.unhealthy = reason != ""
+	current := l.shortages[s.Device]
+	if !s.WasShort {
+		current.began = s.Now
+	}
+	if s.below(levelShort) {
+		current.belowShortAt = s.Now
+	}
+	l.shortages[s.Device] = current
+}
+
+// setUnhealthy reports a change of the node's health. The reason is not updated when only its numbers change, because
+// the cluster commits every new text to its log.
+func (l *loop) setUnhealthy(reason string) {
+	now := health{unhealthy: reason != "", short: len(l.shortages) > 0}
+	if now == l.reported {
+		return
+	}
+	l.reported = now
 	l.manager.cfg.Log.Warn("free disk space", "unfit", cmp.Or(reason, "no longer"))
 	l.node.SetUnhealthy(reason)
 }

@@ -3,6 +3,7 @@ package disk
 import (
 	"context"
 	"log/slog"
+	"slices"
 	"sync/atomic"
 	"time"
 
@@ -123,9 +124,10 @@ func (m *Manager) Explain(ctx context.Context, id task.AttemptID, f Failure) (ca
 				return
 			}
 			pending = l.counter.isBusy()
-			if t := l.find(id); t != nil {
-				cause = l.history.whoseFiles(t.written, l.counter.consumed.minus(t.consumedAtStart))
-				lacking = l.history.resource
+			tasks := l.counter.describeAll(l.trackTasks())
+			if i := slices.IndexFunc(tasks, func(t Task) bool { return t.ID == id }); i >= 0 {
+				cause = l.history.whoseFiles(tasks[i], tasks)
+				lacking = l.history.lacking()
 			}
 		})
 		if err != nil || !pending || wait.Sleep(ctx, slowPause) != nil {

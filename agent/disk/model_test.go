@@ -25,7 +25,9 @@ type model struct {
 	running       Step
 	lastProgress  time.Time
 	short         bool
+	belowShortAt  time.Time
 	wasFull       bool
+	delays        delays
 	countingSince time.Time
 }
 
@@ -46,6 +48,7 @@ var modelOwners = []string{"ann", "bob", "cat"}
 func newModel(seed uint64) *model {
 	r := rand.New(rand.NewPCG(seed, 99))
 	m := &model{random: r, now: time.Unix(1e9, 0)}
+	m.delays = newDelays()
 	m.size.Bytes = []int64{1 << 30, 20 << 30, 2 << 40}[r.IntN(3)]
 	if r.IntN(5) > 0 {
 		m.size.Inodes = m.size.Bytes >> 14
@@ -144,6 +147,8 @@ func (m *model) state() State {
 	s := State{Sample: m.sample(), Now: m.now, WasShort: m.short, WasFull: m.wasFull}
 	s.CountingSince = m.countingSince
 	s.QueuedOwners = m.queued
+	s.BelowShortAt = m.belowShortAt
+	s.Delays = m.delays.total
 	s.Cache = CacheState{Partial: !m.partial.isZero(), Unused: len(m.unused) > 0, Running: m.running}
 	s.Cache.LastProgress = m.lastProgress
 	for _, c := range m.claims {
@@ -163,6 +168,10 @@ func (m *model) state() State {
 func (m *model) apply(s State, actions []Action) {
 	m.short = s.isShort()
 	m.wasFull = m.short && (m.wasFull || s.below(levelFull))
+	if s.below(levelShort) {
+		m.belowShortAt = m.now
+	}
+	m.delays.update(&s)
 	m.finishEarlierActions()
 	counting := false
 	for _, a := range actions {

@@ -130,7 +130,7 @@ func TestEveryShortageEndsOrTheNodeNamesIt(t *testing.T) {
 
 func TestGrantsLeaveTheSpaceThatTasksNeed(t *testing.T) {
 	runModels(t, func(_ *model, s State, actions []Action, _ bool) {
-		needed := s.at(levelReserve)
+		needed := s.at(levelShort)
 		for _, a := range actions {
 			if a.Step != Answer || a.Err != nil {
 				continue

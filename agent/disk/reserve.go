@@ -60,13 +60,14 @@ type Request struct {
 }
 
 // Reservation is permission to write to a disk. Its holder must end it with Release or Abort. Only one goroutine at a
-// time may call its methods.
+// time may call Resize.
 type Reservation struct {
 	// Available is how much the holder could have reserved at most when Reserve returned.
 	Available Amount
 
 	manager *Manager
 	claim   Claim      // belongs to the goroutine of Manager.Run
+	ended   bool       // belongs to the goroutine of Manager.Run
 	answer  chan error // has one slot, and is replaced for each question
 }
 
@@ -136,7 +137,7 @@ func NextPiece(size int64) int64 {
 type reservations []*Reservation
 
 func (all *reservations) ask(r *Reservation, need Amount) {
-	if r.claim.revoked() {
+	if r.ended || r.claim.revoked() {
 		r.answer <- ErrNoSpace
 		return
 	}
@@ -148,6 +149,7 @@ func (all *reservations) ask(r *Reservation, need Amount) {
 }
 
 func (all *reservations) remove(r *Reservation) {
+	r.ended = true
 	*all = slices.DeleteFunc(*all, func(other *Reservation) bool { return other == r })
 }
 

@@ -95,12 +95,12 @@ func TestOnlyALargerOwnerGivesWayToAReservation(t *testing.T) {
 			t.Fatal("the sandbox was asked to give way")
 		}
 		n.SetQueuedOwners([]string{"ann"})
-		time.AfterFunc(shortGrace/2, func() {
+		time.AfterFunc(maxDelay/2, func() {
 			if !box.isBlocked() || n.isHealthy() {
 				t.Error("the sandbox is not blocked, or the node takes tasks meanwhile")
 			}
 		})
-		n.wantAnswer(lastResort(download("ann", 2000)), nil, shortGrace+removalTakes)
+		n.wantAnswer(lastResort(download("ann", 2000)), nil, maxDelay+removalTakes)
 		if !box.wasKilled() || !n.isHealthy() {
 			t.Errorf("the sandbox was ended: %t, and the node says %q", box.wasKilled(), n.unhealthy)
 		}
@@ -111,6 +111,28 @@ func TestProgramsGetTimeToEndBeforeTheyGiveWayToAReservation(t *testing.T) {
 	onNode(t, with1000+5000, func(n *testNode) {
 		n.start(&program{owner: "hog", written: 5000})
 		n.wantAnswer(lastResort(download("ann", 2000)), nil, taskEndTimeout+removalTakes)
+	})
+}
+
+func TestACleanupThatFreesNothingDoesNotHoldReservationsUp(t *testing.T) {
+	onNode(t, with1000, func(n *testNode) {
+		n.with(func() {
+			n.images = []int64{10}
+			n.hangs = true
+		})
+		n.wantAnswer(download("ann", 900), nil, firstTryTimeout)
+		n.wantAnswer(download("ann", 2000), ErrTryElsewhere, firstTryTimeout)
+	})
+}
+
+func TestAReservationThatHasEndedCannotGrow(t *testing.T) {
+	onNode(t, with1000, func(n *testNode) {
+		r := n.mustReserve(download("ann", 10))
+		r.Release()
+		if err := r.Resize(n.t.Context(), Amount{Bytes: 900 * mib}); err != ErrNoSpace {
+			t.Errorf("got %v, want a refusal", err)
+		}
+		n.wantAnswer(download("bob", 900), nil, 0)
 	})
 }
 

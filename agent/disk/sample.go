@@ -63,9 +63,9 @@ const (
 	levelLow level = 2
 	// A shortage ends at levelRecovered. The gap to levelShort keeps the node's state from changing back and forth.
 	levelRecovered level = 1.5
-	// Downloads and input files must leave levelReserve free.
+	// Downloads must leave levelReserve free.
 	levelReserve level = 1.25
-	// A shortage begins below levelShort.
+	// A shortage begins below levelShort. Input files must leave that much free.
 	levelShort level = 1
 	// Below levelCritical, a fast writer can fill the disk at any moment.
 	levelCritical level = 1.0 / 4

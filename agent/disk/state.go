@@ -13,6 +13,8 @@ type State struct {
 
 	// WasShort is true if the disk was short at the previous sample.
 	WasShort bool
+	// BelowShortAt is the time of the last earlier sample below levelShort. It is set if WasShort is true.
+	BelowShortAt time.Time
 	// WasFull is true if the disk has been below levelFull during the current shortage.
 	WasFull bool
 
@@ -25,6 +27,8 @@ type State struct {
 	CountingSince time.Time
 	// QueuedOwners has some of the owners whose tasks wait in the cluster's queue while this node takes no tasks.
 	QueuedOwners []string
+	// Delays says how long each owner's blocked sandboxes have recently kept the node from other owners.
+	Delays map[string]time.Duration
 }
 
 // CacheState says what the image cache can free. It is zero for a disk that holds no images.
@@ -68,6 +72,10 @@ type Task struct {
 	// Uncounted is the most that its files can occupy, if they can no longer be counted. A count finds no files after
 	// the program has exited, although the files stay on the disk until the container is removed.
 	Uncounted Amount
+	// CountedWhileShort is true if the last count that found its files was complete, and began during a shortage.
+	CountedWhileShort bool
+	// FreeAtStart is the free space of the disk just before the attempt appeared.
+	FreeAtStart Amount
 
 	// AskedAt is when it was blocked or ended to free the disk. It is zero if it was not.
 	AskedAt time.Time

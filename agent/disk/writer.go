@@ -17,8 +17,12 @@ const (
 
 	// longGrace is how long a blocked sandbox may take to delete files if no other owner needs the node.
 	longGrace = 5 * time.Minute
-	// shortGrace replaces longGrace if the disk is critical, or if another owner's tasks run on the node or wait for it.
-	shortGrace = 10 * time.Second
+	// criticalGrace replaces longGrace on a critical disk.
+	criticalGrace = 10 * time.Second
+	// maxDelay is how long in total an owner's sandboxes may stay blocked while another owner's tasks run on the node
+	// or wait for it. The time adds up over several shortages, so that an owner cannot keep a node from taking tasks by
+	// filling its disk again and again.
+	maxDelay = 10 * time.Second
 	// stopGrace is how long a sandbox without any grace is spared to see whether killing its processes is enough.
 	// That frees the deleted files that the processes had open.
 	stopGrace = time.Second
@@ -32,45 +36,49 @@ const (
 func (s *State) giveWay(unmet []*Claim) []Action {
 	if s.isShort() {
 		h := s.holdings(s.lack(s.neededForTasks()))
-		if s.tasksHaveFilledDisk(h) {
-			return s.askFirst(h)
+		if h.tasksHaveFilledDisk() {
+			return h.askFirst()
 		}
 	}
 	for _, c := range unmet {
 		if !s.mayEndTasks(c) {
 			continue
 		}
-		if h := s.holdings(s.lack(s.neededFor(c))); s.mustGiveWayTo(c, h) {
-			return s.askFirst(h)
+		if h := s.holdings(s.lack(s.neededFor(c))); h.mustGiveWayTo(c) {
+			return h.askFirst()
 		}
 	}
 	return nil
 }
 
-// tasksHaveFilledDisk reports whether an owner has written enough to be held responsible for a shortage. If something
-// else has filled the disk, the running tasks continue, and may use half of the minimum free space.
-func (s *State) tasksHaveFilledDisk(h holdings) bool {
+// tasksHaveFilledDisk reports whether an owner can be held responsible for a shortage. If something else has filled
+// the disk, the running tasks continue, and may use half of the minimum free space.
+func (h holdings) tasksHaveFilledDisk() bool {
+	s := h.state
+	if h.first < 0 {
+		return false
+	}
 	threshold := writesSignificant
 	if s.below(levelShort / 2) {
 		threshold = writesNoticeable
 	}
-	return h.first >= 0 && h.mostWritten() >= s.at(threshold).of(h.resource)
+	if h.mostWritten() >= s.at(threshold).of(h.resource) {
+		return true
+	}
+	// An owner who has written little can still fill a disk with images. That matters once others wait for the node.
+	owner := s.Tasks[h.first].Owner
+	return s.othersWait(owner) && h.held[owner] >= s.Size.times(fillerShare).of(h.resource)
 }
 
 // mayEndTasks reports whether a reservation has run out of harmless ways to get its space.
 func (s *State) mayEndTasks(c *Claim) bool {
-	if !c.LastResort {
-		return false
-	}
-	if !s.otherTaskWillEnd(c) {
-		return true
-	}
-	return s.Now.Sub(c.WaitingSince) > taskEndTimeout && s.Now.Sub(s.Cache.LastProgress) > taskEndTimeout
+	return c.LastResort && (!s.otherTaskWillEnd(c) || s.timeWithoutProgress(c) > taskEndTimeout)
 }
 
 // mustGiveWayTo reports whether the owner who holds the most has to give way to a reservation. That owner must hold
 // more than the reservation's owner would hold with the reserved space. Nobody therefore gives way to their own task.
-func (s *State) mustGiveWayTo(c *Claim, h holdings) bool {
+func (h holdings) mustGiveWayTo(c *Claim) bool {
+	s := h.state
 	if h.first < 0 {
 		return false
 	}
@@ -79,22 +87,24 @@ func (s *State) mustGiveWayTo(c *Claim, h holdings) bool {
 }
 
 // askFirst blocks or ends the task that gives way first, unless there is a reason to wait.
-func (s *State) askFirst(h holdings) []Action {
-	if s.countsArePending(h) || s.endedTasksFreeEnough(h) {
+func (h holdings) askFirst() []Action {
+	s := h.state
+	if h.countsArePending() || h.endedTasksFreeEnough() {
 		return nil
 	}
 	first := &s.Tasks[h.first]
 	if first.IsSandbox && s.hasGrace(first) {
-		return s.blockSandboxes(h)
+		return h.blockSandboxes()
 	}
-	return []Action{{Step: EndTask, Index: h.first, Reason: s.whyEnded(h)}}
+	return []Action{{Step: EndTask, Index: h.first, Reason: h.whyEnded()}}
 }
 
 // countsArePending reports whether files that have not been counted yet could change which task gives way. That is
 // likely at first, because the task with the most files takes the longest to count.
-func (s *State) countsArePending(h holdings) bool {
+func (h holdings) countsArePending() bool {
+	s := h.state
 	timeout := countTimeout
-	if s.below(levelCritical) && s.isObvious(h) {
+	if s.below(levelCritical) && h.isObvious() {
 		timeout = urgentCountTimeout
 	}
 	if !s.CountingSince.IsZero() && s.Now.Sub(s.CountingSince) >= timeout {
@@ -119,7 +129,8 @@ func (s *State) countsArePending(h holdings) bool {
 }
 
 // isObvious reports whether the first task is still writing fast, or its owner holds most of the disk.
-func (s *State) isObvious(h holdings) bool {
+func (h holdings) isObvious() bool {
+	s := h.state
 	if h.first < 0 {
 		return false
 	}
@@ -129,7 +140,8 @@ func (s *State) isObvious(h holdings) bool {
 }
 
 // endedTasksFreeEnough reports whether the removal of containers will free what the disk lacks.
-func (s *State) endedTasksFreeEnough(h holdings) bool {
+func (h holdings) endedTasksFreeEnough() bool {
+	s := h.state
 	most := h.held[s.Tasks[h.first].Owner]
 	var freed int64
 	for owner, leaving := range h.leaving {
@@ -143,25 +155,41 @@ func (s *State) endedTasksFreeEnough(h holdings) bool {
 
 // hasGrace reports whether a sandbox that has to give way still gets time to delete files.
 func (s *State) hasGrace(sandbox *Task) bool {
-	othersRun := slices.ContainsFunc(s.Tasks, func(t Task) bool { return t.Owner != sandbox.Owner })
-	othersWait := slices.ContainsFunc(s.QueuedOwners, func(owner string) bool { return owner != sandbox.Owner })
+	owner := sandbox.Owner
 	critical := s.below(levelCritical)
 
 	grace := longGrace
 	switch {
-	case s.below(levelFull), othersRun && (critical || s.WasFull):
+	case s.below(levelFull):
 		grace = 0
-	case othersRun, othersWait, critical:
-		grace = shortGrace
+	case s.othersHaveTasks(owner) && (critical || s.WasFull):
+		grace = 0
+	case (s.othersHaveTasks(owner) || s.othersWait(owner)) && s.Delays[owner] >= maxDelay:
+		grace = 0
+	case critical:
+		grace = criticalGrace
 	}
+	// Even a sandbox without any grace is blocked first, because killing its processes may free enough.
 	if !sandbox.asked() || sandbox.Stopping {
 		return grace > 0 || s.CountingSince.IsZero() || s.Now.Sub(s.CountingSince) < stopGrace
 	}
 	return s.Now.Sub(sandbox.AskedAt) < grace
 }
 
+// othersHaveTasks reports whether any owner but this one has a task on the node, even one that has not
+// started yet or has just ended.
+func (s *State) othersHaveTasks(owner string) bool {
+	return slices.ContainsFunc(s.Tasks, func(t Task) bool { return t.Owner != owner })
+}
+
+// othersWait reports whether any owner but this one has a queued task that waits for the node.
+func (s *State) othersWait(owner string) bool {
+	return slices.ContainsFunc(s.QueuedOwners, func(queued string) bool { return queued != owner })
+}
+
 // blockSandboxes blocks the first task, which is a sandbox, and the other sandboxes of its owner that are writing.
-func (s *State) blockSandboxes(h holdings) (actions []Action) {
+func (h holdings) blockSandboxes() (actions []Action) {
+	s := h.state
 	owner := s.Tasks[h.first].Owner
 	for i, t := range s.Tasks {
 		if !t.IsSandbox || t.Owner != owner || t.asked() || t.ended() {
@@ -178,7 +206,8 @@ func (s *State) blockSandboxes(h holdings) (actions []Action) {
 func weight(a Amount) int64 { return a.Bytes + a.Inodes<<10 }
 
 // whyEnded explains to its owner why the first task is ended.
-func (s *State) whyEnded(h holdings) string {
+func (h holdings) whyEnded() string {
+	s := h.state
 	first := &s.Tasks[h.first]
 	written := h.written[first.Owner]
 	images := h.held[first.Owner] - written

@@ -66,7 +66,12 @@ func TestAnEngineThatHangsDoesNotProtectAWriter(t *testing.T) {
 		})
 		hog := &program{owner: "hog", written: 19_500}
 		n.start(hog)
-		time.Sleep(cleanupTimeout + 2*time.Second)
+		time.Sleep(time.Minute)
+		if hog.wasKilled() {
+			t.Error("the program was killed although the removal of an image may only be slow")
+		}
+		hog.write(19_900)
+		time.Sleep(2 * time.Second)
 		if !hog.wasKilled() {
 			t.Error("the program that has filled the disk still runs")
 		}
@@ -127,6 +132,13 @@ func TestNobodyIsEndedForFilesThatNoTaskHasWritten(t *testing.T) {
 				t.Errorf("with %d MiB free, the node is healthy: %t", free, n.isHealthy())
 			}
 		}
+		for _, free := range []int64{1000, 1100} {
+			n.with(func() { n.empty = free + small.written })
+			time.Sleep(recoveryTimeout + 2*time.Second)
+			if n.isHealthy() != (free == 1100) {
+				t.Errorf("after a minute with %d MiB free, the node is healthy: %t", free, n.isHealthy())
+			}
+		}
 	})
 }
 
@@ -139,9 +151,9 @@ func TestASandboxGetsTimeToDeleteFiles(t *testing.T) {
 	}{
 		"alone":                      {free: 700, grace: longGrace},
 		"its own tasks wait":         {free: 700, queued: []string{"hog"}, grace: longGrace},
-		"another owner's tasks wait": {free: 700, queued: []string{"hog", "ann"}, grace: shortGrace},
-		"beside another owner":       {free: 700, other: true, grace: shortGrace},
-		"alone on a critical disk":   {free: 200, grace: shortGrace},
+		"another owner's tasks wait": {free: 700, queued: []string{"hog", "ann"}, grace: maxDelay},
+		"beside another owner":       {free: 700, other: true, grace: maxDelay},
+		"alone on a critical disk":   {free: 200, grace: criticalGrace},
 		"critical, beside another":   {free: 200, other: true},
 		"alone on a full disk":       {free: 10},
 	} {
@@ -163,6 +175,55 @@ func TestASandboxGetsTimeToDeleteFiles(t *testing.T) {
 			}
 		})
 	}
+}
+
+func TestRepeatedShortagesDoNotRenewTheTimeToDeleteFiles(t *testing.T) {
+	for pause, wantEnded := range map[time.Duration]bool{2 * time.Second: true, delayMemory + time.Minute: false} {
+		onNode(t, 10_000, func(n *testNode) {
+			box := &program{owner: "hog", sandbox: true}
+			n.start(box, &program{owner: "ann"})
+			for range 3 {
+				box.write(9300)
+				time.Sleep(maxDelay - 2*time.Second)
+				box.write(0)
+				time.Sleep(pause)
+			}
+			if box.wasKilled() != wantEnded {
+				t.Errorf("with pauses of %s, the sandbox was ended: %t", pause, box.wasKilled())
+			}
+		})
+	}
+}
+
+func TestASandboxThatFillsTheDiskWithImagesGivesWayIfOthersWait(t *testing.T) {
+	onNode(t, 900, func(n *testNode) {
+		var boxes []*program
+		for _, image := range []string{"a", "b", "c"} {
+			boxes = append(boxes, &program{owner: "hog", image: image, sandbox: true})
+		}
+		n.start(boxes...)
+		for _, queued := range []string{"hog", "ann"} {
+			n.SetQueuedOwners([]string{queued})
+			time.Sleep(time.Hour)
+			if ended := slices.ContainsFunc(boxes, (*program).wasKilled); ended != (queued == "ann") {
+				t.Errorf("while %s waits, a sandbox was ended: %t", queued, ended)
+			}
+		}
+	})
+}
+
+func TestCountsForAReservationDoNotDecideALaterShortage(t *testing.T) {
+	onNode(t, 10_000, func(n *testNode) {
+		ann, hog := &program{owner: "ann", written: 2000}, &program{owner: "hog", countTakes: 500 * time.Millisecond}
+		n.start(ann, hog)
+		go n.Reserve(n.t.Context(), lastResort(download("cat", 9000))) // The bubble waits for it.
+		time.Sleep(2 * countTimeout)
+		hog.write(7200)
+		time.Sleep(time.Minute)
+		if ann.wasKilled() || !hog.wasKilled() {
+			t.Errorf("got the events %q, want only the hog killed", n.events)
+		}
+	})
 }
 
 func TestASandboxIsEndedOnlyAsTheLastResort(t *testing.T) {

@@ -13,9 +13,8 @@ import (
 )
 
 const (
-	// A tar needs no reservation up to smallBytes and smallEntries, because a node that takes tasks has that much free.
-	smallBytes   = 4 << 20
-	smallEntries = 256
+	// A tar needs no reservation up to smallBytes, because a node that takes tasks has that much free.
+	smallBytes = 4 << 20
 	// spaceTimeout is how long a sender waits for disk space. It is well below silenceTimeout.
 	spaceTimeout = 20 * time.Second
 )
@@ -25,6 +24,9 @@ type Space struct {
 	Disk  *disk.Manager
 	Owner string
 	Task  task.ID
+	// LastResort sets disk.Request.LastResort. It is true for files that the caller would have to send again if the
+	// task went to another node.
+	LastResort bool
 }
 
 // tarFile is the file in which a tar is stored. It reserves disk space as it grows.
@@ -35,18 +37,18 @@ type tarFile struct {
 
 	// size has the bytes and the entries of the tar so far. The unpacked files will need the same amount again.
 	size        disk.Amount
-	allowed     disk.Amount // size may grow up to this amount without asking the disk again
+	allowed     int64 // the tar may grow to so many bytes without asking the disk again
 	reservation *disk.Reservation
 }
 
 func newTarFile(ctx context.Context, file *os.File, space Space) *tarFile {
-	return &tarFile{File: file, ctx: ctx, space: space, allowed: disk.Amount{Bytes: smallBytes, Inodes: smallEntries}}
+	return &tarFile{File: file, ctx: ctx, space: space, allowed: smallBytes}
 }
 
 // Write implements io.Writer. It fails with ErrDiskFull if the disk has no space for the tar and its unpacked files.
 func (f *tarFile) Write(p []byte) (int, error) {
 	f.size.Bytes += int64(len(p))
-	if f.size.Bytes > f.allowed.Bytes || f.size.Inodes > f.allowed.Inodes {
+	if f.size.Bytes > f.allowed {
 		if err := f.reserveNextPiece(int64(len(p))); err != nil {
 			return 0, err
 		}
@@ -62,8 +64,8 @@ func (f *tarFile) Write(p []byte) (int, error) {
 // piece of the tar.
 func (f *tarFile) reserveNextPiece(unwritten int64) error {
 	piece := disk.NextPiece(f.size.Bytes)
-	f.allowed = disk.Amount{Bytes: f.size.Bytes + piece, Inodes: f.size.Inodes + smallEntries}
-	need := disk.Amount{Bytes: f.allowed.Bytes + unwritten + piece, Inodes: f.allowed.Inodes}
+	f.allowed = f.size.Bytes + piece
+	need := disk.Amount{Bytes: f.allowed + unwritten + piece, Inodes: f.size.Inodes}
 
 	ctx, cancel := context.WithTimeout(f.ctx, spaceTimeout)
 	defer cancel()
@@ -71,8 +73,8 @@ func (f *tarFile) reserveNextPiece(unwritten int64) error {
 	if f.reservation != nil {
 		err = f.reservation.Resize(ctx, need)
 	} else {
-		// The caller is already sending the files, so the task is not passed on to another node lightly.
-		request := disk.Request{Kind: disk.Input, Owner: f.space.Owner, Task: f.space.Task, Need: need, LastResort: true}
+		request := disk.Request{Kind: disk.Input, Owner: f.space.Owner, Task: f.space.Task, Need: need}
+		request.LastResort = f.space.LastResort
 		f.reservation, err = f.space.Disk.Reserve(ctx, request)
 	}
 	switch {

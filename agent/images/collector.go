@@ -130,22 +130,28 @@ func (c *collector) alone(ctx context.Context, do func()) {
 }
 
 // removeOne removes one of the images that have been unused for at least age. It first passes all those images to
-// wanted, and does nothing if wanted returns false. It reports whether it has tried to remove an image.
+// wanted, and does nothing if wanted returns false. If the engine refuses to remove an image, removeOne tries the next.
+// It reports whether an image is gone.
 func (c *collector) removeOne(ctx context.Context, age time.Duration, why string, wanted func([]cached) bool) bool {
-	tried := false
+	gone := false
 	c.alone(ctx, func() {
-		unused := c.unused(age)
-		if len(unused) > 0 && wanted(unused) {
-			c.remove(ctx, nextToRemove(unused), why)
-			tried = true
+		tried := map[string]bool{}
+		for !gone && ctx.Err() == nil {
+			candidates := slices.DeleteFunc(c.unused(age), func(image cached) bool { return tried[image.name] })
+			if len(candidates) == 0 || !wanted(candidates) {
+				return
+			}
+			next := nextToRemove(candidates)
+			tried[next.name] = true
+			gone = c.remove(ctx, next, why)
 		}
 	})
-	return tried
+	return gone
 }
 
 // removeUnused implements disk.Cache.RemoveUnused. If all unused images were in use a moment ago, it waits until one of
 // them may be removed. The disk manager would otherwise end a task although removing an image could still free space.
-func (c *collector) removeUnused(ctx context.Context) (found bool) {
+func (c *collector) removeUnused(ctx context.Context) (removed bool) {
 	const why = "the disk is short"
 	always := func([]cached) bool { return true }
 	if c.removeOne(ctx, requestGrace, why, always) {

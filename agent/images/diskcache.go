@@ -40,12 +40,12 @@ func (d diskCache) DropPartial(ctx context.Context) error {
 }
 
 // RemoveUnused implements disk.Cache.
-func (d diskCache) RemoveUnused(ctx context.Context) (found bool) {
+func (d diskCache) RemoveUnused(ctx context.Context) (removed bool) {
 	return d.collector.removeUnused(ctx)
 }
 
 // RemoveIdle implements disk.Cache.
-func (d diskCache) RemoveIdle(ctx context.Context, lack disk.Amount) (found bool) {
+func (d diskCache) RemoveIdle(ctx context.Context, lack disk.Amount) (removed bool) {
 	// A few images stay on a large disk that something else has filled, because their removal would hardly help.
 	helps := func(idle []cached) bool { return lack.Inodes > 0 || sizeOf(idle) > lack.Bytes/4 }
 	return d.collector.removeOne(ctx, idleAfter, "the disk is filling up", helps)

@@ -39,7 +39,7 @@ func explainByDisk(ctx context.Context, manager *disk.Manager, a *Assignment, be
 		reason = "the disk of its node had no inodes left"
 	}
 	if cause == disk.OwnFiles {
-		result.Reason = reason + ", mostly because of this task's own files"
+		result.Reason = reason + ", mostly because of this task's files and those of its key or team"
 		return
 	}
 	result.Reason = reason + ", mostly because of files that this task had not written"

@@ -174,7 +174,7 @@ func (f *Factory) New(ctx context.Context, a Assignment) *Runner {
 	r.record = recorder{journal: f.cfg.Journal, log: log, times: &r.times,
 		base: journal.Record{AttemptID: a.ID, Spec: a.Spec, CID: a.CID, Owner: a.Owner, StoreURL: a.Store.URL, StoreFolder: a.Store.Folder}}
 	if a.Spec.AwaitFiles {
-		r.arrival = files.NewArrival(files.Space{Disk: f.cfg.Disk, Owner: a.Owner, Task: a.ID.Task})
+		r.arrival = files.NewArrival(files.Space{Disk: f.cfg.Disk, Owner: a.Owner, Task: a.ID.Task, LastResort: true})
 	}
 	return r
 }

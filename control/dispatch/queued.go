@@ -24,7 +24,7 @@ func queuedOwners(sn *state.Snapshot, id task.NodeID) (owners []string) {
 	for owner := range sn.Owners() {
 		for t := range sn.Heads(owner) {
 			read++
-			if mayRunOn(node, t) {
+			if mayRunOn(sn, node, t) {
 				owners = append(owners, owner)
 				break
 			}
@@ -39,9 +39,12 @@ func queuedOwners(sn *state.Snapshot, id task.NodeID) (owners []string) {
 	return owners
 }
 
-// mayRunOn reports whether a task's placement rules allow a node.
-func mayRunOn(node *task.Node, t *task.Task) bool {
+// mayRunOn reports whether a task could be placed on a node if the node were healthy and empty.
+func mayRunOn(sn *state.Snapshot, node *task.Node, t *task.Task) bool {
 	rules := &t.Spec.Placement
 	inZone := len(rules.Zones) == 0 || slices.Contains(rules.Zones, node.Zone)
-	return inZone && state.OpenTo(node, t.Owner) && node.Unmet(rules.Constraints) == nil
+	allowed := inZone && state.OpenTo(node, t.Owner) && node.Unmet(rules.Constraints) == nil
+	suitable := node.Lacks(t.Features()) == 0 && node.LargeEnough(t.Spec.Resources)
+	withinQuota := state.Reached(sn.CeilingsOf(t.Owner), sn.WaitingOf(t.Owner).Held, t.Spec.Resources) == ""
+	return allowed && suitable && withinQuota
 }

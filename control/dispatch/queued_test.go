@@ -13,14 +13,17 @@ import (
 func TestAnUnhealthyNodeLearnsWhoWaitsForIt(t *testing.T) {
 	leading(t, func(b *bench) {
 		a := b.connect("a1", 0)
-		for _, owner := range []string{"ann", "bob", "cat", "dan"} {
+		for _, owner := range []string{"ann", "bob", "cat", "dan", "eve"} {
 			spec := task.Spec{Image: "i", Command: []string{"true"}}.WithDefaults(task.V2, false)
 			if owner == "ann" {
 				spec.Placement.Zones = []string{"another"}
 			}
+			if owner == "cat" {
+				spec.Resources.Memory = 1 << 40
+			}
 			b.propose(state.Submit{Task: &task.Task{ID: task.ID(owner), Owner: owner, Spec: spec}})
 		}
-		for unfit, want := range map[string][]string{"": nil, "its disk is full": {"bob", "cat"}} {
+		for unfit, want := range map[string][]string{"": nil, "its disk is full": {"bob", "dan"}} {
 			for n := range uint64(2) { // The first heartbeat is answered before its reason is committed.
 				beat := &ecsv1.Heartbeat{Number: n, Unfit: unfit}
 				a.in <- &ecsv1.AgentMessage{Kind: &ecsv1.AgentMessage_Heartbeat{Heartbeat: beat}}
