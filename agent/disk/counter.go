@@ -46,9 +46,8 @@ type counter struct {
 	slots    chan struct{} // has one entry for each count in progress
 	workers  *sync.WaitGroup
 
-	free       Amount // the free space at the last sample
-	freeBefore Amount // the free space at the sample before the last one
-	short      bool   // the disk is short
+	free  Amount // the free space at the last sample
+	short bool   // the disk is short
 	// consumed is the sum of all decreases of the free space. No task can have written more than its growth, unless
 	// others have freed space at the same time.
 	consumed       Amount
@@ -74,9 +73,6 @@ type tracked struct {
 	timedOut     bool          // the last count did not reach all files
 	foundNothing bool          // the last count found no files, as happens after the program has exited
 
-	countedWhileShort bool // see Task.CountedWhileShort
-
-	freeAtStart     Amount // see Task.FreeAtStart
 	consumedAtStart Amount // the value of counter.consumed before the attempt appeared
 	consumedAtCount Amount // the value of counter.consumed when the last count began
 
@@ -92,17 +88,15 @@ func (t *tracked) isRunning() bool { return t.Container != nil && t.endedAt.IsZe
 
 // count is the result of counting the files of an attempt. The size may be too low if err is not nil.
 type count struct {
-	of         *tracked
-	size       Amount
-	took       time.Duration
-	err        error
-	whileShort bool // the disk was short when the count began
+	of   *tracked
+	size Amount
+	took time.Duration
+	err  error
 }
 
 // observe records a sample of the disk of the containers.
 func (c *counter) observe(s Sample) {
 	c.consumedBefore = c.consumed
-	c.freeBefore = c.free
 	c.consumed = c.consumed.plus(c.free.minus(s.Free))
 	c.free = s.Free
 }
@@ -121,7 +115,7 @@ func (c *counter) update(attempts map[task.AttemptID]*Attempt) {
 	for id, a := range attempts {
 		t := c.attempts[id]
 		if t == nil {
-			t = &tracked{id: id, countLimit: firstCountLimit, freeAtStart: c.freeBefore.atLeast(c.free)}
+			t = &tracked{id: id, countLimit: firstCountLimit}
 			t.consumedAtStart = c.consumedBefore
 			t.consumedAtCount = c.consumed
 			c.attempts[id] = t
@@ -138,9 +132,6 @@ func (c *counter) update(attempts map[task.AttemptID]*Attempt) {
 func (c *counter) setShort(short bool) {
 	if short && !c.short {
 		c.keepUpToDate(false)
-		for _, t := range c.attempts {
-			t.countedWhileShort = false
-		}
 	}
 	c.short = short
 }
@@ -177,15 +168,6 @@ func (c *counter) isBusy() bool {
 	return false
 }
 
-// describeAll returns the attempts as Decide sees them, in the same order.
-func (c *counter) describeAll(attempts []*tracked) []Task {
-	tasks := make([]Task, len(attempts))
-	for i, t := range attempts {
-		tasks[i] = c.describe(t)
-	}
-	return tasks
-}
-
 // describe returns an attempt as Decide sees it.
 func (c *counter) describe(t *tracked) Task {
 	described := Task{
@@ -201,9 +183,6 @@ func (c *counter) describe(t *tracked) Task {
 		AskedAt:   t.askedAt,
 		Stopping:  t.restriction.stopping,
 		EndedAt:   t.endedAt,
-
-		CountedWhileShort: t.countedWhileShort,
-		FreeAtStart:       t.freeAtStart,
 	}
 	exited := t.Container != nil && (!t.endedAt.IsZero() || t.foundNothing)
 	countedInFull := t.killed && !t.timedOut
@@ -247,7 +226,6 @@ func (c *counter) start(ctx context.Context, t *tracked, prepare func()) {
 	t.counting = true
 	t.consumedAtCount = c.consumed
 	container, limit := t.Container, t.countLimit
-	short := c.short
 	c.workers.Go(func() {
 		prepare()
 		if wait.Send(ctx, c.slots, struct{}{}) != nil {
@@ -258,7 +236,7 @@ func (c *counter) start(ctx context.Context, t *tracked, prepare func()) {
 		defer cancel()
 		began := time.Now()
 		written, err := container.Written(limited)
-		result := count{of: t, size: Amount(written), took: time.Since(began), err: err, whileShort: short}
+		result := count{of: t, size: Amount(written), took: time.Since(began), err: err}
 		_ = wait.Send(ctx, c.results, result) // It fails only when the agent stops.
 	})
 }
@@ -275,9 +253,6 @@ func (c *counter) finish(result count) (matters bool) {
 	t.foundNothing = size.isZero()
 	if t.foundNothing && t.written.Inodes > 0 || result.err != nil && t.restriction.stops > 0 {
 		size = size.atLeast(t.written)
-	}
-	if !t.foundNothing {
-		t.countedWhileShort = result.whileShort && result.err == nil
 	}
 	if !c.isOutdated(t) {
 		t.growth = t.growth.plus(size).minus(t.written)

@@ -153,7 +153,7 @@ func (s *State) whyUnhealthy(asking bool) string {
 		return fmt.Sprintf("the disk with %s has nearly no inodes left: %d are free, and tasks need %d",
 			s.Dir, s.Free.Inodes, needed.Inodes)
 	case asking || s.taskIsGivingWay():
-		return fmt.Sprintf("the disk with %s has no space for an image or for input files until a task has given way", s.Dir)
+		return "the disk with " + s.Dir + " has no space for an image or input files until a task has given way"
 	}
 	return ""
 }

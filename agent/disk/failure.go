@@ -93,44 +93,25 @@ func (h *history) explains(f Failure, now time.Time) bool {
 // retry does less harm than a lost task.
 //
 // The task is at fault if its owner has written fillerShare of the disk and more than all other owners together, and
-// the task has written at least half as much as that owner's largest task. tasks has all attempts on the node.
-func (h *history) whoseFiles(failed Task, tasks []Task) Cause {
+// the task has written at least half as much as that owner's largest task.
+func (h *history) whoseFiles(failed task.AttemptID, owner string, written Amount) Cause {
 	r := h.lacking()
+	own := written.atLeast(h.writers[failed].written).of(r)
 	var ofOwner, ofOtherOwners, largestOfOwner int64
 	for id, w := range h.writers {
 		switch {
-		case id == failed.ID:
-		case w.owner == failed.Owner:
+		case id == failed:
+		case w.owner == owner:
 			ofOwner += w.written.of(r)
 			largestOfOwner = max(largestOfOwner, w.written.of(r))
 		default:
 			ofOtherOwners += w.written.of(r)
 		}
 	}
-	own := h.estimate(failed, tasks, ofOwner+ofOtherOwners)
 	ofOwner += own
 	ownerHasFilled := ofOwner >= h.lowest.Size.times(fillerShare).of(r) && ofOwner > ofOtherOwners
 	if ownerHasFilled && 2*own >= largestOfOwner {
 		return OwnFiles
 	}
 	return OthersFiles
-}
-
-// estimate returns how much a failed task has probably written. ofOthers is what other tasks are known to have written.
-//
-// The program may have exited before its files were counted. It is then charged with the space that has been lost since
-// its start and that other tasks do not account for, unless another task that has exited could have taken that space.
-func (h *history) estimate(failed Task, tasks []Task, ofOthers int64) int64 {
-	r := h.lacking()
-	counted := failed.Written.of(r)
-	unexplained := failed.FreeAtStart.minus(h.lowest.Free).of(r) - ofOthers
-	if failed.CountedWhileShort || unexplained <= counted {
-		return counted
-	}
-	for _, t := range tasks {
-		if t.ID != failed.ID && !t.CountedWhileShort && t.Uncounted.of(r) >= unexplained {
-			return counted
-		}
-	}
-	return unexplained
 }

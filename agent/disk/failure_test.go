@@ -37,6 +37,19 @@ func TestWhoseFilesMadeAProgramFail(t *testing.T) {
 	}
 }
 
+func TestATaskIsNotChargedWithForeignFilesThatAppearWhileItRuns(t *testing.T) {
+	onNode(t, 50_000, func(n *testNode) {
+		failure, failing := Failure{StartedAt: time.Now()}, &program{owner: "ann", written: 10}
+		n.start(failing)
+		time.Sleep(2 * time.Second)
+		n.with(func() { n.empty = 10 })
+		failing.exit()
+		if got, _ := n.Explain(n.t.Context(), failing.id(), failure); got != OthersFiles {
+			t.Errorf("got cause %d, want the files of others", got)
+		}
+	})
+}
+
 func TestALongTaskIsNotChargedWithWhatOthersHaveWrittenAndDeleted(t *testing.T) {
 	onNode(t, 50_000, func(n *testNode) {
 		failure := Failure{StartedAt: time.Now()}

@@ -125,7 +125,8 @@ func (e enforcer) blockForNode(ctx context.Context, t *tracked, lacking Resource
 	why := fmt.Sprintf("the disk of the node is nearly full, and this task has written %s", rounded(t.written.Bytes))
 	if lacking == Inodes {
 		stop = killAllStop // A process can still create empty files while writes are blocked.
-		why = fmt.Sprintf("the disk of the node has nearly no inodes left, and this task has made %d files", t.written.Inodes)
+		why = fmt.Sprintf("the disk of the node has nearly no inodes left, and this task has made %d files",
+			t.written.Inodes)
 	}
 	t.restriction.stops = max(t.restriction.stops, stop-1)
 	e.stop(ctx, t, why+" and may be ended for that")

@@ -214,7 +214,10 @@ func (l *loop) stateOf(v volume, held []*Reservation, tasks []*tracked) State {
 	s.Cache = l.cleaner.state(v.Sample, l.counter.lastRemoval)
 	s.CountingSince = l.counter.since
 	s.QueuedOwners = *l.manager.queuedOwners.Load()
-	s.Tasks = l.counter.describeAll(tasks)
+	s.Tasks = make([]Task, len(tasks))
+	for i, t := range tasks {
+		s.Tasks[i] = l.counter.describe(t)
+	}
 	l.delays.update(&s)
 	s.Delays = l.delays.total
 	return s

@@ -3,10 +3,10 @@ package disk
 import (
 	"context"
 	"log/slog"
-	"slices"
 	"sync/atomic"
 	"time"
 
+	"ecs/agent/runtime"
 	"ecs/internal/task"
 	"ecs/internal/wait"
 )
@@ -116,22 +116,43 @@ func (m *Manager) WasShortSince(ctx context.Context, since time.Time) (short boo
 // files stay on the disk meanwhile, so the shortage lasts until its cause has been found and asked to give way.
 func (m *Manager) Explain(ctx context.Context, id task.AttemptID, f Failure) (cause Cause, lacking Resource) {
 	exitedAt := time.Now()
-	for {
-		pending := false
+	var failed *Attempt
+	// If a call of do fails, the agent is stopping or the task was cancelled, and the cause no longer matters.
+	_ = m.do(ctx, func(l *loop) {
+		l.decideIfLow()
+		if !l.history.explains(f, exitedAt) {
+			return
+		}
+		if t := l.find(id); t != nil {
+			failed = t.Attempt
+		}
+	})
+	if failed == nil {
+		return NotTheDisk, Bytes
+	}
+	written := sizeAfterExit(ctx, failed.Container)
+	for pending := true; pending; {
 		err := m.do(ctx, func(l *loop) {
 			l.decideIfLow()
-			if !l.history.explains(f, exitedAt) {
-				return
-			}
 			pending = l.counter.isBusy()
-			tasks := l.counter.describeAll(l.trackTasks())
-			if i := slices.IndexFunc(tasks, func(t Task) bool { return t.ID == id }); i >= 0 {
-				cause = l.history.whoseFiles(tasks[i], tasks)
-				lacking = l.history.lacking()
-			}
+			cause = l.history.whoseFiles(id, failed.Owner, written)
+			lacking = l.history.lacking()
 		})
-		if err != nil || !pending || wait.Sleep(ctx, slowPause) != nil {
-			return cause, lacking
+		if err != nil || pending && wait.Sleep(ctx, slowPause) != nil {
+			break
 		}
 	}
+	return cause, lacking
+}
+
+// sizeAfterExit counts the files of a container whose program has exited, as far as that is possible in countTimeout.
+func sizeAfterExit(ctx context.Context, container runtime.Container) Amount {
+	sizer, ok := container.(runtime.LayerSizer)
+	if !ok {
+		return Amount{}
+	}
+	ctx, cancel := context.WithTimeout(ctx, countTimeout)
+	defer cancel()
+	size, _ := sizer.LayerSize(ctx) // A size that is too low only causes a needless retry.
+	return Amount(size)
 }

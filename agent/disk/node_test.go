@@ -193,6 +193,11 @@ func (p *program) Written(ctx context.Context) (written runtime.Written, err err
 	return written, nil
 }
 
+func (p *program) LayerSize(context.Context) (written runtime.Written, err error) {
+	p.node.with(func() { written.Bytes = p.size() })
+	return written, nil
+}
+
 func (p *program) kill(reason string) {
 	p.node.with(func() {
 		p.reason = reason

@@ -72,10 +72,6 @@ type Task struct {
 	// Uncounted is the most that its files can occupy, if they can no longer be counted. A count finds no files after
 	// the program has exited, although the files stay on the disk until the container is removed.
 	Uncounted Amount
-	// CountedWhileShort is true if the last count that found its files was complete, and began during a shortage.
-	CountedWhileShort bool
-	// FreeAtStart is the free space of the disk just before the attempt appeared.
-	FreeAtStart Amount
 
 	// AskedAt is when it was blocked or ended to free the disk. It is zero if it was not.
 	AskedAt time.Time

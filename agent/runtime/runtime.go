@@ -232,6 +232,13 @@ type Container interface {
 // Written is the disk space and the number of inodes that files occupy.
 type Written struct{ Bytes, Inodes int64 }
 
+// LayerSizer is implemented by containers whose files can still be counted after their program has exited.
+type LayerSizer interface {
+	// LayerSize returns what the container's writable layer occupies, without its volumes. The number of inodes may be
+	// missing. With an error, LayerSize returns what it has found until then.
+	LayerSize(ctx context.Context) (Written, error)
+}
+
 // Layered is implemented by containers whose image may be unpacked in directories of this machine.
 type Layered interface {
 	// ImageDirs returns the directories of the image's layers, or nil. It is called after Start has returned.

@@ -47,8 +47,8 @@ type Backend interface {
 	KilledFromOutside(ctx context.Context, code int, reported Reported) (unix.Signal, error)
 	// EndedWithEngine reports whether the program may have ended because the engine stopped.
 	EndedWithEngine(ctx context.Context, e initwire.Exit) bool
-	// LayerSize measures the container's writable layer. It is called if the container's mounts don't show the layer's
-	// absolute path. upperDir is the relative path that the mounts show, or empty if the root is not an overlay mount.
+	// LayerSize measures the container's writable layer. It is called if the container's mounts show no absolute path
+	// for that layer, or if the program has exited. upperDir is the relative path that the mounts show, or empty.
 	LayerSize(ctx context.Context, upperDir string) (runtime.Written, error)
 	// Origin describes the container's image. The caller sets the field Included.
 	Origin(ctx context.Context) (runtime.Origin, error)

@@ -165,6 +165,11 @@ func (c *container) Written(ctx context.Context) (runtime.Written, error) {
 	return n, nil
 }
 
+// LayerSize implements runtime.LayerSizer.
+func (c *container) LayerSize(ctx context.Context) (runtime.Written, error) {
+	return c.backend.LayerSize(ctx, "")
+}
+
 // Tunnel implements runtime.Tunneler.
 func (c *container) Tunnel(ctx context.Context) (io.ReadWriteCloser, error) {
 	if err := c.pause.admitCall(ctx); err != nil {

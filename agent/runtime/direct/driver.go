@@ -271,10 +271,9 @@ func (b *backend) KilledFromOutside(ctx context.Context, _ int, reported contain
 
 func (*backend) EndedWithEngine(context.Context, initwire.Exit) bool { return false }
 
-// LayerSize is never called, because the overlay mount of a directly started container shows the full path of its
-// writable layer.
-func (*backend) LayerSize(context.Context, string) (runtime.Written, error) {
-	return runtime.Written{}, errors.ErrUnsupported
+// LayerSize implements container.Backend.
+func (b *backend) LayerSize(ctx context.Context, _ string) (runtime.Written, error) {
+	return container.DiskUse(ctx, b.Container.UpperDir())
 }
 
 // Origin describes the container's image. That is either the unpacked image that the container has pinned, or the image

@@ -178,7 +178,7 @@ func (b *backend) EndedWithEngine(ctx context.Context, e initwire.Exit) bool {
 	return sig != 0 || err != nil
 }
 
-// LayerSize asks the engine only if its storage driver does not use overlay mounts.
+// LayerSize implements container.Backend. Without upperDir it asks the engine, which reports only the bytes.
 func (b *backend) LayerSize(ctx context.Context, upperDir string) (runtime.Written, error) {
 	if upperDir != "" { // the path is relative if there are many layers (moby, overlay2.go, Driver.Get)
 		engine, err := b.engine.Facts(ctx)

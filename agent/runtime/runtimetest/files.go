@@ -212,6 +212,12 @@ func writtenBytes(t *testing.T, h Harness) {
 		t.Errorf("got %d bytes and %v, want the %d of the file and little more", n.Bytes, err, size)
 	}
 	a.kill()
+	if sizer, ok := a.c.(runtime.LayerSizer); ok {
+		n, err := sizer.LayerSize(t.Context())
+		if err != nil || n.Bytes < size || n.Bytes > 2*size {
+			t.Errorf("after the end: got %d bytes and %v, want the %d of the file and little more", n.Bytes, err, size)
+		}
+	}
 	a.remove()
 	if n, err := a.c.Written(t.Context()); n.Bytes != 0 || err != nil {
 		t.Errorf("after the removal: got %d bytes and %v, want none", n.Bytes, err)

@@ -67,7 +67,7 @@ func TestASandboxThatTakesTheInodesGivesWay(t *testing.T) {
 	s.contains(hog.Await(t, box, time.Minute).Reason, "inodes")
 }
 
-func TestARestingSandboxDoesNotCloseItsNode(t *testing.T) {
+func TestARestingSandboxGivesWayOnceOthersWaitForItsNode(t *testing.T) {
 	s := newStage(t, 1)
 	hog, box := s.hog(func() string {
 		d := s.disk()

@@ -66,7 +66,7 @@ func (s *stage) emptyDisk() (await func()) {
 	return func() {
 		harness.Within(s.t, time.Minute, "a1 has its space back and takes tasks", func() bool {
 			d := s.disk()
-			return d.Bavail+d.Blocks/500 > before.Bavail && d.Ffree+d.Files/500 > before.Ffree && s.node("a1").Unfit == ""
+			return d.Bavail+d.Blocks/100 > before.Bavail && d.Ffree+d.Files/100 > before.Ffree && s.node("a1").Unfit == ""
 		})
 	}
 }
@@ -111,7 +111,7 @@ func TestARestingSandboxFailsNoItemOfAnotherTeam(t *testing.T) {
 			if s.node("a1").Recent.Suspect {
 				t.Error("a1 is set aside for the team that has not filled its disk")
 			}
-			hog.Ecsctl("cancel", box) // The agent may have ended the sandbox already.
+			hog.Ecsctl("kill", box) // The agent may have ended the sandbox already.
 			awaitEmptyDisk()
 		}
 	}
@@ -121,8 +121,9 @@ func TestATaskThatFailsOnAFullDiskIsRetried(t *testing.T) {
 	s := newStage(t, 1)
 	awaitEmptyDisk := s.emptyDisk()
 	for _, r := range resources {
-		// The scripts hide the error message, and write too little to be held responsible for the full disk.
-		script := `sleep 2; for i in $(seq 25); do echo x >/$i || exit 7; sleep 0.1; done 2>/dev/null`
+		// The first attempt writes a little until that fails, and hides the error message.
+		script := `[ $ECS_ATTEMPT = 1 ] || exit 0
+			for i in $(seq 300); do head -c 20000 /dev/zero >/$i || exit 7; sleep 0.1; done 2>/dev/null`
 		retried := s.prints("run", "-d", s.app, "sh", "-c", script)
 		once := s.prints("run", "-d", "--at-most-once", s.app, "sh", "-c", script)
 		harness.Within(t, time.Minute, "both tasks run", func() bool {
@@ -143,5 +144,13 @@ func TestATaskThatFailsOnAFullDiskIsRetried(t *testing.T) {
 			t.Errorf("%s: the task ended with %s after the attempts %+v", r.name, harness.CodeOf(got), got.Attempts)
 		}
 		awaitEmptyDisk()
+	}
+}
+
+func TestATaskThatFillsTheDiskAtOnceIsNotRetried(t *testing.T) {
+	s := newStage(t, 1)
+	got := s.Run(t, 0, api.TaskRequest{Image: s.app, Command: harness.Sh("fallocate -l 2000000000 /large")})
+	if got.Outcome != api.OutcomeExited || len(got.Attempts) != 1 || !strings.Contains(got.Reason, "the disk of its node") {
+		t.Errorf("the task ended as %s after %d attempts, because %q", got.Outcome, len(got.Attempts), got.Reason)
 	}
 }

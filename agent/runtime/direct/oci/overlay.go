@@ -70,3 +70,6 @@ func (i Image) makeVolumes(root string) error {
 	}
 	return nil
 }
+
+// UpperDir returns the directory with the files that the container has changed.
+func (c *Container) UpperDir() string { return c.path(upperDir) }
