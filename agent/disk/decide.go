@@ -27,6 +27,9 @@ func Decide(s State) []Action {
 	actions := slices.Concat(s.revocations(), s.cleanup())
 	freeing := s.isFreeing(actions)
 
+	if len(s.Tasks) > 0 && s.below(levelEarly) {
+		actions = append(actions, Action{Step: RemoveContainers})
+	}
 	answers, unmet := s.admit(actions, freeing)
 	actions = append(actions, answers...)
 
@@ -97,7 +100,7 @@ func (s *State) cleanup() []Action {
 func (s *State) wantedFree() Amount {
 	wanted := s.at(levelLow)
 	if s.runningDownloads() > 0 {
-		wanted = s.at(levelDownload)
+		wanted = s.at(levelEarly)
 	}
 	for i := range s.Reservations {
 		if c := &s.Reservations[i]; c.waiting() {

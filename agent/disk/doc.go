@@ -9,6 +9,7 @@
 //
 //	free space below   what happens
 //	1/6 of the disk    Images that have been unused for a minute are removed.
+//	5.75               Ended containers are removed at once. During a download, unused images are removed.
 //	2                  The remains of failed downloads are dropped. Copies for saves are cancelled.
 //	                   Then all unused images are removed, one at a time.
 //	1.25               Running downloads are cancelled, and new ones wait for space.

@@ -172,7 +172,8 @@ func (l *loop) decideFor(v volume, tasks []*tracked) (unhealthy string) {
 	l.recordShortage(&s)
 	if v.hasContainers {
 		l.history.record(&s)
-		l.counter.keepUpToDate(slices.ContainsFunc(actions, func(a Action) bool { return a.Step == CountFiles }))
+		l.counter.keepUpToDate(hasStep(actions, CountFiles))
+		l.manager.setRemovalsNeeded(hasStep(actions, RemoveContainers))
 	}
 	for _, a := range actions {
 		switch a.Step {
@@ -254,11 +255,11 @@ func (l *loop) setUnhealthy(reason string) {
 func (l *loop) pauseFor(v volume) time.Duration {
 	switch {
 	case slices.ContainsFunc(l.reservations, func(r *Reservation) bool { return v.holds(r.claim.Kind) }):
-		return min(slowPause, timeToWrite(v.headroom(levelDownload), fastPause))
+		return min(slowPause, timeToWrite(v.headroom(levelEarly), fastPause))
 	case !v.hasContainers:
 		return longestPause
 	case len(l.counter.attempts) > 0:
-		return timeToWrite(v.headroom(levelShort), fastPause)
+		return min(timeToWrite(v.headroom(levelEarly), slowPause), timeToWrite(v.headroom(levelShort), fastPause))
 	}
 	return timeToWrite(v.headroom(levelShort), slowPause)
 }

@@ -37,10 +37,11 @@ type Node struct {
 // Manager watches the disks of an agent. Its methods are safe for concurrent use. Those with a context wait until Run
 // has been called.
 type Manager struct {
-	cfg          Config
-	calls        chan func(*loop)
-	stopped      chan struct{}
-	queuedOwners atomic.Pointer[[]string]
+	cfg            Config
+	calls          chan func(*loop)
+	stopped        chan struct{}
+	queuedOwners   atomic.Pointer[[]string]
+	removalsNeeded atomic.Pointer[chan struct{}] // see RemovalsNeeded
 }
 
 // New returns a Manager. Run starts it.
@@ -50,6 +51,7 @@ func New(cfg Config) *Manager {
 	}
 	m := &Manager{cfg: cfg, calls: make(chan func(*loop)), stopped: make(chan struct{})}
 	m.SetQueuedOwners(nil)
+	m.removalsNeeded.Store(new(make(chan struct{})))
 	return m
 }
 
@@ -98,6 +100,20 @@ func (m *Manager) do(ctx context.Context, f func(*loop)) error {
 
 // SetQueuedOwners sets State.QueuedOwners. It does not block.
 func (m *Manager) SetQueuedOwners(owners []string) { m.queuedOwners.Store(&owners) }
+
+// RemovalsNeeded returns a channel that is closed as soon as ended containers must be removed without delay. It does
+// not block.
+func (m *Manager) RemovalsNeeded() <-chan struct{} { return *m.removalsNeeded.Load() }
+
+func (m *Manager) setRemovalsNeeded(needed bool) {
+	current := *m.removalsNeeded.Load()
+	switch closed := wait.IsClosed(current); {
+	case needed && !closed:
+		close(current)
+	case !needed && closed:
+		m.removalsNeeded.Store(new(make(chan struct{})))
+	}
+}
 
 // WasShortSince reports whether the disk of the containers is short, or has been short since a time.
 func (m *Manager) WasShortSince(ctx context.Context, since time.Time) (short bool) {

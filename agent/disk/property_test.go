@@ -10,10 +10,6 @@ import (
 
 const propertySeeds = 400
 
-func hasStep(actions []Action, steps ...Step) bool {
-	return slices.ContainsFunc(actions, func(a Action) bool { return slices.Contains(steps, a.Step) })
-}
-
 // runModels lets random disks run for longer than all graces of their sandboxes together, and calls check for each
 // decision. last is true for the last decision about a disk.
 func runModels(t *testing.T, check func(m *model, s State, actions []Action, last bool)) {

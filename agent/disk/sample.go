@@ -56,9 +56,9 @@ const (
 type level float64
 
 const (
-	// levelDownload replaces levelLow for the removal of unused images while a download runs. The removal has to begin
-	// early, because an engine unpacks images faster than it removes them.
-	levelDownload level = 5.75
+	// Below levelEarly, ended containers are removed at once, and so are unused images while a download runs. These
+	// removals have to begin early, because files are written faster than they are removed.
+	levelEarly level = 5.75
 	// Below levelLow, everything that no task uses is removed.
 	levelLow level = 2
 	// A shortage ends at levelRecovered. The gap to levelShort keeps the node's state from changing back and forth.

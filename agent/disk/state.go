@@ -1,6 +1,7 @@
 package disk
 
 import (
+	"slices"
 	"time"
 
 	"ecs/internal/task"
@@ -95,16 +96,17 @@ type Step int
 
 // The steps.
 const (
-	RemoveIdleImage Step = iota + 1 // remove one image that has been unused for a minute
-	DropPartial                     // drop the layers that failed downloads have left
-	RevokeCopy                      // cancel the copy for a save
-	RemoveImage                     // remove one unused image
-	RevokeDownload                  // cancel a download
-	Answer                          // grant or refuse a reservation
-	StopTakingTasks                 // report the node as unhealthy, until a decision lacks this step
-	CountFiles                      // keep the counts of the tasks' files up to date
-	BlockSandbox                    // kill a sandbox's writing processes, and block further writes
-	EndTask                         // end a task or a sandbox
+	RemoveIdleImage  Step = iota + 1 // remove one image that has been unused for a minute
+	RemoveContainers                 // stop postponing the removal of ended containers, until a decision lacks this step
+	DropPartial                      // drop the layers that failed downloads have left
+	RevokeCopy                       // cancel the copy for a save
+	RemoveImage                      // remove one unused image
+	RevokeDownload                   // cancel a download
+	Answer                           // grant or refuse a reservation
+	StopTakingTasks                  // report the node as unhealthy, until a decision lacks this step
+	CountFiles                       // keep the counts of the tasks' files up to date
+	BlockSandbox                     // kill a sandbox's writing processes, and block further writes
+	EndTask                          // end a task or a sandbox
 )
 
 // Action is one thing that Decide wants done.
@@ -119,4 +121,9 @@ type Action struct {
 	Resource Resource
 	// Reason is the text for people, for StopTakingTasks and EndTask.
 	Reason string
+}
+
+// hasStep reports whether any of the actions has one of the steps.
+func hasStep(actions []Action, steps ...Step) bool {
+	return slices.ContainsFunc(actions, func(a Action) bool { return slices.Contains(steps, a.Step) })
 }

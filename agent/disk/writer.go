@@ -139,10 +139,17 @@ func (h holdings) isObvious() bool {
 	return writesFast || h.held[first.Owner] > s.Size.of(h.resource)/2
 }
 
-// endedTasksFreeEnough reports whether the removal of containers will free what the disk lacks.
+// endedTasksFreeEnough reports whether the removal of containers is likely to free what the disk lacks.
 func (h holdings) endedTasksFreeEnough() bool {
 	s := h.state
-	most := h.held[s.Tasks[h.first].Owner]
+	first := s.Tasks[h.first].Owner
+	// A batch of short tasks leaves many files that were never counted. They have to go before its running tasks do.
+	for _, t := range s.Tasks {
+		if t.Owner == first && s.isBeingRemoved(&t) && t.Uncounted.of(h.resource) > 0 {
+			return true
+		}
+	}
+	most := h.held[first]
 	var freed int64
 	for owner, leaving := range h.leaving {
 		// On a disk that was full, the tasks of a smaller owner have probably failed. Their retries need the space again.

@@ -5,6 +5,8 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"ecs/internal/wait"
 )
 
 // In each case, only the first program has to give way.
@@ -99,6 +101,26 @@ func TestNobodyGivesWayForTheFilesOfAProgramThatHasExited(t *testing.T) {
 			}
 		}
 	}
+}
+
+func TestTheEndedTasksOfAnOwnerGoBeforeItsRunningOnes(t *testing.T) {
+	onNode(t, 10_000, func(n *testNode) {
+		running, ended := &program{owner: "ann", written: 2000}, &program{owner: "ann"}
+		n.start(running, ended)
+		time.Sleep(2 * time.Second)
+		needed := n.RemovalsNeeded()
+		if wait.IsClosed(needed) {
+			t.Error("removals are needed on a disk with much space")
+		}
+		ended.write(3000)
+		ended.exit()
+		time.Sleep(removalTakes/2 + 100*time.Millisecond)
+		running.write(6900)
+		time.Sleep(time.Minute)
+		if running.wasKilled() || !wait.IsClosed(needed) {
+			t.Errorf("got the events %q, and removals were needed: %t", n.events, wait.IsClosed(needed))
+		}
+	})
 }
 
 func TestSlowCountsDoNotProtectAProgramThatIsFillingTheDisk(t *testing.T) {

@@ -91,8 +91,9 @@ func (b *burst) current() <-chan struct{} {
 	return b.calm
 }
 
-// await returns when a container that has used that many bytes of memory is to be removed.
-func (b *burst) await(ctx context.Context, memory int64) {
+// await returns when a container that has used that many bytes of memory is to be removed. The container does not wait
+// once diskNeeded is closed, because the files of many ended tasks can fill the disk.
+func (b *burst) await(ctx context.Context, memory int64, diskNeeded <-chan struct{}) {
 	if !b.count(1, memory) {
 		return
 	}
@@ -103,6 +104,8 @@ func (b *burst) await(ctx context.Context, memory int64) {
 		select {
 		case <-calm:
 			_ = wait.Sleep(ctx, burstGap)
+		case <-diskNeeded:
+			return
 		case <-ctx.Done():
 		}
 	}

@@ -28,7 +28,7 @@ func TestRemovalsWaitForABurstWithinLimits(t *testing.T) {
 			var all sync.WaitGroup
 			for range 2 * maxPostponed {
 				waiting.Add(1)
-				all.Go(func() { b.await(t.Context(), c.each); waiting.Add(-1) })
+				all.Go(func() { b.await(t.Context(), c.each, nil); waiting.Add(-1) })
 			}
 			synctest.Wait()
 			got := waiting.Load()

@@ -212,7 +212,8 @@ func (r *Runner) Run(over func(result *task.Result, spooled bool)) (leftover boo
 		r.endPreemption()
 		// The removal is not postponed after a stop, because a stopped program may be filling the disk.
 		if r.life.work.Err() == nil && r.container.state == ended {
-			r.remover.burst.await(r.life.agent, cmp.Or(exit.Usage.MemoryPeak, r.assigned.Spec.Resources.Memory))
+			memory := cmp.Or(exit.Usage.MemoryPeak, r.assigned.Spec.Resources.Memory)
+			r.remover.burst.await(r.life.agent, memory, r.cfg.Disk.RemovalsNeeded())
 		}
 		r.remover.remove(r.life.agent, &r.container)
 	}

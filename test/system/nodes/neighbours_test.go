@@ -154,3 +154,9 @@ func TestATaskThatFillsTheDiskAtOnceIsNotRetried(t *testing.T) {
 		t.Errorf("the task ended as %s after %d attempts, because %q", got.Outcome, len(got.Attempts), got.Reason)
 	}
 }
+
+// The items together write nearly twice as many files as the disk can hold.
+func TestTheFilesOfEndedItemsFailNoLaterItem(t *testing.T) {
+	s := newStage(t, 1)
+	s.batch(api.TaskRequest{Image: s.app, Command: harness.Sh("seq 3000 | xargs touch && sleep 0.2")}, 40)
+}
