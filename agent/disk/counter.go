@@ -23,6 +23,9 @@ const (
 	recountAfter = 30 * time.Second
 	// parallelCounts is how many tasks' files are counted at the same time.
 	parallelCounts = 4
+	// freeingDelay is how long an attempt stays on the list after its container was removed. A file system may report
+	// the space as free only a moment later, and no other task must be ended for those files meanwhile.
+	freeingDelay = 2 * time.Second
 )
 
 // Attempt describes an attempt whose container has not been removed yet.
@@ -79,6 +82,7 @@ type tracked struct {
 	askedAt     time.Time // see Task.AskedAt
 	askedFor    Resource  // what the disk lacked at askedAt
 	endedAt     time.Time // see Task.EndedAt
+	removedAt   time.Time // when its container was seen to be gone; zero before that
 	killed      bool      // this package has ended it
 	restriction restriction
 	reported    reportedSize
@@ -107,9 +111,11 @@ func (c *counter) update(attempts map[task.AttemptID]*Attempt) {
 		if attempts[id] != nil {
 			continue
 		}
-		delete(c.attempts, id)
-		if c.short || t.killed {
-			c.lastRemoval = time.Now()
+		if t.removedAt.IsZero() {
+			c.recordRemoval(t)
+		}
+		if t.written.isZero() || time.Since(t.removedAt) > freeingDelay {
+			delete(c.attempts, id)
 		}
 	}
 	for id, a := range attempts {
@@ -124,6 +130,16 @@ func (c *counter) update(attempts map[task.AttemptID]*Attempt) {
 		if a.Ended && t.endedAt.IsZero() {
 			t.endedAt = time.Now()
 		}
+	}
+}
+
+func (c *counter) recordRemoval(t *tracked) {
+	t.removedAt = time.Now()
+	if t.endedAt.IsZero() {
+		t.endedAt = t.removedAt
+	}
+	if c.short || t.killed {
+		c.lastRemoval = t.removedAt
 	}
 }
 
@@ -186,7 +202,7 @@ func (c *counter) describe(t *tracked) Task {
 	}
 	exited := t.Container != nil && (!t.endedAt.IsZero() || t.foundNothing)
 	countedInFull := t.killed && !t.timedOut
-	if exited && !countedInFull {
+	if exited && !countedInFull && t.removedAt.IsZero() {
 		described.Uncounted = c.consumed.minus(t.consumedAtStart)
 	}
 	return described

@@ -30,6 +30,7 @@ type testNode struct {
 	partial   int64
 	dropFails int // how many further calls of DropPartial fail
 	hangs     bool
+	freesLate time.Duration // how long after a removal the disk reports the space as free
 	unhealthy string
 	events    []string
 }
@@ -102,7 +103,7 @@ func (n *testNode) measure(string) (Sample, bool) {
 		free -= image * mib
 	}
 	for _, p := range n.programs {
-		if !p.removed() {
+		if !p.removed() || time.Since(p.endedAt) < removalTakes+n.freesLate {
 			free -= p.size()
 		}
 	}

@@ -101,6 +101,7 @@ func TestOnlyALargerOwnerGivesWayToAReservation(t *testing.T) {
 			}
 		})
 		n.wantAnswer(lastResort(download("ann", 2000)), nil, maxDelay+removalTakes)
+		time.Sleep(freeingDelay + longestPause)
 		if !box.wasKilled() || !n.isHealthy() {
 			t.Errorf("the sandbox was ended: %t, and the node says %q", box.wasKilled(), n.unhealthy)
 		}

@@ -25,6 +25,7 @@ func TestTheOwnerWhoHoldsTheMostGivesWay(t *testing.T) {
 			empty += p.written
 		}
 		onNode(t, empty, func(n *testNode) {
+			n.with(func() { n.freesLate = time.Second })
 			n.start(all...)
 			time.Sleep(time.Minute)
 			for i, p := range all {
