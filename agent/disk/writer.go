@@ -9,7 +9,7 @@ import (
 const (
 	// countTimeout is how long the choice of a task waits for a new count of every task's files.
 	countTimeout = 10 * time.Second
-	// urgentCountTimeout replaces countTimeout if the disk is critical and it is already clear who fills it.
+	// urgentCountTimeout replaces countTimeout if the disk is critical and one owner holds most of it.
 	urgentCountTimeout = 200 * time.Millisecond
 	// taskEndTimeout is how long a reservation waits for other tasks to end by themselves before a task is ended for it.
 	// The time starts again whenever an image is removed or a download ends.
@@ -104,7 +104,7 @@ func (h holdings) askFirst() []Action {
 func (h holdings) countsArePending() bool {
 	s := h.state
 	timeout := countTimeout
-	if s.below(levelCritical) && h.isObvious() {
+	if s.below(levelCritical) && h.firstHoldsMostOfDisk() {
 		timeout = urgentCountTimeout
 	}
 	if !s.CountingSince.IsZero() && s.Now.Sub(s.CountingSince) >= timeout {
@@ -128,15 +128,10 @@ func (h holdings) countsArePending() bool {
 	return false
 }
 
-// isObvious reports whether the first task is still writing fast, or its owner holds most of the disk.
-func (h holdings) isObvious() bool {
+// firstHoldsMostOfDisk reports whether the first task's owner holds so much that no count can change the choice.
+func (h holdings) firstHoldsMostOfDisk() bool {
 	s := h.state
-	if h.first < 0 {
-		return false
-	}
-	first := &s.Tasks[h.first]
-	writesFast := !first.Outdated && first.Growth.of(h.resource) >= s.at(levelCritical).of(h.resource)
-	return writesFast || h.held[first.Owner] > s.Size.of(h.resource)/2
+	return h.first >= 0 && h.held[s.Tasks[h.first].Owner] > s.Size.of(h.resource)/2
 }
 
 // endedTasksFreeEnough reports whether the removal of containers is likely to free what the disk lacks.

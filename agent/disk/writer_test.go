@@ -124,19 +124,27 @@ func TestTheEndedTasksOfAnOwnerGoBeforeItsRunningOnes(t *testing.T) {
 	})
 }
 
-func TestSlowCountsDoNotProtectAProgramThatIsFillingTheDisk(t *testing.T) {
-	for name, hog := range map[string]*program{
-		"it still writes":         {owner: "hog", written: 9000, perSecond: 2000},
-		"it has most of the disk": {owner: "hog", written: 60_000},
-	} {
-		onNode(t, hog.written+200+hog.perSecond*5/4, func(n *testNode) {
-			n.start(hog, &program{owner: "ann", countTakes: time.Hour})
-			time.Sleep(longestPause + 2*urgentCountTimeout + slowPause)
-			if !hog.wasKilled() {
-				t.Errorf("%s, but it was not killed", name)
-			}
-		})
-	}
+func TestSlowCountsDoNotProtectAProgramThatHasMostOfTheDisk(t *testing.T) {
+	onNode(t, 60_200, func(n *testNode) {
+		hog := &program{owner: "hog", written: 60_000}
+		n.start(hog, &program{owner: "ann", countTakes: time.Hour})
+		time.Sleep(longestPause + 2*urgentCountTimeout)
+		if !hog.wasKilled() {
+			t.Error("the program was not killed")
+		}
+	})
+}
+
+func TestAFastWriterDoesNotGiveWayBeforeALargerOwnerIsCounted(t *testing.T) {
+	onNode(t, 42_000, func(n *testNode) {
+		hog := &program{owner: "hog", written: 40_000, countTakes: 3 * time.Second}
+		ann := &program{owner: "ann", perSecond: 1000}
+		n.start(hog, ann)
+		time.Sleep(countTimeout)
+		if ann.wasKilled() || !hog.wasKilled() {
+			t.Errorf("got the events %q, want only the hog killed", n.events)
+		}
+	})
 }
 
 func TestNobodyIsEndedForFilesThatNoTaskHasWritten(t *testing.T) {
