@@ -12,10 +12,10 @@ import (
 
 const gib = 1 << 30
 
-// setFreeSpace gives the node a disk of 100 GiB, of which free returns the free bytes.
+// setFreeSpace gives the node a disk of 100 GiB. The function free reports how many bytes of that disk are free.
 func (c *cluster) setFreeSpace(free func() int64) { c.freeSpace.Store(&free) }
 
-// measure implements disk.Config.Measure. Without setFreeSpace, no disk can be examined.
+// measure implements disk.Config.Measure. It reports a failure until the test has called setFreeSpace.
 func (c *cluster) measure(string) (disk.Sample, bool) {
 	free := c.freeSpace.Load()
 	if free == nil {
@@ -24,7 +24,7 @@ func (c *cluster) measure(string) (disk.Sample, bool) {
 	return disk.Sample{Dir: "/d", Size: disk.Amount{Bytes: 100 * gib}, Free: disk.Amount{Bytes: (*free)()}}, true
 }
 
-// onDisk runs a test on a node whose disk has 100 GiB, of which so many bytes are free.
+// onDisk runs a test on a node with a disk of 100 GiB. free is the number of bytes that are free at the start.
 func onDisk(t *testing.T, free int64, test func(c *cluster)) {
 	t.Helper()
 	inBubbleAfter(t, func(c *cluster) {
@@ -60,7 +60,8 @@ func TestAProgramIsEndedAtItsDiskLimit(t *testing.T) {
 	})
 }
 
-// Others free as much as the program writes, so the free space never shrinks.
+// The disk's free space stays constant here, as if other programs deleted as much as this program writes. The program
+// must still be killed when it exceeds its disk limit.
 func TestTheDiskLimitHoldsWhileOthersFreeSpace(t *testing.T) {
 	onDisk(t, 50*gib, func(c *cluster) {
 		c.setFreeSpace(func() int64 { return 50 * gib })
@@ -84,7 +85,7 @@ func TestWhoFillsTheDiskIsEnded(t *testing.T) {
 	})
 }
 
-// The disk is full because of something else, so ending programs would not help.
+// Files that belong to no task fill the disk. No program is killed, because that would not free the space.
 func TestAProgramThatFailsOnADiskFullOfOtherFilesIsRetried(t *testing.T) {
 	onDisk(t, 4*gib, func(c *cluster) {
 		fails := command("write 20000000;sleep 1m;exit 3")

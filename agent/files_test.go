@@ -32,8 +32,8 @@ func tarOf(t *testing.T, content string) []byte {
 	return b.Bytes()
 }
 
-// pieces returns a next function for SendFiles that delivers b in pieces. After the last piece, the function returns
-// err. If err is nil, the function instead blocks until its context ends.
+// pieces returns a function that delivers b in small pieces, one per call, for use as the last argument of SendFiles.
+// After the last piece, the function returns err. If err is nil, the function instead blocks until its context ends.
 func pieces(b []byte, err error) func(context.Context) ([]byte, error) {
 	return func(ctx context.Context) ([]byte, error) {
 		if len(b) > 0 {
@@ -60,7 +60,7 @@ func TestFilesAreAwaited(t *testing.T) {
 	inRestarts(t, func(c *cluster, _ *fake.Engine) {
 		tok := c.assign("t1", awaiting("cat /src"))
 		begun := func() error { return nil }
-		time.Sleep(50 * time.Second) // The attempt still accepts files that come this late.
+		time.Sleep(50 * time.Second) // The attempt waits a minute for data, so it still accepts files after this pause.
 		broken := errors.New("broken")
 		good := tarOf(t, "text")
 		if err := c.agent.SendFiles(c.t.Context(), tok, begun, pieces(good[:700], broken)); !errors.Is(err, broken) {
@@ -71,7 +71,9 @@ func TestFilesAreAwaited(t *testing.T) {
 		}
 		hanging := make(chan error)
 		go func() { hanging <- c.agent.SendFiles(c.t.Context(), tok, begun, pieces(good[:700], nil)) }()
-		time.Sleep(50 * time.Second) // The attempt keeps waiting, because each piece restarts its timeout.
+		// The attempt keeps waiting through this second pause, because each piece of data restarts its one-minute
+		// timeout.
+		time.Sleep(50 * time.Second)
 		if err := c.agent.SendFiles(c.t.Context(), tok, begun, pieces(good, io.EOF)); err != nil {
 			t.Errorf("got %v, want the files taken", err)
 		}

@@ -7,32 +7,34 @@ import (
 )
 
 const (
-	// countTimeout is how long the choice of a task waits for a new count of every task's files.
+	// countTimeout is how long the manager waits for every task's files to be counted again before it chooses which
+	// task to end.
 	countTimeout = 10 * time.Second
-	// urgentCountTimeout replaces countTimeout if the disk is critical and one owner holds most of it.
+	// urgentCountTimeout replaces countTimeout if the disk is about to be full and one owner occupies most of the disk.
 	urgentCountTimeout = 200 * time.Millisecond
-	// taskEndTimeout is how long a reservation waits for other tasks to end by themselves before a task is ended for it.
-	// The time starts again whenever an image is removed or a download ends.
+	// taskEndTimeout is how long a request for disk space waits for running tasks to finish. After that time, a task
+	// may be ended to free the space. The time starts again whenever an image is removed or a download ends.
 	taskEndTimeout = 2 * time.Minute
 
-	// longGrace is how long a blocked sandbox may take to delete files if no other owner needs the node.
+	// longGrace is how long a sandbox that was blocked from writing may take to delete files before it is ended. It
+	// applies if no other owner needs the node.
 	longGrace = 5 * time.Minute
-	// criticalGrace replaces longGrace on a critical disk.
+	// criticalGrace replaces longGrace if the disk is about to be full.
 	criticalGrace = 10 * time.Second
-	// maxDelay is how long in total an owner's sandboxes may stay blocked while another owner's tasks run on the node
-	// or wait for it. The time adds up over several shortages, so that an owner cannot keep a node from taking tasks by
+	// maxDelay limits how long an owner's sandboxes may stay blocked from writing while other owners need the node. The
+	// time adds up over several shortages of disk space. An owner could otherwise keep a node from taking tasks by
 	// filling its disk again and again.
 	maxDelay = 10 * time.Second
-	// stopGrace is how long a sandbox without any grace is spared to see whether killing its processes is enough.
-	// That frees the deleted files that the processes had open.
+	// stopGrace is how long the end of a sandbox is postponed even if the sandbox gets no time to delete files. Killing
+	// its processes may free enough space, because that releases the deleted files that they had open.
 	stopGrace = time.Second
 
 	// growthTolerance is how many bytes the files of a sandbox may grow before the sandbox counts as writing.
 	growthTolerance = 1 << 20
 )
 
-// giveWay returns the actions against the task that has to give way, if there is one. A task gives way because the
-// disk is short, or because one of the unmet reservations needs its space.
+// giveWay returns the actions that free disk space by blocking or ending a task, or nil if no task has to free space.
+// Space is freed if the disk has too little for new tasks, or if a waiting reservation in unmet needs the space.
 func (s *State) giveWay(unmet []*Claim) []Action {
 	if s.isShort() {
 		h := s.holdings(s.lack(s.neededForTasks()))
@@ -51,8 +53,9 @@ func (s *State) giveWay(unmet []*Claim) []Action {
 	return nil
 }
 
-// tasksHaveFilledDisk reports whether an owner can be held responsible for a shortage. If something else has filled
-// the disk, the running tasks continue, and may use half of the minimum free space.
+// tasksHaveFilledDisk reports whether the tasks of some owner are to blame for the lack of disk space. If something
+// else has filled the disk, the running tasks continue. They may then use up half of the space that is normally kept
+// free.
 func (h holdings) tasksHaveFilledDisk() bool {
 	s := h.state
 	if h.first < 0 {
@@ -65,18 +68,21 @@ func (h holdings) tasksHaveFilledDisk() bool {
 	if h.mostWritten() >= s.at(threshold).of(h.resource) {
 		return true
 	}
-	// An owner who has written little can still fill a disk with images. That matters once others wait for the node.
+	// An owner who has written little can still fill a disk with images. Such an owner is blamed only if the tasks of
+	// other owners wait for the node.
 	owner := s.Tasks[h.first].Owner
 	return s.othersWait(owner) && h.held[owner] >= s.Size.times(fillerShare).of(h.resource)
 }
 
-// mayEndTasks reports whether a reservation has run out of harmless ways to get its space.
+// mayEndTasks reports whether running tasks may be ended to free disk space for the reservation c. That is allowed only
+// if c's own task can't go to another node, and waiting is unlikely to free the space.
 func (s *State) mayEndTasks(c *Claim) bool {
 	return c.LastResort && (!s.otherTaskWillEnd(c) || s.timeWithoutProgress(c) > taskEndTimeout)
 }
 
-// mustGiveWayTo reports whether the owner who holds the most has to give way to a reservation. That owner must hold
-// more than the reservation's owner would hold with the reserved space. Nobody therefore gives way to their own task.
+// mustGiveWayTo reports whether the owner who occupies the most disk space must free space for the reservation c. That
+// owner must occupy more than c's owner would after c is granted. An owner's task is therefore never ended for another
+// task of the same owner.
 func (h holdings) mustGiveWayTo(c *Claim) bool {
 	s := h.state
 	if h.first < 0 {
@@ -86,7 +92,8 @@ func (h holdings) mustGiveWayTo(c *Claim) bool {
 	return h.held[s.Tasks[h.first].Owner] > h.held[c.Owner]+need
 }
 
-// askFirst blocks or ends the task that gives way first, unless there is a reason to wait.
+// askFirst blocks or ends the task that was chosen to free disk space, which is the task at index h.first. It does
+// nothing while the choice could still change, or if removing ended tasks will free enough.
 func (h holdings) askFirst() []Action {
 	s := h.state
 	if h.countsArePending() || h.endedTasksFreeEnough() {
@@ -99,8 +106,8 @@ func (h holdings) askFirst() []Action {
 	return []Action{{Step: EndTask, Index: h.first, Reason: h.whyEnded()}}
 }
 
-// countsArePending reports whether files that have not been counted yet could change which task gives way. That is
-// likely at first, because the task with the most files takes the longest to count.
+// countsArePending reports whether files that have not been counted yet could change which task is ended. An early
+// choice is often wrong, because the task with the most files takes the longest to count.
 func (h holdings) countsArePending() bool {
 	s := h.state
 	timeout := countTimeout
@@ -112,7 +119,7 @@ func (h holdings) countsArePending() bool {
 	}
 	for i, t := range s.Tasks {
 		if i == h.first && s.below(levelCritical) {
-			continue // The rest of its files can only confirm the choice.
+			continue // This task is already the chosen one, and finding more of its files would not change that.
 		}
 		if t.Outdated {
 			return true
@@ -120,7 +127,7 @@ func (h holdings) countsArePending() bool {
 		if h.first < 0 {
 			continue
 		}
-		// A program that has exited may have filled the disk. The removal of its container then ends the shortage.
+		// Another owner's exited program may have filled the disk. Removing its container would then free the space.
 		if owner := s.Tasks[h.first].Owner; t.Owner != owner && t.Uncounted.of(h.resource) > h.held[owner] {
 			return true
 		}
@@ -128,17 +135,19 @@ func (h holdings) countsArePending() bool {
 	return false
 }
 
-// firstHoldsMostOfDisk reports whether the first task's owner holds so much that no count can change the choice.
+// firstHoldsMostOfDisk reports whether the owner of the task that was chosen to free space occupies more than half of
+// the disk. In that case, no other owner can turn out to occupy more.
 func (h holdings) firstHoldsMostOfDisk() bool {
 	s := h.state
 	return h.first >= 0 && h.held[s.Tasks[h.first].Owner] > s.Size.of(h.resource)/2
 }
 
-// endedTasksFreeEnough reports whether the removal of containers is likely to free what the disk lacks.
+// endedTasksFreeEnough reports whether removing the containers of ended tasks is likely to free enough disk space.
 func (h holdings) endedTasksFreeEnough() bool {
 	s := h.state
 	first := s.Tasks[h.first].Owner
-	// A batch of short tasks leaves many files that were never counted. They have to go before its running tasks do.
+	// Short tasks often end before their files are counted, so their containers may occupy much space. Wait until those
+	// containers are removed before ending a running task of the same owner.
 	for _, t := range s.Tasks {
 		if t.Owner == first && s.isBeingRemoved(&t) && t.Uncounted.of(h.resource) > 0 {
 			return true
@@ -147,7 +156,8 @@ func (h holdings) endedTasksFreeEnough() bool {
 	most := h.held[first]
 	var freed int64
 	for owner, leaving := range h.leaving {
-		// On a disk that was full, the tasks of a smaller owner have probably failed. Their retries need the space again.
+		// If the disk was full, the ended tasks of an owner with few files have probably failed for that reason. Their
+		// space does not count as freed, because their retries will need it again.
 		if !s.WasFull || leaving+h.held[owner] >= most {
 			freed += leaving
 		}
@@ -155,7 +165,7 @@ func (h holdings) endedTasksFreeEnough() bool {
 	return freed >= h.lack
 }
 
-// hasGrace reports whether a sandbox that has to give way still gets time to delete files.
+// hasGrace reports whether a sandbox that must free disk space still gets time to delete files before it is ended.
 func (s *State) hasGrace(sandbox *Task) bool {
 	owner := sandbox.Owner
 	critical := s.below(levelCritical)
@@ -171,7 +181,8 @@ func (s *State) hasGrace(sandbox *Task) bool {
 	case critical:
 		grace = criticalGrace
 	}
-	// Even a sandbox without any grace is blocked first, because killing its processes may free enough.
+	// Even a sandbox that gets no time to delete files is blocked before it is ended. Blocking kills its writing
+	// processes, which may free enough space.
 	if !sandbox.asked() || sandbox.Stopping {
 		return grace > 0 || s.CountingSince.IsZero() || s.Now.Sub(s.CountingSince) < stopGrace
 	}
@@ -189,7 +200,8 @@ func (s *State) othersWait(owner string) bool {
 	return slices.ContainsFunc(s.QueuedOwners, func(queued string) bool { return queued != owner })
 }
 
-// blockSandboxes blocks the first task, which is a sandbox, and the other sandboxes of its owner that are writing.
+// blockSandboxes blocks further writes by the sandbox that was chosen to free disk space. It also blocks the same
+// owner's other sandboxes whose files are growing.
 func (h holdings) blockSandboxes() (actions []Action) {
 	s := h.state
 	owner := s.Tasks[h.first].Owner
@@ -204,10 +216,10 @@ func (h holdings) blockSandboxes() (actions []Action) {
 	return actions
 }
 
-// weight returns a size in bytes that also grows with empty files, each of which counts as 1 KiB.
+// weight combines bytes and inodes into one size in bytes. Each inode adds 1 KiB, so that empty files count too.
 func weight(a Amount) int64 { return a.Bytes + a.Inodes<<10 }
 
-// whyEnded explains to its owner why the first task is ended.
+// whyEnded returns the message that tells an owner why their task was ended to free disk space.
 func (h holdings) whyEnded() string {
 	s := h.state
 	first := &s.Tasks[h.first]

@@ -9,7 +9,7 @@ import (
 	"ecs/internal/wait"
 )
 
-// In each case, only the first program has to give way.
+// In each case, the disk is nearly full, and only the first program in the list must be killed to free space.
 func TestTheOwnerWhoHoldsTheMostGivesWay(t *testing.T) {
 	for name, all := range map[string][]*program{
 		"with several small tasks": {{owner: "hog", written: 900}, {owner: "hog", written: 800}, {owner: "ann", written: 1500}},
@@ -49,7 +49,9 @@ func TestThingsGiveWayInTheirOrder(t *testing.T) {
 		n.with(func() {
 			n.partial = 10
 			n.images = []int64{10, 10}
-			n.dropFails = dropTries - 1 // Good images must not go because the engine is busy for a moment.
+			// Dropping partial layers fails at first, as on a busy engine. That must not cause complete images to be
+			// removed earlier.
+			n.dropFails = dropTries - 1
 		})
 		n.start(&program{owner: "hog", written: 19_500})
 		time.Sleep(3 * time.Second)
@@ -176,7 +178,7 @@ func TestNobodyIsEndedForFilesThatNoTaskHasWritten(t *testing.T) {
 func TestASandboxGetsTimeToDeleteFiles(t *testing.T) {
 	for name, tt := range map[string]struct {
 		free   int64
-		other  bool // another owner's task runs
+		other  bool // other is true if a task of another owner runs on the node.
 		queued []string
 		grace  time.Duration
 	}{
@@ -247,7 +249,8 @@ func TestCountsForAReservationDoNotDecideALaterShortage(t *testing.T) {
 	onNode(t, 10_000, func(n *testNode) {
 		ann, hog := &program{owner: "ann", written: 2000}, &program{owner: "hog", countTakes: 500 * time.Millisecond}
 		n.start(ann, hog)
-		go n.Reserve(n.t.Context(), lastResort(download("cat", 9000))) // The bubble waits for it.
+		// synctest.Test, which onNode calls, waits for this goroutine to end.
+		go n.Reserve(n.t.Context(), lastResort(download("cat", 9000)))
 		time.Sleep(2 * countTimeout)
 		hog.write(7200)
 		time.Sleep(time.Minute)
@@ -259,8 +262,10 @@ func TestCountsForAReservationDoNotDecideALaterShortage(t *testing.T) {
 
 func TestASandboxIsEndedOnlyAsTheLastResort(t *testing.T) {
 	for name, tt := range map[string]struct {
-		limit          int64
-		sizes          []int64 // for two minutes each; 10,000 fill the disk
+		limit int64
+		// sizes lists the successive sizes of the sandbox's files, in MiB. Each size lasts two minutes. A size of
+		// 10,000 fills the disk.
+		sizes          []int64
 		blocked, ended bool
 	}{
 		"far beyond its limit":       {10, []int64{5000, 5000, 5000, 5000}, false, false},

@@ -19,8 +19,8 @@ const (
 	// wait, even if data keeps arriving.
 	silenceTimeout = time.Minute
 	arrivalTimeout = time.Hour
-	// diskFullTimeout is how long an attempt waits for disk space before it leaves the task to
-	// another node.
+	// diskFullTimeout is how long an attempt waits for disk space for its input files. The attempt then fails, so that
+	// the task can run on another node.
 	diskFullTimeout = time.Minute
 )
 
@@ -29,7 +29,7 @@ var (
 	ErrNotAwaited = errors.New("the attempt does not wait for files")
 	// ErrNeverReady means that the attempt has ended before it needed its files. The task's next attempt may need them.
 	ErrNeverReady = errors.New("the attempt has ended before it needed its files")
-	// ErrReplaced means that a later sender has taken over.
+	// ErrReplaced means that an upload was cancelled because a newer request sends the files of the same task.
 	ErrReplaced = errors.New("another request sends the files of this task now")
 )
 
@@ -42,14 +42,14 @@ type Arrival struct {
 	turn  chan struct{} // turn is a semaphore. The sender whose files are being stored holds it.
 
 	mu sync.Mutex
-	// replace cancels the newest sender. It is nil until the first sender connects.
+	// replace cancels the upload of the current sender when a new sender connects. It is nil before the first sender.
 	replace context.CancelCauseFunc
-	// heard is when data last arrived.
+	// heard is the time at which data last arrived from a sender.
 	heard time.Time
 	// problem says why the last sender failed.
 	problem string
-	// full is the time since which every sender has failed on a full disk. It is zero if the last sender failed for
-	// another reason.
+	// full is the time at which uploads began to fail because the disk is full. It is reset to zero when an upload
+	// fails for another reason.
 	full time.Time
 	// unwritable means that the last sender failed on a disk error other than a full disk.
 	unwritable bool
@@ -62,7 +62,7 @@ func NewArrival(space Space) *Arrival {
 	return &Arrival{space: space, ready: make(chan struct{}), over: make(chan struct{}), turn: make(chan struct{}, 1)}
 }
 
-// Close ends the wait, and returns the path of the tar if it has arrived.
+// Close stops waiting for the files. It returns the path of their tar, or "" if the tar has not arrived.
 func (a *Arrival) Close() string {
 	a.mu.Lock()
 	defer a.mu.Unlock()
@@ -79,7 +79,8 @@ func (a *Arrival) note() {
 	a.heard = time.Now()
 }
 
-// Receive stores the tar from one sender. begin is called once the attempt is ready.
+// Receive reads a tar from one sender and stores it in dir. It waits until the attempt is ready for its files, calls
+// begin, and then calls next for each piece of the tar.
 func (a *Arrival) Receive(ctx context.Context, dir string, begin func() error, next func(context.Context) ([]byte, error)) error {
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
@@ -155,7 +156,7 @@ func (a *Arrival) take(path string) bool {
 	return true
 }
 
-// pieceReader reads the pieces of a tar.
+// pieceReader is an io.Reader for a tar that arrives in pieces. It calls next to get each piece.
 type pieceReader struct {
 	ctx  context.Context // ctx ends when another sender replaces this sender.
 	to   *Arrival
@@ -175,7 +176,8 @@ func (s *pieceReader) Read(p []byte) (n int, err error) {
 	return n, nil
 }
 
-// Await lets senders begin, waits for the files and returns the path of their tar. It may be called only once.
+// Await allows the senders to start uploading, waits for the files, and returns the path of their tar. Await may be
+// called only once.
 func (a *Arrival) Await(ctx context.Context) (path string, err error) {
 	a.note()
 	close(a.ready)
@@ -203,8 +205,8 @@ func (a *Arrival) Await(ctx context.Context) (path string, err error) {
 	}
 }
 
-// end stops waiting and returns the path of the tar. If the tar has not arrived, end returns an error, for which why is
-// the default reason.
+// end stops waiting and returns the path of the tar. If the tar has not arrived, end returns an error. The error gives
+// why as the reason, unless the last upload failed because of the node's disk.
 func (a *Arrival) end(why string) (string, error) {
 	if path := a.Close(); path != "" {
 		return path, nil

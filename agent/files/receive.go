@@ -2,10 +2,11 @@
 // trusted. Receive checks the tar while it arrives, so that the caller learns at once if the tar is refused, and why.
 // The memory that Receive uses does not depend on the size of the files.
 //
-// A small tar is part of the request, and so of the Raft log (files_tar). The caller sends a large tar after the
-// request (await_files), and a control node forwards it to the agent of the current attempt. In both cases the agent
-// checks and stores the tar, and links it into the container's /.ecs. ecs-init unpacks the tar, and makes the program's
-// user the owner of the files. If the stored tar is damaged, the attempt ends as interrupted before its program starts.
+// A small tar is part of the task's request (files_tar), and is therefore stored in the Raft log. A large tar is sent
+// after the request (await_files), and a control node forwards it to the agent that runs the task. In both cases the
+// agent checks and stores the tar, and links it into the container's directory /.ecs. The container's first process,
+// ecs-init, unpacks the tar and makes the program's user the owner of the files. If the stored tar is damaged, the
+// attempt ends as interrupted before its program starts.
 package files
 
 import (
@@ -65,7 +66,7 @@ func Receive(ctx context.Context, dir string, from io.Reader, l Limits, space Sp
 	out := bufio.NewWriterSize(io.MultiWriter(f, sum), buffer)
 	arriving := &source{from: from, left: l.Bytes}
 	if err = store(out, arriving, l, &f.size.Inodes); err != nil {
-		// An error of the sender takes precedence, because it is the reason why the tar ended early.
+		// Prefer the error from reading the sender's data, because that error explains why the tar ended early.
 		err = cmp.Or(arriving.err, err)
 	} else {
 		err = out.Flush()

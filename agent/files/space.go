@@ -13,19 +13,21 @@ import (
 )
 
 const (
-	// A tar needs no reservation up to smallBytes, because a node that takes tasks has that much free.
+	// smallBytes is the size up to which a tar is stored without reserving disk space. A node that takes tasks always
+	// has that much space free.
 	smallBytes = 4 << 20
-	// spaceTimeout is how long a sender waits for disk space. It is well below silenceTimeout.
+	// spaceTimeout is how long an upload waits for disk space. It is well below silenceTimeout, so that the attempt
+	// does not give up on its files during this wait.
 	spaceTimeout = 20 * time.Second
 )
 
-// Space says where the files of a task get their disk space. The zero value imposes no limit.
+// Space tells Receive which disk manager to ask for space, and for which task. The zero value imposes no limit.
 type Space struct {
 	Disk  *disk.Manager
 	Owner string
 	Task  task.ID
-	// LastResort sets disk.Request.LastResort. It is true for files that the caller would have to send again if the
-	// task went to another node.
+	// LastResort allows other owners' tasks to be ended to free the space (see disk.Request.LastResort). It is true if
+	// moving the task to another node would force the caller to send the files again.
 	LastResort bool
 }
 
@@ -35,9 +37,9 @@ type tarFile struct {
 	ctx   context.Context
 	space Space
 
-	// size has the bytes and the entries of the tar so far. The unpacked files will need the same amount again.
+	// size counts the bytes and the entries of the tar so far. Unpacking the tar will need as much space again.
 	size        disk.Amount
-	allowed     int64 // the tar may grow to so many bytes without asking the disk again
+	allowed     int64 // allowed is the size in bytes that the tar may reach before more disk space has to be reserved.
 	reservation *disk.Reservation
 }
 
@@ -60,8 +62,8 @@ func (f *tarFile) Write(p []byte) (int, error) {
 	return n, err
 }
 
-// reserveNextPiece reserves space for the unpacked files, for the bytes that are about to be written, and for the next
-// piece of the tar.
+// reserveNextPiece reserves disk space so that the tar can grow further. The reservation covers the pending write of
+// unwritten bytes, the next piece of the tar, and the files that will be unpacked from the tar.
 func (f *tarFile) reserveNextPiece(unwritten int64) error {
 	piece := disk.NextPiece(f.size.Bytes)
 	f.allowed = f.size.Bytes + piece
@@ -86,7 +88,7 @@ func (f *tarFile) reserveNextPiece(unwritten int64) error {
 	return ErrDiskFull
 }
 
-// Close closes the file and ends its reservation.
+// Close closes the file and releases the disk space that was reserved for it.
 func (f *tarFile) Close() error {
 	if f.reservation != nil {
 		f.reservation.Release()

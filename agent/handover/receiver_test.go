@@ -46,7 +46,8 @@ func spoolIn(t *testing.T, dir string) *spool.Spool {
 	return s
 }
 
-// leavers simulates the output servers of leaving agents. The maps' key is the address that a transfer request names.
+// leavers simulates the output servers of agents that are leaving the cluster. Both maps are keyed by the agent's
+// address.
 type leavers struct {
 	t         *testing.T
 	listeners map[string]*bufconn.Listener
@@ -75,7 +76,7 @@ func (l *leavers) dial(addr string) (*grpc.ClientConn, error) {
 		grpc.WithContextDialer(func(ctx context.Context, _ string) (net.Conn, error) { return listener.DialContext(ctx) }))
 }
 
-// scripted is an output server that handles every read with a function from the test.
+// scripted is a fake output server. It handles every Read call with the function read, which the test supplies.
 type scripted struct {
 	rpc.UnimplementedOutputServer
 	read func(*ecsv1.OutputRequest, grpc.ServerStreamingServer[ecsv1.OutputChunk]) error
@@ -85,7 +86,7 @@ func (s *scripted) Read(q *ecsv1.OutputRequest, to grpc.ServerStreamingServer[ec
 	return s.read(q, to)
 }
 
-// taker runs a Receiver.
+// taker is a Receiver that runs in the background of a test.
 type taker struct {
 	*Receiver
 	t   *testing.T
@@ -102,7 +103,7 @@ func taking(t *testing.T, s *spool.Spool, from *leavers) *taker {
 	return r
 }
 
-// await waits for the next result.
+// await waits until the receiver reports the result of a transfer, and returns that result.
 func (r *taker) await() *ecsv1.Taken {
 	r.t.Helper()
 	limit := time.NewTimer(20 * time.Second)
@@ -154,7 +155,7 @@ func wantNothing(t *testing.T, s *spool.Spool, dir string) {
 	}
 }
 
-// finished adds an attempt's output to the spool of a leaving agent.
+// finished writes out to s as the stdout of a finished attempt. s is the output store of the agent that is leaving.
 func finished(t *testing.T, s *spool.Spool, m *ecsv1.Take, out []byte) {
 	t.Helper()
 	e := s.Create(wire.ToAttemptID(m.GetToken()), 16<<20)
@@ -164,8 +165,8 @@ func finished(t *testing.T, s *spool.Spool, m *ecsv1.Take, out []byte) {
 	e.Finish()
 }
 
-// Once output is reported as received, it can be read without the agent that has left. This remains true after a
-// restart of the receiver.
+// Once the receiver has reported an output as received, the output can be read even though the sending agent is gone.
+// The output also survives a restart of the receiver.
 func TestWhatWasTakenOutlivesBoth(t *testing.T) {
 	from, dir := newLeavers(t), t.TempDir()
 	source := spoolIn(t, t.TempDir())
@@ -181,7 +182,7 @@ func TestWhatWasTakenOutlivesBoth(t *testing.T) {
 	r := taking(t, s, from)
 	leaver.Grant(&ecsv1.Grant{Token: m.GetToken(), Node: "taker"})
 	r.Start(m)
-	r.Start(m) // The repeated request shares one response with the first request.
+	r.Start(m) // A duplicate of a running request gets no result of its own.
 	if a := r.await(); a.GetProblem() != "" || a.GetToken().GetTask() != "t1" {
 		t.Fatalf("got %v, want it received", a)
 	}
@@ -199,7 +200,7 @@ func TestWhatWasTakenOutlivesBoth(t *testing.T) {
 	wantWhole(t, s, m, spool.Stdout, out)
 }
 
-// Every failure is reported with its reason, and leaves nothing in the spool.
+// Every failed transfer is reported with its reason, and leaves nothing in the receiver's output store.
 func TestWhatDoesNotComeWholeIsNotTaken(t *testing.T) {
 	out := bytesOf(100_000, 2)
 	send := func(to grpc.ServerStreamingServer[ecsv1.OutputChunk], at int64, p []byte) error {
@@ -405,8 +406,8 @@ func TestCancelledRequestsLeaveNothing(t *testing.T) {
 			<-began
 		}
 	}
-	// Cancel the waiting transfer first. Cancelling the running transfer frees a slot, in which the waiting transfer
-	// could otherwise start.
+	// Cancel the waiting transfer first. In the opposite order, the waiting transfer could start as soon as the running
+	// transfer is cancelled.
 	waits, works := requests[maxTransfers], requests[0]
 	r.Cancel(wire.ToAttemptID(waits.GetToken()))
 	r.Cancel(wire.ToAttemptID(works.GetToken()))
@@ -424,9 +425,10 @@ func TestCancelledRequestsLeaveNothing(t *testing.T) {
 	wantNothing(t, s, dir)
 }
 
-// A result that could not be sent is sent by the next session.
+// If the result of a transfer can't be sent to the leader, it is sent again over the next connection to the leader.
 func TestAnswersOutliveTheirSession(t *testing.T) {
-	r := NewReceiver(nil, nil, slog.New(slog.DiscardHandler)) // it accepts no output
+	// Without an output store, the receiver refuses every transfer at once.
+	r := NewReceiver(nil, nil, slog.New(slog.DiscardHandler))
 	for _, id := range []string{"t1", "t2"} {
 		r.Start(&ecsv1.Take{Token: &ecsv1.Token{Task: id, Attempt: 1, Epoch: 1}})
 	}

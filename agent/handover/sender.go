@@ -1,8 +1,8 @@
 // Package handover moves the output of finished tasks to other agents when a node leaves permanently. The leader
 // chooses an agent for each output, and that agent fetches the output from the leaving node.
 //
-// The leader takes one output of each owner in turn, and begins with each owner's newest output. The receiving agents
-// check lengths and hashes, and one Raft log entry records the new locations.
+// The leader alternates between the owners of the tasks, and moves each owner's newest output first. The receiving
+// agents check the length and the hash of each output. One Raft log entry records the new locations.
 package handover
 
 import (
@@ -24,8 +24,8 @@ const (
 	// silenceTimeout is how long a Sender waits for the leader's first progress report. It is long enough for an
 	// election. Leaders of earlier versions send no such reports.
 	silenceTimeout = 15 * time.Second
-	// grantTimeout is how long another agent's read waits for the leader's message that permits it. The read can arrive
-	// first, because it uses a different connection.
+	// grantTimeout is how long another agent's request for an output waits for the leader's permission to arrive. The
+	// request can arrive before the permission, because the two use different connections.
 	grantTimeout = 5 * time.Second
 )
 
@@ -36,10 +36,10 @@ var errNotGranted = errors.New("the leader has not permitted it")
 type Progress struct {
 	// Within is the time limit of the handover. It is 0 if the handover has not started.
 	Within time.Duration
-	// Total counts the results that have more output than the task's record holds. Moved counts the results whose
-	// output has been moved.
+	// Total counts the task results whose output has to be moved, because it is too large to be kept in the task's
+	// record. Moved counts the results whose output has been moved.
 	Total, Moved int
-	// Lost counts the results whose output could not be moved, as when no agent had space for it.
+	// Lost counts the results whose output could not be moved, for example because no agent had space for it.
 	Lost int
 	// Bytes is the size of all the output. ByBytes is the size of the output that has been moved.
 	Bytes, ByBytes int64
@@ -52,7 +52,8 @@ func (h Progress) String() string {
 	return fmt.Sprintf("%d of %d outputs moved to other agents, %d of %d KiB", h.Moved, h.Total, h.ByBytes>>10, h.Bytes>>10)
 }
 
-// Sender is the leaving node's side of a handover. Its methods are safe for concurrent use.
+// Sender runs on a node that is leaving the cluster, and lets other agents fetch the node's task output. Its methods
+// are safe for concurrent use.
 type Sender struct {
 	spool *spool.Spool
 	log   *slog.Logger
@@ -62,9 +63,10 @@ type Sender struct {
 
 	mu struct {
 		sync.Mutex
-		now     Progress
-		grants  map[readGrant]bool
-		granted chan struct{} // Every grant closes and replaces this channel, to wake the waiting reads.
+		now    Progress
+		grants map[readGrant]bool
+		// granted wakes the reads that wait for permission. Each call of Grant closes this channel and replaces it.
+		granted chan struct{}
 	}
 }
 
@@ -82,11 +84,11 @@ func NewSender(s *spool.Spool, log *slog.Logger) *Sender {
 	return h
 }
 
-// Started returns a channel that is closed when the handover begins. Every session then asks its leader to organise the
-// handover.
+// Started returns a channel that is closed when the handover begins. From then on, the agent asks every leader that it
+// connects to for a handover of its output.
 func (h *Sender) Started() <-chan struct{} { return h.asked }
 
-// Run waits until other agents have fetched this node's output, but no longer than within. Output that has not been
+// Run waits until other agents have fetched this node's output. within is the time limit. Output that has not been
 // fetched by then is lost.
 func (h *Sender) Run(ctx context.Context, within time.Duration) {
 	if _, disk := h.spool.Usage(); disk == 0 || within <= 0 {
@@ -121,7 +123,7 @@ func (h *Sender) Run(ctx context.Context, within time.Duration) {
 	}
 }
 
-// Progress returns what the leader has reported last.
+// Progress returns the progress of the handover, as the leader last reported it.
 func (h *Sender) Progress() Progress {
 	h.mu.Lock()
 	defer h.mu.Unlock()
@@ -152,7 +154,8 @@ func (h *Sender) Grant(m *ecsv1.Grant) {
 	h.mu.granted = make(chan struct{})
 }
 
-// MayRead implements server.Grants. It waits a short time for the leader's grant.
+// MayRead implements server.Grants. It returns nil if the leader permits node to read the output of the attempt id. It
+// waits up to grantTimeout for that permission to arrive.
 func (h *Sender) MayRead(ctx context.Context, node string, id task.AttemptID) error {
 	if wait.IsClosed(h.asked) && h.awaitGrant(ctx, node, id) {
 		return nil

@@ -20,8 +20,8 @@ import (
 const (
 	probeEvery   = 5 * time.Second
 	probeTimeout = 5 * time.Second
-	// probePause is the minimum time between two probes of the engine. It matters because each interrupted attempt
-	// triggers an extra probe.
+	// probePause is the minimum time between two probes of the engine. Each interrupted attempt triggers an extra
+	// probe, so many interruptions would otherwise flood the engine with probes.
 	probePause = time.Second
 	// slowProbes is how many consecutive probes have to time out before the node is unhealthy. One timeout is not
 	// enough, because a probe can be slow while the machine starts many containers.
@@ -46,10 +46,11 @@ type Config struct {
 // use.
 type Monitor struct {
 	cfg      Config
-	changed  chan struct{} // StateChanged returns this channel.
-	features chan struct{} // FeaturesChanged returns this channel.
-	missing  chan struct{} // missing signals that an attempt uses an image that is not in the list.
-	failed   chan struct{} // failed signals that an attempt was interrupted, so the engine may be down.
+	changed  chan struct{} // changed signals that the result of State has changed.
+	features chan struct{} // features signals that the container engine's features have changed.
+	// missing signals that an attempt uses an image that is not yet in the list of the node's images.
+	missing chan struct{}
+	failed  chan struct{} // failed signals that an attempt was interrupted, so the engine may be down.
 
 	mu struct {
 		sync.Mutex
@@ -57,7 +58,9 @@ type Monitor struct {
 		unfit   string // unfit says why the engine cannot run tasks.
 		journal string // journal says why the journal cannot be written.
 		disk    string // disk says why the node's disks allow no new tasks.
-		outer   string // outer keeps the first reason from Config.Unfit until that function returns "".
+		// outer is the reason for taking no tasks that Config.Unfit has returned. The first reason is kept until
+		// Config.Unfit returns "".
+		outer   string
 		leaving string
 		images  []string
 		version int // version counts the changes of the images field.
@@ -70,8 +73,8 @@ func New(cfg Config) *Monitor {
 		missing: make(chan struct{}, 1), failed: make(chan struct{}, 1)}
 }
 
-// StateChanged returns a channel that receives a signal when the result of State has changed. The session then sends a
-// heartbeat at once.
+// StateChanged returns a channel that receives a signal when the result of State has changed. The agent then sends a
+// heartbeat to the leader at once.
 func (h *Monitor) StateChanged() <-chan struct{} { return h.changed }
 
 // FeaturesChanged returns a channel that receives a signal when the engine's features have changed. The leader then
@@ -93,7 +96,7 @@ func (h *Monitor) Run(ctx context.Context) {
 			probed = time.Now()
 			probe.Reset(probeEvery)
 		case <-h.failed:
-			// After a timeout, an early probe would give a busy engine less time to recover.
+			// Probe early only if the last probe did not time out. A busy engine needs the full interval to recover.
 			if slow == 0 {
 				probe.Reset(max(0, probePause-time.Since(probed)))
 			}
@@ -109,8 +112,8 @@ func (h *Monitor) Run(ctx context.Context) {
 	}
 }
 
-// probe calls the engine once. slow is the number of consecutive probes that have timed out, and probe returns the
-// updated number.
+// probe checks once whether the container engine works. slow is the number of consecutive probes that have timed out so
+// far. probe returns the updated number.
 func (h *Monitor) probe(ctx context.Context, slow int) int {
 	limited, cancel := context.WithTimeout(ctx, probeTimeout)
 	defer cancel()
@@ -170,7 +173,8 @@ func (h *Monitor) setUnfit(why string) {
 	wait.Notify(h.changed)
 }
 
-// checkJournal records whether the journal can be written. No attempt can start without the journal.
+// checkJournal records whether the agent can write its journal, the on-disk record of its attempts. No attempt can
+// start without the journal.
 func (h *Monitor) checkJournal() {
 	why := ""
 	if err := h.cfg.Journal.Check(); err != nil {
@@ -196,10 +200,10 @@ func (h *Monitor) SetDiskProblem(why string) {
 	wait.Notify(h.changed)
 }
 
-// TouchDisk makes a tiny write to the disk of images and containers. It blocks while that disk hangs.
+// TouchDisk makes a tiny write to the disk that holds the images and containers. It blocks while that disk hangs.
 func (h *Monitor) TouchDisk() {
 	engine := h.Engine()
-	// The error is ignored, because a disk that refuses the write does not hang.
+	// The error is ignored, because only a hang matters here, and a disk that returns an error has responded.
 	_ = os.Chtimes(cmp.Or(engine.Layers, engine.Dir), time.Now(), time.Time{})
 }
 
@@ -212,7 +216,7 @@ func (h *Monitor) Leave(why string) {
 	wait.Notify(h.changed)
 }
 
-// listImages updates the list of images.
+// listImages refreshes the list of the node's images, and passes the images that have disappeared to Config.Removed.
 func (h *Monitor) listImages(ctx context.Context) {
 	limited, cancel := context.WithTimeout(ctx, probeTimeout)
 	defer cancel()
@@ -229,7 +233,8 @@ func (h *Monitor) listImages(ctx context.Context) {
 	var gone []string
 	if !same {
 		for _, ref := range h.mu.images {
-			// A list of the maximum length may have been truncated, so an image that it lacks may still exist.
+			// The list is cut off at task.MaxHoldings entries. If the list is that long, an image that is not listed
+			// may still be on the node.
 			if _, found := slices.BinarySearch(list, ref); !found && len(list) < task.MaxHoldings {
 				gone = append(gone, ref)
 			}
@@ -257,18 +262,21 @@ func (h *Monitor) ImageUsed(ref string) {
 	}
 }
 
-// AttemptInterrupted is called after an interrupted attempt, and triggers a probe. A node whose
-// engine is down would otherwise use up the retries of tasks until its next regular probe.
+// AttemptInterrupted is called after an attempt was interrupted, and triggers an early probe of the container engine.
+// If the engine is down, the node would otherwise keep failing tasks until the next regular probe, and use up their
+// retries.
 func (h *Monitor) AttemptInterrupted() { wait.Notify(h.failed) }
 
 // State is the part of a heartbeat that describes the node.
 type State struct {
-	Unfit   string   // Unfit says why the node takes no tasks. It is empty if the node is healthy.
-	Images  []string // Images is sorted and includes stored layers. It must not be modified.
-	Version int      // Version increases whenever Images changes.
+	Unfit string // Unfit says why the node takes no tasks. It is empty if the node is healthy.
+	// Images is the sorted list of the node's images. It also has entries for single layers (see task.StoredLayerRef).
+	// The caller must not modify it.
+	Images  []string
+	Version int // Version increases whenever Images changes.
 }
 
-// ImageNames returns Images without the stored layers.
+// ImageNames returns a copy of Images without the entries that stand for single layers.
 func (s State) ImageNames() []string {
 	return slices.DeleteFunc(slices.Clone(s.Images), task.IsStoredLayerRef)
 }
@@ -288,7 +296,7 @@ func (h *Monitor) State() State {
 	return State{Unfit: cmp.Or(h.mu.leaving, h.mu.unfit, h.mu.engine.Unfit, h.mu.outer, h.mu.journal, h.mu.disk), Images: h.mu.images, Version: h.mu.version}
 }
 
-// Engine returns what the last successful probe found.
+// Engine returns the description of the container engine from the last successful probe.
 func (h *Monitor) Engine() runtime.Engine {
 	h.mu.Lock()
 	defer h.mu.Unlock()

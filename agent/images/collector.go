@@ -16,10 +16,11 @@ import (
 )
 
 const (
-	// requestGrace is how long an image is protected from removal after a task has asked for it. During that time,
-	// Users.Running may not list the image yet.
+	// requestGrace is how long an image is protected from removal after a task has asked for it. The protection is
+	// needed because Users.Running reports the image as in use only a moment later.
 	requestGrace = time.Second
-	// idleAfter is how long an image must have been unused before it may be removed from a disk that is not short.
+	// idleAfter is how long an image must have been unused before it may be removed. When disk space runs low, images
+	// are removed sooner.
 	idleAfter = time.Minute
 	// retryRemovalAfter is how long the collector skips an image after its removal has failed.
 	retryRemovalAfter = 10 * time.Second
@@ -27,11 +28,11 @@ const (
 
 // imageSet is a list of images that this agent has fetched.
 type imageSet interface {
-	// list returns the images of the set, and sets the last use of the running images to now. running is the result of
-	// Users.Running.
+	// list returns the images of the set. It also sets the time of last use to now for each image in running. running
+	// is the result of Users.Running, and maps each owner to the digests of the images in use.
 	list(running map[string][]string) []cached
-	// remove removes an image. If the image is already gone or no longer belongs to the agent, remove only drops its
-	// record, and removed is false. The error is runtime.ErrImageInUse if a container uses the image.
+	// remove removes an image. If the image is already gone or no longer belongs to the agent, remove only drops the
+	// record of the image and returns false. The error is runtime.ErrImageInUse if a container uses the image.
 	remove(ctx context.Context, name string) (removed bool, err error)
 }
 
@@ -45,12 +46,12 @@ type cached struct {
 	layers []loadedLayer
 }
 
-// sizeOf returns the total size of the images, in which a shared layer counts once. The engine shares a layer only
-// between images that have the same layers below it.
+// sizeOf returns the total size of the images, and counts a shared layer only once. In the engine, two images share a
+// layer only if all the layers below that layer are the same too.
 func sizeOf(images []cached) (total int64) {
 	// A position identifies a layer together with the layers below it. Each position gets a number, starting at 1.
 	type position struct {
-		below int // This is the number of the position below, or 0 for the lowest layer.
+		below int // below is the number assigned to the position of the next lower layer. It is 0 for the lowest layer.
 		id    string
 	}
 	numbers := make(map[position]int)
@@ -63,7 +64,8 @@ func sizeOf(images []cached) (total int64) {
 				numbers[at] = number
 				total += l.Bytes
 			}
-			// An absolute ID is a directory that the agent has unpacked. Such a layer is shared whatever lies below it.
+			// An ID that is an absolute path names a directory into which the agent itself has unpacked a layer. Images
+			// share such a layer even if their lower layers differ.
 			if !filepath.IsAbs(l.ID) {
 				at.below = numbers[at]
 			}
@@ -72,7 +74,8 @@ func sizeOf(images []cached) (total int64) {
 	return total
 }
 
-// collector removes pulled and stored images. Its methods are safe for concurrent use.
+// collector removes images that the agent has fetched from registries or from the cluster's object store. Its methods
+// are safe for concurrent use.
 type collector struct {
 	cfg    Config
 	sets   []imageSet
@@ -80,7 +83,7 @@ type collector struct {
 	users  Users
 	// failedAt maps the name of an image to the time at which its removal last failed.
 	failedAt sync.Map
-	// turn is a semaphore with a capacity of one. It is held during a removal.
+	// turn is a semaphore that lets only one removal run at a time.
 	turn chan struct{}
 }
 
@@ -129,9 +132,9 @@ func (c *collector) alone(ctx context.Context, do func()) {
 	}
 }
 
-// removeOne removes one of the images that have been unused for at least age. It first passes all those images to
-// wanted, and does nothing if wanted returns false. If the engine refuses to remove an image, removeOne tries the next.
-// It reports whether an image is gone.
+// removeOne removes one of the images that have been unused for at least age, and reports whether it succeeded. It
+// first passes the candidates to the function wanted, and removes nothing if wanted returns false. If the engine
+// refuses to remove an image, removeOne tries the next candidate.
 func (c *collector) removeOne(ctx context.Context, age time.Duration, why string, wanted func([]cached) bool) bool {
 	gone := false
 	c.alone(ctx, func() {
@@ -149,8 +152,9 @@ func (c *collector) removeOne(ctx context.Context, age time.Duration, why string
 	return gone
 }
 
-// removeUnused implements disk.Cache.RemoveUnused. If all unused images were in use a moment ago, it waits until one of
-// them may be removed. The disk manager would otherwise end a task although removing an image could still free space.
+// removeUnused implements disk.Cache.RemoveUnused. An image can't be removed within requestGrace of its last use. If
+// only such images are left, removeUnused waits for that time and tries again. The disk manager would otherwise end a
+// task although removing an image could still free space.
 func (c *collector) removeUnused(ctx context.Context) (removed bool) {
 	const why = "the disk is short"
 	always := func([]cached) bool { return true }
@@ -163,7 +167,8 @@ func (c *collector) removeUnused(ctx context.Context) (removed bool) {
 	return c.removeOne(ctx, requestGrace, why, always)
 }
 
-// trim removes the records of failed pulls. It then removes idle images until they fit into Config.CacheBytes.
+// trim removes the records of failed pulls. It then removes images that have been unused for idleAfter, until the
+// remaining idle images fit into Config.CacheBytes.
 func (c *collector) trim(ctx context.Context) {
 	c.alone(ctx, func() {
 		for _, image := range c.unused(idleAfter) {
@@ -205,7 +210,7 @@ func (c *collector) removeDamaged(ctx context.Context, names []string) (gone boo
 	return gone
 }
 
-// remove removes an image unless a container uses it, and reports whether its set no longer has the image.
+// remove removes an image unless a container uses it. It returns true if the image is no longer in its imageSet.
 func (c *collector) remove(ctx context.Context, image cached, why string) bool {
 	id := cmp.Or(c.damage.IDOf(image.name), image.name)
 	removed, err := image.set.remove(ctx, image.name)
@@ -224,7 +229,8 @@ func (c *collector) remove(ctx context.Context, image cached, why string) bool {
 	return true
 }
 
-// engineImageSet implements imageSet for images that the engine holds, whether they were pulled or loaded.
+// engineImageSet implements imageSet for images that the container engine holds. These images were either pulled from a
+// registry or loaded from the cluster's object store.
 type engineImageSet struct {
 	images interface {
 		list(running map[string][]string) []cached
@@ -241,8 +247,8 @@ func (s engineImageSet) list(running map[string][]string) []cached {
 	return all
 }
 
-// remove implements imageSet. If somebody has tagged a pulled image, the image no longer belongs to the agent. It then
-// stays on the engine, and only its record is dropped.
+// remove implements imageSet. The agent pulls images without a tag, so a pulled image with a tag has been taken over by
+// somebody else. Such an image stays on the engine, and only the agent's record of it is dropped.
 func (s engineImageSet) remove(ctx context.Context, name string) (removed bool, err error) {
 	found, err := s.collector.cfg.Store.Inspect(ctx, name)
 	if errors.As(err, new(*runtime.UnreadableImage)) {

@@ -10,27 +10,29 @@ import (
 	"ecs/agent/runtime/unpackstore/unpack"
 )
 
-// maxOverflows is how often a download is tried that turns out to be larger than the free space.
+// maxOverflows is how many times a download may run out of disk space before it is given up.
 const maxOverflows = 4
 
-// errMustWait cancels a download that has learned its size, and has to wait for that much space.
+// errMustWait cancels a download whose image turns out to need more disk space than can be reserved now. The download
+// starts again once the space is available.
 var errMustWait = errors.New("the download has to wait for disk space")
 
-// transfer brings an image to the node. It calls expect whenever it learns that the image is larger than it knew, with
-// the total bytes that the image needs and with the part of them that is already written.
+// transfer is a function that downloads an image. It calls expect whenever it learns that the image needs more disk
+// space. total is the number of bytes that the image needs, and written is how many of them are already on the disk.
 type transfer func(ctx context.Context, expect func(total, written int64)) error
 
-// fixed is the argument lacking of downloads.run for a download that keeps nothing when it fails.
+// fixed returns a function that always returns bytes. It is passed to downloads.run for a download that keeps nothing
+// after a failure, and so needs the same space on every try.
 func fixed(bytes int64) func() int64 { return func() int64 { return bytes } }
 
-// downloads runs pulls and loads under reservations of disk space. Its methods are safe for concurrent use.
+// downloads reserves disk space for image downloads and runs them. Its methods are safe for concurrent use.
 type downloads struct {
 	disk *disk.Manager
 }
 
-// run calls do once the disk has space for the bytes that the image still lacks. A registry does not say how large an
-// image is when it is unpacked. If the image overflows the disk, run therefore asks for more and calls do again.
-// If there is no space, the error is disk.ErrNoSpace.
+// run reserves disk space and then calls do to download an image. lacking returns how many bytes the image still needs.
+// That number can be too low, because a registry does not report unpacked sizes. If the disk fills up, run therefore
+// reserves more space and calls do again. If the disk has too little space, the error is disk.ErrNoSpace.
 func (d *downloads) run(ctx context.Context, q Request, lacking func() int64, do transfer) error {
 	bytes := lacking()
 	request := disk.Request{Kind: disk.Download, Owner: q.Owner, Task: q.Task, LastResort: q.returned}
@@ -48,10 +50,12 @@ func (d *downloads) run(ctx context.Context, q Request, lacking func() int64, do
 			return err
 		}
 		switch {
-		case lacking() < bytes: // The complete layers stay, so the next try needs less.
+		case lacking() < bytes:
+			// Some layers were completed and stay on the disk, so the next try needs less space.
 			bytes = lacking()
 			request.Need = disk.Amount{Bytes: bytes}
-		case !request.Overflowed || overflow.Shared: // Unused images or other downloads may have taken its space.
+		case !request.Overflowed || overflow.Shared:
+			// Try again with the same size, because unused images or other downloads may have filled the disk.
 		case overflow.Resource == disk.Inodes:
 			request.Need.Inodes = available.Inodes*3/2 + 1
 		default:
@@ -63,8 +67,8 @@ func (d *downloads) run(ctx context.Context, q Request, lacking func() int64, do
 	return disk.ErrNoSpace
 }
 
-// try calls do under one reservation, and returns how much space was available to it. It raises the need of the request
-// if do learns that the image is larger.
+// try reserves disk space and calls do once. It returns the most space that it could have reserved. If do reports that
+// the image is larger than expected, try raises request.Need.
 func (d *downloads) try(ctx context.Context, request *disk.Request, do transfer) (available disk.Amount, err error) {
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
@@ -95,8 +99,9 @@ func (d *downloads) try(ctx context.Context, request *disk.Request, do transfer)
 	return reservation.Available, err
 }
 
-// isDiskFull reports whether a download has filled the disk between two samples. The engine reports that only as text.
-// The same text in an error about the image itself comes from a registry or a layer, and proves nothing.
+// isDiskFull reports whether a download has failed on a full disk before the disk manager noticed the lack of space.
+// The engine reports a full disk only in the text of its error. Errors about the image itself are ignored, because
+// their text may come from a registry or from a layer.
 func isDiskFull(err error) bool {
 	aboutImage := errors.As(err, new(*runtime.Failure)) || errors.Is(err, unpack.ErrInvalid)
 	return !aboutImage && strings.Contains(err.Error(), "no space left on device")

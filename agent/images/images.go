@@ -7,17 +7,17 @@
 //     loaded, imported, tagged or pulled it. Every task may run it without a request to
 //     a registry, unless Config.DenyLocal is set.
 //   - For any other image, the registry is asked for the digest of the reference, with the task's own credentials. The
-//     response is valid only for this caller and reference. It is reused for the duration Fresh, or for the duration
-//     Stale if the registry can't be reached.
+//     response is valid only for this caller and reference. It is reused for a minute (Fresh), or for an hour (Stale)
+//     if the registry can't be reached.
 //   - The image that runs is always repository@digest. Moving the tag after the check therefore has no effect. An image
 //     that was pulled for one caller needs the same check for every other caller.
 //   - With the pull policy "always", local images and earlier responses of the registry are ignored. With the pull
 //     policy "never", nothing is pulled, but the permission check is the same.
-//   - A stored image comes from the control nodes, which have checked that it belongs to the task's owner. The engine
-//     has a stored image under a tag that no task can name.
+//   - A stored image is an image in the cluster's own object store. It comes from the control nodes, which have checked
+//     that it belongs to the task's owner. The engine keeps a stored image under a tag that no task can name.
 //
-// For a container that is started directly, the agent downloads and unpacks the layers itself (package unpackstore).
-// For all other containers, the engine downloads and unpacks them.
+// For a container that is started without the engine, the agent downloads and unpacks the layers itself (package
+// unpackstore). For all other containers, the engine downloads and unpacks the layers.
 //
 // Callers that need the same image share the engine's pull, but each caller first passes its own permission check. The
 // engine pulls by digest, which leaves no tag in the engine. The missing tag distinguishes pulled images from local
@@ -43,19 +43,18 @@ import (
 )
 
 const (
-	// Fresh is how long a registry's permission is valid before the registry is asked again.
+	// Fresh is how long a registry's permission to use an image is valid before the registry is asked again.
 	Fresh = time.Minute
 	// Stale is how long a permission stays valid while the registry can't be reached.
 	Stale = time.Hour
-	// staleStep is how long a stale permission is used before the registry is asked
-	// again.
+	// staleStep is the pause between requests to an unreachable registry. Its last permission is used in the meantime.
 	staleStep = 15 * time.Second
 
-	// localRecheck is how long an image from a registry runs without checking again
-	// whether there is a local image of that name.
+	// localRecheck is how long the agent remembers that the engine has no image under a requested tag. During that
+	// time, the registry's image is used without asking the engine again.
 	localRecheck = time.Second
-	// confirmWithin is how long a registry or the control nodes may take to confirm that they are reachable. A
-	// registry's confirmation then stays valid for the duration confirmedFor.
+	// confirmWithin is the timeout for checking whether a registry or the control nodes are reachable. confirmedFor is
+	// how long a registry counts as reachable after it has responded.
 	confirmWithin, confirmedFor = 2 * time.Second, 250 * time.Millisecond
 
 	permissions = 10_000 // The cache of permissions holds this many entries.
@@ -64,8 +63,8 @@ const (
 
 // Provider is the part of *Images that other packages need to get images.
 type Provider interface {
-	// Ensure makes sure that the requested image is on the node and that the owner may use it. An error is a
-	// *runtime.Failure if the task's outcome is known. Ensure returns when ctx ends.
+	// Ensure makes sure that the requested image is on the node and that the owner may use it. The error is a
+	// *runtime.Failure if it determines the task's outcome, such as image_not_found. Ensure returns early if ctx ends.
 	Ensure(context.Context, Request) (runtime.Image, error)
 	// Present returns the images on the node. Placement prefers nodes that already have a task's image.
 	Present(context.Context) []string
@@ -78,29 +77,32 @@ type Request struct {
 	Owner string // Owner is the owner of the task.
 	Auth  *task.RegistryAuth
 	Pull  task.PullPolicy
-	// Shape is the shape of the task's container. It decides whether the engine must have the image.
+	// Shape holds the settings with which the task's container is created. They decide whether the engine starts the
+	// container, and so whether the engine must have the image.
 	Shape task.Shape
-	// Key is set only for a stored image. In that case, Ref is the result of task.Spec.PinnedImage.
+	// Key identifies an image in the cluster's object store, and is empty for any other image. If Key is set, Ref has
+	// the form name@digest, as task.Spec.PinnedImage returns it.
 	Key task.ImageKey
-	// Task is empty for a prewarm request.
+	// Task is the task that needs the image. It is empty if the image is fetched in advance, for a prewarm request.
 	Task task.ID
-	// Again is true if this is not the task's first attempt. Ensure then also checks whether the image's source
-	// responds, and reports the result in runtime.Image.Offline.
+	// Again is true if this is not the task's first attempt. Ensure then also checks whether the registry or object
+	// store that has the image is reachable, and reports the result in runtime.Image.Offline.
 	Again bool
-	// Progress, if it is not nil, is called a few times a second while Ensure waits for a download, and never after
-	// Ensure has returned. Both numbers are compressed bytes of the layers that the node lacks. total is 0 while it is
-	// unknown, for example while the download waits for its turn or for disk space. Progress must not block.
+	// Progress is optional and must not block. It is called a few times a second while Ensure waits for a download, and
+	// never after Ensure has returned. done and total count the compressed bytes of the layers to download. total is 0
+	// while it is unknown, for example while the download is queued or waits for disk space.
 	Progress func(done, total int64)
 
 	// unpacked is true if the task's container can use an image that the agent has unpacked itself.
 	unpacked bool
-	// returned is true if this node has turned the task away before. The task's return shows that no other node can
-	// take it.
+	// returned is true if this node has refused the task before, because of too little disk space or a damaged image.
+	// If such a task is placed here again, no other node can take it.
 	returned bool
 }
 
-// Images provides the images for a node's tasks. It is safe for concurrent use. A goroutine that Ensure starts ends
-// before the last call of Ensure that shares its work returns, or at the latest before Run returns.
+// Images provides the images for a node's tasks. It is safe for concurrent use. Concurrent calls of Ensure may share a
+// goroutine, for example for a download. That goroutine ends before the last of those calls returns, or at the latest
+// before Run returns.
 type Images struct {
 	cfg     Config
 	callers callers
@@ -180,8 +182,8 @@ func newLRU[K comparable, V any](size int) *lru.Cache[K, V] {
 func (i *Images) Ensure(ctx context.Context, q Request) (runtime.Image, error) {
 	q.returned = q.Task != "" && i.turnedAway.Contains(q.Task)
 	image, err := i.find(ctx, q)
-	// ErrTryElsewhere means that this task has shared the download of a task that could go to another node. This task
-	// can't go elsewhere, so it tries again.
+	// A download can be shared with another task. It fails with ErrTryElsewhere if disk space is low and that other
+	// task can move to another node. If q.returned is set, this task can't move, so it tries again.
 	for q.returned && errors.Is(err, disk.ErrTryElsewhere) {
 		image, err = i.find(ctx, q)
 	}
@@ -194,7 +196,7 @@ func (i *Images) Ensure(ctx context.Context, q Request) (runtime.Image, error) {
 	return image, err
 }
 
-// find is Ensure without the repair of a damaged image.
+// find does the work of Ensure, except that it does not repair a damaged image.
 func (i *Images) find(ctx context.Context, q Request) (runtime.Image, error) {
 	if q.Key != "" {
 		return i.stored.ensure(ctx, q)
@@ -213,8 +215,8 @@ func (i *Images) find(ctx context.Context, q Request) (runtime.Image, error) {
 func (i *Images) ensure(ctx context.Context, ref reference, q Request) (runtime.Image, error) {
 	key := i.keyOf(ref, q)
 	if q.Pull == task.PullAlways {
-		// This request does not even join a running check, because that check may have begun before the image was
-		// pushed.
+		// Send a new request to the registry instead of sharing one that is in flight. An earlier request may have
+		// begun before the newest image was pushed.
 		p, err := i.check(ctx, ref, key, q.Auth)
 		if err != nil {
 			return runtime.Image{}, err
@@ -247,7 +249,8 @@ func (i *Images) ensure(ctx context.Context, ref reference, q Request) (runtime.
 // answers reports whether the image's registry responds now. The caller must already have permission for the image.
 func (i *Images) answers(ctx context.Context, ref reference, key permissionKey, auth *task.RegistryAuth) bool {
 	if p, _ := i.allowed.Peek(key); time.Since(p.checked) < confirmedFor || time.Since(p.checked) > Fresh {
-		// A permission older than Fresh is in use only because a request to the registry has just failed.
+		// No new request is needed. Either the registry has just responded, or the permission has expired. An expired
+		// permission is in use only if a request to the registry has just failed.
 		return time.Since(p.checked) < Fresh
 	}
 	ctx, cancel := context.WithTimeout(ctx, confirmWithin)
@@ -270,9 +273,9 @@ func (i *Images) obtain(ctx context.Context, ref reference, digest, caller strin
 	return i.accept(ref, digest, stored)
 }
 
-// lookUp finds the image repository@digest on the node, in a form that the request's container can use. It also sets
-// q.unpacked. Every container can use an image that the engine has pulled, for example for an operator or for an
-// earlier release of the agent.
+// lookUp finds an image on the node, in a form that the request's container can use. name is repository@digest. lookUp
+// prefers an image that the agent has unpacked itself, and records in q.unpacked whether the container can use such an
+// image. Otherwise it asks the engine, whose images every container can use, no matter who pulled them.
 func (i *Images) lookUp(ctx context.Context, name string, q *Request) (image runtime.StoredImage, err error) {
 	if q.unpacked, err = i.cfg.Direct.RunsUnpacked(ctx, q.Shape); err != nil {
 		return image, err
@@ -293,12 +296,14 @@ func (i *Images) accept(ref reference, digest string, stored runtime.StoredImage
 	return runtime.Image{ID: stored.ID, Digest: digest}, nil
 }
 
-// local looks for an image that the engine has under the requested tag. A reference with a digest is never local.
+// local looks for a local image, which is an image that the engine has under the requested tag. A reference with a
+// digest never names a local image.
 //
-// Whether an image has a registry digest doesn't show whether it is local. With the containerd image store, every image
-// has such a digest. With the classic store, a push adds one.
+// The presence of a registry digest can't be used to tell pulled images from local ones. With Docker's containerd image
+// store, every image has such a digest. With Docker's classic store, pushing a local image gives it one.
 func (i *Images) local(ctx context.Context, ref reference) (runtime.Image, bool, error) {
-	// The engine also finds the tag of a stored image if "docker.io/" is put in front of it.
+	// Tasks must not reach an image from the cluster's object store through its internal tag. The prefix "docker.io/"
+	// is removed for this check, because the engine finds the tag with that prefix too.
 	if i.cfg.DenyLocal || ref.digested() || task.IsStoredImage(strings.TrimPrefix(ref.local[0], dockerHub+"/")) {
 		return runtime.Image{}, false, nil
 	}

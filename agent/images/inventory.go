@@ -14,15 +14,16 @@ import (
 )
 
 const (
-	// keepReplaced is how long the node keeps an image that the cluster no longer has, so that the image's successor
-	// can reuse the shared layers. The whole image must stay, because an engine keeps no layers without an image.
+	// keepReplaced is how long the node keeps an image after the cluster's object store has dropped it. A newer version
+	// of the image can then reuse the layers that both have in common. The whole image must stay, because the engine
+	// keeps no layers without an image.
 	keepReplaced = 24 * time.Hour
-	// maxRefs limits the number of names under which one image is reported as present.
+	// maxRefs limits how many names of one image the agent reports to the leader.
 	maxRefs = 8
 )
 
-// inventory lists the stored images that this agent has loaded into the engine. Its methods are safe for concurrent
-// use.
+// inventory lists the images that this agent has loaded into the engine from the cluster's object store. Its methods
+// are safe for concurrent use.
 type inventory struct {
 	file *listfile.File
 
@@ -36,13 +37,15 @@ type loadedImage struct {
 	// Refs are the references with which tasks have asked for the image.
 	Refs []string  `json:"refs"`
 	Used time.Time `json:"used"`
-	// Gone is the time at which the agent noticed that the cluster no longer has the image. Otherwise it is zero.
+	// Gone is the time at which the agent noticed that the cluster no longer has the image. Gone is zero while the
+	// cluster has the image.
 	Gone     time.Time `json:"gone,omitzero"`
 	Complete bool      `json:"complete"`
-	// Contents are the content digests of the image's layers. They are reported for placement.
+	// Contents are the content digests of the image's layers. The leader uses them to place tasks on nodes that already
+	// have the layers.
 	Contents []string `json:"contents,omitempty"`
-	// Borrowed holds the engine's digests of the lowest layers, if the engine has those layers from an image that is
-	// not a stored image.
+	// Borrowed lists the lowest layers that were not downloaded because Docker already had them in an ordinary image,
+	// such as one from a registry. Each entry is Docker's digest of a layer.
 	Borrowed []string `json:"borrowed,omitempty"`
 	loading  bool
 }
@@ -50,7 +53,8 @@ type loadedImage struct {
 type loadedLayer struct {
 	ID    string `json:"id"`
 	Bytes int64  `json:"bytes"` // This is the size of the unpacked layer.
-	// Zstd distinguishes this layer from an uncompressed copy of it that an earlier release of the agent has loaded.
+	// Zstd is true if the layer is compressed with zstd. Earlier releases of the agent loaded layers uncompressed, and
+	// such a copy must not be mistaken for the compressed layer with the same ID.
 	Zstd bool `json:"zstd,omitempty"`
 }
 
@@ -77,7 +81,8 @@ func (v *inventory) touch(key task.ImageKey, ref string) bool {
 	return true
 }
 
-// list is like imageSet.list. It returns only the complete images, and uses their keys as their names.
+// list returns the completely loaded images, with their keys as their names. It also sets the time of last use to now
+// for each image in running, which maps each owner to the digests of the images in use.
 func (v *inventory) list(running map[string][]string) (all []cached) {
 	v.mu.Lock()
 	defer v.mu.Unlock()
@@ -96,9 +101,9 @@ func (v *inventory) list(running map[string][]string) (all []cached) {
 	return all
 }
 
-// begin records that an image is being loaded. The result says how many of the image's lowest layers the engine already
-// has in another image. base holds the digests of the lowest layers that the engine has in an image that is not a
-// stored image.
+// begin records that an image is being loaded into the engine. The result says how many of the image's lowest layers
+// need no download, because the engine already has them in another image. base lists the digests of the lowest layers
+// that the engine has in an ordinary image, such as one from a registry.
 func (v *inventory) begin(key task.ImageKey, owner string, layers []*ecsv1.ImageManifest_Layer, base []string) reuse {
 	image, present := &loadedImage{Owner: owner, loading: true, Borrowed: base}, len(base)
 	for _, l := range layers {
@@ -118,7 +123,8 @@ func (v *inventory) begin(key task.ImageKey, owner string, layers []*ecsv1.Image
 	return reuse{present, image.Borrowed}
 }
 
-// borrowNothing records that an image reuses no layers of the engine after all, so all its layers are being loaded.
+// borrowNothing records that all layers of an image are being loaded, so that the image reuses none of the layers that
+// the engine already had.
 func (v *inventory) borrowNothing(key task.ImageKey) {
 	v.mu.Lock()
 	defer v.mu.Unlock()
@@ -133,7 +139,8 @@ func (i *loadedImage) shares(other *loadedImage) (n int) {
 	return n
 }
 
-// end records the end of a load. An incomplete image stays in the inventory, because the engine may have a part of it.
+// end records that the loading of an image has succeeded or failed. After a failure, the image stays in the inventory
+// as incomplete, because the engine may hold a part of it.
 func (v *inventory) end(key task.ImageKey, ref string, complete bool) {
 	v.mu.Lock()
 	image := v.images[key]
@@ -161,8 +168,9 @@ func (v *inventory) forget(key task.ImageKey) {
 	}
 }
 
-// refs returns the references of the images that tasks can still ask for, and the references of the layers of all
-// complete images. When an image is missing from this list, its warm containers are ended too.
+// refs returns the names of the images that the cluster still has, and a name for each layer of the completely loaded
+// images. When an image disappears from this list, the agent also removes the containers that it has started in advance
+// from that image.
 func (v *inventory) refs() (all []string) {
 	v.mu.Lock()
 	defer v.mu.Unlock()
@@ -197,8 +205,9 @@ func (v *inventory) blobs() (ids []string) {
 	return slices.Compact(ids)
 }
 
-// obsolete returns the images that should be removed. gone holds the blobs that the cluster no longer has. An image
-// that the cluster no longer has is kept for up to keepReplaced if it is the only image that holds a reusable layer.
+// obsolete returns the images that should be removed from the node. gone is the set of the image keys and layer ids
+// that the cluster no longer has. An image in gone is still kept for up to keepReplaced if it has a layer that the
+// cluster still has and that no other kept image contains.
 func (v *inventory) obsolete(gone map[string]bool) (keys []task.ImageKey) {
 	v.mu.Lock()
 	defer v.mu.Unlock()
@@ -221,8 +230,8 @@ func (v *inventory) obsolete(gone map[string]bool) (keys []task.ImageKey) {
 	return keys
 }
 
-// hold adds the image's layers to held, from the lowest layer upwards, and stops at the first layer that is gone. It
-// reports whether any of these layers was not in held before.
+// hold adds the ids of the image's layers to the set held, from the lowest layer upwards. It stops at the first layer
+// that is in the set gone. It reports whether it has added an id that was not in held before.
 func (i *loadedImage) hold(held, gone map[string]bool) (added bool) {
 	for _, l := range i.Layers {
 		if gone[l.ID] {

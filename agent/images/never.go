@@ -10,8 +10,8 @@ import (
 	"ecs/internal/task"
 )
 
-// withoutPull returns a registry's image for a task whose pull policy is "never". The registry must give its permission
-// even if the node has the image, because the image may have been pulled for another caller.
+// withoutPull returns an image that was pulled earlier, for a task whose pull policy is "never". The registry must
+// still give its permission, because the image may have been pulled with another caller's credentials.
 func (i *Images) withoutPull(ctx context.Context, ref reference, q Request) (runtime.Image, error) {
 	last, ran := i.names.Peek(ref.asked)
 	if !ran && !i.unpacked.has(func(image unpackstore.Image) bool { return image.Repository == ref.repository() }) {
@@ -38,7 +38,8 @@ func (i *Images) withoutPull(ctx context.Context, ref reference, q Request) (run
 	return i.accept(ref, digest, stored)
 }
 
-// permitted gets the digest that the registry permits this caller to use, and looks for that image on the node.
+// permitted asks the registry whether the caller may use ref, and which digest ref points to. It then looks for the
+// image with that digest on the node.
 func (i *Images) permitted(ctx context.Context, ref reference, q Request) (digest string, stored runtime.StoredImage, err error) {
 	p, err := i.permit(ctx, ref, i.keyOf(ref, q), q.Auth)
 	if err != nil {

@@ -14,14 +14,15 @@ import (
 	"ecs/internal/task"
 )
 
-// permissionKey identifies a caller and a reference. A caller is an owner together with a set of credentials. Owners
-// therefore never share a permission, and neither do requests with and without a password.
+// permissionKey identifies a caller and an image reference. A caller is an owner together with a set of registry
+// credentials. Two owners therefore never share a permission, and neither do requests with and without a password.
 type permissionKey struct {
-	ref    string // ref is the reference as the registry names it.
+	ref    string // ref is the full image reference, including the registry's host.
 	caller string
 }
 
-// permission records that a caller may use the image to which a reference pointed when the registry was asked.
+// permission records that a registry allows a caller to use an image. digest identifies the image to which the caller's
+// reference pointed when the registry was asked.
 type permission struct {
 	digest  string
 	checked time.Time // The registry responded at this time.
@@ -95,8 +96,9 @@ func (i *Images) check(ctx context.Context, ref reference, key permissionKey, au
 	return p, nil
 }
 
-// lastAnswer is called when a registry can't be reached. It returns the registry's earlier permission, provided that
-// the permission is younger than Stale and the image is on the node. Otherwise it returns the error unreachable.
+// lastAnswer is called when a registry can't be reached. It returns the registry's last permission if that permission
+// is younger than Stale and the image is on the node. Otherwise it returns unreachable, which is the error of the
+// failed request.
 func (i *Images) lastAnswer(ctx context.Context, ref reference, key permissionKey, unreachable error) (permission, error) {
 	now := time.Now()
 	p, ok := i.allowed.Peek(key)

@@ -17,7 +17,7 @@ var (
 	errTooLarge = errors.New("the layers are too large")
 )
 
-// pulled is the result of a shared pull.
+// pulled is the result of a pull that several callers may have waited for.
 type pulled struct {
 	image runtime.StoredImage
 	by    string // by is the caller whose credentials the pull used.
@@ -41,24 +41,25 @@ func (i *Images) pull(ctx context.Context, ref reference, digest, caller string,
 			stored, err := fetch(ctx, ref, digest, q, persist)
 			return pulled{image: stored, by: caller}, err
 		})
-		// If the pull of another caller has failed, the cause may be that caller's account, so this caller tries again.
-		// Only corrupt data affects all callers.
+		// A shared pull that used another caller's credentials may have failed because of those credentials, so this
+		// caller tries again. A corrupt image is not retried, because it would fail for every caller.
 		if err == nil || p.by == caller || ctx.Err() != nil || outcome(err) == task.ImageInvalid {
 			return p.image, err
 		}
 	}
 }
 
-// fetch makes the engine pull an image. It calls persist, which lets the pull outlive its callers, only when the
-// download begins. Pulls that nobody wants any more therefore do not stay in the queue.
+// fetch makes the engine pull an image. Calling persist lets the pull continue after all its callers have given up.
+// fetch calls persist only when the download begins, so that a pull that is still queued is dropped once nobody waits
+// for it.
 func (i *Images) fetch(ctx context.Context, ref reference, digest string, q Request, persist func()) (runtime.StoredImage, error) {
 	name := ref.at(digest)
 	if stored, err := i.cfg.Store.Inspect(ctx, name); !errors.Is(err, runtime.ErrNoImage) {
 		return stored, err // An earlier pull has just finished, or the engine has failed.
 	}
-	// Docker Hub counts each GET of a manifest as a pull, so its manifests are read only to explain a failure. Skipping
-	// the check is safe, because Docker Hub and the operator's mirrors can be trusted to have the digest that they
-	// report. A caller's own registry can't be trusted in that way.
+	// Docker Hub counts each GET of a manifest against its pull limit. For Docker Hub, the manifest is therefore
+	// checked only after a failed pull, to explain the failure. That is safe, because Docker Hub and the operator's
+	// mirrors can be trusted to have the image whose digest they report. A caller's own registry could lie about that.
 	metered := ref.registry() == dockerHub
 	if !metered {
 		if err := i.checkManifest(ctx, ref, digest, q.Auth); err != nil {

@@ -21,8 +21,8 @@ import (
 )
 
 const (
-	// maxLayers is twice the number of layers that Docker Engine's classic store allows. That many layers still fit
-	// into one mount.
+	// maxLayers limits the number of layers of an image. It is twice the limit of Docker's classic image store, and is
+	// still low enough for one overlay mount.
 	maxLayers = 250
 	// maxUnpacked limits the total unpacked size of the layers of one download, in bytes.
 	maxUnpacked = 64 << 30
@@ -34,7 +34,8 @@ const (
 // directPuller gets images from registries without the engine.
 type directPuller struct{ images *Images }
 
-// fetch is Images.fetch for a container that is started directly.
+// fetch downloads and unpacks an image without the engine. It replaces Images.fetch for a container that the agent
+// starts without the engine.
 func (p directPuller) fetch(ctx context.Context, ref reference, digest string, q Request, persist func()) (image runtime.StoredImage, err error) {
 	unpacker, cfg := p.images.unpacker, &p.images.cfg
 	if image, err = unpacker.find(ref.at(digest), q); err == nil {
@@ -62,7 +63,8 @@ func (p directPuller) fetch(ctx context.Context, ref reference, digest string, q
 	return image, err
 }
 
-// recipe reads the manifest and the configuration of an image.
+// recipe reads an image's manifest and configuration from the registry. It returns a description of the image, with the
+// layers to download.
 func (p directPuller) recipe(ctx context.Context, ref reference, digest string, q Request) (recipe, error) {
 	m, err := p.images.imageManifest(ctx, ref, digest, q.Auth)
 	if err != nil {
@@ -95,8 +97,8 @@ func (p directPuller) recipe(ctx context.Context, ref reference, digest string, 
 	return r, p.images.checkPlatform(ref, r.Platform)
 }
 
-// parseConfig parses the configuration of an image. layers is the number of layers in the image's manifest. The texts
-// of the errors are written for the task's owner.
+// parseConfig parses the configuration of an image. layers is the number of layers in the image's manifest. The error
+// messages are shown to the task's owner.
 func parseConfig(text []byte, layers int) (c imageConfig, err error) {
 	if err := json.Unmarshal(text, &c); err != nil {
 		return c, fmt.Errorf("its configuration can't be read (%w)", err)

@@ -44,7 +44,8 @@ func directBench(t *testing.T) *bench {
 	return b
 }
 
-// pushOnBase pushes an image that consists of a top layer and a base layer of 3 MiB. All such images share the base.
+// pushOnBase pushes an image with two layers to the test registry. The lower layer has 3 MiB and is the same in every
+// call. The upper layer is built from top.
 func (b *bench) pushOnBase(t *testing.T, repo, top string) (digest string) {
 	base := make([]byte, 3<<20)
 	rand.NewChaCha8([32]byte{}).Read(base)
@@ -55,8 +56,8 @@ func (b *bench) pushOnBase(t *testing.T, repo, top string) (digest string) {
 	return digest
 }
 
-// behind starts a server in front of the registry and returns its address. Requests for the base layer are handled by
-// serve, which receives the layer's content. All other requests are passed to the registry.
+// behind starts a proxy in front of the test registry and returns the proxy's address. The proxy passes requests for a
+// layer of over 1 MiB to serve, together with the layer's content. It passes all other requests to the registry.
 func (b *bench) behind(t *testing.T, serve func(w http.ResponseWriter, req *http.Request, base []byte)) string {
 	return serving(t, func(w http.ResponseWriter, req *http.Request) {
 		whole, got := req.Clone(req.Context()), httptest.NewRecorder()

@@ -16,7 +16,7 @@ import (
 // has brought to the engine. Its methods are safe for concurrent use.
 type pulledImages struct {
 	file *listfile.File
-	gone func(name string) // gone is called for each image that is forgotten.
+	gone func(name string) // gone is called with the name of each image that is dropped from the list.
 
 	mu     sync.Mutex
 	images map[string]use // The key is repository@digest.
@@ -38,8 +38,8 @@ func openPulled(path string, log *slog.Logger) *pulledImages {
 	return p
 }
 
-// begin records an image before its pull starts, because the engine may complete the pull even after the agent has
-// exited or given up.
+// begin adds an image to the list before its pull starts. The engine may complete the pull even after the agent has
+// exited or given up, and an image that is not in the list would never be removed.
 func (p *pulledImages) begin(name, owner string) (end func()) {
 	change := func(pulls int) {
 		p.mu.Lock()

@@ -30,7 +30,7 @@ func TestCacheRemovesWhatWasUnusedForLongestAfterARestart(t *testing.T) {
 			time.Sleep(time.Second)
 		}
 		i.pulled.touch("r@used", s.images["r@used"])
-		// This pull is never ended, as if the agent exited before the engine completed it.
+		// The test never records the end of this pull, as if the agent had exited before the engine completed the pull.
 		i.pulled.begin("r@unseen", "bob")
 		s.images["r@unseen"] = runtime.StoredImage{Bytes: 100}
 		i.pulled.save()

@@ -10,9 +10,10 @@ import (
 	"ecs/agent/runtime"
 )
 
-// Saver wraps files, which is the saver of an owner's container. id is the id of the container's image. The wrapper
-// records where the node has the layers that the owner stores. It also keeps a damaged layer from being stored under
-// the name of the intact layer. If i is nil, Saver returns files unchanged.
+// Saver wraps files, which saves the files of a container as an image. id is the id of the image from which the
+// container was started. The wrapper remembers that image's layers for the owner, so that the saved image can later run
+// here without downloading those layers. The wrapper also keeps a damaged layer from being saved under the digest of
+// the intact layer. If i is nil, Saver returns files unchanged.
 func (i *Images) Saver(files runtime.Saver, owner, id string) runtime.Saver {
 	if i == nil {
 		return files

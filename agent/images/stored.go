@@ -19,18 +19,20 @@ import (
 	ecsv1 "ecs/proto/ecs/v1"
 )
 
-// maxBorrowed limits the total length, in bytes, of the paths of the layers that an image borrows from the engine.
-// These paths go into the options of a mount, which must fit into one memory page.
+// maxBorrowed limits how many layers an image can reuse from Docker instead of downloading them. The limit is on the
+// total length of the layers' paths, in bytes, because the paths go into mount options that must fit into one memory
+// page.
 const maxBorrowed = 2000
 
-// StoredConfig is what Images needs for stored images. It may be zero if no Request has a Key.
+// StoredConfig holds the settings for stored images, which are the images in the cluster's object store. It may be zero
+// if no Request asks for such an image.
 type StoredConfig struct {
 	Blobs Blobs
 	// Load makes the engine load an archive in the format of `docker save`.
 	Load func(ctx context.Context, archive io.Reader) error
 	// Repository is the repository in which this agent tags the loaded images. It comes from docker.StoredRepository.
 	Repository string
-	// File is the path of the file that lists the loaded images for the agent's next process.
+	// File is the path of the file that lists the loaded images, so that the list survives a restart of the agent.
 	File string
 }
 
@@ -41,8 +43,8 @@ type Blobs interface {
 	Existing(ctx context.Context, ids []string) ([]string, error)
 }
 
-// storedImages fetches stored images, and either unpacks them or loads them into the engine. Its methods are safe for
-// concurrent use.
+// storedImages fetches images from the cluster's object store. It either unpacks an image itself or loads the image
+// into the engine. Its methods are safe for concurrent use.
 type storedImages struct {
 	cfg       Config
 	turns     *turns
@@ -52,10 +54,12 @@ type storedImages struct {
 	damage    *damage.Detector
 	unpacker  *unpacker
 	meters    *meters
-	// aborted is the parent context of the engine's loads. abort cancels it when the agent stops.
+	// aborted is the parent context of the requests that load images into the engine. abort cancels that context when
+	// the agent stops.
 	aborted context.Context
 	abort   context.CancelFunc
-	// listed is true once the engine's tags have been added to the inventory. Only removeObsolete uses this field.
+	// listed is true once removeObsolete has searched the engine for images that an earlier run of the agent has loaded
+	// but not recorded. Only removeObsolete uses this field.
 	listed bool
 }
 
@@ -63,15 +67,15 @@ func (s *storedImages) tag(key task.ImageKey) string {
 	return s.cfg.Stored.Repository + ":" + string(key)
 }
 
-// ensure is Images.Ensure for a stored image.
+// ensure does the work of Images.Ensure for an image from the cluster's object store.
 func (s *storedImages) ensure(ctx context.Context, q Request) (_ runtime.Image, err error) {
 	name, digest, _ := strings.Cut(q.Ref, "@")
 	if q.unpacked, err = s.cfg.Direct.RunsUnpacked(ctx, q.Shape); err != nil {
 		return runtime.Image{}, err
 	}
 	image, err := s.unpacker.find(string(q.Key), q)
-	// The containerd image store shows a tag before it has unpacked the image, so only the inventory knows whether a
-	// load is complete.
+	// Ask the engine only if the agent's own list, s.loaded, says that the image is complete. Docker's containerd image
+	// store shows an image's tag before it has finished unpacking the image.
 	if err != nil && s.loaded.touch(q.Key, q.Ref) {
 		image, err = s.cfg.Store.Inspect(ctx, s.tag(q.Key))
 	}
@@ -127,12 +131,13 @@ func (s *storedImages) fetch(ctx context.Context, q Request, persist func()) (im
 	return image, err
 }
 
-// contentOf returns the runtime.Layer.Content of a layer. Control nodes of earlier releases do not send that value, so
-// the layer's diff id is the fallback.
+// contentOf returns the digest that identifies a layer's files on any node (see runtime.Layer.Content). Control nodes
+// of earlier releases do not send that digest. contentOf then returns the diff id, which is the digest of the
+// uncompressed layer.
 func contentOf(l *ecsv1.ImageManifest_Layer) string { return cmp.Or(l.GetContent(), l.GetDiffId()) }
 
-// unpack downloads and unpacks a stored image with unpacker.fetch. base holds the lowest layers of the image that the
-// engine already has.
+// unpack downloads an image from the cluster's object store and unpacks it without the engine. base lists the image's
+// lowest layers that Docker already has, and that may be reused instead of downloaded.
 func (s *storedImages) unpack(ctx context.Context, q Request, m *ecsv1.ImageManifest, base runtime.Origin, persist func()) (runtime.StoredImage, int64, error) {
 	var c imageConfig
 	if err := json.Unmarshal(m.GetConfig(), &c); err != nil {
@@ -147,7 +152,8 @@ func (s *storedImages) unpack(ctx context.Context, q Request, m *ecsv1.ImageMani
 		read := func(ctx context.Context, to io.Writer) error { return s.cfg.Stored.Blobs.Copy(ctx, to, l.GetId()) }
 		r.add(part{Wanted: unpackstore.Wanted{Content: contentOf(l), Blob: l.GetId()}, Source: unpack.Source{Copy: read, Digest: l.GetDigest()},
 			packed: l.GetBytes(), unpacked: l.GetUnpacked()})
-		// The limit is generous, because the unpacked size was measured without following the layer's links.
+		// The limit on unpacked bytes is twice the recorded size plus 1 MiB. The recorded size can be too low, because
+		// it was measured without following the links in the layer.
 		r.limit += 2*l.GetUnpacked() + 1<<20
 	}
 	return s.unpacker.fetch(ctx, q, r, persist)

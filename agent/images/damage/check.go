@@ -22,8 +22,9 @@ const (
 	Damaged
 )
 
-// ObserveStart tells the Detector that a container of the image with the given id has started or has failed to start.
-// If a measurement of the image is due, it runs in the background. c may be nil.
+// ObserveStart tells the Detector that the container c has started or has failed to start. id is the id of the
+// container's image, and c may be nil. If the image's layers are due to be checked for damage, the check runs in the
+// background.
 func (d *Detector) ObserveStart(ctx context.Context, id string, c runtime.Container, failed bool) {
 	if d == nil {
 		return
@@ -47,7 +48,8 @@ func (d *Detector) ObserveStart(ctx context.Context, id string, c runtime.Contai
 	if image.dirs == nil {
 		image.dirs = dirs
 	} else if dirsDiffer && image.pending == nil {
-		// Somebody else has fetched the image again, so the old measurements no longer apply.
+		// The layers are in new directories, so somebody else has fetched the image again. Start a new record, because
+		// the checksums of the old directories no longer apply.
 		image = &imageRecord{Name: image.Name, Digest: image.Digest, dirs: dirs}
 		d.images[id] = image
 	}
@@ -56,9 +58,9 @@ func (d *Detector) ObserveStart(ctx context.Context, id string, c runtime.Contai
 	}
 }
 
-// Examine returns the condition of an image after the start of a container has failed. failure is the text of the
-// error. Examine waits for a new measurement, unless the image is known to be damaged or was already measured for the
-// same failure. It returns Unknown if ctx ends first.
+// Examine returns the condition of an image after a container has failed to start. failure is the text of the error.
+// Examine waits for a new check of the image's layers, and returns Unknown if ctx ends first. The check is skipped if
+// the image is known to be damaged, or was already checked after the same failure.
 func (d *Detector) Examine(ctx context.Context, id, failure string) Condition {
 	if d == nil {
 		return Unknown
@@ -90,9 +92,9 @@ func (d *Detector) Examine(ctx context.Context, id, failure string) Condition {
 	return Intact
 }
 
-// Recheck requests a measurement of the image of a failed program, unless the image has just been measured. The
-// returned function waits for the measurement and reports whether the image is damaged. That function returns false if
-// its context ends first.
+// Recheck is called after a program has failed. It requests a check of the program's image for damage, unless the image
+// has just been checked. The returned function waits for the check and reports whether the image is damaged. That
+// function returns false if its context ends first.
 func (d *Detector) Recheck(id string) (damaged func(context.Context) bool) {
 	if d == nil {
 		return func(context.Context) bool { return false }
@@ -113,7 +115,8 @@ func (d *Detector) Recheck(id string) (damaged func(context.Context) bool) {
 	}
 }
 
-// HasChanged measures the layer in dir now, and reports whether the layer is damaged.
+// HasChanged reports whether the layer in dir is damaged. It computes the layer's checksum now, and compares the result
+// with the first checksum that was recorded for the layer.
 func (d *Detector) HasChanged(ctx context.Context, dir string) bool {
 	now, _, err := measureLayer(ctx, dir)
 	d.mu.Lock()

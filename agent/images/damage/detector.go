@@ -1,8 +1,8 @@
 // Package damage notices when the unpacked layers of an image lose or change files.
 //
 // The engine never checks its layers, and it does not fetch a layer that it believes it has. This package therefore
-// measures each layer and compares later measurements with the first one. A measurement covers the metadata of the
-// files, not their contents.
+// measures each layer, which means that it computes a checksum over the metadata of the layer's files. The contents of
+// the files are not read. A layer is damaged if a later checksum differs from the first one.
 package damage
 
 import (
@@ -20,7 +20,8 @@ import (
 // maxRecent limits the number of layers whose last measurement is cached.
 const maxRecent = 10_000
 
-// Layer is the first measurement of a directory in which a layer is unpacked. It is stored on disk as JSON.
+// Layer holds the size and the checksum of an unpacked layer, as they were first measured. It is stored on disk as
+// JSON.
 type Layer struct {
 	Dir    string `json:"dir"`
 	Bytes  int64  `json:"bytes"`
@@ -33,7 +34,7 @@ type Layer struct {
 
 // imageRecord is what a Detector knows about one image. Its exported fields are stored on disk as JSON.
 type imageRecord struct {
-	// Name is the name under which the image cache knows the image.
+	// Name is the name under which package images lists and removes the image.
 	Name   string `json:"name"`
 	Digest string `json:"digest"`
 	// Began and Ended are the times at which the image's download began and ended.
@@ -42,15 +43,16 @@ type imageRecord struct {
 
 	// dirs lists the directories of the image's layers. It is nil until a container has reported them.
 	dirs []string
-	// due is the time after which the start of a container triggers a new measurement.
+	// due is the time after which the next start of a container causes the image to be checked for damage again.
 	due time.Time
-	// dueAfterFailure is the time after which a failed program triggers a new measurement.
+	// dueAfterFailure is the time after which the failure of a program causes the image to be checked again.
 	dueAfterFailure time.Time
-	// pending is not nil if a measurement was requested and has not begun. It is closed when that measurement ends.
+	// pending is not nil while a requested check of the image waits to begin. It is closed when that check ends.
 	pending chan struct{}
-	// urgent is true if a failure has requested the pending measurement, which must then bypass Detector.recent.
+	// urgent is true if the pending check was requested because a program or the start of a container has failed. Such
+	// a check must not use the cached results in Detector.recent.
 	urgent bool
-	// examined lists the texts of the start failures for which the image has already been measured.
+	// examined lists the error texts of the failed container starts after which the image has already been checked.
 	examined []string
 }
 
@@ -59,14 +61,16 @@ type imageRecord struct {
 type Detector struct {
 	file *listfile.File
 	log  *slog.Logger
-	// wake tells Run that a measurement was requested. It buffers one signal, so a request is not lost while Run works.
+	// wake tells Run that a check of an image was requested. The channel buffers one signal, so that a request is not
+	// lost while Run is busy.
 	wake chan struct{}
-	// recent caches measurements by directory, so that a base layer is not walked once for each image that shares it.
+	// recent caches the last measurement of each layer's directory. A layer that many images share is then not scanned
+	// once for each image.
 	recent *lru.Cache[string, recentLayer]
 
 	mu      sync.Mutex
-	images  map[string]*imageRecord // The key is the image's id.
-	damaged map[string]bool         // The key is Layer.Dir.
+	images  map[string]*imageRecord // images maps the id of an image to its record.
+	damaged map[string]bool         // damaged is the set of the directories of damaged layers.
 }
 
 // Open returns a Detector that keeps its measurements in the file at path.
@@ -173,7 +177,7 @@ func (d *Detector) damagedLocked(image *imageRecord) bool {
 	return slices.ContainsFunc(image.dirs, func(dir string) bool { return d.damaged[dir] })
 }
 
-// layerLocked returns the first measurement of a directory, or nil if no image has a measurement of it.
+// layerLocked returns the first measurement of the layer in dir, or nil if that layer has not been measured.
 func (d *Detector) layerLocked(dir string) *Layer {
 	for _, image := range d.images {
 		if i := slices.IndexFunc(image.Layers, func(l Layer) bool { return l.Dir == dir }); i >= 0 {

@@ -13,12 +13,12 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// measureLayer walks the directory of a layer and returns its measurement. changed is the ctime of the directory
-// itself. Files that can't be read count as missing. measureLayer fails only if ctx ends, or if the agent itself lacks
-// file descriptors, memory or permissions.
+// measureLayer walks the directory of a layer and returns the layer's size and checksum. changed is the ctime of the
+// directory itself. Files that can't be read count as missing. measureLayer fails only if ctx ends, or if the agent
+// itself lacks file descriptors, memory or permissions.
 func measureLayer(ctx context.Context, dir string) (l Layer, changed time.Time, err error) {
 	l.Dir = dir
-	// The engine may name a layer by a symbolic link. The trailing slash makes WalkDir follow that link.
+	// dir may be a symbolic link to the layer's directory. The trailing slash makes WalkDir follow that link.
 	err = filepath.WalkDir(dir+"/", func(path string, _ fs.DirEntry, err error) error {
 		var st unix.Stat_t
 		statErr := unix.Lstat(path, &st)
@@ -44,8 +44,8 @@ func measureLayer(ctx context.Context, dir string) (l Layer, changed time.Time, 
 	return l, changed, err
 }
 
-// isAgentsFault reports whether err comes from a limit or the permissions of the agent. Such an error says nothing
-// about the layer.
+// isAgentsFault reports whether err means that the agent lacks file descriptors, memory or permissions. Such an error
+// does not show that the layer is damaged.
 func isAgentsFault(err error) bool {
 	return errors.Is(err, unix.EMFILE) || errors.Is(err, unix.ENFILE) || errors.Is(err, unix.ENOMEM) ||
 		errors.Is(err, fs.ErrPermission)

@@ -8,12 +8,13 @@ import (
 )
 
 const (
-	// recheckAfter is the minimum pause between two routine measurements of an image that tasks use.
+	// recheckAfter is the minimum pause between two routine checks of an image for damage.
 	recheckAfter = time.Minute
-	// recheckFactor extends that pause by this multiple of the time that the last measurement took.
+	// recheckFactor makes routine checks rarer for images that are slow to check. The duration of the last check is
+	// multiplied by recheckFactor and added to recheckAfter.
 	recheckFactor = 200
-	// failureFactor sets the pause before a failed program can trigger another measurement. The pause is this multiple
-	// of the time that the last measurement took.
+	// failureFactor limits how often failing programs can cause their image to be checked. The pause between two such
+	// checks is at least failureFactor times the duration of the last check.
 	failureFactor = 20
 	// freshFor is how long after its download a layer is assumed to be intact.
 	freshFor = 5 * time.Minute
@@ -47,14 +48,16 @@ func (d *Detector) Run(ctx context.Context) {
 			if first && time.Now().After(nextWrite) {
 				began := time.Now()
 				d.file.Write(&d.mu, d.images)
-				// With thousands of images the file is large, so a slow write postpones the next write.
+				// With thousands of images, writing the file is slow. The longer this write took, the later the next
+				// write is allowed.
 				nextWrite = time.Now().Add(recheckFactor * time.Since(began))
 			}
 		}
 	}
 }
 
-// takeRequests returns the images whose measurement is pending, each with the channel that the caller must close.
+// takeRequests returns the images that wait to be measured, and clears their requests. Each image maps to a channel,
+// which the caller must close after measuring the image.
 func (d *Detector) takeRequests() map[*imageRecord]chan struct{} {
 	d.mu.Lock()
 	defer d.mu.Unlock()

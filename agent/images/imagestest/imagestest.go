@@ -1,4 +1,4 @@
-// Package imagestest simulates package images for agents that run on a fake engine.
+// Package imagestest provides a fake images.Provider for agents that run on a fake container engine.
 package imagestest
 
 import (
@@ -50,7 +50,8 @@ func (i *Images) Add(refs ...string) {
 	}
 }
 
-// Ensure simulates images.Images.Ensure. The name of the image decides the result, as described at Images.
+// Ensure simulates images.Images.Ensure. Special image names, such as "missing" or "slow", make it fail or wait. The
+// comment on the type Images lists those names.
 func (i *Images) Ensure(ctx context.Context, q images.Request) (runtime.Image, error) {
 	if err := ctx.Err(); err != nil {
 		return runtime.Image{}, err

@@ -1,4 +1,4 @@
-// Package listfile keeps a list of images in a file for the agent's next process.
+// Package listfile keeps a list of images in a file, so that the list survives a restart of the agent.
 package listfile
 
 import (
@@ -14,7 +14,7 @@ import (
 	"ecs/internal/atomicfile"
 )
 
-// File stores a map as JSON for the agent's next process. A File with an empty path stores nothing.
+// File stores a map as JSON, so that the map survives a restart of the agent. A File with an empty path stores nothing.
 type File struct {
 	path string
 	log  *slog.Logger
@@ -31,7 +31,7 @@ func New(path string, log *slog.Logger) *File { return &File{path: path, log: lo
 func (f *File) Wait() { f.writing.Wait() }
 
 // Read returns the map that is stored in f, or an empty map if the file is missing or can't be read. If an existing
-// file can't be read, Read logs a warning that tells the operator the given consequence.
+// file can't be read, Read logs a warning. consequence is the text that tells the operator what the loss means.
 func Read[K ~string, V any](f *File, consequence string) map[K]V {
 	var list map[K]V
 	text, err := os.ReadFile(f.path)
