@@ -427,7 +427,7 @@ func TestCancelledRequestsLeaveNothing(t *testing.T) {
 
 // If the result of a transfer can't be sent to the leader, it is sent again over the next connection to the leader.
 func TestAnswersOutliveTheirSession(t *testing.T) {
-	// Without an output store, the receiver refuses every transfer at once.
+	// This receiver has no function for connecting to other agents, so it refuses every transfer at once.
 	r := NewReceiver(nil, nil, slog.New(slog.DiscardHandler))
 	for _, id := range []string{"t1", "t2"} {
 		r.Start(&ecsv1.Take{Token: &ecsv1.Token{Task: id, Attempt: 1, Epoch: 1}})
