@@ -1,8 +1,8 @@
 // Package runtime defines how the agent runs containers. Package direct implements Runtime with Docker Engine and crun
 // or runc. Package fake implements Runtime in memory. Both implementations pass the tests of package runtimetest.
 //
-// Each implementation decides how the output and the exit status leave the container. The runner sees only a Sink and
-// an Exit.
+// Each implementation decides how the output and the exit status leave the container. The caller only gets the output
+// through a Sink, and the exit status as an Exit.
 package runtime
 
 import (
@@ -27,28 +27,30 @@ type Runtime interface {
 	// Create makes the container of one attempt without starting it. Create can be called again for the same attempt,
 	// and then replaces the earlier container.
 	//
-	// If the attempt's outcome is known, the error is a *Failure with StartFailed or ImageNotFound. ImageNotFound comes
-	// with ErrNoImage and means that the image was removed meanwhile, so pulling it again may help. Any other error
-	// comes from the engine and counts as Interrupted.
+	// If Create can tell why the attempt has failed, the error is a *Failure with the outcome StartFailed or
+	// ImageNotFound. ImageNotFound wraps ErrNoImage and means that the image was removed meanwhile, so pulling it again
+	// may help. Any other error comes from the engine, and the attempt then gets the outcome Interrupted.
 	Create(ctx context.Context, o StartRequest) (Container, error)
-	// StartWarm makes and starts a warm container. A warm container has no attempt yet, and its init (PID 1) waits for
-	// a start request. StartWarm returns the same errors as Create.
+	// StartWarm makes and starts a warm container, which is a container that is started before it has a task. Its PID 1
+	// waits until it is given a program to run. StartWarm returns the same errors as Create.
 	StartWarm(ctx context.Context, p WarmSpec) (WarmContainer, error)
 	// Adopt takes over the container of an attempt that an earlier process of this agent started. The program may still
 	// run or may have ended. Wait, Kill and Remove can then be used as after Start.
 	//
-	// Adopt returns ErrGone if there is no such container, or if the program was never started. If the container's
-	// record is damaged or missing, Adopt removes the container and also returns ErrGone.
+	// Adopt returns ErrGone if there is no such container, or if the program was never started. If the agent's stored
+	// record of the container is damaged or missing, Adopt removes the container and also returns ErrGone.
 	Adopt(ctx context.Context, a Adoption) (Container, error)
 	// Reap removes this agent's containers, running or not, unless keep returns true for their attempt. It returns how
 	// many containers it removed.
 	//
-	// A warm container that was bound to an attempt belongs to that attempt. An unbound warm container is kept until
-	// Remove if this process made it, and is removed if an earlier process made it.
+	// A warm container (one that was started in advance) is treated like any other once it has been given an attempt.
+	// Until then, Reap keeps it if this process made it, and removes it if an earlier process made it.
 	//
-	// If there are many containers to remove, the first Reap of a process may only kill them and leave their removal to
-	// the next Reap. Create may be called for an attempt while Reap removes the attempt's earlier container. Reap then
-	// spares the new container.
+	// If there are many containers to remove, the first Reap of a process may just kill them and leave their removal to
+	// the next Reap.
+	//
+	// Create may be called for an attempt while Reap removes the attempt's earlier container. Reap then leaves the new
+	// container alone.
 	Reap(ctx context.Context, keep func(task.AttemptID) bool) (int, error)
 }
 
@@ -58,24 +60,25 @@ type Engine struct {
 	Description string
 	Version     string
 	APIVersion  string
-	// MilliCPU and Memory are the totals of the machine.
+	// MilliCPU and Memory are the machine's total CPU in thousandths of a core and its total memory in bytes.
 	MilliCPU int64
 	Memory   int64
 	// Dir is the directory in which the engine stores images, containers and volumes. It is empty if it is unknown.
 	Dir string
-	// Layers is the directory that holds the containers' own files. It is empty if those files are in Dir.
+	// Layers is the directory that holds the files that containers write. It is empty if those files are in Dir.
 	Layers string
 	// Unfit, if set, is the reason why the node should take no tasks although the engine works.
 	Unfit string
-	// Egress is true if tasks can use NetworkEgress, with access to the cluster's own machines blocked.
+	// Egress is true if tasks can open outgoing connections (NetworkEgress), with access to the cluster's own machines
+	// blocked.
 	Egress bool
 	// EgressWhy is the reason why Egress is false.
 	EgressWhy string
-	// Hosts is true if tasks can use NetworkHosts.
+	// Hosts is true if tasks can have network access that is limited to an allowlist of hosts (NetworkHosts).
 	Hosts bool
 	// HostsWhy is the reason why Hosts is false.
 	HostsWhy string
-	// Headers is true if tasks can set Spec.Authority, which lets the agent add headers to their requests.
+	// Headers is true if the agent can add headers to the HTTP requests of tasks that set Spec.Authority.
 	Headers bool
 	// GVisor is true if tasks can use IsolationGVisor.
 	GVisor bool
@@ -85,9 +88,9 @@ type Engine struct {
 	Setuid bool
 	// GVisorSetuid is true if tasks with IsolationGVisor can set Spec.AllowSetuid.
 	GVisorSetuid bool
-	// Exec is true if tasks can set Spec.Exec.
+	// Exec is true if tasks can set Spec.Exec, which lets their owners run further commands in the container.
 	Exec bool
-	// Saves is true if the files of containers can be saved.
+	// Saves is true if the files of a container can be saved as an image.
 	Saves bool
 	// Direct names the OCI runtime that starts containers without the engine. It is empty if the engine starts them.
 	Direct string
@@ -95,7 +98,8 @@ type Engine struct {
 	DirectWhy string
 	// DirectEgressWhy is the reason why the engine still starts the tasks with NetworkEgress although Direct is set.
 	DirectEgressWhy string
-	// MaxContainers is how many containers the machine can hold, including warm containers. Zero means no limit.
+	// MaxContainers is how many containers the machine can hold, including those that were started in advance and have
+	// no task yet. Zero means no limit.
 	MaxContainers int
 }
 
@@ -106,18 +110,20 @@ type StartRequest struct {
 	Owner     string // Owner is the task's owner.
 	Spec      task.Spec
 	SecretEnv []string
-	Headers   *task.Headers // Headers is set if the spec has an Authority.
-	Image     Image
-	Output    Sink
+	// Headers says which headers the agent adds to the task's HTTP requests. It is set only if Spec.Authority is set.
+	Headers *task.Headers
+	Image   Image
+	Output  Sink
 	// Tar is the path of a tar archive, or empty. Start unpacks the archive in the container before it starts the
 	// program. The caller removes the archive once Start has returned.
 	Tar string
-	// Deadline returns the current end of the attempt's lease, on the clock CLOCK_BOOTTIME. Deadline is called right
-	// before the program starts. From then on, Container.Renew extends the lease.
+	// Deadline returns the time at which the attempt's lease (its permission to run) currently ends, on the clock
+	// CLOCK_BOOTTIME. Deadline is called right before the program starts. From then on, Container.Renew extends the
+	// lease.
 	Deadline func() time.Duration
-	// CheckStart is called by the goroutine of Start after all waiting, right before the program starts. If CheckStart
-	// returns an error, the program does not start and Start returns that error. CheckStart may be called twice. A nil
-	// CheckStart permits the start.
+	// CheckStart is the caller's last chance to prevent the start. Container.Start calls it on its own goroutine, right
+	// before the program starts. If CheckStart returns an error, the program does not start and Start returns that
+	// error. CheckStart may be called twice. A nil CheckStart permits the start.
 	CheckStart func() error
 }
 
@@ -126,13 +132,14 @@ type Adoption struct {
 	AttemptID task.AttemptID
 	Owner     string
 	Spec      task.Spec
-	// Deadline returns the current end of the attempt's lease, like StartRequest.Deadline.
+	// Deadline returns the time at which the attempt's lease (its permission to run) currently ends, on the clock
+	// CLOCK_BOOTTIME.
 	Deadline func() time.Duration
-	// Output receives the rest of the two streams, beginning at the offsets Stdout and Stderr. Each offset is the
-	// number of bytes that an earlier process has stored or dropped.
+	// Output receives the rest of the program's standard output and standard error, beginning at the offsets Stdout and
+	// Stderr. Each offset is the number of bytes that an earlier agent process has stored or dropped.
 	//
-	// The container may no longer hold the first bytes after an offset, because a disk was full. Those bytes are lost,
-	// and the later bytes are still delivered. A writer that implements Skipper is told how many bytes are missing.
+	// If a disk was full, the container may have lost some bytes right after an offset. The later bytes are still
+	// delivered. A writer that implements Skipper is told how many bytes are missing.
 	Output         Sink
 	Stdout, Stderr int64
 }
@@ -142,17 +149,17 @@ var ErrGone = errors.New("the attempt has no container on this engine")
 
 // Image is an image that is present on the node and that the task may use.
 type Image struct {
-	// ID is the image's full ID ("sha256:...") in the engine or in package unpackstore. Create runs the image by this
-	// ID.
+	// ID is the image's full ID ("sha256:..."). It names an image of the engine, or an image that the agent has
+	// unpacked itself. Create runs the image by this ID.
 	ID string
 	// Digest is the manifest digest from the registry. For a local image it equals ID.
 	Digest string
-	// Offline means that the node uses its own copy of the image while the image's source does not respond. The node
-	// checks for this only from a task's second attempt on.
+	// Offline means that the image's source, such as a registry, does not respond, so the node uses the copy that it
+	// already has. Offline is always false for a task's first attempt, because the node does not check for it then.
 	Offline bool
 }
 
-// UnreadableImage is the error of an engine that lists an image but has lost files of it.
+// UnreadableImage is the error for an image that the engine lists although some of the image's files are missing.
 type UnreadableImage struct {
 	Ref string // Ref is the image reference as the caller gave it.
 	Err error
@@ -161,13 +168,16 @@ type UnreadableImage struct {
 // Error implements error.
 func (e *UnreadableImage) Error() string { return e.Err.Error() }
 
-// Sink receives the program's output. Its writers block only while an attached reader is behind, and only for a limited
-// time. A full writer does not fail: it drops the bytes and counts them. Each writer is used by one goroutine.
+// Sink receives the program's output. A Write blocks only while a client that follows the output live has fallen
+// behind, and only for a limited time. A writer that can store no more does not fail: it drops the bytes and counts
+// them. Each writer is used by one goroutine.
 //
-// Once more than task.HeadBytes of a stream have been written, all bytes of completed Writes are on disk (if the disk
-// accepts them), so the runtime need not keep them. Before that point, the runtime must keep the stream's bytes until
-// Kill or Remove, so that a later process can adopt the container. The runtime may drop only the bytes that an Adopt
-// has reported as stored.
+// The Sink may hold a stream only in memory until the stream exceeds task.HeadBytes. Up to that size, the runtime must
+// keep its own copy until Kill or Remove, so that a restarted agent can read the output again. The runtime may drop
+// only the bytes before the offsets of an Adoption.
+//
+// Once a stream exceeds task.HeadBytes, the bytes of all completed Writes are on disk (if the disk accepts them), and
+// the runtime need not keep them.
 type Sink struct{ Stdout, Stderr io.Writer }
 
 // Skipper is implemented by a Sink's writer that wants to know about lost bytes. Skip is
@@ -183,8 +193,8 @@ type Container interface {
 	Start(ctx context.Context) error
 	// Wait blocks until the program has ended and all its output is in the Sink. Wait is called once, after Start has
 	// returned nil. When Wait returns without an error, no process of the container is left. A *Failure (StartFailed)
-	// means that the program was never executed, which Start could not know yet. Any other error means that it is
-	// unknown how the program ended.
+	// means that the program was never executed, and that this became known only after Start had returned. Any other
+	// error means that it is unknown how the program ended.
 	//
 	// The container keeps the exit status and its remaining output until Remove. If the agent is killed before it has
 	// stored the exit status, the process that adopts the container gets the same exit status.
@@ -193,20 +203,21 @@ type Container interface {
 	// no process is left and none will start: a container that was not started yet can't
 	// be started any more.
 	Kill(ctx context.Context) error
-	// Renew moves the end of the lease, which is a time on the clock CLOCK_BOOTTIME. Init ends the program
-	// task.FenceAhead before the lease ends. The fence ends the container task.OuterFenceAhead before the lease ends.
-	// Both work without the agent, and both learn the new end within a second.
+	// Renew extends the attempt's lease, which is its permission to run. end is a time on the clock CLOCK_BOOTTIME.
+	//
+	// Two processes enforce the lease without the agent, and both learn the new end within a second. The container's
+	// PID 1 ends the program when task.FenceAhead of the lease is left. The fence, a separate process on the host,
+	// kills the whole container when task.OuterFenceAhead is left.
 	//
 	// Renew never blocks, and may be called during Start. It ignores an end that is not later than the current end.
 	Renew(end time.Duration)
-	// Input writes p to the program's standard input and closes it if eof is set. It
-	// blocks while the program does not read. It returns ErrNoInput if the start request did not
-	// ask for an open standard input.
+	// Input writes p to the program's standard input, and then closes the input if eof is set. Input blocks while the
+	// program does not read. It returns ErrNoInput if the task did not ask for an open standard input.
 	Input(ctx context.Context, p []byte, eof bool) error
 	// Resize sets the terminal's size. It does nothing without a terminal.
 	Resize(ctx context.Context, rows, cols uint16) error
-	// Stop sends the program its stop signal. The signal comes from the spec, or else from the image, and defaults to
-	// SIGTERM.
+	// Stop sends the program its stop signal. The task's spec chooses the signal, or else the image does. The default
+	// is SIGTERM.
 	Stop(ctx context.Context) error
 	// Signal sends the program a signal.
 	Signal(ctx context.Context, signal syscall.Signal) error
@@ -224,8 +235,8 @@ type Container interface {
 	//
 	// The caller closes the reader. Reads fail once ctx has ended. Remove may wait for an open reader until ctx ends.
 	CopyOut(ctx context.Context, path string) (io.ReadCloser, error)
-	// Remove removes the container in any state, with its volumes and everything made for
-	// it. It is idempotent.
+	// Remove removes the container whether or not it is running. It also removes the container's volumes and everything
+	// else that was made for the container. It is idempotent.
 	Remove(ctx context.Context) error
 }
 
@@ -234,8 +245,9 @@ type Written struct{ Bytes, Inodes int64 }
 
 // LayerSizer is implemented by containers whose files can still be counted after their program has exited.
 type LayerSizer interface {
-	// LayerSize returns what the container's writable layer occupies, without its volumes. The number of inodes may be
-	// missing. With an error, LayerSize returns what it has found until then.
+	// LayerSize returns the disk space that the container's writable layer occupies, without its volumes. The number of
+	// inodes is 0 if it is unknown. After an error, LayerSize returns the error together with what it has counted so
+	// far.
 	LayerSize(ctx context.Context) (Written, error)
 }
 
@@ -245,14 +257,16 @@ type Layered interface {
 	ImageDirs(ctx context.Context) []string
 }
 
-// Tunneler is implemented by the containers of a runtime that reports Engine.Exec.
+// Tunneler is implemented by containers in which further commands can be run. A runtime's containers implement it if
+// Engine.Exec is true.
 type Tunneler interface {
-	// Tunnel opens a stream for one call to the container's helper process (see package sandbox). Tunnel is called
-	// after Start has returned nil, or after Adopt. It waits a few seconds for a helper that is about to connect. If
-	// the task has Spec.Idle, Tunnel waits for the helper until ctx ends.
+	// Tunnel opens a stream for one call to the helper, which is the process that runs further commands inside the
+	// container (see package sandbox). Tunnel is called after Start has returned nil, or after Adopt. If the helper has
+	// not connected to the agent yet, Tunnel waits a few seconds. If the task has no program of its own (Spec.Idle),
+	// Tunnel waits until ctx ends.
 	//
-	// Closing the stream ends its reads and writes. Tunnel returns ErrNoHelper, ErrEnded, ErrTooManyCalls, ErrPaused or
-	// the error of a broken connection.
+	// Closing the stream interrupts its pending reads and writes. If Tunnel fails, it returns ErrNoHelper, ErrEnded,
+	// ErrTooManyCalls, ErrPaused or the error of a broken connection.
 	Tunnel(ctx context.Context) (io.ReadWriteCloser, error)
 }
 
@@ -267,8 +281,8 @@ var (
 // Local is implemented by containers whose processes run on this machine.
 type Local interface{ Tenant() Tenant }
 
-// Tenant is the view of a container that package pressure uses when the node runs short of memory or processes. A
-// Tenant may be used after Start has returned nil, or after Adopt.
+// Tenant has the operations on a container that package pressure needs when the node runs short of memory or processes.
+// A Tenant may be used after Start has returned nil, or after Adopt.
 type Tenant interface {
 	Tunneler
 	// Cgroup returns the container's cgroup directory as package cgroup expects it, or "" if the directory is unknown.
@@ -278,8 +292,8 @@ type Tenant interface {
 	Tell(why string) error
 	// WasTold reports whether this process or an earlier agent process has called Tell.
 	WasTold() bool
-	// HoldPids lowers the container's limit on processes and threads to most. PID 1 and its threads count against the
-	// limit. HoldPids(0) restores the original limit.
+	// HoldPids lowers the container's limit on processes and threads to the given number. PID 1 and its threads count
+	// against the limit. HoldPids(0) restores the original limit.
 	HoldPids(most int64) error
 	// Evict begins to kill all processes, including PID 1, which frees all of the container's memory.
 	Evict()
@@ -289,7 +303,8 @@ type Tenant interface {
 type Stats struct {
 	// ID identifies the container. The last element of the container's cgroup path contains the ID.
 	ID string
-	// PID is the process ID on the host of the container's init, or of gVisor's sandbox process.
+	// PID is the ID that the container's first process has on the host. With gVisor, it is the ID of gVisor's sandbox
+	// process.
 	PID int
 	// CPU is the processor time used since the program's start.
 	CPU time.Duration
@@ -310,20 +325,22 @@ type Exit struct {
 	// Interrupted is set if something other than the agent killed or removed the container, or if the engine went away.
 	// The text says what happened.
 	Interrupted string
-	// RunLimit means that the program was ended because it reached its run limit. The program got its stop signal at
-	// the limit, and was killed if it still ran Timeouts.AfterStop later.
+	// RunLimit means that the program was ended because it ran longer than Timeouts.Run. The program first got its stop
+	// signal, and was killed if it still ran after the grace period (Timeouts.AfterStop).
 	RunLimit bool
-	// Lapsed means that the program was ended because its lease was over.
+	// Lapsed means that the program was ended because the attempt's lease (its permission to run) was not renewed in
+	// time.
 	Lapsed bool
-	// Repeatable means that the container reports the same exit to every process that adopts it,
-	// until it is removed. Only the usage may differ.
+	// Repeatable means that a restarted agent would get this same Exit from the container, until the container is
+	// removed. Only Usage may differ.
 	Repeatable bool
-	// ArgsDropped means that the image's ENTRYPOINT has the shell form, which does not pass on the task's command.
+	// ArgsDropped means that the task's command was ignored. This happens if the image's ENTRYPOINT has the shell form,
+	// which does not pass on arguments.
 	ArgsDropped bool
 	// User is the program's user, as named by the task or the image. It is empty if neither names a user, or if the
 	// user is unknown.
 	User string
-	// Usage covers the program and its children. It is zero if it is unknown.
+	// Usage is the resource usage of the program and its children. It is zero if it is unknown.
 	Usage     task.Usage
 	StartedAt time.Time
 	// Run is how long the program ran.
@@ -340,10 +357,11 @@ type Failure struct {
 	Cause   Cause
 }
 
-// Cause says where the cause of a Failure can lie.
+// Cause says what may be to blame for a Failure: the node, the image or the task.
 type Cause int
 
-// These are the values of Cause. With Anywhere the node may be at fault. With InTask only the task can be at fault.
+// These are the values of Cause. Anywhere means that the node may be at fault too. InTask means that only the task can
+// be at fault.
 const (
 	Anywhere Cause = iota
 	// InTaskOrImage means that every node with an intact copy of the image would fail in the same way.
@@ -372,7 +390,8 @@ func (f *Failure) Error() string {
 // maxReason is the maximum length of a reason in bytes.
 const maxReason = 1 << 10
 
-// Reason shortens a reason to maxReason bytes, without cutting a character.
+// Reason shortens the text of an explanation to maxReason bytes, without splitting a UTF-8 character. It appends "..."
+// to a shortened text.
 func Reason(text string) string {
 	if len(text) > maxReason {
 		text = strings.ToValidUTF8(text[:maxReason], "") + "..."
@@ -389,7 +408,7 @@ var ErrNoInput = errors.New("the program's standard input is closed or was not a
 // ErrNoPath is returned by CopyOut if there is nothing at the path.
 var ErrNoPath = errors.New("there is nothing at that path")
 
-// ErrNoImage is returned by ImageStore.Inspect for an image that is not on the engine.
+// ErrNoImage is returned by ImageStore.Inspect for an image that the engine does not have.
 var ErrNoImage = errors.New("no such image on this engine")
 
 // ErrImageInUse is returned by ImageStore.Remove for an image that a container uses.
@@ -401,16 +420,18 @@ type ImageStore interface {
 	// Inspect finds an image by its canonical reference, never by its ID. It returns ErrNoImage if there is no such
 	// image, and may return an *UnreadableImage.
 	Inspect(ctx context.Context, ref string) (StoredImage, error)
-	// Pull fetches repository@digest with the task's own credentials, and gives up when ctx ends. It creates no tag.
+	// Pull fetches ref, which has the form repository@digest, with the task's own credentials. It creates no tag, and
+	// gives up when ctx ends. If Pull can tell why the attempt has failed, the error is a *Failure.
+	//
 	// Pull calls progress whenever bytes have arrived. arrived is the number of bytes so far, and size is the total
-	// size of the layers whose download has begun. If the attempt's outcome is known, the error is a *Failure.
+	// size of the layers whose download has begun.
 	Pull(ctx context.Context, ref string, auth *task.RegistryAuth, progress func(arrived, size int64)) error
 	// PullSettings returns the engine's current settings for pulls.
 	PullSettings(ctx context.Context) (PullSettings, error)
 	// List returns every tagged reference on the engine.
 	List(ctx context.Context) ([]string, error)
-	// Holds reports whether the engine has any image under a reference of the form repository@digest. The repository's
-	// name must be canonical.
+	// Holds reports whether the engine has any image of the repository under a reference of the form repository@digest.
+	// The repository's name must be in its full form, such as "docker.io/library/busybox".
 	Holds(ctx context.Context, repository string) (bool, error)
 	// Remove removes a reference, which is repository@digest or a tag. It returns ErrNoImage if the engine does not
 	// have the reference, and ErrImageInUse if a container uses the image.
@@ -421,8 +442,8 @@ type ImageStore interface {
 type PullSettings struct {
 	Version string // Version is the engine's version.
 	NoZstd  bool   // NoZstd means that the engine can't unpack layers that are compressed with zstd.
-	// Insecure ("host" or "host:port") and InsecureNetworks are the registries that need
-	// neither a valid certificate nor TLS.
+	// Insecure and InsecureNetworks list the registries that the engine uses without a valid certificate or without
+	// TLS. Each element of Insecure has the form "host" or "host:port".
 	Insecure         []string
 	InsecureNetworks []netip.Prefix
 	// CertsDir contains one subdirectory for each registry that needs its own certificates. CertsDir is empty if the

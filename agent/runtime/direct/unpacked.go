@@ -25,11 +25,11 @@ import (
 // is not removed. unpackstore.Store.Pin creates the link.
 const pinFile = "image.json"
 
-// layersName returns the name of the directory of an agent's unpackstore.Store. That directory lies beside the
-// directory of the agent's containers.
+// layersName returns the name of the directory in which an agent keeps the image layers that it has unpacked itself.
+// That directory lies beside the directory of the agent's containers.
 func layersName(cluster, node string) string { return "ecs-layers@" + cluster + "@" + node }
 
-// unpackedImages gives containers the images that the agent has unpacked itself.
+// unpackedImages looks up the images that the agent has unpacked itself, without Docker Engine.
 type unpackedImages struct {
 	store   *unpackstore.Store
 	dirName string
@@ -69,8 +69,8 @@ func (u *unpackedImages) config(ctx context.Context, id string) (container.Image
 	return container.ImageConfig{Entrypoint: s.Entrypoint, Cmd: s.Cmd, Env: s.Env, Workdir: s.WorkingDir, User: s.User, StopSignal: s.StopSignal}, nil
 }
 
-// imageGone turns runtime.ErrNoImage into the Failure that runtime.Runtime.Create promises for a removed image. It
-// returns other errors unchanged.
+// imageGone converts runtime.ErrNoImage to a Failure with the outcome ImageNotFound, which is how
+// runtime.Runtime.Create must report a removed image. imageGone returns other errors unchanged.
 func imageGone(err error) error {
 	if errors.Is(err, runtime.ErrNoImage) {
 		return &runtime.Failure{Outcome: task.ImageNotFound, Reason: "the image was removed from the node before it could be run", Err: runtime.ErrNoImage}
@@ -78,9 +78,10 @@ func imageGone(err error) error {
 	return err
 }
 
-// withoutBase returns the error to report when the image's reference container has failed with err. If err shows that
-// the image can't use the layers that it has borrowed from the engine, withoutBase retires the image, so that the image
-// is fetched again. The receiver may be nil.
+// withoutBase handles an error in preparing a container of the image, and returns the error to report. The image may
+// reuse layers of an image that Docker already has, whose id is i.Base. If err shows that those layers are gone or
+// unusable, withoutBase takes every image that reuses them out of service, so that it is fetched again. The receiver
+// may be nil.
 func (i *unpackedImage) withoutBase(err error) error {
 	if i == nil || i.Base == "" || !errors.Is(err, runtime.ErrNoImage) && !errors.As(err, new(oci.Unsupported)) {
 		return err
@@ -90,7 +91,10 @@ func (i *unpackedImage) withoutBase(err error) error {
 }
 
 // pin keeps the image from being removed while the container with the directory dir exists. It returns the layers and
-// volumes for that container. The parameter reference is the image of the container's reference container.
+// volumes for that container.
+//
+// The unpacked image may reuse layers of a Docker image. The parameter reference describes that Docker image, and pin
+// fails if a reused layer is not part of it.
 func (i *unpackedImage) pin(dir string, reference oci.Image) (oci.Image, error) {
 	image := oci.Image{Layers: overlaymount.Layers{Base: i.store.Dir(), Lower: i.Lower(), Options: reference.Layers.Options},
 		Volumes: slices.Sorted(maps.Keys(i.settings.Volumes))}
@@ -101,7 +105,8 @@ func (i *unpackedImage) pin(dir string, reference oci.Image) (oci.Image, error) 
 	return image, cmp.Or(os.MkdirAll(dir, 0o700), imageGone(i.store.Pin(i.ID, filepath.Join(dir, pinFile))))
 }
 
-// pinnedOrigin describes the unpacked image of a container.
+// pinnedOrigin describes the image of a container, if the agent has unpacked that image itself. It reads the image's
+// record from the pinFile in the container's directory.
 func pinnedOrigin(c *oci.Container) (runtime.Origin, error) {
 	r, err := unpackstore.ReadRecord(filepath.Join(c.Dir(), pinFile))
 	mounted, unknown := c.Layers()

@@ -18,7 +18,8 @@ import (
 	"ecs/test/images"
 )
 
-// unpackedCopy copies an image of the engine into the runtime's own store.
+// unpackedCopy exports the files of a Docker image and unpacks them into the runtime's own image store. It returns the
+// new image.
 func unpackedCopy(t *testing.T, r *direct.Runtime, name string) runtime.Image {
 	t.Helper()
 	config, err := exec.Command("docker", "inspect", "--format", "{{json .Config}}", name).Output()

@@ -22,9 +22,11 @@ import (
 )
 
 const (
-	// killCall is the time limit of a call that kills. It is longer than the engine's own wait for the process.
+	// killCall is the time limit for asking the engine to kill a container. The engine waits for the process to exit
+	// before it responds, and killCall is longer than that wait.
 	killCall = 20 * time.Second
-	// eventsTimeout is how long the engine may take to report who sent a signal.
+	// eventsTimeout is how long the engine may take to list a container's past events, which show the signals that the
+	// engine has sent.
 	eventsTimeout = 2 * time.Second
 )
 
@@ -32,10 +34,12 @@ const (
 type backend struct {
 	engine  *Engine
 	record  container.Record
-	ulimits bool // the task has limits of its own, which the engine may refuse
-	// recreate makes the container again after its network was removed. It is nil without a network.
+	ulimits bool // ulimits is true if the task sets its own ulimits, which the engine may refuse.
+	// recreate creates the container again after its Docker network was removed. It is nil if the container has no
+	// network.
 	recreate func(context.Context) (id string, err error)
-	// waitBroke is set when the engine that started the container has gone away.
+	// waitBroke is set when the call that waits for the container's exit has failed. Such a failure suggests that the
+	// engine has stopped or restarted.
 	waitBroke atomic.Bool
 }
 
@@ -45,10 +49,12 @@ func (b *backend) Remove(ctx context.Context) error { return b.engine.remove(ctx
 
 func (b *backend) Close() {}
 
-// Outdated is never true, because the engine keeps its containers up to date or ends them.
+// Outdated reports whether the machine's settings have changed in a way that leaves the container out of date. It
+// always returns false, because the engine either updates its containers or ends them.
 func (b *backend) Outdated() bool { return false }
 
-// Launch replaces the container if its network was removed since it was made.
+// Launch starts the container. If the container's Docker network has been removed, Launch creates the network and the
+// container again, and starts the new container.
 func (b *backend) Launch(ctx context.Context) (mayRun bool, err error) {
 	if mayRun, err = b.start(ctx); b.recreate == nil || !networkGone(err) {
 		return mayRun, err
@@ -78,7 +84,7 @@ func (b *backend) start(ctx context.Context) (mayRun bool, err error) {
 func (b *backend) Wait(ctx context.Context) (code int, err error) {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
-	// The client sends one result or one error, also when ctx ends.
+	// The Docker client always sends one result or one error, even if ctx ends. So the select needs no case for ctx.
 	results, errs := b.engine.client.ContainerWait(ctx, b.record.Container, engineapi.WaitConditionNotRunning)
 	select {
 	case res := <-results:
@@ -103,8 +109,8 @@ func (b *backend) State(ctx context.Context) (container.State, error) {
 	return container.State{Running: s.Running || s.Restarting, PID: s.Pid, ExitCode: s.ExitCode, OOMKilled: s.OOMKilled}, nil
 }
 
-// Kill has the engine kill the container, until the engine reports that it does not
-// run.
+// Kill asks the engine to kill the container. It repeats the request until the engine reports that the container has
+// stopped or is gone.
 func (b *backend) Kill(ctx context.Context) error {
 	for pauses := retryPauses(); ; {
 		err := b.engine.call(ctx, "kill", killCall, func(ctx context.Context) error {
@@ -128,14 +134,16 @@ func (b *backend) Kill(ctx context.Context) error {
 	}
 }
 
-// KilledFromOutside asks the engine whether a client had it send a signal that explains
-// the exit code, and returns the signal, or 0. The engine keeps its last few hundred
-// events, and a kill is among the last events of its container.
+// KilledFromOutside finds out whether a client of the engine has ended the container, for example with `docker kill`.
+// It returns the signal that explains the exit code, or 0 if the engine has sent no such signal.
+//
+// It searches the engine's events. The engine keeps only a few hundred events, but that is enough because the kill is
+// recent.
 func (b *backend) KilledFromOutside(ctx context.Context, code int, _ container.Reported) (sig unix.Signal, err error) {
 	ctx, cancel := context.WithTimeout(ctx, eventsTimeout)
 	defer cancel()
-	// With an end in the past, the engine sends the events that it has and closes the
-	// stream.
+	// Until is already in the past when the engine reads it. The engine therefore sends its stored events and closes
+	// the stream, instead of waiting for new events.
 	now := time.Now()
 	messages, errs := b.engine.client.Events(ctx, events.ListOptions{
 		Since: "1",
@@ -159,11 +167,12 @@ func (b *backend) KilledFromOutside(ctx context.Context, code int, _ container.R
 	}
 }
 
-// EndedWithEngine asks the engine unless the program has succeeded without getting a signal.
-// Any other exit may be the engine's doing. Unless it runs with --live-restore, an engine ends
-// its containers when it stops and when it starts. It sends a signal through init, after which
-// the program may exit with any code. A program may also fail because it can't resolve names
-// while the engine is away.
+// EndedWithEngine reports whether the program may have ended because the engine stopped. It returns false at once if
+// the program has succeeded without getting a signal from outside.
+//
+// The engine may have caused any other exit. Unless the engine runs with --live-restore, it ends its containers when it
+// stops and when it starts. The container's PID 1 passes the engine's signal to the program, which may then exit with
+// any code. A program may also fail because it can't resolve host names while the engine is down.
 func (b *backend) EndedWithEngine(ctx context.Context, e initwire.Exit) bool {
 	if !e.Passed && e.Code == 0 {
 		return false
@@ -178,9 +187,13 @@ func (b *backend) EndedWithEngine(ctx context.Context, e initwire.Exit) bool {
 	return sig != 0 || err != nil
 }
 
-// LayerSize implements container.Backend. Without upperDir it asks the engine, which reports only the bytes.
+// LayerSize measures the files that the container has written. upperDir is the directory of those files, relative to
+// the directory of the engine's storage driver. If upperDir is empty, LayerSize asks the engine, which reports bytes
+// but no inodes.
 func (b *backend) LayerSize(ctx context.Context, upperDir string) (runtime.Written, error) {
-	if upperDir != "" { // the path is relative if there are many layers (moby, overlay2.go, Driver.Get)
+	// Docker mounts an image that has many layers with relative paths, to keep the mount options short (moby,
+	// overlay2.go, Driver.Get).
+	if upperDir != "" {
 		engine, err := b.engine.Facts(ctx)
 		if err != nil {
 			return runtime.Written{}, err

@@ -77,9 +77,9 @@ func (d *Driver) ProbeNetwork(ctx context.Context, e *runtime.Engine) error {
 	case err == nil:
 		e.Egress = true
 	case d.egress.WasReady():
-		// The error marks the node as unhealthy, so tasks that need the network wait for it. If the node stopped
-		// offering the network instead, and no other node offered it, the leader would refuse those tasks even during a
-		// very short fault.
+		// Returning the error marks the node as unhealthy, so tasks that need a network wait until the node recovers.
+		// Reporting "no network" instead would be worse. If no other node had a network, the cluster would refuse those
+		// tasks even during a very short fault.
 		return err
 	default:
 		e.EgressWhy = runtime.Reason(err.Error())
@@ -87,8 +87,8 @@ func (d *Driver) ProbeNetwork(ctx context.Context, e *runtime.Engine) error {
 	return nil
 }
 
-// Build implements container.Driver. It makes only one call to the engine, unless the task needs a network or the
-// container's name is in use.
+// Build creates a container without starting it. It makes only one call to the engine, unless the task needs a network
+// or the container's name is in use.
 func (d *Driver) Build(ctx context.Context, p container.Plan) (container.Backend, error) {
 	engine, err := d.engine.Facts(ctx)
 	if err != nil {
@@ -139,14 +139,15 @@ func (d *Driver) create(ctx context.Context, p container.Plan, engine Facts, gvi
 	}
 	if IsReference(p.AttemptID) {
 		config.Cmd, config.StopSignal = []string{initwire.Hold}, "SIGKILL"
-		// With this policy, a restarting engine starts the reference container before it responds to any call.
-		// Otherwise a prune could remove the reference container, together with the layers and the network that running
-		// containers still use.
+		// A reference container stays running so that the engine keeps the image layers and the network that other
+		// containers use. With this policy, a restarting engine starts the container before it responds to any call.
+		// Otherwise `docker system prune` could remove the stopped container, its layers and its network.
 		host.RestartPolicy.Name = engineapi.RestartPolicyAlways
 	}
 	id, err := d.engine.create(ctx, container.Name(p.AttemptID, p.Shape.Network), config, host)
 	if errors.Is(err, runtime.ErrNoImage) {
-		// Cached lookups are dropped now, because the engine's event about the image's removal may arrive later.
+		// The image is gone, so the cache of image lookups is out of date. The engine's event about the removal would
+		// clear the cache too, but that event may arrive later.
 		d.images.lookups.forget()
 	}
 	return id, err
@@ -179,7 +180,8 @@ func (d *Driver) Find(ctx context.Context, r container.Record) (container.Backen
 	return nil, task.AttemptID{}, runtime.ErrGone
 }
 
-// List returns this agent's containers and its reference containers.
+// List returns this agent's containers in two groups. references has the reference containers, which run no task and
+// only serve as templates for other containers. containers has all the others.
 func (d *Driver) List(ctx context.Context) (containers, references []container.Summary, err error) {
 	var found []engineapi.Summary
 	err = d.engine.call(ctx, "list", shortCall, func(ctx context.Context) (err error) {
@@ -189,7 +191,7 @@ func (d *Driver) List(ctx context.Context) (containers, references []container.S
 	for _, c := range found {
 		t, _ := attemptIDOf(c.Labels)
 		s := container.Summary{ID: c.ID, AttemptID: t, Exited: c.State == engineapi.StateExited}
-		// The attempt ID decides here. labelReference proves nothing, because an image can set that label.
+		// The check uses the attempt ID and not labelReference, because any image could set that label.
 		if IsReference(t) {
 			references = append(references, s)
 		} else {
@@ -199,7 +201,8 @@ func (d *Driver) List(ctx context.Context) (containers, references []container.S
 	return containers, references, err
 }
 
-// Restart starts a reference container that has exited.
+// Restart starts an exited container again. It is used for reference containers, which serve as templates for other
+// containers and must keep running.
 func (d *Driver) Restart(ctx context.Context, id string) error {
 	return d.engine.client.ContainerStart(ctx, id, engineapi.StartOptions{})
 }
@@ -207,13 +210,16 @@ func (d *Driver) Restart(ctx context.Context, id string) error {
 // Remove implements container.Driver.
 func (d *Driver) Remove(ctx context.Context, id string) error { return d.engine.remove(ctx, id) }
 
-// create creates the container with the given name. If an earlier call has lost its response and left a container of
-// the same attempt, create replaces that container. After an error, no container of that name is left, provided that
-// the engine still responds. Otherwise Reap removes the container later.
+// create creates the container with the given name. That container may already exist, if the response to an earlier
+// call was lost. create then replaces the container.
+//
+// If create fails, it removes what it may have created. If the engine does not respond to the removal, Reap removes the
+// container later.
 func (e *Engine) create(ctx context.Context, name string, c *engineapi.Config, h *engineapi.HostConfig) (string, error) {
 	id, err := e.createOnce(ctx, name, c, h)
-	// This has to be a loop. While the engine is still creating the earlier container, the name is taken but discard
-	// can't find the container (moby, daemon.create reserves the name first and registers the container last).
+	// A conflict means that an earlier container has the name. One attempt to remove that container is not enough.
+	// While the engine is still creating the container, the name is taken but discard can't find the container (moby,
+	// daemon.create reserves the name first and registers the container last).
 	for pauses, began := retryPauses(), time.Now(); errdefs.IsConflict(err) && time.Since(began) < longCall && pauses.Wait(ctx) == nil; {
 		if err := e.discard(ctx, name); err != nil {
 			return "", fmt.Errorf("replace an earlier container: %w", err)
@@ -253,7 +259,8 @@ func (e *Engine) createOnce(ctx context.Context, name string, c *engineapi.Confi
 // container. It returns an error if the container belongs to another program.
 func (e *Engine) discard(ctx context.Context, name string) error {
 	var found engineapi.InspectResponse
-	// This call needs the long timeout. If the engine is starting the container, it responds only after the start.
+	// This call needs the long timeout. If the engine is starting the container, the engine responds only after the
+	// start has finished.
 	err := e.call(ctx, "inspect", longCall, func(ctx context.Context) (err error) {
 		found, err = e.client.ContainerInspect(ctx, name)
 		return err

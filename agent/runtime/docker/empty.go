@@ -13,11 +13,12 @@ import (
 	"ecs/agent/runtime"
 )
 
-// EmptyImage is an image without files. A reference container runs this image if its copies bring their own layers. An
-// EmptyImage is safe for concurrent use.
+// EmptyImage is a Docker image without files. It is the image of a reference container (a template for other
+// containers) if those other containers take no layers from Docker. An EmptyImage is safe for concurrent use.
 type EmptyImage struct {
 	images *Images
-	// tag is a name that no task can refer to. The agent's next process finds the image again by this tag.
+	// tag is the image's name in the engine. No task can refer to this name. After a restart, the agent finds the image
+	// again by this name.
 	tag  string
 	mu   sync.Mutex
 	used bool
@@ -25,7 +26,8 @@ type EmptyImage struct {
 
 // NewEmptyImage makes an EmptyImage without any I/O.
 func NewEmptyImage(images *Images) *EmptyImage {
-	// The tag says "template" for a reference container. It is stored on the engine, so the name must stay.
+	// "template" is an older word for a reference container. The word must stay in the tag, because engines already
+	// have images with this tag.
 	return &EmptyImage{images: images, tag: StoredRepository(images.engine.cluster, images.engine.node) + "/template:empty"}
 }
 
@@ -41,7 +43,7 @@ func (e *EmptyImage) ID(ctx context.Context) (string, error) {
 	return found.ID, err
 }
 
-// Remove removes the image if this process has used it and no reference container still uses it.
+// Remove removes the image from the engine if this process has called ID. The image stays if a container still uses it.
 func (e *EmptyImage) Remove(ctx context.Context) {
 	e.mu.Lock()
 	defer e.mu.Unlock()
@@ -50,8 +52,11 @@ func (e *EmptyImage) Remove(ctx context.Context) {
 	}
 }
 
-// importEmpty creates an image without files, and returns its id, which the engine sends as its last message. tag may
-// be empty. If an image without a tag is left behind, RemoveProbeImages finds it by its label.
+// importEmpty creates an image without files and returns its id. The engine sends the id as the last message of the
+// import.
+//
+// tag may be empty. The image also gets the cluster's label, so that RemoveProbeImages can find a leftover image that
+// has no tag.
 func (e *Engine) importEmpty(ctx context.Context, tag string) (id string, err error) {
 	var files bytes.Buffer
 	if err := tar.NewWriter(&files).Close(); err != nil {

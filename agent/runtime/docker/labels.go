@@ -17,25 +17,26 @@ const (
 	labelTask    = "ecs.task"
 	labelAttempt = "ecs.attempt"
 	labelEpoch   = "ecs.epoch"
-	// labelWarm marks containers that were started as warm containers, so that people can recognise them and filter by
-	// the label.
+	// labelWarm marks warm containers, which were started before they had a task. The label lets people recognise these
+	// containers and filter for them.
 	labelWarm = "ecs.parked"
-	// labelReference marks reference containers, also for people and their filters. The label is stored on the engine,
-	// so the name "template" must stay.
+	// labelReference lets people recognise reference containers, which serve as templates for other containers. The
+	// label's text must not change, because existing containers have it.
 	labelReference = "ecs.template"
 )
 
-// referencePrefix begins the task id in the attempt ID of a reference container. The prefix is stored in labels and in
-// the names of containers and directories, so the name "template" must stay.
+// referencePrefix is the prefix of the made-up task id that a reference container gets. The text must not change,
+// because it is stored in labels and in the names of containers and directories.
 const referencePrefix = "template-"
 
-// NewReferenceID returns a new attempt ID for which Driver.Build makes a reference container. The init of a reference
-// container only waits, so that the container's configuration and layers can be copied.
+// NewReferenceID returns a new attempt ID that tells Driver.Build to make a reference container. A reference container
+// runs no task, and its PID 1 only waits. The agent copies its configuration and reuses its layers to start other
+// containers without the engine.
 func NewReferenceID() task.AttemptID {
 	return task.AttemptID{Task: task.ID(referencePrefix + strings.ToLower(rand.Text()))}
 }
 
-// IsReference reports whether an attempt ID belongs to a reference container.
+// IsReference reports whether an attempt ID comes from NewReferenceID.
 func IsReference(t task.AttemptID) bool {
 	return t.Attempt == 0 && strings.HasPrefix(string(t.Task), referencePrefix)
 }

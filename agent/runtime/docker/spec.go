@@ -20,19 +20,19 @@ import (
 	"ecs/internal/task"
 )
 
-// initEnv overrides the variables of an image that would affect the Go runtime of PID 1. A name without "=" removes the
-// variable. GOMAXPROCS is 1 from the start, so that Go creates fewer threads.
+// initEnv overrides the environment variables with which an image could affect the container's PID 1, which is a Go
+// program. A name without "=" removes the variable. GOMAXPROCS=1 makes Go create fewer threads from the start.
 var initEnv = []string{"GODEBUG", "GOGC", "GOMAXPROCS=1", "GOMEMLIMIT", "GORACE", "GOTRACEBACK"}
 
-// containerConfig returns the engine's configuration for PID 1. All settings of the task's program reach init later, in
-// the start request.
+// containerConfig returns the engine's configuration for the container's PID 1. It has no settings of the task's
+// program, because the agent sends those to PID 1 later.
 //
-// A container without a network gets NetworkDisabled. The OCI runtime then makes an empty network namespace with a
-// loopback interface, as it does for the network "none". But with only "none", Engine 20.10 to 27 would also start a
-// copy of dockerd to register the namespace, which takes 38 % of the CPU time of a short task.
+// A container without a network gets NetworkDisabled in addition to the network "none". Either setting gives it a
+// network namespace with only a loopback interface. But without NetworkDisabled, Docker 20.10 to 27 starts another
+// dockerd process to register the namespace. That process takes 38 % of the CPU time of a short task.
 func containerConfig(p container.Plan, labels map[string]string) *engineapi.Config {
 	s := p.Shape
-	network := initwire.OfflineEnv // A name without a value removes the variable.
+	network := initwire.OfflineEnv // Docker removes a variable from the environment if its name is listed without "=".
 	if s.Network != task.NetworkEgress {
 		network += "=1"
 	}
@@ -50,11 +50,12 @@ func containerConfig(p container.Plan, labels map[string]string) *engineapi.Conf
 	}
 }
 
-// hostConfig describes what the container may do and use. Everything is denied or limited unless the shape allows it.
-// offline lists the files that are mounted in /etc if the container has no network.
+// hostConfig describes what the container may do and use. Everything is denied or limited unless p.Shape allows it.
+// p.Shape holds the task's settings that are fixed once a container has started. offline lists the files that are
+// mounted in /etc if the container has no network.
 //
-// The result depends on no setting of a task other than its shape. Containers of one shape are therefore
-// interchangeable, which runtime.Runtime.StartWarm relies on.
+// No other setting of the task affects the result. A container that was started in advance can therefore run any task
+// with an equal Shape, which runtime.Runtime.StartWarm relies on.
 func hostConfig(p container.Plan, network string, offline []string, engine Facts) *engineapi.HostConfig {
 	s, noInit := p.Shape, false
 	mounts := []mount.Mount{readOnly(p.Dir.Path, initwire.Dir)}
@@ -63,12 +64,12 @@ func hostConfig(p container.Plan, network string, offline []string, engine Facts
 			mounts = append(mounts, readOnly(file, "/etc/"+filepath.Base(file)))
 		}
 	}
-	// These capabilities become the bounding set. The set includes Docker's defaults, because the kernel refuses to
-	// execute a file that has a capability outside of the bounding set.
+	// caps becomes the container's capability bounding set. It includes Docker's default capabilities, because the
+	// kernel refuses to execute a file that has a capability outside of the bounding set.
 	//
-	// The program still gets only the capabilities that its task asked for. Init drops all further capabilities from
-	// the other sets, and no_new_privs keeps a file from adding any (cap_bprm_creds_from_file in security/commoncap.c).
-	// Without no_new_privs, init also drops them from the program's bounding set.
+	// The program still gets only the capabilities that its task asked for. PID 1 drops the rest from the program's
+	// other capability sets, and no_new_privs keeps an executable file from adding them again (cap_bprm_creds_from_file
+	// in security/commoncap.c). If no_new_privs is off, PID 1 also drops the rest from the program's bounding set.
 	caps := slices.Concat(initwire.OwnCaps, task.DockerCaps(), s.Caps())
 	slices.Sort(caps)
 	privileges := "no-new-privileges"
@@ -92,12 +93,14 @@ func hostConfig(p container.Plan, network string, offline []string, engine Facts
 	}
 }
 
-// chownInit makes the container's root user the owner of init's executable, because only the owner can read that file.
-// If the root user of a user namespace can't read an executable, the kernel treats the process as belonging outside of
-// that namespace. Such a process can't access its own files in /proc (would_dump in fs/exec.c).
+// chownInit makes the container's root user the owner of the executable of PID 1, because only the owner can read that
+// file.
+//
+// The owner matters if Docker uses user namespaces. If the namespace's root user can't read the executable, the kernel
+// denies the process access to its own files in /proc (would_dump in fs/exec.c).
 func chownInit(dir container.Dir, engine system.Info) error {
-	// With userns-remap, the engine names its data directory after the user and group that the
-	// container's root is mapped to (daemon.setupDaemonRoot).
+	// With Docker's option userns-remap, the engine's data directory has the name "UID.GID". These numbers are the
+	// host's ids for the container's root user (moby, daemon.setupDaemonRoot).
 	user, group, _ := strings.Cut(filepath.Base(engine.DockerRootDir), ".")
 	uid, err1 := strconv.Atoi(user)
 	gid, err2 := strconv.Atoi(group)
@@ -128,8 +131,8 @@ const (
 	minShares, maxShares = 2, 1 << 18
 )
 
-// Limits converts the resources of a shape to the engine's format. It sets every limit, because the engine takes zero
-// to mean "no limit".
+// Limits converts the resource limits in s to the engine's format. It fills in a default for every limit that s leaves
+// open, because the engine takes zero to mean "no limit".
 func Limits(s task.Shape, engine system.Info) engineapi.Resources {
 	want := s.Resources
 	milliCPU := cmp.Or(want.MilliCPU, task.DefaultMilliCPU)
@@ -166,8 +169,9 @@ func storageOptions(want task.Resources, engine Facts) map[string]string {
 	return map[string]string{"size": strconv.FormatInt(want.Disk, 10)}
 }
 
-// ReferenceShape returns the shape of the reference container for containers of shape s. The result has the default
-// resources, because each copy gets its own limits. Of the ulimits, it keeps only those that the engine sets.
+// ReferenceShape returns the settings for a reference container, which is the template for containers with the settings
+// s. The result has the default resources, because each container that is made from the template gets its own limits.
+// The result keeps only those ulimits that the engine sets for the whole container.
 func ReferenceShape(s task.Shape) task.Shape {
 	set := ulimits(s.Limits())
 	var kept []string
@@ -180,9 +184,9 @@ func ReferenceShape(s task.Shape) task.Shape {
 	return s
 }
 
-// ulimits returns the limits that the engine sets for the whole container. Init sets the program's limits, but it can't
-// raise a hard limit above its own. So the engine has to set the limits whose default is low. Core dumps are disabled
-// unless the task asks for them.
+// ulimits returns the ulimits that the engine sets for the whole container. The container's PID 1 sets the program's
+// ulimits later, but it can't raise a hard limit above its own. So the engine has to set the ulimits whose default is
+// low. Core dumps are disabled unless the task asks for them.
 func ulimits(asked []task.Ulimit) []*units.Ulimit {
 	core := &units.Ulimit{Name: "core"}
 	set := []*units.Ulimit{core}

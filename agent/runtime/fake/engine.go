@@ -41,7 +41,8 @@ import (
 	"ecs/internal/task"
 )
 
-// defaultNode is the agent on whose behalf the Engine's own runtime.Runtime methods act.
+// defaultNode is the node name that is used when a test calls Create, Reap and so on directly on an Engine, without
+// choosing a node through For.
 const defaultNode = "node"
 
 // Engine is a container engine on one machine. It is safe for concurrent use.
@@ -74,11 +75,12 @@ type Run struct {
 	Container int64 // Container is the serial number of the container.
 	StartedAt time.Time
 	EndedAt   time.Time // EndedAt is zero while the program runs.
-	// Lease is the last end of the attempt's lease that the container knew. It is zero if the attempt has no lease.
+	// Lease is the time until which the attempt was permitted to run, according to the last renewal that reached the
+	// container. It is zero if the attempt has no lease.
 	Lease time.Time
 }
 
-// process represents an agent's process from its start until Orphan closes dead.
+// process represents one process of an agent. Orphan closes the channel dead to simulate the end of the process.
 type process struct{ dead chan struct{} }
 
 var _ runtime.Runtime = (*Engine)(nil)
@@ -92,14 +94,14 @@ func NewEngine() *Engine {
 	return e
 }
 
-// SetClock sets the clock that leases use.
+// SetClock sets the clock on which the deadlines of attempts (the ends of their leases) are measured.
 func (e *Engine) SetClock(now func() time.Duration) {
 	e.mu.Lock()
 	defer e.mu.Unlock()
 	e.mu.now = now
 }
 
-// Now returns the time on the clock that leases use. By default, this is the time since the engine was made.
+// Now returns the time on the clock that SetClock has set. By default, this is the time since the engine was made.
 func (e *Engine) Now() time.Duration {
 	e.mu.Lock()
 	now := e.mu.now
@@ -107,7 +109,8 @@ func (e *Engine) Now() time.Duration {
 	return now()
 }
 
-// For returns the engine as the agent of the given node sees it. The result works until Orphan is called for that node.
+// For returns the Runtime through which the agent of the given node uses this engine. That Runtime works until Orphan
+// is called for the node.
 func (e *Engine) For(node string) runtime.Runtime {
 	e.mu.Lock()
 	defer e.mu.Unlock()
@@ -118,8 +121,8 @@ func (e *Engine) For(node string) runtime.Runtime {
 }
 
 // Orphan simulates the end of an agent's process. Calls from that process then hang until their context ends. The
-// output of the agent's programs is kept for the next process, which can adopt the programs. An empty node means the
-// agent that uses the Engine's own methods.
+// agent's programs keep running, and their output is kept for the agent's next process. An empty node means
+// defaultNode.
 func (e *Engine) Orphan(node string) {
 	e.mu.Lock()
 	defer e.mu.Unlock()
@@ -172,7 +175,7 @@ func (e *Engine) SetDown(err error) {
 	e.mu.down = err
 }
 
-// Slow sets how long every create and start takes.
+// Slow sets how long it takes to create a container, and how long it takes to start one.
 func (e *Engine) Slow(create, start time.Duration) {
 	e.mu.Lock()
 	defer e.mu.Unlock()
@@ -211,7 +214,7 @@ func (e *Engine) RemoveFromOutside(tok task.AttemptID) bool {
 	return true
 }
 
-// Forget makes a container ignore lease renewals from now on.
+// Forget makes a container ignore lease renewals from now on, so that its program is ended at the current deadline.
 func (e *Engine) Forget(tok task.AttemptID) {
 	if c := e.find(tok); c != nil {
 		c.mu.Lock()

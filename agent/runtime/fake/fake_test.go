@@ -100,7 +100,8 @@ func TestCrashEndsEverythingAndTellsNobody(t *testing.T) {
 		if len(runs) != 2 || !runs[0].StartedAt.Equal(began) || !runs[0].EndedAt.Equal(began.Add(time.Second)) || !runs[1].EndedAt.Equal(began) {
 			t.Errorf("history: got %+v, want both runs, the long one until the crash", runs)
 		}
-		// The agent may still call Kill and Remove before the crash ends it too. These calls have no effect.
+		// In a simulated crash, the agent may outlive the engine for a moment and still call Kill and Remove. Both
+		// calls must succeed.
 		if err := c.Kill(t.Context()); err != nil {
 			t.Errorf("kill: %v", err)
 		}
@@ -193,7 +194,7 @@ func TestSlowCallsEndWithTheirContext(t *testing.T) {
 	})
 }
 
-// History must record the lease even for a program that ends before Start has returned.
+// History must record an attempt's lease (its deadline) even if the program ends before Start has returned.
 func TestAProgramThatEndsAtOnceRanUnderItsLease(t *testing.T) {
 	e := fake.NewEngine()
 	one := e.For("one")

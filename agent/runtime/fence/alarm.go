@@ -29,13 +29,13 @@ func newAlarm() (*alarm, error) {
 	return &alarm{os.NewFile(uintptr(fd), "alarm")}, nil
 }
 
-// set makes the alarm fire at t, and at no other time.
+// set makes the alarm fire at t. It replaces the time that was set before.
 func (a *alarm) set(t time.Duration) error {
 	raw, err := a.file.SyscallConn()
 	if err != nil {
 		return err
 	}
-	// The time must be at least 1, because 0 would disable the timer.
+	// The time must be at least 1 ns, because 0 would disable the timer.
 	at := &unix.ItimerSpec{Value: unix.NsecToTimespec(max(int64(t), 1))}
 	controlErr := raw.Control(func(fd uintptr) {
 		err = unix.TimerfdSettime(int(fd), unix.TFD_TIMER_ABSTIME, at, nil)

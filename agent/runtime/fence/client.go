@@ -13,45 +13,50 @@ import (
 	"ecs/internal/wait"
 )
 
-// Client manages the entries of one agent at a fence. It is safe for concurrent use. A nil Client means that there is
-// no fence: Kill then returns ErrNone, and all other methods succeed without an effect.
+// Client is the agent's connection to the fence, the separate process that kills containers at their deadlines. It is
+// safe for concurrent use. A nil Client means that there is no fence: Kill then returns ErrNone, and all other methods
+// succeed without an effect.
 type Client struct {
 	path string
 	log  *slog.Logger
-	wake chan struct{} // This channel has a buffer of one. It signals that there is something to send.
+	wake chan struct{} // wake tells the sending goroutine that there is something to send. It has a buffer of one.
 
 	mu struct {
 		sync.Mutex
 		seq     uint64
 		held    map[string]*heldEntry
-		calls   map[uint64]*call // These requests have no response yet. The key is request.Seq.
-		trouble error            // This error says why the fence is unhealthy. It is nil if the fence works.
-		closed  bool             // Run has ended, so all calls fail.
+		calls   map[uint64]*call // calls holds the requests that have no response yet, by request.Seq.
+		trouble error            // trouble says why the fence process is unhealthy, or is nil if it works.
+		closed  bool             // closed is set when Run has ended. All calls then fail.
 	}
 }
 
 var errClosed = errors.New("the agent is shutting down")
 
-// heldEntry is the client's copy of an entry that the fence should have. The copy is kept until the entry is removed.
+// heldEntry is the client's copy of an Entry (a container and its deadline) that it has given to the fence process. The
+// client keeps the copy until the entry is removed, so that it can send the entry again.
 type heldEntry struct {
 	Entry
-	// added means that the fence has accepted the entry. The client sends such an entry again after a reconnection.
+	// added means that the fence process has accepted the entry. The client sends such an entry again after a
+	// reconnection.
 	added bool
 	// renewalPending means that the entry has a new deadline that has not been sent yet.
 	renewalPending bool
-	// confirmed is the latest deadline that the fence has confirmed. It is 0 if the fence has confirmed no deadline
+	// confirmed is the latest deadline that the fence process has confirmed. It is 0 if no deadline has been confirmed
 	// since the last reconnection.
 	confirmed time.Duration
 }
 
-// call is a request to the fence.
+// call is a request to the fence process that has no response yet.
 type call struct {
 	request
-	sent     bool
-	response chan response // This channel has a buffer of one. It is nil if no caller waits for the response.
+	sent bool
+	// response passes the response to the waiting caller, and has a buffer of one. It is nil if no caller waits.
+	response chan response
 }
 
-// New makes a Client for the fence that listens at path. The Client does not connect until Run is called.
+// New makes a Client for the fence process that listens on the unix socket at path. The Client does not connect until
+// Run is called.
 func New(path string, log *slog.Logger) *Client {
 	c := &Client{path: path, log: log, wake: make(chan struct{}, 1)}
 	c.mu.held = make(map[string]*heldEntry)
@@ -60,11 +65,12 @@ func New(path string, log *slog.Logger) *Client {
 	return c
 }
 
-// Add makes the fence end e at its deadline. If Add returns nil, the fence has confirmed the entry, and keeps it even
-// if the agent or the fence restarts. If there is no connection, Add waits for one until ctx ends.
+// Add asks the fence process to kill the processes in e.Cgroup at e.Deadline. If Add returns nil, the fence has
+// confirmed the entry, and keeps it even if the agent or the fence restarts. If there is no connection, Add waits for
+// one until ctx ends.
 //
-// If the fence already has an entry with this id, that entry gets the new deadline. Add returns ErrEnded if the entry
-// has already ended.
+// If the fence already has an entry with this id, that entry gets the new deadline. Add returns ErrEnded if the entry's
+// deadline has already passed or its processes were killed.
 func (c *Client) Add(ctx context.Context, e Entry) error {
 	if c == nil {
 		return nil
@@ -95,7 +101,8 @@ func (c *Client) Add(ctx context.Context, e Entry) error {
 	return nil
 }
 
-// Holds returns the latest deadline that the fence has confirmed for an entry. It returns 0 if the fence is unhealthy.
+// Holds returns the deadline at which the fence process has last confirmed that it will kill a container. It returns 0
+// if the id is unknown or the fence is unhealthy.
 func (c *Client) Holds(id string) time.Duration {
 	if c == nil {
 		return 0
@@ -108,10 +115,11 @@ func (c *Client) Holds(id string) time.Duration {
 	return 0
 }
 
-// Renew moves an entry's deadline to a later time. It never blocks, and it ignores unknown entries.
+// Renew postpones the deadline at which the fence process kills a container. It never blocks, and it ignores an unknown
+// id.
 //
-// The newest deadline is sent with the next request, which goes out within pingEvery. If the confirmed deadline is
-// near, the new deadline is sent at once. If there is no connection, the new deadline is sent after the client has
+// The new deadline is normally sent with the next request, which goes out within pingEvery. It is sent at once if the
+// last confirmed deadline is less than renewAhead away. If there is no connection, it is sent after the client has
 // reconnected.
 func (c *Client) Renew(id string, deadline time.Duration) {
 	if c == nil {
@@ -127,8 +135,9 @@ func (c *Client) Renew(id string, deadline time.Duration) {
 	}
 }
 
-// Remove removes an entry whose program has ended. It is idempotent. After the call, the client neither renews the
-// entry nor adds it again, even if ctx ends before the fence has confirmed the removal.
+// Remove tells the fence process to stop watching a container whose program has ended. It is idempotent. After the
+// call, the client neither renews the container's entry nor adds it again, even if ctx ends before the fence has
+// confirmed the removal.
 func (c *Client) Remove(ctx context.Context, id string) error {
 	if c == nil {
 		return nil
@@ -140,8 +149,8 @@ func (c *Client) Remove(ctx context.Context, id string) error {
 	return nil
 }
 
-// Kill makes the fence kill an entry's processes at once. A nil error means that no process is left. If ctx ends, Kill
-// stops waiting, but the fence continues to kill the processes.
+// Kill asks the fence process to kill a container's processes at once, without waiting for the deadline. A nil error
+// means that no process is left. If ctx ends, Kill stops waiting, but the fence continues to kill the processes.
 func (c *Client) Kill(ctx context.Context, id string) error {
 	err := ErrNone
 	if c != nil {
@@ -153,7 +162,8 @@ func (c *Client) Kill(ctx context.Context, id string) error {
 	return nil
 }
 
-// List returns the fence's entries, including those of earlier agents.
+// List returns all containers that the fence process watches, including those that earlier processes of the agent have
+// added.
 func (c *Client) List(ctx context.Context) ([]Entry, error) {
 	if c == nil {
 		return nil, nil
@@ -165,7 +175,8 @@ func (c *Client) List(ctx context.Context) ([]Entry, error) {
 	return resp.Entries, nil
 }
 
-// Healthy returns nil if the fence responds and works. Otherwise it returns an error whose text is shown to people.
+// Healthy returns nil if the fence process responds and reports no problem. Otherwise it returns an error whose text is
+// shown to people.
 func (c *Client) Healthy() error {
 	if c == nil {
 		return nil
@@ -218,8 +229,8 @@ func (c *Client) forget(id string) {
 	delete(c.mu.held, id)
 }
 
-// resume restores the state of the fence on a new connection. It queues again all requests for which a caller still
-// waits. It also queues all entries again, because the fence may have restarted.
+// resume prepares for a new connection. It queues again every request for which a caller still waits. It also queues
+// every accepted entry again, because the fence process may have restarted and lost its entries.
 func (c *Client) resume() {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -303,7 +314,7 @@ func (c *Client) handleResponse(resp response) {
 }
 
 func (c *Client) confirmLocked(id string, deadline time.Duration) {
-	// If added is false, the entry's Add has not finished yet, and Add sets the confirmed deadline itself.
+	// If h.added is false, Client.Add is still waiting for its response, and will set h.confirmed itself.
 	if h := c.mu.held[id]; h != nil && h.added {
 		h.confirmed = deadline
 	}
@@ -317,9 +328,11 @@ func (c *Client) addedAgainLocked(e Entry, err error) {
 	}
 	c.log.Warn("the fence refused an entry that it had before", "id", e.ID, "err", err)
 	if errors.Is(err, ErrEnded) {
-		delete(c.mu.held, e.ID) // The fence has ended the entry's processes, so there is nothing left to renew.
+		// The entry's deadline has passed or its processes were killed, so there is nothing left to renew.
+		delete(c.mu.held, e.ID)
 	} else if h := c.mu.held[e.ID]; h != nil {
-		// The fence will report the entry as lost at the next renewal, and the client will then add it again.
+		// A renewal causes a retry. The fence process will respond that it could not renew the entry, and the client
+		// will then add the entry again.
 		h.renewalPending = true
 	}
 }

@@ -1,9 +1,9 @@
-// Package fence ends containers from the outside. The fence knows the cgroup and the deadline of every attempt. At the
-// deadline, it kills the processes of the cgroup until the cgroup is empty. The fence needs neither the agent nor the
-// engine, and works if both are down.
+// Package fence implements the fence, a process that kills containers whose deadline has passed. The fence knows the
+// cgroup and the deadline of every running container. At the deadline, it kills the processes of the cgroup until the
+// cgroup is empty. The fence works even if the agent and Docker Engine are both down.
 //
-// The server is a separate process (ecs-fence), so that it keeps running if the agent exits. The server stores its
-// entries in files, so that it can be restarted too. The agent talks to the server through a Client.
+// The fence runs as a separate process (ecs-fence), so that it keeps running if the agent exits. It stores the cgroups
+// and deadlines in files, so that it can be restarted too. The agent talks to the fence through a Client.
 //
 // The protocol is JSON, one value per line, over a unix socket that only root may use. Deadlines are absolute times of
 // CLOCK_BOOTTIME, so neither a delayed message nor a suspended machine changes them.
@@ -14,14 +14,16 @@
 //   - A program cannot escape by forking quickly, by being stopped or frozen, or by having too little CPU time to exit.
 //     With cgroup v1, the fence freezes the cgroup while it kills the processes. With cgroup v2, the fence kills the
 //     cgroup as a whole. The fence also lifts the cgroup's CPU limit, and raises its CPU weight if the weight is small.
-//   - A restarted fence gives the agent startGrace to send renewed deadlines, and then kills the overdue containers.
+//   - A restarted fence waits briefly (startGrace) for the agent to send renewed deadlines, and then kills the overdue
+//     containers.
 //   - The fence has real-time priority and locked memory, and the kernel kills it last when memory runs out. With two
 //     busy processes for every CPU, it kills a program 2 to 20 ms after the deadline.
 //   - The agent takes no new tasks while the fence does not respond, cannot write its files, or has been trying for 5 s
 //     to kill a program.
 //   - The fence refuses to watch a root cgroup, or a cgroup that contains the host's PID 1, the fence or the agent.
 //
-// A renewed lease takes up to a second to reach the fence. A warm container does not wait for the renewal. It starts
-// its program under the earlier deadline that the fence has confirmed. If the agent crashes during that second, the
-// fence may kill the program up to 6 s before the renewed deadline, but never in the program's first 2 s.
+// A renewed deadline takes up to a second to reach the fence. A container that was started in advance (a warm
+// container) does not wait for that. It starts its program under the earlier deadline that the fence has confirmed. If
+// the agent crashes during that second, the fence may kill the program up to 6 s before the renewed deadline, but never
+// in the program's first 2 s.
 package fence

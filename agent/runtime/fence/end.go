@@ -13,14 +13,15 @@ import (
 const (
 	// retryPause is the pause before a failed step is retried.
 	retryPause = 100 * time.Millisecond
-	// checkInterval is how often the emptied cgroup of an entry is checked. The checks continue while the cgroup
-	// exists, because new processes may be added to it.
+	// checkInterval is how often a cgroup is checked again after all its processes were killed. The checks continue
+	// while the cgroup exists, because new processes may be added to it.
 	checkInterval = time.Second
 	// stuckAfter is how long a kill may take before it is reported as a problem.
 	stuckAfter = 5 * time.Second
 )
 
-// kill ends an entry at once, and waits until its cgroup is empty.
+// kill moves an entry's deadline to the present, so that its processes are killed at once. It then waits until the
+// entry's cgroup is empty.
 func (s *Server) kill(ctx context.Context, id string) error {
 	s.mu.Lock()
 	e := s.mu.entries[id]
@@ -44,7 +45,7 @@ func (s *Server) kill(ctx context.Context, id string) error {
 	return nil
 }
 
-// endEntry kills the processes of an entry, including those that are added to its cgroup later. It continues until the
+// endEntry kills the processes in an entry's cgroup, including those that join the cgroup later. It continues until the
 // cgroup or the entry is removed.
 func (s *Server) endEntry(ctx context.Context, e *entry) {
 	var last string
@@ -69,8 +70,8 @@ func (s *Server) endEntry(ctx context.Context, e *entry) {
 	}
 }
 
-// storeEnded records in an entry's file that the entry is ending. A restarted fence then continues to kill the entry's
-// processes, even if the client sends a later deadline.
+// storeEnded records in an entry's file that the killing of its processes has begun. If the server restarts, it then
+// continues to kill the processes, even if the client sends a later deadline.
 func (s *Server) storeEnded(e *entry) {
 	s.files.Lock()
 	defer s.files.Unlock()

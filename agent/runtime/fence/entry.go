@@ -10,21 +10,23 @@ import (
 	"ecs/internal/wait"
 )
 
-// endedDeadline is the deadline that marks the file of an ending entry. A restarted fence ends such an entry at once
-// and accepts no renewal for it.
+// endedDeadline is written to an entry's file in place of the deadline once the killing of its processes has begun. A
+// restarted server kills the processes of such an entry at once, and accepts no new deadline for it.
 const endedDeadline = time.Duration(0)
 
-// entry is the server's state of an Entry. Its fields are guarded by Server.mu. ID and Cgroup never change.
+// entry is the server's state for one watched container. Its fields are guarded by Server.mu. ID and Cgroup never
+// change.
 type entry struct {
 	Entry
-	killRequested bool          // A client has asked to kill the processes before the deadline.
-	ending        bool          // The fence has begun to kill the processes, which cannot be stopped.
-	endingSince   time.Duration // The fence began to kill the processes at this time.
-	done          chan struct{} // This channel is closed once the cgroup is emptied or the entry is removed.
-	emptied       bool          // The cgroup has been empty at least once since the kill began.
-	removed       bool
-	written       time.Duration // The deadline was last written to the entry's file at this time.
-	stale         bool          // The entry's file still has an earlier deadline.
+	killRequested bool          // killRequested means that a client has asked for a kill before the deadline.
+	ending        bool          // ending means that the killing of the processes has begun. It is never reset.
+	endingSince   time.Duration // endingSince is the time at which the killing began.
+	// done is closed once the kill has emptied the cgroup, or when the entry is removed before a kill.
+	done    chan struct{}
+	emptied bool // emptied means that the kill has emptied the cgroup at least once.
+	removed bool
+	written time.Duration // written is the time at which the entry's file was last written.
+	stale   bool          // stale means that the current deadline is not in the entry's file yet.
 }
 
 func newEntry(e Entry) *entry {
@@ -81,8 +83,9 @@ func (s *Server) addAgain(e Entry) (held bool, err error) {
 	return true, s.writeFiles(true)
 }
 
-// mayKill returns an error for a cgroup that no longer exists. It also returns an error for a cgroup that contains the
-// host's PID 1, the fence, or the client process peer.
+// mayKill checks that the processes of the cgroup dir are safe to kill. It returns an error if the cgroup contains the
+// host's PID 1, this process, or the client, whose process id is peer. It also returns an error if the cgroup no longer
+// exists.
 func (s *Server) mayKill(dir string, peer int) error {
 	pids, err := cgroup.Pids(dir)
 	switch {
@@ -96,8 +99,8 @@ func (s *Server) mayKill(dir string, peer int) error {
 	return nil
 }
 
-// setDeadlineLocked gives an entry a new deadline and returns true. If the entry is ending or its current deadline has
-// passed, setDeadlineLocked changes nothing and returns false.
+// setDeadlineLocked gives an entry a new deadline and returns true. If the entry's processes are already being killed
+// or its current deadline has passed, setDeadlineLocked changes nothing and returns false.
 func (s *Server) setDeadlineLocked(e *entry, deadline time.Duration) bool {
 	if e.ending || e.Deadline <= Boottime() {
 		return false
@@ -159,8 +162,8 @@ func (s *Server) writeFiles(all bool) error {
 	return s.noteStoreResult(errs)
 }
 
-// remove removes an entry. If the fence has begun to kill the entry's processes, the kill continues until the cgroup is
-// empty.
+// remove deletes an entry and its file. If the killing of the entry's processes has already begun, it continues until
+// the cgroup is empty.
 func (s *Server) remove(id string) error {
 	s.files.Lock()
 	defer s.files.Unlock()
@@ -190,7 +193,8 @@ func (s *Server) sweepFiles() {
 		}
 		s.mu.Lock()
 		held := s.mu.entries[e.ID]
-		drop := held != nil && !held.ending // An entry that is ending is removed by endEntry instead.
+		// If the entry's processes are being killed, endEntry removes the entry instead.
+		drop := held != nil && !held.ending
 		if drop {
 			delete(s.mu.entries, e.ID)
 			close(held.done)
@@ -218,8 +222,8 @@ func (s *Server) count() int {
 	return len(s.mu.entries)
 }
 
-// noteStoreResult records whether the latest change to the entries' files has succeeded. The fence is unhealthy after a
-// failure, until a later change succeeds.
+// noteStoreResult records whether the latest change to the entries' files has succeeded. After a failure, the server
+// reports itself as unhealthy until a later change succeeds.
 func (s *Server) noteStoreResult(err error) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -231,7 +235,7 @@ func (s *Server) noteStoreResult(err error) error {
 	return err
 }
 
-// trouble returns why the fence is unhealthy, or "" if it works.
+// trouble returns why the server is unhealthy, or "" if it works. Every response to a request includes this text.
 func (s *Server) trouble() string {
 	s.mu.Lock()
 	defer s.mu.Unlock()

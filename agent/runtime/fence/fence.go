@@ -10,23 +10,23 @@ import (
 	"ecs/internal/cgroup"
 )
 
-// Entry is a container that has to be ended at a deadline.
+// Entry describes a container whose processes have to be killed at a deadline.
 type Entry struct {
 	ID string `json:"id"`
 	// Cgroup is the directory under /sys/fs/cgroup whose processes are killed.
 	Cgroup string `json:"cgroup"`
-	// Deadline is measured as the time since boot (CLOCK_BOOTTIME).
+	// Deadline is the time at which the processes are killed, measured since boot (CLOCK_BOOTTIME).
 	Deadline time.Duration `json:"deadline"`
 }
 
-// ErrEnded means that the deadline of an entry has passed, or that the entry's processes were killed. An entry that has
-// ended cannot be renewed.
+// ErrEnded means that the deadline of an entry has passed, or that the entry's processes were killed. Such an entry
+// cannot get a new deadline.
 var ErrEnded = errors.New("the fence has ended it")
 
-// ErrNone means that no fence is configured.
+// ErrNone is returned by Client.Kill if the agent is configured to run without a fence process.
 var ErrNone = errors.New("no fence is configured")
 
-// MaxEntries is the maximum number of containers that a fence watches.
+// MaxEntries is the maximum number of containers whose deadlines one Server enforces.
 const MaxEntries = 4096
 
 // These constants limit the size of requests and responses.
@@ -64,9 +64,10 @@ type response struct {
 	Seq   uint64 `json:"seq"`
 	Error string `json:"error,omitempty"`
 	Ended bool   `json:"ended,omitempty"` // Ended means that the error is or wraps ErrEnded.
-	// Lost has the ids of the entries that the server could not renew, because they are unknown or have ended.
+	// Lost has the ids of the entries that the server could not renew, because they are unknown or their deadline has
+	// already passed.
 	Lost []string `json:"lost,omitempty"`
-	// Trouble says why the fence is unhealthy. It is empty if the fence works.
+	// Trouble says why the server is unhealthy. It is empty if the server works.
 	Trouble string  `json:"trouble,omitempty"`
 	Entries []Entry `json:"entries,omitempty"`
 }
@@ -84,8 +85,8 @@ func (resp response) err() error {
 	return nil
 }
 
-// check validates an entry. The cgroup must lie below the top level of a hierarchy, because the processes of other
-// cgroups must never be killed.
+// check validates an entry. It refuses /sys/fs/cgroup and the directories directly in it, such as /sys/fs/cgroup/pids.
+// Those cgroups can hold processes that belong to no container and must never be killed.
 func (e Entry) check() error {
 	rest, under := strings.CutPrefix(e.Cgroup, cgroup.Root+"/")
 	switch {

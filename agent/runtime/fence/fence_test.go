@@ -35,9 +35,9 @@ func TestCrashedFenceKeepsDeadlines(t *testing.T) {
 	r.Deadline = f.Deadline + 500*time.Millisecond
 	c.Renew("renewed", r.Deadline)
 	crash(first)
-	first = process(t, dir) // The client reconnects and sends its entries to the new fence.
+	first = process(t, dir) // The client reconnects and sends its deadlines to the new server process.
 	awaitOnDisk(t, dir, r)
-	// The last fence starts without a client, so it knows the deadlines only from its files.
+	// The third server process starts after the client has stopped, so it knows the deadlines only from its files.
 	leave()
 	crash(first)
 	process(t, dir)
@@ -64,8 +64,8 @@ func TestHoldsWhatTheFenceHasConfirmed(t *testing.T) {
 	dir := t.TempDir()
 	stop := here(t, dir)
 	c, _ := connect(t, dir)
-	// The renewal of the first entry waits for the next ping. The second entry's deadline is near, so its renewal is
-	// sent at once.
+	// The test covers both ways in which a renewal is sent. With a distant deadline, the renewal waits for the client's
+	// next periodic request. With a near deadline, the renewal is sent at once.
 	for _, lasts := range []time.Duration{time.Minute, renewAhead / 2} {
 		e := mustAdd(t, c, lasts.String(), cgrouptest.Make(t), lasts)
 		if got := c.Holds(e.ID); got != e.Deadline {
@@ -131,14 +131,15 @@ func TestRenewalDuringAnAddIsToldAtOnce(t *testing.T) {
 	}
 }
 
-// A restarted fence may have lost its entries, so a confirmation from before the reconnection does not count.
+// A server that has restarted may have lost its entries. So after a reconnection, Holds must ignore the deadlines that
+// were confirmed earlier.
 func TestHoldsNothingUntilANewFenceHasConfirmedIt(t *testing.T) {
 	t.Parallel()
 	c := New("none", slog.New(slog.DiscardHandler))
 	c.mu.held["x"] = &heldEntry{Entry: Entry{ID: "x", Deadline: time.Hour}, added: true, confirmed: time.Hour}
 	c.resume()
 	seq := asked(t, c)
-	c.handleResponse(response{}) // The new fence responds to a ping, but has not confirmed the entry yet.
+	c.handleResponse(response{}) // The server responds to a ping, but has not confirmed the entry yet.
 	if got := c.Holds("x"); got != 0 {
 		t.Errorf("holds %s before it was added again", got)
 	}
@@ -152,7 +153,7 @@ func TestHoldsNothingUntilANewFenceHasConfirmedIt(t *testing.T) {
 	}
 }
 
-// A renewal is sent at once if the confirmed deadline is near.
+// The client sends a new deadline at once if the last confirmed deadline is less than renewAhead away.
 func TestNearDeadlineIsMovedAtOnce(t *testing.T) {
 	t.Parallel()
 	c := New("none", slog.New(slog.DiscardHandler))
@@ -272,7 +273,7 @@ func TestKillIsNowAndForGood(t *testing.T) {
 	if err := c.Kill(soon(t), "x"); err != nil || !cgroup.Empty(g.Dir) {
 		t.Errorf("got %v, want all processes ended", err)
 	}
-	// Processes that are added to the cgroup later are killed too, even after the fence has restarted.
+	// Processes that are added to the cgroup later are killed too, even after the server has restarted.
 	for range 2 {
 		g.Run(t, "sleep 60")
 		g.Until(t, 5*time.Second, "none", func(pids []int) bool { return len(pids) == 0 })
@@ -355,7 +356,7 @@ func TestGarbageOnTheSocketHarmsNobody(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		_, _ = io.WriteString(conn, garbage) // The fence may close the connection before it has read everything.
+		_, _ = io.WriteString(conn, garbage) // The server may close the connection before it has read everything.
 		_ = conn.(*net.UnixConn).CloseWrite()
 		_, _ = io.Copy(io.Discard, conn)
 		conn.Close()
@@ -460,7 +461,7 @@ func TestNoFenceIsNoObstacle(t *testing.T) {
 	}
 }
 
-// The agent stops when Run returns. So even without a fence, Run must not return before its context ends.
+// The agent stops when Run returns. So even on a nil Client, Run must not return before its context ends.
 func TestNoFenceIsKeptUntilTheEnd(t *testing.T) {
 	t.Parallel()
 	ctx, cancel := context.WithCancel(t.Context())

@@ -46,7 +46,7 @@ func harmless(text []byte) bool {
 	return true
 }
 
-// FuzzRequests sends arbitrary requests to a fence. The fence must respond to every line or close the connection, and
+// FuzzRequests sends arbitrary requests to a Server. The server must respond to every line or close the connection, and
 // must still work for the next client.
 func FuzzRequests(f *testing.F) {
 	if os.Geteuid() != 0 {
@@ -75,10 +75,10 @@ func FuzzRequests(f *testing.F) {
 			served := make(chan struct{})
 			go func() { defer close(served); s.client(context.Background(), far) }()
 			go func() {
-				_, _ = near.Write(said) // The fence may close the connection before it has read everything.
+				_, _ = near.Write(said) // The server may close the connection before it has read everything.
 				_ = near.CloseWrite()
 			}()
-			// The read fails with a connection reset if the fence has not read all of the requests.
+			// The error is ignored, because the connection is reset if the server has not read all of the requests.
 			answers, _ := io.ReadAll(near)
 			<-served
 			near.Close()
@@ -96,8 +96,8 @@ func FuzzRequests(f *testing.F) {
 	})
 }
 
-// FuzzAnswers sends arbitrary responses to a Client. The connection must end with an error, and the client may drop
-// only the entries that the fence reports as ended.
+// FuzzAnswers sends arbitrary responses to a Client. The connection must end with an error. The client may drop an
+// entry only if a response has the field "ended".
 func FuzzAnswers(f *testing.F) {
 	f.Add([]byte(`{"seq":1}` + "\n"))
 	f.Add([]byte(`{"seq":1,"error":"x","ended":true}` + "\n" + `{"seq":2,"lost":["held"],"trouble":"no disk"}` + "\n"))

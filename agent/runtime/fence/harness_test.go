@@ -17,10 +17,10 @@ import (
 	"ecs/internal/cgroup/cgrouptest"
 )
 
-// These environment variables make the test binary act as a fence, or as a client that is not root.
+// These environment variables make the test binary act as a Server, or as a client that is not root.
 const (
-	beFence  = "FENCE_TEST_FENCE"  // The value is the directory for the fence's socket and state.
-	beClient = "FENCE_TEST_CLIENT" // The value is the path of the socket to connect to.
+	beFence  = "FENCE_TEST_FENCE"  // The variable holds the directory for the server's socket and state.
+	beClient = "FENCE_TEST_CLIENT" // The variable holds the path of the socket to connect to.
 )
 
 func TestMain(m *testing.M) {
@@ -55,7 +55,8 @@ func config(dir string) ServerConfig {
 	return ServerConfig{Socket: filepath.Join(dir, "s"), StateDir: filepath.Join(dir, "state"), Log: slog.New(slog.DiscardHandler)}
 }
 
-// here runs a fence in this process. The returned function stops the fence, and may be called more than once.
+// here runs a Server in the test's own process. The returned function stops the server, and may be called more than
+// once.
 func here(t *testing.T, dir string) (stop func()) {
 	t.Helper()
 	return hereWith(t, config(dir))
@@ -79,7 +80,7 @@ func hereWith(t *testing.T, cfg ServerConfig) (stop func()) {
 	return stop
 }
 
-// process runs a fence in a separate process.
+// process runs a Server in a separate process, so that the test can kill or suspend it.
 func process(t *testing.T, dir string) *exec.Cmd {
 	t.Helper()
 	cmd := exec.Command(os.Args[0])
@@ -92,13 +93,13 @@ func process(t *testing.T, dir string) *exec.Cmd {
 	return cmd
 }
 
-// crash kills a fence.
+// crash kills a server's process with SIGKILL and waits until it has exited.
 func crash(cmd *exec.Cmd) {
 	_ = cmd.Process.Kill()
 	_, _ = cmd.Process.Wait()
 }
 
-// connect runs a client of the fence in dir. The returned function stops the client.
+// connect runs a Client for the server whose socket is in dir. The returned function stops the client.
 func connect(t *testing.T, dir string) (c *Client, stop func()) {
 	t.Helper()
 	if os.Geteuid() != 0 {
@@ -134,7 +135,7 @@ func mustAdd(t *testing.T, c *Client, id string, g *cgrouptest.Group, in time.Du
 	return e
 }
 
-// wantKilled checks that all processes of g are killed after e's deadline, and no later than the tolerated delay.
+// wantKilled checks that all processes of the cgroup g are killed after e's deadline, and at most two seconds late.
 func wantKilled(t *testing.T, g *cgrouptest.Group, e Entry) {
 	t.Helper()
 	const late = 2 * time.Second
@@ -146,7 +147,7 @@ func wantKilled(t *testing.T, g *cgrouptest.Group, e Entry) {
 	}
 }
 
-// wantAlive checks that g still has processes until the given time.
+// wantAlive checks that the cgroup g keeps at least one process until Boottime passes the given time.
 func wantAlive(t *testing.T, g *cgrouptest.Group, until time.Duration) {
 	t.Helper()
 	g.Until(t, time.Minute, "some", func(pids []int) bool {
@@ -167,7 +168,7 @@ func await(t *testing.T, want string, cond func() bool) {
 	}
 }
 
-// awaitOnDisk waits until the fence's files contain e.
+// awaitOnDisk waits until the server has written e, with its current deadline, to the state directory.
 func awaitOnDisk(t *testing.T, dir string, e Entry) {
 	t.Helper()
 	file := (&store{dir: filepath.Join(dir, "state")}).file(e.ID)

@@ -36,8 +36,8 @@ func Prioritise() error {
 }
 
 // raiseThreads gives every thread of the process real-time priority or, if that is refused, the highest ordinary
-// priority. A new thread inherits the priority of the thread that creates it. raiseThreads is therefore done as soon as
-// one pass finds no thread that has to be raised.
+// priority. It goes through the threads repeatedly, because new threads may appear meanwhile. It stops once all threads
+// already have the priority, because later threads inherit it from the thread that creates them.
 func raiseThreads() error {
 	for range maxPasses {
 		threads, err := os.ReadDir("/proc/self/task")
@@ -78,7 +78,8 @@ func raise(tid int) (bool, error) {
 	realTime := &unix.SchedAttr{Size: unix.SizeofSchedAttr, Policy: unix.SCHED_FIFO, Priority: fifoPriority}
 	err = unix.SchedSetAttr(tid, realTime, 0)
 	if errors.Is(err, unix.EPERM) || errors.Is(err, unix.EINVAL) {
-		// The kernel has refused real-time priority, for example because the fence's cgroup has no real-time budget.
+		// The kernel has refused real-time priority, for example because this process's cgroup is allowed no real-time
+		// CPU time. The highest ordinary priority is used instead.
 		ordinary := &unix.SchedAttr{Size: unix.SizeofSchedAttr, Policy: unix.SCHED_NORMAL, Nice: niceness}
 		err = unix.SchedSetAttr(tid, ordinary, 0)
 	}

@@ -21,12 +21,12 @@ import (
 
 const (
 	maxConns     = 64
-	maxKills     = 256 // Each client may have this many kill requests in progress.
+	maxKills     = 256 // maxKills is how many kill requests one client may have in progress.
 	writeTimeout = 3 * time.Second
 )
 
-// listen creates the socket, which only root may use. It replaces an existing socket, because the lock on the state
-// directory ensures that no other fence uses the path.
+// listen creates the socket, which only root may use. It replaces an existing socket. That is safe, because this
+// process has locked the state directory, so no other server is using the socket.
 func listen(path string) (*net.UnixListener, error) {
 	if err := os.MkdirAll(filepath.Dir(path), 0o755); err != nil {
 		return nil, fmt.Errorf("make the socket's directory: %w", err)
@@ -152,7 +152,8 @@ func (s *Server) client(ctx context.Context, conn *net.UnixConn) {
 	}
 }
 
-// handle carries out any request except a kill, and returns the response.
+// handle carries out a request and returns the response. The caller runs kill requests separately, because they wait
+// for processes to exit.
 func (s *Server) handle(r request, peer int) response {
 	switch r.Op {
 	case opAdd:

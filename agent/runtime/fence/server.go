@@ -13,12 +13,13 @@ import (
 )
 
 const (
-	// startGrace is how long a restarted fence waits before it ends the entries whose deadline has passed while the
-	// fence was down. A running agent reconnects within this time and sends the new deadlines.
+	// startGrace is how long a restarted server waits before it kills the containers whose stored deadline has passed.
+	// The agent may have renewed those deadlines while the server was down. A running agent reconnects within this time
+	// and sends the new deadlines.
 	startGrace = 500 * time.Millisecond
 	// writeEvery is the minimum time between two writes of an entry's renewed deadline to its file.
 	writeEvery = time.Second
-	// sweepEvery is how often the fence checks for removed cgroups.
+	// sweepEvery is how often the server drops the entries whose cgroup no longer exists.
 	sweepEvery = time.Minute
 )
 
@@ -26,31 +27,33 @@ const (
 type ServerConfig struct {
 	// Socket is the path of the unix socket. An existing file at this path is replaced.
 	Socket string
-	// StateDir is the directory in which the entries are stored, so that they survive a restart of the fence. Only one
-	// fence may use the directory. It should be on a tmpfs.
+	// StateDir is the directory in which the containers' cgroups and deadlines are stored, so that they survive a
+	// restart of the server. Only one server may use the directory. It should be on a tmpfs.
 	StateDir string
 	Log      *slog.Logger
 }
 
-// Server is the fence itself. It accepts entries from clients, and kills their processes at their deadlines.
+// Server runs in the fence process. Clients tell it the cgroup and the deadline of each container, and it kills the
+// cgroup's processes at the deadline.
 type Server struct {
 	cfg   ServerConfig
-	pid   int // This is the fence's own process id.
+	pid   int // pid is the id of this process.
 	log   *slog.Logger
 	store *store
 	alarm *alarm
-	kills sync.WaitGroup // This group counts the goroutines that watch has started to end entries.
-	stale chan struct{}  // This channel has a buffer of one. It signals that a deadline has to be written.
+	kills sync.WaitGroup // kills counts the goroutines that the method watch has started.
+	// stale tells the method maintain that a changed deadline has to be written to its file. It has a buffer of one.
+	stale chan struct{}
 
-	// files serialises changes to the state directory. It must be locked before mu and never while mu is held, so that
-	// a slow disk cannot delay a kill.
+	// files serialises changes to the state directory. It must never be locked while mu is held. Killing needs mu, and
+	// must not wait for a slow disk.
 	files sync.Mutex
 
 	mu struct {
 		sync.Mutex
 		entries map[string]*entry
-		armed   time.Duration // The alarm fires at this time. The value 0 means that the alarm is not set.
-		trouble error         // This is the error of the latest write, or of a failure to set the alarm.
+		armed   time.Duration // armed is the time at which the alarm fires, or 0 if the alarm is not set.
+		trouble error         // trouble is the error from the latest file write or from setting the alarm.
 	}
 }
 
@@ -61,8 +64,8 @@ func NewServer(cfg ServerConfig) *Server {
 	return s
 }
 
-// Run runs the fence until ctx ends. Stopping the fence does not end any attempt, because the next fence process
-// continues with the same entries.
+// Run serves clients and enforces deadlines until ctx ends. Stopping the server kills no container. The next server
+// process reads the stored deadlines and enforces them.
 func (s *Server) Run(ctx context.Context) (err error) {
 	s.store, err = openStore(s.cfg.StateDir)
 	if err != nil {
@@ -94,7 +97,7 @@ func (s *Server) Run(ctx context.Context) (err error) {
 	return g.Wait()
 }
 
-// load restores the entries that an earlier fence process has stored.
+// load restores the entries that an earlier server process has stored.
 func (s *Server) load() error {
 	entries, err := s.store.load(s.log)
 	if err != nil {
@@ -120,7 +123,7 @@ func (s *Server) armLocked(t time.Duration) {
 	}
 	err := s.alarm.set(t)
 	if errors.Is(err, os.ErrClosed) {
-		return // The fence is stopping. The next fence process will enforce the deadline.
+		return // The server is stopping. The next server process will enforce the deadline.
 	}
 	if err != nil {
 		s.log.Error("could not set the alarm", "err", err)
@@ -130,7 +133,7 @@ func (s *Server) armLocked(t time.Duration) {
 	s.mu.armed = t
 }
 
-// watch ends entries at their deadlines.
+// watch waits for the alarm, and starts to kill the processes of each entry whose deadline has passed.
 func (s *Server) watch(ctx context.Context) error {
 	defer s.kills.Wait()
 	for {
@@ -141,7 +144,7 @@ func (s *Server) watch(ctx context.Context) error {
 			return fmt.Errorf("wait for the next deadline: %w", err)
 		}
 		for _, e := range s.due() {
-			// Reading killRequested needs no lock, because the field does not change once the entry is ending.
+			// Reading killRequested needs no lock, because the field does not change after due has returned the entry.
 			if !e.killRequested {
 				s.log.Warn("ending an attempt at its deadline",
 					"id", e.ID, "cgroup", e.Cgroup, "late", Boottime()-e.Deadline)
@@ -153,7 +156,8 @@ func (s *Server) watch(ctx context.Context) error {
 	}
 }
 
-// due returns the entries whose deadline has passed, and marks them as ending. It sets the alarm for the next deadline.
+// due returns the entries whose deadline has newly passed, and sets their field ending. It also sets the alarm for the
+// next deadline.
 func (s *Server) due() (now []*entry) {
 	s.mu.Lock()
 	defer s.mu.Unlock()

@@ -16,22 +16,24 @@ import (
 
 const (
 	// redialFirst and redialLongest are the shortest and the longest pause between attempts to connect. The pauses are
-	// short, because a restarted fence has to get the new deadlines within startGrace.
+	// short, because a restarted server waits only for startGrace before it enforces its stored deadlines, which may be
+	// out of date.
 	redialFirst   = 20 * time.Millisecond
 	redialLongest = 200 * time.Millisecond
-	// pingEvery is how often the client checks that the fence responds.
+	// pingEvery is how often the client checks that the server responds.
 	pingEvery = time.Second
 	// silenceTimeout is how long the client waits for a response before it reconnects.
 	silenceTimeout = 3 * time.Second
-	// A new deadline is sent at once if the confirmed deadline is less than renewAhead away. Otherwise the new deadline
-	// waits for the next request, because each additional message would wake the fence's process.
+	// renewAhead decides whether a new deadline is urgent. If the last confirmed deadline is less than renewAhead away,
+	// the new deadline is sent at once. Otherwise it waits for the next request, because each additional message would
+	// wake the server's process.
 	renewAhead = 3 * pingEvery
 )
 
 var errSilent = fmt.Errorf("it has not responded for %s", silenceTimeout)
 
-// Run keeps a connection to the fence until ctx ends. On every new connection, it sends all entries again. A request
-// that is made before Run starts waits for the connection. A request that is made after Run has returned fails.
+// Run keeps a connection to the fence process until ctx ends. On every new connection, it sends all entries again. A
+// request that is made before Run starts waits for the connection. A request that is made after Run has returned fails.
 //
 // On a nil Client, Run only waits for ctx to end, because the agent would stop if Run returned earlier.
 func (c *Client) Run(ctx context.Context) error {
@@ -58,7 +60,7 @@ func (c *Client) Run(ctx context.Context) error {
 	return nil
 }
 
-// session connects to the fence and uses the connection until it ends. The error says why the connection has ended.
+// session connects to the server and uses the connection until it ends. The error says why the connection has ended.
 func (c *Client) session(ctx context.Context) error {
 	conn, err := dial(ctx, c.path)
 	if err != nil {
@@ -128,7 +130,7 @@ func (c *Client) send(ctx context.Context, conn net.Conn, received <-chan struct
 				return errSilent
 			}
 			requests := c.unsent()
-			// A ping is needed only if there are no other requests, because any response shows that the fence works.
+			// A ping is needed only if there are no other requests, because any response shows that the server works.
 			if len(requests) == 0 {
 				requests = []request{{Op: opRenew}}
 			}
@@ -150,7 +152,8 @@ func dial(ctx context.Context, path string) (net.Conn, error) {
 	defer done()
 	conn, err := new(net.Dialer).DialContext(ctx, "unix", name)
 	if op := new(net.OpError); errors.As(err, &op) {
-		// Only the cause is returned, because the full error may show the shortened name instead of the real path.
+		// Only the cause is returned. The full error contains the socket's name, which for a long path is a confusing
+		// alias under /proc/self/fd.
 		err = op.Err
 	}
 	return conn, err

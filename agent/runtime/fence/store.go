@@ -29,7 +29,7 @@ const (
 )
 
 // store keeps entries in a directory. Each entry has one file with four lines: the deadline, the boot id, the entry's
-// id and the cgroup. The directory is meant to be on a tmpfs. The entries have to survive a restart of the fence, but
+// id and the cgroup. The directory is meant to be on a tmpfs. The entries have to survive a restart of the server, but
 // not a reboot, because a reboot leaves no processes to kill.
 type store struct {
 	dir  string

@@ -11,19 +11,23 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// ImpliedMark is the extended attribute that marks a directory which the agent has created although the layer has no
-// entry for it. Neither a layer nor a container can set this attribute.
+// ImpliedMark is an extended attribute for directories in an unpacked layer. A layer's tar archive may list a file
+// without listing its parent directory. The agent then creates the directory and sets this attribute on it. Neither a
+// layer nor a container can set the attribute.
 const ImpliedMark = "trusted.ecs.implied"
 
-// HasMark reports whether a file has an extended attribute.
+// HasMark reports whether the file at path has the given extended attribute.
 func HasMark(path, attribute string) bool {
 	_, err := unix.Lgetxattr(path, attribute, nil)
 	return err == nil
 }
 
-// Subdirectory looks up a name in the lower directories parents as overlayfs does, without following symbolic links.
-// It returns the directories that overlayfs would merge, top layer first. opaque is true if the name is hidden in all
-// further layers. marks is the prefix of overlayfs's extended attributes.
+// Subdirectory looks up a subdirectory in several layers as overlayfs does, without following symbolic links. parents
+// has the parent directory's path in each layer, top layer first. marks is the prefix of overlayfs's extended
+// attributes.
+//
+// dirs has the subdirectories that overlayfs would merge, top layer first. opaque is true if the search has stopped at
+// a file or an opaque directory, which hides the name in all lower layers.
 func Subdirectory(parents []string, name, marks string) (dirs []string, opaque bool) {
 	for _, parent := range parents {
 		dir := filepath.Join(parent, name)

@@ -15,7 +15,8 @@ import (
 	"ecs/agent/runtime/mountinfo"
 )
 
-// Layers are the layers of an image. They are stored as JSON for later processes of the agent.
+// Layers describes where the layers of an image are and how to mount them. It is stored as JSON, so that the agent can
+// read it after a restart.
 type Layers struct {
 	Base string `json:"base"`
 	// Lower lists the directories of the layers, top layer first. The paths are relative to Base, because all options
@@ -27,8 +28,9 @@ type Layers struct {
 
 // LayersOf returns the layers below a container's writable layer. It returns no layers if the mount is not an overlay.
 //
-// Both of the engine's image stores keep each layer two levels below one base directory. If there are many layers, the
-// mount options name them relative to that directory.
+// Docker's classic image store and its containerd store both keep each layer two levels below one base directory. If
+// there are many layers, Docker shortens the mount options by using paths relative to that directory. LayersOf then
+// takes driverDir as the base directory.
 func LayersOf(m mountinfo.Mount, driverDir string) Layers {
 	l := Layers{Base: driverDir}
 	if upper := m.Option("upperdir"); filepath.IsAbs(upper) {
@@ -45,17 +47,17 @@ func LayersOf(m mountinfo.Mount, driverDir string) Layers {
 			l.Options = append(l.Options, option)
 		}
 	}
-	// The option redirect_dir allows renaming a directory of the image. Programs rely on such renames in the image's
-	// volumes, which the engine would copy out of the image. The kernel refuses the option to an engine that runs in a
-	// user namespace.
+	// The option redirect_dir lets a program rename a directory that comes from the image. Programs expect this to work
+	// in the image's volumes, because Docker would copy those to ordinary directories. The option is left out if Docker
+	// runs in a user namespace (shown by userxattr), because the kernel refuses it there.
 	if !l.UserXattr() {
 		l.Options = append(l.Options, "redirect_dir=on")
 	}
 	return l
 }
 
-// ImageDirs returns the full paths of the image's own layers, top layer first. It leaves out the extra layer with the
-// mount points, which lies on top of every image.
+// ImageDirs returns the full paths of the image's own layers, top layer first. It leaves out the first element of
+// Lower, which is an extra layer that only provides the container's mount points.
 func (l Layers) ImageDirs() (dirs []string) {
 	for _, dir := range l.Lower[min(1, len(l.Lower)):] {
 		if !filepath.IsAbs(dir) {
@@ -70,11 +72,13 @@ func (l Layers) ImageDirs() (dirs []string) {
 func Isolated(do func() error) error {
 	done := make(chan error, 1)
 	go func() {
-		// When a goroutine ends while it is locked to its thread, the thread ends too.
+		// The goroutine stays locked to its thread, so Go ends the thread when the goroutine ends. No other goroutine
+		// can then run in the new mount namespace.
 		runtime.LockOSThread()
 		if unix.Gettid() == os.Getpid() {
-			// The main thread never ends, and /proc/self would show its new namespace. This goroutine therefore keeps
-			// the main thread occupied while the nested call runs on another thread.
+			// This is the main thread, which must not get the new namespace: it never ends, and /proc/self shows its
+			// mounts. This goroutine therefore keeps the main thread occupied, so that the nested call runs on another
+			// thread.
 			defer runtime.UnlockOSThread()
 			done <- Isolated(do)
 			return
@@ -96,7 +100,8 @@ func Isolated(do func() error) error {
 func (l Layers) UserXattr() bool { return slices.Contains(l.Options, "userxattr") }
 
 // Mount mounts an overlay at root and opens it. The options name the overlay's directories, which may be relative to
-// Base. Mount must be called inside Isolated. The returned file stays usable after the mount namespace has ended.
+// Base. Mount must be called from a function that Isolated runs. The returned file stays usable after the mount
+// namespace has ended.
 func (l Layers) Mount(root string, options ...string) (*os.File, error) {
 	text := strings.Join(slices.Concat(options, l.Options), ",")
 	if len(text) >= os.Getpagesize() {
