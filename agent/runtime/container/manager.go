@@ -26,7 +26,8 @@ type Driver interface {
 	// Find returns the container that a record describes, and the attempt ID with which the container was built. The
 	// error is runtime.ErrGone if this agent has no such container.
 	Find(ctx context.Context, r Record) (Backend, task.AttemptID, error)
-	// List returns this agent's containers and its reference containers.
+	// List returns this agent's containers of tasks and its reference containers. A reference container runs no
+	// program, and only supplies the configuration for containers that are started without Docker.
 	List(ctx context.Context) (containers, references []Summary, err error)
 	// Remove removes a container in any state.
 	Remove(ctx context.Context, id string) error
@@ -39,8 +40,10 @@ type Config struct {
 	Image  func(ctx context.Context, id string) (ImageConfig, error)
 	Dirs   *Dirs
 	Starts *StartQueue
-	Fence  Fence              // Fence is nil if the node has no fence.
-	Hosts  *allowlist.Service // Hosts is nil if tasks can't have an allowlist of hosts.
+	// Fence is the separate process that kills containers whose lease has ended. It is nil if the node has none.
+	Fence Fence
+	// Hosts enforces the allowlists of tasks. It is nil if tasks can't have an allowlist of hosts.
+	Hosts *allowlist.Service
 	// StartFailed receives the error of every container that could not be built or launched.
 	StartFailed func(error)
 	// When Life ends, all goroutines that serve the containers end. The containers themselves keep running.
@@ -48,8 +51,9 @@ type Config struct {
 	Log  *slog.Logger
 }
 
-// Manager creates and adopts the containers of one agent. It also tracks the attempt to which each warm container was
-// bound. It is safe for concurrent use.
+// Manager creates one agent's containers, and adopts those that an earlier process of the agent has left. It also
+// tracks which attempt each warm container (a container started in advance) was given to. It is safe for concurrent
+// use.
 type Manager struct {
 	cfg    Config
 	owners warmOwners
@@ -63,7 +67,7 @@ func NewManager(cfg Config) *Manager { return &Manager{cfg: cfg} }
 // single digit, which could select another task's image.
 var fullID = regexp.MustCompile(`^sha256:[0-9a-f]{64}$`)
 
-// Create does what runtime.Runtime.Create describes.
+// Create makes a container for an attempt, without starting it. It implements runtime.Runtime.Create.
 func (m *Manager) Create(ctx context.Context, o runtime.StartRequest) (runtime.Container, error) {
 	if !fullID.MatchString(o.Image.ID) {
 		return nil, fmt.Errorf("create container: image %q is not a full id", o.Image.ID)
@@ -106,7 +110,7 @@ func (m *Manager) newContainer(p *processes, dir Dir, network task.Network) *con
 	life.Go(func() {
 		<-life.Done()
 		pause.interrupt(context.Cause(life))
-		// Wait for the thaw, so that an agent that shuts down leaves no container frozen.
+		// Wait until a paused container has been thawed, so that an agent that shuts down leaves no container frozen.
 		_ = pause.await(context.Background())
 		p.backend.Close()
 	})
@@ -123,13 +127,14 @@ func (m *Manager) newContainer(p *processes, dir Dir, network task.Network) *con
 		HostFilter: hosts, hosts: hosts, judge: judge, stopped: stopped, startDone: make(chan struct{})}
 }
 
-// Adopt does what runtime.Runtime.Adopt describes.
+// Adopt takes over an attempt's container from an earlier process of the agent. It implements runtime.Runtime.Adopt.
 func (m *Manager) Adopt(ctx context.Context, a runtime.Adoption) (runtime.Container, error) {
 	c, err := m.find(ctx, a)
 	if err == nil {
 		if err = c.resumeAdopted(ctx, initwire.Position{Stdout: a.Stdout, Stderr: a.Stderr}); err != nil {
 			c.life.End(err)
-			// Reap can still find the container's attempt, because the record names it.
+			// The Manager may forget the warm container, because Reap can still read the container's attempt from the
+			// record on disk.
 			c.warm.disown()
 		}
 	}
@@ -172,7 +177,7 @@ func (m *Manager) find(ctx context.Context, a runtime.Adoption) (*container, err
 	c.assign(runtime.StartRequest{AttemptID: a.AttemptID, Owner: a.Owner, Spec: a.Spec, Output: a.Output, Deadline: a.Deadline}, nil)
 	c.hosts.restore(rec.Hosts)
 	c.stopSignal = stopSignal(a.Spec, backend.Record().StopSignal)
-	// The container was built as a warm container, so only its record says which attempt it was bound to.
+	// A warm container is built before its attempt is known, so the Manager has to be told which attempt it now runs.
 	if isWarmAttemptID(builtAs) {
 		c.warm = &warmState{attemptID: builtAs, owners: &m.owners}
 		m.owners.bind(builtAs, a.AttemptID)
@@ -182,9 +187,12 @@ func (m *Manager) find(ctx context.Context, a runtime.Adoption) (*container, err
 	return c, nil
 }
 
-// removeUnrecorded removes every container that might run attempt t, which has no usable record. These are the
-// containers that were built for t, and an earlier process's warm containers that no record names. The removal can't be
-// left to Reap, because the task's next attempt may start as soon as the end of t is reported.
+// removeUnrecorded removes every container that might run attempt t, whose record is missing or damaged. It removes the
+// containers that were built for t. It also removes the warm containers of an earlier agent process that appear in no
+// record, because any of them might have been given to t.
+//
+// The removal can't wait for the next Reap, because the task's next attempt may start as soon as the agent reports that
+// t has ended.
 func (m *Manager) removeUnrecorded(ctx context.Context, t task.AttemptID) error {
 	found, _, err := m.cfg.Driver.List(ctx)
 	if err == nil {
@@ -208,8 +216,8 @@ func Name(t task.AttemptID, on task.Network) string {
 	return "ecs-" + name
 }
 
-// ShortID shortens the ID of an engine's container as the docker command does. The ID of a directly started container
-// contains dots and is returned unchanged.
+// ShortID shortens the ID of a Docker container to 12 characters, as the docker command does. An ID that contains dots
+// belongs to a container that was started without Docker, and is returned unchanged.
 func ShortID(id string) string {
 	if strings.Contains(id, ".") {
 		return id

@@ -20,16 +20,19 @@ import (
 )
 
 const (
-	// pausedFile exists in a container's directory while the agent may have frozen the container. The file tells the
-	// agent's next process that the freeze came from the agent and not from `docker pause`.
+	// pausedFile is the name of a marker file in a container's directory. The agent creates the file before it freezes
+	// the container, and removes it after the thaw. After a restart, the agent can thus tell its own freeze from a
+	// `docker pause`.
 	pausedFile = "paused"
 	// pauseWithin is how long freezing a container may take. A process freezes only after its current system call has
 	// ended.
 	pauseWithin = 30 * time.Second
-	// callWait is how long a new call waits for the end of a pause. It is shorter than a control node's timeout for the
-	// response. The caller therefore learns that the call had no effect, and can retry.
+	// callWait is how long a new call into a paused container, such as a command, waits for the pause to end. It is
+	// shorter than the control node's timeout for the call. The caller therefore learns that the call had no effect,
+	// and can retry.
 	callWait = 15 * time.Second
-	// backlogCheck is how often the agent measures the backlog of messages that wait for a frozen init.
+	// backlogCheck is how often the agent checks how many unread messages have piled up for a frozen container's init
+	// process.
 	backlogCheck = 250 * time.Millisecond
 )
 
@@ -47,9 +50,9 @@ type pause struct {
 	final  bool // final means that the pause ends by killing the container instead of thawing it.
 }
 
-// makeFinal arranges that the current pause ends by killing the container, and reports whether it succeeded. ctx must
-// be the context of the pause, and makeFinal fails if ctx has ended. On success, makeFinal calls ending before the
-// container can be killed.
+// makeFinal arranges that the container is killed instead of thawed when the current pause ends, and reports whether it
+// succeeded. ctx must be the context of the pause, and makeFinal fails if ctx has ended. On success, makeFinal calls
+// the callback ending before the container can be killed.
 func (p *pause) makeFinal(ctx context.Context, ending func()) bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -65,8 +68,8 @@ func (p *pause) isFinal() bool {
 	return p.final
 }
 
-// begin waits until no other pause is in progress, and then begins a new pause. Until end is called, interrupt cancels
-// the new pause by calling cancel.
+// begin waits until no other pause is in progress, and then begins a new pause. It stores cancel, so that the method
+// interrupt can abort the new pause.
 func (p *pause) begin(ctx context.Context, cancel context.CancelCauseFunc) error {
 	for p.await(ctx) == nil {
 		p.mu.Lock()
@@ -103,8 +106,8 @@ func (p *pause) await(ctx context.Context) error {
 	return nil
 }
 
-// admitCall waits for the end of the current pause, like await. It returns runtime.ErrPaused if the wait exceeds
-// callWait, and runtime.ErrEnded if the pause was final.
+// admitCall makes a call into the container wait until the current pause, if any, has ended. It returns
+// runtime.ErrPaused if the wait exceeds callWait, and runtime.ErrEnded if the pause ended by killing the container.
 func (p *pause) admitCall(ctx context.Context) error {
 	ctx, cancel := context.WithTimeoutCause(ctx, callWait, runtime.ErrPaused)
 	defer cancel()
@@ -128,9 +131,11 @@ func (p *pause) interrupt(why error) {
 
 // freezer freezes and thaws a container.
 //
-// A freeze also stops init. The agent still sends lease renewals, which queue up in init's connection. After the thaw,
-// init reads these renewals before it acts on the end of its lease. This works even if the agent is killed meanwhile.
-// The fence gets its renewals as usual.
+// A freeze also stops init, the container's first process, which ends the program when the lease runs out. The agent
+// still sends lease renewals, which queue up in init's connection. After the thaw, init reads these renewals before it
+// checks whether the lease has ended. This works even if the agent is killed meanwhile.
+//
+// The fence, the separate process that also enforces leases, is not frozen and gets its renewals as usual.
 type freezer struct {
 	procs    *processes
 	lease    *lease
@@ -143,15 +148,15 @@ type freezer struct {
 	log      *slog.Logger
 }
 
-// newFreezer must be called only after the container has its attempt. It copies the container's Dir and logger, and
-// both change when the attempt is assigned.
+// newFreezer returns a freezer for c. Call it only after an attempt has been assigned to c, because the freezer keeps
+// copies of c.dir and c.log, and the assignment changes both.
 func newFreezer(c *container) freezer {
 	return freezer{procs: c.procs, lease: c.lease, link: c.link, helper: c.helper, pause: c.pause, life: c.life,
 		stopping: &c.stopping, dir: c.dir, log: c.log}
 }
 
-// during freezes the container and calls do. If the context passed to do ends, the container is thawed at once, even
-// while do is blocked, and during returns the context's cause.
+// during keeps the container frozen while it calls the function do. If the context passed to do ends, the container is
+// thawed at once, even while do is blocked. The returned error is then the context's cause.
 func (f freezer) during(ctx context.Context, do func(context.Context) error) error {
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
@@ -207,8 +212,9 @@ func (f freezer) hold(ctx context.Context, fail context.CancelCauseFunc, frozen 
 	toInit := sendQueue{l.conn}
 	defer toInit.widen()()
 	if conn := f.helper.conn.Load(); conn != nil {
-		// A larger queue lets writes to the helper finish that have already begun. If they blocked, yamux would give up
-		// on them after a few seconds.
+		// The helper (the container's server for commands and files) stops reading while it is frozen. A larger send
+		// queue lets the writes that have already begun finish. If they blocked, yamux would give up on them after a
+		// few seconds.
 		defer sendQueue{conn}.widen()()
 	}
 	defer f.thaw()
@@ -237,7 +243,8 @@ func (f freezer) limit() (time.Duration, error) {
 func (f freezer) freeze(ctx context.Context, toInit sendQueue) error {
 	ctx, cancel := context.WithTimeout(ctx, pauseWithin)
 	defer cancel()
-	// Init must first read its queued messages. Otherwise back-to-back pauses could keep init from ever reading.
+	// Wait until the container's init has read its queued messages. Otherwise back-to-back pauses could keep init from
+	// ever reading them.
 	err := toInit.awaitEmpty(ctx)
 	if err == nil {
 		err = os.WriteFile(f.dir.pausedFile(), nil, 0o600)
@@ -254,9 +261,9 @@ func (f freezer) freeze(ctx context.Context, toInit sendQueue) error {
 	return fmt.Errorf("%w: its node cannot pause it: %w", runtime.ErrCannotSave, err)
 }
 
-// thaw undoes a freeze by this agent process or an earlier one. After a final pause, thaw kills the container instead.
-// It also kills the container if the lease has ended during the freeze, because the programs would otherwise run for a
-// moment before init ends them.
+// thaw undoes a freeze by this agent process or an earlier one. It kills the container first in two cases: if makeFinal
+// has asked for that, or if the container's lease has ended during the freeze. Without the kill, programs whose lease
+// has ended would run for a moment before init ends them.
 func (f freezer) thaw() {
 	if !f.dir.isPaused() {
 		return

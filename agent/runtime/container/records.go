@@ -19,8 +19,9 @@ import (
 	"ecs/internal/task"
 )
 
-// Record holds what the agent's next process needs to know about an attempt that may have started. Agents of other
-// releases also read and write records, so the format must stay compatible.
+// Record describes the container of an attempt whose program may have started. It is stored on disk, so that the agent
+// can take over the container after a restart. Agents of other releases also read and write records, so the format must
+// stay compatible.
 type Record struct {
 	Container string `json:"container"` // Container is the container's ID.
 	Nonce     string `json:"nonce"`
@@ -28,36 +29,39 @@ type Record struct {
 	// CPU is the processor time that the container used before its program started.
 	CPU    time.Duration `json:"cpu,omitempty"`
 	GVisor bool          `json:"gvisor,omitempty"`
-	// The next fields are for a container that was started without the engine. Direct is that container's own
-	// directory. Reference is the task ID in the attempt ID of its reference container. StopSignal is the stop signal
-	// of its image.
+	// The next three fields are set for a container that was started without Docker. Direct is the path of the
+	// container's own directory. Reference identifies the reference container, which is the Docker container whose
+	// configuration was copied. It holds the task part of that container's attempt ID. StopSignal is the stop signal
+	// that the image names.
 	Direct     string `json:"direct,omitempty"`
 	Reference  string `json:"template,omitempty"`
 	StopSignal string `json:"stop_signal,omitempty"`
 	Port       Port   `json:"port,omitzero"` // Port is set only if the container has a network.
-	// SharedReference is set instead of Reference if the container and its reference container have different images.
-	// If Reference were set, an earlier release would save the container with the wrong image. Without Reference, the
-	// earlier release fails the save instead.
+	// SharedReference is set instead of Reference if the container runs another image than its reference container. It
+	// is a separate field because earlier releases assume that both images are the same. Given Reference, they would
+	// save the container's files with the wrong image. Without Reference, their save fails instead.
 	SharedReference string `json:"shared_template,omitempty"`
-	// StartWeight is the CPU weight with which the container was started. It corresponds to StartMilliCPU.
+	// StartWeight is the cgroup CPU weight that the container had before its program started. That weight results from
+	// the CPU reservation that StartMilliCPU returns.
 	StartWeight int64 `json:"start_weight,omitempty"`
-	// LongPauses means that the container's init reads queued renewals before it acts on the end of its lease. The init
-	// of earlier releases does not read them first, so it must be thawed before the last lease that it has seen ends.
+	// LongPauses is true if the container may stay frozen for longer than its lease. That is safe if, after the thaw,
+	// the container's init reads the queued lease renewals before it checks the lease. The init of earlier releases
+	// checks first, and would end the program.
 	LongPauses bool `json:"long_pauses,omitempty"`
-	// Hosts is set once the task's allowlist has changed or has refused a host.
+	// Hosts is the state of the task's allowlist. It is nil until the allowlist has changed or has refused a host.
 	Hosts *allowlist.State `json:"hosts,omitempty"`
 }
 
-// Port is the stored form of an egress.Port.
+// Port describes a container's connection to the network bridge. It is the stored form of an egress.Port.
 type Port struct {
 	Address netip.Addr `json:"address"`
 	Index   int        `json:"index"`
 	Bridge  int        `json:"bridge"`
 }
 
-// owners maps container IDs to attempts, using the records of the attempts for which keep returns true. A damaged
-// record is treated as deleted, and is logged when its attempt is adopted. If a record can't be read for another
-// reason, owners returns an error.
+// owners maps container IDs to attempts, using the records of the attempts for which keep returns true. It skips a
+// damaged record silently, because Adopt logs the damage. If a record can't be read for another reason, owners returns
+// an error.
 func (h *Dirs) owners(keep func(task.AttemptID) bool) (map[string]task.AttemptID, error) {
 	found := map[string]task.AttemptID{}
 	_, err := h.eachRecord(keep, func(t task.AttemptID, r Record) { found[r.Container] = t })
@@ -74,7 +78,8 @@ func (h *Dirs) References(keep func(task.AttemptID) bool) map[string]bool {
 	return found
 }
 
-// HasAttempts reports whether any attempt has a record. The records of unbound warm containers don't count.
+// HasAttempts reports whether any attempt has a record. Warm containers that still wait for an attempt have records
+// too, but those don't count.
 func (h *Dirs) HasAttempts() (some bool) {
 	// The error is ignored here, because Reap reports it.
 	_, _ = h.eachRecord(func(t task.AttemptID) bool { some = some || !isWarmAttemptID(t); return false }, nil)
@@ -109,8 +114,8 @@ func (h *Dirs) eachRecord(keep func(task.AttemptID) bool, do func(task.AttemptID
 // errDamaged means that a record's content is invalid, so reading the record again would not help.
 var errDamaged = errors.New("the record is damaged")
 
-// checksumMember begins the last JSON field of a record. That field holds the checksum of all the text before it.
-// Earlier releases ignore the field and do not write it.
+// checksumMember is the text with which the last JSON field of a record begins. That field holds the checksum of all
+// the text before it. Earlier releases ignore the field and do not write it.
 const checksumMember = `,"crc32c":`
 
 // sealRecord takes a JSON object without its closing brace, and appends the checksum field and the brace.
@@ -132,7 +137,7 @@ func readRecord(path string) (r Record, err error) {
 	return r, nil
 }
 
-// find returns the record of an attempt that may have started.
+// find returns the directory and the record of attempt t. The error is fs.ErrNotExist if t has no record.
 func (h *Dirs) find(t task.AttemptID) (Dir, Record, error) {
 	// The directory listing is cached. Listing the directory for each adoption would take quadratic time.
 	h.listed.Lock()
@@ -163,7 +168,7 @@ func (h *Dirs) list() (map[task.AttemptID]Dir, error) {
 	return found, err
 }
 
-// forget removes the records of earlier containers of the same attempt.
+// forget removes all existing records of attempt t. They are left over from the attempt's earlier containers.
 func (h *Dirs) forget(t task.AttemptID) error {
 	names, err := NamesOf(h.root, t)
 	for _, name := range names {
@@ -177,7 +182,7 @@ func (h *Dirs) forget(t task.AttemptID) error {
 	return err
 }
 
-// write stores the record for the agent's next process.
+// write stores the record on disk, where the agent finds it after a restart.
 func (h Dir) write(r Record) error {
 	text, err := json.Marshal(r)
 	if err == nil {

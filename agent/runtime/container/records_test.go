@@ -34,7 +34,8 @@ func (d *listedDriver) Remove(_ context.Context, id string) error {
 	return d.refusal
 }
 
-// Adopt must remove the container before it returns ErrGone, because the task's next attempt may then start at once.
+// If an attempt's record is damaged or missing, Adopt must remove the container before it returns ErrGone. The reason
+// is that the task's next attempt may start as soon as Adopt has returned that error.
 func TestAnAttemptWithoutAUsableRecordIsGoneOnceItsContainerIs(t *testing.T) {
 	mine, other := task.AttemptID{Task: "t", Attempt: 1, Epoch: 2}, task.AttemptID{Task: "t", Attempt: 2, Epoch: 2}
 	for _, kind := range []string{"cut", "deleted"} {
@@ -61,8 +62,9 @@ func TestAnAttemptWithoutAUsableRecordIsGoneOnceItsContainerIs(t *testing.T) {
 	}
 }
 
-// Only the record says which attempt a warm container was bound to. If an attempt has no record, Adopt must therefore
-// remove every warm container of an earlier process that no record names.
+// A warm container is started in advance, and only a record says which attempt it was later given to. If an attempt has
+// no record, it might run in any warm container that an earlier agent process has left and that appears in no record.
+// Adopt must remove all such containers.
 func TestAnAttemptWithoutARecordIsGoneOnceItsWarmContainerIs(t *testing.T) {
 	warm := func(id string) Summary {
 		return Summary{ID: id, AttemptID: task.AttemptID{Task: task.ID(warmPrefix + id)}}
@@ -80,7 +82,8 @@ func TestAnAttemptWithoutARecordIsGoneOnceItsWarmContainerIs(t *testing.T) {
 	}
 }
 
-// An attempt that is assigned again after a restart may still have the record of its first container.
+// An attempt that is assigned again after the agent has restarted may still have the record of its first container.
+// When the attempt gets a warm container, the old record must be removed.
 func TestWarmContainerReplacesTheRecordOfAnEarlierOne(t *testing.T) {
 	h, mine := NewDirs(t.TempDir(), os.Args[0]), task.AttemptID{Task: "t", Attempt: 1, Epoch: 2}
 	earlier, errEarlier := h.Plan(mine, task.Shape{})
@@ -128,7 +131,8 @@ func TestNoChangedBitAltersARecord(t *testing.T) {
 func TestFindSeesChangesSinceItsListing(t *testing.T) {
 	dirs, id := NewDirs(t.TempDir(), ""), task.AttemptID{Task: "t", Attempt: 1, Epoch: 2}
 	for _, number := range []string{"1", "2", "3"} {
-		// The directory of a warm container keeps its original name, so only the record is named after the attempt.
+		// This imitates a warm container that was given to an attempt. Its directory keeps the original name
+		// ("parked-..."), and only its record is named after the attempt.
 		want := Dir{filepath.Join(dirs.root, "parked-x.0.0."+number), filepath.Join(dirs.root, DirPrefix(id)+number+recordEnd)}
 		if err := errors.Join(os.Mkdir(want.Path, 0o700), want.write(Record{Container: number})); err != nil {
 			t.Fatal(err)

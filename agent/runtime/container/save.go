@@ -18,8 +18,8 @@ import (
 	"ecs/internal/wait"
 )
 
-// saver implements runtime.Saver. It reads the container's files itself instead of using the engine's commit. The
-// engine does not know the containers that were started directly, and its commit leaves out volumes.
+// saver implements runtime.Saver. It reads the container's files itself instead of using `docker commit`. That command
+// leaves out volumes, and does not work for containers that were started without Docker.
 type saver struct {
 	backend Backend
 	procs   *processes
@@ -28,7 +28,8 @@ type saver struct {
 	dir     Dir
 	life    *Lifetime
 	stopped <-chan struct{} // stopped is closed by the container's first Kill or Remove.
-	ended   <-chan struct{} // ended is closed when init has reported the program's end, or is lost.
+	// ended is closed when the container's init has reported the program's end, or can no longer be reached.
+	ended <-chan struct{}
 }
 
 // Saver implements runtime.Saveable.
@@ -57,9 +58,10 @@ func (s saver) Origin(ctx context.Context) (origin runtime.Origin, err error) {
 // engineLayers pairs the digests of an image's layers with the engine's directories for those layers. diffIDs begins
 // with the lowest layer, and dirs begins with the top layer.
 //
-// Each layer's content is identified by its chain ID (see the OCI image specification), because the content of a
-// directory can depend on the layers below it. BuildKit leaves new directories marked as opaque. When a tar does not
-// list a parent directory, containerd copies that directory's mode from the lower layers.
+// Each layer is identified by its chain ID, a hash that also covers all lower layers (see the OCI image specification).
+// The layer's own digest is not enough, because the unpacked directory can depend on the lower layers in two ways.
+// BuildKit marks new directories as opaque, so they hide what lower layers have at the same path. And if a layer's tar
+// omits a parent directory, containerd copies that directory's mode from the lower layers.
 func engineLayers(diffIDs, dirs []string) (layers []runtime.Layer) {
 	if len(diffIDs) != len(dirs) {
 		return nil
@@ -92,7 +94,8 @@ func (s saver) WriteLayer(ctx context.Context, layers []runtime.Layer, count int
 	return onDisk, err
 }
 
-// writeImage writes files of the container's image.
+// writeImage writes files of the container's image as a tar stream. It writes the layer directories in from.Unpacked,
+// or the whole image if that field is nil.
 func (s saver) writeImage(ctx context.Context, to io.Writer, from savewriter.Source) error {
 	return s.whileRunning(ctx, func(ctx context.Context) error {
 		files, err := s.procs.fileSystem()
@@ -137,8 +140,9 @@ func (s saver) WriteChanges(ctx context.Context, to io.Writer, q runtime.SaveReq
 	return s.save(ctx, to, q, s.freezer.during)
 }
 
-// save writes the container's changes, and calls frozen for each freeze. It needs the container only until the last
-// freeze, so the files are still sent if the container ends after that.
+// save writes the files that the container has changed. Whenever the container has to stand still, save passes that
+// part of the work to the function frozen. The container may end after the last such call, and the files are still
+// sent.
 func (s saver) save(ctx context.Context, to io.Writer, q runtime.SaveRequest, frozen func(context.Context, func(context.Context) error) error) (c runtime.Changes, err error) {
 	files := savewriter.Container{History: s.dir.history(), Open: s.open, Running: s.whileRunning}
 	files.Frozen = func(ctx context.Context, do func(context.Context) error) error {
@@ -150,7 +154,8 @@ func (s saver) save(ctx context.Context, to io.Writer, q runtime.SaveRequest, fr
 		})
 	}
 	c.Layers, err = files.Save(ctx, to, q)
-	// Save may have written an index to the history after the container was removed, so the history is removed again.
+	// The history is a directory with the file lists of earlier saves. If the container was removed during this save,
+	// Save may have created that directory again, so it is removed here.
 	if wait.IsClosed(s.stopped) {
 		_ = os.RemoveAll(string(files.History)) // If the removal fails, Dirs.Sweep retries it.
 	}
@@ -178,8 +183,8 @@ func (s saver) Suspend(ctx context.Context, to io.Writer, q runtime.SaveRequest,
 	return err
 }
 
-// open does what savewriter.Container.Open describes. It caches nothing between calls, because a program can rename the
-// directories above a mount point.
+// open implements savewriter.Container.Open: it returns the container's files as they are mounted now. It caches
+// nothing between calls, because a program can move a mount point by renaming one of its parent directories.
 func (s saver) open(ctx context.Context) (from savewriter.Source, err error) {
 	pids, err := cgroup.Pids(s.procs.cgroup)
 	if err != nil {
@@ -208,7 +213,8 @@ func (s saver) open(ctx context.Context) (from savewriter.Source, err error) {
 			return from, fmt.Errorf("%w: its node's agent cannot read the engine's directory: %w", runtime.ErrCannotSave, err)
 		}
 		from.UserXattr = layers.UserXattr()
-		// On tmpfs, even the first write to a memory mapping may leave ctime unchanged, so any file may have changed.
+		// A save finds changed files by their ctime. On tmpfs, even the first write through a memory mapping may leave
+		// the ctime unchanged, so any file may have changed.
 		if inMemory(upper) {
 			from.Writers.Unknown = true
 		}
@@ -225,7 +231,8 @@ func (s saver) whileRunning(ctx context.Context, do func(context.Context) error)
 	switch {
 	case os.Geteuid() != 0:
 		return fmt.Errorf("%w: the agent of its node does not run as root: an operator has to start it as root", runtime.ErrCannotSave)
-	// An earlier release did not use initwire.GVisorWorkdir, so gVisor may keep the files of /tmp in memory.
+	// An earlier release started gVisor containers with an empty /tmp (see initwire.GVisorWorkdir). gVisor may then
+	// keep the files of /tmp in its own memory, where a save can't read them.
 	case s.procs.earlyInit && s.procs.inGVisor():
 		return fmt.Errorf("%w: an earlier release of ECS has started it in gVisor, which may hide the files in /tmp: use a new task", runtime.ErrCannotSave)
 	case s.procs.cgroup == "":

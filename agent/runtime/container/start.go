@@ -44,8 +44,8 @@ func (c *container) Start(ctx context.Context) error {
 	return nil
 }
 
-// start starts the container. It starts the program only once both init and the fence are able to end the program when
-// the lease expires.
+// start starts the container, and then its program. It starts the program only once two processes are ready to end it
+// when the lease expires: init inside the container, and the fence outside.
 func (c *container) start(ctx context.Context) (phase, error) {
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
@@ -77,8 +77,9 @@ func (c *container) start(ctx context.Context) (phase, error) {
 	return running, c.awaitProgram(ctx, l)
 }
 
-// startInit starts the container, writes its record and registers it with the fence. It returns the connection to the
-// container's init, which then waits for a start request.
+// startInit starts the container and writes its record. It also registers the container with the fence, the separate
+// process that kills containers whose lease has ended. It returns the connection to the container's init, which then
+// waits for a start request.
 func (c *container) startInit(ctx context.Context) (*initConn, phase, error) {
 	listener, err := listenForInit(c.dir.Path)
 	if err != nil {
@@ -91,7 +92,7 @@ func (c *container) startInit(ctx context.Context) (*initConn, phase, error) {
 	} else if mayRun && context.Cause(ctx) == errKilled && !errors.Is(err, errKilled) {
 		err = errors.Join(err, errKilled)
 	}
-	listener.close() // Init connects only once during the start.
+	listener.close() // Init connects only once during the start, so the listener is no longer needed.
 	if err != nil && ctx.Err() == nil {
 		c.startFailed(err)
 	}
@@ -119,7 +120,7 @@ func (c *container) awaitInit(ctx context.Context, listener *initListener) (*ini
 	c.life.Go(func() {
 		c.judge.watch(c.life)
 		if c.life.Err() == nil {
-			// This call has no effect if init has already connected.
+			// If init has already connected, nobody waits on ctx any more, and this call has no effect.
 			fail(fmt.Errorf("its init has ended: %w", c.judge.end))
 		}
 	})
@@ -134,7 +135,8 @@ func (c *container) awaitInit(ctx context.Context, listener *initListener) (*ini
 	return l, nil
 }
 
-// recordAndFence writes the record for the agent's next process, and adds the container to the fence.
+// recordAndFence writes the container's record, which the agent needs after a restart. It then registers the container
+// with the fence, the separate process that kills containers whose lease has ended.
 func (c *container) recordAndFence(ctx context.Context) error {
 	c.procs.countCPU()
 	c.procs.startWeight = cgroup.Weight(c.procs.cgroup)
@@ -145,9 +147,9 @@ func (c *container) recordAndFence(ctx context.Context) error {
 	return c.lease.addToFence(ctx)
 }
 
-// checkAllowed asks whether the program may still start, because the wait for the engine may have been long. It then
-// prepares the container: it provides the input files and the helper, starts the allowlist proxy, and lowers the CPU
-// weight to the task's own weight.
+// checkAllowed checks that the program is still allowed to start, because starting the container may have taken long.
+// It then prepares the container. It provides the input files and the helper program that runs commands, starts the
+// allowlist proxy, and lowers the CPU weight from its raised start value to the task's own.
 func (c *container) checkAllowed(ctx context.Context) error {
 	if c.checkStart != nil {
 		if err := c.checkStart(); err != nil {
@@ -201,7 +203,7 @@ func (c *container) awaitProgram(ctx context.Context, l *initConn) error {
 		return context.Cause(ctx)
 	}
 	if c.tar != "" {
-		// A failure is only logged, because removing the container also removes the tar.
+		// A failure is only logged, because the tar of input files is removed with the container anyway.
 		if err := c.dir.dropTar(); err != nil {
 			c.log.Warn("could not remove the files that were sent", "container", c.procs.String(), "err", err)
 		}
@@ -212,19 +214,20 @@ func (c *container) awaitProgram(ctx context.Context, l *initConn) error {
 	return nil
 }
 
-// resumeAdopted takes the place of Start for an adopted container. It registers the container with the fence and
-// reconnects to init. If the container has ended without a report from init, Wait later returns whatever can still be
-// determined.
+// resumeAdopted takes the place of Start for a container that an earlier agent process has started. It registers the
+// container with the fence (the process that enforces leases) and reconnects to the container's init. It is no error if
+// the container has ended without a report from init. Wait then returns what can still be found out about the end.
 func (c *container) resumeAdopted(ctx context.Context, from initwire.Position) error {
 	c.lease.begin()
-	// An error from the fence does not matter if the container has already ended.
+	// The fence is the process that kills containers whose lease has ended. A failure to register with it does not
+	// matter if the container has already ended.
 	err := c.lease.addToFence(ctx)
 	if err != nil && !errors.Is(err, fence.ErrEnded) && (c.procs.cgroup == "" || !cgroup.Empty(c.procs.cgroup)) {
 		return err
 	}
 	newFreezer(c).thaw()
-	// The earlier agent process may have left the CPU weight boosted. The error is ignored, because a wrong weight is
-	// better than a lost task.
+	// The earlier agent process may have raised the CPU weight temporarily, so the weight is reset. The error is
+	// ignored, because a wrong weight is better than a lost task.
 	_ = c.weight.lower()
 	c.life.Go(func() { c.judge.watch(c.life) })
 	l, err := c.link.awaitAdoptedInit(ctx)

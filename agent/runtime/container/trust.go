@@ -14,8 +14,8 @@ import (
 	"ecs/internal/task"
 )
 
-// wgetSettings is the name of a configuration file for wget in initwire.Dir. Debian's wget ignores all bundleVariables,
-// so this file points wget to the task's certificate authority.
+// wgetSettings is the name of a configuration file for wget, which is placed in initwire.Dir. The file makes wget trust
+// the task's certificate authority. It is needed because Debian's wget ignores the variables in bundleVariables.
 const wgetSettings = "wgetrc"
 
 // bundleVariables are the environment variables that name a file of trusted certificate authorities. OpenSSL and Go
@@ -23,9 +23,9 @@ const wgetSettings = "wgetrc"
 var bundleVariables = []string{"SSL_CERT_FILE", "CURL_CA_BUNDLE", "GIT_SSL_CAINFO", "REQUESTS_CA_BUNDLE", "PIP_CERT", "HTTPLIB2_CA_CERTS",
 	"NODE_EXTRA_CA_CERTS", "DENO_CERT", "AWS_CA_BUNDLE", "GRPC_DEFAULT_SSL_ROOTS_FILE_PATH", "CARGO_HTTP_CAINFO"}
 
-// withTrust returns env with variables that make programs trust the task's certificate authority. If a variable already
-// names a file, the variable is pointed to a copy of that file with the task's authority added, so that the file's own
-// authorities stay trusted. own lists those original files, for initwire.StartRequest.Bundles.
+// withTrust returns env with variables that make programs trust the task's certificate authority. A variable in env may
+// already name a file of trusted authorities. Such a variable is changed to name a copy of the file, to which the
+// task's authority is added. The result own lists the files that have to be copied, for initwire.StartRequest.Bundles.
 func withTrust(env []string) (_, own []string) {
 	var set []string
 	for _, name := range bundleVariables {
@@ -51,8 +51,8 @@ func withTrust(env []string) (_, own []string) {
 	return task.WithVariables(env, set), own
 }
 
-// giveTrust writes the certificate files and the wget settings that withTrust refers to. These files are in the mounted
-// initwire.Dir, so they never become part of a saved image.
+// giveTrust writes the certificate files and the wget settings that the variables from withTrust name. It writes them
+// to the directory that is mounted into the container at initwire.Dir, so they never become part of a saved image.
 func (h Dir) giveTrust(p *allowlist.Proxy) error {
 	authority, roots, err := p.Trust()
 	if err != nil {

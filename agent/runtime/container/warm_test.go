@@ -17,7 +17,8 @@ import (
 	"ecs/internal/task"
 )
 
-// A damaged record protects no container from removal. A record that is only temporarily unreadable protects all warm
+// A container is kept only if it belongs to a wanted attempt. For a warm container, only a record can show that. A
+// damaged record therefore keeps no warm container. A record that is only temporarily unreadable keeps all warm
 // containers, because it might name any of them.
 func TestUnreadableRecords(t *testing.T) {
 	r := NewManager(Config{Dirs: NewDirs(t.TempDir(), "")})
@@ -61,8 +62,8 @@ func TestUnreadableRecords(t *testing.T) {
 	}
 }
 
-// When a warm container is bound to an attempt, its directory keeps its path, because the directory is mounted. The
-// directory still belongs to the attempt from then on.
+// When a warm container is given to an attempt, its directory is not renamed, because it is mounted in the container.
+// Even so, the directory must be kept, found and removed as that attempt's directory from then on.
 func TestWarmDirectoryBecomesAnAttempts(t *testing.T) {
 	h := NewDirs(t.TempDir(), os.Args[0])
 	mine, other := task.AttemptID{Task: "a.b", Attempt: 1, Epoch: 2}, task.AttemptID{Task: "other", Attempt: 1, Epoch: 2}
@@ -100,7 +101,8 @@ func TestWarmDirectoryBecomesAnAttempts(t *testing.T) {
 	}
 }
 
-// When an attempt is no longer kept, Reap forgets that a warm container was bound to the attempt.
+// The Manager remembers which attempt a warm container was given to. Once that attempt is no longer wanted, the Manager
+// must forget the container and list it for removal.
 func TestClaimsEnd(t *testing.T) {
 	r := NewManager(Config{Dirs: NewDirs(t.TempDir(), "")})
 	place, owner := task.AttemptID{Task: warmPrefix + "p"}, task.AttemptID{Task: "t", Attempt: 1, Epoch: 1}
@@ -114,8 +116,9 @@ func TestClaimsEnd(t *testing.T) {
 	}
 }
 
-// Only the first Bind of a warm container may remove the container from warmOwners when it fails. This test checks that
-// claim tells the first call from later calls.
+// Bind calls claim to reserve a warm container for an attempt. If the first Bind fails, it makes the Manager forget the
+// container. A later Bind must not do so, because the container may belong to the first caller. So claim has to report
+// whether a call is the first.
 func TestFailedBindLeavesNoClaim(t *testing.T) {
 	b := &warmState{gone: make(chan struct{})}
 	if usable, first := b.claim(); !usable || !first {
@@ -131,7 +134,8 @@ func TestFailedBindLeavesNoClaim(t *testing.T) {
 	}
 }
 
-// outerFence is a fake Fence that records the calls to Add and counts the calls to Renew.
+// outerFence is a fake of the fence, the process that kills containers whose lease has ended. It records the calls to
+// Add and counts the calls to Renew.
 type outerFence struct {
 	Fence
 	adds   []time.Duration
@@ -151,8 +155,10 @@ func (f *outerFence) Holds(string) time.Duration { return f.holds }
 func TestFenceConfirmsWhatItDoesNotNearlyKnow(t *testing.T) {
 	bad := errors.New("bad")
 	for name, tt := range map[string]struct {
-		lasts  time.Duration // lasts is the time left until the deadline that the fence should have.
-		lag    time.Duration // lag is how far the confirmed deadline is behind that deadline.
+		// lasts is the time from now until the container's new deadline.
+		lasts time.Duration
+		// lag is the new deadline minus the last deadline that the fence has confirmed.
+		lag    time.Duration
 		answer error
 		asked  bool
 		want   error
@@ -180,8 +186,9 @@ func TestFenceConfirmsWhatItDoesNotNearlyKnow(t *testing.T) {
 
 func (f *outerFence) Renew(string, time.Duration) { f.renewals++ }
 
-// A warm container that was just bound is about to get the current lease with its start request. Until the start
-// begins, renewals must wake neither init nor the fence.
+// A warm container that was just given to an attempt will get the current lease with its start request. So until the
+// start begins, a lease renewal must be sent neither to the container's init nor to the fence (the process that kills
+// containers whose lease has ended).
 func TestBoundContainerHearsOfItsLeaseWithItsStartRequest(t *testing.T) {
 	end := fence.Boottime() + time.Hour
 	for name, tt := range map[string]struct {
@@ -210,7 +217,8 @@ func TestBoundContainerHearsOfItsLeaseWithItsStartRequest(t *testing.T) {
 func TestCutStartRequestIsNeverCompleted(t *testing.T) {
 	ours, theirs := connect(t)
 	l := newInitConn(ours)
-	go l.write() // In a warm container, the writer also runs before the start request is sent.
+	// A warm container's connection already has this writing goroutine when the start request is sent.
+	go l.write()
 	ctx, cancel := context.WithCancel(t.Context())
 	sent := make(chan error, 1)
 	// The request is larger than the socket's buffer, so sending it blocks.
@@ -221,7 +229,8 @@ func TestCutStartRequestIsNeverCompleted(t *testing.T) {
 		t.Fatalf("got %v, %v", f.Kind, err)
 	}
 	cancel()
-	l.renew(time.Minute) // A further message must not extend the deadline of the interrupted write.
+	// Queuing another message, here a lease renewal, must not give the cancelled write more time.
+	l.renew(time.Minute)
 	select {
 	case err := <-sent:
 		if err == nil {

@@ -11,9 +11,10 @@ const (
 	// filesPerContainer is how many file descriptors the agent needs for a container that has output and accepts
 	// commands.
 	filesPerContainer = 8
-	// spareEntries is how many entries of the fence are set aside for containers that wait for their removal.
+	// spareEntries is subtracted from the number of containers that the fence (the process that enforces leases) can
+	// watch. It leaves room for containers that wait for their removal.
 	spareEntries = 256
-	// sparePorts is how many ports of the bridge are set aside for reference containers.
+	// sparePorts is how many ports of the network bridge are set aside for reference containers, which run no task.
 	sparePorts = 7
 	// minContainers is the smallest result of maxContainers. It keeps a tiny subnet from limiting a node whose tasks
 	// rarely use the network.
@@ -34,11 +35,12 @@ func maxContainers(network string) int {
 	return max(limit, minContainers)
 }
 
-// crowding returns why the node should take no new tasks, or "". ports is the capacity of the bridge.
+// crowding returns a reason why the node should take no new tasks, or "" if there is none. ports is the number of
+// containers that the network bridge can connect.
 //
-// Each local image has a reference container of its own, and each reference container with a network takes a port.
-// Placement allows for only sparePorts of them. If there are more, the bridge can fill up while placement still counts
-// ports as free. So crowding returns a reason when such a bridge is nearly full.
+// Each local image has a reference container of its own, which takes a bridge port if it has a network. The scheduler
+// assumes that reference containers take at most sparePorts ports. If they take more, the scheduler would still send
+// tasks when the bridge is full. In that case crowding returns a reason once the bridge is nearly full.
 func (rs *references) crowding(ports int) string {
 	rs.mu.Lock()
 	defer rs.mu.Unlock()

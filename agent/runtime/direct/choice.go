@@ -34,11 +34,12 @@ const (
 	ModeAuto Mode = "auto"
 )
 
-// ociPrograms returns the paths of the installed OCI runtimes. The first call prepares this process to use them.
+// ociPrograms returns the paths of the installed OCI runtimes. The first call also makes this process a subreaper, so
+// that it learns the exit codes of containers.
 var ociPrograms = sync.OnceValues(oci.Prepare)
 
-// choice decides whether containers are started directly, and with which OCI runtime. To find out what works, it starts
-// test containers in a probe.
+// choice decides whether containers are started directly (without Docker), and with which OCI runtime. To find out what
+// works, it runs a probe, which starts test containers.
 type choice struct {
 	mode       Mode
 	engine     *docker.Engine
@@ -47,10 +48,11 @@ type choice struct {
 	life       *container.Lifetime
 	log        *slog.Logger
 
-	probe  docker.FeatureProbe
-	on     atomic.Bool
-	index  atomic.Int32 // index is the position of the chosen OCI runtime in the result of ociPrograms.
-	trying atomic.Value // trying holds the id of the probe's image while a probe runs, and otherwise "".
+	probe docker.FeatureProbe
+	on    atomic.Bool
+	index atomic.Int32 // index is the position of the chosen OCI runtime in the result of ociPrograms.
+	// trying holds the id of the test containers' image while a probe runs. At other times it holds "".
+	trying atomic.Value
 }
 
 // program returns the path of the chosen OCI runtime, or "" if this process can't use any.
@@ -63,13 +65,13 @@ func (c *choice) program() string {
 
 func (c *choice) wanted() bool { return c.mode == ModeDirect || c.mode == ModeAuto }
 
-// startsDirectly reports whether a container of shape s is started without the engine.
+// startsDirectly reports whether a container with the settings s is started without the engine.
 //
 // A container needs the engine if it has a disk quota or runs in gVisor. It also needs the engine if it allows setuid
 // programs while this process has no_new_privs, because a directly started container would inherit that flag.
 //
-// If no probe has a result yet, startsDirectly waits for a probe, and the next call of describe reports the result.
-// startsDirectly returns an error if the mode requires a direct start and direct starts do not work.
+// If no probe has finished yet, startsDirectly runs a probe and waits for it. The next call of describe reports that
+// result. startsDirectly returns an error if the mode is ModeDirect and direct starts do not work.
 func (c *choice) startsDirectly(ctx context.Context, s task.Shape, engine docker.Facts) (bool, error) {
 	isProbe := s.Image != "" && c.trying.Load() == s.Image
 	if c.wanted() && c.probe.Last() == nil && !isProbe {
@@ -85,8 +87,8 @@ func (c *choice) startsDirectly(ctx context.Context, s task.Shape, engine docker
 	return works, nil
 }
 
-// startFailed passes the error of a failed start to the prober, except while the probe of direct starts runs. That
-// probe expects failures, and responds by trying the next OCI runtime.
+// startFailed reports a failed start to the prober, which then checks whether containers can be started at all. Nothing
+// is reported while the probe of direct starts runs. That probe expects failures, and then tries the next OCI runtime.
 func (c *choice) startFailed(err error) {
 	if image, _ := c.trying.Load().(string); image == "" {
 		c.prober.StartFailed(err)
@@ -101,15 +103,16 @@ func hasPlainRuntime(engine system.Info) bool {
 }
 
 // describe records in e whether containers are started directly. It returns an error if the mode requires direct starts
-// and they do not work. If it runs a probe, it waits for the result until ctx ends.
+// and they do not work. It may have to run a probe, and then waits for the result until ctx ends.
 func (c *choice) describe(ctx context.Context, engine system.Info, e *runtime.Engine) error {
-	// Removing a container collects orphans too, but it may be a long time until the next removal.
+	// OCI runtimes leave zombie processes behind. Removing a container collects them too, but it may be a long time
+	// until the next removal.
 	oci.CollectOrphans()
 	if err := oci.CheckParent(); err != nil {
 		return c.explain(err, e)
 	}
-	// Direct starts that have worked can begin to fail, for example after an upgrade of the engine. The probe is
-	// repeated in that case too.
+	// The probe is also repeated if direct starts are in use and starts have begun to fail. That can happen after an
+	// upgrade of the engine, for example.
 	if c.probe.Needed() || c.on.Load() && c.prober.Verdict() != nil {
 		c.choose(ctx, engine)
 	}
@@ -136,7 +139,8 @@ func (c *choice) explain(why error, e *runtime.Engine) error {
 // choose runs the probe that decides whether containers are started directly. It waits for the result until ctx ends.
 func (c *choice) choose(ctx context.Context, engine system.Info) {
 	c.probe.Run(ctx, c.life, func(ctx context.Context) *docker.ProbeResult {
-		// Without a parent cgroup, the engine would start the probe's container, so the probe would prove nothing.
+		// Direct starts need a parent cgroup. Without one, the engine would start the test container instead, so the
+		// probe would prove nothing.
 		if oci.CheckParent() != nil {
 			return nil
 		}
@@ -149,8 +153,8 @@ func (c *choice) choose(ctx context.Context, engine system.Info) {
 	})
 }
 
-// try chooses the first OCI runtime that succeeds in starting a container. It tries them in turn, because an old crun
-// refuses the configuration of a new engine.
+// try chooses the first OCI runtime that succeeds in starting a container. It may need more than one try, because an
+// old crun refuses the container configuration that a new engine writes.
 func (c *choice) try(ctx context.Context, engine system.Info) error {
 	programs, err := ociPrograms()
 	if err != nil {
@@ -163,8 +167,9 @@ func (c *choice) try(ctx context.Context, engine system.Info) error {
 		return err
 	}
 	return c.prober.WithEmptyImage(ctx, func(s task.Shape) (err error) {
-		// The image can't be removed while its reference container is being made. So this wait ignores ctx, and only
-		// the end of c.life interrupts it.
+		// The test image is removed when this function returns. That removal would fail while the engine is still
+		// making a reference container from the image. So this wait ignores ctx, and only the agent's shutdown
+		// interrupts it.
 		if _, err := c.references.acquire(context.WithoutCancel(ctx), s, s.Image); err != nil {
 			return err
 		}

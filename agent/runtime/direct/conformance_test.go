@@ -46,8 +46,8 @@ func TestConformance(t *testing.T) {
 	runtimetest.Run(t, func(t *testing.T) runtimetest.Harness { return harness(t, c, newCluster(t, c), runtimeWith) })
 }
 
-// harness returns a conformance harness. Its functions that kill, remove and count containers see only the containers
-// of the engine.
+// harness returns what the runtime conformance tests need to run against this package. Its functions that kill, remove
+// and count containers see only the containers that the engine has started.
 func harness(t *testing.T, c *client.Client, cluster string, start func(testing.TB, direct.Config) *direct.Runtime) runtimetest.Harness {
 	cfg := direct.Config{Client: c, Cluster: cluster, Node: "n1", StateDir: stateDir(t)}
 	one := start(t, cfg)

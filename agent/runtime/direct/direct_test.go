@@ -73,7 +73,8 @@ func TestDirectConformance(t *testing.T) {
 		each := func(t *testing.T, prefix string, do func(*oci.Container, context.Context) error) {
 			for _, dir := range directDirs(t, c, cluster, prefix) {
 				box := oci.At(dir)
-				box.Close() // Otherwise this handle could collect the exit code, which the runtime needs.
+				// An open handle could collect the container's exit code before the runtime under test does.
+				box.Close()
 				if err := do(box, t.Context()); err != nil {
 					t.Fatal(err)
 				}
@@ -90,8 +91,8 @@ func TestDirectConformance(t *testing.T) {
 	})
 }
 
-// The other tests would not notice if crun refused the engine's configuration, because the runtime then falls back to
-// runc.
+// This test checks that an installed crun is really used. If crun refused the engine's configuration, the agent would
+// fall back to runc, and the other tests would still pass.
 func TestDirectStartsUseTheInstalledCrun(t *testing.T) {
 	c := rootEngine(t)
 	want := "runc"
@@ -176,9 +177,9 @@ func directRuntime(t *testing.T, c *client.Client, cluster string, egress bool) 
 	return r
 }
 
-// ociConfig reads the OCI configuration in dir, and removes the values that differ from one container to the next. It
-// keeps only the first rlimits resource limits. A directly started container lists further limits, which a container of
-// the engine inherits instead.
+// ociConfig reads the OCI configuration in dir, and removes the values that differ from one container to the next. The
+// parameter rlimits says how many entries of the list of resource limits are kept. Only a directly started container
+// has further entries, for the limits that Docker's containers inherit from Docker.
 func ociConfig(t *testing.T, dir string, rlimits int) (config map[string]any) {
 	t.Helper()
 	text, err := os.ReadFile(filepath.Join(dir, "config.json"))
@@ -188,8 +189,10 @@ func ociConfig(t *testing.T, dir string, rlimits int) (config map[string]any) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	delete(config, "ociVersion") // Copies name an older version, so that crun accepts them.
-	delete(config, "hooks")      // Copies lack the hook with which the engine sets up the network.
+	// A directly started container names an older version of the specification, so that crun accepts it.
+	delete(config, "ociVersion")
+	// A directly started container lacks the hook with which the engine sets up the network.
+	delete(config, "hooks")
 	delete(config["root"].(map[string]any), "path")
 	delete(config["linux"].(map[string]any), "cgroupsPath")
 	// The mounts are compared as a map, because the engine lists them in varying order.
@@ -199,22 +202,24 @@ func ociConfig(t *testing.T, dir string, rlimits int) (config map[string]any) {
 		if mounts[m["destination"]] = m; m["type"] == "bind" {
 			options := m["options"].([]any)
 			if source, err := os.Stat(m["source"].(string)); err == nil && !source.IsDir() && slices.Contains(options, "rro") {
-				options[slices.Index(options, "rro")] = "ro" // For a file, both options mean the same.
+				// Nothing can be mounted below a file, so "rro" (recursively read-only) means the same as "ro".
+				options[slices.Index(options, "rro")] = "ro"
 			}
 			delete(m, "source")
 		}
 	}
 	config["mounts"] = mounts
 	process := config["process"].(map[string]any)
-	// PATH comes from the image, and init does not use it.
+	// PATH is left out because it depends on the image. The container's init does not use it.
 	process["env"] = slices.DeleteFunc(process["env"].([]any), func(v any) bool { return strings.HasPrefix(v.(string), "PATH=") })
-	// The inherited limits are compared elsewhere, by what the program reads from /proc/self/limits.
+	// The limits that are cut off here are compared elsewhere: the tests run a script in both containers that prints
+	// /proc/self/limits.
 	process["rlimits"] = process["rlimits"].([]any)[:rlimits]
 	return config
 }
 
-// compareConfigs compares the OCI configurations of two containers. The engine has started theirs, and the runtime has
-// started ours directly.
+// compareConfigs compares the OCI configurations of two containers. The container theirs was started by the engine, and
+// the container ours was started directly.
 func compareConfigs(t *testing.T, c *client.Client, cluster string, theirs, ours *waiting) {
 	t.Helper()
 	stat, err := os.ReadFile(fmt.Sprintf("/proc/%d/stat", inspect(t, c, theirs.request.AttemptID).State.Pid))
@@ -225,8 +230,8 @@ func compareConfigs(t *testing.T, c *client.Client, cluster string, theirs, ours
 	// The engine always sets the limit on core dumps, and sets nofile if the task asks for it.
 	rlimits := 1 + strings.Count(ours.request.Spec.Shape().Ulimits, "nofile")
 	want, got := ociConfig(t, "/proc/"+shim+"/cwd", rlimits), ociConfig(t, dir, rlimits)
-	// The first copy of a reference container has the seccomp rules. Later copies instead have the filter that crun has
-	// compiled from those rules.
+	// The first directly started container has the same seccomp rules as the engine's. Later containers instead have an
+	// annotation with the filter that crun has compiled from those rules, so the rules can't be compared.
 	if notes, _ := got["annotations"].(map[string]any); notes["run.oci.seccomp_bpf_data"] != nil {
 		if delete(notes, "run.oci.seccomp_bpf_data"); len(notes) == 0 {
 			delete(got, "annotations")
@@ -259,11 +264,13 @@ func isolationIsTheEngines(t *testing.T, network task.Network) {
 	r := directRuntime(t, c, cluster, egress)
 	theirs, ours := startWaiting(t, newRuntime(t, c, cluster, "n2", egress), busybox, s, view), startWaiting(t, r, busybox, s, view)
 	compareConfigs(t, c, cluster, theirs, ours)
-	// The reference container of an unpacked image runs a different image than its copies, so this case is checked too.
+	// A container whose image the agent has unpacked itself copies its configuration from a Docker container with
+	// another image. Its configuration must still match.
 	unpacked := startWaiting(t, r, unpackedCopy(t, r, images.Busybox), s, view)
 	compareConfigs(t, c, cluster, theirs, unpacked)
 	_, want := theirs.finish(t)
-	// The second container may get the seccomp filter that crun has compiled for the first.
+	// One more container is started here, because a later container may reuse the seccomp filter that crun has compiled
+	// for the first.
 	for _, w := range []*waiting{ours, startWaiting(t, r, busybox, s, view), unpacked} {
 		_, got := w.finish(t)
 		if diff := cmp.Diff(want, got); diff != "" || !strings.Contains(got, "Seccomp:\t2") || !strings.Contains(got, "50331648") {
@@ -272,8 +279,8 @@ func isolationIsTheEngines(t *testing.T, network task.Network) {
 	}
 }
 
-// Directly started tasks survive a prune, a forced removal of their image, and the end of the engine. The test runs its
-// own engine, so that it can stop it.
+// Directly started tasks survive a Docker prune, an attempt to force the removal of their image, and a stop of the
+// engine. The test runs an engine of its own, so that it can stop that engine.
 func TestDirectTasksDoNotNeedTheEngine(t *testing.T) {
 	d := newDaemon(t)
 	c := clientAt(t, d.host())
@@ -366,8 +373,8 @@ func TestDirectFilesStayInTheirContainer(t *testing.T) {
 	for range 2 { // The second container must see none of the files that the first has written.
 		w := startWaiting(t, r, runtime.Image{ID: withVolume.ID}, task.Spec{},
 			"cd /data/v && ls; echo hi >a; ln a b; mkfifo c; ln -s / /abs; ln -s ../../../../../../../.. /rel; "+
-				// If the directory could not be renamed, mv would copy it. The open file would then not have the new
-				// path.
+				// This checks that a directory of the image can really be renamed. If it could not, mv would copy the
+				// directory, and readlink would not show the new path for the open file.
 				"exec 3</db/old/table; mv /db/old /db/new; readlink /proc/self/fd/3")
 		if exit, out := w.finish(t); exit.Code != 0 || out != "/db/new/table\n" {
 			t.Errorf("got %+v and %q, want an empty volume, and a directory of the image that was renamed", exit, out)
@@ -383,8 +390,8 @@ func TestDirectFilesStayInTheirContainer(t *testing.T) {
 	}
 }
 
-// An agent that is restarted in ModeDocker keeps a directly started task and its reference container until the task has
-// ended.
+// An agent that is restarted in ModeDocker must still keep a task that was started without Docker. It must also keep
+// the task's reference container (the Docker container that holds the image's layers) until the task has ended.
 func TestDirectTaskIsAdoptedInAnotherMode(t *testing.T) {
 	c := rootEngine(t)
 	cfg := direct.Config{Client: c, Cluster: newCluster(t, c), Node: "n1", Mode: direct.ModeDirect, StateDir: stateDir(t)}

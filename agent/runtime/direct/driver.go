@@ -40,8 +40,9 @@ func Containers(engine system.Info, cluster, node string) ([]string, error) {
 	return filepath.Glob(filepath.Join(docker.DataDir(engine), dirName(cluster, node), "[^.]*"))
 }
 
-// driver implements container.Driver both for directly started containers and for containers of the engine. The id of a
-// directly started container is the name of its container.Dir, so the id begins with the attempt ID.
+// driver implements container.Driver both for containers that are started directly (without Docker) and for containers
+// that Docker starts. The id of a directly started container is the name of its container.Dir, which begins with the
+// attempt ID.
 type driver struct {
 	engine     *docker.Engine
 	fallback   *docker.Driver
@@ -50,8 +51,8 @@ type driver struct {
 	unpacked   *unpackedImages
 	ports      *portRemover
 	dirName    string
-	// used is the path of the directory of directly started containers. It is nil until such a container is built or
-	// listed.
+	// used points to the path of the directory that holds the directly started containers. It is nil until such a
+	// container is built or listed.
 	used atomic.Pointer[string]
 }
 
@@ -71,8 +72,8 @@ func (d *driver) Build(ctx context.Context, p container.Plan) (container.Backend
 			return b, err
 		}
 	}
-	// The engine can't run an image that the agent has unpacked. After this error, the caller requests the image again
-	// and gets it from the engine.
+	// The engine does not have the images that the agent has unpacked itself, so it can't run them. This error makes
+	// the caller request the image again, and this time the engine provides it.
 	if d.unpacked.store.Has(p.Shape.Image) {
 		return nil, imageGone(runtime.ErrNoImage)
 	}
@@ -98,8 +99,8 @@ func (d *driver) build(ctx context.Context, p container.Plan, engine system.Info
 		return nil, err
 	}
 	if own != nil {
-		// An unpacked image may borrow layers from a base image of the engine. A reference container of that base image
-		// keeps the engine from removing the layers.
+		// An image that the agent has unpacked may use layers of a base image that Docker already has. A running
+		// reference container of that base image keeps Docker from removing those layers.
 		shape.Image = own.Base
 	}
 	from, err := d.references.acquire(ctx, shape, id)
@@ -193,11 +194,14 @@ func (d *driver) removeEmptyDir(ctx context.Context) {
 // backend implements container.Backend for a container that is started directly.
 type backend struct {
 	*oci.Container
-	driver    *driver
-	reference *reference // reference is nil if an earlier process has started the container.
+	driver *driver
+	// reference is the Docker container whose configuration this container has copied. It is nil if an earlier agent
+	// process has started this container.
+	reference *reference
 	record    container.Record
-	port      atomic.Pointer[egress.Port] // Launch sets port. It stays nil if the container has no network.
-	removed   sync.Once
+	// port is the container's connection to the network bridge. Launch sets it, unless the container has no network.
+	port    atomic.Pointer[egress.Port]
+	removed sync.Once
 }
 
 func (b *backend) Record() container.Record {
@@ -223,9 +227,9 @@ func (b *backend) Launch(ctx context.Context) (mayRun bool, err error) {
 	ctx, cancel := context.WithTimeout(ctx, launchTimeout)
 	defer cancel()
 	defer func() {
-		// A start may fail because the files or the bridge of the reference container are broken, so the reference
-		// container is replaced. But the task itself may be the cause. The minimum age keeps such a task from making
-		// other tasks wait for a new reference container after each failure.
+		// A start may fail because the reference container's files or bridge are broken, so the reference container is
+		// replaced. A recently made one is kept, because the task itself may be the cause. Otherwise each failure of
+		// such a task would make other tasks wait for a new reference container.
 		if err != nil && ctx.Err() == nil && time.Since(b.reference.made) > referenceDoubted {
 			b.driver.references.retire(b.reference)
 		}
@@ -234,8 +238,8 @@ func (b *backend) Launch(ctx context.Context) (mayRun bool, err error) {
 		return true, err
 	}
 	port, err := connect(b.Container, b.reference.bridge)
-	// Placement allows for one port per task. The bridge can still be full for a while, because unused reference
-	// containers and the containers of ended tasks hold ports too.
+	// The scheduler counts one bridge port per task. The bridge can still be full for a while, because unused reference
+	// containers and the containers of ended tasks hold ports too. So the loop frees ports and retries.
 	for end := time.Now().Add(portWithin); errors.Is(err, egress.ErrFull) && time.Now().Before(end) && wait.Sleep(ctx, portPause) == nil; {
 		b.driver.references.drop(ctx, func(t *reference) bool { return t.attached.network != "" })
 		port, err = connect(b.Container, b.reference.bridge)
@@ -256,8 +260,9 @@ func (b *backend) State(ctx context.Context) (container.State, error) {
 	return container.State{ExitCode: code, OOMKilled: oomKills > 0}, err
 }
 
-// KilledFromOutside recognises only a SIGKILL sent to init, because the kernel lets no process inside the container
-// send that signal to init. Other signals can also come from inside, so they count as the program's own end.
+// KilledFromOutside returns SIGKILL if that signal has ended the container's init, and otherwise 0. Only SIGKILL must
+// have come from outside, because the kernel lets no process in the container send it to init. Any other signal may
+// have come from inside, so it counts as an ordinary end of the program.
 func (b *backend) KilledFromOutside(ctx context.Context, _ int, reported container.Reported) (unix.Signal, error) {
 	if reported.Exit {
 		return 0, nil
@@ -276,8 +281,8 @@ func (b *backend) LayerSize(ctx context.Context, _ string) (runtime.Written, err
 	return container.DiskUse(ctx, b.Container.UpperDir())
 }
 
-// Origin describes the container's image. That is either the unpacked image that the container has pinned, or the image
-// of its reference container. In both cases the image is kept for as long as the container exists.
+// Origin describes the container's image. That is either an image that the agent has unpacked itself, or the image of
+// the container's reference container. In both cases the image is kept for as long as the container exists.
 func (b *backend) Origin(ctx context.Context) (runtime.Origin, error) {
 	if b.record.SharedReference != "" {
 		return pinnedOrigin(b.Container)

@@ -28,13 +28,14 @@ import (
 	"ecs/test/images"
 )
 
-// initBinary is the path of the ecs-init that runs in the tests' containers. outer is the client of the tests' fence.
+// initBinary is the path of the ecs-init that runs in the tests' containers. outer is the client of the tests' fence,
+// the server that kills containers whose lease has ended.
 var (
 	initBinary string
 	outer      *fence.Client
 )
 
-// installInit builds initBinary when the first test needs it.
+// installInit builds ecs-init and ecs-helper when the first test needs them.
 var installInit = sync.OnceValue(func() error {
 	return programs.Install(context.Background(), filepath.Dir(initBinary), "ecs/cmd/ecs-init", "ecs/cmd/ecs-helper")
 })
@@ -122,7 +123,7 @@ func runtimeWith(t testing.TB, cfg direct.Config) *direct.Runtime {
 		t.Fatal(err)
 	}
 	cfg.InitBinary = initBinary
-	if os.Geteuid() == 0 { // The fence accepts requests only from root.
+	if os.Geteuid() == 0 { // The fence, which kills containers whose lease has ended, serves only root.
 		cfg.Fence = outer
 	}
 	if cfg.Metrics == nil {
@@ -136,7 +137,7 @@ func runtimeWith(t testing.TB, cfg direct.Config) *direct.Runtime {
 	return r
 }
 
-// stateDir returns a new state directory. The test fails if an attempt has left anything in it at the end.
+// stateDir returns a new state directory. The test fails if files of an attempt remain in the directory at its end.
 func stateDir(t testing.TB) string {
 	dir := filepath.Join(t.TempDir(), "containers")
 	t.Cleanup(func() {
@@ -145,8 +146,8 @@ func stateDir(t testing.TB) string {
 			t.Error(err)
 		}
 		for _, e := range left {
-			// These entries are shared by all containers, so they may remain. The prefix "template-" marks reference
-			// containers. It is a stored name and must stay.
+			// These entries are shared by all containers, so they may remain. Entries that begin with "template-"
+			// belong to reference containers. That prefix can't be renamed, because existing nodes have it on disk.
 			if !strings.HasPrefix(e.Name(), "init-") && !strings.HasPrefix(e.Name(), "helper-") && !strings.HasPrefix(e.Name(), "template-") && e.Name() != "offline" {
 				t.Errorf("left in the state directory: %s", e.Name())
 			}

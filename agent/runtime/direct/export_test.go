@@ -8,15 +8,15 @@ import (
 	"ecs/agent/runtime/docker"
 )
 
-// SkipDirectProbe copies the result of the probe of direct starts from the Runtime tried. That saves half a second in
-// each test.
+// SkipDirectProbe spares r the probe that tests whether direct starts work. It copies the result from tried, a Runtime
+// that has already run the probe. That saves half a second in each test.
 func (r *Runtime) SkipDirectProbe(tried *Runtime) {
 	r.choice.index.Store(tried.choice.index.Load())
 	r.choice.probe.Run(r.life, r.life, func(context.Context) *docker.ProbeResult { return tried.choice.probe.Last() })
 	r.choice.on.Store(tried.choice.on.Load())
 }
 
-// RetireReferences retires all reference containers, as happens when the engine stops.
+// RetireReferences marks all reference containers as unusable for new containers, as happens when the engine stops.
 func (r *Runtime) RetireReferences() {
 	r.references.mu.Lock()
 	defer r.references.mu.Unlock()

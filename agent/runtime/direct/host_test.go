@@ -52,9 +52,10 @@ func networkSuitsTheHost(t *testing.T, mode direct.Mode) {
 	lan(t)
 	cluster := newCluster(t, c)
 	host := c.DaemonHost()
-	// The modes use opposite defaults for the policy, because the test has to pass with both.
+	// One mode runs with a policy that denies every non-public address, and the other with the more open policy of
+	// earlier releases. The test has to pass with both policies.
 	reach := netguard.Policy{Closed: mode == direct.ModeDirect}
-	// fresh returns a new runtime, which has no cached results.
+	// fresh returns a new runtime, which has not yet cached any checks of the network.
 	fresh := func() *direct.Runtime {
 		return runtimeWith(t, direct.Config{Host: host, Cluster: cluster, Node: "n1", Mode: mode, Egress: true, Reach: reach, StateDir: stateDir(t)})
 	}
@@ -166,8 +167,9 @@ func networkSuitsTheHost(t *testing.T, mode direct.Mode) {
 	}
 }
 
-// A warm container must not be used after its reference container has ended. It may have lost its bridge, or have other
-// limits than a new container would get.
+// A warm container (one started in advance) copies its settings from a reference container that Docker runs. It must
+// not be used after the reference container has ended. Docker may have restarted, so the warm container may have lost
+// its bridge, or have other limits than a new container would get.
 func TestWarmContainerOfAnEndedReferenceIsNotUsed(t *testing.T) {
 	c := rootEngine(t)
 	cluster := newCluster(t, c)
@@ -213,9 +215,10 @@ func TestANameServerOnLoopbackIsReported(t *testing.T) {
 	}
 }
 
-// withNFTables returns the address of a proxy for the engine, which reports that the engine uses nftables, as Engine 29
-// can. The caller has flushed the engine's iptables rules, except those for address translation. withNFTables also puts
-// a fake nft program on the PATH, which lists every network interface.
+// withNFTables imitates an engine that uses nftables, as Engine 29 can. It returns the address of a proxy that forwards
+// requests to the real engine, but names nftables as the firewall. It also puts a fake nft program on the PATH, which
+// lists every network interface. The caller must have flushed the engine's iptables rules, except those for address
+// translation.
 func withNFTables(t *testing.T, c *client.Client) string {
 	t.Helper()
 	programs := t.TempDir()

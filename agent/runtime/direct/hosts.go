@@ -16,7 +16,8 @@ import (
 
 // hostLists provides task.NetworkHosts on this node, which lets a task reach only the hosts on its allowlist.
 type hostLists struct {
-	service  *allowlist.Service // service is nil if egress is off.
+	// service enforces the allowlists. It is nil if tasks on this node can't have a network.
+	service  *allowlist.Service
 	hasRoots bool
 	works    atomic.Bool // works is true once a probe has shown that the kernel supports allowlists.
 }

@@ -116,7 +116,8 @@ func TestKillDoesNotNeedInit(t *testing.T) {
 	}
 }
 
-// Whatever happens to init, the fence ends the container when its lease is over.
+// Even if the container's init is stopped, the container must end when its lease is over. The fence, a separate
+// process, kills it from outside.
 func TestStoppedInitDoesNotOutliveItsLease(t *testing.T) {
 	t.Parallel()
 	signalsInit(t)
@@ -144,8 +145,8 @@ func TestStoppedInitDoesNotOutliveItsLease(t *testing.T) {
 	}
 }
 
-// A container must have ended before it is removed. Otherwise the engine kills it, which costs one more execution of
-// the OCI runtime for each task.
+// The runtime must wait for a container to end before it asks the engine to remove it. Otherwise the engine would kill
+// the container first, which runs the OCI runtime one more time for each task.
 func TestEndedContainerIsRemovedWithoutAKill(t *testing.T) {
 	t.Parallel()
 	c := engine(t)

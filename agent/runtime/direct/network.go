@@ -14,20 +14,20 @@ import (
 	"ecs/internal/task"
 )
 
-// attachment holds the network settings of the machine that a reference container was made for. When these settings
-// change, new containers get another reference container. The zero value means that there is no network.
+// attachment holds the machine's network settings at the time when a reference container was made. When these settings
+// change, a new reference container is made for later containers. The zero value means that there is no network.
 type attachment struct {
 	network     string // network is the name of the engine's network, and also of its bridge.
 	nameServers string // nameServers lists the name servers as lines of resolv.conf.
-	resolver    string // resolver is the machine's resolv.conf, from docker.ResolverSettings.
+	resolver    string // resolver is the content of the machine's /etc/resolv.conf.
 }
 
 func attachmentOf(offer egress.Offer) attachment {
 	return attachment{offer.Name, nameServerLines(offer.NameServers), docker.ResolverSettings()}
 }
 
-// obstacle returns why only the engine can connect containers to a network with these settings. It returns "" if the
-// agent can connect them itself.
+// obstacle returns the reason why the agent can't connect containers to this network itself, so that the engine has to
+// start them. It returns "" if there is no such reason.
 func (a attachment) obstacle() string {
 	if a.network == "" {
 		return ""
@@ -42,9 +42,9 @@ func (a attachment) obstacle() string {
 	return ""
 }
 
-// attachmentFor returns the attachment for a container of shape s. If the shape needs a network, attachmentFor first
-// checks the network and its firewall rules. network is nil if tasks can't have a network. The error is an
-// oci.Unsupported if the container has to be left to the engine.
+// attachmentFor returns the network settings for a container with the settings s. If the container needs a network,
+// attachmentFor first checks the network and its firewall rules. The parameter network is nil if tasks can't have a
+// network. The error is an oci.Unsupported if the engine has to start the container.
 func attachmentFor(ctx context.Context, network *egress.Network, s task.Shape) (attachment, error) {
 	if s.Network != task.NetworkEgress {
 		return attachment{}, nil
@@ -56,9 +56,9 @@ func attachmentFor(ctx context.Context, network *egress.Network, s task.Shape) (
 	return attachmentOf(offer), err
 }
 
-// nameServerLines returns the lines of resolv.conf that make programs query the given servers directly. It returns ""
-// if programs can't do that. A container can't reach a server on a loopback address of the machine, because only the
-// engine's built-in name server can forward queries there.
+// nameServerLines returns the lines of resolv.conf that make a container query the given servers directly. It returns
+// "" if one of the servers has a loopback address. A container can reach such a server only through the engine's
+// built-in name server.
 func nameServerLines(servers []netip.Addr) (lines string) {
 	for _, server := range servers {
 		if server.IsLoopback() {
@@ -71,9 +71,9 @@ func nameServerLines(servers []netip.Addr) (lines string) {
 	return lines
 }
 
-// openBridge returns the bridge for the copies of a reference container. It also adjusts resolv.conf and the hosts file
-// in t.Files, because the copies can't use the engine's name server and have their own addresses. A permanent error is
-// an oci.Unsupported.
+// openBridge opens the network bridge for the containers that will be copied from the reference container t. It also
+// adjusts resolv.conf and the hosts file in t.Files, because those containers can't use the engine's name server and
+// have their own addresses. Every error except a full bridge is permanent, and is returned as an oci.Unsupported.
 func openBridge(t *oci.Reference, to attachment) (*egress.Bridge, error) {
 	bridge, err := egress.OpenBridge(to.network)
 	if errors.Is(err, egress.ErrFull) {

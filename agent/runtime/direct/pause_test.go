@@ -113,12 +113,13 @@ func (s *saving) checkEndWhileFrozen(end func()) (exit runtime.Exit) {
 	return exit
 }
 
-// shortLease is shorter than any lease that a real task can have. Init ends the program task.FenceAhead before the
-// lease ends.
+// shortLease is the length of the leases in these tests. It is shorter than any lease that a real task can have. The
+// program gets even less time, because the container's init ends it task.FenceAhead before the lease ends.
 const shortLease = 6 * time.Second
 
-// openWithLease replaces the sandbox by a new sandbox with a lease, and renews the lease until stop is called. The
-// renewals are so frequent that a few seconds' worth of them would fill a socket buffer of the usual size.
+// openWithLease replaces the sandbox by a new sandbox with a short lease, and renews the lease until stop is called. It
+// renews very often, so that during a freeze the unread renewals would fill a socket buffer of the usual size within
+// seconds.
 func (s *saving) openWithLease() (stop func()) {
 	s.deadline = func() time.Duration { return fence.Boottime() + shortLease }
 	s.open(images.Tree, false)
@@ -138,8 +139,8 @@ func (s *saving) keepRenewing() (stop func()) {
 	return func() { cancel(); renewing.Wait() }
 }
 
-// keepDownloading starts downloads that keep the helper busy writing. The returned function checks that the downloads
-// still work, and ends them.
+// keepDownloading starts endless downloads from the sandbox, so that the sandbox's file server is always writing. The
+// returned function checks that the downloads still work, and ends them.
 func (s *saving) keepDownloading() (finish func()) {
 	s.sh("truncate -s 1000G /dev/shm/endless")
 	ctx, cancel := context.WithCancel(s.t.Context())
@@ -152,7 +153,8 @@ func (s *saving) keepDownloading() (finish func()) {
 			defer file.Close()
 			for last := false; !last; {
 				last = ctx.Err() != nil
-				// Each read is larger than the buffers on the way, so it succeeds only if the helper still writes.
+				// Each read asks for more than all buffers can hold, so it succeeds only if the sandbox is still
+				// sending.
 				if _, err := io.CopyN(io.Discard, file, 2<<20); err != nil {
 					s.t.Errorf("a download across the pause: %v", err)
 					return
@@ -164,7 +166,8 @@ func (s *saving) keepDownloading() (finish func()) {
 }
 
 // checkLease checks that a sandbox and the calls into it survive a pause that is longer than the lease, but only if the
-// lease is renewed. In the long tests, the pause also exceeds the timeouts of yamux.
+// lease is renewed. In the long test run, the pause also exceeds the timeouts of yamux, the library that carries the
+// calls.
 func (s *saving) checkLease() {
 	ctx, stop := s.t.Context(), s.openWithLease()
 	var calls sync.WaitGroup
@@ -202,8 +205,9 @@ func (s *saving) checkLease() {
 	}
 }
 
-// checkEarlierRelease checks the save of a sandbox whose record an earlier release has written. At the end, it freezes
-// the sandbox and checks that Reap removes it.
+// checkEarlierRelease checks that a sandbox from an earlier release is not paused for longer than its lease. It
+// imitates such a sandbox by removing the newer fields from the sandbox's record. At the end, it freezes the sandbox
+// and checks that Reap removes it.
 func (s *saving) checkEarlierRelease() {
 	stop := s.openWithLease()
 	records, err := filepath.Glob(filepath.Join(s.cfg.StateDir, string(s.request.AttemptID.Task)+"*.json"))

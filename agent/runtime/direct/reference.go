@@ -26,24 +26,29 @@ const (
 	referenceIdle = 5 * time.Minute
 	// maxIdleReferences is how many unused reference containers are kept. The least recently used are removed first.
 	maxIdleReferences = 16
-	// referenceDoubted is the age from which a reference container is replaced when one of its copies fails to start.
+	// referenceDoubted is how old a reference container must be before a failed start of a container copied from it
+	// causes its replacement.
 	referenceDoubted = 30 * time.Second
 )
 
 // reference is a reference container: a container that the engine has started, and in which no program runs.
 //
 // A directly started container is a copy of a reference container. The copy has the same configuration, but its own
-// limits. It uses either the layers of the reference container or layers from package unpackstore.
+// resource limits. It uses either the image layers of the reference container or layers that the agent has unpacked
+// itself (package unpackstore).
 //
 // A reference container keeps running, because `docker system prune` removes stopped containers, and then their images
 // and networks.
 type reference struct {
-	// shape is a result of docker.ReferenceShape. If it names no image, the container runs docker.EmptyImage.
+	// shape holds the container's settings, as docker.ReferenceShape returns them. If the settings name no image, the
+	// container runs docker.EmptyImage.
 	shape     task.Shape
 	attached  attachment
 	attemptID task.AttemptID
 	made      time.Time
-	ready     chan struct{} // ready is closed once the next group of fields is set.
+	// ready is closed once the container has been made, or making it has failed. The fields from Reference to err may
+	// be read only after that.
+	ready chan struct{}
 
 	*oci.Reference
 	original   container.Backend // original is the engine's container, or nil if it could not be created.
@@ -56,10 +61,11 @@ type reference struct {
 	// references.mu guards the fields below.
 	users int
 	used  time.Time
-	// retired is true if the reference container has failed or ended. New containers then get another one.
+	// retired is true if the reference container has failed or ended. New containers are then copied from a new
+	// reference container.
 	retired bool
-	// retryAt is set if it turned out that only the engine can start containers of this shape. From that time on, the
-	// agent tries again with a new reference container.
+	// retryAt is set if it turned out that containers with these settings can't be started without the engine. It is
+	// the time from which the agent tries again, with a new reference container.
 	retryAt time.Time
 }
 
@@ -85,10 +91,10 @@ type references struct {
 	usedBy map[string]*reference // usedBy maps the id of a container to the reference container that it uses.
 }
 
-// use registers the container with the given id as a user of the reference container for shape s.
+// use registers the container with the given id as a user of the reference container that has the settings s.
 //
-// If isNew is true, the caller has to make the reference container by calling begin. Until it is made, the reference
-// container counts as its own user, so that it is not removed.
+// If isNew is true, that reference container does not exist yet, and the caller has to make it by calling begin. Until
+// it is made, it counts as having one extra user, so that it is not removed.
 func (rs *references) use(s task.Shape, to attachment, id string) (ref *reference, isNew bool) {
 	rs.mu.Lock()
 	defer rs.mu.Unlock()
@@ -132,7 +138,8 @@ func (rs *references) retire(ref *reference) {
 	ref.retired = true
 }
 
-// outdated reports whether a new container of the same shape would get another reference container than ref.
+// outdated reports whether ref is no longer used for new containers, because ref has failed or ended, or because the
+// machine's network settings have changed.
 func (rs *references) outdated(ref *reference) bool {
 	if ref.bridge != nil && ref.attached != attachmentOf(rs.network.LastOffer()) {
 		return true
@@ -151,8 +158,9 @@ func (rs *references) has(id task.AttemptID) bool {
 
 // takeUnused takes the reference containers that should be removed out of rs.all, and returns them.
 //
-// It takes a reference container without users if that container is no longer usable, has been idle for referenceIdle,
-// or exceeds maxIdleReferences. The function also selects further unused containers to take, and may be nil.
+// It takes only reference containers without users. Such a container is taken if it is no longer usable, has been idle
+// for referenceIdle, or is not among the maxIdleReferences most recently used. It is taken as well if the optional
+// callback named also returns true for it.
 func (rs *references) takeUnused(also func(*reference) bool) (taken []*reference) {
 	rs.mu.Lock()
 	defer rs.mu.Unlock()
@@ -173,8 +181,8 @@ func (rs *references) takeUnused(also func(*reference) bool) (taken []*reference
 	return taken
 }
 
-// acquire returns the reference container for shape s, and makes it if necessary. Unless acquire returns an error, the
-// caller has to call release with the same id later.
+// acquire returns the reference container for containers with the settings s, and makes it if necessary. Unless acquire
+// returns an error, the caller has to call release with the same id later.
 func (rs *references) acquire(ctx context.Context, s task.Shape, id string) (*reference, error) {
 	to, err := attachmentFor(ctx, rs.network, s)
 	if err != nil {
@@ -197,8 +205,8 @@ func (rs *references) acquire(ctx context.Context, s task.Shape, id string) (*re
 	return ref, nil
 }
 
-// expect begins to make the reference container for shape s in the background, unless it exists. It returns false if
-// it is already known that containers of this shape can't be started directly.
+// expect begins to make the reference container for the settings s in the background, unless it exists. It returns
+// false if it is already known that containers with these settings can't be started directly.
 func (rs *references) expect(s task.Shape) bool {
 	var to attachment
 	if s.Network == task.NetworkEgress {
@@ -272,7 +280,8 @@ func (rs *references) make(ctx context.Context, ref *reference) error {
 	if _, err := rs.starts.Launch(ctx, ref.original); err != nil {
 		return fmt.Errorf("start a reference container: %w", err)
 	}
-	// A reference container that has ended is retired, because the engine may have restarted with other settings.
+	// Once the reference container has ended, no more containers are copied from it. The engine may have restarted with
+	// other settings.
 	ref.watch.Go(func() {
 		_, _ = ref.original.Wait(ref.watch)
 		rs.retire(ref)
@@ -302,7 +311,7 @@ func (rs *references) make(ctx context.Context, ref *reference) error {
 	return err
 }
 
-// limitsOf returns the limits that the engine would be asked to set for a container of shape s.
+// limitsOf returns the resource limits that the agent would ask the engine to set for a container with the settings s.
 func limitsOf(s task.Shape, engine system.Info) oci.Limits {
 	r := docker.Limits(s, engine)
 	return oci.Limits{
@@ -315,7 +324,8 @@ func limitsOf(s task.Shape, engine system.Info) oci.Limits {
 	}
 }
 
-// drop removes the reference containers that takeUnused returns. If a removal fails, reap retries it later.
+// drop removes the reference containers that are no longer needed, as takeUnused selects them. If a removal fails, reap
+// retries it later.
 func (rs *references) drop(ctx context.Context, also func(*reference) bool) {
 	for _, ref := range rs.takeUnused(also) {
 		if ref.original == nil {
@@ -348,8 +358,8 @@ func (rs *references) needed(keep func(task.AttemptID) bool) func(task.AttemptID
 	}
 }
 
-// reap removes the reference containers in found that are not needed. It restarts needed reference containers that
-// have exited, which happens when the engine stops.
+// reap goes through the reference containers in found, and removes those that are not needed. It restarts a needed
+// container that has exited, which happens when the engine stops.
 func (rs *references) reap(
 	ctx context.Context, found []container.Summary, needed func(task.AttemptID) bool,
 ) (err error) {

@@ -21,7 +21,8 @@ const limitsView = `grep ' /dev/shm ' /proc/mounts; cat /proc/self/oom_score_adj
 func TestOneReferenceGivesEveryTaskTheEnginesLimits(t *testing.T) {
 	specs := []task.Spec{
 		{Resources: task.Resources{Memory: 16 << 20, Pids: 8, MilliCPU: 10, MilliCPULimit: 333}},
-		{}, // This task has the defaults, and must not inherit the limits of the first task.
+		// This task has the default limits, and must not inherit the limits of the first task.
+		{},
 		{Resources: task.Resources{Memory: 1 << 40, Pids: task.MaxPids, MilliCPU: 1500, MilliCPULimit: 512_000}},
 		{Resources: task.Resources{Memory: 64<<20 + 1, Shm: 4097, MilliCPU: 1999}},
 		{Resources: task.Resources{Memory: 1 << 30, MemoryReservation: 8 << 20, Pids: 900, PidsReservation: 9}},

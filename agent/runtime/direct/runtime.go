@@ -1,6 +1,7 @@
-// Package direct is the runtime that the agent uses. Depending on its Mode, it starts the containers of tasks directly,
-// which means with crun or runc and without Docker Engine. It uses package docker for reference containers, for local
-// images and for the containers that only the engine can start.
+// Package direct is the container runtime that the agent uses. Depending on its Mode, it starts the containers of tasks
+// directly, which means with crun or runc and without Docker Engine. Such a container copies its configuration from a
+// reference container, an idle container that the engine runs. The package uses package docker for reference
+// containers, for local images and for the containers that only the engine can start.
 //
 // In every mode, the package adopts and removes both directly started containers and containers of the engine, because
 // an earlier process of the agent may have run in another mode.
@@ -46,16 +47,16 @@ type Config struct {
 	// Cluster and Node are the labels that mark this agent's containers. Agents that share an engine must differ in at
 	// least one of the two.
 	Cluster, Node string
-	// Egress offers tasks a network, which is one bridge for the whole cluster. iptables rules block the host's own
-	// ports, the metadata server and the addresses that Reach denies.
+	// Egress lets tasks have a network. All of the cluster's tasks on this machine share one bridge. iptables rules
+	// block the host's own ports, the metadata server and the addresses that Reach denies.
 	Egress bool
 	// Reach says which addresses tasks may reach. It applies both to tasks with task.NetworkEgress and to tasks with an
 	// allowlist of hosts. Allowlists work only if Egress is set.
 	Reach netguard.Policy
 	// HostsDNS lists the name servers for tasks with an allowlist. The default is the machine's name servers.
 	HostsDNS []netip.AddrPort
-	// HostsCA holds certificate authorities in PEM format. When the agent adds headers to a task's requests, it
-	// verifies the server against these authorities and the machine's own.
+	// HostsCA holds certificate authorities in PEM format. The agent's proxy can add headers, such as credentials, to a
+	// task's HTTPS requests. It then verifies the server against these authorities and those that the machine trusts.
 	HostsCA []byte
 	// Mode selects whether the engine or an OCI runtime starts the containers of tasks.
 	Mode Mode
@@ -68,7 +69,7 @@ type Config struct {
 	// Starts is how many containers start at once. The default is DefaultStarts. Agents that share an engine divide
 	// this number among them.
 	Starts int
-	// Fence ends containers from outside when their lease is over. It is nil if the node has no fence.
+	// Fence is the separate process that kills containers whose lease has ended. It is nil if the node has none.
 	Fence   container.Fence
 	Log     *slog.Logger
 	Metrics *metrics.Metrics
@@ -123,9 +124,9 @@ func New(cfg Config) *Runtime {
 	return r
 }
 
-// Close disconnects from every container and closes the client's connections. Nothing is written to any sink after
-// Close. Containers keep running, and the agent's next process adopts or removes them. The cluster's network stays too,
-// because other agents may use it. Cleanup removes the network.
+// Close disconnects from every container and closes the connections to the engine. No output of a container is
+// delivered after Close. Containers keep running, and the agent's next process adopts or removes them. The cluster's
+// network stays too, because other agents may use it. Cleanup removes the network.
 func (r *Runtime) Close(ctx context.Context) error {
 	r.life.End(errors.New("the agent is shutting down"))
 	r.references.drop(ctx, func(*reference) bool { return true })
@@ -152,8 +153,8 @@ func (r *Runtime) Probe(ctx context.Context) (runtime.Engine, error) {
 	if err != nil {
 		return runtime.Engine{}, err
 	}
-	// The store is opened in every mode, so that the layers that an earlier process has unpacked are eventually
-	// removed.
+	// The store of unpacked layers is opened even in ModeDocker, which does not use it. Otherwise the layers that an
+	// earlier agent process has unpacked would never be removed.
 	_ = r.openLayers(facts.Info)
 	if e.Direct != "" && e.Egress {
 		e.DirectEgressWhy = attachmentOf(r.references.network.LastOffer()).obstacle()
@@ -171,11 +172,11 @@ func (r *Runtime) Probe(ctx context.Context) (runtime.Engine, error) {
 	return e, nil
 }
 
-// probeStarts records in e in which ways containers can be started. It waits for probes for at most a quarter of the
-// time that ctx has left, because Probe's other checks need the rest.
+// probeStarts records in e whether containers can be started directly, and whether they can run in gVisor. It waits for
+// test containers for at most a quarter of the time that ctx has left, because Probe's other checks need the rest.
 func (r *Runtime) probeStarts(ctx context.Context, engine system.Info, e *runtime.Engine) error {
-	// Probes may take seconds on a busy machine. So the first call runs no probe if there are attempts to adopt,
-	// because the agent renews their leases only after that call has returned.
+	// Starting test containers may take seconds on a busy machine. So the first call starts none if an earlier agent
+	// process has left attempts behind. The agent can renew the leases of those attempts only after this call.
 	mayTry := r.probed.Swap(true) || !r.dirs.HasAttempts()
 	if deadline, ok := ctx.Deadline(); ok {
 		var cancel context.CancelFunc
@@ -194,7 +195,7 @@ func (r *Runtime) probeStarts(ctx context.Context, engine system.Info, e *runtim
 }
 
 // Layers returns the store of the images that the agent unpacks itself. A container can use such an image if
-// RunsUnpacked returns true for its shape.
+// RunsUnpacked returns true for the container's settings.
 func (r *Runtime) Layers() *unpackstore.Store { return r.driver.unpacked.store }
 
 func (r *Runtime) openLayers(engine system.Info) error {
@@ -204,11 +205,12 @@ func (r *Runtime) openLayers(engine system.Info) error {
 	return nil
 }
 
-// RunsUnpacked reports whether a container of shape s can use an image from Layers. It ignores s.Image.
+// RunsUnpacked reports whether a container with the settings s can use an image that the agent unpacks itself (see
+// Layers). It ignores s.Image.
 //
-// If the result is true, the reference container for the shape is made in the background while the caller gets the
-// image. It may then turn out that only the engine can start the container. In that case Create returns
-// runtime.ErrNoImage, and the next call of RunsUnpacked returns false.
+// If the result is true, the matching reference container is made in the background while the caller gets the image. It
+// may then turn out that only the engine can start the container. In that case Create returns runtime.ErrNoImage, and
+// the next call of RunsUnpacked returns false.
 func (r *Runtime) RunsUnpacked(ctx context.Context, s task.Shape) (bool, error) {
 	if !r.choice.wanted() || !unpack.Possible() || oci.CheckParent() != nil {
 		return false, nil
@@ -246,8 +248,8 @@ func (r *Runtime) Reap(ctx context.Context, keep func(task.AttemptID) bool) (int
 	if err != nil {
 		return 0, fmt.Errorf("list containers: %w", err)
 	}
-	// The first call leaves slow work to the second, because the agent may have to wait for the first call before it
-	// can renew the leases of adopted attempts.
+	// After a restart, the first call of Reap leaves slow removals to the second call. The agent may have to wait for
+	// the first call before it can renew the leases of the attempts that still run.
 	quickly := !r.reaped.Swap(true) && r.dirs.HasAttempts()
 	needed := r.references.needed(keep)
 	if quickly {
@@ -308,8 +310,7 @@ func CleanupNode(ctx context.Context, c *client.Client, cluster, node string) (r
 }
 
 // removeContainers removes the containers of one node, or of all nodes if node is empty. It removes the directly
-// started containers before the engine's, because they use the files of reference containers, which belong to the
-// engine.
+// started containers first, because they use the image layers of the engine's reference containers.
 func removeContainers(ctx context.Context, c *client.Client, cluster, node string) (int, error) {
 	direct, errDirect := removeDirect(ctx, c, cluster, node)
 	others, err := docker.RemoveContainers(ctx, c, cluster, node)

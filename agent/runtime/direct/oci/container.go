@@ -17,7 +17,8 @@ import (
 )
 
 const (
-	// plainParent is the parent of a container's cgroup, unless the container's parentFile names another parent.
+	// plainParent is the default parent of a container's cgroup. If a container has another parent, the file parentFile
+	// in the container's directory names it.
 	plainParent = "/ecs"
 	parentFile  = "cgroup-parent"
 	pidFile     = "pid"
@@ -36,7 +37,9 @@ type Container struct {
 
 	mu   sync.Mutex
 	root *os.File // root is the container's root file system, or nil if this process has not mounted it.
-	init *process // init is nil if the container has not started, or if this process does not know its init.
+	// init is the container's first process. It is nil if the container has not started, or if the process was not
+	// found.
+	init *process
 }
 
 // Init holds the settings of ecs-init that differ from one container to the next.
@@ -81,7 +84,7 @@ func (t *Reference) Create(dir string, image Image, in Init, limits Limits) (*Co
 // At returns the container whose directory is dir. An earlier process may have made the container. The caller has to
 // call Close or Remove later.
 func At(dir string) *Container {
-	parent, _ := os.ReadFile(filepath.Join(dir, parentFile)) // Most containers have no parentFile.
+	parent, _ := os.ReadFile(filepath.Join(dir, parentFile)) // The file is missing if the parent is the default.
 	c := &Container{dir: dir, parent: string(parent)}
 	c.init = findProcess(c.path(pidFile), c.cgroupPath())
 	return c
@@ -128,8 +131,8 @@ func (c *Container) cgroupPath() string      { return filepath.Join(cmp.Or(c.par
 func (c *Container) state() string           { return filepath.Join(filepath.Dir(c.dir), stateDir) }
 
 // Wait waits until the container's first process has ended, and returns its exit code. After a signal, the code is 128
-// plus the signal's number. The code is Unknown if another process has started the container. Wait fails if ctx ends or
-// the container is closed.
+// plus the signal's number. The code is Unknown if an earlier agent process has started the container. Wait fails if
+// ctx ends or Close is called.
 func (c *Container) Wait(ctx context.Context) (code int, err error) {
 	c.mu.Lock()
 	init := c.init
@@ -145,10 +148,11 @@ func (c *Container) Kill(ctx context.Context) error {
 	return cgroup.Kill(ctx, c.Cgroup())
 }
 
-// Remove removes a container in any state, also after a reboot. It is idempotent. The directory is removed
-// last, because a later process needs it to find everything else.
+// Remove removes a container in any state, even after a reboot. It is idempotent. The container's directory is removed
+// last, so that a later agent process can still find the container if the removal is interrupted.
 func (c *Container) Remove(ctx context.Context) error {
-	// An interrupted start leaves processes that have become children of this process, so Remove has to wait for them.
+	// An interrupted start can leave orphaned processes, which become children of the agent. Remove has to wait for
+	// them, or they would remain as zombies.
 	var orphans []*process
 	if pids, _ := cgroup.Pids(c.Cgroup()); len(pids) > 0 {
 		orphans = childrenAmong(pids)
@@ -168,7 +172,8 @@ func (c *Container) Remove(ctx context.Context) error {
 	}
 	if err == nil {
 		c.Close()
-		// The OCI runtime's state is on the disk only if an earlier release of the agent has started the container.
+		// Earlier releases of the agent let the OCI runtime keep its state on the disk. For newer containers, there is
+		// nothing to remove here.
 		err = os.RemoveAll(filepath.Join(c.state(), c.ID()))
 	}
 	if err == nil {

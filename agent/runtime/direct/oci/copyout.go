@@ -20,10 +20,10 @@ import (
 	"ecs/internal/task"
 )
 
-// CopyOut implements runtime.Container.CopyOut. It may be called only when no process of the container can change files
-// any more.
+// CopyOut returns the container's file or directory with the given name as a tar archive. It implements
+// runtime.Container.CopyOut. It may be called only when no process of the container can change files any more.
 func (c *Container) CopyOut(ctx context.Context, name string) (io.ReadCloser, error) {
-	// A symbolic link that leads into a loop of links counts as missing, as it does for the engine.
+	// A symbolic link that leads into a loop of links is reported as a missing path, as Docker reports it.
 	if fd, err := c.openDir(name); err == nil {
 		unix.Close(fd)
 	} else if errors.Is(err, unix.ELOOP) {
@@ -44,7 +44,8 @@ func (c *Container) CopyOut(ctx context.Context, name string) (io.ReadCloser, er
 		defer unix.Close(parent)
 		defer context.AfterFunc(ctx, func() { to.CloseWithError(context.Cause(ctx)) })()
 		a := archive{out: tar.NewWriter(to), linked: map[[2]uint64]string{}}
-		// If name is "/", the prefix turns it into ".". An absolute path would refer to the root of the machine.
+		// If name is "/", prepending "./" turns it into ".". The absolute path "/" would refer to the root of the
+		// machine instead of the container's.
 		err := a.add(parent, path.Clean("./"+path.Base(name)))
 		if err == nil {
 			err = a.out.Close()
@@ -87,12 +88,13 @@ func (c *Container) openDir(name string) (int, error) {
 			err = overlaymount.Isolated(func() (err error) { c.root, err = mount(l, c.dir, false); return err })
 		}
 		if err != nil {
-			// The cause is not wrapped, so that the caller does not mistake it for a missing path.
+			// The error is formatted with %v, so that the caller can't mistake an ENOENT in it for a missing path in
+			// the container.
 			return 0, fmt.Errorf("open the files of container %s: %v", c.ID(), err)
 		}
 	}
-	// The path is resolved here and not by the kernel. In a mount that belongs to no namespace, openat2 can't confine
-	// ".." to the root, and fails with EAGAIN every time.
+	// Symbolic links are resolved by SecureJoin and not by the kernel. The container's root is a mount that belongs to
+	// no mount namespace. In such a mount, openat2 can't confine ".." to the root, and always fails with EAGAIN.
 	root := fmt.Sprintf("/proc/self/fd/%d", c.root.Fd())
 	resolved, err := securejoin.SecureJoin(root, name)
 	if err != nil {
@@ -114,12 +116,12 @@ type archive struct {
 	out *tar.Writer
 	// linked maps the device and inode of a file with several hard links to the first name under which it was written.
 	linked map[[2]uint64]string
-	// listed counts the names that were read from directories.
+	// listed counts the file names that were read from directories so far. maxListed limits it.
 	listed int
 }
 
-// maxListed limits how many file names are held in memory, because a program may leave millions of files. The reader of
-// the archive stops long before this limit.
+// maxListed limits how many file names are held in memory, because a program may leave millions of files. The limit
+// never shortens a valid result, because the agent stops reading the archive after task.MaxOutputsEntries entries.
 const maxListed = 4 * task.MaxOutputsEntries
 
 // add writes a file, or a directory with all its contents, to the archive under the given name. It finds the file in
@@ -147,7 +149,8 @@ func (a *archive) add(dir int, name string) error {
 			}
 		}
 	default:
-		// Devices and sockets are written as FIFOs too, because the reader only counts special files.
+		// Devices and sockets are also written as FIFOs. The exact type does not matter, because the agent only counts
+		// such special files when it reads the archive.
 		h.Typeflag = tar.TypeFifo
 	}
 	if err := a.out.WriteHeader(h); err != nil || h.Typeflag != tar.TypeDir && h.Typeflag != tar.TypeReg {
@@ -157,7 +160,8 @@ func (a *archive) add(dir int, name string) error {
 }
 
 func (a *archive) addContent(dir int, name string, h *tar.Header) error {
-	// This check limits the depth, because each level of directories keeps a file open.
+	// Limiting the path's length also limits the depth of the recursion, which keeps one file open for each directory
+	// on the path.
 	if len(name) >= unix.PathMax {
 		return fmt.Errorf("read %.100s...: %w", name, unix.ENAMETOOLONG)
 	}

@@ -22,8 +22,8 @@ import (
 
 const (
 	logFile = "log"
-	// kernelSlack is the kernel's default timer slack, in nanoseconds. Containers must not inherit the agent's timer
-	// slack, which is much larger.
+	// kernelSlack is the kernel's default timer slack (how late a timer may fire), in nanoseconds. Containers must not
+	// inherit the agent's timer slack, which is much larger.
 	kernelSlack = 50_000
 	// finishWithin is how long the OCI runtime may keep running after the start of a container was cancelled.
 	finishWithin = 3 * time.Second
@@ -40,9 +40,9 @@ func (c *Container) Start(ctx context.Context, program string) error {
 	var err error
 	var launching sync.WaitGroup
 	launching.Go(func() { err = overlaymount.Isolated(func() error { return c.launch(ctx, program) }) })
-	// ExpectMove helps only if it begins before the OCI runtime moves the container into its cgroup. So it runs on this
-	// goroutine: a new goroutine might not get a processor until the OCI runtime is running. A start that overlaps with
-	// another does not need ExpectMove, because the other start has already made such a move.
+	// With cgroup v1, the first move of a process into a cgroup waits 10 to 20 ms in the kernel. ExpectMove begins that
+	// wait early, so it has to run before the OCI runtime moves the container. It is called here because a new
+	// goroutine might be scheduled too late. If another start is under way, that start has already begun the wait.
 	if alone {
 		cgroup.ExpectMove()
 	}
@@ -53,7 +53,8 @@ func (c *Container) Start(ctx context.Context, program string) error {
 	case err != nil:
 		return container.Refused{Err: err}
 	}
-	// The process id can't have been reused, because a child keeps its id until its parent has waited for it.
+	// The id in the pid file can't have been reused. The process is a child of the agent, and a child keeps its id
+	// until its parent has waited for it.
 	init, err := openProcess(c.path(pidFile))
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -61,7 +62,8 @@ func (c *Container) Start(ctx context.Context, program string) error {
 	return err
 }
 
-// launch does the work of Start. It must be called in overlaymount.Isolated.
+// launch prepares the container and executes the OCI runtime. It must be called in overlaymount.Isolated, which gives
+// the thread its own mount namespace.
 func (c *Container) launch(ctx context.Context, program string) error {
 	unix.Umask(0o022) // The umask changes only for this thread.
 	isCrun := filepath.Base(program) == "crun"
@@ -80,7 +82,7 @@ func (c *Container) launch(ctx context.Context, program string) error {
 }
 
 // prepare writes the configuration and makes the mounts that the OCI runtime needs. It must be called in
-// overlaymount.Isolated.
+// overlaymount.Isolated, which gives the thread its own mount namespace.
 func (c *Container) prepare(forCrun bool) error {
 	config := c.reference.config
 	if compiled := c.reference.compiled.Load(); forCrun && compiled != nil {
@@ -100,8 +102,8 @@ func (c *Container) prepare(forCrun bool) error {
 	c.mu.Lock()
 	c.root = root
 	c.mu.Unlock()
-	// The OCI runtime is never asked about the container again. So its state goes into a tmpfs, which disappears with
-	// this mount namespace.
+	// The agent runs the OCI runtime only once for each container, so the runtime's state files are not needed later.
+	// They go into a tmpfs, which disappears with this mount namespace.
 	if err = os.MkdirAll(c.state(), 0o700); err == nil {
 		err = unix.Mount("tmpfs", c.state(), "tmpfs", unix.MS_NOSUID|unix.MS_NODEV, "mode=700")
 	}
@@ -115,7 +117,7 @@ func (c *Container) prepare(forCrun bool) error {
 //
 // crun must not run from a file that a container could overwrite (CVE-2019-5736). If its file is writable, crun makes a
 // read-only mount or a copy, and executes itself again (src/libcrun/cloned_binary.c). That takes a sixth of crun's run
-// time. So a failure in protect costs only time, and is safe.
+// time, which protect saves. Errors are ignored, because crun then protects itself.
 func protect(program string) {
 	if unix.Mount(program, program, "", unix.MS_BIND, "") == nil {
 		_ = unix.Mount("", program, "", unix.MS_BIND|unix.MS_REMOUNT|unix.MS_RDONLY, "")
@@ -133,7 +135,8 @@ func (c *Container) run(ctx context.Context, program string) error {
 	defer kill()
 	defer context.AfterFunc(ctx, func() { time.AfterFunc(finishWithin, kill) })()
 	log := filepath.Join(c.state(), logFile)
-	// Init inherits the OCI runtime's standard streams. They are therefore /dev/null, and errors go to a log file.
+	// The container's init inherits the OCI runtime's standard streams and would keep a pipe open. So the streams are
+	// /dev/null, and the runtime writes its errors to a log file.
 	cmd := exec.CommandContext(late, program, "--root", c.state(), "--log", log, "--log-format", "json",
 		"run", "--detach", "--pid-file", c.path(pidFile), "--bundle", c.dir, c.ID())
 	cmd.Env = []string{"PATH=" + os.Getenv("PATH")}

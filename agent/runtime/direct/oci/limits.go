@@ -10,8 +10,8 @@ import (
 
 const shmDir = "/dev/shm"
 
-// Limits holds the resource limits of a container, in the units of the engine's API. The copies of a reference
-// container may each have their own limits. All values must be positive.
+// Limits holds the resource limits of a container, in the units of the engine's API. Containers that are copied from
+// the same reference container may have different limits. All values must be positive.
 type Limits struct {
 	Memory, MemorySwap  int64 // Both are in bytes. MemorySwap limits the sum of memory and swap.
 	CPUShares, NanoCPUs int64
@@ -31,9 +31,9 @@ func (o object) number(name string) (n int64) {
 	return n
 }
 
-// withLimit returns a copy of o in which the named limit of a cgroup controller has the given value. It changes only a
-// limit that is already set, because the engine leaves out limits that the kernel does not support, such as the limit
-// on swap (moby, verifyPlatformContainerResources).
+// withLimit returns a copy of o in which the named limit of a cgroup controller has the given value. If o does not set
+// that limit, o is returned unchanged. The engine leaves a limit unset if the kernel does not support it, as can happen
+// with the limit on swap (moby, verifyPlatformContainerResources).
 func (o object) withLimit(controller, name string, value int64) object {
 	limits := o.child(controller)
 	if limits.number(name) <= 0 {
@@ -64,8 +64,9 @@ func (c config) withLimits(l Limits) *config {
 	return &c
 }
 
-// checkLimits checks that withLimits sets limits in the same way as the engine. The engine has written c for the limits
-// own, so applying own again must change nothing. Otherwise checkLimits returns an Unsupported.
+// checkLimits checks that withLimits sets limits in the same way as the engine. The parameter own holds the limits for
+// which the engine has written c, so applying them to c must change nothing. If something changes, checkLimits returns
+// an Unsupported error.
 func (c *config) checkLimits(own Limits) error {
 	ours := c.withLimits(own)
 	if len(c.linux.child("resources").child("unified")) > 0 || !sameJSON(c.linux, ours.linux) || !sameJSON(c.mounts, ours.mounts) {

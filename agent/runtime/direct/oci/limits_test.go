@@ -7,8 +7,9 @@ import (
 	"testing"
 )
 
-// limited returns the configuration that the engine would write for the limits l. swap is the JSON field for the swap
-// limit, with N in place of l.MemorySwap, and may be empty. more is JSON text that is added to the resources.
+// limited returns the configuration that the engine would write for the limits l. The parameter swap is the JSON text
+// of the swap limit, or is empty. An N in that text is replaced by l.MemorySwap. The parameter more is JSON text that
+// is appended to the "resources" object.
 func limited(t *testing.T, l Limits, swap, more string) *config {
 	t.Helper()
 	c, err := parseConfig(fmt.Appendf(nil, `{"mounts":[{"destination":"/dev","options":["size=65536k"]},{"destination":"/dev/shm","options":["noexec","size=%d"]}],
@@ -25,7 +26,7 @@ var usual = Limits{Memory: 256 << 20, MemorySwap: 256 << 20, CPUShares: 256, Nan
 
 func TestCopiesHaveTheirOwnLimits(t *testing.T) {
 	other := Limits{Memory: 1<<40 + 1, MemorySwap: 1<<40 + 2, CPUShares: 2, NanoCPUs: 384e9, Pids: 17, Shm: 4097}
-	// The last two cases are what the engine writes if the kernel does not account for swap.
+	// The engine writes a swap limit of -1, or none at all, if the kernel does not account for swap.
 	for _, swap := range []string{`"swap":N,`, `"swap":-1,`, ""} {
 		reference := limited(t, usual, swap, "")
 		got, want := reference.withLimits(other), limited(t, other, swap, "")

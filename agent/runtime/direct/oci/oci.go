@@ -37,8 +37,8 @@ type Unsupported string
 func (u Unsupported) Error() string { return string(u) }
 
 // Prepare checks that this process can start containers, and returns the paths of the installed OCI runtimes, fastest
-// first. It also makes this process a subreaper: orphaned descendants become its children, so it learns how containers
-// end. Any error is an Unsupported.
+// first. It also makes this process a subreaper, which means that orphaned descendants become its children. That lets
+// this process read the exit codes of containers. Any error has the type Unsupported.
 func Prepare() (programs []string, err error) {
 	if os.Geteuid() != 0 {
 		return nil, Unsupported("the agent does not run as root")
@@ -51,7 +51,8 @@ func Prepare() (programs []string, err error) {
 	if programs == nil {
 		return nil, Unsupported("there is neither crun nor runc: apt-get install crun")
 	}
-	// This call tests the kernel's version. PIDFD_NONBLOCK came with the same release as the overlay option volatile.
+	// This call tests for Linux 5.10, which introduced PIDFD_NONBLOCK. Containers need the overlay mount option
+	// "volatile", which came with the same release.
 	self, err := unix.PidfdOpen(os.Getpid(), unix.PIDFD_NONBLOCK)
 	if err == nil {
 		err = errors.Join(unix.Close(self), unix.Prctl(unix.PR_SET_CHILD_SUBREAPER, 1, 0, 0, 0))
@@ -104,15 +105,16 @@ const hybridRoot = cgroup.Root + "/unified"
 // prepareForCrun adjusts the calling thread so that crun works on this machine. The thread must have its own mount
 // namespace. Errors are ignored here: they make the probe of crun fail, and the agent then uses runc.
 func prepareForCrun() {
-	// crun refuses to run if hybridRoot has controllers ("cgroups in hybrid mode not supported"). That hierarchy can be
-	// hidden, because all limits are set in cgroup v1. crun still writes files below hybridRoot, so it gets a tmpfs
-	// there, which disappears with the mount namespace.
+	// crun refuses to run if a machine with cgroup v1 also has controllers in cgroup v2 ("cgroups in hybrid mode not
+	// supported"). So a tmpfs is mounted over cgroup v2 to hide it. No limit is lost, because all limits are set in
+	// cgroup v1. The files that crun still writes there disappear with the mount namespace.
 	if text, _ := os.ReadFile(hybridRoot + "/cgroup.controllers"); strings.TrimSpace(string(text)) != "" {
 		_ = unix.Mount("tmpfs", hybridRoot, "tmpfs", unix.MS_NOSUID|unix.MS_NODEV|unix.MS_NOEXEC, "mode=755")
 	}
-	// If crun has an AppArmor profile of its own, it stacks the container's profile on top. The container's label is
-	// then no longer just the name of the engine's profile, so that profile forbids signals within the container
-	// (containers/crun, issue 1385). Running crun unconfined avoids this.
+	// If crun has an AppArmor profile of its own, the container gets a label that combines crun's profile and the
+	// engine's. The engine's profile allows signals only between processes with exactly its own label, so the
+	// container's processes could not signal each other (containers/crun, issue 1385). Running crun without a profile
+	// avoids this.
 	if crunHasEmptyProfile() {
 		_ = os.WriteFile("/proc/thread-self/attr/apparmor/exec", []byte("exec unconfined"), 0)
 	}

@@ -12,7 +12,7 @@ import (
 	"ecs/agent/runtime/overlaymount"
 )
 
-// These entries of a container's directory make up its root file system.
+// These are the names of the entries in a container's directory from which its root file system is mounted.
 const (
 	rootDir    = "root"
 	upperDir   = "upper"
@@ -27,7 +27,7 @@ type Image struct {
 }
 
 // mount mounts and opens the root file system of the container whose directory is dir. It must be called in
-// overlaymount.Isolated.
+// overlaymount.Isolated, which gives the thread its own mount namespace.
 func mount(l overlaymount.Layers, dir string, writable bool) (*os.File, error) {
 	root, upper, lower := filepath.Join(dir, rootDir), filepath.Join(dir, upperDir), strings.Join(l.Lower, ":")
 	options := []string{"lowerdir=" + upper + ":" + lower}
@@ -49,8 +49,9 @@ func (c *Container) Layers() (l overlaymount.Layers, err error) {
 	return l, err
 }
 
-// Fits reports whether the image's layers can be mounted for a container whose directory has a path about as long as
-// dir. The kernel limits the options of a mount, which contain all these paths, to one page.
+// Fits reports whether the image has few enough layers to be mounted. The mount options contain the paths of all layers
+// and of the container's directory, and the kernel limits the options to one memory page. dir is an example of a
+// container's directory. Only its length matters.
 func (t *Reference) Fits(dir string) bool {
 	const otherOptions = 200
 	return len(strings.Join(t.Image.Layers.Lower, ":"))+2*len(dir)+otherOptions < os.Getpagesize()

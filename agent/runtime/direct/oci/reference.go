@@ -23,9 +23,9 @@ import (
 
 const configFile = "config.json"
 
-// specVersion replaces any version 1.x of the OCI specification that the engine names. crun 1.8.1 and 1.14.1 refuse
-// every version but 1.0, whatever the configuration contains. Later releases of crun ignore the version
-// (containers/crun, pull request 1417).
+// specVersion is the version of the OCI specification that a container's configuration names, in place of the version
+// 1.x that the engine has written. The reason is that crun 1.8.1 and 1.14.1 refuse every version but 1.0, whatever the
+// configuration contains. Later releases of crun ignore the version (containers/crun, pull request 1417).
 const specVersion = "1.0.2"
 
 // The engine writes these files for each container that has a network.
@@ -36,7 +36,7 @@ const (
 )
 
 // networkHook is the hook with which Engine 20.10 to 27 sets up a container's network (moby, daemon/oci_linux.go).
-// Copies do not need the hook, because the agent sets up their network.
+// Directly started containers do not need the hook, because the agent sets up their network.
 const networkHook = "libnetwork-setkey"
 
 // Reference holds the configuration and the layers of a reference container, which the engine runs. Directly started
@@ -56,8 +56,8 @@ type Reference struct {
 	root       unix.Stat_t // root has the owner and the mode of the container's root directory.
 }
 
-// object is a JSON object. The OCI configuration is kept in such objects, because structs would drop unknown fields,
-// and with them the restrictions that a later engine adds.
+// object is a JSON object. The OCI configuration is kept in such objects, because structs would drop unknown fields. An
+// unknown field might hold a security restriction that a newer engine has added.
 type object map[string]json.RawMessage
 
 // with returns a copy of o in which the named field has the given value.
@@ -99,7 +99,7 @@ type config struct {
 
 // Learn reads the configuration and the layers of a running reference container. pid is the container's first process,
 // and own holds the limits with which the container was created. driverDir is the directory of the engine's storage
-// driver. The error is an Unsupported if copies would be less isolated than the original.
+// driver. The error is an Unsupported if containers that are copied from this one would be less isolated than it is.
 func Learn(pid int, driverDir string, own Limits) (*Reference, error) {
 	// The parent of the process is containerd's shim, whose working directory contains the configuration.
 	shim := statusNumber(pid, "PPid")
@@ -175,7 +175,7 @@ func statusNumber(pid int, name string) int {
 }
 
 // parseConfig parses the engine's OCI configuration of a container. It leaves out the mounts of the container's
-// volumes, because copies must not share them.
+// volumes, because the containers that reuse this configuration must not share those volumes.
 func parseConfig(text []byte) (*config, error) {
 	c := config{files: map[string]string{}}
 	var parts struct {
@@ -198,7 +198,8 @@ func parseConfig(text []byte) (*config, error) {
 		}
 	}
 
-	// If the operator has set a cgroup-parent, its limits have to apply to the copies too.
+	// If the operator has set a cgroup-parent for the engine, that cgroup's limits have to apply to directly started
+	// containers too.
 	group := c.linux.text("cgroupsPath")
 	switch {
 	case group == "", strings.HasPrefix(group, "system.slice:"), path.Dir(group) == "/docker":
@@ -210,13 +211,14 @@ func parseConfig(text []byte) (*config, error) {
 	if strings.HasPrefix(c.all.text("ociVersion"), "1.") {
 		c.all = c.all.with("ociVersion", specVersion)
 	}
-	// Copies need no hooks: known.check refuses every hook except networkHook.
+	// The only hook that known.check accepts is the engine's network setup. It is dropped, because the agent sets up
+	// the network of directly started containers itself.
 	delete(c.all, "hooks")
 	return &c, known.check()
 }
 
-// addMount adds a mount of the reference container to c, unless the mount is a volume. It returns an Unsupported for a
-// volume in /dev, /proc or /sys.
+// addMount adds a mount of the reference container to c, unless the mount is a volume. It returns an Unsupported error
+// for a volume in /dev, /proc or /sys.
 func (c *config) addMount(m object) error {
 	source := m.text("source")
 	destination := m.text("destination")
@@ -259,7 +261,7 @@ type knownParts struct {
 	Linux struct{ Namespaces []struct{ Type, Path string } }
 }
 
-// check returns an Unsupported if the configuration has parts that copies of the container could not share.
+// check returns an Unsupported error if the configuration has parts that can't be reused for other containers.
 func (k *knownParts) check() error {
 	for _, hooks := range k.Hooks {
 		for _, hook := range hooks {
@@ -282,7 +284,7 @@ func (k *knownParts) check() error {
 	return nil
 }
 
-// copyFor returns the configuration for the container to, as JSON.
+// copyFor returns c as JSON, with the paths, the cgroup and the init settings of the given container filled in.
 func (c *config) copyFor(to *Container, in Init) ([]byte, error) {
 	mounts := slices.Clone(c.mounts)
 	for i, m := range mounts {
@@ -322,8 +324,9 @@ func (ref *Reference) keepFilter(c *Container) {
 			return
 		}
 		next := *ref.config
-		// The rules make up half of the text that crun parses, so they are dropped where that is safe. It is safe if
-		// the profile denies by default: if crun ever ignored the compiled filter, every system call would be denied.
+		// The seccomp rules make up half of the text that crun parses, and the compiled filter replaces them. They are
+		// dropped only if the profile denies by default. If crun ever ignored the compiled filter, every system call
+		// would then be denied instead of allowed.
 		if profile.text("defaultAction") == "SCMP_ACT_ERRNO" {
 			delete(profile, "syscalls")
 			next.linux = next.linux.with("seccomp", profile)
