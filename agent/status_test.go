@@ -20,7 +20,7 @@ func TestAnImageIsInUseUntilItsAttemptEnds(t *testing.T) {
 			t.Errorf("got %v, want %v", got, want)
 		}
 		c.result(stored, 5*time.Second)
-		time.Sleep(time.Second) // The agent removes the attempt's container in this time.
+		time.Sleep(time.Second) // The agent removes the attempt's container during this second.
 		if got := (imageUsers{supervisor: c.agent.supervisor}).Running(); len(got) > 0 {
 			t.Errorf("got %v after the attempt has ended, want nothing", got)
 		}

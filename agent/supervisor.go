@@ -37,7 +37,8 @@ type supervisor struct {
 
 	calls   chan func()
 	stopped chan struct{}
-	// leftovers wakes the sweeper when a runner or an earlier process has left a container behind.
+	// leftovers is signalled when a runner or an earlier agent process has left a container behind. The signal wakes
+	// the sweeper, which removes such containers.
 	leftovers chan struct{}
 	// erasing is a semaphore that limits the number of concurrent calls of erase.
 	erasing chan struct{}
@@ -48,30 +49,31 @@ type supervisor struct {
 	attempts map[task.AttemptID]*attempt
 	recent   recent
 	live     int  // live counts the runners whose goroutine has not ended.
-	leaving  bool // While leaving is set, only sandboxes are started.
-	closed   bool // Once closed is set, no attempt is started.
+	leaving  bool // leaving means that the node is leaving the cluster. Only sandboxes are then started.
+	closed   bool // closed means that no more attempts are started.
 	waiters  []*waiter
 	runners  sync.WaitGroup
 
-	// Status reports these counts of running attempts and pending removals.
+	// running counts the attempts that have not ended. removals counts the ended attempts whose container has yet to be
+	// removed. Agent.Status reports both numbers.
 	running, removals atomic.Int64
 }
 
-// attempt is one attempt that belongs to this node.
+// attempt holds the supervisor's state for one attempt on this node.
 type attempt struct {
 	*runner.Runner
 	id       task.AttemptID
 	spec     *task.Spec
-	ended    bool // The attempt's program and container have ended.
-	reported bool // The attempt has ended with a result, which goes to the reporter.
-	acked    bool // The leader has acknowledged the result.
-	done     bool // The container was removed, or was left to the sweeper.
-	erased   bool // The erase method was started for the attempt.
-	taken    bool // takeSandboxes has already returned the attempt.
-	spooled  bool // Some of the attempt's output exists only in the spool.
+	ended    bool // ended means that the attempt's program and container have stopped.
+	reported bool // reported means that the attempt has ended with a result to send to the leader.
+	acked    bool // acked means that the leader has acknowledged the result.
+	done     bool // done means that the container was removed, or was left for a later cleanup.
+	erased   bool // erased means that the deletion of the attempt's files has begun.
+	taken    bool // taken means that takeSandboxes has already returned the attempt.
+	spooled  bool // spooled means that some of the attempt's output exists only on this node's disk.
 }
 
-// waiter waits for a condition on the attempts.
+// waiter represents a blocked call of await. The supervisor closes done once holds returns true.
 type waiter struct {
 	holds func() bool
 	done  chan struct{}
@@ -83,8 +85,8 @@ func newSupervisor(f *runner.Factory, l *lease.Lease, r *session.Reporter, j *jo
 		attempts: map[task.AttemptID]*attempt{}, recent: newRecent()}
 }
 
-// run handles calls until ctx has ended and all runners have returned. The runners also stop when ctx ends. They leave
-// behind any program or container that they have not ended or removed by then.
+// run executes the functions that other goroutines pass to the do method. It returns once ctx has ended and all runners
+// have returned. The runners stop when ctx ends, even if that leaves a program running or a container in place.
 func (s *supervisor) run(ctx context.Context) {
 	defer close(s.stopped)
 	s.base = ctx
@@ -162,8 +164,9 @@ func (s *supervisor) await(ctx context.Context, holds func() bool) error {
 	}
 }
 
-// Assign starts an attempt, unless the attempt is already known or does not belong to the current epoch. A node that is
-// leaving starts only sandboxes, so that they can be moved. Later in its departure, the node starts nothing.
+// Assign starts an attempt. It ignores an attempt that is already known, or that was assigned under another
+// registration (epoch) of this node. A node that is leaving the cluster starts only sandboxes, so that it can move them
+// to other nodes. After the last sandbox has been moved, the node starts nothing.
 func (s *supervisor) Assign(a runner.Assignment) error {
 	return s.do(func() {
 		if s.closed || s.leaving && !a.Spec.Idle || s.attempts[a.ID] != nil || s.recent.has(a.ID) {
@@ -180,7 +183,8 @@ func (s *supervisor) Assign(a runner.Assignment) error {
 	})
 }
 
-// launch starts the runner of an attempt. The lease must already cover the attempt.
+// launch starts the runner of an attempt. The caller must already have added the attempt to the node's lease, so that
+// the attempt is killed if the node loses contact with the leader for too long.
 func (s *supervisor) launch(m *attempt) {
 	s.attempts[m.id] = m
 	s.claimed.Store(m.id, true)
@@ -197,7 +201,7 @@ func (s *supervisor) ended(m *attempt, result *task.Result, spooled bool) {
 	if result != nil {
 		outcome = string(result.Outcome)
 	} else {
-		// This call drops any pending report that the attempt is running.
+		// The attempt has ended without a result. Acknowledge drops any queued report that says that it is running.
 		s.reporter.Acknowledge(m.id, true)
 	}
 	if errors.Is(m.Abandoned(), lease.ErrLapsed) {
@@ -216,7 +220,8 @@ func (s *supervisor) done(m *attempt, leftover bool) {
 	s.forgetIfDone(m)
 }
 
-// forgetIfDone removes an attempt for which nothing is left to do.
+// forgetIfDone deletes an attempt's files once the leader has acknowledged the result. It forgets the attempt once the
+// runner has returned and no result remains to be acknowledged.
 func (s *supervisor) forgetIfDone(m *attempt) {
 	if m.reported && m.acked && !m.erased {
 		m.erased = true
@@ -228,8 +233,9 @@ func (s *supervisor) forgetIfDone(m *attempt) {
 	}
 }
 
-// erase removes the files of an acknowledged attempt. It must not run on the supervisor's goroutine. Otherwise, when a
-// thousand tasks end together, the responses to heartbeats would wait for the disk until the lease has lapsed.
+// erase removes the files of an attempt whose result the leader has acknowledged. It must not run on the supervisor's
+// goroutine, because the handling of the leader's messages waits for that goroutine. If a thousand tasks ended
+// together, a slow disk would delay the heartbeat responses until the node's lease expired.
 func (s *supervisor) erase(id task.AttemptID, spooled bool) {
 	s.erasing <- struct{}{}
 	defer func() { <-s.erasing }()
@@ -239,7 +245,7 @@ func (s *supervisor) erase(id task.AttemptID, spooled bool) {
 	}
 }
 
-// Stop implements session.Attempts.
+// Stop ends an attempt at the leader's request. It implements session.Attempts.
 func (s *supervisor) Stop(id task.AttemptID, why *runner.Stopped, grace time.Duration) error {
 	return s.do(func() {
 		if m := s.attempts[id]; m != nil {
@@ -248,7 +254,7 @@ func (s *supervisor) Stop(id task.AttemptID, why *runner.Stopped, grace time.Dur
 	})
 }
 
-// SetHosts implements session.Attempts.
+// SetHosts replaces an attempt's host allowlist and HTTP headers. It implements session.Attempts.
 func (s *supervisor) SetHosts(id task.AttemptID, version uint64, allowed []string, headers *task.Headers) error {
 	return s.do(func() {
 		if m := s.attempts[id]; m != nil {
@@ -257,7 +263,7 @@ func (s *supervisor) SetHosts(id task.AttemptID, version uint64, allowed []strin
 	})
 }
 
-// Answered implements session.Attempts.
+// Answered handles the leader's acknowledgement of an attempt's status report. It implements session.Attempts.
 func (s *supervisor) Answered(id task.AttemptID, final, stale bool) error {
 	return s.do(func() {
 		s.reporter.Acknowledge(id, final || stale)
@@ -273,7 +279,8 @@ func (s *supervisor) Answered(id task.AttemptID, final, stale bool) error {
 	})
 }
 
-// Unsettled implements session.Attempts.
+// Unsettled returns the running attempts, and the attempts whose result the leader has not acknowledged. It implements
+// session.Attempts.
 func (s *supervisor) Unsettled(ctx context.Context, awaitAbandoned bool) (running []session.Unsettled, err error) {
 	err = s.await(ctx, func() bool {
 		running = running[:0]
@@ -297,9 +304,9 @@ func (s *supervisor) Unsettled(ctx context.Context, awaitAbandoned bool) (runnin
 // Running returns how many attempts have not ended.
 func (s *supervisor) Running() int { return int(s.running.Load()) }
 
-// unended returns the runner of an attempt that has not ended, or nil.
+// unended returns the runner of an attempt. It returns nil if the attempt is unknown or has ended.
 func (s *supervisor) unended(id task.AttemptID) (r *runner.Runner) {
-	// do fails only after the supervisor has stopped, and then no attempt runs.
+	// The error is ignored, because s.do fails only after the supervisor has stopped. No attempt runs then.
 	_ = s.do(func() {
 		if m := s.attempts[id]; m != nil && !m.ended {
 			r = m.Runner
@@ -308,7 +315,8 @@ func (s *supervisor) unended(id task.AttemptID) (r *runner.Runner) {
 	return r
 }
 
-// awaitUnended is like unended, but waits for an attempt that has not been assigned yet.
+// awaitUnended waits until the attempt has been assigned to this node, and returns the attempt's runner. It returns nil
+// if the attempt or ctx has ended.
 func (s *supervisor) awaitUnended(ctx context.Context, id task.AttemptID) *runner.Runner {
 	if s.await(ctx, func() bool { return s.attempts[id] != nil || s.recent.has(id) }) != nil {
 		return nil
@@ -323,13 +331,14 @@ func (s *supervisor) claims(id task.AttemptID) bool {
 }
 
 // leave stops the supervisor from starting new attempts, except for sandboxes. The leader may have placed a sandbox
-// here before it knew that the node is leaving, and it would not place that sandbox again.
+// here before it knew that the node is leaving. If the node ignored that sandbox, the leader would not place it on
+// another node.
 func (s *supervisor) leave() error { return s.do(func() { s.leaving = true }) }
 
-// takeSandboxes returns the sandboxes that have not ended and that no earlier call has returned. If it finds none, the
-// supervisor starts no more sandboxes.
+// takeSandboxes returns the running sandboxes, so that the caller can move them off this node. It returns each sandbox
+// only once. After a call that finds no sandbox, the supervisor starts no more attempts.
 func (s *supervisor) takeSandboxes() (all []move.Sandbox) {
-	// do fails only after the supervisor has stopped, and then no sandbox runs.
+	// The error is ignored, because s.do fails only after the supervisor has stopped. No sandbox runs then.
 	_ = s.do(func() {
 		for _, m := range s.attempts {
 			if isSandbox(m) && !m.ended && !m.taken {
@@ -342,7 +351,8 @@ func (s *supervisor) takeSandboxes() (all []move.Sandbox) {
 	return all
 }
 
-// endForLeaving calls Runner.EndForLeaving for each attempt that has not ended and for which chosen returns true.
+// endForLeaving ends attempts because the node is leaving the cluster. It ends each running attempt for which chosen
+// returns true.
 func (s *supervisor) endForLeaving(chosen func(*attempt) bool) error {
 	return s.do(func() {
 		for _, m := range s.attempts {

@@ -12,13 +12,15 @@ import (
 
 var errDiskNeeded = fmt.Errorf("%w: the disk of its node became nearly full: try again", runtime.ErrSaveLater)
 
-// saveFunc saves the files of a sandbox. It copies them to the spool first, unless the spool is nil.
+// saveFunc saves the files of a sandbox. If it is given a temporary file (a runtime.Spool that is not nil), it first
+// copies the sandbox's files into that file.
 type saveFunc func(context.Context, runtime.Spool) error
 
-// withSpool calls save with a file in dir, or with nil if the disk has no space for one.
+// withSpool creates a temporary file in dir and passes it to save. If the disk has no space for the file, withSpool
+// passes nil.
 //
-// If tasks need the space later, the file is deleted at once and the call fails. The agent would otherwise have to end
-// one of those tasks.
+// If tasks need the disk space while save runs, the file is deleted at once and withSpool fails. Otherwise the agent
+// would have to end one of those tasks to free space.
 func withSpool(ctx context.Context, dir string, space *disk.Manager, save saveFunc) error {
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
@@ -32,7 +34,8 @@ func withSpool(ctx context.Context, dir string, space *disk.Manager, save saveFu
 		reservation.Release()
 		return save(ctx, nil)
 	}
-	// The file is deleted as soon as ctx ends, because save may be waiting for a slow caller then.
+	// The file is deleted as soon as ctx ends, without waiting for save to return. At that time, save may be blocked by
+	// a slow client.
 	deleted := make(chan struct{})
 	context.AfterFunc(ctx, func() {
 		defer close(deleted)
@@ -48,20 +51,21 @@ func withSpool(ctx context.Context, dir string, space *disk.Manager, save saveFu
 	return err
 }
 
-// spool implements runtime.Spool.
+// spool is the temporary file that holds a copy of a sandbox's files during a save. It implements runtime.Spool.
 type spool struct {
 	ctx         context.Context
 	file        *os.File
 	reservation *disk.Reservation
-	length      int64 // of the file, in bytes
-	used        int64 // the part of length that is not in holes
-	reserved    int64 // the value up to which used may grow without asking the disk again
+	length      int64 // length is the size of the file in bytes.
+	used        int64 // used is how many bytes take disk space. Holes in the sparse file do not count.
+	reserved    int64 // reserved is how large used may become before more disk space must be reserved.
 }
 
 // ReadAt implements io.ReaderAt.
 func (s *spool) ReadAt(p []byte, at int64) (int, error) { return s.file.ReadAt(p, at) }
 
-// Write leaves a hole for zeros. A sparse file costs its owner nothing, so its copy must not take the disk from others.
+// Write appends p to the file. If p contains only zeros, Write leaves a hole, which takes no disk space. Otherwise,
+// copying a sandbox's huge sparse file could fill the disk that other tasks need.
 func (s *spool) Write(p []byte) (int, error) {
 	at := s.length
 	s.length += int64(len(p))
@@ -73,7 +77,8 @@ func (s *spool) Write(p []byte) (int, error) {
 	}
 	s.used += int64(len(p))
 	if s.used > s.reserved {
-		// The reservation is for the whole size, so the file never takes more space than it leaves free.
+		// The bytes that are already written are reserved again, together with the next ones. As a result, the file can
+		// grow only while the disk's free space is larger than the file.
 		size := s.used + disk.NextPiece(s.used)
 		if s.reservation.Resize(s.ctx, disk.Amount{Bytes: size}) != nil {
 			return 0, errDiskNeeded

@@ -36,28 +36,32 @@ type Attempts interface {
 	// Signal sends a signal to a program.
 	Signal(ctx context.Context, tok task.AttemptID, signal syscall.Signal) error
 	// SendFiles stores the tar of input files that an attempt waits for. It calls begin once the attempt is ready. It
-	// then calls next for each piece of the tar, until next returns io.EOF. Its further errors are files.ErrNotAwaited,
-	// files.ErrNeverReady, files.ErrReplaced, *files.Refused, files.ErrDiskFull and the errors of begin and next.
+	// then calls next for each piece of the tar, until next returns io.EOF.
+	//
+	// SendFiles passes on the errors of begin and next. It can also fail with files.ErrNotAwaited, files.ErrNeverReady,
+	// files.ErrReplaced, *files.Refused or files.ErrDiskFull.
 	SendFiles(
 		ctx context.Context, tok task.AttemptID, begin func() error, next func(context.Context) ([]byte, error),
 	) error
-	// Tunnel opens a stream to the helper process in an attempt's container. It waits a few seconds for an attempt that
-	// is about to run. It can also return the errors of runtime.Tunneler.
+	// Tunnel opens a stream to ecs-helper, the process that runs commands and copies files inside an attempt's
+	// container. If the attempt is about to run, Tunnel waits a few seconds for it. Tunnel can also return the errors
+	// of runtime.Tunneler.
 	Tunnel(ctx context.Context, tok task.AttemptID) (io.ReadWriteCloser, error)
-	// Use returns the meter that records when an attempt is in use. Like Tunnel, it waits a few seconds for an attempt
-	// that is about to run.
+	// Use returns the meter that records when clients use an attempt, so that an idle attempt can be recognized. If the
+	// attempt is about to run, Use waits a few seconds for it.
 	Use(ctx context.Context, tok task.AttemptID) (*use.Meter, error)
 }
 
 // These constants limit the input that clients send to programs.
 const (
 	maxPiece   = 32 << 10 // maxPiece limits the bytes in one piece of input.
-	maxAhead   = 8        // maxAhead limits the pieces that a writer has sent without an acknowledgement.
-	maxWriters = 1024     // maxWriters limits the writers whose progress the server remembers.
-	maxName    = 64       // maxName limits the bytes in a writer's name.
+	maxAhead   = 8        // maxAhead limits how many unacknowledged pieces a client may have sent.
+	maxWriters = 1024     // maxWriters limits for how many clients the server remembers the position in the input.
+	maxName    = 64       // maxName limits the bytes in the name by which a client identifies itself.
 )
 
-// AttachServer implements rpc.AttachServer. Its status codes are
+// AttachServer passes input, signals and files from clients to running programs. It implements rpc.AttachServer, and
+// returns these status codes:
 //
 //	NotFound            the attempt's program is not running on this node
 //	FailedPrecondition  the program's standard input is closed or was never open
@@ -67,18 +71,18 @@ type AttachServer struct {
 	rpc.UnimplementedAttachServer
 	attempts Attempts
 	writers  *lru.Cache[writer, *progress]
-	mu       sync.Mutex             // mu guards senders, and the creation of a writer's progress.
+	mu       sync.Mutex             // mu guards senders, and the adding of entries to writers.
 	senders  map[task.AttemptID]int // senders counts the running SendFiles calls of each attempt.
 }
 
-// writer is a client that sends input to one attempt, over any number of connections.
+// writer identifies a client that sends input to one attempt. The client keeps this identity when it reconnects.
 type writer struct {
 	tok  task.AttemptID
 	name string
 }
 
-// progress records how much of a writer's input the program has received. The connection that is currently writing
-// holds lock.
+// progress records how much of one client's input the program has received. A client can have several connections, and
+// only the connection that holds lock may write to the program.
 type progress struct {
 	lock  chan struct{}
 	taken int64
@@ -94,8 +98,8 @@ func NewAttach(a Attempts) *AttachServer {
 	return &AttachServer{attempts: a, writers: writers, senders: map[task.AttemptID]int{}}
 }
 
-// Attach handles the messages of one writer, until the writer ends the stream or there is
-// an error.
+// Attach handles the input, resize and signal messages of one client. It returns when the client ends the stream or an
+// error occurs.
 func (s *AttachServer) Attach(stream grpc.BidiStreamingServer[ecsv1.AttachInput, ecsv1.AttachAck]) error {
 	ctx, cancel := context.WithCancel(stream.Context())
 	var writing sync.WaitGroup
@@ -154,7 +158,7 @@ func (s *AttachServer) dispatch(
 	case *ecsv1.AttachInput_Signal:
 		return attemptStatus(s.attempts.Signal(ctx, tok, syscall.Signal(m.GetSignal())))
 	}
-	return nil // A message without a kind only identifies the writer.
+	return nil // A message without a kind only tells the server who the client is.
 }
 
 // writePieces writes the pieces to the program in order and acknowledges each piece.
@@ -162,7 +166,7 @@ func (s *AttachServer) writePieces(
 	ctx context.Context, w writer, pieces <-chan *ecsv1.InputData, ack func(*ecsv1.AttachAck) error,
 ) error {
 	p := s.progress(w)
-	// An earlier connection of the same writer may still be writing, so this connection waits for the lock.
+	// An earlier connection of the same client may still be writing, so this connection waits for the lock.
 	select {
 	case p.lock <- struct{}{}:
 		defer func() { <-p.lock }()
@@ -184,9 +188,9 @@ func (s *AttachServer) writePieces(
 	}
 }
 
-// writePiece writes the part of a piece that the program does not have yet. An offset
-// beyond the known progress is accepted, because the writer may have been connected to an
-// earlier process of the agent.
+// writePiece writes the part of a piece that the program has not received yet. A piece may begin after the last byte
+// that the server knows of. Such a gap is accepted, because the client may have sent the missing bytes before the agent
+// restarted.
 func (s *AttachServer) writePiece(ctx context.Context, tok task.AttemptID, p *progress, piece *ecsv1.InputData) error {
 	if piece.GetOffset() < 0 {
 		return status.Errorf(codes.InvalidArgument, "the input's offset is negative: %d", piece.GetOffset())

@@ -240,7 +240,7 @@ func TestWriterThatComesBackDoublesNothing(t *testing.T) {
 	second := attach(t.Context(), t, c, attemptMessage(), "w")
 	second.send(0, "not taken", false)
 	second.acked(9, false)
-	// The writer sends from offset 0 again, as if the acknowledgement had been lost.
+	// The client sends from offset 0 again, as if the acknowledgement had been lost.
 	second.send(0, "not taken, and more", false)
 	second.acked(19, false)
 	other := attach(t.Context(), t, c, attemptMessage(), "another")

@@ -16,10 +16,10 @@ import (
 )
 
 const (
-	// measureFor is the interval over which CPU use is measured, as in `docker stats`. The interval spans many of the
-	// periods in which the kernel enforces a CPU limit.
+	// measureFor is the interval over which CPU use is measured, as in `docker stats`. The kernel enforces a CPU limit
+	// in much shorter periods, so its throttling averages out over this interval.
 	measureFor = time.Second
-	// statsWithin is how long one sampling of all containers may wait for the engine.
+	// statsWithin is how long takeSamples may wait for the container engine, for all containers together.
 	statsWithin = time.Second
 )
 
@@ -89,8 +89,9 @@ func (s *Containers) List(ctx context.Context, q *ecsv1.ContainersRequest) (*ecs
 	return response, err
 }
 
-// takeSamples samples all containers, or just the container of the attempt only if that argument is not nil. Each call
-// has the containers' files counted in the background, so the next call can report a newer disk use.
+// takeSamples reads the resource use of all containers. If only is not nil, it reads just the container of that
+// attempt. Each call also starts measuring the containers' files in the background, so that the next call can report a
+// more recent disk use.
 func (s *Containers) takeSamples(ctx context.Context, only *ecsv1.Token) (map[task.AttemptID]sample, error) {
 	programs, err := s.running()
 	if err != nil {

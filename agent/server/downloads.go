@@ -9,7 +9,7 @@ import (
 	"ecs/proto/ecs/v1/rpc"
 )
 
-// Downloads implements rpc.DownloadsServer.
+// Downloads tells control nodes how far the agent's image downloads have got. It implements rpc.DownloadsServer.
 type Downloads struct {
 	rpc.UnimplementedDownloadsServer
 	awaited func() map[task.AttemptID]task.Download

@@ -16,8 +16,7 @@ import (
 	ecsv1 "ecs/proto/ecs/v1"
 )
 
-// SendFiles implements rpc.AttachServer. It receives the tar of an attempt's input files. In addition to the status
-// codes of Attach, it returns
+// SendFiles receives the tar of an attempt's input files. It returns the same status codes as Attach, and also these:
 //
 //	FailedPrecondition  the attempt does not wait for files
 //	InvalidArgument     the tar is refused
@@ -67,7 +66,7 @@ func (s *AttachServer) countSender(id task.AttemptID, change int) int {
 	return before
 }
 
-// pieces returns a function that receives the next piece of the tar from the stream on each call.
+// pieces returns a function that reads from the stream. Each call of that function returns the next piece of the tar.
 func pieces(
 	streamCtx context.Context, stream grpc.ClientStreamingServer[ecsv1.FilesPiece, ecsv1.FilesStored],
 ) func(context.Context) ([]byte, error) {

@@ -12,15 +12,15 @@ import (
 	"ecs/proto/ecs/v1/rpc"
 )
 
-// Grants decides which output other agents may read.
+// Grants decides which task output on this node other agents may read.
 type Grants interface {
-	// MayRead returns nil if the leader has assigned the attempt's output to the given node. It may wait a short time
-	// for the leader's message, but returns when ctx ends.
+	// MayRead returns nil if the leader has told the given node to take over the attempt's output. MayRead may wait a
+	// short time for the leader's message to arrive, but returns when ctx ends.
 	MayRead(ctx context.Context, node string, tok task.AttemptID) error
 }
 
-// Guard decides who may make which requests on an agent's output port. Control nodes may make all requests. Other
-// agents may only read the output that they are taking over.
+// Guard decides who may make which requests to an agent's gRPC server. Control nodes may make all requests. Another
+// agent may only read task output that it is taking over because this node is leaving the cluster.
 type Guard struct {
 	// Peer returns the identity in the caller's certificate.
 	Peer   func(context.Context) (pki.Identity, error)
@@ -37,8 +37,8 @@ func (g *Guard) Unary() grpc.UnaryServerInterceptor {
 	}
 }
 
-// Stream returns an interceptor that allows streaming calls only from control nodes. The exception is Read: its
-// permission depends on the attempt in the request, so Server.Read checks the permission itself.
+// Stream returns an interceptor that allows streaming calls only from control nodes. The interceptor lets every call of
+// Server.Read through. That method checks the caller itself, because the permission depends on the requested attempt.
 func (g *Guard) Stream() grpc.StreamServerInterceptor {
 	return func(srv any, s grpc.ServerStream, info *grpc.StreamServerInfo, handle grpc.StreamHandler) error {
 		if info.FullMethod != rpc.Output_Read_FullMethodName {

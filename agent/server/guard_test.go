@@ -16,7 +16,8 @@ import (
 	"ecs/proto/ecs/v1/rpc"
 )
 
-// granted is a fake server.Grants. It allows only the node with this name to read, and only the output of attempt tok.
+// granted is a fake server.Grants whose value is a node's name. Only that node may read, and it may read only the
+// output of the test's attempt (the variable tok).
 type granted string
 
 func (g granted) MayRead(_ context.Context, node string, asked task.AttemptID) error {
@@ -41,7 +42,7 @@ type onlyContextRead struct {
 
 func (s onlyContextRead) Context() context.Context { return s.ctx }
 
-// An agent may only read output that was assigned to it. Everything else requires a
+// Another agent may read only the output that the leader has told it to take over. All other requests must come from a
 // control node.
 func TestAgentsReadOnlyWhatIsHandedOnToThem(t *testing.T) {
 	s, _ := serve(t)

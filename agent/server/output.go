@@ -1,10 +1,9 @@
-// Package server is the agent's gRPC server for output, attach, tunnels and the like. Through it, control nodes read an
-// attempt's output from the spool, attach to a program, send input files, open tunnels into a container, list
-// containers and image downloads, and wait for allowlist changes. The server uses a separate port, so that large
-// transfers never delay a heartbeat.
+// Package server is the agent's gRPC server. Control nodes use it to read an attempt's output, attach to a program,
+// send input files and open tunnels into a container. They also use it to list containers and image downloads, and to
+// wait for allowlist changes. The server has its own port, so that large transfers never delay a heartbeat.
 //
 // A Guard checks permissions. Control nodes may make every request, because they have already checked the task's owner.
-// Other agents may only read the output that the leader has assigned to them.
+// Another agent may only read the output that the leader has told it to take over.
 package server
 
 import (
@@ -21,7 +20,8 @@ import (
 	"ecs/proto/ecs/v1/rpc"
 )
 
-// Server implements rpc.OutputServer. Its status codes are
+// Server serves the task output that is stored on this node. It implements rpc.OutputServer, and returns these status
+// codes:
 //
 //	NotFound         the output was never on this node, or it was released or evicted
 //	DataLoss         the output's file is damaged
@@ -34,12 +34,13 @@ type Server struct {
 	guard *Guard
 }
 
-// New returns a server for the output in the spool s. The guard decides who may read. A nil guard allows every caller.
+// New returns a server for the task output that s stores on disk. The guard decides who may read. A nil guard allows
+// every caller.
 func New(s *spool.Spool, guard *Guard) *Server { return &Server{spool: s, guard: guard} }
 
 // Read sends one output stream of a finished or running attempt, in chunks of at most 32 KiB. If the request sets
-// Follow, Read continues until the output stream ends. If the request sets Attached, the caller also receives the
-// output that the spool does not keep. Read returns at once when the caller disconnects.
+// Follow, Read continues until the output stream ends. If the request sets Attached, the caller also receives live
+// output that exceeds the limit for stored output. Read returns at once when the caller disconnects.
 func (s *Server) Read(q *ecsv1.OutputRequest, to grpc.ServerStreamingServer[ecsv1.OutputChunk]) error {
 	tok := task.AttemptID{
 		Task:    task.ID(q.GetToken().GetTask()),
@@ -51,7 +52,7 @@ func (s *Server) Read(q *ecsv1.OutputRequest, to grpc.ServerStreamingServer[ecsv
 			return err
 		}
 	}
-	// Send copies the data before it returns, so the spool may reuse its buffer.
+	// to.Send copies the data before it returns, so s.spool may reuse the chunk's buffer afterwards.
 	send := func(c spool.Chunk) error {
 		return to.Send(&ecsv1.OutputChunk{
 			Offset: c.Offset, Data: c.Data, End: c.End, Truncated: c.Truncated, Bytes: c.Bytes,

@@ -26,7 +26,8 @@ var tok = task.AttemptID{Task: "01t", Attempt: 2, Epoch: 9}
 
 func attemptMessage() *ecsv1.Token { return &ecsv1.Token{Task: "01t", Attempt: 2, Epoch: 9} }
 
-// serve starts an output server for a new spool. It returns the spool and a client of the server.
+// serve creates an empty store for task output (a spool), and starts a server for it. It returns the store and a client
+// of the server.
 func serve(t *testing.T) (*spool.Spool, rpc.OutputClient) {
 	t.Helper()
 	s, err := spool.Open(t.TempDir(), 1<<30, slog.New(slog.DiscardHandler))
@@ -158,5 +159,5 @@ func TestACallerThatLeavesEndsItsRead(t *testing.T) {
 	if _, err := stream.Recv(); status.Code(err) != codes.Canceled {
 		t.Errorf("got %v, want Canceled", err)
 	}
-	// The test checks only the caller's side. The cleanup stops the server without waiting for the handler.
+	// The test checks only what the client sees. It does not check that the server's Read method has returned.
 }

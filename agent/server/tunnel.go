@@ -21,8 +21,9 @@ const tunnelPiece = 64 << 10
 
 type tunnelStream = grpc.BidiStreamingServer[ecsv1.TunnelPiece, ecsv1.TunnelPiece]
 
-// Tunnel implements rpc.AttachServer. It relays bytes between a control node and the helper process in a container,
-// without interpreting them. It returns when the helper ends the call or the control node cancels the call.
+// Tunnel relays bytes between a control node and ecs-helper, the process that runs commands and copies files inside a
+// container. Tunnel does not interpret the bytes. It returns when ecs-helper ends the call or the control node cancels
+// the call.
 func (s *AttachServer) Tunnel(stream tunnelStream) error {
 	first, err := stream.Recv()
 	if err != nil {
@@ -34,8 +35,8 @@ func (s *AttachServer) Tunnel(stream tunnelStream) error {
 		if err != nil {
 			return tunnelStatus(err)
 		}
-		// The use begins before the call waits for a frozen container. If the sandbox is being paused because it was
-		// idle, beginning a use cancels that pause.
+		// The sandbox is marked as in use first, because opening the tunnel waits while the container is frozen. If the
+		// container was frozen to pause an idle sandbox, the mark cancels that pause.
 		endUse := meter.Begin()
 		defer endUse()
 	}
@@ -69,8 +70,8 @@ func (s *AttachServer) Tunnel(stream tunnelStream) error {
 	}
 }
 
-// passToHelper writes the data of m and of all further messages on the stream to the helper. It reports no error,
-// because Tunnel learns how the call has ended when it reads from the helper.
+// passToHelper writes the data of m, and of all further messages on the stream, to the ecs-helper process in the
+// container. It returns no error, because Tunnel learns how the call has ended when it reads from that process.
 func passToHelper(ctx context.Context, m *ecsv1.TunnelPiece, stream tunnelStream, helper io.Writer) {
 	received, over := make(chan *ecsv1.TunnelPiece), make(chan error, 1)
 	go wait.Forward(ctx, stream.Recv, received, over)

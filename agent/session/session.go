@@ -42,49 +42,54 @@ var (
 	errUnexpected  = errors.New("unexpected response")
 )
 
-// redirected means that the control node is not the leader. addr is the leader's address, or empty if there is no
-// leader.
+// redirected is the error that means that the contacted control node is not the leader. addr is the leader's address,
+// or empty if there is no leader.
 type redirected struct{ addr string }
 
 func (r *redirected) Error() string { return fmt.Sprintf("not the leader, try %q", r.addr) }
 
-// replaced means that the control node does not respond, and that another control node leads now.
+// replaced is the error that means that the contacted control node does not respond, and another one is now the leader.
 type replaced struct{ by string }
 
 func (r *replaced) Error() string { return fmt.Sprintf("no response in time, and %s leads now", r.by) }
 
-// refused means that the leader does not register this node.
+// refused is the error that means that the leader has refused to register this node.
 type refused struct{ reason string }
 
 func (r *refused) Error() string { return "refused: " + r.reason }
 
-// Attempts is the supervisor of the node's attempts. Its methods fail only after the supervisor has stopped.
+// Attempts starts, stops and tracks the attempts on this node. The agent's supervisor implements it. The methods fail
+// only after the supervisor has stopped.
 type Attempts interface {
 	// Assign starts an attempt.
 	Assign(runner.Assignment) error
 	// Stop ends an attempt at the leader's request. grace is the grace period in the request, or zero if the request
 	// has none.
 	Stop(id task.AttemptID, why *runner.Stopped, grace time.Duration) error
-	// SetHosts replaces an attempt's host allowlist, unless the current allowlist has a higher version. It also
-	// replaces the attempt's headers, unless headers is nil. It does not wait until the container has the changes.
+	// SetHosts replaces an attempt's host allowlist, unless the current allowlist has a higher version. If headers is
+	// not nil, it also replaces the HTTP headers that the agent adds to the attempt's requests. SetHosts does not wait
+	// for the changes to take effect.
 	SetHosts(id task.AttemptID, version uint64, allowed []string, headers *task.Headers) error
-	// Answered handles the leader's acknowledgement of a status. final means that the status reported the attempt's
-	// end. stale means that the task no longer waits for this attempt.
+	// Answered handles the leader's acknowledgement of an attempt's status report. final means that the report was
+	// about the attempt's end. stale means that the leader no longer needs this attempt.
 	Answered(id task.AttemptID, final, stale bool) error
 	// Unsettled returns the running attempts, and the attempts whose result the leader has not acknowledged. If
-	// awaitAbandoned is set, it first waits until all abandoned attempts have ended.
+	// awaitAbandoned is set, it first waits for the end of all abandoned attempts. These are attempts that the agent is
+	// killing without reporting a result.
 	Unsettled(ctx context.Context, awaitAbandoned bool) ([]Unsettled, error)
 }
 
-// Config says how to reach the leader, and which parts of the agent exchange messages with it.
-// Controls, Dial, Now and Leave are described in agent.Config.
+// Config says how to reach the leader, and which parts of the agent exchange messages with the leader. The fields
+// Controls, Dial, Now and Leave are the same as in agent.Config.
 type Config struct {
-	Controls  func() (addrs []string, changed <-chan struct{})
-	Dial      func(ctx context.Context, addr string) (*grpc.ClientConn, error)
-	Now       func() time.Duration
-	Leave     func()
-	Node      func() *task.Node // Node describes this node for a Hello.
-	SpoolFree func() int64      // SpoolFree returns the space for other agents' output. It is nil if none is accepted.
+	Controls func() (addrs []string, changed <-chan struct{})
+	Dial     func(ctx context.Context, addr string) (*grpc.ClientConn, error)
+	Now      func() time.Duration
+	Leave    func()
+	Node     func() *task.Node // Node returns the description of this node that is sent to the leader.
+	// SpoolFree returns how many bytes of task output this node can take over from other agents. The field is nil if
+	// this node takes over no output.
+	SpoolFree func() int64
 	Attempts  Attempts
 	Reporter  *Reporter
 	Lease     *lease.Lease
@@ -98,19 +103,20 @@ type Config struct {
 	Metrics   *metrics.Metrics
 }
 
-// Session keeps this node connected to the leader: it finds the leader, registers or resumes, and
-// starts again when the connection breaks.
+// Session keeps this node connected to the leader. It finds the leader, and registers the node or resumes the node's
+// earlier registration. It starts again when the connection breaks.
 type Session struct {
 	cfg      Config
-	farewell chan struct{}                // Goodbye closes this channel.
+	farewell chan struct{}                // farewell is closed by the Goodbye method.
 	current  atomic.Pointer[leaderStream] // current is the open stream, or nil.
 
-	// Only the goroutine of Run uses these fields. The exception is conns, which the lookout uses while visit runs.
+	// The following fields need no lock, because only the goroutine of Run uses them. The exception is conns, which is
+	// shared with the goroutine that watches for a silent leader (the lookout).
 	conns   *connections
 	targets targets
-	newest  uint64 // newest is the highest known term.
-	epoch   uint64 // epoch is the last known epoch of this node, even if its lease is over.
-	leader  string // leader is the address of the control node that had the last session.
+	newest  uint64 // newest is the highest Raft term that this node has seen.
+	epoch   uint64 // epoch is the number of this node's latest registration, even if that registration has expired.
+	leader  string // leader is the address of the control node with which this node last had a session.
 }
 
 // New returns a Session that is not connected. Run connects it.
@@ -127,8 +133,8 @@ func (s *Session) Leader() (addr string, term uint64, connected bool) {
 	return "", 0, false
 }
 
-// Goodbye tells the leader that all attempts have ended and that the node gives up its lease. Run returns when the
-// leader has responded. Goodbye does not block, and may be called only once.
+// Goodbye tells the leader that all attempts have ended and that the node gives up its lease (its permission to run
+// tasks). Run returns once the leader has responded. Goodbye does not block, and may be called only once.
 func (s *Session) Goodbye() { close(s.farewell) }
 
 // Run keeps a session open until ctx ends, or until the leader has responded to Goodbye.
@@ -147,8 +153,8 @@ func (s *Session) Run(ctx context.Context) {
 	}
 }
 
-// choose returns the next control node to connect to, after a pause if necessary. If no control node is known, choose
-// waits for a change and returns "", and the caller has to call it again.
+// choose returns the address of the next control node to try. It may first pause, to space out retries. If no control
+// node is known, choose waits until the list of control nodes changes. It then returns "", and must be called again.
 func (s *Session) choose(ctx context.Context) string {
 	addrs, changed := s.cfg.Controls()
 	if len(addrs) == 0 && s.leader != "" {
@@ -166,12 +172,12 @@ func (s *Session) choose(ctx context.Context) string {
 	return addr
 }
 
-// After maxWarnings consecutive failures, further failures are logged only at debug level.
+// maxWarnings is how many consecutive failures are logged as warnings. Further failures are logged at debug level.
 const maxWarnings = 10
 
-// handleFailure decides how to continue after a session has ended. It usually keeps the connection, because gRPC
-// notices by itself when a connection is broken. Reconnecting would also hit a leader that has stepped down under load
-// with a handshake from every agent.
+// handleFailure decides how to continue after a session has ended. It usually keeps the connection open, because gRPC
+// notices by itself when a connection is broken. Also, a leader may have stepped down because it is overloaded. If all
+// agents then reconnected, their handshakes would add to that load.
 func (s *Session) handleFailure(addr string, err error) {
 	now := time.Now()
 	var redirect *redirected
@@ -218,14 +224,15 @@ func (s *Session) handleFailure(addr string, err error) {
 // visit runs one session with a control node, and returns the reason why the session ended.
 func (s *Session) visit(ctx context.Context, addr string) error {
 	epoch, void := s.cfg.Lease.Begin()
-	// The leader treats attempts that the Hello does not name as ended. Abandoned attempts are not named, so they have
-	// to end before a new registration.
+	// The first message to the leader (the Hello) lists this node's attempts, and the leader treats all others as
+	// ended. Attempts that the agent is killing are not listed. They must therefore have ended before the node
+	// registers anew, which it does if epoch is 0.
 	running, err := s.cfg.Attempts.Unsettled(ctx, epoch == 0)
 	if err != nil {
 		return err
 	}
 	if wait.IsClosed(void) {
-		return errVoid // The lease has lapsed meanwhile, so the list of attempts is outdated.
+		return errVoid // The node's lease has expired during the wait, so the list of attempts is outdated.
 	}
 	conn, err := s.conns.get(ctx, addr)
 	if err != nil {
@@ -247,13 +254,13 @@ func (s *Session) visit(ctx context.Context, addr string) error {
 		s.current.Store(nil)
 	}
 	if cause := context.Cause(ctx); cause != nil && !errors.Is(err, errSaidGoodbye) {
-		return cause // The stream's error is only a consequence of this cause.
+		return cause // The stream has failed only because ctx was cancelled, so cause is the real reason.
 	}
 	return err
 }
 
-// broken turns the io.EOF of a closed stream into an error that says that the control node has ended the session. It
-// returns other errors unchanged.
+// broken replaces io.EOF with a more helpful error, because io.EOF means that the control node has closed the stream.
+// It returns other errors unchanged.
 func broken(err error) error {
 	if errors.Is(err, io.EOF) {
 		return errors.New("the control node ended the session")

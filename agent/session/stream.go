@@ -24,36 +24,39 @@ import (
 )
 
 const (
-	// openTimeout limits the time to connect.
+	// openTimeout limits how long the agent may take to open a stream to a control node.
 	openTimeout = time.Second
-	// helloTimeout limits the wait for the response to a Hello. If the Welcome came any later, the lease that it grants
-	// would already have lapsed.
+	// helloTimeout limits the wait for the leader's response to the agent's first message (the Hello). The response
+	// grants a lease, a permission to run tasks for a limited time. That time counts from the sending of the Hello, so
+	// a later response would be useless.
 	helloTimeout = task.DefaultLease - task.FenceAhead
 )
 
-// leaderStream is one stream to one control node.
+// leaderStream holds the state of one gRPC stream to the control node that the agent believes to be the leader.
 type leaderStream struct {
 	cfg        *Config
 	targets    *targets
 	farewell   <-chan struct{}
 	addr       string
-	void       <-chan struct{} // void is closed when the Hello is no longer valid.
+	void       <-chan struct{} // void is closed when the node loses its lease. The stream must then end.
 	ctx        context.Context // ctx ends together with the stream.
 	cancel     context.CancelCauseFunc
 	awaitTurn  func(context.Context, task.AttemptID) error
 	client     rpc.SessionsClient
 	stream     rpc.Sessions_SessionClient
-	epoch      uint64 // epoch is the node's last known epoch. The Welcome updates it.
-	term       uint64 // term is the highest known term. The Welcome sets it to the leader's term.
+	epoch      uint64 // epoch is the number of the node's latest registration. The welcome method updates it.
+	term       uint64 // term is the highest known Raft term. The welcome method sets it to the leader's term.
 	heartbeats heartbeats
 	lookout    *lookout
-	images     imageReport // After the Welcome, only the send method uses images.
+	// images tracks which of the node's images the leader has been told about. Once the session is open, only the send
+	// method uses this field.
+	images imageReport
 	// leaving means that the Goodbye message is being sent or was sent. The leader confirms a Goodbye by closing the
 	// stream without an error.
 	leaving atomic.Bool
 }
 
-// open connects, sends the Hello and handles the response.
+// open opens the stream, sends the agent's first message (the Hello) and handles the response.
 func (l *leaderStream) open(ctx context.Context, conn *grpc.ClientConn, epoch uint64, running []Unsettled) error {
 	timeout := time.AfterFunc(openTimeout, func() { l.cancel(errUnreachable) })
 	defer timeout.Stop()
@@ -74,7 +77,7 @@ func (l *leaderStream) open(ctx context.Context, conn *grpc.ClientConn, epoch ui
 		hello.Replaces = new(l.epoch)
 	}
 	if err := stream.Send(&ecsv1.AgentMessage{Kind: &ecsv1.AgentMessage_Hello{Hello: hello}}); err != nil && !errors.Is(err, io.EOF) {
-		// An io.EOF from Send is not handled here, because the following Recv returns the actual reason.
+		// If Send returns io.EOF, this branch is skipped, because the following Recv returns the actual error.
 		return fmt.Errorf("say hello: %w", err)
 	}
 	m, err := stream.Recv()
@@ -100,8 +103,8 @@ func (l *leaderStream) welcome(m *ecsv1.ControlMessage, resumed uint64, sent tim
 	}
 	l.term, l.epoch = m.GetTerm(), m.GetEpoch()
 	l.images = imageReport{asChanges: w.GetImageChanges()}
-	// The lease is saved only if the Welcome has changed it. If every session saved it, a disk that hangs would keep
-	// the agent from handing its tasks back to the leader.
+	// The lease is written to disk only if the leader's response has changed it. If every new session wrote it, a
+	// hanging disk would block the session. The agent could then not hand its tasks back to the leader.
 	if l.epoch != resumed || len(forget) > 0 {
 		l.cfg.Lease.Save()
 	}
@@ -183,7 +186,9 @@ func (l *leaderStream) handleMessages(ctx context.Context, in <-chan *ecsv1.Cont
 			if err != nil && !errors.Is(err, io.EOF) {
 				return fmt.Errorf("send to %s: %w", l.addr, err)
 			}
-			sent = nil // The stream has ended or Goodbye was sent. The received channel will deliver the reason.
+			// The send method has returned, because the stream has ended or Goodbye was sent. The loop goes on until
+			// the received channel says how the stream has ended.
+			sent = nil
 		case err := <-received:
 			if l.leaving.Load() && errors.Is(err, io.EOF) {
 				return errSaidGoodbye
@@ -208,7 +213,7 @@ func (l *leaderStream) handle(m *ecsv1.ControlMessage) (answered bool, err error
 	case m.GetTerm() < l.term:
 		return false, errOldTerm
 	case m.GetTerm() > l.term:
-		return false, errNewTerm // A new term requires a new Hello.
+		return false, errNewTerm // After an election, the agent must open a new session.
 	case m.GetEpoch() != l.epoch:
 		return false, fmt.Errorf("%w: for epoch %d in epoch %d", errUnexpected, m.GetEpoch(), l.epoch)
 	}
@@ -249,7 +254,8 @@ func (l *leaderStream) handle(m *ecsv1.ControlMessage) (answered bool, err error
 		a := kind.Status
 		return false, l.cfg.Attempts.Answered(wire.ToAttemptID(a.GetToken()), a.GetFinal(), a.GetStale())
 	}
-	// An unknown message is safe to ignore, because a newer leader does not rely on the agent understanding it.
+	// A message of an unknown kind comes from a leader with a newer version. It is safe to ignore, because leaders do
+	// not rely on older agents understanding new messages.
 	return false, nil
 }
 
@@ -262,7 +268,8 @@ func (l *leaderStream) assign(a *ecsv1.Assignment) error {
 	if a.GetPaced() {
 		o.AwaitTurn = l.awaitTurn
 	}
-	// The leader may already have counted a warm container as used, so the pool has to report its counts again.
+	// The leader may assume that this attempt uses up a warm container (one that was created in advance). The pool
+	// therefore reports its true counts of warm containers again.
 	l.cfg.Warm.Assigned()
 	return l.cfg.Attempts.Assign(o)
 }
@@ -276,8 +283,8 @@ func stopFor(m *ecsv1.StopAttempt) *runner.Stopped {
 	return s
 }
 
-// send is the only method that writes to the stream after the Hello. It sends heartbeats, and sends statuses between
-// them. It returns nil once it has sent the Goodbye message.
+// send sends heartbeats, and sends the status reports of attempts between the heartbeats. Once the session is open, no
+// other goroutine writes to the stream. send returns nil after it has sent the Goodbye message.
 func (l *leaderStream) send(ctx context.Context) error {
 	l.cfg.Reporter.resend(0)
 	tick := time.NewTicker(task.Heartbeat)
@@ -307,7 +314,8 @@ func (l *leaderStream) send(ctx context.Context) error {
 		case <-l.cfg.Receiver.ResultsReady():
 			err = l.sendTransferResults()
 		case <-asked:
-			// Each session requests the handover once, because a new leader does not know of an earlier request.
+			// This node is leaving, and asks the leader to have other agents take over its stored output. The request
+			// is sent once in each session, because a new leader does not know of an earlier request.
 			asked = nil
 			err = l.stream.Send(&ecsv1.AgentMessage{Kind: &ecsv1.AgentMessage_HandOn{HandOn: &ecsv1.HandOn{}}})
 		case <-l.farewell:
@@ -323,9 +331,11 @@ func (l *leaderStream) send(ctx context.Context) error {
 	return err
 }
 
-// sentVersions records which versions of the node's state the heartbeats of this session have sent.
+// sentVersions records what this session's heartbeats have already reported, so that unchanged data is not sent again.
 type sentVersions struct {
-	warm uint64 // warm is the version of the counts of warm containers, or 0 if none were sent.
+	// warm is the version number of the last reported counts of warm containers (containers created in advance). It is
+	// 0 if no counts have been reported.
+	warm uint64
 }
 
 // beat sends a heartbeat, with everything that has changed since the last one.
@@ -346,7 +356,8 @@ func (l *leaderStream) beat(sent *sentVersions) error {
 	return l.stream.Send(&ecsv1.AgentMessage{Kind: &ecsv1.AgentMessage_Heartbeat{Heartbeat: h}})
 }
 
-// sendTransferResults tells the leader how the transfers of output from leaving agents have ended.
+// sendTransferResults tells the leader whether this node has succeeded in copying task output from agents that are
+// leaving the cluster.
 func (l *leaderStream) sendTransferResults() error {
 	return l.cfg.Receiver.SendResults(func(a *ecsv1.Taken) error {
 		return l.stream.Send(&ecsv1.AgentMessage{Kind: &ecsv1.AgentMessage_Taken{Taken: a}})

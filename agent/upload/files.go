@@ -11,13 +11,14 @@ import (
 	"ecs/internal/task"
 )
 
-// filesPatience is how long an upload waits for an object store that accepts no data, if the files would not fit into
-// the spool. The files stay in the container meanwhile.
+// filesPatience is how long an upload waits for an object store that accepts no data. This long wait applies only if
+// the files are too large to be stored on the node instead. The files stay in the container during the wait.
 const filesPatience = 10 * time.Minute
 
-// crowdedTurns is the size of the pool that limits concurrent uploads of more than task.MaxOutputsEntries files. With
-// this size, one owner can run two such uploads, and all owners together can run three. The limit is needed because the
-// names of a million files take 40 MB of memory.
+// crowdedTurns limits how many uploads with more than task.MaxOutputsEntries files run at the same time. It is the size
+// of a shares.Pool, which always keeps a part free for other owners. With a size of 4, one owner can run two such
+// uploads, and all owners together can run three. The limit is needed because the names of a million files take 40 MB
+// of memory.
 const crowdedTurns = 4
 
 // Files is the request to upload the files of a container whose program has ended.
@@ -25,16 +26,18 @@ type Files struct {
 	From  collect.Source
 	Paths []string
 	Bytes int64 // Bytes is the maximum size of the tar.
-	// Silence is how long the collection may go on without adding any data to the tar.
+	// Silence is how long reading the container's files may produce no data before the upload is cancelled.
 	Silence time.Duration
-	// Room is how many bytes the spool could take if the upload fails. If the tar grows beyond that size, the upload
-	// waits much longer (filesPatience) for a failing store.
+	// Room is how many bytes the node could store on its own disk if the upload fails. A larger tar would be lost, so
+	// its upload waits much longer (filesPatience) for a failing object store.
 	Room int64
 }
 
 // Files uploads a container's files as one tar. The error is objectstore.ErrStalled, ErrUnusable, or an error of
-// collect.Outputs. After an error, final is true if a retry is pointless, because the store is unusable or the upload
-// was already allowed to wait for filesPatience.
+// collect.Outputs.
+//
+// After an error, final is true if a retry is pointless. That is the case if the object store is unusable, or if this
+// upload already had the long timeout filesPatience.
 func (a *Attempt) Files(ctx context.Context, f Files) (stored task.Outputs, final bool, err error) {
 	if a.broken != nil {
 		return task.Outputs{}, true, a.broken
@@ -43,8 +46,8 @@ func (a *Attempt) Files(ctx context.Context, f Files) (stored task.Outputs, fina
 	defer turn.leave()
 	stored, final, err = a.tryFiles(ctx, f, turn)
 	if errors.Is(err, errCrowded) {
-		// The upload starts over once it has a turn, because it must not hold one of the node's few buffers while it
-		// waits.
+		// Too many uploads with very many files are running. This upload waits for permission and then starts over. It
+		// does not wait midway, because it would then hold one of the node's few upload buffers.
 		if err = turn.await(ctx); err == nil {
 			stored, final, err = a.tryFiles(ctx, f, turn)
 		}
@@ -57,8 +60,8 @@ func (a *Attempt) Files(ctx context.Context, f Files) (stored task.Outputs, fina
 
 func (a *Attempt) tryFiles(ctx context.Context, f Files, turn *turn) (stored task.Outputs, final bool, err error) {
 	name := objectstore.NewName(task.StreamOutputs)
-	// The Writer uses ctx and not the collection's context, because collect.Outputs may still write the end of the tar
-	// after the collection has timed out.
+	// The Writer gets ctx, and not the context named collecting below. That context ends when reading the files times
+	// out, but collect.Outputs may still have to write the end of the tar then.
 	to := &sink{turn: turn, to: a.uploader.Writer(ctx, a.owner, a.folder, name, 0), room: f.Room, silence: f.Silence}
 	defer to.to.Discard()
 	collecting, cancel := context.WithCancelCause(ctx)
@@ -78,14 +81,16 @@ func (a *Attempt) tryFiles(ctx context.Context, f Files, turn *turn) (stored tas
 
 var errCrowded = errors.New("other tasks are uploading very many files")
 
-// turn is the permission to upload more than task.MaxOutputsEntries files.
+// turn is the permission for one upload to contain more than task.MaxOutputsEntries files. Only a few uploads can hold
+// this permission at the same time.
 type turn struct {
 	among *shares.Pool
 	owner string
 	taken bool
 }
 
-// Crowded implements collect.CrowdSink. It takes a turn if one is free.
+// Crowded is called when an upload turns out to have very many files. It takes the permission for such an upload, or
+// returns errCrowded if other uploads hold all permissions. It implements collect.CrowdSink.
 func (p *turn) Crowded() error {
 	if p.taken = p.taken || p.among.Take(p.owner, 1); !p.taken {
 		return errCrowded
@@ -106,16 +111,20 @@ func (p *turn) leave() {
 	}
 }
 
-// sink writes a tar to the store.
+// sink writes a tar to the object store.
 type sink struct {
 	*turn
-	to      *objectstore.Writer
-	room    int64 // room is how many more bytes the spool could take.
+	to *objectstore.Writer
+	// room is how many more bytes of the tar the node could store on its own disk if the upload fails.
+	room    int64
 	silence time.Duration
-	silent  *time.Timer // silent cancels the collection. It is stopped while a write waits for the store.
+	// silent is the timer that cancels the reading of the files if no data arrives. It is stopped while a write waits
+	// for the object store.
+	silent *time.Timer
 }
 
-// Reserve implements collect.Sink.
+// Reserve accepts n more bytes for the tar. Once the tar is too large to be stored on the node instead, Reserve makes
+// the upload wait longer for a failing object store. It implements collect.Sink.
 func (s *sink) Reserve(n int64) bool {
 	if s.room -= n; s.room < 0 {
 		s.to.Patience = filesPatience
@@ -123,7 +132,7 @@ func (s *sink) Reserve(n int64) bool {
 	return true
 }
 
-// Write implements collect.Sink.
+// Write sends p to the object store. It implements collect.Sink.
 func (s *sink) Write(p []byte) (int, error) {
 	s.silent.Stop()
 	defer s.silent.Reset(s.silence)

@@ -31,8 +31,8 @@ func shown(t *testing.T, ca *pki.CA, role pki.Role, from time.Time) (*tls.Config
 		GetClientCertificate: func(*tls.CertificateRequestInfo) (*tls.Certificate, error) { return &pair, nil }}, &pair
 }
 
-// This test serves the output port in the same way as the daemon does, and connects to it with every kind of
-// certificate.
+// This test starts the agent's gRPC server for task output in the same way as ecs-agent does. It then connects with
+// each kind of client certificate, and checks which connections are accepted.
 func TestTheOutputPortLetsInControlNodesAndAgents(t *testing.T) {
 	now := time.Now()
 	ca, err := pki.NewCA("test", now)
@@ -92,8 +92,8 @@ func TestTheOutputPortLetsInControlNodesAndAgents(t *testing.T) {
 	}
 }
 
-// letIn reports whether the port accepts a connection. Under TLS 1.3 a client learns of a
-// refusal at its first read.
+// letIn reports whether the server at addr accepts a TLS connection. It also reads from the connection, because under
+// TLS 1.3 a client learns only at its first read that its certificate was refused.
 func letIn(t *testing.T, addr string, c *tls.Config) bool {
 	t.Helper()
 	d := tls.Dialer{NetDialer: &net.Dialer{Timeout: 5 * time.Second}, Config: c}

@@ -171,15 +171,15 @@ func (o *options) run(ctx context.Context, log *slog.Logger, ring *telemetry.Rin
 	}
 	if err == nil && leaving.preempted() {
 		log.Info("waiting for the machine to be switched off")
-		// The process waits only if there was no error. After an error it exits, so that systemd starts the agent
-		// again.
+		// The machine is about to be switched off. The process waits for that instead of exiting, because systemd would
+		// start the agent again. After an error the process does exit, so that the agent is restarted.
 		err = node.AwaitEnd(process)
 	}
 	return err
 }
 
-// spoolLimit returns the size limit of the spool. It lowers the default limit on a small disk, because the output of
-// one owner could otherwise fill that disk.
+// spoolLimit returns how many bytes of task output the node may store on its disk. On a small disk, it lowers the
+// default to a quarter of the disk's size. The output of one owner's tasks could otherwise fill that disk.
 func (o *options) spoolLimit() int64 {
 	if sample, ok := disk.Measure(o.DataDir); ok && o.spoolSize == defaultSpoolSize {
 		return min(defaultSpoolSize, sample.Size.Bytes/4)
@@ -202,7 +202,8 @@ func (o *options) exported() *measure.Metrics {
 	return m
 }
 
-// outerFence returns the client of ecs-fence, or nil if no fence is configured.
+// outerFence returns a client of ecs-fence, the separate process that kills containers whose lease has ended. It
+// returns nil if --fence-socket is empty.
 func (o *options) outerFence(log *slog.Logger) *fence.Client {
 	if o.fenceSocket == "" {
 		log.Warn("no fence is configured (--fence-socket is empty): a task that blocks the first process of its container " +
@@ -220,7 +221,7 @@ func errorText(err error) string {
 	return err.Error()
 }
 
-// service runs until its context ends.
+// service is a background job of the agent's process. It runs until its context ends.
 type service func(context.Context) error
 
 // runUntilLeft runs the agent until it has left the cluster. The services keep running until the agent has stopped.
@@ -246,7 +247,7 @@ func runUntilLeft(ctx context.Context, a *agent.Agent, services []service) error
 }
 
 // notReady returns a function that publishes through gossip why this node cannot register yet. The function also
-// publishes the node's name, because the replicated state has no name for a node that has not registered.
+// publishes the node's name, because the control nodes otherwise learn the name only when the node registers.
 func (o *options) notReady(members *gossip.Members) func(why string) {
 	return func(why string) {
 		members.Update(func(m *gossip.Member) {
@@ -268,7 +269,8 @@ func (o *options) gossip(ctx context.Context, log *slog.Logger, measured *metric
 	}, err
 }
 
-// controls returns the gRPC addresses of the control nodes that gossip knows.
+// controls returns the gRPC addresses of the control nodes that are known through gossip. It also returns a channel
+// that is closed when the addresses may have changed.
 func controls(members *gossip.Members) ([]string, <-chan struct{}) {
 	changed := members.ControlsChanged() // Get the channel before the list, so that no change is missed.
 	var addrs []string
@@ -278,8 +280,8 @@ func controls(members *gossip.Members) ([]string, <-chan struct{}) {
 	return addrs, changed
 }
 
-// grace converts a duration from the settings, where 0 means no time at all, for agent.Config. There, 0 would select
-// the default, and a negative value means no time at all.
+// grace converts a duration from a command-line flag to the form that agent.Config expects. In a flag, 0 means "do not
+// wait". In agent.Config, 0 selects the default, and a negative value means "do not wait".
 func grace(d time.Duration) time.Duration {
 	if d == 0 {
 		return -1
@@ -301,7 +303,7 @@ func (o *options) serveOutput(ctx context.Context, listener net.Listener, guard 
 	return nil
 }
 
-// closeEngine closes the connections to the engine.
+// closeEngine closes the connections to the container engine. It allows 15 seconds for that, even if ctx has ended.
 func closeEngine(ctx context.Context, engine *direct.Runtime) error {
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), 15*time.Second)
 	defer cancel()

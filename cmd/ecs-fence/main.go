@@ -1,5 +1,5 @@
 // Command ecs-fence kills the containers of this machine's tasks at their deadlines. It runs outside the containers,
-// and works even if the agent or the engine is down. Package ecs/agent/runtime/fence describes how it works.
+// and works even if the agent or Docker is down. Package ecs/agent/runtime/fence describes how it works.
 package main
 
 import (
@@ -24,7 +24,7 @@ func main() {
 	os.Exit(program().Main(os.Args[1:], os.Stdout, os.Stderr, signals))
 }
 
-// options are the settings of a fence.
+// options holds the command-line settings of ecs-fence.
 type options struct {
 	socket, stateDir string
 	uid              func() int

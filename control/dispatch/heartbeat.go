@@ -9,12 +9,12 @@ import (
 	ecsv1 "ecs/proto/ecs/v1"
 )
 
-// silentAfter is how long a connected agent may be silent before no more tasks are placed on it. The agent's running
-// tasks are not affected, because they continue until the lease expires.
+// silentAfter is how long a connected agent may send no heartbeat before the leader stops placing tasks on it. Tasks
+// that already run on the agent are not affected by this limit. They continue until the agent's lease expires.
 const silentAfter = 2500 * time.Millisecond
 
-// receiveHeartbeat records what a heartbeat reports, and requests a check that this node still leads. The heartbeat
-// gets its response after that check. receiveHeartbeat does not block.
+// receiveHeartbeat records what an agent's heartbeat reports. It also requests a check that this control node is still
+// the leader, because the heartbeat is answered only after that check. receiveHeartbeat does not block.
 func (s *session) receiveHeartbeat(h *ecsv1.Heartbeat) {
 	if h.GetHasImages() {
 		s.images.Replace(h.GetImages())
@@ -30,8 +30,9 @@ func (s *session) receiveHeartbeat(h *ecsv1.Heartbeat) {
 	s.lead.checks.ask(s.beats, h.GetNumber())
 }
 
-// answerHeartbeat renews the lease and responds to a heartbeat whose leadership check has finished. Only the write
-// method may call it.
+// answerHeartbeat renews the agent's lease and responds to the agent's heartbeat. c is the result of checking that this
+// control node is still the leader. answerHeartbeat writes to the stream, so only the goroutine of session.write may
+// call it.
 func (s *session) answerHeartbeat(c check) error {
 	if c.err != nil {
 		return c.err
@@ -69,7 +70,8 @@ func (s *session) addSession() {
 	}
 	s.lastHeartbeat = s.cfg.Now()
 	s.lead.mu.sessions[s.node] = s
-	// Open is called under the lock, so that the newest session also owns the node's newest image report.
+	// Open replaces the record of the node's images. It is called under the lock, so that if two sessions of a node
+	// start together, the session that stays also owns that record.
 	s.images = s.lead.images.Open(s.node)
 	s.lead.notifyLocked()
 }
@@ -95,7 +97,8 @@ func (s *session) heartbeatAnswered() {
 	s.lastHeartbeat = now
 }
 
-// maxWarm limits how many different shapes of warm containers the leader records for one agent.
+// maxWarm limits how many kinds of warm containers the leader records for one agent. A warm container is created in
+// advance, and its kind (shape) is a hash of the settings that it was created with.
 const maxWarm = 256
 
 func (s *session) setWarm(list []*ecsv1.Parked) {
@@ -111,7 +114,8 @@ func (s *session) setWarm(list []*ecsv1.Parked) {
 	}
 }
 
-// takeWarmLocked counts a warm container as used, without waiting for the agent to report its use.
+// takeWarmLocked subtracts one from the agent's count of warm (pre-created) containers whose settings have the hash
+// shape. The leader thus need not wait for the agent to report that a task has used the container.
 func (s *session) takeWarmLocked(shape uint64) {
 	if s.warm[shape] == 0 {
 		return
@@ -128,8 +132,8 @@ func (s *session) draining() bool {
 	return n != nil && n.Drain
 }
 
-// endSession ends the session of a node that was declared lost. It also signals that the result of Hints may have
-// changed.
+// endSession ends the session of a node that was declared lost. It also wakes the goroutines that wait for a change in
+// Hints, the information about agents that placement uses.
 func (t *leadership) endSession(node task.NodeID) {
 	t.mu.Lock()
 	defer t.mu.Unlock()

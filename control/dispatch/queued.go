@@ -7,14 +7,15 @@ import (
 	"ecs/internal/task"
 )
 
-// maxQueuesRead limits the groups of waiting tasks that are read for one heartbeat.
+// maxQueuesRead limits how many waiting tasks queuedOwners examines for one heartbeat. It examines only the first task
+// of each group with equal needs.
 const maxQueuesRead = 256
 
-// queuedOwners returns up to two owners whose waiting tasks could go to a node if that node were healthy. It returns
-// nothing for a healthy node.
+// queuedOwners returns up to two owners whose waiting tasks could run on an unhealthy node once that node recovers. It
+// returns nothing for a healthy node.
 //
-// A sandbox that has filled the node's disk gets less time to clean up if another owner waits. Two names are enough,
-// because at least one of them is not the owner of that sandbox.
+// The agent uses the names when a sandbox has filled its disk. The sandbox gets less time to free space if a different
+// owner is waiting for the node. Two names are enough, because at most one of them is the sandbox's owner.
 func queuedOwners(sn *state.Snapshot, id task.NodeID) (owners []string) {
 	node := sn.Node(id)
 	if node == nil || node.Unfit == "" || node.Drain {

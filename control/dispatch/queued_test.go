@@ -24,7 +24,8 @@ func TestAnUnhealthyNodeLearnsWhoWaitsForIt(t *testing.T) {
 			b.propose(state.Submit{Task: &task.Task{ID: task.ID(owner), Owner: owner, Spec: spec}})
 		}
 		for unfit, want := range map[string][]string{"": nil, "its disk is full": {"bob", "dan"}} {
-			for n := range uint64(2) { // The first heartbeat is answered before its reason is committed.
+			// Two heartbeats are needed, because the leader answers the first before it has stored the node's health.
+			for n := range uint64(2) {
 				beat := &ecsv1.Heartbeat{Number: n, Unfit: unfit}
 				a.in <- &ecsv1.AgentMessage{Kind: &ecsv1.AgentMessage_Heartbeat{Heartbeat: beat}}
 				time.Sleep(time.Second)

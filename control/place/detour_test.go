@@ -15,26 +15,28 @@ import (
 	"ecs/test/harness/scale"
 )
 
-// fleet simulates agents for the real state machine, Planner and Referee.
+// fleet simulates the agents of a cluster. It runs them against the real state machine, Planner and Referee.
 type fleet struct {
 	*world
 	now     time.Time
 	planner *place.Planner
 	referee *place.Referee
 	reports map[time.Time][]state.Command
-	// fails returns how and after what time a node fails to start a task. The outcome is empty if it starts.
+	// fails decides whether a node fails to start a task. It returns the outcome of the failure and the time until the
+	// failure is reported. An empty outcome means that the task starts.
 	fails func(task.NodeID, *task.Task) (task.Outcome, time.Duration)
-	blame task.Blame // of the failed starts, if not task.BlameNode
+	blame task.Blame // blame is the cause that failed starts report. If it is empty, they report task.BlameNode.
 	runs  time.Duration
 	ids   []task.ID
-	aside map[task.NodeID]bool // at any time
+	// aside holds every node that was ever set aside, which means that placement avoided it after a failed start.
+	aside map[task.NodeID]bool
 }
 
 const tick = 100 * time.Millisecond
 
 func nodeID(i int) task.NodeID { return task.NodeID(fmt.Sprintf("n%04d", i)) }
 
-// newFleet returns nodes that have room for two tasks each.
+// newFleet returns a fleet with the given number of nodes. Each node has room for two tasks.
 func newFleet(t *testing.T, nodes int) *fleet {
 	f := &fleet{world: newWorld(t), now: time.Unix(2e9, 0), referee: place.NewReferee(), reports: map[time.Time][]state.Command{}, runs: 3 * time.Second, aside: map[task.NodeID]bool{}}
 	f.commit(state.UseLogVersion{LogVersion: version.Log})
@@ -105,7 +107,8 @@ func TestAThousandNodesOfWhichFiftyAreBrokenBesideATeamWithBadTasks(t *testing.T
 		rng, f := rand.New(rand.NewPCG(seed, 0)), newFleet(t, 1000)
 		order, faults := rng.Perm(1000), map[task.NodeID]int{}
 		if seed%2 == 0 {
-			slices.Sort(order) // placement prefers these among equal nodes
+			// This makes the first 50 nodes the broken ones. Placement prefers them when nodes are otherwise equal.
+			slices.Sort(order)
 		}
 		for _, i := range order[:50] {
 			faults[nodeID(i)] = rng.IntN(1000)
@@ -120,7 +123,7 @@ func TestAThousandNodesOfWhichFiftyAreBrokenBesideATeamWithBadTasks(t *testing.T
 			}
 			return "", 0
 		}
-		// The cluster is nearly empty at first, and then has more tasks than room.
+		// The cluster is nearly empty in the first rounds. Later rounds submit more tasks than it has room for.
 		for _, n := range []int{1, 10, 100, 1500, 500, 100} {
 			f.add("bad", "r.test/app", 100)
 			f.add("ann", "r.test/app", n)
@@ -140,7 +143,8 @@ func TestAThousandNodesOfWhichFiftyAreBrokenBesideATeamWithBadTasks(t *testing.T
 				t.Errorf("seed %d: the healthy node %s was set aside", seed, n)
 			}
 		}
-		if len(f.aside) < 30 { // the others got only bad tasks
+		// Not all 50 broken nodes are detected. Some get only tasks of the owner "bad", which fail on every node.
+		if len(f.aside) < 30 {
 			t.Errorf("seed %d: only %d nodes were set aside", seed, len(f.aside))
 		}
 	}
@@ -148,7 +152,7 @@ func TestAThousandNodesOfWhichFiftyAreBrokenBesideATeamWithBadTasks(t *testing.T
 
 func TestWhatWaitsForTheOtherNodeWhenThatIsFull(t *testing.T) {
 	for name, tt := range map[string]struct {
-		owner       string // of the tasks that fill the other node
+		owner       string // owner owns the tasks that fill the healthy node.
 		fails, want task.Outcome
 	}{
 		"a likely mistake":                    {"bob", task.StartFailed, task.StartFailed},

@@ -13,37 +13,40 @@ import (
 )
 
 const (
-	// maxPassedOn limits how many attempts of a task may be passed on to another node without costing a retry. The
-	// limit applies to the task's whole life, across all its retries.
+	// maxPassedOn limits how often a task that has failed to start may be tried again without using up one of its
+	// retries. The limit applies to the task's whole life.
 	maxPassedOn = 2 * (usualTries + panelSize)
-	// A task is given up once at least two of its image pulls have timed out and have together taken maxPulling. Its
-	// image is then probably too large.
+	// maxPulling limits the total time of a task's image pulls that have timed out. Once at least two such pulls have
+	// reached this limit together, no further node is tried. The image is then probably too large.
 	maxPulling = 10 * time.Minute
-	// If another node has failed in the same way less than sharedWithin before an attempt was placed, or at any later
-	// time, the two failures count as having a common cause.
+	// sharedWithin decides whether the same failure on two nodes has a common cause, such as a registry that is down.
+	// The cause counts as common unless the other node's failure came more than sharedWithin before the failed attempt
+	// was placed.
 	sharedWithin = 10 * time.Second
-	// A batch in which no item has started is hopeless once hopelessItems of its items have failed on every node that
-	// they tried. Such a batch is also hopeless once it has failed on at least hopelessNodes nodes, and these are more
-	// than three quarters of the nodes that could run it.
+	// These limits apply to a batch in which no item has started yet. When either limit is reached, items that fail to
+	// start are no longer tried on other nodes. hopelessItems counts the items that have failed on every node they
+	// tried. hopelessNodes counts the nodes on which items have failed. Those nodes must also be more than three
+	// quarters of the nodes that could run the batch.
 	hopelessItems, hopelessNodes = 8, 20
-	// These constants limit how many failures, batches and reasons for each batch a Referee remembers.
+	// These constants limit the memory of a Referee. They are the most failed starts, the most batches, and the most
+	// failure reasons per batch that it remembers.
 	rememberedFailures, rememberedBatches, rememberedReasons = 1 << 15, 1 << 10, 32
 )
 
-// Referee makes two decisions for the leader. When a task fails to start, the Referee decides whether the task is
-// passed on to another node. When the task starts later, the Referee decides whether that start is evidence against the
-// nodes that have failed.
+// Referee makes two decisions for the leader. When a task fails to start, the Referee decides whether another node
+// should try. When the task then starts elsewhere, the Referee decides whether the earlier nodes are to blame for their
+// failures.
 //
-// The Referee's records only serve to avoid needless attempts and false evidence, so each leader begins with a new
-// Referee. A Referee is safe for concurrent use.
+// The Referee's records are not replicated, and each leader begins with an empty Referee. That is acceptable, because
+// the records only help to avoid needless attempts and wrong blame. A Referee is safe for concurrent use.
 type Referee struct {
 	mu       sync.Mutex
 	failures *simplelru.LRU[failureKey, *failure]
 	batches  *simplelru.LRU[task.ID, *batchRecord]
 }
 
-// failureKey identifies a kind of failed start on a node. A key with an empty node stands for tasks that no node could
-// start.
+// failureKey identifies a failed start by its node, its kind of task and its outcome. If node is empty, the key stands
+// for a task that failed on every node that it tried.
 type failureKey struct {
 	node    task.NodeID
 	work    task.Work
@@ -57,10 +60,10 @@ func keyOf(t *task.Task, node task.NodeID, o task.Outcome) failureKey {
 // failure describes the most recent failed start with a given failureKey.
 type failure struct {
 	at     time.Time
-	start  uint64 // start is the result of startOf, which identifies the program and how it is started.
+	start  uint64 // start is a hash of the task's image, program, user and working directory.
 	healed bool   // healed means that the node has since started the same program successfully.
-	// diskWasShort keeps the node from being set aside for this failure. The node stops taking tasks by itself while it
-	// is short of disk space.
+	// diskWasShort means that the node was short of disk space. The node is not blamed for such a failure, because it
+	// stops taking tasks by itself until it has space again.
 	diskWasShort bool
 }
 
@@ -69,7 +72,8 @@ type batchRecord struct {
 	started bool
 	nodes   map[task.NodeID]bool
 	givenUp int
-	reasons map[string]task.Outcome // reasons has the failure reasons of the items that were given up.
+	// reasons maps an error message to its outcome. It holds the failures of the items that no node could start.
+	reasons map[string]task.Outcome
 }
 
 // NewReferee returns a Referee that remembers nothing.
@@ -108,7 +112,7 @@ func (f *Referee) Complete(sn *state.Snapshot, report state.Command, now time.Ti
 	return report
 }
 
-// failed notes that the live attempt of a task has not started, and reports whether another node should try.
+// failed records that the task's current attempt has failed to start. It reports whether another node should try.
 func (f *Referee) failed(sn *state.Snapshot, t *task.Task, r *task.Result, now time.Time) bool {
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -139,8 +143,8 @@ func worthPassingOn(sn *state.Snapshot, d detour, r *task.Result) bool {
 	}
 	repeated := slices.ContainsFunc(d.failed[:len(d.failed)-1], func(a task.Attempt) bool { return a.Node == last.Node && a.Outcome == last.Outcome })
 	mistake, retried := d.mistake(sn) != nil, !t.RunsOnce() && t.Spec.InfrastructureRetries > 0
-	// An attempt receives the task's input files once it has its image. A caller who expects no retry does not send the
-	// files again.
+	// The caller sends the task's input files once the attempt has its image, which ImageDigest shows. A further
+	// attempt would need the files again, but a caller who expects no retry sends them only once.
 	tookFiles := t.Spec.AwaitFiles && t.Batch == "" && t.StoredFiles == nil && r.ImageDigest != ""
 	if len(d.failed) >= usualTries+panelSize || free >= maxPassedOn || mistake && repeated || tookFiles && (mistake || !retried) {
 		return false
@@ -152,8 +156,9 @@ func worthPassingOn(sn *state.Snapshot, d detour, r *task.Result) bool {
 	if _, took := d.timeOf(task.Interrupted); mistake {
 		return best == untried || best == interruptedOnce && took < slowStart
 	}
-	// A task that has retries must spend one of them for a second try on the same node. The exception is a task with
-	// Spec.Exec, because calls into it may be waiting for its start.
+	// Trying an untried node costs no retry. After an interruption, a task that has retries must use one of them
+	// to try the same node again. Tasks with Spec.Exec are exempt, because a client's exec call may be waiting for the
+	// task to start.
 	return best == untried || best != ruledOut && (r.Outcome != task.Interrupted || !retried || t.Spec.Exec)
 }
 
@@ -167,8 +172,9 @@ func (d detour) timeOf(o task.Outcome) (n int, took time.Duration) {
 	return n, took
 }
 
-// StartedOffline notes that an attempt has started from its node's cached copy of the image, although that node could
-// not reach the registry either. StartedOffline must be called before Complete gets the same report.
+// StartedOffline records that a node could not reach the registry, but has started an attempt from a cached image. Such
+// a start must not count against other nodes that could not reach the registry. The caller must call StartedOffline
+// before it passes the agent's report of the start to Complete.
 func (f *Referee) StartedOffline(sn *state.Snapshot, id task.AttemptID, now time.Time) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -179,19 +185,19 @@ func (f *Referee) StartedOffline(sn *state.Snapshot, id task.AttemptID, now time
 	}
 }
 
-// failedStarts are the outcomes with which a task can be passed on.
+// failedStarts lists the outcomes of a failed start after which another node may try the task.
 var failedStarts = []task.Outcome{task.ImageNotFound, task.ImageDenied, task.ImageUnavailable, task.ImageInvalid, task.PullTimedOut, task.StartFailed, task.Interrupted}
 
-// started notes that a task's live attempt has started. It returns the numbers of the earlier attempts whose nodes are
-// to blame for their failures.
+// started records that the task's current attempt has started. It returns the numbers of the earlier attempts that have
+// failed through the fault of their node.
 func (f *Referee) started(t *task.Task) (disproved []int32) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	live := t.Live()
 	if b, ok := f.batches.Peek(t.Batch); ok {
 		b.started = true
-		// The items of a batch share their image, so this start disproves the recorded image failures. StartFailed
-		// reasons remain valid, because the items can run different programs.
+		// All items of a batch use the same image. This start shows that the image works, so the failures that concern
+		// the image are forgotten. StartFailed entries are kept, because the items can run different programs.
 		maps.DeleteFunc(b.reasons, func(_ string, o task.Outcome) bool { return o != task.StartFailed })
 	}
 	if f.failures.Len() > 0 {
@@ -229,8 +235,8 @@ func (f *Referee) batchOf(sn *state.Snapshot, t *task.Task) *batchRecord {
 	return b
 }
 
-// hopeless notes an item's failed start. It reports whether other items of the batch have shown that no other node
-// would do better. b may be nil.
+// hopeless records that an item of the batch has failed to start. It reports whether trying another node is pointless,
+// judging by the failures of the batch's other items. b may be nil.
 func (b *batchRecord) hopeless(sn *state.Snapshot, d detour, r *task.Result) bool {
 	switch {
 	case b == nil:
@@ -240,8 +246,8 @@ func (b *batchRecord) hopeless(sn *state.Snapshot, d detour, r *task.Result) boo
 	case b.started:
 		return false
 	case b.givenUp >= hopelessItems:
-		// The item is given up only if it failed like the earlier items. Otherwise a broken node's own failure would
-		// hide the caller's mistake.
+		// The item is given up only if its outcome matches that of an earlier item. A different outcome may come from a
+		// broken node. If the item ended with that outcome, the caller would not see the real mistake in the batch.
 		return slices.Contains(slices.Collect(maps.Values(b.reasons)), r.Outcome)
 	}
 	if b.nodes[d.task.Live().Node] = true; len(b.nodes) < hopelessNodes {

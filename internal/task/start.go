@@ -6,8 +6,8 @@ import (
 	"time"
 )
 
-// Blame is an agent's statement that the program of an attempt has certainly not started. Its value says where the
-// cause may lie.
+// Blame says whether the task or the node has caused a failed start. An agent sets a Blame only if it is certain that
+// the attempt's program has not started.
 type Blame string
 
 // These are the values of Blame. Blame is empty if the program may have started. It is also empty in the reports of
@@ -17,8 +17,8 @@ const (
 	BlameTask Blame = "task"
 	// BlameNode means that another node may succeed.
 	BlameNode Blame = "node"
-	// BlameDisk is like BlameNode, but the node was short of disk space. The failure therefore does not show that the
-	// node is unable to start this kind of task.
+	// BlameDisk means that the node was short of disk space, and that another node may succeed. Unlike BlameNode, it
+	// does not suggest that the node is unable to start this kind of task.
 	BlameDisk Blame = "disk"
 )
 
@@ -36,8 +36,9 @@ func (o Outcome) LikelyMistake() bool {
 // OfRegistry reports whether the outcome is a failed start that concerns a whole registry rather than a single image.
 func (o Outcome) OfRegistry() bool { return o == ImageUnavailable || o == PullTimedOut }
 
-// PassedOn returns the task's latest run of consecutive ended attempts that were passed on to another node (see
-// Attempt.PassedOn). The oldest attempt comes first. Attempts from before the task was last resumed are not included.
+// PassedOn returns the task's most recent consecutive attempts that failed to start and left the task to another node.
+// The oldest attempt comes first. The current attempt is not included, and neither are attempts from before the task
+// was last resumed.
 func (t *Task) PassedOn() []Attempt {
 	ended := t.Attempts
 	if t.Live() != nil {
@@ -50,14 +51,14 @@ func (t *Task) PassedOn() []Attempt {
 	return ended[first:]
 }
 
-// Work describes a kind of task that a node can fail to start. A Work always belongs to one owner, because a caller who
-// runs a registry can make starts fail on any node. The failures of one owner's tasks must therefore not count as
-// evidence about the tasks of another owner.
+// Work describes a kind of task that a node can fail to start. A Work covers the tasks of only one owner. The reason is
+// that a user who runs a registry can make starts fail on any node on purpose. Such failures must not keep the tasks of
+// other owners off that node.
 type Work struct {
 	Owner string
 	// At most one of Registry and Image is set. If neither is set, the Work includes tasks with any image.
-	Registry string   // Registry is compared with the result of Spec.Registry.
-	Image    string   // Image is compared with the result of Spec.PinnedImage.
+	Registry string   // If Registry is set, the Work includes only tasks whose image is in this registry.
+	Image    string   // If Image is set, the Work includes only tasks whose Spec.PinnedImage equals it.
 	Features Features // The Work includes only tasks that need all of these features.
 }
 
@@ -73,14 +74,14 @@ func WorkOf(t *Task, o Outcome) Work {
 	return Work{Owner: t.Owner, Image: t.Spec.PinnedImage()}
 }
 
-// Includes reports whether the task is of this kind.
+// Includes reports whether t is one of the tasks that w describes.
 func (w Work) Includes(t *Task) bool {
 	return w.Owner == t.Owner && (w.Registry == "" || w.Registry == t.Spec.Registry()) &&
 		(w.Image == "" || w.Image == t.Spec.PinnedImage()) && (w.Features == 0 || w.Features&^t.Features() == 0)
 }
 
-// DefaultRegistry stands for the registry of image names that contain no host. Each agent has its own setting for which
-// registry that is.
+// DefaultRegistry is the placeholder for the registry of an image whose name contains no host. The actual registry is a
+// setting of each agent.
 const DefaultRegistry = "default"
 
 // Registry returns the host in the image's name, or DefaultRegistry if the name contains no host.
@@ -91,20 +92,21 @@ func (s *Spec) Registry() string {
 	return DefaultRegistry
 }
 
-// SetAside records that a node has failed to start a task which another node then started. The node gets no tasks of
-// this kind while other nodes can run them, except for one task at a time as a trial. The times in the record come from
-// the leader's wall clock.
+// SetAside records that a node has failed to start a task which another node then started. The failed node gets no more
+// tasks of this kind while other nodes can run them. From time to time it gets a single task as a trial, to see whether
+// it has recovered. The times in the record come from the leader's wall clock.
 type SetAside struct {
 	Work
 	Outcome Outcome
 	Reason  string
 	Since   time.Time
-	TrialAt time.Time // TrialAt is when the next trial is due.
-	Trials  int       // Trials counts the trials that have failed.
+	TrialAt time.Time // TrialAt is when the node may next get a task to test whether it has recovered.
+	Trials  int       // Trials counts how many of these tests have failed.
 }
 
-// Expires returns when the record is dropped if no task arrives for a trial. A single failure may have been temporary,
-// so a record without failed trials is dropped before the alert ECSAgentSetAside fires.
+// Expires returns when the record is dropped if no task arrives to test the node again. A record of a single failure
+// expires sooner, because that failure may have been temporary. It is then gone before the monitoring alert
+// ECSAgentSetAside fires.
 func (s *SetAside) Expires() time.Time {
 	if s.Trials == 0 {
 		return s.TrialAt.Add(3 * time.Minute)
@@ -112,7 +114,7 @@ func (s *SetAside) Expires() time.Time {
 	return s.TrialAt.Add(30 * time.Minute)
 }
 
-// SetAsideFor reports whether the node is set aside for work that includes the task.
+// SetAsideFor reports whether placement should avoid the node for t, because the node has failed to start such tasks.
 func (n *Node) SetAsideFor(t *Task) bool {
 	return slices.ContainsFunc(n.SetAside, func(s SetAside) bool { return s.Includes(t) })
 }

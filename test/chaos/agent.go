@@ -38,8 +38,8 @@ const (
 	programCommand = "program"
 )
 
-// processAgent is ecs-agent with the engine of package procs. Everything else is the same
-// as in ecs-agent.
+// processAgent is a variant of ecs-agent that runs tasks as plain processes (see package procs) instead of containers.
+// Otherwise it works like ecs-agent.
 type processAgent struct {
 	identity.Place
 	identity.Trust
@@ -152,7 +152,7 @@ func (o *processAgent) live(ctx context.Context, a *agent.Agent, grpcServer *grp
 	return err
 }
 
-// tell writes the same response as the readyz endpoint of ecs-agent.
+// tell answers a health check with the same response as the readyz endpoint of ecs-agent.
 func tell(w http.ResponseWriter, s agent.Status) {
 	if !s.Connected {
 		http.Error(w, "no session with a leader", http.StatusServiceUnavailable)

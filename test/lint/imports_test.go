@@ -1,5 +1,5 @@
-// Package lint checks rules for the source code that the compiler does not: which
-// package may import which, and what the pure core may not do.
+// Package lint checks rules for the source code that the compiler does not check. For example, it checks which package
+// may import which, and that the packages that make decisions use no clock, network or randomness.
 package lint
 
 import (
@@ -56,11 +56,11 @@ func list(t *testing.T) map[string]pkg {
 	return all
 }
 
-// below reports whether path is the package top or a package in its tree.
+// below reports whether the import path is top itself or a subpackage of top.
 func below(path, top string) bool { return path == top || strings.HasPrefix(path, top+"/") }
 
-// isTestSupport reports whether a package exists only for tests. Outside test/, such a package
-// is called fake, or its name ends in "test".
+// isTestSupport reports whether a package exists only for tests. That is true for all packages under test/. Elsewhere,
+// such a package is called fake, or its name ends in "test".
 func isTestSupport(path string) bool {
 	name := filepath.Base(path)
 	return below(path, "ecs/test") || name == "fake" || strings.HasSuffix(name, "test") && name != "loadtest"
@@ -86,7 +86,8 @@ func TestImportsPointInward(t *testing.T) {
 		}
 		for _, dep := range p.Deps {
 			for _, bad := range to {
-				if below(dep, bad) && !(below(from, bad) && below(dep, from)) { // a package may use its own parts
+				// A package may always depend on its own subpackages.
+				if below(dep, bad) && !(below(from, bad) && below(dep, from)) {
 					t.Errorf("%s depends on %s", from, dep)
 				}
 			}
@@ -116,11 +117,13 @@ func TestImportsPointInward(t *testing.T) {
 	never("ecs/agent/images", "ecs/agent/health")
 	never("ecs/agent/runtime/container", "ecs/agent/runtime/docker", "ecs/agent/runtime/direct", "github.com/docker/docker/client")
 	never("ecs/agent/runtime/docker", "ecs/agent/runtime/direct")
-	// These start in every container, and for every call on files.
+	// These two programs must start quickly, so they avoid large libraries. ecs-init starts in every container, and
+	// ecs-helper starts for every request that reads or writes a container's files.
 	for _, small := range []string{"ecs/cmd/ecs-init", "ecs/cmd/ecs-helper"} {
 		never(small, "regexp", "golang.org/x/text")
 	}
-	// The fence is the last line of defence, so it should have little code that can fail.
+	// ecs-fence kills containers whose lease has ended, even when everything else has failed. It should therefore
+	// contain little code that can fail.
 	never("ecs/cmd/ecs-fence", "google.golang.org", "github.com/prometheus", "github.com/armon", "ecs/proto/ecs")
 	siblings := []string{"ecs/control/dispatch", "ecs/control/place", "ecs/control/replica"}
 	for _, from := range siblings {
@@ -130,7 +133,7 @@ func TestImportsPointInward(t *testing.T) {
 			}
 		}
 	}
-	// These reach the replicated state through interfaces.
+	// The following packages must reach the replicated state through interfaces, without importing its implementation.
 	for _, from := range []string{"ecs/control/auth", "ecs/control/cluster/ca"} {
 		never(from, "ecs/control/peer", "ecs/control/replica")
 	}
@@ -151,13 +154,14 @@ func TestImportsPointInward(t *testing.T) {
 
 func TestEachLibraryHasOneImporter(t *testing.T) {
 	only := map[string][]string{
-		// The benchmark compares the library alone with the complete service.
+		// The load benchmark imports Raft so that it can compare the speed of the bare library with that of ECS.
 		"github.com/hashicorp/raft":           {"ecs/control/replica", "ecs/control/replica/storage", "ecs/test/bench/load"},
 		"github.com/hashicorp/raft-wal":       {"ecs/control/replica/storage", "ecs/test/bench/load"},
 		"github.com/hashicorp/raft-autopilot": {"ecs/control/replica"},
 		"github.com/hashicorp/memberlist":     {"ecs/internal/gossip", "ecs/internal/gossip/gossiptest"},
-		// egress makes the engine's network for tasks, and direct hands the client to docker and egress.
-		// devcluster removes what a cluster created; test/images creates images.
+		// Several packages need the Docker client. egress creates the Docker network for tasks. direct passes the
+		// client to the packages docker and egress. devcluster removes what a cluster has created in Docker, and
+		// test/images builds images.
 		"github.com/docker/docker/client": {"ecs/cmd/ecsctl/images/loopback", "ecs/agent/runtime/docker", "ecs/agent/runtime/egress", "ecs/agent/runtime/direct",
 			"ecs/cmd/ecs-agent", "ecs/ops/devcluster", "ecs/ops/check/doctor", "ecs/test/"},
 	}
@@ -172,8 +176,8 @@ func TestEachLibraryHasOneImporter(t *testing.T) {
 	}
 }
 
-// TestPureCoreReadsNoClock parses the packages that make decisions. Their results must
-// depend only on their arguments, so that all replicas agree.
+// TestPureCoreReadsNoClock checks that the packages that make decisions use no clock, network, randomness or goroutine.
+// Their results must depend only on their arguments, so that all replicas agree.
 func TestPureCoreReadsNoClock(t *testing.T) {
 	all := list(t)
 	forbiddenImport := []string{"net", "os", "log", "log/slog", "math/rand", "math/rand/v2", "crypto/rand", "sync/atomic"}
@@ -187,7 +191,8 @@ func TestPureCoreReadsNoClock(t *testing.T) {
 			}
 			for _, im := range tree.Imports {
 				imported := strings.Trim(im.Path.Value, `"`)
-				// The store publishes its snapshot with one atomic store.
+				// Package state may import sync/atomic, because it publishes each new snapshot through an atomic
+				// pointer.
 				if path == "ecs/control/state" && imported == "sync/atomic" {
 					continue
 				}

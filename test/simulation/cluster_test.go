@@ -30,11 +30,12 @@ func TestOneCallThroughAnyNodeRunsAndAnswers(t *testing.T) {
 	})
 }
 
-// A short task has two log entries: one when it is accepted, which includes its
-// placement, and one with its result. A longer one has another when it starts to run.
+// A short task adds two entries to the Raft log. The first records the task and its placement, and the second records
+// the result. A longer task adds a third entry when it starts to run.
 func TestAShortTaskCostsTwoEntriesOfTheLog(t *testing.T) {
 	simulation.Bubble(t, simulation.Options{}, func(c *simulation.Cluster) {
-		time.Sleep(10 * time.Second) // of simulated time, so that no entry from the cluster's start is counted
+		// Wait until the cluster has finished starting, so that the log entries of the start are not counted.
+		time.Sleep(10 * time.Second)
 		for _, tt := range []struct {
 			program string
 			entries uint64
@@ -45,7 +46,8 @@ func TestAShortTaskCostsTwoEntriesOfTheLog(t *testing.T) {
 					t.Fatal(err)
 				}
 			}
-			c.Settle(time.Minute) // a follower may answer before the leader has applied it
+			// Wait for the leader to apply the last entry, because a follower may return the result earlier.
+			c.Settle(time.Minute)
 			if got, want := c.Leader().Snapshot().Index()-before, 3*tt.entries; got != want {
 				t.Errorf("3 tasks of %s: got %d entries, want %d", tt.program, got, want)
 			}
@@ -54,12 +56,12 @@ func TestAShortTaskCostsTwoEntriesOfTheLog(t *testing.T) {
 	})
 }
 
-// Tasks that are submitted together are placed before they enter the log. The placement
-// of one must be taken into account for the next, and the zones must be balanced.
+// The leader picks a node for each submitted task before the task enters the Raft log. When many tasks arrive together,
+// each choice must take the earlier choices into account. The tasks must also be spread evenly over the zones.
 func TestABurstIsPlacedAtOnceAndEvenly(t *testing.T) {
 	simulation.Bubble(t, simulation.Options{Agents: 6}, func(c *simulation.Cluster) {
 		var all sync.WaitGroup
-		for i := range 30 { // there is capacity for 24
+		for i := range 30 { // The cluster has room for only 24 of these tasks.
 			all.Go(func() {
 				if _, err := c.Client.Submit(context.Background(), fmt.Sprint("key", i), simulation.Script("sleep", "5s")); err != nil {
 					t.Error(err)
@@ -76,7 +78,8 @@ func TestABurstIsPlacedAtOnceAndEvenly(t *testing.T) {
 				t.Errorf("node %s has %d attempts, want 4", n.ID, n.Attempts)
 			}
 		}
-		// Whoever drains a node stops it when the answer has no tasks any more.
+		// The response to a drain request must count the node's attempts correctly on every control node. An operator
+		// stops the drained node as soon as that count is zero.
 		for _, through := range c.Controls {
 			if n, err := through.Drain(c.Agents[0].ID()); err != nil || n.Attempts != 4 {
 				t.Errorf("drained through %s: got %+v, %v, want 4 attempts", through.Name(), n, err)
@@ -129,8 +132,8 @@ func TestTasksOfACrashedNodeRunElsewhere(t *testing.T) {
 	})
 }
 
-// A program that fails is run again after a pause on another node, and the task's state
-// says so. If it is cancelled during a pause it ends at once.
+// A program that fails is run again on another node after a pause. During the pause, the task's state says why it
+// waits. A task that is cancelled during the pause ends at once.
 func TestFailedProgramsAreRunAgain(t *testing.T) {
 	simulation.Bubble(t, simulation.Options{}, func(c *simulation.Cluster) {
 		req := simulation.Script("print", "out", ";", "exit", "3")
@@ -175,8 +178,8 @@ func TestFailedProgramsAreRunAgain(t *testing.T) {
 	})
 }
 
-// Agents are killed and restarted within their lease: every program continues, and
-// callers do not notice.
+// The agents are killed, and restarted before their leases expire. Every program must keep running, and no task may
+// need a second attempt.
 func TestRestartedAgentsGoOnWithWhatRuns(t *testing.T) {
 	simulation.Bubble(t, simulation.Options{Agents: 6, Seed: 3}, func(c *simulation.Cluster) {
 		rng := rand.New(rand.NewPCG(3, 3))
@@ -210,8 +213,9 @@ func TestRestartedAgentsGoOnWithWhatRuns(t *testing.T) {
 	})
 }
 
-// A control node that stops first lets its callers go to others. The only one has none:
-// it is back before the leases of what runs are over.
+// A control node that is asked to stop keeps serving for a while, so that its clients can move to other control nodes.
+// If it is the cluster's only control node, it must stop at once. It can then be back before the leases of the running
+// tasks expire.
 func TestControlNodesRestartUnderWhatRuns(t *testing.T) {
 	const drain = time.Minute
 	for _, controls := range []int{1, 3} {
@@ -243,7 +247,8 @@ func TestControlNodesRestartUnderWhatRuns(t *testing.T) {
 	}
 }
 
-// A control node that is away may come back with a version that knows bcrypt only.
+// While a control node is down, the secrets of new API keys must be hashed with bcrypt instead of SHA-256. That node
+// might come back with an old version that supports only bcrypt.
 func TestSecretsAreHashedForControlNodesThatAreAway(t *testing.T) {
 	simulation.Bubble(t, simulation.Options{}, func(c *simulation.Cluster) {
 		leader := c.Leader()
@@ -308,7 +313,7 @@ func TestAPartitionedAgentRejoins(t *testing.T) {
 	})
 }
 
-// get reads a task from the leader, or from any node that answers.
+// get reads a task from the first control node that answers.
 func get(c *simulation.Cluster, id string) api.Task {
 	c.T.Helper()
 	var t api.Task
@@ -329,17 +334,20 @@ func get(c *simulation.Cluster, id string) api.Task {
 	return t
 }
 
-// TestAProgramThatEndsSlowlyNeverOverlaps isolates agents whose engines take up to 3.9 s
-// to end a program. The two seconds before the end of the lease and the margin after it
-// must cover that. The agents are isolated one after the other, so that some have just
-// received an answer; these have the least time. Without the margin several of the 50
-// repeated attempts would overlap.
+// TestAProgramThatEndsSlowlyNeverOverlaps checks that two attempts of a task never run at the same time, even if
+// killing a program takes up to 3.9 s. The test cuts agents off from the control nodes, so that their leases expire.
+// Killing begins 2 s before a lease ends, and the leader waits another 2 s before it places the task again. Without the
+// leader's wait, several of the 50 repeated attempts would overlap.
+//
+// The agents are cut off one after the other, so that some have only just renewed their lease. Those agents have the
+// least time to spare.
 func TestAProgramThatEndsSlowlyNeverOverlaps(t *testing.T) {
 	simulation.Bubble(t, simulation.Options{Agents: 16, SlowKill: 3900 * time.Millisecond, Seed: 7}, func(c *simulation.Cluster) {
 		for _, a := range c.Agents {
 			a.Images().Add(simulation.Script().Image)
 		}
-		time.Sleep(31 * time.Second) // until all have reported the image, so that each gets its share of the tasks
+		// Wait until all agents have reported that they have the image, so that each gets its share of the tasks.
+		time.Sleep(31 * time.Second)
 		for i := range 80 {
 			req := simulation.Script("sleep", "45s")
 			req.Resources = api.Resources{CPU: api.CPU(50), Memory: 32 << 20}

@@ -127,7 +127,8 @@ func (c *Cluster) gossipConfig(h *memnet.Host, keys *gossip.Keyring) gossip.Conf
 		Logger: c.logger(h.Name()), Metrics: measure.Discard()}
 }
 
-// FinalizeAfter is how long all control nodes must have run a release before that release's log version is enabled.
+// FinalizeAfter is how long all control nodes must have run a new release before the cluster starts to use that
+// release's format of the Raft log.
 const FinalizeAfter = time.Minute
 
 // Control is one control node. Its Raft log survives a crash, but its in-memory state does not.
@@ -138,18 +139,20 @@ type Control struct {
 	zone   string
 	late   bool // late means that the node joins an existing cluster, and does not bootstrap one.
 	stores *replica.Stores
-	dir    string // dir is the data directory. It replaces stores if Options.Disk is set.
-	damage error  // damage is the error of the last process, if that process ended on damaged data.
+	// dir is the data directory. If Options.Disk is set, the Raft log is kept in dir instead of in stores.
+	dir    string
+	damage error // damage is the error with which the node last exited, if the cause was damaged data.
 	disk   ringDisk
 	server *control.Server
 	label  string // label is the gossip label, if the node belongs to a separate cluster.
 
-	// If MayYield is set, the test does not fail when the node stops in favour of another incarnation.
+	// MayYield allows the node to exit without failing the test when the node finds a rival copy of its cluster. Such a
+	// copy exists after the cluster was recovered on another node.
 	MayYield bool
 	yielded  error
 }
 
-// Start starts the node with its existing log.
+// Start starts the control node. If the node has run before, it keeps its Raft log.
 func (n *Control) Start() {
 	c, h := n.c, n.host
 	switch {
@@ -229,7 +232,7 @@ func (n *Control) Start() {
 	})
 }
 
-// Crash isolates the node and ends its process.
+// Crash cuts the node off from the network and ends its process.
 func (n *Control) Crash() {
 	n.host.Crash(true)
 	n.stop(nil)
@@ -244,8 +247,8 @@ func (n *Control) Restart() {
 	n.Start()
 }
 
-// Agent is one agent with its own engine. The engine, the clock and the disk outlive the agent's process. The disk also
-// survives a restart of the machine.
+// Agent is a simulated machine with one agent and a fake container engine. The engine, the clock and the disk are kept
+// when the agent's process ends. The disk is also kept when the machine reboots.
 type Agent struct {
 	process
 	c       *Cluster
@@ -260,7 +263,8 @@ type Agent struct {
 	agent   *agent.Agent
 	members *gossip.Members
 	fault   atomic.Pointer[broken.Fault]
-	only    *Control // If only is set, the agent joins this control node instead of the cluster.
+	// only is optional. If it is set, the agent joins just this control node, and not the test's cluster.
+	only *Control
 }
 
 func newAgent(c *Cluster, i int) *Agent {
@@ -268,7 +272,8 @@ func newAgent(c *Cluster, i int) *Agent {
 		engine: fake.NewEngine(), images: imagestest.New(), dir: c.T.TempDir()}
 	a.powerOn()
 	if slow := c.opts.SlowKill; slow > 0 {
-		// Each engine has its own random source, because kills come from many goroutines.
+		// Each engine gets its own random seed for the delay of its kills. The engines cannot share c.Rand, because
+		// many goroutines kill programs at the same time.
 		a.engine.SlowKill(slow, c.Rand.Uint64())
 	}
 	return a
@@ -350,10 +355,11 @@ func (a *Agent) Start() {
 	})
 }
 
-// Break gives the agent a fault that its heartbeats do not show. An empty Fault repairs the agent.
+// Break makes the agent fail in the way that f describes, while its heartbeats still report it as healthy. An empty
+// Fault repairs the agent.
 func (a *Agent) Break(f broken.Fault) { a.fault.Store(&f) }
 
-// Images returns the images of the machine.
+// Images returns the fake store of the container images on the agent's machine.
 func (a *Agent) Images() *imagestest.Images { return a.images }
 
 // Crash simulates a crash of the whole machine, which ends the engine, the programs and the agent.
@@ -376,7 +382,8 @@ func (c *Cluster) Kill(agents ...*Agent) {
 	for _, a := range agents {
 		a.engine.Orphan(a.host.Name())
 		a.host.Crash(false)
-		all.Go(func() { a.stop(agent.ErrKilled) }) // The agents stop in parallel, because gossip is slow to end.
+		// The agents are stopped in parallel, because each one takes a while to shut down its gossip.
+		all.Go(func() { a.stop(agent.ErrKilled) })
 	}
 	all.Wait()
 }
@@ -387,11 +394,11 @@ func (a *Agent) Revive() {
 	a.Start()
 }
 
-// Operator is the only key that has the role operate.
+// Operator is the only API key that has the role "operate".
 const Operator = "operator"
 
-// anyone is an authenticator that accepts every non-empty key, and uses the key as the owner's name. The keys Operator
-// and Admin get the roles operate and admin. All other keys get the role run.
+// anyone is an authenticator that accepts every non-empty API key, and uses the key as the owner's name. The key
+// Operator gets the role "operate", and the key Admin gets the role "admin". All other keys get the role "run".
 type anyone struct{}
 
 func (anyone) Remembered(key, _ string) (access.Principal, bool) {
@@ -423,10 +430,10 @@ func (anyone) Changed() (<-chan struct{}, time.Duration) { return nil, 0 }
 // Name returns the node's host name, which is also its id.
 func (n *Control) Name() string { return n.host.Name() }
 
-// Snapshot returns the node's current state.
+// Snapshot returns this control node's current copy of the replicated state.
 func (n *Control) Snapshot() *state.Snapshot { return n.server.Snapshot() }
 
-// MakeKey creates an API key with the role run, and returns the stored hash of its secret.
+// MakeKey creates an API key with the role "run", and returns the stored hash of the key's secret.
 func (n *Control) MakeKey(id, secret string) (hash string, err error) {
 	if err := n.server.Keys.PutKey(context.Background(), access.Key{ID: id, Name: id, Role: access.Run}, secret); err != nil {
 		return "", err

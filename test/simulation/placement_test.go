@@ -17,7 +17,8 @@ func TestATaskFindsItsImageAmongThousands(t *testing.T) {
 			holder.Images().Add(fmt.Sprintf("registry.example/i%04d:1", i))
 		}
 		for round, image := range []string{"registry.example/i4998:1", "registry.example/i4999:1"} {
-			if round > 0 { // a new leader must get the whole list again
+			// The second round restarts the leader. The agent must then send its whole list of images again.
+			if round > 0 {
 				c.Controls[0].Crash()
 				c.Controls[0].Restart()
 			}
@@ -35,7 +36,8 @@ func TestATaskFindsItsImageAmongThousands(t *testing.T) {
 	})
 }
 
-// The other agent always has enough capacity, the image and mostly a warm container.
+// An agent that joins while a batch runs must get some of the batch's items. This must happen although the agent that
+// is already there has enough capacity, has the image, and usually has a container prepared.
 func TestAnAgentThatJoinsOrRejoinsGetsItemsOfARunningBatch(t *testing.T) {
 	for name, join := range map[string]func(*simulation.Cluster) *simulation.Agent{
 		"a new agent": (*simulation.Cluster).AddAgent,

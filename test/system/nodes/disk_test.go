@@ -46,7 +46,8 @@ func TestImagesLeaveAFullDiskButTheOperatorsStay(t *testing.T) {
 	s.contains(s.metrics(s.Agents()[0]), "ecs_disk_free_inodes{path=")
 }
 
-// hog starts a sandbox of a new team, and runs a script in it that may be killed.
+// hog starts a sandbox for a new team, and runs a script in the sandbox to fill the disk. The script's exit code is
+// only logged, because the agent may kill the script.
 func (s *stage) hog(script func() string) (team *stage, box string) {
 	team = s.team("hog")
 	box = team.prints("run", "-d", "--idle", s.app)
@@ -73,7 +74,7 @@ func TestARestingSandboxGivesWayOnceOthersWaitForItsNode(t *testing.T) {
 		d := s.disk()
 		return fmt.Sprintf("fallocate -l %d /large", int64(d.Bavail-d.Blocks*37/1000)*d.Bsize)
 	})
-	time.Sleep(6 * time.Second) // The sandbox rests for several checks of the disk.
+	time.Sleep(6 * time.Second) // Leave the sandbox idle while the agent checks the disk several times.
 	if text := s.prints("nodes", "ps"); !regexp.MustCompile(box + `.* [89]\d\d(\.\d)? ?MiB`).MatchString(text) {
 		t.Errorf("nodes ps does not show what the sandbox has written:\n%s", text)
 	}

@@ -24,8 +24,8 @@ import (
 	"ecs/test/images"
 )
 
-// needs lists what a start needs of its node. Each function breaks one of these things on the agent a1. It returns a function
-// that repairs it, or nil if the agent must repair it by itself.
+// needs lists the things that a node needs to start a task. Each function breaks one of these things on the agent a1,
+// and returns a function that undoes the damage. It returns nil if the agent must repair the damage by itself.
 var needs = map[string]func(*stage, *engine.Engine) (repair func()){
 	"an engine that answers": func(s *stage, e *engine.Engine) func() {
 		return s.stop(s.find("dockerd", e.Dir))
@@ -113,7 +113,7 @@ func TestNoTaskFailsForWhatOneNodeLacks(t *testing.T) {
 	}
 }
 
-// layer returns the directory in which a node has unpacked the image app.
+// layer returns the directory in which the node with engine e has unpacked the test's image, s.app.
 func (s *stage) layer(e *engine.Engine) string {
 	names := s.unpacked(e, "name")
 	return filepath.Dir(names[slices.IndexFunc(names, func(path string) bool {
@@ -122,7 +122,8 @@ func (s *stage) layer(e *engine.Engine) string {
 	})])
 }
 
-// find returns the process of a program that has the directory of one of this test's engines in its arguments.
+// find returns the PID of the process that runs program and has dir in its arguments. dir is the directory of one of
+// this test's Docker engines, so other engines on the machine do not match.
 func (s *stage) find(program, dir string) int {
 	out, err := exec.Command("pgrep", "-f", "^(\\S*/)?"+program+" .*"+regexp.QuoteMeta(dir)).Output()
 	s.must(err)
@@ -151,7 +152,8 @@ func (s *stage) chattr(pattern string) (repair func()) {
 func TestDirectStartsReturnAfterAShortageOfInodes(t *testing.T) {
 	s := newStage(t, 1)
 	s.prints("run", s.app, "sleep", "0")
-	// With a few inodes the agent gets as far as the engine, whose refusal makes it probe.
+	// The test first makes Docker's directories immutable, while inodes are still free. The next start then gets as far
+	// as Docker and fails there. That failure makes the agent test again how it can start containers.
 	repair := s.chattr(filepath.Join(s.engines[0].Dir, "lib", "*"))
 	s.prints("run", "-d", "--cap-add", "CHOWN", s.app, "sleep", "0")
 	harness.Within(t, time.Minute, "a1 is unfit", func() bool { return s.node("a1").Unfit != "" })
@@ -160,7 +162,7 @@ func TestDirectStartsReturnAfterAShortageOfInodes(t *testing.T) {
 	if _, _, code := s.Ecsctl("doctor", "--cluster"); code != 1 {
 		t.Errorf("doctor exits with %d, want 1", code)
 	}
-	time.Sleep(15 * time.Second) // The fault lasts for several probes.
+	time.Sleep(15 * time.Second) // The inodes stay used up while the agent repeats its test several times.
 	free()
 	harness.Within(t, 2*time.Minute, "a1 starts containers directly again", func() bool {
 		return s.node("a1").Unfit == "" && s.runsOn("a1") && strings.Contains(s.prints("nodes", "ls"), "direct/")
@@ -185,11 +187,13 @@ func TestCommandsWaitWhileTheControlNodeIsAway(t *testing.T) {
 	}
 	harness.Within(t, time.Minute, "the tasks run", func() bool { return s.node("a1").Attempts == 3 && s.runsOn("a1") })
 	control := s.KillLeader(t)
-	time.Sleep(35 * time.Second) // The outage lasts longer than the client repeats a call.
+	// The control node stays down for longer than the client normally retries a single request.
+	time.Sleep(35 * time.Second)
 	s.Restart(t, control)
 }
 
-// A seccomp profile stands in for the stacked profiles of AppArmor, which also let the signal 0 through.
+// On some machines, AppArmor forbids the processes in a container to send any signal except signal 0. This test
+// imitates such a machine with a seccomp profile.
 func TestANodeWhoseContainersCannotSendSignalsTakesNoTasks(t *testing.T) {
 	profile := filepath.Join(t.TempDir(), "seccomp.json")
 	s := &stage{t: t}

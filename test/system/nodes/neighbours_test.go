@@ -16,16 +16,17 @@ import (
 	"ecs/test/harness/scale"
 )
 
-// resource is the bytes or the inodes of a disk.
+// resource describes something that a disk can run out of: either bytes or inodes.
 type resource struct {
 	name string
-	// fill returns a script that leaves so many thousandths of the resource free on the disk of a1.
+	// fill returns a script that uses up the resource on the disk of the agent a1. The argument leave says how much
+	// stays free, in thousandths of the disk's total.
 	fill func(s *stage, leave uint64) string
-	// item is a script that needs about 2 % of the resource.
+	// item is the script that each item of the test's batch runs. It uses about 2 % of the resource.
 	item string
-	// take uses up the resource on a1.
+	// take uses up the resource on the agent a1 from outside any task. It returns a function that frees the resource.
 	take func(*stage) (repair func())
-	// problem is a part of the reason why a node without the resource takes no tasks.
+	// problem is a text that the node's health message must contain when the node has run out of the resource.
 	problem string
 }
 
@@ -59,9 +60,11 @@ func (s *stage) sandboxOnA1() (id string) {
 	return id
 }
 
-// emptyDisk returns a function that waits until a1 takes tasks, and has nearly as much space as it has now.
+// emptyDisk records how much space is free on the disk of the agent a1. The returned function waits until nearly as
+// much is free again and a1 is healthy.
 func (s *stage) emptyDisk() (await func()) {
-	s.prints("run", "--constraint", "node.name==a1", s.app, "sleep", "0") // The image stays on the disk.
+	// Run a task first, so that the image is already on the disk when the free space is recorded.
+	s.prints("run", "--constraint", "node.name==a1", s.app, "sleep", "0")
 	before := s.disk()
 	return func() {
 		harness.Within(s.t, time.Minute, "a1 has its space back and takes tasks", func() bool {
@@ -71,7 +74,7 @@ func (s *stage) emptyDisk() (await func()) {
 	}
 }
 
-// takeInodes uses up the inodes of a1's disk with files that belong to no task.
+// takeInodes uses up the inodes on the disk of the agent a1. It creates files that belong to no task.
 func (s *stage) takeInodes() (repair func()) {
 	dir := filepath.Join(string(s.engines[0].Disk), "inodes")
 	s.must(os.Mkdir(dir, 0o700))
@@ -80,13 +83,15 @@ func (s *stage) takeInodes() (repair func()) {
 	return func() { s.must(os.RemoveAll(dir)) }
 }
 
-// takeBytes is like takeInodes for the bytes.
+// takeBytes uses up the free bytes on the disk of the agent a1. It writes data that belongs to no task.
 func (s *stage) takeBytes() (repair func()) {
 	s.must(s.engines[0].Disk.Fill())
 	return func() { s.must(s.engines[0].Disk.Free()) }
 }
 
-// A disk is short below 50 thousandths. Above that level the batch itself fills the disk, so its items need retries.
+// One team's idle sandbox fills most of a node's disk, and another team's batch must still succeed. If less than 5 % is
+// free, the node takes no tasks, so the items need no retry. If more is free, the items themselves can fill the disk,
+// so the test allows them retries.
 func TestARestingSandboxFailsNoItemOfAnotherTeam(t *testing.T) {
 	s := newStage(t, 2)
 	hog, other := s.team("hog"), s.team("other")
@@ -95,7 +100,8 @@ func TestARestingSandboxFailsNoItemOfAnotherTeam(t *testing.T) {
 		for _, leave := range scale.Of([]uint64{23}, []uint64{14, 23, 35, 47, 56, 80}) {
 			t.Logf("the sandbox leaves %d thousandths of the %s", leave, r.name)
 			box := hog.sandboxOnA1()
-			hog.Ecsctl("exec", box, "sh", "-c", r.fill(s, leave)) // The agent may kill the script.
+			// The result is ignored, because the agent may kill the script.
+			hog.Ecsctl("exec", box, "sh", "-c", r.fill(s, leave))
 			request := api.TaskRequest{Image: s.app, Command: harness.Sh(r.item + " && sleep 0.2")}
 			if leave < 50 {
 				request.Delivery = api.DeliveryAtMostOnce
@@ -111,7 +117,7 @@ func TestARestingSandboxFailsNoItemOfAnotherTeam(t *testing.T) {
 			if s.node("a1").Recent.Suspect {
 				t.Error("a1 is set aside for the team that has not filled its disk")
 			}
-			hog.Ecsctl("kill", box) // The agent may have ended the sandbox already.
+			hog.Ecsctl("kill", box) // The result is ignored, because the agent may have ended the sandbox already.
 			awaitEmptyDisk()
 		}
 	}
@@ -121,7 +127,8 @@ func TestATaskThatFailsOnAFullDiskIsRetried(t *testing.T) {
 	s := newStage(t, 1)
 	awaitEmptyDisk := s.emptyDisk()
 	for _, r := range resources {
-		// The first attempt writes a little until that fails, and hides the error message.
+		// The first attempt writes small files until a write fails, and hides the error message. Later attempts succeed
+		// at once.
 		script := `[ $ECS_ATTEMPT = 1 ] || exit 0
 			for i in $(seq 300); do head -c 20000 /dev/zero >/$i || exit 7; sleep 0.1; done 2>/dev/null`
 		retried := s.prints("run", "-d", s.app, "sh", "-c", script)
@@ -155,7 +162,8 @@ func TestATaskThatFillsTheDiskAtOnceIsNotRetried(t *testing.T) {
 	}
 }
 
-// The items together write nearly twice as many files as the disk can hold.
+// The items of this batch together write nearly twice as many files as the disk can hold. They succeed only if the
+// agent removes the files of ended items in time.
 func TestTheFilesOfEndedItemsFailNoLaterItem(t *testing.T) {
 	s := newStage(t, 1)
 	s.batch(api.TaskRequest{Image: s.app, Command: harness.Sh("seq 3000 | xargs touch && sleep 0.2")}, 40)

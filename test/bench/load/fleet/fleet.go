@@ -1,6 +1,6 @@
-// Package fleet runs many agents with in-memory engines in one process, so that a benchmark measures only the control
-// nodes. Everything except the engine and gossip is real, including the sessions with mutual TLS, the leases, the spool
-// and the reports.
+// Package fleet runs many agents in one process, so that a benchmark can put load on the control nodes. The agents use
+// a fake, in-memory container engine and do not gossip. Everything else is real, including the sessions with mutual
+// TLS, the leases, the stored output and the status reports.
 package fleet
 
 import (
@@ -40,10 +40,12 @@ type Config struct {
 	Agents     int
 	Zones      []string
 	Capacity   task.Capacity // Capacity is the capacity of each agent.
-	Dir        string        // Dir holds the agents' spools. The default is the system's temporary directory.
-	Debug      string        // Debug is the host:port that serves profiles. If it is empty, none are served.
-	// Watches gives each agent the two extra connections that watch for revocations and gossip keys. With thousands of
-	// agents, this one process cannot keep up with the handshakes of these connections when a control node fails.
+	// Dir is where the agents store task output. The default is the system's temporary directory.
+	Dir   string
+	Debug string // Debug is the host:port that serves pprof profiles. If it is empty, none are served.
+	// Watches makes each agent open two more connections, as a real agent does. They watch for revoked certificates and
+	// for new gossip keys. Watches is optional because this one process is too slow to reconnect them for thousands of
+	// agents when a control node fails.
 	Watches bool
 }
 
@@ -64,8 +66,8 @@ func Run(ctx context.Context, cfg Config) error {
 	if cfg.Debug != "" {
 		go func() { _ = http.ListenAndServe(cfg.Debug, nil) }() // The server runs until the process exits.
 	}
-	// Garbage is collected less often than usual, because the cost of the in-memory engines is not meant to be
-	// measured.
+	// Garbage is collected less often than usual, so that the simulated agents use less CPU time. The benchmark is
+	// meant to measure only the control nodes.
 	debug.SetGCPercent(400)
 	file, err := os.Create(filepath.Join(cfg.ClusterDir, LogFile))
 	if err != nil {
@@ -82,8 +84,8 @@ func Run(ctx context.Context, cfg Config) error {
 			return err
 		}
 		running.Go(func() { failed <- run(ctx) })
-		// The pause is about as long as the handshakes of one agent take. Without it, thousands of concurrent
-		// handshakes in this one process would time out.
+		// The agents start one by one, with a pause that is about as long as one agent's TLS handshakes. Without the
+		// pause, thousands of concurrent handshakes in this one process would time out.
 		_ = wait.Sleep(ctx, 5*time.Millisecond) // The error is ignored, because the agents check ctx.
 	}
 	running.Wait()
@@ -95,8 +97,8 @@ func Run(ctx context.Context, cfg Config) error {
 	return errors.Join(all...)
 }
 
-// watchDelays logs a warning when goroutines have to wait long for the CPU. Such a wait delays all agents at once,
-// which cannot happen to agents that run on separate machines.
+// watchDelays logs a warning when this process is so short of CPU time that a timer fires over a second late. Such a
+// delay hits all agents at once and distorts the benchmark. Real agents run on separate machines.
 func watchDelays(ctx context.Context, log *slog.Logger) {
 	const every, tolerable = 100 * time.Millisecond, time.Second
 	for began := time.Now(); wait.Sleep(ctx, every) == nil; began = time.Now() {
@@ -122,8 +124,8 @@ func newAgent(cfg Config, ca *pki.CA, i int, dir string, log *slog.Logger) (func
 		return nil, err
 	}
 	engine := fake.NewEngine()
-	// With the real clock, 200 agents would constantly read the kernel's boot time. The machine is not suspended during
-	// the measurement, so a monotonic clock is enough.
+	// A real agent reads CLOCK_BOOTTIME from the kernel, which is costly with hundreds of agents in one process. Go's
+	// monotonic clock is enough here, because the machine is not suspended during the benchmark.
 	began := time.Now()
 	now := func() time.Duration { return time.Since(began) }
 	engine.SetClock(now)
@@ -138,7 +140,8 @@ func newAgent(cfg Config, ca *pki.CA, i int, dir string, log *slog.Logger) (func
 	rings := &node.RingWatch{Keys: keys, Controls: controls, Dial: dial, Log: log}
 	a := agent.New(agent.Config{
 		ID: task.NodeID(name), Name: name, Zone: cfg.Zones[i%len(cfg.Zones)], Version: "fleet", Capacity: cfg.Capacity,
-		// Nobody connects to OutputAddr, because the output of the programs fits into the replicated state.
+		// OutputAddr is a dummy address. The programs print so little that their output is sent with the result, so no
+		// control node connects to fetch it.
 		OutputAddr: "127.0.0.1:9",
 		Runtime:    engine, Images: imagestest.New(), Spool: files,
 		Controls: func() ([]string, <-chan struct{}) { return cfg.Controls, never },
