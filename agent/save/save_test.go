@@ -29,8 +29,8 @@ import (
 	ecsv1 "ecs/proto/ecs/v1"
 )
 
-// files is a fake that implements both Attempts and runtime.Saver. The function writes the files of every attempt. The
-// fake uses the ID of each task as its owner.
+// files is a fake that implements both Attempts and runtime.Saver. Whenever an attempt is saved, the fake calls this
+// function to write the saved data. It reports the task's ID as the task's owner.
 type files func(context.Context, io.Writer) error
 
 func (f files) Saver(_ context.Context, id task.AttemptID) (runtime.Saver, string, error) {
@@ -81,8 +81,8 @@ func noise() []byte {
 	return content
 }
 
-// withSpare returns the manager of a fake disk on which a copy may use spare() bytes. The rest of the disk's free space
-// is the amount that a copy must leave free.
+// withSpare returns the manager of a fake disk that has 2 GiB plus spare() bytes free. The manager keeps 2 GiB free for
+// tasks, so a save may use only spare() bytes for its temporary copy of a container's files.
 func withSpare(t *testing.T, spare func() int64) *disk.Manager {
 	return disktest.Start(t, func() int64 { return 2<<30 + spare() })
 }
@@ -118,8 +118,8 @@ func TestTheDiskIsUsedOnlyIfItHasRoom(t *testing.T) {
 	}
 }
 
-// The holes of a sparse file do not count against its owner, so a copy of the file must not fill the disk that other
-// owners need.
+// The holes of a sparse file do not count towards the disk usage of its task. The temporary copy that a save makes must
+// keep the holes. Otherwise one task could fill the disk that other tasks need.
 func TestZerosTakeNoRoomOnTheDisk(t *testing.T) {
 	zeros := make([]byte, 1<<20)
 	want, dir := slices.Concat(zeros, zeros, noise()[:len(zeros)], zeros, zeros, zeros), t.TempDir()

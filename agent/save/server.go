@@ -1,4 +1,4 @@
-// Package save sends the files of running attempts to control nodes, which store them as images.
+// Package save sends the files of running containers to control nodes, which store them as images.
 package save
 
 import (
@@ -23,17 +23,18 @@ import (
 	"ecs/proto/ecs/v1/rpc"
 )
 
-// places is the size of each pool that limits concurrent calls. One owner can have half that many calls in progress,
-// and the owner's further calls wait.
+// places is the number of slots in each of the two pools that limit concurrent calls to Server. One owner can hold at
+// most half of a pool's slots. That owner's further calls wait.
 const places = 8
 
 // Attempts finds the attempts that run on this node.
 type Attempts interface {
-	// Saver returns the files of an attempt and the owner of its task, or server.ErrNoAttempt.
+	// Saver returns access to the files of an attempt (one run of a task), and the task's owner. It returns
+	// server.ErrNoAttempt if the attempt is not on this node.
 	Saver(ctx context.Context, id task.AttemptID) (files runtime.Saver, owner string, err error)
 	// Use returns the meter that tracks when an attempt was last used, or server.ErrNoAttempt.
 	Use(ctx context.Context, id task.AttemptID) (*use.Meter, error)
-	// EndSaved ends an attempt with the outcome task.Paused.
+	// EndSaved ends an attempt whose files have been saved. The attempt gets the outcome task.Paused.
 	EndSaved(id task.AttemptID)
 }
 
@@ -42,20 +43,23 @@ type Server struct {
 	rpc.UnimplementedSavesServer
 	attempts Attempts
 	dir      string
-	left     []string // left lists the files that earlier processes have left in dir.
-	disk     *disk.Manager
-	// Changes and base images have separate pools, because a caller may ask for the base image before it has read the
-	// changes.
+	// left lists the temporary files that earlier runs of the agent have left in dir.
+	left []string
+	disk *disk.Manager
+	// changes limits the concurrent calls that send a container's changes, and bases limits the calls that send its
+	// image. With a single pool, a caller that asks for the image before it has read the changes could wait forever.
 	changes, bases *shares.Pool
 }
 
-// NewServer returns a server that buffers a container's changes in dir until they are sent. space may be nil.
+// NewServer returns a server that buffers a container's changes in dir until they are sent. The server reserves the
+// disk space for them from the manager space, which may be nil.
 func NewServer(attempts Attempts, dir string, space *disk.Manager) *Server {
 	return &Server{attempts: attempts, dir: dir, left: filesIn(dir), disk: space,
 		changes: shares.NewPool(places), bases: shares.NewPool(places)}
 }
 
-// Run removes the files that earlier processes have left, and returns nil when ctx has ended.
+// Run removes the temporary files that earlier runs of the agent have left. It then waits until ctx ends, and returns
+// nil.
 func (s *Server) Run(ctx context.Context) error {
 	for _, path := range s.left {
 		remove(ctx, path)
@@ -64,7 +68,7 @@ func (s *Server) Run(ctx context.Context) error {
 	return nil
 }
 
-// Changes implements rpc.SavesServer.
+// Changes implements rpc.SavesServer. It sends the files that a container has changed, as one compressed layer.
 func (s *Server) Changes(q *ecsv1.SaveRequest, stream grpc.ServerStreamingServer[ecsv1.SavedPiece]) error {
 	ctx := stream.Context()
 	if q.GetOnlyIfChanged() && s.unchanged(ctx, q) {
@@ -98,7 +102,8 @@ func (s *Server) unchanged(ctx context.Context, q *ecsv1.SaveRequest) bool {
 	return files.Unchanged(ctx, requestOf(q, nil))
 }
 
-// Suspend implements rpc.SavesServer.
+// Suspend implements rpc.SavesServer. It sends a container's changes while the container stays paused. It ends the
+// container once the caller has confirmed the save with a second message.
 func (s *Server) Suspend(stream grpc.BidiStreamingServer[ecsv1.SaveRequest, ecsv1.SavedPiece]) error {
 	q, err := stream.Recv()
 	if err != nil {
@@ -122,8 +127,8 @@ func (s *Server) suspend(ctx context.Context, q *ecsv1.SaveRequest, stream grpc.
 	})
 }
 
-// sendChanges sends the description of a container's base image. It then calls write, which has to write the layer of
-// changes and finish it.
+// sendChanges sends the description of the image from which a container was started. It then calls the function write,
+// which must write the container's changes to the layerSender and call its method finish.
 func sendChanges(ctx context.Context, q *ecsv1.SaveRequest, files runtime.Saver, send func(*ecsv1.SavedPiece) error, write func(*layerSender) error) error {
 	origin, err := files.Origin(ctx)
 	if err != nil {
@@ -165,7 +170,7 @@ func (l *layerSender) finish(changes runtime.Changes) error {
 	return l.send(&ecsv1.SavedPiece{Freeze: changes.Freeze, Layers: changes.Layers})
 }
 
-// Base implements rpc.SavesServer.
+// Base implements rpc.SavesServer. It sends all files of the image from which a container was started.
 func (s *Server) Base(q *ecsv1.SaveRequest, stream grpc.ServerStreamingServer[ecsv1.BlobPiece]) error {
 	ctx := stream.Context()
 	return s.serve(ctx, q, s.bases, func(files runtime.Saver) error {
@@ -178,7 +183,8 @@ func (s *Server) Base(q *ecsv1.SaveRequest, stream grpc.ServerStreamingServer[ec
 	})
 }
 
-// serve calls send once the attempt's owner has a slot in pool. It converts errors to gRPC statuses.
+// serve waits until pool has a free slot for the task's owner, and then calls the function send with the container's
+// files. It converts errors to gRPC statuses.
 func (s *Server) serve(ctx context.Context, q *ecsv1.SaveRequest, pool *shares.Pool, send func(runtime.Saver) error) error {
 	files, owner, err := s.attempts.Saver(ctx, wire.ToAttemptID(q.GetToken()))
 	if err == nil {
@@ -198,7 +204,8 @@ func (s *Server) serve(ctx context.Context, q *ecsv1.SaveRequest, pool *shares.P
 	case errors.Is(err, server.ErrNoAttempt), errors.Is(err, runtime.ErrEnded):
 		code = codes.NotFound
 	case errors.Is(err, runtime.ErrCannotSave):
-		// The prefix is removed, because the API's response already has the same text as its title.
+		// The text of ErrCannotSave is cut from the start of the message, because the HTTP API already shows that text
+		// as the title of its error response.
 		return status.Error(codes.FailedPrecondition, strings.TrimPrefix(err.Error(), runtime.ErrCannotSave.Error()+": "))
 	case errors.Is(err, runtime.ErrTooLarge):
 		code = codes.OutOfRange

@@ -31,7 +31,8 @@ func leaving(t *testing.T, h Harness, sleep string, files ...File) *attempt {
 	return create(t, h, s.WithDefaults(task.V2, true)).start()
 }
 
-// archive is an in-memory destination for collect.Outputs. Like the agent's destination, it has limited space.
+// archive is an in-memory destination for the tar that collect.Outputs writes. Its space is limited, as the agent's
+// disk is.
 type archive struct {
 	bytes.Buffer
 	space int64
@@ -39,8 +40,8 @@ type archive struct {
 
 func (a *archive) Reserve(n int64) bool { a.space -= n; return a.space >= 0 }
 
-// collected runs collect.Outputs on the paths. It returns the result, and a listing of the tar with one line for each
-// entry. A line has the form "path content", "path/" or "path -> target".
+// collected runs collect.Outputs on the given paths of the container. It returns the result and a listing of the tar.
+// The listing has one line for each entry, in the form "path content", "path/" or "path -> target".
 func (a *attempt) collected(l collect.Limits, paths ...string) (task.Outputs, string) {
 	a.t.Helper()
 	ctx, cancel := context.WithTimeout(a.ctx, timeout)
@@ -136,8 +137,8 @@ func filesAreCutAtAnEntry(t *testing.T, h Harness) {
 	a.remove()
 }
 
-// filesAfterAKill checks that the files of a killed program can be collected. It also checks that the agent's next
-// process can collect the same files again.
+// filesAfterAKill checks that the files of a killed program can be collected. It also checks that the same files can be
+// collected again after a restart of the agent.
 func filesAfterAKill(t *testing.T, h Harness) {
 	a := leaving(t, h, "1m", File{Path: "/out", Content: "so far"})
 	a.until("left")
@@ -161,7 +162,7 @@ func filesAfterAKill(t *testing.T, h Harness) {
 func filesAfterARestart(t *testing.T, h Harness) {
 	a := leaving(t, h, "0s", File{Path: "/out/a", Content: "alpha"})
 	a.exit()
-	// This copy is still open when the agent restarts below.
+	// The stream that CopyOut returns is left open on purpose while the agent restarts below.
 	content, err := a.c.CopyOut(t.Context(), "/out")
 	if err != nil {
 		t.Fatal(err)
@@ -181,7 +182,8 @@ func filesAfterARestart(t *testing.T, h Harness) {
 }
 
 func copyEndsWithItsContext(t *testing.T, h Harness) {
-	// The engine may send the whole file before the context is cancelled, so a complete copy is also accepted.
+	// The container engine may send the whole file before the context is cancelled, so the test also accepts a complete
+	// copy.
 	const size = 100_000
 	a := leaving(t, h, "0s", File{Path: "/out/a", Content: strings.Repeat("x", size)})
 	a.exit()

@@ -29,12 +29,15 @@ const (
 type archive struct {
 	from Source
 	out  *tar.Writer
-	// buffer has at least maxXattrs bytes, because extended attributes are read into it.
+	// buffer is scratch space for reading files. It has at least maxXattrs bytes, because extended attributes are read
+	// into it too.
 	buffer []byte
-	// firstName returns the path that the entry must be a hard link to, or "" if the entry has content of its own.
+	// firstName returns the path under which the tar already has the same file. The entry is then written as a hard
+	// link to that path. firstName returns "" if the tar does not have the file yet.
 	firstName func(*entry) (string, error)
 	disk      tarfile.Footprint
-	// size is the size of the entries so far. It includes extended attributes, which the function scan does not count.
+	// size is the total size of the entries written so far. It includes their extended attributes, which the earlier
+	// size check in the function scan leaves out.
 	size total
 }
 
@@ -84,8 +87,8 @@ func (a *archive) writeHeader(e *entry, h *tar.Header, xattrBytes int) error {
 
 // open opens a directory or a regular file for reading.
 func (e *entry) open() (*os.File, error) {
-	// The file is opened through its handle, because its name may refer to a device by now. Without O_NONBLOCK, the
-	// call would wait for a program that has a lease on the file.
+	// The file is opened through its existing descriptor, because the container may have replaced the file with a
+	// device since then. Without O_NONBLOCK, the call would wait for any program that holds a file lease (F_SETLEASE).
 	const flags = unix.O_RDONLY | unix.O_NOATIME | unix.O_NONBLOCK | unix.O_CLOEXEC
 	fd, err := unix.Open("/proc/self/fd/"+strconv.Itoa(e.handle), flags, 0)
 	if err != nil {
@@ -94,7 +97,7 @@ func (e *entry) open() (*os.File, error) {
 	return os.NewFile(uintptr(fd), "the file"), nil
 }
 
-// addOpened adds a directory or a regular file.
+// addOpened opens a directory or a regular file, and writes it to the tar with its extended attributes.
 func (a *archive) addOpened(ctx context.Context, e *entry, h *tar.Header) error {
 	f, err := e.open()
 	if err != nil {
@@ -112,8 +115,8 @@ func (a *archive) addOpened(ctx context.Context, e *entry, h *tar.Header) error 
 	default:
 		h.Typeflag, h.Name = tar.TypeDir, h.Name+"/"
 	}
-	// A hard link needs the extended attributes too. Engines set the owner of each link that they unpack, and setting
-	// the owner removes the file's capabilities.
+	// The entry of a hard link needs the extended attributes too. Container engines set the owner of each link that
+	// they unpack, and Linux removes a file's capabilities when its owner is set.
 	xattrBytes, err := a.addXattrs(int(f.Fd()), e, h)
 	if err == nil {
 		err = a.writeHeader(e, h, xattrBytes)
@@ -131,9 +134,11 @@ func (a *archive) addOpened(ctx context.Context, e *entry, h *tar.Header) error 
 	return err
 }
 
-// addXattrs puts the file's capabilities and its "user.*" attributes into the header, and returns their size. For
-// Source.Unpacked without an ID map, it also adds the ACLs. All other attributes are left out: they belong to the
-// machine, as SELinux labels do, or overlayfs would take them as instructions.
+// addXattrs puts the file's capabilities and its "user.*" attributes into the header, and returns their size in bytes.
+// It also adds the ACLs if the file comes from an unpacked image layer and no user ids are translated.
+//
+// All other attributes are left out. Some are specific to the machine, such as SELinux labels. Others would act as
+// instructions to overlayfs.
 func (a *archive) addXattrs(fd int, e *entry, h *tar.Header) (bytes int, err error) {
 	n, err := unix.Flistxattr(fd, nil)
 	if n == 0 || errors.Is(err, unix.ENOTSUP) {

@@ -23,22 +23,29 @@ import (
 	"ecs/proto/api"
 )
 
-// box is a fake container: an overlay whose only process is the test. It also stores the layers of its saves.
+// box is a fake container. Its files are in an overlay, and its only process is the test. A box also stores the layers
+// that its saves produce.
 type box struct {
-	t     testing.TB
-	dir   string
-	root  string // root is the path of the merged directory, and ends with a slash.
+	t   testing.TB
+	dir string
+	// root is the path at which the container's files are visible. It ends with a slash.
+	root  string
 	files Container
-	saved []string          // saved lists the digests of the recorded layers.
+	// saved lists the digests of the layers that the last save returned, the lowest first.
+	saved []string
 	tars  map[string][]byte // tars holds the content of each layer by its digest.
-	whole bool              // whole simulates an engine that has no upper directory.
+	// whole hides the overlay's upper directory from saves, as if the container engine did not keep changes separately.
+	whole bool
 
-	room      int    // room is the capacity of the spool in bytes.
-	quota     int64  // quota is passed as runtime.SaveRequest.Quota.
-	meanwhile func() // meanwhile is called repeatedly during a save, while the box is not frozen.
+	// room is the capacity in bytes of the spool, the temporary storage to which a save copies files.
+	room  int
+	quota int64 // quota is passed as runtime.SaveRequest.Quota.
+	// meanwhile is called repeatedly during a save, at moments when the container's processes could run.
+	meanwhile func()
 	onFreeze  func()
 	frozen    bool
-	// The following fields describe the last save.
+	// spool holds the bytes that the last save copied. copiedFrozen counts how many of them were copied while the box
+	// was frozen.
 	spool        []byte
 	copiedFrozen int
 }
@@ -137,7 +144,8 @@ func (b *box) save() int {
 	return layer.Len()
 }
 
-// saveAndCompare saves the box, and checks that the saved layers hold the files as they were at the last freeze.
+// saveAndCompare saves the box's files. A save freezes (pauses) the box at least once. saveAndCompare checks that the
+// saved layers hold the files as they were during the last freeze.
 func (b *box) saveAndCompare() {
 	b.t.Helper()
 	var want map[string]string
@@ -163,8 +171,8 @@ func (b *box) saveAndCompare() {
 	}
 }
 
-// tree describes, for each file below root, everything that an image has to preserve. It fails the test if a directory
-// lists a name that has no file.
+// tree maps the path of each file below root to a description of the content and the metadata that a save must
+// preserve. It fails the test if a directory lists a name that cannot be looked up.
 func (b *box) tree(root string) map[string]string {
 	files, first := map[string]string{}, map[inode]string{}
 	b.check(fs.WalkDir(os.DirFS(root), ".", func(name string, _ fs.DirEntry, err error) error {

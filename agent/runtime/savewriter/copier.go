@@ -17,7 +17,8 @@ const endOfTar = 1024
 
 var errChanged = errors.New("the file has changed since it was listed")
 
-// copier reads the items of a layer from a container, and keeps them in a spool until the layer is written.
+// copier reads the entries of a layer from a container. It keeps them in a temporary file (the spool) until the layer
+// is written.
 type copier struct {
 	spool   runtime.Spool
 	full    bool  // full is true if the spool accepts no more data, or if there is no spool.
@@ -47,7 +48,8 @@ func (c *copier) has(i item) bool {
 	return ok && at.end <= c.size
 }
 
-// remainingWork estimates the work of copying the items that are not in the spool yet. The unit is bytes.
+// remainingWork estimates the work of copying the items that have not been copied yet. The result is their size in
+// bytes, plus a fixed cost for each item.
 func (c *copier) remainingWork(items []item) (bytes int64) {
 	// Opening a file takes about as long as copying this many bytes.
 	const opening = 16 << 10
@@ -59,10 +61,11 @@ func (c *copier) remainingWork(items []item) (bytes int64) {
 	return bytes
 }
 
-// keep copies items to the spool until the spool is full.
+// keep copies items to the temporary file (the spool) until that file is full.
 //
-// While the container runs, keep skips the files that could change without getting a new stamp. Any other file may also
-// change in the middle of its copy. Such a file gets a new stamp, so no later listing asks for the inconsistent copy.
+// A file may change in the middle of its copy if the container is running. The change gives the file a new stamp (a
+// hash of its metadata), so the inconsistent copy is never used. Unless the container is frozen, keep skips the files
+// that could change without getting a new stamp.
 func (c *copier) keep(ctx context.Context, from Source, items []item, frozen bool) error {
 	r := c.reader(from, frozen)
 	defer r.finder.close()
@@ -86,8 +89,8 @@ func (c *copier) keep(ctx context.Context, from Source, items []item, frozen boo
 	return nil
 }
 
-// writeLayer writes the items as a tar. Items that are not in the spool are read from the source. If there are such
-// items, the container must be frozen.
+// writeLayer writes the items as a tar. It uses the copies in the temporary file (the spool), and reads the remaining
+// items from the container. The container must be frozen if any item has no copy.
 func (c *copier) writeLayer(ctx context.Context, to io.Writer, from Source, items []item) (err error) {
 	r := c.reader(from, true)
 	defer r.finder.close()
@@ -155,8 +158,8 @@ func (r *itemReader) write(ctx context.Context, to io.Writer, i item) (err error
 	return a.out.Flush()
 }
 
-// whileUnchanged is a writer that fails as soon as the large file that is being copied changes. Finishing the copy
-// would only waste time and space in the spool.
+// whileUnchanged is a writer for the copy of one file. It fails if the file's metadata changes during the copy, because
+// the rest of the copy would waste time and disk space. It checks only large files.
 type whileUnchanged struct {
 	to     io.Writer
 	handle int

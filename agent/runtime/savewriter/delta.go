@@ -5,14 +5,15 @@ import (
 	"slices"
 )
 
-// delta holds, by path, the entries of a layer that turns the files of an old listing into the files of a new listing.
-// A directory in a delta is opaque only if the directory has to hide the content of the older layers.
+// delta holds the entries of a new layer, by path. The layer turns the files of an earlier save into the current files.
+// A directory in a delta is marked opaque only if it must hide what the older layers have in that directory.
 type delta map[string]record
 
-// between returns the delta that leads from the listing old to the listing now. The source from must hold the files
-// that now describes.
+// between returns the changes that turn the files listed in old into the files listed in now. The argument from gives
+// access to the files listed in now.
 //
-// The function relies on a property of overlays: once a file of the image has been hidden, it never reappears.
+// between assumes that a file of the image never reappears once the container has deleted or replaced it. Overlayfs
+// guarantees this.
 func between(old, now listing, from Source) delta {
 	d := delta{}
 	replaced := map[string]bool{}
@@ -59,8 +60,9 @@ func isBelow(path string, dirs map[string]bool) bool {
 	return false
 }
 
-// addDeletions adds whiteouts for the paths that are in the listing old but no longer exist. It adds a whiteout only
-// where the whiteout hides something, because Linux might list a needless whiteout as a name without a file.
+// addDeletions adds a whiteout (a deletion marker) for each path that is listed in old but no longer exists. It skips a
+// path whose parent directory was deleted or replaced. A whiteout for such a path would hide nothing, and Linux might
+// show it as a directory entry that cannot be opened.
 func (d delta) addDeletions(old, now listing, from Source, replaced map[string]bool) {
 	finder := finder{root: from.Root}
 	defer finder.close()
@@ -75,7 +77,7 @@ func (d delta) addDeletions(old, now listing, from Source, replaced map[string]b
 		}
 		exists := false
 		if old.Borrows {
-			// The call fails for a deleted file, and exists then stays false.
+			// The error is ignored: the lookup fails if the file was deleted, and exists then stays false.
 			_ = finder.with(path, func(e *entry) error {
 				exists = e.isRegular() || e.isDir()
 				return nil
@@ -87,9 +89,9 @@ func (d delta) addDeletions(old, now listing, from Source, replaced map[string]b
 	}
 }
 
-// addLinksAndParents adds all hard links and all parent directories of the delta's entries. The links are needed
-// because a hard link cannot point into another layer. The parents are needed because a directory without an entry of
-// its own would lose its owner and mode.
+// addLinksAndParents adds the other names (hard links) of each file in the delta, because a hard link cannot point into
+// another layer. It also adds the parent directories of each entry, because a directory that the layer does not list
+// would lose its owner and mode.
 func (d delta) addLinksAndParents(now listing) {
 	groups := map[uint64]bool{}
 	for _, r := range d {
@@ -111,7 +113,8 @@ func (d delta) addLinksAndParents(now listing) {
 	}
 }
 
-// item is an entry of a delta. Equal items are written as the same bytes, unless their stamp is 0.
+// item is an entry of the layer that is being written. Two equal items produce the same bytes in the tar, so a copy can
+// be reused. The exception is an item whose Stamp is 0, because its file may have changed unnoticed.
 type item struct {
 	path   string
 	linkTo string // linkTo is the target if the item is written as a hard link, and "" otherwise.

@@ -15,7 +15,7 @@ func split(path string) (dir, name string) {
 	return ".", path
 }
 
-// join undoes split.
+// join returns the path of the entry name in the directory dir. The directory "." adds no prefix.
 func join(dir, name string) string {
 	if dir == "." {
 		return name
@@ -26,11 +26,14 @@ func join(dir, name string) string {
 // finder opens files by their paths without following any symbolic link. A finder must be closed.
 type finder struct {
 	root *os.File
-	at   string   // at is the path of dir.
-	dir  *os.File // dir is the directory of the previous file, kept open for the next lookup. It may be nil.
+	// at is the path of the open directory dir, relative to root.
+	at string
+	// dir is the directory that contains the most recently opened file, or nil. It stays open because the next file is
+	// often in the same directory.
+	dir *os.File
 }
 
-// with opens the entry at path and passes it to use. The entry is valid only during that call.
+// with opens the file at path and passes it to the callback use. The entry is valid only until the callback returns.
 func (f *finder) with(path string, use func(*entry) error) error {
 	e := &entry{path: path}
 	dir, name := split(path)

@@ -14,23 +14,23 @@ import (
 	"github.com/klauspost/compress/gzip"
 )
 
-// History is a directory with an index for each saved layer of one container. The container must have no access to the
-// directory.
+// History is the path of a directory that holds an index for each saved layer of one container. An index lists the
+// container's files at the time of the save. The container must have no access to the directory.
 //
-// An index is named after the digests of its layer and of the container's saved layers below that layer. An index is
-// therefore correct whether or not its save succeeded, and concurrent saves need no lock. If an index is missing or
-// damaged, the only consequence is that a save writes more.
+// The file name of an index is a hash of the digests of its layer and of the saved layers underneath. An index is
+// therefore correct even if its save failed, and concurrent saves need no lock. A missing or damaged index only makes
+// the next save larger.
 type History string
 
 // index describes the files that result from a stack of saved layers.
 type index struct {
 	Listing listing
-	// Weights holds, for each layer, the sum of record.weight over the entries that were written to the layer.
+	// Weights holds the estimated size of each saved layer in bytes, the lowest layer first.
 	Weights []int64
 }
 
 func indexName(layers []string) string {
-	// A release that changes the meaning of an index has to change format, so that old indexes are not found.
+	// Change this constant whenever the meaning of an index changes. The indexes of older releases are then ignored.
 	const format = "1"
 	return fmt.Sprintf("%x", sha256.Sum256([]byte(format+strings.Join(layers, " "))))
 }
@@ -44,8 +44,9 @@ func (h History) names() map[string]bool {
 	return names
 }
 
-// find returns the layers of an image that were saved from this container, up to the highest layer that has an index.
-// complete is true if that layer is the image's top layer, or if the image has no layers.
+// find takes the layer digests of an image, and returns the layers that were saved from this container. The result ends
+// with the highest layer that has an index file. complete is true if that layer is the image's top layer, or if the
+// image has no layers.
 func (h History) find(image []string) (own []string, complete bool) {
 	names := h.names()
 	for end := len(image); end > 0; end-- {
@@ -69,8 +70,8 @@ func (h History) read(layers []string) (x index) {
 	if err != nil {
 		return index{}
 	}
-	// Reading to the end verifies gzip's checksum. This comes before decoding, because a damaged count could make the
-	// decoder allocate all memory.
+	// Reading to the end verifies gzip's checksum. The checksum is verified before decoding, because a damaged length
+	// field could make the decoder allocate all memory.
 	if _, err := io.Copy(io.Discard, plain); err != nil {
 		return index{}
 	}

@@ -7,7 +7,7 @@ import (
 	"strings"
 )
 
-// nobody is the owner that Linux shows in a user namespace for an id that is not mapped.
+// nobody is the id that Linux shows inside a user namespace if a file's owner has no id in that namespace.
 const nobody = 65534
 
 // IDMap translates the host's user or group ids to the ids in a container. A nil IDMap leaves all ids unchanged.
@@ -42,9 +42,10 @@ func (m IDMap) inside(id uint32) int {
 
 // capabilityInside returns a file's capabilities as the container sees them.
 //
-// Capabilities that were set in a user namespace have revision 3, which ends with the host's id for the namespace's
-// root user. They would have no effect on another machine, so they are converted to revision 2, which has no such id.
-// The format is vfs_ns_cap_data in Linux's include/uapi/linux/capability.h.
+// Linux stores capabilities that were set in a user namespace in revision 3 of its format. That revision includes the
+// host's id for the namespace's root user, so the capabilities would have no effect on another machine. They are
+// therefore converted to revision 2, which has no such id. The format is vfs_ns_cap_data in Linux's
+// include/uapi/linux/capability.h.
 func (m IDMap) capabilityInside(value []byte) []byte {
 	const revisionAt, rootAt = 3, 20
 	isRevision3 := len(value) == rootAt+4 && value[revisionAt] == 3

@@ -49,10 +49,10 @@ func (l *links) note(e *entry) (first string, err error) {
 	return f.first, nil
 }
 
-// incomplete reports whether any file has names that were not seen.
+// incomplete reports whether any file that was passed to note has further hard links that note has not seen.
 func (l *links) incomplete() bool { return len(l.open) > 0 }
 
-// lacksNames reports whether the entry is a file that was seen under some of its names, but not under all of them.
+// lacksNames reports whether the entry is a file of which note has seen some hard links, but not all.
 func (l *links) lacksNames(e *entry) bool { return e.isRegular() && l.open[e.inode()].unseen > 0 }
 
 func (l *links) charge(bytes int) error {

@@ -21,22 +21,23 @@ var maxListingMemory = 80 << 20
 
 var errTooMany = errors.New("the files are too many for a listing")
 
-// listing describes what Write would write for a container, without the content.
+// listing holds the metadata of the files that a save of a container has to store. It holds no file content.
 type listing struct {
 	// Files holds the record of each path.
 	Files map[string]record
-	// Borrows is true if Files may contain unchanged files of the image. The function scan adds such files when they
-	// are hard links to files of the layer.
+	// Borrows is true if Files may include files of the image that the container has not changed. Such a file is
+	// included if it is a hard link to a file that has to be saved.
 	Borrows bool
-	// root is the stamp of the root directory. It is not in Files, because a layer has no entry for that directory.
+	// root is a hash of the root directory's metadata. The root directory is not in Files, because a layer has no entry
+	// for it.
 	root uint64
 }
 
-// fingerprint returns a hash of the listing, or 0 if any stamp is 0.
+// fingerprint returns a hash of the listing. It returns 0 if any file could change without affecting the hash.
 //
-// Two listings have the same nonzero fingerprint only if nothing has changed between the start of the first listing and
-// the start of the second. Even a file that was created and deleted in between is noticed, because it has changed the
-// stamp of its directory.
+// If two listings have the same nonzero fingerprint, no file changed between the start of the first listing and the
+// start of the second. Even a file that was created and deleted in between is noticed, because it has changed the ctime
+// of its directory.
 func (l listing) fingerprint() uint64 {
 	if l.root == 0 {
 		return 0
@@ -67,10 +68,11 @@ func (k kind) isDir() bool { return k >= mergedDir }
 type record struct {
 	// Stamp is a hash that changes whenever the file changes. It is 0 if a change could go unnoticed.
 	Stamp uint64
-	// Size is the file's size in bytes, divided by its number of hard links.
+	// Size is the file's size in bytes divided by its number of hard links, so that a sum counts each file once.
 	Size int64
 	Kind kind
-	// Layer is the position of the saved layer that holds this version of the file. It is set after the save.
+	// Layer is the number of the saved layer that holds this version of the file, counted from 0 for the lowest. It is
+	// set after the save.
 	Layer uint8
 	// group has the same value for all hard links of a file. It is 0 if the file has only one name.
 	group uint64
@@ -100,20 +102,22 @@ func fileClock() time.Time {
 	return time.Unix(now.Unix())
 }
 
-// isRecent reports whether a file's ctime is so recent that the file could change again and keep the same ctime.
-// settled is the earliest ctime that such a further change can get.
+// isRecent reports whether a file's ctime is so recent that the file could change again and keep the same ctime. The
+// argument settled is the earliest ctime that a future change can give to a file.
 func isRecent(s *unix.Stat_t, settled time.Time) bool {
 	if s.Ctim.Nsec == 0 {
-		// The file system may store only whole seconds.
+		// The file system may round ctime down to whole seconds, so the margin is widened by a second.
 		settled = settled.Add(-time.Second)
 	}
 	changed := time.Unix(s.Ctim.Unix())
-	// A ctime that lies a second or more in the future is not recent. It dates from before the clock was set back.
+	// A ctime that is a second or more in the future does not count as recent. Such a file was changed before the
+	// system clock was set back.
 	return !changed.Before(settled) && time.Until(changed) < time.Second
 }
 
-// list returns a listing of a container's files. If the container is not frozen, files that vanish during the call are
-// left out. The map files is cleared and reused for the listing, because filling new memory would prolong a freeze.
+// list returns the metadata of the container's files that have to be saved. If the container is running, files that
+// vanish during the call are left out. list clears the map files and reuses it for the result, because allocating a new
+// map would keep a frozen container waiting longer.
 func list(ctx context.Context, from Source, frozen bool, files map[string]record) (listing, error) {
 	clear(files)
 	l := listing{Files: files}
@@ -169,7 +173,8 @@ func list(ctx context.Context, from Source, frozen bool, files map[string]record
 	return l, context.Cause(ctx)
 }
 
-// stampContent mixes a hash of each given file's content into the file's stamp.
+// stampContent mixes a hash of each given file's content into the file's Stamp, which otherwise covers only metadata.
+// This reveals writes through a memory mapping, which may leave the metadata unchanged.
 func (l listing) stampContent(ctx context.Context, from Source, files map[string]inode) {
 	finder, sums := finder{root: from.Root}, map[inode]uint64{}
 	defer finder.close()
@@ -177,7 +182,8 @@ func (l listing) stampContent(ctx context.Context, from Source, files map[string
 	for path, inode := range files {
 		if _, done := sums[inode]; !done {
 			sums[inode] = 0
-			// After an error the sum stays 0, so the file counts as changed. Copying the file then reports the error.
+			// The error is ignored here. The sum stays 0, so the file counts as changed, and the later attempt to copy
+			// the file reports the error.
 			_ = finder.with(path, func(e *entry) (err error) {
 				sums[inode], err = contentSum(ctx, e, buffer())
 				return err

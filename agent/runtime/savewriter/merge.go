@@ -1,32 +1,34 @@
 package savewriter
 
 const (
-	// manyLayers is the number of saved layers from which a save merges layers of similar sizes.
+	// manyLayers is a threshold. Once a container has this many saved layers, a save merges layers of similar size.
 	manyLayers = 8
 	// maxLayers is the maximum number of saved layers of one container.
 	maxLayers = 16
-	// entryBytes is roughly how much space an entry needs in the store in addition to its content.
+	// entryBytes is roughly how many bytes the header of one tar entry takes in the object store.
 	entryBytes = 64
-	// layerBytes is roughly how much space a layer needs in the store in addition to its entries.
+	// layerBytes is roughly how many bytes a layer without any entries takes in the object store.
 	layerBytes = 512
 )
 
 func (r record) weight() int64 { return r.Size + entryBytes }
 
-// usage says how many bytes of each saved layer are still needed, and how many have been replaced or deleted.
+// usage says how many bytes of each saved layer are still needed (live), and how many belong to files that have since
+// been replaced or deleted (dead).
 type usage struct {
 	live, dead []int64
-	// added is the size of the next layer in bytes, if all saved layers are kept.
+	// added is the size in bytes that the next layer will have if no saved layer is merged into it.
 	added int64
 	// onDisk is an upper bound for the bytes that the next layer adds to the size of the image.
 	onDisk int64
-	// fixed is how many of the lowest layers cannot be merged, because a second copy of their files would exceed the
-	// quota.
+	// fixed is the number of layers, counted from the lowest, that must not be merged. Merging them would store their
+	// files a second time, which would exceed the owner's storage quota.
 	fixed int
 }
 
-// usageOf computes the usage of the saved layers that last describes. d is the delta from last.Listing to now, and
-// quota is runtime.SaveRequest.Quota.
+// usageOf computes how much of each saved layer is still needed. The argument last describes the saved layers, now
+// lists the current files, and d holds the changes since the last save. quota limits the size of a merged layer in
+// bytes, and 0 means no limit.
 func usageOf(last index, now listing, d delta, quota int64) usage {
 	u := usage{live: make([]int64, len(last.Weights))}
 	for path, r := range now.Files {
@@ -50,11 +52,11 @@ func usageOf(last index, now listing, d delta, quota int64) usage {
 	return u
 }
 
-// wastes reports whether the saved layers would take more than 1.5 times the size of their live files, if the next save
-// kept the given number of layers.
+// wastes reports whether the saved layers would take more than 1.5 times the size of the files that are still needed.
+// It assumes that the next save leaves the lowest kept layers as they are, and merges the rest.
 //
-// Only waste that a merge can remove is counted, and the layer that the merge itself writes is included. Otherwise one
-// merge would follow another forever.
+// wastes counts only the space that a merge can free. For example, it does not count the overhead of the one layer that
+// a merge writes. Otherwise every save would merge the layers again.
 func (u usage) wastes(kept int) bool {
 	layers := kept - u.fixed
 	if kept < len(u.live) || u.added > 0 {
@@ -70,8 +72,8 @@ func (u usage) wastes(kept int) bool {
 	return wasted > needed/2
 }
 
-// keep returns how many of the lowest layers the next save keeps. The save merges the live files of the higher layers
-// into its new layer. maxGrowth is the number of bytes by which the image may grow.
+// keep returns how many of the lowest layers the next save leaves as they are. The save replaces the higher layers: it
+// writes their remaining files into its new layer. maxGrowth is the number of bytes by which the image may grow.
 func (u usage) keep(maxGrowth int64) int {
 	all, written := len(u.live), u.added
 	switch {

@@ -16,28 +16,32 @@ import (
 )
 
 const (
-	// littleWork is how much copying a save may leave for the freeze, in the unit of copier.remainingWork. That much
-	// copying takes about a millisecond.
+	// littleWork is the number of bytes that a save may leave to be copied while the container is frozen (paused).
+	// Copying that much takes about a millisecond.
 	littleWork = 1 << 20
-	// maxRounds limits how often a save tries to catch up with a running container.
+	// maxRounds limits how many times one save lists and copies the changed files while the container keeps running.
 	maxRounds = 3
 )
 
 // Container is a running container whose files are saved repeatedly.
 type Container struct {
 	History History
-	// Touched lists the directories that every start of a container writes to. A change of only their times or modes
-	// does not justify a first save, because the first save also stores the whole image.
+	// Touched lists the directories that are written to whenever a container starts. Before the first save, Unchanged
+	// ignores their times and modes. A first save is too costly for such a change, because it also stores the whole
+	// image.
 	Touched []string
 	// Open returns the container's files as they are mounted now. The caller closes the Source.
 	Open func(context.Context) (Source, error)
-	// Running calls do with a context that ends when the container ends. It fails if the container has already ended.
+	// Running calls the function do, and cancels its context when the container ends. Running fails if the container
+	// has already ended.
 	Running func(ctx context.Context, do func(context.Context) error) error
-	// Frozen is like Running, but during do no process of the container runs or is in the middle of a write.
+	// Frozen is like Running, but it pauses the container while the function do runs. No process of the container is in
+	// the middle of a write during that time.
 	Frozen func(ctx context.Context, do func(context.Context) error) error
 }
 
-// Unchanged does what runtime.Saver.Unchanged describes.
+// Unchanged reports whether a save can be skipped because the files have not changed. It does not pause the container.
+// runtime.Saver.Unchanged has the full contract.
 func (c Container) Unchanged(ctx context.Context, q runtime.SaveRequest) bool {
 	own, complete := c.History.find(q.Saved)
 	last := c.History.read(own)
@@ -59,16 +63,17 @@ func (c Container) Unchanged(ctx context.Context, q runtime.SaveRequest) bool {
 	if err != nil || len(between(last.Listing, now, from)) > 0 {
 		return false
 	}
-	// Even without a change, a merge may be due: the layers waste space if many files were deleted during the last
-	// save.
+	// A save may be needed even without a change, in order to merge layers. This happens if the last save recorded many
+	// deletions, because the deleted files still take space in the older layers.
 	return !usageOf(last, now, nil, q.Quota).wastes(len(own))
 }
 
-// Save does what runtime.Saver.WriteChanges describes, and returns runtime.Changes.Layers.
+// Save writes the container's changes as one layer, as runtime.Saver.WriteChanges specifies. It returns the digests of
+// the earlier saved layers that are kept, followed by the digest of the new layer if there is one.
 //
-// Save copies the changed files to the spool while the container runs. It then freezes the container, lists the files
-// once more, and copies only the files that have changed since. Finally it assembles the layer from the copies that
-// match the last listing.
+// Save copies the changed files to a temporary file (the spool) while the container runs. It then freezes (pauses) the
+// container, lists the files once more, and copies only the files that have changed since. Finally it assembles the
+// layer from the copies that match the last listing.
 //
 // Each round of copying begins with a brief freeze. If the listings before and after that freeze are equal, they
 // describe the files at the time of the freeze, and Save needs no further freeze.
@@ -91,7 +96,8 @@ func (c Container) Save(ctx context.Context, to io.Writer, q runtime.SaveRequest
 	}
 	layers = append(layers, fmt.Sprintf("sha256:%x", sum.Sum(nil)))
 	if s.now.Files != nil {
-		// The error is ignored, because a full disk must not prevent the save.
+		// The error is ignored, because a full disk must not prevent the save. A missing index only makes the next save
+		// larger.
 		_ = c.History.write(layers, s.index())
 	}
 	return layers, nil
@@ -102,16 +108,20 @@ type saving struct {
 	Container
 	to     io.Writer
 	copier *copier
-	old    index   // old is the index of the saved layers that are kept.
-	now    listing // now is the latest listing of the container's files.
-	delta  delta   // delta leads from old.Listing to now.
-	// exact is true if now describes the files at the last freeze, and the spool holds every item of delta.
+	// old describes the files in the earlier saved layers that this save keeps.
+	old index
+	now listing // now is the latest listing of the container's files.
+	// delta holds the changes from old.Listing to now, which are the entries of the new layer.
+	delta delta
+	// exact is true if the container need not be frozen again. In that case the field now shows the files as they were
+	// during the last freeze, and every entry of delta has been copied.
 	exact bool
 }
 
 func (s *saving) needsNoLayer() bool { return len(s.delta) == 0 && len(s.old.Weights) > 0 }
 
-// compare updates s.now and s.delta, and then calls use.
+// compare lists the container's files into s.now, and stores their differences from the saved layers in s.delta. It
+// then passes the open files to the callback use.
 func (s *saving) compare(ctx context.Context, frozen bool, use func(Source) error) error {
 	from, err := s.Open(ctx)
 	if err != nil {
@@ -130,7 +140,8 @@ func (s *saving) compare(ctx context.Context, frozen bool, use func(Source) erro
 	return use(from)
 }
 
-// prepare chooses the layers to keep, and copies files while the container runs.
+// prepare chooses which of the earlier saved layers to keep. It then copies the changed files to the temporary file
+// while the container runs.
 func (s *saving) prepare(ctx context.Context, own []string, q runtime.SaveRequest) error {
 	awaitTick()
 	choose := func(from Source) error {
@@ -141,8 +152,8 @@ func (s *saving) prepare(ctx context.Context, own []string, q runtime.SaveReques
 		}
 		return nil
 	}
-	// beforeFreeze is the fingerprint of the previous round's listing. It is 0 if an equal fingerprint would not prove
-	// that the files are unchanged.
+	// beforeFreeze is the hash of the file listing from the previous round of the loop. It is 0 if a process can write
+	// to files without changing their metadata, because an equal hash then proves nothing.
 	var beforeFreeze uint64
 	previousWork := int64(math.MaxInt64)
 	for round := range maxRounds {
@@ -154,8 +165,9 @@ func (s *saving) prepare(ctx context.Context, own []string, q runtime.SaveReques
 		work := s.copier.remainingWork(items)
 		now := s.now.fingerprint()
 		unchanged := now != 0 && now == beforeFreeze
-		// If the old listing borrows files, the function between has looked at the running container's files again.
-		// Equal listings then do not prove that the delta is exact.
+		// Borrows means that the old listing may include unchanged files of the image. To compute the delta, compare
+		// has then looked those files up in the running container. They may have changed since the freeze, so equal
+		// listings are not enough.
 		s.exact = work == 0 && unchanged && !s.old.Listing.Borrows
 		mayBeIdle := round == 0 && now != 0
 		worthCopying := work > littleWork && work <= previousWork/2
@@ -176,7 +188,8 @@ func (s *saving) prepare(ctx context.Context, own []string, q runtime.SaveReques
 	return nil
 }
 
-// awaitTick waits for the next tick of fileClock, so that isRecent no longer applies to the files written so far.
+// awaitTick waits until the coarse clock that Linux uses for file times has advanced. After that, any further write to
+// a file changes the file's ctime.
 func awaitTick() {
 	// The wait is limited, because the clock may be set back meanwhile.
 	const longest = 20 * time.Millisecond
@@ -186,8 +199,8 @@ func awaitTick() {
 	}
 }
 
-// copyAhead freezes the container briefly, and then copies items to the spool while the container runs. It returns the
-// Writers that were found during the freeze.
+// copyAhead freezes (pauses) the container briefly, and then copies items to the temporary file while the container
+// runs. The result says which files the container's processes could change without changing their ctime.
 //
 // The freeze has two purposes. It lets the writes in progress finish, which matters because a write sets ctime before
 // it changes the content. It also ensures that no memory mapping of a file is overlooked.
@@ -214,8 +227,8 @@ func (s *saving) write(ctx context.Context) (err error) {
 	return s.copier.writeLayer(ctx, s.to, Source{}, s.delta.items())
 }
 
-// catchUp freezes the container, lists the files, and copies the items that are not in the spool yet. If the spool is
-// full, catchUp also writes the layer during the freeze.
+// catchUp freezes (pauses) the container, lists the files, and copies the remaining changes to a temporary file. If
+// that file is full, catchUp writes the whole layer to s.to before it lets the container continue.
 func (s *saving) catchUp(ctx context.Context) error {
 	return s.Frozen(ctx, func(ctx context.Context) error {
 		return s.compare(ctx, true, func(from Source) error {
@@ -229,8 +242,8 @@ func (s *saving) catchUp(ctx context.Context) error {
 	})
 }
 
-// writeUnlisted writes the layer when there are too many files for a listing. It copies all changes during the freeze,
-// which needs no memory per file.
+// writeUnlisted writes the layer if the container has too many changed files to list them in memory. It keeps the
+// container frozen (paused) while it copies all changes, so it need not remember each file.
 func (s *saving) writeUnlisted(ctx context.Context) error {
 	c, start := s.copier, s.copier.size
 	err := s.Frozen(ctx, func(ctx context.Context) error {
@@ -254,7 +267,8 @@ func (s *saving) writeUnlisted(ctx context.Context) error {
 	return c.replay(s.to, extent{start, c.size})
 }
 
-// index returns the index of the new layer.
+// index returns the description of the saved files, including the new layer. The next save compares the container's
+// files with this description.
 func (s *saving) index() index {
 	var weight int64
 	for path, r := range s.now.Files {

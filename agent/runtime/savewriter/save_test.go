@@ -71,7 +71,8 @@ func TestEverySaveHasTheFilesOfItsFreeze(t *testing.T) {
 			b.whole = seed%5 == 4
 			b.put("ballast", 200_000)
 			for i := range 20 {
-				b.put(fmt.Sprint("new", i), r.IntN(20_000)) // A new file makes each layer worth keeping.
+				// Each layer gets a file that stays unchanged. Otherwise the next save might merge the layer away.
+				b.put(fmt.Sprint("new", i), r.IntN(20_000))
 				for range r.IntN(12) {
 					b.mutate(r)
 				}
@@ -88,7 +89,8 @@ func TestEverySaveHasTheFilesOfItsFreeze(t *testing.T) {
 					b.meanwhile = func() { b.mutate(r) }
 				}
 				if b.saveAndCompare(); r.IntN(8) == 0 {
-					b.saved = before // This simulates a save that was never recorded.
+					// This simulates a save whose result the control node never recorded.
+					b.saved = before
 				}
 			}
 		})
@@ -161,7 +163,8 @@ func TestSavesComeToRest(t *testing.T) {
 	}
 }
 
-// The changes in this test have broken the incremental snapshots of other programs. The test saves after each script.
+// Each case is a sequence of file changes that has broken the incremental snapshots of another program. The test saves
+// the files after each shell script of a case.
 func TestKnownTraps(t *testing.T) {
 	for name, scripts := range map[string][]string{
 		"a directory becomes a link (GoogleContainerTools/kaniko#2308)": {"mkdir -p x/y z; touch x/y/f a/a/f", "rm -r x a; ln -s z x; ln -s b a", "rm x a; mkdir -p x/y a/a"},
@@ -182,7 +185,8 @@ func TestKnownTraps(t *testing.T) {
 	}
 }
 
-// A write just before the freeze and one just after it can get the same ctime (borgbackup/borg#3536).
+// A save freezes (pauses) the container. A write just before the freeze and a write just after it can give a file the
+// same ctime (borgbackup/borg#3536). The next save must still notice the second write.
 func TestWritesAroundAFreezeAreSaved(t *testing.T) {
 	b := newBox(t, "index=off")
 	b.put("ballast", 200_000)
@@ -234,7 +238,8 @@ func TestMergesWaitForRoomInTheQuota(t *testing.T) {
 	}
 }
 
-// gVisor maps all memory of its programs as anonymous shared memory, in thousands of pieces.
+// Anonymous shared memory must not count as a mapped file. gVisor creates thousands of such mappings for the memory of
+// its programs, and inspecting them all would slow down each save.
 func TestSharedMemoryIsNoFile(t *testing.T) {
 	page, err := unix.Mmap(-1, 0, 1, unix.PROT_READ|unix.PROT_WRITE, unix.MAP_SHARED|unix.MAP_ANONYMOUS)
 	if err != nil {
@@ -270,7 +275,8 @@ func (b *box) checkMapping(name string) {
 	page[0]++
 	steps := 0
 	b.meanwhile = func() {
-		if steps++; steps == 3 { // The third call comes after the first freeze.
+		// The third call comes just after the save has frozen the box for the first time.
+		if steps++; steps == 3 {
 			page[0]++
 			b.check(unix.Munmap(page))
 		}
@@ -280,7 +286,8 @@ func (b *box) checkMapping(name string) {
 
 func TestRecentFilesAreNotTrusted(t *testing.T) {
 	now := time.Now().Truncate(time.Second).Add(time.Millisecond)
-	// The age of one millisecond gives a ctime of whole seconds, as on a file system that stores no fractions.
+	// The case with an age of one millisecond has a ctime of whole seconds. It simulates a file system that stores no
+	// fractions of a second.
 	for age, want := range map[time.Duration]bool{0: true, 1: false, time.Millisecond: true, -time.Hour: false} {
 		if got := isRecent(&unix.Stat_t{Ctim: unix.NsecToTimespec(now.Add(-age).UnixNano())}, now); got != want {
 			t.Errorf("a file of the age %s: got %t", age, got)
@@ -303,7 +310,8 @@ func TestTooManyFilesForAListingAreSaved(t *testing.T) {
 }
 
 func TestManySavesStoreAtMostTwiceTheFiles(t *testing.T) {
-	// The files are large enough that the tar headers do not matter. In a real store, the headers compress well.
+	// The test's files are large, so that the tar headers add little to the measured sizes. The real object store
+	// compresses layers, so headers take little space there too.
 	const unit = 20_000
 	for name, change := range map[string]func(i int) (file, size int){
 		"adding":    func(i int) (int, int) { return i, unit },

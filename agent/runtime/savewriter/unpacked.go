@@ -14,15 +14,16 @@ import (
 	"ecs/agent/runtime/overlaymount"
 )
 
-// unpackedWalker finds the entries of Source.Unpacked. Nothing changes those directories, so it is safe to open their
-// files by path.
+// unpackedWalker visits the files of unpacked image layers, which Source.Unpacked lists. No process changes these
+// layers, so it is safe to open their files by path.
 type unpackedWalker struct {
 	from  *Source
 	visit func(*entry) error
 }
 
-// content visits the content of the directory whose path in the image is at. dirs holds that directory in each of the
-// layers that are being written, top layer first. below holds the same directory in the lower layers.
+// content visits the entries of one directory of the image. The argument at is the directory's path in the image. dirs
+// lists the directory's location in each layer that is being written, top layer first. below lists its locations in the
+// layers underneath.
 func (w unpackedWalker) content(ctx context.Context, at string, dirs, below []string) error {
 	for i, dir := range dirs {
 		err := overlaymount.EachEntry(ctx, dir, func(e fs.DirEntry) error {
@@ -44,7 +45,7 @@ func anyHas(dirs []string, name string) bool {
 	})
 }
 
-// child visits one entry of the directory dirs[0]. The entry's path in the image is at.
+// child visits one entry of the directory dirs[0]. The argument at is the entry's path in the image.
 func (w unpackedWalker) child(ctx context.Context, at string, dirs, below []string) (err error) {
 	e, name := &entry{path: at}, path.Base(at)
 	if err := checkPath(at, strings.Count(at, "/")+1); err != nil {
@@ -65,7 +66,8 @@ func (w unpackedWalker) child(ctx context.Context, at string, dirs, below []stri
 	case e.kind() != unix.S_IFCHR || e.stat.Rdev != 0:
 		return w.visit(e)
 	case len(w.from.Unpacked) > 1 && !anyHas(below, name):
-		// The entry is a whiteout that hides nothing. Linux might list such a whiteout as a name without a file.
+		// The entry is a whiteout (a deletion marker), but no lower layer has a file of that name. The whiteout is
+		// dropped, because Linux might show it as a directory entry that cannot be opened.
 		return nil
 	}
 	return w.visit(&entry{path: path.Join(path.Dir(at), whiteoutPrefix+name)})
@@ -81,7 +83,8 @@ func (w unpackedWalker) descend(ctx context.Context, e *entry, parents, below []
 	if impliedInMerge || slices.ContainsFunc(slices.Concat(dirs, below), isRedirected) {
 		return dependsOnOtherLayer(e.path)
 	}
-	// An implied directory gets no entry, because the original layer had no entry for it either.
+	// A directory is implied if the original layer had files in it but no entry for the directory itself. The new layer
+	// gets no entry for it either.
 	if !implied {
 		err = w.visit(e)
 	}

@@ -21,10 +21,10 @@ import (
 )
 
 const (
-	// maxPath limits the bytes of a path. It is below Linux's limit, because an engine prefixes each path with the
-	// directory into which it unpacks the layer.
+	// maxPath limits the length of a path in bytes. It is less than Linux's limit, because a container engine prefixes
+	// each path with the directory into which it unpacks the layer.
 	maxPath = 3800
-	// maxDepth limits the nesting of directories, and with it the number of directories that are open at once.
+	// maxDepth limits how deeply directories are nested. This also limits how many directories are open at once.
 	maxDepth = 256
 	// namesAtOnce is how many names are read from a directory at a time. A directory may have millions of names.
 	namesAtOnce = 128
@@ -37,14 +37,14 @@ const (
 	opaqueMarker   = whiteoutPrefix + whiteoutPrefix + ".opq"
 )
 
-// entry is a directory, regular file, symbolic link, named pipe, device or whiteout. An entry is valid only until the
-// visit function that receives it returns.
+// entry is a directory, regular file, symbolic link, named pipe, device or whiteout (a marker for a deleted file). An
+// entry is valid only until the visit function that receives it returns.
 type entry struct {
 	path string
-	// handle is a descriptor that was opened with O_PATH. A whiteout has no handle. If walker.statOnly is set, only
-	// directories have a handle.
+	// handle is a descriptor of the file, opened with O_PATH. A deletion marker has no handle. If walker.statOnly is
+	// set, only directories have a handle.
 	handle int
-	// stat is zero for a whiteout.
+	// stat is the file's metadata. It is zero for a deletion marker.
 	stat unix.Stat_t
 }
 
@@ -53,7 +53,7 @@ func (e *entry) isRegular() bool { return e.kind() == unix.S_IFREG }
 func (e *entry) isDir() bool     { return e.kind() == unix.S_IFDIR }
 func (e *entry) inode() inode    { return inode{e.stat.Dev, e.stat.Ino} }
 
-// walker finds the entries of a layer.
+// walker visits the files of a container that belong in a saved layer.
 type walker struct {
 	from          Source
 	omit, volumes map[string]bool
@@ -61,7 +61,8 @@ type walker struct {
 	included map[string]map[string]bool
 	visit    func(*entry) error
 
-	// setStatOnly sets the following fields.
+	// statOnly is true if the walker opens only directories, and reads just the metadata of other files. changing is
+	// true if the container is running, so that files may vanish during the walk.
 	statOnly, changing bool
 	helpers            chan struct{} // helpers is a semaphore that holds one value for each running helper goroutine.
 }
@@ -71,10 +72,10 @@ type directory struct {
 	path   string
 	depth  int
 	handle int
-	// whole is true if everything below the directory belongs to the layer, whether or not it has changed.
+	// whole is true if all files inside the directory are saved, even those that have not changed.
 	whole bool
-	// upper is the same directory in the overlay's upper layer. It is nil if whole is set or nothing in the directory
-	// has changed.
+	// upper is this directory in the overlay's upper layer, where the container's changes are stored. It is nil if
+	// whole is set, or if nothing in the directory has changed.
 	upper *os.File
 }
 
@@ -95,7 +96,7 @@ func newWalker(from Source) *walker {
 	return w
 }
 
-// setStatOnly makes the walker open only directories, and merely stat all other files.
+// setStatOnly makes the walker open only directories. For all other files, the walker just reads the metadata.
 //
 // If the container is frozen, the walker also uses several cores and visits the entries in no fixed order. If the
 // container runs, the walker skips entries that it cannot read because a program has just removed or replaced them.
@@ -120,8 +121,8 @@ func (w *walker) include(name string) (memory int) {
 	return memory
 }
 
-// walk visits the changed files that upper names, or all files if upper is nil. A directory is visited before its
-// content.
+// walk visits the files that the container has changed. It takes their names from upper, the overlay's upper directory.
+// If upper is nil, walk visits all files. A directory is visited before its content.
 func (w *walker) walk(ctx context.Context, upper *os.File, visit func(*entry) error) error {
 	var mu sync.Mutex
 	w.visit = func(e *entry) error {
@@ -143,8 +144,8 @@ func (w *walker) content(ctx context.Context, d directory) error {
 	return w.list(ctx, d, int(d.upper.Fd()), w.included[d.path])
 }
 
-// list reads names from the directory with the descriptor listed, and visits the children of d that have these names.
-// It skips the names in done.
+// list visits children of the directory d. It reads their names from the descriptor listed, which refers either to d or
+// to d's counterpart in the overlay's upper layer. It skips the names in done.
 func (w *walker) list(ctx context.Context, d directory, listed int, done map[string]bool) (err error) {
 	dir, err := openDir(listed, ".")
 	if err != nil {
@@ -227,8 +228,9 @@ func (w *walker) child(ctx context.Context, d directory, name string, e *entry) 
 	case e.isRegular(), e.kind() == unix.S_IFLNK, e.kind() == unix.S_IFIFO:
 		return w.visit(e)
 	case d.depth == 0 || w.attribute(d.upper, "origin"):
-		// A socket or device is not saved, but it may have replaced a file of the image, so it becomes a whiteout. A
-		// directory that the image does not have gets no whiteout: Linux would list it there as a name without a file.
+		// Sockets and devices are not saved. This one may have replaced a file of the image, so it is saved as a
+		// whiteout (a deletion marker). This is done only if the image has the parent directory. In a new directory,
+		// Linux would show the whiteout as an entry that cannot be opened.
 		return w.whiteout(d, name)
 	}
 	return nil
@@ -255,8 +257,9 @@ func (w *walker) descend(ctx context.Context, parent directory, e *entry) error 
 			return unreadable(e.path, err)
 		}
 	}
-	// Volumes and opaque directories are copied whole. A renamed directory (marked "redirect") is copied whole too,
-	// because a layer cannot express a rename.
+	// Three kinds of directory are saved with all their files, and hide what the image has at their path. These are
+	// volumes, directories that were deleted and created again ("opaque"), and renamed directories ("redirect"). The
+	// layer format has no other way to express a rename.
 	if !d.whole && (w.volumes[d.path] || w.attribute(d.upper, "opaque") || w.attribute(d.upper, "redirect")) {
 		d.whole, d.upper = true, nil
 		if err := w.visit(&entry{path: path.Join(d.path, opaqueMarker)}); err != nil {
@@ -266,9 +269,10 @@ func (w *walker) descend(ctx context.Context, parent directory, e *entry) error 
 	return w.content(ctx, d)
 }
 
-// attribute reports whether overlayfs has set the named attribute on an upper directory. It returns false if upper is
-// nil. It returns true if the attribute cannot be read, because that result never causes a file to be lost. Linux
-// describes the attributes in Documentation/filesystems/overlayfs.rst.
+// attribute reports whether overlayfs has set the named extended attribute on a directory of its upper layer. It
+// returns false if upper is nil. It returns true if the attribute cannot be read, because a wrong true only makes the
+// save larger, whereas a wrong false could lose files. Linux describes the attributes in
+// Documentation/filesystems/overlayfs.rst.
 func (w *walker) attribute(upper *os.File, name string) bool {
 	if upper == nil {
 		return false
@@ -285,7 +289,8 @@ func openDir(parent int, name string) (*os.File, error) {
 	return os.NewFile(uintptr(fd), "the directory"), nil
 }
 
-// checkPath refuses a path that an image cannot have.
+// checkPath returns an error if an image cannot hold the path, because the name is reserved or the path is too long or
+// too deep.
 func checkPath(name string, depth int) error {
 	switch {
 	case strings.HasPrefix(path.Base(name), whiteoutPrefix):

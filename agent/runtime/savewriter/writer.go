@@ -1,9 +1,9 @@
 // Package savewriter writes the files of a container as an image layer, in the format of the OCI image specification.
 //
-// The container's files are untrusted. The package follows no symbolic link, and it opens only directories and regular
-// files, even if a file is replaced during the save. From an overlay's upper directory it takes only the names. It
-// reads everything else from the merged root, where the kernel has resolved renamed directories and files whose content
-// stayed in the image (metacopy).
+// The container's files are untrusted. The package follows no symbolic link. It opens only directories and regular
+// files, even if a file is replaced during the save. It uses an overlay's upper directory only to learn the names of
+// the changed files. It reads the files themselves from the mounted overlay. There the kernel resolves renamed
+// directories, and files of which only the metadata has changed (metacopy).
 //
 // # The steps of a save
 //
@@ -12,22 +12,26 @@
 //  1. The agent compares the inode and ctime of each file that the sandbox has written with an index of the saved
 //     layers. The index is on the agent's disk, and losing the index only makes the save larger. If nothing differs, a
 //     periodic save ends here.
-//  2. The agent freezes the sandbox briefly. It then copies the differing files to a temporary file (the spool) while
-//     the sandbox runs.
+//  2. The agent freezes (pauses) the sandbox briefly. It then copies the differing files to a temporary file (the
+//     spool) while the sandbox runs.
 //  3. The agent compares again. If nothing has changed, the copies show the files as they were at the brief freeze.
 //     Otherwise the agent freezes the sandbox while it compares once more and copies the rest.
 //  4. The agent sends the copies that match the last comparison. The control node stores them, and records the image in
-//     the log.
+//     the cluster's replicated log.
 //
-// An unchanged ctime does not prove that a file is unchanged if the ctime is from the current clock tick, or if a
-// process has a writable mapping of the file. The agent copies or hashes such files during the freeze. Files are stored
-// whole, so a large file that keeps changing prolongs every freeze. If the disk has no space for the copies, the
-// sandbox stays frozen until the layer is sent. Above about half a million changed files there is no index, and each
-// save copies all changed files during the freeze.
+// A file can change and keep its ctime in two cases: the ctime is from the current clock tick, or a process has a
+// writable memory mapping of the file. The agent copies or hashes such files while the sandbox is frozen.
 //
-// The agent merges the top saved layers when there are eight or more layers (manyLayers), or when replaced files make
-// the layers 1.5 times as large as the sandbox's files. A merge is postponed while it would exceed the owner's quota.
-// If no process of a sandbox has run, the agent does not even compare the files (agent/runtime/container/rest.go).
+// Files are stored whole, so a large file that keeps changing prolongs every freeze. If the disk has no space for the
+// copies, the sandbox stays frozen until the layer is sent. If more than about half a million files have changed, the
+// agent keeps no index. Each save then copies all changed files during the freeze.
+//
+// The agent merges the top saved layers when there are eight or more layers (manyLayers). It also merges them when old
+// versions of files make the layers 1.5 times as large as the sandbox's files. A merge is postponed while it would
+// exceed the owner's quota.
+//
+// If no process of a sandbox has run since the files were last found unchanged, the agent skips the comparison
+// (agent/runtime/container/rest.go).
 package savewriter
 
 import (
@@ -42,20 +46,22 @@ import (
 )
 
 const (
-	// minEntrySize is the minimum number of bytes that an entry counts towards api.MaxImageBytes.
+	// minEntrySize is the number of bytes that even an empty file counts for in the size limit of an image.
 	minEntrySize = 4 << 10
-	// copyAtOnce is the size of buffers in bytes.
+	// copyAtOnce is the size in bytes of the buffers through which files are copied.
 	copyAtOnce = 256 << 10
 )
 
-// Source describes the files of a layer. Its paths are relative to Root and clean.
+// Source describes the files from which a layer is written. The paths in Volumes and Omit must be clean and relative to
+// Root.
 type Source struct {
 	Root *os.File
-	// Upper is the upper directory of the overlay at Root. If Upper is nil, the layer contains all files below Root.
+	// Upper is the directory in which the overlay mounted at Root stores the container's changes. If Upper is nil, the
+	// layer contains all files below Root.
 	Upper *os.File
-	// Unpacked, if set, is read instead of Root. It lists lower directories of an overlay, top layer first. The new
-	// layer then includes their whiteouts, devices and ACLs, so that it can replace these directories. If Unpacked has
-	// several directories, Below must list the overlay's directories underneath them.
+	// Unpacked lists the directories of unpacked image layers, top layer first. If it is set, these layers are written
+	// as one layer, and Root is not read. The new layer keeps their deletion markers, devices and ACLs, so that it can
+	// replace them. If Unpacked lists several layers, Below must list the image's layers underneath them.
 	Unpacked, Below []string
 	// UserXattr is true if the overlay has the mount option userxattr.
 	UserXattr bool
@@ -65,9 +71,10 @@ type Source struct {
 	// are always left out.
 	Omit       []string
 	UIDs, GIDs IDMap
-	// OnDisk, if not nil, points to a counter to which the tarfile.Footprint of the written entries is added.
+	// OnDisk is an optional counter. Write adds to it the estimated bytes of disk space that the layer will take once
+	// it is unpacked.
 	OnDisk *int64
-	// Writers is used only by the methods of Container. The function Write ignores it.
+	// Writers says which files can change without a change of their ctime. Only the methods of Container use it.
 	Writers Writers
 }
 
@@ -78,7 +85,8 @@ func (s *Source) Close() {
 }
 
 // Write writes the layer as a tar. The files must not change during the call. If an image cannot hold their names or
-// sizes, the error wraps runtime.ErrCannotSave or runtime.ErrTooLarge, and no file of Root has been written.
+// sizes, the error wraps runtime.ErrCannotSave or runtime.ErrTooLarge. For the files below Root, Write checks names and
+// sizes before it writes anything.
 func Write(ctx context.Context, to io.Writer, from Source) error {
 	a := archive{from: from, out: tar.NewWriter(to), buffer: make([]byte, copyAtOnce), firstName: new(links).note}
 	add := func(e *entry) error { return a.add(ctx, e) }
@@ -98,10 +106,12 @@ func Write(ctx context.Context, to io.Writer, from Source) error {
 	return a.out.Close()
 }
 
-// scan calls visit for each entry of the layer, and checks the limits without reading any file's content.
+// scan calls visit for each entry of the layer. It checks the limits on paths and sizes without reading any file's
+// content.
 //
 // A hard link cannot point into another layer, so the layer needs every name of each visited file. If some names are
-// missing, scan makes the walker include them in later walks and returns true. visit has not seen the added names.
+// missing, scan tells the walker to include them in later walks, and returns true. scan does not call visit for those
+// added names.
 func scan(ctx context.Context, w *walker, visit func(*entry) error) (included bool, err error) {
 	var size total
 	var linked links
@@ -121,7 +131,8 @@ func scan(ctx context.Context, w *walker, visit func(*entry) error) (included bo
 	if err != nil || w.from.Upper == nil || !linked.incomplete() {
 		return false, err
 	}
-	// This case is rare: a file in a renamed directory of the image has another hard link outside that directory.
+	// Some hard links were not seen, so the whole file system is searched for them. This is rare. It happens if the
+	// container has renamed a directory of the image, and a file in that directory has a hard link elsewhere.
 	return true, w.walk(ctx, nil, func(e *entry) error {
 		if !linked.lacksNames(e) {
 			return nil
@@ -130,7 +141,8 @@ func scan(ctx context.Context, w *walker, visit func(*entry) error) (included bo
 	})
 }
 
-// total is the size of a layer as api.MaxImageBytes counts it.
+// total is the size of a layer in bytes, for comparison with api.MaxImageBytes. Each entry counts as at least
+// minEntrySize bytes.
 type total int64
 
 func (t *total) add(e *entry, bytes int64) error {

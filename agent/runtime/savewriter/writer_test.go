@@ -96,7 +96,8 @@ func TestWhatNoImageCanHaveIsRefusedBeforeAnyCopy(t *testing.T) {
 	}
 }
 
-// The mount options of overlayfs differ between machines, and they affect what the upper directory contains.
+// The mount options of overlayfs differ between machines, and they change how overlayfs stores a container's changes.
+// The saved layer must be the same with all of these options.
 func TestOptionsOfOverlaysGiveTheSameLayer(t *testing.T) {
 	if os.Geteuid() != 0 {
 		t.Skip("needs root to mount an overlay")

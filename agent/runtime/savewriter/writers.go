@@ -15,21 +15,22 @@ import (
 )
 
 const (
-	// maxMappings limits how many shared mappings WritersAmong inspects.
+	// maxMappings limits how many shared memory mappings WritersAmong inspects.
 	maxMappings = 100_000
-	// asyncLag is the longest time that an asynchronous write is assumed to take. Freezing a process does not wait for
-	// its asynchronous writes.
+	// asyncLag is the longest time that an asynchronous write (AIO or io_uring) is assumed to take. Such a write can
+	// continue after its process has been frozen.
 	asyncLag = 10 * time.Second
 )
 
-// Writers says how processes can change files without changing their ctime.
+// Writers describes the ways in which a container's processes can currently change files without changing their ctime.
 type Writers struct {
-	// Mapped holds the inode numbers of the files that a process can write through a shared mapping. Only the first
-	// such write to a clean page sets ctime.
+	// Mapped holds the inode numbers of the files that a process can write through a shared memory mapping. Linux
+	// updates ctime for the first write to a mapped page, but not again until the page has been flushed to the disk.
 	Mapped map[uint64]bool
 	// Unknown is true if the mappings could not be inspected, so that any file may be mapped.
 	Unknown bool
-	// Lag is how long after its ctime a file can still change.
+	// Lag is how long an asynchronous write may go on changing a file after it has set the file's ctime. Lag is 0 if no
+	// process uses asynchronous I/O.
 	Lag time.Duration
 }
 
@@ -39,8 +40,8 @@ func (w Writers) mayChange(e *entry) bool {
 	return e.isRegular() && (w.Unknown || w.Mapped[e.stat.Ino])
 }
 
-// WritersAmong inspects the memory mappings of the given processes, which needs root. The result is complete only if
-// the processes are frozen.
+// WritersAmong finds the files that the given processes can write through memory mappings. It needs root. The result is
+// complete only if the processes are frozen.
 func WritersAmong(ctx context.Context, pids []int) Writers {
 	w, left := Writers{Mapped: map[uint64]bool{}}, maxMappings
 	for _, pid := range pids {
@@ -64,8 +65,9 @@ func isHarmless(err error) bool {
 	return err == nil || errors.Is(err, fs.ErrNotExist) || errors.Is(err, unix.ESRCH)
 }
 
-// add records the writable shared mappings of the thread whose directory in /proc is dir. left counts how many more
-// shared mappings may be inspected. found is true if the thread has any mapping at all.
+// add records the files that one thread can write through shared memory mappings. dir is the thread's directory in
+// /proc. left counts how many more shared mappings may be inspected. found is true if the thread has any mapping at
+// all.
 func (w *Writers) add(dir string, left *int) (found bool, err error) {
 	f, err := os.Open(dir + "/maps")
 	if err != nil {
@@ -85,8 +87,8 @@ func (w *Writers) add(dir string, left *int) (found bool, err error) {
 		if bytes.Contains(lines.Bytes(), []byte("[aio]")) || bytes.Contains(lines.Bytes(), []byte("[io_uring]")) {
 			w.Lag = asyncLag
 		}
-		// The mode of the link in map_files tells whether the file was opened for writing. The mapping's own
-		// permissions are no guide, because they can change at any time.
+		// The mode of the link in map_files tells whether the file was opened for writing. The permissions of the
+		// mapping are not used, because the process can make a read-only mapping writable at any time.
 		var link, file unix.Stat_t
 		err = unix.Lstat(dir+"/map_files/"+name, &link)
 		if err == nil && link.Mode&unix.S_IWUSR != 0 {
@@ -116,14 +118,15 @@ var memoryDevice = sync.OnceValue(func() string {
 })
 
 // isSharedMemory reports whether a line of /proc/PID/maps describes anonymous shared memory. gVisor has thousands of
-// these mappings, and looking each one up would prolong the freeze.
+// these mappings, and inspecting each one would keep the container paused for longer.
 func isSharedMemory(line []byte) bool {
 	const device = 3
 	fields := bytes.Fields(line)
 	return len(fields) > device && string(fields[device]) == memoryDevice()
 }
 
-// sharedMapping parses a line of /proc/PID/maps, and returns the name of a shared mapping in /proc/PID/map_files.
+// sharedMapping reports whether a line of /proc/PID/maps describes a shared mapping. If so, it also returns the name of
+// the mapping's link in /proc/PID/map_files.
 func sharedMapping(line []byte) (name string, shared bool) {
 	addresses, rest, _ := bytes.Cut(line, []byte(" "))
 	if len(rest) < len("rwxs") || rest[3] != 's' {

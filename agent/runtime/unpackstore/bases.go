@@ -10,15 +10,17 @@ import (
 // maxBases limits how many images Bases remembers for each owner.
 const maxBases = 256
 
-// Bases remembers, for each owner, the engine's images whose layers that owner has saved from this node. An image from
-// the object store that begins with the same layers can use the engine's copies of them. The zero value is ready to
-// use, and the methods are safe for concurrent use.
+// Bases remembers which of Docker Engine's images each owner has uploaded from this node as part of a save. When the
+// owner later starts a saved image, the node can reuse the layers that Docker already has instead of downloading them.
+// The zero value is ready to use, and the methods are safe for concurrent use.
 type Bases struct {
-	mu      sync.Mutex
-	byOwner map[string][]runtime.Origin // Each list begins with the oldest image.
+	mu sync.Mutex
+	// byOwner holds the images of each owner, the least recently saved first.
+	byOwner map[string][]runtime.Origin
 }
 
-// Note records the image of a container that is being saved. It ignores an image that does not belong to the engine.
+// Note records the image of a container that is being saved. It ignores the image unless Docker Engine stores it in
+// layers that can be read separately.
 func (b *Bases) Note(owner string, image runtime.Origin) {
 	if image.DiffIDs == nil || image.Layers == nil {
 		return
@@ -33,7 +35,7 @@ func (b *Bases) Note(owner string, image runtime.Origin) {
 	b.byOwner[owner] = append(others[max(0, len(others)+1-maxBases):], image)
 }
 
-// Forget drops the image with that id.
+// Forget drops the image with the given id from the lists of all owners.
 func (b *Bases) Forget(id string) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -42,9 +44,9 @@ func (b *Bases) Forget(id string) {
 	}
 }
 
-// Below takes the contents of an image's layers, the lowest first, and finds the owner's image that begins with the
-// longest run of the same layers. It returns that image with only the matching layers, or the zero value if no image
-// matches. The caller must not change the result.
+// Below finds the owner's remembered image that shares the most bottom layers with a wanted image. contents lists the
+// content digests of the wanted image's layers, the lowest first. The result has only the shared layers, and is the
+// zero value if no image matches. The caller must not change the result.
 func (b *Bases) Below(owner string, contents []string) (best runtime.Origin) {
 	b.mu.Lock()
 	defer b.mu.Unlock()

@@ -17,8 +17,8 @@ import (
 	"ecs/internal/wait"
 )
 
-// nameLength is the length of the name of a layer's directory. The names are short, because those of all layers of an
-// image must fit into the options of one mount.
+// nameLength is the number of characters in the name of a layer's directory. The names are short, because the options
+// of an overlay mount have a limited length and must name every layer of the image.
 const nameLength = 10
 
 func isName(name string) bool { return len(name) == nameLength && !strings.ContainsAny(name, "./:,") }
@@ -27,26 +27,30 @@ var errOvertaken = errors.New("another owner has got the layer from the same rep
 
 // Wanted is a layer that an image needs.
 type Wanted struct {
-	Content string // This is the digest of the layer's files, as in runtime.Layer.
-	Blob    string // This is the layer's id in the object store. It is empty for a layer from a registry.
+	// Content is a digest that identifies the layer's files on any node.
+	Content string
+	// Blob is the layer's id in the object store. It is empty for a layer from a registry.
+	Blob string
 }
 
-// Draft collects the layers of a new image, and keeps them from being removed until Close. Its methods are safe for
-// concurrent use.
+// Draft is an image under construction. It collects the image's layers, and protects them from removal until Close is
+// called. Its methods are safe for concurrent use.
 type Draft struct {
 	store             *Store
 	owner, repository string
-	// held has the Draft's layers by their content. It is guarded by store.mu.
+	// held maps the content digest of each collected layer to the layer. It is guarded by store.mu.
 	held map[string]*layer
 }
 
-// Begin returns a Draft for an owner. repository is empty for an image from the object store. Otherwise the caller must
-// have checked that the repository grants the owner access.
+// Begin starts the construction of an image for an owner. repository names the registry repository that the image comes
+// from, and is empty for an image from the object store. The caller must have checked that the owner has access to the
+// repository.
 func (s *Store) Begin(owner, repository string) *Draft {
 	return &Draft{store: s, owner: owner, repository: repository, held: map[string]*layer{}}
 }
 
-// ownKeys returns the keys of a layer that are valid for this owner alone.
+// ownKeys returns the lookup keys for a layer that do not depend on access to a repository. These are the owner's key
+// and, for a layer from the object store, the blob's key.
 func (d *Draft) ownKeys(w Wanted) []string {
 	if w.Blob != "" {
 		return []string{blobPrefix + w.Blob, ownerKey(d.owner, w.Content)}
@@ -61,8 +65,8 @@ func (d *Draft) allKeys(w Wanted) []string {
 	return d.ownKeys(w)
 }
 
-// Take looks for a copy of a layer that the owner may use, and adds that copy to the Draft. It reports whether the
-// Draft now has the layer.
+// Take looks on the disk for an unpacked copy of a layer that the owner may use, and adds that copy to the image under
+// construction. It reports whether the image now has the layer.
 func (d *Draft) Take(w Wanted) bool {
 	s := d.store
 	s.mu.Lock()
@@ -75,16 +79,17 @@ func (d *Draft) Take(w Wanted) bool {
 		default:
 			l.users++
 			d.held[w.Content] = l
-			// The repository's key is not added. The repository has only named the layer, which does not prove that the
-			// repository has the content.
+			// The layer is not made available to the repository's other users. The repository has only listed the
+			// layer's digest in a manifest, which does not prove that the repository has the layer's files.
 			s.addKeysLocked(l, d.ownKeys(w)...)
 		}
 	}
 	return d.held[w.Content] != nil
 }
 
-// Unpack downloads a layer that Take has not found, and adds the layer to the Draft. The digests of the source must
-// prove that the layer has the content w.Content. Unpack returns the same errors as unpack.Layer.
+// Unpack downloads and unpacks a layer that Take has not found, and adds the layer to the image under construction.
+// Unpack verifies only the digests in from, so the caller must ensure that they belong to the layer w.Content. Unpack
+// returns the same errors as unpack.Layer.
 func (d *Draft) Unpack(ctx context.Context, w Wanted, from unpack.Source, budget *unpack.Budget) error {
 	err := d.create(w.Content, d.allKeys(w), func(dir string) (unpack.Result, error) {
 		result, err := unpack.Layer(ctx, dir, from, budget)
@@ -107,7 +112,7 @@ func (d *Draft) create(content string, keys []string, fill func(dir string) (unp
 	if !filepath.IsAbs(l.dir) {
 		return errors.New("the directory of layers is not open")
 	}
-	// Only root may enter the Store, because layers can have devices and programs with the set-user-ID bit.
+	// The parent directory is accessible only to root, because layers can contain devices and set-user-ID programs.
 	err := cmp.Or(os.MkdirAll(filepath.Dir(l.dir), 0o700), os.Mkdir(l.dir, 0o755))
 	if err != nil {
 		return err
@@ -131,8 +136,8 @@ func (d *Draft) create(content string, keys []string, fill func(dir string) (unp
 	return err
 }
 
-// Commit makes an image from the Draft's layers. It fills in the fields ID, Owner, Repository and Top of r. It also
-// sets Dir for each layer of r that has no directory yet.
+// Commit makes an image from the collected layers, and saves r as the image's record. It fills in the record's fields
+// ID, Owner, Repository and Top. It also sets Dir for each layer that has no directory yet.
 func (d *Draft) Commit(ctx context.Context, r Record) (Image, error) {
 	s := d.store
 	r.ID = fmt.Sprintf("sha256:%x", sha256.Sum256([]byte(rand.Text())))
@@ -169,8 +174,8 @@ func (d *Draft) Commit(ctx context.Context, r Record) (Image, error) {
 	return r.Image, nil
 }
 
-// Close releases the Draft's layers. A layer that belongs to no image stays in the Store, so that a retry need not
-// download it again. List reports such a layer as a separate item.
+// Close ends the protection of the collected layers from removal. A layer that belongs to no image stays in the Store,
+// so that a retry need not download it again. List reports such a layer as a separate item.
 func (d *Draft) Close() {
 	d.store.mu.Lock()
 	defer d.store.mu.Unlock()

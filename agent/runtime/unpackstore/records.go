@@ -25,10 +25,10 @@ const (
 	layerSuffix, imageSuffix = ".layer", ".image"
 	bootIDFile               = "/proc/sys/kernel/random/boot_id"
 
-	// flushAfter is the delay before new layers are flushed. The delay lets the task that needs the new image start
-	// first, and lets many layers share one flush.
+	// flushAfter is the delay before new layers are flushed to the disk. The delay lets the task that needs the new
+	// image start first, and lets many layers share one flush.
 	flushAfter = 10 * time.Second
-	// lastFlushWithin limits how long a stopping agent waits for its last flush.
+	// lastFlushWithin limits how long a stopping agent waits for new layers to be flushed to the disk.
 	lastFlushWithin = 3 * time.Second
 )
 
@@ -36,7 +36,7 @@ var errDamaged = errors.New("the record is damaged")
 
 func isDamage(err error) bool { return errors.Is(err, errDamaged) || errors.Is(err, fs.ErrNotExist) }
 
-// Record is all that is stored about an image.
+// Record is the content of the JSON file that describes an image.
 type Record struct {
 	Image
 	// Config is the field "config" of the image's OCI configuration. It can be large, so it is not kept in memory.
@@ -61,7 +61,8 @@ func ReadRecord(path string) (r Record, err error) {
 	return r, err
 }
 
-// ownDirs returns the names of the image's directories in its Store.
+// ownDirs returns the names of the image's directories inside the Store. It leaves out the layers that are in Docker
+// Engine's directories, which have absolute paths.
 func (i *Image) ownDirs() (names []string) {
 	for _, l := range i.Layers {
 		if !filepath.IsAbs(l.Dir) {
@@ -71,9 +72,9 @@ func (i *Image) ownDirs() (names []string) {
 	return append(names, i.Top)
 }
 
-// Lower returns the lower directories for the overlay of a container, the topmost first. A layer that occurs twice is
-// listed only in its upper position, because Linux refuses a directory that is named twice. The overlay shows the same
-// files, because the upper copy would hide all of the lower copy anyway.
+// Lower returns the lower directories for the overlay of a container, the topmost first. A layer that occurs twice in
+// the image is listed only in its higher position, because Linux refuses a directory that is named twice. The container
+// sees the same files either way, because the higher occurrence hides the lower one.
 func (i *Image) Lower() []string {
 	dirs := []string{i.Top}
 	for _, l := range slices.Backward(i.Layers) {
@@ -102,10 +103,10 @@ func writeJSON(path string, value any) error {
 
 func (l *layer) save() error { return writeJSON(l.dir+layerSuffix, l) }
 
-// Open loads the layers and images that earlier processes have left in dir. The directory need not exist. Open does
-// nothing if the Store has already opened dir.
+// Open loads the layers and images that earlier runs of the agent have left in dir. The directory need not exist. Open
+// does nothing if the Store has already opened dir.
 //
-// inherits decides the owner and the mode of a directory that a layer uses but does not list. If inherits is true, the
+// A layer's tar may contain files in a directory without an entry for the directory itself. If inherits is true, such a
 // directory keeps the owner and the mode that it has in lower layers, as with containerd. Otherwise the directory
 // belongs to root, as with Docker Engine's classic image store.
 func (s *Store) Open(dir string, inherits bool) error {
@@ -128,7 +129,8 @@ func (s *Store) Open(dir string, inherits bool) error {
 	s.resetLocked()
 	for _, e := range entries {
 		if err := s.loadLocked(e.Name()); err != nil {
-			// A partly loaded Store is not kept. With records missing, layers that containers use would look unused.
+			// Everything loaded so far is discarded. If the record of an image were missing, its layers would look
+			// unused, and could be deleted while containers use them.
 			s.dir = ""
 			s.resetLocked()
 			return err
@@ -149,7 +151,8 @@ func (s *Store) resetLocked() {
 	s.byName = map[string][]*image{}
 }
 
-// loadLocked reads one entry of the directory.
+// loadLocked loads one entry of the Store's directory: a layer's directory, a layer's record or an image's record. It
+// deletes damaged records and leftover temporary files.
 func (s *Store) loadLocked(entry string) (err error) {
 	path := filepath.Join(s.dir, entry)
 	suffix := filepath.Ext(entry)
@@ -163,8 +166,8 @@ func (s *Store) loadLocked(entry string) (err error) {
 	case suffix == layerSuffix:
 		l := s.layerLocked(name)
 		err = readJSON(path, l)
-		// A layer from an earlier boot is used only if it was flushed. Otherwise a power cut may have lost any part of
-		// the layer.
+		// A layer that was written before the last reboot is used only if it was flushed to the disk, which clears
+		// Boot. A power cut may have destroyed any part of an unflushed layer.
 		if err == nil && (l.Boot == "" || l.Boot == s.boot) {
 			s.publishLocked(l)
 		}
@@ -177,7 +180,8 @@ func (s *Store) loadLocked(entry string) (err error) {
 		}
 	}
 	if isDamage(err) {
-		_ = os.Remove(path) // A failure is harmless, because the next process would ignore the file too.
+		// A failed removal is harmless, because the agent will ignore the file after its next start too.
+		_ = os.Remove(path)
 		return nil
 	}
 	return err
@@ -210,8 +214,8 @@ func (s *Store) addImageLocked(i *image) {
 	s.byName[i.Name] = append(s.byName[i.Name], i)
 }
 
-// Run flushes new layers to the disk until ctx ends, so that the layers survive a reboot. Tasks do not wait for the
-// flush, because no container survives a reboot.
+// Run flushes new layers to the disk until ctx ends, so that the layers survive a reboot. Tasks start without waiting
+// for the flush. This is safe because a crash that loses unflushed data also ends their containers.
 func (s *Store) Run(ctx context.Context) {
 	for wait.Signal(ctx, s.written) == nil && wait.Sleep(ctx, flushAfter) == nil {
 		s.flush(ctx)
@@ -243,15 +247,18 @@ func (s *Store) flush(ctx context.Context) {
 			l.Boot = ""
 			_ = l.save() // If this fails, the layer is downloaded again after the next reboot.
 		} else if exitErr, ok := errors.AsType[*exec.ExitError](err); ok && exitErr.Exited() {
-			// Linux reports a lost write only once, so a retry could succeed although the layer is damaged.
+			// The flush failed, so the layer is taken out of use. Linux reports a lost write only once, so a second
+			// flush could succeed although the layer is damaged.
 			s.retireLocked(l)
 		}
 	}
 }
 
-// syncFileSystem flushes the file system that contains dir. A child process makes the system call, because no signal
-// can interrupt that call, and a killed agent has to restart before its leases expire. For the same reason,
-// syncFileSystem stops waiting for the child when ctx ends.
+// syncFileSystem flushes the file system that contains dir. It stops waiting for the flush when ctx ends.
+//
+// The flush runs in a child process, because no signal can interrupt the system call. In the agent's own process, the
+// call would delay the restart of a killed agent. The agent must be back before its leases (time-limited permissions to
+// run tasks) expire.
 func syncFileSystem(ctx context.Context, dir string) error {
 	child := exec.Command("sync", "-f", dir)
 	stderr, err := child.StderrPipe()

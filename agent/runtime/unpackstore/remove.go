@@ -19,20 +19,22 @@ import (
 // fields ID and Owner of Image are set.
 type Item struct {
 	Image
-	Used  time.Time
-	Refs  []string // These are the references with which tasks have most recently asked for the image.
-	Parts []Part   // The lowest layer comes first.
+	Used time.Time
+	// Refs lists the image references with which tasks have most recently asked for the image.
+	Refs []string
+	// Parts lists the item's directories in the Store, the lowest layer first.
+	Parts []Part
 	// Useless means that no new task can use the item, because the item is damaged or incomplete.
 	Useless bool
 }
 
-// Part is a directory of a Store.
+// Part is the directory of one layer in a Store, with its estimated size on the disk.
 type Part struct {
 	Dir   string
 	Bytes int64
 }
 
-// List returns all items, in no particular order.
+// List returns all images, and all layers that belong to no image, in no particular order.
 func (s *Store) List() (all []Item) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -56,7 +58,7 @@ func (s *Store) List() (all []Item) {
 	return all
 }
 
-// Touch records that the image with that id is in use.
+// Touch sets the time at which the image with the given id was last used to now.
 func (s *Store) Touch(id string) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -65,7 +67,7 @@ func (s *Store) Touch(id string) {
 	}
 }
 
-// Blobs returns the ids of the blobs of the object store that are unpacked here.
+// Blobs returns the ids that the unpacked layers have in the object store. Layers without such an id are left out.
 func (s *Store) Blobs() (ids []string) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -77,7 +79,8 @@ func (s *Store) Blobs() (ids []string) {
 	return ids
 }
 
-// EachOwned calls the function do for each pair of an owner and a layer that this owner can use without a download.
+// EachOwned reports which layers each owner can use without a download. It calls the function do once for each
+// combination of an owner and a layer's content digest.
 func (s *Store) EachOwned(do func(owner, content string)) {
 	s.mu.Lock()
 	keys := slices.Collect(maps.Keys(s.byKey))
@@ -90,8 +93,9 @@ func (s *Store) EachOwned(do func(owner, content string)) {
 	}
 }
 
-// ForgetBlob records that the object store no longer has a blob. The layer that was unpacked from the blob becomes
-// useless, unless an image or a Draft uses the layer, or another blob has the same content.
+// ForgetBlob records that the object store no longer has a blob. The layer that was unpacked from the blob is marked as
+// useless, so that it will be removed. The layer stays usable if a finished or unfinished image uses it, or if another
+// blob has the same content.
 func (s *Store) ForgetBlob(id string) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -107,9 +111,10 @@ func (l *layer) isStored() bool {
 	return slices.ContainsFunc(l.Keys, func(key string) bool { return strings.HasPrefix(key, blobPrefix) })
 }
 
-// Remove removes an item and those of its layers that nothing else uses. If keepStored is set, an image's layers that
-// the object store still has are kept, and become separate items. Remove returns runtime.ErrImageInUse if a container
-// or a Draft uses the item.
+// Remove removes an image with the layers that nothing else uses, or a single layer that belongs to no image. If
+// keepStored is set, Remove keeps those layers of the image that still exist in the object store. List then reports
+// them as separate items. Remove returns runtime.ErrImageInUse if a container or another image, even an unfinished one,
+// uses the item.
 func (s *Store) Remove(id string, keepStored bool) error {
 	unused, err := s.detach(id, keepStored)
 	for _, l := range unused {
@@ -118,7 +123,7 @@ func (s *Store) Remove(id string, keepStored bool) error {
 	return err
 }
 
-// detach takes an item out of the Store, and returns the layers to delete.
+// detach unregisters an image or a layer from the Store. It returns the layers whose files the caller must delete.
 func (s *Store) detach(id string, keepStored bool) (unused []*layer, _ error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -157,11 +162,11 @@ func (s *Store) detach(id string, keepStored bool) (unused []*layer, _ error) {
 }
 
 // delete deletes the files of a layer that is not registered in the Store. If the deletion fails, delete registers the
-// layer as a useless item.
+// layer as unusable, so that a later cleanup tries again.
 func (s *Store) delete(l *layer) error {
 	err := os.RemoveAll(l.dir + layerSuffix)
-	// The removal of the record is flushed before the files are deleted. Otherwise a power cut could bring back the
-	// record of a layer whose files are gone.
+	// The deletion of the layer's record is flushed to the disk before the layer's files are deleted. Otherwise a power
+	// cut could bring back the record of a layer whose files are gone.
 	if err == nil && l.Boot == "" && exists(l.dir) {
 		err = atomicfile.SyncDir(filepath.Dir(l.dir))
 	}
@@ -176,8 +181,8 @@ func (s *Store) delete(l *layer) error {
 	return err
 }
 
-// Destroy deletes the directory of a Store that no agent and no container uses. It deletes the layers' records first,
-// so that an interruption cannot leave a partly deleted layer with a record.
+// Destroy deletes the directory of a Store. No agent and no container may be using the Store. A layer counts as
+// complete if its record file exists, so Destroy deletes those files first in case it is interrupted.
 func Destroy(dir string) error {
 	entries, _ := os.ReadDir(dir) // If the directory cannot be read, the final RemoveAll reports the error.
 	for _, e := range entries {

@@ -1,15 +1,15 @@
-// Package unpackstore keeps the unpacked images of containers that are started directly. Docker Engine never sees these
-// images.
+// Package unpackstore keeps the unpacked images of the containers that the agent starts without Docker Engine. Docker
+// Engine never sees these images.
 //
 // Each layer is a directory with a random name. The layer's record, the file NAME.layer, is written once the layer is
 // complete and has matched its digest. A directory without a record is therefore garbage. The record of an image is the
-// file NAME.image. Each container has a hard link to the record of its image, so the kernel counts the users of an
-// image, even across restarts of the agent.
+// file NAME.image. Each container has a hard link to the record of its image. The file's link count therefore shows
+// whether the image is in use, even after a restart of the agent.
 //
-// A layer can be found only through its keys. Each key names a party that has proved to have the layer's content: an
-// owner, a repository of a registry, or a blob of the object store. Equal layers without a common key are kept in
-// separate directories. If they shared a directory, download times or inode numbers would tell one owner which layers
-// another owner has.
+// A layer can be looked up only by its keys. Each key names an owner, a registry repository or a blob of the object
+// store that is known to have the layer's files. Two equal layers without a common key are kept in separate
+// directories. If they shared a directory, download times or inode numbers would tell one owner which layers another
+// owner has.
 package unpackstore
 
 import (
@@ -29,20 +29,20 @@ import (
 // Store manages the directory with the unpacked images of one agent. A Store is empty until Open is called. Its methods
 // are safe for concurrent use.
 type Store struct {
-	// Bases are the images of the engine from which new images can borrow layers.
+	// Bases remembers images that Docker Engine already has, so that new images can reuse their layers.
 	Bases Bases
 
 	log *slog.Logger
-	// written has a buffer of one. It tells Run that there are new layers to flush.
+	// written tells Run that there are new layers to flush to the disk. The channel has a buffer of one.
 	written chan struct{}
-	// opened has a buffer of one. It signals that Open has read a directory.
+	// opened signals that Open has loaded the Store's directory. The channel has a buffer of one.
 	opened chan struct{}
 
 	mu   sync.Mutex
 	dir  string
 	boot string
-	// inherits is the argument of Open. If it is set, a directory that a layer uses but does not list keeps the owner
-	// and the mode that it has in lower layers.
+	// inherits applies to a directory for which a layer's tar has files but no entry of its own. If inherits is true,
+	// such a directory keeps the owner and the mode that it has in lower layers.
 	inherits bool
 	layers   map[string]*layer // The key is the name of the layer's directory.
 	byKey    map[string]*layer
@@ -50,50 +50,57 @@ type Store struct {
 	byName   map[string][]*image
 }
 
-// layer is one directory of the Store. Its exported fields are saved in the layer's record.
+// layer is one unpacked layer in the Store. Its exported fields are saved in a JSON file, the layer's record.
 type layer struct {
-	Keys  []string `json:"keys"`
-	Owner string   `json:"owner"` // This owner has downloaded the layer.
+	Keys []string `json:"keys"`
+	// Owner is the owner of the task for which the layer was downloaded.
+	Owner string `json:"owner"`
 	unpack.Result
-	// Boot is the id of the machine's boot during which the layer was written. It is cleared once the layer has been
-	// flushed to the disk.
+	// Boot is the boot id that Linux had when the layer was written. It is cleared once the layer has been flushed to
+	// the disk.
 	Boot string `json:"boot,omitempty"`
 
-	dir    string
-	usable bool // The layer has a record, and new containers may use the layer.
-	users  int  // This is the number of images and drafts that use the layer.
-	used   time.Time
+	dir string
+	// usable is true if the layer is complete and undamaged, so that new containers may use it.
+	usable bool
+	// users is the number of images that use the layer, including images under construction.
+	users int
+	used  time.Time
 }
 
 // Image describes an image of a Store.
 type Image struct {
-	// ID is random. It has the same format as an image id of the engine.
+	// ID identifies the image. It is random, but has the same format as Docker's image ids.
 	ID string `json:"id"`
 	// Name is the name under which Find looks the image up.
 	Name string `json:"name"`
-	// Ref is the reference with which a task first asked for the image.
+	// Ref is the image reference with which a task first asked for the image.
 	Ref string `json:"ref"`
-	// Digest is the value that tasks get as runtime.Image.Digest.
+	// Digest is the image digest that is reported for the tasks that use the image (runtime.Image.Digest).
 	Digest string `json:"digest"`
-	// Owner is the owner who has downloaded the image.
+	// Owner is the owner of the task for which the image was downloaded.
 	Owner string `json:"owner"`
 	// Repository is the repository from which the image was pulled. It is empty for an image from the object store.
 	Repository string `json:"repository,omitempty"`
 	Platform   string `json:"platform"`
-	// Layers lists the layers, the lowest first. A relative Dir names a directory of the Store. An absolute Dir is
-	// borrowed from the engine's image whose id is Base.
+	// Layers lists the layers, the lowest first. A layer with a relative Dir is in the Store. A layer with an absolute
+	// Dir is part of an image that Docker Engine already has, and Base is the id of that image.
 	Layers []runtime.Layer `json:"layers"`
 	Base   string          `json:"base,omitempty"`
-	// Top names the directory of the Store that is mounted above all layers. writeTop fills that directory.
+	// Top is the name of an extra directory in the Store that is mounted above all layers. It provides the container's
+	// mount points, such as /proc and /etc/hosts.
 	Top string `json:"top"`
 }
 
 type image struct {
 	Image
-	file       string
-	own        []*layer  // These are the image's directories in the Store, including Top.
-	refs       []string  // List reports these references as Item.Refs.
-	usedOnDisk time.Time // This value of used was last saved as the modification time of file.
+	file string
+	// own lists the image's layers that are in the Store, including the extra layer Top.
+	own []*layer
+	// refs lists the image references with which tasks have most recently asked for the image.
+	refs []string
+	// usedOnDisk is the time of use that was last saved on the disk, as the modification time of the image's record.
+	usedOnDisk time.Time
 	used       time.Time
 }
 
@@ -101,7 +108,7 @@ func (i *image) usable() bool {
 	return !slices.ContainsFunc(i.own, func(l *layer) bool { return !l.usable })
 }
 
-// maxRefs is the maximum length of Item.Refs.
+// maxRefs limits how many references are remembered for one image.
 const maxRefs = 8
 
 const blobPrefix, ownerPrefix = "blob ", "owner "
@@ -111,13 +118,13 @@ func repositoryKey(repository, content string) string {
 	return "repository " + repository + " " + content
 }
 
-// New makes a Store without any I/O.
+// New returns an empty Store. It does not access the disk.
 func New(log *slog.Logger) *Store {
 	return &Store{log: log, written: make(chan struct{}, 1), opened: make(chan struct{}, 1)}
 }
 
-// Find returns an image that has the given name and whose layers the owner may all use. It records that the image was
-// used under the reference ref. The caller must have checked that the owner may use the name.
+// Find returns an image with the given name, provided that the owner may use all of its layers. It records that the
+// image was used under the reference ref. The caller must have checked that the owner may use the name.
 func (s *Store) Find(name, owner, ref string) (Image, bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -139,8 +146,8 @@ func (s *Store) Find(name, owner, ref string) (Image, bool) {
 	return Image{}, false
 }
 
-// checkLocked reports whether an image is still usable. It first retires the image's layers whose files are missing,
-// because an operator may have deleted directories to free disk space.
+// checkLocked reports whether an image is still usable. It first marks each layer whose files are missing as unusable.
+// Files can be missing because an operator may have deleted directories to free disk space.
 func (s *Store) checkLocked(i *image) bool {
 	for _, l := range i.own {
 		if !l.usable {
@@ -156,9 +163,10 @@ func (s *Store) checkLocked(i *image) bool {
 
 func exists(path string) bool { return unix.Access(path, unix.F_OK) != unix.ENOENT }
 
-// shareLocked lets an owner use an image that another owner has downloaded, and reports whether that is allowed. Each
-// layer must have come from the image's repository, or be a layer that this owner may use already. A layer has not come
-// from the repository if the first owner already had that layer from elsewhere.
+// shareLocked tries to let an owner use an image that another owner has downloaded, and reports whether it succeeded.
+// Each layer must have been downloaded from the image's repository, or be available to the new owner already. A layer
+// that the first owner reused from another source does not qualify, because the repository may never have had its
+// files.
 func (s *Store) shareLocked(i *image, owner string) bool {
 	for _, part := range i.Layers {
 		l := s.layers[part.Dir]
@@ -177,7 +185,7 @@ func (s *Store) shareLocked(i *image, owner string) bool {
 	return true
 }
 
-// addKeysLocked adds keys to a layer. It skips each key that already belongs to a layer.
+// addKeysLocked adds lookup keys to a layer. It skips each key that already leads to this or another layer.
 func (s *Store) addKeysLocked(l *layer, keys ...string) {
 	before := len(l.Keys)
 	for _, key := range keys {
@@ -191,7 +199,7 @@ func (s *Store) addKeysLocked(l *layer, keys ...string) {
 	}
 }
 
-// dropKeysLocked removes from a layer the keys for which chosen returns true.
+// dropKeysLocked removes each lookup key of the layer for which the function chosen returns true.
 func (s *Store) dropKeysLocked(l *layer, chosen func(key string) bool) {
 	l.Keys = slices.DeleteFunc(l.Keys, func(key string) bool {
 		if chosen(key) && s.byKey[key] == l {
@@ -201,8 +209,8 @@ func (s *Store) dropKeysLocked(l *layer, chosen func(key string) bool) {
 	})
 }
 
-// Retire marks directories as damaged, so that new containers use neither these directories nor the images that contain
-// them. Running containers keep using the directories. A directory may belong to the Store or to the engine.
+// Retire marks layer directories as damaged. New containers then use neither these layers nor the images that contain
+// them, but running containers keep using them. A directory may belong to the Store or to Docker Engine.
 func (s *Store) Retire(dirs ...string) {
 	if len(dirs) == 0 {
 		return
@@ -221,7 +229,8 @@ func (s *Store) Retire(dirs ...string) {
 	}
 }
 
-// RetireBase retires the images that have borrowed layers from the engine's image with that id.
+// RetireBase takes the id of one of Docker Engine's images. It marks all images in the Store that reuse layers of that
+// image as unusable for new containers.
 func (s *Store) RetireBase(id string) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -250,7 +259,8 @@ func (s *Store) Has(id string) bool {
 	return s.images[id] != nil
 }
 
-// Read returns the record of the image with that id, or runtime.ErrNoImage.
+// Read returns the stored description of the image with the given id. It returns runtime.ErrNoImage if the image is
+// unknown, or if its description is missing or damaged.
 func (s *Store) Read(id string) (Record, error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -266,9 +276,9 @@ func (s *Store) Read(id string) (Record, error) {
 	return r, err
 }
 
-// Pin creates a hard link to an image's record at the path link, which must be on the same file system as the Store.
-// The image cannot be removed until the link is deleted. ReadRecord can read the link. Pin returns runtime.ErrNoImage
-// if the image is gone or damaged.
+// Pin protects an image from removal by creating a hard link to the image's record file. The argument link is the path
+// of the new link, and must be on the same file system as the Store. The protection lasts until the link is deleted.
+// The link's path can be passed to ReadRecord. Pin returns runtime.ErrNoImage if the image is gone or damaged.
 func (s *Store) Pin(id, link string) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()

@@ -44,8 +44,8 @@ func add(ctx context.Context, d *Draft, w Wanted, l layers.Layer) error {
 	return d.Unpack(ctx, w, unpack.Source{DiffID: l.Digest, Copy: func(_ context.Context, to io.Writer) error { return l.Write(to) }}, &unpack.Budget{Bytes: 1 << 30})
 }
 
-// get finds or makes an image with one layer for each letter. It checks that exactly the layers in want had to be
-// downloaded.
+// get finds or builds an image that has one layer for each character of letters. It checks that exactly the layers
+// whose letters are in want had to be downloaded.
 func (b bench) get(owner, repository, letters, want string) Image {
 	b.t.Helper()
 	image, found := b.Find(repository+letters, owner, "")
@@ -73,7 +73,8 @@ func (b bench) get(owner, repository, letters, want string) Image {
 	return image
 }
 
-// tidy removes the useless items, and checks that exactly the layers in want remain on the disk.
+// tidy removes the images and layers that the Store reports as useless. It then checks that exactly the layers whose
+// letters are in want remain on the disk.
 func (b bench) tidy(want string) {
 	b.t.Helper()
 	for _, item := range b.List() {
@@ -96,10 +97,11 @@ func TestALayerIsUsedOnlyByThoseWhoHaveProvedItsContent(t *testing.T) {
 	b.get("alice", "", "abc", "c")
 	b.get("alice", "bobs/", "a", "")
 	b = open(t, b.dir)
-	// The repository bobs/ has only named alice's layer and has never served it, so bob must download the layer.
+	// Alice's image from the repository bobs/ reused her own copy of layer "a". Nothing proves that bobs/ has that
+	// layer, so bob must download it.
 	b.get("bob", "bobs/", "a", "a")
 	b.get("bob", "", "bc", "bc")
-	// The repository private/ grants carol access too, so she shares the layers that it has served.
+	// Carol also has access to the repository private/, so she may reuse the layers that alice downloaded from it.
 	b.get("carol", "private/", "ab", "")
 	b.get("carol", "", "b", "")
 	b.get("dave", "private/", "ad", "d")
@@ -117,7 +119,8 @@ func TestLayersStayWhileAnythingUsesThem(t *testing.T) {
 	b.tidy("ac")
 	b.ForgetBlob("alicec")
 	b.check(b.Remove(second.ID, true))
-	b.tidy("a") // The object store still has layer a, so the layer is kept for a newer version of the image.
+	// The object store still has layer "a", so the layer is kept in case a newer version of the image needs it.
+	b.tidy("a")
 	b.ForgetBlob("alicea")
 	b.tidy("")
 	if left, _ := os.ReadDir(b.dir); len(left) > 0 {
@@ -139,8 +142,8 @@ func TestDamagedLayersAreReplacedBesideTheirContainers(t *testing.T) {
 	b.get("alice", "r/", "ab", "ab")
 }
 
-// smallDisk mounts a small ext4 file system. The function cut simulates a power cut: it discards all data that has not
-// reached the device, and mounts the file system again.
+// smallDisk mounts a small ext4 file system. The returned function cut simulates a power cut: it discards all data that
+// has not reached the device, and mounts the file system again.
 func smallDisk(t *testing.T) (dir string, cut func()) {
 	dir, file := open(t, t.TempDir()).dir, t.TempDir()+"/disk"
 	sh := func(script string) {
@@ -161,7 +164,8 @@ func TestAPowerCutLeavesOnlyWholeLayersInUse(t *testing.T) {
 	b.flush(t.Context())
 	b.get("alice", "r/", "ab", "b")
 	records, _ := filepath.Glob(b.dir + "/*.*")
-	// In the worst case, the records reach the disk before the layers' files do.
+	// Only the files that describe the layers and images are flushed. This is the worst case for a power cut: the new
+	// layer looks complete, but its content has not reached the disk.
 	b.check(exec.Command("sync", records...).Run())
 	cut()
 	b = open(t, b.dir)

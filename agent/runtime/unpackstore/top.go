@@ -14,7 +14,7 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// topBytes estimates the disk space that the mount points and the records of an image take.
+// topBytes is the estimated disk space for the mount points of one image and for the JSON files that describe it.
 const topBytes = 32 << 10
 
 // writeTop fills the directory that is mounted above an image's layers. This directory hides whatever the image has at
@@ -39,11 +39,11 @@ func writeTop(ctx context.Context, dir string, below merged) (bytes int64, err e
 	return topBytes + made*tarfile.DiskBlock, cmp.Or(err, restoreErr)
 }
 
-// level is a directory of one layer.
+// level is one layer's copy of a directory. An overlay combines the copies from all layers into one directory.
 type level struct {
 	dir string
-	// inherits means that the layer has directories with overlaymount.ImpliedMark, and that these directories should
-	// have the owner and the mode that they have in lower layers.
+	// inherits is true if the layer has directories that should take their owner and mode from lower layers. These are
+	// the directories for which the layer's tar had no entry. They are marked with overlaymount.ImpliedMark.
 	inherits bool
 }
 
@@ -51,8 +51,8 @@ type level struct {
 // owner and the mode from the topmost directory.
 type merged []level
 
-// child returns the levels of the subdirectory with the given name. The result is empty if the overlay has no such
-// subdirectory. child does not follow symbolic links.
+// child returns each layer's copy of the subdirectory with the given name, the topmost first. The result is empty if
+// the overlay has no such subdirectory. child does not follow symbolic links.
 func (m merged) child(name string) (found merged) {
 	for _, l := range m {
 		dirs, opaque := overlaymount.Subdirectory([]string{l.dir}, name, "trusted.overlay.")
@@ -66,8 +66,9 @@ func (m merged) child(name string) (found merged) {
 	return found
 }
 
-// listed returns the level whose owner and mode the merged directory should have. That is the topmost level that does
-// not inherit them from a lower level. If all levels inherit, listed returns the topmost level.
+// listed returns the layer's copy of the directory that should supply the owner and the mode in the overlay. That is
+// the topmost copy that does not inherit its owner and mode from a lower layer. If all copies inherit them, listed
+// returns the topmost copy.
 func (m merged) listed() level {
 	i := slices.IndexFunc(m, func(l level) bool {
 		return !l.inherits || !overlaymount.HasMark(l.dir, overlaymount.ImpliedMark)
@@ -75,7 +76,8 @@ func (m merged) listed() level {
 	return m[max(0, i)]
 }
 
-// copyMetadata creates dir if it is missing, and gives it the owner, the mode and the times that m should have.
+// copyMetadata creates dir if it is missing. It gives dir the owner, the mode and the times that the overlay should
+// show for the directory m.
 func (m merged) copyMetadata(dir string) error {
 	var st unix.Stat_t
 	if err := cmp.Or(unix.Lstat(m.listed().dir, &st), os.MkdirAll(dir, 0o755)); err != nil {
@@ -88,11 +90,13 @@ func (m merged) copyMetadata(dir string) error {
 	)
 }
 
-// restoreImplied corrects the owner and the mode of the implied directories inside m. A directory is implied if a layer
-// uses it but does not list it. For each such directory, restoreImplied creates a directory inside top with the
-// metadata from a lower layer. It returns the number of directories that it has created.
+// restoreImplied corrects the owner and the mode of the implied directories inside m. A directory is implied if a
+// layer's tar has files in it but no entry for the directory itself. restoreImplied creates a directory of the same
+// name inside top, which is mounted above all layers. The new directory gets the metadata from a lower layer.
+// restoreImplied returns the number of directories that it has created.
 //
-// The layers themselves cannot be corrected, because other images use the same layers above different base layers.
+// The directories cannot be corrected in the layer itself. Other images may share the layer but have different lower
+// layers, and so need different metadata.
 func (m merged) restoreImplied(ctx context.Context, top string) (made int64, err error) {
 	seen := make(map[string]bool)
 	for _, l := range m[:max(0, len(m)-1)] {

@@ -27,9 +27,10 @@ import (
 // containerd's archive library keeps the name of each file and the header of each directory in memory until its tar
 // ends. To limit that memory, a layer is passed to the library in several parts.
 const (
-	// partMemory is the number of bytes that the library may hold before the current part ends.
+	// partMemory is how many bytes of memory containerd's library may hold for one part of a tar. Once the library
+	// holds more, a new part begins.
 	partMemory = 4 << 20
-	// entryMemory is the number of bytes that each entry and each PAX record counts for, in addition to its strings.
+	// entryMemory is the estimated memory in bytes for one tar entry or one PAX record, not counting its strings.
 	entryMemory = 200
 )
 
@@ -42,23 +43,28 @@ func Possible() bool { return os.Geteuid() == 0 && !userns.RunningInUserNS() }
 // silenceLibrary turns off containerd's warnings, because a layer could cause one for each of its files.
 var silenceLibrary = sync.OnceFunc(func() { log.L.Logger.SetLevel(log.PanicLevel) })
 
-// extraction writes the files of one layer. It is also the io.Reader from which containerd's library reads the current
-// part of the tar.
+// extraction writes the files of one layer. It is also the io.Reader from which containerd's library reads the tar. It
+// splits the tar into parts by returning io.EOF early, which makes the library release its memory.
 type extraction struct {
 	from      io.Reader
 	budget    *Budget
 	footprint tarfile.Footprint
 	result    Result
-	parent    string       // This is the parent directory of the previous entry.
-	dirTimes  *gob.Encoder // The encoder writes one dirTime for each directory to a temporary file.
+	// parent is the directory that contains the previous entry of the tar.
+	parent string
+	// dirTimes writes the modification time of each directory to a temporary file.
+	dirTimes *gob.Encoder
 
-	memory int   // The library holds about this many bytes for the current part.
-	ending bool  // The current part ends after the current entry.
-	left   int64 // If ending is set, this many bytes of the current entry are still unread.
+	// memory is the estimated number of bytes that containerd's library holds for the current part of the tar.
+	memory int
+	// ending is true if the current entry is the last one of the current part.
+	ending bool
+	// left is the number of unread bytes of the current entry. It is used only if ending is true.
+	left int64
 }
 
-// dirTime is the modification time of a directory. The time is restored after the last part, because writing the files
-// of later parts changes it.
+// dirTime is the modification time of a directory. The time is set again after the whole tar has been unpacked, because
+// creating files in the directory changes it.
 type dirTime struct {
 	Path string
 	Time unix.Timespec
@@ -67,8 +73,8 @@ type dirTime struct {
 // extract writes the files of a tar into dir.
 func extract(ctx context.Context, dir string, from io.Reader, budget *Budget) (Result, error) {
 	silenceLibrary()
-	// Possible also reads /proc and caches the result. The library needs that result, but cannot see /proc after the
-	// chroot.
+	// This call has a needed side effect: it reads from /proc whether the process is in a user namespace, and caches
+	// the answer. containerd's library uses the cached answer after the chroot below, when /proc is out of reach.
 	if !Possible() {
 		return Result{}, fmt.Errorf("%w: it needs root", errSetUp)
 	}
@@ -82,7 +88,7 @@ func extract(ctx context.Context, dir string, from io.Reader, budget *Budget) (R
 	}
 	x := &extraction{from: from, budget: budget, dirTimes: gob.NewEncoder(times)}
 	setUpErr := overlaymount.Isolated(func() error {
-		// Only this thread changes its root directory.
+		// The chroot affects only this thread, because Isolated has separated the thread from the rest of the process.
 		if err := cmp.Or(unix.Chroot(dir), unix.Chdir("/")); err != nil {
 			return err
 		}
@@ -121,7 +127,8 @@ func (x *extraction) Read(p []byte) (int, error) {
 	return n, err
 }
 
-// accept implements archive.Filter.
+// accept implements archive.Filter. It rejects an entry whose path leaves the image or is too long. It also creates the
+// entry's missing parent directories.
 func (x *extraction) accept(h *tar.Header) (bool, error) {
 	switch {
 	case strings.HasPrefix(h.Name+"/", "../"):
@@ -138,8 +145,9 @@ func (x *extraction) accept(h *tar.Header) (bool, error) {
 	return true, nil
 }
 
-// makeImplied creates a missing directory and its missing parents, and marks each with overlaymount.ImpliedMark. If a
-// symbolic link or another file is in the way, makeImplied leaves the path for the library to handle.
+// makeImplied creates a missing directory and its missing parents. It marks each with overlaymount.ImpliedMark, to
+// record that the tar had no entry for the directory. If a symbolic link or another file is in the way, makeImplied
+// leaves the path for containerd's library to handle.
 func (x *extraction) makeImplied(dir string) error {
 	if _, err := os.Lstat(dir); dir == "/" || !errors.Is(err, fs.ErrNotExist) {
 		return nil
@@ -148,14 +156,16 @@ func (x *extraction) makeImplied(dir string) error {
 		return err
 	}
 	if err := os.Mkdir(dir, 0o755); err != nil {
-		return nil // The library handles this path when it writes the entry, and reports any error.
+		// containerd's library tries to create the directory again when it writes the entry, and reports any error.
+		return nil
 	}
 	x.result.Implies = true
 	return cmp.Or(os.Lchown(dir, 0, 0), unix.Lsetxattr(dir, overlaymount.ImpliedMark, nil, 0))
 }
 
-// admit implements archive.ConvertWhiteout. The library calls admit before it writes each entry. The argument at is the
-// entry's path after the symbolic links in its parent directories have been resolved.
+// admit checks an entry against the limits on disk space and memory. It implements archive.ConvertWhiteout, which
+// containerd's library calls before it writes each entry. The argument at is the entry's path after the symbolic links
+// in its parent directories have been resolved.
 func (x *extraction) admit(h *tar.Header, at string) (write bool, err error) {
 	var content int64
 	if h.Typeflag == tar.TypeReg {
@@ -180,7 +190,8 @@ func (x *extraction) admit(h *tar.Header, at string) (write bool, err error) {
 	if x.memory > 4*partMemory {
 		return false, errors.New("it has too many sparse files or attributes in a row")
 	}
-	// A part cannot end after a sparse file, because the header of such a file does not tell where its entry ends.
+	// The tar is split into parts to limit memory. It cannot be split right after a sparse file, because the header of
+	// such a file does not tell where its entry ends.
 	x.ending = x.memory > partMemory && !sparse
 	x.left = tarfile.Padded(content)
 	if h.Typeflag == tar.TypeDir {
@@ -189,12 +200,13 @@ func (x *extraction) admit(h *tar.Header, at string) (write bool, err error) {
 	return true, nil
 }
 
-// keepDirectory records the modification time of a directory. It also replaces the header, which the library keeps, by
-// a copy with newly allocated strings. The original strings point into the text from which the header was parsed. They
-// would keep that text in memory, and it can be a megabyte long even if the header's fields are short.
+// keepDirectory records the modification time of a directory. It also replaces the header's strings with fresh copies,
+// because containerd's library keeps the header in memory. The original strings point into the raw header text, which
+// can be a megabyte long. They would prevent the garbage collector from freeing that text.
 func (x *extraction) keepDirectory(h *tar.Header, at string) error {
 	if x.result.Implies {
-		// A tar may list a directory after the files in it. The directory is then no longer implied.
+		// A tar may list a directory after the files in it. The directory was then marked as having no entry in the
+		// tar, and the mark has to be removed.
 		_ = unix.Lremovexattr(at, overlaymount.ImpliedMark)
 	}
 	records := make(map[string]string)

@@ -11,8 +11,8 @@ import (
 
 const (
 	chunkSize = 256 << 10
-	// chunksAhead is the number of chunks that a pipe buffers. The buffer lets one step continue while the next step is
-	// slow, for example because it writes many small files.
+	// chunksAhead is the number of chunks that a pipe buffers. The buffer lets the writer continue while the reader is
+	// slow, for example because the reader is creating many small files.
 	chunksAhead = 32
 )
 
@@ -24,8 +24,8 @@ type pipeline struct {
 	steps sync.WaitGroup
 }
 
-// step runs write in a new goroutine, and returns a reader of the bytes that write produces. After the last byte, the
-// reader returns the error of write, or io.EOF if there was none.
+// step runs the function write in a new goroutine, and returns a reader of that function's output. After the last byte,
+// the reader returns the function's error, or io.EOF if there was none.
 func (p *pipeline) step(write func(io.Writer) error) io.Reader {
 	out := &pipe{ctx: p.ctx, full: make(chan []byte, chunksAhead)}
 	p.steps.Go(func() {
@@ -39,10 +39,13 @@ func (p *pipeline) step(write func(io.Writer) error) io.Reader {
 type pipe struct {
 	ctx  context.Context
 	full chan []byte
-	end  error // Read returns this error after the last chunk. It is set before full is closed.
+	// end is the error that Read returns after the last chunk. It is set before the channel full is closed.
+	end error
 
-	filling       []byte // Only the writer uses this chunk.
-	taken, unread []byte // Only the reader uses these slices. taken is its chunk, and unread is the rest of it.
+	// filling is the chunk that Write is appending to. Only the writing goroutine uses it.
+	filling []byte
+	// taken is the chunk that Read is consuming, and unread is its remainder. Only the reading goroutine uses them.
+	taken, unread []byte
 }
 
 func (p *pipe) Write(data []byte) (n int, err error) {

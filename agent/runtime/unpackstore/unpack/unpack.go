@@ -24,23 +24,23 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// A zstd decoder keeps a window of its output in memory. Image builders use windows of at most usualWindow bytes. The
-// zstd command refuses windows of more than maxWindow bytes.
+// A zstd decoder keeps its most recent output, called the window, in memory. usualWindow is the largest window in bytes
+// that image builders use. maxWindow is the largest window that the zstd command accepts by default.
 const usualWindow, maxWindow = 16 << 20, 128 << 20
 
 var (
-	// ErrInvalid means that the downloaded bytes are at fault, so no other node could unpack them either.
+	// ErrInvalid means that the downloaded layer itself is faulty, so no other node could unpack it either.
 	ErrInvalid = errors.New("a layer is corrupt or cannot be unpacked")
-	// ErrTooLarge means that the layers of an image have used up their Budget.
+	// ErrTooLarge means that the unpacked layers of an image together exceed the size limit Budget.Bytes.
 	ErrTooLarge = errors.New("its layers unpack to more than the limit")
 )
 
-// Source is a tar, which may be compressed with gzip, zstd or bzip2.
+// Source provides a layer as a tar, which may be compressed with gzip, zstd or bzip2.
 type Source struct {
 	// Copy writes the layer to the given writer. It must return when ctx ends.
 	Copy func(ctx context.Context, to io.Writer) error
 	// Digest is the SHA-256 of the bytes that Copy writes. DiffID is the SHA-256 of the uncompressed tar. Either digest
-	// proves the content, so one of the two may be empty. Digest is cheaper to check.
+	// is enough to verify the layer, so one of the two may be empty. Digest is cheaper to check.
 	Digest, DiffID string
 }
 
@@ -51,14 +51,17 @@ type Budget struct {
 	Bytes int64
 
 	written, read atomic.Int64
-	largeWindow   sync.Mutex // This lock lets only one layer at a time use a zstd window above usualWindow.
+	// largeWindow is held while a layer is decompressed with a zstd window (history buffer) larger than usualWindow.
+	// This limits memory, because only one layer of the image can have such a window at a time.
+	largeWindow sync.Mutex
 }
 
 // Result describes an unpacked layer.
 type Result struct {
 	// Bytes is an estimate of the disk space that the layer takes.
 	Bytes int64 `json:"bytes"`
-	// Implies means that the layer may have directories with overlaymount.ImpliedMark.
+	// Implies is true if the layer may have directories for which its tar had no entry. Such directories are marked
+	// with overlaymount.ImpliedMark.
 	Implies bool `json:"implies,omitempty"`
 }
 
@@ -126,7 +129,7 @@ func (p *pipeline) checked(digest string, from io.Reader) io.Reader {
 }
 
 // decompress writes the uncompressed tar. Like Docker Engine, it recognizes the compression format by the first bytes,
-// because media types are often wrong.
+// because the media type that an image declares for a layer is often wrong.
 func decompress(to io.Writer, packed io.Reader, budget *Budget) error {
 	from := bufio.NewReaderSize(packed, 64<<10)
 	start, _ := from.Peek(zstd.HeaderMaxSize + 4) // If Peek fails, the next read returns the same error.
@@ -162,7 +165,8 @@ func decompress(to io.Writer, packed io.Reader, budget *Budget) error {
 	return err
 }
 
-// budgeted is a writer that counts all bytes of a tar against a Budget, including headers and padding.
+// budgeted is a writer that fails once the uncompressed tars of an image exceed Budget.Bytes. It counts all bytes,
+// including headers and padding.
 type budgeted struct {
 	to     io.Writer
 	budget *Budget

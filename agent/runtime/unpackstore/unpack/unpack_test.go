@@ -36,9 +36,9 @@ func newDir(t *testing.T) string {
 	return t.TempDir()
 }
 
-// staysInside unpacks a layer into a directory that has another file next to it. The function layer gets the path of
-// their common parent, so that the layer can refer to that file. staysInside checks that nothing outside the layer's
-// directory has changed, and that the layer has stayed within its budget.
+// staysInside unpacks a layer into a directory, and checks that nothing outside that directory has changed. It also
+// checks that the unpacked files do not exceed the size limit. The callback layer builds the layer. It receives the
+// path of the parent directory, so that the layer can try to overwrite the file "victim" there.
 func staysInside(t *testing.T, layer func(outside string) []byte) {
 	const limit = 256 << 10
 	outside := newDir(t)
@@ -165,8 +165,8 @@ func TestManyEntriesNeedLittleMemoryAndKeepTheirTimes(t *testing.T) {
 			w.WriteHeader(&tar.Header{Name: fmt.Sprint("top/file", i), Size: 3, PAXRecords: map[string]string{"comment": large["comment"][:1+i*700]}})
 			w.Write([]byte("abc"))
 		}
-		// Memory that the unpacker allocates during a garbage collection survives that collection, so several are
-		// needed.
+		// The unpacker is still running, and memory that it allocates during a garbage collection survives that
+		// collection. Several collections are therefore needed before the heap is measured.
 		for range 3 {
 			runtime.GC()
 		}
