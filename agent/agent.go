@@ -1,20 +1,20 @@
-// Package agent runs attempts on one node. It connects its subpackages with each other, takes the node into and out of
-// the cluster, and supervises the attempts.
+// Package agent runs attempts on one node. An attempt is one try at running a task. The package connects its
+// subpackages with each other, takes the node into and out of the cluster, and supervises the attempts.
 //
-// An Agent keeps a session with the cluster's leader (package session), runs each attempt that the
-// leader assigns (package runner), and reports the results. An attempt never outlives its lease
-// (package lease).
+// An Agent keeps a session with the cluster's leader (package session), runs each attempt that the leader assigns
+// (package runner), and reports the results. An attempt never outlives its lease, which is the time that it may run
+// without contact with the leader (package lease).
 //
-// If an agent is killed, its programs keep running, and the journal describes them. The agent's
-// next process on the same boot adopts all attempts whose lease has not ended.
+// If an agent is killed, its programs keep running. They are recorded in a journal on disk. Unless the machine has
+// rebooted, the agent's next process takes over (adopts) all attempts whose lease has not ended.
 //
 // An attempt is written to the journal before its program starts. An agent that restarts before its own lease ends
 // therefore knows every running program. Such an agent resumes its session at once, and removes unknown containers in
 // the background.
 //
 // If the agent's lease has ended or the journal is damaged, an unknown program might still run. The agent then ends the
-// unknown containers before it registers again. It still keeps the attempts that have a longer lease of their own, as
-// long as that lease has not ended.
+// unknown containers before it registers again. An attempt can have a longer lease than the agent. The agent keeps such
+// an attempt until the attempt's own lease ends.
 package agent
 
 import (
@@ -49,19 +49,20 @@ import (
 )
 
 const (
-	// DefaultGrace is how long running attempts may continue when the node leaves.
+	// DefaultGrace is how long running attempts may continue by default when the node leaves the cluster.
 	DefaultGrace = 10 * time.Second
-	// DefaultRemovals is how many containers are removed at the same time.
+	// DefaultRemovals is how many containers are removed at the same time by default.
 	DefaultRemovals = 4
-	// DefaultWarmMemory is the default memory budget for warm containers, if they are enabled. MaxWarmCount is the
-	// maximum number of warm containers.
+	// DefaultWarmMemory is the default memory budget for warm containers, which are started before a task needs them.
+	// MaxWarmCount is the maximum number of warm containers.
 	DefaultWarmMemory = 128 << 20
 	MaxWarmCount      = warm.MaxCount
-	// DefaultHandOver is the longest time that a node waits for other agents to fetch its output when it leaves the
-	// cluster permanently.
+	// DefaultHandOver is the default for how long a node that leaves the cluster permanently waits for other agents to
+	// fetch its tasks' output.
 	DefaultHandOver = 2 * time.Minute
 
-	// firstProbeTimeout is long, because the engine may have to set up networks first.
+	// firstProbeTimeout limits the check of the container engine when the agent starts. The timeout is long, because
+	// the engine may have to set up networks first.
 	firstProbeTimeout = 30 * time.Second
 )
 
@@ -80,19 +81,19 @@ type Config struct {
 	Runtime             runtime.Runtime
 	Images              images.Provider
 	Spool               *spool.Spool
-	// ImageCache is optional. It manages the images that Images has fetched.
+	// ImageCache manages the images that the Images provider has fetched. It is optional.
 	ImageCache *images.Images
-	// Disk manages the free space on the node's disks. The agent calls its Run method. The default is a manager for the
-	// engine's disks and for the disk that holds JournalDir.
+	// Disk manages the free space on the node's disks. The agent calls Disk.Run. The default is a manager for the
+	// container engine's disks and for the disk that holds JournalDir.
 	Disk *disk.Manager
 	// OutputAge is the longest time that the output of a finished task is kept, even if the task asks for a longer
 	// retention. The default is spool.MaxAge.
 	OutputAge time.Duration
-	// OpenStore returns the object store at the URL that the leader has named. It must not wait for the network. If
-	// OpenStore is nil, this node keeps all results itself.
+	// OpenStore returns the object store for task results, at the URL that the leader has named. It must not wait for
+	// the network. If OpenStore is nil, this node keeps all results itself.
 	OpenStore func(url string) (objectstore.Store, error)
-	// Controls returns the known gRPC addresses of control nodes, and a channel that is
-	// closed when they may have changed.
+	// Controls returns the known gRPC addresses of control nodes, and a channel that is closed when the addresses may
+	// have changed.
 	Controls func() (addrs []string, changed <-chan struct{})
 	// Dial creates a connection to a control node, with TLS and keepalive. It may return before the connection is
 	// established.
@@ -103,11 +104,11 @@ type Config struct {
 	// HandOver is how long other agents may take to fetch this node's output when the node leaves permanently (see
 	// ErrForGood). The default is DefaultHandOver. A negative value disables the handover.
 	HandOver time.Duration
-	// Now is the clock that leases are measured with. It has to be CLOCK_BOOTTIME, which cannot be set and keeps
-	// running while the machine is suspended.
+	// Now is the clock that measures how long attempts may still run without contact with the leader. It has to be
+	// CLOCK_BOOTTIME, which cannot be set and keeps running while the machine is suspended.
 	Now func() time.Duration
-	// JournalDir is the directory of the journal, which the agent needs to adopt its containers after a restart. If
-	// JournalDir is empty, a restarted agent removes its containers instead.
+	// JournalDir is the directory of the journal, which records the running attempts. A restarted agent needs the
+	// journal to take over its containers. If JournalDir is empty, a restarted agent removes its containers instead.
 	JournalDir string
 	// FilesDir holds the input files that callers send for tasks, until the files are unpacked in the tasks'
 	// containers. It has to be on the same file system as the runtime's directory. The default is the system's
@@ -115,16 +116,15 @@ type Config struct {
 	FilesDir string
 	// BootID identifies the current boot of the machine. The default is the kernel's boot ID.
 	BootID string
-	// Removals is how many containers are removed at the same time. The default is DefaultRemovals. Agents that share
-	// an engine should divide this number among themselves.
+	// Removals is how many containers are removed at the same time. The default is DefaultRemovals. Agents that share a
+	// container engine should divide this number among themselves.
 	Removals int
 	// Unfit is optional. It returns why the node cannot take tasks now, or "" if it can. It is called for every
 	// heartbeat and must not block.
 	Unfit func() string
 	// Preempted is optional. It returns the notice that the machine is being switched off, or nil if there is none. The
-	// notice can arrive later than the stop signal, so an agent that got only the signal calls Preempted repeatedly
-	// while it leaves. If a notice arrives, the agent moves its sandboxes and its output as if the notice had come
-	// first.
+	// notice can arrive after the signal that stops the agent. The agent therefore keeps calling Preempted while it
+	// leaves the cluster. After a late notice, the agent still moves its sandboxes and its output to other nodes.
 	Preempted func() *Preempt
 	// NotReady is optional. It is called with the reason why the node cannot register yet, and with "" once the node
 	// can register. It must not block.
@@ -134,8 +134,8 @@ type Config struct {
 	Leave func()
 	// GossipAddr is optional. It returns this node's gossip address, which other nodes use to find this node again.
 	GossipAddr func() string
-	// WarmCount and WarmMemory limit the number and the memory of warm containers (package warm). By default there are
-	// no warm containers.
+	// WarmCount and WarmMemory limit the number and the memory of warm containers, which are started before a task
+	// needs them. By default there are no warm containers.
 	WarmCount  int
 	WarmMemory int64
 	// Grace is how long running attempts may continue after Run's context has ended. The default is DefaultGrace. A
@@ -165,7 +165,7 @@ type Agent struct {
 
 	// recovered is set once the journal has been read, so that prepare does not read it again when it retries.
 	recovered bool
-	// unwanted holds the attempts of an earlier process that were not adopted.
+	// unwanted holds the journal's records of the attempts that the agent has not taken over from its previous process.
 	unwanted []journal.Record
 }
 
@@ -211,15 +211,15 @@ func New(cfg Config) *Agent {
 
 // Run takes part in the cluster until ctx ends, and then leaves cleanly.
 //
-// To leave, the agent stops accepting attempts, lets the running attempts continue for Grace, and has its sandboxes
-// moved. It ends the remaining attempts without a report, so that the leader places them elsewhere. If a program has
-// already ended and only its files are still to be collected, its result is reported without the files. The agent then
-// sends its results, gives up the lease and removes its containers.
+// To leave, the agent stops accepting attempts, lets the running attempts continue for Config.Grace, and has its
+// sandboxes moved to other nodes. It ends the remaining attempts without a report, so that the leader places them
+// elsewhere. If a program has already ended but its files have not been collected, the agent reports the result without
+// the files. Finally the agent sends its results, gives up its lease and removes its containers.
 //
-// If the cause of the end of ctx is ErrForGood or a Preempt, other agents fetch this node's output before the node
-// gives up the lease. Each step has a time limit.
+// If ctx was cancelled with ErrForGood or a Preempt as its cause, other agents fetch this node's output before the node
+// gives up its lease. Each step of leaving has a time limit.
 //
-// The error is ErrKilled, or it lists what could not be ended or removed.
+// Run returns ErrKilled if ctx was cancelled with that cause. Any other error lists what could not be ended or removed.
 func (a *Agent) Run(ctx context.Context) (err error) {
 	defer func() {
 		if failed := a.journal.Close(); failed != nil {
@@ -234,7 +234,8 @@ func (a *Agent) Run(ctx context.Context) (err error) {
 	loops.Go(func() { a.supervisor.run(life) })
 	loops.Go(func() { a.lease.Watch(life) })
 	loops.Go(func() { a.lease.SaveChanges(life) })
-	// Adopted tasks need the pressure guard and the disk manager even before the node is ready.
+	// These two loops start before the node is ready. Tasks that survive from the agent's previous process are already
+	// running, and could use up the memory or the disk.
 	loops.Go(func() { a.pressure.Run(life) })
 	loops.Go(func() { a.cfg.Disk.Run(life, a.diskNode()) })
 	if !a.prepare(ctx) {
@@ -264,15 +265,15 @@ func (a *Agent) Run(ctx context.Context) (err error) {
 	return nil
 }
 
-// PrepareRestart prepares the agent for its process to exit while Run is still in progress. The next process then
-// adopts all running attempts.
+// PrepareRestart prepares the agent for its process to exit while Run is still in progress. The agent's next process
+// then takes over all running attempts.
 //
 // After the call, the agent starts no further programs. PrepareRestart returns when no start is pending, or when ctx
 // ends. Until the process exits, the agent keeps its lease and continues all its other work.
 func (a *Agent) PrepareRestart(ctx context.Context) { a.runners.StopStarting(ctx) }
 
-// died checks whether ctx was cancelled with ErrKilled. If so, it stops all writes to the journal and the spool, as the
-// death of the process would, and returns ErrKilled.
+// died checks whether ctx was cancelled with ErrKilled. If so, died stops all writes to the journal and to the stored
+// output, as the death of the process would, and returns ErrKilled.
 func (a *Agent) died(ctx context.Context) error {
 	if !errors.Is(context.Cause(ctx), ErrKilled) {
 		return nil
@@ -282,8 +283,9 @@ func (a *Agent) died(ctx context.Context) error {
 	return ErrKilled
 }
 
-// prepare waits until the engine works, and adopts the attempts of an earlier process. It ends the attempts that it
-// does not adopt, because a Hello must name every attempt that runs on the node. It returns false if ctx ends first.
+// prepare waits until the container engine works, and takes over the attempts of the agent's previous process. Attempts
+// that cannot be taken over are ended, because the Hello message to the leader must name every attempt that runs on the
+// node. prepare returns false if ctx ends first.
 func (a *Agent) prepare(ctx context.Context) bool {
 	pauses := wait.Backoff{First: 100 * time.Millisecond, Longest: 10 * time.Second}
 	for {
@@ -321,9 +323,9 @@ func (a *Agent) inspect(ctx context.Context) error {
 	}
 	a.health.SetEngine(engine)
 	if a.lease.Resumable() {
-		// The journal was complete and all its attempts were adopted. In every other container, the program
-		// was never started or its attempt is over. The session does not wait for the removal of these
-		// containers, which can outlast the lease on a busy machine.
+		// The journal was complete, and the agent has taken over all attempts in it. No other container can therefore
+		// have a running attempt. The other containers are removed in the background, because on a busy machine the
+		// removal can take so long that the node would lose its registration.
 		wait.Notify(a.supervisor.leftovers)
 	} else if err := a.reap(ctx); err != nil {
 		return fmt.Errorf("remove containers of an earlier run: %w", err)

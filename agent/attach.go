@@ -17,8 +17,8 @@ import (
 
 var _ server.Attempts = (*Agent)(nil)
 
-// Input writes p to the standard input of an attempt's program, and closes it if eof is
-// set. See server.Attempts.
+// Input writes p to the standard input of an attempt's program, and closes the input if eof is set. It implements
+// server.Attempts.
 func (a *Agent) Input(ctx context.Context, id task.AttemptID, p []byte, eof bool) error {
 	c, err := a.program(id)
 	if err != nil {
@@ -45,7 +45,7 @@ func (a *Agent) Signal(ctx context.Context, id task.AttemptID, signal syscall.Si
 	return c.Signal(ctx, signal)
 }
 
-// SendFiles stores the tar of input files that an attempt waits for. See server.Attempts.
+// SendFiles stores the tar archive of input files that an attempt waits for. It implements server.Attempts.
 func (a *Agent) SendFiles(ctx context.Context, id task.AttemptID, begin func() error, next func(context.Context) ([]byte, error)) error {
 	r := a.supervisor.unended(id)
 	switch {
@@ -57,11 +57,12 @@ func (a *Agent) SendFiles(ctx context.Context, id task.AttemptID, begin func() e
 	return r.Arrival().Receive(ctx, a.cfg.FilesDir, begin, next)
 }
 
-// startWait is how long a call into a container waits for the attempt's program to start. The wait is needed because
-// the caller may learn of the attempt before this node does.
+// startWait is how long a request for an attempt's container waits for the attempt's program to start. The wait is
+// needed because the caller may learn of the attempt before this node does.
 const startWait = 3 * time.Second
 
-// Tunnel opens a stream to the helper in an attempt's container. See server.Attempts.
+// Tunnel opens a stream to the helper, the ECS process that serves requests inside an attempt's container. It
+// implements server.Attempts.
 func (a *Agent) Tunnel(ctx context.Context, id task.AttemptID) (io.ReadWriteCloser, error) {
 	r, err := a.awaitProgram(ctx, id)
 	if err != nil {
@@ -74,7 +75,7 @@ func (a *Agent) Tunnel(ctx context.Context, id task.AttemptID) (io.ReadWriteClos
 	return c.Tunnel(ctx)
 }
 
-// Use implements server.Attempts and save.Attempts.
+// Use returns the meter that records when an attempt was last used. It implements server.Attempts and save.Attempts.
 func (a *Agent) Use(ctx context.Context, id task.AttemptID) (*use.Meter, error) {
 	r, err := a.awaitProgram(ctx, id)
 	if err != nil {
@@ -83,7 +84,8 @@ func (a *Agent) Use(ctx context.Context, id task.AttemptID) (*use.Meter, error) 
 	return r.Use(), nil
 }
 
-// Saver implements save.Attempts.
+// Saver returns access to an attempt's files so that they can be saved, and the owner of the attempt's task. It
+// implements save.Attempts.
 func (a *Agent) Saver(ctx context.Context, id task.AttemptID) (files runtime.Saver, owner string, err error) {
 	r, err := a.awaitProgram(ctx, id)
 	if err != nil {
@@ -96,13 +98,14 @@ func (a *Agent) Saver(ctx context.Context, id task.AttemptID) (files runtime.Sav
 	return a.cfg.ImageCache.Saver(c.Saver(), r.Owner(), r.Image().ID), r.Owner(), nil
 }
 
-// EndSaved implements save.Attempts.
+// EndSaved ends an attempt whose files have been saved, with the outcome task.Paused. It implements save.Attempts.
 func (a *Agent) EndSaved(id task.AttemptID) {
 	// Stop fails only after the supervisor has stopped, and then no attempt is left to end.
 	_ = a.supervisor.Stop(id, &runner.Stopped{Outcome: task.Paused}, task.NoGrace)
 }
 
-// AwaitHosts implements server.HostLists.
+// AwaitHosts waits until an attempt's network allowlist has at least the given version. It returns the hosts to which
+// the attempt was refused access. It implements server.HostLists.
 func (a *Agent) AwaitHosts(ctx context.Context, id task.AttemptID, version uint64) ([]task.RefusedHost, error) {
 	r := a.supervisor.awaitUnended(ctx, id)
 	if r == nil {
@@ -138,7 +141,8 @@ func (a *Agent) Programs() (map[task.AttemptID]server.Program, error) {
 	})
 }
 
-// MayRead implements server.Grants.
+// MayRead returns nil if the leader has allowed the given node to fetch an attempt's output. It implements
+// server.Grants.
 func (a *Agent) MayRead(ctx context.Context, node string, id task.AttemptID) error {
 	return a.sender.MayRead(ctx, node, id)
 }
@@ -151,5 +155,5 @@ func (a *Agent) program(id task.AttemptID) (runtime.Container, error) {
 	return nil, server.ErrNoAttempt
 }
 
-// Downloads returns the progress of the attempts that wait for the download of their image.
+// Downloads returns the progress of the image download for each attempt that waits for its image.
 func (a *Agent) Downloads() map[task.AttemptID]task.Download { return a.runners.Downloads() }

@@ -16,9 +16,9 @@ import (
 // chaosSeeds is the number of random fault sequences that TestNoProgramOutlivesItsLease tries.
 var chaosSeeds = scale.Of(12, 40)
 
-// This test injects random faults into the network, the leaders and the agent's clock, and checks three rules. A
-// program with the default lease ends before the leader may place the next attempt. A registration names every attempt
-// that still runs. No attempt runs twice.
+// This test injects random faults into the network, the leaders and the agent's clock, and checks three rules. First, a
+// program that has lost contact with the leader ends before the leader may start the task elsewhere. Second, an agent
+// that registers names every attempt that still runs. Third, no attempt runs twice.
 func TestNoProgramOutlivesItsLease(t *testing.T) {
 	for seed := range uint64(chaosSeeds) {
 		t.Run(fmt.Sprint("seed", seed), func(t *testing.T) { chaos(t, seed, false) })
@@ -80,8 +80,8 @@ func shake(c *cluster, random *rand.Rand, step int) {
 	}
 }
 
-// checkHello checks that the Hello of a new registration names all running attempts. It is called while the leader
-// reads the Hello.
+// checkHello checks that an agent that registers anew names all running attempts in its Hello message. checkHello is
+// called while the leader reads that message.
 func checkHello(t *testing.T, engine *fake.Engine, h hello) {
 	if h.epoch != 0 {
 		return

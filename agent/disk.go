@@ -27,7 +27,7 @@ func (a *Agent) diskNode() disk.Node {
 	return node
 }
 
-// attemptsOnDisk implements disk.Node.Attempts.
+// attemptsOnDisk returns the attempts whose containers have not been removed yet. It implements disk.Node.Attempts.
 func (s *supervisor) attemptsOnDisk() (map[task.AttemptID]*disk.Attempt, error) {
 	all := map[task.AttemptID]*disk.Attempt{}
 	err := s.do(func() {
@@ -50,7 +50,7 @@ func (s *supervisor) describeForDisk(m *attempt) *disk.Attempt {
 		Ended:     m.ended,
 		Log:       m.Log(),
 		Kill: func(reason string) {
-			// This call fails only when nothing runs any more.
+			// This call fails only after the supervisor has stopped, and then no attempt is running.
 			_ = s.do(func() { stopForDisk(m.Runner, reason) })
 		},
 	}
@@ -64,8 +64,8 @@ func (s *supervisor) describeForDisk(m *attempt) *disk.Attempt {
 	return described
 }
 
-// stopForDisk ends an attempt because of its files or its image. If its program has not started, the task may run
-// elsewhere.
+// stopForDisk ends an attempt because its files or its image take too much disk space. If the attempt's program has not
+// started, the attempt counts as interrupted, so that the task may run on another node.
 func stopForDisk(r *runner.Runner, reason string) {
 	if r.Container() == nil {
 		r.Stop(&runner.Stopped{Outcome: task.Interrupted, Reason: reason}, 0)
@@ -74,19 +74,20 @@ func stopForDisk(r *runner.Runner, reason string) {
 	r.Stop(&runner.Stopped{Outcome: task.Exited, Reason: "the program was killed: " + reason}, 0)
 }
 
-// imageUsers implements images.Users.
+// imageUsers tells the image cache which images the node's containers use. It implements images.Users.
 type imageUsers struct {
 	supervisor *supervisor
 	warm       *warm.Pool
 }
 
-// Release implements images.Users.
+// Release removes the containers that were started in advance from the image with the given ID. It implements
+// images.Users.
 func (u imageUsers) Release(ctx context.Context, id string) { u.warm.Release(ctx, id) }
 
-// Running implements images.Users.
+// Running returns the digests of the images that attempts may still use, by owner. It implements images.Users.
 func (u imageUsers) Running() map[string][]string {
 	digests := make(map[string][]string)
-	// This call fails only when nothing runs any more.
+	// This call fails only after the supervisor has stopped, and then no attempt is running.
 	_ = u.supervisor.do(func() {
 		for _, m := range u.supervisor.attempts {
 			digest, owner := m.Image().Digest, m.Owner()

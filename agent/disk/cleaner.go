@@ -10,16 +10,18 @@ import (
 )
 
 const (
-	// cleanupTimeout is how long decisions wait for one step of the cache. After that, the engine is assumed to hang.
+	// cleanupTimeout is how long the Manager waits for one removal from the image cache. After that time, the Manager
+	// assumes that the container engine hangs, and frees space in other ways.
 	cleanupTimeout = 2 * time.Minute
-	// criticalCleanupTimeout replaces cleanupTimeout on a critical disk.
+	// criticalCleanupTimeout replaces cleanupTimeout when the disk is almost full (below levelCritical).
 	criticalCleanupTimeout = 15 * time.Second
-	// After the cache has found no image to remove, it is not asked again for unusedPause, or for idlePause in the case
-	// of idle images.
+	// unusedPause is how long the cleaner waits before it searches again, after a search has found no unused image.
+	// idlePause is the same for idle images, which are those that no task has used for a minute.
 	unusedPause = time.Second
 	idlePause   = 30 * time.Second
-	// The engine gets dropTries tries to drop partial layers, dropPause apart, before good images are removed instead.
-	// If all tries fail, they are repeated after dropRetryPause.
+	// The cleaner tries up to dropTries times to delete the layers of failed downloads, and waits dropPause between
+	// tries. If all tries fail, unused images are removed instead. The next round of tries may begin after
+	// dropRetryPause.
 	dropTries      = 3
 	dropPause      = 500 * time.Millisecond
 	dropRetryPause = 10 * time.Second
@@ -31,32 +33,37 @@ type Cache interface {
 	DropPartial(ctx context.Context) error
 	// RemoveUnused removes one image that no task uses. It returns false if it could remove none.
 	RemoveUnused(ctx context.Context) (removed bool)
-	// RemoveIdle removes one image that no task has used for a minute. It returns false if it could remove none, or
-	// if all such images together would free only a small part of what the disk lacks.
+	// RemoveIdle removes one image that no task has used for a minute, and reports whether it has removed one. lack is
+	// the amount of space that should be freed. RemoveIdle removes nothing if all such images together would free only
+	// a small part of that amount.
 	RemoveIdle(ctx context.Context, lack Amount) (removed bool)
 }
 
-// cleaner runs the steps of the Cache in the background, and remembers what the Cache has left to free.
+// cleaner calls the Cache's methods in the background, and remembers whether the Cache has anything left to remove.
 type cleaner struct {
-	cache   Cache // nil if the node has none
+	cache   Cache // cache is nil if the node has no image cache.
 	log     *slog.Logger
-	results chan bool // receives the success of each step
+	results chan bool // results receives whether each cleanup step has succeeded.
 	workers *sync.WaitGroup
 
 	running      Step
-	began        time.Time // when the running step began
+	began        time.Time // began is when the running cleanup step began.
 	lastProgress time.Time
 
-	partial    bool      // failed downloads may have left layers, also those of an earlier process
-	dropAfter  time.Time // when DropPartial may be tried again
-	searchedAt time.Time // when the last search for an unused image began
-	// noUnusedAt and noIdleAt say when the cache last reported that it has no such image.
+	// partial is true if failed downloads may have left layers behind. It starts as true, because the agent's previous
+	// process may have left some.
+	partial bool
+	// dropAfter is the earliest time at which DropPartial may be tried again after a failure.
+	dropAfter time.Time
+	// searchedAt is the start time of the last search that found no unused image.
+	searchedAt time.Time
+	// noUnusedAt is when RemoveUnused last found nothing to remove. noIdleAt is the same for RemoveIdle.
 	noUnusedAt time.Time
 	noIdleAt   time.Time
 }
 
-// state returns what the cache can free. lastRemoval is when a container was last removed, which may have left its
-// image unused.
+// state returns what the image cache can free. lastRemoval is when a container was last removed. That time matters
+// because the container's image may have been unused since then.
 func (c *cleaner) state(s Sample, lastRemoval time.Time) CacheState {
 	now, timeout := time.Now(), cleanupTimeout
 	if s.below(levelCritical) {
@@ -75,7 +82,7 @@ func (c *cleaner) state(s Sample, lastRemoval time.Time) CacheState {
 	}
 }
 
-// start begins a step. Its result has to be passed to finish.
+// start runs a cleanup step in the background. The caller must receive the result from c.results and pass it to finish.
 func (c *cleaner) start(ctx context.Context, step Step, s Sample) {
 	c.running = step
 	c.began = time.Now()
@@ -89,7 +96,7 @@ func (c *cleaner) start(ctx context.Context, step Step, s Sample) {
 		case RemoveIdleImage:
 			ok = c.cache.RemoveIdle(ctx, s.lack(s.Size.times(idleShare)))
 		}
-		_ = wait.Send(ctx, c.results, ok) // It fails only when the agent stops.
+		_ = wait.Send(ctx, c.results, ok) // Send fails only when the agent stops.
 	})
 }
 

@@ -12,85 +12,105 @@ import (
 )
 
 const (
-	// A count of a task's files may take firstCountLimit. The limit doubles after each count that fails, up to
-	// lastCountLimit.
+	// firstCountLimit is the initial time limit for measuring (counting) a task's files. The limit doubles after each
+	// count that fails, up to lastCountLimit.
 	firstCountLimit = time.Second
 	lastCountLimit  = time.Minute
-	// The pause after a count is pauseFactor times as long as the count took, which limits the load on the disk.
+	// pauseFactor limits the load that measuring a task's files puts on the disk. The pause after a measurement is
+	// pauseFactor times as long as the measurement took.
 	pauseFactor = 20
-	// recountAfter is how often files are counted although the free space has hardly shrunk. Others may have freed as
-	// much as the task has written.
+	// recountAfter is how often a task's files are measured even if the disk's free space has hardly shrunk. The free
+	// space alone can mislead, because others may have deleted as much as the task has written.
 	recountAfter = 30 * time.Second
-	// parallelCounts is how many tasks' files are counted at the same time.
+	// parallelCounts is the maximum number of tasks whose files are measured at the same time.
 	parallelCounts = 4
-	// freeingDelay is how long an attempt stays on the list after its container was removed. A file system may report
-	// the space as free only a moment later, and no other task must be ended for those files meanwhile.
+	// freeingDelay is how long the counter remembers an attempt after its container was removed. A file system may
+	// report the freed space a moment late. Without the delay, another task could be ended for space that is about to
+	// be free.
 	freeingDelay = 2 * time.Second
 )
 
 // Attempt describes an attempt whose container has not been removed yet.
 type Attempt struct {
-	Owner     string
-	Container runtime.Container // nil until the program runs
-	Sandbox   Sandbox           // nil unless the task is a running sandbox
-	Limit     int64             // the task's disk limit in bytes; 0 means no limit
-	HasImage  bool              // it no longer waits for its image
-	Layers    []Layer           // of that image, if the agent has fetched and measured it
-	Ended     bool
-	Kill      func(reason string) // ends the attempt because of what it has written
-	Log       *slog.Logger
+	Owner string
+	// Container is nil until the attempt's program runs.
+	Container runtime.Container
+	// Sandbox is nil unless the task is a running sandbox.
+	Sandbox Sandbox
+	// Limit is the task's disk limit in bytes, or 0 if the task has no limit.
+	Limit int64
+	// HasImage is true once the attempt no longer waits for its image.
+	HasImage bool
+	// Layers lists the layers of the attempt's image. It is empty unless the agent has fetched and measured the image.
+	Layers []Layer
+	Ended  bool
+	// Kill ends the attempt because it takes too much disk space.
+	Kill func(reason string)
+	Log  *slog.Logger
 }
 
-// counter tracks the size of each attempt's files. Counting reads every directory that a task has changed, so the
-// counter does it only for a task with a disk limit, or while Decide asks for it.
+// counter tracks the size of each attempt's files. A measurement of that size is called a count. A count is expensive,
+// because it reads every directory that the task has changed. The counter therefore measures only tasks with a disk
+// limit, unless Decide asks for the sizes of all tasks.
 type counter struct {
 	attempts map[task.AttemptID]*tracked
 	results  chan count
-	slots    chan struct{} // has one entry for each count in progress
+	slots    chan struct{} // slots limits the parallel counts. It holds one entry for each running count.
 	workers  *sync.WaitGroup
 
-	free  Amount // the free space at the last sample
-	short bool   // the disk is short
-	// consumed is the sum of all decreases of the free space. No task can have written more than its growth, unless
-	// others have freed space at the same time.
-	consumed       Amount
-	consumedBefore Amount // the value of consumed at the sample before the last one
+	free  Amount // free is the disk's free space at the last sample.
+	short bool   // short is true while the disk has less free space than tasks need.
+	// consumed is the sum of all decreases of the disk's free space between samples. In any period, a task can have
+	// written at most as much as consumed has grown, unless others have freed space at the same time.
+	consumed Amount
+	// consumedBefore is the value that consumed had one sample earlier.
+	consumedBefore Amount
 
-	since time.Time // see State.CountingSince
-	// lastRemoval is when the container of an attempt was last seen to be gone. Outside a shortage, only attempts that
-	// were ended for their files count, because a busy node removes containers all the time.
+	// since is when Decide began to ask for the sizes of all tasks' files. It is zero while Decide does not ask.
+	since time.Time
+	// lastRemoval is when the counter last noticed that a container had been removed. A busy node removes containers
+	// all the time. While the disk has enough space, only attempts that were ended for their disk use update this
+	// field.
 	lastRemoval time.Time
 }
 
-// tracked is an attempt with what the counter knows about its files.
+// tracked is an attempt together with the measurements (counts) of its files.
 type tracked struct {
 	*Attempt
 	id      task.AttemptID
-	written Amount // at the last count
-	growth  Amount // see Task.Growth
+	written Amount // written is the size of the attempt's files at the last count.
+	growth  Amount // growth is how much the files have grown between counts since counter.since.
 
-	counting     bool
-	countedAt    time.Time     // when the last count ended; zero if there was none
-	nextCount    time.Time     // the earliest time of the next count
-	countLimit   time.Duration // the time limit of the next count
-	timedOut     bool          // the last count did not reach all files
-	foundNothing bool          // the last count found no files, as happens after the program has exited
+	counting   bool
+	countedAt  time.Time     // countedAt is when the files were last measured, or zero if they never were.
+	nextCount  time.Time     // nextCount is the earliest time at which the files are measured again.
+	countLimit time.Duration // countLimit is the time limit for the next measurement of the files.
+	timedOut   bool          // timedOut is true if the last measurement ran out of time.
+	// foundNothing is true if the last measurement found no files, as happens after the program has exited.
+	foundNothing bool
 
-	consumedAtStart Amount // the value of counter.consumed before the attempt appeared
-	consumedAtCount Amount // the value of counter.consumed when the last count began
+	// consumedAtStart is the value of counter.consumed just before the attempt appeared. consumedAtCount is its value
+	// when the last count began. The increase since then is the most that the attempt can have written.
+	consumedAtStart Amount
+	consumedAtCount Amount
 
-	askedAt     time.Time // see Task.AskedAt
-	askedFor    Resource  // what the disk lacked at askedAt
-	endedAt     time.Time // see Task.EndedAt
-	removedAt   time.Time // when its container was seen to be gone; zero before that
-	killed      bool      // this package has ended it
+	// askedAt is when the attempt was blocked or ended to free disk space. It is zero if neither has happened.
+	askedAt time.Time
+	// askedFor says whether the sandbox was blocked for a lack of bytes or of inodes.
+	askedFor Resource
+	// endedAt is when the attempt's program ended or was told to end. It is zero before that.
+	endedAt time.Time
+	// removedAt is when the counter noticed that the attempt's container had been removed. It is zero before that.
+	removedAt time.Time
+	// killed is true if this package has ended the attempt for its disk use.
+	killed      bool
 	restriction restriction
 	reported    reportedSize
 }
 
 func (t *tracked) isRunning() bool { return t.Container != nil && t.endedAt.IsZero() }
 
-// count is the result of counting the files of an attempt. The size may be too low if err is not nil.
+// count is the result of measuring the files of an attempt. The size may be too low if err is not nil.
 type count struct {
 	of   *tracked
 	size Amount
@@ -98,14 +118,14 @@ type count struct {
 	err  error
 }
 
-// observe records a sample of the disk of the containers.
+// observe records the free space of the disk that holds the containers.
 func (c *counter) observe(s Sample) {
 	c.consumedBefore = c.consumed
 	c.consumed = c.consumed.plus(c.free.minus(s.Free))
 	c.free = s.Free
 }
 
-// update replaces the list of the attempts, and keeps the counts of those that are still there.
+// update replaces the list of tracked attempts. Attempts that were already on the list keep their measured sizes.
 func (c *counter) update(attempts map[task.AttemptID]*Attempt) {
 	for id, t := range c.attempts {
 		if attempts[id] != nil {
@@ -143,8 +163,9 @@ func (c *counter) recordRemoval(t *tracked) {
 	}
 }
 
-// setShort records whether the disk is short. A new shortage makes all counts outdated, even if a reservation has
-// already had them counted, because the task that has caused the shortage has written since.
+// setShort records whether the disk has less free space than tasks need. When a shortage begins, all tasks' files must
+// be measured again, even if they were just measured for a waiting reservation. The task that caused the shortage has
+// written more since then.
 func (c *counter) setShort(short bool) {
 	if short && !c.short {
 		c.keepUpToDate(false)
@@ -152,7 +173,7 @@ func (c *counter) setShort(short bool) {
 	c.short = short
 }
 
-// keepUpToDate turns the counting of all tasks on or off.
+// keepUpToDate turns the repeated measuring of all tasks' files on or off.
 func (c *counter) keepUpToDate(on bool) {
 	if on == !c.since.IsZero() {
 		return
@@ -166,12 +187,13 @@ func (c *counter) keepUpToDate(on bool) {
 	}
 }
 
-// isOutdated implements Task.Outdated. While counting is off, every count is outdated.
+// isOutdated reports whether a running attempt's files have not been measured in full since the measuring of all tasks
+// was turned on. While that measuring is off, every running attempt is outdated.
 func (c *counter) isOutdated(t *tracked) bool {
 	return t.isRunning() && (c.since.IsZero() || t.countedAt.Before(c.since) || t.timedOut)
 }
 
-// isBusy reports whether the next decision waits for a count.
+// isBusy reports whether Decide is still waiting for a measurement of some task's files.
 func (c *counter) isBusy() bool {
 	if c.since.IsZero() || time.Since(c.since) >= countTimeout {
 		return false
@@ -184,7 +206,7 @@ func (c *counter) isBusy() bool {
 	return false
 }
 
-// describe returns an attempt as Decide sees it.
+// describe converts a tracked attempt to the Task that Decide takes as input.
 func (c *counter) describe(t *tracked) Task {
 	described := Task{
 		ID:        t.id,
@@ -208,7 +230,7 @@ func (c *counter) describe(t *tracked) Task {
 	return described
 }
 
-// startDueCounts begins the counts that are due.
+// startDueCounts starts measuring the files of each running attempt that is due for a measurement.
 func (c *counter) startDueCounts(ctx context.Context) {
 	for _, t := range c.attempts {
 		if t.isRunning() && !t.counting && c.isDue(t) {
@@ -220,7 +242,8 @@ func (c *counter) startDueCounts(ctx context.Context) {
 func (c *counter) isDue(t *tracked) bool {
 	all := !c.since.IsZero()
 	if all && c.isOutdated(t) && time.Since(c.since) < countTimeout {
-		return true // An old count could make the wrong owner give way, so the pause after it does not apply.
+		// The usual pause between measurements is skipped, because an old size could get the wrong owner's task ended.
+		return true
 	}
 	consumed := c.consumed.minus(t.consumedAtCount)
 	switch {
@@ -228,7 +251,7 @@ func (c *counter) isDue(t *tracked) bool {
 		return false
 	case all && !consumed.isZero():
 		return true
-	case t.restriction.stops > 0: // Its owner may have deleted files.
+	case t.restriction.stops > 0: // A restricted sandbox is measured often, to notice if its owner deletes files.
 		return consumed.Bytes > growthTolerance || time.Since(t.countedAt) > time.Second
 	case t.Limit > 0 && consumed.Bytes > (t.Limit-t.written.Bytes)/2:
 		return true
@@ -236,8 +259,8 @@ func (c *counter) isDue(t *tracked) bool {
 	return time.Since(t.nextCount) > recountAfter
 }
 
-// start calls prepare and then counts the files of an attempt, both in the background. The result has to be passed to
-// finish.
+// start calls prepare and then measures the files of an attempt, both in the background. The caller must receive the
+// result from c.results and pass it to finish.
 func (c *counter) start(ctx context.Context, t *tracked, prepare func()) {
 	t.counting = true
 	t.consumedAtCount = c.consumed
@@ -253,19 +276,20 @@ func (c *counter) start(ctx context.Context, t *tracked, prepare func()) {
 		began := time.Now()
 		written, err := container.Written(limited)
 		result := count{of: t, size: Amount(written), took: time.Since(began), err: err}
-		_ = wait.Send(ctx, c.results, result) // It fails only when the agent stops.
+		_ = wait.Send(ctx, c.results, result) // Send fails only when the agent stops.
 	})
 }
 
-// finish records the result of a count, and reports whether a decision may depend on it.
+// finish records the measured size of an attempt's files. It reports whether the result may change the next decision.
 func (c *counter) finish(result count) (matters bool) {
 	t, size := result.of, result.size
 	t.counting = false
 	if !t.endedAt.IsZero() {
-		return false // The count may have missed files that are still on the disk.
+		return false // The program has ended, so the measurement may have missed files that are still on the disk.
 	}
-	// The earlier size stays if the program has exited, because its files are still on the disk. It also stays if the
-	// count of a restricted sandbox is incomplete, because the sandbox could otherwise write again.
+	// In two cases the recorded size must not shrink. After a program has exited, a measurement finds nothing although
+	// the files are still on the disk. And an incomplete measurement of a restricted sandbox could be so low that the
+	// sandbox would be allowed to write again.
 	t.foundNothing = size.isZero()
 	if t.foundNothing && t.written.Inodes > 0 || result.err != nil && t.restriction.stops > 0 {
 		size = size.atLeast(t.written)

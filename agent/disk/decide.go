@@ -10,20 +10,23 @@ import (
 )
 
 const (
-	// releaseTimeout is how long the holder of a revoked reservation is expected to need to free its space.
+	// releaseTimeout is how long Decide waits for a cancelled download or copy to delete what it has written.
 	releaseTimeout = 15 * time.Second
 	// removalTimeout is how long the files of an ended task are expected to stay on the disk.
 	removalTimeout = 30 * time.Second
-	// recoveryTimeout is how long the free space has to stay at levelShort to end a shortage without levelRecovered.
+	// recoveryTimeout is how long the disk must have the minimum free space (levelShort) before a shortage ends. The
+	// shortage ends at once if the free space reaches the higher levelRecovered.
 	recoveryTimeout = time.Minute
 )
 
-// Decide returns what has to be done about a disk now, in the order of the steps. It is pure.
+// Decide returns what has to be done about a disk now. The actions are sorted by their Step. Decide has no side
+// effects.
 //
 // The caller carries out the actions and calls Decide again with a new sample. Decide frees little at a time, because
 // only the next sample shows how much a removal has freed.
 func Decide(s State) []Action {
-	// First, everything goes that no task depends on.
+	// Space is first freed in ways that harm no running task: by cancelling copies and downloads, and by cleaning the
+	// image cache.
 	actions := slices.Concat(s.revocations(), s.cleanup())
 	freeing := s.isFreeing(actions)
 
@@ -33,7 +36,7 @@ func Decide(s State) []Action {
 	answers, unmet := s.admit(actions, freeing)
 	actions = append(actions, answers...)
 
-	// A task gives way only after all of that is gone.
+	// A task is blocked or ended only when no harmless way to free space is left.
 	var forWriter []Action
 	if !freeing {
 		forWriter = s.giveWay(unmet)
@@ -41,7 +44,7 @@ func Decide(s State) []Action {
 	if reason := s.whyUnhealthy(len(forWriter) > 0); reason != "" {
 		actions = append(actions, Action{Step: StopTakingTasks, Reason: reason})
 	}
-	// Counting takes time, so it begins while unused things are still being removed.
+	// Measuring the tasks' files takes time, so it begins while unused images are still being removed.
 	if len(s.Tasks) > 0 && (s.isShort() || len(unmet) > 0) {
 		actions = append(actions, Action{Step: CountFiles})
 	}
@@ -51,7 +54,8 @@ func Decide(s State) []Action {
 	return actions
 }
 
-// neededForTasks returns the free space below which the disk is short.
+// neededForTasks returns the free space that the node needs to take tasks. The amount is higher during a shortage, so
+// that the node's health does not change back and forth.
 func (s *State) neededForTasks() Amount {
 	if s.WasShort && s.Now.Sub(s.BelowShortAt) < recoveryTimeout {
 		return s.at(levelRecovered)
@@ -61,8 +65,8 @@ func (s *State) neededForTasks() Amount {
 
 func (s *State) isShort() bool { return !s.has(s.neededForTasks()) }
 
-// revocations cancels the copies and downloads that would otherwise take the space that tasks need. Input files are
-// not revoked, because they ask again before each piece that they write.
+// revocations returns actions that cancel image downloads and temporary copies of sandboxes before they use up the
+// space that tasks need. Input files are never cancelled, because their writer asks for space before each piece.
 func (s *State) revocations() (actions []Action) {
 	for i, c := range s.Reservations {
 		switch {
@@ -83,7 +87,8 @@ func (s *State) cleanup() []Action {
 	switch {
 	case s.Cache.Running != 0:
 		return nil
-	// The engine cannot tell the layers of a failed download from those of a running one.
+	// Partial layers are deleted only while no download runs. The container engine cannot tell the layers of a failed
+	// download from those of a running one.
 	case wantsSpace && s.Cache.Partial && s.runningDownloads() == 0:
 		return []Action{{Step: DropPartial}}
 	case wantsSpace && s.copyIsGoing():
@@ -96,7 +101,7 @@ func (s *State) cleanup() []Action {
 	return nil
 }
 
-// wantedFree returns the free space up to which unused images are removed.
+// wantedFree returns the target for the disk's free space. Unused images are removed until that much is free.
 func (s *State) wantedFree() Amount {
 	wanted := s.at(levelLow)
 	if s.runningDownloads() > 0 {
@@ -119,7 +124,8 @@ func (s *State) runningDownloads() (n int) {
 	return n
 }
 
-// copyIsGoing reports whether the copy for a save is about to be revoked, or is being deleted after its revocation.
+// copyIsGoing reports whether the temporary copy of a sandbox's files will soon free its space. That is the case if the
+// copy is about to be cancelled, or has been cancelled and is being deleted.
 func (s *State) copyIsGoing() bool {
 	return slices.ContainsFunc(s.Reservations, func(c Claim) bool {
 		if c.Kind != Copy || !c.granted() {
@@ -136,7 +142,8 @@ func (s *State) isReleasing(c Claim) bool {
 	return c.revoked() && s.Now.Sub(c.RevokedAt) < releaseTimeout
 }
 
-// isFreeing reports whether space may still be freed without harm to a task, by these actions or by earlier ones.
+// isFreeing reports whether space is being freed without harm to a task, either by the given actions or by earlier
+// actions that have not finished.
 func (s *State) isFreeing(actions []Action) bool {
 	if s.Cache.Running != 0 || slices.ContainsFunc(s.Reservations, s.isReleasing) {
 		return true
@@ -144,7 +151,8 @@ func (s *State) isFreeing(actions []Action) bool {
 	return len(actions) > 0
 }
 
-// whyUnhealthy returns why the node must take no new tasks, or "". asking is true if a task has to give way now.
+// whyUnhealthy returns why the node must take no new tasks, or "" if it may take them. asking is true if the current
+// decision blocks or ends a task to free space.
 func (s *State) whyUnhealthy(asking bool) string {
 	needed := s.neededForTasks()
 	lack := s.lack(needed)
@@ -161,8 +169,8 @@ func (s *State) whyUnhealthy(asking bool) string {
 	return ""
 }
 
-// taskIsGivingWay reports whether a sandbox is still blocked, or an ended task still has the files that it was ended
-// for.
+// taskIsGivingWay reports whether a task that was blocked or ended to free space is still on the disk. That is either a
+// sandbox that is still blocked, or an ended task whose container is being removed.
 func (s *State) taskIsGivingWay() bool {
 	return slices.ContainsFunc(s.Tasks, func(t Task) bool {
 		return t.asked() && (!t.ended() || s.isBeingRemoved(&t))
@@ -173,7 +181,7 @@ func (s *State) isBeingRemoved(t *Task) bool {
 	return t.ended() && s.Now.Sub(t.EndedAt) < removalTimeout
 }
 
-// rounded returns a size for a message. From 10 MiB on, it is a whole number of MiB.
+// rounded prepares a size for use in a message. A size of 10 MiB or more is rounded down to whole MiB.
 func rounded(bytes int64) api.Size {
 	if bytes >= 10<<20 {
 		bytes = bytes >> 20 << 20

@@ -7,40 +7,45 @@ import (
 	"ecs/internal/task"
 )
 
-// failureDelay is how long after a failed write a program is expected to exit.
+// failureDelay is the longest time that a program is expected to keep running after one of its writes has failed.
 const failureDelay = time.Minute
 
 // Failure describes a program that has exited with an error.
 type Failure struct {
 	StartedAt time.Time
-	// SaysNoSpace is true if its output has the message for a full disk.
+	// SaysNoSpace is true if the program's output contains the error message for a full disk.
 	SaysNoSpace bool
 }
 
-// Cause says what the disk has to do with a Failure.
+// Cause says whether a full disk has caused a Failure, and if so, whose files have filled the disk.
 type Cause int
 
-// The causes.
+// These are the possible causes of a Failure.
 const (
-	NotTheDisk  Cause = iota // the disk had enough space
-	OwnFiles                 // the program has filled the disk, alone or with similar tasks of its owner
-	OthersFiles              // the disk was full of other files, so the task deserves a retry
+	// NotTheDisk means that the disk had enough space.
+	NotTheDisk Cause = iota
+	// OwnFiles means that the failed program has filled the disk, alone or together with its owner's tasks of similar
+	// size.
+	OwnFiles
+	// OthersFiles means that other files have filled the disk, so the task deserves a retry.
+	OthersFiles
 )
 
-// history remembers when the disk of the containers was last scarce. By the time at which a program exits, the disk
-// may have space again.
+// history remembers when the disk that holds the containers last had little free space. The record is needed because
+// the disk may have space again by the time a program exits after a failed write.
 type history struct {
-	lowAt   time.Time // the last sample below levelLow
-	shortAt time.Time // the last sample of a shortage
-	fullAt  time.Time // the last sample below levelFull
+	lowAt   time.Time // lowAt is when the free space was last below levelLow.
+	shortAt time.Time // shortAt is when the disk last had less free space than tasks need.
+	fullAt  time.Time // fullAt is when the disk was last so full that writes probably failed.
 
-	lowest Sample // the sample with the least free space since the disk has become low
-	// writers has the tasks that have recently held noticeable files on the low disk. It still includes a task that
-	// has been ended and removed since.
+	// lowest is the sample with the least free space since the free space fell below levelLow.
+	lowest Sample
+	// writers lists the tasks that recently had more than a small amount of files while the disk was low on space. A
+	// task stays on the list for a while after its container has been removed.
 	writers map[task.AttemptID]pastWriter
 }
 
-// pastWriter is the most that a task had written while the disk was low.
+// pastWriter records the largest size that a task's files had while the disk was low on space.
 type pastWriter struct {
 	owner   string
 	written Amount
@@ -77,23 +82,25 @@ func (h *history) record(s *State) {
 	}
 }
 
-// lacking returns the resource that was scarcer.
+// lacking returns whether bytes or inodes were scarcer when the disk was at its fullest.
 func (h *history) lacking() Resource { return h.lowest.scarcer(h.lowest.lack(h.lowest.at(levelLow))) }
 
-// explains reports whether a program has probably failed for lack of space. The kernel does not say whose writes have
-// failed. A full disk shortly before the exit therefore counts as proof. So does the program's own message together
-// with a disk that was low, because a program can fill the disk and delete its files between two samples.
+// explains reports whether a program has probably failed for lack of disk space. The kernel does not say whose writes
+// have failed, so a full disk shortly before the exit counts as proof. A disk that was only low on space counts too if
+// the program's output reports a full disk. Such a program may have filled the disk and deleted its files between two
+// samples.
 func (h *history) explains(f Failure, now time.Time) bool {
 	wasFull := h.fullAt.After(f.StartedAt) && now.Sub(h.fullAt) < failureDelay
 	wasLow := h.lowAt.After(f.StartedAt)
 	return wasFull || wasLow && f.SaysNoSpace
 }
 
-// whoseFiles says who has filled the disk on which a task has failed. In doubt it blames others, because a needless
-// retry does less harm than a lost task.
+// whoseFiles says whether a failed task has filled the disk itself, or others have. In doubt it blames others, because
+// a needless retry does less harm than a lost task.
 //
-// The task is at fault if its owner has written fillerShare of the disk and more than all other owners together, and
-// the task has written at least half as much as that owner's largest task.
+// The task is at fault only if three conditions hold. Its owner has written at least fillerShare of the disk. Its owner
+// has written more than all other owners together. The task has written at least half as much as its owner's largest
+// task.
 func (h *history) whoseFiles(failed task.AttemptID, owner string, written Amount) Cause {
 	r := h.lacking()
 	own := written.atLeast(h.writers[failed].written).of(r)

@@ -7,7 +7,9 @@ import (
 
 func TestWhoseFilesMadeAProgramFail(t *testing.T) {
 	for name, tt := range map[string]struct {
-		foreign, neighbour, own int64 // of 100,000 MiB
+		// These fields say how much of the disk's 100,000 MiB is taken by files that belong to no task, by a
+		// neighbouring task, and by the failing task.
+		foreign, neighbour, own int64
 		exitsAfter              time.Duration
 		saysNoSpace             bool
 		want                    Cause
@@ -83,7 +85,8 @@ func TestOnlyTheSmallTasksOfAnOwnerWhoHasFilledTheDiskAreRetried(t *testing.T) {
 	})
 }
 
-// The removal of the failed task would end the shortage, and its retry would fail in the same way.
+// A sandbox has nearly filled the disk, which makes another owner's small task fail. Removing the failed task would end
+// the shortage, but its retry would fail in the same way. The sandbox therefore has to be ended.
 func TestASandboxGivesWayAfterASmallerOwnerHasFailed(t *testing.T) {
 	onNode(t, 100_000, func(n *testNode) {
 		failure := Failure{StartedAt: time.Now()}

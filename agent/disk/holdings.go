@@ -4,35 +4,41 @@ import (
 	"cmp"
 )
 
-// Writes are significant from writesSignificant on, and noticeable from writesNoticeable on. Both are multiples of the
-// minimum free space. An owner who has written less has not filled the disk, so ending its tasks would not help.
+// These thresholds decide whether an owner has written enough to be blamed for a shortage. Ending the tasks of an owner
+// who has written less would not help. writesSignificant is the usual threshold, and writesNoticeable applies when the
+// disk is even fuller. Both are multiples of the minimum free space that tasks need.
 const (
 	writesSignificant level = 1.0 / 2
 	writesNoticeable  level = 1.0 / 8
 )
 
-// An owner who holds less than fillerShare of a disk is not considered to have filled that disk alone.
+// fillerShare is the fraction of a disk that an owner must occupy to be blamed for filling the disk alone.
 const fillerShare = 1.0 / 10
 
-// holdings says who occupies how much of the resource that a disk lacks.
+// holdings says how much of a disk each task and each owner occupies. The amounts are in bytes or in inodes, whichever
+// the disk lacks more.
 type holdings struct {
 	state    *State
 	resource Resource
 	lack     int64
 
-	// ofTask has each task's own files plus its share of its image, in the order of State.Tasks.
+	// ofTask holds, for each task, the size of its own files plus its share of its image. It is indexed like
+	// State.Tasks.
 	ofTask []int64
-	// held is the sum of ofTask over an owner's running tasks, and written is the same sum without the images.
+	// held maps each owner to the total size of the files and images of that owner's running tasks. written is the same
+	// total without the images.
 	held    map[string]int64
 	written map[string]int64
-	// leaving is the sum of ofTask over an owner's ended tasks, whose files will soon be removed.
+	// leaving maps each owner to the total size of the files and images of that owner's ended tasks. Those tasks will
+	// soon be removed.
 	leaving map[string]int64
 
-	// first is the index of the task that gives way first, or -1 if no running task holds anything.
+	// first is the index in State.Tasks of the first task to block or end for space. It is -1 if no running task
+	// occupies any space.
 	first int
 }
 
-// holdings adds up the tasks' files and images in the resource of which more is lacking.
+// holdings adds up the tasks' files and images. It counts bytes or inodes, whichever the disk lacks more.
 func (s *State) holdings(lack Amount) holdings {
 	r := s.scarcer(lack)
 	h := holdings{
@@ -58,8 +64,8 @@ func (s *State) holdings(lack Amount) holdings {
 	return h
 }
 
-// sharesOfImages divides each layer among the tasks that use it. A layer that several owners use counts for nobody,
-// because no single owner could free it.
+// sharesOfImages returns how much image space is attributed to each task. The size of each layer is divided among the
+// tasks that use the layer. A layer that several owners use counts for nobody, because no single owner could free it.
 func (s *State) sharesOfImages(r Resource) []int64 {
 	type use struct {
 		tasks  int64
@@ -85,9 +91,9 @@ func (s *State) sharesOfImages(r Resource) []int64 {
 	return shares
 }
 
-// firstToGiveWay chooses among the running tasks of the owner who holds the most. The largest task without a disk limit
-// comes first, unless it is tiny, because a task with a limit has stayed within what it asked for. Otherwise the
-// largest task comes first.
+// firstToGiveWay returns the index of the first task to block or end for space, or -1 if there is none. It chooses the
+// largest running task of the owner who occupies the most. Tasks without a disk limit are chosen first unless they are
+// tiny, because a task with a limit has stayed within what it asked for.
 func (h holdings) firstToGiveWay() int {
 	s := h.state
 	noticeable := s.at(writesNoticeable).of(h.resource)
@@ -103,7 +109,8 @@ func (h holdings) firstToGiveWay() int {
 			cmp.Compare(h.held[a.Owner], h.held[b.Owner]),
 			cmp.Compare(unlimited(i), unlimited(j)),
 			cmp.Compare(h.ofTask[i], h.ofTask[j]),
-			a.AskedAt.Compare(b.AskedAt), // Among equal sandboxes, the choice stays with one that was blocked.
+			// In a tie, a sandbox that is already blocked is chosen again.
+			a.AskedAt.Compare(b.AskedAt),
 		)
 	}
 	first := -1
@@ -118,7 +125,7 @@ func (h holdings) firstToGiveWay() int {
 	return first
 }
 
-// mostWritten returns the most that the running tasks of one owner have written.
+// mostWritten adds up what each owner's running tasks have written, and returns the largest of these totals.
 func (h holdings) mostWritten() (most int64) {
 	for _, written := range h.written {
 		most = max(most, written)

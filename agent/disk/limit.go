@@ -9,36 +9,48 @@ import (
 	"ecs/proto/api"
 )
 
-// A sandbox that writes too much is stopped, and is stopped again whenever its files grow by more than
-// growthTolerance. The measures get harsher with the number of stops:
+// A sandbox that writes too much is stopped from writing, but keeps running. It is stopped again whenever its files
+// grow by more than growthTolerance. Each stop is harsher than the one before:
 //
 //  1. The processes that have written most are killed.
 //  2. Writes are blocked as well.
-//  3. From now on, all processes are killed.
+//  3. At the third and every later stop, all processes except PID 1 are killed.
 const (
 	blockingStop = 2
 	killAllStop  = 3
-	// maxBlockedGrowth is how many bytes a sandbox may write in spite of the block before it is ended.
+	// maxBlockedGrowth is how many bytes a sandbox's files may still grow after its writes were blocked. If they grow
+	// more, the sandbox is ended.
 	maxBlockedGrowth = 1 << 30
 )
 
-// Sandbox is a running sandbox. Its files are its owner's work, so it loses processes where another task is ended.
+// Sandbox controls a running sandbox. An ordinary task that writes too much is ended. In a sandbox, processes are
+// killed first instead, because ending the sandbox would destroy its owner's work.
 type Sandbox interface {
-	// KillWriters kills the processes that have written much, or all but PID 1. It tells the owner why.
+	// KillWriters kills the processes that have written the most. If all is true, it kills every process except PID 1.
+	// The text why is shown to the sandbox's owner.
 	KillWriters(ctx context.Context, why string, all bool)
-	// BlockWrites keeps files from growing, or allows that again. The files can still be read and deleted.
+	// BlockWrites keeps the sandbox's files from growing if block is true, and lifts that block otherwise. The files
+	// can always be read and deleted.
 	BlockWrites(block bool)
-	// WasTold reports whether the owner has ever been told of a shortage, even by an earlier process of the agent.
+	// WasTold reports whether the sandbox's owner has ever been told that a resource ran short, even before a restart
+	// of the agent. If so, the sandbox's writes may still be blocked.
 	WasTold() bool
 }
 
-// restriction records what was done to a sandbox because of its files. Its sizes are results of weight.
+// restriction records what was done to a sandbox because it has written too much. Its sizes come from the function
+// weight, so they are bytes plus 1 KiB for each file.
 type restriction struct {
-	stops    int
-	stopping bool  // see Task.Stopping
-	lowest   int64 // the lowest size since the last stop
-	endAbove int64 // the size at which the sandbox is ended; 0 until its writes are blocked
-	writable bool  // its writes are certainly not blocked, not even by an earlier process of the agent
+	stops int
+	// stopping is true from the moment the sandbox's processes are killed until its files have been measured again.
+	stopping bool
+	// lowest is the smallest size that the sandbox's files have had since its processes were last killed.
+	lowest int64
+	// endAbove is the size of the files above which the sandbox is ended. It is 0 until the sandbox's writes are
+	// blocked.
+	endAbove int64
+	// writable is true if the sandbox's writes are known not to be blocked. It starts as false, because the agent's
+	// previous process may have blocked them.
+	writable bool
 }
 
 func (r *restriction) recordCount(size int64) {
@@ -51,13 +63,14 @@ func (r *restriction) recordCount(size int64) {
 	r.stopping = false
 }
 
-// enforcer ends and restricts attempts, both for their own disk limits and for the actions of Decide.
+// enforcer ends and restricts attempts. It does so when an attempt exceeds its own disk limit, and when Decide asks for
+// it.
 type enforcer struct {
 	counter *counter
 }
 
-// enforceLimits acts on the attempts that have exceeded their limits, and lifts the restrictions that are no longer
-// needed. It returns how many bytes can be written before another attempt may reach its limit.
+// enforceLimits ends or restricts the attempts that have exceeded their disk limits, and lifts the restrictions that
+// are no longer needed. It returns how many more bytes the attempt that is closest to its limit may write.
 func (e enforcer) enforceLimits(ctx context.Context) (headroom int64) {
 	headroom = math.MaxInt64
 	for _, t := range e.counter.attempts {
@@ -83,18 +96,19 @@ func (t *tracked) describeExcess() string {
 		rounded(t.written.Bytes), api.Size(t.Limit))
 }
 
-// updateRestriction stops a sandbox that exceeds its limit or keeps writing, and lets it write again when it may.
+// updateRestriction restricts a sandbox that exceeds its disk limit, or that keeps writing after it was blocked. It
+// lifts the restriction once the sandbox is within its limit and the disk has enough space.
 func (e enforcer) updateRestriction(ctx context.Context, t *tracked) {
 	r := &t.restriction
 	if e.counter.since.IsZero() {
-		t.askedAt = time.Time{} // Nobody needs its space any more.
+		t.askedAt = time.Time{} // The node no longer needs the sandbox to free space.
 	}
 	if !r.writable && r.stops == 0 {
 		r.writable = !t.Sandbox.WasTold()
 	}
 	size := weight(t.written)
 	switch {
-	case t.counting: // The next call acts on the result.
+	case t.counting: // The files are being measured, and a later call acts on the result.
 	case !t.exceedsLimit() && t.askedAt.IsZero():
 		knownToBeWithinLimit := t.Limit == 0 || !t.countedAt.IsZero()
 		if !r.writable && !e.counter.short && knownToBeWithinLimit {
@@ -103,7 +117,7 @@ func (e enforcer) updateRestriction(ctx context.Context, t *tracked) {
 	case r.endAbove > 0 && size > r.endAbove:
 		e.end(t, fmt.Sprintf("it had written %s into its container's files, "+
 			"and kept writing although it was stopped %d times", rounded(t.written.Bytes), r.stops))
-	case r.stops > 0 && size <= r.lowest+growthTolerance: // The last stop has worked.
+	case r.stops > 0 && size <= r.lowest+growthTolerance: // The files have hardly grown since the last stop.
 	case t.exceedsLimit():
 		e.stop(ctx, t, "this task has "+t.describeExcess())
 	default:
@@ -111,8 +125,9 @@ func (e enforcer) updateRestriction(ctx context.Context, t *tracked) {
 	}
 }
 
-// blockForNode carries out BlockSandbox. It skips the first stop, because the node has no space for a second try.
-// It does nothing during a count, and Decide then repeats the action.
+// blockForNode carries out the action BlockSandbox. It skips the mildest measure, which only kills processes, because
+// the disk is too full to risk more writes. It does nothing while the sandbox's files are being measured. Decide then
+// repeats the action later.
 func (e enforcer) blockForNode(ctx context.Context, t *tracked, lacking Resource) {
 	if t.counting {
 		return
@@ -132,7 +147,8 @@ func (e enforcer) blockForNode(ctx context.Context, t *tracked, lacking Resource
 	e.stop(ctx, t, why+" and may be ended for that")
 }
 
-// stop takes the next measure against a sandbox, and then has its files counted.
+// stop kills processes of a sandbox, and from the second stop on also blocks its writes. The sandbox's files are then
+// measured again.
 func (e enforcer) stop(ctx context.Context, t *tracked, why string) {
 	t.restriction.stops++
 	t.restriction.stopping = true
@@ -153,7 +169,7 @@ func (e enforcer) unblock(ctx context.Context, t *tracked) {
 	e.counter.start(ctx, t, func() { sandbox.BlockWrites(false) })
 }
 
-// endForNode carries out EndTask.
+// endForNode carries out the action EndTask: it ends a task because the node needs the task's disk space.
 func (e enforcer) endForNode(t *tracked, why string) {
 	t.askedAt = time.Now()
 	e.end(t, why)
@@ -164,8 +180,8 @@ func (e enforcer) end(t *tracked, why string) {
 		"bytes", t.written.Bytes, "inodes", t.written.Inodes, "free", e.counter.free.Bytes)
 	t.endedAt = time.Now()
 	t.killed = true
-	// The task may have written everything that was consumed since its last count. Assuming so keeps a second task from
-	// being ended for the same files.
+	// All disk space that was used up since the task's files were last measured is attributed to this task. Otherwise a
+	// second task could be ended for space that ending this one will free.
 	t.written = t.written.plus(e.counter.consumed.minus(t.consumedAtCount))
 	t.Kill(why)
 }

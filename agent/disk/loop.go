@@ -10,9 +10,10 @@ import (
 	"ecs/internal/task"
 )
 
-// The next sample is taken before a program that writes writeSpeed bytes per second could reach the next level, or its
-// own limit. The pause between two samples is at most longestPause. It is at least fastPause while something writes to
-// the disk, and at least slowPause otherwise and for a task's own limit.
+// These constants set the pause between two samples of a disk. The pause is the time that a program writing writeSpeed
+// bytes per second would need to reach a threshold of free space or its own disk limit. The pause is at most
+// longestPause. It is at least fastPause while tasks or reservations could fill the disk, and at least slowPause in all
+// other cases.
 const (
 	writeSpeed   = 4 << 30
 	longestPause = time.Second
@@ -22,34 +23,38 @@ const (
 
 // loop is the state of Manager.Run. It turns samples into a State for Decide, and carries out the actions.
 type loop struct {
-	ctx     context.Context // ends when Run returns
+	ctx     context.Context // ctx is the context that was passed to Manager.Run.
 	manager *Manager
 	node    Node
 	workers sync.WaitGroup
 
 	timer *time.Timer
-	due   time.Time // when the timer fires
+	due   time.Time // due is when the timer will fire for the next sample.
 
 	reservations reservations
 	counter      counter
 	cleaner      cleaner
 	history      history
 	delays       delays
-	shortages    map[uint64]shortage // has an entry for the device of each disk that is short
-	reported     health
-	reporting    sync.Mutex // held during a count for DiskUse
+	// shortages has an entry for each disk that has less free space than tasks need. The key is the device number.
+	shortages map[uint64]shortage
+	reported  health
+	// reporting makes DiskUse measure only one attempt's files at a time.
+	reporting sync.Mutex
 }
 
-// shortage records the times of a disk's current shortage.
+// shortage describes a period in which a disk has less free space than tasks need.
 type shortage struct {
 	began        time.Time
-	belowShortAt time.Time // see State.BelowShortAt
+	belowShortAt time.Time // belowShortAt is when the free space was last below the minimum (levelShort).
 }
 
-// health is the state of the node as far as its disks decide it.
+// health is what the state of the disks means for the node's health.
 type health struct {
 	unhealthy bool
-	short     bool // The node can also be unhealthy without a shortage, while a task gives way to a reservation.
+	// short is true if a disk has less free space than tasks need. The node can also be unhealthy without a shortage,
+	// while a task is being blocked or ended to make room for a reservation.
+	short bool
 }
 
 func newLoop(ctx context.Context, m *Manager, node Node) *loop {
@@ -65,11 +70,11 @@ func newLoop(ctx context.Context, m *Manager, node Node) *loop {
 	return l
 }
 
-// volume is a sampled disk with what is on it.
+// volume is a sample of one disk, together with what the agent stores on that disk.
 type volume struct {
 	Sample
-	hasContainers bool // It has the files of tasks and images.
-	hasData       bool // It has Config.DataDir.
+	hasContainers bool // hasContainers is true if the disk holds the tasks' files and the images.
+	hasData       bool // hasData is true if the disk holds Config.DataDir.
 }
 
 func (v volume) holds(k Kind) bool {
@@ -79,8 +84,8 @@ func (v volume) holds(k Kind) bool {
 	return v.hasData
 }
 
-// sample measures each disk of the agent once. A disk that cannot be measured is left out, because the health checks
-// of the engine and the journal notice a broken disk.
+// sample measures each disk of the agent once. It skips a disk that cannot be measured. Reporting a broken disk is left
+// to the health checks of the container engine and of the journal.
 func (l *loop) sample() (volumes []volume) {
 	cfg := &l.manager.cfg
 	containers, other := l.node.EngineDirs()
@@ -128,7 +133,8 @@ func (l *loop) decide() {
 	l.timer.Reset(pause)
 }
 
-// decideSoon brings the next sample forward. Many calls share one sample, whose cost grows with the number of tasks.
+// decideSoon schedules the next sample at most fastPause from now. The short delay lets many calls share one sample,
+// which is expensive on a node with many tasks.
 func (l *loop) decideSoon() {
 	if time.Until(l.due) > fastPause {
 		l.due = time.Now().Add(fastPause)
@@ -136,7 +142,8 @@ func (l *loop) decideSoon() {
 	}
 }
 
-// decideIfLow brings the history up to date. While the disks have plenty of space, that takes only a sample.
+// decideIfLow calls decide if a disk is low on space, so that l.history is up to date. If all disks have plenty of
+// space, the history has nothing to record.
 func (l *loop) decideIfLow() {
 	if slices.ContainsFunc(l.sample(), func(v volume) bool { return v.below(levelLow) }) {
 		l.decide()
@@ -155,7 +162,8 @@ func (l *loop) trackTasks() []*tracked {
 	return tasks
 }
 
-// find returns an attempt, even if it has started since the last sample. It returns nil if there is no such attempt.
+// find returns the attempt with the given ID, even one that has started since the last sample. It returns nil if there
+// is no such attempt.
 func (l *loop) find(id task.AttemptID) *tracked {
 	if t := l.counter.attempts[id]; t == nil || t.Container == nil {
 		l.trackTasks()
@@ -163,7 +171,8 @@ func (l *loop) find(id task.AttemptID) *tracked {
 	return l.counter.attempts[id]
 }
 
-// decideFor calls Decide for one disk and carries out the actions. It returns the reason of StopTakingTasks, or "".
+// decideFor calls Decide for one disk and carries out the actions. It returns why the node must stop taking tasks, or
+// "" if this disk gives no reason to stop.
 func (l *loop) decideFor(v volume, tasks []*tracked) (unhealthy string) {
 	held := slices.DeleteFunc(slices.Clone(l.reservations), func(r *Reservation) bool { return !v.holds(r.claim.Kind) })
 	s := l.stateOf(v, held, tasks)
@@ -239,8 +248,8 @@ func (l *loop) recordShortage(s *State) {
 	l.shortages[s.Device] = current
 }
 
-// setUnhealthy reports a change of the node's health. The reason is not updated when only its numbers change, because
-// the cluster commits every new text to its log.
+// setUnhealthy reports a change of the node's health. It does not report a reason again just because the numbers in the
+// text have changed. Each new text would cost the cluster a write to its replicated log.
 func (l *loop) setUnhealthy(reason string) {
 	now := health{unhealthy: reason != "", short: len(l.shortages) > 0}
 	if now == l.reported {
@@ -264,8 +273,8 @@ func (l *loop) pauseFor(v volume) time.Duration {
 	return timeToWrite(v.headroom(levelShort), slowPause)
 }
 
-// timeToWrite returns how long a fast program needs to write so many bytes, but at least shortest and at most
-// longestPause.
+// timeToWrite returns how long it takes to write the given number of bytes at writeSpeed. The result is limited to the
+// range from shortest to longestPause.
 func timeToWrite(bytes int64, shortest time.Duration) time.Duration {
 	seconds := min(float64(bytes)/writeSpeed, longestPause.Seconds())
 	return max(time.Duration(seconds*float64(time.Second)), shortest)

@@ -13,35 +13,37 @@ import (
 
 // Config holds the settings of New.
 type Config struct {
-	// DataDir is a directory on the disk that has the agent's journal, input files and copies for saves.
+	// DataDir is a directory on the disk that holds the agent's own data. That data is the journal, the tasks' input
+	// files, and the temporary copies that are made while sandboxes are saved.
 	DataDir string
-	// Measure samples a disk. The default is the function Measure.
+	// Measure returns the size and the free space of the disk that holds dir. The default is this package's function
+	// Measure.
 	Measure func(dir string) (Sample, bool)
 	Log     *slog.Logger
 }
 
 // Node is what a running Manager observes and controls.
 type Node struct {
-	// EngineDirs returns the directory with the files of containers and images, and the engine's other directory.
-	// Both are empty while they are unknown.
+	// EngineDirs returns two directories of the container engine. containers holds the files of containers and images,
+	// and other holds the rest of the engine's data. Both are empty while they are unknown.
 	EngineDirs func() (containers, other string)
 	// Attempts returns the attempts whose containers have not been removed yet. It fails only when the agent stops.
 	Attempts func() (map[task.AttemptID]*Attempt, error)
-	// Cache is optional. Without it, no image is removed.
+	// Cache is the node's image cache. If Cache is nil, no image is removed.
 	Cache Cache
 	// SetUnhealthy is called with the reason when the node has to stop taking tasks, and with "" when it may take tasks
 	// again. It must not block.
 	SetUnhealthy func(reason string)
 }
 
-// Manager watches the disks of an agent. Its methods are safe for concurrent use. Those with a context wait until Run
-// has been called.
+// Manager watches the disks of an agent. Its methods are safe for concurrent use. The methods that take a context wait
+// until Run has been called.
 type Manager struct {
 	cfg            Config
 	calls          chan func(*loop)
 	stopped        chan struct{}
 	queuedOwners   atomic.Pointer[[]string]
-	removalsNeeded atomic.Pointer[chan struct{}] // see RemovalsNeeded
+	removalsNeeded atomic.Pointer[chan struct{}] // removalsNeeded holds the channel that RemovalsNeeded returns.
 }
 
 // New returns a Manager. Run starts it.
@@ -80,7 +82,7 @@ func (m *Manager) Run(ctx context.Context, node Node) {
 	}
 }
 
-// do runs f on the goroutine of Run, and waits until f has returned. If it returns an error, f has not run.
+// do runs f on the goroutine of Run, and waits until f has returned. If do returns an error, f has not run.
 func (m *Manager) do(ctx context.Context, f func(*loop)) error {
 	done := make(chan struct{})
 	call := func(l *loop) {
@@ -98,11 +100,12 @@ func (m *Manager) do(ctx context.Context, f func(*loop)) error {
 	}
 }
 
-// SetQueuedOwners sets State.QueuedOwners. It does not block.
+// SetQueuedOwners tells the Manager which owners have tasks that wait in the cluster's queue while this node takes no
+// tasks. It does not block.
 func (m *Manager) SetQueuedOwners(owners []string) { m.queuedOwners.Store(&owners) }
 
-// RemovalsNeeded returns a channel that is closed as soon as ended containers must be removed without delay. It does
-// not block.
+// RemovalsNeeded returns a channel that is closed when the disk is so full that ended containers must be removed
+// without delay. The call does not block.
 func (m *Manager) RemovalsNeeded() <-chan struct{} { return *m.removalsNeeded.Load() }
 
 func (m *Manager) setRemovalsNeeded(needed bool) {
@@ -115,7 +118,8 @@ func (m *Manager) setRemovalsNeeded(needed bool) {
 	}
 }
 
-// WasShortSince reports whether the disk of the containers is short, or has been short since a time.
+// WasShortSince reports whether the disk that holds the containers has had less free space than tasks need at any
+// moment from since until now.
 func (m *Manager) WasShortSince(ctx context.Context, since time.Time) (short bool) {
 	// The result stays false if this call fails.
 	_ = m.do(ctx, func(l *loop) {
@@ -125,15 +129,17 @@ func (m *Manager) WasShortSince(ctx context.Context, since time.Time) (short boo
 	return short
 }
 
-// Explain says what the disk has to do with the failure of an attempt's program. The caller must not have removed the
-// container yet.
+// Explain says whether a full disk has made an attempt's program fail, and whose files have filled the disk. The caller
+// must not have removed the attempt's container yet.
 //
-// If the disk was full, Explain waits up to countTimeout for the counts of the other tasks' files. The failed task's
-// files stay on the disk meanwhile, so the shortage lasts until its cause has been found and asked to give way.
+// If the disk was full, Explain waits up to countTimeout for the other tasks' files to be measured. The failed task's
+// files stay on the disk meanwhile. This keeps the shortage from ending before the task that caused it has been found
+// and blocked or ended.
 func (m *Manager) Explain(ctx context.Context, id task.AttemptID, f Failure) (cause Cause, lacking Resource) {
 	exitedAt := time.Now()
 	var failed *Attempt
-	// If a call of do fails, the agent is stopping or the task was cancelled, and the cause no longer matters.
+	// Errors from m.do are ignored. They mean that the agent is stopping or the task was cancelled, so the cause no
+	// longer matters.
 	_ = m.do(ctx, func(l *loop) {
 		l.decideIfLow()
 		if !l.history.explains(f, exitedAt) {
@@ -161,7 +167,8 @@ func (m *Manager) Explain(ctx context.Context, id task.AttemptID, f Failure) (ca
 	return cause, lacking
 }
 
-// sizeAfterExit counts the files of a container whose program has exited, as far as that is possible in countTimeout.
+// sizeAfterExit measures the files of a container whose program has exited. It gives up after countTimeout, so the
+// result may be too low.
 func sizeAfterExit(ctx context.Context, container runtime.Container) Amount {
 	sizer, ok := container.(runtime.LayerSizer)
 	if !ok {
@@ -169,6 +176,7 @@ func sizeAfterExit(ctx context.Context, container runtime.Container) Amount {
 	}
 	ctx, cancel := context.WithTimeout(ctx, countTimeout)
 	defer cancel()
-	size, _ := sizer.LayerSize(ctx) // A size that is too low only causes a needless retry.
+	// The error is ignored, because a size that is too low only causes a needless retry of the task.
+	size, _ := sizer.LayerSize(ctx)
 	return Amount(size)
 }

@@ -9,15 +9,16 @@ import (
 	"ecs/internal/task"
 )
 
-// model is a disk with random contents. It carries out the actions of Decide, with delays and without any I/O.
+// model simulates a disk with random contents. It carries out the actions of Decide with simulated delays, and does no
+// I/O.
 type model struct {
 	random *rand.Rand
 	now    time.Time
 	size   Amount
 
-	foreign Amount   // files that the agent cannot remove
-	partial Amount   // remains of failed downloads
-	unused  []Amount // images
+	foreign Amount   // foreign is the size of the files that the agent cannot remove.
+	partial Amount   // partial is the size of the layers that failed downloads have left.
+	unused  []Amount // unused holds the size of each image that no task uses.
 	tasks   []*modelTask
 	claims  []*modelClaim
 	queued  []string
@@ -33,14 +34,17 @@ type model struct {
 
 type modelTask struct {
 	Task
-	files      Amount        // what it really has on the disk
-	countTakes time.Duration // below countTimeout
-	cleansUp   bool          // it is a sandbox whose owner deletes its files once it is blocked
+	// files is the real size of the task's files. Decide sees only the last measured size, Task.Written.
+	files Amount
+	// countTakes is how long it takes to measure the task's files. It is always shorter than countTimeout.
+	countTakes time.Duration
+	// cleansUp is true if the task's owner deletes the task's files once its writes are blocked.
+	cleansUp bool
 }
 
 type modelClaim struct {
 	Claim
-	files Amount // what its holder has written
+	files Amount // files is how much has already been written under this reservation.
 }
 
 var modelOwners = []string{"ann", "bob", "cat"}
@@ -68,7 +72,8 @@ func newModel(seed uint64) *model {
 	}
 	m.queued = modelOwners[:r.IntN(3)]
 
-	// Foreign files fill the rest of the disk, up to a random level of one resource.
+	// Files that the agent cannot remove fill the rest of the disk, until only a small random amount of either bytes or
+	// inodes is free.
 	empty := Sample{Size: m.size}
 	rest := m.sample().Free.minus(empty.at(level(3 * r.Float64() * r.Float64())))
 	if m.size.Inodes > 0 && r.IntN(2) == 0 {
@@ -79,7 +84,8 @@ func newModel(seed uint64) *model {
 	return m
 }
 
-// someAmount returns up to the minimum free space, and mostly much less.
+// someAmount returns a random amount of space. The amount is at most the minimum free space that tasks need, and is
+// usually much less.
 func (m *model) someAmount() Amount {
 	part := func() Amount { return Sample{Size: m.size}.at(level(m.random.Float64() * m.random.Float64())) }
 	return Amount{Bytes: part().Bytes, Inodes: part().Inodes}
@@ -164,7 +170,7 @@ func (m *model) state() State {
 	return s
 }
 
-// apply carries out the actions for a state, and lets time pass.
+// apply carries out the actions that Decide has returned for the state s, and advances the model's clock.
 func (m *model) apply(s State, actions []Action) {
 	m.short = s.isShort()
 	m.wasFull = m.short && (m.wasFull || s.below(levelFull))
@@ -212,7 +218,8 @@ func (m *model) finishEarlierActions() {
 	m.running = 0
 }
 
-// endClaims ends the reservations that were refused or revoked, and those whose holders are done.
+// endClaims removes the reservations that were refused or revoked. It also removes those that were granted more than 20
+// seconds ago, because the model assumes that their writes are finished.
 func (m *model) endClaims() {
 	m.claims = slices.DeleteFunc(m.claims, func(c *modelClaim) bool {
 		done := c.granted() && m.now.Sub(c.GrantedAt) > 20*time.Second
@@ -245,7 +252,8 @@ func (m *model) updateTasks() {
 	}
 }
 
-// heldBy returns what each owner's running tasks really hold. It is independent of the type holdings.
+// heldBy returns how much of a resource each owner's running tasks really occupy. It does not use the type holdings,
+// because the tests check that type's results against heldBy.
 func (m *model) heldBy(r Resource) map[string]int64 {
 	held := map[string]int64{}
 	users := map[string][]string{}

@@ -18,43 +18,46 @@ import (
 
 const mib = 1 << 20
 
-// testNode is a Manager on a disk of 100 GiB, for which the minimum is 1,024 MiB. Its sizes are in MiB.
+// testNode runs a Manager on a fake disk of 100 GiB. On a disk of that size, tasks need 1,024 MiB of free space. The
+// sizes in the fields are in MiB.
 type testNode struct {
 	*Manager
 	t *testing.T
 
-	mu        sync.Mutex
-	empty     int64 // what would be free without the programs, the images and the partial layers
+	mu sync.Mutex
+	// empty is how many MiB would be free without the programs, the images and the layers of failed downloads.
+	empty     int64
 	programs  []*program
 	images    []int64
 	partial   int64
-	dropFails int // how many further calls of DropPartial fail
+	dropFails int // dropFails is how many more calls of DropPartial will fail.
 	hangs     bool
-	freesLate time.Duration // how long after a removal the disk reports the space as free
+	// freesLate is how long the disk takes to report a removed program's space as free.
+	freesLate time.Duration
 	unhealthy string
 	events    []string
 }
 
-// program is an attempt on a testNode. The node's lock guards its fields.
+// program is a fake attempt on a testNode. testNode.mu guards its fields.
 type program struct {
 	runtime.Container
 	node *testNode
 
 	owner      string
 	written    int64
-	perSecond  int64 // how much it writes in addition
+	perSecond  int64 // perSecond is how many MiB the program adds to its files each second.
 	countTakes time.Duration
-	image      string // the name of its only layer, which has 4,000 MiB
+	image      string // image names the only layer of the program's image. The layer has 4,000 MiB.
 	limit      int64
 	sandbox    bool
 
 	began   time.Time
 	endedAt time.Time
-	reason  string // why it was killed
+	reason  string // reason is why the program was killed. It is empty if the program was not killed.
 	blocked bool
 }
 
-// removalTakes is how long the files of a program stay after its end.
+// removalTakes is how long a program's files stay on the disk after the program has ended.
 const removalTakes = 4 * time.Second
 
 func onNode(t *testing.T, empty int64, test func(n *testNode)) {
@@ -68,7 +71,7 @@ func onNode(t *testing.T, empty int64, test func(n *testNode)) {
 			Cache:        n,
 			SetUnhealthy: func(why string) { n.with(func() { n.unhealthy = why }) },
 		}
-		go n.Run(t.Context(), node) // The bubble waits for it.
+		go n.Run(t.Context(), node) // synctest.Test waits for this goroutine to end.
 		synctest.Wait()
 		test(n)
 	})
@@ -119,7 +122,8 @@ func (n *testNode) attempts() (map[task.AttemptID]*Attempt, error) {
 			continue
 		}
 		a := &Attempt{Owner: p.owner, Container: p, Limit: p.limit * mib, HasImage: true, Kill: p.kill, Log: n.cfg.Log}
-		// The supervisor learns of an exit a while after a count has begun to find nothing.
+		// The attempt is reported as ended only a while after its program has exited, as in a real agent. During that
+		// time, measurements of its files already find nothing.
 		a.Ended = p.ended() && time.Since(p.endedAt) > removalTakes/2
 		if p.image != "" {
 			a.Layers = []Layer{{Dir: p.image, Size: Amount{Bytes: 4000 * mib}}}
@@ -181,7 +185,7 @@ func (p *program) size() int64 {
 	return p.written*mib + int64(ran.Seconds()*float64(p.perSecond*mib))
 }
 
-// Written finds no files after the end of the program, as with a real container.
+// Written returns the size of the program's files. Like a real container, it finds no files once the program has ended.
 func (p *program) Written(ctx context.Context) (written runtime.Written, err error) {
 	if err := wait.Sleep(ctx, p.countTakes); err != nil {
 		return written, err

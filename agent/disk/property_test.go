@@ -10,8 +10,9 @@ import (
 
 const propertySeeds = 400
 
-// runModels lets random disks run for longer than all graces of their sandboxes together, and calls check for each
-// decision. last is true for the last decision about a disk.
+// runModels simulates many random disks, and calls check for each decision. A simulation ends when nothing happens any
+// more, or when every sandbox has had its full time to delete files. last is true for the final decision of a
+// simulation.
 func runModels(t *testing.T, check func(m *model, s State, actions []Action, last bool)) {
 	t.Helper()
 	seen := map[Step]int{}
@@ -100,7 +101,8 @@ func TestEveryShortageEndsOrTheNodeNamesIt(t *testing.T) {
 			return
 		}
 		for _, c := range s.Reservations {
-			// The programs of the model never end by themselves. A real holder waits for them until its own timeout.
+			// A reservation may still be waiting for another task to end, because the model's tasks never end by
+			// themselves. On a real node, the requester would give up after its own timeout.
 			if !s.otherTaskWillEnd(&c) {
 				t.Error("a reservation never gets its answer")
 			}

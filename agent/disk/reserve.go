@@ -13,21 +13,23 @@ import (
 // Kind says what a reservation is for.
 type Kind int
 
-// The kinds of reservations.
+// These are the kinds of reservations.
 const (
-	// Download is for an image, on the disk of the containers. It can be revoked.
+	// Download reserves space for an image, on the disk that holds the containers. The Manager can revoke a Download.
 	Download Kind = iota
-	// Input is for the files that a caller sends for a task, on the disk of the agent's data.
+	// Input reserves space for the files that a caller sends for a task, on the disk that holds Config.DataDir.
 	Input
-	// Copy is for the temporary copy of a sandbox's files during a save, on the disk of the agent's data. It never
-	// waits, nothing gives way to it, and it can be revoked.
+	// Copy reserves space for the temporary copy of a sandbox's files that is made while the sandbox is saved. The copy
+	// is on the disk that holds Config.DataDir. A Copy never waits for space, and nothing is removed to make room for
+	// it. The Manager can revoke a Copy.
 	Copy
 )
 
 var (
 	// ErrNoSpace means that the disk has no space for a reservation.
 	ErrNoSpace = errors.New("the node's disk has too little free space or too few free inodes for it")
-	// ErrTryElsewhere is ErrNoSpace for a request without LastResort. With LastResort, the request might have succeeded.
+	// ErrTryElsewhere means that a request has stopped waiting for space because its task can still go to another node.
+	// With Request.LastResort, the request might have succeeded. ErrTryElsewhere wraps ErrNoSpace.
 	ErrTryElsewhere = fmt.Errorf("%w", ErrNoSpace)
 
 	errStopped = errors.New("the agent is stopping")
@@ -35,8 +37,8 @@ var (
 
 // Overflow is the error with which a download is revoked, because the disk has filled up while it ran.
 type Overflow struct {
-	Resource Resource // what has run out
-	Shared   bool     // other downloads were running too
+	Resource Resource // Resource says whether bytes or inodes have run out.
+	Shared   bool     // Shared is true if other downloads were running at the same time.
 }
 
 // Error implements error.
@@ -46,33 +48,36 @@ func (*Overflow) Error() string { return "the disk has filled up during the down
 type Request struct {
 	Kind  Kind
 	Owner string
-	Task  task.ID // empty if no task waits for the space
-	Need  Amount  // what the holder is going to write
+	Task  task.ID // Task is the task that needs the space. It is empty if no task waits for the space.
+	Need  Amount  // Need is how much the requester is going to write.
 
-	// LastResort says that the task cannot go to another node. The request then waits as long as there is hope, and
-	// the tasks of an owner who holds more may be ended for it.
+	// LastResort says that the task cannot go to another node. The request then waits as long as space may still be
+	// freed. To make room, the Manager may even end tasks of an owner who occupies more of the disk.
 	LastResort bool
-	// Overflowed says that this download has been revoked before, so Need is probably too low.
+	// Overflowed says that an earlier try of this download was cancelled because the disk filled up. Need is then
+	// probably too low.
 	Overflowed bool
-	// Revoke is called if a Download or a Copy has to stop. It must not block. The holder then deletes what it has
-	// written, and ends the reservation.
+	// Revoke is called if a Download or a Copy has to stop. It must not block. The requester must then delete what it
+	// has written, and end the reservation.
 	Revoke func(why error)
 }
 
 // Reservation is permission to write to a disk. Its holder must end it with Release or Abort. Only one goroutine at a
 // time may call Resize.
 type Reservation struct {
-	// Available is how much the holder could have reserved at most when Reserve returned.
+	// Available is the largest amount that could have been reserved at the time when Reserve returned.
 	Available Amount
 
 	manager *Manager
-	claim   Claim      // belongs to the goroutine of Manager.Run
-	ended   bool       // belongs to the goroutine of Manager.Run
-	answer  chan error // has one slot, and is replaced for each question
+	claim   Claim // Only the goroutine of Manager.Run may use claim.
+	ended   bool  // Only the goroutine of Manager.Run may use ended.
+	// answer delivers the grant or refusal to Resize. Each call of Resize makes a new channel with a buffer of one.
+	answer chan error
 }
 
-// Reserve waits until the disk has the requested space. It fails with ErrNoSpace, ErrTryElsewhere or the cause of
-// ctx. A nil Manager grants everything, and so does one that cannot measure the disk.
+// Reserve waits until the disk has the requested space, and reserves that space. It fails with ErrNoSpace, with
+// ErrTryElsewhere, or with the cause of ctx if ctx ends. Every request is granted if the Manager is nil or cannot
+// measure the disk.
 func (m *Manager) Reserve(ctx context.Context, q Request) (*Reservation, error) {
 	r := &Reservation{manager: m, claim: Claim{Request: q}}
 	if err := r.Resize(ctx, q.Need); err != nil {
@@ -82,8 +87,9 @@ func (m *Manager) Reserve(ctx context.Context, q Request) (*Reservation, error) 
 	return r, nil
 }
 
-// Resize changes how much the holder is still going to write. It fails like Reserve, or with the error of a
-// revocation. After an error, the holder must stop writing. A Download waits only for the removal of unused images.
+// Resize changes how much the reservation's holder is still going to write. It returns the same errors as Reserve. If
+// the reservation is revoked meanwhile, Resize returns the reason. After an error, the holder must stop writing. For a
+// Download, Resize waits only while unused images are being removed.
 func (r *Reservation) Resize(ctx context.Context, need Amount) error {
 	if r.manager == nil {
 		return nil
@@ -107,10 +113,10 @@ func (r *Reservation) Resize(ctx context.Context, need Amount) error {
 	}
 }
 
-// Release ends a reservation whose holder has left nothing useless on the disk.
+// Release ends a reservation. A download that may have left partial layers on the disk must call Abort instead.
 func (r *Reservation) Release() { r.end(false) }
 
-// Abort ends the reservation of a download that has failed, and may have left partial layers.
+// Abort ends the reservation of a failed download, and tells the Manager that partial layers may be left on the disk.
 func (r *Reservation) Abort() { r.end(true) }
 
 func (r *Reservation) end(leftPartial bool) {
@@ -127,13 +133,14 @@ func (r *Reservation) end(leftPartial bool) {
 	})
 }
 
-// NextPiece returns how many further bytes a file of unknown size should reserve at once, if it has this size now.
+// NextPiece returns how many more bytes to reserve for a growing file whose final size is unknown. size is the file's
+// current size.
 func NextPiece(size int64) int64 {
 	const smallest, largest = 256 << 10, 64 << 20
 	return min(max(size/8, smallest), largest)
 }
 
-// reservations has the reservations that have not ended, in the order of their arrival.
+// reservations lists the reservations that have not ended, in the order of their arrival.
 type reservations []*Reservation
 
 func (all *reservations) ask(r *Reservation, need Amount) {
@@ -153,7 +160,7 @@ func (all *reservations) remove(r *Reservation) {
 	*all = slices.DeleteFunc(*all, func(other *Reservation) bool { return other == r })
 }
 
-// respond passes a decision to the holder, if the holder waits for one. err is nil for a grant.
+// respond sends a grant or a refusal to the call of Resize that waits for it, if there is one. err is nil for a grant.
 func (r *Reservation) respond(err error) {
 	if r.claim.waiting() {
 		r.claim.recordAnswer(err, time.Now())

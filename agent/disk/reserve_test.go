@@ -24,7 +24,8 @@ func (n *testNode) mustReserve(q Request) *Reservation {
 	return r
 }
 
-// wantAnswer checks the answer to a request, and that it takes about the given time.
+// wantAnswer makes a request for space and checks that Reserve returns the error want. The call must take the time
+// after, or up to two seconds longer.
 func (n *testNode) wantAnswer(q Request, want error, after time.Duration) {
 	n.t.Helper()
 	began := time.Now()
@@ -37,7 +38,8 @@ func (n *testNode) wantAnswer(q Request, want error, after time.Duration) {
 	}
 }
 
-// Downloads must leave 1,280 MiB free, so this node has 1,000 MiB for them.
+// with1000 is the free space, in MiB, at which a test node has room for 1,000 MiB of downloads. Downloads must leave
+// the other 1,280 MiB free.
 const with1000 = 2280
 
 func TestASlowDownloadDoesNotKeepItsSpaceFromOthers(t *testing.T) {
@@ -80,7 +82,8 @@ func TestADownloadIsRevokedBeforeTheDiskIsShort(t *testing.T) {
 		if !errors.As(revoked, new(*Overflow)) || !n.isHealthy() {
 			t.Errorf("the download was revoked with %v, and the node says %q", revoked, n.unhealthy)
 		}
-		n.wantAnswer(download("ann", 1000), nil, 0) // Its remains have been dropped.
+		// This request fits because the layers of the aborted download have been deleted.
+		n.wantAnswer(download("ann", 1000), nil, 0)
 	})
 }
 

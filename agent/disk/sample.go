@@ -7,7 +7,7 @@ import (
 // Resource is one of the two things that a disk can run out of.
 type Resource int
 
-// The resources.
+// A disk can run out of bytes or out of inodes.
 const (
 	Bytes Resource = iota
 	Inodes
@@ -23,7 +23,7 @@ func (a Amount) plus(b Amount) Amount {
 	return Amount{a.Bytes + b.Bytes, a.Inodes + b.Inodes}
 }
 
-// minus never returns a negative quantity.
+// minus subtracts b from a. A result that would be negative is 0 instead.
 func (a Amount) minus(b Amount) Amount {
 	return Amount{max(0, a.Bytes-b.Bytes), max(0, a.Inodes-b.Inodes)}
 }
@@ -32,7 +32,7 @@ func (a Amount) times(factor float64) Amount {
 	return Amount{int64(float64(a.Bytes) * factor), int64(float64(a.Inodes) * factor)}
 }
 
-// atLeast returns the larger quantity of each resource.
+// atLeast returns the maximum of a and b, taken separately for bytes and for inodes.
 func (a Amount) atLeast(b Amount) Amount {
 	return Amount{max(a.Bytes, b.Bytes), max(a.Inodes, b.Inodes)}
 }
@@ -52,40 +52,43 @@ const (
 	minimumShare = 0.05
 )
 
-// level is an amount of free space, as a multiple of the minimum that tasks need.
+// level is a threshold for a disk's free space. It is given as a multiple of the minimum free space that tasks need.
 type level float64
 
 const (
-	// Below levelEarly, ended containers are removed at once, and so are unused images while a download runs. These
-	// removals have to begin early, because files are written faster than they are removed.
+	// When the free space is below levelEarly, ended containers are removed at once. Unused images are removed too if a
+	// download is running. These removals have to begin early, because files are written faster than they are removed.
 	levelEarly level = 5.75
-	// Below levelLow, everything that no task uses is removed.
+	// When the free space is below levelLow, everything that no task uses is removed.
 	levelLow level = 2
-	// A shortage ends at levelRecovered. The gap to levelShort keeps the node's state from changing back and forth.
+	// A shortage ends when the free space rises to levelRecovered. This threshold is higher than the one at which a
+	// shortage begins, so that the node's health does not change back and forth.
 	levelRecovered level = 1.5
-	// Downloads must leave levelReserve free.
+	// levelReserve is the free space that image downloads must leave on the disk.
 	levelReserve level = 1.25
-	// A shortage begins below levelShort. Input files must leave that much free.
+	// A shortage begins when the free space falls below levelShort. The node then takes no new tasks. Tasks' input
+	// files are accepted only if they leave this much free.
 	levelShort level = 1
-	// Below levelCritical, a fast writer can fill the disk at any moment.
+	// When the free space is below levelCritical, a program that writes fast can fill the disk at any moment.
 	levelCritical level = 1.0 / 4
-	// Below levelFull, writes are assumed to fail.
+	// When the free space is below levelFull, writes are assumed to fail.
 	levelFull level = 1.0 / 16
 )
 
-// idleShare is the part of the disk that is kept free by removing idle images. A full image cache then does not fire
-// the alert ECSDiskNearlyFull.
+// idleShare is the fraction of the disk that is kept free by removing images that no task has used for a minute.
+// Otherwise cached images alone could trigger the monitoring alert ECSDiskNearlyFull.
 const idleShare = 1.0 / 6
 
 // Sample is the state of a file system at one moment.
 type Sample struct {
-	Dir    string // the directory that was measured
+	Dir    string // Dir is the directory that was measured.
 	Device uint64
-	Size   Amount // Size.Inodes is 0 if the file system does not limit its inodes
+	Size   Amount // Size is the total capacity. Size.Inodes is 0 if the file system does not limit its inodes.
 	Free   Amount
 }
 
-// Measure samples the file system that has a directory. It returns false if the directory cannot be examined.
+// Measure returns the size and the free space of the file system that holds dir. It returns false if dir cannot be
+// examined.
 func Measure(dir string) (Sample, bool) {
 	var fs unix.Statfs_t
 	if err := unix.Statfs(dir, &fs); err != nil || fs.Blocks == 0 {
@@ -98,7 +101,8 @@ func Measure(dir string) (Sample, bool) {
 	s := Sample{Dir: dir, Device: file.Dev}
 	s.Size.Bytes = int64(fs.Blocks) * fs.Bsize
 	s.Free.Bytes = int64(fs.Bavail) * fs.Bsize
-	// A file system without a limit reports either no inodes or an absurd number of them.
+	// A file system without a limit on inodes reports either zero inodes or an absurdly large number. Size.Inodes is 0
+	// in both cases.
 	if fs.Files <= uint64(s.Size.Bytes) {
 		s.Size.Inodes = int64(fs.Files)
 		s.Free.Inodes = int64(fs.Ffree)
@@ -106,7 +110,8 @@ func Measure(dir string) (Sample, bool) {
 	return s, true
 }
 
-// at returns the free space that a level stands for. It is the same share of the inodes as of the bytes.
+// at converts a threshold to an amount of free bytes and inodes on this disk. Both numbers are the same fraction of the
+// disk's capacity.
 func (s Sample) at(l level) Amount {
 	share := min(minimumShare, minimumBytes/float64(s.Size.Bytes))
 	return s.Size.times(share * float64(l))
@@ -124,7 +129,7 @@ func (s Sample) lack(wanted Amount) Amount {
 // has reports whether the wanted amount is free.
 func (s Sample) has(wanted Amount) bool { return s.lack(wanted).isZero() }
 
-// below reports whether the free bytes or the free inodes are below a level.
+// below reports whether the free bytes or the free inodes are below the threshold l.
 func (s Sample) below(l level) bool { return !s.has(s.at(l)) }
 
 // couldHold reports whether an amount would fit if the disk were empty.
@@ -133,12 +138,13 @@ func (s Sample) couldHold(a Amount) bool {
 	return s.has(a)
 }
 
-// inBytes converts a number of inodes to the same share of the disk's bytes, so that the two can be compared.
+// inBytes converts a number of inodes to bytes, so that the two can be compared. For example, 1 % of the disk's inodes
+// becomes 1 % of its bytes.
 func (s Sample) inBytes(inodes int64) int64 {
 	return int64(float64(inodes) / float64(max(1, s.Size.Inodes)) * float64(s.Size.Bytes))
 }
 
-// scarcer returns the resource of which the larger share of the disk is lacking.
+// scarcer returns whether the disk lacks bytes or inodes more. Each is compared as a fraction of the disk's capacity.
 func (s Sample) scarcer(lack Amount) Resource {
 	if s.inBytes(lack.Inodes) > lack.Bytes {
 		return Inodes
@@ -146,8 +152,8 @@ func (s Sample) scarcer(lack Amount) Resource {
 	return Bytes
 }
 
-// headroom returns how many bytes can be written until the disk reaches a level, or the equivalent in inodes if that
-// is less.
+// headroom returns how many bytes can be written before the free space falls to the threshold l. If the inodes would
+// reach the threshold first, headroom returns the spare inodes, converted to bytes.
 func (s Sample) headroom(l level) int64 {
 	above := s.Free.minus(s.at(l))
 	if s.Size.Inodes == 0 {

@@ -12,11 +12,13 @@ import (
 	"ecs/internal/wait"
 )
 
-// reportCountLimit limits a count for DiskUse. A count that takes longer gives a size that is too low.
+// reportCountLimit is the time limit for measuring an attempt's files for DiskUse. If the time runs out, the reported
+// size is too low.
 const reportCountLimit = 5 * time.Second
 
-// DiskUse returns the size of an attempt's files at their last count, and the size in bytes that its limit or else the
-// disk allows. Both are 0 if they are unknown. It also has the files counted again in the background.
+// DiskUse returns the last measured size of an attempt's files, and the total bytes that the files may occupy. The
+// total is the attempt's disk limit. Without a limit, it is the used bytes plus the disk's free bytes. Both results are
+// 0 if they are unknown. DiskUse also starts a new measurement in the background.
 func (m *Manager) DiskUse(ctx context.Context, id task.AttemptID) (used runtime.Written, total int64) {
 	// The results stay 0 if this call fails.
 	_ = m.do(ctx, func(l *loop) {
@@ -34,11 +36,11 @@ func (m *Manager) DiskUse(ctx context.Context, id task.AttemptID) (used runtime.
 	return used, total
 }
 
-// reportedSize is the size that DiskUse reports. Its counts are separate from those of the counter, because a task's
-// owner could otherwise delay the counts that protect the disk by asking for metrics.
+// reportedSize holds the size that DiskUse reports. It is measured separately from the sizes that protect the disk.
+// Otherwise a task's owner could delay those measurements by asking for metrics.
 type reportedSize struct {
 	last atomic.Pointer[runtime.Written]
-	busy atomic.Bool // true during a count and the pause after it
+	busy atomic.Bool // busy is true during a measurement and during the pause after it.
 }
 
 func (s *reportedSize) refresh(ctx context.Context, container runtime.Container, oneAtATime *sync.Mutex) {
@@ -46,9 +48,9 @@ func (s *reportedSize) refresh(ctx context.Context, container runtime.Container,
 	oneAtATime.Lock()
 	limited, cancel := context.WithTimeout(ctx, reportCountLimit)
 	began := time.Now()
-	written, _ := container.Written(limited) // A part of the size is better than none.
+	written, _ := container.Written(limited) // The error is ignored, because a partial size is better than none.
 	cancel()
 	oneAtATime.Unlock()
 	s.last.Store(&written)
-	_ = wait.Sleep(ctx, pauseFactor*time.Since(began)) // It fails only when the agent stops.
+	_ = wait.Sleep(ctx, pauseFactor*time.Since(began)) // Sleep fails only when the agent stops.
 }

@@ -10,7 +10,7 @@ import (
 	"ecs/internal/task"
 )
 
-// Idle returns a node without tasks. cache may be nil.
+// Idle returns a disk.Node that has no tasks. cache may be nil.
 func Idle(cache disk.Cache) disk.Node {
 	return disk.Node{
 		EngineDirs:   func() (containers, other string) { return "", "" },
@@ -20,8 +20,8 @@ func Idle(cache disk.Cache) disk.Node {
 	}
 }
 
-// Start runs the manager of an idle node until the end of the test. The node's disk has 128 GiB, of which free returns
-// the free bytes.
+// Start runs a disk.Manager for a node without tasks until the end of the test. The node's fake disk has 128 GiB. The
+// manager calls free to learn how many bytes are free.
 func Start(t *testing.T, free func() int64) *disk.Manager {
 	measure := func(string) (disk.Sample, bool) {
 		return disk.Sample{Size: disk.Amount{Bytes: 128 << 30}, Free: disk.Amount{Bytes: free()}}, true
