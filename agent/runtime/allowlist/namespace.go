@@ -20,21 +20,22 @@ import (
 	"ecs/agent/runtime/nsthread"
 )
 
-// These addresses must not change, because the agent's next process expects them in the containers that it adopts.
+// These addresses must be the same in every release. After a restart or an upgrade, the agent takes over running
+// containers that were set up with them.
 var (
-	// listenAt is where resolvers look for a name server by default. The TCP listener at this address also receives the
-	// redirected connections, so that all other ports stay free for the task's programs.
+	// listenAt is the address of the agent's sockets in the container. Programs send DNS queries to this address by
+	// default. All outgoing TCP connections are redirected here too, so every other port stays free for the task.
 	listenAt = netip.MustParseAddrPort("127.0.0.1:53")
-	// taskAddress is the source address of a task's connections. Without an address besides 127.0.0.1, getaddrinfo may
-	// assume that there is no IPv4. RFC 7335 reserves 192.0.0.2 for use inside a host.
+	// taskAddress is the source address of a task's connections. The container needs an address besides 127.0.0.1, or
+	// else getaddrinfo may assume that IPv4 is unavailable. RFC 7335 reserves 192.0.0.2 for use inside a host.
 	taskAddress = netip.MustParseAddr("192.0.0.2")
 )
 
 // loopback is the loopback interface, which has the index 1 in every network namespace.
 var loopback = &netlink.Device{LinkAttrs: netlink.LinkAttrs{Index: 1, Name: "lo"}}
 
-// Sockets are the agent's sockets in the network namespace of a container. They keep that namespace
-// alive until they are closed.
+// Sockets holds the agent's DNS socket and TCP listener in the network namespace of a container. The kernel keeps that
+// namespace alive until both sockets are closed.
 type Sockets struct {
 	queries     *net.UDPConn
 	connections *net.TCPListener
@@ -50,7 +51,7 @@ func (s *Sockets) Close() {
 // called before any program of the task runs in the namespace.
 func Open(pid int) (*Sockets, error) { return openIn(pid, redirect) }
 
-// Reopen returns new sockets for a namespace that an earlier process has prepared with Open.
+// Reopen returns new sockets in a network namespace that the agent prepared with Open before it restarted.
 func Reopen(pid int) (*Sockets, error) { return openIn(pid, func() error { return nil }) }
 
 func openIn(pid int, prepare func() error) (s *Sockets, err error) {
@@ -73,7 +74,7 @@ func openIn(pid int, prepare func() error) (s *Sockets, err error) {
 }
 
 // enter moves the calling thread into a container's network namespace. It refuses the machine's own namespace, because
-// redirect would cut the machine off from the network.
+// redirecting all connections there would cut the machine off from the network.
 func enter(inside netns.NsHandle) error {
 	home, err := netns.Get()
 	if err != nil {
@@ -86,8 +87,8 @@ func enter(inside netns.NsHandle) error {
 	return netns.Set(inside)
 }
 
-// Probe returns why this machine can't enforce allowlists, or nil if it can. It tries the redirection in an empty
-// network namespace.
+// Probe returns an error if this machine can't enforce allowlists. To find out, Probe creates an empty network
+// namespace and checks that a connection made in it is redirected to the agent's listener.
 func Probe() error {
 	if os.Geteuid() != 0 {
 		return errors.New("the agent does not run as root")
@@ -104,7 +105,8 @@ func Probe() error {
 			return err
 		}
 		defer s.Close()
-		// A dial to a single address creates its socket on the calling thread, and therefore in the empty namespace.
+		// The test connection starts in the new namespace, because Go creates the socket on the calling thread when it
+		// dials a single IP address.
 		conn, err := net.DialTimeout("tcp4", "192.0.2.1:443", 5*time.Second)
 		if err != nil {
 			return fmt.Errorf("the kernel does not redirect connections: %w", err)
@@ -113,7 +115,8 @@ func Probe() error {
 	})
 }
 
-// redirect makes every IPv4 address local in the thread's namespace, and redirects TCP connections to listenAt.
+// redirect configures the calling thread's network namespace so that packets to any IPv4 address stay inside it.
+// Outgoing TCP connections are redirected to the agent's listener at listenAt.
 func redirect() error {
 	h, err := netlink.NewHandle(unix.NETLINK_ROUTE)
 	if err != nil {
@@ -125,7 +128,8 @@ func redirect() error {
 		return fmt.Errorf("list the container's links: %w", err)
 	}
 	for _, link := range links {
-		// Kernel modules for tunnels add a link to every namespace. Such a link is harmless, because it is down.
+		// Interfaces that are down are accepted, because they carry no traffic. Some kernel modules for tunnels add
+		// such an interface to every namespace.
 		if a := link.Attrs(); a.Index != loopback.Index && a.Flags&net.FlagUp != 0 {
 			return fmt.Errorf("the container has the link %s, over which it could bypass its allowlist", a.Name)
 		}
@@ -155,16 +159,16 @@ func redirect() error {
 	return nil
 }
 
-// addLink adds and returns the link that gets taskAddress. Browsers and other programs believe that they are offline if
-// only the loopback interface has an address. Packets still pass through the loopback interface, because their route
-// is local.
+// addLink adds and returns a network interface for the container's address, taskAddress. Without this interface,
+// browsers and other programs would believe that they are offline. Packets still travel over the loopback interface,
+// because the routing table treats every destination as local.
 //
-// The link is a veth pair with both ends in the namespace, so it leads nowhere. A dummy link is not used, because some
-// kernels lack that module, whereas Docker's networks always need veth. If the kernel lacks veth too, addLink returns
-// the loopback interface.
+// The new interface is a veth pair with both ends in the container's namespace, so it leads nowhere. The type veth is
+// used because Docker's networks need it anyway, whereas some kernels lack the type dummy. If the kernel lacks veth
+// too, addLink returns the loopback interface.
 func addLink(h *netlink.Handle) (netlink.Link, error) {
-	// IPv6 needs an MTU of 1280 bytes, so a smaller MTU turns IPv6 off. With IPv6, a link-local address would appear a
-	// second later, and that change would make Chromium abort its requests.
+	// An MTU below 1280 bytes turns IPv6 off. With IPv6 on, the interface would get a link-local address a second
+	// later. Chromium aborts its requests when it sees such an address change.
 	const tooSmallForIPv6 = 1279
 	pair := &netlink.Veth{
 		LinkAttrs: netlink.LinkAttrs{Name: "eth0", MTU: tooSmallForIPv6, Flags: net.FlagUp},
@@ -187,8 +191,8 @@ func addLink(h *netlink.Handle) (netlink.Link, error) {
 //	meta l4proto tcp tproxy to 127.0.0.1:53 accept
 //	reject
 //
-// Unlike NAT, tproxy uses no entries in the connection tracking table, which the whole machine shares. Without the last
-// rule, the container itself would respond for every address, for example to a ping.
+// The rules use tproxy because NAT would take entries in the connection tracking table, which the whole machine shares.
+// Without the reject rule, the container's own network stack would answer a ping or other packet to any address.
 func addRules() error {
 	const (
 		destination     = 16 // This is the offset of the destination address in the IPv4 header.
@@ -234,8 +238,8 @@ func addRules() error {
 	return c.Flush()
 }
 
-// listen opens the sockets in the thread's namespace. Because the listener is transparent, the local address of an
-// accepted connection is the address that the program has connected to.
+// listen opens the DNS socket and the TCP listener in the calling thread's network namespace. The listener has the
+// option IP_TRANSPARENT, so the local address of each accepted connection is the address that the program dialed.
 func listen() (*Sockets, error) {
 	config := net.ListenConfig{Control: func(_, _ string, raw syscall.RawConn) error {
 		// Accepted sockets inherit these options from the listener.
@@ -249,7 +253,7 @@ func listen() (*Sockets, error) {
 		return nil, err
 	}
 	s := &Sockets{connections: l.(*net.TCPListener)}
-	// Connections that wait to be accepted hold data too, so the backlog is made shorter than Go's default.
+	// The listen backlog is made shorter than Go's default, because each waiting connection buffers data in memory.
 	err = onSocket(s.connections, func(fd int) error { return unix.Listen(fd, maxConnections/2) })
 	if err == nil {
 		s.queries, err = net.ListenUDP("udp4", net.UDPAddrFromAddrPort(listenAt))
@@ -258,8 +262,8 @@ func listen() (*Sockets, error) {
 		l.Close()
 		return nil, err
 	}
-	// A program may send a thousand queries at once, which overflows the default buffer. An error is ignored here,
-	// because the program then only has to repeat the lost queries.
+	// The receive buffer is enlarged, because a program may send a thousand DNS queries at once. A failure to enlarge
+	// it is ignored, because the program then only has to repeat the lost queries.
 	_ = onSocket(s.queries, func(fd int) error { return setReceiveBuffer(fd, 1<<20) })
 	return s, nil
 }

@@ -12,26 +12,28 @@ import (
 	"ecs/internal/task"
 )
 
-// origin connects to the host on behalf of one intercepted connection. It connects only to addresses that the agent has
-// resolved itself, and sends no request before it has verified the server's certificate.
+// origin makes the connections to the real host for one program connection whose TLS the agent decrypts. It connects
+// only to addresses that the agent has resolved itself. It sends no request before it has verified the server's
+// certificate.
 type origin struct {
 	*connection
 	lifetime context.Context // This context ends when the program's connection ends.
 	name     string
 	work     gate // work counts the running requests and the connections to the host.
 
-	// One connection to the host and one HTTP/2 stream are free: they do not count towards the task's connection limit.
-	// These flags say whether the free connection and the free stream are in use.
+	// The first connection to the host and the first HTTP/2 stream do not count towards the task's connection limit.
+	// oneConnection is true while that connection is in use, and oneStream is true while that stream is in use.
 	oneConnection, oneStream atomic.Bool
 
-	// protocols are the application protocols that both the program and the agent support.
+	// protocols lists the HTTP versions (as TLS ALPN names) that both the program and the agent support.
 	protocols []string
-	// unused holds the connection that negotiate has secured, until dialTLS takes it.
+	// unused holds the first TLS connection to the host until a request needs it. The method negotiate stores the
+	// connection, and dialTLS takes it.
 	unused atomic.Pointer[tls.Conn]
 }
 
-// connect returns a new TCP connection to the host, which is closed at the latest when o.lifetime ends. The TLS
-// handshakes that follow are counted towards the task's rate limit in advance.
+// connect returns a new TCP connection to the host. The connection is closed at the latest when o.lifetime ends. A TLS
+// handshake will follow, so connect first waits until the rate limit for handshakes allows another one.
 func (o *origin) connect() (_ net.Conn, err error) {
 	if !o.work.enter() {
 		return nil, net.ErrClosed
@@ -50,8 +52,8 @@ func (o *origin) connect() (_ net.Conn, err error) {
 		release()
 		return nil, err
 	}
-	// Closing this socket need not reset the connection, because TLS itself shows whether the data is complete. A reset
-	// would only fill the server's log.
+	// The proxy normally closes sockets with a reset, so that cut-off data can't look complete. This socket is closed
+	// in the ordinary way, because TLS detects cut-off data itself. A reset would only clutter the server's log.
 	_ = u.outer.SetLinger(-1)
 	conn := &metered{Conn: u.outer, spend: o.spend}
 	ended := sync.OnceFunc(func() {
@@ -66,8 +68,9 @@ func (o *origin) connect() (_ net.Conn, err error) {
 	return conn, nil
 }
 
-// takeSlot takes a slot for a connection to the host or for an HTTP/2 stream. It takes the free slot if freeInUse is
-// false. Otherwise the slot counts towards the task's connection limit.
+// takeSlot reserves capacity for one connection to the host, or for one HTTP/2 stream. The first connection or stream
+// is exempt from the task's connection limit, and freeInUse records whether that exemption is in use. Each further
+// connection or stream counts towards the limit.
 func (o *origin) takeSlot(freeInUse *atomic.Bool) (release func(), _ error) {
 	switch {
 	case freeInUse.CompareAndSwap(false, true):
@@ -78,8 +81,8 @@ func (o *origin) takeSlot(freeInUse *atomic.Bool) (release func(), _ error) {
 	return nil, o.policy.refuse(o.name, task.HostTooManyConnections)
 }
 
-// secure performs the TLS handshake with the host, which verifies the server's certificate. It closes the connection if
-// the handshake fails.
+// secure performs the TLS handshake with the host and verifies the host's certificate. If the handshake fails, secure
+// closes the connection.
 func (o *origin) secure(plain net.Conn) (*tls.Conn, error) {
 	ctx, cancel := context.WithTimeout(o.lifetime, dialTimeout)
 	defer cancel()
@@ -97,9 +100,11 @@ func (o *origin) secure(plain net.Conn) (*tls.Conn, error) {
 	return nil, err
 }
 
-// negotiate secures the first connection to the host, and returns the protocol that the server has chosen from those
-// that the program has offered. If the handshake fails, negotiate returns all offered protocols. Each request of the
-// program then retries the handshake, so that the program learns the reason from an HTTP response.
+// negotiate performs the TLS handshake on the first connection to the host. offered lists the HTTP versions that the
+// program supports, and negotiate returns the version that the host has chosen.
+//
+// If the handshake fails, negotiate returns all offered versions, so that the program can still send requests. Each
+// request then retries the handshake, and the program learns the reason for the failure from an HTTP response.
 func (o *origin) negotiate(first net.Conn, offered []string) []string {
 	o.protocols = offered
 	conn, err := o.secure(first)
@@ -113,7 +118,7 @@ func (o *origin) negotiate(first net.Conn, offered []string) []string {
 	return nil
 }
 
-// dialTLS is the DialTLSContext function of the forwarder's http.Transport.
+// dialTLS returns a TLS connection to the host. The http.Transport that forwards the program's requests calls it.
 func (o *origin) dialTLS(context.Context, string, string) (net.Conn, error) {
 	if conn := o.unused.Swap(nil); conn != nil {
 		// The server may have closed the unused connection, because servers do not wait long for the first request.
@@ -134,8 +139,8 @@ func (o *origin) dialTLS(context.Context, string, string) (net.Conn, error) {
 	return conn, nil
 }
 
-// gate counts the work that goroutines of net/http begin. Unlike a WaitGroup it can refuse new work, because those
-// goroutines may begin work even after their connection has ended.
+// gate is like a sync.WaitGroup that can refuse new work. It is needed because goroutines of net/http may start a
+// request or a dial even after the program's connection has ended.
 type gate struct {
 	mu      sync.Mutex
 	closed  bool

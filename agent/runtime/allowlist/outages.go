@@ -12,11 +12,12 @@ import (
 	"ecs/internal/task"
 )
 
-// overdueAfter is the time after which an unfinished lookup or dial is reported as failed. The report disappears if the
-// lookup or dial succeeds later. Programs often give up and exit long before the agent's own timeouts expire.
+// overdueAfter is how long a DNS lookup or a dial may run before its host is reported as unreachable. The report is
+// withdrawn if the lookup or dial succeeds later. The time is short, because programs often give up and exit long
+// before the agent's own timeouts expire.
 const overdueAfter = 500 * time.Millisecond
 
-// outages are the reasons which say that a host is allowed but could not be reached.
+// outages lists the failure reasons for a host that is on the allowlist but could not be reached.
 var outages = []task.HostRefusal{
 	task.HostNotFound,
 	task.HostDNSFailed,
@@ -27,8 +28,9 @@ var outages = []task.HostRefusal{
 
 func (r Refusal) isOutage() bool { return slices.Contains(outages, r.Reason) }
 
-// beginTry records the start of a lookup or a dial. ifSilent is the reason to report if no response arrives. The caller
-// must call end with the result of the lookup or dial, and end records the result if it is a failure.
+// beginTry records that a DNS lookup or a dial for host has started. ifSilent is the failure reason to report if no
+// response arrives. The caller must pass the result of the lookup or dial to the returned function, which records any
+// failure.
 func (p *policy) beginTry(host string, ifSilent task.HostRefusal) (end func(error)) {
 	try := &Refusal{host, ifSilent, time.Now().Add(overdueAfter).UTC()}
 	p.mu.Lock()
@@ -48,7 +50,8 @@ func (p *policy) beginTry(host string, ifSilent task.HostRefusal) (end func(erro
 	}
 }
 
-// unreached returns the recorded refusals together with the overdue lookups and dials. The most recent entry is last.
+// unreached returns the hosts that the task has failed to reach, with the most recent failure last. The result includes
+// the hosts whose lookup or dial is still running after more than overdueAfter.
 func (p *policy) unreached() []Refusal {
 	p.mu.Lock()
 	defer p.mu.Unlock()

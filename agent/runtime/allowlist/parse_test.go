@@ -112,7 +112,8 @@ func FuzzRequest(f *testing.F) {
 		rest := bufio.NewReaderSize(sent, 2*maxHead)
 		theirs, err := http.ReadRequest(rest)
 		if err != nil {
-			return // A request that the server refuses is harmless.
+			// A request that the server rejects reaches no site, so there is nothing to compare.
+			return
 		}
 		_, err = io.Copy(io.Discard, theirs.Body)
 		host, _, _ := strings.Cut(theirs.Host, ":")
@@ -122,7 +123,8 @@ func FuzzRequest(f *testing.F) {
 	})
 }
 
-// FuzzQuery checks that no DNS query makes the proxy look up anything but the allowed name.
+// FuzzQuery sends arbitrary DNS queries to the proxy. It checks that the proxy only ever looks up "good.test", the one
+// name on the allowlist.
 func FuzzQuery(f *testing.F) {
 	for _, name := range []string{"gOOd.test.", "x.good.test.", "\x1b.test."} {
 		for _, kind := range []dns.Type{dns.TypeA, dns.TypeTXT} {

@@ -2,19 +2,22 @@ package allowlist
 
 import "sync"
 
-// maxAwaited is how many requests without a response a pipeline keeps track of.
+// maxAwaited is the largest number of unanswered HTTP requests that a pipeline keeps track of.
 const maxAwaited = 1 << 14
 
-// pipeline pairs the HTTP requests to one host with their responses. A program matches responses to requests only by
-// their order. Its connection may therefore switch to another host only when each request has got exactly one complete
-// response. A pipeline is safe for concurrent use.
+// pipeline pairs the HTTP requests that were sent to one host with that host's responses. It is safe for concurrent
+// use.
+//
+// A program may send requests for several hosts over one connection, and matches the responses to them only by their
+// order. The proxy may therefore switch to the next host only after each request has got exactly one complete response.
 type pipeline struct {
-	decided chan struct{} // decided is closed when the state is no longer tracking.
+	// decided is closed when the field state changes to its final value, left or bound.
+	decided chan struct{}
 
 	mu sync.Mutex
 	// awaited has one element for each request without a complete response. The element is true for a HEAD request.
 	awaited []bool
-	// leaving is true if the program's next request is not for this host.
+	// leaving is true if the program's next request does not go to the current host.
 	leaving bool
 	state   pipelineState
 }
@@ -24,15 +27,18 @@ type pipelineState int
 const (
 	// tracking means that the pipeline still pairs responses with requests.
 	tracking pipelineState = iota
-	// left means that all responses were complete, and that no further data from this host reaches the program.
+	// left means that the host has answered every request completely, so the proxy may switch to another host. No
+	// further data from the old host reaches the program.
 	left
-	// bound means that the program's connection can't switch hosts any more, and ends with the connection to this host.
+	// bound means that the proxy can no longer switch to another host. The program's connection ends when the
+	// connection to the current host ends.
 	bound
 )
 
 func newPipeline() *pipeline { return &pipeline{decided: make(chan struct{})} }
 
-// update calls change under the lock, unless the pipeline has stopped tracking. It returns the resulting state.
+// update calls change with the lock held, and returns the resulting state. If the state is already final (left or
+// bound), update does not call change.
 func (p *pipeline) update(change func()) pipelineState {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -57,7 +63,8 @@ func (p *pipeline) expect(req *request) {
 	p.update(func() { p.awaited = append(p.awaited, req.isHEAD) })
 }
 
-// follow copies responses for as long as it can pair them with requests. It returns left or bound.
+// follow copies the host's responses to the program for as long as it can pair them with requests. It returns the
+// pipeline's final state, which says whether the proxy may switch to another host (left) or not (bound).
 func (p *pipeline) follow(c *responseCopier) pipelineState {
 	for state := tracking; state == tracking && c.more(); {
 		var awaited []bool
@@ -73,7 +80,8 @@ func (p *pipeline) follow(c *responseCopier) pipelineState {
 	return p.update(func() { p.state = bound })
 }
 
-// leave waits for the outstanding responses, and returns left or bound. Another goroutine must be running follow.
+// leave waits for the outstanding responses. It returns left if the proxy may now switch to another host, and bound if
+// not. Another goroutine must be copying the responses with the method follow.
 func (p *pipeline) leave() pipelineState {
 	p.update(func() { p.leaving = true })
 	<-p.decided

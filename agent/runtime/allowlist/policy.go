@@ -14,20 +14,21 @@ import (
 	"ecs/internal/wait"
 )
 
-// State is what a proxy stores for the agent's next process. That process may be of another release, so the format must
-// stay compatible.
+// State is the data that a proxy saves so that the agent can resume after a restart. The restarted agent may be a
+// different release, so the JSON format must stay compatible.
 type State struct {
 	Version uint64    `json:"version"`
 	Allowed []string  `json:"allowed"`
 	Refused []Refusal `json:"refused,omitempty"`
-	// HeaderHosts are the hosts that get added headers. The field is nil if these hosts are unknown. The headers
-	// themselves are never stored.
+	// HeaderHosts lists the hosts for which the proxy adds headers to the task's requests. It is nil if these hosts are
+	// not known yet. The headers themselves are never stored, because they contain secrets.
 	HeaderHosts []string `json:"header_hosts,omitzero"`
-	// AddsHeaders is true if the task can have added headers, which means that its spec has an Authority.
+	// AddsHeaders is true if the proxy may add headers to the task's requests. That is the case if task.Spec.Authority
+	// is set.
 	AddsHeaders bool `json:"-"`
 }
 
-// Refusal is the stored form of a task.RefusedHost.
+// Refusal records that a host was refused or could not be reached. It is the stored form of a task.RefusedHost.
 type Refusal struct {
 	Host   string           `json:"host"`
 	Reason task.HostRefusal `json:"reason"`
@@ -38,7 +39,8 @@ func (r Refusal) repeats(other Refusal) bool { return r.Host == other.Host && r.
 
 // target is the destination of a connection.
 type target struct {
-	name string // name is empty if the connection is to a bare address.
+	// name is the host name. It is empty if the destination is known only by its IP address.
+	name string
 	at   netip.AddrPort
 }
 
@@ -61,7 +63,7 @@ func (t target) String() string {
 // safe for concurrent use.
 type policy struct {
 	metrics *metrics.Metrics
-	// unsaved signals that a new refusal has to be saved. It buffers one signal, so that the sender never waits.
+	// unsaved signals that a new entry in refused has to be saved. The channel has a buffer, so the sender never waits.
 	unsaved chan struct{}
 
 	mu      sync.Mutex
@@ -69,7 +71,8 @@ type policy struct {
 	list    hostlist.List
 	open    map[*upstream]bool
 	refused []Refusal
-	// tries holds the lookups and dials in progress. The LastAt of each key is the time at which it becomes overdue.
+	// tries holds the DNS lookups and dials in progress. Each key is the failure to report if the lookup or dial is
+	// still running at the time in the key's LastAt.
 	tries map[*Refusal]bool
 }
 
@@ -97,7 +100,8 @@ func (p *policy) state() State {
 	return State{Version: p.version, Allowed: p.list.Strings(), Refused: slices.Clone(p.refused)}
 }
 
-// replace installs an allowlist if its version is newer, and resets the connections that the new allowlist forbids.
+// replace installs a new allowlist, unless the current allowlist has the same or a higher version. It resets the open
+// connections that the new allowlist forbids.
 func (p *policy) replace(version uint64, list hostlist.List) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -121,8 +125,8 @@ func (p *policy) replace(version uint64, list hostlist.List) {
 	})
 }
 
-// admit registers a new connection and returns true. It returns false if the allowlist has changed during the dial and
-// no longer allows the connection.
+// admit adds a newly dialed connection to the task's open connections, and reports whether it has done so. It returns
+// false if the allowlist has changed during the dial and now forbids the connection.
 func (p *policy) admit(u *upstream) bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -138,7 +142,7 @@ func (p *policy) forget(u *upstream) {
 	delete(p.open, u)
 }
 
-// refuse records a refusal, and returns it as an error.
+// refuse records that host was refused or could not be reached, and returns an error for the task's program.
 func (p *policy) refuse(host string, reason task.HostRefusal) error {
 	if p.metrics != nil {
 		labels := []metrics.Label{{Name: "reason", Value: string(reason)}}
@@ -154,9 +158,11 @@ func (p *policy) refuse(host string, reason task.HostRefusal) error {
 	return refusedError{host, reason}
 }
 
-// withRefusal appends r to all, and removes an earlier entry with the same host and reason. If all is full, its oldest
-// outage is dropped, or its oldest entry if it has no outage. Outages go first so that a crawler's dead links do not
-// hide the hosts that the allowlist has refused.
+// withRefusal appends r to the list all, and removes any earlier entry with the same host and reason.
+//
+// If the list is full, withRefusal drops the oldest entry for a host that was allowed but unreachable. This keeps a
+// crawler's dead links from pushing out the hosts that the allowlist refused. If there is no such entry, withRefusal
+// drops the oldest entry of any kind.
 func withRefusal(all []Refusal, r Refusal) []Refusal {
 	all = slices.DeleteFunc(all, r.repeats)
 	if len(all) >= task.MaxRefusedHosts {
@@ -166,7 +172,8 @@ func withRefusal(all []Refusal, r Refusal) []Refusal {
 	return append(all, r)
 }
 
-// refusedError is a refusal that has been recorded. Its text is for the task's program.
+// refusedError is the error for a refused connection or request. The refusal has already been recorded in the policy.
+// The error's text is shown to the task's program.
 type refusedError struct {
 	host   string
 	reason task.HostRefusal

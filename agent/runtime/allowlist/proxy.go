@@ -19,20 +19,22 @@ import (
 const (
 	// drainTimeout is how long the proxy keeps sending a program's last data after the program has ended.
 	drainTimeout = 2 * time.Second
-	// sendCheck is the interval at which a connection checks whether its program has given up. The connection would
-	// not notice otherwise while it is blocked on a host that does not read.
+	// sendCheck is how often the proxy checks whether the program's connection has been closed. Without this check, the
+	// proxy would not notice the close while it is blocked writing to a host that does not read.
 	sendCheck = hostReadTimeout / 2
-	// savePause is the shortest time between two saves of the state that new refusals cause.
+	// savePause is the minimum time between two saves of the list of refused hosts.
 	savePause = time.Second
 )
 
 var errNoAuthority = errors.New("the task has no certificate authority")
 
-// Proxy serves one attempt. It is safe for concurrent use.
+// Proxy enforces the allowlist for one attempt (one run of a task). It answers the container's DNS queries and forwards
+// its TCP connections. It is safe for concurrent use.
 type Proxy struct {
-	sockets     *Sockets
-	policy      *policy
-	headers     *headerTable // headers is nil unless State.AddsHeaders is set.
+	sockets *Sockets
+	policy  *policy
+	// headers holds the headers to add to the task's requests. It is nil unless State.AddsHeaders is set.
+	headers     *headerTable
 	dialer      *dialer
 	nameServer  *nameServer
 	connections share
@@ -42,11 +44,13 @@ type Proxy struct {
 	sending sync.WaitGroup // sending counts the accept loop and each connection whose program may still send.
 
 	saving sync.Mutex
-	save   func(State) error // Close sets save to nil, so that nothing is saved afterwards.
+	// save stores the proxy's state. Close sets save to nil, so that nothing is stored afterwards.
+	save func(State) error
 }
 
-// Serve starts the proxy of an attempt. The caller must close the proxy. If sockets is nil, the proxy serves no traffic
-// and only keeps the state. The proxy calls save to store the state for the agent's next process.
+// Serve starts the proxy for one run of a task. The caller must close the proxy. If sockets is nil, the proxy serves no
+// traffic and only keeps the state. The proxy calls save to store its state, so that the state survives a restart of
+// the agent.
 func (s *Service) Serve(sockets *Sockets, owner string, state State, save func(State) error) *Proxy {
 	ctx, stop := context.WithCancel(context.Background())
 	policy := newPolicy(state, s.cfg.Metrics)
@@ -93,7 +97,8 @@ func (s *Service) Serve(sockets *Sockets, owner string, state State, save func(S
 	return p
 }
 
-// accept serves connections until ctx ends. After Drain was called, it also returns when the listener's queue is empty.
+// accept accepts and serves connections until ctx ends. Once Drain has been called, accept returns as soon as no more
+// connections are waiting to be accepted.
 func (p *Proxy) accept(ctx context.Context) {
 	l := p.sockets.connections
 	limiter := rate.NewLimiter(connectionRate, maxConnections)
@@ -103,7 +108,8 @@ func (p *Proxy) accept(ctx context.Context) {
 			draining = l.SetDeadline(time.Time{}) == nil
 		}
 		if err != nil {
-			continue // Every error is retried, because the agent may be out of file descriptors only for a moment.
+			// Accept is retried after any error, because the agent may be out of file descriptors only briefly.
+			continue
 		}
 		to := inner.LocalAddr().(*net.TCPAddr).AddrPort()
 		to = netip.AddrPortFrom(to.Addr().Unmap(), to.Port())
@@ -176,13 +182,15 @@ func (p *Proxy) saveState() error {
 	return p.save(state)
 }
 
-// SetHosts replaces the allowlist, as runtime.HostFilter describes.
+// SetHosts replaces the allowlist if version is newer, and resets the connections that the new allowlist forbids. It
+// then saves the proxy's state.
 func (p *Proxy) SetHosts(version uint64, allowed []string) error {
 	p.policy.replace(version, hostlist.Stored(allowed))
 	return p.saveState()
 }
 
-// SetHeaders replaces the headers that are added to the task's requests, as runtime.HostFilter describes.
+// SetHeaders replaces the headers that the proxy adds to the task's requests. The new headers apply from the next
+// request on.
 func (p *Proxy) SetHeaders(h *task.Headers) error {
 	if p.headers == nil {
 		return errNoAuthority
@@ -193,8 +201,8 @@ func (p *Proxy) SetHeaders(h *task.Headers) error {
 	return p.saveState()
 }
 
-// Trust returns the certificate of the task's certificate authority and the node's root certificates, both as PEM. It
-// fails until SetHeaders has supplied the authority's key.
+// Trust returns the certificates that the task's programs must trust, as PEM. authority is the certificate of the
+// task's own CA, and roots are the node's root certificates. Trust fails until SetHeaders has supplied the CA's key.
 func (p *Proxy) Trust() (authority, roots []byte, _ error) {
 	if p.headers == nil {
 		return nil, nil, errNoAuthority
@@ -207,13 +215,13 @@ func (p *Proxy) Trust() (authority, roots []byte, _ error) {
 	return ca.PEM(), p.dialer.service.cfg.Roots.PEM, nil
 }
 
-// Hosts returns the current allowlist and its version, as runtime.HostFilter describes.
+// Hosts returns the current allowlist and its version.
 func (p *Proxy) Hosts() (version uint64, allowed []string) {
 	s := p.policy.state()
 	return s.Version, s.Allowed
 }
 
-// RefusedHosts returns the hosts that were refused or not reached, as runtime.HostFilter describes.
+// RefusedHosts returns the hosts that were refused or could not be reached, with the most recent one last.
 func (p *Proxy) RefusedHosts() (hosts []task.RefusedHost) {
 	for _, r := range p.policy.unreached() {
 		hosts = append(hosts, task.RefusedHost(r))
@@ -221,9 +229,9 @@ func (p *Proxy) RefusedHosts() (hosts []task.RefusedHost) {
 	return hosts
 }
 
-// Drain is called once the program has ended. It forwards the program's last data for at most drainTimeout, and then
-// ends all connections. Drain also serves the connections in the listener's queue, because a program may end before
-// the proxy has accepted its connection.
+// Drain forwards the data that the program sent just before it ended, and then closes all connections. It waits for at
+// most drainTimeout. Drain also serves the connections that are still waiting to be accepted, because a program may
+// connect, send and exit before the proxy accepts the connection.
 func (p *Proxy) Drain() {
 	defer p.stop()
 	if p.sockets != nil && p.sockets.connections.SetDeadline(time.Unix(1, 0)) == nil {

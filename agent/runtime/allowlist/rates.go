@@ -11,13 +11,13 @@ import (
 	"ecs/internal/hostlist"
 )
 
-// These rates are per second, and limit the CPU time that the agent spends on one task. A task that exceeds a rate has
-// to wait.
+// These rate limits are in events per second. They limit the CPU time that the agent spends on one task. A task that
+// exceeds a limit has to wait.
 const (
 	connectionRate = 200
 	queryRate      = 500
-	// handshakeRate and handshakeBurst limit the intercepted connections. Each intercepted connection costs two TLS
-	// handshakes and about 4 ms of CPU time.
+	// handshakeRate and handshakeBurst limit how fast a task can open connections whose TLS the agent decrypts. Each
+	// such connection costs two TLS handshakes and about 4 ms of CPU time.
 	handshakeRate  = 20
 	handshakeBurst = 200
 	// stepRate limits the parsing work, which is counted in steps. Reading any of the following is one step: a line of
@@ -26,22 +26,24 @@ const (
 	stepRate = 10_000
 )
 
-// hostRate is how many connections per second all tasks of an owner together may make to one host. The machine has
-// 28,000 source ports for each host, and a closed connection occupies its port for another minute. The limit leaves
-// ports for the agent and for other owners, who may need the same host.
+// hostRate is how many connections per second all tasks of one owner together may make to one host. The limit keeps an
+// owner from using up the source ports that the agent and other owners need for the same host. The machine has 28,000
+// source ports for each host, and a closed connection occupies its port for another minute.
 const hostRate = 300
 
-// spender waits until the task's rate limit allows a number of steps. An error means that the connection must end.
+// A spender charges parsing work to the task's rate limit, and waits if the limit is exceeded. One step of work is, for
+// example, one line of HTTP. An error means that the connection must end.
 type spender func(steps int) error
 
 type ownerAndHost struct {
 	owner string
-	// host is zero in the key for the owner's steps. In the key for the owner's handshakes, only its port is set.
+	// host is the destination whose connections are limited. Two special values identify the owner's other limiters:
+	// the zero value is for parsing work, and port 443 without an address is for TLS handshakes.
 	host netip.AddrPort
 }
 
-// ownerLimiters holds the rate limiters that all tasks of an owner share. It keeps only the recently used limiters.
-// That is enough, because a busy limiter has always been used recently.
+// ownerLimiters holds the rate limiters that all tasks of an owner share. It keeps only the most recently used
+// limiters. Dropping the others is harmless, because a limiter that has been idle is not slowing anyone down.
 type ownerLimiters struct {
 	recent *lru.Cache[ownerAndHost, *rate.Limiter]
 }
@@ -65,14 +67,14 @@ func (p ownerLimiters) awaitDial(ctx context.Context, owner string, host netip.A
 	return p.of(ownerAndHost{owner, host}, hostRate).Wait(ctx)
 }
 
-// awaitSteps waits until the owner may take a number of steps. An owner's rate is stepRate for each CPU core, and at
-// least twice stepRate.
+// awaitSteps waits until the owner's rate limit allows the given amount of parsing work. The owner's limit is stepRate
+// times the number of CPU cores, but at least twice stepRate.
 func (p ownerLimiters) awaitSteps(ctx context.Context, owner string, steps int) error {
 	return p.of(ownerAndHost{owner: owner}, stepRate*max(2, runtime.NumCPU())).WaitN(ctx, steps)
 }
 
-// awaitHandshake waits until the owner may make another TLS handshake. An owner's rate is handshakeRate for each CPU
-// core, and at least twice handshakeRate.
+// awaitHandshake waits until the owner's rate limit allows another TLS handshake. The owner's limit is handshakeRate
+// times the number of CPU cores, but at least twice handshakeRate.
 func (p ownerLimiters) awaitHandshake(ctx context.Context, owner string) error {
 	key := ownerAndHost{owner, netip.AddrPortFrom(netip.Addr{}, hostlist.PortHTTPS)}
 	return p.of(key, handshakeRate*max(2, runtime.NumCPU())).Wait(ctx)

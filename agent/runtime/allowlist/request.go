@@ -14,26 +14,30 @@ import (
 	"ecs/internal/hostlist"
 )
 
-// errAmbiguous is the error for a request in which a server might find a different host, or a different end, than the
-// proxy does.
+// errAmbiguous is the error for a request that a server might parse differently from the proxy. The two could disagree
+// about which host the request is for, or about where the request ends.
 var errAmbiguous = errors.New("the request is not plain HTTP/1 with one host and one length")
 
-// request is the head of a plain HTTP request. The proxy does not parse requests with net/http, because that package
-// refuses the malformed URLs that crawlers come across. It would also change the order and the case of the headers.
+// request holds the request line and the headers of an unencrypted HTTP request. The proxy does not parse requests with
+// net/http, because that package refuses the malformed URLs that crawlers come across. net/http would also change the
+// order and the case of the headers.
 type request struct {
-	head      []byte // head is the request line and the headers, as they are sent to the server.
-	name      string // name comes from the Host header, and is empty if that header has an address or an invalid name.
-	length    int64  // length is the size of the body in bytes, unless the body is chunked.
+	head []byte // head is the request line and the headers, as they are sent to the server.
+	// name is the host name in the Host header, or empty for an IP address or an invalid name.
+	name      string
+	length    int64 // length is the size of the body in bytes, unless the body is chunked.
 	chunked   bool
 	websocket bool
-	isHEAD    bool // The response to a HEAD request has no body.
+	// isHEAD is true for a HEAD request, whose response has no body.
+	isHEAD bool
 }
 
 // lineReader reads the lines of a connection's requests or responses.
 type lineReader struct {
 	r     *bufio.Reader
 	spend spender
-	used  int // used counts the bytes in the lines of the current head or chunk, which must not exceed maxHead.
+	// used counts the bytes of the lines read so far for the current header section or chunk. Its limit is maxHead.
+	used int
 }
 
 func newLineReader(r io.Reader, spend spender) *lineReader {
@@ -63,8 +67,8 @@ func (l *lineReader) next() (string, error) {
 	}
 }
 
-// fields reads headers or trailers up to the empty line that ends them. It returns their text, and the values of the
-// fields Host, Content-Length, Transfer-Encoding and Upgrade. The keys and values of that map are in lower case.
+// fields reads headers or trailers up to the empty line that ends them. text is the lines to forward. values holds
+// Host, Content-Length, Transfer-Encoding and Upgrade if they are present, with names and values in lower case.
 func (l *lineReader) fields() (text []byte, values map[string]string, _ error) {
 	values = map[string]string{}
 	for {
@@ -81,13 +85,15 @@ func (l *lineReader) fields() (text []byte, values map[string]string, _ error) {
 		switch name {
 		case "upgrade":
 			if value != "websocket" {
-				// The header is dropped. After an upgrade to HTTP/2, the hosts of later requests could not be checked.
+				// Any other Upgrade header is dropped. After an upgrade to HTTP/2, for example, the proxy could not
+				// check which hosts the later requests are for.
 				continue
 			}
 			fallthrough
 		case "host", "content-length", "transfer-encoding":
 			_, twice := values[name]
-			// Only ASCII is accepted, because ToLower maps some other letters to ASCII letters and a server does not.
+			// These headers must be ASCII. ToLower turns some non-ASCII letters into ASCII letters, so the proxy could
+			// otherwise see a different value than the server does.
 			nonASCII := strings.ContainsFunc(line, func(c rune) bool { return c > unicode.MaxASCII })
 			if twice || nonASCII {
 				return nil, nil, errAmbiguous
@@ -98,7 +104,8 @@ func (l *lineReader) fields() (text []byte, values map[string]string, _ error) {
 	}
 }
 
-// readRequest reads the head of a request. It returns io.EOF if the stream ends before a request begins.
+// readRequest reads the request line and the headers of a request. It returns io.EOF if the stream ends before a
+// request begins.
 func readRequest(lines *lineReader) (*request, error) {
 	first := ""
 	lines.used = 0
@@ -109,7 +116,8 @@ func readRequest(lines *lineReader) (*request, error) {
 			return nil, err
 		}
 		if c := rune(start[0]); c != '\r' && c != '\n' && !httpguts.IsTokenRune(c) {
-			// This is not HTTP. It is refused at once, because another protocol may never send a line ending.
+			// No HTTP request begins with this byte. The proxy refuses the data without reading the rest of the line,
+			// because another protocol may never send a line ending.
 			return nil, errAmbiguous
 		}
 		first, err = lines.next()
@@ -157,7 +165,7 @@ func readRequest(lines *lineReader) (*request, error) {
 	return req, nil
 }
 
-// forward sends the head, and then the body as it arrives.
+// forward sends the request line and the headers, and then copies the body as it arrives from the program.
 func (req *request) forward(to io.Writer, from *lineReader) error {
 	err := writeThenCopy(to, req.head, from, req.length)
 	for more := req.chunked; more && err == nil; {
@@ -175,8 +183,9 @@ func writeThenCopy(to io.Writer, text []byte, from *lineReader, length int64) er
 	return err
 }
 
-// forwardChunk forwards one chunk of a body, and reports whether more chunks follow. It writes the chunk's framing
-// itself instead of copying it, so that the server can't disagree with the proxy about where the chunk ends.
+// forwardChunk forwards one chunk of a chunked body, and reports whether more chunks follow. It generates the size line
+// and the line endings instead of copying them. The server therefore can't disagree with the proxy about where the
+// chunk ends.
 func forwardChunk(to io.Writer, from *lineReader) (more bool, _ error) {
 	from.used = 0
 	line, err := from.next()

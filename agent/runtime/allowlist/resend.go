@@ -8,15 +8,16 @@ import (
 	"sync/atomic"
 )
 
-// maxResent is how many bytes of a request's body are kept for sending it again.
+// maxResent is the size in bytes of the largest request body that the proxy keeps in memory for a retry.
 const maxResent = 256 << 10
 
 var errNotKept = errors.New("the server has closed its connection, and the request's body can't be sent again")
 
-// keptBody keeps the body of an HTTP/2 request, so that the transport can retry the request. Servers routinely close a
-// connection after a number of requests, and tell the client which requests they have not processed. A directly
-// connected program would retry those requests itself. Here the proxy must retry them, because the program's connection
-// ends at the proxy and stays open.
+// keptBody keeps a copy of the body of an HTTP/2 request, so that the proxy can retry the request.
+//
+// Servers routinely close a connection after a number of requests, and tell the client which requests they have not
+// processed. Without a proxy, the program would retry those requests itself. Behind the proxy, the program never sees
+// the server close the connection, so the proxy must retry them.
 type keptBody struct {
 	from  io.ReadCloser
 	sized bool        // sized is true if the request has a Content-Length.
@@ -65,8 +66,8 @@ func (r *keptReader) Read(p []byte) (n int, err error) {
 	return n, err
 }
 
-// Close interrupts a read of an unfinished body of unknown length. Otherwise the transport would wait for more data
-// from a program that is itself waiting for the response.
+// Close closes the program's request body if that body has no Content-Length and has not ended yet. This interrupts a
+// blocked read. Otherwise the HTTP transport would wait for more data from a program that is waiting for the response.
 func (r *keptReader) Close() error {
 	if r.body.sized || r.body.ended.Load() {
 		return nil

@@ -8,16 +8,16 @@ import (
 	"strings"
 )
 
-// errLastResponse means that no response of another host may follow on the program's connection. The program might
-// mistake such a response for a part of the current host's data.
+// errLastResponse means that the program's connection must end after the current host's data. If the proxy switched to
+// another host, the program might mistake the new host's response for more data from the current host.
 var errLastResponse = errors.New("the host has not sent one whole response for each request")
 
-// responseBuffer is the size in bytes of the buffer for parsing responses. The rest of a longer body or chunk is copied
-// inside the kernel.
+// responseBuffer is the size in bytes of the buffer for parsing responses. If a body or chunk is longer, the kernel
+// copies the remainder directly from socket to socket.
 const responseBuffer = 16 << 10
 
-// responseCopier copies a host's HTTP responses unchanged, and finds where each response ends. It writes all bytes that
-// it has read before it waits for more.
+// responseCopier copies a host's HTTP responses to the program unchanged, and finds where each response ends. It never
+// holds data back while it waits for more data from the host.
 type responseCopier struct {
 	from  io.Reader
 	to    io.Writer
@@ -34,8 +34,9 @@ func newResponseCopier(to io.Writer, from io.Reader, copyN func(int64) error, sp
 	return c
 }
 
-// Read supplies c.lines with the host's data. It first writes all earlier bytes to the program. That is safe, because
-// c.lines asks for more data only if all earlier bytes belong to the current response.
+// Read reads more of the host's data for the line parser, c.lines. Read first passes all previously read bytes on to
+// the program. None of those bytes can belong to the next response, because the parser asks for more data only when it
+// has used them all.
 func (c *responseCopier) Read(p []byte) (n int, _ error) {
 	if c.flush(0) == nil {
 		n, c.err = c.from.Read(p)
@@ -59,8 +60,8 @@ func (c *responseCopier) more() bool {
 	return err == nil
 }
 
-// copyResponse copies the response to one request, including any interim (1xx) responses before it. After an error, the
-// caller may only call flush.
+// copyResponse copies the response to one request, including any interim (1xx) responses before it. toHEAD is true if
+// the request was a HEAD request. After an error, flush is the only method that may still be called.
 func (c *responseCopier) copyResponse(toHEAD bool) error {
 	status, values, err := c.readHead()
 	for err == nil && status/100 == 1 {

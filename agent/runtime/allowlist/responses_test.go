@@ -28,7 +28,8 @@ var wholeResponses = []string{
 	"HTTP/1.0 200 OK\r\nConnection: Keep-Alive\r\nContent-Length: 1\r\n\r\na",
 }
 
-// lastResponses are responses after which no response of another host may follow on the same connection.
+// lastResponses are responses that are incomplete, malformed or end the connection. After any of them, the proxy must
+// not pass on a response from another host.
 var lastResponses = []string{
 	"", "no HTTP\n", statusOK, chunkedStart,
 	"HTTP/1.1 100 Continue\r\n\r\n",
@@ -99,8 +100,8 @@ func TestAResponseWithoutAKnownEndDoesNotStallTheNextHost(t *testing.T) {
 	program.hear("no HTTP\n").wantEOF()
 }
 
-// FuzzResponse checks that the copier changes no byte, and that Go's HTTP client agrees with the copier about where a
-// response ends.
+// FuzzResponse checks that responseCopier copies arbitrary data unchanged. It also checks that responseCopier and Go's
+// HTTP client agree about where a response ends.
 func FuzzResponse(f *testing.F) {
 	for _, text := range append(wholeResponses, lastResponses...) {
 		f.Add(text + statusOK)

@@ -1,14 +1,14 @@
 // Package allowlist lets a container without a network reach the hosts on its task's allowlist.
 //
-// No network link leads out of the container, so no packet can leave it. The agent opens two sockets inside the
-// container's network namespace, which receive the container's DNS queries and all its TCP connections. For each
-// connection that the allowlist allows, the agent connects to the host from the machine's own namespace. If a socket, a
-// firewall rule or the agent is missing, the task reaches nothing.
+// No network interface leads out of the container, so no packet can leave it. The agent opens two sockets inside the
+// container's network namespace. One receives the container's DNS queries, and the other receives all its outgoing TCP
+// connections. For each connection that the allowlist allows, the agent connects to the host from the machine's own
+// namespace. If the agent, a socket or a firewall rule is missing, the task can reach no host at all.
 //
-// The agent decrypts TLS only for the hosts whose requests get a header with a secret. Such a connection is called
-// intercepted. The agent verifies the server, presents a certificate from package authority to the program, and
-// forwards each request with the header added. Only the server name in the program's handshake chooses the host, so the
-// secret reaches no other host.
+// A task can have the agent add a header with a secret to its requests to certain hosts. The agent decrypts TLS only
+// for those hosts, and this package calls such a connection "intercepted". The agent verifies the server's certificate,
+// presents its own certificate to the program (see package authority), and adds the header to each request. The agent
+// chooses the host only by the server name in the program's TLS handshake, so the secret can reach no other host.
 package allowlist
 
 import (
@@ -40,8 +40,8 @@ func NewResolver(servers []netip.AddrPort) Resolver {
 	return &net.Resolver{PreferGo: true, Dial: func(ctx context.Context, network, _ string) (net.Conn, error) {
 		var try uint64
 		if tries, ok := ctx.Value(triesKey{}).(*atomic.Uint64); ok {
-			// Only a try over UDP moves on to the next server. A try over TCP repeats a query whose response was too
-			// long for UDP, so it must go to the same server.
+			// Each new UDP connection goes to the next name server. A TCP connection goes to the same server as before,
+			// because it repeats a query whose response was too long for UDP.
 			if network == "udp" {
 				tries.Add(1)
 			}
@@ -53,8 +53,8 @@ func NewResolver(servers []netip.AddrPort) Resolver {
 
 type triesKey struct{}
 
-// lookupContext returns the context for one lookup. The context counts the lookup's tries, so that each try goes to the
-// next name server.
+// lookupContext returns the context for one DNS lookup. The context carries a retry counter, with which the resolver
+// from NewResolver sends each retry to the next name server.
 func lookupContext(ctx context.Context) (context.Context, context.CancelFunc) {
 	return context.WithTimeout(context.WithValue(ctx, triesKey{}, new(atomic.Uint64)), lookupTimeout)
 }
@@ -64,13 +64,15 @@ type Config struct {
 	Resolver Resolver
 	// Hostname is the host name of the containers. It resolves to 127.0.0.1.
 	Hostname string
-	// Permits reports whether the node lets tasks reach an address at all. It is called right before each dial.
+	// Permits reports whether the node lets any task reach an address, regardless of allowlists. It is called right
+	// before each dial.
 	Permits func(netip.Addr) bool
-	Roots   *authority.Roots // Roots is nil if the node adds no headers.
+	// Roots holds the root certificates for verifying servers. It is nil if this node does not add headers to requests.
+	Roots   *authority.Roots
 	Metrics *metrics.Metrics // Metrics may be nil, in which case refusals are not counted.
 }
 
-// Service is what the proxies of one node share. It is safe for concurrent use.
+// Service holds the configuration, limits and buffers that all proxies on a node share. It is safe for concurrent use.
 type Service struct {
 	cfg      Config
 	pools    pools
@@ -87,15 +89,15 @@ func NewService(cfg Config) *Service {
 // roots returns the root certificates with which the agent verifies servers.
 func (s *Service) roots() *x509.CertPool {
 	if s.cfg.Roots == nil {
-		// An adopted task may still have added headers although the node no longer offers them. The empty pool trusts
-		// no server.
+		// Adding headers is turned off on this node, but a task that started before the agent restarted may still use
+		// it. With an empty pool, no server passes verification, so the headers are never sent.
 		return x509.NewCertPool()
 	}
 	return s.cfg.Roots.Pool()
 }
 
-// dialTCP connects to an address. It does not use d.DialTCP, because that method binds the socket first. The source
-// port of a bound socket is unavailable for connections to all other hosts.
+// dialTCP connects to an address. It avoids d.DialTCP, because that method binds the socket to a source port before it
+// connects. The kernel could then not use the same source port for connections to other hosts.
 func dialTCP(ctx context.Context, d *net.Dialer, to netip.AddrPort) (*net.TCPConn, error) {
 	conn, err := d.DialContext(ctx, "tcp4", to.String())
 	tcp, _ := conn.(*net.TCPConn)

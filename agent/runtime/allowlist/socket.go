@@ -17,7 +17,7 @@ import (
 const (
 	// receiveBuffer is the normal size in bytes of a socket's receive buffer. The kernel doubles this value.
 	receiveBuffer = 64 << 10
-	// unsentBytes limits how much data waits in a socket for a peer that does not read.
+	// unsentBytes limits how many bytes can queue up in a socket's send buffer when the peer does not read.
 	unsentBytes = 32 << 10
 )
 
@@ -34,9 +34,11 @@ func onSocket(c syscall.Conn, do func(fd int) error) error {
 	return control(raw, do)
 }
 
-// setOptions limits the buffers of a new socket. The comment on maxLargeBuffers explains largeBuffer. setOptions also
-// makes closing the socket reset the connection. Without the reset, a download would look complete if the agent died in
-// the middle of it.
+// setOptions limits the buffers of a new socket. If largeBuffer is true, the socket gets a larger receive buffer for
+// fast downloads from distant hosts.
+//
+// setOptions also makes the kernel reset the connection when the socket is closed. Without the reset, a download would
+// look complete if the agent died in the middle of it.
 func setOptions(fd int, largeBuffer bool) error {
 	size := receiveBuffer
 	if largeBuffer {
@@ -49,8 +51,8 @@ func setOptions(fd int, largeBuffer bool) error {
 	)
 }
 
-// setReceiveBuffer sets the size of a socket's receive buffer. The size can exceed the machine's net.core.rmem_max if
-// this process has the permission for that.
+// setReceiveBuffer sets the size of a socket's receive buffer. If this process has CAP_NET_ADMIN, the size may exceed
+// the machine's limit, net.core.rmem_max.
 func setReceiveBuffer(fd, bytes int) error {
 	if unix.SetsockoptInt(fd, unix.SOL_SOCKET, unix.SO_RCVBUFFORCE, bytes) == nil {
 		return nil
@@ -71,11 +73,13 @@ func infoOf(c syscall.Conn) (info *unix.TCPInfo) {
 	return info
 }
 
-// side is the agent's connection to a program or to a host. One goroutine at a time may read from it.
+// side is one of the two TCP connections that make up a proxied connection: the one to the program, or the one to the
+// host. Only one goroutine at a time may read from it.
 type side struct {
 	*net.TCPConn
-	web  bool   // web is true if the connection is for a web port (80 or 443).
-	read uint64 // read counts the bytes that have been read, for wasCutOff.
+	web bool // web is true if the connection is for a web port (80 or 443).
+	// read counts the bytes read so far. wasCutOff needs the count to tell a reset from a normal close.
+	read uint64
 }
 
 // Read implements io.Reader.
@@ -88,8 +92,8 @@ func (s *side) Read(p []byte) (int, error) {
 	return n, err
 }
 
-// WriteTo implements io.WriterTo. On the web ports, data for a *net.TCPConn is copied inside the kernel with splice. On
-// other ports WriteTo avoids splice, which stalls forever at the TCP urgent data that FTP, telnet and Oracle send.
+// WriteTo implements io.WriterTo. On ports 80 and 443, it uses splice to copy data to a *net.TCPConn inside the kernel.
+// On other ports it avoids splice, because splice hangs forever on TCP urgent data, which FTP, telnet and Oracle send.
 func (s *side) WriteTo(w io.Writer) (int64, error) {
 	if !s.web {
 		return io.Copy(w, struct{ io.Reader }{s})
@@ -102,16 +106,19 @@ func (s *side) WriteTo(w io.Writer) (int64, error) {
 	return n, err
 }
 
-// copyN copies length bytes inside the kernel. It may only be used on the web ports, for the reason given at WriteTo.
+// copyN copies length bytes to another connection with splice. It may only be used on ports 80 and 443, because
+// protocols on other ports may send TCP urgent data, on which splice hangs forever.
 func (s *side) copyN(to *net.TCPConn, length int64) error {
 	n, err := io.CopyN(to, s.TCPConn, length)
 	s.read += uint64(n)
 	return err
 }
 
-// wasCutOff reports whether the EOF that a read has returned was really a reset. The kernel reports a reset only once,
-// and a write may already have consumed that error. The kernel counts a FIN as one received byte, so after an orderly
-// close the count of received bytes is greater than s.read.
+// wasCutOff is called after a read has returned EOF, and reports whether the connection was in fact reset. A reset can
+// look like EOF, because the kernel reports the error only once, and a write may have received it first.
+//
+// The kernel counts the FIN of a normal close as one received byte. After a normal close, the kernel's count is
+// therefore greater than the number of bytes read.
 func (s *side) wasCutOff() bool {
 	info := infoOf(s)
 	return info.State == unix.BPF_TCP_CLOSE && info.Bytes_received <= s.read
@@ -120,9 +127,9 @@ func (s *side) wasCutOff() bool {
 // isClosed reports whether the connection was reset, or has ended in both directions.
 func (s *side) isClosed() bool { return infoOf(s).State == unix.BPF_TCP_CLOSE }
 
-// hasGivenUp reports whether the peer no longer wants the connection. On ports other than the web ports, a program may
-// send its data, close at once, and still expect the data to arrive. On those ports, a close therefore counts as giving
-// up only if the program has sent nothing.
+// hasGivenUp reports whether the peer no longer wants the connection. That is the case after a reset, and usually after
+// the peer has closed its end. The exception is a peer that has sent data and then closed, on a port other than 80 and
+// 443. Such a peer may still expect its data to be delivered.
 func (s *side) hasGivenUp() bool {
 	info := infoOf(s)
 	peerHasClosed := info.State == unix.BPF_TCP_CLOSE_WAIT
@@ -130,17 +137,17 @@ func (s *side) hasGivenUp() bool {
 	return info.State == unix.BPF_TCP_CLOSE || peerHasClosed && (s.web || sentNothing)
 }
 
-// awaitClosed blocks until isClosed is true.
+// awaitClosed blocks until the connection has been reset, or has ended in both directions.
 func (s *side) awaitClosed() {
 	if raw, err := s.SyscallConn(); err == nil {
-		// raw.Read fails if this process closes the socket, and isClosed is true in that case too.
+		// The error is ignored. raw.Read fails when this process closes the socket, and that also counts as closed.
 		_ = raw.Read(func(uintptr) bool { return s.isClosed() })
 	}
 }
 
-// flush waits until the peer has acknowledged all written data, because a reset would discard the rest. It returns
-// early when the connection is closed or the time limit has passed. A limit of 0 means no limit. flush has to poll,
-// because Go's network poller has no event for an acknowledgement.
+// flush waits until the peer has acknowledged all written data. It is used before a reset, which would discard the
+// unacknowledged data. flush returns early when the connection is closed or the time limit has passed. A limit of 0
+// means no limit. flush has to poll, because Go's network poller has no event for an acknowledgement.
 func (s *side) flush(limit time.Duration) {
 	pauses := wait.Backoff{First: time.Millisecond, Longest: 250 * time.Millisecond}
 	for began := time.Now(); limit == 0 || time.Since(began) < limit; time.Sleep(pauses.Next()) {
@@ -150,9 +157,11 @@ func (s *side) flush(limit time.Duration) {
 	}
 }
 
-// watch calls gone once per interval. One interval after gone has returned true, watch calls giveUp, unless stop was
-// called first. The polling is needed because a goroutine that is blocked on one socket of a proxied connection does
-// not notice what happens to the other socket.
+// watch calls the function gone once per interval, in the background. When gone returns true, watch waits one more
+// interval and then calls giveUp. The returned function stops the watch.
+//
+// Polling is needed because a proxied connection has two sockets. A goroutine that is blocked on one socket does not
+// notice what happens to the other.
 func watch(interval time.Duration, gone func() bool, giveUp func()) (stop func()) {
 	ctx, cancel := context.WithCancel(context.Background())
 	var watching sync.WaitGroup

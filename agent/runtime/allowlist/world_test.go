@@ -50,7 +50,8 @@ func (z *zone) note(name string) {
 func (z *zone) questions() string {
 	z.mu.Lock()
 	defer z.mu.Unlock()
-	// Repeated names are dropped, because a zone does not merge simultaneous lookups as net.Resolver does.
+	// Consecutive lookups of one name count as one. A real net.Resolver merges simultaneous lookups, but this fake does
+	// not.
 	return strings.Join(slices.Compact(slices.Clone(z.asked)), " ")
 }
 
@@ -82,8 +83,8 @@ func (z *zone) LookupTXT(_ context.Context, name string) ([]string, error) {
 
 var testGuard = netguard.Guard{Allowed: []netip.Prefix{netip.MustParsePrefix("203.0.113.0/24")}}
 
-// world is a test node. Its fake dialer sends every outgoing connection to one listener, which is in a network
-// namespace of its own.
+// world is a test fixture with an allowlist Service and a fake internet. Every connection that the Service dials
+// arrives at one listener, which plays all remote hosts and has its own network namespace.
 type world struct {
 	*zone
 	t       testing.TB
@@ -158,7 +159,7 @@ func (w *world) wantDials(want ...string) {
 	}
 }
 
-// accept returns the host's end of the next connection.
+// accept waits for the next connection that the proxy dials, and returns the remote host's end of it.
 func (w *world) accept() end {
 	w.server.SetDeadline(deadline())
 	return w.own(must(w.server.AcceptTCP()))
@@ -170,7 +171,7 @@ func (w *world) own(c *net.TCPConn) end {
 	return end{c, w.t}
 }
 
-// box is the network namespace of a task, together with the task's proxy.
+// box is a fake container. It consists of a network namespace and the proxy that serves that namespace.
 type box struct {
 	*Proxy
 	w     *world
@@ -231,7 +232,7 @@ func (b *box) wantRefused(want ...string) {
 	}
 }
 
-// end is one end of a connection.
+// end is the program's or the host's end of a TCP connection. Its methods send text and check what arrives.
 type end struct {
 	*net.TCPConn
 	t testing.TB

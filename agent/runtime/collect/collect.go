@@ -1,7 +1,7 @@
 // Package collect builds a tar of the files that a task's program has left in its container.
 //
-// The program controls every name, type and size, so the package trusts none of them. The memory that a collection uses
-// does not depend on the size of the files.
+// The task's program controls the name, type and size of every file, so this package trusts none of them. Files are
+// streamed, so memory use does not depend on their size.
 package collect
 
 import (
@@ -31,28 +31,29 @@ const (
 	pieceBytes  = 256 << 10
 )
 
-// Source is a container whose program has ended. Its method is that of runtime.Container.
+// Source is a container whose program has ended. CopyOut returns a tar of the file or directory at path, as
+// runtime.Container.CopyOut does.
 type Source interface {
 	CopyOut(ctx context.Context, path string) (io.ReadCloser, error)
 }
 
-// Sink receives the tar. Before an entry is written, Reserve is called with the entry's whole size. If Reserve returns
-// false, the tar can't be completed and has to be dropped.
+// Sink receives the tar. Before each entry is written, Reserve is called with the entry's size, including its header
+// and padding. If Reserve returns false, the tar can't be completed and has to be dropped.
 type Sink interface {
 	io.Writer
 	Reserve(n int64) bool
 }
 
-// CrowdSink is a Sink that limits how many collections may have a very large number of entries. The limit is needed
-// because each entry takes memory.
+// CrowdSink is a Sink that is told when a tar gets a very large number of entries. Each entry takes memory, so the sink
+// can use this to limit how many such tars are built at the same time.
 type CrowdSink interface {
 	Sink
-	// Crowded is called once, when Outputs has seen more than task.MaxOutputsEntries entries. Its error
-	// ends the collection.
+	// Crowded is called once, when the number of entries exceeds task.MaxOutputsEntries. If Crowded returns an error,
+	// Outputs stops and fails with that error.
 	Crowded() error
 }
 
-// Limits are the maximum size of the tar and its number of entries.
+// Limits holds the maximum size of the tar in bytes and the maximum number of entries.
 type Limits struct {
 	Bytes   int64
 	Entries int
@@ -63,21 +64,22 @@ func OutputLimits() Limits {
 	return Limits{Bytes: task.MaxOutputsBytes, Entries: task.MaxOutputsEntries}
 }
 
-// maxSkip is the size of the largest file that can be skipped. If a larger file is left out, the collection of its
-// output path ends there. To reach the files after it, the whole file would have to be read, including the holes of a
-// sparse file.
+// maxSkip is the size of the largest file that the collector reads past when the file does not fit into the tar. After
+// a larger file, the collector gives up on the remaining files under the same output path. Reaching them would mean
+// reading the whole large file, including the holes of a sparse file.
 const maxSkip = 16 << 30
 
 // ErrTimeout is the cause with which a caller cancels the context of Outputs when the time for collecting is over. If
-// Outputs is skipping over a left-out file at that moment, it keeps the files that it has collected so far.
+// Outputs is reading past a file that did not fit at that moment, it still succeeds with the files collected so far.
 var ErrTimeout = errors.New("the engine did not provide them in time")
 
-// ErrSpoolFull means that the sink has no space, although the limits allow more.
+// ErrSpoolFull means that the sink has run out of space before the tar has reached its size limit. The spool is the
+// disk space in which a node stores the output of tasks.
 var ErrSpoolFull = errors.New(
 	"the node has no space for the outputs: its spool is full, and all output in it belongs to running tasks")
 
-// Outputs writes the files, directories and links at the paths to one tar. Each entry is named by its path without the
-// leading slash.
+// Outputs writes the files, directories and links at the given paths in the container to one tar. Each entry's name is
+// its path without the leading slash.
 //
 //   - Devices and pipes are left out. A hard link is left out if its target is not in the tar.
 //   - If one of the paths is itself a symbolic link, the link is followed. Its target is written under the path's name.
@@ -118,23 +120,25 @@ type collector struct {
 	to     Sink
 	limits Limits
 	sum    hash.Hash
-	// pieces holds two buffers, so that the method copy can fill one while the other is being hashed.
+	// pieces holds two buffers for file content, so that one can be filled while the other is being hashed.
 	pieces [2][pieceBytes]byte
 	done   task.Outputs
 	// seen counts all entries, including the entries that were left out.
 	seen int
 	// reserved counts the bytes that have been reserved in the sink.
 	reserved int64
-	// linkable holds the entries that a hard link may refer to. The value is false if the entry was left out. The names
-	// are hashed, because a name may be long and there may be limits.Entries names.
+	// linkable records the files seen so far, so that the target of a hard link can be checked. The value is true if
+	// the file is in the tar, and false if it did not fit. The keys are hashes of the names, which saves memory when
+	// there are many long names.
 	linkable map[nameHash]bool
-	// skipping is true if the last entry was left out. Its content must still be read to reach the next entry.
+	// skipping is true if the last entry did not fit into the tar. Its content must still be read to reach the next
+	// entry.
 	skipping bool
 	// timedOut is true if the time for collecting ran out while an entry was being skipped.
 	timedOut bool
 }
 
-// nameHash is half of a SHA-256, which is enough to tell names apart.
+// nameHash is the first half of the SHA-256 of a file name. That is enough to tell names apart.
 type nameHash [sha256.Size / 2]byte
 
 func hashOf(name string) nameHash {
@@ -142,7 +146,7 @@ func hashOf(name string) nameHash {
 	return nameHash(sum[:])
 }
 
-// add writes everything at p to the tar.
+// add writes the file or directory tree at path p to the tar. If p is a symbolic link, add follows the link.
 func (c *collector) add(ctx context.Context, p string) error {
 	err := c.addFrom(ctx, p, p)
 	if !errors.Is(err, errLink) {
@@ -155,11 +159,11 @@ func (c *collector) add(ctx context.Context, p string) error {
 	return c.addFrom(ctx, real, p)
 }
 
-// errLink means that a path is itself a symbolic link.
+// errLink means that a requested output path is a symbolic link, which has to be resolved first.
 var errLink = errors.New("the path is a symbolic link")
 
-// addFrom writes everything at the path real to the tar, under the name p. Once the limit of entries has been exceeded,
-// addFrom only checks whether the path exists.
+// addFrom reads the file or directory tree at the path real in the container, and writes it to the tar under the name
+// p. If the tar has already exceeded its limit of entries, addFrom only checks whether the path exists.
 func (c *collector) addFrom(ctx context.Context, real, p string) error {
 	content, err := c.from.CopyOut(ctx, real)
 	if err != nil {
@@ -205,8 +209,9 @@ func (c *collector) addFrom(ctx context.Context, real, p string) error {
 	return nil
 }
 
-// rewrite returns a new header that has only the fields that are kept, with the name moved from real to p. It returns
-// nil if the entry has to be left out: its type is not supported, or its name or hard link target is outside of real.
+// rewrite converts a header from the container into a header for the output tar. It keeps only the basic fields, and
+// renames the entry from the source path (real) to the requested path (p). It returns nil if the entry's type is not
+// supported, or if the entry or its hard link target lies outside the source path.
 func rewrite(h *tar.Header, real, p string) *tar.Header {
 	name, ok := rename(h.Name, real, p)
 	if !ok {
@@ -238,8 +243,9 @@ func rewrite(h *tar.Header, real, p string) *tar.Header {
 	return plain
 }
 
-// rename replaces the first element of name by p without its leading slash. It returns false unless that first element
-// equals the last element of real.
+// rename converts an entry's name in the container's tar into its name in the output tar. For example, if real is
+// "/data/v2" and p is "/out", then "v2/a.txt" becomes "out/a.txt". rename returns false if the first element of name is
+// not the last element of real.
 func rename(name, real, p string) (string, bool) {
 	name = path.Clean(name)
 	rest, ok := strings.CutPrefix(name, path.Base(real))
@@ -249,8 +255,8 @@ func rename(name, real, p string) (string, bool) {
 	return p[1:] + rest, true
 }
 
-// hasTarget returns false for a hard link whose target is not in the tar. The target
-// always comes before the link.
+// hasTarget returns false for a hard link whose target has not been written to the tar. The target can't come later,
+// because a tar always lists a file before the hard links to it.
 func (c *collector) hasTarget(h *tar.Header) bool {
 	if h.Typeflag != tar.TypeLink {
 		return true
@@ -262,7 +268,8 @@ func (c *collector) hasTarget(h *tar.Header) bool {
 	return there
 }
 
-// leaveOut records a file that did not fit. The name is shortened and made valid UTF-8, so that the log can store it.
+// leaveOut records in the result that a file did not fit into the tar. The file's name is shortened and made valid
+// UTF-8, because the result is stored in the cluster's replicated log.
 func (c *collector) leaveOut(name string, size int64) {
 	c.done.Truncated = true
 	c.done.LeftOutCount++
@@ -277,7 +284,7 @@ func (c *collector) leaveOut(name string, size int64) {
 	c.done.LeftOut = append(c.done.LeftOut, task.LeftOut{Path: name, Bytes: size})
 }
 
-// entry writes one entry, or leaves it out.
+// entry writes one entry to the tar. If the entry would exceed the size limit, it is recorded as left out instead.
 func (c *collector) entry(h *tar.Header, content io.Reader) error {
 	var header bytes.Buffer
 	if err := tar.NewWriter(&header).WriteHeader(h); err != nil {
@@ -285,10 +292,10 @@ func (c *collector) entry(h *tar.Header, content io.Reader) error {
 	}
 	padding := -h.Size & (block - 1)
 	whole := int64(header.Len()) + h.Size + padding
-	// h.Size is checked on its own, because a huge size can make the sum whole overflow.
+	// h.Size is also checked on its own, because the sum above overflows if the size is huge.
 	if h.Size > c.limits.Bytes || whole > c.limits.Bytes-c.reserved {
 		if h.Typeflag == tar.TypeDir {
-			// The result need not name the directory. Its files don't fit either, and the result names those files.
+			// A directory is not listed as left out. The files in it won't fit either, and they will be listed.
 			c.done.Truncated = true
 			return nil
 		}
@@ -313,8 +320,8 @@ func (c *collector) entry(h *tar.Header, content io.Reader) error {
 	return c.write(make([]byte, padding))
 }
 
-// copy writes size bytes of content. Hashing takes longer than everything else, so each piece is hashed in the
-// background while the piece is written and the next piece is read.
+// copy copies size bytes from content to the tar, and adds them to the tar's checksum. Hashing is the slowest part, so
+// each piece is hashed in the background while that piece is written and the next piece is read.
 func (c *collector) copy(content io.Reader, size int64) error {
 	var hashing sync.WaitGroup
 	defer hashing.Wait()

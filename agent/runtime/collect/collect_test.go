@@ -141,7 +141,8 @@ func TestOnlyWhatIsWantedIsKept(t *testing.T) {
 func TestTarIsCutBeforeWhatDoesNotFit(t *testing.T) {
 	both := of(tar.Header{Typeflag: tar.TypeReg, Name: "o", Size: 1000}, tar.Header{Typeflag: tar.TypeReg, Name: "o/2", Size: 1000})
 	one := int64(1024 + 512 + 1024)
-	// The file in this tar claims to have 8 EiB, as a sparse file can. The collector must not read its content.
+	// The header in this tar gives the file's size as 8 EiB, which is possible for a sparse file. Outputs must not try
+	// to read the file's content.
 	endless := func() (io.Reader, error) {
 		var b bytes.Buffer
 		err := tar.NewWriter(&b).WriteHeader(&tar.Header{Typeflag: tar.TypeReg, Name: "o", Size: 1<<63 - 1})
@@ -218,7 +219,7 @@ func TestNamesOfWhatIsLeftOutAreLimited(t *testing.T) {
 	}
 }
 
-// If the time runs out while a left-out file is being skipped, the files that were collected before it are kept.
+// If the time runs out while Outputs is reading past a file that is too large, the files collected so far are kept.
 func TestTimeSpentOnWhatIsLeftOut(t *testing.T) {
 	for name, cause := range map[string]error{"the time is over": collect.ErrTimeout, "the task is stopped": errors.New("stopped")} {
 		ctx, cancel := context.WithCancelCause(t.Context())
@@ -240,7 +241,7 @@ func TestTimeSpentOnWhatIsLeftOut(t *testing.T) {
 	}
 }
 
-// ending is a reader that always fails with the error that the function returns.
+// ending turns a function into a reader. Each Read calls the function and fails with the function's error.
 type ending func() error
 
 func (e ending) Read([]byte) (int, error) { return 0, e() }
@@ -293,7 +294,8 @@ func TestTheReasonIsWhyItsTimeEnded(t *testing.T) {
 	}
 }
 
-// FuzzCollect passes arbitrary data to the collector.
+// FuzzCollect passes arbitrary bytes to Outputs as the container's tar. The output must stay within the size limit and
+// the requested path, and must contain the target of each hard link.
 func FuzzCollect(f *testing.F) {
 	for _, seed := range []func() (io.Reader, error){
 		of(tar.Header{Typeflag: tar.TypeReg, Name: "o", Size: 1000}, tar.Header{Typeflag: tar.TypeLink, Name: "o/l", Linkname: "o"}),

@@ -11,11 +11,12 @@ import (
 	"ecs/agent/runtime/container/initwire"
 )
 
-// maxSteps limits how many names are looked up for one path, because each lookup is a call to the engine.
+// maxSteps limits how many path elements are looked up while the symbolic links in one path are resolved. Each lookup
+// is a call to the container engine.
 const maxSteps = 100
 
-// resolve follows all symbolic links in p inside the container, and returns the resulting path. It returns
-// runtime.ErrNoPath if p leads nowhere, or leads to a place that a task may not name as an output.
+// resolve follows all symbolic links in the path p inside the container, and returns the resulting path. It returns
+// runtime.ErrNoPath if the target does not exist, or is not allowed as an output (such as "/" or a path in /proc).
 func resolve(ctx context.Context, from Source, p string) (string, error) {
 	real, rest := "/", strings.Split(p, "/")
 	for steps := 0; len(rest) > 0; {
@@ -49,7 +50,7 @@ func resolve(ctx context.Context, from Source, p string) (string, error) {
 	return real, nil
 }
 
-// readLink returns the target of a symbolic link, and "" for any other file.
+// readLink returns the target of the symbolic link at p. It returns "" if p is not a symbolic link.
 func readLink(ctx context.Context, from Source, p string) (string, error) {
 	content, err := from.CopyOut(ctx, p)
 	if err != nil {
@@ -63,12 +64,13 @@ func readLink(ctx context.Context, from Source, p string) (string, error) {
 	return h.Linkname, nil
 }
 
-// retarget returns the new target of a symbolic link, when the files at real are renamed to p in the tar. A target that
-// refers to one of these files through the name real is renamed too. Any other target stays as it is.
+// retarget returns the target that a symbolic link gets in the tar. The tar stores the files from the directory real
+// under the name p, so a target that contains the old name would no longer work. retarget changes such a target to use
+// p. Any other target stays as it is.
 func retarget(link *tar.Header, real, p string) string {
 	target := link.Linkname
-	// The link's name begins with the last element of real. A relative target that begins with the prefix up therefore
-	// climbs to the parent directory of real.
+	// up is the sequence of "../" that leads from the link's directory to the parent directory of real. If the files
+	// are being renamed, a relative target that begins with up is made absolute, so that it can be compared with real.
 	up := strings.Repeat("../", strings.Count(path.Clean(link.Name), "/"))
 	rest, ok := strings.CutPrefix(target, up)
 	if ok && real != p && rest == path.Clean(rest) {

@@ -1,15 +1,17 @@
-// Package container runs a task's program in a container whose PID 1 is ecs-init ("init"), no matter what has started
-// the container. The package owns the connection to init and the container's lease. It also owns the directory and the
-// record through which the agent's next process adopts the container.
+// Package container runs a task's program in a container whose PID 1 is the program ecs-init, called "init" here. The
+// package manages the connection to init. It also manages the container's lease, which is the time until which the
+// container may run. For each container it keeps a directory and a record file, with which a restarted agent takes the
+// container over ("adopts" it).
 //
-// The package does not depend on any engine. A Driver makes the containers, and a Backend represents one container.
+// The package does not depend on a particular container engine. A Driver creates containers, and a Backend controls one
+// container.
 //
-// Output comes from init, and not from Docker's attach stream. The attach stream can lose the end of the output, and it
-// blocks a program whose reader is slow.
+// The program's output is read from init, and not from Docker's attach stream. The attach stream can lose the end of
+// the output, and it blocks the program if the reader is slow.
 //
-// To save a container's files, the package freezes the container's cgroup when package savewriter asks for a freeze.
-// For a commit, the cgroup is thawed before the tar is sent. The fence ends a frozen container like any other
-// container. An agent that adopts a frozen container thaws it.
+// While a container's files are being saved, its cgroup is frozen whenever package savewriter asks for that. When the
+// files are saved as an image (a commit), the cgroup is thawed before the tar is sent. A frozen container is still
+// killed when its lease ends, by a separate process called the fence. An agent that adopts a frozen container thaws it.
 package container
 
 import (
@@ -29,32 +31,40 @@ import (
 // Backend controls one container through the engine or OCI runtime that starts it. All operations that are not listed
 // here go through the container's init and its cgroup.
 type Backend interface {
-	// Record returns the backend's part of the container's record. Only Launch may change that part.
+	// Record returns the backend's fields of the Record, with which a restarted agent finds the container again. Only
+	// Launch may change these fields.
 	Record() Record
-	// Launch starts the container's init. mayRun is false only if init has certainly not started.
+	// Launch starts the container with ecs-init as its PID 1. mayRun is false only if the container has certainly not
+	// started.
 	Launch(ctx context.Context) (mayRun bool, err error)
 	// Wait blocks until the container has ended, or until the backend has lost track of it.
 	Wait(ctx context.Context) (code int, err error)
-	// State returns ErrNotFound if the container was removed.
+	// State reports whether the container is running, or how it ended. It returns ErrNotFound if the container was
+	// removed.
 	State(ctx context.Context) (State, error)
-	// Outdated reports whether the machine's settings have changed, so that a new container would differ from this
-	// container.
+	// Outdated reports whether the machine's settings have changed since this container was created, so that a new
+	// container would be set up differently.
 	Outdated() bool
-	// Kill is called when the container could not be killed through its cgroup.
+	// Kill kills the container through the engine or OCI runtime. It is the fallback when killing the container through
+	// its cgroup has failed.
 	Kill(ctx context.Context) error
-	// KilledFromOutside returns the signal that explains the exit code, if someone other than the agent has sent such a
-	// signal. Otherwise it returns 0.
+	// KilledFromOutside checks whether the exit code was caused by a signal from outside the container that the agent
+	// did not send, such as one from "docker kill". It returns that signal, or 0 if there was none.
 	KilledFromOutside(ctx context.Context, code int, reported Reported) (unix.Signal, error)
 	// EndedWithEngine reports whether the program may have ended because the engine stopped.
 	EndedWithEngine(ctx context.Context, e initwire.Exit) bool
-	// LayerSize measures the container's writable layer. It is called if the container's mounts show no absolute path
-	// for that layer, or if the program has exited. upperDir is the relative path that the mounts show, or empty.
+	// LayerSize measures the disk usage of the container's writable layer. It is used when the agent does not know the
+	// layer's absolute path, for example after the program has exited. upperDir is either empty or the layer's path
+	// from the overlay's mount options. That path is relative to Docker's storage directory, because Docker shortens
+	// the mount options if an image has many layers.
 	LayerSize(ctx context.Context, upperDir string) (runtime.Written, error)
-	// Origin describes the container's image. The caller sets the field Included.
+	// Origin describes the image from which the container was started. It leaves the result's field Included unset, for
+	// the caller to fill in.
 	Origin(ctx context.Context) (runtime.Origin, error)
 	// Layers returns the layers of the container's image. root is the overlay that the container has mounted at "/".
 	Layers(ctx context.Context, root mountinfo.Mount) (overlaymount.Layers, error)
-	// CopyOut does what runtime.Container.CopyOut describes.
+	// CopyOut returns a tar of the file or directory at path in the container. runtime.Container.CopyOut has the
+	// details.
 	CopyOut(ctx context.Context, path string) (io.ReadCloser, error)
 	// Remove removes the container in any state.
 	Remove(ctx context.Context) error
@@ -62,22 +72,23 @@ type Backend interface {
 	Close()
 }
 
-// State is what a Backend knows about its container.
+// State says whether a container is running, or how it ended.
 type State struct {
 	Running bool
-	// PID is the process ID of the running init, if the backend knows it.
+	// PID is the process ID on the host of the container's PID 1. It is 0 if the backend does not know the ID.
 	PID       int
 	ExitCode  int
 	OOMKilled bool
 }
 
-// Reported says whether init has reported the start and the exit of its program.
+// Reported says whether ecs-init, the container's PID 1, has told the agent that the program started and that it
+// exited.
 type Reported struct{ Start, Exit bool }
 
 var (
 	// ErrNotFound is returned by Backend.State for a container that was removed.
 	ErrNotFound = errors.New("there is no such container")
-	// ErrSilentInit means that the container runs, but its init did not connect.
+	// ErrSilentInit means that the container is running, but its PID 1 (ecs-init) did not connect to the agent in time.
 	ErrSilentInit = fmt.Errorf("its init did not connect in %s", initTimeout)
 )
 
@@ -87,7 +98,8 @@ type Refused struct{ Err error }
 // Error returns the text of the cause.
 func (r Refused) Error() string { return r.Err.Error() }
 
-// Ended is the result of Backend.Wait. A start also fails with this error if init ends before it has connected.
+// Ended holds the result of Backend.Wait. It is also the error of a start during which the container ends before its
+// PID 1 has connected to the agent.
 type Ended struct {
 	Code int
 	// Err is set if the backend lost track of the container, for example because the engine restarted.

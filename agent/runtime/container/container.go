@@ -23,11 +23,16 @@ import (
 type phase int
 
 const (
-	created      phase = iota
-	starting           // Start is in progress.
-	running            // Init has the start request. The program may have ended since then.
-	refused            // The program was never started and never will be.
-	maybeRunning       // Init has no start request, but the container may be running or may start later.
+	created phase = iota
+	// starting means that Start is in progress.
+	starting
+	// running means that the container's PID 1 has been told to start the program. The program may have ended since.
+	running
+	// refused means that the program was never started and never will be.
+	refused
+	// maybeRunning means that the start failed before the container's PID 1 was told to start the program. The
+	// container itself may be running, or may still start.
+	maybeRunning
 )
 
 var (
@@ -35,9 +40,10 @@ var (
 	errRemoved = errors.New("the container was removed")
 )
 
-// container implements runtime.Container. It is the container of one attempt, or a warm container.
+// container implements runtime.Container. A container either belongs to one attempt (one run of a task) or is warm,
+// which means that it was started in advance and waits for a task.
 type container struct {
-	// The embedded HostFilter is the same object as hosts, and exposes its exported methods.
+	// HostFilter holds the same object as the field hosts. Embedding it gives container that object's exported methods.
 	runtime.HostFilter
 
 	hosts   *hostFilter
@@ -52,22 +58,28 @@ type container struct {
 	pause   *pause
 	rest    rest
 	dir     Dir
-	// warm is nil unless the container was started as a warm container.
+	// warm holds the extra state of a container that was started before it had a task. It is nil for other containers.
 	warm        *warmState
 	starts      *StartQueue
 	startFailed func(error)
-	// life ends when Remove is called or when the Manager's lifetime ends.
+	// life is the context of the container's goroutines. It ends when Remove is called or when the Manager's own
+	// lifetime ends.
 	life *Lifetime
-	// log names the task and the attempt, once the container has an attempt.
+	// log adds the task ID and the attempt number to each message, once the container has been assigned to a task.
 	log *slog.Logger
 
-	// The method assign sets the following fields.
-	request    *initwire.StartRequest // request becomes nil once it has been sent to init.
-	tar        string                 // tar is a copy of runtime.StartRequest.Tar.
-	checkStart func() error           // checkStart is a copy of runtime.StartRequest.CheckStart.
+	// The following fields describe the task. The method assign sets them.
+
+	// request tells the container's PID 1 which program to start. It becomes nil once it has been sent.
+	request *initwire.StartRequest
+	// tar is the path of an archive to unpack in the container before the program starts, or empty.
+	tar string
+	// checkStart may be nil. It is called right before the program starts, and an error from it prevents the start.
+	checkStart func() error
 	stopSignal syscall.Signal
 	resources  task.Resources
-	idle       bool // idle is true if the task has no program of its own (task.Spec.Idle).
+	// idle is true if the task is a sandbox, which has no program of its own (task.Spec.Idle).
+	idle bool
 
 	stopping  atomic.Bool   // stopping is true once Stop has been called.
 	stopped   chan struct{} // stopped is closed by the first Kill or Remove.
@@ -80,7 +92,8 @@ type container struct {
 	}
 }
 
-// assign binds the container to an attempt. request is nil if init already has its start request.
+// assign sets the container up for one run of a task. request is nil for a container that is taken over after a restart
+// of the agent, because its program has already been started.
 func (c *container) assign(o runtime.StartRequest, request *initwire.StartRequest) {
 	c.lease.current, c.checkStart, c.request, c.tar = o.Deadline, o.CheckStart, request, o.Tar
 	if request != nil {
@@ -102,8 +115,9 @@ func (c *container) assign(o runtime.StartRequest, request *initwire.StartReques
 
 // Renew implements runtime.Container.
 func (c *container) Renew(end time.Duration) {
-	// A warm container that was just bound to an attempt is about to get the lease with its start request. Sending the
-	// lease now would only wake init and the fence once more.
+	// Nothing is sent for a pre-started (warm) container that has a task but has not started its program yet. Its start
+	// will deliver the new deadline anyway. Sending the deadline now would only cause an extra wakeup of the two
+	// processes that enforce it.
 	if !c.lease.extend(end) || c.phase() == created && c.warm.isBound() {
 		return
 	}
@@ -142,7 +156,7 @@ func (c *container) Resize(_ context.Context, rows, cols uint16) error {
 // Stop implements runtime.Container.
 func (c *container) Stop(ctx context.Context) error {
 	c.stopping.Store(true)
-	// A frozen program could not use its grace period, so any pause has to end.
+	// Any pause is ended first, because a frozen program could not use its grace period to shut down.
 	c.pause.interrupt(runtime.ErrEnded)
 	return c.Signal(ctx, c.stopSignal)
 }

@@ -20,26 +20,28 @@ import (
 
 const (
 	recordEnd = ".json"
-	// historyEnd is the suffix of the name of a container's savewriter.History. The history is stored beside the
-	// container's directory, so that the container can't access it.
+	// historyEnd is the name suffix of the directory that holds the indexes of a container's earlier saves
+	// (savewriter.History). That directory is kept outside the directory that is mounted in the container, so that the
+	// container can't access it.
 	historyEnd = ".saves"
-	// offlineName is the name of the directory that holds the offlineFiles.
+	// offlineName is the name of the directory that holds the /etc files for containers without a network.
 	offlineName = "offline"
 )
 
-// offlineFiles are the files in /etc of a container without a network. /etc/hosts is not among them, because init
-// writes that file.
+// offlineFiles maps the names of the files that a container without a network gets in /etc to their content. /etc/hosts
+// is not among them, because the container's PID 1 writes that file.
 var offlineFiles = map[string]string{
 	"hostname":    Hostname + "\n",
 	"resolv.conf": "# no network, except for the task's list of hosts if it has one\nnameserver 127.0.0.1\n",
 }
 
-// Dirs is the agent's state directory. Each container has a subdirectory there, which is mounted in the container.
-// Beside each subdirectory is a record file, with which the agent's next process finds the container again.
+// Dirs manages the agent's state directory. Each container has a subdirectory there, which is mounted in the container.
+// Each container also has a record file there, with which a restarted agent finds the container again.
 type Dirs struct {
 	root         string
 	init, helper *program
-	mu           sync.Mutex // mu is held while the offlineFiles are checked and written.
+	// mu is held while the method OfflineFiles checks and writes its files.
+	mu sync.Mutex
 
 	listed struct {
 		sync.Mutex
@@ -47,28 +49,29 @@ type Dirs struct {
 	}
 }
 
-// NewDirs returns the state directory at root, without any I/O. binary is the path of ecs-init,
-// and ecs-helper is expected in the same directory.
+// NewDirs returns a Dirs for the state directory at root. It does not access the disk. binary is the path of ecs-init,
+// and ecs-helper must be in the same directory as ecs-init.
 func NewDirs(root, binary string) *Dirs {
 	return &Dirs{root: root,
-		// Every user may execute init, but not read it. The helper must be readable: with userns-remap, the kernel
-		// would otherwise deny the helper access to its own files in /proc.
+		// All users may execute ecs-init, but only its owner may read it. ecs-helper must be readable by all users.
+		// With Docker's userns-remap, the kernel would otherwise deny the ecs-helper process access to its own entries
+		// in /proc.
 		init:   &program{root: root, source: binary, prefix: "init-", mode: 0o711, role: "the program that is PID 1 of containers"},
 		helper: &program{root: root, source: filepath.Join(filepath.Dir(binary), "ecs-helper"), prefix: "helper-", mode: 0o755, role: "the program that reads and writes files in containers"}}
 }
 
-// Install copies ecs-init into the state directory, so that the containers' directories can hard-link to it. Install
-// returns the path of the copy.
+// Install copies ecs-init into the state directory, and returns the path of the copy. Each container's directory gets a
+// hard link to this copy.
 func (h *Dirs) Install() (string, error) { return h.init.install() }
 
-// HasHelper reports whether ecs-helper is installed. Without ecs-helper, tasks can't accept commands.
+// HasHelper reports whether ecs-helper is installed. Without ecs-helper, users can't run commands in a running task.
 func (h *Dirs) HasHelper() bool {
 	_, err := os.Stat(h.helper.source)
 	return err == nil
 }
 
-// OfflineFiles returns the host paths of the files that a container without a network needs in /etc. For such a
-// container, the engine supplies only some of these files, or none.
+// OfflineFiles writes the files that a container without a network needs in /etc, and returns their paths on the host.
+// The agent has to provide these files, because the container engine does not create them all for such a container.
 func (h *Dirs) OfflineFiles() (files []string, err error) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
@@ -88,16 +91,19 @@ func (h *Dirs) OfflineFiles() (files []string, err error) {
 	return files, nil
 }
 
-// Dir holds the paths of one container's directory and record on the host. The directory is never renamed. The record's
-// name contains the attempt ID. Both names end in the same random number.
+// Dir holds the host paths of one container's directory and record file. The record's name contains the ID of the
+// attempt that the container runs. The directory is never renamed, so its name may contain an older ID. Both names end
+// in the same random number, which shows that they belong together.
 type Dir struct{ Path, record string }
 
-// Plan is what a Driver needs to build a container.
+// Plan holds the information that a Driver needs to build a container.
 type Plan struct {
 	AttemptID task.AttemptID
 	Shape     task.Shape
-	Dir       Dir    // Dir must be mounted in the container at initwire.Dir.
-	Nonce     string // Nonce must be passed to init in its environment.
+	Dir       Dir // Dir must be mounted in the container at initwire.Dir.
+	// Nonce is a random secret with which ecs-init proves its identity to the agent. The Driver must pass it to
+	// ecs-init in the environment.
+	Nonce string
 }
 
 // Plan makes the directory of a new container and hard-links ecs-init into it. Plan also removes the records of earlier
@@ -121,8 +127,8 @@ func (h *Dirs) Plan(t task.AttemptID, s task.Shape) (Plan, error) {
 	return Plan{t, s, Dir{path, path + recordEnd}, rand.Text()}, nil
 }
 
-// assign renames the record of a warm container, so that the name contains attempt t. Like Plan, assign removes the
-// records of earlier containers of the same attempt.
+// assign gives a pre-started (warm) container to attempt t, by renaming the container's record file after t. It also
+// removes the records of any earlier containers of that attempt.
 func (h *Dirs) assign(warm Dir, t task.AttemptID) (Dir, error) {
 	if err := h.forget(t); err != nil {
 		return Dir{}, fmt.Errorf("forget an earlier container: %w", err)
@@ -134,8 +140,8 @@ func (h *Dirs) assign(warm Dir, t task.AttemptID) (Dir, error) {
 	return Dir{warm.Path, to}, nil
 }
 
-// suffixOf returns the random number at the end of a name. A container's directory, record and history all have the
-// same number.
+// suffixOf returns the random number, with its leading dot, from the name of a file or directory in the state
+// directory. All files and directories of one container have the same number.
 func suffixOf(name string) string { return filepath.Ext(withoutEnd(name)) }
 
 func withoutEnd(name string) string {
@@ -144,7 +150,8 @@ func withoutEnd(name string) string {
 
 func (h Dir) history() savewriter.History { return savewriter.History(h.Path + historyEnd) }
 
-// RelatedPaths returns the paths of a container's directory and record, given one of them.
+// RelatedPaths takes the path of a container's directory or record file. It returns the paths of all entries in the
+// state directory that belong to the same container.
 func RelatedPaths(name string) (found []string) {
 	root := filepath.Dir(name)
 	// ReadDir fails if the directory was removed or is on another machine. There are no related paths then.
@@ -157,15 +164,16 @@ func RelatedPaths(name string) (found []string) {
 	return found
 }
 
-// DirPrefix returns the prefix of the names of an attempt's record and directory. A random number follows the prefix,
-// because an attempt can have several containers. The directory of a warm container keeps its original name, and so
-// does not get the attempt's prefix.
+// DirPrefix returns the prefix that the names of an attempt's record file and directory begin with. A random number
+// follows the prefix, because an attempt can have several containers. The directory of a pre-started (warm) container
+// does not have this prefix, because the directory was named before the container had a task.
 func DirPrefix(t task.AttemptID) string { return fmt.Sprintf("%s.%d.%d.", t.Task, t.Attempt, t.Epoch) }
 
-// AttemptIDOfDir parses the name of a directory or record.
+// AttemptIDOfDir returns the attempt ID in the name of a container's directory or record file. ok is false if the name
+// contains no attempt ID.
 func AttemptIDOfDir(name string) (t task.AttemptID, ok bool) {
-	// The parts are the random number, the epoch and the attempt. They are cut from the end of the name, because a task
-	// ID may contain dots.
+	// A name has the form TASK.ATTEMPT.EPOCH.RANDOM. The three numbers are cut off from the end, because the task ID
+	// may itself contain dots.
 	var part [3]string
 	name = withoutEnd(name)
 	for i := range part {
@@ -180,8 +188,9 @@ func AttemptIDOfDir(name string) (t task.AttemptID, ok bool) {
 	return task.AttemptID{Task: task.ID(name), Attempt: attempt, Epoch: epoch}, err1 == nil && err2 == nil
 }
 
-// NamesOf returns the names of an attempt's directories and records in dir, which need not exist. Every start calls
-// NamesOf, so to save time it neither sorts the names nor parses the names of other attempts.
+// NamesOf returns the names of the directories and record files in dir that belong to attempt t. It returns no names if
+// dir does not exist. NamesOf runs at every container start, so it saves time by leaving the names unsorted and by
+// parsing only those with the attempt's prefix.
 func NamesOf(dir string, t task.AttemptID) ([]string, error) {
 	f, err := os.Open(dir)
 	if errors.Is(err, fs.ErrNotExist) {
@@ -210,10 +219,12 @@ func (h *Dirs) Sweep(keep func(task.AttemptID) bool) error {
 		return nil
 	}
 	if err != nil {
-		// An incomplete listing could lack the record that protects a directory from removal.
+		// Nothing is removed after a partial listing. The listing might show a directory but miss the record file that
+		// marks the directory as in use.
 		return err
 	}
-	// claimed is keyed by the random number, because a warm container's directory is not named after its attempt.
+	// claimed holds the random name suffixes of the containers to keep. The suffix is used instead of the attempt ID,
+	// because the directory of a pre-started container is not named after the attempt that the container runs.
 	claimed := map[string]bool{}
 	for _, e := range entries {
 		if t, ok := AttemptIDOfDir(e.Name()); ok && keep(t) {
@@ -228,9 +239,9 @@ func (h *Dirs) Sweep(keep func(task.AttemptID) bool) error {
 	return err
 }
 
-// giveTar makes a tar archive visible in the container. The archive is made readable for all users, because with
-// userns-remap the container's root is not the user of this process. giveTar creates a hard link, so the archive must
-// be on the same file system as the container's directory.
+// giveTar makes the tar archive at path visible in the container, by hard-linking it into the container's directory.
+// The archive must therefore be on the same file system as that directory. The archive is made readable for all users,
+// because with Docker's userns-remap the container's root user is not the user that owns the archive.
 func (h Dir) giveTar(path string) error {
 	to := filepath.Join(h.Path, initwire.Tar)
 	err := os.Chmod(path, 0o644)
@@ -253,7 +264,7 @@ func (h Dir) dropTar() error {
 	return nil
 }
 
-// Remove removes the record and the directories. It is idempotent.
+// Remove removes the container's record file, its directory and the indexes of its saves. It is idempotent.
 func (h Dir) Remove() error {
 	return errors.Join(os.RemoveAll(h.record), os.RemoveAll(h.Path), os.RemoveAll(string(h.history())))
 }

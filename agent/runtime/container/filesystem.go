@@ -18,16 +18,19 @@ import (
 // generated lists the paths that are created anew for every container. They are relative to the container's root.
 var generated = []string{initwire.Dir[1:], ".dockerenv", "dev", "proc", "sys", "etc/hosts", "etc/hostname", "etc/resolv.conf"}
 
-// touched lists the directories that a start modifies, because they contain generated files or initwire.GVisorWorkdir.
+// touched lists the directories that change in every container merely because it starts. /etc gets generated files such
+// as /etc/hosts. Under gVisor, /tmp gets the first working directory of PID 1 (initwire.GVisorWorkdir).
 var touched = []string{"etc", "tmp"}
 
-// fileSystem is the view that a running container has of its files.
+// fileSystem gives access to the files and mounts of a running container, through the /proc entry of one of its
+// processes.
 type fileSystem struct {
-	pid    int // pid identifies a process that has this view.
+	// pid is the ID on the host of a process that sees the container's files.
+	pid    int
 	mounts []mountinfo.Mount
 }
 
-// fileSystem returns the container's view of its files, or runtime.ErrEnded if the container has ended.
+// fileSystem returns the container's files and mounts. It returns runtime.ErrEnded if the container has ended.
 func (p *processes) fileSystem() (fileSystem, error) {
 	pids, err := cgroup.Pids(p.cgroup)
 	if err != nil {
@@ -41,8 +44,8 @@ func (p *processes) fileSystemAmong(pids []int) (fileSystem, error) {
 	if i < 0 {
 		return fileSystem{}, runtime.ErrEnded
 	}
-	// This process sees the same mounts as the program. The program can't create its own mount namespace, because that
-	// needs SYS_ADMIN.
+	// The chosen process sees the same mounts as the task's program. The program can't have its own mount namespace,
+	// because creating one needs the capability SYS_ADMIN.
 	f := fileSystem{pid: pids[i]}
 	text, err := os.ReadFile(f.path("mountinfo"))
 	f.mounts = mountinfo.Parse(string(text))
@@ -60,16 +63,17 @@ func (f fileSystem) rootMount() (root mountinfo.Mount) {
 	return root
 }
 
-// upperDir returns the overlay directory that holds the container's changes. The path may be relative. It is "" if the
-// container's root is not an overlay mount.
+// upperDir returns the overlay directory that holds the container's changes, or "" if the container's root is not an
+// overlay mount. If the image has many layers, Docker makes the path relative to its storage directory.
 func (f fileSystem) upperDir() string { return f.rootMount().Option("upperdir") }
 
-// otherMounts returns the paths of the container's volumes. In foreign it returns the paths that do not belong in a
-// saved image, which are the generated paths and the remaining mounts.
+// otherMounts returns two lists of paths in the container. volumes lists the container's volumes. foreign lists the
+// paths to leave out of a saved image: all mounts other than the root and the volumes, and the files that are created
+// anew for every container.
 func (f fileSystem) otherMounts(dir Dir) (volumes, foreign []string, err error) {
-	// The mount of the container's directory must not be taken for a volume, so it is recognized with os.SameFile. Its
-	// path is unreliable, because a symbolic link in the image can move it away from initwire.Dir. The mount may also
-	// be writable, because gVisor's file server can write to it.
+	// The agent mounts dir in the container, and that mount must not be mistaken for a volume. The mount can't be
+	// recognized by its path, because a symbolic link in the image can redirect the mount point. It can't be recognized
+	// by being read-only either, because it is writable under gVisor. It is therefore recognized with os.SameFile.
 	agents, err := os.Stat(dir.Path)
 	if err != nil {
 		return nil, nil, err
@@ -85,7 +89,7 @@ func (f fileSystem) otherMounts(dir Dir) (volumes, foreign []string, err error) 
 		if top, _, _ := strings.Cut(name, "/"); name == "" || slices.Contains(generated, top) {
 			continue
 		}
-		// If Lstat fails for a writable mount, the mount counts as a volume, and saving the volume reports the error.
+		// A writable mount that can't be inspected counts as a volume, so that the error is reported when it is saved.
 		if info, err := root.Lstat(name); m.Writable && (err != nil || info.IsDir() && !os.SameFile(info, agents)) {
 			volumes = append(volumes, name)
 		} else {
@@ -95,9 +99,11 @@ func (f fileSystem) otherMounts(dir Dir) (volumes, foreign []string, err error) 
 	return volumes, foreign, nil
 }
 
-// owners returns the maps by which the engine's userns-remap shifts the container's user and group IDs.
+// owners returns the mappings between the user and group IDs in the container and those on the host. Both are nil
+// unless the container has its own user namespace, as with Docker's userns-remap.
 func (f fileSystem) owners() (uids, gids savewriter.IDMap, err error) {
-	// On a kernel without user namespaces, both Readlink calls fail, and their empty results are equal.
+	// The errors are ignored. On a kernel without user namespaces both calls return "", which correctly counts as the
+	// same namespace.
 	own, _ := os.Readlink("/proc/self/ns/user")
 	if its, _ := os.Readlink(f.path("ns/user")); its == own {
 		return nil, nil, nil

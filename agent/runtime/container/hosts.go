@@ -11,23 +11,26 @@ import (
 	"ecs/internal/task"
 )
 
-// hostFilter connects a container that has task.NetworkHosts to the proxy that enforces its allowlist. It implements
-// runtime.HostFilter. For other containers, hostFilter does nothing.
+// hostFilter implements runtime.HostFilter. It connects a container to the proxy that enforces the task's allowlist. It
+// does nothing unless the task's network mode is task.NetworkHosts.
 type hostFilter struct {
-	wanted  bool
-	service *allowlist.Service // service is nil if the node offers no network to tasks.
+	wanted bool
+	// service creates the proxy. It is nil if this node gives tasks no network access.
+	service *allowlist.Service
 	procs   *processes
 	life    *Lifetime
 
 	owner   string
 	initial allowlist.State
-	headers *task.Headers // headers are the task's initial headers, or nil for an adopted container.
+	// headers are the initial headers that the proxy adds to the task's requests. The field is nil for a container that
+	// was taken over after a restart of the agent.
+	headers *task.Headers
 	sockets *allowlist.Sockets
 	proxy   atomic.Pointer[allowlist.Proxy]
 }
 
-// openSockets opens the proxy's sockets in the container's network namespace. For a warm container, openSockets is
-// called before the container has a task.
+// openSockets opens the proxy's sockets in the container's network namespace. If the container is started in advance,
+// openSockets is called before the container has a task.
 func (h *hostFilter) openSockets(ctx context.Context, open func(pid int) (*allowlist.Sockets, error)) error {
 	if !h.wanted {
 		return nil
@@ -40,7 +43,8 @@ func (h *hostFilter) openSockets(ctx context.Context, open func(pid int) (*allow
 	if err != nil {
 		return fmt.Errorf("connect the container to its allowlist: %w", err)
 	}
-	if !h.procs.contains(pid) { // The container has ended, and its PID may have been reused.
+	if !h.procs.contains(pid) {
+		// The container has ended. Its PID may have been reused, so the sockets may be in another process's namespace.
 		sockets.Close()
 		return errors.New("the container has ended")
 	}
@@ -49,13 +53,14 @@ func (h *hostFilter) openSockets(ctx context.Context, open func(pid int) (*allow
 	return nil
 }
 
-// serve starts the proxy, which keeps its state in the container's record.
+// serve starts the proxy. The proxy saves its state in the container's record file.
 func (h *hostFilter) serve(dir Dir) {
 	if !h.wanted {
 		return
 	}
 	service, record := h.service, h.procs.record()
-	// Without a service there are no sockets either. The proxy then only keeps the allowlist's state.
+	// A node that gives tasks no network access has no service and opens no sockets. A proxy is still created, but only
+	// to keep the allowlist's state.
 	if service == nil {
 		service = allowlist.NewService(allowlist.Config{})
 	}
@@ -67,8 +72,8 @@ func (h *hostFilter) serve(dir Dir) {
 	h.life.Go(func() { <-h.life.Done(); proxy.Close() })
 }
 
-// prepareHeaders passes the task's headers to the proxy of a new container. It also gives the container the
-// certificates that its programs must trust.
+// prepareHeaders gives the proxy of a new container the headers to add to the task's requests. Adding headers means
+// decrypting TLS, so prepareHeaders also gives the container the certificates that its programs must trust.
 func (h *hostFilter) prepareHeaders(dir Dir) error {
 	if !h.initial.AddsHeaders {
 		return nil
@@ -82,8 +87,8 @@ func (h *hostFilter) prepareHeaders(dir Dir) error {
 	return dir.giveTrust(h.proxy.Load())
 }
 
-// restore applies the allowlist state from the record of an adopted container. saved is nil if the state has never
-// changed.
+// restore applies the allowlist state that was saved in the container's record before the agent restarted. saved is nil
+// if the state has not changed since the task started.
 func (h *hostFilter) restore(saved *allowlist.State) {
 	if saved == nil {
 		return
@@ -94,15 +99,16 @@ func (h *hostFilter) restore(saved *allowlist.State) {
 	}
 }
 
-// reopenSockets opens the proxy's sockets for an adopted container. A failure is only logged, because failing the
-// adoption would lose the task and its files.
+// reopenSockets opens the proxy's sockets again when a restarted agent takes over a running container. A failure is
+// only logged, because giving up on the container would lose the task and its files.
 func (h *hostFilter) reopenSockets(ctx context.Context, log *slog.Logger) {
 	if err := h.openSockets(ctx, allowlist.Reopen); err != nil {
 		log.Error("an adopted task reaches none of its hosts", "err", err)
 	}
 }
 
-// drain is called when the program has ended.
+// drain lets the proxy deliver the program's last data, and then closes the proxy's connections. It is called when the
+// program has ended.
 func (h *hostFilter) drain() {
 	if p := h.proxy.Load(); p != nil {
 		p.Drain()

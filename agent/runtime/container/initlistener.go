@@ -17,20 +17,21 @@ import (
 const (
 	// unreadyEnd is the suffix of the temporary name that a socket has until its permissions are set.
 	unreadyEnd = ".new"
-	// helloTimeout is how long a connected process may take to send its Hello.
+	// helloTimeout is how long a process that has connected may take to send its first message, initwire.Hello.
 	helloTimeout = 5 * time.Second
 )
 
-// initListener accepts the connection of a container's init or helper. The listener is open only while a connection is
-// expected.
+// initListener is the Unix socket on which the agent accepts a connection from ecs-init or ecs-helper in a container.
+// The socket is open only while the agent expects a connection.
 type initListener struct {
 	dir  *os.File
 	name string
 	l    *net.UnixListener
 }
 
-// listenForInit opens the socket in the container's directory. The kernel limits a socket's path to 107 bytes, so the
-// path refers to the directory through its file descriptor in /proc/self/fd.
+// listenForInit opens the socket to which the container's PID 1 connects. path is the container's directory, in which
+// the socket is created. The socket is addressed through /proc/self/fd, because its full path could exceed the kernel's
+// limit of 107 bytes.
 func listenForInit(path string) (*initListener, error) { return listenAt(path, initwire.Socket) }
 
 func listenAt(path, name string) (*initListener, error) {
@@ -76,8 +77,8 @@ func (d *initListener) close() {
 	d.dir.Close()
 }
 
-// accept waits until the container's init has connected and sent its Hello. It returns the connection and the peer's
-// PID on the host. Connections from all other processes are closed.
+// accept waits until the container's PID 1 (ecs-init) has connected and identified itself. It returns the connection
+// and the peer's PID on the host. Connections from all other processes are closed.
 func (d *initListener) accept(ctx context.Context, procs *processes) (*initConn, int, error) {
 	// The callback below uses this copy, because close sets d.l to nil.
 	listener := d.l
@@ -99,9 +100,9 @@ func (d *initListener) accept(ctx context.Context, procs *processes) (*initConn,
 	}
 }
 
-// acceptUnless is like accept, but for an init that may never connect. Each try lasts for the next duration from
-// timeouts. After a failed try, acceptUnless passes the error to giveUp. If giveUp returns an error, acceptUnless
-// returns that error. Otherwise it tries again.
+// acceptUnless calls accept repeatedly, so that the caller can stop waiting for a container that will never connect.
+// timeouts supplies the time limit for each call. After each failed call, acceptUnless passes the error to giveUp. If
+// giveUp returns an error, acceptUnless stops and returns that error.
 func (d *initListener) acceptUnless(ctx context.Context, procs *processes, timeouts wait.Backoff, giveUp func(error) error) (*initConn, error) {
 	for {
 		soon, cancel := context.WithTimeout(ctx, timeouts.Next())
@@ -119,14 +120,15 @@ func (d *initListener) acceptUnless(ctx context.Context, procs *processes, timeo
 	}
 }
 
-// verifyPeer checks, without the engine, that the connected process is the init of this
-// container.
+// verifyPeer checks that the connected process is this container's PID 1 (ecs-init). It does not need to ask the
+// container engine.
 func verifyPeer(conn *net.UnixConn, procs *processes) (*initConn, int, error) {
 	pid, err := PeerPID(conn)
 	if err != nil {
 		return nil, 0, err
 	}
-	// In gVisor one process connects for the whole sandbox, so only the nonce identifies init.
+	// Under gVisor the check for PID 1 is skipped, because one host process makes the connections for all processes in
+	// the container. There, only the secret nonce in the first message proves that the peer is ecs-init.
 	if !procs.contains(pid) || !procs.inGVisor() && !isPID1(pid) {
 		return nil, 0, fmt.Errorf("process %d is not the init of container %s", pid, procs)
 	}

@@ -14,21 +14,24 @@ import (
 )
 
 const (
-	// noLease is how long a container may run if its start request has no lease.
+	// noLease is how long a container may run if its start request sets no deadline.
 	noLease = 365 * 24 * time.Hour
-	// fenceTimeout is how long the fence may take to respond.
+	// fenceTimeout is how long the agent waits for a response from the fence, the separate process that kills
+	// containers at their deadline.
 	fenceTimeout = 5 * time.Second
-	// The lease of a warm container is renewed only in steps of 3 s, so the deadline that the fence has confirmed may
-	// be older than the lease. The program starts without waiting for a new confirmation if two conditions hold: the
-	// confirmed deadline lags by at most fenceLag, and it is at least fencedFor in the future.
+	// fenceLag and fencedFor decide whether a pre-started container may start its program without waiting for the fence
+	// to confirm the latest deadline. The last confirmed deadline must be at most fenceLag earlier than the latest
+	// deadline. It must also be at least fencedFor in the future. Some lag is normal, because the deadline of a
+	// pre-started container is renewed only every 3 s.
 	//
-	// The fence then gets the renewal within a second. If the agent dies in that second, the older deadline stays in
-	// force, and the agent's next process has less time to adopt the program.
+	// If the wait is skipped, the fence gets the latest deadline within a second. Should the agent die in that second,
+	// the earlier deadline stays in force. The restarted agent then has less time to take the container over.
 	fenceLag  = 5 * time.Second
 	fencedFor = 3 * time.Second
 )
 
-// Fence kills containers from outside when their lease is over. fence.Client implements it.
+// Fence is the agent's interface to the fence, a separate process that kills each container whose deadline has passed.
+// fence.Client implements it.
 type Fence interface {
 	Add(ctx context.Context, e fence.Entry) error
 	Holds(id string) time.Duration
@@ -37,17 +40,21 @@ type Fence interface {
 	Kill(ctx context.Context, id string) error
 }
 
-// lease holds the time until which a container may run, and keeps the fence informed of that time.
+// lease holds the time until which a container may run. It passes that time on to the fence, the separate process that
+// kills a container whose time is up.
 type lease struct {
-	procs   *processes
-	fence   Fence                // fence is nil if the node has no fence.
-	current func() time.Duration // current is the attempt's runtime.StartRequest.Deadline, and may be nil.
+	procs *processes
+	// fence is the client for the process that kills containers at their deadline. It is nil if the node does not run
+	// that process.
+	fence Fence
+	// current returns the task's latest deadline (runtime.StartRequest.Deadline). It is nil if there is no deadline.
+	current func() time.Duration
 
 	mu    sync.Mutex
 	until time.Duration
 }
 
-// begin reads the current end of the lease. Later renewals arrive through extend.
+// begin sets the first deadline of the container. The method extend applies later renewals.
 func (l *lease) begin() {
 	if l.current == nil {
 		l.extend(fence.Boottime() + noLease)
@@ -62,8 +69,8 @@ func (l *lease) end() time.Duration {
 	return l.until
 }
 
-// extend moves the end of the lease to a later time, and reports whether the end has moved. It never shortens the
-// lease.
+// extend sets the container's deadline to end if that is later than the current deadline. It reports whether the
+// deadline has changed.
 func (l *lease) extend(end time.Duration) bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -72,7 +79,8 @@ func (l *lease) extend(end time.Duration) bool {
 	return later
 }
 
-// addToFence registers the container with the fence, and waits until the fence has confirmed the deadline.
+// addToFence registers the container with the fence, the process that will kill the container at its deadline. It waits
+// until the fence has confirmed the deadline.
 func (l *lease) addToFence(ctx context.Context) error {
 	if l.fence == nil {
 		return nil
@@ -82,15 +90,16 @@ func (l *lease) addToFence(ctx context.Context) error {
 	return l.fence.Add(ctx, fence.Entry{ID: l.procs.id(), Cgroup: l.procs.cgroup, Deadline: l.end() - task.OuterFenceAhead})
 }
 
-// renewFence sends the fence a new end of the lease without waiting for the response.
+// renewFence sends a new deadline to the fence, the process that enforces deadlines. It does not wait for a response.
 func (l *lease) renewFence(end time.Duration) {
 	if l.fence != nil {
 		l.fence.Renew(l.procs.id(), end-task.OuterFenceAhead)
 	}
 }
 
-// updateFence sends the fence the current lease of a warm container that is about to start its program. It waits for a
-// confirmation only if the deadline that the fence last confirmed is too old.
+// updateFence is called when a pre-started container is about to start its program. It sends the container's current
+// deadline to the fence, the process that enforces deadlines. It waits for a confirmation only if the last confirmed
+// deadline is too far behind the current one, or is about to pass.
 func (l *lease) updateFence(ctx context.Context) error {
 	if l.fence == nil {
 		return nil
@@ -107,15 +116,16 @@ func (l *lease) updateFence(ctx context.Context) error {
 	return err
 }
 
-// killByFence asks the fence to kill the container now, and reports whether no process is left.
+// killByFence asks the fence, the process that enforces deadlines, to kill the container now. It reports whether all
+// processes of the container are gone.
 func (l *lease) killByFence(ctx context.Context) bool {
 	ctx, cancel := context.WithTimeout(ctx, killTimeout)
 	defer cancel()
 	return l.fence != nil && l.fence.Kill(ctx, l.procs.id()) == nil && cgroup.Empty(l.procs.cgroup)
 }
 
-// removeFromFence unregisters an ended container from the fence. A failure does no harm, because the fence then finds
-// nothing to kill at the deadline.
+// removeFromFence tells the fence, the process that enforces deadlines, to forget a container that has ended. A failure
+// does no harm, because the fence then finds nothing to kill at the deadline.
 func (l *lease) removeFromFence(ctx context.Context, log *slog.Logger) {
 	if l.fence == nil || l.procs.cgroup == "" {
 		return

@@ -18,15 +18,15 @@ import (
 )
 
 const (
-	// While a link waits for init to reconnect, it checks whether the container still has processes. The interval
-	// between the checks grows from firstRedial to longestRedial.
+	// While the agent waits for a container's PID 1 to reconnect, it repeatedly checks whether the container still has
+	// processes. The interval between the checks grows from firstRedial to longestRedial.
 	firstRedial   = 5 * time.Millisecond
 	longestRedial = 100 * time.Millisecond
-	// adoptTimeout is how long the init of an adopted container may take to reconnect. Init tries to connect at least
-	// once a second.
+	// adoptTimeout is how long a restarted agent waits for the PID 1 of a running container to reconnect. PID 1 tries
+	// to connect at least once a second.
 	adoptTimeout = 10 * time.Second
-	// adoptCheck replaces firstRedial during an adoption. It is longer, because an agent may adopt a thousand
-	// containers at once.
+	// adoptCheck is the first interval at which a restarted agent checks whether a container that has not reconnected
+	// still has processes. It is longer than firstRedial, because the agent may wait for a thousand containers at once.
 	adoptCheck = 250 * time.Millisecond
 	// stateTimeout is how long the backend may take to say whether the container runs.
 	stateTimeout = 10 * time.Second
@@ -37,46 +37,51 @@ var (
 	errLapsed = errors.New("the container's init did not reconnect before its lease ended")
 )
 
-// link is the conversation with one container's init, over any number of connections. It passes
-// output to the sink and input to init, and collects what init reports.
+// link handles the communication with init, the container's PID 1, and reconnects if the connection breaks. It writes
+// the program's output to the sink, sends the program's input to init, and collects what init reports.
 type link struct {
 	life  *Lifetime
 	procs *processes
 	lease *lease
-	dir   string // dir is the container's directory, which contains the socket for init.
+	// dir is the container's directory on the host. It holds the socket to which init connects.
+	dir string
 
-	// The method assign sets the following fields.
+	// The following fields belong to the task that the container runs. The method assign sets them.
 	sink  runtime.Sink
 	input *input
 	log   *slog.Logger
 
-	// conn is nil while init is not connected.
+	// conn is the current connection to init, the container's PID 1. It is nil while init is not connected.
 	conn   atomic.Pointer[initConn]
 	report initReport
 	// started is closed when init reports the program's start. If init never reports a start, started is closed right
 	// after done.
 	started chan struct{}
-	// done is closed when init has reported everything, or can no longer report anything.
+	// done is closed when init has reported how the program ended, or when the connection to init is lost for good.
 	done chan struct{}
 }
 
-// initReport holds what init has reported. The method follow writes each field once, before it closes link.started or
-// link.done.
+// initReport holds what init, the container's PID 1, has reported about the program. The goroutine that runs
+// link.follow writes the fields before it closes link.started or link.done.
 type initReport struct {
 	started *initwire.Started
 	failed  *initwire.Failed
 	exit    *initwire.Exit
-	at      time.Duration // at is the time when the agent learned of the exit or lost init.
-	lost    error         // lost is the reason why init will report nothing more, or nil.
-	used    task.Usage    // used is the container's resource usage at the time when init was lost.
-	sink    error         // sink is the first error that a write to the sink returned.
+	// at is the time (CLOCK_BOOTTIME) when the agent learned of the program's end or lost the connection to init.
+	at time.Duration
+	// lost is the reason why the agent stopped waiting for init to reconnect, or nil.
+	lost error
+	// used is the container's resource usage at the time when the connection to init broke.
+	used task.Usage
+	// sink is the first error from storing the program's output.
+	sink error
 }
 
 func newLink(life *Lifetime, procs *processes, lease *lease, dir string) *link {
 	return &link{life: life, procs: procs, lease: lease, dir: dir, started: make(chan struct{}), done: make(chan struct{})}
 }
 
-// assign connects the program's streams to an attempt.
+// assign sets where the program's output goes and where its input comes from, once the container has a task.
 func (k *link) assign(o runtime.StartRequest, log *slog.Logger) {
 	k.sink, k.input, k.log = o.Output, newInput(o.Spec.OpenStdin, int64(len(o.Spec.Stdin))), log
 }
@@ -88,7 +93,7 @@ func (k *link) disconnect(l *initConn) {
 	l.close()
 }
 
-// send sends a message to init. If the program has ended, it does nothing.
+// send sends a message to init, the container's PID 1. If the program has ended, send does nothing.
 func (k *link) send(m initwire.Message) error {
 	if wait.IsClosed(k.done) {
 		return nil
@@ -103,8 +108,9 @@ func (k *link) send(m initwire.Message) error {
 	return nil
 }
 
-// follow reads init's messages until init has reported how the program ended, or until init is lost. Only follow writes
-// to the sink.
+// follow reads the messages from init, the container's PID 1, and waits for a new connection if one breaks. It stops
+// reading when init has reported how the program ended, or can no longer reconnect. No other goroutine writes the
+// program's output to the sink.
 func (k *link) follow(l *initConn) {
 	for {
 		err := k.listen(l)
@@ -126,7 +132,8 @@ func (k *link) follow(l *initConn) {
 	}
 	close(k.done)
 	if k.report.started == nil {
-		// started is closed after done, so that Start can see why the program did not start.
+		// The program never started. k.started is closed only after k.done, so that Start finds the reason for the
+		// failure when it wakes up.
 		close(k.started)
 	}
 	if l != nil {
@@ -135,8 +142,8 @@ func (k *link) follow(l *initConn) {
 	}
 }
 
-// listen handles the messages of one connection. It returns nil when init has reported
-// the program's end.
+// listen handles the messages that arrive on one connection. It returns nil when the container has reported the
+// program's end.
 func (k *link) listen(l *initConn) error {
 	unwatch := context.AfterFunc(k.life, func() { l.conn.SetReadDeadline(time.Unix(1, 0)) })
 	defer unwatch()
@@ -152,7 +159,8 @@ func (k *link) listen(l *initConn) error {
 	}
 }
 
-// handleFrame handles one message from init. over is true if the message was init's final report.
+// handleFrame handles one message from the container's PID 1. over is true if the message says that the program has
+// exited or has failed to start.
 func (k *link) handleFrame(l *initConn, f initwire.Frame) (over bool, err error) {
 	switch f.Kind {
 	case initwire.KindStdout:
@@ -186,7 +194,8 @@ func (k *link) handleFrame(l *initConn, f initwire.Frame) (over bool, err error)
 	return false, nil
 }
 
-// writeOutput writes the part of the data that the sink does not have yet.
+// writeOutput writes the program output in frame f to the writer to. *have is the offset in the stream up to which
+// output has already been written. Bytes before that offset are skipped, because output is resent after a reconnect.
 func (k *link) writeOutput(l *initConn, f initwire.Frame, to io.Writer, have *int64) error {
 	offset, data, err := f.Data()
 	if err != nil {
@@ -195,7 +204,7 @@ func (k *link) writeOutput(l *initConn, f initwire.Frame, to io.Writer, have *in
 	skipLost(to, have, offset)
 	if known := *have - offset; known < int64(len(data)) {
 		if _, err := to.Write(data[known:]); err != nil && k.report.sink == nil {
-			// The offset still advances, because the sink counts the bytes even if the write fails.
+			// *have advances despite the error, because the writer also counts the bytes of a failed write.
 			k.report.sink = err
 		}
 		*have += int64(len(data)) - known
@@ -204,8 +213,9 @@ func (k *link) writeOutput(l *initConn, f initwire.Frame, to io.Writer, have *in
 	return nil
 }
 
-// skipLost tells the sink how many bytes it is missing before offset, and advances *have to offset. Bytes are missing
-// if an earlier agent process acknowledged them but could not store them, or if the stored bytes were damaged.
+// skipLost handles a gap in an output stream, between the position *have and the later position offset. It tells the
+// writer how many bytes are missing, and advances *have to offset. A gap arises if the agent acknowledged output before
+// a restart but could not store it, or if the stored output was damaged.
 func skipLost(to io.Writer, have *int64, offset int64) {
 	if gap := offset - *have; gap > 0 {
 		if s, ok := to.(runtime.Skipper); ok {
@@ -215,8 +225,9 @@ func skipLost(to io.Writer, have *int64, offset int64) {
 	}
 }
 
-// awaitReconnect waits until init reconnects. It gives up when the container has no more processes or the lease ends.
-// Renewals during the wait don't count, because a disconnected init does not learn of them.
+// awaitReconnect waits until init, the container's PID 1, reconnects. It gives up when the container has no more
+// processes, or when the container's deadline passes. Extensions of the deadline during the wait are ignored, because a
+// disconnected init does not learn of them.
 func (k *link) awaitReconnect(have, acked initwire.Position, broken error) (*initConn, error) {
 	until := k.lease.end() - task.OuterFenceAhead
 	for {
@@ -256,8 +267,8 @@ func (k *link) reconnect(have, acked initwire.Position, until time.Duration) (*i
 	return l, k.resume(l, have, acked)
 }
 
-// awaitAdoptedInit waits until the init of an adopted container connects. If the container
-// has ended, it completes the report and returns neither a connection nor an error.
+// awaitAdoptedInit waits until the PID 1 of a container reconnects after a restart of the agent. If the container has
+// ended, awaitAdoptedInit records that in k.report and returns nil, nil.
 func (k *link) awaitAdoptedInit(ctx context.Context) (*initConn, error) {
 	ctx, cancel := context.WithTimeoutCause(ctx, adoptTimeout, fmt.Errorf("its init did not reconnect within %s", adoptTimeout))
 	defer cancel()
@@ -283,8 +294,8 @@ func (k *link) awaitAdoptedInit(ctx context.Context) (*initConn, error) {
 	return nil, nil
 }
 
-// resume continues the conversation on a new connection. Init resends all unacknowledged output, which it keeps because
-// a later agent process may need it.
+// resume continues the communication with init, the container's PID 1, on a new connection. Init resends all output
+// that the agent has not acknowledged. Init keeps that output because the agent may need it again after a restart.
 func (k *link) resume(l *initConn, have, acked initwire.Position) error {
 	if err := l.begin(k.life, acked); err != nil {
 		l.close()
@@ -297,14 +308,14 @@ func (k *link) resume(l *initConn, have, acked initwire.Position) error {
 		k.disconnect(l)
 		return err
 	}
-	// Lost output is reported now, because the program may write nothing more that would reveal the gap. This step
-	// comes last: after an error, the next try starts from the same position and would count the gap again.
+	// Gaps in the output are reported now, because the program may never write the further output that would reveal
+	// them. This must be the last step. If a later step failed, the next reconnect would report the same gaps again.
 	skipLost(k.sink.Stdout, &l.have.Stdout, l.hello.Stdout)
 	skipLost(k.sink.Stderr, &l.have.Stderr, l.hello.Stderr)
 	return nil
 }
 
-// lostCause returns the reason why init will not reconnect, or nil if init may still reconnect.
+// lostCause returns the reason why the container's PID 1 will never reconnect, or nil if it still may.
 func (k *link) lostCause(until time.Duration) error {
 	if cause := context.Cause(k.life); cause != nil {
 		return cause
