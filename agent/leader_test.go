@@ -27,8 +27,8 @@ import (
 
 const rpcPort = 7448
 
-// cluster simulates three control nodes, of which one leads, an agent with its engine, and the network between them.
-// Everything runs in a synctest bubble.
+// cluster simulates an agent with its container engine, three control nodes, and the network between them. One of the
+// control nodes is the leader. Everything runs on the fake clock of package synctest.
 type cluster struct {
 	t       *testing.T
 	net     *memnet.Net
@@ -40,28 +40,31 @@ type cluster struct {
 	agent   *Agent
 	servers map[string]*grpc.Server
 
-	skew      atomic.Int64 // skew is how far the lease's clock is ahead of the test's clock.
+	// skew is the time in nanoseconds by which the agent's clock (Config.Now) is ahead of the test's clock.
+	skew      atomic.Int64
 	freeSpace atomic.Pointer[func() int64]
 	cancel    context.CancelFunc
 	kill      context.CancelCauseFunc
 	ended     chan struct{}
 	err       error
 
-	mu        sync.Mutex
-	leader    string // leader is a name such as "c1", or "" while no node leads.
-	believed  string // The control nodes that do not lead redirect the agent to this node.
-	term      uint64
-	epoch     uint64 // epoch identifies the agent's current registration.
-	expired   bool   // The current epoch has ended.
-	mute      bool   // The leader does not respond to heartbeats.
-	noAcks    bool   // The leader does not acknowledge statuses.
-	stale     bool   // The leader acknowledges statuses as stale.
-	refuse    string // If refuse is set, the leader refuses registrations with this reason.
-	forget    []task.AttemptID
-	hellos    []hello
-	visits    []string // visits lists the control nodes to which the agent has opened a stream.
-	beats     []*ecsv1.Heartbeat
-	warm      map[uint64]int // warm holds the counts of warm containers that the agent has reported.
+	mu       sync.Mutex
+	leader   string // leader is the name of the leading control node, such as "c1", or "" if there is none.
+	believed string // believed is the node to which the other control nodes redirect the agent.
+	term     uint64
+	epoch    uint64 // epoch is the number that the leader has given to the agent's current registration.
+	expired  bool   // If expired is set, the leader treats the agent's current registration as ended.
+	mute     bool   // If mute is set, the leader does not respond to heartbeats.
+	noAcks   bool   // If noAcks is set, the leader does not acknowledge the status reports of attempts.
+	stale    bool   // If stale is set, the leader answers each status report by saying that the attempt is obsolete.
+	refuse   string // If refuse is set, the leader refuses registrations with this reason.
+	forget   []task.AttemptID
+	hellos   []hello
+	visits   []string // visits lists the control nodes to which the agent has opened a stream.
+	beats    []*ecsv1.Heartbeat
+	// warm holds how many warm (started in advance) containers the agent has reported. The key is the hash of the
+	// containers' settings.
+	warm      map[uint64]int
 	drain     bool
 	prewarms  []*ecsv1.Wish
 	statuses  []status
@@ -69,12 +72,13 @@ type cluster struct {
 	broken    int // broken counts the streams that have ended with an error.
 	line      rpc.Sessions_SessionServer
 	sending   sync.Mutex
-	lateTerms bool // The leader puts an earlier term into each Welcome.
+	lateTerms bool // If lateTerms is set, the leader answers a Hello with an outdated Raft term.
 
-	slowWelcome time.Duration // slowWelcome delays the response to a Hello.
-	// If strict is set, the leader never renews a lease that has expired by its own clock.
+	slowWelcome time.Duration // slowWelcome is how long the leader waits before it answers the agent's Hello message.
+	// If strict is set, the leader ends the agent's registration when the leader's last answer to the agent is older
+	// than the lease, which is the time for which tasks may run without contact.
 	strict   bool
-	answered map[uint64]time.Time // answered holds the time of the leader's last response in each epoch.
+	answered map[uint64]time.Time // answered holds when the leader last answered the agent, for each registration.
 	onHello  func(hello)          // onHello is called with every Hello that the leader receives.
 }
 
@@ -94,14 +98,14 @@ type status struct {
 	timings   task.Timings
 }
 
-// inBubble runs a test with an agent in a synctest bubble. When the test begins, the agent is idle, and it has
-// connected to the leader if that is possible. The test fails if a goroutine is still running at its end.
+// inBubble runs a test against a simulated cluster, on the fake clock of package synctest. The test begins once the
+// agent is idle and, if a leader is reachable, connected. The test fails if it leaves a goroutine running.
 func inBubble(t *testing.T, test func(c *cluster), options ...func(*Config)) {
 	t.Helper()
 	inBubbleAfter(t, func(*cluster) {}, test, options...)
 }
 
-// inBubbleAfter is like inBubble, and calls prepare before the agent starts.
+// inBubbleAfter runs a test against a simulated cluster, as inBubble does. It calls prepare before the agent starts.
 func inBubbleAfter(t *testing.T, prepare, test func(c *cluster), options ...func(*Config)) {
 	t.Helper()
 	dir := t.TempDir()
@@ -214,13 +218,13 @@ func (c *cluster) until(what string, limit time.Duration, holds func() bool) {
 	}
 }
 
-// connected waits until the agent has a session.
+// connected waits until the agent has an open stream to the leader.
 func (c *cluster) connected(limit time.Duration) {
 	c.t.Helper()
 	c.until("a session", limit, func() bool { return c.line != nil })
 }
 
-// pause advances the lease's clock, as if the process had been paused for that long.
+// pause moves the agent's clock forward by d, as if the agent's process had been suspended for that long.
 func (c *cluster) pause(d time.Duration) { c.skew.Add(int64(d)) }
 
 // settings calls change under the cluster's lock, so that a test can alter the leader's behaviour.
@@ -241,7 +245,8 @@ func (c *cluster) seen(read func()) {
 
 func (c *cluster) now() time.Time { return time.Now() }
 
-// assign gives the agent an attempt of the current epoch.
+// assign sends the agent the first attempt of a task, under the agent's current registration. It returns the
+// attempt's id.
 func (c *cluster) assign(id string, spec task.Spec) task.AttemptID {
 	c.t.Helper()
 	c.connected(10 * time.Second)
@@ -267,7 +272,8 @@ func (c *cluster) stopTask(tok task.AttemptID, grace time.Duration) {
 		Token: wire.FromAttemptID(tok), Outcome: string(task.Cancelled), Grace: int64(grace)}}})
 }
 
-// say sends a message to the agent on the open session, with the current term and epoch.
+// say sends a message from the leader to the agent. It fills in the leader's Raft term and the number of the agent's
+// registration (the epoch).
 func (c *cluster) say(m *ecsv1.ControlMessage) {
 	c.mu.Lock()
 	line := c.line
@@ -312,7 +318,7 @@ func (c *cluster) results(tok task.AttemptID) (n int) {
 	return n
 }
 
-// helloNumber waits for the nth Hello and returns it. The first Hello has the number 1.
+// helloNumber waits for the agent's nth Hello, which is the message that opens a session. n counts from 1.
 func (c *cluster) helloNumber(n int, limit time.Duration) hello {
 	c.t.Helper()
 	c.until(fmt.Sprintf("hello number %d", n), limit, func() bool { return len(c.hellos) >= n })

@@ -21,7 +21,8 @@ import (
 	"ecs/internal/telemetry"
 )
 
-// inRestarts runs a test with an agent on a fake engine. The engine keeps running when the agent is killed.
+// inRestarts runs a test in which the agent can be killed and restarted. The agent uses a fake container engine, which
+// keeps running when the agent is killed.
 func inRestarts(t *testing.T, test func(c *cluster, engine *fake.Engine), options ...func(*Config)) {
 	t.Helper()
 	dir := t.TempDir()
@@ -53,13 +54,14 @@ func (c *cluster) killAgent(engine *fake.Engine) {
 	synctest.Wait()
 }
 
-// restart starts the next agent process.
+// restart starts a new agent with the data directory and the container engine of the previous agent.
 func (c *cluster) restart(engine *fake.Engine) { c.restartOn(engine.For("n1")) }
 
 func (c *cluster) restartOn(r runtime.Runtime) {
 	c.cfg.Runtime = r
 	c.install()
-	// The old session is cleared before the next agent runs, so that the new agent's session is not overwritten.
+	// c.line still holds the killed agent's stream to the leader. It is cleared before the new agent runs, because
+	// clearing it later could erase the new agent's stream.
 	c.settings(func() { c.line = nil })
 	c.run()
 }
@@ -94,9 +96,9 @@ func TestAgentKilledInAnyPhaseGivesOneResult(t *testing.T) {
 	const pullFor, createFor, startFor, runFor = time.Minute, 2 * time.Second, 2 * time.Second, 20 * time.Second
 	for _, tc := range []struct {
 		phase string
-		at    time.Duration // The agent is killed this long after the assignment.
-		again bool          // The program has not started by then, so the leader assigns the attempt again.
-		mute  bool          // The leader acknowledges no results before the kill.
+		at    time.Duration // at is the time from the task's assignment until the agent is killed.
+		again bool          // again means that the program has not started by the kill, so the test assigns it again.
+		mute  bool          // mute means that the leader acknowledges no results before the kill.
 	}{
 		{phase: "pulling", at: pullFor / 2, again: true},
 		{phase: "creating", at: pullFor + createFor/2, again: true},
@@ -163,11 +165,13 @@ func TestNoByteIsLostOrDoubledOverRestarts(t *testing.T) {
 		t.Run(fmt.Sprint(max), func(t *testing.T) {
 			inRestarts(t, func(c *cluster, engine *fake.Engine) {
 				c.connected(5 * time.Second)
-				// A contact at time 0 counts as no contact, and the next agent would have no lease to resume.
+				// The agent's clock starts at 0, and 0 also means "never heard from the leader". The sleep lets a later
+				// heartbeat be answered, so that the restarted agent can continue the task.
 				time.Sleep(2 * time.Second)
 				tok := c.assign("t1", task.Spec{Image: "i", Command: append(slices.Clone(script), "exit", "0"), MaxOutput: int64(max)})
 				for i := range 6 {
-					// The first agent is killed early, while it has the output only in memory.
+					// The first round skips the sleep, so that the agent is killed before it has written the program's
+					// output to disk.
 					if i > 0 {
 						time.Sleep(2 * time.Second)
 					}
@@ -190,9 +194,10 @@ func TestNoByteIsLostOrDoubledOverRestarts(t *testing.T) {
 	}
 }
 
-// After a restart, the agent sweeps the spool right after it has started the runners. The Go scheduler decides how many
-// runners have reopened their output by then, so this test uses many attempts. Each attempt has more output than the
-// engine can send again.
+// A restarted agent begins to take over the running attempts, and right after that deletes the unneeded output files.
+// The deletion must spare the files of attempts that have not reopened their output yet. The test uses many attempts to
+// make that race likely. Each attempt prints more than its container can send again, so a deleted file shows as lost
+// output.
 func TestSweepAfterARestartSparesWhatIsAboutToBeTakenUp(t *testing.T) {
 	inRestarts(t, func(c *cluster, engine *fake.Engine) {
 		c.connected(5 * time.Second)
@@ -223,7 +228,8 @@ func TestProgramEndsByItsLeaseWithoutAnAgent(t *testing.T) {
 	inRestarts(t, func(c *cluster, engine *fake.Engine) {
 		short := c.assign("short", command("sleep 1h"))
 		long := c.assign("long", withLease(command("sleep 40s;exit 4"), time.Minute))
-		time.Sleep(25 * time.Second) // In this time, the leases have to be renewed several times.
+		// During this sleep, the agent has to renew the tasks' leases (their permission to keep running) several times.
+		time.Sleep(25 * time.Second)
 		epoch := c.epoch
 		c.killAgent(engine)
 		killed := c.now()
@@ -304,7 +310,8 @@ func TestContainerThatSaysItsLeaseIsOverIsAbandoned(t *testing.T) {
 		tok := c.assign("t1", command("sleep 1h"))
 		other := c.assign("t2", command("sleep 20s;exit 2"))
 		time.Sleep(time.Second)
-		// The container gets no more renewals of its lease, as if its clock differed from the agent's clock.
+		// The fake engine now ignores the renewals of this container's lease (its permission to keep running). The
+		// container therefore ends itself, as it would if its clock differed from the agent's.
 		engine.Forget(tok)
 		h := c.helloNumber(2, 15*time.Second)
 		if h.epoch != 0 || has(h.running, tok) || !has(h.running, other) {
@@ -321,7 +328,8 @@ func TestStopOutlivesTheAgentThatWasAsked(t *testing.T) {
 	inRestarts(t, func(c *cluster, engine *fake.Engine) {
 		tok := c.assign("t1", command("sleep 1h"))
 		time.Sleep(time.Second)
-		engine.SlowKill(time.Hour, 1) // The slow kill lets the agent die while it is still killing the container.
+		// Killing the container now takes an hour, so that the agent dies before it has finished the kill.
+		engine.SlowKill(time.Hour, 1)
 		c.cancelTask(tok)
 		time.Sleep(10 * time.Millisecond)
 		c.killAgent(engine)
@@ -381,7 +389,8 @@ func TestContainerThatVanishedMeanwhileIsInterrupted(t *testing.T) {
 func TestOutputIsSecuredBeforeItsContainerIsEnded(t *testing.T) {
 	inRestarts(t, func(c *cluster, engine *fake.Engine) {
 		c.connected(5 * time.Second)
-		// A contact at time 0 counts as no contact, and the next agent would have no lease to resume.
+		// The agent's clock starts at 0, and 0 also means "never heard from the leader". The sleep lets a later
+		// heartbeat be answered, so that the restarted agent can continue the task.
 		time.Sleep(2 * time.Second)
 		tok := c.assign("t1", command("echo out;sleep 1h"))
 		time.Sleep(runningAfter / 2)
@@ -428,7 +437,8 @@ func TestUnfitForAReasonFromOutsideIsTold(t *testing.T) {
 		for _, want := range []string{"the fence is gone", "the fence is gone", "", "still"} {
 			c.seen(func() {
 				if want == last() && want != "" {
-					// The agent must keep reporting the first text, because each change would cost a Raft commit.
+					// The node stays unhealthy, and only the wording of the reason changes. The agent must keep
+					// reporting the first wording, because the leader writes each change to the Raft log.
 					why.Store("another text for the same reason")
 				} else {
 					why.Store(want)

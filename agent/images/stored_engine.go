@@ -15,12 +15,12 @@ import (
 	ecsv1 "ecs/proto/ecs/v1"
 )
 
-// loadGrace is how long the engine may continue a load after the download was cancelled. stopGrace is how long the
-// engine may continue a load after the agent was told to stop.
+// loadGrace is how long Docker may continue to load an image after the image's download was cancelled. stopGrace is how
+// long Docker may continue to load an image after the agent was told to stop.
 const loadGrace, stopGrace = 10 * time.Minute, 5 * time.Second
 
-// loadIntoEngine downloads a stored image and loads it into the engine. It takes the place of unpack for a container
-// that the engine starts.
+// loadIntoEngine downloads an image from the cluster's own image store and loads it into Docker. It is used for
+// containers that Docker starts. For containers that the agent starts itself, the method unpack is used instead.
 func (s *storedImages) loadIntoEngine(ctx context.Context, q Request, m *ecsv1.ImageManifest, base runtime.Origin, persist func()) (image runtime.StoredImage, fetched int64, err error) {
 	engine, err := s.cfg.Store.PullSettings(ctx)
 	if err != nil {
@@ -31,7 +31,8 @@ func (s *storedImages) loadIntoEngine(ctx context.Context, q Request, m *ecsv1.I
 			l.Digest = l.GetDiffId()
 		}
 	}
-	// Images with the same base wait for each other, because the engine reuses only the layers of complete images.
+	// Images with the same lowest layer are loaded one after the other. Docker reuses a layer only from an image that
+	// is completely loaded, so parallel loads would each download the shared layers.
 	release, err := s.unpacker.claims.Await(ctx, m.GetLayers()[0].GetId())
 	if err != nil {
 		return image, 0, err
@@ -46,12 +47,14 @@ func (s *storedImages) loadIntoEngine(ctx context.Context, q Request, m *ecsv1.I
 	began, has := time.Now(), s.loaded.begin(q.Key, q.Owner, m.GetLayers(), base.DiffIDs)
 	defer func() { s.loaded.end(q.Key, q.Ref, err == nil) }()
 	if has.layers > 0 && has.layers >= len(m.GetLayers())-1 {
-		// At most the top layer is new. Other images rarely share a top layer, so they need not wait for this load.
+		// Docker lacks at most the top layer, which other images rarely share. Their loads therefore need not wait for
+		// this one.
 		release()
 	}
 	fetched, err = s.load(ctx, q, m, has)
 	if errors.As(err, new(loadError)) && has.layers > 0 && ctx.Err() == nil {
-		// Somebody may have removed the reused layers from the engine, so the second try sends all layers.
+		// The first try left out the layers that Docker seemed to have. Somebody may have removed those layers from
+		// Docker, so the second try sends all layers.
 		s.loaded.borrowNothing(q.Key)
 		fetched, err = s.load(ctx, q, m, reuse{})
 	}
@@ -66,7 +69,8 @@ func (s *storedImages) loadIntoEngine(ctx context.Context, q Request, m *ecsv1.I
 	return image, fetched, nil
 }
 
-// loadError means that the engine has refused an archive, either after receiving all of it or by no longer reading it.
+// loadError means that Docker has refused an image archive. Docker has either read the whole archive and rejected it,
+// or has stopped reading it.
 type loadError struct{ error }
 
 func (e loadError) Unwrap() error { return e.error }
@@ -86,10 +90,12 @@ func (s *storedImages) load(ctx context.Context, q Request, m *ecsv1.ImageManife
 	})
 }
 
-// send does the work of load once the disk space is reserved.
+// send downloads the layers that Docker lacks, and streams them to Docker as an image archive. The caller must already
+// have reserved the disk space.
 //
-// If the download fails or its context ends, the archive ends early, and the engine refuses it. The request to the
-// engine is cancelled only as a last resort, because the containerd image store keeps the files of a cancelled load for
+// If the download fails or is cancelled, send cuts the archive short, so that Docker refuses it. send cancels the
+// request to Docker only as a last resort. Docker's containerd image store keeps the files of a cancelled request for
+// 24 hours, and pruning does not free them.
 // 24 hours, and no prune frees them.
 func (s *storedImages) send(download context.Context, key task.ImageKey, m *ecsv1.ImageManifest, has reuse, sent *counter) error {
 	ctx, cancel := context.WithCancel(s.aborted)
@@ -116,7 +122,8 @@ func (s *storedImages) send(download context.Context, key task.ImageKey, m *ecsv
 	return nil
 }
 
-// copyLayer downloads a layer and writes it in the form that its digest describes, which is either compressed or plain.
+// copyLayer downloads a compressed layer and writes it to the writer to. It decompresses the layer on the way if the
+// layer's Digest is that of the uncompressed tar.
 func (s *storedImages) copyLayer(ctx context.Context, to io.Writer, l *ecsv1.ImageManifest_Layer, sent *counter) error {
 	download := func(to io.Writer) error { return s.cfg.Stored.Blobs.Copy(ctx, io.MultiWriter(to, sent), l.GetId()) }
 	if !isPlain(l) {

@@ -27,8 +27,9 @@ import (
 
 const halfALayer = 100 << 20
 
-// interruptedSource sends only half of a layer on each try. During the first try, the disk runs short. During the
-// second try, the rest of the layer is reported as lost. Later tries hang until their context ends.
+// interruptedSource is a fake source of image layers whose downloads always stop halfway. During the first download,
+// the method free reports a full disk. The second download fails with blobs.ErrLost. Later downloads hang until their
+// context ends.
 type interruptedSource struct {
 	Blobs
 	tries atomic.Int32
@@ -75,7 +76,8 @@ func TestAnInterruptedLoadLeavesNothingOnTheDisk(t *testing.T) {
 				t.Fatal(err)
 			}
 			defer c.Close()
-			// containerd collects no garbage until it has stored its first blob.
+			// An image is loaded first, because containerd's garbage collector does not run until containerd has stored
+			// some data.
 			if err := testimages.Ensure(t.Context(), c); err != nil {
 				t.Fatal(err)
 			}

@@ -25,8 +25,9 @@ import (
 	ecsv1 "ecs/proto/ecs/v1"
 )
 
-// storedBench simulates the control nodes and the engine. The key of an image has one letter for each layer. Each layer
-// unpacks to 1 GiB and takes a second to fetch.
+// storedBench is a test fixture that simulates Docker and the control nodes, which serve images. Each letter in the key
+// of an image stands for one layer, so the image "ab" has the layers a and b. Each layer unpacks to 1 GiB and takes a
+// second to fetch.
 type storedBench struct {
 	*Images
 	*store
@@ -34,12 +35,12 @@ type storedBench struct {
 	t     *testing.T
 	cfg   Config
 	stop  func()
-	owner string // get sends its requests as this owner.
+	owner string // owner is the owner in whose name the method get requests images.
 
 	// The following fields are guarded by store.mu.
 	running map[string][]string
 	fetched string
-	removed []string // removed lists the blobs that the cluster no longer has.
+	removed []string // removed lists the ids of the images and layers that the cluster no longer has.
 	spare   int64
 }
 
@@ -112,8 +113,8 @@ func (b *storedBench) Existing(_ context.Context, ids []string) (existing []stri
 	return existing, nil
 }
 
-// load simulates the engine's load. It accepts an archive if each layer is either in the archive, or in an image on the
-// engine that has the same layers below that layer.
+// load simulates `docker load`. The archive may leave out a layer only if a loaded image already has that layer, on top
+// of the same lower layers. Otherwise load fails.
 func (b *storedBench) load(_ context.Context, archive io.Reader) error {
 	var manifest []struct{ RepoTags, Layers []string }
 	has := map[string]bool{}
@@ -146,7 +147,8 @@ func (b *storedBench) get(ctx context.Context, key string) error {
 	return err
 }
 
-// want requests an image, and checks which layers were fetched since the last call of want.
+// want requests the image with the given key. It then checks that fetched lists exactly the layers that were downloaded
+// since the previous call of want.
 func (b *storedBench) want(key, fetched string) {
 	b.t.Helper()
 	err, got := b.get(b.t.Context(), key), ""
@@ -183,7 +185,9 @@ func TestImagesLeaveTheEngineWithTheirRecords(t *testing.T) {
 			b.removed, b.tags = []string{"ab", "b", "xy", "x", "y"}, []string{"ecs.internal/a:unrecorded"}
 			b.images[b.tags[0]] = runtime.StoredImage{}
 		})
-		b.after(time.Hour, "ab") // The image ab stays, because the cluster still has its layer a in a newer image.
+		// The cluster has deleted both images, but still has layer a. The node keeps image ab so that a later image can
+		// reuse that layer.
+		b.after(time.Hour, "ab")
 		if present := slices.DeleteFunc(b.Present(b.t.Context()), task.IsStoredLayerRef); len(present) > 0 {
 			b.t.Errorf("got %q as present, want neither removed images nor tags", present)
 		}
@@ -199,7 +203,8 @@ func TestStoredImagesGiveWayToTheLimitAndTheDisk(t *testing.T) {
 		b.want("ABCDEFGHIJ", "ABCDEFGHIJ")
 		b.want("abcdefghi", "abcdefghi")
 		b.want("abcdefghij", "j")
-		b.after(time.Hour, "ABCDEFGHIJ abcdefghi abcdefghij") // All images fit, because shared layers count once.
+		// All three images fit into the cache of 20 GiB, because a shared layer counts only once.
+		b.after(time.Hour, "ABCDEFGHIJ abcdefghi abcdefghij")
 		b.want("x", "x")
 		b.after(time.Hour, "abcdefghi abcdefghij x")
 		b.with(func() { b.spare = 6 << 30 })
@@ -209,7 +214,7 @@ func TestStoredImagesGiveWayToTheLimitAndTheDisk(t *testing.T) {
 		b.want("y", "y")
 		b.after(time.Hour, "abcdefghij x y")
 		b.with(func() { b.spare = 4 << 30 })
-		b.after(time.Hour, "y") // Idle images are removed until a sixth of the disk is free.
+		b.after(time.Hour, "y") // Unused images are removed until a sixth of the disk is free.
 	})
 }
 
@@ -275,11 +280,14 @@ func TestADownloadOutlivesItsCallerUntilItsTimeLimit(t *testing.T) {
 		}
 		giveUp("abc", time.Minute)
 		giveUp("slow", 2*time.Second)
-		giveUp("queued", time.Minute) // This download never begins, because the owner already runs two.
+		// This third download never begins, because an owner may run only two downloads at a time.
+		giveUp("queued", time.Minute)
 		b.after(time.Minute, "abc")
 		b.with(func() { b.fetched = "" })
 		giveUp("next", 2*time.Second)
-		b.want("next", "next") // This request joins the download, which then outlasts the first caller's time limit.
+		// This request joins the running download, so the download continues past the first caller's limit of 2
+		// seconds.
+		b.want("next", "next")
 		giveUp("stopped", time.Minute)
 		b.stop()
 		b.after(time.Minute, "abc next")

@@ -7,8 +7,8 @@ import (
 	"ecs/internal/task"
 )
 
-// adoptTags finds the images that an earlier process has loaded into the engine but has not recorded. It adds them to
-// the inventory, so that they will be removed.
+// adoptTags finds the images that an earlier agent process has loaded into Docker but has not recorded. It adds them to
+// the list s.loaded, so that removeObsolete removes them. It returns false if Docker could not list its images.
 func (s *storedImages) adoptTags(ctx context.Context) (ok bool) {
 	tags, err := s.cfg.Store.List(ctx)
 	for _, tag := range tags {
@@ -49,8 +49,8 @@ func (s *storedImages) forget(name string) {
 	s.loaded.forget(task.ImageKey(strings.TrimPrefix(name, s.tag(""))))
 }
 
-// goneBlobs asks the cluster about the blobs with the given ids, and returns the blobs that it no longer has. ok is
-// false if ids is empty or the request has failed.
+// goneBlobs asks the cluster about the given ids of images and layers, and returns the ids that the cluster no longer
+// has. ok is false if ids is empty or the request has failed.
 func (c *Config) goneBlobs(ctx context.Context, ids []string) (gone map[string]bool, ok bool) {
 	if len(ids) == 0 {
 		return nil, false

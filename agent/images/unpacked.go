@@ -10,15 +10,17 @@ import (
 	"ecs/internal/task"
 )
 
-// unpackedImages implements imageSet for the node's unpackstore.Store. The name of an image in this set is its id in
-// the store.
+// unpackedImages implements imageSet for the images that the agent has unpacked itself, without Docker. The methods of
+// imageSet identify each of these images by its id in the unpackstore.Store.
 type unpackedImages struct {
 	store     *unpackstore.Store
 	cfg       Config
 	collector *collector
-	gone      func(name string) // gone is called with the repository@digest or key of each removed image.
-	// obsolete holds the ids of the images that the cluster no longer has. When such an image is removed, the layers
-	// that the cluster still has are kept, because the image's successor may need them.
+	// gone is called after each removal of an image. name is repository@digest for an image from a registry, and the
+	// image's key for an image from the cluster's own store.
+	gone func(name string)
+	// obsolete holds the ids of the images that the cluster no longer has. Removing such an image keeps those of its
+	// layers that the cluster still has, because a newer version of the image may need them.
 	obsolete sync.Map
 }
 
@@ -63,7 +65,8 @@ func (u *unpackedImages) has(matches func(unpackstore.Image) bool) bool {
 	return slices.ContainsFunc(u.store.List(), func(item unpackstore.Item) bool { return !item.Useless && matches(item.Image) })
 }
 
-// refs returns the entries for Images.Present.
+// refs returns the references of the usable images and layers on the node. Images.Present reports these references, so
+// that tasks are placed on nodes that already have their image.
 func (u *unpackedImages) refs() (all []string) {
 	for _, item := range u.store.List() {
 		if _, obsolete := u.obsolete.Load(item.ID); !item.Useless && !obsolete {
@@ -74,7 +77,7 @@ func (u *unpackedImages) refs() (all []string) {
 	return all
 }
 
-// removeObsolete removes the stored images and layers that the cluster no longer has.
+// removeObsolete removes the node's copies of the images and layers that were deleted from the cluster's own store.
 func (u *unpackedImages) removeObsolete(ctx context.Context) {
 	c := u.collector
 	stored := slices.DeleteFunc(u.store.List(), func(item unpackstore.Item) bool { return item.Name == "" || item.Repository != "" })
@@ -99,8 +102,8 @@ func (u *unpackedImages) removeObsolete(ctx context.Context) {
 	}
 }
 
-// removeUseless removes the images and layers that are damaged or incomplete. It also removes the layers that belong to
-// no image and have been unused for keepReplaced.
+// removeUseless removes the images and layers that are damaged or incomplete. It also removes each layer that belongs
+// to no image and has been unused for longer than keepReplaced.
 func (u *unpackedImages) removeUseless(ctx context.Context) {
 	c := u.collector
 	u.store.Retire(c.damage.DamagedDirs()...)

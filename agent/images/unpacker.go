@@ -21,34 +21,37 @@ import (
 	"ecs/internal/task"
 )
 
-// A download unpacks one layer per core at a time, but the number of layers stays within these bounds. Unpacking a
-// layer needs about 25 MiB of memory.
+// The download of an image unpacks as many layers in parallel as the node has CPU cores, but within these two bounds.
+// Unpacking one layer needs about 25 MiB of memory.
 const leastLayersAtOnce, mostLayersAtOnce = 3, 8
 
-// Direct is a runtime that can start containers without the engine. direct.Runtime implements it.
+// Direct is a container runtime that can start containers without Docker. direct.Runtime implements it.
 type Direct interface {
 	Layers() *unpackstore.Store
 	RunsUnpacked(ctx context.Context, s task.Shape) (bool, error)
 }
 
-// engineOnly implements Direct for a runtime that starts all containers through the engine.
+// engineOnly implements Direct for a node on which Docker starts all containers.
 type engineOnly struct{ empty *unpackstore.Store }
 
 func (e engineOnly) Layers() *unpackstore.Store                           { return e.empty }
 func (engineOnly) RunsUnpacked(context.Context, task.Shape) (bool, error) { return false, nil }
 
-// recipe describes an image from a registry or from the object store.
+// recipe describes an image to download and unpack. The image comes from a registry or from the cluster's object store.
 type recipe struct {
 	unpackstore.Record
-	parts []part // parts are the layers that the image does not borrow from the engine.
-	limit int64  // limit is the unpack.Budget for all parts together, in bytes.
+	// parts lists the image's layers, except for the lowest layers if those are reused from Docker.
+	parts []part
+	// limit is the maximum size in bytes of all parts together once they are unpacked.
+	limit int64
 }
 
-// part is one layer of a recipe.
+// part describes one layer of an image, and says how to download that layer.
 type part struct {
 	unpackstore.Wanted
 	unpack.Source
-	packed, unpacked int64 // Both sizes are in bytes. The unpacked size may be an estimate.
+	// packed is the layer's download size in bytes. unpacked is its size in bytes on disk, which may be an estimate.
+	packed, unpacked int64
 }
 
 // add puts a layer on top of the recipe's other layers.
@@ -66,11 +69,12 @@ type unpacker struct {
 	// claims holds one lock for each owner and missing layer. If several images of an owner lack the same layer, only
 	// the first image downloads it.
 	claims *shares.Turns
-	// arriving maps the name of a claim to the *counter of its running download.
+	// arriving holds a *counter of the received bytes for each layer that is being downloaded. The key is claim.name.
 	arriving sync.Map
 }
 
-// claim stands for a layer that an image lacks. Whoever holds the claim's lock is responsible for the download.
+// claim stands for a layer that an image needs and the node lacks. Each such layer has a lock, and the goroutine that
+// holds the lock downloads the layer.
 type claim struct {
 	part
 	name    string
@@ -78,12 +82,13 @@ type claim struct {
 	done    atomic.Bool
 }
 
-// fetch downloads the missing layers of a recipe and adds the image to the store. It returns the image and the number
-// of downloaded bytes. It calls persist when the download begins.
+// fetch downloads the missing layers of the image that r describes, and adds the image to the store. It returns the
+// image and the number of downloaded bytes. When the download begins, fetch calls persist, which lets the download
+// continue even if its callers give up.
 func (u *unpacker) fetch(ctx context.Context, q Request, r recipe, persist func()) (_ runtime.StoredImage, fetched int64, _ error) {
 	began, draft := time.Now(), u.store.Begin(q.Owner, r.Repository)
 	defer draft.Close()
-	// All images claim their layers in the same order, so two images can't deadlock.
+	// Every download locks its layers in the same sorted order, so that two downloads cannot deadlock.
 	parts := slices.SortedFunc(slices.Values(r.parts), func(a, b part) int { return cmp.Compare(a.Content, b.Content) })
 	var lacking, own []*claim
 	for _, p := range slices.CompactFunc(parts, func(a, b part) bool { return a.Content == b.Content }) {
@@ -119,8 +124,8 @@ func (c *claim) finish() {
 	c.release()
 }
 
-// progress returns the downloaded and the total bytes of the claimed layers. It includes the bytes of layers that are
-// being downloaded for another image.
+// progress returns how many bytes of the given layers have been downloaded, and the layers' total size. A layer counts
+// even if it is being downloaded for another image.
 func (u *unpacker) progress(claims []*claim) (done, total int64) {
 	for _, c := range claims {
 		if bytes, ok := u.arriving.Load(c.name); ok {
@@ -133,8 +138,8 @@ func (u *unpacker) progress(claims []*claim) (done, total int64) {
 	return done, total
 }
 
-// download fetches the claimed layers once it is the owner's turn and the disk has space. The largest layers start
-// first, because they take the longest.
+// download fetches and unpacks the given layers. It first waits until the limit on parallel downloads allows another
+// one, and until the disk has space. The largest layers start first, because they take the longest.
 func (u *unpacker) download(ctx context.Context, q Request, draft *unpackstore.Draft, claims []*claim, limit int64, persist func()) error {
 	if len(claims) == 0 {
 		return nil
@@ -181,7 +186,8 @@ func (u *unpacker) unpack(ctx context.Context, draft *unpackstore.Draft, c *clai
 	return err
 }
 
-// find returns an unpacked image if the request can use one, or runtime.ErrNoImage.
+// find returns the named image if the agent has already unpacked it and the request's container can use an unpacked
+// image. Otherwise it returns runtime.ErrNoImage.
 func (u *unpacker) find(name string, q Request) (runtime.StoredImage, error) {
 	if q.unpacked {
 		u.store.Retire(u.damage.DamagedDirs()...)
@@ -203,7 +209,8 @@ type imageConfig struct {
 	} `json:"rootfs"`
 }
 
-// recipeOf returns the recipe for an image. The caller still has to add the layers.
+// recipeOf returns the description of an image to download, filled in from the image's configuration. The caller still
+// has to add the layers.
 func recipeOf(c imageConfig, name, ref, digest string) (r recipe) {
 	r.Name, r.Ref, r.Digest, r.Config = name, ref, digest, encode(c.Config)
 	// Docker Engine uses the same defaults for a configuration without a platform.

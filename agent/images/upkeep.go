@@ -14,25 +14,28 @@ import (
 )
 
 const (
-	// tidyEvery is the interval at which Run trims the cache and asks the cluster which stored images it still has.
+	// tidyEvery is how often Run shrinks the image cache to its limit and removes the images that the cluster has
+	// deleted.
 	tidyEvery = 30 * time.Second
-	// repairWithin is how long a task waits for the containers of a damaged image to end.
+	// repairWithin is how long a task waits for the containers that use a damaged image to end. The image can only be
+	// replaced once no container uses it.
 	repairWithin = 5 * time.Second
-	// repairPause is the interval at which the waiting task checks whether those containers have ended.
+	// repairPause is how long a task waits between two tries to remove a damaged image that containers still use.
 	repairPause = 250 * time.Millisecond
 )
 
 // ErrDamaged means that the node's copy of an image is damaged. This is the node's fault, so the task is retried.
 var ErrDamaged = errors.New("the node's copy of the image is damaged, and will be fetched again once no container uses it")
 
-// Run maintains the images on the node until ctx ends. It then cancels the pulls that have outlived their callers.
+// Run maintains the images on the node until ctx ends. It then cancels the downloads that are still running although
+// their callers have given up.
 func (i *Images) Run(ctx context.Context) {
 	var loops sync.WaitGroup
 	loops.Go(func() { i.damage.Run(ctx) })
 	loops.Go(func() { i.unpacked.store.Run(ctx) })
 	loops.Go(func() {
 		if wait.Signal(ctx, i.unpacked.store.Opened()) == nil {
-			i.unpacked.removeUseless(ctx) // An earlier process may have left partial layers.
+			i.unpacked.removeUseless(ctx) // An earlier agent process may have left partly unpacked layers.
 		}
 	})
 	for wait.Sleep(ctx, tidyEvery) == nil {
@@ -52,7 +55,7 @@ func (i *Images) Run(ctx context.Context) {
 	i.stored.loaded.save()
 }
 
-// Damage returns the detector that checks the fetched images. i may be nil.
+// Damage returns the detector that checks downloaded images for damage. It returns nil if i is nil.
 func (i *Images) Damage() *damage.Detector {
 	if i == nil {
 		return nil
@@ -60,12 +63,13 @@ func (i *Images) Damage() *damage.Detector {
 	return i.damage
 }
 
-// damaged takes the results of find, and returns the names of the fetched images that must be removed to repair the
-// found image. These are all images that share a damaged layer, because the engine keeps a layer as long as any image
-// has it.
+// damaged returns the names of the images that must be removed before the given image can be repaired. image and err
+// are the results of Images.find. The names include every downloaded image that shares a damaged layer, because Docker
+// keeps a layer as long as any image contains it.
 func (i *Images) damaged(ctx context.Context, image runtime.Image, err error) []string {
 	if i.unpacked.store.Has(image.ID) {
-		// The agent has unpacked this image itself, so find has already replaced any damaged layers.
+		// The agent has unpacked this image itself, without Docker. Images.find has already replaced any damaged layers
+		// of such an image.
 		return nil
 	}
 	lost, ok := errors.AsType[*runtime.UnreadableImage](err)
@@ -77,9 +81,9 @@ func (i *Images) damaged(ctx context.Context, image runtime.Image, err error) []
 	return append(i.damage.DamagedWith(id), lost.Ref)
 }
 
-// repair removes a damaged image and fetches it again. The removal is impossible while containers use the image. In
-// that case, a task that has found no other node gets the damaged image, because the task may not need the damaged
-// files.
+// repair removes a damaged image and downloads it again. The image cannot be removed while containers use it, and
+// repair then returns ErrDamaged so that the task goes to another node. If the task comes back because no other node
+// can take it, repair returns the damaged image instead. The task may not need the damaged files.
 func (i *Images) repair(ctx context.Context, q Request, damaged runtime.Image, names []string) (runtime.Image, error) {
 	for began := time.Now(); q.Pull != task.PullNever && time.Since(began) < repairWithin; {
 		if i.collector.removeDamaged(ctx, names) {

@@ -1,14 +1,15 @@
 // Package pressure takes memory, process ids, terminals and disk space back from running tasks without ending them.
 //
-// An overcommitted task has reserved less than its limit, so the limits of a node's tasks can add up to more than the
-// node has. While there are such tasks, a Guard watches the total use of a few resources. When a total gets close to
-// its limit, the Guard kills processes of the tasks that are furthest above their reservations.
+// A task is overcommitted if it has reserved less of a resource than its limit allows it to use. The limits of a node's
+// tasks can then add up to more than the node has. While a node runs such tasks, a Guard watches the total use of a few
+// resources. When a resource is about to run out, the Guard kills processes of the tasks that are furthest above their
+// reservations.
 //
-// If memory runs out before the Guard acts, the kernel chooses its victims by the OOM scores that package container has
-// set.
+// If memory runs out before the Guard acts, the kernel kills processes. It chooses them by the out-of-memory scores
+// that package container has set.
 //
-// The Guard does not watch the disk. Package disk does that, and it uses a Task to kill a sandbox's writing processes
-// or to block its writes.
+// The Guard does not watch the disk. Package disk does that, and calls the methods of Task to kill the processes that
+// write to the disk or to block a sandbox's writes.
 package pressure
 
 import (
@@ -22,14 +23,15 @@ import (
 	"ecs/internal/task"
 )
 
-// Guard keeps overbooked tasks from exhausting a node. Its methods are safe for concurrent use.
+// Guard keeps tasks that use more than they have reserved from exhausting a node. Its methods are safe for concurrent
+// use.
 type Guard struct {
 	watches   []*watch
 	terminals *terminalWatch
 	metrics   *metrics.Metrics
 }
 
-// New returns the Guard of a node with that capacity.
+// New returns a Guard for a node that has the given capacity.
 func New(capacity task.Capacity, m *metrics.Metrics) *Guard {
 	return &Guard{metrics: m, watches: []*watch{newWatch(memory, capacity.Memory), newWatch(pids, capacity.Pids)},
 		terminals: &terminalWatch{wake: make(chan struct{}, 1), strikes: map[*Task]int{}}}
@@ -45,8 +47,9 @@ func (g *Guard) Run(ctx context.Context) {
 	running.Wait()
 }
 
-// Add counts a running container until Remove, whether its task is overbooked or not. It returns nil if the
-// container's processes are out of reach.
+// Add makes the Guard watch a running container until Remove is called. The container is watched even if its task has
+// reserved its full limits. Add returns nil if the container has no cgroup on this machine, because the Guard then
+// cannot find the container's processes.
 func (g *Guard) Add(c runtime.Container, owner string, spec *task.Spec, log *slog.Logger) *Task {
 	local, ok := c.(runtime.Local)
 	if !ok || local.Tenant().Cgroup() == "" {
@@ -61,7 +64,7 @@ func (g *Guard) Add(c runtime.Container, owner string, spec *task.Spec, log *slo
 	return t
 }
 
-// Remove forgets a task that Add has returned.
+// Remove stops watching a task that Add has returned.
 func (g *Guard) Remove(t *Task) {
 	g.terminals.remove(t)
 	for _, w := range g.watches {
@@ -69,7 +72,7 @@ func (g *Guard) Remove(t *Task) {
 	}
 }
 
-// Task is a running task. Its methods are safe for concurrent use.
+// Task is a running task that the Guard watches. Its methods are safe for concurrent use.
 type Task struct {
 	container runtime.Tenant
 	cgroup    string
@@ -79,10 +82,12 @@ type Task struct {
 	metrics   *metrics.Metrics
 }
 
-// inGVisor reports whether the host sees only gVisor's processes, none of which the task can do without.
+// inGVisor reports whether the task runs in gVisor. The host then sees only gVisor's own processes, and killing any of
+// them would end the whole task.
 func (t *Task) inGVisor() bool { return t.spec.Isolation == task.IsolationGVisor }
 
-// announce tells the task's owner and the operator what is about to be done, for lack of which resource.
+// announce reports that the task is about to lose processes because the named resource is short. It passes the text why
+// to the task's owner, and writes a log entry and a metric for the operator.
 func (t *Task) announce(resource, why string) {
 	if err := t.container.Tell(why); err != nil {
 		t.log.Warn("could not tell a task why it loses processes", "err", err)

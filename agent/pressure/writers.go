@@ -14,18 +14,20 @@ import (
 )
 
 const (
-	// A process counts as a writer if it has written at least leastWritten bytes, and at least 1/writerPart as much as
-	// the process that has written the most.
+	// KillWriters kills a process if it has written at least leastWritten bytes, and also at least 1/writerPart of the
+	// bytes of the task's heaviest writer.
 	leastWritten, writerPart = 1 << 20, 4
-	// blockedSize is the size beyond which files cannot grow while writes are blocked. It is large enough for shells to
-	// keep their here-documents in files. The value is unusual so that it can be distinguished from a limit that a
-	// program has set itself.
+	// blockedSize is the size in bytes beyond which files cannot grow while a task's writes are blocked. It is not 0,
+	// because shells need small temporary files for here-documents. The value is unusual so that the agent can tell its
+	// own limit from a limit that a program has set.
 	blockedSize = 4095
-	// signalTimeout is how long PID 1 may take to kill the processes inside gVisor.
+	// signalTimeout is how long the agent waits for PID 1 of a gVisor container to kill the container's other
+	// processes.
 	signalTimeout = 5 * time.Second
 )
 
-// KillWriters implements disk.Sandbox.
+// KillWriters implements disk.Sandbox. It kills the task's processes that have written much to the disk. If all is set,
+// or if the task runs in gVisor, it kills every process except PID 1.
 func (t *Task) KillWriters(ctx context.Context, why string, all bool) {
 	t.announce("disk", why)
 	if t.inGVisor() {
@@ -38,11 +40,11 @@ func (t *Task) KillWriters(ctx context.Context, why string, all bool) {
 	}
 	_, victims := t.processes()
 	if !all {
-		// The kernel adds the bytes that a child has written to the count of its parent. This count therefore also
-		// finds a shell that runs short commands in a loop.
+		// When a child process ends, the kernel adds the child's written bytes to the parent's write_bytes. A shell
+		// that runs many short writing commands in a loop is therefore killed too.
 		written, least := map[int]int64{}, int64(leastWritten)
 		for _, p := range victims {
-			// The read fails if the process has ended, which then counts as having written nothing.
+			// The read fails if the process has ended. Such a process counts as having written nothing.
 			text, _ := os.ReadFile(p.path("io"))
 			written[p.pid] = numbers(string(text))["write_bytes"]
 			least = max(least, written[p.pid]/writerPart)
@@ -52,11 +54,12 @@ func (t *Task) KillWriters(ctx context.Context, why string, all bool) {
 	t.kill(victims)
 }
 
-// WasTold implements disk.Sandbox.
+// WasTold implements disk.Sandbox. It reports whether the task's owner has ever been told that a resource is short.
 func (t *Task) WasTold() bool { return t.container.WasTold() }
 
-// BlockWrites implements disk.Sandbox. It changes the soft limit on file size for every process of the task. New
-// commands inherit that limit from PID 1.
+// BlockWrites implements disk.Sandbox. It keeps the task's files from growing, or lets them grow again. To do so, it
+// changes the soft limit on file size (RLIMIT_FSIZE) of each of the task's processes. New commands inherit that limit
+// from PID 1.
 func (t *Task) BlockWrites(block bool) {
 	if t.inGVisor() {
 		return
@@ -103,9 +106,10 @@ func asOwnerOf(p process, f func() error) error {
 	}
 	runtime.LockOSThread()
 	uid, gid := os.Getuid(), os.Getgid()
-	become(p.uid, p.gid) // If this call fails, f fails too and returns the error.
+	become(p.uid, p.gid) // If the IDs cannot be changed, f fails for lack of permission and reports that.
 	err := f()
-	// If the IDs cannot be restored, the thread stays locked, so that it ends together with its goroutine.
+	// If the IDs cannot be restored, the thread stays locked. Go then never runs other goroutines on the thread, and
+	// ends it together with this goroutine.
 	if become(int64(uid), int64(gid)) {
 		runtime.UnlockOSThread()
 	}

@@ -13,19 +13,21 @@ import (
 	"ecs/internal/wait"
 )
 
-// Adopting a thousand attempts at once would delay the first heartbeat until the short leases have ended. Attempts with
-// at least ampleLease left on their lease are therefore paced. The first promptAdoptions of these attempts are adopted
-// at once, and the rest are adopted adoptionPause apart.
+// After a restart, the agent adopts (takes over) the attempts that are still running. Adopting a thousand at once would
+// delay the first heartbeat so long that attempts with a short lease would be killed. A lease is the time for which an
+// attempt may run without contact with the leader. Attempts with at least ampleLease left are therefore adopted
+// gradually: the first promptAdoptions at once, and the rest adoptionPause apart.
 const (
 	ampleLease      = time.Minute
 	promptAdoptions = 16
 	adoptionPause   = 4 * time.Millisecond
 )
 
-// adoptions spaces out the adoptions that can wait. The busier the agent is, the longer each pause takes.
+// adoptions slows down the takeover of running attempts after a restart of the agent. The pauses get longer when the
+// agent is busy, because a sleeping goroutine then wakes up later.
 type adoptions struct {
 	count atomic.Int64
-	turn  chan struct{} // turn is a semaphore that lets only one adoption pause at a time.
+	turn  chan struct{} // turn is a semaphore that makes the pauses happen one after the other.
 }
 
 func (a *adoptions) await(ctx context.Context, leaseLeft time.Duration) {
@@ -33,15 +35,16 @@ func (a *adoptions) await(ctx context.Context, leaseLeft time.Duration) {
 		return
 	}
 	a.turn <- struct{}{}
-	_ = wait.Sleep(ctx, adoptionPause) // The error is ignored, because the adoption checks ctx itself.
+	_ = wait.Sleep(ctx, adoptionPause) // The sleep fails only if ctx has ended, which the caller checks itself.
 	<-a.turn
 }
 
-// Adopt returns the runner of an attempt that an earlier process started. ctx has the same meaning as for New.
+// Adopt returns a runner that takes over an attempt which an earlier agent process has started. left is that process's
+// record of the attempt. ctx should outlive the attempt, because the runner gives up when ctx ends.
 func (f *Factory) Adopt(ctx context.Context, left journal.Record) *Runner {
 	r := f.New(ctx, Assignment{ID: left.AttemptID, Spec: left.Spec, CID: left.CID, Owner: left.Owner,
 		Store: upload.Place{URL: left.StoreURL, Folder: left.StoreFolder}})
-	r.left, r.arrival = &left, nil // The container already has its input files, so none are awaited.
+	r.left, r.arrival = &left, nil // The container already has its input files, so the runner need not wait for them.
 	r.hosts.give(&left.Spec)
 	r.image.Store(&runtime.Image{ID: f.cfg.Damage.IDOf(left.Digest), Digest: left.Digest})
 	r.record.base.Begun, r.record.base.Digest = left.Begun, left.Digest
@@ -52,9 +55,9 @@ func (f *Factory) Adopt(ctx context.Context, left journal.Record) *Runner {
 	return r
 }
 
-// adopt takes over the attempt's container and output from an earlier process. It retries until it succeeds or learns
-// that the container is gone. It keeps retrying even if the attempt is stopped or abandoned meanwhile, because the
-// runner needs the container to end a program that may still run.
+// adopt takes over the attempt's container and output from an earlier agent process. It retries until it succeeds or
+// learns that the container is gone. It keeps retrying even if the attempt is stopped or abandoned meanwhile. The
+// program may still be running, and the runner can end it only through the container.
 func (r *Runner) adopt(stdout, stderr int64) error {
 	r.container.state = unadopted
 	_, age := r.cfg.Lease.State()

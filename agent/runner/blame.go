@@ -12,7 +12,8 @@ import (
 	"ecs/internal/task"
 )
 
-// examineWithin is how long the runner waits for the damage check of an image before it reports a failure.
+// examineWithin is how long the runner waits for the check whether a failed task's image is damaged. After that time,
+// the runner reports the failure without the check's result.
 const examineWithin = 10 * time.Second
 
 // unstarted is the error of an attempt whose program has certainly not started, and never will.
@@ -23,8 +24,9 @@ type unstarted struct {
 
 func (u unstarted) Unwrap() error { return u.error }
 
-// diagnose finishes a launch that has returned err. If the program has certainly not started and nobody has stopped the
-// attempt, diagnose returns an unstarted error, which says who is to blame. Otherwise it returns err unchanged.
+// diagnose decides whether the task or the node is to blame for a failed start. err is the result of the start. If the
+// program has certainly not started and nobody has stopped the attempt, diagnose wraps the error in the type unstarted,
+// which carries the blame. Otherwise it returns err unchanged.
 func (l *launcher) diagnose(err error) error {
 	permitted := l.stall.end()
 	ctx, cancel := context.WithTimeout(l.life.work, examineWithin)
@@ -43,15 +45,17 @@ func (l *launcher) diagnose(err error) error {
 	case condition == damage.Damaged:
 		return unstarted{fmt.Errorf("%w: %s", images.ErrDamaged, resultOf(runtime.Exit{}, err).Reason), task.BlameNode}
 	case condition == damage.Intact && known && failure.Cause == runtime.InTaskOrImage:
-		// The image is intact, so another node would fetch it only to fail in the same way.
+		// The cause lies in the task or in its image, and the node's copy of the image is intact. Another node would
+		// therefore fail in the same way.
 		return unstarted{err, task.BlameTask}
 	}
 	return unstarted{err, task.BlameNode}
 }
 
-// unlessDamaged starts a damage check of the image if the program has failed. A shell or the dynamic loader exits with
-// 126 or 127 if a file is missing. On a damaged image, such an exit is the node's fault. In that case unlessDamaged
-// returns an interrupted result, so that the task's retries apply. Otherwise it returns result unchanged.
+// unlessDamaged returns result unchanged, unless a damaged image explains the program's failure. Every failure starts a
+// check of the image. A shell or the dynamic loader exits with 126 or 127 if a file is missing. If the program exited
+// with one of these codes and the image is damaged, the node is at fault. unlessDamaged then returns the outcome
+// task.Interrupted, so that the task can be retried.
 func unlessDamaged(ctx context.Context, detector *damage.Detector, image runtime.Image, result *task.Result) *task.Result {
 	if result.Outcome != task.Exited || result.ExitCode == 0 {
 		return result

@@ -15,13 +15,14 @@ import (
 )
 
 const (
-	// collectTimeout limits the collection of an attempt's files into the spool. Before the collection, the attempt
-	// waits at most collectWait for a free slot. An upload to the object store needs no slot, and collectTimeout
-	// applies to each piece of the upload separately.
+	// collectTimeout is how long an attempt may take to copy its result files from the container to the node's disk. If
+	// the files go to the object store instead, the timeout applies to each piece of the upload separately. collectWait
+	// is how long an attempt waits to begin copying while too many other attempts are copying. Uploads do not have to
+	// wait.
 	collectTimeout = 30 * time.Second
 	collectWait    = 45 * time.Second
-	// collectSlots is how many attempts of one owner may collect files at the same time. The number is limited because
-	// collecting puts load on the engine and on the spool's disk.
+	// collectSlots is how many attempts of one owner may copy result files out of their containers at the same time.
+	// The number is limited because the copying puts load on Docker and on the node's disk.
 	collectSlots = 4
 )
 
@@ -40,21 +41,21 @@ type collection struct {
 	container *container
 	output    *output
 	times     *timeline
-	cancel    atomic.Pointer[context.CancelCauseFunc] // cancel is set once the collection has begun.
+	// cancel stops the copying. It is nil until the copying has begun.
+	cancel atomic.Pointer[context.CancelCauseFunc]
 }
 
-// collect stores the files that the task asked for. A failure to store them does not change the outcome of the attempt.
-// collect returns nil if the attempt is abandoned meanwhile, or if the program never ran. upload is nil if the cluster
-// has no object store.
+// collect copies the files that the task asked for out of the container, and stores them. A failure to store them does
+// not change the outcome of the attempt. collect returns nil if the attempt is abandoned meanwhile, or if the program
+// never ran. The argument upload is nil if the cluster has no object store.
 //
-// If another agent process adopts the attempt, that process collects the files again. It can do so because the
-// container is kept until the leader has the result.
-// exists until the leader has the result.
+// If the agent restarts meanwhile, the new agent process collects the files again. It can do so because the container
+// is kept until the leader has the result.
 func (c *collection) collect(outcome task.Outcome, upload *storer) *task.Outputs {
 	if len(c.assigned.Spec.Outputs) == 0 || c.container.handle == nil || c.times.startedAt.IsZero() || !isProgramEnd(outcome) {
 		return nil
 	}
-	c.output.secure() // The output is saved first, because collecting may take a while.
+	c.output.secure() // Stdout and stderr are written to disk first, because copying the files may take a while.
 	began := time.Now()
 	kept, err := c.collectUntilStopped(upload)
 	took := time.Since(began)
@@ -71,16 +72,17 @@ func (c *collection) collect(outcome task.Outcome, upload *storer) *task.Outputs
 	return &kept
 }
 
-// collectUntilStopped collects the files. If the node leaves or the task is stopped after the
-// program has ended, only the files are lost.
+// collectUntilStopped copies the task's result files out of the container. The copying is cut short if the task is
+// stopped or the node leaves the cluster meanwhile. The files are then lost, but the program's result is still
+// reported.
 func (c *collection) collectUntilStopped(upload *storer) (task.Outputs, error) {
 	if c.container.state != ended {
 		return task.Outputs{}, errUnconfirmed
 	}
 	within := c.life.attempt
 	if c.life.work.Err() == nil {
-		// A stop that arrives from now on ends the collection. An earlier stop has ended the program, and must not end
-		// the collection too.
+		// The task has not been stopped so far, so a future stop cancels the copying. If the task had already been
+		// stopped, that stop would have been meant for the program, and its files would still be copied.
 		within = c.life.work
 	}
 	ctx, cut := context.WithCancelCause(within)
@@ -103,21 +105,23 @@ func (c *collection) collectToSpool(ctx context.Context, limits collect.Limits) 
 	return c.collector.collect(ctx, c.assigned.Owner, c.container.handle, c.assigned.Spec.Outputs, c.output.entry, limits)
 }
 
-// collectLeast is the fallback after a failed upload. It stores in the spool the files that a cluster without an object
-// store would keep. Such a cluster would have collected the files by now, so a stop of the task does not cancel this
-// collection. If the node leaves, the collection may continue for LeaveGrace.
+// collectLeast is the fallback after a failed upload. It copies the task's files to the node's disk, within the smaller
+// limits of a cluster without an object store. Stopping the task does not cancel this copying, because without the
+// failed upload the copying would already be done. If the node leaves the cluster, the copying may continue for
+// LeaveGrace.
 func (c *collection) collectLeast() (task.Outputs, error) {
 	ctx, cancel := afterGrace(c.life.attempt, c.life.staying, LeaveGrace)
 	defer cancel()
 	return c.collectToSpool(ctx, c.spoolLimits())
 }
 
-// collector limits how many attempts of a node collect files at the same time.
+// collector limits how many attempts on a node copy result files out of their containers at the same time.
 type collector struct{ slots *shares.Pool }
 
 func newCollector() collector { return collector{shares.NewPool(2 * collectSlots)} }
 
-// collect waits for a free slot, and then stores the files at the paths in the spool.
+// collect copies the files at the given paths from a container into entry, which is the attempt's storage on the node's
+// disk. It first waits until the limit on parallel copies allows another one.
 func (c collector) collect(ctx context.Context, owner string, from collect.Source, paths []string, entry *spool.Entry, limits collect.Limits) (task.Outputs, error) {
 	if ctx.Err() != nil {
 		return task.Outputs{}, context.Cause(ctx)
@@ -145,8 +149,8 @@ func (c collector) collect(ctx context.Context, owner string, from collect.Sourc
 	return kept, nil
 }
 
-// lostReason returns the text that tells the task's caller why the files are lost. It passes on only known errors.
-// Other errors may contain paths of this machine, so they are only logged.
+// lostReason returns the text that tells the user why the task's result files are lost. Only the texts of known errors
+// are shown. Other errors get a general text, because they may contain paths of this machine.
 func lostReason(err error) string {
 	if stop, ok := errors.AsType[*Stopped](err); ok {
 		return "the task was stopped before they were collected: " + stop.Reason
@@ -159,8 +163,8 @@ func lostReason(err error) string {
 	return "copying them failed on the node that ran the task; see the log of its agent"
 }
 
-// isProgramEnd reports whether the outcome is a final one that a program can have after it has run. Other outcomes may
-// lead to another attempt.
+// isProgramEnd reports whether the outcome says how a program has ended, for example by exiting or timing out. Such
+// outcomes are final, whereas other outcomes may lead to another attempt.
 func isProgramEnd(o task.Outcome) bool {
 	switch o {
 	case task.Exited, task.TimedOut, task.OOMKilled, task.Cancelled, task.DeadlineExceeded:

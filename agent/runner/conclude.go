@@ -11,21 +11,23 @@ import (
 )
 
 const (
-	// answerTimeout is how long the runner delays the removal of a container while it waits for the result to be
-	// committed. The removal would slow down the machine, and so delay the result.
+	// answerTimeout is the longest time that the runner waits for the leader to commit a result before it removes the
+	// container. The runner waits because a removal slows down the machine, which would delay the result.
 	answerTimeout = 2 * time.Second
-	// quickAnswer is how long the runner waits for the leader's acknowledgement before it writes a result to the
-	// journal. The write is delayed only if the container could report the same result again.
+	// quickAnswer is how long the runner waits for the leader to acknowledge a result before it saves the result on the
+	// node's disk. A quick acknowledgement makes that write unnecessary. The runner takes this risk only if the
+	// container could report the result again after a crash of the agent.
 	quickAnswer = 50 * time.Millisecond
 )
 
 // conclude makes sure that the attempt has ended. It returns the result to report, or nil if the attempt was abandoned.
-// spooled means that callers may need output that exists only in the spool. repeatable means that the container can
-// report the result again, so the result has not been written to the journal yet.
+// spooled is true if clients may need output that exists only in the spool, the node's on-disk store of output.
+// repeatable is true if the container can report the result again, in which case the result is not saved on disk yet.
 //
-// The next attempt may follow at once after an infrastructure outcome, and after most outcomes of a sandbox with saved
-// files. Such outcomes are therefore never reported before the engine has confirmed that the container has ended. Other
-// outcomes are final, so they are reported after confirmTimeout even without that confirmation.
+// After some outcomes, the task's next attempt may start at once. This is true of infrastructure failures, and of most
+// outcomes of a sandbox with saved files. Two attempts must not run at the same time, so conclude returns such an
+// outcome only after Docker has confirmed that the container has ended. For the other outcomes, which are final, it
+// waits at most confirmTimeout for that confirmation.
 func (r *Runner) conclude(began time.Time, exit runtime.Exit, err error) (result *task.Result, spooled, repeatable bool) {
 	result = unlessDamaged(r.life.work, r.cfg.Damage, r.Image(), resultOf(exit, err))
 	blameDisk(r.life.work, r.cfg.Disk, began, result)
@@ -33,14 +35,16 @@ func (r *Runner) conclude(began time.Time, exit runtime.Exit, err error) (result
 		r.cfg.Health.AttemptInterrupted()
 	}
 	if result.Blame != "" && r.container.exists() {
-		// The program can never start, so the next attempt need not wait for a confirmation from an engine that may
-		// hang.
+		// A blame is set only if the program has not started and never will. The container can therefore count as ended
+		// without a confirmation from Docker, which may be hanging.
 		r.container.state = ended
 	}
 	if result.Outcome.Infrastructure() {
 		r.container.ensureEnded(r.life.work)
 		if r.life.work.Err() != nil {
-			result = resultOf(exit, context.Cause(r.life.work)) // The attempt was stopped during the wait.
+			// The attempt was stopped while the runner waited for the container to end, so the stop decides the
+			// outcome.
+			result = resultOf(exit, context.Cause(r.life.work))
 		}
 	}
 	if s := &r.assigned.Spec; result.Outcome == task.Paused || (s.Stored.Saved || s.PauseAtDeadline) && result.Outcome != task.Cancelled {
@@ -50,8 +54,9 @@ func (r *Runner) conclude(began time.Time, exit runtime.Exit, err error) (result
 		r.container.ensureEndedSoon(r.life.agent)
 	}
 	release := sync.OnceValue(func() bool { return r.cfg.Lease.Release(r.assigned.ID) })
-	// An upload may take a long time, so the attempt is released from the lease first. The program has ended, and its
-	// result must not be lost if the lease lapses during the upload.
+	// An attempt is abandoned when its lease ends, which happens if the node loses contact with the leader for too
+	// long. The program has already ended, and its result must survive a long upload. The attempt is therefore removed
+	// from the lease before the upload.
 	if r.upload != nil && !release() {
 		r.life.abandon(lease.ErrLapsed)
 	}
@@ -77,13 +82,14 @@ func (r *Runner) conclude(began time.Time, exit runtime.Exit, err error) (result
 	result.Attempt, result.ImageDigest = r.assigned.ID.Attempt, r.record.base.Digest
 	result.Usage, result.RefusedHosts, result.ArgsDropped = exit.Usage, r.hosts.Refused(), exit.ArgsDropped
 	if r.assigned.Spec.User == "" {
-		result.ImageUser = runtime.Reason(exit.User) // Reason truncates the name, which may be very long.
+		result.ImageUser = runtime.Reason(exit.User) // runtime.Reason truncates the user name, which may be very long.
 	}
 	if spooled = len(result.OnlyOnAgent()) > 0 || r.output.entry.HasWindow(); spooled {
 		result.Node, result.OutputAddr = r.cfg.Node, r.cfg.OutputAddr
 	}
-	// A result is repeatable if the container can report the same exit and output to a process that adopts it. Such a
-	// result is not written to the journal yet, because the leader usually acknowledges it before that is needed.
+	// A result is repeatable if the container can report the same exit status and output to a restarted agent. Such a
+	// result is not saved on disk yet, because the leader usually acknowledges it so soon that the write is
+	// unnecessary.
 	repeatable = err == nil && exit.Repeatable && result.Outcome != task.Interrupted && !spooled && !result.UsesStore() && len(result.RefusedHosts) == 0
 	if !repeatable {
 		r.record.writeResult(result)
@@ -92,8 +98,8 @@ func (r *Runner) conclude(began time.Time, exit runtime.Exit, err error) (result
 	return result, spooled, repeatable
 }
 
-// report sends the result to the leader, and returns when the leader has committed it. If the commit takes too long,
-// report returns earlier, but only after the result is in the journal.
+// report sends the result to the leader, and waits until the leader has committed it. If the commit takes too long,
+// report returns without it. The result has then been saved on the node's disk, so it survives a restart of the agent.
 func (r *Runner) report(result *task.Result, repeatable bool) {
 	answered := r.cfg.Reporter.Finished(r.assigned.ID, r.times.startedAt, result, r.times.Timings, r.times.endedAt)
 	if r.await(answered, quickAnswer) {
@@ -107,7 +113,8 @@ func (r *Runner) report(result *task.Result, repeatable bool) {
 	}
 }
 
-// await reports whether the leader responds before the timeout passes and before the agent stops.
+// await waits for the leader's response, which the channel answered signals. It returns false if the timeout passes or
+// the agent stops first.
 func (r *Runner) await(answered <-chan struct{}, timeout time.Duration) bool {
 	select {
 	case <-answered:
@@ -118,7 +125,7 @@ func (r *Runner) await(answered <-chan struct{}, timeout time.Duration) bool {
 	return false
 }
 
-// forget deletes the data of an abandoned attempt that has ended.
+// forget deletes the stored output and the on-disk record of an abandoned attempt whose container has ended.
 func (r *Runner) forget() {
 	r.cfg.Spool.Release(r.assigned.ID)
 	if r.record.exists() {

@@ -13,17 +13,18 @@ import (
 // noSpaceMessages are the usual ways in which programs report a full disk, in lower case.
 var noSpaceMessages = []string{"no space left", "enospc", "disk is full", "disk full", "enough free space"}
 
-// blameDisk marks a failed start that a shortage of the node's disk may have caused. The leader then does not set the
-// node aside for the task's owner, because the node stops taking tasks by itself until the shortage is over.
+// blameDisk blames a failed start on the disk instead of the node, if the disk was short of space during the start.
+// After a failure that is blamed on the node, the leader avoids that node for the owner's tasks. That is unnecessary
+// here, because a node with a full disk stops taking tasks by itself until it has space again.
 func blameDisk(ctx context.Context, manager *disk.Manager, began time.Time, result *task.Result) {
 	if result.Blame == task.BlameNode && result.Outcome == task.Interrupted && manager.WasShortSince(ctx, began) {
 		result.Blame = task.BlameDisk
 	}
 }
 
-// explainByDisk changes the result of a program that has failed on a full disk. If other files than the program's own
-// have filled the disk, the result becomes an infrastructure failure, so that the task is retried. A task that cannot
-// be retried keeps its exit code, and only gets a reason.
+// explainByDisk changes the result of a program that has failed while the disk was full. If the disk was filled by
+// files that the task had not written, the result becomes an infrastructure failure, so that the task is retried. If
+// the task filled the disk itself or cannot be retried, it keeps its exit code, and only the result's Reason is set.
 func explainByDisk(ctx context.Context, manager *disk.Manager, a *Assignment, began time.Time, result *task.Result) {
 	failedByItself := result.Outcome == task.Exited && result.ExitCode != 0 && result.Exceeded == ""
 	if !failedByItself || a.Spec.Idle {
@@ -53,7 +54,8 @@ func explainByDisk(ctx context.Context, manager *disk.Manager, a *Assignment, be
 	result.Signal = ""
 }
 
-// saysNoSpace searches the parts of a program's output that are in its result.
+// saysNoSpace reports whether the program has printed a message about a full disk. It searches only the beginning and
+// the end of stdout and stderr, because the result contains no more.
 func saysNoSpace(result *task.Result) bool {
 	for _, part := range [][]byte{result.Stderr.Head, result.Stderr.Tail, result.Stdout.Head, result.Stdout.Tail} {
 		part = bytes.ToLower(part)

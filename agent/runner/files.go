@@ -12,8 +12,8 @@ import (
 	"ecs/internal/task"
 )
 
-// awaitFiles stores the task's input files, if it has any. The files are either part of the task's request, or the
-// caller sends them now.
+// awaitFiles stores the task's input files on the node, if the task has any. The files are either part of the task's
+// request, or the client uploads them separately. In the second case, awaitFiles waits for that upload.
 func (l *launcher) awaitFiles() (err error) {
 	switch {
 	case l.tar != "":
@@ -33,7 +33,7 @@ func (l *launcher) awaitFiles() (err error) {
 	return l.life.check()
 }
 
-// storeTar stores the tar that is part of the task's request, and returns its path.
+// storeTar writes the tar of input files from the task's request to the node's disk, and returns the file's path.
 func (l *launcher) storeTar() (string, error) {
 	space := files.Space{Disk: l.cfg.Disk, Owner: l.Owner, Task: l.ID.Task}
 	path, err := files.Receive(l.life.work, l.cfg.FilesDir, bytes.NewReader(l.Spec.FilesTar), files.InputLimits(), space)
@@ -43,12 +43,12 @@ func (l *launcher) storeTar() (string, error) {
 	return path, err
 }
 
-// errFilesDamaged counts as the node's fault, so the task is retried. Its text names no path, because the task's caller
-// sees it.
+// errFilesDamaged means that the node's copy of a task's input files is damaged. That is the node's fault, so the task
+// is retried. The text names no path on the node, because users see it.
 var errFilesDamaged = errors.New("the files that were sent for the task are damaged on its node")
 
-// verifyFiles checks that the stored tar is undamaged. The tar may have been on the disk for a while, as the attempt
-// waited for its container to be created and started.
+// verifyFiles checks that the tar of input files on the node's disk is undamaged. The check is needed because the tar
+// may have lain there for a while, until the container was created and started.
 func (l *launcher) verifyFiles() error {
 	if l.tar == "" {
 		return nil
@@ -65,7 +65,7 @@ func (l *launcher) verifyFiles() error {
 	return nil
 }
 
-// dropFiles removes the tar, and refuses further senders.
+// dropFiles deletes the tar of input files from the node's disk, and refuses any further upload of input files.
 func (l *launcher) dropFiles() {
 	if l.arrival != nil {
 		l.tar = l.arrival.Close()

@@ -8,29 +8,36 @@ import (
 	"ecs/internal/wait"
 )
 
-// The removal of a container takes processor time from the tasks of a burst that still wait. So it is postponed
-// until the burst is over, within these limits.
+// Removing a container takes CPU time away from tasks that are starting. While many tasks start in a burst, removals
+// are therefore postponed until the burst is over. These constants limit the postponement.
 const (
-	maxPostponed = 128             // containers
-	postponeFor  = 5 * time.Second // for each container; shorter than a lease, so that the fence need not end it
-	// The memory that these containers used may add up to 1/postponedPart of the node's. Their reservations
-	// have ended, but files in /dev/shm and on the disk stay until the removal.
+	// maxPostponed is how many containers may wait for their removal at the same time.
+	maxPostponed = 128
+	// postponeFor is how long one container may wait for its removal. The time is shorter than a lease, after which a
+	// separate watchdog process (the fence) would have to kill the container.
+	postponeFor = 5 * time.Second
+	// The containers that wait for removal may together have used at most 1/postponedPart of the node's memory. The
+	// limit is needed because their memory is no longer reserved, while their files in /dev/shm and on the disk stay
+	// until the removal.
 	postponedPart = 16
-	// burstGap is how long the next tasks may take to arrive. The leader sends them once it has the last results.
+	// burstGap is how long a removal waits for further tasks once no task is starting. A short gap is normal, because
+	// the leader sends the next tasks only after it has received the results of the previous ones.
 	burstGap = 100 * time.Millisecond
 )
 
-// removeFor limits all tries to remove a container. After that the sweeper removes it.
+// removeFor is how long a runner keeps trying to remove a container. After that time, the container is left to the
+// agent's periodic cleanup (the sweeper).
 const removeFor = 10 * time.Minute
 
-// remover removes the containers of a node, a few at a time, so that a slow engine still has time
-// for running containers.
+// remover removes the containers of a node. It removes only a few at a time, so that a slow Docker daemon still has
+// time for the running containers.
 type remover struct {
-	slots chan struct{} // one for each removal in progress
+	slots chan struct{} // slots is a semaphore that holds one element for each removal in progress.
 	burst burst
 }
 
-// remove retries until the container is removed, or leaves it to the sweeper.
+// remove tries to remove a container until it succeeds or removeFor has passed. If it fails, it marks the container for
+// the agent's periodic cleanup (the sweeper).
 func (m *remover) remove(ctx context.Context, c *container) {
 	ctx, cancel := context.WithTimeout(ctx, removeFor)
 	defer cancel()
@@ -56,16 +63,20 @@ func (m *remover) removeInTurn(ctx context.Context, c *container) error {
 	return c.remove(ctx)
 }
 
-// burst knows whether attempts are being started. Its methods are safe for concurrent use.
+// burst tracks whether any attempts are starting, and postpones the removal of containers meanwhile. Its methods are
+// safe for concurrent use.
 type burst struct {
 	mu        sync.Mutex
 	starting  int
-	calm      chan struct{} // closed when starting becomes 0
+	calm      chan struct{} // calm is closed when the count in starting drops to 0.
 	postponed int
-	memory    int64 // how much more the containers that are postponed may have used
+	// memory is the remaining allowance in bytes for postponed removals. Each waiting container takes as much of it as
+	// the container has used.
+	memory int64
 }
 
-// enter counts an attempt until its program has ended or has run for a while. leave can be called several times.
+// enter counts an attempt as starting. The caller calls leave once the attempt's program has ended or has run for a
+// while. Calling leave more than once is harmless.
 func (b *burst) enter() (leave func()) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -81,7 +92,8 @@ func (b *burst) enter() (leave func()) {
 	})
 }
 
-// current returns a channel that is closed when no attempt is being started, or nil if none is.
+// current returns a channel that is closed as soon as no attempt is starting any more. It returns nil if no attempt is
+// starting now.
 func (b *burst) current() <-chan struct{} {
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -91,8 +103,9 @@ func (b *burst) current() <-chan struct{} {
 	return b.calm
 }
 
-// await returns when a container that has used that many bytes of memory is to be removed. The container does not wait
-// once diskNeeded is closed, because the files of many ended tasks can fill the disk.
+// await delays the removal of a container while attempts are starting, but at most for postponeFor. memory is how many
+// bytes the container has used. await returns at once when diskNeeded is closed, because the files of many ended tasks
+// can fill the disk.
 func (b *burst) await(ctx context.Context, memory int64, diskNeeded <-chan struct{}) {
 	if !b.count(1, memory) {
 		return
@@ -111,7 +124,8 @@ func (b *burst) await(ctx context.Context, memory int64, diskNeeded <-chan struc
 	}
 }
 
-// count adds to what is postponed, unless that would exceed a limit.
+// count adds containers and their memory to the totals of postponed removals. If that would exceed a limit, it changes
+// nothing and returns false.
 func (b *burst) count(containers int, memory int64) bool {
 	b.mu.Lock()
 	defer b.mu.Unlock()

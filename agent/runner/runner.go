@@ -1,18 +1,19 @@
-// Package runner runs one attempt. It gets the image and a container, starts the program and waits for it to end. It
-// then collects the program's files, uploads them if the cluster has an object store, reports the result and removes
-// the container.
+// Package runner runs one attempt of a task. It gets the image and a container, starts the program and waits for it to
+// end. It then collects the program's files, uploads them if the cluster has an object store, reports the result and
+// removes the container.
 //
 // A Runner takes these steps in one goroutine, with the help of several types. A lifetime says whether the attempt may
 // continue. A launcher starts the program, a waiter waits for it to end, and a collection stores its files. A container
-// tracks what the engine has confirmed, and a recorder writes the journal. A HostKeeper passes changes of the host
-// allowlist to the container.
+// tracks what Docker has confirmed. A recorder writes the journal, the on-disk record from which a restarted agent
+// continues the attempt. A HostKeeper passes changes of the host allowlist to the container.
 //
 // The runners of a node share a Factory, which limits how many of them collect files or remove containers at the same
 // time.
 //
-// ecs-init enforces timeouts.run. The leader enforces timeouts.total and cancellations by asking the runner to stop the
-// attempt. The runner then sends the stop signal, and sends SIGKILL after the grace period. The journal records when
-// that period ends, so that a restart of the agent does not extend it. The first request to stop decides the outcome.
+// ecs-init, the first process in the container, enforces timeouts.run. The leader enforces timeouts.total and
+// cancellations by asking the runner to stop the attempt. The runner then sends the stop signal, and sends SIGKILL
+// after the grace period. The journal records when that period ends, so that a restart of the agent does not extend it.
+// The first request to stop decides the outcome.
 package runner
 
 import (
@@ -41,19 +42,23 @@ import (
 	"ecs/internal/telemetry"
 )
 
-// LeaveGrace is the longest time between a program's stop signal and SIGKILL when the node leaves.
+// LeaveGrace is the longest time that a program gets between its stop signal and SIGKILL when the node leaves the
+// cluster.
 const LeaveGrace = 5 * time.Second
 
-// Assignment is one attempt as the leader assigned it.
+// Assignment describes one attempt of a task that the leader has told this node to run.
 type Assignment struct {
-	ID         task.AttemptID
-	Spec       task.Spec
-	Secrets    task.Secrets
-	Headers    *task.Headers // Headers is set if the spec has an Authority.
+	ID      task.AttemptID
+	Spec    task.Spec
+	Secrets task.Secrets
+	// Headers holds the secret headers that the agent adds to the task's HTTPS requests. It is nil unless
+	// Spec.Authority is set.
+	Headers    *task.Headers
 	CID, Owner string
-	Trace      string // Trace is a W3C traceparent, or empty.
+	Trace      string // Trace is the task's trace context in the W3C traceparent format, or empty.
 	Store      upload.Place
-	ImageKey   task.ImageKey // ImageKey is set if the task uses a stored image.
+	// ImageKey identifies the task's image in the cluster's own store. It is empty for other images.
+	ImageKey task.ImageKey
 	// AwaitTurn blocks until the rate limit of the task's batch lets the program start. It is nil if there is no rate
 	// limit.
 	AwaitTurn func(context.Context, task.AttemptID) error
@@ -66,7 +71,8 @@ type Reporter interface {
 	Finished(id task.AttemptID, startedAt time.Time, result *task.Result, timings task.Timings, endedAt time.Time) <-chan struct{}
 }
 
-// Health is told what attempts learn about the engine. It is implemented by *health.Monitor.
+// Health is the node's health monitor, to which attempts report what they notice about Docker and its disk. It is
+// implemented by *health.Monitor.
 type Health interface {
 	TouchDisk()
 	ImageUsed(ref string)
@@ -77,11 +83,11 @@ type Health interface {
 type Config struct {
 	Node                 task.NodeID
 	OutputAddr, FilesDir string
-	Memory               int64 // Memory is the node's memory capacity.
+	Memory               int64 // Memory is the node's memory capacity in bytes.
 	Removals             int
 	Runtime              runtime.Runtime
 	Images               images.Provider
-	Damage               *damage.Detector // Damage may be nil.
+	Damage               *damage.Detector // Damage checks images for damaged files. It may be nil.
 	Disk                 *disk.Manager
 	Warm                 *warm.Pool
 	Pressure             *pressure.Guard
@@ -99,7 +105,7 @@ type Config struct {
 type Factory struct {
 	cfg       Config
 	starts    pendingStarts
-	lastStart atomic.Pointer[time.Time] // lastStart is when a program last started on the node. stallWatch uses it.
+	lastStart atomic.Pointer[time.Time] // lastStart is when a program last started on the node.
 	adoptions adoptions
 	downloads downloads
 	collector collector
@@ -112,8 +118,8 @@ func NewFactory(cfg Config) *Factory {
 		remover: &remover{slots: make(chan struct{}, cfg.Removals), burst: burst{memory: cfg.Memory / postponedPart}}}
 }
 
-// StopStarting keeps all runners from starting further programs. It returns when no start is
-// pending, or when ctx ends.
+// StopStarting keeps all runners from starting further programs. It returns when the starts that are already in
+// progress have finished, or when ctx ends.
 func (f *Factory) StopStarting(ctx context.Context) { f.starts.wait(ctx) }
 
 // Runner runs one attempt. Only one goroutine at a time may call Stop and EndForLeaving. Any
@@ -130,27 +136,29 @@ type Runner struct {
 	life      *lifetime
 	hosts     *HostKeeper
 	use       use.Meter
-	arrival   *files.Arrival  // arrival is nil if the task does not wait for files.
-	left      *journal.Record // left is the journal record from an earlier process, or nil if the attempt is new.
+	arrival   *files.Arrival  // arrival receives the task's input files. It is nil if no upload of files is expected.
+	left      *journal.Record // left is an earlier agent process's record of the attempt, or nil if the attempt is new.
 
-	// live is set once the program runs.
+	// live holds the attempt's container once the program runs, and is nil before that.
 	live atomic.Pointer[runtime.Container]
-	// image is set once the attempt has its image.
+	// image holds the attempt's image once it is on the node, and is nil before that.
 	image atomic.Pointer[runtime.Image]
-	// guarded is set before live. It stays nil if package pressure cannot watch the container.
+	// guarded is the handle through which package pressure watches the container's use of resources. It is set before
+	// the field live, and stays nil if the container cannot be watched.
 	guarded atomic.Pointer[pressure.Task]
 	// settled is closed when the program runs, or when it is clear that the program will never run.
 	settled chan struct{}
 
-	// These fields belong to the goroutine of Run, except for collection.cancel.
+	// Only the goroutine that calls Run may use the following fields. The exception is collection.cancel, which is
+	// atomic.
 	container  container
 	record     recorder
 	times      timeline
 	output     output
 	collection collection
-	upload     *storer // upload is nil if the cluster has no object store.
-	// endPreemption allows the background work again that Run holds back during the start. That work is starting warm
-	// containers and removing old containers.
+	upload     *storer // upload sends the result to the object store. It is nil if the cluster has no such store.
+	// While an attempt starts, Run holds back two kinds of background work: starting containers in advance for future
+	// tasks, and removing old containers. endPreemption lets that work continue.
 	endPreemption func()
 }
 
@@ -179,11 +187,14 @@ func (f *Factory) New(ctx context.Context, a Assignment) *Runner {
 	return r
 }
 
-// Run runs the attempt. When the attempt has ended, Run calls over once. The result argument is the result that Run
-// will report, or nil if the attempt was abandoned. spooled means that the spool has to keep the output. Run then
-// removes the container. It returns true if it has left the container to the sweeper instead.
+// Run runs the attempt, reports its result and removes its container. It returns true if the container was not removed,
+// and is left to the agent's periodic cleanup.
+//
+// Run calls over once, when the attempt has ended. The argument result is the result that Run will report, or nil if
+// the attempt was abandoned. spooled is true if the attempt's output has to stay on the node's disk for clients to
+// read.
 func (r *Runner) Run(over func(result *task.Result, spooled bool)) (leftover bool) {
-	defer r.life.abandon(nil) // This call releases the attempt's contexts.
+	defer r.life.abandon(nil) // The attempt is over by then, so this call only cancels its contexts.
 	defer r.output.securing.Wait()
 	calm, started := r.cfg.Warm.Preempt(), r.remover.burst.enter()
 	r.endPreemption = func() { calm(); started() }
@@ -199,8 +210,8 @@ func (r *Runner) Run(over func(result *task.Result, spooled bool)) (leftover boo
 	if result == nil {
 		over(nil, false)
 	} else {
-		// If the program will be retried, the task's record will not contain this attempt's output. Clients that follow
-		// the task then have to read that output from the spool.
+		// If the program will be retried, the task's stored result will not contain this attempt's output. The output
+		// then has to stay on this node's disk, for clients that stream the task's output.
 		again := r.assigned.Spec.ProgramRetries > 0 && r.assigned.Spec.ProgramFailed(result)
 		if !again && !spooled {
 			r.output.entry.EvictFirst()
@@ -210,7 +221,8 @@ func (r *Runner) Run(over func(result *task.Result, spooled bool)) (leftover boo
 	}
 	if r.container.exists() {
 		r.endPreemption()
-		// The removal is not postponed after a stop, because a stopped program may be filling the disk.
+		// The removal may wait while other tasks start. The container of a stopped task is removed at once, because the
+		// task may have been stopped for filling the disk.
 		if r.life.work.Err() == nil && r.container.state == ended {
 			memory := cmp.Or(exit.Usage.MemoryPeak, r.assigned.Spec.Resources.Memory)
 			r.remover.burst.await(r.life.agent, memory, r.cfg.Disk.RemovalsNeeded())
@@ -220,9 +232,9 @@ func (r *Runner) Run(over func(result *task.Result, spooled bool)) (leftover boo
 	return r.container.leftover
 }
 
-// execute runs the attempt until its program has ended or the attempt cannot continue. The error is a *Stopped,
-// errLeaving, an exceeded limit, a *runtime.Failure, the reason why the attempt was abandoned, or an error of the
-// engine.
+// execute runs the attempt until its program has ended or the attempt cannot continue. The error says why the attempt
+// has ended early. It is one of the following: a *Stopped, errLeaving, a *runtime.Failure, an error about an exceeded
+// limit, the reason why the attempt was abandoned, or an error from Docker.
 func (r *Runner) execute() (runtime.Exit, error) {
 	release := func() {}
 	defer func() { release() }()
@@ -293,42 +305,44 @@ func (r *Runner) Container() runtime.Container {
 	return nil
 }
 
-// Image returns the image that the attempt uses, or the zero value if the attempt has no image yet. The ID may be empty
-// if the attempt was adopted.
+// Image returns the image that the attempt uses, or the zero value if the attempt has no image yet. The image's ID may
+// be empty if an earlier agent process has started the attempt.
 func (r *Runner) Image() runtime.Image { return *cmp.Or(r.image.Load(), &runtime.Image{}) }
 
 // Hosts returns the HostKeeper that holds the attempt's host allowlist.
 func (r *Runner) Hosts() *HostKeeper { return r.hosts }
 
-// Guarded returns the attempt's handle in package pressure, or nil if that package does not watch the attempt.
+// Guarded returns the handle through which package pressure watches the attempt's use of resources. It returns nil if
+// the attempt is not watched.
 func (r *Runner) Guarded() *pressure.Task { return r.guarded.Load() }
 
-// Use returns the meter that tracks when the attempt was last used. The start or the adoption of the program counts as
-// the first use.
+// Use returns the meter that tracks when the attempt was last used. The first use is the start of the program, or the
+// moment at which a restarted agent takes the program over.
 func (r *Runner) Use() *use.Meter { return &r.use }
 
-// Settled returns a channel that is closed when the result of Container no longer changes.
+// Settled returns a channel that is closed once the program runs, or once it is clear that it never will. From then on,
+// the method Container always returns the same value.
 func (r *Runner) Settled() <-chan struct{} { return r.settled }
 
-// Arrival returns the receiver of the attempt's input files, or nil if the attempt does not wait for files.
+// Arrival returns the object that receives the upload of the attempt's input files, or nil if no upload is expected.
 func (r *Runner) Arrival() *files.Arrival { return r.arrival }
 
-// Abandon ends the attempt without a report. It does not block.
+// Abandon ends the attempt without reporting a result to the leader. It does not block.
 func (r *Runner) Abandon(why error) { r.life.abandon(why) }
 
 // Abandoned returns why the attempt was abandoned, or nil.
 func (r *Runner) Abandoned() error { return context.Cause(r.life.attempt) }
 
-// Stop ends the attempt with an outcome. A running program gets its stop signal, and is killed
-// after the grace period. A later call can only shorten that period.
+// Stop ends the attempt with the outcome in why. A running program gets its stop signal, and is killed after the grace
+// period. A later call can only shorten that period.
 func (r *Runner) Stop(why *Stopped, grace time.Duration) { r.life.askToEnd(why, grace) }
 
-// Saved reports whether the attempt has been stopped with the outcome task.Paused, by this agent process or by an
-// earlier one.
+// Saved reports whether the attempt was stopped in order to pause its sandbox (the outcome task.Paused). A stop that an
+// earlier agent process has received counts too.
 func (r *Runner) Saved() bool { return r.life.saved() }
 
-// EndForLeaving ends the attempt because the node is leaving. The attempt is reported only if its program has already
-// ended, and nothing is left to do but to collect or upload its files.
+// EndForLeaving ends the attempt because the node is leaving the cluster. The leader gets a result only if the program
+// had already ended, and the runner was merely collecting or uploading the program's files.
 func (r *Runner) EndForLeaving() {
 	r.life.leave(errLeaving)
 	switch cut := r.collection.cancel.Load(); {

@@ -12,25 +12,27 @@ import (
 	"ecs/internal/task"
 )
 
-// lastUpload is how long an upload may still continue after the node has begun to leave. The same limit applies if the
-// task is stopped after its program has ended.
+// lastUpload is how long the upload of a result may continue after the node has begun to leave the cluster. The same
+// limit applies if the task is stopped during the upload of its files.
 const lastUpload = 3 * time.Second
 
-// reasonIncomplete tells the caller why a result has less output or fewer files than the task's limits allow.
+// reasonIncomplete tells the user why a result has less output or fewer files than the task's limits allow.
 const reasonIncomplete = "only a part of the output or the files was kept, because the object store did not accept them in time and the agent had no space for them"
 
-// leastWait is the minimum time that a batch item waits for a failing object store. See storer.spares for the reason.
+// leastWait is the minimum time for which a task of a batch keeps trying to upload its result to a failing object
+// store. Such tasks wait because the results of a whole batch would not fit on the node's disk.
 const leastWait = 10 * time.Minute
 
 // storer uploads the result of an attempt to the object store, and decides what happens if the upload fails.
 type storer struct {
 	*upload.Attempt
 	collection *collection
-	incomplete bool        // incomplete means that files were left out because the store failed.
-	gaveUp     atomic.Bool // gaveUp means that the wait for the store has timed out, so the task must run again.
+	incomplete bool        // incomplete means that result files were left out because the object store failed.
+	gaveUp     atomic.Bool // gaveUp means that the wait for the object store has timed out, so the task must run again.
 }
 
-// newStorer starts to upload the output. It returns nil if the cluster has no object store.
+// newStorer returns a storer that has begun to upload the program's stdout and stderr. It returns nil if the cluster
+// has no object store.
 func newStorer(c *collection, uploads *upload.Service) *storer {
 	if c.assigned.Store.URL == "" {
 		return nil
@@ -40,17 +42,17 @@ func newStorer(c *collection, uploads *upload.Service) *storer {
 	return &storer{collection: c, Attempt: uploads.Begin(ctx, c.assigned.Store, c.output.entry, c.assigned.Spec.MaxOutput, c.log)}
 }
 
-// spares reports whether the attempt should wait for a failing object store. The alternative is to lose a part of its
-// result, or to evict other results from the spool. Only batch items wait, because a batch could fill any spool before
-// its results are read.
+// spares reports whether the attempt should wait for a failing object store to recover. An attempt that does not wait
+// keeps its result on the node's disk, where the result may be cut short or displace other results. Only the tasks of a
+// batch wait, because a batch could fill any disk before its results are read.
 func (s *storer) spares() bool {
 	c := s.collection
 	return c.assigned.ID.Task.IsItem() && s.Usable() && c.container.state == ended && c.life.work.Err() == nil && c.life.staying.Err() == nil
 }
 
-// waitsLonger reports whether an attempt that waits for the object store should try the store again. A waiting attempt
-// keeps its CPU and memory from other tasks. It therefore waits only as long as its program has run, but at least
-// leastWait. After that time it sets gaveUp, unless the task may run only once.
+// waitsLonger reports whether an attempt should keep waiting for a failing object store. A waiting attempt still
+// occupies its reserved CPU and memory. It therefore waits only as long as its program has run, but at least leastWait.
+// After that time, waitsLonger sets gaveUp so that the task runs again, unless the task may run only once.
 func (s *storer) waitsLonger() bool {
 	c := s.collection
 	if !s.gaveUp.Load() && time.Since(c.times.endedAt) < max(leastWait, c.times.Run) {
@@ -60,8 +62,9 @@ func (s *storer) waitsLonger() bool {
 	return false
 }
 
-// collect uploads the task's files. The upload is cancelled lastUpload after cut has ended. If the upload fails or is
-// cancelled, collect stores as many files as possible in the spool instead.
+// collect uploads the task's result files to the object store. Once the context cut has ended, the upload may continue
+// only for the duration lastUpload. If the upload fails or is cancelled, collect keeps as many files as possible on the
+// node's disk instead.
 func (s *storer) collect(cut context.Context) (task.Outputs, error) {
 	uploading, cancel := afterGrace(s.collection.life.attempt, cut, lastUpload)
 	defer cancel()
@@ -78,7 +81,8 @@ func (s *storer) collect(cut context.Context) (task.Outputs, error) {
 	}
 }
 
-// try does one round of collect. stalled is true if files are missing because the store did not accept them in time.
+// try uploads the task's result files, and falls back to the node's disk if the upload fails. stalled is true if files
+// are missing because the object store did not accept them in time.
 func (s *storer) try(cut, uploading context.Context) (kept task.Outputs, stalled bool, err error) {
 	c := s.collection
 	job := upload.Files{From: c.container.handle, Paths: c.assigned.Spec.Outputs, Silence: collectTimeout,
@@ -89,8 +93,8 @@ func (s *storer) try(cut, uploading context.Context) (kept task.Outputs, stalled
 		return stored, false, err
 	case !errors.Is(err, objectstore.ErrStalled) && !errors.Is(err, upload.ErrUnusable) && uploading.Err() == nil:
 		c.output.entry.SpareOthers(false)
-		// The error came from the container and not from the store. The container may only have had too many files, so
-		// try again with the smaller limits of the spool.
+		// The error came from the container and not from the object store. The container may simply have had too many
+		// files. The files are therefore copied again, this time to the node's disk, where smaller limits apply.
 		kept, err = c.collectLeast()
 		return kept, false, err
 	}
@@ -101,7 +105,7 @@ func (s *storer) try(cut, uploading context.Context) (kept task.Outputs, stalled
 		kept, err = c.collectLeast()
 	}
 	if err == nil && (!kept.Truncated || limits.Bytes == job.Bytes && kept.Entries < limits.Entries) {
-		return kept, false, nil // The spool has every file that an upload would have included.
+		return kept, false, nil // The node's disk now holds every file that an upload would have included.
 	}
 	stalled = true
 	if !final && cut.Err() == nil {
@@ -116,9 +120,9 @@ func (s *storer) try(cut, uploading context.Context) (kept task.Outputs, stalled
 	return kept, stalled, err
 }
 
-// finish waits until the object store has the attempt's output, and records that in result. The task runs again if the
-// attempt has given up waiting for the store. A task that may be repeated also runs again if its result is incomplete
-// because the node is leaving.
+// finish waits until the object store has the attempt's output, and records the upload in result. In two cases it makes
+// the task run again instead. The first is that the attempt has given up waiting for the store. The second is that the
+// result is incomplete because the node is leaving the cluster, and the task may be repeated.
 func (s *storer) finish(result *task.Result) {
 	c := s.collection
 	persist := func(fitsSpool bool) bool {
@@ -139,8 +143,8 @@ func (s *storer) finish(result *task.Result) {
 	}
 }
 
-// afterGrace returns a context that ends when parent ends, or one grace period after signal has ended. In the second
-// case, the context's cause is the cause of signal.
+// afterGrace returns a context that ends when parent ends. It also ends once the duration grace has passed after the
+// end of signal, and then has the same cause as signal.
 func afterGrace(parent, signal context.Context, grace time.Duration) (context.Context, func()) {
 	ctx, cancel := context.WithCancelCause(parent)
 	unwatch := context.AfterFunc(signal, func() {

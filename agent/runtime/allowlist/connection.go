@@ -12,27 +12,32 @@ import (
 	"ecs/internal/task"
 )
 
-// nameTimeout is how long a program may take to name its host on a connection to a web port (80 or 443). The timeout is
-// long because browsers open connections in advance.
+// nameTimeout is how long a program may take to send the host's name after it has connected to port 80 or 443. The name
+// comes in the HTTP request or in the TLS handshake. The timeout is long because browsers open connections before they
+// need them.
 const nameTimeout = time.Minute
 
-// connection finds out which host a program's connection is for, and sends the program's data there.
+// connection handles one TCP connection that a task's program has opened. It finds out which host the program wants to
+// reach, and forwards the program's data to that host.
 type connection struct {
 	*dialer
 	connections *share
-	headers     *headerTable // headers is nil if the task cannot have added headers.
-	inner       *side
-	spend       spender
-	to          netip.AddrPort // to is the address that the program has connected to.
-	host        *upstream      // host is nil while there is no connection to a host.
+	// headers holds the secret headers for the task's requests, or is nil if it cannot have any.
+	headers *headerTable
+	inner   *side
+	spend   spender
+	to      netip.AddrPort // to is the address that the program has connected to.
+	host    *upstream      // host is the agent's own connection to the host, or nil while there is none.
 }
 
-// send forwards the program's data, and returns when the program has stopped sending or was refused. Only on the web
-// ports does send read from the program before it connects, because in other protocols the server may speak first.
+// send forwards the program's data to the host. It returns when the program has stopped sending or the connection was
+// refused. On ports 80 and 443, send may read the host's name from the program before it connects. On other ports it
+// connects at once, because in other protocols the server may speak first.
 func (c *connection) send(ctx context.Context) error {
 	switch {
 	case c.to.Port() == hostlist.PortHTTPS && c.headers != nil:
-		// Whatever the address is, the handshake may name a host that gets added headers.
+		// The TLS handshake is read even if the address itself is allowed, because the handshake may name a host whose
+		// requests get secret headers.
 		defer c.headers.forget(c.inner)
 		return c.sendTLS(ctx)
 	case c.policy.current().AllowsAddress(c.to):
@@ -85,8 +90,9 @@ func (c *connection) sendTLS(ctx context.Context) (err error) {
 	return err
 }
 
-// refuseUnnamed refuses a connection that has named no host. It records no refusal if the program has connected to the
-// address of an allowed host and has never used the connection.
+// refuseUnnamed refuses a connection on which the program has sent no host name, and records the refusal. unused means
+// that the program has sent no request. An unused connection to the address of an allowed host is only closed, and is
+// not recorded.
 func (c *connection) refuseUnnamed(unused bool) error {
 	switch {
 	case unused && c.names.nameOf(c.to) != "":
@@ -97,7 +103,8 @@ func (c *connection) refuseUnnamed(unused bool) error {
 	return c.policy.refuse(c.to.String(), task.HostUnnamed)
 }
 
-// sendHTTP checks the host of each request, because a server often has other sites at the same address.
+// sendHTTP forwards plain HTTP requests. It checks the host of every request against the allowlist, because one address
+// often serves many sites.
 func (c *connection) sendHTTP(ctx context.Context) error {
 	c.limitReads(nameTimeout)
 	from := newLineReader(c.inner, c.spend)
@@ -126,8 +133,8 @@ func (c *connection) sendHTTP(ctx context.Context) error {
 	}
 }
 
-// sendRequest sends one request. A WebSocket request always gets a new connection to the host, so that the first
-// response on that connection is certain to belong to the request.
+// sendRequest forwards one HTTP request to its host. A request for a WebSocket always gets a new connection to the
+// host, so that the response cannot be confused with the response to an earlier request.
 func (c *connection) sendRequest(ctx context.Context, req *request, from *lineReader) (err error) {
 	if c.host != nil && c.host.target.name == req.name && !req.websocket {
 		c.host.pipeline.expect(req)
@@ -149,8 +156,8 @@ func (c *connection) sendRequest(ctx context.Context, req *request, from *lineRe
 	return req.forward(c.host.outer, from)
 }
 
-// sendWebSocket sends a request for an upgrade to WebSocket. The proxy stops checking the program's data only if the
-// server agrees to the upgrade.
+// sendWebSocket forwards a request to upgrade the connection to WebSocket. If the server agrees, the program's further
+// data is copied without checks. Otherwise that data is still parsed and checked as HTTP requests.
 func (c *connection) sendWebSocket(req *request, from *lineReader) error {
 	const agreed = "HTTP/1.1 101"
 	outer := c.host.outer
@@ -170,8 +177,8 @@ func (c *connection) sendWebSocket(req *request, from *lineReader) error {
 	return err
 }
 
-// leaveHost ends the connection to the current host. Towards the task's rate limit, this counts as much as a new
-// connection.
+// leaveHost closes the agent's connection to the current host, if there is one. It charges the task's rate limit as
+// much as a new connection would, so that a program cannot avoid the limit by switching hosts.
 func (c *connection) leaveHost() (err error) {
 	if c.host != nil {
 		err = errors.Join(c.host.retire(), c.spend(stepRate/connectionRate))
@@ -180,7 +187,8 @@ func (c *connection) leaveHost() (err error) {
 	return err
 }
 
-// sendRefusal sends a refusal, and gives the program a moment to read it before the connection is reset.
+// sendRefusal writes the given refusal message to the program. It then gives the program up to a second to read the
+// message before the connection is reset.
 func (c *connection) sendRefusal(refusal []byte) {
 	_ = c.inner.SetDeadline(time.Now().Add(time.Second))
 	if _, err := c.inner.Write(refusal); err == nil && c.inner.CloseWrite() == nil {

@@ -17,13 +17,16 @@ import (
 )
 
 const (
-	// dialTimeout is how long a host may take to accept a connection at the last address that is tried.
+	// dialTimeout is how long the agent waits for a host to accept a connection, if the host has no further address to
+	// try.
 	dialTimeout = 30 * time.Second
-	// nextAddressAfter replaces dialTimeout while the host has further addresses to try.
+	// nextAddressAfter is how long the agent waits for a host to accept a connection before it tries the host's next
+	// address.
 	nextAddressAfter = 2 * time.Second
 )
 
-// dialCheck is the interval at which a dial checks whether its program has given up.
+// dialCheck is how often the agent checks, while it connects to a host, whether the task's program has closed its own
+// connection.
 const dialCheck = 1500 * time.Millisecond
 
 // dialer makes the outgoing connections of one task.
@@ -38,8 +41,8 @@ type dialer struct {
 	handshakes    *rate.Limiter
 }
 
-// spend waits until the rate limits of the task and of its owner both allow a number of steps. The comment on stepRate
-// defines a step.
+// spend waits until the rate limits of the task and of its owner both allow the given number of steps. A step is a unit
+// of parsing work, such as reading one line of HTTP or one TLS record.
 func (d *dialer) spend(ctx context.Context, steps int) error {
 	if err := d.steps.WaitN(ctx, steps); err != nil {
 		return err
@@ -47,8 +50,9 @@ func (d *dialer) spend(ctx context.Context, steps int) error {
 	return d.service.limiters.awaitSteps(ctx, d.owner, steps)
 }
 
-// spendOnResponse is the spender for parsing responses. Beyond the rate limit it fails instead of waiting, so that it
-// never slows a download. The rest of the host's data is then copied without being parsed.
+// spendOnResponse charges the work of parsing a host's response to the task's rate limit. If the limit is reached, it
+// returns an error instead of waiting, so that it never slows a download. The rest of the host's data is then copied
+// without being parsed.
 func (d *dialer) spendOnResponse(steps int) error {
 	if !d.responseSteps.AllowN(time.Now(), steps) {
 		return errLastResponse
@@ -56,8 +60,9 @@ func (d *dialer) spendOnResponse(steps int) error {
 	return nil
 }
 
-// addressesOf returns the addresses to try for a target. For a target with a name, it returns only addresses that the
-// agent has resolved itself, because a program can claim any name for any address.
+// addressesOf returns the IP addresses at which to try to reach a target. If the target has a host name, the addresses
+// come only from the agent's own DNS lookups. The program's address cannot be trusted, because a program can send an
+// allowed name to any address.
 func (d *dialer) addressesOf(ctx context.Context, t target) (all []netip.Addr, err error) {
 	asked := t.at.Addr()
 	switch {
@@ -68,8 +73,9 @@ func (d *dialer) addressesOf(ctx context.Context, t target) (all []netip.Addr, e
 	case hostlist.IsWebPort(t.at.Port()):
 		all, err = d.names.resolve(ctx, t.name)
 	default:
-		// On other ports, the name comes from an earlier lookup that returned this address. If the name has moved to
-		// other addresses since then, the program still means the server at the old address.
+		// On ports other than 80 and 443, the program sends no name. The agent has inferred the name from an earlier
+		// DNS lookup that returned the address asked. Even if the name now has other addresses, the program still wants
+		// the server at the old address.
 		all = d.names.last(t.name).addresses
 		if !slices.Contains(all, asked) {
 			return []netip.Addr{asked}, nil
@@ -88,9 +94,10 @@ func (d *dialer) connect(ctx context.Context, inner *side, t target) (*upstream,
 	return d.dialFirst(ctx, inner, t, addresses)
 }
 
-// connectByName is like connect, but for a connection on which the agent itself is the TLS client. It waits until the
-// rate limits allow another handshake. It ignores the address that the program has connected to and always resolves
-// the name. It therefore also works if only the entry * of the allowlist allows the name.
+// connectByName connects to a host whose TLS the agent handles itself, in order to add secret headers. It first waits
+// until the rate limits allow another TLS handshake. Unlike connect, it ignores the address that the program has
+// connected to, and always resolves the name. It therefore works even if the allowlist covers the name only through the
+// wildcard entry "*".
 func (d *dialer) connectByName(ctx context.Context, inner *side, t target) (*upstream, error) {
 	addresses, err := d.names.resolve(ctx, t.name)
 	if err == nil {
@@ -125,7 +132,8 @@ func (d *dialer) dialFirst(
 	return u, err
 }
 
-// dial is the only place where a connection leaves the machine for a task.
+// dial connects to one address, if the node's rules and the task's allowlist both allow it. Every outgoing connection
+// that this package makes for a task goes through dial.
 func (d *dialer) dial(ctx context.Context, inner *side, t target, timeout time.Duration) (_ *upstream, err error) {
 	if err := d.service.limiters.awaitDial(ctx, d.owner, t.at); err != nil {
 		return nil, err

@@ -25,7 +25,8 @@ const (
 )
 
 // nameServer answers the DNS queries of one task. It never forwards a query, and instead makes its own lookup if the
-// name is allowed. A program therefore can't leak data in a query's other fields or in the case of the name's letters.
+// name is allowed. A program therefore cannot smuggle data out in the other fields of a query, or in the mix of upper
+// and lower case in the name.
 type nameServer struct {
 	names   *names
 	policy  *policy
@@ -50,7 +51,7 @@ func (s *nameServer) serveDatagrams(ctx context.Context, conn *net.UDPConn) {
 			return err
 		})
 	}
-	_ = responders.Wait() // A program repeats its query if the response is lost.
+	_ = responders.Wait() // Write errors are ignored, because a program repeats a query that gets no response.
 }
 
 // serveStream answers queries over TCP until the connection ends.
@@ -75,7 +76,8 @@ func (s *nameServer) serveStream(ctx context.Context, conn io.ReadWriter) {
 	}
 }
 
-// respond returns the response to a query, which has at most limit bytes. It returns nil if the message is not a query.
+// respond returns the response to a DNS query. The response has at most limit bytes. respond returns nil if the message
+// is not a query.
 func (s *nameServer) respond(ctx context.Context, query []byte, limit int) []byte {
 	var parser dns.Parser
 	header, err := parser.Start(query)
@@ -110,11 +112,12 @@ func (s *nameServer) respond(ctx context.Context, query []byte, limit int) []byt
 	return packed
 }
 
-// find returns the records and the response code for a question. It reports a refused name as nonexistent, because
-// resolvers retry after every other error.
+// find returns the DNS records and the response code for a question. It reports a name that the allowlist refuses as
+// nonexistent, because DNS clients would retry after any other error.
 func (s *nameServer) find(ctx context.Context, q dns.Question) ([]dns.ResourceBody, dns.RCode) {
 	name, ok := hostlist.Name(q.Name.String())
-	// Many programs make reverse lookups and work without the result, so these lookups are not recorded as refusals.
+	// Reverse lookups fail, but are not listed among the task's refused hosts. Many programs make such lookups and work
+	// without the result.
 	isReverseLookup := strings.HasSuffix(name, ".arpa") && q.Type == dns.TypePTR
 	if !ok || isReverseLookup {
 		return nil, dns.RCodeNameError
@@ -126,8 +129,8 @@ func (s *nameServer) find(ctx context.Context, q dns.Question) ([]dns.ResourceBo
 		return []dns.ResourceBody{&dns.AResource{A: listenAt.Addr().As4()}}, dns.RCodeSuccess
 	}
 	if !s.policy.current().Resolves(name) {
-		// apt asks for an SRV record of this form before it asks for the address. It works without the record, so the
-		// query is not recorded as a refusal.
+		// apt asks for an SRV record such as _http._tcp.HOST before it asks for the host's address. apt works without
+		// that record, so the query is not listed among the task's refused hosts.
 		isWebService := strings.HasPrefix(name, "_http._tcp.") || strings.HasPrefix(name, "_https._tcp.")
 		if !isWebService || q.Type != dns.TypeSRV {
 			_ = s.policy.refuse(name, task.HostNotListed)
@@ -148,9 +151,9 @@ func (s *nameServer) find(ctx context.Context, q dns.Question) ([]dns.ResourceBo
 	return nil, dns.RCodeServerFailure
 }
 
-// lookUp returns the records that clients need to find a server: A, MX, SRV and TXT. It returns no records of other
-// types. AAAA records would be useless, because the task has no IPv6. HTTPS records would make a browser encrypt the
-// server name in its TLS handshake.
+// lookUp returns a name's records of the type A, MX, SRV or TXT, which clients need to find a server. It returns no
+// records of other types. AAAA records would be useless, because the task has no IPv6. HTTPS records would make a
+// browser encrypt the server name in its TLS handshake, and the agent has to read that name.
 func (s *nameServer) lookUp(ctx context.Context, name string, kind dns.Type) (records []dns.ResourceBody, err error) {
 	switch kind {
 	case dns.TypeA:
@@ -160,15 +163,16 @@ func (s *nameServer) lookUp(ctx context.Context, name string, kind dns.Type) (re
 		}
 		return records, err
 	case dns.TypeAAAA:
-		// The AAAA query must fail whenever the A query fails. If only the A query failed, glibc would report a
-		// permanent error, which says that the name has no address.
+		// The name is resolved only so that the AAAA query fails whenever the A query fails. If only the A query
+		// failed, glibc would turn a temporary failure into the permanent error that the name has no address.
 		_, err = s.names.resolve(ctx, name)
 		return nil, err
 	}
 	end := s.policy.beginTry(name, task.HostDNSFailed)
 	records, err = s.lookUpOther(ctx, name, kind)
 	if isNotFound(err) {
-		// The name may still have records of other types, so it must not be reported as nonexistent.
+		// The resolver also reports "not found" if the name only lacks records of this type. The response must
+		// therefore be an empty list, and must not say that the name does not exist.
 		err = nil
 	}
 	end(err)

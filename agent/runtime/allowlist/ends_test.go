@@ -15,12 +15,14 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// fill writes until all buffers on the way to the other end are full. It returns how many bytes have left this end.
+// fill writes to the connection until all buffers on the way to the peer are full. It returns how many of the written
+// bytes TCP has acknowledged.
 func (e end) fill() int64 {
 	e.SetWriteDeadline(time.Now().Add(200 * time.Millisecond))
 	for piece := make([]byte, 64<<10); ; {
 		if _, err := e.Write(piece); err != nil {
-			// The kernel's count may include the SYN and the one byte that the test has sent first.
+			// The kernel's count may include 2 extra bytes: one for the SYN packet, and one that the test has sent
+			// before calling fill.
 			return int64(infoOf(e).Bytes_acked) - 2
 		}
 	}
@@ -35,7 +37,9 @@ func TestAResetThatAWriteHasMetDoesNotArriveAsTheEnd(t *testing.T) {
 		ends[first].SetLinger(0)
 		ends[first].Close()
 		if _, err := ends[1-first].Write([]byte("ack")); err != nil {
-			continue // On a busy machine the buffers may not have been full, so the reset has already arrived.
+			// On a busy machine, fill may return before the buffers are full. The reset has then arrived before this
+			// write, so there is nothing to check.
+			continue
 		}
 		if n, err := io.Copy(io.Discard, ends[1-first]); err == nil || os.IsTimeout(err) || n < sent {
 			t.Errorf("end %d: read %d of %d bytes and %v, want all and a reset", 1-first, n, sent, err)

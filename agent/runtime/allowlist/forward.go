@@ -21,13 +21,13 @@ import (
 	"ecs/internal/wait"
 )
 
-// refusedMethods are the HTTP methods that could reveal an added header. TRACE and TRACK make the server echo the
-// request with its headers, and CONNECT opens a tunnel.
+// refusedMethods are the HTTP methods that could reveal to a program the secret header that the agent adds to its
+// requests. TRACE and TRACK make the server echo the request with its headers, and CONNECT opens a tunnel.
 var refusedMethods = []string{http.MethodTrace, "TRACK", http.MethodConnect}
 
-// forwarder sends the requests of one intercepted connection to its host, and adds the task's current headers. The
-// server name in the TLS handshake determines the host, and nothing in a request can choose another host. The forwarder
-// does not follow redirects, but returns them to the program.
+// forwarder handles the requests on one TLS connection that the agent decrypts. It adds the task's secret headers to
+// each request, and sends the request to the host. Only the server name in the TLS handshake determines that host, so a
+// request cannot send the secrets elsewhere. The forwarder does not follow redirects, but returns them to the program.
 type forwarder struct {
 	*origin
 	transport *http.Transport
@@ -71,7 +71,8 @@ func (f *forwarder) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	case r.ProtoMajor == 1:
 		f.forwardHTTP1(w, r, headers.Values)
 	default:
-		// An HTTP/2 stream counts as a connection, because it can hold as much memory.
+		// An HTTP/2 stream counts towards the task's limit on connections, because a stream can use as much memory as a
+		// connection.
 		release, err := f.takeSlot(&f.oneStream)
 		if err != nil {
 			f.fail(w, r, err)
@@ -82,11 +83,12 @@ func (f *forwarder) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	}
 }
 
-// forwardHTTP1 forwards an HTTP/1 request. It turns off the behaviours of net/http's server that a program would not
-// see on a direct connection to the host.
+// forwardHTTP1 forwards an HTTP/1 request. It turns off some default behaviours of net/http's server, so that the
+// program sees no difference from a direct connection to the host.
 func (f *forwarder) forwardHTTP1(w http.ResponseWriter, r *http.Request, headers map[string]string) {
-	// net/http cancels a request as soon as the program stops sending. A program may close its connection or exit right
-	// after its request, so the cancellation is delayed by drainTimeout.
+	// net/http cancels a request as soon as the program closes its side of the connection. A program may do that right
+	// after sending, and still expect the request to reach the host. The cancellation is therefore delayed by
+	// drainTimeout.
 	ctx, cancel := context.WithCancel(context.WithoutCancel(r.Context()))
 	defer cancel()
 	defer context.AfterFunc(f.lifetime, cancel)()
@@ -94,13 +96,15 @@ func (f *forwarder) forwardHTTP1(w http.ResponseWriter, r *http.Request, headers
 		_ = wait.Sleep(ctx, drainTimeout)
 		cancel()
 	})()
-	// By default, net/http closes the request's body when the response begins, which breaks a streamed response.
+	// By default, net/http closes the request's body when the response begins. That would break a response that is
+	// streamed while the program is still sending.
 	control := http.NewResponseController(w)
 	_ = control.EnableFullDuplex() // This cannot fail, because the HTTP/1 server supports full duplex.
 	defer r.Body.Close()
 	f.forward(w, r.WithContext(ctx), headers)
 	if r.ContentLength != 0 && r.Header.Get("Upgrade") == "" {
-		// Closing the body may wait for the program, which may itself be waiting for the response.
+		// The response is flushed before the deferred r.Body.Close, to avoid a deadlock. Close may wait for the rest of
+		// the body, while the program waits for the response before it sends more.
 		_ = control.Flush()
 	}
 }
@@ -115,13 +119,15 @@ func (f *forwarder) forward(w http.ResponseWriter, r *http.Request, headers map[
 		Rewrite: func(p *httputil.ProxyRequest) {
 			p.Out.URL = urlAt(f.name, p.In)
 			p.Out.Host = f.name
-			// ReverseProxy removes the forwarding headers, so X-Forwarded-For is restored here. X-Forwarded-Host and
-			// Forwarded stay removed, because they can name a host.
+			// ReverseProxy has removed the program's Forwarded and X-Forwarded-* headers. X-Forwarded-For is harmless,
+			// so it is restored. X-Forwarded-Host and Forwarded stay removed, because they could direct the request and
+			// its secret to another host.
 			if from, ok := p.In.Header["X-Forwarded-For"]; ok {
 				p.Out.Header["X-Forwarded-For"] = from
 			}
 			if p.In.ProtoMajor == 2 && p.Out.Body != nil {
-				// ReverseProxy wraps the body in a reader whose Close cannot interrupt a read, so use the original.
+				// ReverseProxy wraps the body in a reader whose Close cannot interrupt a blocked Read. The original
+				// body is used instead, because its Close can.
 				p.Out.Body = p.In.Body
 				keepBody(p.Out)
 			}
@@ -133,9 +139,10 @@ func (f *forwarder) forward(w http.ResponseWriter, r *http.Request, headers map[
 	proxy.ServeHTTP(&flushingWriter{ResponseWriter: w}, r)
 }
 
-// urlAt returns a URL at host that takes only the path and the query from a request. The other parts of the request's
-// target could name another host. The path keeps its original spelling if possible, because net/url would decode and
-// re-encode a path that contains a character such as "|".
+// urlAt returns the URL to which the request r is forwarded. The URL consists of the given host and of the request's
+// path and query. The other parts of the request's URL are dropped, because they could name another host. If possible,
+// the path is put into URL.Opaque, because net/url would otherwise re-encode a path that contains a character such as
+// "|".
 func urlAt(host string, r *http.Request) *url.URL {
 	u := &url.URL{
 		Scheme:     "https",
@@ -153,8 +160,9 @@ func urlAt(host string, r *http.Request) *url.URL {
 	return u
 }
 
-// refuse responds to a request that is not forwarded. Towards the task's rate limit, the request counts as much as a
-// new connection, because no server slows refused requests down.
+// refuse sends an error response instead of forwarding a request. It charges the task's rate limit as much as a new
+// connection would. Otherwise a program could send refused requests in a tight loop, because they never wait for a
+// server.
 func (f *forwarder) refuse(w http.ResponseWriter, status int, why string) {
 	if f.spend(stepRate/connectionRate) == nil {
 		http.Error(w, "ECS has refused this request: "+why+".", status)
@@ -163,7 +171,7 @@ func (f *forwarder) refuse(w http.ResponseWriter, status int, why string) {
 	panic(http.ErrAbortHandler) // If the handler just returned, net/http would send the status 200.
 }
 
-// fail handles a request to which the host has not responded.
+// fail answers or aborts a request for which the agent has got no response from the host.
 func (f *forwarder) fail(w http.ResponseWriter, _ *http.Request, err error) {
 	refused, isRefused := errors.AsType[refusedError](err)
 	switch {
@@ -188,8 +196,9 @@ func (f *forwarder) fail(w http.ResponseWriter, _ *http.Request, err error) {
 	http.Error(w, fmt.Sprintf("ECS has got no response from %s: %v.", f.name, err), http.StatusBadGateway)
 }
 
-// flushingWriter flushes each part of a response at once. It does not flush the write that completes the
-// Content-Length, so that net/http sends that part together with the end of the response.
+// flushingWriter flushes a response after each write, so that streamed data reaches the program at once. The exception
+// is the write that completes the Content-Length. net/http then sends those last bytes together with the signal that
+// the response has ended.
 type flushingWriter struct {
 	http.ResponseWriter
 	written int64
@@ -207,7 +216,7 @@ func (w *flushingWriter) Write(p []byte) (int, error) {
 // Unwrap lets http.ResponseController reach the underlying writer.
 func (w *flushingWriter) Unwrap() http.ResponseWriter { return w.ResponseWriter }
 
-// buffers is an httputil.BufferPool.
+// buffers implements httputil.BufferPool. It lets requests reuse the buffers through which responses are copied.
 type buffers struct{ pool sync.Pool }
 
 type buffer [32 << 10]byte

@@ -23,7 +23,8 @@ import (
 	"ecs/agent/runtime/allowlist/authority"
 )
 
-// gRPC needs HTTP/2 and trailers (docker/sbx-releases#574). It sends an error as a HEADERS frame that ends the stream.
+// A proxy can only carry gRPC if it supports HTTP/2 and trailers (see the GitHub issue docker/sbx-releases#574). The
+// test also provokes a gRPC error, because that is a special response: a single HEADERS frame that ends the stream.
 func TestGRPCGetsItsHeader(t *testing.T) {
 	w, ca := newWorld(t), must(authority.New([]byte("the public authority")))
 	w.service.cfg.Roots = authority.LoadRoots(ca.PEM())
@@ -52,7 +53,8 @@ func TestGRPCGetsItsHeader(t *testing.T) {
 	wantIn(t, fmt.Sprint(changes.Recv()), ":NOT_SERVING")
 }
 
-// FuzzURLAt checks that no request target can make the server find another host in the forwarded request.
+// FuzzURLAt checks that a forwarded request always names the host good.test, whatever URL the program has put into its
+// request line.
 func FuzzURLAt(f *testing.F) {
 	for _, target := range []string{"/a|b?c", "//other.test/", "x:https://other.test/", "https://other.test", "x:?a", "*", "/%2F@other.test"} {
 		f.Add(target)
@@ -69,7 +71,8 @@ func FuzzURLAt(f *testing.F) {
 	})
 }
 
-// In this test, the server closes each connection after a few requests, as in cloudflare/cloudflared#1273.
+// The server closes its connection after every 25 requests, and no request may fail because of that. Another proxy has
+// had this bug (see the GitHub issue cloudflare/cloudflared#1273).
 func TestRequestsOutliveTheServersConnection(t *testing.T) {
 	w := newWorld(t)
 	s, c := w.site("h2"), w.signedIn(bearer("token", "good.test"), "good.test").client(web)
@@ -110,7 +113,7 @@ func TestAKeptBodyIsWholeOrFails(t *testing.T) {
 }
 
 // A server may refuse an upload before the body is complete. The program must get that response, even if it is waiting
-// for "100 Continue", as in cloudflare/sandbox-sdk#814.
+// for "100 Continue". The GitHub issue cloudflare/sandbox-sdk#814 describes this case in another proxy.
 func TestAnEarlyResponseArrivesDuringAnUpload(t *testing.T) {
 	w := newWorld(t)
 	s, b := w.site(), w.signedIn(bearer("token", "good.test"), "good.test")

@@ -13,26 +13,29 @@ import (
 	"ecs/internal/wait"
 )
 
-// headersTimeout is how long a connection waits for the leader to send the headers after a restart of the agent. The
-// timeout is longer than a leader election.
+// headersTimeout is how long a program's connection waits for the task's secret headers after a restart of the agent.
+// The headers are kept only in memory, so the leader has to send them again. The timeout is longer than a leader
+// election.
 const headersTimeout = 15 * time.Second
 
-// headerTable holds the headers that are added to one task's requests. It is safe for concurrent use.
+// headerTable holds the secret headers that the agent adds to one task's HTTPS requests. It is safe for concurrent use.
 type headerTable struct {
-	arrived chan struct{} // arrived is closed when the first headers arrive.
+	arrived chan struct{} // arrived is closed when the leader has sent the headers for the first time.
 
 	mu        sync.Mutex
 	headers   *task.Headers        // headers is nil until the leader has sent the headers.
-	authority *authority.Authority // authority is nil until the leader has sent the authority's key.
-	// awaited holds the hosts that had headers in the agent's previous process. If awaited is nil, those hosts are
-	// unknown, and any host may get headers.
+	authority *authority.Authority // authority is the task's CA. It is nil until the leader has sent the CA's key.
+	// awaited holds the hosts whose requests got headers before the agent restarted. Connections to these hosts wait
+	// until the leader sends the headers again. If awaited is nil, the hosts are unknown, so connections to all hosts
+	// wait.
 	awaited map[string]bool
-	// passthrough holds the server name of each TLS connection that is not intercepted.
+	// passthrough maps each open TLS connection that the agent forwards without decrypting to the connection's server
+	// name.
 	passthrough map[*side]string
 }
 
-// newHeaderTable returns a table that expects headers for the given hosts. If hosts is nil, the table expects headers
-// for any host.
+// newHeaderTable returns an empty table. Connections to the given hosts wait until the leader has sent the headers. If
+// hosts is nil, connections to all hosts wait.
 func newHeaderTable(hosts []string) *headerTable {
 	t := &headerTable{arrived: make(chan struct{}), passthrough: map[*side]string{}}
 	if hosts != nil {
@@ -44,14 +47,17 @@ func newHeaderTable(hosts []string) *headerTable {
 	return t
 }
 
-// replace installs new headers. It resets each connection that leads to a host with headers but is not intercepted,
-// because the requests on such a connection would silently lack the headers.
+// replace installs new headers. A host may now get headers although it got none before. replace resets the open
+// connections to such a host, because the agent does not decrypt them, and their requests would silently lack the
+// headers.
 func (t *headerTable) replace(h *task.Headers) (err error) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	switch {
 	case h.Key == nil && t.headers != nil && bytes.Equal(h.Sum, t.headers.Sum):
-		return nil // The leader withholds the values, but the sum shows that the current values are still right.
+		// The leader has sent only a hash of the header values, as it does after the cluster was restored from a
+		// backup. The hash matches the values that the table already has, so the table keeps them.
+		return nil
 	case h.Key != nil && t.authority == nil:
 		t.authority, err = authority.New(h.Key)
 		if err != nil {
@@ -70,7 +76,8 @@ func (t *headerTable) replace(h *task.Headers) (err error) {
 	return nil
 }
 
-// hasLocked reports whether a name has headers. Before the headers have arrived, it reports whether they are expected.
+// hasLocked reports whether requests to the named host get headers. Until the leader has sent the headers, it reports
+// whether headers are expected for the host. The caller must hold t.mu.
 func (t *headerTable) hasLocked(name string) (has bool) {
 	if t.headers != nil {
 		_, has = task.MatchHost(t.headers.ByHost, name)
@@ -80,8 +87,8 @@ func (t *headerTable) hasLocked(name string) (has bool) {
 	return has || t.awaited == nil
 }
 
-// hosts returns the hosts that have headers, in the form that newHeaderTable takes. The result is nil only if the hosts
-// are unknown.
+// hosts returns the hosts whose requests get headers. A restarted agent passes this list to newHeaderTable. The result
+// is nil only if the hosts are unknown.
 func (t *headerTable) hosts() []string {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -94,15 +101,16 @@ func (t *headerTable) hosts() []string {
 	return nil
 }
 
-// shouldIntercept reports whether a TLS connection to a name must be intercepted. If the name may get headers, it first
-// waits for the headers to arrive. It records a connection that is not intercepted, so the caller must call forget when
-// the connection has ended.
+// shouldIntercept reports whether the agent must decrypt a TLS connection to the named host in order to add headers. If
+// headers are expected for the host, it first waits for the leader to send them. If the result is false, the connection
+// is recorded in t.passthrough, so the caller must call forget when the connection has ended.
 func (t *headerTable) shouldIntercept(ctx context.Context, name string, inner *side) bool {
 	t.mu.Lock()
 	needed := t.hasLocked(name)
 	t.mu.Unlock()
 	if needed {
-		// If the headers do not arrive in time, the authority is missing too, and intercept refuses the connection.
+		// A timeout needs no handling here. The task's CA key arrives together with the headers, and
+		// connection.intercept refuses the connection if that key is missing.
 		_ = wait.Either(ctx, headersTimeout, t.arrived, nil)
 	}
 	t.mu.Lock()
@@ -120,8 +128,8 @@ func (t *headerTable) forget(inner *side) {
 	delete(t.passthrough, inner)
 }
 
-// of returns the current headers for a name, and the task's authority. The caller must not change the headers. The
-// authority is nil until the leader has sent its key.
+// of returns the current headers for the named host, and the task's certificate authority. The caller must not change
+// the headers. The authority is nil until the leader has sent the authority's key.
 func (t *headerTable) of(name string) (h task.HostHeaders, _ *authority.Authority) {
 	t.mu.Lock()
 	defer t.mu.Unlock()

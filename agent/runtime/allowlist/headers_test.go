@@ -18,8 +18,8 @@ import (
 	"ecs/internal/task"
 )
 
-// site is the HTTPS server behind all addresses of a world. It has a valid certificate for every name, except for the
-// subdomains of wild.test.
+// site is a test HTTPS server that receives the agent's connections to all addresses. It presents a valid certificate
+// for every name, except that subdomains of wild.test get a certificate for the wrong name.
 type site struct {
 	*http.ServeMux
 	ca []byte
@@ -66,7 +66,8 @@ func bearer(token string, hosts ...string) *task.Headers {
 	return h
 }
 
-// signedIn is a task with added headers. Its programs trust the certificates that Proxy.Trust returns.
+// signedIn is a test task to whose requests the agent adds secret headers. roots holds the certificates that the task's
+// programs trust, which come from Proxy.Trust.
 type signedIn struct {
 	*box
 	roots *x509.CertPool
@@ -208,7 +209,8 @@ func TestChangesHoldOnOpenConnections(t *testing.T) {
 		w.wantDials(web)
 
 		missing := &task.Headers{Sum: []byte("second"), ByHost: map[string]task.HostHeaders{"good.test": {Missing: "it is gone"}}}
-		// The leader withholds the values, as it does after a restore. The sum is the same, so the old values stay.
+		// After the cluster is restored from a backup, the leader sends only a hash (Sum) of the header values. The
+		// hash is unchanged here, so the agent keeps using the old values.
 		must(0, b.SetHeaders(missing))
 		wantIn(t, answer(c.Get("https://good.test/")), "[second]")
 		missing.Sum = nil
@@ -307,7 +309,8 @@ func TestTheEndOfAResponseIsKept(t *testing.T) {
 
 func TestHandshakesAndStreamsArePaidFor(t *testing.T) {
 	w := newWorld(t)
-	// One slot covers the program's connection, the agent's connection to the host, and one stream.
+	// A limit of 1 is enough for one request. Only the program's connection counts towards the limit, while the agent's
+	// first connection to the host and the first HTTP/2 stream do not.
 	w.service.pools.connections.perTask = 1
 	s, b := w.site("h2"), w.signedIn(bearer("token", "good.test"), "good.test")
 	s.HandleFunc("/hold", func(w http.ResponseWriter, r *http.Request) {

@@ -10,7 +10,7 @@ import (
 	"ecs/internal/hostlist"
 )
 
-// maxHead is the maximum size in bytes of a ClientHello, or of the head of an HTTP request.
+// maxHead is the maximum size in bytes of a TLS ClientHello, or of the request line and headers of an HTTP request.
 const maxHead = 64 << 10
 
 // These TLS constants are from RFC 8446 and RFC 6066.
@@ -24,9 +24,9 @@ const (
 // alertAccessDenied is the fatal TLS alert that clients report as "access denied".
 var alertAccessDenied = []byte{21, 3, 3, 0, 2, 2, 49}
 
-// readHello reads a ClientHello, which may span many packets and records. It returns the server name and all bytes that
-// it has read. The name is "" if those bytes contain no valid server name. readHello does not use crypto/tls, because
-// that package refuses names with a final dot, which Python and Node.js send.
+// readHello reads a TLS ClientHello, which may span many packets and TLS records. It returns the server name, or "" if
+// there is no valid one. It also returns all bytes that it has read. readHello does not use crypto/tls, because that
+// package refuses server names with a final dot, and Python and Node.js send such names.
 func readHello(r io.Reader, spend spender) (name string, read []byte) {
 	var seen, message bytes.Buffer
 	r = io.TeeReader(io.LimitReader(r, maxHead), &seen)
@@ -52,8 +52,8 @@ func readHello(r io.Reader, spend spender) (name string, read []byte) {
 	return name, seen.Bytes()
 }
 
-// serverName returns the server name in a ClientHello. It returns "" unless there is exactly one name, because servers
-// differ in which of several names they use.
+// serverName returns the server name in a ClientHello. It returns "" unless there is exactly one name. With several
+// names, the server might use a different name than the one that the agent has checked.
 func serverName(hello cryptobyte.String) (name string) {
 	var session, ciphers, compressions, extensions cryptobyte.String
 	wellFormed := hello.Skip(versionAndRandom) &&

@@ -18,29 +18,31 @@ import (
 )
 
 const (
-	// idleTimeout is how long an intercepted connection stays open without a request.
+	// idleTimeout is how long a connection that the agent decrypts may stay open without a request.
 	idleTimeout = 5 * time.Minute
-	// maxFreeReads is how many free reads a connection can accumulate. The comment on metered explains free reads.
+	// maxFreeReads limits a connection's credit of reads that do not count towards the task's rate limit. A connection
+	// earns one such read for each KiB that is written to it.
 	maxFreeReads = 256
 )
 
-// These sizes in bytes limit the agent's HTTP/2 buffers for one connection to about connectionMemory.
+// These sizes are in bytes. They keep the agent's HTTP/2 buffers for one connection near connectionMemory, which is the
+// memory that the agent budgets for a connection.
 const (
-	// http2Frame is the maximum size of a frame.
+	// http2Frame is the maximum size of an HTTP/2 frame.
 	http2Frame = 16 << 10
-	// requestWindow is the flow control window for one request.
+	// requestWindow is how much of one request's body the agent buffers (the HTTP/2 flow control window).
 	requestWindow = 128 << 10
-	// requestsWindow is the flow control window for all requests of a program's connection together.
+	// requestsWindow is how much the agent buffers for all request bodies on one connection together.
 	requestsWindow = 256 << 10
-	// responseWindow is the flow control window for one response.
+	// responseWindow is how much of one response's body the agent buffers.
 	responseWindow = 512 << 10
 )
 
 // discardLog drops the log messages of net/http, because a program could fill the agent's log with them.
 var discardLog = log.New(io.Discard, "", 0)
 
-// intercept terminates the TLS of a program's connection to a host that gets added headers, and forwards the program's
-// requests. hello is the ClientHello, which the caller has already read from the program.
+// intercept decrypts a program's TLS connection to the named host, and forwards the program's requests with the task's
+// secret headers added. hello is the TLS ClientHello, which the caller has already read from the program.
 func (c *connection) intercept(ctx context.Context, name string, hello []byte) error {
 	_, ca := c.headers.of(name)
 	if ca == nil {
@@ -84,8 +86,8 @@ func (c *connection) intercept(ctx context.Context, name string, hello []byte) e
 		// crypto/tls has rejected the ClientHello, as it does if the server name ends in a dot.
 		_ = c.policy.refuse(name, task.HostUnnamed)
 	case alert != nil && (alert.Op == "remote error" || alert.Op == "local error"):
-		// A program that does not trust the certificate sends an alert, which is normally a remote error. OpenSSL does
-		// not encrypt that alert, so crypto/tls reports a local error instead.
+		// A program that does not trust the agent's certificate sends a TLS alert. crypto/tls normally reports an alert
+		// as "remote error". OpenSSL sends this alert unencrypted, and crypto/tls then reports "local error" instead.
 		_ = c.policy.refuse(name, task.HostNotTrusted)
 	}
 	end()
@@ -93,8 +95,8 @@ func (c *connection) intercept(ctx context.Context, name string, hello []byte) e
 	return nil
 }
 
-// serveOne serves HTTP on one connection until the connection has ended. The server reads the decrypted data through
-// metered, which applies the task's rate limit.
+// serveOne serves HTTP on one connection until the connection has ended. Reads from the connection count towards the
+// task's rate limit through spend.
 func serveOne(ctx context.Context, conn *tls.Conn, spend spender, h http.Handler) {
 	l := &oneConnection{closed: make(chan struct{})}
 	l.conn = &metered{Conn: conn, spend: spend, closed: sync.OnceFunc(func() { close(l.closed) })}
@@ -119,7 +121,8 @@ func serveOne(ctx context.Context, conn *tls.Conn, spend spender, h http.Handler
 	_ = server.Serve(l) // Serve always returns the listener's error, which only says that the connection has ended.
 }
 
-// oneConnection is a listener that ends when its only connection is closed.
+// oneConnection is a net.Listener that yields a single connection. The second call of Accept blocks until that
+// connection is closed, and then fails.
 type oneConnection struct {
 	conn     net.Conn
 	accepted bool
@@ -138,13 +141,13 @@ func (l *oneConnection) Accept() (net.Conn, error) {
 func (l *oneConnection) Addr() net.Addr { return l.conn.LocalAddr() }
 func (l *oneConnection) Close() error   { return nil }
 
-// metered is a connection on which each read counts as one step towards the task's rate limit. A read returns at most
-// one TLS record, or one HTTP/2 frame from a program. Each KiB that is written earns one free read, because an HTTP/2
-// receiver acknowledges the data, and the acknowledgement has to be read.
+// metered is a connection that charges each read to the task's rate limit. One read is a small unit of work, because it
+// returns at most one TLS record or one HTTP/2 frame. Each KiB that is written to the connection earns one read that is
+// not charged. This credit pays for reading the acknowledgements that an HTTP/2 peer sends for the data.
 type metered struct {
 	net.Conn
 	spend  spender
-	closed func() // Every call of Close calls closed, so the function must be idempotent.
+	closed func() // closed is called by every call of Close, so it must be safe to call more than once.
 	free   atomic.Int64
 }
 
@@ -167,7 +170,7 @@ func (m *metered) Write(p []byte) (int, error) {
 	return m.Conn.Write(p)
 }
 
-// CloseWrite lets net/http end one direction of a connection.
+// CloseWrite closes only the sending direction of the connection. net/http calls this method if a connection has it.
 func (m *metered) CloseWrite() error {
 	if half, ok := m.Conn.(interface{ CloseWrite() error }); ok {
 		return half.CloseWrite()
@@ -180,8 +183,9 @@ func (m *metered) Close() error {
 	return m.Conn.Close()
 }
 
-// replayed is a program's connection whose reads begin with the bytes that the proxy has already consumed. Its Close
-// method leaves the socket open, because closing the socket would discard the end of a response.
+// replayed wraps a program's connection from which the agent has already read some bytes. Read returns those bytes
+// again before it returns new data. Close ends the reading and writing but leaves the socket open, because closing the
+// socket would discard the unsent end of a response.
 type replayed struct {
 	*side
 	from io.Reader

@@ -9,16 +9,18 @@ import (
 // These limits apply to each task.
 const (
 	maxConnections = 1024
-	// maxLookups limits the concurrent DNS lookups. Programs usually send two queries for each name.
+	// maxLookups is how many DNS queries of a task the agent resolves at the same time. Programs usually send two
+	// queries for each name, one for IPv4 and one for IPv6.
 	maxLookups = 128
-	// maxLargeBuffers is how many connections get a large receive buffer, which a fast download from a distant host
-	// needs. The buffers count as the agent's memory, and not as the task's.
+	// maxLargeBuffers is how many of a task's connections get a large receive buffer. A fast download from a distant
+	// host needs such a buffer. The number is limited because the buffers count as the agent's memory, and not as the
+	// task's.
 	maxLargeBuffers = 16
 )
 
-// These are the amounts of the agent's file descriptors and memory that one connection can use.
+// These constants say how many file descriptors and how many bytes of memory one connection can use in the agent.
 const (
-	connectionFiles   = 6 // A connection has two sockets, and a pipe with two ends for each direction.
+	connectionFiles   = 6 // A connection has two sockets and two pipes (one per direction), and each pipe has two ends.
 	connectionMemory  = 1 << 20
 	largeBufferMemory = 4 << 20
 )
@@ -26,10 +28,10 @@ const (
 // pools holds the limits that all tasks of a node share.
 type pools struct{ connections, largeBuffers, lookups *pool }
 
-// poolsOfMachine returns pools whose sizes suit this machine. The sizes leave an eighth of the agent's file descriptors
-// for its other work. They keep the memory for connections below a quarter of the machine's memory, which is the limit
-// of the agent's systemd unit. They also keep the sockets of one owner near a sixteenth of the machine's memory, which
-// is where the kernel starts to slow down all TCP connections.
+// poolsOfMachine returns the node-wide limits, sized for this machine. The sizes meet three goals. First, an eighth of
+// the agent's file descriptors stays free for its other work. Second, connections use less than a quarter of the
+// machine's memory, because the agent's systemd unit allows no more. Third, the sockets of one owner use at most about
+// a sixteenth of the machine's memory, because beyond that the kernel slows down all TCP connections.
 func poolsOfMachine() pools {
 	var files unix.Rlimit
 	var machine unix.Sysinfo_t
@@ -45,9 +47,9 @@ func poolsOfMachine() pools {
 	}
 }
 
-// pool divides a number of slots among tasks. A task gets at most half of the slots that the other tasks have left. An
-// owner gets at most three quarters of the slots that the other owners have left. Some capacity therefore remains for
-// the next task and for the next owner.
+// pool divides a limited resource, such as connections, among the tasks of a node. One unit of the resource is a slot.
+// A task gets at most half of the slots that the other tasks do not hold. An owner gets at most three quarters of the
+// slots that the other owners do not hold. Some slots therefore remain for the next task and for the next owner.
 type pool struct {
 	perTask int
 
@@ -60,7 +62,7 @@ func newPool(size, perTask int) *pool {
 	return &pool{perTask: perTask, free: size, byOwner: map[string]int{}}
 }
 
-// share is one task's part of a pool.
+// share tracks how many slots of a node-wide pool one task holds.
 type share struct {
 	pool  *pool
 	owner string

@@ -17,27 +17,30 @@ const (
 	// addressAge is how long the addresses of a name are cached. The time is short because Go's resolver does not
 	// report the real TTL.
 	addressAge = 10 * time.Second
-	// failureAge is how long a failed lookup is cached, so that a program's A and AAAA queries fail together.
+	// failureAge is how long a failed DNS lookup is cached. Programs send an A query and an AAAA query together, and
+	// the cache gives both queries the same failure.
 	failureAge    = 100 * time.Millisecond
 	lookupTimeout = 10 * time.Second
-	// These three constants limit the caches of one task.
+	// The next three constants limit one task's DNS cache: the number of names, the number of addresses, and the number
+	// of names that are remembered for one address.
 	maxNames          = 256
 	maxKnownAddresses = 1024
 	maxNamesOfAddress = 4
-	// maxAddressesOfName is the number of addresses that always fit into a DNS response over UDP.
+	// maxAddressesOfName is how many addresses of one name are kept. This many always fit into a DNS response over UDP.
 	maxAddressesOfName = 12
 )
 
-// names resolves the allowed names of one task, and remembers which addresses each name has had. It is safe for
-// concurrent use.
+// names is the DNS cache of one task. It resolves the host names that the task's allowlist allows, and remembers which
+// addresses each name has had. It is safe for concurrent use.
 type names struct {
 	cfg      *Config
 	policy   *policy
 	relearnt sync.Once
 
-	mu        sync.Mutex
-	byName    *simplelru.LRU[string, resolved]
-	byAddress *simplelru.LRU[netip.Addr, []string] // Each list begins with the most recently resolved name.
+	mu     sync.Mutex
+	byName *simplelru.LRU[string, resolved]
+	// byAddress holds the names that have resolved to each address, with the most recently resolved name first.
+	byAddress *simplelru.LRU[netip.Addr, []string]
 }
 
 type resolved struct {
@@ -59,8 +62,9 @@ func newNames(cfg *Config, p *policy) *names {
 	return n
 }
 
-// resolve returns the addresses of a name that tasks may reach. The caller must not change the result. resolve refuses
-// a name without any such address. It also refuses a name that the allowlist does not allow, without looking it up.
+// resolve looks up a name, and returns those of its addresses that tasks are permitted to reach. The caller must not
+// change the result. resolve returns a refusal if no address is permitted. If the allowlist does not allow the name,
+// resolve refuses it without a lookup.
 func (n *names) resolve(ctx context.Context, name string) ([]netip.Addr, error) {
 	if !n.policy.current().Resolves(name) {
 		return nil, n.policy.refuse(name, task.HostNotListed)
@@ -105,8 +109,9 @@ func (n *names) lookUp(ctx context.Context, name string) (permitted []netip.Addr
 }
 
 func (n *names) remember(name string, r resolved) {
-	// On the web ports, a program names its host itself. Only on other ports must the name be found by its address, so
-	// only a name that is allowed on such a port may displace another name.
+	// byAddress keeps only a few names for each address. It matters most on ports other than 80 and 443, where a
+	// program does not send the host's name. Only a name that is allowed on such a port may therefore push another name
+	// out of a full list.
 	needed := n.policy.current().AllowsBeyondWeb(name)
 	n.mu.Lock()
 	defer n.mu.Unlock()
@@ -121,8 +126,8 @@ func (n *names) remember(name string, r resolved) {
 	}
 }
 
-// nameOf returns a name that has resolved to an address, or "" if no such name is known. It prefers a name for which
-// the allowlist allows the port.
+// nameOf returns a host name that has resolved to the given address, or "" if no such name is known. Among several
+// names, it prefers one that the allowlist allows on the given port.
 func (n *names) nameOf(to netip.AddrPort) string {
 	n.mu.Lock()
 	known, _ := n.byAddress.Get(to.Addr())
@@ -135,11 +140,12 @@ func (n *names) nameOf(to netip.AddrPort) string {
 	return known[max(0, allowed)]
 }
 
-// relearn looks up the names that the allowlist allows on ports other than the web ports. Only the first call does so.
-// A program may have got the addresses of these names from an earlier process of the agent, and may never ask again.
+// relearn refills the cache after a restart of the agent. It looks up the names that the allowlist allows on ports
+// other than 80 and 443, because on those ports the agent has to find a name by its address. A program may have
+// resolved such a name before the restart, and may never ask again. Only the first call has an effect.
 func (n *names) relearn(ctx context.Context) {
 	n.relearnt.Do(func() {
-		// The timeout is short, because it may delay the refusal of a connection.
+		// The timeout is short, because a program's connection waits for these lookups even if it is then refused.
 		ctx, cancel := context.WithTimeout(ctx, lookupTimeout/5)
 		defer cancel()
 		var lookups errgroup.Group
@@ -153,6 +159,7 @@ func (n *names) relearn(ctx context.Context) {
 				return err
 			})
 		}
-		_ = lookups.Wait() // If the lookup of a name has failed, it is repeated when the program asks for the name.
+		// Errors are ignored, because a failed lookup is repeated when the program asks for the name.
+		_ = lookups.Wait()
 	})
 }

@@ -1,9 +1,9 @@
-// Package authority makes the certificates with which an agent intercepts a task's TLS connections to the hosts that
-// get added headers.
+// Package authority makes the TLS certificates that an agent presents to a task's programs in place of a real server's.
+// The agent needs them to decrypt the task's HTTPS requests to certain hosts and add secret headers to those requests.
 //
-// Each task with added headers has its own certificate authority, which only the task's container trusts. The agent
-// computes the authority from a key that the leader derives and sends. The authority is therefore stored nowhere, and
-// stays the same after a restart of the agent or on another node.
+// Each such task has its own certificate authority (CA), which only the task's container trusts. The agent computes the
+// CA from a key that the leader derives and sends. The CA therefore need not be stored, and is the same after a restart
+// of the agent or on another node.
 package authority
 
 import (
@@ -22,25 +22,26 @@ import (
 )
 
 const (
-	// validFor is how long a host's certificate is valid, both before and after the moment at which it is made. The
-	// certificate is replaced after validFor/2.
+	// A host's certificate is valid from validFor before its creation until validFor after its creation. It is replaced
+	// once it is older than validFor/2.
 	validFor = 7 * 24 * time.Hour
 	// keptHosts is how many host certificates are cached for one task.
 	keptHosts = 128
 )
 
-// Authority issues the certificates of one task. It is safe for concurrent use.
+// Authority is the certificate authority of one task. It is safe for concurrent use.
 type Authority struct {
 	key, hostKey *ecdsa.PrivateKey
 	cert         *x509.Certificate
 	issued       *lru.Cache[string, *tls.Certificate]
 }
 
-// New returns the authority for a secret. Running containers already trust the authority's certificate, so later
-// releases must derive the same key, subject and key identifier from the secret.
+// New derives a certificate authority from a secret. Later releases must derive the same key, subject and key
+// identifier from the same secret, because containers that run through an upgrade already trust the old certificate.
 func New(secret []byte) (a *Authority, err error) {
 	scalar := sha256.Sum256(secret)
-	scalar[0] &= 0x7f // The private key must be less than the order of the curve.
+	// Clearing the top bit keeps the number below the order of the P-256 curve, as a private key must be.
+	scalar[0] &= 0x7f
 	a = &Authority{}
 	a.issued, _ = lru.New[string, *tls.Certificate](keptHosts) // lru.New fails only for a size of 0.
 	a.key, err = ecdsa.ParseRawPrivateKey(elliptic.P256(), scalar[:])
@@ -52,7 +53,7 @@ func New(secret []byte) (a *Authority, err error) {
 		return nil, fmt.Errorf("make a key for the task's hosts: %w", err)
 	}
 	public, _ := a.key.PublicKey.Bytes() // Bytes cannot fail, because the key is valid.
-	id := sha256.Sum256(public)          // Python 3.13 refuses an authority without a key identifier.
+	id := sha256.Sum256(public)          // Python 3.13 refuses a CA certificate without a key identifier.
 	a.cert = &x509.Certificate{
 		Subject: pkix.Name{
 			Organization: []string{"ECS"},
@@ -81,7 +82,7 @@ func (a *Authority) sign(template *x509.Certificate, of *ecdsa.PrivateKey) (*x50
 	return x509.ParseCertificate(der)
 }
 
-// PEM returns the authority's certificate.
+// PEM returns the certificate of the authority itself, in PEM format.
 func (a *Authority) PEM() []byte {
 	return pem.EncodeToMemory(&pem.Block{Type: certificateBlock, Bytes: a.cert.Raw})
 }

@@ -18,15 +18,15 @@ var systemFiles = []string{
 	"/etc/ssl/cert.pem",
 }
 
-// Roots holds the root certificates with which a node verifies the servers that get added headers. Tasks get the same
-// certificates, with which their programs verify all other servers.
+// Roots holds the root certificates that a node trusts. The agent uses them to verify a server before it sends secret
+// headers to that server. Tasks get a copy, with which their programs verify all other servers.
 type Roots struct {
 	PEM  []byte
 	Pool func() *x509.CertPool
 }
 
-// LoadRoots returns the root certificates of this machine, together with the PEM certificates in more. It returns nil
-// if there are no certificates at all.
+// LoadRoots returns the root certificates of this machine, plus the PEM certificates in the argument more. It returns
+// nil if there are no certificates at all.
 func LoadRoots(more []byte) *Roots {
 	var all []byte
 	for _, path := range slices.Concat([]string{os.Getenv("SSL_CERT_FILE")}, systemFiles) {
@@ -49,8 +49,8 @@ func LoadRoots(more []byte) *Roots {
 	return &Roots{PEM: all, Pool: lazyPool}
 }
 
-// Certificates returns the certificates in a text as PEM. It drops everything else, because the text may also contain a
-// private key.
+// Certificates returns only the certificates from a PEM text, again in PEM format. It drops everything else, because
+// the text may also contain a private key.
 func Certificates(text []byte) (only []byte) {
 	for block, rest := pem.Decode(text); block != nil; block, rest = pem.Decode(rest) {
 		if block.Type == certificateBlock {
