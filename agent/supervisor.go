@@ -48,11 +48,13 @@ type supervisor struct {
 	base     context.Context
 	attempts map[task.AttemptID]*attempt
 	recent   recent
-	live     int  // live counts the runners whose goroutine has not ended.
-	leaving  bool // leaving means that the node is leaving the cluster. Only sandboxes are then started.
-	closed   bool // closed means that no more attempts are started.
-	waiters  []*waiter
-	runners  sync.WaitGroup
+	live     int // live counts the runners whose goroutine has not ended.
+	// leaving means that the node is leaving the cluster. Assign then ignores all attempts except sandboxes. The leader
+	// would not place an ignored sandbox elsewhere, so the node starts it and then moves it to another node.
+	leaving bool
+	closed  bool // closed means that no more attempts are started.
+	waiters []*waiter
+	runners sync.WaitGroup
 
 	// running counts the attempts that have not ended. removals counts the ended attempts whose container has yet to be
 	// removed. Agent.Status reports both numbers.
@@ -69,7 +71,7 @@ type attempt struct {
 	acked    bool // acked means that the leader has acknowledged the result.
 	done     bool // done means that the container was removed, or was left for a later cleanup.
 	erased   bool // erased means that the deletion of the attempt's files has begun.
-	taken    bool // taken means that takeSandboxes has already returned the attempt.
+	taken    bool // taken means that the attempt is a sandbox that was already picked for a move to another node.
 	spooled  bool // spooled means that some of the attempt's output exists only on this node's disk.
 }
 
@@ -86,7 +88,8 @@ func newSupervisor(f *runner.Factory, l *lease.Lease, r *session.Reporter, j *jo
 }
 
 // run executes the functions that other goroutines pass to the do method. It returns once ctx has ended and all runners
-// have returned. The runners stop when ctx ends, even if that leaves a program running or a container in place.
+// have returned. When ctx ends, each runner returns promptly, and may leave its program running or its container in
+// place.
 func (s *supervisor) run(ctx context.Context) {
 	defer close(s.stopped)
 	s.base = ctx
@@ -158,15 +161,17 @@ func (s *supervisor) await(ctx context.Context, holds func() bool) error {
 	case <-s.stopped:
 		return errStopped
 	case <-ctx.Done():
-		// A condition that is always true makes checkWaiters remove the waiter.
+		// The waiter is no longer needed. Its condition is made always true, so that checkWaiters removes it.
 		_ = s.do(func() { w.holds = func() bool { return true } })
 		return ctx.Err()
 	}
 }
 
-// Assign starts an attempt. It ignores an attempt that is already known, or that was assigned under another
-// registration (epoch) of this node. A node that is leaving the cluster starts only sandboxes, so that it can move them
-// to other nodes. After the last sandbox has been moved, the node starts nothing.
+// Assign starts an attempt. It ignores an attempt that is already known. It also ignores one with a different epoch,
+// which is the number that the node gets each time it registers with the leader.
+//
+// While the node is leaving the cluster, Assign starts only sandboxes. The leader would not place an ignored sandbox
+// elsewhere, so the node starts it and then moves it. Once no sandbox is left to move, Assign starts nothing.
 func (s *supervisor) Assign(a runner.Assignment) error {
 	return s.do(func() {
 		if s.closed || s.leaving && !a.Spec.Idle || s.attempts[a.ID] != nil || s.recent.has(a.ID) {
@@ -201,7 +206,8 @@ func (s *supervisor) ended(m *attempt, result *task.Result, spooled bool) {
 	if result != nil {
 		outcome = string(result.Outcome)
 	} else {
-		// The attempt has ended without a result. Acknowledge drops any queued report that says that it is running.
+		// No result will be sent, but a report that the attempt is running may still be queued for the leader. That
+		// report is now wrong, so it is dropped by treating it as acknowledged.
 		s.reporter.Acknowledge(m.id, true)
 	}
 	if errors.Is(m.Abandoned(), lease.ErrLapsed) {
@@ -233,9 +239,10 @@ func (s *supervisor) forgetIfDone(m *attempt) {
 	}
 }
 
-// erase removes the files of an attempt whose result the leader has acknowledged. It must not run on the supervisor's
-// goroutine, because the handling of the leader's messages waits for that goroutine. If a thousand tasks ended
-// together, a slow disk would delay the heartbeat responses until the node's lease expired.
+// erase removes the files of an attempt whose result the leader has acknowledged. It can be slow, so it must not run on
+// the supervisor's goroutine. Blocking that goroutine also blocks the handling of the leader's messages, including
+// those that renew the node's lease (its permission to run tasks). If a thousand tasks ended together on a slow disk,
+// the lease would expire.
 func (s *supervisor) erase(id task.AttemptID, spooled bool) {
 	s.erasing <- struct{}{}
 	defer func() { <-s.erasing }()
@@ -330,13 +337,14 @@ func (s *supervisor) claims(id task.AttemptID) bool {
 	return claimed
 }
 
-// leave stops the supervisor from starting new attempts, except for sandboxes. The leader may have placed a sandbox
-// here before it knew that the node is leaving. If the node ignored that sandbox, the leader would not place it on
-// another node.
+// leave stops the supervisor from starting new attempts, because the node is leaving the cluster. Sandboxes are the
+// exception: they are started and then moved to another node. The leader may have assigned a sandbox before it knew
+// that the node is leaving, and would not place it elsewhere if the node just ignored it.
 func (s *supervisor) leave() error { return s.do(func() { s.leaving = true }) }
 
-// takeSandboxes returns the running sandboxes, so that the caller can move them off this node. It returns each sandbox
-// only once. After a call that finds no sandbox, the supervisor starts no more attempts.
+// takeSandboxes returns the running sandboxes, so that the caller can move them off this node before it leaves the
+// cluster. It returns each sandbox only once. A call that finds none means that the moving is over, so the supervisor
+// starts no attempts from then on.
 func (s *supervisor) takeSandboxes() (all []move.Sandbox) {
 	// The error is ignored, because s.do fails only after the supervisor has stopped. No sandbox runs then.
 	_ = s.do(func() {

@@ -9,8 +9,8 @@ import (
 	"ecs/proto/api"
 )
 
-// A sandbox that writes too much is stopped from writing, but keeps running. It is stopped again whenever its files
-// grow by more than growthTolerance. Each stop is harsher than the one before:
+// A sandbox that writes too much is not ended right away. Instead, the agent takes a step against its writing, called a
+// stop. Another stop follows whenever the sandbox's files grow by more than growthTolerance. The stops get harsher:
 //
 //  1. The processes that have written most are killed.
 //  2. Writes are blocked as well.
@@ -32,24 +32,25 @@ type Sandbox interface {
 	// BlockWrites keeps the sandbox's files from growing if block is true, and lifts that block otherwise. The files
 	// can always be read and deleted.
 	BlockWrites(block bool)
-	// WasTold reports whether the sandbox's owner has ever been told that a resource ran short, even before a restart
-	// of the agent. If so, the sandbox's writes may still be blocked.
+	// WasTold reports whether the sandbox's owner has ever been warned that a resource, such as disk space, is short.
+	// The warning is remembered across restarts of the agent. Blocking writes always comes with such a warning, so true
+	// means that the sandbox's writes may still be blocked.
 	WasTold() bool
 }
 
-// restriction records what was done to a sandbox because it has written too much. Its sizes come from the function
-// weight, so they are bytes plus 1 KiB for each file.
+// restriction records what was done to a sandbox because it has written too much. Each size in it is the total bytes of
+// the sandbox's files plus 1 KiB for each file, so that empty files count too.
 type restriction struct {
 	stops int
 	// stopping is true from the moment the sandbox's processes are killed until its files have been measured again.
 	stopping bool
 	// lowest is the smallest size that the sandbox's files have had since its processes were last killed.
 	lowest int64
-	// endAbove is the size of the files above which the sandbox is ended. It is 0 until the sandbox's writes are
-	// blocked.
+	// endAbove is a size limit: the sandbox is ended if its files grow beyond it. It is 0 (no limit) until the
+	// sandbox's writes are blocked.
 	endAbove int64
-	// writable is true if the sandbox's writes are known not to be blocked. It starts as false, because the agent's
-	// previous process may have blocked them.
+	// writable is true if it is certain that the sandbox can write. It starts as false, because the agent may have
+	// blocked the sandbox's writes before a restart.
 	writable bool
 }
 
@@ -63,8 +64,8 @@ func (r *restriction) recordCount(size int64) {
 	r.stopping = false
 }
 
-// enforcer ends and restricts attempts. It does so when an attempt exceeds its own disk limit, and when Decide asks for
-// it.
+// enforcer ends tasks and restricts the writing of sandboxes. It acts when one of them exceeds its own disk limit, or
+// when the function Decide picks one to free space on the node's disk.
 type enforcer struct {
 	counter *counter
 }
@@ -117,7 +118,8 @@ func (e enforcer) updateRestriction(ctx context.Context, t *tracked) {
 	case r.endAbove > 0 && size > r.endAbove:
 		e.end(t, fmt.Sprintf("it had written %s into its container's files, "+
 			"and kept writing although it was stopped %d times", rounded(t.written.Bytes), r.stops))
-	case r.stops > 0 && size <= r.lowest+growthTolerance: // The files have hardly grown since the last stop.
+	case r.stops > 0 && size <= r.lowest+growthTolerance:
+		// Nothing more is needed, because the files have hardly grown since processes were last killed.
 	case t.exceedsLimit():
 		e.stop(ctx, t, "this task has "+t.describeExcess())
 	default:
@@ -125,9 +127,9 @@ func (e enforcer) updateRestriction(ctx context.Context, t *tracked) {
 	}
 }
 
-// blockForNode carries out the action BlockSandbox. It skips the mildest measure, which only kills processes, because
-// the disk is too full to risk more writes. It does nothing while the sandbox's files are being measured. Decide then
-// repeats the action later.
+// blockForNode blocks a sandbox's writes and kills the processes that have written most, because the node's disk is
+// nearly full. Killing alone is not tried first, because further writes could fill the disk. While the size of the
+// sandbox's files is being measured, blockForNode does nothing, and is called again later.
 func (e enforcer) blockForNode(ctx context.Context, t *tracked, lacking Resource) {
 	if t.counting {
 		return
@@ -139,7 +141,8 @@ func (e enforcer) blockForNode(ctx context.Context, t *tracked, lacking Resource
 	stop := blockingStop
 	why := fmt.Sprintf("the disk of the node is nearly full, and this task has written %s", rounded(t.written.Bytes))
 	if lacking == Inodes {
-		stop = killAllStop // A process can still create empty files while writes are blocked.
+		// Blocking writes is not enough, because a process could still create empty files.
+		stop = killAllStop
 		why = fmt.Sprintf("the disk of the node has nearly no inodes left, and this task has made %d files",
 			t.written.Inodes)
 	}
@@ -147,8 +150,8 @@ func (e enforcer) blockForNode(ctx context.Context, t *tracked, lacking Resource
 	e.stop(ctx, t, why+" and may be ended for that")
 }
 
-// stop kills processes of a sandbox, and from the second stop on also blocks its writes. The sandbox's files are then
-// measured again.
+// stop interrupts a sandbox's writing by killing processes in it. If this has been done before, stop also blocks the
+// sandbox's writes. It then measures the size of the sandbox's files again.
 func (e enforcer) stop(ctx context.Context, t *tracked, why string) {
 	t.restriction.stops++
 	t.restriction.stopping = true
@@ -169,7 +172,7 @@ func (e enforcer) unblock(ctx context.Context, t *tracked) {
 	e.counter.start(ctx, t, func() { sandbox.BlockWrites(false) })
 }
 
-// endForNode carries out the action EndTask: it ends a task because the node needs the task's disk space.
+// endForNode ends a task because the node needs the disk space that the task uses.
 func (e enforcer) endForNode(t *tracked, why string) {
 	t.askedAt = time.Now()
 	e.end(t, why)
@@ -180,8 +183,8 @@ func (e enforcer) end(t *tracked, why string) {
 		"bytes", t.written.Bytes, "inodes", t.written.Inodes, "free", e.counter.free.Bytes)
 	t.endedAt = time.Now()
 	t.killed = true
-	// All disk space that was used up since the task's files were last measured is attributed to this task. Otherwise a
-	// second task could be ended for space that ending this one will free.
+	// The task may have written more since its files were last measured. Assume that it wrote everything that was added
+	// to the disk since then. If its size were underestimated, a second task might be ended needlessly.
 	t.written = t.written.plus(e.counter.consumed.minus(t.consumedAtCount))
 	t.Kill(why)
 }

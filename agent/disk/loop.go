@@ -10,10 +10,10 @@ import (
 	"ecs/internal/task"
 )
 
-// These constants set the pause between two samples of a disk. The pause is the time that a program writing writeSpeed
-// bytes per second would need to reach a threshold of free space or its own disk limit. The pause is at most
-// longestPause. It is at least fastPause while tasks or reservations could fill the disk, and at least slowPause in all
-// other cases.
+// These constants set the pause between two checks of a disk's free space. The pause assumes that a program writes
+// writeSpeed bytes per second. It lasts until that program could exceed its disk limit, or bring the free space down to
+// a level at which the agent must act. The pause is at most longestPause. It is at least fastPause while running tasks
+// or reserved space could fill the disk, and at least slowPause otherwise.
 const (
 	writeSpeed   = 4 << 30
 	longestPause = time.Second
@@ -21,7 +21,8 @@ const (
 	fastPause    = 20 * time.Millisecond
 )
 
-// loop is the state of Manager.Run. It turns samples into a State for Decide, and carries out the actions.
+// loop holds the state of Manager.Run. It repeatedly measures the free space of the disks, asks the function Decide
+// what to do, and carries out the returned actions.
 type loop struct {
 	ctx     context.Context // ctx is the context that was passed to Manager.Run.
 	manager *Manager
@@ -39,21 +40,22 @@ type loop struct {
 	// shortages has an entry for each disk that has less free space than tasks need. The key is the device number.
 	shortages map[uint64]shortage
 	reported  health
-	// reporting makes DiskUse measure only one attempt's files at a time.
+	// reporting is locked while Manager.DiskUse measures an attempt's files, so that only one such measurement runs at
+	// a time.
 	reporting sync.Mutex
 }
 
 // shortage describes a period in which a disk has less free space than tasks need.
 type shortage struct {
 	began        time.Time
-	belowShortAt time.Time // belowShortAt is when the free space was last below the minimum (levelShort).
+	belowShortAt time.Time // belowShortAt is when the free space was last too low to accept new tasks (levelShort).
 }
 
-// health is what the state of the disks means for the node's health.
+// health summarizes whether the node is unhealthy because of its disks. It is used to detect changes worth reporting.
 type health struct {
 	unhealthy bool
-	// short is true if a disk has less free space than tasks need. The node can also be unhealthy without a shortage,
-	// while a task is being blocked or ended to make room for a reservation.
+	// short is true if a disk has less free space than tasks need. unhealthy can be true while short is false. That
+	// happens while a task is being blocked or ended to free space that was requested, for example for a download.
 	short bool
 }
 
@@ -70,7 +72,7 @@ func newLoop(ctx context.Context, m *Manager, node Node) *loop {
 	return l
 }
 
-// volume is a sample of one disk, together with what the agent stores on that disk.
+// volume holds the size and the free space of one disk at one moment, and says what the agent stores on that disk.
 type volume struct {
 	Sample
 	hasContainers bool // hasContainers is true if the disk holds the tasks' files and the images.
@@ -105,7 +107,8 @@ func (l *loop) sample() (volumes []volume) {
 	return volumes
 }
 
-// decide samples the disks, carries out what Decide returns for each, and sets the time of the next sample.
+// decide measures the free space of each disk, asks the function Decide what to do, and carries out the actions. It
+// then schedules the next measurement.
 func (l *loop) decide() {
 	volumes := l.sample()
 	for _, r := range l.reservations {
@@ -133,8 +136,8 @@ func (l *loop) decide() {
 	l.timer.Reset(pause)
 }
 
-// decideSoon schedules the next sample at most fastPause from now. The short delay lets many calls share one sample,
-// which is expensive on a node with many tasks.
+// decideSoon makes sure that the disks are checked again within fastPause. The short delay lets many calls share one
+// check, because a check is expensive on a node with many tasks.
 func (l *loop) decideSoon() {
 	if time.Until(l.due) > fastPause {
 		l.due = time.Now().Add(fastPause)
@@ -142,8 +145,8 @@ func (l *loop) decideSoon() {
 	}
 }
 
-// decideIfLow calls decide if a disk is low on space, so that l.history is up to date. If all disks have plenty of
-// space, the history has nothing to record.
+// decideIfLow brings l.history, the record of when the disk was low on space, up to date. It does so by calling decide.
+// It skips that call if all disks have plenty of space, because there is then nothing to record.
 func (l *loop) decideIfLow() {
 	if slices.ContainsFunc(l.sample(), func(v volume) bool { return v.below(levelLow) }) {
 		l.decide()
@@ -162,8 +165,8 @@ func (l *loop) trackTasks() []*tracked {
 	return tasks
 }
 
-// find returns the attempt with the given ID, even one that has started since the last sample. It returns nil if there
-// is no such attempt.
+// find returns the attempt with the given ID, or nil if there is none. It refreshes the list of attempts if necessary,
+// so it also finds an attempt that has only just started.
 func (l *loop) find(id task.AttemptID) *tracked {
 	if t := l.counter.attempts[id]; t == nil || t.Container == nil {
 		l.trackTasks()
@@ -207,7 +210,8 @@ func (l *loop) decideFor(v volume, tasks []*tracked) (unhealthy string) {
 	return unhealthy
 }
 
-// stateOf brings the loop's records up to date with a sample, and returns the argument for Decide.
+// stateOf builds the State from which Decide chooses the actions for the disk v. As a side effect, it updates the
+// loop's own records about that disk.
 func (l *loop) stateOf(v volume, held []*Reservation, tasks []*tracked) State {
 	s := State{Sample: v.Sample, Now: time.Now()}
 	current, wasShort := l.shortages[v.Device]
@@ -248,8 +252,9 @@ func (l *loop) recordShortage(s *State) {
 	l.shortages[s.Device] = current
 }
 
-// setUnhealthy reports a change of the node's health. It does not report a reason again just because the numbers in the
-// text have changed. Each new text would cost the cluster a write to its replicated log.
+// setUnhealthy tells the node why its disks make it unhealthy. An empty reason means that they do not. A call is
+// ignored if only the text of the reason has changed, for example the number of free bytes in it. Otherwise each new
+// text would cost a write to the cluster's Raft log.
 func (l *loop) setUnhealthy(reason string) {
 	now := health{unhealthy: reason != "", short: len(l.shortages) > 0}
 	if now == l.reported {
@@ -260,7 +265,7 @@ func (l *loop) setUnhealthy(reason string) {
 	l.node.SetUnhealthy(reason)
 }
 
-// pauseFor returns how long the next sample of a disk can wait.
+// pauseFor returns how long to wait before the free space of a disk is measured again.
 func (l *loop) pauseFor(v volume) time.Duration {
 	switch {
 	case slices.ContainsFunc(l.reservations, func(r *Reservation) bool { return v.holds(r.claim.Kind) }):

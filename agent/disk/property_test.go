@@ -10,9 +10,9 @@ import (
 
 const propertySeeds = 400
 
-// runModels simulates many random disks, and calls check for each decision. A simulation ends when nothing happens any
-// more, or when every sandbox has had its full time to delete files. last is true for the final decision of a
-// simulation.
+// runModels simulates many random disks, and calls check with each result of Decide. A simulation ends once nothing has
+// happened for a while. At the latest, it ends when there has been enough time for each sandbox in turn to use up its
+// grace period for deleting files. last is true in the final call of each simulation.
 func runModels(t *testing.T, check func(m *model, s State, actions []Action, last bool)) {
 	t.Helper()
 	seen := map[Step]int{}
@@ -75,7 +75,7 @@ func TestNothingIsKilledWhileSomethingUnusedCouldGo(t *testing.T) {
 		if len(m.unused) > 0 {
 			t.Error("a task gives way before an unused image")
 		}
-		// The remains of downloads cannot be dropped while another download runs.
+		// Layers left by failed downloads must be deleted first too, but that is possible only while no download runs.
 		if !m.partial.isZero() && s.runningDownloads() == 0 {
 			t.Error("a task gives way before the remains of a download")
 		}
@@ -101,8 +101,8 @@ func TestEveryShortageEndsOrTheNodeNamesIt(t *testing.T) {
 			return
 		}
 		for _, c := range s.Reservations {
-			// A reservation may still be waiting for another task to end, because the model's tasks never end by
-			// themselves. On a real node, the requester would give up after its own timeout.
+			// A request for disk space may stay unanswered if it waits for another task to end, because the simulated
+			// tasks never end by themselves. On a real node, the requester would time out.
 			if !s.otherTaskWillEnd(&c) {
 				t.Error("a reservation never gets its answer")
 			}
@@ -113,7 +113,8 @@ func TestEveryShortageEndsOrTheNodeNamesIt(t *testing.T) {
 			}
 			return
 		}
-		// The shortage may last only if the agent can do nothing more about it.
+		// The disk is still short of space at the end. That is acceptable only if the agent has no way left to free
+		// any.
 		lacking := s.scarcer(s.lack(s.neededForTasks()))
 		if len(m.unused) > 0 || !m.partial.isZero() {
 			t.Error("the shortage lasts although something unused could go")

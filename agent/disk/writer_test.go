@@ -9,7 +9,7 @@ import (
 	"ecs/internal/wait"
 )
 
-// In each case, the disk is nearly full, and only the first program in the list must be killed to free space.
+// In each case the disk is nearly full. The agent must kill the first program in the list to free space, and no other.
 func TestTheOwnerWhoHoldsTheMostGivesWay(t *testing.T) {
 	for name, all := range map[string][]*program{
 		"with several small tasks": {{owner: "hog", written: 900}, {owner: "hog", written: 800}, {owner: "ann", written: 1500}},
@@ -49,8 +49,8 @@ func TestThingsGiveWayInTheirOrder(t *testing.T) {
 		n.with(func() {
 			n.partial = 10
 			n.images = []int64{10, 10}
-			// Dropping partial layers fails at first, as on a busy engine. That must not cause complete images to be
-			// removed earlier.
+			// The first tries to delete the layers of failed downloads fail, as they can when Docker is busy. These
+			// layers must still be deleted before any complete image.
 			n.dropFails = dropTries - 1
 		})
 		n.start(&program{owner: "hog", written: 19_500})

@@ -85,8 +85,8 @@ func Receive(ctx context.Context, dir string, from io.Reader, l Limits, space Sp
 func store(out io.Writer, from io.Reader, l Limits, entries *int64) error {
 	start := bufio.NewReader(from)
 	from = start
-	// These bytes are gzip's magic number and its only compression method. An error of Peek can be ignored, because the
-	// next read returns it again.
+	// A gzip file begins with these bytes: its magic number, and the code for deflate compression. An error from Peek
+	// can be ignored, because the next read returns it again.
 	if magic, _ := start.Peek(3); string(magic) == "\x1f\x8b\x08" {
 		plain, err := gzip.NewReader(start)
 		if err != nil {
@@ -153,7 +153,8 @@ func check(from io.Reader, l Limits, entries *int64) error {
 		case *entries == int64(l.Entries):
 			return refused("the tar has more than %d entries", l.Entries)
 		}
-		// The sizes of the files are limited separately, because a sparse file is larger than its data in the tar.
+		// Limiting the size of the tar is not enough, because a sparse file is larger unpacked than in the tar. So the
+		// sum of the file sizes is limited too.
 		if left -= h.Size; left < 0 {
 			return refused("the files are too big")
 		}

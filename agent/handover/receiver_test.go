@@ -117,7 +117,7 @@ func (r *taker) await() *ecsv1.Taken {
 			got = a
 			return nil
 		}); got != nil {
-			_ = err // An error only means that more results are waiting.
+			_ = err // The only possible error is the one above, which stops after the first result.
 			return got
 		}
 		select {
@@ -155,7 +155,8 @@ func wantNothing(t *testing.T, s *spool.Spool, dir string) {
 	}
 }
 
-// finished writes out to s as the stdout of a finished attempt. s is the output store of the agent that is leaving.
+// finished stores out in s as the stdout of a finished attempt. s is the output store of the sending agent, which is
+// leaving the cluster.
 func finished(t *testing.T, s *spool.Spool, m *ecsv1.Take, out []byte) {
 	t.Helper()
 	e := s.Create(wire.ToAttemptID(m.GetToken()), 16<<20)
@@ -182,7 +183,7 @@ func TestWhatWasTakenOutlivesBoth(t *testing.T) {
 	r := taking(t, s, from)
 	leaver.Grant(&ecsv1.Grant{Token: m.GetToken(), Node: "taker"})
 	r.Start(m)
-	r.Start(m) // A duplicate of a running request gets no result of its own.
+	r.Start(m) // Repeating a request that is still running must not produce a second result.
 	if a := r.await(); a.GetProblem() != "" || a.GetToken().GetTask() != "t1" {
 		t.Fatalf("got %v, want it received", a)
 	}

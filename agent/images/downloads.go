@@ -21,8 +21,8 @@ var errMustWait = errors.New("the download has to wait for disk space")
 // space. total is the number of bytes that the image needs, and written is how many of them are already on the disk.
 type transfer func(ctx context.Context, expect func(total, written int64)) error
 
-// fixed returns a function that always returns bytes. It is passed to downloads.run for a download that keeps nothing
-// after a failure, and so needs the same space on every try.
+// fixed returns a function that always returns the given number. It serves as the argument lacking of downloads.run if
+// a failed download leaves no layers behind, so that every try needs the same disk space.
 func fixed(bytes int64) func() int64 { return func() int64 { return bytes } }
 
 // downloads reserves disk space for image downloads and runs them. Its methods are safe for concurrent use.
@@ -30,9 +30,10 @@ type downloads struct {
 	disk *disk.Manager
 }
 
-// run reserves disk space and then calls do to download an image. lacking returns how many bytes the image still needs.
-// That number can be too low, because a registry does not report unpacked sizes. If the disk fills up, run therefore
-// reserves more space and calls do again. If the disk has too little space, the error is disk.ErrNoSpace.
+// run reserves disk space for an image, and then downloads the image by calling the function do. The function lacking
+// estimates how many more bytes the image needs. The estimate can be too low, because a registry does not report
+// unpacked sizes. So if the disk fills up, run adjusts the reservation and downloads again. It returns disk.ErrNoSpace
+// if the image does not fit.
 func (d *downloads) run(ctx context.Context, q Request, lacking func() int64, do transfer) error {
 	bytes := lacking()
 	request := disk.Request{Kind: disk.Download, Owner: q.Owner, Task: q.Task, LastResort: q.returned}
@@ -55,7 +56,8 @@ func (d *downloads) run(ctx context.Context, q Request, lacking func() int64, do
 			bytes = lacking()
 			request.Need = disk.Amount{Bytes: bytes}
 		case !request.Overflowed || overflow.Shared:
-			// Try again with the same size, because unused images or other downloads may have filled the disk.
+			// The estimate may be right, and unused images or other downloads may have filled the disk. Try again with
+			// the same reservation.
 		case overflow.Resource == disk.Inodes:
 			request.Need.Inodes = available.Inodes*3/2 + 1
 		default:
@@ -67,8 +69,8 @@ func (d *downloads) run(ctx context.Context, q Request, lacking func() int64, do
 	return disk.ErrNoSpace
 }
 
-// try reserves disk space and calls do once. It returns the most space that it could have reserved. If do reports that
-// the image is larger than expected, try raises request.Need.
+// try reserves disk space and runs the download function do once. available is the largest reservation that would have
+// been possible. If do reports that the image is larger than expected, try raises request.Need.
 func (d *downloads) try(ctx context.Context, request *disk.Request, do transfer) (available disk.Amount, err error) {
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
@@ -99,9 +101,10 @@ func (d *downloads) try(ctx context.Context, request *disk.Request, do transfer)
 	return reservation.Available, err
 }
 
-// isDiskFull reports whether a download has failed on a full disk before the disk manager noticed the lack of space.
-// The engine reports a full disk only in the text of its error. Errors about the image itself are ignored, because
-// their text may come from a registry or from a layer.
+// isDiskFull reports whether a download's error means that the disk is full. That happens if the disk fills up before
+// the disk manager notices. The error's text must be searched, because the container engine reports a full disk in no
+// other way. Errors that blame the image never count, because a registry or a layer could put any words into their
+// text.
 func isDiskFull(err error) bool {
 	aboutImage := errors.As(err, new(*runtime.Failure)) || errors.Is(err, unpack.ErrInvalid)
 	return !aboutImage && strings.Contains(err.Error(), "no space left on device")

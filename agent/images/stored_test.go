@@ -35,7 +35,7 @@ type storedBench struct {
 	t     *testing.T
 	cfg   Config
 	stop  func()
-	owner string // owner is the owner in whose name the method get requests images.
+	owner string // owner is the user on whose behalf the test requests images.
 
 	// The following fields are guarded by store.mu.
 	running map[string][]string
@@ -56,7 +56,8 @@ func withStored(t *testing.T, test func(*storedBench)) {
 	})
 }
 
-// measure simulates a disk of 25 GiB on which each image takes 1 GiB. Images are removed when less than 2 GiB is free.
+// measure reports the free space of a simulated disk of 25 GiB. The free space is 2 GiB plus b.spare, minus 1 GiB for
+// each image. The 2 GiB are the level below which the agent removes images.
 func (b *storedBench) measure(string) (disk.Sample, bool) {
 	s := disk.Sample{Size: disk.Amount{Bytes: 25 << 30}}
 	b.with(func() { s.Free.Bytes = 2<<30 + b.spare - int64(len(b.images))<<30 })
@@ -147,8 +148,8 @@ func (b *storedBench) get(ctx context.Context, key string) error {
 	return err
 }
 
-// want requests the image with the given key. It then checks that fetched lists exactly the layers that were downloaded
-// since the previous call of want.
+// want requests the image with the given key, and checks which layers were downloaded since the previous call of want.
+// The argument fetched lists the expected layers, one letter for each.
 func (b *storedBench) want(key, fetched string) {
 	b.t.Helper()
 	err, got := b.get(b.t.Context(), key), ""
@@ -285,8 +286,8 @@ func TestADownloadOutlivesItsCallerUntilItsTimeLimit(t *testing.T) {
 		b.after(time.Minute, "abc")
 		b.with(func() { b.fetched = "" })
 		giveUp("next", 2*time.Second)
-		// This request joins the running download, so the download continues past the first caller's limit of 2
-		// seconds.
+		// The download takes 4 seconds, and its first caller allowed only 2. It must still finish, because this second
+		// request joins it.
 		b.want("next", "next")
 		giveUp("stopped", time.Minute)
 		b.stop()

@@ -13,18 +13,19 @@ import (
 	"ecs/internal/wait"
 )
 
-// After a restart, the agent adopts (takes over) the attempts that are still running. Adopting a thousand at once would
-// delay the first heartbeat so long that attempts with a short lease would be killed. A lease is the time for which an
-// attempt may run without contact with the leader. Attempts with at least ampleLease left are therefore adopted
-// gradually: the first promptAdoptions at once, and the rest adoptionPause apart.
+// After a restart, the agent adopts (takes over) the attempts that are still running. Each attempt has a lease, the
+// time for which it may run without contact with the leader. Adopting a thousand attempts at once would delay the first
+// heartbeat until short leases had expired. So an attempt is delayed if at least ampleLease of its lease is left. The
+// first promptAdoptions of these attempts are exempt, and the others are adopted one per adoptionPause.
 const (
 	ampleLease      = time.Minute
 	promptAdoptions = 16
 	adoptionPause   = 4 * time.Millisecond
 )
 
-// adoptions slows down the takeover of running attempts after a restart of the agent. The pauses get longer when the
-// agent is busy, because a sleeping goroutine then wakes up later.
+// adoptions spreads out the takeover of running attempts after a restart of the agent, so that this work does not delay
+// the first heartbeat. It sleeps between takeovers. A sleep lasts longer when the agent is busy, so the pace adapts to
+// the load.
 type adoptions struct {
 	count atomic.Int64
 	turn  chan struct{} // turn is a semaphore that makes the pauses happen one after the other.
@@ -39,8 +40,9 @@ func (a *adoptions) await(ctx context.Context, leaseLeft time.Duration) {
 	<-a.turn
 }
 
-// Adopt returns a runner that takes over an attempt which an earlier agent process has started. left is that process's
-// record of the attempt. ctx should outlive the attempt, because the runner gives up when ctx ends.
+// Adopt returns a runner that takes over an attempt which was started before the agent restarted. The argument left is
+// the journal record that was saved for the attempt. ctx should outlive the attempt, because the runner gives up when
+// ctx ends.
 func (f *Factory) Adopt(ctx context.Context, left journal.Record) *Runner {
 	r := f.New(ctx, Assignment{ID: left.AttemptID, Spec: left.Spec, CID: left.CID, Owner: left.Owner,
 		Store: upload.Place{URL: left.StoreURL, Folder: left.StoreFolder}})

@@ -12,15 +12,16 @@ import (
 	"ecs/internal/task"
 )
 
-// lastUpload is how long the upload of a result may continue after the node has begun to leave the cluster. The same
-// limit applies if the task is stopped during the upload of its files.
+// lastUpload is how long the upload of a result may continue after the node has begun to leave the cluster. An upload
+// of result files gets the same extra time if the task is stopped during that upload.
 const lastUpload = 3 * time.Second
 
 // reasonIncomplete tells the user why a result has less output or fewer files than the task's limits allow.
 const reasonIncomplete = "only a part of the output or the files was kept, because the object store did not accept them in time and the agent had no space for them"
 
-// leastWait is the minimum time for which a task of a batch keeps trying to upload its result to a failing object
-// store. Such tasks wait because the results of a whole batch would not fit on the node's disk.
+// leastWait is the minimum time for which a task keeps trying to upload its result while the object store is failing.
+// It applies only to tasks that are part of a batch. They cannot simply keep their results on the node's disk, because
+// a whole batch might not fit there.
 const leastWait = 10 * time.Minute
 
 // storer uploads the result of an attempt to the object store, and decides what happens if the upload fails.
@@ -42,17 +43,17 @@ func newStorer(c *collection, uploads *upload.Service) *storer {
 	return &storer{collection: c, Attempt: uploads.Begin(ctx, c.assigned.Store, c.output.entry, c.assigned.Spec.MaxOutput, c.log)}
 }
 
-// spares reports whether the attempt should wait for a failing object store to recover. An attempt that does not wait
-// keeps its result on the node's disk, where the result may be cut short or displace other results. Only the tasks of a
-// batch wait, because a batch could fill any disk before its results are read.
+// spares reports whether the attempt should spare the node's disk by waiting for a failing object store to recover. The
+// alternative is to keep the result on that disk, where it may be truncated or push out other results. Only tasks that
+// are part of a batch wait, because a batch could fill any disk before its results are read.
 func (s *storer) spares() bool {
 	c := s.collection
 	return c.assigned.ID.Task.IsItem() && s.Usable() && c.container.state == ended && c.life.work.Err() == nil && c.life.staying.Err() == nil
 }
 
-// waitsLonger reports whether an attempt should keep waiting for a failing object store. A waiting attempt still
-// occupies its reserved CPU and memory. It therefore waits only as long as its program has run, but at least leastWait.
-// After that time, waitsLonger sets gaveUp so that the task runs again, unless the task may run only once.
+// waitsLonger reports whether an attempt should keep waiting for a failing object store. The wait is limited, because
+// the attempt's CPU and memory stay reserved meanwhile. The limit is the program's run time or leastWait, whichever is
+// longer. Once it has passed, waitsLonger sets gaveUp so that the task runs again, unless the task may run only once.
 func (s *storer) waitsLonger() bool {
 	c := s.collection
 	if !s.gaveUp.Load() && time.Since(c.times.endedAt) < max(leastWait, c.times.Run) {
@@ -62,9 +63,9 @@ func (s *storer) waitsLonger() bool {
 	return false
 }
 
-// collect uploads the task's result files to the object store. Once the context cut has ended, the upload may continue
-// only for the duration lastUpload. If the upload fails or is cancelled, collect keeps as many files as possible on the
-// node's disk instead.
+// collect uploads the task's result files to the object store. The context named cut ends if the task is stopped or the
+// node leaves the cluster. The upload is then cancelled after a grace period of lastUpload. If the upload fails or is
+// cancelled, collect keeps as many files as possible on the node's disk instead.
 func (s *storer) collect(cut context.Context) (task.Outputs, error) {
 	uploading, cancel := afterGrace(s.collection.life.attempt, cut, lastUpload)
 	defer cancel()
@@ -93,8 +94,8 @@ func (s *storer) try(cut, uploading context.Context) (kept task.Outputs, stalled
 		return stored, false, err
 	case !errors.Is(err, objectstore.ErrStalled) && !errors.Is(err, upload.ErrUnusable) && uploading.Err() == nil:
 		c.output.entry.SpareOthers(false)
-		// The error came from the container and not from the object store. The container may simply have had too many
-		// files. The files are therefore copied again, this time to the node's disk, where smaller limits apply.
+		// The error came from reading the container, not from the object store. The container may simply have too many
+		// files. So copy the files to the node's disk instead, up to the smaller limits that apply there.
 		kept, err = c.collectLeast()
 		return kept, false, err
 	}
@@ -120,9 +121,11 @@ func (s *storer) try(cut, uploading context.Context) (kept task.Outputs, stalled
 	return kept, stalled, err
 }
 
-// finish waits until the object store has the attempt's output, and records the upload in result. In two cases it makes
-// the task run again instead. The first is that the attempt has given up waiting for the store. The second is that the
-// result is incomplete because the node is leaving the cluster, and the task may be repeated.
+// finish waits until the object store has the attempt's output, and records the upload in result. It discards the
+// result, so that the task runs again, in two cases:
+//
+//   - The attempt has given up waiting for the store.
+//   - The node is leaving the cluster, the result is incomplete, and the task is allowed to run more than once.
 func (s *storer) finish(result *task.Result) {
 	c := s.collection
 	persist := func(fitsSpool bool) bool {
@@ -143,8 +146,8 @@ func (s *storer) finish(result *task.Result) {
 	}
 }
 
-// afterGrace returns a context that ends when parent ends. It also ends once the duration grace has passed after the
-// end of signal, and then has the same cause as signal.
+// afterGrace returns a child context of parent that is cancelled some time after the context signal ends. grace is the
+// length of that delay. The child is cancelled with the cause of signal.
 func afterGrace(parent, signal context.Context, grace time.Duration) (context.Context, func()) {
 	ctx, cancel := context.WithCancelCause(parent)
 	unwatch := context.AfterFunc(signal, func() {

@@ -27,25 +27,28 @@ const (
 	// openTimeout limits how long the agent may take to open a stream to a control node.
 	openTimeout = time.Second
 	// helloTimeout limits the wait for the leader's response to the agent's first message (the Hello). The response
-	// grants a lease, a permission to run tasks for a limited time. That time counts from the sending of the Hello, so
-	// a later response would be useless.
+	// grants a lease, a permission to run tasks for a limited time. The lease begins when the Hello is sent, so it
+	// would already be used up if the response came any later.
 	helloTimeout = task.DefaultLease - task.FenceAhead
 )
 
 // leaderStream holds the state of one gRPC stream to the control node that the agent believes to be the leader.
 type leaderStream struct {
-	cfg        *Config
-	targets    *targets
-	farewell   <-chan struct{}
-	addr       string
-	void       <-chan struct{} // void is closed when the node loses its lease. The stream must then end.
-	ctx        context.Context // ctx ends together with the stream.
-	cancel     context.CancelCauseFunc
-	awaitTurn  func(context.Context, task.AttemptID) error
-	client     rpc.SessionsClient
-	stream     rpc.Sessions_SessionClient
-	epoch      uint64 // epoch is the number of the node's latest registration. The welcome method updates it.
-	term       uint64 // term is the highest known Raft term. The welcome method sets it to the leader's term.
+	cfg       *Config
+	targets   *targets
+	farewell  <-chan struct{}
+	addr      string
+	void      <-chan struct{} // void is closed when the node loses its lease. The stream must then end.
+	ctx       context.Context // ctx ends together with the stream.
+	cancel    context.CancelCauseFunc
+	awaitTurn func(context.Context, task.AttemptID) error
+	client    rpc.SessionsClient
+	stream    rpc.Sessions_SessionClient
+	// epoch is the number that the node got when it last registered with the leader. It is updated from the leader's
+	// first response.
+	epoch uint64
+	// term is the highest Raft term that the agent has seen. It is updated from the leader's first response.
+	term       uint64
 	heartbeats heartbeats
 	lookout    *lookout
 	// images tracks which of the node's images the leader has been told about. Once the session is open, only the send
@@ -77,7 +80,7 @@ func (l *leaderStream) open(ctx context.Context, conn *grpc.ClientConn, epoch ui
 		hello.Replaces = new(l.epoch)
 	}
 	if err := stream.Send(&ecsv1.AgentMessage{Kind: &ecsv1.AgentMessage_Hello{Hello: hello}}); err != nil && !errors.Is(err, io.EOF) {
-		// If Send returns io.EOF, this branch is skipped, because the following Recv returns the actual error.
+		// io.EOF is not reported here. It only means that the stream has ended, and Recv below returns the reason.
 		return fmt.Errorf("say hello: %w", err)
 	}
 	m, err := stream.Recv()
@@ -103,8 +106,9 @@ func (l *leaderStream) welcome(m *ecsv1.ControlMessage, resumed uint64, sent tim
 	}
 	l.term, l.epoch = m.GetTerm(), m.GetEpoch()
 	l.images = imageReport{asChanges: w.GetImageChanges()}
-	// The lease is written to disk only if the leader's response has changed it. If every new session wrote it, a
-	// hanging disk would block the session. The agent could then not hand its tasks back to the leader.
+	// The lease (the node's permission to run tasks) is saved only if the leader has changed the node's epoch or told
+	// it to forget attempts. Otherwise a hanging disk would block every new session, and the agent needs a session to
+	// hand its tasks back to the leader.
 	if l.epoch != resumed || len(forget) > 0 {
 		l.cfg.Lease.Save()
 	}
@@ -131,7 +135,7 @@ func (l *leaderStream) checkRefused(m *ecsv1.ControlMessage) error {
 	case r == nil:
 		return nil
 	case m.GetTerm() != 0 && m.GetTerm() < l.term:
-		return errOldTerm // A former leader has no authority to refuse the node.
+		return errOldTerm // The refusal comes from a former leader, so it does not count.
 	case r.Replace != nil:
 		l.epoch = r.GetReplace()
 		return errOtherEpoch
@@ -155,7 +159,7 @@ func (l *leaderStream) serve(ctx context.Context) error {
 	return err
 }
 
-// receive forwards the leader's messages.
+// receive reads the leader's messages from the stream and sends them to the channel in, until an error occurs.
 func (l *leaderStream) receive(ctx context.Context, in chan<- *ecsv1.ControlMessage) error {
 	for {
 		m, err := l.stream.Recv()
@@ -186,8 +190,8 @@ func (l *leaderStream) handleMessages(ctx context.Context, in <-chan *ecsv1.Cont
 			if err != nil && !errors.Is(err, io.EOF) {
 				return fmt.Errorf("send to %s: %w", l.addr, err)
 			}
-			// The send method has returned, because the stream has ended or Goodbye was sent. The loop goes on until
-			// the received channel says how the stream has ended.
+			// The sending goroutine has finished, because the stream has ended or the agent has said Goodbye. Keep
+			// looping until the receiving goroutine reports why the stream has ended.
 			sent = nil
 		case err := <-received:
 			if l.leaving.Load() && errors.Is(err, io.EOF) {
@@ -268,8 +272,8 @@ func (l *leaderStream) assign(a *ecsv1.Assignment) error {
 	if a.GetPaced() {
 		o.AwaitTurn = l.awaitTurn
 	}
-	// The leader may assume that this attempt uses up a warm container (one that was created in advance). The pool
-	// therefore reports its true counts of warm containers again.
+	// The leader counts this node's warm containers (those created in advance), and may have subtracted one for this
+	// attempt. That guess can be wrong, so the next heartbeat must report the real counts again.
 	l.cfg.Warm.Assigned()
 	return l.cfg.Attempts.Assign(o)
 }
@@ -333,8 +337,8 @@ func (l *leaderStream) send(ctx context.Context) error {
 
 // sentVersions records what this session's heartbeats have already reported, so that unchanged data is not sent again.
 type sentVersions struct {
-	// warm is the version number of the last reported counts of warm containers (containers created in advance). It is
-	// 0 if no counts have been reported.
+	// warm identifies the counts of warm containers (containers created in advance) that were last sent to the leader.
+	// It is the version that Warm.Hints returned with those counts, or 0 if none have been sent.
 	warm uint64
 }
 

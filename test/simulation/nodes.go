@@ -50,7 +50,7 @@ const (
 	httpPort, healthPort, rpcPort, raftPort, gossipPort, outputPort = 8448, 8080, 7448, 7449, 7946, 7450
 )
 
-// since returns a monotonic clock that follows the simulated time of the synctest bubble.
+// since returns a monotonic clock, which reads one hour at the time start. Under synctest, it follows simulated time.
 func since(start time.Time) func() time.Duration {
 	return func() time.Duration { return time.Since(start) + time.Hour }
 }
@@ -144,10 +144,10 @@ type Control struct {
 	damage error // damage is the error with which the node last exited, if the cause was damaged data.
 	disk   ringDisk
 	server *control.Server
-	label  string // label is the gossip label, if the node belongs to a separate cluster.
+	label  string // label is set if the node forms a second cluster. It keeps the two clusters' gossip apart.
 
-	// MayYield allows the node to exit without failing the test when the node finds a rival copy of its cluster. Such a
-	// copy exists after the cluster was recovered on another node.
+	// MayYield allows the node to exit, without failing the test, when it finds that a second copy of its cluster is
+	// running. That can happen after the cluster was recovered or restored on another node.
 	MayYield bool
 	yielded  error
 }
@@ -247,8 +247,8 @@ func (n *Control) Restart() {
 	n.Start()
 }
 
-// Agent is a simulated machine with one agent and a fake container engine. The engine, the clock and the disk are kept
-// when the agent's process ends. The disk is also kept when the machine reboots.
+// Agent is a simulated machine with one agent and a fake container engine. The engine, the clock and the disk survive
+// the end of the agent's process. The disk also survives a reboot.
 type Agent struct {
 	process
 	c       *Cluster
@@ -376,7 +376,8 @@ func (a *Agent) Restart() {
 	a.Revive()
 }
 
-// Kill ends the processes of several agents at the same time. The programs of their tasks keep running.
+// Kill ends several agents at the same time, as if their processes had crashed. The programs of their tasks keep
+// running.
 func (c *Cluster) Kill(agents ...*Agent) {
 	var all sync.WaitGroup
 	for _, a := range agents {

@@ -13,21 +13,22 @@ const (
 	// recheckFactor makes routine checks rarer for images that are slow to check. The duration of the last check is
 	// multiplied by recheckFactor and added to recheckAfter.
 	recheckFactor = 200
-	// failureFactor limits how often failing programs can cause their image to be checked. The pause between two such
-	// checks is at least failureFactor times the duration of the last check.
+	// failureFactor limits the extra checks of an image for damage that happen when a program fails in it. The pause
+	// before such a check is at least failureFactor times the duration of the last check.
 	failureFactor = 20
-	// freshFor is how long after its download a layer is assumed to be intact.
+	// freshFor is how long after its download a layer is assumed to be intact. Only a checksum from that period can
+	// later prove that the layer is undamaged.
 	freshFor = 5 * time.Minute
 )
 
-// recentLayer is the last measurement of a directory, together with the time at which the next measurement is due.
+// recentLayer caches the latest size and checksum of a layer's directory. Routine checks reuse them until the time due.
 type recentLayer struct {
 	Layer
 	due time.Time
 }
 
-// requestLocked asks Run to measure an image. The returned channel is closed when the measurement has ended, or when
-// the image is forgotten before the measurement begins.
+// requestLocked asks Run to check an image for damage. The returned channel is closed when the check has ended, or if
+// the Detector forgets the image before the check begins.
 func (d *Detector) requestLocked(image *imageRecord) (done <-chan struct{}) {
 	if image.pending == nil {
 		image.pending = make(chan struct{})
@@ -37,7 +38,7 @@ func (d *Detector) requestLocked(image *imageRecord) (done <-chan struct{}) {
 	return image.pending
 }
 
-// Run measures images on demand, one at a time, until ctx ends.
+// Run checks images for damage as requests arrive, one image at a time, until ctx ends.
 func (d *Detector) Run(ctx context.Context) {
 	defer d.file.Write(&d.mu, d.images)
 	var nextWrite time.Time
@@ -48,16 +49,15 @@ func (d *Detector) Run(ctx context.Context) {
 			if first && time.Now().After(nextWrite) {
 				began := time.Now()
 				d.file.Write(&d.mu, d.images)
-				// With thousands of images, writing the file is slow. The longer this write took, the later the next
-				// write is allowed.
+				// Save the checksums less often if saving is slow, as it is with thousands of images.
 				nextWrite = time.Now().Add(recheckFactor * time.Since(began))
 			}
 		}
 	}
 }
 
-// takeRequests returns the images that wait to be measured, and clears their requests. Each image maps to a channel,
-// which the caller must close after measuring the image.
+// takeRequests returns the images that wait to be checked for damage, and clears their requests. Each image maps to a
+// channel, which the caller must close after the check.
 func (d *Detector) takeRequests() map[*imageRecord]chan struct{} {
 	d.mu.Lock()
 	defer d.mu.Unlock()
@@ -71,8 +71,9 @@ func (d *Detector) takeRequests() map[*imageRecord]chan struct{} {
 	return requests
 }
 
-// measure measures the layers of an image and compares each layer with its first measurement. It reports whether the
-// image was measured for the first time.
+// measure checks an image for damage. For each layer, it computes a checksum of the files' metadata, and marks the
+// layer as damaged if that differs from the layer's first checksum. It reports whether this was the image's first
+// check.
 func (d *Detector) measure(ctx context.Context, image *imageRecord) (first bool) {
 	began := time.Now()
 	d.mu.Lock()
@@ -119,7 +120,7 @@ func (d *Detector) measure(ctx context.Context, image *imageRecord) (first bool)
 	return first
 }
 
-// nextDue returns when the next routine measurement is due. began is the start of the measurement that has just ended.
+// nextDue returns when the next routine check for damage is due. began is the start of the check that has just ended.
 func nextDue(began time.Time) time.Time {
 	return time.Now().Add(recheckAfter + recheckFactor*time.Since(began))
 }

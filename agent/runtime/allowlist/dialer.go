@@ -25,8 +25,8 @@ const (
 	nextAddressAfter = 2 * time.Second
 )
 
-// dialCheck is how often the agent checks, while it connects to a host, whether the task's program has closed its own
-// connection.
+// dialCheck is how often the agent checks whether a task's program has given up on a connection. The checks run while
+// the agent is still connecting to the host on the program's behalf.
 const dialCheck = 1500 * time.Millisecond
 
 // dialer makes the outgoing connections of one task.
@@ -50,9 +50,9 @@ func (d *dialer) spend(ctx context.Context, steps int) error {
 	return d.service.limiters.awaitSteps(ctx, d.owner, steps)
 }
 
-// spendOnResponse charges the work of parsing a host's response to the task's rate limit. If the limit is reached, it
-// returns an error instead of waiting, so that it never slows a download. The rest of the host's data is then copied
-// without being parsed.
+// spendOnResponse counts steps of parsing a host's response against the task's rate limit. If the limit is reached, it
+// returns an error instead of waiting, so that it never slows a download. The caller then forwards the rest of the
+// host's data without parsing it.
 func (d *dialer) spendOnResponse(steps int) error {
 	if !d.responseSteps.AllowN(time.Now(), steps) {
 		return errLastResponse
@@ -61,8 +61,8 @@ func (d *dialer) spendOnResponse(steps int) error {
 }
 
 // addressesOf returns the IP addresses at which to try to reach a target. If the target has a host name, the addresses
-// come only from the agent's own DNS lookups. The program's address cannot be trusted, because a program can send an
-// allowed name to any address.
+// come only from the agent's own DNS lookups. The destination IP that the program has chosen is not trusted, because a
+// program could connect to any IP and claim an allowed host name there.
 func (d *dialer) addressesOf(ctx context.Context, t target) (all []netip.Addr, err error) {
 	asked := t.at.Addr()
 	switch {
@@ -73,9 +73,9 @@ func (d *dialer) addressesOf(ctx context.Context, t target) (all []netip.Addr, e
 	case hostlist.IsWebPort(t.at.Port()):
 		all, err = d.names.resolve(ctx, t.name)
 	default:
-		// On ports other than 80 and 443, the program sends no name. The agent has inferred the name from an earlier
-		// DNS lookup that returned the address asked. Even if the name now has other addresses, the program still wants
-		// the server at the old address.
+		// On ports other than 80 and 443, the program sends no host name. The agent has inferred the name from an
+		// earlier DNS lookup that returned the program's destination IP. If the name no longer resolves to that IP, use
+		// the IP anyway, because that is the server that the program wants.
 		all = d.names.last(t.name).addresses
 		if !slices.Contains(all, asked) {
 			return []netip.Addr{asked}, nil
@@ -94,10 +94,10 @@ func (d *dialer) connect(ctx context.Context, inner *side, t target) (*upstream,
 	return d.dialFirst(ctx, inner, t, addresses)
 }
 
-// connectByName connects to a host whose TLS the agent handles itself, in order to add secret headers. It first waits
-// until the rate limits allow another TLS handshake. Unlike connect, it ignores the address that the program has
-// connected to, and always resolves the name. It therefore works even if the allowlist covers the name only through the
-// wildcard entry "*".
+// connectByName connects to a host for which the agent decrypts the program's TLS traffic in order to add secret
+// headers. It first waits until the rate limits allow another TLS handshake. Unlike connect, it always looks up the
+// host name and ignores the destination IP that the program has chosen. Also unlike connect, it accepts a name that the
+// allowlist covers only through the entry "*".
 func (d *dialer) connectByName(ctx context.Context, inner *side, t target) (*upstream, error) {
 	addresses, err := d.names.resolve(ctx, t.name)
 	if err == nil {

@@ -20,8 +20,8 @@ import (
 const (
 	// idleTimeout is how long a connection that the agent decrypts may stay open without a request.
 	idleTimeout = 5 * time.Minute
-	// maxFreeReads limits a connection's credit of reads that do not count towards the task's rate limit. A connection
-	// earns one such read for each KiB that is written to it.
+	// Reads from a connection count towards the task's rate limit, but each KiB written to the connection earns one
+	// free read. A connection stops earning free reads once it has saved up maxFreeReads.
 	maxFreeReads = 256
 )
 
@@ -95,8 +95,8 @@ func (c *connection) intercept(ctx context.Context, name string, hello []byte) e
 	return nil
 }
 
-// serveOne serves HTTP on one connection until the connection has ended. Reads from the connection count towards the
-// task's rate limit through spend.
+// serveOne serves HTTP on one connection until the connection has ended. It calls spend to count reads from the
+// connection towards the task's rate limit.
 func serveOne(ctx context.Context, conn *tls.Conn, spend spender, h http.Handler) {
 	l := &oneConnection{closed: make(chan struct{})}
 	l.conn = &metered{Conn: conn, spend: spend, closed: sync.OnceFunc(func() { close(l.closed) })}
@@ -141,9 +141,10 @@ func (l *oneConnection) Accept() (net.Conn, error) {
 func (l *oneConnection) Addr() net.Addr { return l.conn.LocalAddr() }
 func (l *oneConnection) Close() error   { return nil }
 
-// metered is a connection that charges each read to the task's rate limit. One read is a small unit of work, because it
-// returns at most one TLS record or one HTTP/2 frame. Each KiB that is written to the connection earns one read that is
-// not charged. This credit pays for reading the acknowledgements that an HTTP/2 peer sends for the data.
+// metered is a connection that counts each read as one step towards the task's rate limit on parsing work. One step is
+// enough, because a read returns at most one TLS record or one HTTP/2 frame. Each KiB that is written to the connection
+// earns one free read. Otherwise the acknowledgements that an HTTP/2 client sends during a download would use up the
+// limit.
 type metered struct {
 	net.Conn
 	spend  spender
@@ -184,8 +185,8 @@ func (m *metered) Close() error {
 }
 
 // replayed wraps a program's connection from which the agent has already read some bytes. Read returns those bytes
-// again before it returns new data. Close ends the reading and writing but leaves the socket open, because closing the
-// socket would discard the unsent end of a response.
+// again before it returns new data. Close ends the reading and writing but leaves the socket open. Closing the socket
+// could discard the last bytes of a response before they were sent.
 type replayed struct {
 	*side
 	from io.Reader

@@ -59,8 +59,8 @@ func (h *hostFilter) serve(dir Dir) {
 		return
 	}
 	service, record := h.service, h.procs.record()
-	// A node that gives tasks no network access has no service and opens no sockets. A proxy is still created, but only
-	// to keep the allowlist's state.
+	// The service is nil if this node gives tasks no network access. The proxy then has no sockets and carries no
+	// traffic, but it is still needed to store the task's allowlist.
 	if service == nil {
 		service = allowlist.NewService(allowlist.Config{})
 	}

@@ -34,8 +34,8 @@ func (d *listedDriver) Remove(_ context.Context, id string) error {
 	return d.refusal
 }
 
-// If an attempt's record is damaged or missing, Adopt must remove the container before it returns ErrGone. The reason
-// is that the task's next attempt may start as soon as Adopt has returned that error.
+// An attempt's record is the file that describes its container. If that file is damaged or missing, Adopt must remove
+// the container before it returns ErrGone, because the task's next attempt may start right after that error.
 func TestAnAttemptWithoutAUsableRecordIsGoneOnceItsContainerIs(t *testing.T) {
 	mine, other := task.AttemptID{Task: "t", Attempt: 1, Epoch: 2}, task.AttemptID{Task: "t", Attempt: 2, Epoch: 2}
 	for _, kind := range []string{"cut", "deleted"} {
@@ -62,9 +62,9 @@ func TestAnAttemptWithoutAUsableRecordIsGoneOnceItsContainerIs(t *testing.T) {
 	}
 }
 
-// A warm container is started in advance, and only a record says which attempt it was later given to. If an attempt has
-// no record, it might run in any warm container that an earlier agent process has left and that appears in no record.
-// Adopt must remove all such containers.
+// A warm container is started before it has an attempt, so only a record file links the two. If an attempt's record is
+// missing, the attempt might be running in any warm container from before the agent's restart. Adopt must remove all of
+// those containers, except the ones that a record links to another attempt.
 func TestAnAttemptWithoutARecordIsGoneOnceItsWarmContainerIs(t *testing.T) {
 	warm := func(id string) Summary {
 		return Summary{ID: id, AttemptID: task.AttemptID{Task: task.ID(warmPrefix + id)}}
@@ -82,8 +82,8 @@ func TestAnAttemptWithoutARecordIsGoneOnceItsWarmContainerIs(t *testing.T) {
 	}
 }
 
-// An attempt that is assigned again after the agent has restarted may still have the record of its first container.
-// When the attempt gets a warm container, the old record must be removed.
+// After a restart of the agent, an attempt may be assigned again while the record file of its first container still
+// exists. If the attempt then gets a warm container (one started in advance), the old record must be removed.
 func TestWarmContainerReplacesTheRecordOfAnEarlierOne(t *testing.T) {
 	h, mine := NewDirs(t.TempDir(), os.Args[0]), task.AttemptID{Task: "t", Attempt: 1, Epoch: 2}
 	earlier, errEarlier := h.Plan(mine, task.Shape{})
@@ -131,8 +131,8 @@ func TestNoChangedBitAltersARecord(t *testing.T) {
 func TestFindSeesChangesSinceItsListing(t *testing.T) {
 	dirs, id := NewDirs(t.TempDir(), ""), task.AttemptID{Task: "t", Attempt: 1, Epoch: 2}
 	for _, number := range []string{"1", "2", "3"} {
-		// This imitates a warm container that was given to an attempt. Its directory keeps the original name
-		// ("parked-..."), and only its record is named after the attempt.
+		// This imitates a container that was started in advance and later given to an attempt. Its directory keeps the
+		// original name ("parked-..."), and only its record file is named after the attempt.
 		want := Dir{filepath.Join(dirs.root, "parked-x.0.0."+number), filepath.Join(dirs.root, DirPrefix(id)+number+recordEnd)}
 		if err := errors.Join(os.Mkdir(want.Path, 0o700), want.write(Record{Container: number})); err != nil {
 			t.Fatal(err)

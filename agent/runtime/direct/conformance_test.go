@@ -47,7 +47,7 @@ func TestConformance(t *testing.T) {
 }
 
 // harness returns what the runtime conformance tests need to run against this package. Its functions that kill, remove
-// and count containers see only the containers that the engine has started.
+// and count containers use Docker's API, so they do not see containers that were started without Docker.
 func harness(t *testing.T, c *client.Client, cluster string, start func(testing.TB, direct.Config) *direct.Runtime) runtimetest.Harness {
 	cfg := direct.Config{Client: c, Cluster: cluster, Node: "n1", StateDir: stateDir(t)}
 	one := start(t, cfg)

@@ -52,8 +52,8 @@ func networkSuitsTheHost(t *testing.T, mode direct.Mode) {
 	lan(t)
 	cluster := newCluster(t, c)
 	host := c.DaemonHost()
-	// One mode runs with a policy that denies every non-public address, and the other with the more open policy of
-	// earlier releases. The test has to pass with both policies.
+	// The test must pass with both network policies, so each mode uses one of them. ModeDirect denies every non-public
+	// address, and ModeDocker uses the more open policy of earlier releases.
 	reach := netguard.Policy{Closed: mode == direct.ModeDirect}
 	// fresh returns a new runtime, which has not yet cached any checks of the network.
 	fresh := func() *direct.Runtime {
@@ -77,7 +77,7 @@ func networkSuitsTheHost(t *testing.T, mode direct.Mode) {
 		return strings.TrimSpace(res.stdout)
 	}
 
-	// This sets up a network that an earlier release has created, and that a task still uses.
+	// Simulate an upgrade: create a Docker network as an earlier release did, and run a task on it.
 	_, err := c.NetworkCreate(t.Context(), "ecs-"+cluster, network.CreateOptions{Driver: "bridge", Labels: map[string]string{"ecs.cluster": cluster},
 		Options: map[string]string{"com.docker.network.bridge.name": "ecs-" + cluster}})
 	if err != nil {
@@ -167,9 +167,9 @@ func networkSuitsTheHost(t *testing.T, mode direct.Mode) {
 	}
 }
 
-// A warm container (one started in advance) copies its settings from a reference container that Docker runs. It must
-// not be used after the reference container has ended. Docker may have restarted, so the warm container may have lost
-// its bridge, or have other limits than a new container would get.
+// A warm container (one started in advance) copies its settings from a reference container, a template that Docker
+// runs. Once the template has ended, the warm container must not be used. The end may mean that Docker has restarted.
+// The warm container may then have lost its network bridge, or have outdated resource limits.
 func TestWarmContainerOfAnEndedReferenceIsNotUsed(t *testing.T) {
 	c := rootEngine(t)
 	cluster := newCluster(t, c)
@@ -188,7 +188,8 @@ func TestWarmContainerOfAnEndedReferenceIsNotUsed(t *testing.T) {
 	}
 }
 
-// If only the engine can provide a container's network, the engine starts that container.
+// The runtime normally starts containers itself, without Docker. If it cannot set up a container's network, it must let
+// Docker start that container.
 func TestEngineStepsInForTheNetwork(t *testing.T) {
 	if !apart(t, "--installed", "--dns="+ownAddress, "--default-address-pool=base=10.88.0.0/16,size=24") {
 		return
@@ -215,10 +216,10 @@ func TestANameServerOnLoopbackIsReported(t *testing.T) {
 	}
 }
 
-// withNFTables imitates an engine that uses nftables, as Engine 29 can. It returns the address of a proxy that forwards
-// requests to the real engine, but names nftables as the firewall. It also puts a fake nft program on the PATH, which
-// lists every network interface. The caller must have flushed the engine's iptables rules, except those for address
-// translation.
+// withNFTables imitates a Docker Engine that uses nftables instead of iptables, as version 29 can. It returns the
+// address of a proxy that forwards requests to the real Docker, but reports nftables as the firewall backend. It also
+// puts a fake nft program on the PATH, which prints the names of all network interfaces. The caller must already have
+// deleted Docker's iptables rules, except those for NAT.
 func withNFTables(t *testing.T, c *client.Client) string {
 	t.Helper()
 	programs := t.TempDir()

@@ -101,8 +101,8 @@ func (c *Client) Add(ctx context.Context, e Entry) error {
 	return nil
 }
 
-// Holds returns the deadline at which the fence process has last confirmed that it will kill a container. It returns 0
-// if the id is unknown or the fence is unhealthy.
+// Holds returns when the fence process will kill a container, according to the last deadline that the fence has
+// confirmed. It returns 0 if the id is unknown or the fence is unhealthy.
 func (c *Client) Holds(id string) time.Duration {
 	if c == nil {
 		return 0
@@ -175,8 +175,8 @@ func (c *Client) List(ctx context.Context) ([]Entry, error) {
 	return resp.Entries, nil
 }
 
-// Healthy returns nil if the fence process responds and reports no problem. Otherwise it returns an error whose text is
-// shown to people.
+// Healthy returns nil if the fence process responds and reports no problem. Otherwise it returns an error that
+// describes the problem in words meant for an operator.
 func (c *Client) Healthy() error {
 	if c == nil {
 		return nil
@@ -253,8 +253,8 @@ func (c *Client) addAgainLocked(h *heldEntry) {
 	c.queueLocked(request{Op: opAdd, Entry: h.Entry}, nil)
 }
 
-// unsent returns the requests that have not been sent yet, and marks them as sent. The queued requests come first, in
-// the order of their calls. They are followed by renewals for the deadlines that have changed.
+// unsent returns the requests that have not been sent yet, and marks them as sent. The queued requests come first,
+// oldest first. After them come new requests that tell the fence process about postponed deadlines.
 func (c *Client) unsent() (requests []request) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -320,7 +320,8 @@ func (c *Client) confirmLocked(id string, deadline time.Duration) {
 	}
 }
 
-// addedAgainLocked handles the response for an entry that addAgainLocked has sent again.
+// addedAgainLocked handles the response after the client has sent an entry to the fence process a second time, for
+// example after a reconnection. err is the error in that response.
 func (c *Client) addedAgainLocked(e Entry, err error) {
 	if err == nil {
 		c.confirmLocked(e.ID, e.Deadline)
@@ -331,8 +332,8 @@ func (c *Client) addedAgainLocked(e Entry, err error) {
 		// The entry's deadline has passed or its processes were killed, so there is nothing left to renew.
 		delete(c.mu.held, e.ID)
 	} else if h := c.mu.held[e.ID]; h != nil {
-		// A renewal causes a retry. The fence process will respond that it could not renew the entry, and the client
-		// will then add the entry again.
+		// Retry indirectly, by sending the entry's deadline with the next request. The fence process will respond that
+		// it could not renew the entry, and handleResponse will then add the entry again.
 		h.renewalPending = true
 	}
 }
@@ -346,7 +347,7 @@ func (c *Client) disconnected(err error) (first bool) {
 	return first
 }
 
-// failCalls fails all waiting and future calls.
+// failCalls makes every waiting call, and every future call, return an error.
 func (c *Client) failCalls() {
 	c.mu.Lock()
 	defer c.mu.Unlock()

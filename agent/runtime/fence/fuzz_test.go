@@ -96,8 +96,8 @@ func FuzzRequests(f *testing.F) {
 	})
 }
 
-// FuzzAnswers sends arbitrary responses to a Client. The connection must end with an error. The client may drop an
-// entry only if a response has the field "ended".
+// FuzzAnswers sends arbitrary responses to a Client and then closes the connection. The client must report an error. It
+// must not forget the container that it has registered, unless a response says that the container has "ended".
 func FuzzAnswers(f *testing.F) {
 	f.Add([]byte(`{"seq":1}` + "\n"))
 	f.Add([]byte(`{"seq":1,"error":"x","ended":true}` + "\n" + `{"seq":2,"lost":["held"],"trouble":"no disk"}` + "\n"))

@@ -17,7 +17,8 @@ const (
 	// The agent may have renewed those deadlines while the server was down. A running agent reconnects within this time
 	// and sends the new deadlines.
 	startGrace = 500 * time.Millisecond
-	// writeEvery is the minimum time between two writes of an entry's renewed deadline to its file.
+	// writeEvery limits how often postponed deadlines are saved in the state directory. It is the minimum time between
+	// two saves.
 	writeEvery = time.Second
 	// sweepEvery is how often the server drops the entries whose cgroup no longer exists.
 	sweepEvery = time.Minute
@@ -27,8 +28,8 @@ const (
 type ServerConfig struct {
 	// Socket is the path of the unix socket. An existing file at this path is replaced.
 	Socket string
-	// StateDir is the directory in which the containers' cgroups and deadlines are stored, so that they survive a
-	// restart of the server. Only one server may use the directory. It should be on a tmpfs.
+	// StateDir is the directory in which the server saves each container's cgroup path and deadline, so that they
+	// survive a restart of the server. Only one server may use the directory. It should be on a tmpfs.
 	StateDir string
 	Log      *slog.Logger
 }
@@ -41,23 +42,23 @@ type Server struct {
 	log   *slog.Logger
 	store *store
 	alarm *alarm
-	kills sync.WaitGroup // kills counts the goroutines that the method watch has started.
-	// stale tells the method maintain that a changed deadline has to be written to its file. It has a buffer of one.
+	kills sync.WaitGroup // kills tracks the goroutines that kill containers or record a kill on disk.
+	// stale signals that a deadline has changed and must be saved to disk. It has a buffer of one.
 	stale chan struct{}
 
-	// files serialises changes to the state directory. It must never be locked while mu is held. Killing needs mu, and
-	// must not wait for a slow disk.
+	// files serialises changes to the state directory. Never lock it while holding mu. Killing a container needs mu,
+	// and would then have to wait for a slow disk.
 	files sync.Mutex
 
 	mu struct {
 		sync.Mutex
 		entries map[string]*entry
 		armed   time.Duration // armed is the time at which the alarm fires, or 0 if the alarm is not set.
-		trouble error         // trouble is the error from the latest file write or from setting the alarm.
+		trouble error         // trouble is why the last file write or the setting of the alarm failed, or nil.
 	}
 }
 
-// NewServer makes a Server without any I/O.
+// NewServer makes a Server. It opens no file or socket; Run does that.
 func NewServer(cfg ServerConfig) *Server {
 	s := &Server{cfg: cfg, pid: os.Getpid(), log: cfg.Log, stale: make(chan struct{}, 1)}
 	s.mu.entries = make(map[string]*entry)
@@ -115,7 +116,7 @@ func (s *Server) load() error {
 	return nil
 }
 
-// armLocked makes the alarm fire at t or earlier.
+// armLocked makes sure that the alarm fires no later than t, which is a time since boot. It keeps an earlier alarm.
 func (s *Server) armLocked(t time.Duration) {
 	t = max(t, 1)
 	if s.mu.armed != 0 && s.mu.armed <= t {
@@ -150,14 +151,14 @@ func (s *Server) watch(ctx context.Context) error {
 					"id", e.ID, "cgroup", e.Cgroup, "late", Boottime()-e.Deadline)
 			}
 			s.kills.Go(func() { s.endEntry(ctx, e) })
-			// The file is written concurrently, so that a slow disk does not delay the kill.
+			// The kill is recorded on disk in a separate goroutine, so that a slow disk does not delay it.
 			s.kills.Go(func() { s.storeEnded(e) })
 		}
 	}
 }
 
-// due returns the entries whose deadline has newly passed, and sets their field ending. It also sets the alarm for the
-// next deadline.
+// due returns the entries whose deadline has passed. It marks them as ending, so that each is returned only once. It
+// also sets the alarm for the next deadline.
 func (s *Server) due() (now []*entry) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -180,7 +181,8 @@ func (s *Server) due() (now []*entry) {
 	return now
 }
 
-// maintain writes changed deadlines to the files, and removes the entries whose cgroup no longer exists.
+// maintain saves changed deadlines in the state directory, and forgets the containers whose cgroup no longer exists. It
+// runs until ctx ends.
 func (s *Server) maintain(ctx context.Context) error {
 	sweep := time.NewTicker(sweepEvery)
 	defer sweep.Stop()

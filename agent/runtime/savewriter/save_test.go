@@ -36,7 +36,8 @@ func (b *box) mutate(r *rand.Rand) {
 		return err
 	}
 	remove := func() error {
-		// For a missing name, RemoveAll would open the parent, which blocks if the parent is a named pipe.
+		// Return early if name does not exist. RemoveAll would then open the parent directory, and would block if that
+		// is really a named pipe.
 		if _, err := os.Lstat(name); err != nil {
 			return err
 		}
@@ -71,7 +72,8 @@ func TestEverySaveHasTheFilesOfItsFreeze(t *testing.T) {
 			b.whole = seed%5 == 4
 			b.put("ballast", 200_000)
 			for i := range 20 {
-				// Each layer gets a file that stays unchanged. Otherwise the next save might merge the layer away.
+				// Each save writes a layer. Give that layer a file that never changes. Otherwise all of its content
+				// might become outdated, and the next save might merge it with other layers.
 				b.put(fmt.Sprint("new", i), r.IntN(20_000))
 				for range r.IntN(12) {
 					b.mutate(r)
@@ -238,8 +240,8 @@ func TestMergesWaitForRoomInTheQuota(t *testing.T) {
 	}
 }
 
-// Anonymous shared memory must not count as a mapped file. gVisor creates thousands of such mappings for the memory of
-// its programs, and inspecting them all would slow down each save.
+// A save inspects the files that programs have mapped into memory. Anonymous shared memory must not count as such a
+// file. gVisor creates thousands of these mappings, and inspecting them all would slow down each save.
 func TestSharedMemoryIsNoFile(t *testing.T) {
 	page, err := unix.Mmap(-1, 0, 1, unix.PROT_READ|unix.PROT_WRITE, unix.MAP_SHARED|unix.MAP_ANONYMOUS)
 	if err != nil {
@@ -275,7 +277,8 @@ func (b *box) checkMapping(name string) {
 	page[0]++
 	steps := 0
 	b.meanwhile = func() {
-		// The third call comes just after the save has frozen the box for the first time.
+		// Calls 1 and 2 come just before and after the save first pauses the container. So this change is made once the
+		// container runs again.
 		if steps++; steps == 3 {
 			page[0]++
 			b.check(unix.Munmap(page))
@@ -286,8 +289,8 @@ func (b *box) checkMapping(name string) {
 
 func TestRecentFilesAreNotTrusted(t *testing.T) {
 	now := time.Now().Truncate(time.Second).Add(time.Millisecond)
-	// The case with an age of one millisecond has a ctime of whole seconds. It simulates a file system that stores no
-	// fractions of a second.
+	// now is one millisecond past a full second, so the file that is one millisecond old has a ctime without a
+	// fraction. That case simulates a file system that stores only whole seconds.
 	for age, want := range map[time.Duration]bool{0: true, 1: false, time.Millisecond: true, -time.Hour: false} {
 		if got := isRecent(&unix.Stat_t{Ctim: unix.NsecToTimespec(now.Add(-age).UnixNano())}, now); got != want {
 			t.Errorf("a file of the age %s: got %t", age, got)
@@ -310,8 +313,8 @@ func TestTooManyFilesForAListingAreSaved(t *testing.T) {
 }
 
 func TestManySavesStoreAtMostTwiceTheFiles(t *testing.T) {
-	// The test's files are large, so that the tar headers add little to the measured sizes. The real object store
-	// compresses layers, so headers take little space there too.
+	// The test does not compress layers, so it uses large files to keep the tar headers from distorting the sizes. Real
+	// layers are compressed, which makes their headers just as negligible.
 	const unit = 20_000
 	for name, change := range map[string]func(i int) (file, size int){
 		"adding":    func(i int) (int, int) { return i, unit },

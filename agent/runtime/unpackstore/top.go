@@ -14,7 +14,8 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// topBytes is the estimated disk space for the mount points of one image and for the JSON files that describe it.
+// topBytes estimates the disk space that an image needs besides its layers. That space holds the empty files and
+// directories that serve as mount points, and the JSON files that describe the image.
 const topBytes = 32 << 10
 
 // writeTop fills the directory that is mounted above an image's layers. This directory hides whatever the image has at
@@ -47,8 +48,8 @@ type level struct {
 	inherits bool
 }
 
-// merged lists the directories that an overlay shows as a single directory, the topmost first. The overlay takes the
-// owner and the mode from the topmost directory.
+// merged lists the copies of one directory in the layers of an image, topmost layer first. overlayfs shows them as a
+// single directory, with the owner and the mode of the topmost copy.
 type merged []level
 
 // child returns each layer's copy of the subdirectory with the given name, the topmost first. The result is empty if
@@ -66,9 +67,9 @@ func (m merged) child(name string) (found merged) {
 	return found
 }
 
-// listed returns the layer's copy of the directory that should supply the owner and the mode in the overlay. That is
-// the topmost copy that does not inherit its owner and mode from a lower layer. If all copies inherit them, listed
-// returns the topmost copy.
+// listed returns the copy of the directory that has the right owner and mode. That is the topmost copy that had its own
+// entry in its layer's tar. The other copies were created only to hold files. If no copy had an entry, listed returns
+// the topmost copy.
 func (m merged) listed() level {
 	i := slices.IndexFunc(m, func(l level) bool {
 		return !l.inherits || !overlaymount.HasMark(l.dir, overlaymount.ImpliedMark)
@@ -76,8 +77,8 @@ func (m merged) listed() level {
 	return m[max(0, i)]
 }
 
-// copyMetadata creates dir if it is missing. It gives dir the owner, the mode and the times that the overlay should
-// show for the directory m.
+// copyMetadata creates dir if it is missing. It gives dir the owner, the mode and the times that the directory
+// described by m should have in the container.
 func (m merged) copyMetadata(dir string) error {
 	var st unix.Stat_t
 	if err := cmp.Or(unix.Lstat(m.listed().dir, &st), os.MkdirAll(dir, 0o755)); err != nil {
@@ -91,9 +92,9 @@ func (m merged) copyMetadata(dir string) error {
 }
 
 // restoreImplied corrects the owner and the mode of the implied directories inside m. A directory is implied if a
-// layer's tar has files in it but no entry for the directory itself. restoreImplied creates a directory of the same
-// name inside top, which is mounted above all layers. The new directory gets the metadata from a lower layer.
-// restoreImplied returns the number of directories that it has created.
+// layer's tar has files in it but no entry for the directory itself. It should keep the owner and the mode that it has
+// in a lower layer. restoreImplied therefore creates a directory with the same name and that metadata inside top, which
+// is mounted above all layers. It returns the number of directories that it has created.
 //
 // The directories cannot be corrected in the layer itself. Other images may share the layer but have different lower
 // layers, and so need different metadata.

@@ -1,8 +1,8 @@
 // Package unpack turns a layer of an image into a directory that overlayfs can mount. It downloads, decompresses,
 // verifies and writes the layer in one pass. It must run as root.
 //
-// A layer may be malicious. Its files are therefore written on a thread whose root directory is the layer's directory.
-// containerd's archive library does the writing.
+// A layer may be malicious. Its files are therefore written by a thread that is confined to the layer's directory with
+// chroot, so that no path or link can lead outside. containerd's archive library does the writing.
 package unpack
 
 import (
@@ -51,8 +51,8 @@ type Budget struct {
 	Bytes int64
 
 	written, read atomic.Int64
-	// largeWindow is held while a layer is decompressed with a zstd window (history buffer) larger than usualWindow.
-	// This limits memory, because only one layer of the image can have such a window at a time.
+	// largeWindow is held while a layer is decompressed with a zstd window (history buffer) larger than usualWindow. To
+	// limit memory use, only one such layer of the image is decompressed at a time.
 	largeWindow sync.Mutex
 }
 
@@ -60,8 +60,8 @@ type Budget struct {
 type Result struct {
 	// Bytes is an estimate of the disk space that the layer takes.
 	Bytes int64 `json:"bytes"`
-	// Implies is true if the layer may have directories for which its tar had no entry. Such directories are marked
-	// with overlaymount.ImpliedMark.
+	// Implies is true if the layer may contain implied directories. Such a directory has no entry in the tar, and was
+	// created only because the tar has files in it. It is marked with overlaymount.ImpliedMark.
 	Implies bool `json:"implies,omitempty"`
 }
 
@@ -100,7 +100,8 @@ func isNodesFault(err error, dir string) bool {
 	code, _ := errors.AsType[unix.Errno](err)
 	switch code {
 	case unix.ENOSPC:
-		// Linux also returns ENOSPC for an extended attribute that is larger than a block, which is the layer's fault.
+		// ENOSPC normally means a full disk, which is the node's fault. But Linux also returns it for an extended
+		// attribute that is larger than a block, which is the layer's fault. The free space tells the two apart.
 		if !strings.Contains(err.Error(), "failed to setxattr") {
 			return true
 		}
