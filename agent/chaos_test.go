@@ -16,9 +16,10 @@ import (
 // chaosSeeds is the number of random fault sequences that TestNoProgramOutlivesItsLease tries.
 var chaosSeeds = scale.Of(12, 40)
 
-// This test injects random faults into the network, the leaders and the agent's clock, and checks three rules. First, a
-// program that has lost contact with the leader ends before the leader may start the task elsewhere. Second, an agent
-// that registers names every attempt that still runs. Third, no attempt runs twice.
+// This test injects random faults into the network, the leaders and the agent's clock, and checks three rules:
+//   - If the agent loses contact with the leader, its programs end before the leader may start their tasks elsewhere.
+//   - When the agent registers with the leader, it lists every attempt that is still running.
+//   - No attempt runs twice.
 func TestNoProgramOutlivesItsLease(t *testing.T) {
 	for seed := range uint64(chaosSeeds) {
 		t.Run(fmt.Sprint("seed", seed), func(t *testing.T) { chaos(t, seed, false) })
@@ -80,8 +81,8 @@ func shake(c *cluster, random *rand.Rand, step int) {
 	}
 }
 
-// checkHello checks that an agent that registers anew names all running attempts in its Hello message. checkHello is
-// called while the leader reads that message.
+// checkHello checks that a Hello message lists all running attempts if it asks for a new registration. checkHello is
+// called at the moment when the leader receives the message.
 func checkHello(t *testing.T, engine *fake.Engine, h hello) {
 	if h.epoch != 0 {
 		return

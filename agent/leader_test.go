@@ -75,8 +75,8 @@ type cluster struct {
 	lateTerms bool // If lateTerms is set, the leader answers a Hello with an outdated Raft term.
 
 	slowWelcome time.Duration // slowWelcome is how long the leader waits before it answers the agent's Hello message.
-	// If strict is set, the leader ends the agent's registration when the leader's last answer to the agent is older
-	// than the lease, which is the time for which tasks may run without contact.
+	// If strict is set, the leader enforces the lease, which is how long tasks may run without contact. It ends the
+	// agent's registration if it has not answered the agent for that long.
 	strict   bool
 	answered map[uint64]time.Time // answered holds when the leader last answered the agent, for each registration.
 	onHello  func(hello)          // onHello is called with every Hello that the leader receives.
@@ -201,7 +201,7 @@ func (c *cluster) stop() {
 	}
 }
 
-// until waits until holds returns true.
+// until waits for the condition holds to become true.
 func (c *cluster) until(what string, limit time.Duration, holds func() bool) {
 	c.t.Helper()
 	for end := time.Now().Add(limit); ; time.Sleep(10 * time.Millisecond) {
@@ -245,8 +245,8 @@ func (c *cluster) seen(read func()) {
 
 func (c *cluster) now() time.Time { return time.Now() }
 
-// assign sends the agent the first attempt of a task, under the agent's current registration. It returns the
-// attempt's id.
+// assign tells the agent to run the first attempt of a task, and returns the attempt's id. The id includes the number
+// of the agent's current registration with the leader (the epoch).
 func (c *cluster) assign(id string, spec task.Spec) task.AttemptID {
 	c.t.Helper()
 	c.connected(10 * time.Second)

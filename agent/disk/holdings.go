@@ -4,19 +4,21 @@ import (
 	"cmp"
 )
 
-// These thresholds decide whether an owner has written enough to be blamed for a shortage. Ending the tasks of an owner
-// who has written less would not help. writesSignificant is the usual threshold, and writesNoticeable applies when the
-// disk is even fuller. Both are multiples of the minimum free space that tasks need.
+// These thresholds say how much an owner's tasks must have written for the owner to be blamed for a nearly full disk.
+// Ending the tasks of an owner who has written less would free too little. Both thresholds are fractions of the minimum
+// free space that a node needs to take tasks. writesSignificant normally applies. writesNoticeable replaces it when
+// less than half of that minimum is free.
 const (
 	writesSignificant level = 1.0 / 2
 	writesNoticeable  level = 1.0 / 8
 )
 
-// fillerShare is the fraction of a disk that an owner must occupy to be blamed for filling the disk alone.
+// fillerShare is a fraction of the disk's size. An owner must use at least this much to get the sole blame for a full
+// disk.
 const fillerShare = 1.0 / 10
 
-// holdings says how much of a disk each task and each owner occupies. The amounts are in bytes or in inodes, whichever
-// the disk lacks more.
+// holdings says how much of a disk each task and each owner occupies. All amounts are either bytes or inodes, depending
+// on which of the two is scarcer.
 type holdings struct {
 	state    *State
 	resource Resource
@@ -33,12 +35,13 @@ type holdings struct {
 	// soon be removed.
 	leaving map[string]int64
 
-	// first is the index in State.Tasks of the first task to block or end for space. It is -1 if no running task
-	// occupies any space.
+	// first is the index in State.Tasks of the task that will be ended, or blocked from writing, if disk space has to
+	// be freed. It is -1 if no running task occupies any space.
 	first int
 }
 
-// holdings adds up the tasks' files and images. It counts bytes or inodes, whichever the disk lacks more.
+// holdings adds up the disk usage of the tasks' files and images. lack is how much free space is missing. It decides
+// whether bytes or inodes are scarcer, and only that resource is counted.
 func (s *State) holdings(lack Amount) holdings {
 	r := s.scarcer(lack)
 	h := holdings{
@@ -91,9 +94,10 @@ func (s *State) sharesOfImages(r Resource) []int64 {
 	return shares
 }
 
-// firstToGiveWay returns the index of the first task to block or end for space, or -1 if there is none. It chooses the
-// largest running task of the owner who occupies the most. Tasks without a disk limit are chosen first unless they are
-// tiny, because a task with a limit has stayed within what it asked for.
+// firstToGiveWay chooses the task to end, or to block from writing, when disk space has to be freed. It returns the
+// task's index, or -1 if there is none. It picks the owner who uses the most space, and then that owner's largest
+// running task. It prefers a task that has no disk limit, unless that task is tiny, because a task with a limit uses
+// only what it asked for.
 func (h holdings) firstToGiveWay() int {
 	s := h.state
 	noticeable := s.at(writesNoticeable).of(h.resource)
@@ -109,7 +113,7 @@ func (h holdings) firstToGiveWay() int {
 			cmp.Compare(h.held[a.Owner], h.held[b.Owner]),
 			cmp.Compare(unlimited(i), unlimited(j)),
 			cmp.Compare(h.ofTask[i], h.ofTask[j]),
-			// In a tie, a sandbox that is already blocked is chosen again.
+			// In a tie, prefer a sandbox that is already blocked from writing.
 			a.AskedAt.Compare(b.AskedAt),
 		)
 	}

@@ -11,7 +11,7 @@ import (
 	"ecs/internal/wait"
 )
 
-// Config holds the settings of New.
+// Config holds the settings of a Manager.
 type Config struct {
 	// DataDir is a directory on the disk that holds the agent's own data. That data is the journal, the tasks' input
 	// files, and the temporary copies that are made while sandboxes are saved.
@@ -22,7 +22,7 @@ type Config struct {
 	Log     *slog.Logger
 }
 
-// Node is what a running Manager observes and controls.
+// Node connects a running Manager to the rest of the agent.
 type Node struct {
 	// EngineDirs returns two directories of the container engine. containers holds the files of containers and images,
 	// and other holds the rest of the engine's data. Both are empty while they are unknown.
@@ -100,8 +100,8 @@ func (m *Manager) do(ctx context.Context, f func(*loop)) error {
 	}
 }
 
-// SetQueuedOwners tells the Manager which owners have tasks that wait in the cluster's queue while this node takes no
-// tasks. It does not block.
+// SetQueuedOwners tells the Manager which owners have tasks waiting in the cluster's queue while this node refuses new
+// tasks. If others are waiting, the Manager acts sooner against an owner who fills the disk. The call does not block.
 func (m *Manager) SetQueuedOwners(owners []string) { m.queuedOwners.Store(&owners) }
 
 // RemovalsNeeded returns a channel that is closed when the disk is so full that ended containers must be removed
@@ -118,8 +118,8 @@ func (m *Manager) setRemovalsNeeded(needed bool) {
 	}
 }
 
-// WasShortSince reports whether the disk that holds the containers has had less free space than tasks need at any
-// moment from since until now.
+// WasShortSince reports whether the containers' disk has been short of space at some point after the given time. Short
+// means that less was free than the node needs to take tasks.
 func (m *Manager) WasShortSince(ctx context.Context, since time.Time) (short bool) {
 	// The result stays false if this call fails.
 	_ = m.do(ctx, func(l *loop) {
@@ -129,12 +129,12 @@ func (m *Manager) WasShortSince(ctx context.Context, since time.Time) (short boo
 	return short
 }
 
-// Explain says whether a full disk has made an attempt's program fail, and whose files have filled the disk. The caller
-// must not have removed the attempt's container yet.
+// Explain says whether an attempt's program failed because the disk was full, and whose files filled the disk. The
+// caller must not have removed the attempt's container yet.
 //
-// If the disk was full, Explain waits up to countTimeout for the other tasks' files to be measured. The failed task's
-// files stay on the disk meanwhile. This keeps the shortage from ending before the task that caused it has been found
-// and blocked or ended.
+// If the disk was full, Explain waits up to countTimeout for the other tasks' files to be measured. The wait also
+// delays the removal of the failed task's files, which is intended. Removing them could end the shortage before the
+// Manager has found and stopped the task that caused it.
 func (m *Manager) Explain(ctx context.Context, id task.AttemptID, f Failure) (cause Cause, lacking Resource) {
 	exitedAt := time.Now()
 	var failed *Attempt
@@ -176,7 +176,8 @@ func sizeAfterExit(ctx context.Context, container runtime.Container) Amount {
 	}
 	ctx, cancel := context.WithTimeout(ctx, countTimeout)
 	defer cancel()
-	// The error is ignored, because a size that is too low only causes a needless retry of the task.
+	// The error is ignored. If the size is too low, the task may escape the blame for the full disk, and the only harm
+	// is a needless retry.
 	size, _ := sizer.LayerSize(ctx)
 	return Amount(size)
 }

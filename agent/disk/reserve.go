@@ -20,22 +20,23 @@ const (
 	// Input reserves space for the files that a caller sends for a task, on the disk that holds Config.DataDir.
 	Input
 	// Copy reserves space for the temporary copy of a sandbox's files that is made while the sandbox is saved. The copy
-	// is on the disk that holds Config.DataDir. A Copy never waits for space, and nothing is removed to make room for
-	// it. The Manager can revoke a Copy.
+	// is on the disk that holds Config.DataDir. A save also works without the copy, so such a request never waits for
+	// space, and nothing is removed to make room for it. The Manager can revoke the reservation.
 	Copy
 )
 
 var (
 	// ErrNoSpace means that the disk has no space for a reservation.
 	ErrNoSpace = errors.New("the node's disk has too little free space or too few free inodes for it")
-	// ErrTryElsewhere means that a request has stopped waiting for space because its task can still go to another node.
-	// With Request.LastResort, the request might have succeeded. ErrTryElsewhere wraps ErrNoSpace.
+	// ErrTryElsewhere means that the request gave up after a short wait for space, because its task can run on another
+	// node instead. A request with LastResort set would have waited longer, and might have succeeded. ErrTryElsewhere
+	// wraps ErrNoSpace.
 	ErrTryElsewhere = fmt.Errorf("%w", ErrNoSpace)
 
 	errStopped = errors.New("the agent is stopping")
 )
 
-// Overflow is the error with which a download is revoked, because the disk has filled up while it ran.
+// Overflow is the error passed to Request.Revoke when a download must stop because the disk has filled up.
 type Overflow struct {
 	Resource Resource // Resource says whether bytes or inodes have run out.
 	Shared   bool     // Shared is true if other downloads were running at the same time.
@@ -51,8 +52,9 @@ type Request struct {
 	Task  task.ID // Task is the task that needs the space. It is empty if no task waits for the space.
 	Need  Amount  // Need is how much the requester is going to write.
 
-	// LastResort says that the task cannot go to another node. The request then waits as long as space may still be
-	// freed. To make room, the Manager may even end tasks of an owner who occupies more of the disk.
+	// LastResort says that the task cannot go to another node. The request then waits for as long as there is a chance
+	// that space will be freed. To make room, the Manager may even end the tasks of another owner, if that owner uses
+	// more of the disk than the requester.
 	LastResort bool
 	// Overflowed says that an earlier try of this download was cancelled because the disk filled up. Need is then
 	// probably too low.
@@ -87,9 +89,12 @@ func (m *Manager) Reserve(ctx context.Context, q Request) (*Reservation, error) 
 	return r, nil
 }
 
-// Resize changes how much the reservation's holder is still going to write. It returns the same errors as Reserve. If
-// the reservation is revoked meanwhile, Resize returns the reason. After an error, the holder must stop writing. For a
-// Download, Resize waits only while unused images are being removed.
+// Resize sets the reservation to need, which is how much its holder still expects to write. It returns the same errors
+// as Reserve. If the reservation is revoked meanwhile, Resize returns the reason. After an error, the holder must stop
+// writing.
+//
+// A running download keeps writing while Resize waits. So if its new size does not fit, Resize waits only for the
+// removal of unused images, and otherwise fails.
 func (r *Reservation) Resize(ctx context.Context, need Amount) error {
 	if r.manager == nil {
 		return nil

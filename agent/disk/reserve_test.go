@@ -24,8 +24,8 @@ func (n *testNode) mustReserve(q Request) *Reservation {
 	return r
 }
 
-// wantAnswer makes a request for space and checks that Reserve returns the error want. The call must take the time
-// after, or up to two seconds longer.
+// wantAnswer requests disk space and checks that Reserve returns the error want. The parameter after is how long the
+// call should block. It may take up to two seconds longer.
 func (n *testNode) wantAnswer(q Request, want error, after time.Duration) {
 	n.t.Helper()
 	began := time.Now()

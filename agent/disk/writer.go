@@ -7,34 +7,38 @@ import (
 )
 
 const (
-	// countTimeout is how long the manager waits for every task's files to be counted again before it chooses which
-	// task to end.
+	// countTimeout is the longest time that the Manager waits for fresh measurements of all tasks' disk usage. It then
+	// chooses which task to end from the sizes that it has.
 	countTimeout = 10 * time.Second
 	// urgentCountTimeout replaces countTimeout if the disk is about to be full and one owner occupies most of the disk.
 	urgentCountTimeout = 200 * time.Millisecond
-	// taskEndTimeout is how long a request for disk space waits for running tasks to finish. After that time, a task
-	// may be ended to free the space. The time starts again whenever an image is removed or a download ends.
+	// taskEndTimeout is how long a request for disk space waits for running tasks to finish by themselves. After that
+	// time, the Manager may end a task to free the space. The timeout restarts whenever an image is removed or a
+	// download ends.
 	taskEndTimeout = 2 * time.Minute
 
-	// longGrace is how long a sandbox that was blocked from writing may take to delete files before it is ended. It
-	// applies if no other owner needs the node.
+	// longGrace is how long a sandbox gets to delete files after it was blocked from writing to a nearly full disk. If
+	// space is still short after that time, the sandbox is ended. longGrace applies if no other owner needs the node.
 	longGrace = 5 * time.Minute
 	// criticalGrace replaces longGrace if the disk is about to be full.
 	criticalGrace = 10 * time.Second
-	// maxDelay limits how long an owner's sandboxes may stay blocked from writing while other owners need the node. The
-	// time adds up over several shortages of disk space. An owner could otherwise keep a node from taking tasks by
-	// filling its disk again and again.
+	// maxDelay limits how long one owner's sandboxes get to delete files while other owners need the node, which takes
+	// no new tasks meanwhile. The limit applies to the total over all recent shortages of disk space. Otherwise an
+	// owner could keep the node from taking tasks by filling its disk again and again.
 	maxDelay = 10 * time.Second
-	// stopGrace is how long the end of a sandbox is postponed even if the sandbox gets no time to delete files. Killing
-	// its processes may free enough space, because that releases the deleted files that they had open.
+	// stopGrace is a short wait before a sandbox is ended, which applies even if the sandbox gets no time to delete
+	// files. Its writing processes are killed first. That may already free enough space, because a deleted file
+	// occupies the disk for as long as a process has it open.
 	stopGrace = time.Second
 
-	// growthTolerance is how many bytes the files of a sandbox may grow before the sandbox counts as writing.
+	// growthTolerance decides which sandboxes count as still writing: those whose files have grown by more than this
+	// many bytes.
 	growthTolerance = 1 << 20
 )
 
-// giveWay returns the actions that free disk space by blocking or ending a task, or nil if no task has to free space.
-// Space is freed if the disk has too little for new tasks, or if a waiting reservation in unmet needs the space.
+// giveWay returns the actions that free disk space by blocking a sandbox's writes or by ending a task. It acts if the
+// disk has too little space for new tasks, or for one of the waiting reservations in unmet. It returns nil if no task
+// has to free space.
 func (s *State) giveWay(unmet []*Claim) []Action {
 	if s.isShort() {
 		h := s.holdings(s.lack(s.neededForTasks()))
@@ -54,8 +58,8 @@ func (s *State) giveWay(unmet []*Claim) []Action {
 }
 
 // tasksHaveFilledDisk reports whether the tasks of some owner are to blame for the lack of disk space. If something
-// else has filled the disk, the running tasks continue. They may then use up half of the space that is normally kept
-// free.
+// else has filled the disk, the running tasks are left alone. They can then keep writing until the free space falls to
+// half of the normal minimum. Below that, a much smaller amount of writing is enough to blame an owner.
 func (h holdings) tasksHaveFilledDisk() bool {
 	s := h.state
 	if h.first < 0 {
@@ -68,8 +72,8 @@ func (h holdings) tasksHaveFilledDisk() bool {
 	if h.mostWritten() >= s.at(threshold).of(h.resource) {
 		return true
 	}
-	// An owner who has written little can still fill a disk with images. Such an owner is blamed only if the tasks of
-	// other owners wait for the node.
+	// An owner whose tasks have written little can still fill a disk with images. Blame such an owner only if other
+	// owners have queued tasks that are waiting for this node.
 	owner := s.Tasks[h.first].Owner
 	return s.othersWait(owner) && h.held[owner] >= s.Size.times(fillerShare).of(h.resource)
 }
@@ -80,9 +84,9 @@ func (s *State) mayEndTasks(c *Claim) bool {
 	return c.LastResort && (!s.otherTaskWillEnd(c) || s.timeWithoutProgress(c) > taskEndTimeout)
 }
 
-// mustGiveWayTo reports whether the owner who occupies the most disk space must free space for the reservation c. That
-// owner must occupy more than c's owner would after c is granted. An owner's task is therefore never ended for another
-// task of the same owner.
+// mustGiveWayTo reports whether the owner who uses the most disk space must free some for the reservation c. That is
+// the case only if this owner uses more than the requesting owner would use with c granted. So a task is never ended to
+// make room for another task of the same owner.
 func (h holdings) mustGiveWayTo(c *Claim) bool {
 	s := h.state
 	if h.first < 0 {
@@ -92,8 +96,9 @@ func (h holdings) mustGiveWayTo(c *Claim) bool {
 	return h.held[s.Tasks[h.first].Owner] > h.held[c.Owner]+need
 }
 
-// askFirst blocks or ends the task that was chosen to free disk space, which is the task at index h.first. It does
-// nothing while the choice could still change, or if removing ended tasks will free enough.
+// askFirst returns the actions against the task that was chosen to free disk space (h.first). A sandbox that still gets
+// time to delete files is blocked from writing. Any other task is ended. askFirst returns nil if pending measurements
+// could change the choice, or if removing the containers of ended tasks will free enough space.
 func (h holdings) askFirst() []Action {
 	s := h.state
 	if h.countsArePending() || h.endedTasksFreeEnough() {
@@ -106,8 +111,8 @@ func (h holdings) askFirst() []Action {
 	return []Action{{Step: EndTask, Index: h.first, Reason: h.whyEnded()}}
 }
 
-// countsArePending reports whether files that have not been counted yet could change which task is ended. An early
-// choice is often wrong, because the task with the most files takes the longest to count.
+// countsArePending reports whether unfinished measurements of the tasks' disk usage could change which task is ended.
+// Choosing without them is often wrong, because the task with the most files takes the longest to measure.
 func (h holdings) countsArePending() bool {
 	s := h.state
 	timeout := countTimeout
@@ -119,7 +124,7 @@ func (h holdings) countsArePending() bool {
 	}
 	for i, t := range s.Tasks {
 		if i == h.first && s.below(levelCritical) {
-			continue // This task is already the chosen one, and finding more of its files would not change that.
+			continue // This task is already the chosen one. Measuring more of its files would not change that.
 		}
 		if t.Outdated {
 			return true
@@ -127,7 +132,8 @@ func (h holdings) countsArePending() bool {
 		if h.first < 0 {
 			continue
 		}
-		// Another owner's exited program may have filled the disk. Removing its container would then free the space.
+		// If t's program has exited, its files can't be measured, but they may be what fills the disk. If they could
+		// exceed the usage of the chosen task's owner, wait for the removal of t's container to free them.
 		if owner := s.Tasks[h.first].Owner; t.Owner != owner && t.Uncounted.of(h.resource) > h.held[owner] {
 			return true
 		}
@@ -146,8 +152,8 @@ func (h holdings) firstHoldsMostOfDisk() bool {
 func (h holdings) endedTasksFreeEnough() bool {
 	s := h.state
 	first := s.Tasks[h.first].Owner
-	// Short tasks often end before their files are counted, so their containers may occupy much space. Wait until those
-	// containers are removed before ending a running task of the same owner.
+	// A short task often ends before its disk usage is measured, so its container may be much larger than it seems.
+	// Wait until such containers are removed before ending a running task of the same owner.
 	for _, t := range s.Tasks {
 		if t.Owner == first && s.isBeingRemoved(&t) && t.Uncounted.of(h.resource) > 0 {
 			return true
@@ -156,8 +162,9 @@ func (h holdings) endedTasksFreeEnough() bool {
 	most := h.held[first]
 	var freed int64
 	for owner, leaving := range h.leaving {
-		// If the disk was full, the ended tasks of an owner with few files have probably failed for that reason. Their
-		// space does not count as freed, because their retries will need it again.
+		// Space that ended tasks will release normally counts as freed. The exception is when the disk has been
+		// completely full, and the tasks' owner uses less of it than the chosen task's owner. Those tasks have probably
+		// failed because of the full disk, and their retries will need the space again.
 		if !s.WasFull || leaving+h.held[owner] >= most {
 			freed += leaving
 		}
@@ -181,21 +188,21 @@ func (s *State) hasGrace(sandbox *Task) bool {
 	case critical:
 		grace = criticalGrace
 	}
-	// Even a sandbox that gets no time to delete files is blocked before it is ended. Blocking kills its writing
-	// processes, which may free enough space.
+	// A sandbox is first blocked from writing, even if it gets no time to delete files. Blocking also kills the
+	// processes that write, which releases the deleted files that they hold open. That may free enough space.
 	if !sandbox.asked() || sandbox.Stopping {
 		return grace > 0 || s.CountingSince.IsZero() || s.Now.Sub(s.CountingSince) < stopGrace
 	}
 	return s.Now.Sub(sandbox.AskedAt) < grace
 }
 
-// othersHaveTasks reports whether any owner but this one has a task on the node, even one that has not
-// started yet or has just ended.
+// othersHaveTasks reports whether a different owner has a task on the node. Tasks that have not started yet or have
+// just ended count too.
 func (s *State) othersHaveTasks(owner string) bool {
 	return slices.ContainsFunc(s.Tasks, func(t Task) bool { return t.Owner != owner })
 }
 
-// othersWait reports whether any owner but this one has a queued task that waits for the node.
+// othersWait reports whether a different owner has a queued task that is waiting for this node.
 func (s *State) othersWait(owner string) bool {
 	return slices.ContainsFunc(s.QueuedOwners, func(queued string) bool { return queued != owner })
 }

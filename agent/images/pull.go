@@ -23,8 +23,8 @@ type pulled struct {
 	by    string // by is the caller whose credentials the pull used.
 }
 
-// pull downloads an image by its digest. The caller's permission for that digest must already have been checked.
-// Callers whose requests have the same downloadKey share one pull.
+// pull downloads an image by its digest. It does not check whether the caller may use the image, so that must be done
+// first. Concurrent requests for the same download (see downloadKey) share one pull.
 func (i *Images) pull(ctx context.Context, ref reference, digest, caller string, q Request) (runtime.StoredImage, error) {
 	engine, err := i.cfg.Store.PullSettings(ctx)
 	if err != nil {
@@ -49,17 +49,19 @@ func (i *Images) pull(ctx context.Context, ref reference, digest, caller string,
 	}
 }
 
-// fetch makes the engine pull an image. Calling persist lets the pull continue after all its callers have given up.
-// fetch calls persist only when the download begins, so that a pull that is still queued is dropped once nobody waits
-// for it.
+// fetch makes the container engine pull an image.
+//
+// A pull is normally cancelled when nobody waits for it any more. The callback persist turns that off. fetch calls it
+// when the download begins, so a pull that has started can finish, but one that is still queued is dropped.
 func (i *Images) fetch(ctx context.Context, ref reference, digest string, q Request, persist func()) (runtime.StoredImage, error) {
 	name := ref.at(digest)
 	if stored, err := i.cfg.Store.Inspect(ctx, name); !errors.Is(err, runtime.ErrNoImage) {
 		return stored, err // An earlier pull has just finished, or the engine has failed.
 	}
-	// Docker Hub counts each GET of a manifest against its pull limit. For Docker Hub, the manifest is therefore
-	// checked only after a failed pull, to explain the failure. That is safe, because Docker Hub and the operator's
-	// mirrors can be trusted to have the image whose digest they report. A caller's own registry could lie about that.
+	// The manifest is normally checked before the pull, to prove that the registry really has the image. Otherwise a
+	// caller's own registry could report the digest of someone else's image, and the engine would reuse its local copy.
+	// Docker Hub and the operator's mirrors are trusted not to do that, and Docker Hub counts each GET of a manifest
+	// against its pull limit. So for Docker Hub, the manifest is read only to explain a failed pull.
 	metered := ref.registry() == dockerHub
 	if !metered {
 		if err := i.checkManifest(ctx, ref, digest, q.Auth); err != nil {
@@ -132,7 +134,8 @@ func (i *Images) pullOnce(ctx context.Context, ref reference, name string, auth 
 			cancel(errTooLarge)
 		} else {
 			size = min(size, 1<<50)
-			// For a while, the engine holds each layer both compressed and unpacked.
+			// Reserve twice the download size, because for a while the engine stores each layer both compressed and
+			// unpacked.
 			expect(2*size, min(arrived, size))
 		}
 	})

@@ -34,8 +34,8 @@ const (
 // directPuller gets images from registries without the engine.
 type directPuller struct{ images *Images }
 
-// fetch downloads and unpacks an image without the engine. It replaces Images.fetch for a container that the agent
-// starts without the engine.
+// fetch downloads and unpacks an image without Docker. It is used instead of Images.fetch when the agent will also
+// start the container without Docker.
 func (p directPuller) fetch(ctx context.Context, ref reference, digest string, q Request, persist func()) (image runtime.StoredImage, err error) {
 	unpacker, cfg := p.images.unpacker, &p.images.cfg
 	if image, err = unpacker.find(ref.at(digest), q); err == nil {

@@ -56,8 +56,9 @@ func (b *bench) pushOnBase(t *testing.T, repo, top string) (digest string) {
 	return digest
 }
 
-// behind starts a proxy in front of the test registry and returns the proxy's address. The proxy passes requests for a
-// layer of over 1 MiB to serve, together with the layer's content. It passes all other requests to the registry.
+// behind starts a proxy in front of the test registry and returns the proxy's address. If a request is for a layer
+// larger than 1 MiB, the proxy calls the function serve with the layer's content, and serve writes the response. The
+// registry answers all other requests.
 func (b *bench) behind(t *testing.T, serve func(w http.ResponseWriter, req *http.Request, base []byte)) string {
 	return serving(t, func(w http.ResponseWriter, req *http.Request) {
 		whole, got := req.Clone(req.Context()), httptest.NewRecorder()

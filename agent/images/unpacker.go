@@ -21,8 +21,8 @@ import (
 	"ecs/internal/task"
 )
 
-// The download of an image unpacks as many layers in parallel as the node has CPU cores, but within these two bounds.
-// Unpacking one layer needs about 25 MiB of memory.
+// These are the lower and upper bounds for how many layers of one image are unpacked in parallel. Within the bounds,
+// the number is that of the node's CPU cores. Unpacking one layer needs about 25 MiB of memory.
 const leastLayersAtOnce, mostLayersAtOnce = 3, 8
 
 // Direct is a container runtime that can start containers without Docker. direct.Runtime implements it.
@@ -40,7 +40,8 @@ func (engineOnly) RunsUnpacked(context.Context, task.Shape) (bool, error) { retu
 // recipe describes an image to download and unpack. The image comes from a registry or from the cluster's object store.
 type recipe struct {
 	unpackstore.Record
-	// parts lists the image's layers, except for the lowest layers if those are reused from Docker.
+	// parts lists the layers to download if the node lacks them. It omits any base layers that are reused from an image
+	// in Docker's store.
 	parts []part
 	// limit is the maximum size in bytes of all parts together once they are unpacked.
 	limit int64
@@ -66,8 +67,8 @@ type unpacker struct {
 	downloads *downloads
 	damage    *damage.Detector
 	meters    *meters
-	// claims holds one lock for each owner and missing layer. If several images of an owner lack the same layer, only
-	// the first image downloads it.
+	// claims holds one lock for each pair of an owner and a missing layer. If several images of one owner need the same
+	// layer, the lock ensures that it is downloaded only once.
 	claims *shares.Turns
 	// arriving holds a *counter of the received bytes for each layer that is being downloaded. The key is claim.name.
 	arriving sync.Map
@@ -186,8 +187,8 @@ func (u *unpacker) unpack(ctx context.Context, draft *unpackstore.Draft, c *clai
 	return err
 }
 
-// find returns the named image if the agent has already unpacked it and the request's container can use an unpacked
-// image. Otherwise it returns runtime.ErrNoImage.
+// find returns the named image from the agent's own store of unpacked images. It returns runtime.ErrNoImage if the
+// image is not there, or if the request needs the image in Docker's store instead.
 func (u *unpacker) find(name string, q Request) (runtime.StoredImage, error) {
 	if q.unpacked {
 		u.store.Retire(u.damage.DamagedDirs()...)

@@ -2,18 +2,20 @@
 // end. It then collects the program's files, uploads them if the cluster has an object store, reports the result and
 // removes the container.
 //
-// A Runner takes these steps in one goroutine, with the help of several types. A lifetime says whether the attempt may
-// continue. A launcher starts the program, a waiter waits for it to end, and a collection stores its files. A container
-// tracks what Docker has confirmed. A recorder writes the journal, the on-disk record from which a restarted agent
-// continues the attempt. A HostKeeper passes changes of the host allowlist to the container.
+// A Runner takes these steps in one goroutine, with the help of these types:
+//   - lifetime says whether the attempt may continue.
+//   - launcher starts the program, waiter waits for it to end, and collection stores its files.
+//   - container tracks the state of the container, as far as Docker has confirmed it.
+//   - recorder writes the journal, the on-disk record from which a restarted agent continues the attempt.
+//   - HostKeeper passes changes of the host allowlist to the container.
 //
 // The runners of a node share a Factory, which limits how many of them collect files or remove containers at the same
 // time.
 //
-// ecs-init, the first process in the container, enforces timeouts.run. The leader enforces timeouts.total and
-// cancellations by asking the runner to stop the attempt. The runner then sends the stop signal, and sends SIGKILL
-// after the grace period. The journal records when that period ends, so that a restart of the agent does not extend it.
-// The first request to stop decides the outcome.
+// The task's setting timeouts.run is enforced by ecs-init, the first process in the container. The leader enforces
+// timeouts.total and cancellations by asking the runner to stop the attempt. The runner then sends the stop signal, and
+// sends SIGKILL after the grace period. The journal records when that period ends, so that a restart of the agent does
+// not extend it. If there are several requests to stop, the first one decides the attempt's outcome.
 package runner
 
 import (
@@ -51,13 +53,13 @@ type Assignment struct {
 	ID      task.AttemptID
 	Spec    task.Spec
 	Secrets task.Secrets
-	// Headers holds the secret headers that the agent adds to the task's HTTPS requests. It is nil unless
-	// Spec.Authority is set.
+	// Headers holds the secret headers that the agent adds to the task's HTTPS requests. It is nil unless the task has
+	// a certificate authority (Spec.Authority), which the agent needs to intercept those requests.
 	Headers    *task.Headers
 	CID, Owner string
 	Trace      string // Trace is the task's trace context in the W3C traceparent format, or empty.
 	Store      upload.Place
-	// ImageKey identifies the task's image in the cluster's own store. It is empty for other images.
+	// ImageKey lets the agent fetch the task's image if the cluster itself stores that image. Otherwise it is empty.
 	ImageKey task.ImageKey
 	// AwaitTurn blocks until the rate limit of the task's batch lets the program start. It is nil if there is no rate
 	// limit.
@@ -71,8 +73,8 @@ type Reporter interface {
 	Finished(id task.AttemptID, startedAt time.Time, result *task.Result, timings task.Timings, endedAt time.Time) <-chan struct{}
 }
 
-// Health is the node's health monitor, to which attempts report what they notice about Docker and its disk. It is
-// implemented by *health.Monitor.
+// Health is the node's health monitor. Runners use it to test whether the disk responds, and tell it about the images
+// that they use and about interrupted attempts. It is implemented by *health.Monitor.
 type Health interface {
 	TouchDisk()
 	ImageUsed(ref string)
@@ -143,8 +145,8 @@ type Runner struct {
 	live atomic.Pointer[runtime.Container]
 	// image holds the attempt's image once it is on the node, and is nil before that.
 	image atomic.Pointer[runtime.Image]
-	// guarded is the handle through which package pressure watches the container's use of resources. It is set before
-	// the field live, and stays nil if the container cannot be watched.
+	// guarded is the container's entry in the pressure.Guard, which kills processes when the node is about to run out
+	// of a resource such as memory. It stays nil if the container cannot be watched. It is set before r.live is set.
 	guarded atomic.Pointer[pressure.Task]
 	// settled is closed when the program runs, or when it is clear that the program will never run.
 	settled chan struct{}
@@ -157,8 +159,9 @@ type Runner struct {
 	output     output
 	collection collection
 	upload     *storer // upload sends the result to the object store. It is nil if the cluster has no such store.
-	// While an attempt starts, Run holds back two kinds of background work: starting containers in advance for future
-	// tasks, and removing old containers. endPreemption lets that work continue.
+	// While an attempt is starting, two kinds of background work are postponed so that they do not slow it down:
+	// starting containers in advance for future tasks, and removing old containers. Calling endPreemption lets that
+	// work continue.
 	endPreemption func()
 }
 
@@ -190,9 +193,9 @@ func (f *Factory) New(ctx context.Context, a Assignment) *Runner {
 // Run runs the attempt, reports its result and removes its container. It returns true if the container was not removed,
 // and is left to the agent's periodic cleanup.
 //
-// Run calls over once, when the attempt has ended. The argument result is the result that Run will report, or nil if
-// the attempt was abandoned. spooled is true if the attempt's output has to stay on the node's disk for clients to
-// read.
+// The parameter over is a callback that Run calls once, when the attempt has ended. It receives the result that Run
+// will report, or nil if the attempt was abandoned. Its argument spooled is true if the attempt's output has to stay on
+// the node's disk for clients to read.
 func (r *Runner) Run(over func(result *task.Result, spooled bool)) (leftover bool) {
 	defer r.life.abandon(nil) // The attempt is over by then, so this call only cancels its contexts.
 	defer r.output.securing.Wait()
@@ -221,8 +224,8 @@ func (r *Runner) Run(over func(result *task.Result, spooled bool)) (leftover boo
 	}
 	if r.container.exists() {
 		r.endPreemption()
-		// The removal may wait while other tasks start. The container of a stopped task is removed at once, because the
-		// task may have been stopped for filling the disk.
+		// Postpone the removal while other tasks are starting, so that it does not slow them down. If the task was told
+		// to stop, remove its container at once, because the reason may be that it filled the disk.
 		if r.life.work.Err() == nil && r.container.state == ended {
 			memory := cmp.Or(exit.Usage.MemoryPeak, r.assigned.Spec.Resources.Memory)
 			r.remover.burst.await(r.life.agent, memory, r.cfg.Disk.RemovalsNeeded())
@@ -282,7 +285,8 @@ func (r *Runner) launch(stall *stallWatch, reserveMemory func()) error {
 	return nil
 }
 
-// programRuns records that the program runs in the runner's container.
+// programRuns is called once the program is running. It starts renewing the container's lease and watching its use of
+// resources, and makes the container available through the method Container.
 func (r *Runner) programRuns() {
 	r.cfg.Lease.Bind(r.assigned.ID, r.container.handle.Renew)
 	r.guarded.Store(r.cfg.Pressure.Add(r.container.handle, r.assigned.Owner, &r.assigned.Spec, r.log))
@@ -312,12 +316,12 @@ func (r *Runner) Image() runtime.Image { return *cmp.Or(r.image.Load(), &runtime
 // Hosts returns the HostKeeper that holds the attempt's host allowlist.
 func (r *Runner) Hosts() *HostKeeper { return r.hosts }
 
-// Guarded returns the handle through which package pressure watches the attempt's use of resources. It returns nil if
-// the attempt is not watched.
+// Guarded returns the attempt's entry in the pressure.Guard, which kills processes when the node is about to run out of
+// a resource such as memory. It returns nil if the Guard does not watch the attempt.
 func (r *Runner) Guarded() *pressure.Task { return r.guarded.Load() }
 
-// Use returns the meter that tracks when the attempt was last used. The first use is the start of the program, or the
-// moment at which a restarted agent takes the program over.
+// Use returns the meter that tracks how long a sandbox has been unused. The start of the program counts as a use, and
+// so does the moment at which a restarted agent takes the program over.
 func (r *Runner) Use() *use.Meter { return &r.use }
 
 // Settled returns a channel that is closed once the program runs, or once it is clear that it never will. From then on,
@@ -333,16 +337,16 @@ func (r *Runner) Abandon(why error) { r.life.abandon(why) }
 // Abandoned returns why the attempt was abandoned, or nil.
 func (r *Runner) Abandoned() error { return context.Cause(r.life.attempt) }
 
-// Stop ends the attempt with the outcome in why. A running program gets its stop signal, and is killed after the grace
-// period. A later call can only shorten that period.
+// Stop ends the attempt. The parameter why holds the outcome to report. A running program gets its stop signal, and is
+// killed after the grace period. A later call can only shorten that period.
 func (r *Runner) Stop(why *Stopped, grace time.Duration) { r.life.askToEnd(why, grace) }
 
-// Saved reports whether the attempt was stopped in order to pause its sandbox (the outcome task.Paused). A stop that an
-// earlier agent process has received counts too.
+// Saved reports whether the attempt was stopped because its sandbox is being paused (the outcome task.Paused). This
+// includes a stop that was requested before the agent restarted.
 func (r *Runner) Saved() bool { return r.life.saved() }
 
-// EndForLeaving ends the attempt because the node is leaving the cluster. The leader gets a result only if the program
-// had already ended, and the runner was merely collecting or uploading the program's files.
+// EndForLeaving ends the attempt because the node is leaving the cluster. Normally no result is reported to the leader.
+// The exception is a program that has already ended, and whose files are still being collected or uploaded.
 func (r *Runner) EndForLeaving() {
 	r.life.leave(errLeaving)
 	switch cut := r.collection.cancel.Load(); {

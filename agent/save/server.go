@@ -46,13 +46,14 @@ type Server struct {
 	// left lists the temporary files that earlier runs of the agent have left in dir.
 	left []string
 	disk *disk.Manager
-	// changes limits the concurrent calls that send a container's changes, and bases limits the calls that send its
-	// image. With a single pool, a caller that asks for the image before it has read the changes could wait forever.
+	// changes and bases limit how many calls run at once. changes is for the calls that send a container's changed
+	// files, and bases for those that send its image. A caller may ask for the image while its call for the changes is
+	// still open. If both calls needed a slot in the same pool, that could deadlock.
 	changes, bases *shares.Pool
 }
 
-// NewServer returns a server that buffers a container's changes in dir until they are sent. The server reserves the
-// disk space for them from the manager space, which may be nil.
+// NewServer returns a server that buffers a container's changes in dir until they are sent. The parameter space is the
+// disk manager with which the server reserves room for those changes. It may be nil.
 func NewServer(attempts Attempts, dir string, space *disk.Manager) *Server {
 	return &Server{attempts: attempts, dir: dir, left: filesIn(dir), disk: space,
 		changes: shares.NewPool(places), bases: shares.NewPool(places)}
@@ -91,8 +92,8 @@ func requestOf(q *ecsv1.SaveRequest, spool runtime.Spool) runtime.SaveRequest {
 	return runtime.SaveRequest{Saved: q.GetSavedLayers(), Room: q.GetRoom(), Quota: q.GetQuota(), Spool: spool}
 }
 
-// unchanged reports whether the attempt's files are unchanged. After an error it returns false, so that the save goes
-// ahead and reports the error.
+// unchanged reports whether the save can be skipped, because the container's files have not changed since the last save
+// (or since its start). After an error it returns false, so that the save goes ahead and reports the error.
 func (s *Server) unchanged(ctx context.Context, q *ecsv1.SaveRequest) bool {
 	files, owner, err := s.attempts.Saver(ctx, wire.ToAttemptID(q.GetToken()))
 	if err != nil || s.changes.Await(ctx, owner, 1) != nil {
@@ -127,8 +128,9 @@ func (s *Server) suspend(ctx context.Context, q *ecsv1.SaveRequest, stream grpc.
 	})
 }
 
-// sendChanges sends the description of the image from which a container was started. It then calls the function write,
-// which must write the container's changes to the layerSender and call its method finish.
+// sendChanges first sends a description of the image from which the container was started. It then calls the callback
+// write to send the container's changes. The callback must write them to the layerSender, and then call
+// layerSender.finish.
 func sendChanges(ctx context.Context, q *ecsv1.SaveRequest, files runtime.Saver, send func(*ecsv1.SavedPiece) error, write func(*layerSender) error) error {
 	origin, err := files.Origin(ctx)
 	if err != nil {

@@ -12,15 +12,16 @@ import (
 	"ecs/proto/ecs/v1/rpc"
 )
 
-// Grants decides which task output on this node other agents may read.
+// Grants decides whether another agent may read task output that is stored on this node.
 type Grants interface {
 	// MayRead returns nil if the leader has told the given node to take over the attempt's output. MayRead may wait a
 	// short time for the leader's message to arrive, but returns when ctx ends.
 	MayRead(ctx context.Context, node string, tok task.AttemptID) error
 }
 
-// Guard decides who may make which requests to an agent's gRPC server. Control nodes may make all requests. Another
-// agent may only read task output that it is taking over because this node is leaving the cluster.
+// Guard decides who may make which requests to an agent's gRPC server. Control nodes may make all requests. Other
+// agents normally may make none. When this node leaves the cluster, other agents take over its stored task output, and
+// each of them may read the output that was assigned to it.
 type Guard struct {
 	// Peer returns the identity in the caller's certificate.
 	Peer   func(context.Context) (pki.Identity, error)

@@ -226,7 +226,7 @@ type service func(context.Context) error
 
 // runUntilLeft runs the agent until it has left the cluster. The services keep running until the agent has stopped.
 func runUntilLeft(ctx context.Context, a *agent.Agent, services []service) error {
-	// If a service fails, the agent shuts down cleanly too. The other services stop after the agent.
+	// If a service fails, the agent is told to shut down cleanly. The other services run until it has done so.
 	ctx, leave := context.WithCancel(ctx)
 	defer leave()
 	life, stop := context.WithCancel(context.WithoutCancel(ctx))
@@ -246,8 +246,8 @@ func runUntilLeft(ctx context.Context, a *agent.Agent, services []service) error
 	return errors.Join(g.Wait(), err)
 }
 
-// notReady returns a function that publishes through gossip why this node cannot register yet. The function also
-// publishes the node's name, because the control nodes otherwise learn the name only when the node registers.
+// notReady returns a function that announces, through gossip, the reason why this node cannot register yet. The
+// announcement includes the node's name, because the control nodes would not otherwise know it before registration.
 func (o *options) notReady(members *gossip.Members) func(why string) {
 	return func(why string) {
 		members.Update(func(m *gossip.Member) {

@@ -23,8 +23,9 @@ import (
 	"ecs/agent/runtime/allowlist/authority"
 )
 
-// A proxy can only carry gRPC if it supports HTTP/2 and trailers (see the GitHub issue docker/sbx-releases#574). The
-// test also provokes a gRPC error, because that is a special response: a single HEADERS frame that ends the stream.
+// The proxy must add its secret header to gRPC calls too, which requires support for HTTP/2 and trailers (see the
+// GitHub issue docker/sbx-releases#574). The test also provokes a gRPC error, because its response has an unusual form:
+// a single HEADERS frame that ends the stream.
 func TestGRPCGetsItsHeader(t *testing.T) {
 	w, ca := newWorld(t), must(authority.New([]byte("the public authority")))
 	w.service.cfg.Roots = authority.LoadRoots(ca.PEM())

@@ -18,7 +18,7 @@ const (
 	// report the real TTL.
 	addressAge = 10 * time.Second
 	// failureAge is how long a failed DNS lookup is cached. Programs send an A query and an AAAA query together, and
-	// the cache gives both queries the same failure.
+	// this is just long enough to answer both with the same failure.
 	failureAge    = 100 * time.Millisecond
 	lookupTimeout = 10 * time.Second
 	// The next three constants limit one task's DNS cache: the number of names, the number of addresses, and the number
@@ -109,9 +109,9 @@ func (n *names) lookUp(ctx context.Context, name string) (permitted []netip.Addr
 }
 
 func (n *names) remember(name string, r resolved) {
-	// byAddress keeps only a few names for each address. It matters most on ports other than 80 and 443, where a
-	// program does not send the host's name. Only a name that is allowed on such a port may therefore push another name
-	// out of a full list.
+	// byAddress keeps only a few names for each address. The agent needs them to identify the host of a connection to a
+	// port other than 80 and 443, because it can't read the host name from that traffic. So when an address's list is
+	// full, a new name replaces an old one only if the allowlist allows the new name on such a port.
 	needed := n.policy.current().AllowsBeyondWeb(name)
 	n.mu.Lock()
 	defer n.mu.Unlock()
@@ -140,12 +140,13 @@ func (n *names) nameOf(to netip.AddrPort) string {
 	return known[max(0, allowed)]
 }
 
-// relearn refills the cache after a restart of the agent. It looks up the names that the allowlist allows on ports
-// other than 80 and 443, because on those ports the agent has to find a name by its address. A program may have
-// resolved such a name before the restart, and may never ask again. Only the first call has an effect.
+// relearn refills the cache, which is lost when the agent restarts. A program may have resolved a name before the
+// restart, and may keep connecting to that address without another lookup. On ports other than 80 and 443, the agent
+// can identify the host only from the cache. So relearn looks up all names that are allowed on such ports. Only the
+// first call has an effect.
 func (n *names) relearn(ctx context.Context) {
 	n.relearnt.Do(func() {
-		// The timeout is short, because a program's connection waits for these lookups even if it is then refused.
+		// The timeout is short, because these lookups delay a program's connection, even one that will be refused.
 		ctx, cancel := context.WithTimeout(ctx, lookupTimeout/5)
 		defer cancel()
 		var lookups errgroup.Group

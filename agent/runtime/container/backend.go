@@ -31,11 +31,11 @@ import (
 // Backend controls one container through the engine or OCI runtime that starts it. All operations that are not listed
 // here go through the container's init and its cgroup.
 type Backend interface {
-	// Record returns the backend's fields of the Record, with which a restarted agent finds the container again. Only
-	// Launch may change these fields.
+	// Record returns the data that a restarted agent needs to find the container again. It fills in only those fields
+	// of the Record that belong to the backend. Their values may change only during Launch.
 	Record() Record
-	// Launch starts the container with ecs-init as its PID 1. mayRun is false only if the container has certainly not
-	// started.
+	// Launch starts the container with ecs-init as its PID 1. The result mayRun is true if the container may be
+	// running, even after an error. It is false only if the container has certainly not started.
 	Launch(ctx context.Context) (mayRun bool, err error)
 	// Wait blocks until the container has ended, or until the backend has lost track of it.
 	Wait(ctx context.Context) (code int, err error)
@@ -54,12 +54,12 @@ type Backend interface {
 	// EndedWithEngine reports whether the program may have ended because the engine stopped.
 	EndedWithEngine(ctx context.Context, e initwire.Exit) bool
 	// LayerSize measures the disk usage of the container's writable layer. It is used when the agent does not know the
-	// layer's absolute path, for example after the program has exited. upperDir is either empty or the layer's path
-	// from the overlay's mount options. That path is relative to Docker's storage directory, because Docker shortens
-	// the mount options if an image has many layers.
+	// layer's absolute path. That happens after the program has exited, and upperDir is then empty. It also happens if
+	// an image has many layers, because Docker then mounts them with relative paths. upperDir is then the layer's path
+	// relative to Docker's storage directory.
 	LayerSize(ctx context.Context, upperDir string) (runtime.Written, error)
-	// Origin describes the image from which the container was started. It leaves the result's field Included unset, for
-	// the caller to fill in.
+	// Origin describes the image from which the container was started. The caller must set the field Origin.Included
+	// itself, because that depends on how the container's files are mounted.
 	Origin(ctx context.Context) (runtime.Origin, error)
 	// Layers returns the layers of the container's image. root is the overlay that the container has mounted at "/".
 	Layers(ctx context.Context, root mountinfo.Mount) (overlaymount.Layers, error)
@@ -81,8 +81,8 @@ type State struct {
 	OOMKilled bool
 }
 
-// Reported says whether ecs-init, the container's PID 1, has told the agent that the program started and that it
-// exited.
+// Reported says which messages the agent has received from ecs-init, the container's PID 1. Start is the message that
+// the program has started, and Exit is the message that it has exited.
 type Reported struct{ Start, Exit bool }
 
 var (
@@ -98,8 +98,8 @@ type Refused struct{ Err error }
 // Error returns the text of the cause.
 func (r Refused) Error() string { return r.Err.Error() }
 
-// Ended holds the result of Backend.Wait. It is also the error of a start during which the container ends before its
-// PID 1 has connected to the agent.
+// Ended holds the result of Backend.Wait. It is also returned as an error if a container ends while it is starting,
+// before its PID 1 has connected to the agent.
 type Ended struct {
 	Code int
 	// Err is set if the backend lost track of the container, for example because the engine restarted.

@@ -194,7 +194,8 @@ func TestSlowCallsEndWithTheirContext(t *testing.T) {
 	})
 }
 
-// History must record an attempt's lease (its deadline) even if the program ends before Start has returned.
+// The fake engine's History must record the end of each attempt's lease (StartRequest.Deadline), even if the program
+// ends before Start has returned.
 func TestAProgramThatEndsAtOnceRanUnderItsLease(t *testing.T) {
 	e := fake.NewEngine()
 	one := e.For("one")

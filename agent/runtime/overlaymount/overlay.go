@@ -1,4 +1,5 @@
-// Package overlaymount finds the layers of an image in the engine's store, and mounts them. Mounting needs root.
+// Package overlaymount finds the layers of an image in the container engine's store, and mounts them. Mounting requires
+// root privileges.
 package overlaymount
 
 import (
@@ -19,8 +20,8 @@ import (
 // read it after a restart.
 type Layers struct {
 	Base string `json:"base"`
-	// Lower lists the directories of the layers, top layer first. The paths are relative to Base, because all options
-	// of a mount must fit into one memory page.
+	// Lower lists the directories of the layers, top layer first. The paths are relative to Base to keep them short,
+	// because Linux limits the options of a mount to one memory page.
 	Lower []string `json:"lower"`
 	// Options holds the mount options other than the directories.
 	Options []string `json:"options"`
@@ -28,9 +29,9 @@ type Layers struct {
 
 // LayersOf returns the layers below a container's writable layer. It returns no layers if the mount is not an overlay.
 //
-// Docker's classic image store and its containerd store both keep each layer two levels below one base directory. If
-// there are many layers, Docker shortens the mount options by using paths relative to that directory. LayersOf then
-// takes driverDir as the base directory.
+// Docker keeps each layer at a path like BASE/ID/NAME, in both its classic image store and its containerd store.
+// LayersOf normally finds BASE from the path of the writable layer. If an image has many layers, Docker mounts it with
+// paths relative to BASE. LayersOf then assumes that BASE is driverDir, the directory of Docker's storage driver.
 func LayersOf(m mountinfo.Mount, driverDir string) Layers {
 	l := Layers{Base: driverDir}
 	if upper := m.Option("upperdir"); filepath.IsAbs(upper) {
@@ -47,9 +48,10 @@ func LayersOf(m mountinfo.Mount, driverDir string) Layers {
 			l.Options = append(l.Options, option)
 		}
 	}
-	// The option redirect_dir lets a program rename a directory that comes from the image. Programs expect this to work
-	// in the image's volumes, because Docker would copy those to ordinary directories. The option is left out if Docker
-	// runs in a user namespace (shown by userxattr), because the kernel refuses it there.
+	// Without the option redirect_dir, overlayfs refuses to rename a directory that comes from the image. Programs
+	// expect such a rename to work inside the image's volumes, because under Docker a volume is an ordinary directory
+	// outside the overlay. If Docker runs in a user namespace, the mount has the option userxattr. The kernel refuses
+	// redirect_dir there, so it is left out.
 	if !l.UserXattr() {
 		l.Options = append(l.Options, "redirect_dir=on")
 	}
@@ -76,9 +78,9 @@ func Isolated(do func() error) error {
 		// can then run in the new mount namespace.
 		runtime.LockOSThread()
 		if unix.Gettid() == os.Getpid() {
-			// This is the main thread, which must not get the new namespace: it never ends, and /proc/self shows its
-			// mounts. This goroutine therefore keeps the main thread occupied, so that the nested call runs on another
-			// thread.
+			// The main thread must not enter the new namespace. That thread never ends, and /proc/self shows its mounts
+			// as those of the whole process. Keep the main thread locked to this goroutine and call Isolated again,
+			// which then has to use another thread.
 			defer runtime.UnlockOSThread()
 			done <- Isolated(do)
 			return

@@ -32,8 +32,8 @@ type archive struct {
 	// buffer is scratch space for reading files. It has at least maxXattrs bytes, because extended attributes are read
 	// into it too.
 	buffer []byte
-	// firstName returns the path under which the tar already has the same file. The entry is then written as a hard
-	// link to that path. firstName returns "" if the tar does not have the file yet.
+	// firstName detects hard links. If the tar already contains the entry's file under another path, firstName returns
+	// that path, and the entry is written as a link to it. Otherwise firstName returns "".
 	firstName func(*entry) (string, error)
 	disk      tarfile.Footprint
 	// size is the total size of the entries written so far. It includes their extended attributes, which the earlier
@@ -43,7 +43,7 @@ type archive struct {
 
 func (a *archive) add(ctx context.Context, e *entry) error {
 	h := &tar.Header{
-		// Only the PAX format keeps fractions of seconds, which build tools compare.
+		// PAX is the only tar format that keeps fractions of a second. Build tools need them to compare file times.
 		Format:   tar.FormatPAX,
 		Typeflag: tar.TypeReg,
 		Name:     e.path,
@@ -87,8 +87,8 @@ func (a *archive) writeHeader(e *entry, h *tar.Header, xattrBytes int) error {
 
 // open opens a directory or a regular file for reading.
 func (e *entry) open() (*os.File, error) {
-	// The file is opened through its existing descriptor, because the container may have replaced the file with a
-	// device since then. Without O_NONBLOCK, the call would wait for any program that holds a file lease (F_SETLEASE).
+	// Reopen e.handle instead of opening the path, because a program in the container may have put a device at that
+	// path by now. Without O_NONBLOCK, the call would wait for any program that holds a file lease (F_SETLEASE).
 	const flags = unix.O_RDONLY | unix.O_NOATIME | unix.O_NONBLOCK | unix.O_CLOEXEC
 	fd, err := unix.Open("/proc/self/fd/"+strconv.Itoa(e.handle), flags, 0)
 	if err != nil {
@@ -115,8 +115,8 @@ func (a *archive) addOpened(ctx context.Context, e *entry, h *tar.Header) error 
 	default:
 		h.Typeflag, h.Name = tar.TypeDir, h.Name+"/"
 	}
-	// The entry of a hard link needs the extended attributes too. Container engines set the owner of each link that
-	// they unpack, and Linux removes a file's capabilities when its owner is set.
+	// A hard link's header must repeat the file's extended attributes, which include its capabilities. A container
+	// engine calls chown on each link that it unpacks, and chown clears the file's capabilities.
 	xattrBytes, err := a.addXattrs(int(f.Fd()), e, h)
 	if err == nil {
 		err = a.writeHeader(e, h, xattrBytes)
@@ -135,10 +135,11 @@ func (a *archive) addOpened(ctx context.Context, e *entry, h *tar.Header) error 
 }
 
 // addXattrs puts the file's capabilities and its "user.*" attributes into the header, and returns their size in bytes.
-// It also adds the ACLs if the file comes from an unpacked image layer and no user ids are translated.
+// It adds the ACLs only if the file is read directly from an image layer on disk, and no user namespace remaps the user
+// IDs.
 //
-// All other attributes are left out. Some are specific to the machine, such as SELinux labels. Others would act as
-// instructions to overlayfs.
+// All other attributes are left out. Some are specific to the machine, such as SELinux labels. Others have a special
+// meaning to overlayfs, which would act on them when the saved layer is mounted.
 func (a *archive) addXattrs(fd int, e *entry, h *tar.Header) (bytes int, err error) {
 	n, err := unix.Flistxattr(fd, nil)
 	if n == 0 || errors.Is(err, unix.ENOTSUP) {

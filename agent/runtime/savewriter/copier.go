@@ -61,11 +61,11 @@ func (c *copier) remainingWork(items []item) (bytes int64) {
 	return bytes
 }
 
-// keep copies items to the temporary file (the spool) until that file is full.
+// keep copies the items (the entries of the layer) to a temporary file, and stops when that file is full.
 //
-// A file may change in the middle of its copy if the container is running. The change gives the file a new stamp (a
-// hash of its metadata), so the inconsistent copy is never used. Unless the container is frozen, keep skips the files
-// that could change without getting a new stamp.
+// If the container is running, a file may change while it is being copied. Such a copy is never used, because a copy is
+// looked up by a hash of the file's metadata, and the change alters that hash. A write through a memory mapping may not
+// alter the metadata, so keep skips the files that may be mapped, unless the container is frozen.
 func (c *copier) keep(ctx context.Context, from Source, items []item, frozen bool) error {
 	r := c.reader(from, frozen)
 	defer r.finder.close()
@@ -117,7 +117,7 @@ func (c *copier) replay(to io.Writer, at extent) error {
 	return err
 }
 
-// itemReader turns items into entries of a tar.
+// itemReader reads files from a container and writes them as entries of a tar.
 type itemReader struct {
 	archive archive
 	finder  finder
@@ -158,8 +158,9 @@ func (r *itemReader) write(ctx context.Context, to io.Writer, i item) (err error
 	return a.out.Flush()
 }
 
-// whileUnchanged is a writer for the copy of one file. It fails if the file's metadata changes during the copy, because
-// the rest of the copy would waste time and disk space. It checks only large files.
+// whileUnchanged is a writer that receives the copy of one file. Write fails if the file's metadata has changed,
+// because the copy is then useless, and finishing it would waste time and disk space. The check runs only for writes of
+// copyAtOnce bytes, so small files are not checked.
 type whileUnchanged struct {
 	to     io.Writer
 	handle int

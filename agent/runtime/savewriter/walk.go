@@ -108,8 +108,8 @@ func (w *walker) setStatOnly(frozen bool) {
 	}
 }
 
-// include makes later walks visit a path and its parent directories. It returns roughly how many bytes of memory the
-// walker needs to remember them.
+// include makes later walks visit a path and its parent directories, even if they have not changed. It returns roughly
+// how many bytes of memory the walker needs to remember these paths.
 func (w *walker) include(name string) (memory int) {
 	for ; name != "." && !w.included[path.Dir(name)][path.Base(name)]; name = path.Dir(name) {
 		if w.included[path.Dir(name)] == nil {
@@ -144,8 +144,9 @@ func (w *walker) content(ctx context.Context, d directory) error {
 	return w.list(ctx, d, int(d.upper.Fd()), w.included[d.path])
 }
 
-// list visits children of the directory d. It reads their names from the descriptor listed, which refers either to d or
-// to d's counterpart in the overlay's upper layer. It skips the names in done.
+// list visits the children of the directory d, except for the names in done. The parameter listed is the file
+// descriptor from which their names are read. It is either d itself, or the same directory in the overlay's upper
+// layer, which holds only the changed files.
 func (w *walker) list(ctx context.Context, d directory, listed int, done map[string]bool) (err error) {
 	dir, err := openDir(listed, ".")
 	if err != nil {
@@ -228,9 +229,9 @@ func (w *walker) child(ctx context.Context, d directory, name string, e *entry) 
 	case e.isRegular(), e.kind() == unix.S_IFLNK, e.kind() == unix.S_IFIFO:
 		return w.visit(e)
 	case d.depth == 0 || w.attribute(d.upper, "origin"):
-		// Sockets and devices are not saved. This one may have replaced a file of the image, so it is saved as a
-		// whiteout (a deletion marker). This is done only if the image has the parent directory. In a new directory,
-		// Linux would show the whiteout as an entry that cannot be opened.
+		// The file is a socket or a device, and those are not saved. It may have replaced a file of the image, so a
+		// whiteout (a deletion marker) is saved to hide that file. The whiteout is saved only if the parent directory
+		// exists in the image. In a new directory, Linux would list the whiteout as a file that cannot be opened.
 		return w.whiteout(d, name)
 	}
 	return nil
@@ -257,9 +258,10 @@ func (w *walker) descend(ctx context.Context, parent directory, e *entry) error 
 			return unreadable(e.path, err)
 		}
 	}
-	// Three kinds of directory are saved with all their files, and hide what the image has at their path. These are
-	// volumes, directories that were deleted and created again ("opaque"), and renamed directories ("redirect"). The
-	// layer format has no other way to express a rename.
+	// In three cases, the directory is saved with all its files and replaces the image's directory at the same path:
+	//   - It is a volume.
+	//   - It was deleted and created again, which overlayfs marks as "opaque".
+	//   - It was renamed, which overlayfs marks as "redirect". An image layer has no other way to express a rename.
 	if !d.whole && (w.volumes[d.path] || w.attribute(d.upper, "opaque") || w.attribute(d.upper, "redirect")) {
 		d.whole, d.upper = true, nil
 		if err := w.visit(&entry{path: path.Join(d.path, opaqueMarker)}); err != nil {
@@ -270,8 +272,8 @@ func (w *walker) descend(ctx context.Context, parent directory, e *entry) error 
 }
 
 // attribute reports whether overlayfs has set the named extended attribute on a directory of its upper layer. It
-// returns false if upper is nil. It returns true if the attribute cannot be read, because a wrong true only makes the
-// save larger, whereas a wrong false could lose files. Linux describes the attributes in
+// returns false if upper is nil. An attribute that cannot be read counts as set. At worst that makes the saved layer
+// larger, whereas the opposite guess could lose files. Linux describes the attributes in
 // Documentation/filesystems/overlayfs.rst.
 func (w *walker) attribute(upper *os.File, name string) bool {
 	if upper == nil {

@@ -89,9 +89,9 @@ func (s *stage) takeBytes() (repair func()) {
 	return func() { s.must(s.engines[0].Disk.Free()) }
 }
 
-// One team's idle sandbox fills most of a node's disk, and another team's batch must still succeed. If less than 5 % is
-// free, the node takes no tasks, so the items need no retry. If more is free, the items themselves can fill the disk,
-// so the test allows them retries.
+// One team's idle sandbox fills most of a node's disk, and another team's batch must still succeed. If the sandbox
+// leaves less than 5 % free, the node refuses tasks, so every item of the batch must succeed on the other node without
+// a retry. If it leaves more, items can run on that node and fill its disk, so the test allows retries.
 func TestARestingSandboxFailsNoItemOfAnotherTeam(t *testing.T) {
 	s := newStage(t, 2)
 	hog, other := s.team("hog"), s.team("other")
@@ -162,8 +162,8 @@ func TestATaskThatFillsTheDiskAtOnceIsNotRetried(t *testing.T) {
 	}
 }
 
-// The items of this batch together write nearly twice as many files as the disk can hold. They succeed only if the
-// agent removes the files of ended items in time.
+// Taken together, the tasks of this batch write nearly twice as many files as the disk can hold. They succeed only if
+// the agent removes the files of finished tasks in time.
 func TestTheFilesOfEndedItemsFailNoLaterItem(t *testing.T) {
 	s := newStage(t, 1)
 	s.batch(api.TaskRequest{Image: s.app, Command: harness.Sh("seq 3000 | xargs touch && sleep 0.2")}, 40)

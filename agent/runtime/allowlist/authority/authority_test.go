@@ -22,8 +22,8 @@ func TestOnlyTheSameSecretGivesTheSameAuthority(t *testing.T) {
 			t.Errorf("%s: got %v and the authority's identifier %x", secret, err, cert.Leaf.AuthorityKeyId)
 		}
 	}
-	// This subject and key identifier must never change. Containers that keep running through an upgrade of the agent
-	// trust only the certificate that the earlier release has derived.
+	// The same secret must give this subject and key identifier in every release. A container that keeps running
+	// through an upgrade of the agent trusts only the CA certificate that it got from the earlier release.
 	const want = "CN=ECS task authority a140b69f1acc5f84,O=ECS a140b69f1acc5f8415f66178bee14211b13569ba"
 	if got := fmt.Sprintf("%s %x", first.cert.Subject, first.cert.SubjectKeyId); got != want {
 		t.Errorf("got %s, want %s", got, want)

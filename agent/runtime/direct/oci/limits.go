@@ -10,8 +10,8 @@ import (
 
 const shmDir = "/dev/shm"
 
-// Limits holds the resource limits of a container, in the units of the engine's API. Containers that are copied from
-// the same reference container may have different limits. All values must be positive.
+// Limits holds the resource limits of a container, in the units of Docker's API. All values must be positive. A
+// container's configuration is copied from a template (see Reference), but each copy can have its own limits.
 type Limits struct {
 	Memory, MemorySwap  int64 // Both are in bytes. MemorySwap limits the sum of memory and swap.
 	CPUShares, NanoCPUs int64
@@ -31,9 +31,9 @@ func (o object) number(name string) (n int64) {
 	return n
 }
 
-// withLimit returns a copy of o in which the named limit of a cgroup controller has the given value. If o does not set
-// that limit, o is returned unchanged. The engine leaves a limit unset if the kernel does not support it, as can happen
-// with the limit on swap (moby, verifyPlatformContainerResources).
+// withLimit returns a copy of o in which the named limit of a cgroup controller has the given value. If o does not
+// already have that limit, it is returned unchanged. Docker omits a limit that the kernel does not support, such as the
+// swap limit on some machines (see verifyPlatformContainerResources in Docker's source).
 func (o object) withLimit(controller, name string, value int64) object {
 	limits := o.child(controller)
 	if limits.number(name) <= 0 {
@@ -42,9 +42,9 @@ func (o object) withLimit(controller, name string, value int64) object {
 	return o.with(controller, limits.with(name, value))
 }
 
-// withLimits returns the configuration that the engine would have written for the limits l (moby, WithResources and
-// withMounts in daemon/oci_linux.go). The configuration is the same for cgroup v1 and v2, because the OCI runtime
-// converts the values.
+// withLimits returns a copy of c with the limits l. It sets them as Docker does (see WithResources and withMounts in
+// Docker's daemon/oci_linux.go). The configuration is the same for cgroup v1 and v2, because the OCI runtime converts
+// the values.
 func (c config) withLimits(l Limits) *config {
 	if r := c.linux.child("resources"); r != nil {
 		c.linux = c.linux.with("resources", r.
@@ -64,9 +64,9 @@ func (c config) withLimits(l Limits) *config {
 	return &c
 }
 
-// checkLimits checks that withLimits sets limits in the same way as the engine. The parameter own holds the limits for
-// which the engine has written c, so applying them to c must change nothing. If something changes, checkLimits returns
-// an Unsupported error.
+// checkLimits checks that withLimits sets limits in the same way as Docker. Docker generated c for a container with
+// known limits, which the caller passes as own. Applying the same limits to c must therefore change nothing. If
+// something changes, checkLimits returns an Unsupported error.
 func (c *config) checkLimits(own Limits) error {
 	ours := c.withLimits(own)
 	if len(c.linux.child("resources").child("unified")) > 0 || !sameJSON(c.linux, ours.linux) || !sameJSON(c.mounts, ours.mounts) {

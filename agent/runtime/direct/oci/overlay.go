@@ -12,7 +12,8 @@ import (
 	"ecs/agent/runtime/overlaymount"
 )
 
-// These are the names of the entries in a container's directory from which its root file system is mounted.
+// Each container has a directory on the host. These files and subdirectories in it are used to mount the container's
+// root file system.
 const (
 	rootDir    = "root"
 	upperDir   = "upper"
@@ -23,7 +24,7 @@ const (
 // Image describes what the root file system of a container is made of.
 type Image struct {
 	Layers  overlaymount.Layers
-	Volumes []string // Volumes lists the paths of the image's volumes, which become plain directories.
+	Volumes []string // Volumes lists the image's VOLUME paths. They are created as directories, not mounted.
 }
 
 // mount mounts and opens the root file system of the container whose directory is dir. It must be called in
@@ -32,9 +33,9 @@ func mount(l overlaymount.Layers, dir string, writable bool) (*os.File, error) {
 	root, upper, lower := filepath.Join(dir, rootDir), filepath.Join(dir, upperDir), strings.Join(l.Lower, ":")
 	options := []string{"lowerdir=" + upper + ":" + lower}
 	if writable {
-		// Without the option volatile, each removal of a container would sync the whole underlying file system. The
-		// option is safe, because no container survives a crash of its machine (Linux,
-		// Documentation/filesystems/overlayfs.rst, "Volatile mount").
+		// Without the mount option "volatile", each removal of a container would sync the whole underlying file system.
+		// With it, a crash of the machine can lose the container's writes. That is harmless, because no container
+		// survives such a crash. See "Volatile mount" in Linux's Documentation/filesystems/overlayfs.rst.
 		options = []string{"lowerdir=" + lower, "upperdir=" + upper, "workdir=" + filepath.Join(dir, workDir), "volatile"}
 	}
 	return l.Mount(root, options...)
