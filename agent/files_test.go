@@ -71,8 +71,8 @@ func TestFilesAreAwaited(t *testing.T) {
 		}
 		hanging := make(chan error)
 		go func() { hanging <- c.agent.SendFiles(c.t.Context(), tok, begun, pieces(good[:700], nil)) }()
-		// The attempt keeps waiting through this second pause, because each piece of data restarts its one-minute
-		// timeout.
+		// The two pauses add up to more than the attempt's one-minute timeout for data. The attempt still waits,
+		// because each piece of data has restarted that timeout.
 		time.Sleep(50 * time.Second)
 		if err := c.agent.SendFiles(c.t.Context(), tok, begun, pieces(good, io.EOF)); err != nil {
 			t.Errorf("got %v, want the files taken", err)
@@ -150,8 +150,8 @@ func TestTheTarOfARequest(t *testing.T) {
 	})
 }
 
-// A full disk is the node's fault, so the attempt is interrupted and the task may run elsewhere. This holds whether or
-// not the caller keeps sending the files.
+// If a task's input files do not fit on the disk, that is the node's fault. The attempt therefore ends as interrupted,
+// so that the task may run on another node. This holds whether the client sends the files once or keeps retrying.
 func TestAnAttemptWithoutDiskSpaceIsGivenUp(t *testing.T) {
 	inRestarts(t, func(c *cluster, _ *fake.Engine) {
 		once, often := c.assign("t1", awaiting("exit 0")), c.assign("t2", awaiting("exit 0"))

@@ -8,23 +8,24 @@ import (
 const (
 	// firstTryTimeout is how long a request waits for disk space if its task can still go to another node.
 	firstTryTimeout = 5 * time.Second
-	// reservationLifetime is how long the space granted to a reservation is kept from other requests. Without this
-	// limit, an image registry that is slow on purpose could keep the space from everybody else.
+	// reservationLifetime is how long granted space stays reserved. After that time, other requests may use the space.
+	// Without this limit, a deliberately slow image registry could block the space for as long as it liked.
 	reservationLifetime = 30 * time.Second
 )
 
-// admit grants or refuses the waiting reservations, in the order of their arrival. earlier holds the actions that
-// Decide has already chosen. freeing is true if space may still be freed without harm to a task.
+// admit grants or refuses the waiting requests for disk space, in the order of their arrival. earlier holds the actions
+// that Decide has already chosen in this call. freeing is true if the agent may still free space in ways that harm no
+// task, such as removing unused images.
 //
-// The result unmet lists the reservations that keep waiting and will fit only if tasks free space.
+// The result unmet lists the requests that keep waiting because the disk has too little free space for them.
 func (s State) admit(earlier []Action, freeing bool) (answers []Action, unmet []*Claim) {
-	// Each answer is recorded in the list, so that the later reservations take it into account. The list is copied
-	// first, because the caller's state must not change.
+	// The loops below update the reservations, so that each decision takes the earlier ones into account. They work on
+	// a copy, because the caller's state must not change.
 	s.Reservations = slices.Clone(s.Reservations)
 	for _, a := range earlier {
 		switch a.Step {
 		case RevokeCopy, RevokeDownload:
-			// A revoked reservation needs no other answer, so it stops waiting.
+			// The reservation is being revoked. Marking it as not waiting keeps the loop below from answering it too.
 			s.Reservations[a.Index].WaitingSince = time.Time{}
 		case DropPartial:
 			s.Cache.Running = DropPartial
@@ -72,7 +73,9 @@ func (s *State) answer(c *Claim, freeing bool) (wait bool, err error) {
 	case fits && s.mayBegin(c):
 		return false, nil
 	case c.Kind == Copy:
-		return false, ErrNoSpace // A sandbox can also be saved without a temporary copy of its files.
+		// The request is refused instead of waiting. It is for a temporary copy of a sandbox's files, and the sandbox
+		// can be saved without that copy.
+		return false, ErrNoSpace
 	case c.Kind == Download && c.granted():
 		// A running download cannot wait for more space, because it would keep writing meanwhile. The download has to
 		// stop and ask again.
@@ -93,8 +96,8 @@ func (s *State) timeWithoutProgress(c *Claim) time.Duration {
 	return min(s.Now.Sub(c.WaitingSince), s.Now.Sub(s.Cache.LastProgress))
 }
 
-// neededFor returns how much space must be free to grant a reservation, ignoring all other reservations. That is the
-// requested amount plus the margin that this kind of reservation must leave free.
+// neededFor returns how much disk space must be free before the request c can be granted, ignoring other reservations.
+// That is the requested amount plus a safety margin, which depends on the kind of request.
 func (s *State) neededFor(c *Claim) Amount {
 	switch c.Kind {
 	case Copy:
@@ -105,29 +108,30 @@ func (s *State) neededFor(c *Claim) Amount {
 	return s.at(levelShort).plus(c.Need)
 }
 
-// wantedFor returns the target for the free space while a reservation waits. Unused images are removed until that much
-// is free.
+// wantedFor returns how much disk space the agent tries to make free for the waiting request c. The agent removes
+// unused images until that much is free.
 func (s *State) wantedFor(c *Claim) Amount {
 	switch {
 	case c.Kind == Copy || !s.couldHold(c.Need):
 		return Amount{}
 	case c.Overflowed && !c.granted():
-		// This download has filled the disk once before, so its real size is unknown. Asking for the whole disk removes
-		// all unused images.
+		// This download has run out of space once before, so its real size is unknown. Returning the size of the whole
+		// disk makes the agent remove all unused images.
 		return s.Size
 	}
 	return s.at(levelLow).plus(c.Need).plus(s.reservedByOthers(c))
 }
 
-// reservedByOthers returns the space that is reserved for other downloads and input files, and that c must not use.
+// reservedByOthers returns the disk space that c must not use, because it is reserved for other image downloads or for
+// the input files of tasks.
 func (s *State) reservedByOthers(c *Claim) (total Amount) {
 	for i := range s.Reservations {
 		other := &s.Reservations[i]
 		if other == c || other.Kind == Copy || !other.granted() || other.waiting() {
 			continue
 		}
-		// A reservation normally stops counting after reservationLifetime. If c is a download that has run out of space
-		// before, older reservations count too, so that c does not run out again.
+		// Other reservations normally stop protecting their space after reservationLifetime. If c is a download that
+		// has run out of space before, they are counted whatever their age, so that c does not run out again.
 		if c.Overflowed || s.Now.Sub(other.GrantedAt) < reservationLifetime {
 			total = total.plus(other.Need)
 		}
@@ -135,14 +139,16 @@ func (s *State) reservedByOthers(c *Claim) (total Amount) {
 	return total
 }
 
-// mayBegin reports whether a request may be granted, provided that the disk has space for it. Only a new download can
-// have another reason to wait.
+// mayBegin reports whether the request c may be granted now, assuming that the disk has enough space. It returns false
+// only for an image download that has not started yet.
 func (s *State) mayBegin(c *Claim) bool {
 	if c.Kind != Download || c.granted() {
 		return true
 	}
 	if s.Cache.Running == DropPartial {
-		return false // The container engine is deleting partial layers, and would delete the new ones too.
+		// The container engine is deleting the leftovers of failed downloads, and would delete this download's
+		// unfinished layers too.
+		return false
 	}
 	// Downloads that have run out of space before are retried one at a time. Their sizes are unknown, so two of them
 	// together could fill the disk again.

@@ -84,8 +84,8 @@ func newModel(seed uint64) *model {
 	return m
 }
 
-// someAmount returns a random amount of space. The amount is at most the minimum free space that tasks need, and is
-// usually much less.
+// someAmount returns a random amount of disk space. It is at most the free space that a node needs in order to accept
+// tasks (levelShort), and is usually much less.
 func (m *model) someAmount() Amount {
 	part := func() Amount { return Sample{Size: m.size}.at(level(m.random.Float64() * m.random.Float64())) }
 	return Amount{Bytes: part().Bytes, Inodes: part().Inodes}
@@ -252,8 +252,8 @@ func (m *model) updateTasks() {
 	}
 }
 
-// heldBy returns how much of a resource each owner's running tasks really occupy. It does not use the type holdings,
-// because the tests check that type's results against heldBy.
+// heldBy returns, for each owner, how many bytes or inodes the owner's running tasks really occupy. The production code
+// computes this in the type holdings. heldBy computes it independently, so that the tests can compare the two results.
 func (m *model) heldBy(r Resource) map[string]int64 {
 	held := map[string]int64{}
 	users := map[string][]string{}

@@ -1,4 +1,5 @@
-// Package health measures what a node can offer, and collects the reasons why it should take no tasks.
+// Package health tracks whether a node can take tasks, and if not, why. It also tracks the features of the node's
+// container engine and the images on the node.
 package health
 
 import (
@@ -58,8 +59,8 @@ type Monitor struct {
 		unfit   string // unfit says why the engine cannot run tasks.
 		journal string // journal says why the journal cannot be written.
 		disk    string // disk says why the node's disks allow no new tasks.
-		// outer is the reason for taking no tasks that Config.Unfit has returned. The first reason is kept until
-		// Config.Unfit returns "".
+		// outer holds the reason for taking no tasks that the callback Config.Unfit has returned. If the callback's
+		// text changes while the problem lasts, outer keeps the first text.
 		outer   string
 		leaving string
 		images  []string
@@ -157,8 +158,8 @@ func (h *Monitor) SetEngine(engine runtime.Engine) {
 func (h *Monitor) setUnfit(why string) {
 	h.mu.Lock()
 	before := h.mu.unfit
-	// Keep the first reason until the engine works again. Engines vary the text of their errors, and each change of the
-	// reason costs a Raft commit.
+	// Keep the first reason until the engine works again. The engine's error text can differ from one probe to the
+	// next, and the leader would have to commit each new text to the Raft log.
 	if changed := (before == "") != (why == ""); !changed {
 		h.mu.Unlock()
 		return
@@ -270,8 +271,8 @@ func (h *Monitor) AttemptInterrupted() { wait.Notify(h.failed) }
 // State is the part of a heartbeat that describes the node.
 type State struct {
 	Unfit string // Unfit says why the node takes no tasks. It is empty if the node is healthy.
-	// Images is the sorted list of the node's images. It also has entries for single layers (see task.StoredLayerRef).
-	// The caller must not modify it.
+	// Images is the sorted list of the node's images. It also has entries that name individual layers on the node (see
+	// task.StoredLayerRef). The caller must not modify it.
 	Images  []string
 	Version int // Version increases whenever Images changes.
 }
@@ -290,7 +291,8 @@ func (h *Monitor) State() State {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	if outer == "" || h.mu.outer == "" {
-		// While the problem lasts, its first reason is kept, because each change costs a Raft commit.
+		// The first reason is kept for as long as the problem lasts, because the leader would have to commit each new
+		// text to the Raft log.
 		h.mu.outer = outer
 	}
 	return State{Unfit: cmp.Or(h.mu.leaving, h.mu.unfit, h.mu.engine.Unfit, h.mu.outer, h.mu.journal, h.mu.disk), Images: h.mu.images, Version: h.mu.version}

@@ -24,8 +24,8 @@ import (
 // page.
 const maxBorrowed = 2000
 
-// StoredConfig holds the settings for stored images, which are the images in the cluster's object store. It may be zero
-// if no Request asks for such an image.
+// StoredConfig holds the settings for stored images, which are the images in the cluster's object store. It may be left
+// empty if the agent is never asked for such an image.
 type StoredConfig struct {
 	Blobs Blobs
 	// Load makes the engine load an archive in the format of `docker save`.
@@ -58,8 +58,8 @@ type storedImages struct {
 	// the agent stops.
 	aborted context.Context
 	abort   context.CancelFunc
-	// listed is true once removeObsolete has searched the engine for images that an earlier run of the agent has loaded
-	// but not recorded. Only removeObsolete uses this field.
+	// listed is true once removeObsolete has searched Docker for leftover images. These are images that an earlier
+	// agent process loaded into Docker but did not record in its list. Only removeObsolete uses this field.
 	listed bool
 }
 
@@ -74,8 +74,9 @@ func (s *storedImages) ensure(ctx context.Context, q Request) (_ runtime.Image, 
 		return runtime.Image{}, err
 	}
 	image, err := s.unpacker.find(string(q.Key), q)
-	// Ask the engine only if the agent's own list, s.loaded, says that the image is complete. Docker's containerd image
-	// store shows an image's tag before it has finished unpacking the image.
+	// The image is looked up in Docker only if the agent's own list, s.loaded, says that it was loaded completely.
+	// Docker alone cannot be trusted here, because its containerd image store shows an image's tag before the image is
+	// fully unpacked.
 	if err != nil && s.loaded.touch(q.Key, q.Ref) {
 		image, err = s.cfg.Store.Inspect(ctx, s.tag(q.Key))
 	}
@@ -97,7 +98,8 @@ func (s *storedImages) ensure(ctx context.Context, q Request) (_ runtime.Image, 
 	return runtime.Image{ID: image.ID, Digest: digest, Offline: offline}, nil
 }
 
-// answers reports whether the control nodes could send an image now.
+// answers reports whether the control nodes are able to serve the image now. It finds out by requesting the image's
+// manifest.
 func (s *storedImages) answers(ctx context.Context, key task.ImageKey) bool {
 	ctx, cancel := context.WithTimeout(ctx, confirmWithin)
 	defer cancel()
@@ -131,9 +133,9 @@ func (s *storedImages) fetch(ctx context.Context, q Request, persist func()) (im
 	return image, err
 }
 
-// contentOf returns the digest that identifies a layer's files on any node (see runtime.Layer.Content). Control nodes
-// of earlier releases do not send that digest. contentOf then returns the diff id, which is the digest of the
-// uncompressed layer.
+// contentOf returns the digest that identifies a layer's files, and that is the same on every node (see
+// runtime.Layer.Content). Control nodes of earlier releases do not send that digest. contentOf then returns the diff
+// id, which is the digest of the uncompressed layer.
 func contentOf(l *ecsv1.ImageManifest_Layer) string { return cmp.Or(l.GetContent(), l.GetDiffId()) }
 
 // unpack downloads an image from the cluster's object store and unpacks it without the engine. base lists the image's
@@ -152,8 +154,8 @@ func (s *storedImages) unpack(ctx context.Context, q Request, m *ecsv1.ImageMani
 		read := func(ctx context.Context, to io.Writer) error { return s.cfg.Stored.Blobs.Copy(ctx, to, l.GetId()) }
 		r.add(part{Wanted: unpackstore.Wanted{Content: contentOf(l), Blob: l.GetId()}, Source: unpack.Source{Copy: read, Digest: l.GetDigest()},
 			packed: l.GetBytes(), unpacked: l.GetUnpacked()})
-		// The limit on unpacked bytes is twice the recorded size plus 1 MiB. The recorded size can be too low, because
-		// it was measured without following the links in the layer.
+		// Each layer may unpack to twice the size that the manifest states, plus 1 MiB. The margin is needed because
+		// that size is an estimate, which was computed without following the links in the layer.
 		r.limit += 2*l.GetUnpacked() + 1<<20
 	}
 	return s.unpacker.fetch(ctx, q, r, persist)

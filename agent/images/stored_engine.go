@@ -47,8 +47,8 @@ func (s *storedImages) loadIntoEngine(ctx context.Context, q Request, m *ecsv1.I
 	began, has := time.Now(), s.loaded.begin(q.Key, q.Owner, m.GetLayers(), base.DiffIDs)
 	defer func() { s.loaded.end(q.Key, q.Ref, err == nil) }()
 	if has.layers > 0 && has.layers >= len(m.GetLayers())-1 {
-		// Docker lacks at most the top layer, which other images rarely share. Their loads therefore need not wait for
-		// this one.
+		// Let the loads of other images with the same lowest layer go ahead. Docker already has all of this image
+		// except perhaps the top layer, which other images rarely share, so they would gain nothing by waiting.
 		release()
 	}
 	fetched, err = s.load(ctx, q, m, has)
@@ -93,10 +93,9 @@ func (s *storedImages) load(ctx context.Context, q Request, m *ecsv1.ImageManife
 // send downloads the layers that Docker lacks, and streams them to Docker as an image archive. The caller must already
 // have reserved the disk space.
 //
-// If the download fails or is cancelled, send cuts the archive short, so that Docker refuses it. send cancels the
-// request to Docker only as a last resort. Docker's containerd image store keeps the files of a cancelled request for
-// 24 hours, and pruning does not free them.
-// 24 hours, and no prune frees them.
+// If the download fails or is cancelled, send truncates the archive, so that Docker rejects it. send cancels the
+// request to Docker only as a last resort, because Docker's containerd image store keeps the files of a cancelled
+// request for 24 hours, and pruning does not free them.
 func (s *storedImages) send(download context.Context, key task.ImageKey, m *ecsv1.ImageManifest, has reuse, sent *counter) error {
 	ctx, cancel := context.WithCancel(s.aborted)
 	defer cancel()
@@ -122,8 +121,8 @@ func (s *storedImages) send(download context.Context, key task.ImageKey, m *ecsv
 	return nil
 }
 
-// copyLayer downloads a compressed layer and writes it to the writer to. It decompresses the layer on the way if the
-// layer's Digest is that of the uncompressed tar.
+// copyLayer downloads a compressed layer and writes it to the given writer. If Docker is to get the layer uncompressed
+// (see isPlain), copyLayer decompresses it on the way.
 func (s *storedImages) copyLayer(ctx context.Context, to io.Writer, l *ecsv1.ImageManifest_Layer, sent *counter) error {
 	download := func(to io.Writer) error { return s.cfg.Stored.Blobs.Copy(ctx, io.MultiWriter(to, sent), l.GetId()) }
 	if !isPlain(l) {

@@ -16,9 +16,10 @@ import (
 
 const (
 	// collectTimeout is how long an attempt may take to copy its result files from the container to the node's disk. If
-	// the files go to the object store instead, the timeout applies to each piece of the upload separately. collectWait
-	// is how long an attempt waits to begin copying while too many other attempts are copying. Uploads do not have to
-	// wait.
+	// the files are uploaded to the object store instead, the timeout applies to each piece of the upload separately.
+	//
+	// collectWait is how long an attempt may wait for its turn to copy, because only a few attempts may copy to the
+	// disk at once. Uploads need no turn.
 	collectTimeout = 30 * time.Second
 	collectWait    = 45 * time.Second
 	// collectSlots is how many attempts of one owner may copy result files out of their containers at the same time.
@@ -55,7 +56,9 @@ func (c *collection) collect(outcome task.Outcome, upload *storer) *task.Outputs
 	if len(c.assigned.Spec.Outputs) == 0 || c.container.handle == nil || c.times.startedAt.IsZero() || !isProgramEnd(outcome) {
 		return nil
 	}
-	c.output.secure() // Stdout and stderr are written to disk first, because copying the files may take a while.
+	// The program's stdout and stderr are saved to disk first. Until then, the container has the only lasting copy of
+	// them, and copying the files may take a while.
+	c.output.secure()
 	began := time.Now()
 	kept, err := c.collectUntilStopped(upload)
 	took := time.Since(began)
@@ -81,8 +84,8 @@ func (c *collection) collectUntilStopped(upload *storer) (task.Outputs, error) {
 	}
 	within := c.life.attempt
 	if c.life.work.Err() == nil {
-		// The task has not been stopped so far, so a future stop cancels the copying. If the task had already been
-		// stopped, that stop would have been meant for the program, and its files would still be copied.
+		// A request to stop the task cancels the copying only if it arrives from now on. An earlier request was meant
+		// to end the program, so the files of a stopped program are still copied.
 		within = c.life.work
 	}
 	ctx, cut := context.WithCancelCause(within)
@@ -94,7 +97,8 @@ func (c *collection) collectUntilStopped(upload *storer) (task.Outputs, error) {
 	return c.collectToSpool(ctx, c.spoolLimits())
 }
 
-// spoolLimits returns the limits that apply to the task's files in a cluster without an object store.
+// spoolLimits returns the limits on a task's result files when they are stored on the node's disk (the spool) rather
+// than in the object store.
 func (c *collection) spoolLimits() collect.Limits {
 	limits := collect.OutputLimits()
 	limits.Bytes = min(limits.Bytes, c.assigned.Spec.OutputsLimit())
@@ -105,10 +109,11 @@ func (c *collection) collectToSpool(ctx context.Context, limits collect.Limits) 
 	return c.collector.collect(ctx, c.assigned.Owner, c.container.handle, c.assigned.Spec.Outputs, c.output.entry, limits)
 }
 
-// collectLeast is the fallback after a failed upload. It copies the task's files to the node's disk, within the smaller
-// limits of a cluster without an object store. Stopping the task does not cancel this copying, because without the
-// failed upload the copying would already be done. If the node leaves the cluster, the copying may continue for
-// LeaveGrace.
+// collectLeast is the fallback after the upload of the task's result files has failed. It copies the files to the
+// node's disk instead, where smaller limits apply.
+//
+// A request to stop the task does not cancel this copying. The copying is late only because the upload failed, and that
+// delay should not cost the user the files. If the node leaves the cluster, the copying is cancelled after LeaveGrace.
 func (c *collection) collectLeast() (task.Outputs, error) {
 	ctx, cancel := afterGrace(c.life.attempt, c.life.staying, LeaveGrace)
 	defer cancel()

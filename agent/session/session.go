@@ -79,16 +79,16 @@ type Attempts interface {
 	Unsettled(ctx context.Context, awaitAbandoned bool) ([]Unsettled, error)
 }
 
-// Config says how to reach the leader, and which parts of the agent exchange messages with the leader. The fields
-// Controls, Dial, Now and Leave are the same as in agent.Config.
+// Config holds the means to reach the leader, and the parts of the agent that exchange messages with the leader. For
+// the fields Controls, Dial, Now and Leave, see the fields of the same names in agent.Config.
 type Config struct {
 	Controls func() (addrs []string, changed <-chan struct{})
 	Dial     func(ctx context.Context, addr string) (*grpc.ClientConn, error)
 	Now      func() time.Duration
 	Leave    func()
 	Node     func() *task.Node // Node returns the description of this node that is sent to the leader.
-	// SpoolFree returns how many bytes of task output this node can take over from other agents. The field is nil if
-	// this node takes over no output.
+	// SpoolFree returns how many bytes this node can store of the task output that leaving nodes hand over. The field
+	// is nil if this node accepts no such output.
 	SpoolFree func() int64
 	Attempts  Attempts
 	Reporter  *Reporter
@@ -158,7 +158,8 @@ func (s *Session) Run(ctx context.Context) {
 func (s *Session) choose(ctx context.Context) string {
 	addrs, changed := s.cfg.Controls()
 	if len(addrs) == 0 && s.leader != "" {
-		addrs = []string{s.leader} // Gossip knows no control node, so try the last leader.
+		// The agent has discovered no control node through gossip, so it tries the last known leader.
+		addrs = []string{s.leader}
 	}
 	addr, pause := s.targets.next(addrs, time.Now())
 	if addr == "" {
@@ -175,9 +176,11 @@ func (s *Session) choose(ctx context.Context) string {
 // maxWarnings is how many consecutive failures are logged as warnings. Further failures are logged at debug level.
 const maxWarnings = 10
 
-// handleFailure decides how to continue after a session has ended. It usually keeps the connection open, because gRPC
-// notices by itself when a connection is broken. Also, a leader may have stepped down because it is overloaded. If all
-// agents then reconnected, their handshakes would add to that load.
+// handleFailure decides which control node to try next after a session has ended with err.
+//
+// It usually keeps the gRPC connection open, for two reasons. gRPC detects broken connections by itself. And the
+// session may have ended because an overloaded leader stepped down, so new handshakes from all agents would add to its
+// load.
 func (s *Session) handleFailure(addr string, err error) {
 	now := time.Now()
 	var redirect *redirected
@@ -224,15 +227,15 @@ func (s *Session) handleFailure(addr string, err error) {
 // visit runs one session with a control node, and returns the reason why the session ended.
 func (s *Session) visit(ctx context.Context, addr string) error {
 	epoch, void := s.cfg.Lease.Begin()
-	// The first message to the leader (the Hello) lists this node's attempts, and the leader treats all others as
-	// ended. Attempts that the agent is killing are not listed. They must therefore have ended before the node
-	// registers anew, which it does if epoch is 0.
+	// If epoch is 0, the node registers anew instead of resuming its registration. It then first waits until the
+	// attempts that it is killing have ended. They are not listed in its first message to the leader (the Hello), and
+	// the leader assumes that every unlisted attempt has ended.
 	running, err := s.cfg.Attempts.Unsettled(ctx, epoch == 0)
 	if err != nil {
 		return err
 	}
 	if wait.IsClosed(void) {
-		return errVoid // The node's lease has expired during the wait, so the list of attempts is outdated.
+		return errVoid // The node's lease expired while Unsettled was waiting, so the list of attempts is outdated.
 	}
 	conn, err := s.conns.get(ctx, addr)
 	if err != nil {

@@ -145,7 +145,7 @@ func (o *processAgent) live(ctx context.Context, a *agent.Agent, grpcServer *grp
 	err := a.Run(ctx)
 	stop()
 	grpcServer.Stop()
-	_ = health.Close() // Close may drop connections, because no client waits for a response.
+	_ = health.Close() // A graceful Shutdown is not needed, because no client waits for a response any more.
 	if rest := g.Wait(); !errors.Is(rest, context.Canceled) {
 		err = errors.Join(err, rest)
 	}

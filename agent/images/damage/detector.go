@@ -1,8 +1,9 @@
-// Package damage notices when the unpacked layers of an image lose or change files.
+// Package damage notices when files in the unpacked layers of an image are lost or changed.
 //
-// The engine never checks its layers, and it does not fetch a layer that it believes it has. This package therefore
-// measures each layer, which means that it computes a checksum over the metadata of the layer's files. The contents of
-// the files are not read. A layer is damaged if a later checksum differs from the first one.
+// The container engine never checks its layers for damage, and does not download a layer again while it believes that
+// it has the layer. This package therefore measures each layer, which means that it computes a checksum over the
+// metadata of the layer's files. The contents of the files are not read. A layer is damaged if a later checksum differs
+// from the first one.
 package damage
 
 import (
@@ -17,55 +18,61 @@ import (
 	"ecs/agent/images/listfile"
 )
 
-// maxRecent limits the number of layers whose last measurement is cached.
+// maxRecent limits the number of layers whose latest checksum is cached in Detector.recent.
 const maxRecent = 10_000
 
-// Layer holds the size and the checksum of an unpacked layer, as they were first measured. It is stored on disk as
-// JSON.
+// Layer holds the size and the checksum that an unpacked layer had when it was first scanned. Later checksums are
+// compared with this one to detect damage. A Layer is stored on disk as JSON.
 type Layer struct {
 	Dir    string `json:"dir"`
 	Bytes  int64  `json:"bytes"`
 	Inodes int64  `json:"inodes"`
 	// Sum is a checksum over the names, modes, sizes and modification times of the layer's files.
 	Sum uint64 `json:"sum"`
-	// Fresh is true if the layer was measured right after its download, so that it is known to have been intact.
+	// Fresh is true if Sum was computed right after the layer's download. Sum then certainly describes an undamaged
+	// layer.
 	Fresh bool `json:"fresh"`
 }
 
 // imageRecord is what a Detector knows about one image. Its exported fields are stored on disk as JSON.
 type imageRecord struct {
-	// Name is the name under which package images lists and removes the image.
+	// Name is the image's name in the node's image cache (package images).
 	Name   string `json:"name"`
 	Digest string `json:"digest"`
 	// Began and Ended are the times at which the image's download began and ended.
 	Began, Ended time.Time
 	Layers       []Layer `json:"layers"`
 
-	// dirs lists the directories of the image's layers. It is nil until a container has reported them.
+	// dirs lists the directories of the image's layers. The Detector learns them from a container that uses the image,
+	// and dirs is nil until then.
 	dirs []string
-	// due is the time after which the next start of a container causes the image to be checked for damage again.
+	// due is the earliest time for the next routine check for damage. The first container start after that time
+	// triggers the check.
 	due time.Time
-	// dueAfterFailure is the time after which the failure of a program causes the image to be checked again.
+	// dueAfterFailure limits how often failing programs trigger a check of their image for damage. A failure before
+	// this time triggers no check.
 	dueAfterFailure time.Time
 	// pending is not nil while a requested check of the image waits to begin. It is closed when that check ends.
 	pending chan struct{}
 	// urgent is true if the pending check was requested because a program or the start of a container has failed. Such
 	// a check must not use the cached results in Detector.recent.
 	urgent bool
-	// examined lists the error texts of the failed container starts after which the image has already been checked.
+	// examined holds the error messages of failed container starts that have already triggered a check of the image.
+	// Another failure with the same message triggers no new check.
 	examined []string
 }
 
-// Detector watches the unpacked layers of the images that this agent has fetched. Its methods are safe for concurrent
-// use. ObserveStart, Examine, Recheck, IDOf and Layers may be called on a nil Detector, which knows no images.
+// Detector detects damage to the unpacked layers of the images that this agent has fetched. Its methods are safe for
+// concurrent use. ObserveStart, Examine, Recheck, IDOf and Layers may be called on a nil Detector, which behaves as if
+// it had no images.
 type Detector struct {
 	file *listfile.File
 	log  *slog.Logger
 	// wake tells Run that a check of an image was requested. The channel buffers one signal, so that a request is not
 	// lost while Run is busy.
 	wake chan struct{}
-	// recent caches the last measurement of each layer's directory. A layer that many images share is then not scanned
-	// once for each image.
+	// recent caches the latest checksum of each layer, keyed by the layer's directory. Without the cache, a layer that
+	// many images share would be scanned once for each image.
 	recent *lru.Cache[string, recentLayer]
 
 	mu      sync.Mutex
@@ -73,7 +80,7 @@ type Detector struct {
 	damaged map[string]bool         // damaged is the set of the directories of damaged layers.
 }
 
-// Open returns a Detector that keeps its measurements in the file at path.
+// Open returns a Detector that stores the sizes and checksums of layers in the file at path.
 func Open(path string, log *slog.Logger) *Detector {
 	recent, _ := lru.New[string, recentLayer](maxRecent) // lru.New fails only for a size below 1.
 	d := &Detector{
@@ -177,7 +184,7 @@ func (d *Detector) damagedLocked(image *imageRecord) bool {
 	return slices.ContainsFunc(image.dirs, func(dir string) bool { return d.damaged[dir] })
 }
 
-// layerLocked returns the first measurement of the layer in dir, or nil if that layer has not been measured.
+// layerLocked returns the size and checksum that were first recorded for the layer in dir, or nil if there are none.
 func (d *Detector) layerLocked(dir string) *Layer {
 	for _, image := range d.images {
 		if i := slices.IndexFunc(image.Layers, func(l Layer) bool { return l.Dir == dir }); i >= 0 {

@@ -160,15 +160,16 @@ func urlAt(host string, r *http.Request) *url.URL {
 	return u
 }
 
-// refuse sends an error response instead of forwarding a request. It charges the task's rate limit as much as a new
-// connection would. Otherwise a program could send refused requests in a tight loop, because they never wait for a
-// server.
+// refuse sends an error response instead of forwarding a request. Each refusal counts against the task's rate limit as
+// much as a new connection does. Refusals are answered at once, so without the limit a program could keep the agent
+// busy by sending such requests in a tight loop.
 func (f *forwarder) refuse(w http.ResponseWriter, status int, why string) {
 	if f.spend(stepRate/connectionRate) == nil {
 		http.Error(w, "ECS has refused this request: "+why+".", status)
 		return
 	}
-	panic(http.ErrAbortHandler) // If the handler just returned, net/http would send the status 200.
+	// The request is aborted without a response. If the handler simply returned, net/http would send the status 200.
+	panic(http.ErrAbortHandler)
 }
 
 // fail answers or aborts a request for which the agent has got no response from the host.
@@ -196,9 +197,9 @@ func (f *forwarder) fail(w http.ResponseWriter, _ *http.Request, err error) {
 	http.Error(w, fmt.Sprintf("ECS has got no response from %s: %v.", f.name, err), http.StatusBadGateway)
 }
 
-// flushingWriter flushes a response after each write, so that streamed data reaches the program at once. The exception
-// is the write that completes the Content-Length. net/http then sends those last bytes together with the signal that
-// the response has ended.
+// flushingWriter flushes a response after each write, so that streamed data reaches the program at once. It does not
+// flush after the last write of a response with a Content-Length. This lets net/http send the last bytes and the end of
+// the response together.
 type flushingWriter struct {
 	http.ResponseWriter
 	written int64

@@ -66,8 +66,8 @@ func bearer(token string, hosts ...string) *task.Headers {
 	return h
 }
 
-// signedIn is a test task to whose requests the agent adds secret headers. roots holds the certificates that the task's
-// programs trust, which come from Proxy.Trust.
+// signedIn is a test task that has secret headers, which the agent adds to the task's requests. roots holds the root
+// certificates that the task's programs trust. They come from Proxy.Trust.
 type signedIn struct {
 	*box
 	roots *x509.CertPool
@@ -209,8 +209,8 @@ func TestChangesHoldOnOpenConnections(t *testing.T) {
 		w.wantDials(web)
 
 		missing := &task.Headers{Sum: []byte("second"), ByHost: map[string]task.HostHeaders{"good.test": {Missing: "it is gone"}}}
-		// After the cluster is restored from a backup, the leader sends only a hash (Sum) of the header values. The
-		// hash is unchanged here, so the agent keeps using the old values.
+		// After the cluster is restored from a backup, the leader withholds the secret header values and sends only
+		// their hash (Sum). Here the hash matches the values that the agent already has, so the agent keeps using them.
 		must(0, b.SetHeaders(missing))
 		wantIn(t, answer(c.Get("https://good.test/")), "[second]")
 		missing.Sum = nil
@@ -309,8 +309,8 @@ func TestTheEndOfAResponseIsKept(t *testing.T) {
 
 func TestHandshakesAndStreamsArePaidFor(t *testing.T) {
 	w := newWorld(t)
-	// A limit of 1 is enough for one request. Only the program's connection counts towards the limit, while the agent's
-	// first connection to the host and the first HTTP/2 stream do not.
+	// The task may have only one connection, which is just enough for one request. The program's connection to the
+	// proxy uses up that limit. The proxy's first connection to the host and the first HTTP/2 stream are not counted.
 	w.service.pools.connections.perTask = 1
 	s, b := w.site("h2"), w.signedIn(bearer("token", "good.test"), "good.test")
 	s.HandleFunc("/hold", func(w http.ResponseWriter, r *http.Request) {

@@ -97,7 +97,8 @@ func TestRequestsThatAServerMightReadOtherwiseAreRefused(t *testing.T) {
 	}
 }
 
-// FuzzRequest checks that Go's HTTP server agrees with the proxy about the host and the end of a forwarded request.
+// FuzzRequest parses each request that the proxy forwards with Go's HTTP server code. Both must find the same host
+// name, and must agree on where the request ends.
 func FuzzRequest(f *testing.F) {
 	for _, text := range append(unclearRequests, get("good.test"), "PUT http://a.test/ HTTP/1.0\nHost: a.test\nContent-Length: 2\n\nhi",
 		"PUT / HTTP/1.1\r\nHost: a.test\r\nTransfer-Encoding: chunked\r\n\r\n1;x\r\na\r\n0\r\nA: b\r\n\r\n") {
@@ -112,7 +113,7 @@ func FuzzRequest(f *testing.F) {
 		rest := bufio.NewReaderSize(sent, 2*maxHead)
 		theirs, err := http.ReadRequest(rest)
 		if err != nil {
-			// A request that the server rejects reaches no site, so there is nothing to compare.
+			// A real server would reject this request without acting on it, so there is nothing to compare.
 			return
 		}
 		_, err = io.Copy(io.Discard, theirs.Body)

@@ -23,8 +23,8 @@ type State struct {
 	// HeaderHosts lists the hosts for which the proxy adds headers to the task's requests. It is nil if these hosts are
 	// not known yet. The headers themselves are never stored, because they contain secrets.
 	HeaderHosts []string `json:"header_hosts,omitzero"`
-	// AddsHeaders is true if the proxy may add headers to the task's requests. That is the case if task.Spec.Authority
-	// is set.
+	// AddsHeaders is true if the proxy may add secret headers to the task's HTTPS requests. That is the case if
+	// task.Spec.Authority is set, which gives the task a certificate authority for decrypting those requests.
 	AddsHeaders bool `json:"-"`
 }
 
@@ -63,7 +63,8 @@ func (t target) String() string {
 // safe for concurrent use.
 type policy struct {
 	metrics *metrics.Metrics
-	// unsaved signals that a new entry in refused has to be saved. The channel has a buffer, so the sender never waits.
+	// unsaved is signalled when the list refused has a new entry, so that the list is saved to disk. The channel has a
+	// buffer, so the sender never waits.
 	unsaved chan struct{}
 
 	mu      sync.Mutex
@@ -71,8 +72,8 @@ type policy struct {
 	list    hostlist.List
 	open    map[*upstream]bool
 	refused []Refusal
-	// tries holds the DNS lookups and dials in progress. Each key is the failure to report if the lookup or dial is
-	// still running at the time in the key's LastAt.
+	// tries is the set of DNS lookups and dials in progress. Each is represented by the Refusal to report if it takes
+	// too long. The Refusal's LastAt is the time from which it counts as too long.
 	tries map[*Refusal]bool
 }
 
@@ -158,11 +159,11 @@ func (p *policy) refuse(host string, reason task.HostRefusal) error {
 	return refusedError{host, reason}
 }
 
-// withRefusal appends r to the list all, and removes any earlier entry with the same host and reason.
+// withRefusal appends r to the list, and removes any earlier entry with the same host and reason.
 //
-// If the list is full, withRefusal drops the oldest entry for a host that was allowed but unreachable. This keeps a
-// crawler's dead links from pushing out the hosts that the allowlist refused. If there is no such entry, withRefusal
-// drops the oldest entry of any kind.
+// If the list is full, withRefusal drops the oldest entry for a host that was allowed but unreachable. Otherwise a task
+// that tries many dead hosts, such as a web crawler, would push out the entries for hosts that the allowlist refused.
+// If the list has no unreachable host, withRefusal drops the oldest entry of any kind.
 func withRefusal(all []Refusal, r Refusal) []Refusal {
 	all = slices.DeleteFunc(all, r.repeats)
 	if len(all) >= task.MaxRefusedHosts {

@@ -12,17 +12,19 @@ const (
 	// connection. In the other direction there is no limit: the program may read the host's remaining data as slowly as
 	// it likes.
 	hostReadTimeout = 2 * time.Minute
-	// shortTimeout limits two waits. The first is the wait for a host to read the remaining data after the program has
-	// reset its connection. The second is the wait for more data from a silent host, when the proxy can't tell where
-	// the response ends and the program's next request is for another host.
+	// shortTimeout is used in two situations. After the program has reset its connection, the host gets this long to
+	// read the remaining data. When the program's next HTTP request is for another host and the proxy can't tell where
+	// the current response ends, the proxy waits this long for more data from the current host.
 	shortTimeout = 5 * time.Second
-	// maxDiscarded is how many bytes the proxy reads and discards from a program after the connection to the host has
-	// ended. The program may keep sending while it is still reading the host's last data.
+	// maxDiscarded is how many bytes the proxy reads from a program and discards once it can no longer forward them to
+	// the host. The proxy does not reset the connection at once, because the program may still be reading the host's
+	// last data.
 	maxDiscarded = 1 << 20
 )
 
-// upstream is the agent's connection to a host on behalf of a program's connection. The caller copies the program's
-// data to the host. The upstream runs its own goroutine, which copies the host's data to the program.
+// upstream is a connection that the proxy has opened to a host on behalf of a task's program. The user of an upstream
+// copies the program's data to the host. The upstream itself copies the host's data to the program, in its own
+// goroutine.
 type upstream struct {
 	dialer *dialer
 	target target
@@ -40,8 +42,9 @@ type upstream struct {
 // normally, the program sees a normal close. If the host resets its connection, the program sees a reset.
 func (u *upstream) startReceiving() { u.receiving.Go(func() { u.receiveRest(nil) }) }
 
-// startResponses starts a goroutine that copies the host's HTTP responses to the program. The copying stops when the
-// program switches to another host. first holds the bytes that the caller has already read from the host.
+// startResponses starts a goroutine that copies the host's HTTP responses to the program. If the program later sends a
+// request for another host on the same connection, the copying stops after the outstanding responses. first holds the
+// bytes that the caller has already read from the host.
 func (u *upstream) startResponses(first []byte) {
 	from := io.MultiReader(bytes.NewReader(first), u.outer)
 	copyN := func(length int64) error { return u.outer.copyN(u.inner.TCPConn, length) }
@@ -57,16 +60,17 @@ func (u *upstream) startResponses(first []byte) {
 // earlier copying ended, or nil.
 func (u *upstream) receiveRest(err error) {
 	if err == nil || err == io.EOF {
-		// WriteTo is also called after an EOF, because it finds out whether the EOF was really a reset.
+		// A connection reset can look like an EOF. WriteTo can tell the two apart, so it is called even after an EOF.
 		_, err = u.outer.WriteTo(u.inner.TCPConn)
 	}
 	switch {
 	case err == nil:
-		// The error is ignored, because the goroutine that reads from the program will fail too.
+		// The host has finished sending. If CloseWrite fails, the connection to the program is broken. The goroutine
+		// that reads from the program notices that too, so the error is ignored here.
 		_ = u.inner.CloseWrite()
 	case !u.inner.isClosed():
-		// Reading from the host has failed, so both connections are reset. This is not done if the program's connection
-		// is already closed, because the program's last data may still have to be delivered to the host.
+		// Copying from the host has failed, so both connections are reset. The reset is skipped if the program has
+		// already closed its connection, because it could discard the program's last data before the host gets it.
 		u.inner.flush(0)
 		u.reset()
 	}
@@ -97,14 +101,14 @@ func (u *upstream) endSending(err error) {
 func (u *upstream) finish(sendErr error) {
 	var discarding sync.WaitGroup
 	if sendErr == nil {
-		// This wait ends even if the host stays silent, because TCP keep-alives detect that the program has closed its
-		// socket.
+		// Wait until the connection to the program has ended. The program may close its socket while the host stays
+		// silent. TCP keep-alives detect that case, so the wait does not hang.
 		u.inner.awaitClosed()
 		u.outer.flush(hostReadTimeout)
 	} else {
-		// The program's data can no longer be forwarded, so it is read and discarded. A program that is still
-		// downloading may need to send, for example HTTP/2 acknowledgements. After maxDiscarded bytes the connection is
-		// reset, so that a program that only writes gets an error.
+		// The program's data can no longer be forwarded. It is still read and discarded, because a program may have to
+		// send something (such as HTTP/2 acknowledgements) in order to finish a download. After maxDiscarded bytes the
+		// connection is reset, so that a program that only writes gets an error.
 		discarding.Go(func() {
 			if _, err := io.CopyN(io.Discard, u.inner, maxDiscarded); err == nil {
 				u.reset()
@@ -119,9 +123,9 @@ func (u *upstream) finish(sendErr error) {
 	u.close()
 }
 
-// retire closes the connection to the current host between two HTTP requests, once the program has got all its
-// responses. An error means that the program's own connection had to be ended too. The program may then retry its
-// remaining requests on a new connection.
+// retire closes the connection to the current host, so that the program's next HTTP request can go to another host. It
+// first waits until the program has received all outstanding responses. retire returns an error if the program's
+// connection cannot be used for further requests. The program may then retry them on a new connection.
 func (u *upstream) retire() error {
 	defer u.close()
 	if u.pipeline.leave() == left {
@@ -130,8 +134,9 @@ func (u *upstream) retire() error {
 		u.receiving.Wait()
 		return nil
 	}
-	// Many servers abandon a response when their client stops sending. The proxy therefore closes its sending direction
-	// only after the host has fallen silent.
+	// The proxy can't switch to another host, so it lets this host finish and then ends the connection. It calls
+	// CloseWrite only after the host has fallen silent, because many servers abort a response when their client closes
+	// its side.
 	var received uint64
 	isSilent := func() bool {
 		before := received

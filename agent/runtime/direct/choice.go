@@ -24,11 +24,13 @@ import (
 // Mode selects whether the engine or an OCI runtime starts the containers of tasks.
 type Mode string
 
-// In every mode, the agent adopts the containers of an earlier process, however they were started.
+// These are the modes. In every mode, a restarted agent takes over the containers that its previous process has
+// started, whether Docker or an OCI runtime started them.
 const (
 	// ModeDocker has the engine start all containers. The empty Mode means the same.
 	ModeDocker Mode = "docker"
-	// ModeDirect starts containers with crun or runc. Probe fails on a machine where that does not work.
+	// ModeDirect starts containers with crun or runc. If that does not work on this machine, Runtime.Probe returns an
+	// error, so the node takes no tasks.
 	ModeDirect Mode = "direct"
 	// ModeAuto starts containers with crun or runc where that works, and otherwise with the engine.
 	ModeAuto Mode = "auto"
@@ -51,7 +53,8 @@ type choice struct {
 	probe docker.FeatureProbe
 	on    atomic.Bool
 	index atomic.Int32 // index is the position of the chosen OCI runtime in the result of ociPrograms.
-	// trying holds the id of the test containers' image while a probe runs. At other times it holds "".
+	// trying holds the id of the image that the running probe uses for its test containers. It holds "" while no probe
+	// runs.
 	trying atomic.Value
 }
 
@@ -87,32 +90,34 @@ func (c *choice) startsDirectly(ctx context.Context, s task.Shape, engine docker
 	return works, nil
 }
 
-// startFailed reports a failed start to the prober, which then checks whether containers can be started at all. Nothing
-// is reported while the probe of direct starts runs. That probe expects failures, and then tries the next OCI runtime.
+// startFailed reports a failed container start to c.prober, which then checks whether the node can start containers at
+// all. startFailed does nothing while the method try is testing the OCI runtimes. Failures are expected then, and try
+// just moves on to the next runtime.
 func (c *choice) startFailed(err error) {
 	if image, _ := c.trying.Load().(string); image == "" {
 		c.prober.StartFailed(err)
 	}
 }
 
-// hasPlainRuntime reports whether the engine's default runtime is crun or runc. Any other runtime may isolate
-// containers more strongly than a direct start would.
+// hasPlainRuntime reports whether Docker's default runtime is crun or runc. If it is not, the agent must not bypass
+// Docker, because that runtime may isolate containers more strongly than crun or runc do.
 func hasPlainRuntime(engine system.Info) bool {
 	name := engine.DefaultRuntime
 	return slices.Contains([]string{"runc", "crun", "io.containerd.runc.v2"}, filepath.Base(cmp.Or(engine.Runtimes[name].Path, name)))
 }
 
-// describe records in e whether containers are started directly. It returns an error if the mode requires direct starts
-// and they do not work. It may have to run a probe, and then waits for the result until ctx ends.
+// describe records in e whether the agent starts containers directly, without Docker. It returns an error if the mode
+// requires direct starts and they do not work. If necessary, describe first starts test containers to find out, and
+// waits for the result until ctx ends.
 func (c *choice) describe(ctx context.Context, engine system.Info, e *runtime.Engine) error {
-	// OCI runtimes leave zombie processes behind. Removing a container collects them too, but it may be a long time
-	// until the next removal.
+	// OCI runtimes leave zombie processes behind. The agent also reaps them whenever it removes a container, but the
+	// next removal may be a long time away.
 	oci.CollectOrphans()
 	if err := oci.CheckParent(); err != nil {
 		return c.explain(err, e)
 	}
-	// The probe is also repeated if direct starts are in use and starts have begun to fail. That can happen after an
-	// upgrade of the engine, for example.
+	// The probe runs if it has not succeeded yet and a try is due. It also runs again if direct starts used to work and
+	// container starts now fail, which can happen after an upgrade of Docker, for example.
 	if c.probe.Needed() || c.on.Load() && c.prober.Verdict() != nil {
 		c.choose(ctx, engine)
 	}
@@ -139,8 +144,8 @@ func (c *choice) explain(why error, e *runtime.Engine) error {
 // choose runs the probe that decides whether containers are started directly. It waits for the result until ctx ends.
 func (c *choice) choose(ctx context.Context, engine system.Info) {
 	c.probe.Run(ctx, c.life, func(ctx context.Context) *docker.ProbeResult {
-		// Direct starts need a parent cgroup. Without one, the engine would start the test container instead, so the
-		// probe would prove nothing.
+		// Starting a container without Docker requires a parent cgroup. If there is none, the agent falls back to
+		// Docker, even for the probe's test container. The probe would then prove nothing, so it is skipped.
 		if oci.CheckParent() != nil {
 			return nil
 		}
@@ -167,9 +172,9 @@ func (c *choice) try(ctx context.Context, engine system.Info) error {
 		return err
 	}
 	return c.prober.WithEmptyImage(ctx, func(s task.Shape) (err error) {
-		// The test image is removed when this function returns. That removal would fail while the engine is still
-		// making a reference container from the image. So this wait ignores ctx, and only the agent's shutdown
-		// interrupts it.
+		// acquire waits until Docker has started a container from the test image. ctx must not cut that wait short,
+		// because the image is removed when this function returns, and the removal would fail while Docker is still
+		// starting the container. Only the agent's shutdown interrupts the wait.
 		if _, err := c.references.acquire(context.WithoutCancel(ctx), s, s.Image); err != nil {
 			return err
 		}
@@ -183,7 +188,8 @@ func (c *choice) try(ctx context.Context, engine system.Info) error {
 			}
 			c.index.Store(int32(i))
 			if err = c.prober.StartAndRemove(ctx, s); err == nil {
-				// The second start tests the seccomp filter that crun has compiled during the first start.
+				// crun compiles the seccomp filter during the first start, and later starts reuse the compiled filter.
+				// A second start is needed to test that reuse.
 				err = c.prober.StartAndRemove(ctx, s)
 			}
 			if err == nil {

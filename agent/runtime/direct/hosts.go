@@ -14,7 +14,8 @@ import (
 	"ecs/agent/runtime/egress"
 )
 
-// hostLists provides task.NetworkHosts on this node, which lets a task reach only the hosts on its allowlist.
+// hostLists implements the network mode task.NetworkHosts on this node. In that mode, a task can reach only the hosts
+// on its allowlist.
 type hostLists struct {
 	// service enforces the allowlists. It is nil if tasks on this node can't have a network.
 	service  *allowlist.Service
@@ -32,7 +33,8 @@ func newHostLists(cfg Config) *hostLists {
 		Hostname: container.Hostname, Permits: guard.Permits, Roots: roots, Metrics: cfg.Metrics})}
 }
 
-// describe records in e whether tasks can have an allowlist. The caller has to fill in e.GVisor first.
+// describe records in e whether this node can limit a task's network access to an allowlist of hosts. The answer
+// depends on e.GVisor, so the caller must set that field first.
 func (h *hostLists) describe(engine system.Info, e *runtime.Engine) {
 	var err error
 	switch {

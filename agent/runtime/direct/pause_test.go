@@ -45,8 +45,8 @@ type onWrite func()
 
 func (f onWrite) Write(p []byte) (int, error) { f(); return len(p), nil }
 
-// whileFrozen saves the sandbox, and calls do while the save has frozen it. The save's first write blocks until do
-// returns.
+// whileFrozen saves the sandbox, and calls the function do while the save keeps the sandbox frozen. To achieve that, it
+// calls do from inside the save's first write.
 func (s *saving) whileFrozen(ctx context.Context, do func()) error {
 	first := true
 	_, err := s.saver().WriteChanges(ctx, onWrite(func() {
@@ -113,13 +113,14 @@ func (s *saving) checkEndWhileFrozen(end func()) (exit runtime.Exit) {
 	return exit
 }
 
-// shortLease is the length of the leases in these tests. It is shorter than any lease that a real task can have. The
-// program gets even less time, because the container's init ends it task.FenceAhead before the lease ends.
+// shortLease is how long a sandbox in these tests may run without a renewal of its lease. Real tasks always have longer
+// leases. The program actually gets less time than this, because the container's init process ends the program early,
+// by the margin task.FenceAhead.
 const shortLease = 6 * time.Second
 
-// openWithLease replaces the sandbox by a new sandbox with a short lease, and renews the lease until stop is called. It
-// renews very often, so that during a freeze the unread renewals would fill a socket buffer of the usual size within
-// seconds.
+// openWithLease replaces the sandbox with a new one that has a short lease, and renews the lease until stop is called.
+// A frozen sandbox does not read the renewals, so they pile up in its socket. They are sent very often on purpose: a
+// socket buffer of the usual size would fill up within seconds.
 func (s *saving) openWithLease() (stop func()) {
 	s.deadline = func() time.Duration { return fence.Boottime() + shortLease }
 	s.open(images.Tree, false)
@@ -165,9 +166,9 @@ func (s *saving) keepDownloading() (finish func()) {
 	return func() { cancel(); all.Wait() }
 }
 
-// checkLease checks that a sandbox and the calls into it survive a pause that is longer than the lease, but only if the
-// lease is renewed. In the long test run, the pause also exceeds the timeouts of yamux, the library that carries the
-// calls.
+// checkLease freezes a sandbox for longer than its lease. If the lease is renewed meanwhile, the sandbox and the calls
+// into it must survive. If not, the sandbox must end. In the long test run, the freeze also exceeds the timeouts of
+// yamux, the library that carries the calls.
 func (s *saving) checkLease() {
 	ctx, stop := s.t.Context(), s.openWithLease()
 	var calls sync.WaitGroup
@@ -205,9 +206,10 @@ func (s *saving) checkLease() {
 	}
 }
 
-// checkEarlierRelease checks that a sandbox from an earlier release is not paused for longer than its lease. It
-// imitates such a sandbox by removing the newer fields from the sandbox's record. At the end, it freezes the sandbox
-// and checks that Reap removes it.
+// checkEarlierRelease checks that a sandbox from an earlier release is never frozen for longer than its lease. Such a
+// sandbox would end its program after the thaw, because it checks the lease before it reads the queued renewals. The
+// test imitates one by removing the newer fields from the sandbox's record. At the end, the test also checks that Reap
+// removes a frozen sandbox.
 func (s *saving) checkEarlierRelease() {
 	stop := s.openWithLease()
 	records, err := filepath.Glob(filepath.Join(s.cfg.StateDir, string(s.request.AttemptID.Task)+"*.json"))

@@ -26,16 +26,17 @@ const (
 	referenceIdle = 5 * time.Minute
 	// maxIdleReferences is how many unused reference containers are kept. The least recently used are removed first.
 	maxIdleReferences = 16
-	// referenceDoubted is how old a reference container must be before a failed start of a container copied from it
-	// causes its replacement.
+	// referenceDoubted is the minimum age at which a failure causes a reference container to be replaced. When a
+	// container fails to start, the reference container that served as its template may be broken. A younger one is
+	// kept, so that a faulty task cannot cause constant replacements.
 	referenceDoubted = 30 * time.Second
 )
 
-// reference is a reference container: a container that the engine has started, and in which no program runs.
+// reference is a reference container: an idle container that Docker has started, and that serves as a template.
 //
-// A directly started container is a copy of a reference container. The copy has the same configuration, but its own
-// resource limits. It uses either the image layers of the reference container or layers that the agent has unpacked
-// itself (package unpackstore).
+// To start a container without Docker, the agent copies the configuration of a reference container and changes the
+// resource limits. The new container uses either the image layers of the reference container or layers that the agent
+// has unpacked itself (package unpackstore).
 //
 // A reference container keeps running, because `docker system prune` removes stopped containers, and then their images
 // and networks.
@@ -46,8 +47,8 @@ type reference struct {
 	attached  attachment
 	attemptID task.AttemptID
 	made      time.Time
-	// ready is closed once the container has been made, or making it has failed. The fields from Reference to err may
-	// be read only after that.
+	// ready is closed when the creation of the container has succeeded or failed. The next group of fields (Reference
+	// through err) may be read only after that.
 	ready chan struct{}
 
 	*oci.Reference
@@ -64,8 +65,8 @@ type reference struct {
 	// retired is true if the reference container has failed or ended. New containers are then copied from a new
 	// reference container.
 	retired bool
-	// retryAt is set if it turned out that containers with these settings can't be started without the engine. It is
-	// the time from which the agent tries again, with a new reference container.
+	// retryAt is set if containers with these settings have turned out to need Docker to start them. After retryAt, the
+	// agent tries again to start them without Docker, using a new reference container.
 	retryAt time.Time
 }
 
@@ -91,10 +92,11 @@ type references struct {
 	usedBy map[string]*reference // usedBy maps the id of a container to the reference container that it uses.
 }
 
-// use registers the container with the given id as a user of the reference container that has the settings s.
+// use finds the reference container with the settings s, and registers the container with the given id as its user.
 //
-// If isNew is true, that reference container does not exist yet, and the caller has to make it by calling begin. Until
-// it is made, it counts as having one extra user, so that it is not removed.
+// If there is no such reference container, use adds an entry for one and returns isNew as true. The caller must then
+// call begin to create it. The entry counts one extra user until the creation ends, so that it is not removed
+// meanwhile.
 func (rs *references) use(s task.Shape, to attachment, id string) (ref *reference, isNew bool) {
 	rs.mu.Lock()
 	defer rs.mu.Unlock()
@@ -149,18 +151,19 @@ func (rs *references) outdated(ref *reference) bool {
 	return ref.retired
 }
 
-// has reports whether this process has a reference container with the given attempt ID.
+// has reports whether this process has a reference container with the given id. Reference containers run no task, but
+// are identified by generated attempt IDs (see docker.NewReferenceID).
 func (rs *references) has(id task.AttemptID) bool {
 	rs.mu.Lock()
 	defer rs.mu.Unlock()
 	return slices.ContainsFunc(rs.all, func(ref *reference) bool { return ref.attemptID == id })
 }
 
-// takeUnused takes the reference containers that should be removed out of rs.all, and returns them.
+// takeUnused removes the reference containers that are no longer needed from the list rs.all, and returns them.
 //
-// It takes only reference containers without users. Such a container is taken if it is no longer usable, has been idle
-// for referenceIdle, or is not among the maxIdleReferences most recently used. It is taken as well if the optional
-// callback named also returns true for it.
+// A reference container with users always stays. One without users is removed if it is no longer usable, has been idle
+// for referenceIdle, or is not among the maxIdleReferences most recently used. The parameter "also" is an optional
+// function that selects further unused ones for removal.
 func (rs *references) takeUnused(also func(*reference) bool) (taken []*reference) {
 	rs.mu.Lock()
 	defer rs.mu.Unlock()
@@ -205,8 +208,9 @@ func (rs *references) acquire(ctx context.Context, s task.Shape, id string) (*re
 	return ref, nil
 }
 
-// expect begins to make the reference container for the settings s in the background, unless it exists. It returns
-// false if it is already known that containers with these settings can't be started directly.
+// expect prepares for a later container with the settings s. If no reference container with these settings exists, it
+// starts creating one in the background. expect returns false if such containers are already known to need Docker to
+// start them.
 func (rs *references) expect(s task.Shape) bool {
 	var to attachment
 	if s.Network == task.NetworkEgress {
@@ -280,8 +284,8 @@ func (rs *references) make(ctx context.Context, ref *reference) error {
 	if _, err := rs.starts.Launch(ctx, ref.original); err != nil {
 		return fmt.Errorf("start a reference container: %w", err)
 	}
-	// Once the reference container has ended, no more containers are copied from it. The engine may have restarted with
-	// other settings.
+	// When the reference container ends, it stops being a template for new containers. It may have ended because Docker
+	// restarted with different settings, which would make its configuration outdated.
 	ref.watch.Go(func() {
 		_, _ = ref.original.Wait(ref.watch)
 		rs.retire(ref)
@@ -311,7 +315,7 @@ func (rs *references) make(ctx context.Context, ref *reference) error {
 	return err
 }
 
-// limitsOf returns the resource limits that the agent would ask the engine to set for a container with the settings s.
+// limitsOf returns the resource limits that a container with the settings s would have if Docker started it.
 func limitsOf(s task.Shape, engine system.Info) oci.Limits {
 	r := docker.Limits(s, engine)
 	return oci.Limits{
@@ -324,8 +328,8 @@ func limitsOf(s task.Shape, engine system.Info) oci.Limits {
 	}
 }
 
-// drop removes the reference containers that are no longer needed, as takeUnused selects them. If a removal fails, reap
-// retries it later.
+// drop removes the reference containers that are no longer needed. takeUnused selects them. If a removal fails, the
+// method reap retries it later.
 func (rs *references) drop(ctx context.Context, also func(*reference) bool) {
 	for _, ref := range rs.takeUnused(also) {
 		if ref.original == nil {
@@ -348,10 +352,11 @@ func (rs *references) dropImage(ctx context.Context, image string) {
 	rs.drop(ctx, func(ref *reference) bool { return ref.shape.Image == image })
 }
 
-// needed returns a function that reports whether a reference container has to stay. It has to stay if this process has
-// made it, or if an attempt for which keep returns true may use it.
+// needed returns a function that reports whether a reference container must be kept. That is the case if this process
+// has created it, or if the container of a surviving attempt may still use it. keep reports which attempts survive.
 func (rs *references) needed(keep func(task.AttemptID) bool) func(task.AttemptID) bool {
-	// recorded returns nil if some records can't be read. Any reference container may then be in use.
+	// recorded returns the set of reference containers that the attempts' records on disk name. It returns nil if some
+	// records can't be read. All reference containers are then kept, because any of them may be in use.
 	recorded := sync.OnceValue(func() map[string]bool { return rs.dirs.References(keep) })
 	return func(id task.AttemptID) bool {
 		return rs.has(id) || recorded() == nil || recorded()[string(id.Task)]

@@ -78,10 +78,10 @@ func imageGone(err error) error {
 	return err
 }
 
-// withoutBase handles an error in preparing a container of the image, and returns the error to report. The image may
-// reuse layers of an image that Docker already has, whose id is i.Base. If err shows that those layers are gone or
-// unusable, withoutBase takes every image that reuses them out of service, so that it is fetched again. The receiver
-// may be nil.
+// withoutBase handles the error err from preparing a container, and returns the error to report. The image may reuse
+// layers of a Docker image, whose id is i.Base. If err shows that those layers are gone or unusable, withoutBase marks
+// all images that reuse them as unusable, so that they are downloaded again. It then reports the image as missing. The
+// receiver may be nil.
 func (i *unpackedImage) withoutBase(err error) error {
 	if i == nil || i.Base == "" || !errors.Is(err, runtime.ErrNoImage) && !errors.As(err, new(oci.Unsupported)) {
 		return err
@@ -90,11 +90,11 @@ func (i *unpackedImage) withoutBase(err error) error {
 	return imageGone(runtime.ErrNoImage)
 }
 
-// pin keeps the image from being removed while the container with the directory dir exists. It returns the layers and
-// volumes for that container.
+// pin protects the image from removal for as long as a container exists. dir is that container's directory. pin returns
+// the layers and volumes that the container has to mount.
 //
-// The unpacked image may reuse layers of a Docker image. The parameter reference describes that Docker image, and pin
-// fails if a reused layer is not part of it.
+// The image may reuse layers of a Docker image, which the parameter "reference" describes. pin fails if that Docker
+// image lacks one of the reused layers.
 func (i *unpackedImage) pin(dir string, reference oci.Image) (oci.Image, error) {
 	image := oci.Image{Layers: overlaymount.Layers{Base: i.store.Dir(), Lower: i.Lower(), Options: reference.Layers.Options},
 		Volumes: slices.Sorted(maps.Keys(i.settings.Volumes))}
@@ -105,8 +105,8 @@ func (i *unpackedImage) pin(dir string, reference oci.Image) (oci.Image, error) 
 	return image, cmp.Or(os.MkdirAll(dir, 0o700), imageGone(i.store.Pin(i.ID, filepath.Join(dir, pinFile))))
 }
 
-// pinnedOrigin describes the image of a container, if the agent has unpacked that image itself. It reads the image's
-// record from the pinFile in the container's directory.
+// pinnedOrigin describes the image of the container c. It works only for an image that the agent has unpacked itself,
+// because it reads the image's record from the file named pinFile in the container's directory.
 func pinnedOrigin(c *oci.Container) (runtime.Origin, error) {
 	r, err := unpackstore.ReadRecord(filepath.Join(c.Dir(), pinFile))
 	mounted, unknown := c.Layers()

@@ -17,12 +17,12 @@ import (
 // History is the path of a directory that holds an index for each saved layer of one container. An index lists the
 // container's files at the time of the save. The container must have no access to the directory.
 //
-// The file name of an index is a hash of the digests of its layer and of the saved layers underneath. An index is
-// therefore correct even if its save failed, and concurrent saves need no lock. A missing or damaged index only makes
-// the next save larger.
+// An index file is named after a hash of layer digests: the digest of its own layer, and those of the saved layers
+// underneath. The name thus determines the content. An index that a failed save has left behind can therefore not
+// mislead a later save, and concurrent saves need no lock. A missing or damaged index only makes the next save larger.
 type History string
 
-// index describes the files that result from a stack of saved layers.
+// index lists the files in a container's saved layers, as they appear when the layers are applied in order.
 type index struct {
 	Listing listing
 	// Weights holds the estimated size of each saved layer in bytes, the lowest layer first.
@@ -44,9 +44,9 @@ func (h History) names() map[string]bool {
 	return names
 }
 
-// find takes the layer digests of an image, and returns the layers that were saved from this container. The result ends
-// with the highest layer that has an index file. complete is true if that layer is the image's top layer, or if the
-// image has no layers.
+// find takes the digests of an image's layers, lowest first. It returns the part of that list that was saved from this
+// container, up to the highest layer that has an index file. complete is true if that layer is the image's top layer,
+// or if the image has no layers.
 func (h History) find(image []string) (own []string, complete bool) {
 	names := h.names()
 	for end := len(image); end > 0; end-- {

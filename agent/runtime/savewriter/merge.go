@@ -19,16 +19,16 @@ type usage struct {
 	live, dead []int64
 	// added is the size in bytes that the next layer will have if no saved layer is merged into it.
 	added int64
-	// onDisk is an upper bound for the bytes that the next layer adds to the size of the image.
+	// onDisk is an upper bound for the disk space, in bytes, that the next layer will take when it is unpacked.
 	onDisk int64
-	// fixed is the number of layers, counted from the lowest, that must not be merged. Merging them would store their
-	// files a second time, which would exceed the owner's storage quota.
+	// fixed is how many of the lowest layers must be left out of a merge. A merge stores a second copy of the merged
+	// files, and including these layers would exceed the owner's storage quota.
 	fixed int
 }
 
-// usageOf computes how much of each saved layer is still needed. The argument last describes the saved layers, now
-// lists the current files, and d holds the changes since the last save. quota limits the size of a merged layer in
-// bytes, and 0 means no limit.
+// usageOf computes how much of each saved layer is still needed. "last" is the index of the saved layers, "now" lists
+// the container's current files, and d holds the changes since the last save. quota limits the size of a merged layer
+// in bytes, and 0 means no limit.
 func usageOf(last index, now listing, d delta, quota int64) usage {
 	u := usage{live: make([]int64, len(last.Weights))}
 	for path, r := range now.Files {
@@ -52,11 +52,12 @@ func usageOf(last index, now listing, d delta, quota int64) usage {
 	return u
 }
 
-// wastes reports whether the saved layers would take more than 1.5 times the size of the files that are still needed.
-// It assumes that the next save leaves the lowest kept layers as they are, and merges the rest.
+// wastes reports whether the saved layers would be more than 1.5 times as large as the files that are still needed. It
+// assumes that the next save merges all layers except the lowest ones. The argument kept is the number of those
+// unmerged layers.
 //
-// wastes counts only the space that a merge can free. For example, it does not count the overhead of the one layer that
-// a merge writes. Otherwise every save would merge the layers again.
+// wastes counts only the waste that a merge can remove. For example, it ignores the fixed overhead of one layer,
+// because even a full merge leaves one layer. Otherwise every save would merge the layers again.
 func (u usage) wastes(kept int) bool {
 	layers := kept - u.fixed
 	if kept < len(u.live) || u.added > 0 {
@@ -72,8 +73,9 @@ func (u usage) wastes(kept int) bool {
 	return wasted > needed/2
 }
 
-// keep returns how many of the lowest layers the next save leaves as they are. The save replaces the higher layers: it
-// writes their remaining files into its new layer. maxGrowth is the number of bytes by which the image may grow.
+// keep returns how many of the lowest saved layers the next save leaves unchanged. The save merges the higher layers
+// into its new layer, without their replaced and deleted files. maxGrowth is the number of bytes by which the image may
+// grow.
 func (u usage) keep(maxGrowth int64) int {
 	all, written := len(u.live), u.added
 	switch {

@@ -46,7 +46,8 @@ import (
 )
 
 const (
-	// minEntrySize is the number of bytes that even an empty file counts for in the size limit of an image.
+	// minEntrySize is the minimum number of bytes that each file, even an empty one, counts towards an image's size
+	// limit.
 	minEntrySize = 4 << 10
 	// copyAtOnce is the size in bytes of the buffers through which files are copied.
 	copyAtOnce = 256 << 10
@@ -59,16 +60,17 @@ type Source struct {
 	// Upper is the directory in which the overlay mounted at Root stores the container's changes. If Upper is nil, the
 	// layer contains all files below Root.
 	Upper *os.File
-	// Unpacked lists the directories of unpacked image layers, top layer first. If it is set, these layers are written
-	// as one layer, and Root is not read. The new layer keeps their deletion markers, devices and ACLs, so that it can
-	// replace them. If Unpacked lists several layers, Below must list the image's layers underneath them.
+	// Unpacked optionally lists the directories of unpacked image layers, top layer first. If it is set, Write merges
+	// these layers into one layer and does not read Root. The merged layer must be able to replace them, so it keeps
+	// their whiteouts (markers of deleted files), device files and ACLs. If Unpacked has several entries, Below must
+	// list the directories of the image's remaining, lower layers.
 	Unpacked, Below []string
 	// UserXattr is true if the overlay has the mount option userxattr.
 	UserXattr bool
 	// Volumes are directories that are mounted below Root. They replace what the image has at their paths.
 	Volumes []string
-	// Omit lists paths that are left out of the layer, with everything below them. Sockets and a container's devices
-	// are always left out.
+	// Omit lists paths that are left out of the layer, with everything below them. Regardless of Omit, sockets are left
+	// out, and so are the device files below Root.
 	Omit       []string
 	UIDs, GIDs IDMap
 	// OnDisk is an optional counter. Write adds to it the estimated bytes of disk space that the layer will take once
@@ -84,9 +86,9 @@ func (s *Source) Close() {
 	s.Upper.Close()
 }
 
-// Write writes the layer as a tar. The files must not change during the call. If an image cannot hold their names or
-// sizes, the error wraps runtime.ErrCannotSave or runtime.ErrTooLarge. For the files below Root, Write checks names and
-// sizes before it writes anything.
+// Write writes the layer as a tar. The files must not change during the call. If a file's name or size is not allowed
+// in an image, the error wraps runtime.ErrCannotSave or runtime.ErrTooLarge. When the files come from Root, Write
+// checks all names and sizes before it writes anything.
 func Write(ctx context.Context, to io.Writer, from Source) error {
 	a := archive{from: from, out: tar.NewWriter(to), buffer: make([]byte, copyAtOnce), firstName: new(links).note}
 	add := func(e *entry) error { return a.add(ctx, e) }
@@ -109,9 +111,9 @@ func Write(ctx context.Context, to io.Writer, from Source) error {
 // scan calls visit for each entry of the layer. It checks the limits on paths and sizes without reading any file's
 // content.
 //
-// A hard link cannot point into another layer, so the layer needs every name of each visited file. If some names are
-// missing, scan tells the walker to include them in later walks, and returns true. scan does not call visit for those
-// added names.
+// A hard link cannot point into another layer. If a file has several hard links, the layer must therefore contain all
+// of them. If the walk has missed some, scan finds them, tells w to include them in later walks, and returns true. scan
+// does not call visit for those added links.
 func scan(ctx context.Context, w *walker, visit func(*entry) error) (included bool, err error) {
 	var size total
 	var linked links

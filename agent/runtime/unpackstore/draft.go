@@ -27,7 +27,7 @@ var errOvertaken = errors.New("another owner has got the layer from the same rep
 
 // Wanted is a layer that an image needs.
 type Wanted struct {
-	// Content is a digest that identifies the layer's files on any node.
+	// Content is a digest that identifies the layer's files. It is the same on every node.
 	Content string
 	// Blob is the layer's id in the object store. It is empty for a layer from a registry.
 	Blob string
@@ -49,8 +49,9 @@ func (s *Store) Begin(owner, repository string) *Draft {
 	return &Draft{store: s, owner: owner, repository: repository, held: map[string]*layer{}}
 }
 
-// ownKeys returns the lookup keys for a layer that do not depend on access to a repository. These are the owner's key
-// and, for a layer from the object store, the blob's key.
+// ownKeys returns keys under which the layer can be found in Store.byKey. One key combines the image's owner with the
+// layer's digest. A layer from the object store has a second key, made from its blob id. Unlike allKeys, ownKeys omits
+// the key that shares the layer with all users of a registry repository.
 func (d *Draft) ownKeys(w Wanted) []string {
 	if w.Blob != "" {
 		return []string{blobPrefix + w.Blob, ownerKey(d.owner, w.Content)}
@@ -65,8 +66,8 @@ func (d *Draft) allKeys(w Wanted) []string {
 	return d.ownKeys(w)
 }
 
-// Take looks on the disk for an unpacked copy of a layer that the owner may use, and adds that copy to the image under
-// construction. It reports whether the image now has the layer.
+// Take looks for the layer w among the layers that are already unpacked on this node. If it finds one that the image's
+// owner may use, it adds that layer to the image under construction. It reports whether the image now has the layer.
 func (d *Draft) Take(w Wanted) bool {
 	s := d.store
 	s.mu.Lock()
@@ -79,17 +80,17 @@ func (d *Draft) Take(w Wanted) bool {
 		default:
 			l.users++
 			d.held[w.Content] = l
-			// The layer is not made available to the repository's other users. The repository has only listed the
-			// layer's digest in a manifest, which does not prove that the repository has the layer's files.
+			// The repository's key is not added, because it would share the layer with all users of the repository. A
+			// manifest can name any digest, so it does not prove that the repository really has this layer.
 			s.addKeysLocked(l, d.ownKeys(w)...)
 		}
 	}
 	return d.held[w.Content] != nil
 }
 
-// Unpack downloads and unpacks a layer that Take has not found, and adds the layer to the image under construction.
-// Unpack verifies only the digests in from, so the caller must ensure that they belong to the layer w.Content. Unpack
-// returns the same errors as unpack.Layer.
+// Unpack downloads and unpacks a layer that Take has not found, and adds the layer to the image under construction. It
+// verifies the download against the digests in the argument "from", but not against w.Content. The caller must
+// therefore ensure that both describe the same layer. Unpack returns the same errors as unpack.Layer.
 func (d *Draft) Unpack(ctx context.Context, w Wanted, from unpack.Source, budget *unpack.Budget) error {
 	err := d.create(w.Content, d.allKeys(w), func(dir string) (unpack.Result, error) {
 		result, err := unpack.Layer(ctx, dir, from, budget)
@@ -131,7 +132,8 @@ func (d *Draft) create(content string, keys []string, fill func(dir string) (unp
 	}
 	s.mu.Unlock()
 	if err != nil {
-		_ = s.delete(l) // If this fails, List reports the layer as useless, so the deletion is retried later.
+		// If the deletion fails, it is retried later, because Store.List marks the leftover layer for removal.
+		_ = s.delete(l)
 	}
 	return err
 }
@@ -174,8 +176,9 @@ func (d *Draft) Commit(ctx context.Context, r Record) (Image, error) {
 	return r.Image, nil
 }
 
-// Close ends the protection of the collected layers from removal. A layer that belongs to no image stays in the Store,
-// so that a retry need not download it again. List reports such a layer as a separate item.
+// Close releases the draft's layers, so that they may be removed. If the image was not committed, its layers still stay
+// in the Store for now, so that a retry need not download them again. Store.List reports each layer that belongs to no
+// image as an item of its own.
 func (d *Draft) Close() {
 	d.store.mu.Lock()
 	defer d.store.mu.Unlock()

@@ -24,8 +24,9 @@ import (
 	"ecs/test/images"
 )
 
-// needs lists the things that a node needs to start a task. Each function breaks one of these things on the agent a1,
-// and returns a function that undoes the damage. It returns nil if the agent must repair the damage by itself.
+// needs has an entry for each thing that a node needs in order to start a task. The entry's function breaks that thing
+// on the agent a1, and returns a function that repairs it. If the agent has to repair it by itself, the returned
+// function is nil.
 var needs = map[string]func(*stage, *engine.Engine) (repair func()){
 	"an engine that answers": func(s *stage, e *engine.Engine) func() {
 		return s.stop(s.find("dockerd", e.Dir))
@@ -152,8 +153,9 @@ func (s *stage) chattr(pattern string) (repair func()) {
 func TestDirectStartsReturnAfterAShortageOfInodes(t *testing.T) {
 	s := newStage(t, 1)
 	s.prints("run", s.app, "sleep", "0")
-	// The test first makes Docker's directories immutable, while inodes are still free. The next start then gets as far
-	// as Docker and fails there. That failure makes the agent test again how it can start containers.
+	// A failed container start makes the agent probe again whether it can start containers without Docker. To cause
+	// such a failure, the test makes Docker's directories immutable. It uses up the inodes only afterwards, because the
+	// start has to get as far as Docker.
 	repair := s.chattr(filepath.Join(s.engines[0].Dir, "lib", "*"))
 	s.prints("run", "-d", "--cap-add", "CHOWN", s.app, "sleep", "0")
 	harness.Within(t, time.Minute, "a1 is unfit", func() bool { return s.node("a1").Unfit != "" })
@@ -162,7 +164,8 @@ func TestDirectStartsReturnAfterAShortageOfInodes(t *testing.T) {
 	if _, _, code := s.Ecsctl("doctor", "--cluster"); code != 1 {
 		t.Errorf("doctor exits with %d, want 1", code)
 	}
-	time.Sleep(15 * time.Second) // The inodes stay used up while the agent repeats its test several times.
+	// Keep the disk out of inodes for long enough that the agent probes container starts several times.
+	time.Sleep(15 * time.Second)
 	free()
 	harness.Within(t, 2*time.Minute, "a1 starts containers directly again", func() bool {
 		return s.node("a1").Unfit == "" && s.runsOn("a1") && strings.Contains(s.prints("nodes", "ls"), "direct/")
@@ -187,7 +190,8 @@ func TestCommandsWaitWhileTheControlNodeIsAway(t *testing.T) {
 	}
 	harness.Within(t, time.Minute, "the tasks run", func() bool { return s.node("a1").Attempts == 3 && s.runsOn("a1") })
 	control := s.KillLeader(t)
-	// The control node stays down for longer than the client normally retries a single request.
+	// The control node stays down for longer than the client normally retries a request. The commands must keep waiting
+	// nevertheless.
 	time.Sleep(35 * time.Second)
 	s.Restart(t, control)
 }
