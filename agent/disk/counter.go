@@ -19,14 +19,14 @@ const (
 	// pauseFactor limits the load that measuring a task's files puts on the disk. The pause after a measurement is
 	// pauseFactor times as long as the measurement took.
 	pauseFactor = 20
-	// recountAfter is how often a task's files are measured even if the disk's free space has hardly shrunk. The free
-	// space alone can mislead, because others may have deleted as much as the task has written.
+	// recountAfter is how often a task's files are measured even if the disk's free space has hardly shrunk. A task can
+	// write a lot without shrinking the free space, if other processes delete files at the same time.
 	recountAfter = 30 * time.Second
 	// parallelCounts is the maximum number of tasks whose files are measured at the same time.
 	parallelCounts = 4
-	// freeingDelay is how long the counter remembers an attempt after its container was removed. A file system may
-	// report the freed space a moment late. Without the delay, another task could be ended for space that is about to
-	// be free.
+	// freeingDelay is how long the counter remembers an attempt after its container was removed. A file system may take
+	// a moment to report the freed space. Without the delay, the disk would still look full, and another task could be
+	// ended needlessly.
 	freeingDelay = 2 * time.Second
 )
 
@@ -41,7 +41,8 @@ type Attempt struct {
 	Limit int64
 	// HasImage is true once the attempt no longer waits for its image.
 	HasImage bool
-	// Layers lists the layers of the attempt's image. It is empty unless the agent has fetched and measured the image.
+	// Layers lists the layers of the attempt's image with their sizes on disk. It is empty unless this agent has
+	// downloaded the image and has added up the sizes of its files.
 	Layers []Layer
 	Ended  bool
 	// Kill ends the attempt because it takes too much disk space.
@@ -59,18 +60,20 @@ type counter struct {
 	workers  *sync.WaitGroup
 
 	free  Amount // free is the disk's free space at the last sample.
-	short bool   // short is true while the disk has less free space than tasks need.
-	// consumed is the sum of all decreases of the disk's free space between samples. In any period, a task can have
-	// written at most as much as consumed has grown, unless others have freed space at the same time.
+	short bool   // short is true while the disk has too little free space for the node to accept tasks.
+	// consumed is a running total of the decreases in the disk's free space. Increases are ignored. If consumed grows
+	// by N during some period, then no task has written more than N in that period. This bound holds only if nothing
+	// was deleted at the same time.
 	consumed Amount
 	// consumedBefore is the value that consumed had one sample earlier.
 	consumedBefore Amount
 
-	// since is when Decide began to ask for the sizes of all tasks' files. It is zero while Decide does not ask.
+	// since is when the counter began to measure the files of all tasks, which Decide requests when the disk is low on
+	// space. It is zero while only the tasks with a disk limit are measured.
 	since time.Time
-	// lastRemoval is when the counter last noticed that a container had been removed. A busy node removes containers
-	// all the time. While the disk has enough space, only attempts that were ended for their disk use update this
-	// field.
+	// lastRemoval is when the counter last noticed that a container had been removed. A removal triggers a new search
+	// for unused images. A busy node removes containers all the time, so not every removal is recorded. It is recorded
+	// only if the disk is short of space, or if the attempt was ended for using too much disk space.
 	lastRemoval time.Time
 }
 
@@ -79,7 +82,9 @@ type tracked struct {
 	*Attempt
 	id      task.AttemptID
 	written Amount // written is the size of the attempt's files at the last count.
-	growth  Amount // growth is how much the files have grown between counts since counter.since.
+	// growth is how much the files have grown since the counter began to measure all tasks (see counter.since). The
+	// first complete measurement after that time is the baseline.
+	growth Amount
 
 	counting   bool
 	countedAt  time.Time     // countedAt is when the files were last measured, or zero if they never were.
@@ -89,14 +94,16 @@ type tracked struct {
 	// foundNothing is true if the last measurement found no files, as happens after the program has exited.
 	foundNothing bool
 
-	// consumedAtStart is the value of counter.consumed just before the attempt appeared. consumedAtCount is its value
-	// when the last count began. The increase since then is the most that the attempt can have written.
+	// consumedAtStart and consumedAtCount are earlier values of counter.consumed, the running total of lost free space.
+	// consumedAtStart was taken just before the attempt appeared, and consumedAtCount when the last measurement of its
+	// files began. Subtracting either from the current total gives the most that the attempt can have written since.
 	consumedAtStart Amount
 	consumedAtCount Amount
 
-	// askedAt is when the attempt was blocked or ended to free disk space. It is zero if neither has happened.
+	// askedAt is when the node's disk ran so low that the attempt was ended, or was stopped from writing. It is zero if
+	// neither has happened.
 	askedAt time.Time
-	// askedFor says whether the sandbox was blocked for a lack of bytes or of inodes.
+	// askedFor is the resource that the disk lacked, bytes or inodes, when this sandbox was stopped from writing.
 	askedFor Resource
 	// endedAt is when the attempt's program ended or was told to end. It is zero before that.
 	endedAt time.Time
@@ -163,9 +170,9 @@ func (c *counter) recordRemoval(t *tracked) {
 	}
 }
 
-// setShort records whether the disk has less free space than tasks need. When a shortage begins, all tasks' files must
-// be measured again, even if they were just measured for a waiting reservation. The task that caused the shortage has
-// written more since then.
+// setShort records whether the disk has too little free space for the node to accept tasks. When such a shortage
+// begins, the files of all tasks must be measured again. They may just have been measured because a request to reserve
+// space was waiting. But the task that caused the shortage has written more since then.
 func (c *counter) setShort(short bool) {
 	if short && !c.short {
 		c.keepUpToDate(false)
@@ -187,8 +194,9 @@ func (c *counter) keepUpToDate(on bool) {
 	}
 }
 
-// isOutdated reports whether a running attempt's files have not been measured in full since the measuring of all tasks
-// was turned on. While that measuring is off, every running attempt is outdated.
+// isOutdated reports whether the recorded size of a running attempt's files is unreliable. The size is reliable only
+// while keepUpToDate is on. It must also come from a measurement that ended after keepUpToDate was turned on and did
+// not time out.
 func (c *counter) isOutdated(t *tracked) bool {
 	return t.isRunning() && (c.since.IsZero() || t.countedAt.Before(c.since) || t.timedOut)
 }
@@ -242,7 +250,8 @@ func (c *counter) startDueCounts(ctx context.Context) {
 func (c *counter) isDue(t *tracked) bool {
 	all := !c.since.IsZero()
 	if all && c.isOutdated(t) && time.Since(c.since) < countTimeout {
-		// The usual pause between measurements is skipped, because an old size could get the wrong owner's task ended.
+		// Skip the usual pause between measurements. The sizes decide which task is ended to free space, so an outdated
+		// size could end the task of an owner who did not fill the disk.
 		return true
 	}
 	consumed := c.consumed.minus(t.consumedAtCount)
@@ -251,7 +260,8 @@ func (c *counter) isDue(t *tracked) bool {
 		return false
 	case all && !consumed.isZero():
 		return true
-	case t.restriction.stops > 0: // A restricted sandbox is measured often, to notice if its owner deletes files.
+	case t.restriction.stops > 0:
+		// Processes of this sandbox were killed for writing too much. Measure often, to notice if files are deleted.
 		return consumed.Bytes > growthTolerance || time.Since(t.countedAt) > time.Second
 	case t.Limit > 0 && consumed.Bytes > (t.Limit-t.written.Bytes)/2:
 		return true
@@ -280,16 +290,19 @@ func (c *counter) start(ctx context.Context, t *tracked, prepare func()) {
 	})
 }
 
-// finish records the measured size of an attempt's files. It reports whether the result may change the next decision.
+// finish records the measured size of an attempt's files. It reports whether the new size may change what has to be
+// done about the disk or about this attempt.
 func (c *counter) finish(result count) (matters bool) {
 	t, size := result.of, result.size
 	t.counting = false
 	if !t.endedAt.IsZero() {
-		return false // The program has ended, so the measurement may have missed files that are still on the disk.
+		// Discard the result. The program has ended, so the measurement may have missed files that are still on disk.
+		return false
 	}
-	// In two cases the recorded size must not shrink. After a program has exited, a measurement finds nothing although
-	// the files are still on the disk. And an incomplete measurement of a restricted sandbox could be so low that the
-	// sandbox would be allowed to write again.
+	// Keep the previous size if the new one is too low for either of these reasons:
+	//   - The measurement found no files, because the program has just exited. The files are still on the disk.
+	//   - The measurement is incomplete, and the task is a sandbox that has written too much. A size that is too low
+	//     could allow the sandbox to write again.
 	t.foundNothing = size.isZero()
 	if t.foundNothing && t.written.Inodes > 0 || result.err != nil && t.restriction.stops > 0 {
 		size = size.atLeast(t.written)

@@ -7,8 +7,8 @@ import (
 
 func TestWhoseFilesMadeAProgramFail(t *testing.T) {
 	for name, tt := range map[string]struct {
-		// These fields say how much of the disk's 100,000 MiB is taken by files that belong to no task, by a
-		// neighbouring task, and by the failing task.
+		// The disk has 100,000 MiB. These fields are the MiB used by files that belong to no task (foreign), by another
+		// task (neighbour), and by the task that fails (own).
 		foreign, neighbour, own int64
 		exitsAfter              time.Duration
 		saysNoSpace             bool

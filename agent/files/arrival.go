@@ -33,8 +33,9 @@ var (
 	ErrReplaced = errors.New("another request sends the files of this task now")
 )
 
-// Arrival passes the files that a caller sends to the attempt that waits for them. A sender may connect before the
-// attempt is ready, and may connect again after a broken connection. A new sender replaces the earlier senders.
+// Arrival receives the upload of a task's input files, and hands them to the attempt that waits for them. A sender is
+// one upload request. It may connect before the attempt is ready. After a broken connection the client may send a new
+// request, which cancels the earlier ones.
 type Arrival struct {
 	space Space
 	ready chan struct{} // ready is closed when the attempt is ready for its files.
@@ -79,8 +80,8 @@ func (a *Arrival) note() {
 	a.heard = time.Now()
 }
 
-// Receive reads a tar from one sender and stores it in dir. It waits until the attempt is ready for its files, calls
-// begin, and then calls next for each piece of the tar.
+// Receive stores one upload of the task's input files, a tar archive, in dir. It waits until the attempt is ready for
+// the files. It then calls begin once, and calls next repeatedly to get the pieces of the archive.
 func (a *Arrival) Receive(ctx context.Context, dir string, begin func() error, next func(context.Context) ([]byte, error)) error {
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
@@ -135,8 +136,8 @@ func (a *Arrival) failed(err error) bool {
 	return time.Since(a.full) >= diskFullTimeout
 }
 
-// problemOf returns the text with which the task's result describes a sender's failure. It hides disk errors and
-// connection errors, because they contain paths and addresses of the node.
+// problemOf describes a failed upload for the task's result, which users can read. Disk errors and connection errors
+// are replaced by a general message, because they would reveal the node's paths and addresses.
 func problemOf(err error) string {
 	if errors.As(err, new(*Refused)) {
 		return err.Error()
@@ -205,8 +206,8 @@ func (a *Arrival) Await(ctx context.Context) (path string, err error) {
 	}
 }
 
-// end stops waiting and returns the path of the tar. If the tar has not arrived, end returns an error. The error gives
-// why as the reason, unless the last upload failed because of the node's disk.
+// end stops waiting and returns the path of the tar. If the tar has not arrived, end returns an error that contains the
+// text in the parameter why. If the last upload failed because of the node's disk, the error says that instead.
 func (a *Arrival) end(why string) (string, error) {
 	if path := a.Close(); path != "" {
 		return path, nil

@@ -1,8 +1,9 @@
 // Package handover moves the output of finished tasks to other agents when a node leaves permanently. The leader
 // chooses an agent for each output, and that agent fetches the output from the leaving node.
 //
-// The leader alternates between the owners of the tasks, and moves each owner's newest output first. The receiving
-// agents check the length and the hash of each output. One Raft log entry records the new locations.
+// The leader takes one output from each task owner in turn, newest first, so that no owner uses up all the time. The
+// receiving agents verify the length and the hash of each output. The new locations are recorded in the Raft log, many
+// in one entry.
 package handover
 
 import (
@@ -21,8 +22,9 @@ import (
 )
 
 const (
-	// silenceTimeout is how long a Sender waits for the leader's first progress report. It is long enough for an
-	// election. Leaders of earlier versions send no such reports.
+	// silenceTimeout is how long a Sender waits for the leader's first progress report before it gives up. The limit is
+	// needed because a leader that runs an earlier version never sends a report. It leaves enough time to elect a new
+	// leader.
 	silenceTimeout = 15 * time.Second
 	// grantTimeout is how long another agent's request for an output waits for the leader's permission to arrive. The
 	// request can arrive before the permission, because the two use different connections.
@@ -36,8 +38,8 @@ var errNotGranted = errors.New("the leader has not permitted it")
 type Progress struct {
 	// Within is the time limit of the handover. It is 0 if the handover has not started.
 	Within time.Duration
-	// Total counts the task results whose output has to be moved, because it is too large to be kept in the task's
-	// record. Moved counts the results whose output has been moved.
+	// Total is the number of task outputs that have to be moved, and Moved is the number moved so far. A small output
+	// is not counted, because it is stored in the task's record and needs no move.
 	Total, Moved int
 	// Lost counts the results whose output could not be moved, for example because no agent had space for it.
 	Lost int
@@ -84,8 +86,8 @@ func NewSender(s *spool.Spool, log *slog.Logger) *Sender {
 	return h
 }
 
-// Started returns a channel that is closed when the handover begins. From then on, the agent asks every leader that it
-// connects to for a handover of its output.
+// Started returns a channel that is closed when this node begins to hand its task output over to other agents. From
+// then on, the agent repeats the handover request whenever it connects to a leader.
 func (h *Sender) Started() <-chan struct{} { return h.asked }
 
 // Run waits until other agents have fetched this node's output. within is the time limit. Output that has not been
@@ -130,8 +132,8 @@ func (h *Sender) Progress() Progress {
 	return h.mu.now
 }
 
-// Update stores the progress that the leader has reported. A new leader counts from 0 again, and does not count the
-// output that was moved before its term.
+// Update stores the progress that the leader has reported. The numbers can go down after a change of leader, because
+// the new leader counts only the output that has not been moved yet.
 func (h *Sender) Update(m *ecsv1.HandedOn) {
 	h.mu.Lock()
 	defer h.mu.Unlock()

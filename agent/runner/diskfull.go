@@ -13,9 +13,9 @@ import (
 // noSpaceMessages are the usual ways in which programs report a full disk, in lower case.
 var noSpaceMessages = []string{"no space left", "enospc", "disk is full", "disk full", "enough free space"}
 
-// blameDisk blames a failed start on the disk instead of the node, if the disk was short of space during the start.
-// After a failure that is blamed on the node, the leader avoids that node for the owner's tasks. That is unnecessary
-// here, because a node with a full disk stops taking tasks by itself until it has space again.
+// blameDisk changes the blame for a failed start from BlameNode to BlameDisk if the disk was short of space during the
+// start. BlameNode would make the leader keep similar tasks of the same owner off this node. That is unnecessary,
+// because a node with a full disk already refuses tasks until it has space again.
 func blameDisk(ctx context.Context, manager *disk.Manager, began time.Time, result *task.Result) {
 	if result.Blame == task.BlameNode && result.Outcome == task.Interrupted && manager.WasShortSince(ctx, began) {
 		result.Blame = task.BlameDisk
@@ -55,7 +55,7 @@ func explainByDisk(ctx context.Context, manager *disk.Manager, a *Assignment, be
 }
 
 // saysNoSpace reports whether the program has printed a message about a full disk. It searches only the beginning and
-// the end of stdout and stderr, because the result contains no more.
+// the end of stdout and stderr, because a Result does not hold the middle of a long output.
 func saysNoSpace(result *task.Result) bool {
 	for _, part := range [][]byte{result.Stderr.Head, result.Stderr.Tail, result.Stdout.Head, result.Stdout.Tail} {
 		part = bytes.ToLower(part)

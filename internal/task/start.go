@@ -17,8 +17,8 @@ const (
 	BlameTask Blame = "task"
 	// BlameNode means that another node may succeed.
 	BlameNode Blame = "node"
-	// BlameDisk means that the node was short of disk space, and that another node may succeed. Unlike BlameNode, it
-	// does not suggest that the node is unable to start this kind of task.
+	// BlameDisk means that the node was short of disk space, so another node may succeed. Unlike BlameNode, it does not
+	// make the leader keep similar tasks off the node.
 	BlameDisk Blame = "disk"
 )
 
@@ -36,9 +36,9 @@ func (o Outcome) LikelyMistake() bool {
 // OfRegistry reports whether the outcome is a failed start that concerns a whole registry rather than a single image.
 func (o Outcome) OfRegistry() bool { return o == ImageUnavailable || o == PullTimedOut }
 
-// PassedOn returns the task's most recent consecutive attempts that failed to start and left the task to another node.
-// The oldest attempt comes first. The current attempt is not included, and neither are attempts from before the task
-// was last resumed.
+// PassedOn returns the task's latest unbroken series of attempts that failed to start, after each of which the task was
+// queued for another node. The oldest attempt comes first. The series excludes the current attempt, and any attempts
+// from before the task was last resumed.
 func (t *Task) PassedOn() []Attempt {
 	ended := t.Attempts
 	if t.Live() != nil {
@@ -51,9 +51,9 @@ func (t *Task) PassedOn() []Attempt {
 	return ended[first:]
 }
 
-// Work describes a kind of task that a node can fail to start. A Work covers the tasks of only one owner. The reason is
-// that a user who runs a registry can make starts fail on any node on purpose. Such failures must not keep the tasks of
-// other owners off that node.
+// Work describes a group of similar tasks, so that the leader can keep them off a node that has failed to start one of
+// them. The tasks of a Work always have the same owner. Otherwise a user could make starts fail on purpose, with a
+// registry that the user controls, and so keep other owners' tasks off any node.
 type Work struct {
 	Owner string
 	// At most one of Registry and Image is set. If neither is set, the Work includes tasks with any image.
@@ -62,8 +62,8 @@ type Work struct {
 	Features Features // The Work includes only tasks that need all of these features.
 }
 
-// WorkOf returns the kind of task that a node may be unable to start, given that t has failed to start there with
-// outcome o.
+// WorkOf is called after t has failed to start on a node with outcome o. It returns the group of tasks that are likely
+// to fail on that node in the same way.
 func WorkOf(t *Task, o Outcome) Work {
 	switch {
 	case o.OfRegistry():
@@ -104,9 +104,9 @@ type SetAside struct {
 	Trials  int       // Trials counts how many of these tests have failed.
 }
 
-// Expires returns when the record is dropped if no task arrives to test the node again. A record of a single failure
-// expires sooner, because that failure may have been temporary. It is then gone before the monitoring alert
-// ECSAgentSetAside fires.
+// Expires returns the time at which s is dropped if no trial task has tested the node by then. If the node has failed
+// only once, s expires sooner, because the failure may have been temporary. That shorter time keeps a single failure
+// from triggering the monitoring alert ECSAgentSetAside.
 func (s *SetAside) Expires() time.Time {
 	if s.Trials == 0 {
 		return s.TrialAt.Add(3 * time.Minute)

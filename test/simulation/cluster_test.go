@@ -46,7 +46,8 @@ func TestAShortTaskCostsTwoEntriesOfTheLog(t *testing.T) {
 					t.Fatal(err)
 				}
 			}
-			// Wait for the leader to apply the last entry, because a follower may return the result earlier.
+			// Wait until the leader has applied the last log entry. The client may have got the result from a follower
+			// that applied the entry first.
 			c.Settle(time.Minute)
 			if got, want := c.Leader().Snapshot().Index()-before, 3*tt.entries; got != want {
 				t.Errorf("3 tasks of %s: got %d entries, want %d", tt.program, got, want)
@@ -78,8 +79,8 @@ func TestABurstIsPlacedAtOnceAndEvenly(t *testing.T) {
 				t.Errorf("node %s has %d attempts, want 4", n.ID, n.Attempts)
 			}
 		}
-		// The response to a drain request must count the node's attempts correctly on every control node. An operator
-		// stops the drained node as soon as that count is zero.
+		// Every control node must report the right number of attempts on the drained agent. An operator shuts that
+		// agent down as soon as the reported number is zero.
 		for _, through := range c.Controls {
 			if n, err := through.Drain(c.Agents[0].ID()); err != nil || n.Attempts != 4 {
 				t.Errorf("drained through %s: got %+v, %v, want 4 attempts", through.Name(), n, err)
@@ -214,8 +215,8 @@ func TestRestartedAgentsGoOnWithWhatRuns(t *testing.T) {
 }
 
 // A control node that is asked to stop keeps serving for a while, so that its clients can move to other control nodes.
-// If it is the cluster's only control node, it must stop at once. It can then be back before the leases of the running
-// tasks expire.
+// The only control node of a cluster must stop at once instead, because its clients have nowhere to move. A quick
+// restart lets it renew the leases of the running tasks before they expire.
 func TestControlNodesRestartUnderWhatRuns(t *testing.T) {
 	const drain = time.Minute
 	for _, controls := range []int{1, 3} {
@@ -335,12 +336,13 @@ func get(c *simulation.Cluster, id string) api.Task {
 }
 
 // TestAProgramThatEndsSlowlyNeverOverlaps checks that two attempts of a task never run at the same time, even if
-// killing a program takes up to 3.9 s. The test cuts agents off from the control nodes, so that their leases expire.
-// Killing begins 2 s before a lease ends, and the leader waits another 2 s before it places the task again. Without the
-// leader's wait, several of the 50 repeated attempts would overlap.
+// killing a program takes up to 3.9 s. The test disconnects agents from the control nodes, so that their leases
+// (time-limited permissions to run tasks) expire. Killing begins 2 s before a lease expires, and the leader places the
+// task again 2 s after it has expired. Without that second margin, several of the 50 retries would overlap with the old
+// attempt.
 //
-// The agents are cut off one after the other, so that some have only just renewed their lease. Those agents have the
-// least time to spare.
+// The agents are disconnected at different times, so that some have only just renewed their lease. For those agents,
+// the gap between the old and the new attempt is the smallest.
 func TestAProgramThatEndsSlowlyNeverOverlaps(t *testing.T) {
 	simulation.Bubble(t, simulation.Options{Agents: 16, SlowKill: 3900 * time.Millisecond, Seed: 7}, func(c *simulation.Cluster) {
 		for _, a := range c.Agents {

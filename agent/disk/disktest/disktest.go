@@ -1,4 +1,4 @@
-// Package disktest runs a disk.Manager for the tests of the packages that reserve space.
+// Package disktest provides a running disk.Manager for tests of code that reserves disk space.
 package disktest
 
 import (

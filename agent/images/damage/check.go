@@ -9,7 +9,8 @@ import (
 	"ecs/internal/wait"
 )
 
-// maxExamined limits the number of start failures that are remembered for an image.
+// maxExamined limits how many error messages of failed container starts are remembered for an image. Examine remembers
+// them so that it does not check the image again for the same error.
 const maxExamined = 64
 
 // Condition is what a Detector knows about the files of an image.
@@ -22,9 +23,9 @@ const (
 	Damaged
 )
 
-// ObserveStart tells the Detector that the container c has started or has failed to start. id is the id of the
-// container's image, and c may be nil. If the image's layers are due to be checked for damage, the check runs in the
-// background.
+// ObserveStart tells the Detector that the container c has started or has failed to start. id identifies the
+// container's image. c may be nil. If the image is due for a check for damaged layers, ObserveStart requests that check
+// and does not wait for it.
 func (d *Detector) ObserveStart(ctx context.Context, id string, c runtime.Container, failed bool) {
 	if d == nil {
 		return
@@ -48,8 +49,8 @@ func (d *Detector) ObserveStart(ctx context.Context, id string, c runtime.Contai
 	if image.dirs == nil {
 		image.dirs = dirs
 	} else if dirsDiffer && image.pending == nil {
-		// The layers are in new directories, so somebody else has fetched the image again. Start a new record, because
-		// the checksums of the old directories no longer apply.
+		// The layers have moved to new directories, so the image was pulled again, for example by an operator. Start a
+		// new record, because the checksums of the old directories no longer apply.
 		image = &imageRecord{Name: image.Name, Digest: image.Digest, dirs: dirs}
 		d.images[id] = image
 	}

@@ -18,7 +18,7 @@ import (
 type File struct {
 	path string
 	log  *slog.Logger
-	// saving serializes the writes, because several pulls may end at the same time.
+	// saving serializes the writes, because several image pulls may finish and update the file at the same time.
 	saving sync.Mutex
 	// writing tracks the goroutines that WriteSoon has started.
 	writing sync.WaitGroup
@@ -30,8 +30,9 @@ func New(path string, log *slog.Logger) *File { return &File{path: path, log: lo
 // Wait returns when the writes that WriteSoon has begun are complete.
 func (f *File) Wait() { f.writing.Wait() }
 
-// Read returns the map that is stored in f, or an empty map if the file is missing or can't be read. If an existing
-// file can't be read, Read logs a warning. consequence is the text that tells the operator what the loss means.
+// Read returns the map that is stored in f, or an empty map if the file is missing or can't be read. If the file exists
+// but can't be read, Read logs a warning. The warning includes consequence, which tells the operator what happens
+// without the file's content.
 func Read[K ~string, V any](f *File, consequence string) map[K]V {
 	var list map[K]V
 	text, err := os.ReadFile(f.path)

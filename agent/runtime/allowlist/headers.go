@@ -25,12 +25,12 @@ type headerTable struct {
 	mu        sync.Mutex
 	headers   *task.Headers        // headers is nil until the leader has sent the headers.
 	authority *authority.Authority // authority is the task's CA. It is nil until the leader has sent the CA's key.
-	// awaited holds the hosts whose requests got headers before the agent restarted. Connections to these hosts wait
-	// until the leader sends the headers again. If awaited is nil, the hosts are unknown, so connections to all hosts
-	// wait.
+	// awaited holds the hosts for which the agent added secret headers before it restarted. The headers are lost in a
+	// restart, so connections to these hosts wait until the leader sends the headers again. If awaited is nil, the
+	// hosts are unknown, and connections to all hosts wait.
 	awaited map[string]bool
-	// passthrough maps each open TLS connection that the agent forwards without decrypting to the connection's server
-	// name.
+	// passthrough holds the open TLS connections that the agent forwards without decrypting them. Each value is the
+	// connection's TLS server name.
 	passthrough map[*side]string
 }
 
@@ -47,16 +47,16 @@ func newHeaderTable(hosts []string) *headerTable {
 	return t
 }
 
-// replace installs new headers. A host may now get headers although it got none before. replace resets the open
-// connections to such a host, because the agent does not decrypt them, and their requests would silently lack the
-// headers.
+// replace installs a new set of secret headers. The new set may cover a host that the old set did not. Open connections
+// to that host are not being decrypted, so their requests would silently go out without the headers. replace therefore
+// resets those connections.
 func (t *headerTable) replace(h *task.Headers) (err error) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	switch {
 	case h.Key == nil && t.headers != nil && bytes.Equal(h.Sum, t.headers.Sum):
-		// The leader has sent only a hash of the header values, as it does after the cluster was restored from a
-		// backup. The hash matches the values that the table already has, so the table keeps them.
+		// A cluster that was restored from a backup has only a hash of the header values, so the leader has sent just
+		// that hash. It matches the values that the table already has, so keep them.
 		return nil
 	case h.Key != nil && t.authority == nil:
 		t.authority, err = authority.New(h.Key)
@@ -109,8 +109,8 @@ func (t *headerTable) shouldIntercept(ctx context.Context, name string, inner *s
 	needed := t.hasLocked(name)
 	t.mu.Unlock()
 	if needed {
-		// A timeout needs no handling here. The task's CA key arrives together with the headers, and
-		// connection.intercept refuses the connection if that key is missing.
+		// Ignore a timeout. If the headers have not arrived, then neither has the task's CA key, which comes with them.
+		// Without that key, connection.intercept refuses the connection.
 		_ = wait.Either(ctx, headersTimeout, t.arrived, nil)
 	}
 	t.mu.Lock()

@@ -66,8 +66,9 @@ func (r *keptReader) Read(p []byte) (n int, err error) {
 	return n, err
 }
 
-// Close closes the program's request body if that body has no Content-Length and has not ended yet. This interrupts a
-// blocked read. Otherwise the HTTP transport would wait for more data from a program that is waiting for the response.
+// Close closes the original request body only if it has no Content-Length and has not been read to its end. Closing it
+// interrupts a blocked read and so prevents a deadlock: the HTTP transport would wait for more of the body, while the
+// task's program waits for the response.
 func (r *keptReader) Close() error {
 	if r.body.sized || r.body.ended.Load() {
 		return nil

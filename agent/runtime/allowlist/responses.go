@@ -8,8 +8,9 @@ import (
 	"strings"
 )
 
-// errLastResponse means that the program's connection must end after the current host's data. If the proxy switched to
-// another host, the program might mistake the new host's response for more data from the current host.
+// errLastResponse means that the proxy must close the program's connection after it has forwarded the current host's
+// data. Normally the program can reuse the connection for a request to another host. Here that is unsafe, because the
+// program might read the other host's response as more data from the current host.
 var errLastResponse = errors.New("the host has not sent one whole response for each request")
 
 // responseBuffer is the size in bytes of the buffer for parsing responses. If a body or chunk is longer, the kernel
@@ -34,9 +35,9 @@ func newResponseCopier(to io.Writer, from io.Reader, copyN func(int64) error, sp
 	return c
 }
 
-// Read reads more of the host's data for the line parser, c.lines. Read first passes all previously read bytes on to
-// the program. None of those bytes can belong to the next response, because the parser asks for more data only when it
-// has used them all.
+// Read supplies c.lines, the response parser, with more data from the host. Before it blocks on the host, Read forwards
+// all earlier bytes to the program. This cannot forward a part of the next response too early, because the parser calls
+// Read only when it has consumed all earlier bytes.
 func (c *responseCopier) Read(p []byte) (n int, _ error) {
 	if c.flush(0) == nil {
 		n, c.err = c.from.Read(p)
@@ -129,7 +130,8 @@ func (c *responseCopier) copyChunks() error {
 	}
 }
 
-// copyData copies a body or a chunk. digits is the length of the data, written in the given base.
+// copyData copies a response body, or one chunk of a chunked body. digits is its length as text, and base is the number
+// base of that text: 10 for a Content-Length, 16 for a chunk size.
 func (c *responseCopier) copyData(digits string, base int) (length uint64, err error) {
 	length, err = strconv.ParseUint(digits, base, 63)
 	if err != nil {

@@ -28,8 +28,8 @@ var wholeResponses = []string{
 	"HTTP/1.0 200 OK\r\nConnection: Keep-Alive\r\nContent-Length: 1\r\n\r\na",
 }
 
-// lastResponses are responses that are incomplete, malformed or end the connection. After any of them, the proxy must
-// not pass on a response from another host.
+// lastResponses are responses that are incomplete or malformed, or that end the connection. After any of them, the
+// proxy must not forward another host's response on the same client connection.
 var lastResponses = []string{
 	"", "no HTTP\n", statusOK, chunkedStart,
 	"HTTP/1.1 100 Continue\r\n\r\n",

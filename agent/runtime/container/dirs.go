@@ -20,16 +20,16 @@ import (
 
 const (
 	recordEnd = ".json"
-	// historyEnd is the name suffix of the directory that holds the indexes of a container's earlier saves
-	// (savewriter.History). That directory is kept outside the directory that is mounted in the container, so that the
+	// historyEnd is the name suffix of a container's savewriter.History. That directory lists the files that the
+	// container had each time they were saved. It is not inside the directory that is mounted in the container, so the
 	// container can't access it.
 	historyEnd = ".saves"
 	// offlineName is the name of the directory that holds the /etc files for containers without a network.
 	offlineName = "offline"
 )
 
-// offlineFiles maps the names of the files that a container without a network gets in /etc to their content. /etc/hosts
-// is not among them, because the container's PID 1 writes that file.
+// offlineFiles holds the /etc files for containers without a network, by file name. /etc/hosts is missing, because the
+// container's PID 1 writes that file.
 var offlineFiles = map[string]string{
 	"hostname":    Hostname + "\n",
 	"resolv.conf": "# no network, except for the task's list of hosts if it has one\nnameserver 127.0.0.1\n",
@@ -53,9 +53,9 @@ type Dirs struct {
 // and ecs-helper must be in the same directory as ecs-init.
 func NewDirs(root, binary string) *Dirs {
 	return &Dirs{root: root,
-		// All users may execute ecs-init, but only its owner may read it. ecs-helper must be readable by all users.
-		// With Docker's userns-remap, the kernel would otherwise deny the ecs-helper process access to its own entries
-		// in /proc.
+		// ecs-init is executable by all users, but readable only by its owner. ecs-helper must also be readable by all
+		// users, because of Docker's userns-remap. There, a process that can't read its own executable is denied access
+		// to its own entries in /proc.
 		init:   &program{root: root, source: binary, prefix: "init-", mode: 0o711, role: "the program that is PID 1 of containers"},
 		helper: &program{root: root, source: filepath.Join(filepath.Dir(binary), "ecs-helper"), prefix: "helper-", mode: 0o755, role: "the program that reads and writes files in containers"}}
 }
@@ -91,9 +91,9 @@ func (h *Dirs) OfflineFiles() (files []string, err error) {
 	return files, nil
 }
 
-// Dir holds the host paths of one container's directory and record file. The record's name contains the ID of the
-// attempt that the container runs. The directory is never renamed, so its name may contain an older ID. Both names end
-// in the same random number, which shows that they belong together.
+// Dir holds the host paths of one container's directory and record file. Both are named after an attempt ID, followed
+// by the same random number. The two IDs differ for a container that was started in advance: when it is given to an
+// attempt, its record is renamed, but its directory is not.
 type Dir struct{ Path, record string }
 
 // Plan holds the information that a Driver needs to build a container.
@@ -127,8 +127,8 @@ func (h *Dirs) Plan(t task.AttemptID, s task.Shape) (Plan, error) {
 	return Plan{t, s, Dir{path, path + recordEnd}, rand.Text()}, nil
 }
 
-// assign gives a pre-started (warm) container to attempt t, by renaming the container's record file after t. It also
-// removes the records of any earlier containers of that attempt.
+// assign gives a pre-started (warm) container to attempt t. It renames the container's record file so that the name
+// contains t's ID. It also removes the records of any earlier containers of that attempt.
 func (h *Dirs) assign(warm Dir, t task.AttemptID) (Dir, error) {
 	if err := h.forget(t); err != nil {
 		return Dir{}, fmt.Errorf("forget an earlier container: %w", err)
@@ -154,7 +154,8 @@ func (h Dir) history() savewriter.History { return savewriter.History(h.Path + h
 // state directory that belong to the same container.
 func RelatedPaths(name string) (found []string) {
 	root := filepath.Dir(name)
-	// ReadDir fails if the directory was removed or is on another machine. There are no related paths then.
+	// Ignore the error. The directory may have been removed, or the path may come from a Docker engine on another
+	// machine. In both cases there are no related paths here.
 	entries, _ := os.ReadDir(root)
 	for _, e := range entries {
 		if _, ok := AttemptIDOfDir(e.Name()); ok && suffixOf(e.Name()) == suffixOf(name) {
@@ -164,16 +165,16 @@ func RelatedPaths(name string) (found []string) {
 	return found
 }
 
-// DirPrefix returns the prefix that the names of an attempt's record file and directory begin with. A random number
-// follows the prefix, because an attempt can have several containers. The directory of a pre-started (warm) container
-// does not have this prefix, because the directory was named before the container had a task.
+// DirPrefix returns the name prefix of an attempt's record file and directory. A random number follows the prefix,
+// because an attempt can have several containers. The directory of a pre-started (warm) container has a different
+// prefix, because it was named before the container had a task.
 func DirPrefix(t task.AttemptID) string { return fmt.Sprintf("%s.%d.%d.", t.Task, t.Attempt, t.Epoch) }
 
 // AttemptIDOfDir returns the attempt ID in the name of a container's directory or record file. ok is false if the name
 // contains no attempt ID.
 func AttemptIDOfDir(name string) (t task.AttemptID, ok bool) {
-	// A name has the form TASK.ATTEMPT.EPOCH.RANDOM. The three numbers are cut off from the end, because the task ID
-	// may itself contain dots.
+	// A name has the form TASK.ATTEMPT.EPOCH.RANDOM. It is parsed from the right, because the task ID may itself
+	// contain dots.
 	var part [3]string
 	name = withoutEnd(name)
 	for i := range part {
@@ -264,7 +265,8 @@ func (h Dir) dropTar() error {
 	return nil
 }
 
-// Remove removes the container's record file, its directory and the indexes of its saves. It is idempotent.
+// Remove removes the container's record file, its directory, and the file lists that were kept from saving its files.
+// It is idempotent.
 func (h Dir) Remove() error {
 	return errors.Join(os.RemoveAll(h.record), os.RemoveAll(h.Path), os.RemoveAll(string(h.history())))
 }

@@ -29,26 +29,30 @@ type Record struct {
 	// CPU is the processor time that the container used before its program started.
 	CPU    time.Duration `json:"cpu,omitempty"`
 	GVisor bool          `json:"gvisor,omitempty"`
-	// The next three fields are set for a container that was started without Docker. Direct is the path of the
-	// container's own directory. Reference identifies the reference container, which is the Docker container whose
-	// configuration was copied. It holds the task part of that container's attempt ID. StopSignal is the stop signal
-	// that the image names.
+	// The next three fields are set for a container that the agent started without Docker. Such a container copies the
+	// configuration of a Docker container, which is called its reference container.
+	//
+	// Direct is the path of the container's own directory. Reference identifies the reference container: it is the Task
+	// field of that container's attempt ID. StopSignal is the stop signal that the image specifies.
 	Direct     string `json:"direct,omitempty"`
 	Reference  string `json:"template,omitempty"`
 	StopSignal string `json:"stop_signal,omitempty"`
 	Port       Port   `json:"port,omitzero"` // Port is set only if the container has a network.
-	// SharedReference is set instead of Reference if the container runs another image than its reference container. It
-	// is a separate field because earlier releases assume that both images are the same. Given Reference, they would
-	// save the container's files with the wrong image. Without Reference, their save fails instead.
+	// SharedReference replaces Reference if this container's image differs from the image of the Docker container whose
+	// configuration it copied. Earlier releases assume that the two images are the same. If they found Reference set,
+	// they would save this container's files on top of the wrong image. With Reference empty, they fail to save
+	// instead.
 	SharedReference string `json:"shared_template,omitempty"`
-	// StartWeight is the cgroup CPU weight that the container had before its program started. That weight results from
-	// the CPU reservation that StartMilliCPU returns.
+	// StartWeight is the cgroup CPU weight that the container had while it was starting. It can be higher than the
+	// program's own weight, so that the start is fast (see StartMilliCPU).
 	StartWeight int64 `json:"start_weight,omitempty"`
-	// LongPauses is true if the container may stay frozen for longer than its lease. That is safe if, after the thaw,
-	// the container's init reads the queued lease renewals before it checks the lease. The init of earlier releases
-	// checks first, and would end the program.
+	// LongPauses is true if the container may stay frozen for longer than its lease, the time for which it is permitted
+	// to run. This depends on the version of ecs-init. After a freeze, the current version reads the queued lease
+	// renewals first, and then checks the lease. Earlier versions check the lease first, find it expired, and end the
+	// program.
 	LongPauses bool `json:"long_pauses,omitempty"`
-	// Hosts is the state of the task's allowlist. It is nil until the allowlist has changed or has refused a host.
+	// Hosts is the state of the task's allowlist of network hosts. It is nil until the list has been changed, or a
+	// connection has been refused because of it.
 	Hosts *allowlist.State `json:"hosts,omitempty"`
 }
 
@@ -68,8 +72,9 @@ func (h *Dirs) owners(keep func(task.AttemptID) bool) (map[string]task.AttemptID
 	return found, err
 }
 
-// References returns the set of reference containers that are used by the attempts for which keep returns true. It
-// returns nil if the set may be incomplete, because a record is damaged or unreadable.
+// References returns the reference containers that are still in use. A reference container is a Docker container whose
+// configuration other containers have copied. Only the attempts for which keep returns true count as users. The result
+// is nil if a record is damaged or unreadable, because the set could then be incomplete.
 func (h *Dirs) References(keep func(task.AttemptID) bool) map[string]bool {
 	found := map[string]bool{}
 	if damaged, err := h.eachRecord(keep, func(_ task.AttemptID, r Record) { found[cmp.Or(r.Reference, r.SharedReference)] = true }); damaged || err != nil {
@@ -81,7 +86,7 @@ func (h *Dirs) References(keep func(task.AttemptID) bool) map[string]bool {
 // HasAttempts reports whether any attempt has a record. Warm containers that still wait for an attempt have records
 // too, but those don't count.
 func (h *Dirs) HasAttempts() (some bool) {
-	// The error is ignored here, because Reap reports it.
+	// Ignore the error. The runtime's Reap method reads the same directory and reports the error.
 	_, _ = h.eachRecord(func(t task.AttemptID) bool { some = some || !isWarmAttemptID(t); return false }, nil)
 	return some
 }
@@ -114,8 +119,8 @@ func (h *Dirs) eachRecord(keep func(task.AttemptID) bool, do func(task.AttemptID
 // errDamaged means that a record's content is invalid, so reading the record again would not help.
 var errDamaged = errors.New("the record is damaged")
 
-// checksumMember is the text with which the last JSON field of a record begins. That field holds the checksum of all
-// the text before it. Earlier releases ignore the field and do not write it.
+// checksumMember starts the last JSON field of a record. That field holds the checksum of all the text before it.
+// Earlier releases ignore the field and do not write it.
 const checksumMember = `,"crc32c":`
 
 // sealRecord takes a JSON object without its closing brace, and appends the checksum field and the brace.
@@ -139,7 +144,8 @@ func readRecord(path string) (r Record, err error) {
 
 // find returns the directory and the record of attempt t. The error is fs.ErrNotExist if t has no record.
 func (h *Dirs) find(t task.AttemptID) (Dir, Record, error) {
-	// The directory listing is cached. Listing the directory for each adoption would take quadratic time.
+	// The directory listing is cached. A restarted agent calls find for every container that it takes over, so listing
+	// the directory each time would take quadratic time.
 	h.listed.Lock()
 	defer h.listed.Unlock()
 	r, err := readRecord(h.listed.dirs[t].record)

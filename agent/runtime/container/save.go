@@ -140,9 +140,9 @@ func (s saver) WriteChanges(ctx context.Context, to io.Writer, q runtime.SaveReq
 	return s.save(ctx, to, q, s.freezer.during)
 }
 
-// save writes the files that the container has changed. Whenever the container has to stand still, save passes that
-// part of the work to the function frozen. The container may end after the last such call, and the files are still
-// sent.
+// save writes the files that the container has changed. Some steps need the container to be paused. save passes each
+// such step to the function frozen, which must run it while the container is paused. After the last such step, save can
+// finish even if the container ends.
 func (s saver) save(ctx context.Context, to io.Writer, q runtime.SaveRequest, frozen func(context.Context, func(context.Context) error) error) (c runtime.Changes, err error) {
 	files := savewriter.Container{History: s.dir.history(), Open: s.open, Running: s.whileRunning}
 	files.Frozen = func(ctx context.Context, do func(context.Context) error) error {
@@ -183,8 +183,8 @@ func (s saver) Suspend(ctx context.Context, to io.Writer, q runtime.SaveRequest,
 	return err
 }
 
-// open implements savewriter.Container.Open: it returns the container's files as they are mounted now. It caches
-// nothing between calls, because a program can move a mount point by renaming one of its parent directories.
+// open implements savewriter.Container.Open. It opens the container's file system and finds its current mounts. The
+// mounts are not cached, because a program can move a mount point by renaming one of its parent directories.
 func (s saver) open(ctx context.Context) (from savewriter.Source, err error) {
 	pids, err := cgroup.Pids(s.procs.cgroup)
 	if err != nil {
@@ -231,8 +231,8 @@ func (s saver) whileRunning(ctx context.Context, do func(context.Context) error)
 	switch {
 	case os.Geteuid() != 0:
 		return fmt.Errorf("%w: the agent of its node does not run as root: an operator has to start it as root", runtime.ErrCannotSave)
-	// An earlier release started gVisor containers with an empty /tmp (see initwire.GVisorWorkdir). gVisor may then
-	// keep the files of /tmp in its own memory, where a save can't read them.
+	// Refuse a gVisor container that an earlier release has started. Its /tmp was empty at the start, so gVisor may
+	// keep the files of /tmp in its own memory, where the agent can't read them (see initwire.GVisorWorkdir).
 	case s.procs.earlyInit && s.procs.inGVisor():
 		return fmt.Errorf("%w: an earlier release of ECS has started it in gVisor, which may hide the files in /tmp: use a new task", runtime.ErrCannotSave)
 	case s.procs.cgroup == "":

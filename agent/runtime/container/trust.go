@@ -23,15 +23,17 @@ const wgetSettings = "wgetrc"
 var bundleVariables = []string{"SSL_CERT_FILE", "CURL_CA_BUNDLE", "GIT_SSL_CAINFO", "REQUESTS_CA_BUNDLE", "PIP_CERT", "HTTPLIB2_CA_CERTS",
 	"NODE_EXTRA_CA_CERTS", "DENO_CERT", "AWS_CA_BUNDLE", "GRPC_DEFAULT_SSL_ROOTS_FILE_PATH", "CARGO_HTTP_CAINFO"}
 
-// withTrust returns env with variables that make programs trust the task's certificate authority. A variable in env may
-// already name a file of trusted authorities. Such a variable is changed to name a copy of the file, to which the
-// task's authority is added. The result own lists the files that have to be copied, for initwire.StartRequest.Bundles.
+// withTrust adds variables to env that make programs trust the task's certificate authority (CA).
+//
+// A variable in env may already point to the task's own file of trusted CAs. withTrust then points it to a copy of that
+// file, which will also contain the task's CA. The second result lists the files to copy. The caller passes it on in
+// initwire.StartRequest.Bundles.
 func withTrust(env []string) (_, own []string) {
 	var set []string
 	for _, name := range bundleVariables {
 		bundle := path.Join(initwire.Dir, initwire.Bundle)
-		// Node.js gets only the task's authority. It keeps its built-in root certificates anyway, and would parse the
-		// whole bundle at each start.
+		// For Node.js, use a file with only the task's CA instead of the full bundle. Node.js adds this file to its
+		// built-in root certificates, and would parse the full bundle at each start for no gain.
 		if name == "NODE_EXTRA_CA_CERTS" {
 			bundle = path.Join(initwire.Dir, initwire.Authority)
 		}
@@ -51,8 +53,9 @@ func withTrust(env []string) (_, own []string) {
 	return task.WithVariables(env, set), own
 }
 
-// giveTrust writes the certificate files and the wget settings that the variables from withTrust name. It writes them
-// to the directory that is mounted into the container at initwire.Dir, so they never become part of a saved image.
+// giveTrust writes the certificate files and the wget settings that make programs trust the task's certificate
+// authority (see withTrust). The files go into the directory that is mounted in the container at initwire.Dir, so they
+// never become part of a saved image.
 func (h Dir) giveTrust(p *allowlist.Proxy) error {
 	authority, roots, err := p.Trust()
 	if err != nil {

@@ -14,8 +14,9 @@ import (
 	"ecs/internal/task"
 )
 
-// attachment holds the machine's network settings at the time when a reference container was made. When these settings
-// change, a new reference container is made for later containers. The zero value means that there is no network.
+// attachment is a snapshot of the machine's network settings. It is taken when the agent makes a reference container,
+// the Docker container whose configuration later containers copy. If the settings change, the agent makes a new
+// reference container. The zero value means that there is no network.
 type attachment struct {
 	network     string // network is the name of the engine's network, and also of its bridge.
 	nameServers string // nameServers lists the name servers as lines of resolv.conf.
@@ -26,8 +27,8 @@ func attachmentOf(offer egress.Offer) attachment {
 	return attachment{offer.Name, nameServerLines(offer.NameServers), docker.ResolverSettings()}
 }
 
-// obstacle returns the reason why the agent can't connect containers to this network itself, so that the engine has to
-// start them. It returns "" if there is no such reason.
+// obstacle returns the reason why the agent can't connect containers to this network without Docker, or "" if it can.
+// If there is an obstacle, Docker has to start the containers.
 func (a attachment) obstacle() string {
 	if a.network == "" {
 		return ""
@@ -42,9 +43,9 @@ func (a attachment) obstacle() string {
 	return ""
 }
 
-// attachmentFor returns the network settings for a container with the settings s. If the container needs a network,
-// attachmentFor first checks the network and its firewall rules. The parameter network is nil if tasks can't have a
-// network. The error is an oci.Unsupported if the engine has to start the container.
+// attachmentFor returns the network settings for a container of shape s. If the container needs a network,
+// attachmentFor first checks the network and its firewall rules. network is nil if this node offers no network to
+// tasks. An oci.Unsupported error means that the agent can't start the container itself, and must leave that to Docker.
 func attachmentFor(ctx context.Context, network *egress.Network, s task.Shape) (attachment, error) {
 	if s.Network != task.NetworkEgress {
 		return attachment{}, nil
@@ -71,9 +72,12 @@ func nameServerLines(servers []netip.Addr) (lines string) {
 	return lines
 }
 
-// openBridge opens the network bridge for the containers that will be copied from the reference container t. It also
-// adjusts resolv.conf and the hosts file in t.Files, because those containers can't use the engine's name server and
-// have their own addresses. Every error except a full bridge is permanent, and is returned as an oci.Unsupported.
+// openBridge opens the network bridge for the containers that will copy the configuration of the Docker container t. It
+// also edits resolv.conf and the hosts file in t.Files, because the copies can't use Docker's name server, and each
+// gets its own IP address.
+//
+// If the bridge is full, the error is egress.ErrFull. All other errors are permanent, and are returned as an
+// oci.Unsupported.
 func openBridge(t *oci.Reference, to attachment) (*egress.Bridge, error) {
 	bridge, err := egress.OpenBridge(to.network)
 	if errors.Is(err, egress.ErrFull) {

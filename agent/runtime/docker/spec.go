@@ -20,8 +20,8 @@ import (
 	"ecs/internal/task"
 )
 
-// initEnv overrides the environment variables with which an image could affect the container's PID 1, which is a Go
-// program. A name without "=" removes the variable. GOMAXPROCS=1 makes Go create fewer threads from the start.
+// initEnv keeps an image's environment variables from affecting the container's PID 1, which is a Go program. Docker
+// removes each variable that is listed without "=". GOMAXPROCS=1 makes the Go runtime create fewer threads at startup.
 var initEnv = []string{"GODEBUG", "GOGC", "GOMAXPROCS=1", "GOMEMLIMIT", "GORACE", "GOTRACEBACK"}
 
 // containerConfig returns the engine's configuration for the container's PID 1. It has no settings of the task's
@@ -32,7 +32,9 @@ var initEnv = []string{"GODEBUG", "GOGC", "GOMAXPROCS=1", "GOMEMLIMIT", "GORACE"
 // dockerd process to register the namespace. That process takes 38 % of the CPU time of a short task.
 func containerConfig(p container.Plan, labels map[string]string) *engineapi.Config {
 	s := p.Shape
-	network := initwire.OfflineEnv // Docker removes a variable from the environment if its name is listed without "=".
+	// This variable tells PID 1 that the container has no network. If there is a network, the name is listed without
+	// "=", which makes Docker remove the variable in case the image sets it.
+	network := initwire.OfflineEnv
 	if s.Network != task.NetworkEgress {
 		network += "=1"
 	}
@@ -93,10 +95,10 @@ func hostConfig(p container.Plan, network string, offline []string, engine Facts
 	}
 }
 
-// chownInit makes the container's root user the owner of the executable of PID 1, because only the owner can read that
-// file.
+// chownInit makes the container's root user the owner of ecs-init, the executable of PID 1. Only the file's owner has
+// permission to read it.
 //
-// The owner matters if Docker uses user namespaces. If the namespace's root user can't read the executable, the kernel
+// This matters if Docker uses user namespaces. If the namespace's root user can't read the executable, the kernel
 // denies the process access to its own files in /proc (would_dump in fs/exec.c).
 func chownInit(dir container.Dir, engine system.Info) error {
 	// With Docker's option userns-remap, the engine's data directory has the name "UID.GID". These numbers are the
@@ -124,7 +126,7 @@ func readOnly(source, target string) mount.Mount {
 }
 
 const (
-	// initFiles is the lowest limit on open files with which PID 1 can work.
+	// initFiles is the minimum for the ulimit on open files (nofile). The container's PID 1 needs that many.
 	initFiles = 1024
 	// minShares and maxShares are the smallest and the largest CPU weight that the kernel accepts. maxShares
 	// corresponds to 256 cores.
@@ -159,9 +161,9 @@ func memoryLimit(want task.Resources) int64 { return cmp.Or(want.Memory, task.De
 // program that maps a file beyond that limit dies of SIGBUS without a message.
 func ShmSize(want task.Resources) int64 { return cmp.Or(want.Shm, memoryLimit(want)) }
 
-// storageOptions returns the options with which the engine sets a disk quota for the container, or nil if the engine
-// sets no quota. The agent still watches every program that has a disk limit, because the engine's quota does not cover
-// volumes.
+// storageOptions returns the options that make the engine set a disk quota for the container, or nil if the engine is
+// not to set one. Even with a quota, the agent measures the files of every task that has a disk limit, because the
+// quota does not cover volumes.
 func storageOptions(want task.Resources, engine Facts) map[string]string {
 	if !engine.SetsQuota(want) {
 		return nil
@@ -169,9 +171,9 @@ func storageOptions(want task.Resources, engine Facts) map[string]string {
 	return map[string]string{"size": strconv.FormatInt(want.Disk, 10)}
 }
 
-// ReferenceShape returns the settings for a reference container, which is the template for containers with the settings
-// s. The result has the default resources, because each container that is made from the template gets its own limits.
-// The result keeps only those ulimits that the engine sets for the whole container.
+// ReferenceShape returns the shape of the reference container for shape s. A reference container is a Docker container
+// whose configuration other containers copy. Its resource limits are the defaults, because each copy gets its own
+// limits. It keeps only the ulimits that the engine sets for the whole container, and not those that PID 1 sets later.
 func ReferenceShape(s task.Shape) task.Shape {
 	set := ulimits(s.Limits())
 	var kept []string
@@ -184,9 +186,10 @@ func ReferenceShape(s task.Shape) task.Shape {
 	return s
 }
 
-// ulimits returns the ulimits that the engine sets for the whole container. The container's PID 1 sets the program's
-// ulimits later, but it can't raise a hard limit above its own. So the engine has to set the ulimits whose default is
-// low. Core dumps are disabled unless the task asks for them.
+// ulimits returns the ulimits that the engine sets for the whole container. Most ulimits are left to the container's
+// PID 1, which sets them when it starts the program. But PID 1 can't raise a hard limit above its own. So the engine
+// has to set those that have a low default: core, memlock and nofile. Core dumps are disabled unless the task asks for
+// them.
 func ulimits(asked []task.Ulimit) []*units.Ulimit {
 	core := &units.Ulimit{Name: "core"}
 	set := []*units.Ulimit{core}

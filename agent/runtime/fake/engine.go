@@ -12,8 +12,8 @@
 //	sleep DURATION
 //	exit CODE
 //	signal NAME      ends by that signal
-//	trap DURATION    prints "ready", waits for its stop signal and prints "got SIGTERM"; after
-//	                 this step the signal has no effect
+//	trap DURATION    prints "ready", waits up to DURATION for the stop signal, and prints "got SIGTERM";
+//	                 the signal no longer ends the program after this step
 //	oom              is killed because it is out of memory
 //	cat              copies the standard input to the standard output
 //	size             writes the terminal's rows and columns to stdout
@@ -69,7 +69,7 @@ type name struct {
 	attempt int
 }
 
-// Run is one run of a program.
+// Run records one execution of a program in a fake container. History returns these records.
 type Run struct {
 	AttemptID task.AttemptID
 	Container int64 // Container is the serial number of the container.
@@ -120,9 +120,9 @@ func (e *Engine) For(node string) runtime.Runtime {
 	return view{e, node, e.mu.processes[node]}
 }
 
-// Orphan simulates the end of an agent's process. Calls from that process then hang until their context ends. The
-// agent's programs keep running, and their output is kept for the agent's next process. An empty node means
-// defaultNode.
+// Orphan simulates the death of the agent process on the given node. Any later call through that process's Runtime
+// hangs until its context ends. The node's containers keep running, and their output is kept for the restarted agent.
+// If node is "", defaultNode is used.
 func (e *Engine) Orphan(node string) {
 	e.mu.Lock()
 	defer e.mu.Unlock()
@@ -153,9 +153,8 @@ func (e *Engine) History() []Run {
 	return runs
 }
 
-// Crash simulates a crash of the machine: every program ends at once without a report,
-// and the engine comes back without containers. Calls of Wait block until their context
-// ends or their container is killed.
+// Crash simulates a crash of the machine. Every program ends at once, and the engine loses all its containers. No exit
+// is reported, so a call of Wait blocks until its context ends or its container is killed.
 func (e *Engine) Crash() {
 	e.mu.Lock()
 	defer e.mu.Unlock()
@@ -182,14 +181,15 @@ func (e *Engine) Slow(create, start time.Duration) {
 	e.mu.create, e.mu.start = create, start
 }
 
-// SlowCopy sets how long each Read takes on a reader that CopyOut has returned.
+// SlowCopy slows down copying files out of a container (CopyOut). Each Read of the copied data takes the given time.
 func (e *Engine) SlowCopy(piece time.Duration) {
 	e.mu.Lock()
 	defer e.mu.Unlock()
 	e.mu.copying = piece
 }
 
-// SlowKill delays every kill by a random duration between zero and most. The program keeps running during the delay.
+// SlowKill delays every kill by a random duration. The parameter most is the longest delay. The program keeps running
+// during the delay.
 func (e *Engine) SlowKill(most time.Duration, seed uint64) {
 	e.mu.Lock()
 	defer e.mu.Unlock()

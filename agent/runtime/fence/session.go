@@ -15,27 +15,28 @@ import (
 )
 
 const (
-	// redialFirst and redialLongest are the shortest and the longest pause between attempts to connect. The pauses are
-	// short, because a restarted server waits only for startGrace before it enforces its stored deadlines, which may be
-	// out of date.
+	// redialFirst and redialLongest are the shortest and the longest pause between attempts to connect. The client must
+	// reconnect quickly after a restart of the server. The server's stored deadlines may be out of date, and it waits
+	// only startGrace for new ones before it kills the containers whose deadlines have passed.
 	redialFirst   = 20 * time.Millisecond
 	redialLongest = 200 * time.Millisecond
 	// pingEvery is how often the client checks that the server responds.
 	pingEvery = time.Second
 	// silenceTimeout is how long the client waits for a response before it reconnects.
 	silenceTimeout = 3 * time.Second
-	// renewAhead decides whether a new deadline is urgent. If the last confirmed deadline is less than renewAhead away,
-	// the new deadline is sent at once. Otherwise it waits for the next request, because each additional message would
-	// wake the server's process.
+	// renewAhead decides when the client sends a container's new deadline. If the deadline that the server last
+	// confirmed is less than renewAhead away, the client sends the new one at once. Otherwise the client sends it along
+	// with the next request or ping, to avoid waking the server's process more often.
 	renewAhead = 3 * pingEvery
 )
 
 var errSilent = fmt.Errorf("it has not responded for %s", silenceTimeout)
 
-// Run keeps a connection to the fence process until ctx ends. On every new connection, it sends all entries again. A
-// request that is made before Run starts waits for the connection. A request that is made after Run has returned fails.
+// Run keeps a connection to the fence process, which kills containers at their deadlines, until ctx ends. After each
+// reconnect, Run sends the deadlines of all containers again. Requests made before Run starts wait for the connection.
+// Requests made after Run has returned fail.
 //
-// On a nil Client, Run only waits for ctx to end, because the agent would stop if Run returned earlier.
+// If c is nil, Run just waits for ctx to end. It must not return earlier, because that would stop the agent.
 func (c *Client) Run(ctx context.Context) error {
 	if c == nil {
 		<-ctx.Done()
@@ -143,7 +144,7 @@ func (c *Client) send(ctx context.Context, conn net.Conn, received <-chan struct
 	}
 }
 
-// dial connects to a socket whose path may have any length.
+// dial connects to the Unix socket at path. Unlike net.Dial, it accepts a path that is too long for a socket address.
 func dial(ctx context.Context, path string) (net.Conn, error) {
 	name, done, err := socketName(path)
 	if err != nil {

@@ -5,12 +5,13 @@ import (
 	"slices"
 )
 
-// delta holds the entries of a new layer, by path. The layer turns the files of an earlier save into the current files.
-// A directory in a delta is marked opaque only if it must hide what the older layers have in that directory.
+// delta holds the entries of a new image layer, by path. The layer contains the changes to a container's files since
+// they were last saved. A directory is marked opaque, which hides its content in older layers, only if that is
+// necessary.
 type delta map[string]record
 
-// between returns the changes that turn the files listed in old into the files listed in now. The argument from gives
-// access to the files listed in now.
+// between returns the changes from the listing old to the listing now. The parameter from is used to look up files in
+// the container.
 //
 // between assumes that a file of the image never reappears once the container has deleted or replaced it. Overlayfs
 // guarantees this.
@@ -77,7 +78,8 @@ func (d delta) addDeletions(old, now listing, from Source, replaced map[string]b
 		}
 		exists := false
 		if old.Borrows {
-			// The error is ignored: the lookup fails if the file was deleted, and exists then stays false.
+			// The old listing may include unchanged files of the image, so a path that is no longer listed may still
+			// exist. Look it up. An error is taken to mean that the file was deleted.
 			_ = finder.with(path, func(e *entry) error {
 				exists = e.isRegular() || e.isDir()
 				return nil
@@ -113,15 +115,17 @@ func (d delta) addLinksAndParents(now listing) {
 	}
 }
 
-// item is an entry of the layer that is being written. Two equal items produce the same bytes in the tar, so a copy can
-// be reused. The exception is an item whose Stamp is 0, because its file may have changed unnoticed.
+// item is an entry of the layer that is being written. Equal items produce the same bytes in the tar, so data that was
+// copied earlier for an equal item need not be read again. This does not hold if Stamp is 0, which means that the file
+// may have changed unnoticed.
 type item struct {
 	path   string
 	linkTo string // linkTo is the target if the item is written as a hard link, and "" otherwise.
 	record
 }
 
-// items returns the entries in the order of a tar, in which each directory is followed by its content.
+// items returns the entries in the order in which they are written to the tar: each directory is followed by its
+// content.
 func (d delta) items() []item {
 	items, first := make([]item, 0, len(d)), map[uint64]string{}
 	for _, path := range slices.SortedFunc(maps.Keys(d), comparePaths) {

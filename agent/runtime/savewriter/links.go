@@ -9,7 +9,7 @@ import (
 const (
 	// maxLinkMemory limits the memory for tracking hard links, in bytes. It is enough for about half a million files.
 	maxLinkMemory = 128 << 20
-	// mapEntry is roughly how many bytes a map entry needs in addition to its path.
+	// mapEntry is the approximate memory overhead of one entry in links.open, in bytes. It excludes the file's path.
 	mapEntry = 100
 )
 
@@ -49,10 +49,10 @@ func (l *links) note(e *entry) (first string, err error) {
 	return f.first, nil
 }
 
-// incomplete reports whether any file that was passed to note has further hard links that note has not seen.
+// incomplete reports whether some recorded file has hard links that have not been recorded yet.
 func (l *links) incomplete() bool { return len(l.open) > 0 }
 
-// lacksNames reports whether the entry is a file of which note has seen some hard links, but not all.
+// lacksNames reports whether e is a file with several hard links, of which only some have been recorded so far.
 func (l *links) lacksNames(e *entry) bool { return e.isRegular() && l.open[e.inode()].unseen > 0 }
 
 func (l *links) charge(bytes int) error {

@@ -22,12 +22,13 @@ const (
 	asyncLag = 10 * time.Second
 )
 
-// Writers describes the ways in which a container's processes can currently change files without changing their ctime.
+// Writers describes the writes in a container that may not update a file's ctime: writes through memory mappings, and
+// asynchronous I/O. These matter because changed files are detected by their ctime.
 type Writers struct {
 	// Mapped holds the inode numbers of the files that a process can write through a shared memory mapping. Linux
 	// updates ctime for the first write to a mapped page, but not again until the page has been flushed to the disk.
 	Mapped map[uint64]bool
-	// Unknown is true if the mappings could not be inspected, so that any file may be mapped.
+	// Unknown is true if the memory mappings could not be inspected. Every file must then be treated as mapped.
 	Unknown bool
 	// Lag is how long an asynchronous write may go on changing a file after it has set the file's ctime. Lag is 0 if no
 	// process uses asynchronous I/O.
@@ -47,7 +48,8 @@ func WritersAmong(ctx context.Context, pids []int) Writers {
 	for _, pid := range pids {
 		found, err := w.add(fmt.Sprint("/proc/", pid), &left)
 		if !found {
-			// The first thread of the process has ended, but its other threads may still run.
+			// No mappings are listed, so the process's main thread has exited. Its other threads may still run, so read
+			// the mappings from one of them.
 			threads, _ := os.ReadDir(fmt.Sprint("/proc/", pid, "/task"))
 			for ; len(threads) > 0 && !found && isHarmless(err); threads = threads[1:] {
 				found, err = w.add("/proc/"+threads[0].Name(), &left)
@@ -66,8 +68,8 @@ func isHarmless(err error) bool {
 }
 
 // add records the files that one thread can write through shared memory mappings. dir is the thread's directory in
-// /proc. left counts how many more shared mappings may be inspected. found is true if the thread has any mapping at
-// all.
+// /proc. *left is the number of shared mappings that may still be inspected, and add decrements it for each one. found
+// is true if the thread has any mapping, shared or not.
 func (w *Writers) add(dir string, left *int) (found bool, err error) {
 	f, err := os.Open(dir + "/maps")
 	if err != nil {
@@ -117,8 +119,9 @@ var memoryDevice = sync.OnceValue(func() string {
 	return fmt.Sprintf("%02x:%02x", unix.Major(s.Dev), unix.Minor(s.Dev))
 })
 
-// isSharedMemory reports whether a line of /proc/PID/maps describes anonymous shared memory. gVisor has thousands of
-// these mappings, and inspecting each one would keep the container paused for longer.
+// isSharedMemory reports whether a line of /proc/PID/maps describes anonymous shared memory, which belongs to no file.
+// The caller skips such mappings. gVisor has thousands of them, and inspecting each would keep the container paused for
+// longer.
 func isSharedMemory(line []byte) bool {
 	const device = 3
 	fields := bytes.Fields(line)

@@ -61,8 +61,8 @@ func ReadRecord(path string) (r Record, err error) {
 	return r, err
 }
 
-// ownDirs returns the names of the image's directories inside the Store. It leaves out the layers that are in Docker
-// Engine's directories, which have absolute paths.
+// ownDirs returns the names of the image's directories inside the Store. An image can also reuse layers that Docker has
+// unpacked in its own directories. Those layers have absolute paths, and are left out.
 func (i *Image) ownDirs() (names []string) {
 	for _, l := range i.Layers {
 		if !filepath.IsAbs(l.Dir) {
@@ -72,9 +72,9 @@ func (i *Image) ownDirs() (names []string) {
 	return append(names, i.Top)
 }
 
-// Lower returns the lower directories for the overlay of a container, the topmost first. A layer that occurs twice in
-// the image is listed only in its higher position, because Linux refuses a directory that is named twice. The container
-// sees the same files either way, because the higher occurrence hides the lower one.
+// Lower returns the lowerdir list for a container's overlayfs mount, with the top layer first. If a layer occurs twice
+// in the image, only its higher position is listed, because Linux refuses duplicate directories. The container sees the
+// same files either way, because the higher occurrence hides the lower one.
 func (i *Image) Lower() []string {
 	dirs := []string{i.Top}
 	for _, l := range slices.Backward(i.Layers) {
@@ -129,8 +129,8 @@ func (s *Store) Open(dir string, inherits bool) error {
 	s.resetLocked()
 	for _, e := range entries {
 		if err := s.loadLocked(e.Name()); err != nil {
-			// Everything loaded so far is discarded. If the record of an image were missing, its layers would look
-			// unused, and could be deleted while containers use them.
+			// Discard everything that was loaded so far. In a partly loaded Store, the layers of a missing image would
+			// look unused, and could be deleted while containers use them.
 			s.dir = ""
 			s.resetLocked()
 			return err
@@ -166,8 +166,8 @@ func (s *Store) loadLocked(entry string) (err error) {
 	case suffix == layerSuffix:
 		l := s.layerLocked(name)
 		err = readJSON(path, l)
-		// A layer that was written before the last reboot is used only if it was flushed to the disk, which clears
-		// Boot. A power cut may have destroyed any part of an unflushed layer.
+		// Use the layer only if it was flushed to the disk (Boot is empty), or if it was written since the last reboot.
+		// Otherwise a power cut may have destroyed any part of it.
 		if err == nil && (l.Boot == "" || l.Boot == s.boot) {
 			s.publishLocked(l)
 		}
@@ -180,7 +180,7 @@ func (s *Store) loadLocked(entry string) (err error) {
 		}
 	}
 	if isDamage(err) {
-		// A failed removal is harmless, because the agent will ignore the file after its next start too.
+		// A failed removal is harmless. The damaged file is just skipped again the next time the Store is opened.
 		_ = os.Remove(path)
 		return nil
 	}
@@ -247,8 +247,8 @@ func (s *Store) flush(ctx context.Context) {
 			l.Boot = ""
 			_ = l.save() // If this fails, the layer is downloaded again after the next reboot.
 		} else if exitErr, ok := errors.AsType[*exec.ExitError](err); ok && exitErr.Exited() {
-			// The flush failed, so the layer is taken out of use. Linux reports a lost write only once, so a second
-			// flush could succeed although the layer is damaged.
+			// The flush failed, so stop using the layer. Retrying would be unsafe: Linux reports a failed write only
+			// once, so a second flush could succeed although the layer is damaged.
 			s.retireLocked(l)
 		}
 	}
@@ -256,9 +256,9 @@ func (s *Store) flush(ctx context.Context) {
 
 // syncFileSystem flushes the file system that contains dir. It stops waiting for the flush when ctx ends.
 //
-// The flush runs in a child process, because no signal can interrupt the system call. In the agent's own process, the
-// call would delay the restart of a killed agent. The agent must be back before its leases (time-limited permissions to
-// run tasks) expire.
+// The flush runs in a child process, because no signal can interrupt the system call. If the agent made the call itself
+// and was killed, it could not exit and restart until the flush had finished. Its leases (time-limited permissions to
+// run tasks) could expire in the meantime.
 func syncFileSystem(ctx context.Context, dir string) error {
 	child := exec.Command("sync", "-f", dir)
 	stderr, err := child.StderrPipe()

@@ -1,9 +1,9 @@
-// Package authority makes the TLS certificates that an agent presents to a task's programs in place of a real server's.
-// The agent needs them to decrypt the task's HTTPS requests to certain hosts and add secret headers to those requests.
+// Package authority makes the TLS certificates with which an agent poses as a server to a task's programs. The agent
+// does this to decrypt the task's HTTPS requests to certain hosts and add secret headers to them.
 //
-// Each such task has its own certificate authority (CA), which only the task's container trusts. The agent computes the
-// CA from a key that the leader derives and sends. The CA therefore need not be stored, and is the same after a restart
-// of the agent or on another node.
+// Each such task has its own certificate authority (CA), which only the task's container trusts. The leader derives a
+// secret for the task and sends it to the agent, which computes the CA from it. The CA therefore need not be stored,
+// and is the same after a restart of the agent or on another node.
 package authority
 
 import (
@@ -22,8 +22,8 @@ import (
 )
 
 const (
-	// A host's certificate is valid from validFor before its creation until validFor after its creation. It is replaced
-	// once it is older than validFor/2.
+	// validFor is how long a host's certificate is valid after its creation. The start of its validity is backdated by
+	// the same duration. A certificate is replaced once it is older than validFor/2.
 	validFor = 7 * 24 * time.Hour
 	// keptHosts is how many host certificates are cached for one task.
 	keptHosts = 128
@@ -37,7 +37,8 @@ type Authority struct {
 }
 
 // New derives a certificate authority from a secret. Later releases must derive the same key, subject and key
-// identifier from the same secret, because containers that run through an upgrade already trust the old certificate.
+// identifier from the same secret. Containers keep running while the agent is upgraded, and they trust only the CA
+// certificate that the old agent gave them.
 func New(secret []byte) (a *Authority, err error) {
 	scalar := sha256.Sum256(secret)
 	// Clearing the top bit keeps the number below the order of the P-256 curve, as a private key must be.
