@@ -1,20 +1,19 @@
-// Package agent runs attempts on one node. An attempt is one try at running a task. The package connects its
-// subpackages with each other, takes the node into and out of the cluster, and supervises the attempts.
+// Package agent runs attempts on one node. An attempt is one try at running a task. The package wires its subpackages
+// together, joins and leaves the cluster, and supervises the attempts.
 //
 // An Agent keeps a session with the cluster's leader (package session), runs each attempt that the leader assigns
-// (package runner), and reports the results. An attempt never outlives its lease, which is the time that it may run
-// without contact with the leader (package lease).
+// (package runner), and reports the results. The agent and each attempt have a lease, which is how long they may go on
+// without contact with the leader (package lease). An attempt never outlives its lease.
 //
-// If an agent is killed, its programs keep running. They are recorded in a journal on disk. Unless the machine has
-// rebooted, the agent's next process takes over (adopts) all attempts whose lease has not ended.
+// Each attempt is recorded in a journal on disk before its program starts. If the agent is killed, the programs keep
+// running. Unless the machine has rebooted, the restarted agent takes over (adopts) all attempts whose lease has not
+// ended. An attempt's lease can be longer than the agent's, so an attempt can survive the end of the agent's lease.
 //
-// An attempt is written to the journal before its program starts. An agent that restarts before its own lease ends
-// therefore knows every running program. Such an agent resumes its session at once, and removes unknown containers in
-// the background.
+// The restarted agent also removes the containers that it has not taken over. When it does so depends on its own lease:
 //
-// If the agent's lease has ended or the journal is damaged, an unknown program might still run. The agent then ends the
-// unknown containers before it registers again. An attempt can have a longer lease than the agent. The agent keeps such
-// an attempt until the attempt's own lease ends.
+//   - If the lease is still valid and the journal is intact, the agent knows every running program. It resumes its
+//     session at once, and removes the other containers in the background.
+//   - Otherwise one of those containers might still run a program. The agent ends them before it registers again.
 package agent
 
 import (
@@ -111,8 +110,8 @@ type Config struct {
 	// journal to take over its containers. If JournalDir is empty, a restarted agent removes its containers instead.
 	JournalDir string
 	// FilesDir holds the input files that callers send for tasks, until the files are unpacked in the tasks'
-	// containers. It has to be on the same file system as the runtime's directory. The default is the system's
-	// directory for temporary files.
+	// containers. It must be on the same file system as the runtime's state directory, because the files are
+	// hard-linked into it. The default is the system's directory for temporary files.
 	FilesDir string
 	// BootID identifies the current boot of the machine. The default is the kernel's boot ID.
 	BootID string
@@ -122,9 +121,9 @@ type Config struct {
 	// Unfit is optional. It returns why the node cannot take tasks now, or "" if it can. It is called for every
 	// heartbeat and must not block.
 	Unfit func() string
-	// Preempted is optional. It returns the notice that the machine is being switched off, or nil if there is none. The
-	// notice can arrive after the signal that stops the agent. The agent therefore keeps calling Preempted while it
-	// leaves the cluster. After a late notice, the agent still moves its sandboxes and its output to other nodes.
+	// Preempted is optional. It returns a notice if the machine is about to be switched off, and otherwise nil. On such
+	// a notice, the agent moves its sandboxes and its tasks' output to other nodes. The notice can arrive after the
+	// signal that stops the agent, so the agent keeps calling Preempted while it leaves the cluster.
 	Preempted func() *Preempt
 	// NotReady is optional. It is called with the reason why the node cannot register yet, and with "" once the node
 	// can register. It must not block.
@@ -212,12 +211,12 @@ func New(cfg Config) *Agent {
 // Run takes part in the cluster until ctx ends, and then leaves cleanly.
 //
 // To leave, the agent stops accepting attempts, lets the running attempts continue for Config.Grace, and has its
-// sandboxes moved to other nodes. It ends the remaining attempts without a report, so that the leader places them
-// elsewhere. If a program has already ended but its files have not been collected, the agent reports the result without
-// the files. Finally the agent sends its results, gives up its lease and removes its containers.
+// sandboxes moved to other nodes. It ends the remaining attempts without reporting a result, so that the leader runs
+// them again elsewhere. If a program has already ended but its files have not been collected, the agent reports the
+// result without the files. Finally the agent sends its results, gives up its lease and removes its containers.
 //
-// If ctx was cancelled with ErrForGood or a Preempt as its cause, other agents fetch this node's output before the node
-// gives up its lease. Each step of leaving has a time limit.
+// If ctx was cancelled with the cause ErrForGood or a *Preempt, the node is not expected to come back. Other agents
+// then fetch its tasks' output before it gives up its lease. Each step of leaving has a time limit.
 //
 // Run returns ErrKilled if ctx was cancelled with that cause. Any other error lists what could not be ended or removed.
 func (a *Agent) Run(ctx context.Context) (err error) {
@@ -265,11 +264,11 @@ func (a *Agent) Run(ctx context.Context) (err error) {
 	return nil
 }
 
-// PrepareRestart prepares the agent for its process to exit while Run is still in progress. The agent's next process
-// then takes over all running attempts.
+// PrepareRestart is called before the agent's process exits for a restart, without stopping Run. The next process then
+// takes over all running attempts.
 //
-// After the call, the agent starts no further programs. PrepareRestart returns when no start is pending, or when ctx
-// ends. Until the process exits, the agent keeps its lease and continues all its other work.
+// PrepareRestart stops the agent from starting further programs. It returns when the starts in progress have finished,
+// or when ctx ends. Until the process exits, the agent keeps its lease and continues all its other work.
 func (a *Agent) PrepareRestart(ctx context.Context) { a.runners.StopStarting(ctx) }
 
 // died checks whether ctx was cancelled with ErrKilled. If so, died stops all writes to the journal and to the stored
@@ -283,9 +282,9 @@ func (a *Agent) died(ctx context.Context) error {
 	return ErrKilled
 }
 
-// prepare waits until the container engine works, and takes over the attempts of the agent's previous process. Attempts
-// that cannot be taken over are ended, because the Hello message to the leader must name every attempt that runs on the
-// node. prepare returns false if ctx ends first.
+// prepare waits until the container engine works, and takes over the attempts of the agent's previous process. It ends
+// the attempts that it cannot take over. The agent must list all running attempts when it connects to the leader, so
+// none may be left running untracked. prepare returns false if ctx ends first.
 func (a *Agent) prepare(ctx context.Context) bool {
 	pauses := wait.Backoff{First: 100 * time.Millisecond, Longest: 10 * time.Second}
 	for {
@@ -323,9 +322,9 @@ func (a *Agent) inspect(ctx context.Context) error {
 	}
 	a.health.SetEngine(engine)
 	if a.lease.Resumable() {
-		// The journal was complete, and the agent has taken over all attempts in it. No other container can therefore
-		// have a running attempt. The other containers are removed in the background, because on a busy machine the
-		// removal can take so long that the node would lose its registration.
+		// The agent has taken over every attempt in an intact journal, so no other container runs an attempt. The
+		// leftover containers can therefore be removed in the background. Waiting for that could take so long on a busy
+		// machine that the node's lease would expire.
 		wait.Notify(a.supervisor.leftovers)
 	} else if err := a.reap(ctx); err != nil {
 		return fmt.Errorf("remove containers of an earlier run: %w", err)

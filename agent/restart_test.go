@@ -97,7 +97,7 @@ func TestAgentKilledInAnyPhaseGivesOneResult(t *testing.T) {
 	for _, tc := range []struct {
 		phase string
 		at    time.Duration // at is the time from the task's assignment until the agent is killed.
-		again bool          // again means that the program has not started by the kill, so the test assigns it again.
+		again bool          // again means that the kill precedes the program's start, so the task is reassigned.
 		mute  bool          // mute means that the leader acknowledges no results before the kill.
 	}{
 		{phase: "pulling", at: pullFor / 2, again: true},
@@ -165,8 +165,8 @@ func TestNoByteIsLostOrDoubledOverRestarts(t *testing.T) {
 		t.Run(fmt.Sprint(max), func(t *testing.T) {
 			inRestarts(t, func(c *cluster, engine *fake.Engine) {
 				c.connected(5 * time.Second)
-				// The agent's clock starts at 0, and 0 also means "never heard from the leader". The sleep lets a later
-				// heartbeat be answered, so that the restarted agent can continue the task.
+				// The agent's fake clock starts at 0, but a last contact at time 0 means "never heard from the leader".
+				// Wait for a later heartbeat, or the restarted agent would not take over the task.
 				time.Sleep(2 * time.Second)
 				tok := c.assign("t1", task.Spec{Image: "i", Command: append(slices.Clone(script), "exit", "0"), MaxOutput: int64(max)})
 				for i := range 6 {
@@ -194,10 +194,9 @@ func TestNoByteIsLostOrDoubledOverRestarts(t *testing.T) {
 	}
 }
 
-// A restarted agent begins to take over the running attempts, and right after that deletes the unneeded output files.
-// The deletion must spare the files of attempts that have not reopened their output yet. The test uses many attempts to
-// make that race likely. Each attempt prints more than its container can send again, so a deleted file shows as lost
-// output.
+// A restarted agent deletes unneeded output files while it is still taking over the running attempts. It must not
+// delete the file of an attempt that is about to reopen it. The test uses many attempts to make that race likely. A
+// container buffers some output and can resend it, which would hide the loss. So each attempt prints more than that.
 func TestSweepAfterARestartSparesWhatIsAboutToBeTakenUp(t *testing.T) {
 	inRestarts(t, func(c *cluster, engine *fake.Engine) {
 		c.connected(5 * time.Second)
@@ -310,8 +309,8 @@ func TestContainerThatSaysItsLeaseIsOverIsAbandoned(t *testing.T) {
 		tok := c.assign("t1", command("sleep 1h"))
 		other := c.assign("t2", command("sleep 20s;exit 2"))
 		time.Sleep(time.Second)
-		// The fake engine now ignores the renewals of this container's lease (its permission to keep running). The
-		// container therefore ends itself, as it would if its clock differed from the agent's.
+		// The fake engine now drops the renewals of this container's lease (its permission to keep running). The
+		// container ends itself when the lease expires, although the agent believes that it is still valid.
 		engine.Forget(tok)
 		h := c.helloNumber(2, 15*time.Second)
 		if h.epoch != 0 || has(h.running, tok) || !has(h.running, other) {
@@ -389,8 +388,8 @@ func TestContainerThatVanishedMeanwhileIsInterrupted(t *testing.T) {
 func TestOutputIsSecuredBeforeItsContainerIsEnded(t *testing.T) {
 	inRestarts(t, func(c *cluster, engine *fake.Engine) {
 		c.connected(5 * time.Second)
-		// The agent's clock starts at 0, and 0 also means "never heard from the leader". The sleep lets a later
-		// heartbeat be answered, so that the restarted agent can continue the task.
+		// The agent's fake clock starts at 0, but a last contact at time 0 means "never heard from the leader". Wait
+		// for a later heartbeat, or the restarted agent would not take over the task.
 		time.Sleep(2 * time.Second)
 		tok := c.assign("t1", command("echo out;sleep 1h"))
 		time.Sleep(runningAfter / 2)

@@ -27,15 +27,15 @@ const (
 	dropRetryPause = 10 * time.Second
 )
 
-// Cache is the image cache. The Manager calls one of its methods at a time.
+// Cache is the node's image cache. The Manager never calls its methods concurrently.
 type Cache interface {
 	// DropPartial frees the layers that failed downloads have left.
 	DropPartial(ctx context.Context) error
 	// RemoveUnused removes one image that no task uses. It returns false if it could remove none.
 	RemoveUnused(ctx context.Context) (removed bool)
-	// RemoveIdle removes one image that no task has used for a minute, and reports whether it has removed one. lack is
-	// the amount of space that should be freed. RemoveIdle removes nothing if all such images together would free only
-	// a small part of that amount.
+	// RemoveIdle removes one image that no task has used for a minute, and reports whether it did. lack is how much
+	// space the caller wants to free. If removing all such images would free only a small part of lack, RemoveIdle
+	// removes nothing.
 	RemoveIdle(ctx context.Context, lack Amount) (removed bool)
 }
 
@@ -62,8 +62,8 @@ type cleaner struct {
 	noIdleAt   time.Time
 }
 
-// state returns what the image cache can free. lastRemoval is when a container was last removed. That time matters
-// because the container's image may have been unused since then.
+// state reports what the image cache may be able to free. lastRemoval is when a container was last removed. Removing a
+// container can leave its image unused, so a search for unused images is then worth repeating at once.
 func (c *cleaner) state(s Sample, lastRemoval time.Time) CacheState {
 	now, timeout := time.Now(), cleanupTimeout
 	if s.below(levelCritical) {
@@ -110,7 +110,7 @@ func (c *cleaner) dropPartial(ctx context.Context) bool {
 			c.log.Warn("the engine has not freed the layers of failed downloads", "err", err)
 			return false
 		}
-		_ = wait.Sleep(ctx, dropPause) // The next try notices the end of ctx.
+		_ = wait.Sleep(ctx, dropPause) // If ctx ends during the sleep, the check above returns after the next try.
 	}
 }
 

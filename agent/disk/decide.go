@@ -10,12 +10,13 @@ import (
 )
 
 const (
-	// releaseTimeout is how long Decide waits for a cancelled download or copy to delete what it has written.
+	// releaseTimeout is how long a cancelled image download or sandbox copy gets to delete its files. After that time,
+	// Decide stops counting on that space.
 	releaseTimeout = 15 * time.Second
-	// removalTimeout is how long the files of an ended task are expected to stay on the disk.
+	// removalTimeout is how long after a task's end Decide assumes that the task's files are still being deleted.
 	removalTimeout = 30 * time.Second
-	// recoveryTimeout is how long the disk must have the minimum free space (levelShort) before a shortage ends. The
-	// shortage ends at once if the free space reaches the higher levelRecovered.
+	// recoveryTimeout decides when a shortage of disk space is over. The free space must either stay at or above the
+	// minimum (levelShort) for this long, or reach a higher level (levelRecovered) at any time.
 	recoveryTimeout = time.Minute
 )
 
@@ -25,8 +26,8 @@ const (
 // The caller carries out the actions and calls Decide again with a new sample. Decide frees little at a time, because
 // only the next sample shows how much a removal has freed.
 func Decide(s State) []Action {
-	// Space is first freed in ways that harm no running task: by cancelling copies and downloads, and by cleaning the
-	// image cache.
+	// First try the ways to free space that harm no running task: cancel image downloads, cancel the temporary copies
+	// that are made to save sandboxes, and clean the image cache.
 	actions := slices.Concat(s.revocations(), s.cleanup())
 	freeing := s.isFreeing(actions)
 
@@ -44,7 +45,8 @@ func Decide(s State) []Action {
 	if reason := s.whyUnhealthy(len(forWriter) > 0); reason != "" {
 		actions = append(actions, Action{Step: StopTakingTasks, Reason: reason})
 	}
-	// Measuring the tasks' files takes time, so it begins while unused images are still being removed.
+	// To choose a task to block or end, Decide needs the size of each task's files. Measuring them is slow, so it
+	// starts early, even while space is still being freed in other ways.
 	if len(s.Tasks) > 0 && (s.isShort() || len(unmet) > 0) {
 		actions = append(actions, Action{Step: CountFiles})
 	}
@@ -54,8 +56,8 @@ func Decide(s State) []Action {
 	return actions
 }
 
-// neededForTasks returns the free space that the node needs to take tasks. The amount is higher during a shortage, so
-// that the node's health does not change back and forth.
+// neededForTasks returns how much disk space must be free for the node to accept tasks. The amount is higher once the
+// disk has run short, so that the node does not flip between healthy and unhealthy.
 func (s *State) neededForTasks() Amount {
 	if s.WasShort && s.Now.Sub(s.BelowShortAt) < recoveryTimeout {
 		return s.at(levelRecovered)
@@ -65,8 +67,9 @@ func (s *State) neededForTasks() Amount {
 
 func (s *State) isShort() bool { return !s.has(s.neededForTasks()) }
 
-// revocations returns actions that cancel image downloads and temporary copies of sandboxes before they use up the
-// space that tasks need. Input files are never cancelled, because their writer asks for space before each piece.
+// revocations returns actions that cancel disk writes before they use up the space that tasks need. It cancels image
+// downloads, and the temporary copies that are made to save sandboxes. The transfer of a task's input files need not be
+// cancelled, because it reserves space before it writes each piece.
 func (s *State) revocations() (actions []Action) {
 	for i, c := range s.Reservations {
 		switch {
@@ -87,8 +90,8 @@ func (s *State) cleanup() []Action {
 	switch {
 	case s.Cache.Running != 0:
 		return nil
-	// Partial layers are deleted only while no download runs. The container engine cannot tell the layers of a failed
-	// download from those of a running one.
+	// The container engine cannot tell the leftover layers of a failed download from the layers of a running one. So
+	// leftover layers are deleted only while no download runs.
 	case wantsSpace && s.Cache.Partial && s.runningDownloads() == 0:
 		return []Action{{Step: DropPartial}}
 	case wantsSpace && s.copyIsGoing():
@@ -124,8 +127,8 @@ func (s *State) runningDownloads() (n int) {
 	return n
 }
 
-// copyIsGoing reports whether the temporary copy of a sandbox's files will soon free its space. That is the case if the
-// copy is about to be cancelled, or has been cancelled and is being deleted.
+// copyIsGoing reports whether space will soon be freed by deleting a temporary copy that was made to save a sandbox.
+// That is the case if such a copy is about to be cancelled, or was cancelled a moment ago.
 func (s *State) copyIsGoing() bool {
 	return slices.ContainsFunc(s.Reservations, func(c Claim) bool {
 		if c.Kind != Copy || !c.granted() {
@@ -151,8 +154,8 @@ func (s *State) isFreeing(actions []Action) bool {
 	return len(actions) > 0
 }
 
-// whyUnhealthy returns why the node must take no new tasks, or "" if it may take them. asking is true if the current
-// decision blocks or ends a task to free space.
+// whyUnhealthy returns the reason why the node must accept no new tasks, or "" if it may accept them. The caller sets
+// asking if it has just decided to free space by blocking a task's writes or by ending a task.
 func (s *State) whyUnhealthy(asking bool) string {
 	needed := s.neededForTasks()
 	lack := s.lack(needed)
@@ -169,8 +172,9 @@ func (s *State) whyUnhealthy(asking bool) string {
 	return ""
 }
 
-// taskIsGivingWay reports whether a task that was blocked or ended to free space is still on the disk. That is either a
-// sandbox that is still blocked, or an ended task whose container is being removed.
+// taskIsGivingWay reports whether the node is still waiting for a task to free disk space. That is the case while a
+// sandbox is blocked from writing. It is also the case while a task that was ended to free space is having its
+// container removed.
 func (s *State) taskIsGivingWay() bool {
 	return slices.ContainsFunc(s.Tasks, func(t Task) bool {
 		return t.asked() && (!t.ended() || s.isBeingRemoved(&t))

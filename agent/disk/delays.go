@@ -4,11 +4,13 @@ import (
 	"time"
 )
 
-// delayMemory is how long an owner's total in State.Delays is remembered after the total last increased.
+// delayMemory is how long the Manager remembers that an owner has made other owners wait (see State.Delays). The
+// owner's total is dropped once it has not grown for this long.
 const delayMemory = 10 * time.Minute
 
-// delays adds up how long each owner's sandboxes have made other owners wait. The node takes no tasks while a sandbox
-// is blocked from writing to free disk space. The totals become State.Delays.
+// delays adds up how long each owner has made other owners wait. When the disk runs short, the Manager may block a
+// sandbox's writes. The node accepts no new tasks while that block lasts, which delays the other owners. The totals
+// become State.Delays.
 type delays struct {
 	total     map[string]time.Duration // total maps each owner to the delay that the owner has caused.
 	lastAdded map[string]time.Time     // lastAdded maps each owner to the time when the total last increased.
@@ -19,8 +21,8 @@ func newDelays() delays {
 	return delays{total: map[string]time.Duration{}, lastAdded: map[string]time.Time{}}
 }
 
-// update adds the time since its last call to the total of each owner who has a blocked sandbox. The time counts only
-// if another owner has tasks on the node or waits for the node.
+// update adds the time since the previous call to the total of each owner whose sandbox is blocked from writing. It
+// does so only if another owner is affected, by having tasks on the node or tasks queued for it.
 func (d *delays) update(s *State) {
 	elapsed := s.Now.Sub(d.updatedAt)
 	d.updatedAt = s.Now

@@ -14,8 +14,9 @@ import (
 	"ecs/internal/task"
 )
 
-// permissionKey identifies a caller and an image reference. A caller is an owner together with a set of registry
-// credentials. Two owners therefore never share a permission, and neither do requests with and without a password.
+// permissionKey is the key under which a registry's permission to use an image is cached. Its field caller is a hash of
+// the task's owner and the registry credentials. So two owners never share a permission, and a request without a
+// password can't use a permission that was granted with one.
 type permissionKey struct {
 	ref    string // ref is the full image reference, including the registry's host.
 	caller string
@@ -31,7 +32,8 @@ type permission struct {
 
 func (p permission) fresh(now time.Time) bool { return now.Before(p.until) }
 
-// callers derives a caller's name from its owner and credentials. The name does not reveal the credentials.
+// callers hashes a request's owner and registry credentials into one string, for use in a permissionKey. The hash uses
+// a random key, so it does not reveal the credentials.
 type callers struct{ key []byte }
 
 func newCallers() callers {
@@ -96,9 +98,9 @@ func (i *Images) check(ctx context.Context, ref reference, key permissionKey, au
 	return p, nil
 }
 
-// lastAnswer is called when a registry can't be reached. It returns the registry's last permission if that permission
-// is younger than Stale and the image is on the node. Otherwise it returns unreachable, which is the error of the
-// failed request.
+// lastAnswer falls back on a cached permission when the registry can't be reached. It returns that permission if the
+// registry granted it less than Stale ago and the image is already on the node. Otherwise it returns the failed
+// request's error, which the caller passes in as unreachable.
 func (i *Images) lastAnswer(ctx context.Context, ref reference, key permissionKey, unreachable error) (permission, error) {
 	now := time.Now()
 	p, ok := i.allowed.Peek(key)

@@ -10,10 +10,14 @@ import (
 	"ecs/agent/runtime"
 )
 
-// Saver wraps files, which saves the files of a container as an image. id is the id of the image from which the
-// container was started. The wrapper remembers that image's layers for the owner, so that the saved image can later run
-// here without downloading those layers. The wrapper also keeps a damaged layer from being saved under the digest of
-// the intact layer. If i is nil, Saver returns files unchanged.
+// Saver adds two things to files, a runtime.Saver that saves a container as a new image. id identifies the image from
+// which the container was started (the base image).
+//
+//   - It records that the owner has used the base image's layers. The new image can then run on this node without
+//     downloading those layers.
+//   - It prevents a layer that is damaged on disk from being saved under its original digest.
+//
+// If i is nil, Saver returns files unchanged.
 func (i *Images) Saver(files runtime.Saver, owner, id string) runtime.Saver {
 	if i == nil {
 		return files

@@ -16,11 +16,11 @@ type unpackedImages struct {
 	store     *unpackstore.Store
 	cfg       Config
 	collector *collector
-	// gone is called after each removal of an image. name is repository@digest for an image from a registry, and the
-	// image's key for an image from the cluster's own store.
+	// gone is called after an image has been removed from the node. For an image from a registry, name is
+	// repository@digest. For an image that the cluster stores itself, name is the key under which it is stored.
 	gone func(name string)
-	// obsolete holds the ids of the images that the cluster no longer has. Removing such an image keeps those of its
-	// layers that the cluster still has, because a newer version of the image may need them.
+	// obsolete holds the ids of the images that were deleted from the cluster's object store. When the node removes
+	// such an image, it keeps any layers that are still in that store. A newer version of the image may need them.
 	obsolete sync.Map
 }
 
@@ -65,8 +65,8 @@ func (u *unpackedImages) has(matches func(unpackstore.Image) bool) bool {
 	return slices.ContainsFunc(u.store.List(), func(item unpackstore.Item) bool { return !item.Useless && matches(item.Image) })
 }
 
-// refs returns the references of the usable images and layers on the node. Images.Present reports these references, so
-// that tasks are placed on nodes that already have their image.
+// refs lists identifiers for the usable images and layers on the node. The agent reports them to the leader (see
+// Images.Present), so that tasks can be placed on nodes that already have their image.
 func (u *unpackedImages) refs() (all []string) {
 	for _, item := range u.store.List() {
 		if _, obsolete := u.obsolete.Load(item.ID); !item.Useless && !obsolete {

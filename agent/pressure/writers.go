@@ -26,8 +26,9 @@ const (
 	signalTimeout = 5 * time.Second
 )
 
-// KillWriters implements disk.Sandbox. It kills the task's processes that have written much to the disk. If all is set,
-// or if the task runs in gVisor, it kills every process except PID 1.
+// KillWriters implements disk.Sandbox. It kills those of the task's processes that have written the most to the disk.
+// If all is set, it kills every process except PID 1. It does the same for a task in gVisor, because the host can't see
+// that task's individual processes.
 func (t *Task) KillWriters(ctx context.Context, why string, all bool) {
 	t.announce("disk", why)
 	if t.inGVisor() {
@@ -40,8 +41,8 @@ func (t *Task) KillWriters(ctx context.Context, why string, all bool) {
 	}
 	_, victims := t.processes()
 	if !all {
-		// When a child process ends, the kernel adds the child's written bytes to the parent's write_bytes. A shell
-		// that runs many short writing commands in a loop is therefore killed too.
+		// Kill only the heavy writers. The kernel adds an exited child's write_bytes to those of its parent. So a shell
+		// that writes through many short commands counts as a heavy writer too.
 		written, least := map[int]int64{}, int64(leastWritten)
 		for _, p := range victims {
 			// The read fails if the process has ended. Such a process counts as having written nothing.
@@ -54,7 +55,8 @@ func (t *Task) KillWriters(ctx context.Context, why string, all bool) {
 	t.kill(victims)
 }
 
-// WasTold implements disk.Sandbox. It reports whether the task's owner has ever been told that a resource is short.
+// WasTold implements disk.Sandbox. It reports whether the agent has ever notified the task's owner that a shortage,
+// such as of disk space or memory, affects this task.
 func (t *Task) WasTold() bool { return t.container.WasTold() }
 
 // BlockWrites implements disk.Sandbox. It keeps the task's files from growing, or lets them grow again. To do so, it

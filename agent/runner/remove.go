@@ -13,15 +13,16 @@ import (
 const (
 	// maxPostponed is how many containers may wait for their removal at the same time.
 	maxPostponed = 128
-	// postponeFor is how long one container may wait for its removal. The time is shorter than a lease, after which a
-	// separate watchdog process (the fence) would have to kill the container.
+	// postponeFor is the longest time that a container's removal is postponed. It is shorter than the container's lease
+	// (the time that it may run without renewal). If the lease ran out first, the watchdog process ecs-fence would have
+	// to kill the container.
 	postponeFor = 5 * time.Second
-	// The containers that wait for removal may together have used at most 1/postponedPart of the node's memory. The
-	// limit is needed because their memory is no longer reserved, while their files in /dev/shm and on the disk stay
-	// until the removal.
+	// postponedPart limits postponed removals by memory. The peak memory use of the waiting containers may add up to at
+	// most 1/postponedPart of the node's memory. The node already offers their memory to new tasks, although their
+	// files in /dev/shm and on the disk still exist.
 	postponedPart = 16
-	// burstGap is how long a removal waits for further tasks once no task is starting. A short gap is normal, because
-	// the leader sends the next tasks only after it has received the results of the previous ones.
+	// burstGap is how long no task may be starting before a burst of starts counts as over. Short gaps occur within a
+	// burst, because the leader sends more tasks only after it has received the results of the previous ones.
 	burstGap = 100 * time.Millisecond
 )
 
@@ -70,13 +71,14 @@ type burst struct {
 	starting  int
 	calm      chan struct{} // calm is closed when the count in starting drops to 0.
 	postponed int
-	// memory is the remaining allowance in bytes for postponed removals. Each waiting container takes as much of it as
-	// the container has used.
+	// memory is the remaining memory budget, in bytes, for containers whose removal is postponed. A container's peak
+	// memory use is subtracted from it while that container waits.
 	memory int64
 }
 
-// enter counts an attempt as starting. The caller calls leave once the attempt's program has ended or has run for a
-// while. Calling leave more than once is harmless.
+// enter records that an attempt is starting, which postpones the removal of containers. The attempt calls leave when it
+// no longer counts as starting, for example when its program has ended or has run for a while. Calling leave more than
+// once is harmless.
 func (b *burst) enter() (leave func()) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -103,9 +105,9 @@ func (b *burst) current() <-chan struct{} {
 	return b.calm
 }
 
-// await delays the removal of a container while attempts are starting, but at most for postponeFor. memory is how many
-// bytes the container has used. await returns at once when diskNeeded is closed, because the files of many ended tasks
-// can fill the disk.
+// await delays the removal of a container while other attempts are starting, for at most postponeFor. memory is the
+// container's peak memory use in bytes. diskNeeded is closed when the disk is getting full. await then returns at once,
+// so that the removal frees the container's files.
 func (b *burst) await(ctx context.Context, memory int64, diskNeeded <-chan struct{}) {
 	if !b.count(1, memory) {
 		return
@@ -124,8 +126,8 @@ func (b *burst) await(ctx context.Context, memory int64, diskNeeded <-chan struc
 	}
 }
 
-// count adds containers and their memory to the totals of postponed removals. If that would exceed a limit, it changes
-// nothing and returns false.
+// count adds to the number of postponed removals, and takes memory bytes from their memory budget. Negative arguments
+// undo that. If a limit would be exceeded, count changes nothing and returns false.
 func (b *burst) count(containers int, memory int64) bool {
 	b.mu.Lock()
 	defer b.mu.Unlock()

@@ -11,14 +11,14 @@ import (
 	"ecs/internal/task"
 )
 
-// filesPatience is how long an upload waits for an object store that accepts no data. This long wait applies only if
-// the files are too large to be stored on the node instead. The files stay in the container during the wait.
+// filesPatience is how long an upload keeps waiting while the object store accepts no data. This long timeout applies
+// only if the files are too large for the fallback, which is to keep them on the node. The files stay in the container
+// during the wait.
 const filesPatience = 10 * time.Minute
 
-// crowdedTurns limits how many uploads with more than task.MaxOutputsEntries files run at the same time. It is the size
-// of a shares.Pool, which always keeps a part free for other owners. With a size of 4, one owner can run two such
-// uploads, and all owners together can run three. The limit is needed because the names of a million files take 40 MB
-// of memory.
+// crowdedTurns limits how many uploads with more than task.MaxOutputsEntries files run at the same time. Such uploads
+// need much memory: the names of a million files take 40 MB. The value is the size of a shares.Pool, which always holds
+// some capacity back for other owners. So a size of 4 allows two such uploads for one owner, and three in total.
 const crowdedTurns = 4
 
 // Files is the request to upload the files of a container whose program has ended.
@@ -28,16 +28,16 @@ type Files struct {
 	Bytes int64 // Bytes is the maximum size of the tar.
 	// Silence is how long reading the container's files may produce no data before the upload is cancelled.
 	Silence time.Duration
-	// Room is how many bytes the node could store on its own disk if the upload fails. A larger tar would be lost, so
-	// its upload waits much longer (filesPatience) for a failing object store.
+	// Room is how many bytes the node could keep on its own disk as a fallback if the upload fails. A tar larger than
+	// Room has no fallback, so its upload waits much longer (filesPatience) for the object store to recover.
 	Room int64
 }
 
 // Files uploads a container's files as one tar. The error is objectstore.ErrStalled, ErrUnusable, or an error of
 // collect.Outputs.
 //
-// After an error, final is true if a retry is pointless. That is the case if the object store is unusable, or if this
-// upload already had the long timeout filesPatience.
+// After an error, final is true if the caller should not retry. That is the case if the object store is unusable. It is
+// also the case if the tar is larger than f.Room, because such an upload already uses a long timeout (filesPatience).
 func (a *Attempt) Files(ctx context.Context, f Files) (stored task.Outputs, final bool, err error) {
 	if a.broken != nil {
 		return task.Outputs{}, true, a.broken
@@ -46,8 +46,8 @@ func (a *Attempt) Files(ctx context.Context, f Files) (stored task.Outputs, fina
 	defer turn.leave()
 	stored, final, err = a.tryFiles(ctx, f, turn)
 	if errors.Is(err, errCrowded) {
-		// Too many uploads with very many files are running. This upload waits for permission and then starts over. It
-		// does not wait midway, because it would then hold one of the node's few upload buffers.
+		// This upload has a huge number of files, and only a few such uploads may run at once. It waits for its turn
+		// and then starts over. Pausing in the middle instead would tie up one of the node's few upload buffers.
 		if err = turn.await(ctx); err == nil {
 			stored, final, err = a.tryFiles(ctx, f, turn)
 		}
@@ -60,8 +60,8 @@ func (a *Attempt) Files(ctx context.Context, f Files) (stored task.Outputs, fina
 
 func (a *Attempt) tryFiles(ctx context.Context, f Files, turn *turn) (stored task.Outputs, final bool, err error) {
 	name := objectstore.NewName(task.StreamOutputs)
-	// The Writer gets ctx, and not the context named collecting below. That context ends when reading the files times
-	// out, but collect.Outputs may still have to write the end of the tar then.
+	// The Writer uses ctx instead of the collecting context below, which is cancelled when reading the files times out.
+	// collect.Outputs may still need to write the end of the tar after that timeout.
 	to := &sink{turn: turn, to: a.uploader.Writer(ctx, a.owner, a.folder, name, 0), room: f.Room, silence: f.Silence}
 	defer to.to.Discard()
 	collecting, cancel := context.WithCancelCause(ctx)
@@ -89,8 +89,8 @@ type turn struct {
 	taken bool
 }
 
-// Crowded is called when an upload turns out to have very many files. It takes the permission for such an upload, or
-// returns errCrowded if other uploads hold all permissions. It implements collect.CrowdSink.
+// Crowded implements collect.CrowdSink. It is called when an upload turns out to have a huge number of files. Only a
+// few such uploads may run at once, so Crowded takes one of their slots, or returns errCrowded if none is available.
 func (p *turn) Crowded() error {
 	if p.taken = p.taken || p.among.Take(p.owner, 1); !p.taken {
 		return errCrowded
@@ -123,8 +123,8 @@ type sink struct {
 	silent *time.Timer
 }
 
-// Reserve accepts n more bytes for the tar. Once the tar is too large to be stored on the node instead, Reserve makes
-// the upload wait longer for a failing object store. It implements collect.Sink.
+// Reserve implements collect.Sink, and always accepts the n bytes. Once the tar has outgrown s.room, it can no longer
+// be kept on the node if the upload fails. Reserve then raises the upload's timeout to filesPatience.
 func (s *sink) Reserve(n int64) bool {
 	if s.room -= n; s.room < 0 {
 		s.to.Patience = filesPatience

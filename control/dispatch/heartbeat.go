@@ -70,8 +70,8 @@ func (s *session) addSession() {
 	}
 	s.lastHeartbeat = s.cfg.Now()
 	s.lead.mu.sessions[s.node] = s
-	// Open replaces the record of the node's images. It is called under the lock, so that if two sessions of a node
-	// start together, the session that stays also owns that record.
+	// Open discards the node's previous list of images and begins a new one. It must be called under the lock. If two
+	// sessions of a node start at once, the new list then belongs to the session that survives.
 	s.images = s.lead.images.Open(s.node)
 	s.lead.notifyLocked()
 }
@@ -97,8 +97,8 @@ func (s *session) heartbeatAnswered() {
 	s.lastHeartbeat = now
 }
 
-// maxWarm limits how many kinds of warm containers the leader records for one agent. A warm container is created in
-// advance, and its kind (shape) is a hash of the settings that it was created with.
+// maxWarm limits how many shapes of warm containers the leader records for one agent. A warm container is one that the
+// agent starts before a task needs it. Its shape is a hash of its settings.
 const maxWarm = 256
 
 func (s *session) setWarm(list []*ecsv1.Parked) {
@@ -114,8 +114,8 @@ func (s *session) setWarm(list []*ecsv1.Parked) {
 	}
 }
 
-// takeWarmLocked subtracts one from the agent's count of warm (pre-created) containers whose settings have the hash
-// shape. The leader thus need not wait for the agent to report that a task has used the container.
+// takeWarmLocked records that a task will use one of the agent's warm (pre-started) containers. shape is the hash of
+// the container's settings. The leader lowers its count right away, instead of waiting for the agent's next report.
 func (s *session) takeWarmLocked(shape uint64) {
 	if s.warm[shape] == 0 {
 		return
@@ -132,8 +132,8 @@ func (s *session) draining() bool {
 	return n != nil && n.Drain
 }
 
-// endSession ends the session of a node that was declared lost. It also wakes the goroutines that wait for a change in
-// Hints, the information about agents that placement uses.
+// endSession ends the session of a node that was declared lost. It also signals that Hints (the agent information used
+// to place tasks) has changed.
 func (t *leadership) endSession(node task.NodeID) {
 	t.mu.Lock()
 	defer t.mu.Unlock()

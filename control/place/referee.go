@@ -16,20 +16,20 @@ const (
 	// maxPassedOn limits how often a task that has failed to start may be tried again without using up one of its
 	// retries. The limit applies to the task's whole life.
 	maxPassedOn = 2 * (usualTries + panelSize)
-	// maxPulling limits the total time of a task's image pulls that have timed out. Once at least two such pulls have
-	// reached this limit together, no further node is tried. The image is then probably too large.
+	// maxPulling limits how much time a task may lose to image pulls that time out. If at least two pulls have timed
+	// out, and their attempts took maxPulling in total, no further node is tried. The image is probably too large.
 	maxPulling = 10 * time.Minute
-	// sharedWithin decides whether the same failure on two nodes has a common cause, such as a registry that is down.
-	// The cause counts as common unless the other node's failure came more than sharedWithin before the failed attempt
-	// was placed.
+	// sharedWithin helps to decide whether a node is to blame for a failed start. The node is not blamed if another
+	// node had the same failure at about the same time, because that points to a common cause such as a registry
+	// outage. "About the same time" is any time from sharedWithin before the failed attempt was placed.
 	sharedWithin = 10 * time.Second
-	// These limits apply to a batch in which no item has started yet. When either limit is reached, items that fail to
-	// start are no longer tried on other nodes. hopelessItems counts the items that have failed on every node they
-	// tried. hopelessNodes counts the nodes on which items have failed. Those nodes must also be more than three
-	// quarters of the nodes that could run the batch.
+	// A batch in which no item has ever started is probably misconfigured. Its failed items are no longer tried on
+	// other nodes once one of these conditions holds:
+	//   - hopelessItems items have failed on every node that they tried.
+	//   - Items have failed on hopelessNodes nodes, and on more than three quarters of the nodes that could run them.
 	hopelessItems, hopelessNodes = 8, 20
-	// These constants limit the memory of a Referee. They are the most failed starts, the most batches, and the most
-	// failure reasons per batch that it remembers.
+	// To bound its memory use, a Referee remembers at most this many failed starts, batches, and failure reasons per
+	// batch.
 	rememberedFailures, rememberedBatches, rememberedReasons = 1 << 15, 1 << 10, 32
 )
 
@@ -45,8 +45,8 @@ type Referee struct {
 	batches  *simplelru.LRU[task.ID, *batchRecord]
 }
 
-// failureKey identifies a failed start by its node, its kind of task and its outcome. If node is empty, the key stands
-// for a task that failed on every node that it tried.
+// failureKey identifies a kind of failed start: the node, the group of tasks affected (such as one owner's tasks with
+// one image), and the outcome. An empty node means that a task has failed in this way on every node that it tried.
 type failureKey struct {
 	node    task.NodeID
 	work    task.Work
@@ -76,7 +76,7 @@ type batchRecord struct {
 	reasons map[string]task.Outcome
 }
 
-// NewReferee returns a Referee that remembers nothing.
+// NewReferee returns a Referee with no failures recorded yet.
 func NewReferee() *Referee {
 	// NewLRU fails only for a size below 1.
 	failures, _ := simplelru.NewLRU[failureKey, *failure](rememberedFailures, nil)
@@ -84,8 +84,9 @@ func NewReferee() *Referee {
 	return &Referee{failures: failures, batches: batches}
 }
 
-// Complete adds the leader's decisions to an agent's report, and returns the report. The report is a state.Progress or
-// a state.Finish.
+// Complete fills in the leader's decisions in an agent's report (a state.Progress or state.Finish), and returns the
+// report. After a failed start, it sets whether another node should try. After a successful start, it lists the earlier
+// attempts whose nodes are to blame for failing.
 func (f *Referee) Complete(sn *state.Snapshot, report state.Command, now time.Time) state.Command {
 	starting := func(id task.AttemptID) *task.Task {
 		if t := sn.UnfinishedTask(id.Task); t != nil && t.State == task.Assigned && t.IsLive(id.Attempt) && sn.LogVersion() >= state.LogVersionPassOn {
@@ -143,8 +144,9 @@ func worthPassingOn(sn *state.Snapshot, d detour, r *task.Result) bool {
 	}
 	repeated := slices.ContainsFunc(d.failed[:len(d.failed)-1], func(a task.Attempt) bool { return a.Node == last.Node && a.Outcome == last.Outcome })
 	mistake, retried := d.mistake(sn) != nil, !t.RunsOnce() && t.Spec.InfrastructureRetries > 0
-	// The caller sends the task's input files once the attempt has its image, which ImageDigest shows. A further
-	// attempt would need the files again, but a caller who expects no retry sends them only once.
+	// tookFiles is true if the client may already have sent the task's input files to the failed attempt. It sends them
+	// once the attempt has its image, and ImageDigest is set from then on. A new attempt would need the files again,
+	// but a client that expects no retry sends them only once.
 	tookFiles := t.Spec.AwaitFiles && t.Batch == "" && t.StoredFiles == nil && r.ImageDigest != ""
 	if len(d.failed) >= usualTries+panelSize || free >= maxPassedOn || mistake && repeated || tookFiles && (mistake || !retried) {
 		return false
@@ -156,9 +158,9 @@ func worthPassingOn(sn *state.Snapshot, d detour, r *task.Result) bool {
 	if _, took := d.timeOf(task.Interrupted); mistake {
 		return best == untried || best == interruptedOnce && took < slowStart
 	}
-	// Trying an untried node costs no retry. After an interruption, a task that has retries must use one of them
-	// to try the same node again. Tasks with Spec.Exec are exempt, because a client's exec call may be waiting for the
-	// task to start.
+	// Returning true gives the task another attempt without using up a retry. That is always allowed if a node remains
+	// that the task has not tried. Otherwise, after an interrupted start, a task with retries has to use one. Tasks
+	// with Spec.Exec need not, because a client's exec call may be waiting for the task to start.
 	return best == untried || best != ruledOut && (r.Outcome != task.Interrupted || !retried || t.Spec.Exec)
 }
 
@@ -172,9 +174,10 @@ func (d detour) timeOf(o task.Outcome) (n int, took time.Duration) {
 	return n, took
 }
 
-// StartedOffline records that a node could not reach the registry, but has started an attempt from a cached image. Such
-// a start must not count against other nodes that could not reach the registry. The caller must call StartedOffline
-// before it passes the agent's report of the start to Complete.
+// StartedOffline records that a node could not reach the registry, but has started an attempt from a cached image.
+// Normally a successful start puts the blame on the nodes that failed before. This one does not show that the registry
+// works, so nodes that failed to reach it are not blamed. Call StartedOffline before passing the report of the start to
+// Complete.
 func (f *Referee) StartedOffline(sn *state.Snapshot, id task.AttemptID, now time.Time) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -196,8 +199,9 @@ func (f *Referee) started(t *task.Task) (disproved []int32) {
 	live := t.Live()
 	if b, ok := f.batches.Peek(t.Batch); ok {
 		b.started = true
-		// All items of a batch use the same image. This start shows that the image works, so the failures that concern
-		// the image are forgotten. StartFailed entries are kept, because the items can run different programs.
+		// All items of a batch use the same image, and this start shows that the image works. So forget the batch's
+		// failures, except those with outcome StartFailed. Those may still apply, because items can run different
+		// programs.
 		maps.DeleteFunc(b.reasons, func(_ string, o task.Outcome) bool { return o != task.StartFailed })
 	}
 	if f.failures.Len() > 0 {
@@ -246,8 +250,9 @@ func (b *batchRecord) hopeless(sn *state.Snapshot, d detour, r *task.Result) boo
 	case b.started:
 		return false
 	case b.givenUp >= hopelessItems:
-		// The item is given up only if its outcome matches that of an earlier item. A different outcome may come from a
-		// broken node. If the item ended with that outcome, the caller would not see the real mistake in the batch.
+		// Many items have failed, so the batch itself is probably wrong. Still try another node if this item has failed
+		// with a new outcome, which may come from a broken node. Reporting that outcome would hide the batch's real
+		// mistake from the user.
 		return slices.Contains(slices.Collect(maps.Values(b.reasons)), r.Outcome)
 	}
 	if b.nodes[d.task.Live().Node] = true; len(b.nodes) < hopelessNodes {
@@ -262,7 +267,8 @@ func (b *batchRecord) hopeless(sn *state.Snapshot, d detour, r *task.Result) boo
 	return 4*len(b.nodes) > 3*all
 }
 
-// giveUp records the failures of an item that several attempts could not start. It skips the failures that seem to be
+// giveUp is called when a batch item has failed to start several times and gets no further attempt. It records the
+// failure reasons, so that other items with the same failure can be given up sooner. It skips failures that seem to be
 // the fault of a single node. b may be nil.
 func (b *batchRecord) giveUp(d detour) {
 	if b == nil {

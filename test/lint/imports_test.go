@@ -122,8 +122,8 @@ func TestImportsPointInward(t *testing.T) {
 	for _, small := range []string{"ecs/cmd/ecs-init", "ecs/cmd/ecs-helper"} {
 		never(small, "regexp", "golang.org/x/text")
 	}
-	// ecs-fence kills containers whose lease has ended, even when everything else has failed. It should therefore
-	// contain little code that can fail.
+	// ecs-fence is the last resort for killing containers whose lease has ended, and must work when everything else has
+	// failed. It avoids large dependencies, so that it has little code that can fail.
 	never("ecs/cmd/ecs-fence", "google.golang.org", "github.com/prometheus", "github.com/armon", "ecs/proto/ecs")
 	siblings := []string{"ecs/control/dispatch", "ecs/control/place", "ecs/control/replica"}
 	for _, from := range siblings {
@@ -159,9 +159,9 @@ func TestEachLibraryHasOneImporter(t *testing.T) {
 		"github.com/hashicorp/raft-wal":       {"ecs/control/replica/storage", "ecs/test/bench/load"},
 		"github.com/hashicorp/raft-autopilot": {"ecs/control/replica"},
 		"github.com/hashicorp/memberlist":     {"ecs/internal/gossip", "ecs/internal/gossip/gossiptest"},
-		// Several packages need the Docker client. egress creates the Docker network for tasks. direct passes the
-		// client to the packages docker and egress. devcluster removes what a cluster has created in Docker, and
-		// test/images builds images.
+		// These packages need the Docker client. Package egress creates the Docker network for tasks. Package direct
+		// passes the client on to packages docker and egress. Package devcluster removes what a cluster has created in
+		// Docker, and test/images builds images.
 		"github.com/docker/docker/client": {"ecs/cmd/ecsctl/images/loopback", "ecs/agent/runtime/docker", "ecs/agent/runtime/egress", "ecs/agent/runtime/direct",
 			"ecs/cmd/ecs-agent", "ecs/ops/devcluster", "ecs/ops/check/doctor", "ecs/test/"},
 	}

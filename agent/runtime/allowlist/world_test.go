@@ -232,7 +232,8 @@ func (b *box) wantRefused(want ...string) {
 	}
 }
 
-// end is the program's or the host's end of a TCP connection. Its methods send text and check what arrives.
+// end is one side of a TCP connection: either the task's side or the remote host's. Its methods send text and check
+// what arrives.
 type end struct {
 	*net.TCPConn
 	t testing.TB

@@ -44,8 +44,8 @@ type Sink interface {
 	Reserve(n int64) bool
 }
 
-// CrowdSink is a Sink that is told when a tar gets a very large number of entries. Each entry takes memory, so the sink
-// can use this to limit how many such tars are built at the same time.
+// CrowdSink is a Sink that wants to be told when the tar grows to a very large number of entries. Building such a tar
+// takes much memory, so the sink may limit how many of them are built at the same time.
 type CrowdSink interface {
 	Sink
 	// Crowded is called once, when the number of entries exceeds task.MaxOutputsEntries. If Crowded returns an error,
@@ -64,13 +64,14 @@ func OutputLimits() Limits {
 	return Limits{Bytes: task.MaxOutputsBytes, Entries: task.MaxOutputsEntries}
 }
 
-// maxSkip is the size of the largest file that the collector reads past when the file does not fit into the tar. After
-// a larger file, the collector gives up on the remaining files under the same output path. Reaching them would mean
-// reading the whole large file, including the holes of a sparse file.
+// maxSkip limits how much data is read only to be thrown away. The container's files arrive as one stream, so skipping
+// a file that does not fit means reading all of it, even the holes of a sparse file. If that file is larger than
+// maxSkip, the collector instead drops the remaining files under the same output path.
 const maxSkip = 16 << 30
 
-// ErrTimeout is the cause with which a caller cancels the context of Outputs when the time for collecting is over. If
-// Outputs is reading past a file that did not fit at that moment, it still succeeds with the files collected so far.
+// ErrTimeout means that the time for collecting files is over. The caller of Outputs cancels the context with this
+// cause. Outputs then normally fails. But if it was only skipping a file too large for the tar, it succeeds with the
+// files collected so far.
 var ErrTimeout = errors.New("the engine did not provide them in time")
 
 // ErrSpoolFull means that the sink has run out of space before the tar has reached its size limit. The spool is the
@@ -162,8 +163,9 @@ func (c *collector) add(ctx context.Context, p string) error {
 // errLink means that a requested output path is a symbolic link, which has to be resolved first.
 var errLink = errors.New("the path is a symbolic link")
 
-// addFrom reads the file or directory tree at the path real in the container, and writes it to the tar under the name
-// p. If the tar has already exceeded its limit of entries, addFrom only checks whether the path exists.
+// addFrom copies a file or directory tree from the container to the tar. The parameter real is its path in the
+// container, and p is the path that it gets in the tar. If the tar has already exceeded its limit of entries, addFrom
+// only checks that the source exists.
 func (c *collector) addFrom(ctx context.Context, real, p string) error {
 	content, err := c.from.CopyOut(ctx, real)
 	if err != nil {
@@ -243,9 +245,9 @@ func rewrite(h *tar.Header, real, p string) *tar.Header {
 	return plain
 }
 
-// rename converts an entry's name in the container's tar into its name in the output tar. For example, if real is
-// "/data/v2" and p is "/out", then "v2/a.txt" becomes "out/a.txt". rename returns false if the first element of name is
-// not the last element of real.
+// rename converts an entry's name in the container's tar into its name in the output tar. real is the path that was
+// read from the container, and p is the path that the task asked for. For example, if real is "/data/v2" and p is
+// "/out", then "v2/a.txt" becomes "out/a.txt". rename returns false for a name outside "v2".
 func rename(name, real, p string) (string, bool) {
 	name = path.Clean(name)
 	rest, ok := strings.CutPrefix(name, path.Base(real))
@@ -295,7 +297,8 @@ func (c *collector) entry(h *tar.Header, content io.Reader) error {
 	// h.Size is also checked on its own, because the sum above overflows if the size is huge.
 	if h.Size > c.limits.Bytes || whole > c.limits.Bytes-c.reserved {
 		if h.Typeflag == tar.TypeDir {
-			// A directory is not listed as left out. The files in it won't fit either, and they will be listed.
+			// The result lists only files as left out. If not even this directory's header fits, the files in it won't
+			// fit either, and each of them is recorded when it is reached.
 			c.done.Truncated = true
 			return nil
 		}

@@ -64,13 +64,14 @@ func readLink(ctx context.Context, from Source, p string) (string, error) {
 	return h.Linkname, nil
 }
 
-// retarget returns the target that a symbolic link gets in the tar. The tar stores the files from the directory real
-// under the name p, so a target that contains the old name would no longer work. retarget changes such a target to use
-// p. Any other target stays as it is.
+// retarget returns the target to store in the tar for a symbolic link. The files at the container path real are stored
+// under the path p, so a link that names the old path would break. For example, if real is "/data/v2" and p is "/out",
+// the target "/data/v2/a" becomes "/out/a". Other targets are returned unchanged.
 func retarget(link *tar.Header, real, p string) string {
 	target := link.Linkname
-	// up is the sequence of "../" that leads from the link's directory to the parent directory of real. If the files
-	// are being renamed, a relative target that begins with up is made absolute, so that it can be compared with real.
+	// A relative target can name the old directory too. If real is "/data/v2", the link "v2/a" may point to "../v2/b".
+	// up is the "../" prefix that climbs out of that directory. Such a target is made absolute ("/data/v2/b"), so that
+	// the code below rewrites it.
 	up := strings.Repeat("../", strings.Count(path.Clean(link.Name), "/"))
 	rest, ok := strings.CutPrefix(target, up)
 	if ok && real != p && rest == path.Clean(rest) {

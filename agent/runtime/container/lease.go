@@ -19,13 +19,13 @@ const (
 	// fenceTimeout is how long the agent waits for a response from the fence, the separate process that kills
 	// containers at their deadline.
 	fenceTimeout = 5 * time.Second
-	// fenceLag and fencedFor decide whether a pre-started container may start its program without waiting for the fence
-	// to confirm the latest deadline. The last confirmed deadline must be at most fenceLag earlier than the latest
-	// deadline. It must also be at least fencedFor in the future. Some lag is normal, because the deadline of a
-	// pre-started container is renewed only every 3 s.
+	// A pre-started container must have a deadline registered with the fence (the watchdog process) before it starts
+	// its program. To save time, it does not wait for the fence to confirm its latest deadline if the last confirmed
+	// one is good enough. That deadline must be at most fenceLag before the latest one, and at least fencedFor from
+	// now. Some lag is normal, because a pre-started container's deadline is renewed only every 3 s.
 	//
-	// If the wait is skipped, the fence gets the latest deadline within a second. Should the agent die in that second,
-	// the earlier deadline stays in force. The restarted agent then has less time to take the container over.
+	// Without the wait, the fence still gets the latest deadline within a second. If the agent dies in that second, the
+	// older deadline applies, and the restarted agent has less time to take the container over.
 	fenceLag  = 5 * time.Second
 	fencedFor = 3 * time.Second
 )

@@ -40,7 +40,8 @@ type Config struct {
 	Image  func(ctx context.Context, id string) (ImageConfig, error)
 	Dirs   *Dirs
 	Starts *StartQueue
-	// Fence is the separate process that kills containers whose lease has ended. It is nil if the node has none.
+	// Fence is the client for ecs-fence, a watchdog process that kills containers whose lease has ended. It is nil if
+	// the node does not run that process.
 	Fence Fence
 	// Hosts enforces the allowlists of tasks. It is nil if tasks can't have an allowlist of hosts.
 	Hosts *allowlist.Service
@@ -63,8 +64,8 @@ type Manager struct {
 // NewManager makes a Manager without any I/O.
 func NewManager(cfg Config) *Manager { return &Manager{cfg: cfg} }
 
-// fullID matches a complete image id. The engine also accepts any unique prefix, even a
-// single digit, which could select another task's image.
+// fullID matches a complete image id. Only complete ids are allowed, because the engine would also accept any unique
+// prefix. Even a single digit could then select another task's image.
 var fullID = regexp.MustCompile(`^sha256:[0-9a-f]{64}$`)
 
 // Create makes a container for an attempt, without starting it. It implements runtime.Runtime.Create.
@@ -133,8 +134,8 @@ func (m *Manager) Adopt(ctx context.Context, a runtime.Adoption) (runtime.Contai
 	if err == nil {
 		if err = c.resumeAdopted(ctx, initwire.Position{Stdout: a.Stdout, Stderr: a.Stderr}); err != nil {
 			c.life.End(err)
-			// The Manager may forget the warm container, because Reap can still read the container's attempt from the
-			// record on disk.
+			// The takeover has failed. If this container was started in advance (warm), the Manager forgets which
+			// attempt it was given to. Reap can still find that out from the container's record on disk.
 			c.warm.disown()
 		}
 	}
@@ -177,7 +178,7 @@ func (m *Manager) find(ctx context.Context, a runtime.Adoption) (*container, err
 	c.assign(runtime.StartRequest{AttemptID: a.AttemptID, Owner: a.Owner, Spec: a.Spec, Output: a.Output, Deadline: a.Deadline}, nil)
 	c.hosts.restore(rec.Hosts)
 	c.stopSignal = stopSignal(a.Spec, backend.Record().StopSignal)
-	// A warm container is built before its attempt is known, so the Manager has to be told which attempt it now runs.
+	// A warm container is started in advance, under a placeholder attempt ID. Record which real attempt it now runs.
 	if isWarmAttemptID(builtAs) {
 		c.warm = &warmState{attemptID: builtAs, owners: &m.owners}
 		m.owners.bind(builtAs, a.AttemptID)
@@ -187,12 +188,12 @@ func (m *Manager) find(ctx context.Context, a runtime.Adoption) (*container, err
 	return c, nil
 }
 
-// removeUnrecorded removes every container that might run attempt t, whose record is missing or damaged. It removes the
-// containers that were built for t. It also removes the warm containers of an earlier agent process that appear in no
-// record, because any of them might have been given to t.
+// removeUnrecorded is called when the on-disk record of attempt t is missing or damaged. It removes every container
+// that might be running t. Those are the containers that were built for t, and possibly warm containers (started in
+// advance) of an earlier agent process. A warm container is removed if no record says which attempt it runs.
 //
-// The removal can't wait for the next Reap, because the task's next attempt may start as soon as the agent reports that
-// t has ended.
+// The removal can't wait for the periodic cleanup (Reap). The task's next attempt may start as soon as the agent
+// reports that t has ended, and the two must not run at the same time.
 func (m *Manager) removeUnrecorded(ctx context.Context, t task.AttemptID) error {
 	found, _, err := m.cfg.Driver.List(ctx)
 	if err == nil {
@@ -201,14 +202,15 @@ func (m *Manager) removeUnrecorded(ctx context.Context, t task.AttemptID) error 
 	return err
 }
 
-// Name returns the name of an attempt's container. The name is deterministic, so that a container can be found even if
-// its creation was never confirmed.
+// Name returns the name of an attempt's container. The name is deterministic, so that the container can be found even
+// if the response to the create call was lost.
 //
-// With task.NetworkEgress, the name contains a hash instead of the task ID. The reason is that the engine's DNS server
-// lets every container look up its neighbours' names by their addresses (moby, libnetwork, Network.ResolveIP).
+// If the task has a network (task.NetworkEgress), the name contains a hash instead of the task ID. This hides the ID
+// from other tasks. Docker's DNS server tells any container the names of the other containers on its network (see
+// Network.ResolveIP in Docker's libnetwork).
 func Name(t task.AttemptID, on task.Network) string {
 	name := fmt.Sprintf("%s-%d", t.Task, t.Attempt)
-	// Attempt 0 marks a reference container or a warm container, whose name contains no real task ID to hide.
+	// Containers that are created without a task have attempt number 0 and a made-up task ID, which needs no hiding.
 	if on == task.NetworkEgress && t.Attempt != 0 {
 		sum := sha256.Sum256([]byte(name))
 		name = hex.EncodeToString(sum[:16])

@@ -72,16 +72,16 @@ func (d *driver) Build(ctx context.Context, p container.Plan) (container.Backend
 			return b, err
 		}
 	}
-	// The engine does not have the images that the agent has unpacked itself, so it can't run them. This error makes
-	// the caller request the image again, and this time the engine provides it.
+	// Docker has to start this container, but it can't run an image that the agent has unpacked itself. Reporting the
+	// image as missing makes the caller fetch it again, this time into Docker.
 	if d.unpacked.store.Has(p.Shape.Image) {
 		return nil, imageGone(runtime.ErrNoImage)
 	}
 	return d.fallback.Build(ctx, p)
 }
 
-// build makes a container that will be started directly. It needs the engine only if the matching reference container
-// does not exist yet.
+// build makes a container that will be started without Docker. Its configuration is copied from an idle Docker
+// container with the same settings, the reference container. build calls Docker only if it has to create that one.
 func (d *driver) build(ctx context.Context, p container.Plan, engine system.Info) (container.Backend, error) {
 	dir := filepath.Join(docker.DataDir(engine), d.dirName)
 	d.used.Store(&dir)
@@ -99,8 +99,9 @@ func (d *driver) build(ctx context.Context, p container.Plan, engine system.Info
 		return nil, err
 	}
 	if own != nil {
-		// An image that the agent has unpacked may use layers of a base image that Docker already has. A running
-		// reference container of that base image keeps Docker from removing those layers.
+		// An image that the agent has unpacked may share layers with a base image in Docker. So the idle Docker
+		// container acquired below (the reference container) runs that base image, which keeps Docker from deleting the
+		// layers.
 		shape.Image = own.Base
 	}
 	from, err := d.references.acquire(ctx, shape, id)
@@ -149,7 +150,8 @@ func (d *driver) List(ctx context.Context) (containers, references []container.S
 	dir := filepath.Join(docker.DataDir(engine.Info), d.dirName)
 	ids, err := oci.List(dir)
 	if errors.Is(err, unix.EACCES) {
-		// Only root starts containers directly, so an agent that may not read the directory has none.
+		// Starting containers without Docker requires root. An agent that is denied access to the directory is not
+		// root, so it has no such containers.
 		return containers, references, nil
 	}
 	var direct []container.Summary
@@ -227,9 +229,10 @@ func (b *backend) Launch(ctx context.Context) (mayRun bool, err error) {
 	ctx, cancel := context.WithTimeout(ctx, launchTimeout)
 	defer cancel()
 	defer func() {
-		// A start may fail because the reference container's files or bridge are broken, so the reference container is
-		// replaced. A recently made one is kept, because the task itself may be the cause. Otherwise each failure of
-		// such a task would make other tasks wait for a new reference container.
+		// The container uses the files and the network bridge of an idle Docker container, b.reference. A failed start
+		// may mean that those are broken, so b.reference is replaced. But the task itself may be at fault, so a
+		// recently created b.reference is kept. Otherwise a task that keeps failing would make other tasks wait for a
+		// replacement each time.
 		if err != nil && ctx.Err() == nil && time.Since(b.reference.made) > referenceDoubted {
 			b.driver.references.retire(b.reference)
 		}
@@ -238,8 +241,9 @@ func (b *backend) Launch(ctx context.Context) (mayRun bool, err error) {
 		return true, err
 	}
 	port, err := connect(b.Container, b.reference.bridge)
-	// The scheduler counts one bridge port per task. The bridge can still be full for a while, because unused reference
-	// containers and the containers of ended tasks hold ports too. So the loop frees ports and retries.
+	// The scheduler places no more tasks here than the network bridge has ports. The bridge can still be full for a
+	// while, because the containers of ended tasks and unused reference (template) containers hold ports too. The loop
+	// removes those reference containers and retries.
 	for end := time.Now().Add(portWithin); errors.Is(err, egress.ErrFull) && time.Now().Before(end) && wait.Sleep(ctx, portPause) == nil; {
 		b.driver.references.drop(ctx, func(t *reference) bool { return t.attached.network != "" })
 		port, err = connect(b.Container, b.reference.bridge)
@@ -260,9 +264,9 @@ func (b *backend) State(ctx context.Context) (container.State, error) {
 	return container.State{ExitCode: code, OOMKilled: oomKills > 0}, err
 }
 
-// KilledFromOutside returns SIGKILL if that signal has ended the container's init, and otherwise 0. Only SIGKILL must
-// have come from outside, because the kernel lets no process in the container send it to init. Any other signal may
-// have come from inside, so it counts as an ordinary end of the program.
+// KilledFromOutside returns SIGKILL if the container's init was killed by that signal, and otherwise 0. The kernel does
+// not let processes in a container send SIGKILL to their init, so that signal always comes from outside. Other signals
+// could have come from inside, so they count as an ordinary end of the program.
 func (b *backend) KilledFromOutside(ctx context.Context, _ int, reported container.Reported) (unix.Signal, error) {
 	if reported.Exit {
 		return 0, nil
@@ -281,8 +285,9 @@ func (b *backend) LayerSize(ctx context.Context, _ string) (runtime.Written, err
 	return container.DiskUse(ctx, b.Container.UpperDir())
 }
 
-// Origin describes the container's image. That is either an image that the agent has unpacked itself, or the image of
-// the container's reference container. In both cases the image is kept for as long as the container exists.
+// Origin describes the image from which the container was started. If the agent has not unpacked that image itself,
+// Origin asks Docker about the reference container, the idle Docker container whose image this container shares. In
+// both cases the image is kept for as long as the container exists.
 func (b *backend) Origin(ctx context.Context) (runtime.Origin, error) {
 	if b.record.SharedReference != "" {
 		return pinnedOrigin(b.Container)

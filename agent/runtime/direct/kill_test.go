@@ -116,8 +116,8 @@ func TestKillDoesNotNeedInit(t *testing.T) {
 	}
 }
 
-// Even if the container's init is stopped, the container must end when its lease is over. The fence, a separate
-// process, kills it from outside.
+// A container must end when its lease expires, even if its init process is suspended by SIGSTOP and can't end it. The
+// fence, a separate watchdog process, then kills the container from outside.
 func TestStoppedInitDoesNotOutliveItsLease(t *testing.T) {
 	t.Parallel()
 	signalsInit(t)
@@ -145,8 +145,8 @@ func TestStoppedInitDoesNotOutliveItsLease(t *testing.T) {
 	}
 }
 
-// The runtime must wait for a container to end before it asks the engine to remove it. Otherwise the engine would kill
-// the container first, which runs the OCI runtime one more time for each task.
+// The runtime must wait for a container to exit before it asks Docker to remove it. Docker kills a container that still
+// runs before removing it, and that would cost an extra run of runc for every task.
 func TestEndedContainerIsRemovedWithoutAKill(t *testing.T) {
 	t.Parallel()
 	c := engine(t)

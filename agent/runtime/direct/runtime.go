@@ -1,10 +1,10 @@
-// Package direct is the container runtime that the agent uses. Depending on its Mode, it starts the containers of tasks
-// directly, which means with crun or runc and without Docker Engine. Such a container copies its configuration from a
-// reference container, an idle container that the engine runs. The package uses package docker for reference
-// containers, for local images and for the containers that only the engine can start.
+// Package direct is the container runtime that the agent uses. Depending on its Mode, it can start a task's container
+// "directly", which means with crun or runc instead of Docker Engine. A directly started container copies its
+// configuration from an idle Docker container, called a reference container. Docker (package docker) is still used to
+// run the reference containers, to hold local images, and to run containers that can't be started directly.
 //
-// In every mode, the package adopts and removes both directly started containers and containers of the engine, because
-// an earlier process of the agent may have run in another mode.
+// An earlier agent process may have run in another mode. So in every mode, the package can take over and remove both
+// kinds of containers.
 package direct
 
 import (
@@ -55,21 +55,24 @@ type Config struct {
 	Reach netguard.Policy
 	// HostsDNS lists the name servers for tasks with an allowlist. The default is the machine's name servers.
 	HostsDNS []netip.AddrPort
-	// HostsCA holds certificate authorities in PEM format. The agent's proxy can add headers, such as credentials, to a
-	// task's HTTPS requests. It then verifies the server against these authorities and those that the machine trusts.
+	// HostsCA holds additional trusted CA certificates in PEM format, for the agent's HTTPS proxy. To add headers such
+	// as credentials to a task's requests, the proxy makes its own TLS connection to the server. It verifies the
+	// server's certificate against HostsCA and the machine's CAs.
 	HostsCA []byte
 	// Mode selects whether the engine or an OCI runtime starts the containers of tasks.
 	Mode Mode
-	// InitBinary is the path of ecs-init, which is PID 1 of every container. Tasks can accept
-	// commands only if ecs-helper is in the same directory.
+	// InitBinary is the path of ecs-init, which is PID 1 of every container. To run further commands in a running task
+	// (exec), the program ecs-helper must be in the same directory.
 	InitBinary string
-	// StateDir holds the directories and records of attempts, which the agent's next process reads. Its file system
-	// must allow the execution of programs. No other agent may use the same directory.
+	// StateDir holds a directory and a record for each attempt. A restarted agent reads them to take over its
+	// containers. The file system must not be mounted noexec, because containers run ecs-init from there. No other
+	// agent may use the same directory.
 	StateDir string
-	// Starts is how many containers start at once. The default is DefaultStarts. Agents that share an engine divide
-	// this number among them.
+	// Starts is how many containers may be starting at the same time. The default is DefaultStarts. If several agents
+	// share an engine, each should be given only a part of that number.
 	Starts int
-	// Fence is the separate process that kills containers whose lease has ended. It is nil if the node has none.
+	// Fence is the client for ecs-fence, a watchdog process that kills containers whose lease has ended. It is nil if
+	// the node does not run that process.
 	Fence   container.Fence
 	Log     *slog.Logger
 	Metrics *metrics.Metrics
@@ -172,11 +175,12 @@ func (r *Runtime) Probe(ctx context.Context) (runtime.Engine, error) {
 	return e, nil
 }
 
-// probeStarts records in e whether containers can be started directly, and whether they can run in gVisor. It waits for
-// test containers for at most a quarter of the time that ctx has left, because Probe's other checks need the rest.
+// probeStarts finds out whether containers can be started without Docker, and whether they can run in gVisor. It does
+// so by starting test containers, and records the results in e. It uses at most a quarter of the time that ctx has
+// left, because Probe's other checks need the rest.
 func (r *Runtime) probeStarts(ctx context.Context, engine system.Info, e *runtime.Engine) error {
-	// Starting test containers may take seconds on a busy machine. So the first call starts none if an earlier agent
-	// process has left attempts behind. The agent can renew the leases of those attempts only after this call.
+	// A restarted agent can't renew the leases of its running attempts until the first probe has returned. Starting
+	// test containers may take seconds on a busy machine. So if there are such attempts, the first probe starts none.
 	mayTry := r.probed.Swap(true) || !r.dirs.HasAttempts()
 	if deadline, ok := ctx.Deadline(); ok {
 		var cancel context.CancelFunc
@@ -205,12 +209,13 @@ func (r *Runtime) openLayers(engine system.Info) error {
 	return nil
 }
 
-// RunsUnpacked reports whether a container with the settings s can use an image that the agent unpacks itself (see
-// Layers). It ignores s.Image.
+// RunsUnpacked reports whether a container with the settings s can run from an image that the agent unpacks itself (see
+// Layers). That requires starting the container without Docker. s.Image is ignored.
 //
-// If the result is true, the matching reference container is made in the background while the caller gets the image. It
-// may then turn out that only the engine can start the container. In that case Create returns runtime.ErrNoImage, and
-// the next call of RunsUnpacked returns false.
+// Such a container copies its configuration from an idle Docker container, the reference container. RunsUnpacked begins
+// to create that in the background, and returns true without waiting for it. So the result can prove wrong, if the
+// reference container shows that these settings need Docker. Create then returns runtime.ErrNoImage, and the next call
+// of RunsUnpacked returns false.
 func (r *Runtime) RunsUnpacked(ctx context.Context, s task.Shape) (bool, error) {
 	if !r.choice.wanted() || !unpack.Possible() || oci.CheckParent() != nil {
 		return false, nil
@@ -248,8 +253,8 @@ func (r *Runtime) Reap(ctx context.Context, keep func(task.AttemptID) bool) (int
 	if err != nil {
 		return 0, fmt.Errorf("list containers: %w", err)
 	}
-	// After a restart, the first call of Reap leaves slow removals to the second call. The agent may have to wait for
-	// the first call before it can renew the leases of the attempts that still run.
+	// A restarted agent may be unable to renew the leases of its running attempts until the first Reap has returned. So
+	// if there are such attempts, the first call must be quick, and leaves slow removals to the next call.
 	quickly := !r.reaped.Swap(true) && r.dirs.HasAttempts()
 	needed := r.references.needed(keep)
 	if quickly {
@@ -268,14 +273,15 @@ func (r *Runtime) Reap(ctx context.Context, keep func(task.AttemptID) bool) (int
 	return gone, err
 }
 
-// Remove implements runtime.ImageStore. It first removes the image's unused reference containers, because they would
-// keep the image on the engine.
+// Remove removes an image, and implements runtime.ImageStore. Docker keeps an image as long as a container uses it. So
+// Remove first removes the image's unused reference containers (idle containers that serve as templates).
 func (r *Runtime) Remove(ctx context.Context, ref string) error {
 	if r.choice.wanted() {
 		if found, err := r.LookUp(ctx, ref); err == nil {
 			r.references.dropImage(ctx, found.ID)
 		} else if !errors.Is(err, runtime.ErrNoImage) {
-			// The engine does not report the id of a damaged image, so all unused reference containers are removed.
+			// The lookup fails if the image is damaged. Without the image's id, there is no way to tell which reference
+			// containers use the image, so all unused ones are removed.
 			r.references.drop(ctx, func(*reference) bool { return true })
 		}
 	}
@@ -309,8 +315,8 @@ func CleanupNode(ctx context.Context, c *client.Client, cluster, node string) (r
 	return removeContainers(ctx, c, cluster, node)
 }
 
-// removeContainers removes the containers of one node, or of all nodes if node is empty. It removes the directly
-// started containers first, because they use the image layers of the engine's reference containers.
+// removeContainers removes the containers of one node, or of all nodes if node is empty. Containers that were started
+// without Docker go first, because they use image layers that belong to the Docker containers.
 func removeContainers(ctx context.Context, c *client.Client, cluster, node string) (int, error) {
 	direct, errDirect := removeDirect(ctx, c, cluster, node)
 	others, err := docker.RemoveContainers(ctx, c, cluster, node)

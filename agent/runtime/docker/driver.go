@@ -77,9 +77,9 @@ func (d *Driver) ProbeNetwork(ctx context.Context, e *runtime.Engine) error {
 	case err == nil:
 		e.Egress = true
 	case d.egress.WasReady():
-		// Returning the error marks the node as unhealthy, so tasks that need a network wait until the node recovers.
-		// Reporting "no network" instead would be worse. If no other node had a network, the cluster would refuse those
-		// tasks even during a very short fault.
+		// The network has worked before, so the fault is probably brief. Returning the error marks the node as
+		// unhealthy, and tasks that need a network wait for it to recover. If the node reported "no network" instead,
+		// and no other node had one, the cluster would reject those tasks.
 		return err
 	default:
 		e.EgressWhy = runtime.Reason(err.Error())
@@ -139,9 +139,10 @@ func (d *Driver) create(ctx context.Context, p container.Plan, engine Facts, gvi
 	}
 	if IsReference(p.AttemptID) {
 		config.Cmd, config.StopSignal = []string{initwire.Hold}, "SIGKILL"
-		// A reference container stays running so that the engine keeps the image layers and the network that other
-		// containers use. With this policy, a restarting engine starts the container before it responds to any call.
-		// Otherwise `docker system prune` could remove the stopped container, its layers and its network.
+		// A reference container is an idle container whose image layers and network are used by containers that the
+		// agent starts without Docker. It must keep running, or `docker system prune` could remove it along with the
+		// layers and the network. With this policy, a restarted engine starts it again before serving any request,
+		// including a prune.
 		host.RestartPolicy.Name = engineapi.RestartPolicyAlways
 	}
 	id, err := d.engine.create(ctx, container.Name(p.AttemptID, p.Shape.Network), config, host)
@@ -153,7 +154,7 @@ func (d *Driver) create(ctx context.Context, p container.Plan, engine Facts, gvi
 	return id, err
 }
 
-// network returns the engine's name of the network that the task asked for.
+// network returns the name of the Docker network to use for a task that wants the given kind of network.
 func (d *Driver) network(ctx context.Context, want task.Network) (string, error) {
 	if want != task.NetworkEgress {
 		return "none", nil
@@ -191,7 +192,8 @@ func (d *Driver) List(ctx context.Context) (containers, references []container.S
 	for _, c := range found {
 		t, _ := attemptIDOf(c.Labels)
 		s := container.Summary{ID: c.ID, AttemptID: t, Exited: c.State == engineapi.StateExited}
-		// The check uses the attempt ID and not labelReference, because any image could set that label.
+		// Reference containers are recognised by their attempt ID. labelReference can't be trusted for this, because a
+		// container inherits its image's labels, and any image could set that one.
 		if IsReference(t) {
 			references = append(references, s)
 		} else {
@@ -217,9 +219,9 @@ func (d *Driver) Remove(ctx context.Context, id string) error { return d.engine.
 // container later.
 func (e *Engine) create(ctx context.Context, name string, c *engineapi.Config, h *engineapi.HostConfig) (string, error) {
 	id, err := e.createOnce(ctx, name, c, h)
-	// A conflict means that an earlier container has the name. One attempt to remove that container is not enough.
-	// While the engine is still creating the container, the name is taken but discard can't find the container (moby,
-	// daemon.create reserves the name first and registers the container last).
+	// A conflict means that an earlier container has the same name and must be removed. That can take several tries.
+	// While the engine is still creating that container, the name is already taken, but discard can't find the
+	// container yet (see daemon.create in Docker's source).
 	for pauses, began := retryPauses(), time.Now(); errdefs.IsConflict(err) && time.Since(began) < longCall && pauses.Wait(ctx) == nil; {
 		if err := e.discard(ctx, name); err != nil {
 			return "", fmt.Errorf("replace an earlier container: %w", err)
@@ -230,8 +232,8 @@ func (e *Engine) create(ctx context.Context, name string, c *engineapi.Config, h
 		return id, nil
 	}
 	if h.StorageOpt != nil && strings.Contains(err.Error(), "--storage-opt is supported only") {
-		// The file system supports quotas, but the engine is unable to use them (moby, quota.NewControl). So the
-		// container is created without a quota.
+		// The file system supports disk quotas, but the engine has failed to set them up (see quota.NewControl in
+		// Docker's source). Create the container without a quota.
 		h.StorageOpt = nil
 		return e.create(ctx, name, c, h)
 	}

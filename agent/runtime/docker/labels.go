@@ -25,8 +25,8 @@ const (
 	labelReference = "ecs.template"
 )
 
-// referencePrefix is the prefix of the made-up task id that a reference container gets. The text must not change,
-// because it is stored in labels and in the names of containers and directories.
+// referencePrefix begins the made-up task id of every reference container (see NewReferenceID). The prefix must not
+// change, because existing labels, container names and directory names contain it.
 const referencePrefix = "template-"
 
 // NewReferenceID returns a new attempt ID that tells Driver.Build to make a reference container. A reference container

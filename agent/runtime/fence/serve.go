@@ -68,7 +68,7 @@ func (s *Server) serve(ctx context.Context, l *net.UnixListener) error {
 			return os.Remove(s.cfg.Socket)
 		case err != nil:
 			s.log.Error("could not accept a client, retrying", "err", err)
-			_ = wait.Sleep(ctx, retryPause) // Accepting may fail until another client has disconnected.
+			_ = wait.Sleep(ctx, retryPause) // Wait, because Accept may keep failing until a client disconnects.
 			continue
 		}
 		started := g.TryGo(func() error {
@@ -152,8 +152,8 @@ func (s *Server) client(ctx context.Context, conn *net.UnixConn) {
 	}
 }
 
-// handle carries out a request and returns the response. The caller runs kill requests separately, because they wait
-// for processes to exit.
+// handle carries out a request and returns the response. A kill request blocks until the processes have exited, so the
+// caller handles each of those in its own goroutine.
 func (s *Server) handle(r request, peer int) response {
 	switch r.Op {
 	case opAdd:
