@@ -57,8 +57,8 @@ func (a *Agent) SendFiles(ctx context.Context, id task.AttemptID, begin func() e
 	return r.Arrival().Receive(ctx, a.cfg.FilesDir, begin, next)
 }
 
-// startWait is how long a request for an attempt's container waits for the attempt's program to start. The wait is
-// needed because the caller may learn of the attempt before this node does.
+// startWait is how long a call into an attempt's container, such as Tunnel, waits for the attempt's program to start.
+// The wait is needed because the caller may learn of the attempt before this node does.
 const startWait = 3 * time.Second
 
 // Tunnel opens a stream to the helper, the ECS process that serves requests inside an attempt's container. It
@@ -75,7 +75,8 @@ func (a *Agent) Tunnel(ctx context.Context, id task.AttemptID) (io.ReadWriteClos
 	return c.Tunnel(ctx)
 }
 
-// Use returns the meter that records when an attempt was last used. It implements server.Attempts and save.Attempts.
+// Use returns the use.Meter that tracks when an attempt was last in use. It implements server.Attempts and
+// save.Attempts.
 func (a *Agent) Use(ctx context.Context, id task.AttemptID) (*use.Meter, error) {
 	r, err := a.awaitProgram(ctx, id)
 	if err != nil {
@@ -84,7 +85,7 @@ func (a *Agent) Use(ctx context.Context, id task.AttemptID) (*use.Meter, error) 
 	return r.Use(), nil
 }
 
-// Saver returns access to an attempt's files so that they can be saved, and the owner of the attempt's task. It
+// Saver returns the runtime.Saver with which an attempt's files can be saved. It also returns the task's owner. It
 // implements save.Attempts.
 func (a *Agent) Saver(ctx context.Context, id task.AttemptID) (files runtime.Saver, owner string, err error) {
 	r, err := a.awaitProgram(ctx, id)
@@ -104,8 +105,8 @@ func (a *Agent) EndSaved(id task.AttemptID) {
 	_ = a.supervisor.Stop(id, &runner.Stopped{Outcome: task.Paused}, task.NoGrace)
 }
 
-// AwaitHosts waits until an attempt's network allowlist has at least the given version. It returns the hosts to which
-// the attempt was refused access. It implements server.HostLists.
+// AwaitHosts waits until the given version of an attempt's network allowlist, or a later one, is in effect. It returns
+// the hosts that the attempt has tried to reach and was denied. It implements server.HostLists.
 func (a *Agent) AwaitHosts(ctx context.Context, id task.AttemptID, version uint64) ([]task.RefusedHost, error) {
 	r := a.supervisor.awaitUnended(ctx, id)
 	if r == nil {
@@ -129,7 +130,7 @@ func (a *Agent) awaitProgram(ctx context.Context, id task.AttemptID) (*runner.Ru
 	return r, nil
 }
 
-// Programs returns the attempts whose program runs. It fails when the agent has stopped.
+// Programs returns the attempts whose programs are currently running. It fails if the agent has stopped.
 func (a *Agent) Programs() (map[task.AttemptID]server.Program, error) {
 	all := map[task.AttemptID]server.Program{}
 	return all, a.supervisor.do(func() {

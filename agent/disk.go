@@ -11,7 +11,7 @@ import (
 	"ecs/internal/task"
 )
 
-// diskNode connects the disk manager with the other parts of the agent.
+// diskNode returns the callbacks and the image cache through which the disk manager reaches the rest of the agent.
 func (a *Agent) diskNode() disk.Node {
 	node := disk.Node{
 		EngineDirs: func() (containers, other string) {
@@ -50,7 +50,7 @@ func (s *supervisor) describeForDisk(m *attempt) *disk.Attempt {
 		Ended:     m.ended,
 		Log:       m.Log(),
 		Kill: func(reason string) {
-			// This call fails only after the supervisor has stopped, and then no attempt is running.
+			// The error is ignored: do fails only after the supervisor has stopped, and then no attempt is running.
 			_ = s.do(func() { stopForDisk(m.Runner, reason) })
 		},
 	}
@@ -80,14 +80,13 @@ type imageUsers struct {
 	warm       *warm.Pool
 }
 
-// Release removes the containers that were started in advance from the image with the given ID. It implements
-// images.Users.
+// Release removes the idle, pre-started containers that use the image with the given ID. It implements images.Users.
 func (u imageUsers) Release(ctx context.Context, id string) { u.warm.Release(ctx, id) }
 
 // Running returns the digests of the images that attempts may still use, by owner. It implements images.Users.
 func (u imageUsers) Running() map[string][]string {
 	digests := make(map[string][]string)
-	// This call fails only after the supervisor has stopped, and then no attempt is running.
+	// The error is ignored: do fails only after the supervisor has stopped, and then no attempt is running.
 	_ = u.supervisor.do(func() {
 		for _, m := range u.supervisor.attempts {
 			digest, owner := m.Image().Digest, m.Owner()

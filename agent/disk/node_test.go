@@ -18,14 +18,14 @@ import (
 
 const mib = 1 << 20
 
-// testNode runs a Manager on a fake disk of 100 GiB. On a disk of that size, tasks need 1,024 MiB of free space. The
-// sizes in the fields are in MiB.
+// testNode runs a Manager on a fake disk of 100 GiB. On a disk of that size, the node takes no new tasks when less than
+// 1,024 MiB are free. All sizes in the fields below are in MiB.
 type testNode struct {
 	*Manager
 	t *testing.T
 
 	mu sync.Mutex
-	// empty is how many MiB would be free without the programs, the images and the layers of failed downloads.
+	// empty is the free space, in MiB, of the disk without any programs, images or partly downloaded layers.
 	empty     int64
 	programs  []*program
 	images    []int64
@@ -122,8 +122,8 @@ func (n *testNode) attempts() (map[task.AttemptID]*Attempt, error) {
 			continue
 		}
 		a := &Attempt{Owner: p.owner, Container: p, Limit: p.limit * mib, HasImage: true, Kill: p.kill, Log: n.cfg.Log}
-		// The attempt is reported as ended only a while after its program has exited, as in a real agent. During that
-		// time, measurements of its files already find nothing.
+		// As in a real agent, there is a delay between the program's exit and the attempt being reported as ended.
+		// During that delay, Written already returns 0.
 		a.Ended = p.ended() && time.Since(p.endedAt) > removalTakes/2
 		if p.image != "" {
 			a.Layers = []Layer{{Dir: p.image, Size: Amount{Bytes: 4000 * mib}}}
@@ -185,7 +185,8 @@ func (p *program) size() int64 {
 	return p.written*mib + int64(ran.Seconds()*float64(p.perSecond*mib))
 }
 
-// Written returns the size of the program's files. Like a real container, it finds no files once the program has ended.
+// Written returns the size of the program's files. As with a real container, the result is 0 once the program has
+// ended.
 func (p *program) Written(ctx context.Context) (written runtime.Written, err error) {
 	if err := wait.Sleep(ctx, p.countTakes); err != nil {
 		return written, err

@@ -16,8 +16,8 @@ const (
 	// smallBytes is the size up to which a tar is stored without reserving disk space. A node that takes tasks always
 	// has that much space free.
 	smallBytes = 4 << 20
-	// spaceTimeout is how long an upload waits for disk space. It is well below silenceTimeout, so that the attempt
-	// does not give up on its files during this wait.
+	// spaceTimeout is how long an upload waits for disk space. No data arrives during this wait, and an attempt stops
+	// waiting for its input files after silenceTimeout without data. So spaceTimeout has to be well below that.
 	spaceTimeout = 20 * time.Second
 )
 
@@ -26,8 +26,8 @@ type Space struct {
 	Disk  *disk.Manager
 	Owner string
 	Task  task.ID
-	// LastResort allows other owners' tasks to be ended to free the space (see disk.Request.LastResort). It is true if
-	// moving the task to another node would force the caller to send the files again.
+	// LastResort allows the disk manager to end other owners' tasks to free the space (see disk.Request.LastResort).
+	// Set it if the task cannot simply move to another node, because the client would have to upload the files again.
 	LastResort bool
 }
 
@@ -62,8 +62,9 @@ func (f *tarFile) Write(p []byte) (int, error) {
 	return n, err
 }
 
-// reserveNextPiece reserves disk space so that the tar can grow further. The reservation covers the pending write of
-// unwritten bytes, the next piece of the tar, and the files that will be unpacked from the tar.
+// reserveNextPiece reserves disk space so that the tar can grow by another disk.NextPiece bytes. unwritten is the size
+// of the current Write, which is not on the disk yet. The reservation covers that write, the further growth, and the
+// files that will be unpacked from the tar.
 func (f *tarFile) reserveNextPiece(unwritten int64) error {
 	piece := disk.NextPiece(f.size.Bytes)
 	f.allowed = f.size.Bytes + piece

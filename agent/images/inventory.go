@@ -15,8 +15,8 @@ import (
 
 const (
 	// keepReplaced is how long the node keeps an image after the cluster's object store has dropped it. A newer version
-	// of the image can then reuse the layers that both have in common. The whole image must stay, because the engine
-	// keeps no layers without an image.
+	// of the image can then reuse the layers that both have in common. The node cannot keep just those layers, because
+	// the engine deletes layers that belong to no image.
 	keepReplaced = 24 * time.Hour
 	// maxRefs limits how many names of one image the agent reports to the leader.
 	maxRefs = 8
@@ -53,8 +53,8 @@ type loadedImage struct {
 type loadedLayer struct {
 	ID    string `json:"id"`
 	Bytes int64  `json:"bytes"` // This is the size of the unpacked layer.
-	// Zstd is true if the layer is compressed with zstd. Earlier releases of the agent loaded layers uncompressed, and
-	// such a copy must not be mistaken for the compressed layer with the same ID.
+	// Zstd is true if the layer is compressed with zstd. Earlier releases of the agent loaded layers uncompressed. This
+	// field makes such a copy compare unequal to the compressed layer with the same ID.
 	Zstd bool `json:"zstd,omitempty"`
 }
 
@@ -81,8 +81,8 @@ func (v *inventory) touch(key task.ImageKey, ref string) bool {
 	return true
 }
 
-// list returns the completely loaded images, with their keys as their names. It also sets the time of last use to now
-// for each image in running, which maps each owner to the digests of the images in use.
+// list returns the completely loaded images. Each is named by its task.ImageKey. running maps each owner to the digests
+// of the images that its tasks are using. As a side effect, list marks those images as just used.
 func (v *inventory) list(running map[string][]string) (all []cached) {
 	v.mu.Lock()
 	defer v.mu.Unlock()
@@ -102,8 +102,8 @@ func (v *inventory) list(running map[string][]string) (all []cached) {
 }
 
 // begin records that an image is being loaded into the engine. The result says how many of the image's lowest layers
-// need no download, because the engine already has them in another image. base lists the digests of the lowest layers
-// that the engine has in an ordinary image, such as one from a registry.
+// need no download, because the engine already has them in another image. base lists the digests of those lowest layers
+// that the caller has found in an image from outside the object store, such as one from a registry.
 func (v *inventory) begin(key task.ImageKey, owner string, layers []*ecsv1.ImageManifest_Layer, base []string) reuse {
 	image, present := &loadedImage{Owner: owner, loading: true, Borrowed: base}, len(base)
 	for _, l := range layers {
@@ -123,8 +123,8 @@ func (v *inventory) begin(key task.ImageKey, owner string, layers []*ecsv1.Image
 	return reuse{present, image.Borrowed}
 }
 
-// borrowNothing records that all layers of an image are being loaded, so that the image reuses none of the layers that
-// the engine already had.
+// borrowNothing records that an image reuses no layers from Docker's other images. It is called when a load that relied
+// on such layers has failed, and is repeated with all layers.
 func (v *inventory) borrowNothing(key task.ImageKey) {
 	v.mu.Lock()
 	defer v.mu.Unlock()
@@ -150,7 +150,8 @@ func (v *inventory) end(key task.ImageKey, ref string, complete bool) {
 	v.file.WriteSoon(&v.mu, v.images)
 }
 
-// adopt adds an image to the inventory as incomplete, unless the inventory already has it.
+// adopt records an image that the engine has but the inventory does not list. The image is marked as incomplete, so
+// that the next cleanup removes it. adopt does nothing if the image is already listed.
 func (v *inventory) adopt(key task.ImageKey) {
 	v.mu.Lock()
 	defer v.mu.Unlock()
@@ -168,9 +169,10 @@ func (v *inventory) forget(key task.ImageKey) {
 	}
 }
 
-// refs returns the names of the images that the cluster still has, and a name for each layer of the completely loaded
-// images. When an image disappears from this list, the agent also removes the containers that it has started in advance
-// from that image.
+// refs returns the names under which the node reports its images and layers. It includes the references of each image
+// that is still in the cluster's object store, and a task.StoredLayerRef for each layer of a completely loaded image.
+// When an image drops out of this list, the agent also removes the idle containers that it has started in advance from
+// that image.
 func (v *inventory) refs() (all []string) {
 	v.mu.Lock()
 	defer v.mu.Unlock()
@@ -191,7 +193,8 @@ func (v *inventory) byUseLocked() []task.ImageKey {
 	return slices.SortedFunc(maps.Keys(v.images), func(a, b task.ImageKey) int { return v.images[a].Used.Compare(v.images[b].Used) })
 }
 
-// blobs returns the ids of the configurations and layers of all images.
+// blobs returns the ids of all objects in the object store that the images consist of: each image's configuration,
+// whose id is the image's key, and its layers.
 func (v *inventory) blobs() (ids []string) {
 	v.mu.Lock()
 	defer v.mu.Unlock()
@@ -206,8 +209,10 @@ func (v *inventory) blobs() (ids []string) {
 }
 
 // obsolete returns the images that should be removed from the node. gone is the set of the image keys and layer ids
-// that the cluster no longer has. An image in gone is still kept for up to keepReplaced if it has a layer that the
-// cluster still has and that no other kept image contains.
+// that the cluster no longer has.
+//
+// An image in gone is kept for up to keepReplaced if it is the node's only source of a reusable layer. A layer is
+// reusable if the cluster still has it and all layers below it.
 func (v *inventory) obsolete(gone map[string]bool) (keys []task.ImageKey) {
 	v.mu.Lock()
 	defer v.mu.Unlock()
@@ -230,8 +235,9 @@ func (v *inventory) obsolete(gone map[string]bool) (keys []task.ImageKey) {
 	return keys
 }
 
-// hold adds the ids of the image's layers to the set held, from the lowest layer upwards. It stops at the first layer
-// that is in the set gone. It reports whether it has added an id that was not in held before.
+// hold adds the ids of the image's reusable layers to the set held, and reports whether any of them was new. gone is
+// the set of ids that the cluster no longer has. A layer can be reused only together with all layers below it, so hold
+// starts at the lowest layer and stops at the first one in gone.
 func (i *loadedImage) hold(held, gone map[string]bool) (added bool) {
 	for _, l := range i.Layers {
 		if gone[l.ID] {

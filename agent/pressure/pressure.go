@@ -23,8 +23,8 @@ import (
 	"ecs/internal/task"
 )
 
-// Guard keeps tasks that use more than they have reserved from exhausting a node. Its methods are safe for concurrent
-// use.
+// Guard prevents a node from running out of resources when tasks use more than they have reserved. Its methods are safe
+// for concurrent use.
 type Guard struct {
 	watches   []*watch
 	terminals *terminalWatch
@@ -47,9 +47,9 @@ func (g *Guard) Run(ctx context.Context) {
 	running.Wait()
 }
 
-// Add makes the Guard watch a running container until Remove is called. The container is watched even if its task has
-// reserved its full limits. Add returns nil if the container has no cgroup on this machine, because the Guard then
-// cannot find the container's processes.
+// Add makes the Guard watch a running container until Remove is called. This includes a task that cannot use more than
+// it has reserved, because its use still counts towards the node's total. Add returns nil if the container has no
+// cgroup on this machine, because the Guard then cannot find the container's processes.
 func (g *Guard) Add(c runtime.Container, owner string, spec *task.Spec, log *slog.Logger) *Task {
 	local, ok := c.(runtime.Local)
 	if !ok || local.Tenant().Cgroup() == "" {
@@ -86,8 +86,9 @@ type Task struct {
 // them would end the whole task.
 func (t *Task) inGVisor() bool { return t.spec.Isolation == task.IsolationGVisor }
 
-// announce reports that the task is about to lose processes because the named resource is short. It passes the text why
-// to the task's owner, and writes a log entry and a metric for the operator.
+// announce reports that processes of the task are about to be killed because the node is short of the named resource.
+// why is the explanation that the task's owner gets to see. announce also writes a log entry and a metric for the
+// operator.
 func (t *Task) announce(resource, why string) {
 	if err := t.container.Tell(why); err != nil {
 		t.log.Warn("could not tell a task why it loses processes", "err", err)

@@ -17,9 +17,9 @@ import (
 	"ecs/internal/task"
 )
 
-// Runtime makes containers on one engine for one agent. It never touches a container with
-// another agent's labels. All methods are safe for concurrent use and return when ctx
-// ends.
+// Runtime creates containers on one container engine for one agent. Several agents can share an engine, so a Runtime
+// never touches a container whose labels name another agent. All methods are safe for concurrent use and return when
+// ctx ends.
 type Runtime interface {
 	// Probe asks the engine to describe itself. An error means that the node can't run tasks now. The error's text is
 	// shown to people.
@@ -27,9 +27,9 @@ type Runtime interface {
 	// Create makes the container of one attempt without starting it. Create can be called again for the same attempt,
 	// and then replaces the earlier container.
 	//
-	// If Create can tell why the attempt has failed, the error is a *Failure with the outcome StartFailed or
-	// ImageNotFound. ImageNotFound wraps ErrNoImage and means that the image was removed meanwhile, so pulling it again
-	// may help. Any other error comes from the engine, and the attempt then gets the outcome Interrupted.
+	// If Create knows why it failed, the error is a *Failure with the outcome StartFailed or ImageNotFound.
+	// ImageNotFound wraps ErrNoImage. It means that the image was removed before Create could use it, so pulling it
+	// again may help. Any other error comes from the engine, and the attempt then gets the outcome Interrupted.
 	Create(ctx context.Context, o StartRequest) (Container, error)
 	// StartWarm makes and starts a warm container, which is a container that is started before it has a task. Its PID 1
 	// waits until it is given a program to run. StartWarm returns the same errors as Create.
@@ -43,11 +43,12 @@ type Runtime interface {
 	// Reap removes this agent's containers, running or not, unless keep returns true for their attempt. It returns how
 	// many containers it removed.
 	//
-	// A warm container (one that was started in advance) is treated like any other once it has been given an attempt.
-	// Until then, Reap keeps it if this process made it, and removes it if an earlier process made it.
+	// A warm container is started in advance, so at first it has no attempt. Reap keeps such an unused container if
+	// this agent process made it, and removes it if an earlier process made it. Once it has an attempt, keep decides as
+	// usual.
 	//
-	// If there are many containers to remove, the first Reap of a process may just kill them and leave their removal to
-	// the next Reap.
+	// The first call after an agent restart has to be quick, because the renewal of leases may wait for it. If there
+	// are many containers to remove, that call may just kill them and leave their removal to the next call.
 	//
 	// Create may be called for an attempt while Reap removes the attempt's earlier container. Reap then leaves the new
 	// container alone.
@@ -69,8 +70,8 @@ type Engine struct {
 	Layers string
 	// Unfit, if set, is the reason why the node should take no tasks although the engine works.
 	Unfit string
-	// Egress is true if tasks can open outgoing connections (NetworkEgress), with access to the cluster's own machines
-	// blocked.
+	// Egress is true if tasks can use NetworkEgress. That mode allows outgoing connections, except to the cluster's own
+	// machines.
 	Egress bool
 	// EgressWhy is the reason why Egress is false.
 	EgressWhy string
@@ -94,9 +95,11 @@ type Engine struct {
 	Saves bool
 	// Direct names the OCI runtime that starts containers without the engine. It is empty if the engine starts them.
 	Direct string
-	// DirectWhy is the reason why Direct is empty although the agent is configured to start containers directly.
+	// DirectWhy explains why Direct is empty. It is set if the agent is configured to start containers without the
+	// engine, but cannot do so.
 	DirectWhy string
-	// DirectEgressWhy is the reason why the engine still starts the tasks with NetworkEgress although Direct is set.
+	// DirectEgressWhy explains why tasks with NetworkEgress have to be started by the engine, while other tasks are
+	// started by the OCI runtime that Direct names.
 	DirectEgressWhy string
 	// MaxContainers is how many containers the machine can hold, including those that were started in advance and have
 	// no task yet. Zero means no limit.
@@ -110,7 +113,8 @@ type StartRequest struct {
 	Owner     string // Owner is the task's owner.
 	Spec      task.Spec
 	SecretEnv []string
-	// Headers says which headers the agent adds to the task's HTTP requests. It is set only if Spec.Authority is set.
+	// Headers says which headers the agent adds to the task's HTTP requests. It is set only if the task's spec enables
+	// this feature by setting Spec.Authority.
 	Headers *task.Headers
 	Image   Image
 	Output  Sink
@@ -121,9 +125,10 @@ type StartRequest struct {
 	// CLOCK_BOOTTIME. Deadline is called right before the program starts. From then on, Container.Renew extends the
 	// lease.
 	Deadline func() time.Duration
-	// CheckStart is the caller's last chance to prevent the start. Container.Start calls it on its own goroutine, right
-	// before the program starts. If CheckStart returns an error, the program does not start and Start returns that
-	// error. CheckStart may be called twice. A nil CheckStart permits the start.
+	// CheckStart is the caller's last chance to prevent the start. Container.Start calls it synchronously, right before
+	// the program starts. If CheckStart returns an error, the program does not start and Start returns that error.
+	// CheckStart may be called twice, because a failed start in a pre-started container is repeated in a new one. A nil
+	// CheckStart permits the start.
 	CheckStart func() error
 }
 
@@ -135,11 +140,12 @@ type Adoption struct {
 	// Deadline returns the time at which the attempt's lease (its permission to run) currently ends, on the clock
 	// CLOCK_BOOTTIME.
 	Deadline func() time.Duration
-	// Output receives the rest of the program's standard output and standard error, beginning at the offsets Stdout and
-	// Stderr. Each offset is the number of bytes that an earlier agent process has stored or dropped.
+	// Output receives the rest of the program's standard output and standard error. Stdout and Stderr are the byte
+	// offsets at which the two streams resume. An earlier agent process has already handled the bytes before them, by
+	// storing or discarding them.
 	//
-	// If a disk was full, the container may have lost some bytes right after an offset. The later bytes are still
-	// delivered. A writer that implements Skipper is told how many bytes are missing.
+	// If a disk was full, the first bytes after an offset may be lost. The later bytes are still delivered. A writer
+	// that implements Skipper is told how many bytes are missing.
 	Output         Sink
 	Stdout, Stderr int64
 }
@@ -152,10 +158,12 @@ type Image struct {
 	// ID is the image's full ID ("sha256:..."). It names an image of the engine, or an image that the agent has
 	// unpacked itself. Create runs the image by this ID.
 	ID string
-	// Digest is the manifest digest from the registry. For a local image it equals ID.
+	// Digest is the manifest digest from the registry. It equals ID for a local image, which is one that the engine
+	// already had under the requested tag.
 	Digest string
 	// Offline means that the image's source, such as a registry, does not respond, so the node uses the copy that it
-	// already has. Offline is always false for a task's first attempt, because the node does not check for it then.
+	// already has. The node checks the source for this purpose only when a task is retried, so Offline is always false
+	// for a first attempt.
 	Offline bool
 }
 
@@ -169,19 +177,19 @@ type UnreadableImage struct {
 func (e *UnreadableImage) Error() string { return e.Err.Error() }
 
 // Sink receives the program's output. A Write blocks only while a client that follows the output live has fallen
-// behind, and only for a limited time. A writer that can store no more does not fail: it drops the bytes and counts
-// them. Each writer is used by one goroutine.
+// behind, and only for a limited time. If a writer runs out of storage, it drops the bytes and counts them instead of
+// failing. Each writer is used by one goroutine.
 //
-// The Sink may hold a stream only in memory until the stream exceeds task.HeadBytes. Up to that size, the runtime must
-// keep its own copy until Kill or Remove, so that a restarted agent can read the output again. The runtime may drop
-// only the bytes before the offsets of an Adoption.
+// While a stream is at most task.HeadBytes long, the Sink may not have written it to disk, so an agent restart can lose
+// it. The runtime must therefore keep its own copy until Kill or Remove, so that the restarted agent can read it again.
+// The exception is that after Adopt, the runtime may drop the bytes before Adoption.Stdout and Adoption.Stderr.
 //
 // Once a stream exceeds task.HeadBytes, the bytes of all completed Writes are on disk (if the disk accepts them), and
 // the runtime need not keep them.
 type Sink struct{ Stdout, Stderr io.Writer }
 
-// Skipper is implemented by a Sink's writer that wants to know about lost bytes. Skip is
-// called between two Writes, by the goroutine that writes.
+// Skipper is an optional interface for the writers of a Sink. The runtime calls Skip to report that the given number of
+// output bytes were lost at this point of the stream. Skip is called between two Writes, by the goroutine that writes.
 type Skipper interface{ Skip(bytes int64) }
 
 // Container is the container of one attempt. Its methods may be called from different
@@ -205,9 +213,9 @@ type Container interface {
 	Kill(ctx context.Context) error
 	// Renew extends the attempt's lease, which is its permission to run. end is a time on the clock CLOCK_BOOTTIME.
 	//
-	// Two processes enforce the lease without the agent, and both learn the new end within a second. The container's
-	// PID 1 ends the program when task.FenceAhead of the lease is left. The fence, a separate process on the host,
-	// kills the whole container when task.OuterFenceAhead is left.
+	// Two other processes enforce the lease, so that it holds even if the agent is down. Both learn the new end within
+	// a second. The container's PID 1 ends the program at end minus task.FenceAhead. The fence, a separate process on
+	// the host, kills the whole container at end minus task.OuterFenceAhead.
 	//
 	// Renew never blocks, and may be called during Start. It ignores an end that is not later than the current end.
 	Renew(end time.Duration)
@@ -222,8 +230,8 @@ type Container interface {
 	// Signal sends the program a signal.
 	Signal(ctx context.Context, signal syscall.Signal) error
 	// Written returns how much disk space the running program occupies on the node. The count includes volumes, and
-	// deleted files that the program still has open. Written reads all directories that the program has changed. After
-	// an error, it returns the error together with what it has counted so far.
+	// deleted files that the program still has open. The call can be slow, because it scans all directories that the
+	// program has changed. After an error, it returns the error together with what it has counted so far.
 	Written(ctx context.Context) (Written, error)
 	// Stats returns the container's current resource usage. It is called after Start has returned nil, or after Adopt.
 	// A value that Stats can't determine before ctx ends is 0.
@@ -243,7 +251,7 @@ type Container interface {
 // Written is the disk space and the number of inodes that files occupy.
 type Written struct{ Bytes, Inodes int64 }
 
-// LayerSizer is implemented by containers whose files can still be counted after their program has exited.
+// LayerSizer is implemented by containers that can measure their disk usage even after their program has exited.
 type LayerSizer interface {
 	// LayerSize returns the disk space that the container's writable layer occupies, without its volumes. The number of
 	// inodes is 0 if it is unknown. After an error, LayerSize returns the error together with what it has counted so
@@ -251,9 +259,10 @@ type LayerSizer interface {
 	LayerSize(ctx context.Context) (Written, error)
 }
 
-// Layered is implemented by containers whose image may be unpacked in directories of this machine.
+// Layered is implemented by containers that can tell in which directories of this machine their image is unpacked.
 type Layered interface {
-	// ImageDirs returns the directories of the image's layers, or nil. It is called after Start has returned.
+	// ImageDirs returns the directories of the image's layers, or nil if they are unknown. It is called after Start has
+	// returned.
 	ImageDirs(ctx context.Context) []string
 }
 
@@ -261,9 +270,11 @@ type Layered interface {
 // Engine.Exec is true.
 type Tunneler interface {
 	// Tunnel opens a stream for one call to the helper, which is the process that runs further commands inside the
-	// container (see package sandbox). Tunnel is called after Start has returned nil, or after Adopt. If the helper has
-	// not connected to the agent yet, Tunnel waits a few seconds. If the task has no program of its own (Spec.Idle),
-	// Tunnel waits until ctx ends.
+	// container (see package sandbox). Tunnel is called after Start has returned nil, or after Adopt.
+	//
+	// If the helper is not connected to the agent, Tunnel waits for it until the program or ctx ends. For an adopted
+	// container, Tunnel waits only a few seconds, because a helper from an earlier release can die while the program
+	// runs. That limit does not apply to a task that has no program of its own (Spec.Idle).
 	//
 	// Closing the stream interrupts its pending reads and writes. If Tunnel fails, it returns ErrNoHelper, ErrEnded,
 	// ErrTooManyCalls, ErrPaused or the error of a broken connection.
@@ -285,10 +296,12 @@ type Local interface{ Tenant() Tenant }
 // A Tenant may be used after Start has returned nil, or after Adopt.
 type Tenant interface {
 	Tunneler
-	// Cgroup returns the container's cgroup directory as package cgroup expects it, or "" if the directory is unknown.
+	// Cgroup returns the container's cgroup directory, which can be passed to the functions of package cgroup. It
+	// returns "" if the directory is unknown.
 	Cgroup() string
-	// Tell stores a sentence that explains why processes are about to be killed. Commands that are running in the
-	// container report the sentence, and so does Exit.Shortage.
+	// Tell records why processes of the container are about to be killed, so that the task's owner can learn the
+	// reason. The sentence is reported with the results of the commands that are running in the container, and in
+	// Exit.Shortage.
 	Tell(why string) error
 	// WasTold reports whether this process or an earlier agent process has called Tell.
 	WasTold() bool
@@ -301,7 +314,7 @@ type Tenant interface {
 
 // Stats describes a running container. After the container's removal, only ID is set.
 type Stats struct {
-	// ID identifies the container. The last element of the container's cgroup path contains the ID.
+	// ID identifies the container. It is also part of the name of the container's cgroup directory.
 	ID string
 	// PID is the ID that the container's first process has on the host. With gVisor, it is the ID of gVisor's sandbox
 	// process.
@@ -319,8 +332,8 @@ type Exit struct {
 	Signal string
 	// OOMKilled means that the kernel killed the program for lack of memory.
 	OOMKilled bool
-	// Shortage is set if processes were killed because the node ran short of a resource, and explains the shortage. If
-	// Code is the exit code for SIGKILL, the program itself was among the killed processes.
+	// Shortage is the explanation if processes of the container were killed because the node ran short of a resource.
+	// The main program may have survived. It was among the killed processes if Code is the exit code for SIGKILL.
 	Shortage string
 	// Interrupted is set if something other than the agent killed or removed the container, or if the engine went away.
 	// The text says what happened.
@@ -331,11 +344,11 @@ type Exit struct {
 	// Lapsed means that the program was ended because the attempt's lease (its permission to run) was not renewed in
 	// time.
 	Lapsed bool
-	// Repeatable means that a restarted agent would get this same Exit from the container, until the container is
-	// removed. Only Usage may differ.
+	// Repeatable means that this Exit survives an agent restart. Until the container is removed, a restarted agent that
+	// adopts it gets the same Exit from Wait. Only Usage may differ.
 	Repeatable bool
-	// ArgsDropped means that the task's command was ignored. This happens if the image's ENTRYPOINT has the shell form,
-	// which does not pass on arguments.
+	// ArgsDropped means that the task's command was ignored. Docker passes the command as arguments to the image's
+	// ENTRYPOINT, but an ENTRYPOINT in shell form (a string instead of a list) discards its arguments.
 	ArgsDropped bool
 	// User is the program's user, as named by the task or the image. It is empty if neither names a user, or if the
 	// user is unknown.
@@ -345,7 +358,7 @@ type Exit struct {
 	StartedAt time.Time
 	// Run is how long the program ran.
 	Run time.Duration
-	// Output is the time from the program's end until its output was complete.
+	// Output is how long it took, after the program had ended, to receive the rest of its output.
 	Output time.Duration
 }
 
@@ -360,8 +373,8 @@ type Failure struct {
 // Cause says what may be to blame for a Failure: the node, the image or the task.
 type Cause int
 
-// These are the values of Cause. Anywhere means that the node may be at fault too. InTask means that only the task can
-// be at fault.
+// These are the values of Cause. Anywhere means that the fault may lie with the node, the image or the task. InTask
+// means that only the task can be at fault.
 const (
 	Anywhere Cause = iota
 	// InTaskOrImage means that every node with an intact copy of the image would fail in the same way.
@@ -417,11 +430,11 @@ var ErrImageInUse = errors.New("a container uses the image")
 // ImageStore is the engine's image store. Package images decides which images to pull and
 // which tasks may use them.
 type ImageStore interface {
-	// Inspect finds an image by its canonical reference, never by its ID. It returns ErrNoImage if there is no such
-	// image, and may return an *UnreadableImage.
+	// Inspect looks up an image by its name. It never interprets ref as an image ID, as Docker would. It returns
+	// ErrNoImage if there is no such image, and may return an *UnreadableImage.
 	Inspect(ctx context.Context, ref string) (StoredImage, error)
 	// Pull fetches ref, which has the form repository@digest, with the task's own credentials. It creates no tag, and
-	// gives up when ctx ends. If Pull can tell why the attempt has failed, the error is a *Failure.
+	// gives up when ctx ends. If Pull knows why it failed, the error is a *Failure.
 	//
 	// Pull calls progress whenever bytes have arrived. arrived is the number of bytes so far, and size is the total
 	// size of the layers whose download has begun.
@@ -430,8 +443,8 @@ type ImageStore interface {
 	PullSettings(ctx context.Context) (PullSettings, error)
 	// List returns every tagged reference on the engine.
 	List(ctx context.Context) ([]string, error)
-	// Holds reports whether the engine has any image of the repository under a reference of the form repository@digest.
-	// The repository's name must be in its full form, such as "docker.io/library/busybox".
+	// Holds reports whether the engine has at least one image that is named repository@digest, with any digest. The
+	// repository's name must be in its full form, such as "docker.io/library/busybox".
 	Holds(ctx context.Context, repository string) (bool, error)
 	// Remove removes a reference, which is repository@digest or a tag. It returns ErrNoImage if the engine does not
 	// have the reference, and ErrImageInUse if a container uses the image.

@@ -7,15 +7,16 @@ import (
 	"ecs/internal/task"
 )
 
-// maxQueuesRead limits how many waiting tasks queuedOwners examines for one heartbeat. It examines only the first task
-// of each group with equal needs.
+// maxQueuesRead limits how many waiting tasks queuedOwners examines for one heartbeat. Tasks of one owner that ask for
+// the same resources, features and placement fit on the same nodes, so only the first of them is examined.
 const maxQueuesRead = 256
 
 // queuedOwners returns up to two owners whose waiting tasks could run on an unhealthy node once that node recovers. It
 // returns nothing for a healthy node.
 //
-// The agent uses the names when a sandbox has filled its disk. The sandbox gets less time to free space if a different
-// owner is waiting for the node. Two names are enough, because at most one of them is the sandbox's owner.
+// The node's agent needs these names when a sandbox has filled the node's disk. The agent gives the sandbox less time
+// to free space if another owner is waiting for the node. Two names are enough to tell, because at most one of them is
+// the sandbox's owner.
 func queuedOwners(sn *state.Snapshot, id task.NodeID) (owners []string) {
 	node := sn.Node(id)
 	if node == nil || node.Unfit == "" || node.Drain {

@@ -21,8 +21,8 @@ func (e end) fill() int64 {
 	e.SetWriteDeadline(time.Now().Add(200 * time.Millisecond))
 	for piece := make([]byte, 64<<10); ; {
 		if _, err := e.Write(piece); err != nil {
-			// The kernel's count may include 2 extra bytes: one for the SYN packet, and one that the test has sent
-			// before calling fill.
+			// Subtract 2 bytes that the kernel may have counted but fill has not written: one for the SYN packet, and
+			// one that the test has sent before calling fill.
 			return int64(infoOf(e).Bytes_acked) - 2
 		}
 	}
@@ -37,8 +37,8 @@ func TestAResetThatAWriteHasMetDoesNotArriveAsTheEnd(t *testing.T) {
 		ends[first].SetLinger(0)
 		ends[first].Close()
 		if _, err := ends[1-first].Write([]byte("ack")); err != nil {
-			// On a busy machine, fill may return before the buffers are full. The reset has then arrived before this
-			// write, so there is nothing to check.
+			// The test needs the reset to be still on its way at this point. On a busy machine, fill may return before
+			// the buffers are full, and the reset then arrives too early. Skip this case.
 			continue
 		}
 		if n, err := io.Copy(io.Discard, ends[1-first]); err == nil || os.IsTimeout(err) || n < sent {

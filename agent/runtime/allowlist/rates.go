@@ -27,18 +27,20 @@ const (
 )
 
 // hostRate is how many connections per second all tasks of one owner together may make to one host. The limit keeps an
-// owner from using up the source ports that the agent and other owners need for the same host. The machine has 28,000
-// source ports for each host, and a closed connection occupies its port for another minute.
+// owner from using up the source ports that the agent and other owners need for the same host. Linux has about 28,000
+// source ports for connections to one host, and a closed connection occupies its port for another minute.
 const hostRate = 300
 
-// A spender charges parsing work to the task's rate limit, and waits if the limit is exceeded. One step of work is, for
-// example, one line of HTTP. An error means that the connection must end.
+// A spender limits the rate at which the agent parses a task's traffic. It counts the given number of parsing steps
+// against the task's rate limit, and waits if the limit is exceeded. One step is, for example, one line of HTTP. If it
+// returns an error, the connection must be closed.
 type spender func(steps int) error
 
 type ownerAndHost struct {
 	owner string
-	// host is the destination whose connections are limited. Two special values identify the owner's other limiters:
-	// the zero value is for parsing work, and port 443 without an address is for TLS handshakes.
+	// host is the destination that the limiter applies to. An owner also has two limiters that belong to no host, and
+	// these use special values. The zero value selects the limiter for parsing the tasks' traffic. Port 443 without an
+	// address selects the limiter for TLS handshakes.
 	host netip.AddrPort
 }
 
@@ -67,8 +69,9 @@ func (p ownerLimiters) awaitDial(ctx context.Context, owner string, host netip.A
 	return p.of(ownerAndHost{owner, host}, hostRate).Wait(ctx)
 }
 
-// awaitSteps waits until the owner's rate limit allows the given amount of parsing work. The owner's limit is stepRate
-// times the number of CPU cores, but at least twice stepRate.
+// awaitSteps waits until the owner's rate limit allows the agent to parse more of its tasks' traffic. steps is the
+// amount, in the unit that stepRate describes. The owner's limit is stepRate times the number of CPU cores, but at
+// least twice stepRate.
 func (p ownerLimiters) awaitSteps(ctx context.Context, owner string, steps int) error {
 	return p.of(ownerAndHost{owner: owner}, stepRate*max(2, runtime.NumCPU())).WaitN(ctx, steps)
 }

@@ -64,8 +64,8 @@ type Config struct {
 	Resolver Resolver
 	// Hostname is the host name of the containers. It resolves to 127.0.0.1.
 	Hostname string
-	// Permits reports whether the node lets any task reach an address, regardless of allowlists. It is called right
-	// before each dial.
+	// Permits reports whether the node's own network rules allow tasks to reach an address. These rules apply in
+	// addition to each task's allowlist. Permits is called right before each dial.
 	Permits func(netip.Addr) bool
 	// Roots holds the root certificates for verifying servers. It is nil if this node does not add headers to requests.
 	Roots   *authority.Roots
@@ -89,8 +89,9 @@ func NewService(cfg Config) *Service {
 // roots returns the root certificates with which the agent verifies servers.
 func (s *Service) roots() *x509.CertPool {
 	if s.cfg.Roots == nil {
-		// Adding headers is turned off on this node, but a task that started before the agent restarted may still use
-		// it. With an empty pool, no server passes verification, so the headers are never sent.
+		// This node is configured not to add headers to requests. But a task that started before the agent was
+		// restarted may still have rules for adding them. With an empty pool, no server passes verification, so the
+		// headers are never sent.
 		return x509.NewCertPool()
 	}
 	return s.cfg.Roots.Pool()

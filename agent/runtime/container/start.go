@@ -15,7 +15,7 @@ import (
 	"ecs/internal/wait"
 )
 
-// initTimeout is how long the init of a started container may take to connect.
+// initTimeout is how long a started container's init process (its PID 1) may take to connect to the agent.
 const initTimeout = 30 * time.Second
 
 // Start implements runtime.Container.
@@ -44,8 +44,9 @@ func (c *container) Start(ctx context.Context) error {
 	return nil
 }
 
-// start starts the container, and then its program. It starts the program only once two processes are ready to end it
-// when the lease expires: init inside the container, and the fence outside.
+// start starts the container, and then its program. The program must not outlive its lease (its permission to run), so
+// it starts only once two processes are ready to enforce the lease. These are init, the container's PID 1, and the
+// fence, a separate process on the host.
 func (c *container) start(ctx context.Context) (phase, error) {
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
@@ -77,9 +78,9 @@ func (c *container) start(ctx context.Context) (phase, error) {
 	return running, c.awaitProgram(ctx, l)
 }
 
-// startInit starts the container and writes its record. It also registers the container with the fence, the separate
-// process that kills containers whose lease has ended. It returns the connection to the container's init, which then
-// waits for a start request.
+// startInit starts the container, without the task's program, and writes the record that the agent needs after a
+// restart. It also registers the container with the fence, the separate process that kills containers whose lease has
+// ended. It returns the connection to the container's init process, which then waits for a start request.
 func (c *container) startInit(ctx context.Context) (*initConn, phase, error) {
 	listener, err := listenForInit(c.dir.Path)
 	if err != nil {
@@ -110,8 +111,8 @@ func (c *container) startInit(ctx context.Context) (*initConn, phase, error) {
 	return l, maybeRunning, err
 }
 
-// awaitInit waits for the container's init to connect. If the container ends first, the
-// error has its exit code.
+// awaitInit waits for the container's init process to connect to the agent. If the container exits first, the returned
+// error includes the container's exit code.
 func (c *container) awaitInit(ctx context.Context, listener *initListener) (*initConn, error) {
 	ctx, cancel := context.WithTimeoutCause(ctx, initTimeout, ErrSilentInit)
 	defer cancel()
@@ -120,7 +121,7 @@ func (c *container) awaitInit(ctx context.Context, listener *initListener) (*ini
 	c.life.Go(func() {
 		c.judge.watch(c.life)
 		if c.life.Err() == nil {
-			// If init has already connected, nobody waits on ctx any more, and this call has no effect.
+			// This aborts the accept call below. It has no effect if init has already connected.
 			fail(fmt.Errorf("its init has ended: %w", c.judge.end))
 		}
 	})
@@ -147,9 +148,10 @@ func (c *container) recordAndFence(ctx context.Context) error {
 	return c.lease.addToFence(ctx)
 }
 
-// checkAllowed checks that the program is still allowed to start, because starting the container may have taken long.
-// It then prepares the container. It provides the input files and the helper program that runs commands, starts the
-// allowlist proxy, and lowers the CPU weight from its raised start value to the task's own.
+// checkAllowed checks that the program is still allowed to start, because starting the container may have taken a long
+// time. It then prepares the container for the program. It provides the input files and the helper program that runs
+// commands, and starts the allowlist proxy. It also resets the CPU weight, which was raised to speed up the container's
+// start.
 func (c *container) checkAllowed(ctx context.Context) error {
 	if c.checkStart != nil {
 		if err := c.checkStart(); err != nil {
@@ -177,8 +179,9 @@ func (c *container) checkAllowed(ctx context.Context) error {
 	return context.Cause(ctx)
 }
 
-// finalRequest returns the start request, completed with the current lease and the OOM score. The score is set this
-// late because it depends on the container's cgroup.
+// finalRequest returns the start request for init, with the current end of the lease and the OOM score filled in. The
+// score cannot be computed earlier, because it depends on the container's cgroup, which is known only once the
+// container runs.
 func (c *container) finalRequest(l *initConn) initwire.StartRequest {
 	c.request.Lease = c.lease.end() - task.FenceAhead
 	request := *c.request
@@ -187,14 +190,14 @@ func (c *container) finalRequest(l *initConn) initwire.StartRequest {
 	return request
 }
 
-// awaitProgram is called once init has the start request. It waits until init reports that the program runs or could
-// not be started.
+// awaitProgram waits until the container's init process reports that the program is running or could not be started.
+// The start request must already have been sent to init.
 func (c *container) awaitProgram(ctx context.Context, l *initConn) error {
 	told := c.request.Lease
 	c.request = nil // The request holds files and input, which may be large and can be freed now.
 	c.link.conn.Store(l)
 	c.link.input.attach(l)
-	// If the lease was renewed after the start request was built, init needs the new end.
+	// If the lease was renewed after the start request was built, tell init the new expiry time.
 	if end := c.lease.end() - task.FenceAhead; end > told {
 		l.renew(end)
 	}
@@ -215,8 +218,9 @@ func (c *container) awaitProgram(ctx context.Context, l *initConn) error {
 }
 
 // resumeAdopted takes the place of Start for a container that an earlier agent process has started. It registers the
-// container with the fence (the process that enforces leases) and reconnects to the container's init. It is no error if
-// the container has ended without a report from init. Wait then returns what can still be found out about the end.
+// container with the fence (the process that enforces leases) and reconnects to the container's init process. It also
+// succeeds if the container has already exited and init can no longer report how. Wait then returns whatever can still
+// be found out about the exit.
 func (c *container) resumeAdopted(ctx context.Context, from initwire.Position) error {
 	c.lease.begin()
 	// The fence is the process that kills containers whose lease has ended. A failure to register with it does not

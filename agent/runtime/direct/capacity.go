@@ -8,16 +8,18 @@ import (
 )
 
 const (
-	// filesPerContainer is how many file descriptors the agent needs for a container that has output and accepts
-	// commands.
+	// filesPerContainer is how many file descriptors the agent needs for one container, including those for the
+	// program's output and for running further commands in it.
 	filesPerContainer = 8
-	// spareEntries is subtracted from the number of containers that the fence (the process that enforces leases) can
-	// watch. It leaves room for containers that wait for their removal.
+	// spareEntries is how many entries of the fence are set aside for containers that have ended but have not been
+	// removed yet. The fence is the process that enforces leases. It needs one entry for each container, and has a
+	// limited number of them.
 	spareEntries = 256
-	// sparePorts is how many ports of the network bridge are set aside for reference containers, which run no task.
+	// sparePorts is how many ports of the network bridge are set aside for reference containers. These are idle
+	// containers of the engine, whose configuration the agent copies for the tasks' containers.
 	sparePorts = 7
-	// minContainers is the smallest result of maxContainers. It keeps a tiny subnet from limiting a node whose tasks
-	// rarely use the network.
+	// minContainers is the lowest limit that maxContainers returns. Without it, a tiny subnet would limit the node to a
+	// few containers, even if most of its tasks need no network.
 	minContainers = 100
 )
 
@@ -38,9 +40,10 @@ func maxContainers(network string) int {
 // crowding returns a reason why the node should take no new tasks, or "" if there is none. ports is the number of
 // containers that the network bridge can connect.
 //
-// Each local image has a reference container of its own, which takes a bridge port if it has a network. The scheduler
-// assumes that reference containers take at most sparePorts ports. If they take more, the scheduler would still send
-// tasks when the bridge is full. In that case crowding returns a reason once the bridge is nearly full.
+// Reference containers, the idle containers whose configuration the agent copies for tasks, also take bridge ports. The
+// scheduler assumes that they take at most sparePorts. They can take more, because each image that an operator has put
+// on the node needs its own. The scheduler would then send tasks although the bridge is full, so crowding returns a
+// reason once the bridge is nearly full.
 func (rs *references) crowding(ports int) string {
 	rs.mu.Lock()
 	defer rs.mu.Unlock()

@@ -28,9 +28,10 @@ const (
 	deadlineDigits = 20
 )
 
-// store keeps entries in a directory. Each entry has one file with four lines: the deadline, the boot id, the entry's
-// id and the cgroup. The directory is meant to be on a tmpfs. The entries have to survive a restart of the server, but
-// not a reboot, because a reboot leaves no processes to kill.
+// store keeps the fence's entries in a directory, so that they survive a restart of the fence server. An entry names a
+// cgroup and the deadline at which its processes are killed. Each entry has one file with four lines: the deadline, the
+// boot id, the entry's id and the cgroup. The directory is meant to be on a tmpfs. The entries need not survive a
+// reboot, because a reboot leaves no processes to kill.
 type store struct {
 	dir  string
 	boot string

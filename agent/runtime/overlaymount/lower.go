@@ -12,8 +12,9 @@ import (
 )
 
 // ImpliedMark is an extended attribute for directories in an unpacked layer. A layer's tar archive may list a file
-// without listing its parent directory. The agent then creates the directory and sets this attribute on it. Neither a
-// layer nor a container can set the attribute.
+// without listing its parent directory. The agent then creates the directory and sets this attribute, to record that
+// the directory's owner and mode did not come from the tar. Neither a tar entry nor a container can forge the
+// attribute.
 const ImpliedMark = "trusted.ecs.implied"
 
 // HasMark reports whether the file at path has the given extended attribute.
@@ -23,11 +24,11 @@ func HasMark(path, attribute string) bool {
 }
 
 // Subdirectory looks up a subdirectory in several layers as overlayfs does, without following symbolic links. parents
-// has the parent directory's path in each layer, top layer first. marks is the prefix of overlayfs's extended
-// attributes.
+// lists the parent directory's path in each layer, top layer first. marks is the prefix of the names of overlayfs's
+// extended attributes, such as "trusted.overlay.".
 //
-// dirs has the subdirectories that overlayfs would merge, top layer first. opaque is true if the search has stopped at
-// a file or an opaque directory, which hides the name in all lower layers.
+// The result dirs lists the subdirectories that overlayfs would merge, top layer first. opaque is true if the search
+// stopped early at a file or an opaque directory, either of which hides the name in all lower layers.
 func Subdirectory(parents []string, name, marks string) (dirs []string, opaque bool) {
 	for _, parent := range parents {
 		dir := filepath.Join(parent, name)

@@ -162,7 +162,8 @@ func filesAfterAKill(t *testing.T, h Harness) {
 func filesAfterARestart(t *testing.T, h Harness) {
 	a := leaving(t, h, "0s", File{Path: "/out/a", Content: "alpha"})
 	a.exit()
-	// The stream that CopyOut returns is left open on purpose while the agent restarts below.
+	// Leave the stream from CopyOut open while the agent restarts below. This checks that an unfinished copy does not
+	// change the container's exit status or files.
 	content, err := a.c.CopyOut(t.Context(), "/out")
 	if err != nil {
 		t.Fatal(err)

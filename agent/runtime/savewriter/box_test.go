@@ -34,13 +34,15 @@ type box struct {
 	// saved lists the digests of the layers that the last save returned, the lowest first.
 	saved []string
 	tars  map[string][]byte // tars holds the content of each layer by its digest.
-	// whole hides the overlay's upper directory from saves, as if the container engine did not keep changes separately.
+	// If whole is true, saves do not get the overlay's upper directory and have to store all files. This imitates a
+	// container engine that does not keep a container's changes apart from its image.
 	whole bool
 
 	// room is the capacity in bytes of the spool, the temporary storage to which a save copies files.
 	room  int
 	quota int64 // quota is passed as runtime.SaveRequest.Quota.
-	// meanwhile is called repeatedly during a save, at moments when the container's processes could run.
+	// meanwhile lets a test change files during a save, as the container's processes would. It is called repeatedly, at
+	// moments when the box is not frozen (paused).
 	meanwhile func()
 	onFreeze  func()
 	frozen    bool
@@ -171,8 +173,8 @@ func (b *box) saveAndCompare() {
 	}
 }
 
-// tree maps the path of each file below root to a description of the content and the metadata that a save must
-// preserve. It fails the test if a directory lists a name that cannot be looked up.
+// tree returns a description of each file below root, by path. The description covers the content and the metadata that
+// a save must preserve. The test fails if a name appears in a directory listing but lstat fails for it.
 func (b *box) tree(root string) map[string]string {
 	files, first := map[string]string{}, map[inode]string{}
 	b.check(fs.WalkDir(os.DirFS(root), ".", func(name string, _ fs.DirEntry, err error) error {

@@ -16,8 +16,8 @@ import (
 )
 
 const (
-	// littleWork is the number of bytes that a save may leave to be copied while the container is frozen (paused).
-	// Copying that much takes about a millisecond.
+	// littleWork is an amount of changed data, in bytes, that is small enough to copy while the container is frozen
+	// (paused). Copying that much takes about a millisecond.
 	littleWork = 1 << 20
 	// maxRounds limits how many times one save lists and copies the changed files while the container keeps running.
 	maxRounds = 3
@@ -26,14 +26,14 @@ const (
 // Container is a running container whose files are saved repeatedly.
 type Container struct {
 	History History
-	// Touched lists the directories that are written to whenever a container starts. Before the first save, Unchanged
-	// ignores their times and modes. A first save is too costly for such a change, because it also stores the whole
-	// image.
+	// Touched lists the directories that change in every container merely because it starts, such as /etc. If the
+	// container has never been saved, Unchanged ignores changes to their times and modes. Such a trivial change should
+	// not trigger the first save, which is costly because it also stores the whole image.
 	Touched []string
 	// Open returns the container's files as they are mounted now. The caller closes the Source.
 	Open func(context.Context) (Source, error)
-	// Running calls the function do, and cancels its context when the container ends. Running fails if the container
-	// has already ended.
+	// Running calls do while the container runs. The context that do receives is cancelled when the container ends.
+	// Running fails if the container has already ended.
 	Running func(ctx context.Context, do func(context.Context) error) error
 	// Frozen is like Running, but it pauses the container while the function do runs. No process of the container is in
 	// the middle of a write during that time.
@@ -71,12 +71,13 @@ func (c Container) Unchanged(ctx context.Context, q runtime.SaveRequest) bool {
 // Save writes the container's changes as one layer, as runtime.Saver.WriteChanges specifies. It returns the digests of
 // the earlier saved layers that are kept, followed by the digest of the new layer if there is one.
 //
-// Save copies the changed files to a temporary file (the spool) while the container runs. It then freezes (pauses) the
-// container, lists the files once more, and copies only the files that have changed since. Finally it assembles the
-// layer from the copies that match the last listing.
+// To keep the pause short, Save first copies the changed files to a temporary file (the spool) while the container
+// runs. It does so in up to maxRounds rounds. It then freezes (pauses) the container, lists the files once more, and
+// copies only the files that have changed since. Finally it assembles the layer from the copies that match the last
+// listing.
 //
-// Each round of copying begins with a brief freeze. If the listings before and after that freeze are equal, they
-// describe the files at the time of the freeze, and Save needs no further freeze.
+// The final freeze can often be skipped, because each round also begins with a brief freeze. If the listings before and
+// after that freeze are equal, they already describe the files at a moment when the container was frozen.
 func (c Container) Save(ctx context.Context, to io.Writer, q runtime.SaveRequest) (layers []string, err error) {
 	own, _ := c.History.find(q.Saved)
 	c.History.prune(own)
@@ -96,8 +97,8 @@ func (c Container) Save(ctx context.Context, to io.Writer, q runtime.SaveRequest
 	}
 	layers = append(layers, fmt.Sprintf("sha256:%x", sum.Sum(nil)))
 	if s.now.Files != nil {
-		// The error is ignored, because a full disk must not prevent the save. A missing index only makes the next save
-		// larger.
+		// The index lets the next save find out what has changed. An error is ignored, because a full disk must not
+		// prevent this save. Without the index, the next save is merely larger.
 		_ = c.History.write(layers, s.index())
 	}
 	return layers, nil
@@ -108,20 +109,20 @@ type saving struct {
 	Container
 	to     io.Writer
 	copier *copier
-	// old describes the files in the earlier saved layers that this save keeps.
+	// old describes the files that earlier saves have stored. It covers only the layers that this save keeps.
 	old index
 	now listing // now is the latest listing of the container's files.
-	// delta holds the changes from old.Listing to now, which are the entries of the new layer.
+	// delta holds the differences between s.old.Listing and s.now. They become the entries of the new layer.
 	delta delta
-	// exact is true if the container need not be frozen again. In that case the field now shows the files as they were
-	// during the last freeze, and every entry of delta has been copied.
+	// exact is true if the container need not be frozen (paused) again. This means that s.now matches the files as they
+	// were during the last freeze, and that every entry of s.delta has been copied.
 	exact bool
 }
 
 func (s *saving) needsNoLayer() bool { return len(s.delta) == 0 && len(s.old.Weights) > 0 }
 
 // compare lists the container's files into s.now, and stores their differences from the saved layers in s.delta. It
-// then passes the open files to the callback use.
+// then calls use with the Source from which the files can be read, and closes the Source afterwards.
 func (s *saving) compare(ctx context.Context, frozen bool, use func(Source) error) error {
 	from, err := s.Open(ctx)
 	if err != nil {
@@ -140,8 +141,8 @@ func (s *saving) compare(ctx context.Context, frozen bool, use func(Source) erro
 	return use(from)
 }
 
-// prepare chooses which of the earlier saved layers to keep. It then copies the changed files to the temporary file
-// while the container runs.
+// prepare is the first phase of a save, during which the container keeps running. It chooses which layers of earlier
+// saves to keep, and then copies the changed files to a temporary file.
 func (s *saving) prepare(ctx context.Context, own []string, q runtime.SaveRequest) error {
 	awaitTick()
 	choose := func(from Source) error {
@@ -152,7 +153,8 @@ func (s *saving) prepare(ctx context.Context, own []string, q runtime.SaveReques
 		}
 		return nil
 	}
-	// beforeFreeze is the hash of the file listing from the previous round of the loop. It is 0 if a process can write
+	// beforeFreeze is the hash of the file listing from the previous round, taken before copyAhead briefly froze the
+	// container. If the next listing has the same hash, no file has changed. beforeFreeze is 0 if a process can write
 	// to files without changing their metadata, because an equal hash then proves nothing.
 	var beforeFreeze uint64
 	previousWork := int64(math.MaxInt64)
@@ -165,9 +167,9 @@ func (s *saving) prepare(ctx context.Context, own []string, q runtime.SaveReques
 		work := s.copier.remainingWork(items)
 		now := s.now.fingerprint()
 		unchanged := now != 0 && now == beforeFreeze
-		// Borrows means that the old listing may include unchanged files of the image. To compute the delta, compare
-		// has then looked those files up in the running container. They may have changed since the freeze, so equal
-		// listings are not enough.
+		// Equal listings are not enough if Borrows is set. The old listing may then include files of the image that the
+		// new listings do not cover. compare has checked whether those files still exist while the container was
+		// running, so the result may differ from their state during the freeze.
 		s.exact = work == 0 && unchanged && !s.old.Listing.Borrows
 		mayBeIdle := round == 0 && now != 0
 		worthCopying := work > littleWork && work <= previousWork/2
@@ -191,7 +193,7 @@ func (s *saving) prepare(ctx context.Context, own []string, q runtime.SaveReques
 // awaitTick waits until the coarse clock that Linux uses for file times has advanced. After that, any further write to
 // a file changes the file's ctime.
 func awaitTick() {
-	// The wait is limited, because the clock may be set back meanwhile.
+	// The wait is limited, because it could otherwise take very long if the system clock is set back.
 	const longest = 20 * time.Millisecond
 	began := time.Now()
 	for !fileClock().After(began) && time.Since(began) < longest {
@@ -202,8 +204,9 @@ func awaitTick() {
 // copyAhead freezes (pauses) the container briefly, and then copies items to the temporary file while the container
 // runs. The result says which files the container's processes could change without changing their ctime.
 //
-// The freeze has two purposes. It lets the writes in progress finish, which matters because a write sets ctime before
-// it changes the content. It also ensures that no memory mapping of a file is overlooked.
+// The freeze has two purposes. First, it lets the writes in progress finish. A write sets ctime before it changes the
+// content, so an unfinished write could change a copied file unnoticed. Second, the processes' memory mappings can be
+// listed reliably only while the processes are frozen.
 func (s *saving) copyAhead(ctx context.Context, items []item) (Writers, error) {
 	var from Source
 	defer from.Close()
@@ -242,8 +245,9 @@ func (s *saving) catchUp(ctx context.Context) error {
 	})
 }
 
-// writeUnlisted writes the layer if the container has too many changed files to list them in memory. It keeps the
-// container frozen (paused) while it copies all changes, so it need not remember each file.
+// writeUnlisted writes the layer without first listing the changed files. It is the fallback for a container that has
+// too many of them for the list to fit in memory. The container stays frozen (paused) during the whole copy, so no list
+// is needed to detect further changes.
 func (s *saving) writeUnlisted(ctx context.Context) error {
 	c, start := s.copier, s.copier.size
 	err := s.Frozen(ctx, func(ctx context.Context) error {

@@ -21,9 +21,9 @@ type unpackedWalker struct {
 	visit func(*entry) error
 }
 
-// content visits the entries of one directory of the image. The argument at is the directory's path in the image. dirs
-// lists the directory's location in each layer that is being written, top layer first. below lists its locations in the
-// layers underneath.
+// content visits the entries of one directory of the image. The argument at is the directory's path in the image. Each
+// layer can have its own copy of that directory. dirs lists the copies in the layers that go into the output
+// (Source.Unpacked), top layer first. below lists the copies in the layers underneath (Source.Below).
 func (w unpackedWalker) content(ctx context.Context, at string, dirs, below []string) error {
 	for i, dir := range dirs {
 		err := overlaymount.EachEntry(ctx, dir, func(e fs.DirEntry) error {
@@ -66,8 +66,8 @@ func (w unpackedWalker) child(ctx context.Context, at string, dirs, below []stri
 	case e.kind() != unix.S_IFCHR || e.stat.Rdev != 0:
 		return w.visit(e)
 	case len(w.from.Unpacked) > 1 && !anyHas(below, name):
-		// The entry is a whiteout (a deletion marker), but no lower layer has a file of that name. The whiteout is
-		// dropped, because Linux might show it as a directory entry that cannot be opened.
+		// The entry is a whiteout (a deletion marker), but no lower layer has a file of that name. It is left out,
+		// because Linux might list a whiteout that hides nothing as a directory entry that cannot be opened.
 		return nil
 	}
 	return w.visit(&entry{path: path.Join(path.Dir(at), whiteoutPrefix+name)})

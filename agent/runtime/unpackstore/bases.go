@@ -10,17 +10,19 @@ import (
 // maxBases limits how many images Bases remembers for each owner.
 const maxBases = 256
 
-// Bases remembers which of Docker Engine's images each owner has uploaded from this node as part of a save. When the
-// owner later starts a saved image, the node can reuse the layers that Docker already has instead of downloading them.
-// The zero value is ready to use, and the methods are safe for concurrent use.
+// Bases remembers, for each owner, the Docker images of the containers that were saved on this node. A save uploads the
+// layers of that image as the base of the saved image. When the owner later starts the saved image here, the node can
+// reuse Docker's copy of those layers instead of downloading them. The zero value is ready to use, and the methods are
+// safe for concurrent use.
 type Bases struct {
 	mu sync.Mutex
 	// byOwner holds the images of each owner, the least recently saved first.
 	byOwner map[string][]runtime.Origin
 }
 
-// Note records the image of a container that is being saved. It ignores the image unless Docker Engine stores it in
-// layers that can be read separately.
+// Note remembers the image from which a container was started. It is called when the container is saved. It ignores the
+// image if Docker Engine does not have it, or if its layers cannot be read one by one, because they could then not be
+// reused.
 func (b *Bases) Note(owner string, image runtime.Origin) {
 	if image.DiffIDs == nil || image.Layers == nil {
 		return
@@ -44,9 +46,10 @@ func (b *Bases) Forget(id string) {
 	}
 }
 
-// Below finds the owner's remembered image that shares the most bottom layers with a wanted image. contents lists the
-// content digests of the wanted image's layers, the lowest first. The result has only the shared layers, and is the
-// zero value if no image matches. The caller must not change the result.
+// Below finds the bottom layers of an image that need no download, because Docker already has them. contents lists the
+// content digests of that image's layers, the lowest first. Among the owner's images in b, Below picks the one that
+// shares the most bottom layers. The result has only the shared layers, and is the zero value if no image matches. The
+// caller must not change the result.
 func (b *Bases) Below(owner string, contents []string) (best runtime.Origin) {
 	b.mu.Lock()
 	defer b.mu.Unlock()

@@ -15,8 +15,8 @@ import (
 	"ecs/internal/atomicfile"
 )
 
-// Item is something that Remove can remove: an image, or a layer that belongs to no image. For such a layer, only the
-// fields ID and Owner of Image are set.
+// Item is something that Remove can remove: an image, or a layer that belongs to no image. For such a layer, the
+// embedded Image has only its ID and Owner set.
 type Item struct {
 	Image
 	Used time.Time
@@ -58,7 +58,7 @@ func (s *Store) List() (all []Item) {
 	return all
 }
 
-// Touch sets the time at which the image with the given id was last used to now.
+// Touch marks the image with the given id as just used.
 func (s *Store) Touch(id string) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -79,8 +79,8 @@ func (s *Store) Blobs() (ids []string) {
 	return ids
 }
 
-// EachOwned reports which layers each owner can use without a download. It calls the function do once for each
-// combination of an owner and a layer's content digest.
+// EachOwned lists the layers that each owner can use on this node without a download. It calls do once for each owner
+// and layer, with the digest of the layer's content.
 func (s *Store) EachOwned(do func(owner, content string)) {
 	s.mu.Lock()
 	keys := slices.Collect(maps.Keys(s.byKey))
@@ -93,9 +93,9 @@ func (s *Store) EachOwned(do func(owner, content string)) {
 	}
 }
 
-// ForgetBlob records that the object store no longer has a blob. The layer that was unpacked from the blob is marked as
-// useless, so that it will be removed. The layer stays usable if a finished or unfinished image uses it, or if another
-// blob has the same content.
+// ForgetBlob records that the object store no longer has a blob. It marks the layer that was unpacked from the blob for
+// removal, with two exceptions. The layer stays if an image uses it, even an image that is still being unpacked. It
+// also stays if the object store has another blob with the same content.
 func (s *Store) ForgetBlob(id string) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -111,10 +111,12 @@ func (l *layer) isStored() bool {
 	return slices.ContainsFunc(l.Keys, func(key string) bool { return strings.HasPrefix(key, blobPrefix) })
 }
 
-// Remove removes an image with the layers that nothing else uses, or a single layer that belongs to no image. If
-// keepStored is set, Remove keeps those layers of the image that still exist in the object store. List then reports
-// them as separate items. Remove returns runtime.ErrImageInUse if a container or another image, even an unfinished one,
-// uses the item.
+// Remove removes an image, or a single layer that belongs to no image. The layers of an image are removed with it,
+// unless something else uses them. If keepStored is set, layers that still exist in the object store are kept too, and
+// List then reports them as separate items.
+//
+// Remove returns runtime.ErrImageInUse if a container or another image uses the item. Images that are still being
+// unpacked count too.
 func (s *Store) Remove(id string, keepStored bool) error {
 	unused, err := s.detach(id, keepStored)
 	for _, l := range unused {
@@ -161,12 +163,12 @@ func (s *Store) detach(id string, keepStored bool) (unused []*layer, _ error) {
 	return unused, nil
 }
 
-// delete deletes the files of a layer that is not registered in the Store. If the deletion fails, delete registers the
-// layer as unusable, so that a later cleanup tries again.
+// delete deletes the files of a layer that the Store's index does not list. If the deletion fails, delete adds the
+// layer to the index as unusable, so that a later cleanup tries again.
 func (s *Store) delete(l *layer) error {
 	err := os.RemoveAll(l.dir + layerSuffix)
-	// The deletion of the layer's record is flushed to the disk before the layer's files are deleted. Otherwise a power
-	// cut could bring back the record of a layer whose files are gone.
+	// The file that was just removed is the record that marks the layer as complete. Flush its removal to the disk
+	// before deleting the layer's files. Otherwise a power cut could bring back the record without the files.
 	if err == nil && l.Boot == "" && exists(l.dir) {
 		err = atomicfile.SyncDir(filepath.Dir(l.dir))
 	}
@@ -181,8 +183,9 @@ func (s *Store) delete(l *layer) error {
 	return err
 }
 
-// Destroy deletes the directory of a Store. No agent and no container may be using the Store. A layer counts as
-// complete if its record file exists, so Destroy deletes those files first in case it is interrupted.
+// Destroy deletes the directory of a Store. No agent and no container may be using the Store. Destroy first deletes the
+// record files, which mark layers as complete. If it is interrupted, a half-deleted layer therefore does not look
+// complete.
 func Destroy(dir string) error {
 	entries, _ := os.ReadDir(dir) // If the directory cannot be read, the final RemoveAll reports the error.
 	for _, e := range entries {

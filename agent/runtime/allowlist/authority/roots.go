@@ -18,8 +18,9 @@ var systemFiles = []string{
 	"/etc/ssl/cert.pem",
 }
 
-// Roots holds the root certificates that a node trusts. The agent uses them to verify a server before it sends secret
-// headers to that server. Tasks get a copy, with which their programs verify all other servers.
+// Roots holds the root certificates that a node trusts. The agent uses them to verify a server before it adds secret
+// headers to a task's requests to that server. Tasks also get a copy, so that their programs can verify the servers
+// whose TLS connections the agent does not decrypt.
 type Roots struct {
 	PEM  []byte
 	Pool func() *x509.CertPool

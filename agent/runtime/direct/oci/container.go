@@ -24,8 +24,8 @@ const (
 	pidFile     = "pid"
 )
 
-// Container is a directly started container. Its methods are safe for concurrent use, but Remove must not be called
-// during Start.
+// Container is a container that the agent starts itself with an OCI runtime, without Docker Engine. Its methods are
+// safe for concurrent use, but Remove must not be called during Start.
 type Container struct {
 	dir    string
 	parent string // parent is the parent of the container's cgroup. If it is empty, plainParent applies.
@@ -42,7 +42,7 @@ type Container struct {
 	init *process
 }
 
-// Init holds the settings of ecs-init that differ from one container to the next.
+// Init holds the per-container settings of ecs-init, the program that runs as the container's PID 1.
 type Init struct {
 	Dir   string // Dir is the directory that is mounted at initwire.Dir in the container.
 	Nonce string
@@ -109,7 +109,8 @@ func (c *Container) PID() int {
 	return c.init.pid
 }
 
-// AppendTo appends text to the container's own copy of a file. name is a key of Reference.Files, such as Hosts.
+// AppendTo appends text to one of the generated files of which each container has its own copy. name is the file's path
+// in the container, such as "/etc/hosts", and must be a key of Reference.Files.
 func (c *Container) AppendTo(name, text string) error {
 	f, err := os.OpenFile(c.path(filepath.Base(name)), os.O_WRONLY|os.O_CREATE|os.O_APPEND, 0o644)
 	if err != nil {
@@ -130,9 +131,9 @@ func (c *Container) path(name string) string { return filepath.Join(c.dir, name)
 func (c *Container) cgroupPath() string      { return filepath.Join(cmp.Or(c.parent, plainParent), c.ID()) }
 func (c *Container) state() string           { return filepath.Join(filepath.Dir(c.dir), stateDir) }
 
-// Wait waits until the container's first process has ended, and returns its exit code. After a signal, the code is 128
-// plus the signal's number. The code is Unknown if an earlier agent process has started the container. Wait fails if
-// ctx ends or Close is called.
+// Wait waits until the container's first process has ended, and returns its exit code. If a signal killed the process,
+// the code is 128 plus the signal's number. If an earlier agent process started the container, the exit code is not
+// available and Wait returns Unknown. Wait fails if ctx ends or Close is called.
 func (c *Container) Wait(ctx context.Context) (code int, err error) {
 	c.mu.Lock()
 	init := c.init
@@ -172,8 +173,8 @@ func (c *Container) Remove(ctx context.Context) error {
 	}
 	if err == nil {
 		c.Close()
-		// Earlier releases of the agent let the OCI runtime keep its state on the disk. For newer containers, there is
-		// nothing to remove here.
+		// Remove the OCI runtime's state directory. It exists only for containers that an earlier release of the agent
+		// started, because those releases let the runtime keep its state on the disk.
 		err = os.RemoveAll(filepath.Join(c.state(), c.ID()))
 	}
 	if err == nil {

@@ -43,8 +43,9 @@ func Possible() bool { return os.Geteuid() == 0 && !userns.RunningInUserNS() }
 // silenceLibrary turns off containerd's warnings, because a layer could cause one for each of its files.
 var silenceLibrary = sync.OnceFunc(func() { log.L.Logger.SetLevel(log.PanicLevel) })
 
-// extraction writes the files of one layer. It is also the io.Reader from which containerd's library reads the tar. It
-// splits the tar into parts by returning io.EOF early, which makes the library release its memory.
+// extraction writes the files of one layer. It is also the io.Reader from which containerd's archive library reads the
+// tar. That library holds memory for each entry until the tar ends. To limit this memory, extraction returns io.EOF
+// early, and passes the rest of the tar to a new call of the library. The entries of one call are a "part".
 type extraction struct {
 	from      io.Reader
 	budget    *Budget
@@ -52,12 +53,13 @@ type extraction struct {
 	result    Result
 	// parent is the directory that contains the previous entry of the tar.
 	parent string
-	// dirTimes writes the modification time of each directory to a temporary file.
+	// dirTimes collects the modification time of each directory in a temporary file, so that the times can be restored
+	// after unpacking.
 	dirTimes *gob.Encoder
 
 	// memory is the estimated number of bytes that containerd's library holds for the current part of the tar.
 	memory int
-	// ending is true if the current entry is the last one of the current part.
+	// ending is true if Read has to return io.EOF after the current entry, which ends this part of the tar.
 	ending bool
 	// left is the number of unread bytes of the current entry. It is used only if ending is true.
 	left int64
@@ -156,16 +158,17 @@ func (x *extraction) makeImplied(dir string) error {
 		return err
 	}
 	if err := os.Mkdir(dir, 0o755); err != nil {
-		// containerd's library tries to create the directory again when it writes the entry, and reports any error.
+		// The error is ignored. containerd's library tries to create the directory again when it writes the entry, and
+		// then reports any error.
 		return nil
 	}
 	x.result.Implies = true
 	return cmp.Or(os.Lchown(dir, 0, 0), unix.Lsetxattr(dir, overlaymount.ImpliedMark, nil, 0))
 }
 
-// admit checks an entry against the limits on disk space and memory. It implements archive.ConvertWhiteout, which
-// containerd's library calls before it writes each entry. The argument at is the entry's path after the symbolic links
-// in its parent directories have been resolved.
+// admit checks an entry against the limits on disk space and memory. It is registered as the archive.ConvertWhiteout
+// hook, because containerd's library calls that hook before it writes each entry. The argument at is the entry's path
+// after the symbolic links in its parent directories have been resolved.
 func (x *extraction) admit(h *tar.Header, at string) (write bool, err error) {
 	var content int64
 	if h.Typeflag == tar.TypeReg {
@@ -200,13 +203,13 @@ func (x *extraction) admit(h *tar.Header, at string) (write bool, err error) {
 	return true, nil
 }
 
-// keepDirectory records the modification time of a directory. It also replaces the header's strings with fresh copies,
-// because containerd's library keeps the header in memory. The original strings point into the raw header text, which
-// can be a megabyte long. They would prevent the garbage collector from freeing that text.
+// keepDirectory records the modification time of a directory. It also replaces the header's strings with copies, to
+// save memory. containerd's library keeps each directory's header. The original strings point into the raw header text,
+// which can be a megabyte long, and would keep all of that text from being freed.
 func (x *extraction) keepDirectory(h *tar.Header, at string) error {
 	if x.result.Implies {
-		// A tar may list a directory after the files in it. The directory was then marked as having no entry in the
-		// tar, and the mark has to be removed.
+		// A tar may list a directory after the files in it. In that case makeImplied has already created the directory
+		// and marked it as missing from the tar. The mark is now wrong, so remove it.
 		_ = unix.Lremovexattr(at, overlaymount.ImpliedMark)
 	}
 	records := make(map[string]string)

@@ -44,15 +44,15 @@ type Config struct {
 	Dir   string
 	Debug string // Debug is the host:port that serves pprof profiles. If it is empty, none are served.
 	// Watches makes each agent open two more connections, as a real agent does. They watch for revoked certificates and
-	// for new gossip keys. Watches is optional because this one process is too slow to reconnect them for thousands of
-	// agents when a control node fails.
+	// for new gossip keys. They can be left out because, when a control node fails, this single process is too slow to
+	// reopen them for thousands of agents.
 	Watches bool
 }
 
 // LogFile is the name of the file in Config.ClusterDir that receives the warnings and errors of all agents.
 const LogFile = "fleet.log"
 
-// Run runs the agents until ctx ends and all of them have left.
+// Run runs the agents until ctx ends, and returns once all of them have shut down.
 func Run(ctx context.Context, cfg Config) error {
 	ca, err := clusterfiles.OpenCA(cfg.ClusterDir)
 	if err != nil {
@@ -66,8 +66,8 @@ func Run(ctx context.Context, cfg Config) error {
 	if cfg.Debug != "" {
 		go func() { _ = http.ListenAndServe(cfg.Debug, nil) }() // The server runs until the process exits.
 	}
-	// Garbage is collected less often than usual, so that the simulated agents use less CPU time. The benchmark is
-	// meant to measure only the control nodes.
+	// Run the garbage collector less often than usual, so that the simulated agents use less CPU time. The benchmark is
+	// meant to measure the control nodes, not these agents.
 	debug.SetGCPercent(400)
 	file, err := os.Create(filepath.Join(cfg.ClusterDir, LogFile))
 	if err != nil {
@@ -98,7 +98,8 @@ func Run(ctx context.Context, cfg Config) error {
 }
 
 // watchDelays logs a warning when this process is so short of CPU time that a timer fires over a second late. Such a
-// delay hits all agents at once and distorts the benchmark. Real agents run on separate machines.
+// delay hits all agents at once, which would not happen to real agents on separate machines. It therefore distorts the
+// benchmark.
 func watchDelays(ctx context.Context, log *slog.Logger) {
 	const every, tolerable = 100 * time.Millisecond, time.Second
 	for began := time.Now(); wait.Sleep(ctx, every) == nil; began = time.Now() {
