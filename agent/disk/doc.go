@@ -5,8 +5,9 @@
 // Three kinds of writes must first get their space from Manager.Reserve: image downloads, tasks' input files, and the
 // temporary copies that are made while a sandbox is saved.
 //
-// The table shows what happens as a disk fills up. Its plain numbers are multiples of the minimum free space that tasks
-// need. That minimum is 1 GiB or 5 % of the disk, whichever is less. Each row applies to bytes and to inodes.
+// The table shows what happens as a disk fills up. The "minimum" is the free space that tasks need: 1 GiB or 5 % of the
+// disk, whichever is less. A plain number in the left column is a multiple of that minimum, so 2 means twice the
+// minimum. Each row applies to bytes and to inodes.
 //
 //	free space below   what happens
 //	1/6 of the disk    Images that have been unused for a minute are removed.
@@ -19,8 +20,8 @@
 //
 // A shortage ends when 1.5 times the minimum is free again, or when the minimum has been free for a minute.
 //
-// A task that "gives way" is ended to free its disk space. A sandbox is first blocked from writing, and gets some time
-// to delete files.
+// A task that "gives way" is ended to free its disk space. If the task is a sandbox, it is first only blocked from
+// writing, and gets some time to delete files.
 //
 // The following files make the decisions. Their code reads neither the clock nor the disk.
 //

@@ -12,10 +12,10 @@ type State struct {
 	Sample
 	Now time.Time
 
-	// WasShort is true if the disk had less free space than tasks need at the previous sample.
+	// WasShort is true if the previous sample showed a shortage, that is, less free space than tasks need.
 	WasShort bool
-	// BelowShortAt is when the free space was last below the minimum that tasks need (levelShort), not counting the
-	// current sample. It is set whenever WasShort is true.
+	// BelowShortAt is the time of the last earlier sample in which the free space was below levelShort, the minimum
+	// that tasks need. BelowShortAt is never zero if WasShort is true.
 	BelowShortAt time.Time
 	// WasFull is true if, during the current shortage, the disk has been so full that writes probably failed.
 	WasFull bool
@@ -25,14 +25,14 @@ type State struct {
 
 	// Tasks lists the attempts whose files are on this disk.
 	Tasks []Task
-	// CountingSince is when Decide began to ask for the sizes of all tasks' files, with the step CountFiles. It is
-	// reset to zero as soon as a decision no longer includes that step.
+	// CountingSince is when the agent began to measure the files of all tasks. The measuring goes on for as long as
+	// Decide keeps returning the step CountFiles. CountingSince is zero while the measuring is off.
 	CountingSince time.Time
-	// QueuedOwners lists owners whose tasks wait in the cluster's queue while this node takes no tasks. The list may be
-	// incomplete.
+	// QueuedOwners lists the owners who have tasks in the cluster's queue while this node refuses new tasks. A full
+	// disk on this node may be keeping those owners waiting. The list may be incomplete.
 	QueuedOwners []string
-	// Delays says, for each owner, how long that owner's sandboxes have recently made other owners wait. The node takes
-	// no tasks while a sandbox is blocked from writing to free disk space.
+	// Delays maps each owner to the time for which its sandboxes have recently kept other owners waiting. A sandbox
+	// causes such a wait when it is blocked from writing because of a full disk, since the node then refuses new tasks.
 	Delays map[string]time.Duration
 }
 
@@ -48,7 +48,8 @@ type CacheState struct {
 	LastProgress time.Time
 }
 
-// Claim describes a reservation of disk space to Decide. It holds the request and the times at which its state changed.
+// Claim is the information that Decide gets about a reservation of disk space. It holds the request, and the times at
+// which the reservation's state changed.
 type Claim struct {
 	Request
 	WaitingSince time.Time // WaitingSince is when the space was requested. It is zero once the request is answered.
@@ -60,7 +61,7 @@ func (c *Claim) waiting() bool { return !c.WaitingSince.IsZero() }
 func (c *Claim) granted() bool { return !c.GrantedAt.IsZero() }
 func (c *Claim) revoked() bool { return !c.RevokedAt.IsZero() }
 
-// Task describes an attempt and its disk use to Decide.
+// Task is the information that Decide gets about one attempt (one run of a task) and its disk use.
 type Task struct {
 	ID        task.AttemptID
 	Owner     string
@@ -71,18 +72,21 @@ type Task struct {
 
 	// Written is the size that the task's own files had when they were last measured.
 	Written Amount
-	// Outdated is true if the task is running and Written may be too old to rely on. That is the case until the task's
-	// files have been measured in full after State.CountingSince.
+	// Outdated is true if Written may be too old to rely on. A running task counts as outdated until a complete
+	// measurement of its files has been made after State.CountingSince. Other tasks are never outdated.
 	Outdated bool
-	// Growth is how much the task's files have grown since their first measurement after State.CountingSince.
+	// Growth is how much the task's files have grown. The baseline is the first measurement that was made after
+	// State.CountingSince.
 	Growth Amount
-	// Uncounted is an upper bound for the size of the task's files once they can no longer be measured. After the
-	// program has exited, a measurement finds no files, although they stay on the disk until the container is removed.
+	// Uncounted is an upper bound for the size of the files of a program that has exited. Those files can no longer be
+	// measured, but they stay on the disk until the container is removed.
 	Uncounted Amount
 
-	// AskedAt is when the task was blocked or ended to free disk space. It is zero if neither has happened.
+	// AskedAt is when the agent made the task free disk space, by ending it or by blocking its writes. AskedAt is zero
+	// if neither has happened.
 	AskedAt time.Time
-	// Stopping is true from the moment a sandbox's processes are killed until its files have been measured again.
+	// Stopping is true if a sandbox's processes have been killed to stop their writes, and the sandbox's files have not
+	// been measured again since then.
 	Stopping bool
 	// EndedAt is when the task's program ended or was told to end. It is zero before that.
 	EndedAt time.Time
@@ -109,7 +113,7 @@ const (
 	RemoveContainers
 	// DropPartial deletes the layers that failed downloads have left.
 	DropPartial
-	// RevokeCopy cancels the temporary copy of a sandbox's files that is made while the sandbox is saved.
+	// RevokeCopy stops the copying of a sandbox's files. Saving a sandbox makes such a temporary copy on the disk.
 	RevokeCopy
 	// RemoveImage removes one unused image.
 	RemoveImage
@@ -119,9 +123,9 @@ const (
 	Answer
 	// StopTakingTasks reports the node as unhealthy for as long as Decide keeps returning this step.
 	StopTakingTasks
-	// CountFiles has the sizes of all tasks' files measured and kept up to date.
+	// CountFiles makes the agent measure the files of all tasks, and repeat the measurements to keep them current.
 	CountFiles
-	// BlockSandbox kills a sandbox's writing processes, and blocks further writes.
+	// BlockSandbox kills the processes that are writing files in a sandbox, and blocks further writes.
 	BlockSandbox
 	// EndTask ends a task or a sandbox to free its disk space.
 	EndTask
@@ -130,13 +134,13 @@ const (
 // Action is one thing that Decide wants done.
 type Action struct {
 	Step Step
-	// Index is a position in State.Tasks for BlockSandbox and EndTask. It is a position in State.Reservations for
-	// RevokeCopy, RevokeDownload and Answer.
+	// Index says what the action applies to. For BlockSandbox and EndTask, it is an index into State.Tasks. For
+	// RevokeCopy, RevokeDownload and Answer, it is an index into State.Reservations.
 	Index int
 	// Err is the error that the requester gets when a reservation is refused or revoked. It is nil for an Answer that
 	// grants the reservation.
 	Err error
-	// Resource says whether the disk lacks bytes or inodes. It is set only for BlockSandbox.
+	// Resource says which of the two is running out on the disk: bytes or inodes. It is set only for BlockSandbox.
 	Resource Resource
 	// Reason explains the action to users. It is set only for StopTakingTasks and EndTask.
 	Reason string

@@ -7,8 +7,9 @@ import (
 	"ecs/internal/task"
 )
 
-// adoptTags finds the images that an earlier agent process has loaded into Docker but has not recorded. It adds them to
-// the list s.loaded, so that removeObsolete removes them. It returns false if Docker could not list its images.
+// adoptTags looks for images that the agent loaded into Docker before it restarted, but that are missing from the
+// inventory s.loaded. It adds them to the inventory as incomplete, which makes removeObsolete remove them. adoptTags
+// returns false if Docker could not list its images.
 func (s *storedImages) adoptTags(ctx context.Context) (ok bool) {
 	tags, err := s.cfg.Store.List(ctx)
 	for _, tag := range tags {
@@ -19,7 +20,7 @@ func (s *storedImages) adoptTags(ctx context.Context) (ok bool) {
 	return err == nil
 }
 
-// removeObsolete removes the images that the cluster no longer has.
+// removeObsolete removes images from this node once they are gone from the cluster's object store.
 func (s *storedImages) removeObsolete(ctx context.Context, c *collector) {
 	if s.cfg.Stored.Blobs == nil {
 		return
@@ -49,8 +50,8 @@ func (s *storedImages) forget(name string) {
 	s.loaded.forget(task.ImageKey(strings.TrimPrefix(name, s.tag(""))))
 }
 
-// goneBlobs asks the cluster about the given ids of images and layers, and returns the ids that the cluster no longer
-// has. ok is false if ids is empty or the request has failed.
+// goneBlobs takes ids of images and layers, and returns those that are no longer in the cluster's object store. ok is
+// false if ids is empty or if the request to the cluster has failed.
 func (c *Config) goneBlobs(ctx context.Context, ids []string) (gone map[string]bool, ok bool) {
 	if len(ids) == 0 {
 		return nil, false

@@ -12,8 +12,8 @@ import (
 	"ecs/internal/task"
 )
 
-// examineWithin is how long the runner waits for the check whether a failed task's image is damaged. After that time,
-// the runner reports the failure without the check's result.
+// examineWithin is the time limit for checking whether the image of a failed task is damaged. After that time, the
+// runner reports the failure without the check's result.
 const examineWithin = 10 * time.Second
 
 // unstarted is the error of an attempt whose program has certainly not started, and never will.
@@ -52,10 +52,11 @@ func (l *launcher) diagnose(err error) error {
 	return unstarted{err, task.BlameNode}
 }
 
-// unlessDamaged returns result unchanged, unless a damaged image explains the program's failure. Every failure starts a
-// check of the image. A shell or the dynamic loader exits with 126 or 127 if a file is missing. If the program exited
-// with one of these codes and the image is damaged, the node is at fault. unlessDamaged then returns the outcome
-// task.Interrupted, so that the task can be retried.
+// unlessDamaged returns result unchanged, unless a damaged image explains the program's failure. In that case the node
+// is at fault, so it returns the outcome task.Interrupted, which allows a retry.
+//
+// Any nonzero exit code starts a check of the image, but only the codes 126 and 127 are blamed on damage. A shell or
+// the dynamic loader exits with those codes if a file is missing.
 func unlessDamaged(ctx context.Context, detector *damage.Detector, image runtime.Image, result *task.Result) *task.Result {
 	if result.Outcome != task.Exited || result.ExitCode == 0 {
 		return result

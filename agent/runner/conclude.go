@@ -11,12 +11,12 @@ import (
 )
 
 const (
-	// answerTimeout is the longest time that the runner waits for the leader to commit a result before it removes the
-	// container. The runner waits because a removal slows down the machine, which would delay the result.
+	// answerTimeout limits how long the removal of a container is postponed while the leader commits the attempt's
+	// result. Removing a container slows down the machine, so an earlier removal would delay the result.
 	answerTimeout = 2 * time.Second
-	// quickAnswer is how long the runner waits for the leader to acknowledge a result before it saves the result on the
-	// node's disk. A quick acknowledgement makes that write unnecessary. The runner takes this risk only if the
-	// container could report the result again after a crash of the agent.
+	// quickAnswer is how long the runner postpones saving a result on the node's disk. If the leader acknowledges the
+	// result within that time, the write is unnecessary. The runner postpones the write only if the container could
+	// report the result again after a crash of the agent.
 	quickAnswer = 50 * time.Millisecond
 )
 
@@ -24,10 +24,10 @@ const (
 // spooled is true if clients may need output that exists only in the spool, the node's on-disk store of output.
 // repeatable is true if the container can report the result again, in which case the result is not saved on disk yet.
 //
-// After some outcomes, the task's next attempt may start at once. This is true of infrastructure failures, and of most
-// outcomes of a sandbox with saved files. Two attempts must not run at the same time, so conclude returns such an
-// outcome only after Docker has confirmed that the container has ended. For the other outcomes, which are final, it
-// waits at most confirmTimeout for that confirmation.
+// Two attempts of a task must never run at the same time. If the outcome lets another attempt start, conclude therefore
+// waits until Docker has confirmed that the container has ended. That applies to infrastructure failures, and to most
+// outcomes of a sandbox that can resume from saved files. After any other outcome no attempt follows, so conclude waits
+// at most confirmTimeout for the confirmation.
 func (r *Runner) conclude(began time.Time, exit runtime.Exit, err error) (result *task.Result, spooled, repeatable bool) {
 	result = unlessDamaged(r.life.work, r.cfg.Damage, r.Image(), resultOf(exit, err))
 	blameDisk(r.life.work, r.cfg.Disk, began, result)
@@ -35,15 +35,15 @@ func (r *Runner) conclude(began time.Time, exit runtime.Exit, err error) (result
 		r.cfg.Health.AttemptInterrupted()
 	}
 	if result.Blame != "" && r.container.exists() {
-		// A blame is set only if the program has not started and never will. The container can therefore count as ended
-		// without a confirmation from Docker, which may be hanging.
+		// result.Blame names the cause of a failed start, so it is set only if the program has not started and never
+		// will. The container can therefore count as ended without a confirmation from Docker, which may be hanging.
 		r.container.state = ended
 	}
 	if result.Outcome.Infrastructure() {
 		r.container.ensureEnded(r.life.work)
 		if r.life.work.Err() != nil {
-			// The attempt was stopped while the runner waited for the container to end, so the stop decides the
-			// outcome.
+			// The attempt was told to stop while the runner waited for the container to end. The reason for that stop
+			// replaces the infrastructure failure as the outcome.
 			result = resultOf(exit, context.Cause(r.life.work))
 		}
 	}
@@ -54,9 +54,9 @@ func (r *Runner) conclude(began time.Time, exit runtime.Exit, err error) (result
 		r.container.ensureEndedSoon(r.life.agent)
 	}
 	release := sync.OnceValue(func() bool { return r.cfg.Lease.Release(r.assigned.ID) })
-	// An attempt is abandoned when its lease ends, which happens if the node loses contact with the leader for too
-	// long. The program has already ended, and its result must survive a long upload. The attempt is therefore removed
-	// from the lease before the upload.
+	// If the node loses contact with the leader for too long, its lease expires, and the results of all attempts under
+	// the lease are discarded. This program has already ended, so its result should survive even if that happens during
+	// a long upload. The attempt is therefore taken out of the lease before the upload.
 	if r.upload != nil && !release() {
 		r.life.abandon(lease.ErrLapsed)
 	}
@@ -82,7 +82,7 @@ func (r *Runner) conclude(began time.Time, exit runtime.Exit, err error) (result
 	result.Attempt, result.ImageDigest = r.assigned.ID.Attempt, r.record.base.Digest
 	result.Usage, result.RefusedHosts, result.ArgsDropped = exit.Usage, r.hosts.Refused(), exit.ArgsDropped
 	if r.assigned.Spec.User == "" {
-		result.ImageUser = runtime.Reason(exit.User) // runtime.Reason truncates the user name, which may be very long.
+		result.ImageUser = runtime.Reason(exit.User) // Reason is used only to truncate an overlong user name.
 	}
 	if spooled = len(result.OnlyOnAgent()) > 0 || r.output.entry.HasWindow(); spooled {
 		result.Node, result.OutputAddr = r.cfg.Node, r.cfg.OutputAddr
@@ -98,8 +98,9 @@ func (r *Runner) conclude(began time.Time, exit runtime.Exit, err error) (result
 	return result, spooled, repeatable
 }
 
-// report sends the result to the leader, and waits until the leader has committed it. If the commit takes too long,
-// report returns without it. The result has then been saved on the node's disk, so it survives a restart of the agent.
+// report sends the result to the leader, and waits for a limited time until the leader has committed it. If report
+// stops waiting before the commit, the result has been saved on the node's disk, where it survives a restart of the
+// agent.
 func (r *Runner) report(result *task.Result, repeatable bool) {
 	answered := r.cfg.Reporter.Finished(r.assigned.ID, r.times.startedAt, result, r.times.Timings, r.times.endedAt)
 	if r.await(answered, quickAnswer) {
@@ -113,8 +114,8 @@ func (r *Runner) report(result *task.Result, repeatable bool) {
 	}
 }
 
-// await waits for the leader's response, which the channel answered signals. It returns false if the timeout passes or
-// the agent stops first.
+// await waits until the channel answered signals that the leader has responded. It returns false if the timeout passes
+// or the agent stops first.
 func (r *Runner) await(answered <-chan struct{}, timeout time.Duration) bool {
 	select {
 	case <-answered:

@@ -35,8 +35,9 @@ type Attempts interface {
 	Resize(ctx context.Context, tok task.AttemptID, rows, cols uint16) error
 	// Signal sends a signal to a program.
 	Signal(ctx context.Context, tok task.AttemptID, signal syscall.Signal) error
-	// SendFiles stores the tar of input files that an attempt waits for. It calls begin once the attempt is ready. It
-	// then calls next for each piece of the tar, until next returns io.EOF.
+	// SendFiles receives and stores an attempt's input files, as a tar archive. It calls the function begin once the
+	// attempt is ready for the files. It then calls the function next for each piece of the archive, until that returns
+	// io.EOF.
 	//
 	// SendFiles passes on the errors of begin and next. It can also fail with files.ErrNotAwaited, files.ErrNeverReady,
 	// files.ErrReplaced, *files.Refused or files.ErrDiskFull.
@@ -47,8 +48,8 @@ type Attempts interface {
 	// container. If the attempt is about to run, Tunnel waits a few seconds for it. Tunnel can also return the errors
 	// of runtime.Tunneler.
 	Tunnel(ctx context.Context, tok task.AttemptID) (io.ReadWriteCloser, error)
-	// Use returns the meter that records when clients use an attempt, so that an idle attempt can be recognized. If the
-	// attempt is about to run, Use waits a few seconds for it.
+	// Use returns an attempt's activity meter. The meter records when clients use the attempt, so that the agent can
+	// tell when it is idle. If the attempt is about to run, Use waits a few seconds for it.
 	Use(ctx context.Context, tok task.AttemptID) (*use.Meter, error)
 }
 
@@ -56,8 +57,8 @@ type Attempts interface {
 const (
 	maxPiece   = 32 << 10 // maxPiece limits the bytes in one piece of input.
 	maxAhead   = 8        // maxAhead limits how many unacknowledged pieces a client may have sent.
-	maxWriters = 1024     // maxWriters limits for how many clients the server remembers the position in the input.
-	maxName    = 64       // maxName limits the bytes in the name by which a client identifies itself.
+	maxWriters = 1024     // maxWriters limits the number of clients whose input offset the server remembers.
+	maxName    = 64       // maxName is the maximum length in bytes of a client's name.
 )
 
 // AttachServer passes input, signals and files from clients to running programs. It implements rpc.AttachServer, and
@@ -81,8 +82,8 @@ type writer struct {
 	name string
 }
 
-// progress records how much of one client's input the program has received. A client can have several connections, and
-// only the connection that holds lock may write to the program.
+// progress records how much of one client's input the program has received. A client can have several connections. Only
+// one of them at a time may write to the program: the one that has put a value into the channel lock.
 type progress struct {
 	lock  chan struct{}
 	taken int64
@@ -158,7 +159,7 @@ func (s *AttachServer) dispatch(
 	case *ecsv1.AttachInput_Signal:
 		return attemptStatus(s.attempts.Signal(ctx, tok, syscall.Signal(m.GetSignal())))
 	}
-	return nil // A message without a kind only tells the server who the client is.
+	return nil // The message has no input, resize or signal. It only identifies the client.
 }
 
 // writePieces writes the pieces to the program in order and acknowledges each piece.
@@ -188,9 +189,10 @@ func (s *AttachServer) writePieces(
 	}
 }
 
-// writePiece writes the part of a piece that the program has not received yet. A piece may begin after the last byte
-// that the server knows of. Such a gap is accepted, because the client may have sent the missing bytes before the agent
-// restarted.
+// writePiece writes a piece of input to the program, skipping the bytes that the program has already received.
+//
+// The piece's offset may also be greater than the number of bytes that the server has counted. That is not an error,
+// because a restart of the agent resets the count, and the program may have received the bytes before the restart.
 func (s *AttachServer) writePiece(ctx context.Context, tok task.AttemptID, p *progress, piece *ecsv1.InputData) error {
 	if piece.GetOffset() < 0 {
 		return status.Errorf(codes.InvalidArgument, "the input's offset is negative: %d", piece.GetOffset())

@@ -70,7 +70,7 @@ func (s *Containers) List(ctx context.Context, q *ecsv1.ContainersRequest) (*ecs
 	for id, now := range second {
 		before, known := first[id]
 		if !known {
-			// The container has started after the first sampling.
+			// The container did not run yet at the first sampling, so all its CPU time was used since List began.
 			before.at = began
 		}
 		cores := max(0, now.CPU-before.CPU).Seconds() / now.at.Sub(before.at).Seconds()

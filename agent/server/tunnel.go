@@ -35,8 +35,8 @@ func (s *AttachServer) Tunnel(stream tunnelStream) error {
 		if err != nil {
 			return tunnelStatus(err)
 		}
-		// The sandbox is marked as in use first, because opening the tunnel waits while the container is frozen. If the
-		// container was frozen to pause an idle sandbox, the mark cancels that pause.
+		// Mark the sandbox as in use before opening the tunnel. The agent may have frozen the sandbox in order to pause
+		// it for being idle, and opening the tunnel would wait for that. The mark cancels such a pause.
 		endUse := meter.Begin()
 		defer endUse()
 	}
@@ -71,7 +71,8 @@ func (s *AttachServer) Tunnel(stream tunnelStream) error {
 }
 
 // passToHelper writes the data of m, and of all further messages on the stream, to the ecs-helper process in the
-// container. It returns no error, because Tunnel learns how the call has ended when it reads from that process.
+// container. It ignores errors. Its caller, Tunnel, reads from the same connection and notices there when the call
+// ends.
 func passToHelper(ctx context.Context, m *ecsv1.TunnelPiece, stream tunnelStream, helper io.Writer) {
 	received, over := make(chan *ecsv1.TunnelPiece), make(chan error, 1)
 	go wait.Forward(ctx, stream.Recv, received, over)

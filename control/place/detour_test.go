@@ -15,7 +15,7 @@ import (
 	"ecs/test/harness/scale"
 )
 
-// fleet simulates the agents of a cluster. It runs them against the real state machine, Planner and Referee.
+// fleet is a simulated cluster. Only the agents are simulated: the state machine, the Planner and the Referee are real.
 type fleet struct {
 	*world
 	now     time.Time
@@ -25,7 +25,7 @@ type fleet struct {
 	// fails decides whether a node fails to start a task. It returns the outcome of the failure and the time until the
 	// failure is reported. An empty outcome means that the task starts.
 	fails func(task.NodeID, *task.Task) (task.Outcome, time.Duration)
-	blame task.Blame // blame is the cause that failed starts report. If it is empty, they report task.BlameNode.
+	blame task.Blame // blame is reported as the cause of every failed start. The default is task.BlameNode.
 	runs  time.Duration
 	ids   []task.ID
 	// aside holds every node that was ever set aside, which means that placement avoided it after a failed start.
@@ -107,7 +107,8 @@ func TestAThousandNodesOfWhichFiftyAreBrokenBesideATeamWithBadTasks(t *testing.T
 		rng, f := rand.New(rand.NewPCG(seed, 0)), newFleet(t, 1000)
 		order, faults := rng.Perm(1000), map[task.NodeID]int{}
 		if seed%2 == 0 {
-			// This makes the first 50 nodes the broken ones. Placement prefers them when nodes are otherwise equal.
+			// Break the 50 nodes with the lowest ids. That is the hardest case, because the Planner picks the lowest id
+			// when nodes are otherwise equal.
 			slices.Sort(order)
 		}
 		for _, i := range order[:50] {
@@ -143,7 +144,8 @@ func TestAThousandNodesOfWhichFiftyAreBrokenBesideATeamWithBadTasks(t *testing.T
 				t.Errorf("seed %d: the healthy node %s was set aside", seed, n)
 			}
 		}
-		// Not all 50 broken nodes are detected. Some get only tasks of the owner "bad", which fail on every node.
+		// Not all 50 broken nodes are detected. Some get only tasks of the owner "bad". Those tasks fail on every node,
+		// so their failure does not show that a node is broken.
 		if len(f.aside) < 30 {
 			t.Errorf("seed %d: only %d nodes were set aside", seed, len(f.aside))
 		}

@@ -112,12 +112,12 @@ func (s *nameServer) respond(ctx context.Context, query []byte, limit int) []byt
 	return packed
 }
 
-// find returns the DNS records and the response code for a question. It reports a name that the allowlist refuses as
-// nonexistent, because DNS clients would retry after any other error.
+// find returns the DNS records and the response code for a question. If the allowlist does not allow the name, find
+// responds that the name does not exist. After any other error, DNS clients would retry.
 func (s *nameServer) find(ctx context.Context, q dns.Question) ([]dns.ResourceBody, dns.RCode) {
 	name, ok := hostlist.Name(q.Name.String())
-	// Reverse lookups fail, but are not listed among the task's refused hosts. Many programs make such lookups and work
-	// without the result.
+	// The agent tells the user which hosts it has refused for a task. Reverse lookups are refused without such a
+	// report, because many programs make them and work without the result.
 	isReverseLookup := strings.HasSuffix(name, ".arpa") && q.Type == dns.TypePTR
 	if !ok || isReverseLookup {
 		return nil, dns.RCodeNameError
@@ -129,8 +129,8 @@ func (s *nameServer) find(ctx context.Context, q dns.Question) ([]dns.ResourceBo
 		return []dns.ResourceBody{&dns.AResource{A: listenAt.Addr().As4()}}, dns.RCodeSuccess
 	}
 	if !s.policy.current().Resolves(name) {
-		// apt asks for an SRV record such as _http._tcp.HOST before it asks for the host's address. apt works without
-		// that record, so the query is not listed among the task's refused hosts.
+		// policy.refuse reports the name to the user as a refused host. SRV queries such as _http._tcp.HOST are not
+		// reported, because apt makes one before it asks for a host's address, and works without the result.
 		isWebService := strings.HasPrefix(name, "_http._tcp.") || strings.HasPrefix(name, "_https._tcp.")
 		if !isWebService || q.Type != dns.TypeSRV {
 			_ = s.policy.refuse(name, task.HostNotListed)
@@ -163,16 +163,17 @@ func (s *nameServer) lookUp(ctx context.Context, name string, kind dns.Type) (re
 		}
 		return records, err
 	case dns.TypeAAAA:
-		// The name is resolved only so that the AAAA query fails whenever the A query fails. If only the A query
-		// failed, glibc would turn a temporary failure into the permanent error that the name has no address.
+		// No IPv6 addresses are returned, but the name is still resolved, so that the AAAA query fails whenever the A
+		// query fails. If the A query failed temporarily and the AAAA query returned an empty list, glibc would report
+		// the permanent error that the name has no address.
 		_, err = s.names.resolve(ctx, name)
 		return nil, err
 	}
 	end := s.policy.beginTry(name, task.HostDNSFailed)
 	records, err = s.lookUpOther(ctx, name, kind)
 	if isNotFound(err) {
-		// The resolver also reports "not found" if the name only lacks records of this type. The response must
-		// therefore be an empty list, and must not say that the name does not exist.
+		// The resolver reports "not found" both for an unknown name and for a name without records of this type. The
+		// name may thus exist, so the response is an empty list instead of an error.
 		err = nil
 	}
 	end(err)

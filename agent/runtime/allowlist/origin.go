@@ -12,17 +12,18 @@ import (
 	"ecs/internal/task"
 )
 
-// origin makes the connections to the real host for one program connection whose TLS the agent decrypts. It connects
-// only to addresses that the agent has resolved itself. It sends no request before it has verified the server's
-// certificate.
+// origin connects to the real server when the agent intercepts a program's TLS connection. Each intercepted connection
+// has its own origin. An origin connects only to addresses that the agent has resolved itself, and sends no request
+// before it has verified the server's certificate.
 type origin struct {
 	*connection
 	lifetime context.Context // This context ends when the program's connection ends.
 	name     string
-	work     gate // work counts the running requests and the connections to the host.
+	work     gate // work tracks running requests and open host connections, so that cleanup can wait for them.
 
-	// The first connection to the host and the first HTTP/2 stream do not count towards the task's connection limit.
-	// oneConnection is true while that connection is in use, and oneStream is true while that stream is in use.
+	// The program's own connection already counts towards the task's connection limit. One connection to the host and
+	// one HTTP/2 stream are therefore exempt from that limit. oneConnection and oneStream are true while the respective
+	// exemption is in use.
 	oneConnection, oneStream atomic.Bool
 
 	// protocols lists the HTTP versions (as TLS ALPN names) that both the program and the agent support.
@@ -52,8 +53,9 @@ func (o *origin) connect() (_ net.Conn, err error) {
 		release()
 		return nil, err
 	}
-	// The proxy normally closes sockets with a reset, so that cut-off data can't look complete. This socket is closed
-	// in the ordinary way, because TLS detects cut-off data itself. A reset would only clutter the server's log.
+	// The proxy normally closes sockets with a TCP reset, so that the peer can't mistake truncated data for complete
+	// data. TLS detects truncation by itself, so this socket is closed in the ordinary way. A reset would only clutter
+	// the server's log.
 	_ = u.outer.SetLinger(-1)
 	conn := &metered{Conn: u.outer, spend: o.spend}
 	ended := sync.OnceFunc(func() {
@@ -68,9 +70,9 @@ func (o *origin) connect() (_ net.Conn, err error) {
 	return conn, nil
 }
 
-// takeSlot reserves capacity for one connection to the host, or for one HTTP/2 stream. The first connection or stream
-// is exempt from the task's connection limit, and freeInUse records whether that exemption is in use. Each further
-// connection or stream counts towards the limit.
+// takeSlot counts a new connection to the host, or a new HTTP/2 stream, towards the task's connection limit. It fails
+// if the limit is reached. One connection and one stream are exempt, because the program's own connection has already
+// been counted. freeInUse is true while the exempt connection or stream is open.
 func (o *origin) takeSlot(freeInUse *atomic.Bool) (release func(), _ error) {
 	switch {
 	case freeInUse.CompareAndSwap(false, true):
@@ -121,7 +123,8 @@ func (o *origin) negotiate(first net.Conn, offered []string) []string {
 // dialTLS returns a TLS connection to the host. The http.Transport that forwards the program's requests calls it.
 func (o *origin) dialTLS(context.Context, string, string) (net.Conn, error) {
 	if conn := o.unused.Swap(nil); conn != nil {
-		// The server may have closed the unused connection, because servers do not wait long for the first request.
+		// This connection was opened in advance and has carried no request yet. The server may have closed it
+		// meanwhile, because servers do not wait long for the first request.
 		outer := conn.NetConn().(*metered).Conn.(*side)
 		if !outer.hasGivenUp() {
 			return conn, nil

@@ -8,16 +8,17 @@ const maxAwaited = 1 << 14
 // pipeline pairs the HTTP requests that were sent to one host with that host's responses. It is safe for concurrent
 // use.
 //
-// A program may send requests for several hosts over one connection, and matches the responses to them only by their
-// order. The proxy may therefore switch to the next host only after each request has got exactly one complete response.
+// A program may send requests for several hosts over one connection. It expects the responses in the order of its
+// requests. The proxy may therefore switch to the next host only after the current host has sent exactly one complete
+// response for each request.
 type pipeline struct {
-	// decided is closed when the field state changes to its final value, left or bound.
+	// decided is closed once it is known whether the proxy may switch to another host. p.state is then final.
 	decided chan struct{}
 
 	mu sync.Mutex
 	// awaited has one element for each request without a complete response. The element is true for a HEAD request.
 	awaited []bool
-	// leaving is true if the program's next request does not go to the current host.
+	// leaving is true if the program's next request is not for the current host, so the proxy wants to switch.
 	leaving bool
 	state   pipelineState
 }
@@ -25,20 +26,20 @@ type pipeline struct {
 type pipelineState int
 
 const (
-	// tracking means that the pipeline still pairs responses with requests.
+	// The state "tracking" is the initial one. The pipeline is matching each response to its request.
 	tracking pipelineState = iota
-	// left means that the host has answered every request completely, so the proxy may switch to another host. No
-	// further data from the old host reaches the program.
+	// The state "left" means that the proxy is done with the host and may switch to another one. The host has answered
+	// every request completely, and no further data from it reaches the program.
 	left
-	// bound means that the proxy can no longer switch to another host. The program's connection ends when the
-	// connection to the current host ends.
+	// The state "bound" means that the proxy must stay with the current host, because it can no longer match responses
+	// to requests. The program's connection ends when the connection to that host ends.
 	bound
 )
 
 func newPipeline() *pipeline { return &pipeline{decided: make(chan struct{})} }
 
-// update calls change with the lock held, and returns the resulting state. If the state is already final (left or
-// bound), update does not call change.
+// update calls the function change with the lock held, and returns the resulting state. Once the pipeline has reached a
+// final state (any state but tracking), update just returns that state.
 func (p *pipeline) update(change func()) pipelineState {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -63,8 +64,8 @@ func (p *pipeline) expect(req *request) {
 	p.update(func() { p.awaited = append(p.awaited, req.isHEAD) })
 }
 
-// follow copies the host's responses to the program for as long as it can pair them with requests. It returns the
-// pipeline's final state, which says whether the proxy may switch to another host (left) or not (bound).
+// follow copies the host's responses to the program for as long as it can match them to requests. It returns the state
+// "left" if the proxy may then switch to another host, and the state "bound" if it may not.
 func (p *pipeline) follow(c *responseCopier) pipelineState {
 	for state := tracking; state == tracking && c.more(); {
 		var awaited []bool
@@ -80,8 +81,9 @@ func (p *pipeline) follow(c *responseCopier) pipelineState {
 	return p.update(func() { p.state = bound })
 }
 
-// leave waits for the outstanding responses. It returns left if the proxy may now switch to another host, and bound if
-// not. Another goroutine must be copying the responses with the method follow.
+// leave prepares a switch to another host by waiting for the current host's outstanding responses. It returns the state
+// "left" if the proxy may now switch, and the state "bound" if it may not. Another goroutine must be running p.follow,
+// which copies the responses.
 func (p *pipeline) leave() pipelineState {
 	p.update(func() { p.leaving = true })
 	<-p.decided

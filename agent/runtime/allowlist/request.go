@@ -19,8 +19,8 @@ import (
 var errAmbiguous = errors.New("the request is not plain HTTP/1 with one host and one length")
 
 // request holds the request line and the headers of an unencrypted HTTP request. The proxy does not parse requests with
-// net/http, because that package refuses the malformed URLs that crawlers come across. net/http would also change the
-// order and the case of the headers.
+// net/http, because that package refuses malformed URLs, and tasks that crawl the web need to fetch such URLs. net/http
+// would also change the order and the case of the headers.
 type request struct {
 	head []byte // head is the request line and the headers, as they are sent to the server.
 	// name is the host name in the Host header, or empty for an IP address or an invalid name.
@@ -67,8 +67,9 @@ func (l *lineReader) next() (string, error) {
 	}
 }
 
-// fields reads headers or trailers up to the empty line that ends them. text is the lines to forward. values holds
-// Host, Content-Length, Transfer-Encoding and Upgrade if they are present, with names and values in lower case.
+// fields reads headers or trailers up to the empty line that ends them. The result text contains the lines that should
+// be forwarded. The result values holds Host, Content-Length, Transfer-Encoding and Upgrade if they are present, with
+// names and values in lower case.
 func (l *lineReader) fields() (text []byte, values map[string]string, _ error) {
 	values = map[string]string{}
 	for {
@@ -85,8 +86,8 @@ func (l *lineReader) fields() (text []byte, values map[string]string, _ error) {
 		switch name {
 		case "upgrade":
 			if value != "websocket" {
-				// Any other Upgrade header is dropped. After an upgrade to HTTP/2, for example, the proxy could not
-				// check which hosts the later requests are for.
+				// Only an upgrade to WebSocket is allowed, so this header is dropped. After an upgrade to HTTP/2, for
+				// example, the proxy could not check which hosts the later requests are for.
 				continue
 			}
 			fallthrough

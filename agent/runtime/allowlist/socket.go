@@ -37,8 +37,8 @@ func onSocket(c syscall.Conn, do func(fd int) error) error {
 // setOptions limits the buffers of a new socket. If largeBuffer is true, the socket gets a larger receive buffer for
 // fast downloads from distant hosts.
 //
-// setOptions also makes the kernel reset the connection when the socket is closed. Without the reset, a download would
-// look complete if the agent died in the middle of it.
+// setOptions also makes the kernel send a TCP reset instead of a FIN when the socket is closed. If the agent died in
+// the middle of a download, a FIN would make the download look complete.
 func setOptions(fd int, largeBuffer bool) error {
 	size := receiveBuffer
 	if largeBuffer {
@@ -114,8 +114,8 @@ func (s *side) copyN(to *net.TCPConn, length int64) error {
 	return err
 }
 
-// wasCutOff is called after a read has returned EOF, and reports whether the connection was in fact reset. A reset can
-// look like EOF, because the kernel reports the error only once, and a write may have received it first.
+// wasCutOff is called after a read has returned EOF, and reports whether the connection was in fact reset. The kernel
+// returns the error for a reset only once. If a write has already got that error, a read gets EOF instead.
 //
 // The kernel counts the FIN of a normal close as one received byte. After a normal close, the kernel's count is
 // therefore greater than the number of bytes read.
@@ -127,9 +127,9 @@ func (s *side) wasCutOff() bool {
 // isClosed reports whether the connection was reset, or has ended in both directions.
 func (s *side) isClosed() bool { return infoOf(s).State == unix.BPF_TCP_CLOSE }
 
-// hasGivenUp reports whether the peer no longer wants the connection. That is the case after a reset, and usually after
-// the peer has closed its end. The exception is a peer that has sent data and then closed, on a port other than 80 and
-// 443. Such a peer may still expect its data to be delivered.
+// hasGivenUp reports whether the peer no longer wants the connection, because the peer has reset it or closed its end.
+// On ports other than 80 and 443, a close counts only if the peer has sent no data. A peer that sends data and then
+// closes may still expect the proxy to deliver that data.
 func (s *side) hasGivenUp() bool {
 	info := infoOf(s)
 	peerHasClosed := info.State == unix.BPF_TCP_CLOSE_WAIT
@@ -157,8 +157,8 @@ func (s *side) flush(limit time.Duration) {
 	}
 }
 
-// watch calls the function gone once per interval, in the background. When gone returns true, watch waits one more
-// interval and then calls giveUp. The returned function stops the watch.
+// watch polls the function gone in the background, once per interval. After gone has returned true, watch allows the
+// caller's work one more interval to finish, and then calls giveUp. The returned function stops the watch.
 //
 // Polling is needed because a proxied connection has two sockets. A goroutine that is blocked on one socket does not
 // notice what happens to the other.

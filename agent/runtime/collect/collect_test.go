@@ -178,7 +178,7 @@ func TestTarIsCutBeforeWhatDoesNotFit(t *testing.T) {
 	}
 }
 
-// When a file does not fit, the files after it are still collected. A hard link to that file is left out too.
+// A file that would exceed the size limit is left out, and so are hard links to it. Later files are still collected.
 func TestWhatDoesNotFitIsLeftOut(t *testing.T) {
 	long := strings.Repeat("a/", 200) + "\xff"
 	e := engine{"/o": of(tar.Header{Typeflag: tar.TypeDir, Name: "o/"},
@@ -219,7 +219,8 @@ func TestNamesOfWhatIsLeftOutAreLimited(t *testing.T) {
 	}
 }
 
-// If the time runs out while Outputs is reading past a file that is too large, the files collected so far are kept.
+// Outputs skips a file that is too large by reading and discarding its content. If the time runs out during that, the
+// files that were collected so far are kept.
 func TestTimeSpentOnWhatIsLeftOut(t *testing.T) {
 	for name, cause := range map[string]error{"the time is over": collect.ErrTimeout, "the task is stopped": errors.New("stopped")} {
 		ctx, cancel := context.WithCancelCause(t.Context())
@@ -246,8 +247,8 @@ type ending func() error
 
 func (e ending) Read([]byte) (int, error) { return 0, e() }
 
-// Devices and pipes count towards the limit of entries although they are left out. A container may have millions of
-// them, and the collection must still end.
+// Devices and pipes are not collected, but they still count towards the limit on the number of tar entries. A container
+// may have millions of them, and the limit keeps the collection from reading them all.
 func TestDevicesCountToo(t *testing.T) {
 	var many []tar.Header
 	for i := range 1000 {
@@ -294,8 +295,8 @@ func TestTheReasonIsWhyItsTimeEnded(t *testing.T) {
 	}
 }
 
-// FuzzCollect passes arbitrary bytes to Outputs as the container's tar. The output must stay within the size limit and
-// the requested path, and must contain the target of each hard link.
+// FuzzCollect passes arbitrary bytes to Outputs as the container's tar. The resulting tar must not exceed the size
+// limit, and must have no entry outside the requested path. It must also contain the target of each hard link.
 func FuzzCollect(f *testing.F) {
 	for _, seed := range []func() (io.Reader, error){
 		of(tar.Header{Typeflag: tar.TypeReg, Name: "o", Size: 1000}, tar.Header{Typeflag: tar.TypeLink, Name: "o/l", Linkname: "o"}),

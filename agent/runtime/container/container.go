@@ -30,8 +30,8 @@ const (
 	running
 	// refused means that the program was never started and never will be.
 	refused
-	// maybeRunning means that the start failed before the container's PID 1 was told to start the program. The
-	// container itself may be running, or may still start.
+	// maybeRunning means that the start has failed and the state of the container is unknown: its PID 1 may be running,
+	// or may still come up. PID 1 has not been told to start the task's program.
 	maybeRunning
 )
 
@@ -43,7 +43,8 @@ var (
 // container implements runtime.Container. A container either belongs to one attempt (one run of a task) or is warm,
 // which means that it was started in advance and waits for a task.
 type container struct {
-	// HostFilter holds the same object as the field hosts. Embedding it gives container that object's exported methods.
+	// HostFilter points to the same object as c.hosts. It is embedded so that container has the methods of the
+	// interface runtime.HostFilter.
 	runtime.HostFilter
 
 	hosts   *hostFilter
@@ -115,9 +116,9 @@ func (c *container) assign(o runtime.StartRequest, request *initwire.StartReques
 
 // Renew implements runtime.Container.
 func (c *container) Renew(end time.Duration) {
-	// Nothing is sent for a pre-started (warm) container that has a task but has not started its program yet. Its start
-	// will deliver the new deadline anyway. Sending the deadline now would only cause an extra wakeup of the two
-	// processes that enforce it.
+	// Two processes enforce the deadline: the container's init, and the fence outside the container. Neither is told
+	// yet if the container was started in advance and has just been given a task. Start will soon send them the new
+	// deadline, so sending it now would only wake them needlessly.
 	if !c.lease.extend(end) || c.phase() == created && c.warm.isBound() {
 		return
 	}
@@ -156,7 +157,7 @@ func (c *container) Resize(_ context.Context, rows, cols uint16) error {
 // Stop implements runtime.Container.
 func (c *container) Stop(ctx context.Context) error {
 	c.stopping.Store(true)
-	// Any pause is ended first, because a frozen program could not use its grace period to shut down.
+	// If the container is frozen, thaw it. A frozen program could not use its grace period to shut down.
 	c.pause.interrupt(runtime.ErrEnded)
 	return c.Signal(ctx, c.stopSignal)
 }

@@ -27,9 +27,9 @@ const (
 	// pauseWithin is how long freezing a container may take. A process freezes only after its current system call has
 	// ended.
 	pauseWithin = 30 * time.Second
-	// callWait is how long a new call into a paused container, such as a command, waits for the pause to end. It is
-	// shorter than the control node's timeout for the call. The caller therefore learns that the call had no effect,
-	// and can retry.
+	// callWait is how long a request to a paused container, such as one to run a command, waits for the pause to end.
+	// It is shorter than the control node's timeout for the request. Instead of timing out, the control node thus gets
+	// an error which says that nothing was done, and can safely retry.
 	callWait = 15 * time.Second
 	// backlogCheck is how often the agent checks how many unread messages have piled up for a frozen container's init
 	// process.
@@ -50,9 +50,9 @@ type pause struct {
 	final  bool // final means that the pause ends by killing the container instead of thawing it.
 }
 
-// makeFinal arranges that the container is killed instead of thawed when the current pause ends, and reports whether it
-// succeeded. ctx must be the context of the pause, and makeFinal fails if ctx has ended. On success, makeFinal calls
-// the callback ending before the container can be killed.
+// makeFinal makes the current pause end by killing the container instead of thawing it. ctx must be the context of the
+// pause. If ctx has already ended, makeFinal returns false and the container is not killed. Otherwise it calls
+// ending(), which always runs before the kill, and returns true.
 func (p *pause) makeFinal(ctx context.Context, ending func()) bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -68,8 +68,8 @@ func (p *pause) isFinal() bool {
 	return p.final
 }
 
-// begin waits until no other pause is in progress, and then begins a new pause. It stores cancel, so that the method
-// interrupt can abort the new pause.
+// begin waits until no other pause is in progress, and then begins a new pause. It stores the function cancel, which
+// p.interrupt calls to abort the pause.
 func (p *pause) begin(ctx context.Context, cancel context.CancelCauseFunc) error {
 	for p.await(ctx) == nil {
 		p.mu.Lock()
@@ -106,8 +106,9 @@ func (p *pause) await(ctx context.Context) error {
 	return nil
 }
 
-// admitCall makes a call into the container wait until the current pause, if any, has ended. It returns
-// runtime.ErrPaused if the wait exceeds callWait, and runtime.ErrEnded if the pause ended by killing the container.
+// admitCall delays a request to the container, such as one to run a command, until the container is not paused. It
+// returns runtime.ErrPaused if the wait exceeds callWait, and runtime.ErrEnded if the pause ended by killing the
+// container.
 func (p *pause) admitCall(ctx context.Context) error {
 	ctx, cancel := context.WithTimeoutCause(ctx, callWait, runtime.ErrPaused)
 	defer cancel()
@@ -120,7 +121,7 @@ func (p *pause) admitCall(ctx context.Context) error {
 	return nil
 }
 
-// interrupt cancels the current pause, if there is one. The pause then fails with the error why and ends soon.
+// interrupt cancels the current pause, if there is one. The pause ends soon afterwards, and fails with the given error.
 func (p *pause) interrupt(why error) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -131,9 +132,9 @@ func (p *pause) interrupt(why error) {
 
 // freezer freezes and thaws a container.
 //
-// A freeze also stops init, the container's first process, which ends the program when the lease runs out. The agent
-// still sends lease renewals, which queue up in init's connection. After the thaw, init reads these renewals before it
-// checks whether the lease has ended. This works even if the agent is killed meanwhile.
+// The container's first process, init, ends the program when the lease runs out. A freeze suspends init too, but does
+// not make it miss lease renewals. The agent keeps sending them, and they queue up in init's connection. After the
+// thaw, init reads them before it checks the lease. They stay queued even if the agent is killed meanwhile.
 //
 // The fence, the separate process that also enforces leases, is not frozen and gets its renewals as usual.
 type freezer struct {
@@ -155,8 +156,8 @@ func newFreezer(c *container) freezer {
 		stopping: &c.stopping, dir: c.dir, log: c.log}
 }
 
-// during keeps the container frozen while it calls the function do. If the context passed to do ends, the container is
-// thawed at once, even while do is blocked. The returned error is then the context's cause.
+// during freezes the container, calls the function do, and thaws the container. If the function's context ends first,
+// the container is thawed at once, without waiting for the function. The returned error is then the context's cause.
 func (f freezer) during(ctx context.Context, do func(context.Context) error) error {
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
@@ -212,9 +213,9 @@ func (f freezer) hold(ctx context.Context, fail context.CancelCauseFunc, frozen 
 	toInit := sendQueue{l.conn}
 	defer toInit.widen()()
 	if conn := f.helper.conn.Load(); conn != nil {
-		// The helper (the container's server for commands and files) stops reading while it is frozen. A larger send
-		// queue lets the writes that have already begun finish. If they blocked, yamux would give up on them after a
-		// few seconds.
+		// The helper process, which runs commands and copies files in the container, reads nothing while it is frozen.
+		// Enlarge the socket's send buffer, so that writes to the helper that have already begun can finish. If they
+		// blocked, the stream multiplexer (yamux) would fail them after a few seconds.
 		defer sendQueue{conn}.widen()()
 	}
 	defer f.thaw()
@@ -230,7 +231,8 @@ func (f freezer) hold(ctx context.Context, fail context.CancelCauseFunc, frozen 
 	}
 }
 
-// limit returns how long the container may be frozen from now on, and the error for a pause that takes longer.
+// limit returns the maximum duration of a pause that begins now. It also returns the error to report if the pause
+// exceeds that duration.
 func (f freezer) limit() (time.Duration, error) {
 	if f.procs.earlyInit {
 		limit := (f.lease.end() - task.FenceAhead - fence.Boottime()) / 2
@@ -261,9 +263,9 @@ func (f freezer) freeze(ctx context.Context, toInit sendQueue) error {
 	return fmt.Errorf("%w: its node cannot pause it: %w", runtime.ErrCannotSave, err)
 }
 
-// thaw undoes a freeze by this agent process or an earlier one. It kills the container first in two cases: if makeFinal
-// has asked for that, or if the container's lease has ended during the freeze. Without the kill, programs whose lease
-// has ended would run for a moment before init ends them.
+// thaw unfreezes a container that the agent has frozen, even if the agent has restarted since. It kills the container
+// first in two cases: if makeFinal has asked for that, or if the container's lease has ended during the freeze. Without
+// the kill, a program whose lease has ended would run for a moment before the container's init ends it.
 func (f freezer) thaw() {
 	if !f.dir.isPaused() {
 		return

@@ -17,9 +17,9 @@ import (
 	"ecs/internal/task"
 )
 
-// A container is kept only if it belongs to a wanted attempt. For a warm container, only a record can show that. A
-// damaged record therefore keeps no warm container. A record that is only temporarily unreadable keeps all warm
-// containers, because it might name any of them.
+// Cleanup removes every container that belongs to no wanted attempt. For a pre-started (warm) container, a restarted
+// agent learns the attempt only from a record file. If the file is corrupt, the container is therefore removed. If a
+// file is only temporarily unreadable, no warm container is removed, because the file might name any of them.
 func TestUnreadableRecords(t *testing.T) {
 	r := NewManager(Config{Dirs: NewDirs(t.TempDir(), "")})
 	mine, other := task.AttemptID{Task: "mine", Attempt: 1, Epoch: 2}, task.AttemptID{Task: "other", Attempt: 1, Epoch: 2}
@@ -62,8 +62,9 @@ func TestUnreadableRecords(t *testing.T) {
 	}
 }
 
-// When a warm container is given to an attempt, its directory is not renamed, because it is mounted in the container.
-// Even so, the directory must be kept, found and removed as that attempt's directory from then on.
+// A pre-started (warm) container has a directory on the host, which is mounted in the container. The directory
+// therefore keeps its name when the container is given to an attempt. From then on, Dirs must still treat it as that
+// attempt's directory when it looks up or cleans up directories.
 func TestWarmDirectoryBecomesAnAttempts(t *testing.T) {
 	h := NewDirs(t.TempDir(), os.Args[0])
 	mine, other := task.AttemptID{Task: "a.b", Attempt: 1, Epoch: 2}, task.AttemptID{Task: "other", Attempt: 1, Epoch: 2}
@@ -101,8 +102,8 @@ func TestWarmDirectoryBecomesAnAttempts(t *testing.T) {
 	}
 }
 
-// The Manager remembers which attempt a warm container was given to. Once that attempt is no longer wanted, the Manager
-// must forget the container and list it for removal.
+// The Manager remembers which attempt has been given a pre-started (warm) container. Once the agent no longer needs
+// that attempt, the Manager must forget the container and list it for removal.
 func TestClaimsEnd(t *testing.T) {
 	r := NewManager(Config{Dirs: NewDirs(t.TempDir(), "")})
 	place, owner := task.AttemptID{Task: warmPrefix + "p"}, task.AttemptID{Task: "t", Attempt: 1, Epoch: 1}
@@ -116,9 +117,9 @@ func TestClaimsEnd(t *testing.T) {
 	}
 }
 
-// Bind calls claim to reserve a warm container for an attempt. If the first Bind fails, it makes the Manager forget the
-// container. A later Bind must not do so, because the container may belong to the first caller. So claim has to report
-// whether a call is the first.
+// Bind gives a pre-started (warm) container to an attempt, and calls claim to reserve the container. A failed Bind
+// releases the container for removal, but only if it was the first Bind of that container. Otherwise it might release a
+// container that an earlier caller is using. So claim has to report whether a call is the first.
 func TestFailedBindLeavesNoClaim(t *testing.T) {
 	b := &warmState{gone: make(chan struct{})}
 	if usable, first := b.claim(); !usable || !first {
@@ -186,9 +187,9 @@ func TestFenceConfirmsWhatItDoesNotNearlyKnow(t *testing.T) {
 
 func (f *outerFence) Renew(string, time.Duration) { f.renewals++ }
 
-// A warm container that was just given to an attempt will get the current lease with its start request. So until the
-// start begins, a lease renewal must be sent neither to the container's init nor to the fence (the process that kills
-// containers whose lease has ended).
+// When a pre-started (warm) container is given to an attempt, the start of the program delivers the current lease.
+// Renewals before that start are needless. They must be sent neither to the container's init nor to the fence (the
+// process that kills containers whose lease has ended).
 func TestBoundContainerHearsOfItsLeaseWithItsStartRequest(t *testing.T) {
 	end := fence.Boottime() + time.Hour
 	for name, tt := range map[string]struct {
@@ -217,7 +218,8 @@ func TestBoundContainerHearsOfItsLeaseWithItsStartRequest(t *testing.T) {
 func TestCutStartRequestIsNeverCompleted(t *testing.T) {
 	ours, theirs := connect(t)
 	l := newInitConn(ours)
-	// A warm container's connection already has this writing goroutine when the start request is sent.
+	// A pre-started container is connected before it gets a task, so the connection's writer is already running when
+	// the start request is sent.
 	go l.write()
 	ctx, cancel := context.WithCancel(t.Context())
 	sent := make(chan error, 1)
@@ -229,7 +231,7 @@ func TestCutStartRequestIsNeverCompleted(t *testing.T) {
 		t.Fatalf("got %v, %v", f.Kind, err)
 	}
 	cancel()
-	// Queuing another message, here a lease renewal, must not give the cancelled write more time.
+	// The cancellation must abort the blocked write promptly, even if another message (here a lease renewal) is queued.
 	l.renew(time.Minute)
 	select {
 	case err := <-sent:

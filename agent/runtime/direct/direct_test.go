@@ -33,8 +33,8 @@ import (
 	"ecs/test/images"
 )
 
-// rootEngine returns a client of the engine for a test that starts containers directly. It skips the test unless the
-// user is root.
+// rootEngine returns a Docker client for a test that starts containers directly, that is, without Docker. It skips the
+// test unless the user is root.
 func rootEngine(t testing.TB) *client.Client {
 	c := engine(t)
 	if os.Geteuid() != 0 {
@@ -73,7 +73,8 @@ func TestDirectConformance(t *testing.T) {
 		each := func(t *testing.T, prefix string, do func(*oci.Container, context.Context) error) {
 			for _, dir := range directDirs(t, c, cluster, prefix) {
 				box := oci.At(dir)
-				// An open handle could collect the container's exit code before the runtime under test does.
+				// oci.At opens a handle to the container's first process. Close the handle, or this test could reap the
+				// process and take the exit code away from the runtime under test.
 				box.Close()
 				if err := do(box, t.Context()); err != nil {
 					t.Fatal(err)
@@ -104,8 +105,8 @@ func TestDirectStartsUseTheInstalledCrun(t *testing.T) {
 	}
 }
 
-// hasFitCrun reports whether crun 1.8.1 or later is installed. The manual promises that the agent uses such a crun. The
-// function does not use package oci, because a bug there would then change the test's expectation too.
+// hasFitCrun reports whether crun 1.8.1 or later is installed. According to the manual, the agent must then use crun.
+// hasFitCrun checks the version itself instead of asking package oci, so that a bug in that package can't hide itself.
 func hasFitCrun(t *testing.T) bool {
 	said, err := exec.CommandContext(t.Context(), "crun", "--version").Output()
 	if errors.Is(err, exec.ErrNotFound) {
@@ -125,8 +126,8 @@ func TestCommandsInDirectContainers(t *testing.T) {
 	checkHelper(t, directRuntime(t, c, newCluster(t, c), false), imageOf(t, c, images.Busybox), "")
 }
 
-// waiting is a container whose program has started and waits for input. finish lets the program run the rest of its
-// script.
+// waiting is a container whose shell script has started and is blocked on reading its standard input. The method finish
+// lets the rest of the script run.
 type waiting struct {
 	runtime.Container
 	request runtime.StartRequest
@@ -177,9 +178,10 @@ func directRuntime(t *testing.T, c *client.Client, cluster string, egress bool) 
 	return r
 }
 
-// ociConfig reads the OCI configuration in dir, and removes the values that differ from one container to the next. The
-// parameter rlimits says how many entries of the list of resource limits are kept. Only a directly started container
-// has further entries, for the limits that Docker's containers inherit from Docker.
+// ociConfig reads the OCI configuration in dir, and removes the values that differ from one container to the next.
+//
+// It keeps only as many resource limits as the parameter rlimits says. A container that is started without Docker lists
+// additional limits at the end. Docker's own containers inherit those limits from the daemon, and so do not list them.
 func ociConfig(t *testing.T, dir string, rlimits int) (config map[string]any) {
 	t.Helper()
 	text, err := os.ReadFile(filepath.Join(dir, "config.json"))
@@ -189,7 +191,7 @@ func ociConfig(t *testing.T, dir string, rlimits int) (config map[string]any) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	// A directly started container names an older version of the specification, so that crun accepts it.
+	// The agent writes an older OCI version than Docker does, because some releases of crun accept only that version.
 	delete(config, "ociVersion")
 	// A directly started container lacks the hook with which the engine sets up the network.
 	delete(config, "hooks")
@@ -202,7 +204,8 @@ func ociConfig(t *testing.T, dir string, rlimits int) (config map[string]any) {
 		if mounts[m["destination"]] = m; m["type"] == "bind" {
 			options := m["options"].([]any)
 			if source, err := os.Stat(m["source"].(string)); err == nil && !source.IsDir() && slices.Contains(options, "rro") {
-				// Nothing can be mounted below a file, so "rro" (recursively read-only) means the same as "ro".
+				// For a file, the agent replaces "rro" (recursively read-only) with "ro". The two mean the same,
+				// because nothing can be mounted below a file.
 				options[slices.Index(options, "rro")] = "ro"
 			}
 			delete(m, "source")
@@ -212,8 +215,8 @@ func ociConfig(t *testing.T, dir string, rlimits int) (config map[string]any) {
 	process := config["process"].(map[string]any)
 	// PATH is left out because it depends on the image. The container's init does not use it.
 	process["env"] = slices.DeleteFunc(process["env"].([]any), func(v any) bool { return strings.HasPrefix(v.(string), "PATH=") })
-	// The limits that are cut off here are compared elsewhere: the tests run a script in both containers that prints
-	// /proc/self/limits.
+	// The resource limits that are dropped here are still tested: another check compares /proc/self/limits in the two
+	// containers.
 	process["rlimits"] = process["rlimits"].([]any)[:rlimits]
 	return config
 }
@@ -230,8 +233,8 @@ func compareConfigs(t *testing.T, c *client.Client, cluster string, theirs, ours
 	// The engine always sets the limit on core dumps, and sets nofile if the task asks for it.
 	rlimits := 1 + strings.Count(ours.request.Spec.Shape().Ulimits, "nofile")
 	want, got := ociConfig(t, "/proc/"+shim+"/cwd", rlimits), ociConfig(t, dir, rlimits)
-	// The first directly started container has the same seccomp rules as the engine's. Later containers instead have an
-	// annotation with the filter that crun has compiled from those rules, so the rules can't be compared.
+	// The first container that is started without Docker lists the same seccomp rules as Docker's container. Later ones
+	// have no rules to compare. They have an annotation instead, which holds the filter that crun has compiled.
 	if notes, _ := got["annotations"].(map[string]any); notes["run.oci.seccomp_bpf_data"] != nil {
 		if delete(notes, "run.oci.seccomp_bpf_data"); len(notes) == 0 {
 			delete(got, "annotations")
@@ -264,13 +267,13 @@ func isolationIsTheEngines(t *testing.T, network task.Network) {
 	r := directRuntime(t, c, cluster, egress)
 	theirs, ours := startWaiting(t, newRuntime(t, c, cluster, "n2", egress), busybox, s, view), startWaiting(t, r, busybox, s, view)
 	compareConfigs(t, c, cluster, theirs, ours)
-	// A container whose image the agent has unpacked itself copies its configuration from a Docker container with
-	// another image. Its configuration must still match.
+	// If the agent unpacks an image itself, Docker has no container of that image to copy the configuration from. The
+	// agent then copies it from a container of another image. The result must still match Docker's configuration.
 	unpacked := startWaiting(t, r, unpackedCopy(t, r, images.Busybox), s, view)
 	compareConfigs(t, c, cluster, theirs, unpacked)
 	_, want := theirs.finish(t)
-	// One more container is started here, because a later container may reuse the seccomp filter that crun has compiled
-	// for the first.
+	// The loop starts one more container, to cover the case that a container reuses the seccomp filter that crun has
+	// compiled for an earlier one.
 	for _, w := range []*waiting{ours, startWaiting(t, r, busybox, s, view), unpacked} {
 		_, got := w.finish(t)
 		if diff := cmp.Diff(want, got); diff != "" || !strings.Contains(got, "Seccomp:\t2") || !strings.Contains(got, "50331648") {
@@ -373,8 +376,8 @@ func TestDirectFilesStayInTheirContainer(t *testing.T) {
 	for range 2 { // The second container must see none of the files that the first has written.
 		w := startWaiting(t, r, runtime.Image{ID: withVolume.ID}, task.Spec{},
 			"cd /data/v && ls; echo hi >a; ln a b; mkfifo c; ln -s / /abs; ln -s ../../../../../../../.. /rel; "+
-				// This checks that a directory of the image can really be renamed. If it could not, mv would copy the
-				// directory, and readlink would not show the new path for the open file.
+				// Check that a directory from the image can be renamed with rename(2). If that failed, mv would fall
+				// back to copying, and readlink would not show the new path for the open file.
 				"exec 3</db/old/table; mv /db/old /db/new; readlink /proc/self/fd/3")
 		if exit, out := w.finish(t); exit.Code != 0 || out != "/db/new/table\n" {
 			t.Errorf("got %+v and %q, want an empty volume, and a directory of the image that was renamed", exit, out)
@@ -390,8 +393,8 @@ func TestDirectFilesStayInTheirContainer(t *testing.T) {
 	}
 }
 
-// An agent that is restarted in ModeDocker must still keep a task that was started without Docker. It must also keep
-// the task's reference container (the Docker container that holds the image's layers) until the task has ended.
+// A task is started without Docker, and the agent then restarts in ModeDocker. The agent must keep the task running.
+// Until the task ends, it must also keep the Docker container that holds the layers of the task's image.
 func TestDirectTaskIsAdoptedInAnotherMode(t *testing.T) {
 	c := rootEngine(t)
 	cfg := direct.Config{Client: c, Cluster: newCluster(t, c), Node: "n1", Mode: direct.ModeDirect, StateDir: stateDir(t)}

@@ -22,11 +22,11 @@ import (
 )
 
 const (
-	// killCall is the time limit for asking the engine to kill a container. The engine waits for the process to exit
-	// before it responds, and killCall is longer than that wait.
+	// killCall is the timeout of a request to Docker to kill a container. Docker waits for some time for the process to
+	// exit before it responds, so the timeout has to be longer than that time.
 	killCall = 20 * time.Second
-	// eventsTimeout is how long the engine may take to list a container's past events, which show the signals that the
-	// engine has sent.
+	// eventsTimeout is the timeout for reading a container's past events from Docker. The events show which signals
+	// Docker has sent to the container.
 	eventsTimeout = 2 * time.Second
 )
 
@@ -49,8 +49,8 @@ func (b *backend) Remove(ctx context.Context) error { return b.engine.remove(ctx
 
 func (b *backend) Close() {}
 
-// Outdated reports whether the machine's settings have changed in a way that leaves the container out of date. It
-// always returns false, because the engine either updates its containers or ends them.
+// Outdated reports whether the container has missed a change of the machine's settings. That never happens to a
+// container that Docker manages, because Docker either applies the change to the container or ends it.
 func (b *backend) Outdated() bool { return false }
 
 // Launch starts the container. If the container's Docker network has been removed, Launch creates the network and the
@@ -142,8 +142,8 @@ func (b *backend) Kill(ctx context.Context) error {
 func (b *backend) KilledFromOutside(ctx context.Context, code int, _ container.Reported) (sig unix.Signal, err error) {
 	ctx, cancel := context.WithTimeout(ctx, eventsTimeout)
 	defer cancel()
-	// Until is already in the past when the engine reads it. The engine therefore sends its stored events and closes
-	// the stream, instead of waiting for new events.
+	// The option Until is set to the current time, which has passed by the time Docker reads it. Docker therefore sends
+	// its stored events and closes the stream, instead of waiting for new events.
 	now := time.Now()
 	messages, errs := b.engine.client.Events(ctx, events.ListOptions{
 		Since: "1",
@@ -167,12 +167,13 @@ func (b *backend) KilledFromOutside(ctx context.Context, code int, _ container.R
 	}
 }
 
-// EndedWithEngine reports whether the program may have ended because the engine stopped. It returns false at once if
-// the program has succeeded without getting a signal from outside.
+// EndedWithEngine reports whether the program may have ended because the Docker daemon stopped. It returns false at
+// once if the program has exited with 0 and has got no signal from outside.
 //
-// The engine may have caused any other exit. Unless the engine runs with --live-restore, it ends its containers when it
-// stops and when it starts. The container's PID 1 passes the engine's signal to the program, which may then exit with
-// any code. A program may also fail because it can't resolve host names while the engine is down.
+// In all other cases, the exit code alone can't rule the daemon out. Unless the daemon runs with --live-restore, it
+// ends its containers when it stops and when it starts. The container's PID 1 passes the daemon's signal to the
+// program, which may then exit with any code. A program may also fail because it can't resolve host names while the
+// daemon is down.
 func (b *backend) EndedWithEngine(ctx context.Context, e initwire.Exit) bool {
 	if !e.Passed && e.Code == 0 {
 		return false
@@ -191,8 +192,8 @@ func (b *backend) EndedWithEngine(ctx context.Context, e initwire.Exit) bool {
 // the directory of the engine's storage driver. If upperDir is empty, LayerSize asks the engine, which reports bytes
 // but no inodes.
 func (b *backend) LayerSize(ctx context.Context, upperDir string) (runtime.Written, error) {
-	// Docker mounts an image that has many layers with relative paths, to keep the mount options short (moby,
-	// overlay2.go, Driver.Get).
+	// upperDir comes from the container's mount options. It is relative because Docker uses relative paths for an image
+	// with many layers, to keep those options short (moby, overlay2.go, Driver.Get).
 	if upperDir != "" {
 		engine, err := b.engine.Facts(ctx)
 		if err != nil {

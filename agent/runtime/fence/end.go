@@ -20,8 +20,8 @@ const (
 	stuckAfter = 5 * time.Second
 )
 
-// kill moves an entry's deadline to the present, so that its processes are killed at once. It then waits until the
-// entry's cgroup is empty.
+// kill kills the processes of the container with the given id, by setting the container's deadline to the current time.
+// It then waits until the container's cgroup is empty.
 func (s *Server) kill(ctx context.Context, id string) error {
 	s.mu.Lock()
 	e := s.mu.entries[id]
@@ -70,8 +70,8 @@ func (s *Server) endEntry(ctx context.Context, e *entry) {
 	}
 }
 
-// storeEnded records in an entry's file that the killing of its processes has begun. If the server restarts, it then
-// continues to kill the processes, even if the client sends a later deadline.
+// storeEnded records on disk that the server has begun to kill a container's processes. After a restart, the server
+// then continues to kill them, even if the client tries to extend the container's deadline.
 func (s *Server) storeEnded(e *entry) {
 	s.files.Lock()
 	defer s.files.Unlock()
@@ -86,8 +86,8 @@ func (s *Server) storeEnded(e *entry) {
 	}
 }
 
-// markEmptied records that an entry's cgroup is empty. It reports whether the entry is finished, which is the case once
-// the entry or its cgroup has been removed.
+// markEmptied records that no process is left in a container's cgroup. It reports whether the server can stop watching
+// the cgroup. That is the case once the cgroup is gone or the container's entry has been removed from the server.
 func (s *Server) markEmptied(e *entry) bool {
 	s.mu.Lock()
 	if !e.emptied {
@@ -98,7 +98,7 @@ func (s *Server) markEmptied(e *entry) bool {
 	removed := e.removed
 	s.mu.Unlock()
 	if !removed && !cgroup.Exists(e.Cgroup) {
-		_ = s.remove(e.ID) // Server.trouble reports a failure to the clients.
+		_ = s.remove(e.ID) // remove records any error, and the server then tells its clients that it is unhealthy.
 		return true
 	}
 	return removed

@@ -131,8 +131,8 @@ func TestRenewalDuringAnAddIsToldAtOnce(t *testing.T) {
 	}
 }
 
-// A server that has restarted may have lost its entries. So after a reconnection, Holds must ignore the deadlines that
-// were confirmed earlier.
+// Holds returns the deadline that the server has confirmed for a container. A server that has restarted may have lost
+// its deadlines. So after a reconnection, Holds must return 0 until the server confirms the deadline again.
 func TestHoldsNothingUntilANewFenceHasConfirmedIt(t *testing.T) {
 	t.Parallel()
 	c := New("none", slog.New(slog.DiscardHandler))
@@ -153,7 +153,8 @@ func TestHoldsNothingUntilANewFenceHasConfirmedIt(t *testing.T) {
 	}
 }
 
-// The client sends a new deadline at once if the last confirmed deadline is less than renewAhead away.
+// The client normally sends an extended deadline with its next periodic request. It must send it at once if the
+// deadline that the server has confirmed expires within renewAhead.
 func TestNearDeadlineIsMovedAtOnce(t *testing.T) {
 	t.Parallel()
 	c := New("none", slog.New(slog.DiscardHandler))
@@ -461,7 +462,8 @@ func TestNoFenceIsNoObstacle(t *testing.T) {
 	}
 }
 
-// The agent stops when Run returns. So even on a nil Client, Run must not return before its context ends.
+// The agent shuts down as soon as Client.Run returns. So Run must block until its context ends, even on a nil Client,
+// which stands for an agent that runs without a fence.
 func TestNoFenceIsKeptUntilTheEnd(t *testing.T) {
 	t.Parallel()
 	ctx, cancel := context.WithCancel(t.Context())

@@ -21,19 +21,20 @@ var maxListingMemory = 80 << 20
 
 var errTooMany = errors.New("the files are too many for a listing")
 
-// listing holds the metadata of the files that a save of a container has to store. It holds no file content.
+// listing describes the files that have to be stored when a container is saved. It holds only their metadata.
 type listing struct {
 	// Files holds the record of each path.
 	Files map[string]record
-	// Borrows is true if Files may include files of the image that the container has not changed. Such a file is
-	// included if it is a hard link to a file that has to be saved.
+	// Borrows is true if the listing may include unchanged files from the container's image. A hard link can't point
+	// into another layer, so such a file has to be saved too if it is a hard link to a changed file.
 	Borrows bool
 	// root is a hash of the root directory's metadata. The root directory is not in Files, because a layer has no entry
 	// for it.
 	root uint64
 }
 
-// fingerprint returns a hash of the listing. It returns 0 if any file could change without affecting the hash.
+// fingerprint returns a hash of the listing. It returns 0 if the hash would be unreliable, because some file could
+// change without changing the hash.
 //
 // If two listings have the same nonzero fingerprint, no file changed between the start of the first listing and the
 // start of the second. Even a file that was created and deleted in between is noticed, because it has changed the ctime
@@ -71,8 +72,8 @@ type record struct {
 	// Size is the file's size in bytes divided by its number of hard links, so that a sum counts each file once.
 	Size int64
 	Kind kind
-	// Layer is the number of the saved layer that holds this version of the file, counted from 0 for the lowest. It is
-	// set after the save.
+	// Layer is the index of the saved layer that holds this version of the file. The bottom layer has the index 0.
+	// Layer is set after the file has been saved.
 	Layer uint8
 	// group has the same value for all hard links of a file. It is 0 if the file has only one name.
 	group uint64
@@ -102,11 +103,12 @@ func fileClock() time.Time {
 	return time.Unix(now.Unix())
 }
 
-// isRecent reports whether a file's ctime is so recent that the file could change again and keep the same ctime. The
-// argument settled is the earliest ctime that a future change can give to a file.
+// isRecent reports whether a file's ctime is so recent that the file could change again and keep the same ctime. That
+// is possible because file timestamps are coarse. Any future change gives a file a ctime of at least settled.
 func isRecent(s *unix.Stat_t, settled time.Time) bool {
 	if s.Ctim.Nsec == 0 {
-		// The file system may round ctime down to whole seconds, so the margin is widened by a second.
+		// This file system may round ctime down to whole seconds, so a future change could get a ctime that is up to a
+		// second earlier.
 		settled = settled.Add(-time.Second)
 	}
 	changed := time.Unix(s.Ctim.Unix())
@@ -116,8 +118,8 @@ func isRecent(s *unix.Stat_t, settled time.Time) bool {
 }
 
 // list returns the metadata of the container's files that have to be saved. If the container is running, files that
-// vanish during the call are left out. list clears the map files and reuses it for the result, because allocating a new
-// map would keep a frozen container waiting longer.
+// vanish during the call are left out. The parameter files is a map that list clears and reuses for the result.
+// Allocating a new map would keep a frozen container waiting longer.
 func list(ctx context.Context, from Source, frozen bool, files map[string]record) (listing, error) {
 	clear(files)
 	l := listing{Files: files}

@@ -44,8 +44,8 @@ func add(ctx context.Context, d *Draft, w Wanted, l layers.Layer) error {
 	return d.Unpack(ctx, w, unpack.Source{DiffID: l.Digest, Copy: func(_ context.Context, to io.Writer) error { return l.Write(to) }}, &unpack.Budget{Bytes: 1 << 30})
 }
 
-// get finds or builds an image that has one layer for each character of letters. It checks that exactly the layers
-// whose letters are in want had to be downloaded.
+// get finds or builds an image for owner. Each character in the string letters stands for one layer of the image. get
+// checks that the layers in want, and no others, had to be downloaded.
 func (b bench) get(owner, repository, letters, want string) Image {
 	b.t.Helper()
 	image, found := b.Find(repository+letters, owner, "")
@@ -73,8 +73,8 @@ func (b bench) get(owner, repository, letters, want string) Image {
 	return image
 }
 
-// tidy removes the images and layers that the Store reports as useless. It then checks that exactly the layers whose
-// letters are in want remain on the disk.
+// tidy removes the images and layers that no new task can use. It then checks that the layers in want, and no others,
+// remain on the disk. Each character of want stands for one layer.
 func (b bench) tidy(want string) {
 	b.t.Helper()
 	for _, item := range b.List() {
@@ -97,8 +97,8 @@ func TestALayerIsUsedOnlyByThoseWhoHaveProvedItsContent(t *testing.T) {
 	b.get("alice", "", "abc", "c")
 	b.get("alice", "bobs/", "a", "")
 	b = open(t, b.dir)
-	// Alice's image from the repository bobs/ reused her own copy of layer "a". Nothing proves that bobs/ has that
-	// layer, so bob must download it.
+	// Alice did not download layer "a" from the repository bobs/, because she already had it from private/. So nothing
+	// proves that bobs/ really has that layer, and Bob may not reuse Alice's copy.
 	b.get("bob", "bobs/", "a", "a")
 	b.get("bob", "", "bc", "bc")
 	// Carol also has access to the repository private/, so she may reuse the layers that alice downloaded from it.

@@ -40,9 +40,10 @@ func (c *Container) Start(ctx context.Context, program string) error {
 	var err error
 	var launching sync.WaitGroup
 	launching.Go(func() { err = overlaymount.Isolated(func() error { return c.launch(ctx, program) }) })
-	// With cgroup v1, the first move of a process into a cgroup waits 10 to 20 ms in the kernel. ExpectMove begins that
-	// wait early, so it has to run before the OCI runtime moves the container. It is called here because a new
-	// goroutine might be scheduled too late. If another start is under way, that start has already begun the wait.
+	// With cgroup v1, moving a process into a cgroup blocks for 10 to 20 ms, unless another move has just happened.
+	// ExpectMove makes a dummy move now, so that the delay passes while the container is being prepared. It runs on
+	// this goroutine, because a new one might not run before the OCI runtime's own move. It is skipped if another Start
+	// is in progress, which has the same effect.
 	if alone {
 		cgroup.ExpectMove()
 	}
@@ -65,7 +66,7 @@ func (c *Container) Start(ctx context.Context, program string) error {
 // launch prepares the container and executes the OCI runtime. It must be called in overlaymount.Isolated, which gives
 // the thread its own mount namespace.
 func (c *Container) launch(ctx context.Context, program string) error {
-	unix.Umask(0o022) // The umask changes only for this thread.
+	unix.Umask(0o022) // A thread with its own mount namespace also has its own umask.
 	isCrun := filepath.Base(program) == "crun"
 	if err := c.prepare(isCrun); err != nil {
 		return err
@@ -117,7 +118,7 @@ func (c *Container) prepare(forCrun bool) error {
 //
 // crun must not run from a file that a container could overwrite (CVE-2019-5736). If its file is writable, crun makes a
 // read-only mount or a copy, and executes itself again (src/libcrun/cloned_binary.c). That takes a sixth of crun's run
-// time, which protect saves. Errors are ignored, because crun then protects itself.
+// time, and crun skips it if the file is already read-only. Errors are ignored, because crun then protects itself.
 func protect(program string) {
 	if unix.Mount(program, program, "", unix.MS_BIND, "") == nil {
 		_ = unix.Mount("", program, "", unix.MS_BIND|unix.MS_REMOUNT|unix.MS_RDONLY, "")
@@ -129,19 +130,19 @@ func protect(program string) {
 func (c *Container) run(ctx context.Context, program string) error {
 	_ = unix.Prctl(unix.PR_SET_TIMERSLACK, kernelSlack, 0, 0, 0)
 	_ = unix.SchedSetAttr(0, &unix.SchedAttr{Policy: unix.SCHED_NORMAL}, 0)
-	// Killing the OCI runtime would leave child processes that nobody knows about or waits for. So after ctx has ended,
-	// the runtime gets finishWithin to finish.
+	// Killing the OCI runtime would leave child processes that nobody knows about or waits for. So when ctx ends, the
+	// runtime is killed only after the delay finishWithin, which gives it time to exit by itself.
 	late, kill := context.WithCancel(context.WithoutCancel(ctx))
 	defer kill()
 	defer context.AfterFunc(ctx, func() { time.AfterFunc(finishWithin, kill) })()
 	log := filepath.Join(c.state(), logFile)
-	// The container's init inherits the OCI runtime's standard streams and would keep a pipe open. So the streams are
-	// /dev/null, and the runtime writes its errors to a log file.
+	// The OCI runtime's output goes to /dev/null, and its errors go to a log file. A pipe would not work: the
+	// container's first process would inherit it and keep it open, so cmd.Run would not return.
 	cmd := exec.CommandContext(late, program, "--root", c.state(), "--log", log, "--log-format", "json",
 		"run", "--detach", "--pid-file", c.path(pidFile), "--bundle", c.dir, c.ID())
 	cmd.Env = []string{"PATH=" + os.Getenv("PATH")}
-	// The OCI runtime dies with the agent. Otherwise a container could appear after the agent's next process has listed
-	// the containers.
+	// Pdeathsig kills the OCI runtime if the agent dies. Otherwise the runtime could still create a container after the
+	// restarted agent has listed the existing ones, and the agent would miss it.
 	cmd.SysProcAttr = &syscall.SysProcAttr{Setsid: true, Pdeathsig: syscall.SIGKILL}
 	if err := cmd.Run(); err != nil {
 		return fmt.Errorf("%s: %w: %s", filepath.Base(program), err, lastMessage(log))

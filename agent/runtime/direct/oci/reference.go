@@ -23,9 +23,9 @@ import (
 
 const configFile = "config.json"
 
-// specVersion is the version of the OCI specification that a container's configuration names, in place of the version
-// 1.x that the engine has written. The reason is that crun 1.8.1 and 1.14.1 refuse every version but 1.0, whatever the
-// configuration contains. Later releases of crun ignore the version (containers/crun, pull request 1417).
+// specVersion is the OCI version that this package writes into a container's configuration. It replaces Docker's
+// version 1.x, because crun 1.8.1 and 1.14.1 refuse every version but 1.0, whatever the configuration contains. Later
+// releases of crun ignore the version (containers/crun, pull request 1417).
 const specVersion = "1.0.2"
 
 // The engine writes these files for each container that has a network.
@@ -35,16 +35,17 @@ const (
 	hostname   = "/etc/hostname"
 )
 
-// networkHook is the hook with which Engine 20.10 to 27 sets up a container's network (moby, daemon/oci_linux.go).
-// Directly started containers do not need the hook, because the agent sets up their network.
+// networkHook is the OCI hook that Docker 20.10 to 27 uses to set up a container's network (moby, daemon/oci_linux.go).
+// Containers that are started without Docker do not need the hook, because the agent sets up their network.
 const networkHook = "libnetwork-setkey"
 
-// Reference holds the configuration and the layers of a reference container, which the engine runs. Directly started
-// containers are copies of it. A Reference is safe for concurrent use.
+// Reference holds the OCI configuration and the layers of a "reference container". That is a container which Docker
+// runs as a template: the agent copies its configuration to start other containers without Docker. A Reference is safe
+// for concurrent use.
 type Reference struct {
-	// Files maps paths such as Hosts and ResolvConf to their content, if the reference container has a network. Every
-	// container gets its own writable copy of these files. The caller may change the map until the first container is
-	// made.
+	// Files maps the paths of network files, such as /etc/hosts and /etc/resolv.conf, to their content. It is empty if
+	// the reference container has no network. Every new container gets its own writable copy of these files. The caller
+	// may change the map until the first container is created.
 	Files map[string]string
 	// Image is the image of the reference container itself.
 	Image Image
@@ -97,9 +98,10 @@ type config struct {
 	parent string
 }
 
-// Learn reads the configuration and the layers of a running reference container. pid is the container's first process,
-// and own holds the limits with which the container was created. driverDir is the directory of the engine's storage
-// driver. The error is an Unsupported if containers that are copied from this one would be less isolated than it is.
+// Learn reads the configuration and the layers of a running Docker container, which then serves as a template for other
+// containers. pid is the container's first process. The parameter own holds the limits that the container was created
+// with. driverDir is the directory of Docker's storage driver. Learn returns an Unsupported error if the copies would
+// be less isolated than the original.
 func Learn(pid int, driverDir string, own Limits) (*Reference, error) {
 	// The parent of the process is containerd's shim, whose working directory contains the configuration.
 	shim := statusNumber(pid, "PPid")
@@ -149,8 +151,8 @@ func Learn(pid int, driverDir string, own Limits) (*Reference, error) {
 	return ref, nil
 }
 
-// isKernelDir reports whether name is one of the top-level directories in which a container has the kernel's file
-// systems.
+// isKernelDir reports whether name is a top-level directory at which a container mounts one of the kernel's virtual
+// file systems.
 func isKernelDir(name string) bool {
 	return name == "dev" || name == "proc" || name == "sys"
 }
@@ -211,8 +213,8 @@ func parseConfig(text []byte) (*config, error) {
 	if strings.HasPrefix(c.all.text("ociVersion"), "1.") {
 		c.all = c.all.with("ociVersion", specVersion)
 	}
-	// The only hook that known.check accepts is the engine's network setup. It is dropped, because the agent sets up
-	// the network of directly started containers itself.
+	// Drop Docker's hook for the network setup, because the agent sets up the network of these containers itself. If
+	// there is any other hook, known.check returns an error.
 	delete(c.all, "hooks")
 	return &c, known.check()
 }
@@ -284,7 +286,8 @@ func (k *knownParts) check() error {
 	return nil
 }
 
-// copyFor returns c as JSON, with the paths, the cgroup and the init settings of the given container filled in.
+// copyFor returns the OCI configuration for a new container, as JSON. The result is a copy of c with the new
+// container's paths, its cgroup, and the settings for its init process.
 func (c *config) copyFor(to *Container, in Init) ([]byte, error) {
 	mounts := slices.Clone(c.mounts)
 	for i, m := range mounts {
@@ -324,9 +327,9 @@ func (ref *Reference) keepFilter(c *Container) {
 			return
 		}
 		next := *ref.config
-		// The seccomp rules make up half of the text that crun parses, and the compiled filter replaces them. They are
-		// dropped only if the profile denies by default. If crun ever ignored the compiled filter, every system call
-		// would then be denied instead of allowed.
+		// The compiled filter makes the seccomp rules unnecessary, and dropping them halves the text that crun has to
+		// parse. To be safe, they are dropped only if the profile denies system calls by default. A crun that ignored
+		// the compiled filter would then deny every system call, instead of allowing them all.
 		if profile.text("defaultAction") == "SCMP_ACT_ERRNO" {
 			delete(profile, "syscalls")
 			next.linux = next.linux.with("seccomp", profile)
