@@ -15,7 +15,7 @@ const gib = 1 << 30
 // setFreeSpace gives the node a disk of 100 GiB. The function free reports how many bytes of that disk are free.
 func (c *cluster) setFreeSpace(free func() int64) { c.freeSpace.Store(&free) }
 
-// measure implements disk.Config.Measure. It reports a failure until the test has called setFreeSpace.
+// measure implements disk.Config.Measure. It returns false (no measurement) until the test has called setFreeSpace.
 func (c *cluster) measure(string) (disk.Sample, bool) {
 	free := c.freeSpace.Load()
 	if free == nil {
@@ -85,7 +85,8 @@ func TestWhoFillsTheDiskIsEnded(t *testing.T) {
 	})
 }
 
-// Files that belong to no task fill the disk. No program is killed, because that would not free the space.
+// In this test, the disk is filled by files that belong to no task. The agent must not kill any program, because that
+// would not free the space. A program that then fails on its own is retried, if its task allows retries.
 func TestAProgramThatFailsOnADiskFullOfOtherFilesIsRetried(t *testing.T) {
 	onDisk(t, 4*gib, func(c *cluster) {
 		fails := command("write 20000000;sleep 1m;exit 3")

@@ -24,10 +24,11 @@ type Cause int
 const (
 	// NotTheDisk means that the disk had enough space.
 	NotTheDisk Cause = iota
-	// OwnFiles means that the failed program has filled the disk, alone or together with its owner's tasks of similar
-	// size.
+	// OwnFiles means that the failed task is to blame. It has filled the disk alone, or together with other tasks of
+	// the same owner that have written a similar amount.
 	OwnFiles
-	// OthersFiles means that other files have filled the disk, so the task deserves a retry.
+	// OthersFiles means that the disk was filled mostly by files that the failed task did not write. The task therefore
+	// deserves a retry.
 	OthersFiles
 )
 
@@ -40,8 +41,8 @@ type history struct {
 
 	// lowest is the sample with the least free space since the free space fell below levelLow.
 	lowest Sample
-	// writers lists the tasks that recently had more than a small amount of files while the disk was low on space. A
-	// task stays on the list for a while after its container has been removed.
+	// writers holds the tasks whose files took a noticeable amount of space while the disk was recently low on space. A
+	// task is kept here for failureDelay after it was last seen, even if its container has been removed.
 	writers map[task.AttemptID]pastWriter
 }
 
@@ -82,25 +83,25 @@ func (h *history) record(s *State) {
 	}
 }
 
-// lacking returns whether bytes or inodes were scarcer when the disk was at its fullest.
+// lacking returns the resource, Bytes or Inodes, that was scarcer when the disk was at its fullest.
 func (h *history) lacking() Resource { return h.lowest.scarcer(h.lowest.lack(h.lowest.at(levelLow))) }
 
 // explains reports whether a program has probably failed for lack of disk space. The kernel does not say whose writes
-// have failed, so a full disk shortly before the exit counts as proof. A disk that was only low on space counts too if
-// the program's output reports a full disk. Such a program may have filled the disk and deleted its files between two
-// samples.
+// have failed, so explains accepts either of two signs. The first is that the disk was full shortly before the program
+// exited. The second is that the disk was low on space during the run, and the program printed a "no space" error. In
+// that case the disk may have been full only briefly, between two measurements.
 func (h *history) explains(f Failure, now time.Time) bool {
 	wasFull := h.fullAt.After(f.StartedAt) && now.Sub(h.fullAt) < failureDelay
 	wasLow := h.lowAt.After(f.StartedAt)
 	return wasFull || wasLow && f.SaysNoSpace
 }
 
-// whoseFiles says whether a failed task has filled the disk itself, or others have. In doubt it blames others, because
-// a needless retry does less harm than a lost task.
+// whoseFiles decides whether the disk was filled by the failed task's own files or by other files. If that is unclear,
+// it returns OthersFiles, which allows a retry. A needless retry does less harm than a task that fails for good.
 //
-// The task is at fault only if three conditions hold. Its owner has written at least fillerShare of the disk. Its owner
-// has written more than all other owners together. The task has written at least half as much as its owner's largest
-// task.
+// The task is at fault only if three conditions hold. The tasks of its owner have together written at least the
+// fraction fillerShare of the disk. They have written more than the tasks of all other owners together. And the failed
+// task has written at least half as much as any other task of its owner.
 func (h *history) whoseFiles(failed task.AttemptID, owner string, written Amount) Cause {
 	r := h.lacking()
 	own := written.atLeast(h.writers[failed].written).of(r)

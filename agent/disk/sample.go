@@ -46,7 +46,8 @@ func (a Amount) of(r Resource) int64 {
 
 func (a Amount) isZero() bool { return a == Amount{} }
 
-// Tasks need minimumBytes of free space, or minimumShare of the disk if that is less.
+// These constants define the minimum free space that a node needs to run tasks. That minimum is minimumBytes, or the
+// fraction minimumShare of the disk's capacity, whichever is smaller.
 const (
 	minimumBytes = 1 << 30
 	minimumShare = 0.05
@@ -56,18 +57,19 @@ const (
 type level float64
 
 const (
-	// When the free space is below levelEarly, ended containers are removed at once. Unused images are removed too if a
-	// download is running. These removals have to begin early, because files are written faster than they are removed.
+	// When the free space is below levelEarly, the containers of finished tasks are removed at once. If an image is
+	// being downloaded, unused images are removed too. This threshold is high because writing files is faster than
+	// deleting them, so the cleanup needs a head start.
 	levelEarly level = 5.75
 	// When the free space is below levelLow, everything that no task uses is removed.
 	levelLow level = 2
-	// A shortage ends when the free space rises to levelRecovered. This threshold is higher than the one at which a
-	// shortage begins, so that the node's health does not change back and forth.
+	// A disk shortage, during which the node takes no new tasks, ends when the free space rises to levelRecovered. This
+	// is higher than levelShort, where a shortage begins, so that the node does not keep switching between the two.
 	levelRecovered level = 1.5
 	// levelReserve is the free space that image downloads must leave on the disk.
 	levelReserve level = 1.25
-	// A shortage begins when the free space falls below levelShort. The node then takes no new tasks. Tasks' input
-	// files are accepted only if they leave this much free.
+	// A disk shortage begins when the free space falls below levelShort. The node then takes no new tasks. The node
+	// also refuses to store a task's input files if they would bring the free space below this threshold.
 	levelShort level = 1
 	// When the free space is below levelCritical, a program that writes fast can fill the disk at any moment.
 	levelCritical level = 1.0 / 4
@@ -75,8 +77,9 @@ const (
 	levelFull level = 1.0 / 16
 )
 
-// idleShare is the fraction of the disk that is kept free by removing images that no task has used for a minute.
-// Otherwise cached images alone could trigger the monitoring alert ECSDiskNearlyFull.
+// idleShare is the fraction of the disk that the agent tries to keep free. If less is free, the agent removes images
+// that no task has used for a minute. Without this, cached images alone could trigger the monitoring alert
+// ECSDiskNearlyFull.
 const idleShare = 1.0 / 6
 
 // Sample is the state of a file system at one moment.
@@ -110,14 +113,14 @@ func Measure(dir string) (Sample, bool) {
 	return s, true
 }
 
-// at converts a threshold to an amount of free bytes and inodes on this disk. Both numbers are the same fraction of the
-// disk's capacity.
+// at returns how many bytes and inodes are free when this disk is exactly at the threshold l. The threshold is the same
+// percentage of the disk's bytes and of its inodes.
 func (s Sample) at(l level) Amount {
 	share := min(minimumShare, minimumBytes/float64(s.Size.Bytes))
 	return s.Size.times(share * float64(l))
 }
 
-// lack returns how much has to be freed until the wanted amount is free.
+// lack returns the difference between the wanted free space and the actual free space, or zero if enough is free.
 func (s Sample) lack(wanted Amount) Amount {
 	lack := wanted.minus(s.Free)
 	if s.Size.Inodes == 0 {
@@ -144,7 +147,8 @@ func (s Sample) inBytes(inodes int64) int64 {
 	return int64(float64(inodes) / float64(max(1, s.Size.Inodes)) * float64(s.Size.Bytes))
 }
 
-// scarcer returns whether the disk lacks bytes or inodes more. Each is compared as a fraction of the disk's capacity.
+// scarcer returns the resource, Bytes or Inodes, with the larger shortfall in lack. To make the two comparable, each
+// shortfall is taken as a fraction of the disk's capacity.
 func (s Sample) scarcer(lack Amount) Resource {
 	if s.inBytes(lack.Inodes) > lack.Bytes {
 		return Inodes
@@ -152,8 +156,9 @@ func (s Sample) scarcer(lack Amount) Resource {
 	return Bytes
 }
 
-// headroom returns how many bytes can be written before the free space falls to the threshold l. If the inodes would
-// reach the threshold first, headroom returns the spare inodes, converted to bytes.
+// headroom returns how many bytes can be written before the free space falls to the threshold l. If the disk has a
+// smaller share of its inodes left above the threshold than of its bytes, headroom returns that share of the disk's
+// size instead.
 func (s Sample) headroom(l level) int64 {
 	above := s.Free.minus(s.at(l))
 	if s.Size.Inodes == 0 {

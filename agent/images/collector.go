@@ -16,8 +16,8 @@ import (
 )
 
 const (
-	// requestGrace is how long an image is protected from removal after a task has asked for it. The protection is
-	// needed because Users.Running reports the image as in use only a moment later.
+	// requestGrace is how long an image is protected from removal after a task has asked for it. It covers the short
+	// delay until Users.Running begins to report the image as in use.
 	requestGrace = time.Second
 	// idleAfter is how long an image must have been unused before it may be removed. When disk space runs low, images
 	// are removed sooner.
@@ -28,8 +28,8 @@ const (
 
 // imageSet is a list of images that this agent has fetched.
 type imageSet interface {
-	// list returns the images of the set. It also sets the time of last use to now for each image in running. running
-	// is the result of Users.Running, and maps each owner to the digests of the images in use.
+	// list returns the images of the set. The argument running holds the digests of the images in use, grouped by owner
+	// (see Users.Running). list also records that those images were used just now.
 	list(running map[string][]string) []cached
 	// remove removes an image. If the image is already gone or no longer belongs to the agent, remove only drops the
 	// record of the image and returns false. The error is runtime.ErrImageInUse if a container uses the image.
@@ -49,9 +49,10 @@ type cached struct {
 // sizeOf returns the total size of the images, and counts a shared layer only once. In the engine, two images share a
 // layer only if all the layers below that layer are the same too.
 func sizeOf(images []cached) (total int64) {
-	// A position identifies a layer together with the layers below it. Each position gets a number, starting at 1.
+	// A position identifies a layer together with the layers below it. The loop numbers the distinct positions,
+	// starting at 1, and adds a layer's size only when its position is new.
 	type position struct {
-		below int // below is the number assigned to the position of the next lower layer. It is 0 for the lowest layer.
+		below int // below identifies the stack of layers under this one, by its value in numbers. 0 means no layers.
 		id    string
 	}
 	numbers := make(map[position]int)
@@ -152,9 +153,9 @@ func (c *collector) removeOne(ctx context.Context, age time.Duration, why string
 	return gone
 }
 
-// removeUnused implements disk.Cache.RemoveUnused. An image can't be removed within requestGrace of its last use. If
-// only such images are left, removeUnused waits for that time and tries again. The disk manager would otherwise end a
-// task although removing an image could still free space.
+// removeUnused implements disk.Cache.RemoveUnused. Images that were used within the last requestGrace are protected. If
+// only such images are left, removeUnused waits until the protection ends and tries again. If it gave up instead, the
+// disk manager could kill a task to free space that removing an image would have freed.
 func (c *collector) removeUnused(ctx context.Context) (removed bool) {
 	const why = "the disk is short"
 	always := func([]cached) bool { return true }
@@ -167,8 +168,8 @@ func (c *collector) removeUnused(ctx context.Context) (removed bool) {
 	return c.removeOne(ctx, requestGrace, why, always)
 }
 
-// trim removes the records of failed pulls. It then removes images that have been unused for idleAfter, until the
-// remaining idle images fit into Config.CacheBytes.
+// trim first removes the empty cache entries that failed pulls have left. It then removes idle images (those unused for
+// idleAfter) until the remaining idle images fit into Config.CacheBytes.
 func (c *collector) trim(ctx context.Context) {
 	c.alone(ctx, func() {
 		for _, image := range c.unused(idleAfter) {
@@ -188,7 +189,7 @@ func (c *collector) trim(ctx context.Context) {
 // removeDamaged removes the named images that are still damaged, and reports whether all of them are gone. If any of
 // the damaged images is in use, it removes nothing.
 func (c *collector) removeDamaged(ctx context.Context, names []string) (gone bool) {
-	// Another task may have repaired an image in the meantime.
+	// Each image is checked again, because another task may have repaired it in the meantime.
 	isIntact := func(name string) bool {
 		found, err := c.cfg.Store.Inspect(ctx, name)
 		return !errors.As(err, new(*runtime.UnreadableImage)) && len(c.damage.DamagedWith(found.ID)) == 0
@@ -247,8 +248,9 @@ func (s engineImageSet) list(running map[string][]string) []cached {
 	return all
 }
 
-// remove implements imageSet. The agent pulls images without a tag, so a pulled image with a tag has been taken over by
-// somebody else. Such an image stays on the engine, and only the agent's record of it is dropped.
+// remove implements imageSet. The agent never tags the images that it pulls. If such an image has a tag, somebody else,
+// such as the operator, has tagged or pulled it and wants to keep it. remove then leaves the image in the engine and
+// drops only the agent's record of it.
 func (s engineImageSet) remove(ctx context.Context, name string) (removed bool, err error) {
 	found, err := s.collector.cfg.Store.Inspect(ctx, name)
 	if errors.As(err, new(*runtime.UnreadableImage)) {

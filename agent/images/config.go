@@ -17,8 +17,8 @@ import (
 // Config holds the settings of New.
 type Config struct {
 	Store runtime.ImageStore
-	// Direct is the runtime that starts containers without the engine, from layers that the agent unpacks itself. If
-	// Direct is nil, the engine pulls or loads all images.
+	// Direct starts containers without Docker Engine, from layers that the agent unpacks itself. If Direct is nil, the
+	// agent unpacks nothing, and all images go into the engine.
 	Direct Direct
 	// DropPartial frees the partial layers that cancelled pulls have left on the engine. It is optional.
 	DropPartial func(context.Context) error
@@ -34,8 +34,8 @@ type Config struct {
 	// Platform is the platform that images must have, such as "linux/amd64". The default is Linux on this machine's
 	// architecture.
 	Platform string
-	// Concurrency is how many pulls of one owner run at once. The default is 2, because more pulls would only compete
-	// for the engine's disk. The limit for all owners together is four times Concurrency.
+	// Concurrency is how many images the node pulls at once for the tasks of one owner. The default is 2, because more
+	// pulls would only compete for the disk. The limit for all owners together is four times Concurrency.
 	Concurrency int
 	// MaxBytes is the maximum total size of an image's compressed layers. The default is 16 GiB. A negative value means
 	// that there is no limit.
@@ -48,7 +48,7 @@ type Config struct {
 	// CacheFile is the path of the file that lists the pulled images. LayersFile is the path of the file that holds the
 	// checksums with which damaged layers are detected.
 	CacheFile, LayersFile string
-	// Disk grants the space for downloads. If it is nil, the disk is assumed to have enough space.
+	// Disk is asked to reserve disk space before each download. If it is nil, the disk is assumed to have enough space.
 	Disk *disk.Manager
 	// Stored holds the settings for stored images, which are the images in the cluster's object store.
 	Stored StoredConfig

@@ -8,10 +8,10 @@ import (
 
 // Users knows which images the node's containers use. Its methods are safe for concurrent use.
 type Users interface {
-	// Running maps each owner to the digests of the images that the owner's attempts may still use.
+	// Running returns the digests of the images that the node's tasks may still use, grouped by the tasks' owner.
 	Running() map[string][]string
-	// Release removes the containers that were started in advance from the image with the given id, and that still wait
-	// for a task.
+	// Release removes the idle containers that use the image with the given id, so that the image can be removed. An
+	// idle container is one that was started in advance and has no task yet.
 	Release(ctx context.Context, id string)
 }
 
@@ -21,7 +21,7 @@ type noUsers struct{}
 func (noUsers) Running() map[string][]string    { return nil }
 func (noUsers) Release(context.Context, string) {}
 
-// SetUsers sets the source that says which images are in use, so that those images are not removed. SetUsers must be
+// SetUsers tells Images where to ask which images are in use, so that it does not remove those images. SetUsers must be
 // called before the other methods of Images.
 func (i *Images) SetUsers(users Users) { i.collector.users = users }
 
@@ -48,8 +48,9 @@ func (d diskCache) RemoveUnused(ctx context.Context) (removed bool) {
 
 // RemoveIdle implements disk.Cache.
 func (d diskCache) RemoveIdle(ctx context.Context, lack disk.Amount) (removed bool) {
-	// Remove idle images only if they could free over a quarter of the missing bytes, or if inodes are missing.
-	// Removing a few images would hardly help on a large disk that something else has filled.
+	// lack is the amount of space to free. Images are removed only if inodes are needed, or if all idle images together
+	// make up over a quarter of lack.Bytes. If other files have filled a large disk, removing a few images would hardly
+	// help.
 	helps := func(idle []cached) bool { return lack.Inodes > 0 || sizeOf(idle) > lack.Bytes/4 }
 	return d.collector.removeOne(ctx, idleAfter, "the disk is filling up", helps)
 }

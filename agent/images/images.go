@@ -1,5 +1,5 @@
-// Package images decides which image an attempt runs and whether its task may use that image. It pulls missing images.
-// It also removes the images that it has fetched when they are damaged or the disk runs short.
+// Package images decides which image a task runs and whether the task may use that image. It pulls missing images. It
+// also removes the images that it has fetched when they are damaged or disk space runs low.
 //
 // The rules are:
 //
@@ -7,8 +7,8 @@
 //     loaded, imported, tagged or pulled it. Every task may run it without a request to
 //     a registry, unless Config.DenyLocal is set.
 //   - For any other image, the registry is asked for the digest of the reference, with the task's own credentials. The
-//     response is valid only for this caller and reference. It is reused for a minute (Fresh), or for an hour (Stale)
-//     if the registry can't be reached.
+//     response is valid only for this reference and this caller, which is the task's owner with those credentials. It
+//     is reused for a minute (Fresh), or for an hour (Stale) if the registry can't be reached.
 //   - The image that runs is always repository@digest. Moving the tag after the check therefore has no effect. An image
 //     that was pulled for one caller needs the same check for every other caller.
 //   - With the pull policy "always", local images and earlier responses of the registry are ignored. With the pull
@@ -19,9 +19,9 @@
 // For a container that is started without the engine, the agent downloads and unpacks the layers itself (package
 // unpackstore). For all other containers, the engine downloads and unpacks the layers.
 //
-// Callers that need the same image share the engine's pull, but each caller first passes its own permission check. The
-// engine pulls by digest, which leaves no tag in the engine. The missing tag distinguishes pulled images from local
-// images, even if the agent has lost all its data.
+// Tasks that need the same image share one pull, but each must first pass its own permission check. The engine pulls by
+// digest, so a pulled image has no tag, whereas a local image has one. The agent can therefore tell the two apart even
+// if it has lost all its data.
 package images
 
 import (
@@ -43,15 +43,18 @@ import (
 )
 
 const (
-	// Fresh is how long a registry's permission to use an image is valid before the registry is asked again.
+	// Fresh is how long the agent remembers that a registry has allowed access to an image. After that, the agent asks
+	// the registry again.
 	Fresh = time.Minute
-	// Stale is how long a permission stays valid while the registry can't be reached.
+	// Stale is how long the agent keeps relying on a registry's last "access allowed" while the registry is
+	// unreachable.
 	Stale = time.Hour
-	// staleStep is the pause between requests to an unreachable registry. Its last permission is used in the meantime.
+	// staleStep is how long the agent waits before it asks an unreachable registry about an image again. Until then,
+	// the agent relies on the registry's last response.
 	staleStep = 15 * time.Second
 
-	// localRecheck is how long the agent remembers that the engine has no image under a requested tag. During that
-	// time, the registry's image is used without asking the engine again.
+	// localRecheck is how long the agent remembers that the engine has no local image with a requested tag. During that
+	// time, the agent skips the search for a local image and uses the image that it pulls from the registry.
 	localRecheck = time.Second
 	// confirmWithin is the timeout for checking whether a registry or the control nodes are reachable. confirmedFor is
 	// how long a registry counts as reachable after it has responded.
@@ -63,10 +66,12 @@ const (
 
 // Provider is the part of *Images that other packages need to get images.
 type Provider interface {
-	// Ensure makes sure that the requested image is on the node and that the owner may use it. The error is a
-	// *runtime.Failure if it determines the task's outcome, such as image_not_found. Ensure returns early if ctx ends.
+	// Ensure makes sure that the requested image is on the node and that the task's owner may use it. An error of type
+	// *runtime.Failure carries the outcome to report for the task, such as image_not_found. Ensure returns early if ctx
+	// ends.
 	Ensure(context.Context, Request) (runtime.Image, error)
-	// Present returns the images on the node. Placement prefers nodes that already have a task's image.
+	// Present returns the names of the images on the node. The scheduler prefers nodes that already have a task's
+	// image.
 	Present(context.Context) []string
 }
 
@@ -77,16 +82,18 @@ type Request struct {
 	Owner string // Owner is the owner of the task.
 	Auth  *task.RegistryAuth
 	Pull  task.PullPolicy
-	// Shape holds the settings with which the task's container is created. They decide whether the engine starts the
-	// container, and so whether the engine must have the image.
+	// Shape holds the settings of the task's container. Depending on them, the container is started either by Docker
+	// Engine or directly by the agent. Only in the first case does the engine need to have the image.
 	Shape task.Shape
 	// Key identifies an image in the cluster's object store, and is empty for any other image. If Key is set, Ref has
 	// the form name@digest, as task.Spec.PinnedImage returns it.
 	Key task.ImageKey
-	// Task is the task that needs the image. It is empty if the image is fetched in advance, for a prewarm request.
+	// Task is the task that needs the image. It is empty if a user has asked to download the image ahead of any task (a
+	// prewarm request).
 	Task task.ID
-	// Again is true if this is not the task's first attempt. Ensure then also checks whether the registry or object
-	// store that has the image is reachable, and reports the result in runtime.Image.Offline.
+	// Again is true if this is not the task's first attempt. Ensure then also checks whether the image's registry or
+	// object store is reachable, and sets runtime.Image.Offline if it is not. The leader needs to know this, because an
+	// earlier attempt may have failed on another node that could not reach the registry.
 	Again bool
 	// Progress is optional and must not block. It is called a few times a second while Ensure waits for a download, and
 	// never after Ensure has returned. done and total count the compressed bytes of the layers to download. total is 0
@@ -96,13 +103,13 @@ type Request struct {
 	// unpacked is true if the task's container can use an image that the agent has unpacked itself.
 	unpacked bool
 	// returned is true if this node has refused the task before, because of too little disk space or a damaged image.
-	// If such a task is placed here again, no other node can take it.
+	// Since the task has been sent here again, the agent assumes that no other node can take it.
 	returned bool
 }
 
-// Images provides the images for a node's tasks. It is safe for concurrent use. Concurrent calls of Ensure may share a
-// goroutine, for example for a download. That goroutine ends before the last of those calls returns, or at the latest
-// before Run returns.
+// Images provides the images for a node's tasks. It is safe for concurrent use. Concurrent calls of Ensure may share
+// one background goroutine, for example for a download. Such a goroutine usually ends before the last of those calls
+// returns. It never outlives Run.
 type Images struct {
 	cfg     Config
 	callers callers
@@ -126,7 +133,8 @@ type Images struct {
 	collector *collector
 	downloads *downloads
 	damage    *damage.Detector
-	// turnedAway holds the tasks that this node has refused, so that they would be placed on another node.
+	// turnedAway remembers the tasks that this node has refused because of too little disk space or a damaged image.
+	// Ensure uses it to recognize a task that is sent here again.
 	turnedAway *lru.Cache[task.ID, struct{}]
 }
 
@@ -174,7 +182,8 @@ func newLRU[K comparable, V any](size int) *lru.Cache[K, V] {
 // Ensure returns an image that is on the node and that the task may run. It pulls the image if necessary. Every call
 // checks that the node still has the image, so if an image is removed before it runs, another call pulls it again.
 //
-// If ctx is cancelled, a download that has begun continues until ctx's deadline, so that the caller's retry can use it.
+// If ctx is cancelled, a download that has begun still continues until the deadline that ctx had. A later call for the
+// same image then need not start over.
 //
 // An error is usually a *runtime.Failure (image_not_found, image_denied, image_unavailable, image_invalid, or
 // pull_timed_out at ctx's deadline) whose reason names the image, the registry and what to do. Any other error comes
@@ -182,8 +191,9 @@ func newLRU[K comparable, V any](size int) *lru.Cache[K, V] {
 func (i *Images) Ensure(ctx context.Context, q Request) (runtime.Image, error) {
 	q.returned = q.Task != "" && i.turnedAway.Contains(q.Task)
 	image, err := i.find(ctx, q)
-	// A download can be shared with another task. It fails with ErrTryElsewhere if disk space is low and that other
-	// task can move to another node. If q.returned is set, this task can't move, so it tries again.
+	// This task may have joined a download that another task started. When disk space is low, that download can fail
+	// with ErrTryElsewhere, which tells the tasks to go to another node. A task with q.returned set has no other node
+	// to go to, so it tries again here.
 	for q.returned && errors.Is(err, disk.ErrTryElsewhere) {
 		image, err = i.find(ctx, q)
 	}
@@ -246,11 +256,13 @@ func (i *Images) ensure(ctx context.Context, ref reference, q Request) (runtime.
 	return image, err
 }
 
-// answers reports whether the image's registry responds now. The caller must already have permission for the image.
+// answers reports whether the image's registry is reachable right now. It may be called only after the registry has
+// allowed access to the image for key.
 func (i *Images) answers(ctx context.Context, ref reference, key permissionKey, auth *task.RegistryAuth) bool {
 	if p, _ := i.allowed.Peek(key); time.Since(p.checked) < confirmedFor || time.Since(p.checked) > Fresh {
-		// No new request is needed. Either the registry has just responded, or the permission has expired. An expired
-		// permission is in use only if a request to the registry has just failed.
+		// The time of the registry's last response, p.checked, already gives the result. A very recent response means
+		// that the registry is reachable. A response older than Fresh means that it is not, because the agent has just
+		// tried to get a newer one and failed.
 		return time.Since(p.checked) < Fresh
 	}
 	ctx, cancel := context.WithTimeout(ctx, confirmWithin)
@@ -259,8 +271,8 @@ func (i *Images) answers(ctx context.Context, ref reference, key permissionKey, 
 	return err == nil
 }
 
-// obtain returns the image with the given digest, and pulls it if necessary. The caller's permission for that digest
-// must already have been checked.
+// obtain returns the image with the given digest, and pulls it if necessary. The registry must already have confirmed
+// that the task may use that digest.
 func (i *Images) obtain(ctx context.Context, ref reference, digest, caller string, q Request) (runtime.Image, error) {
 	stored, err := i.lookUp(ctx, ref.at(digest), &q)
 	if errors.Is(err, runtime.ErrNoImage) {
@@ -273,9 +285,9 @@ func (i *Images) obtain(ctx context.Context, ref reference, digest, caller strin
 	return i.accept(ref, digest, stored)
 }
 
-// lookUp finds an image on the node, in a form that the request's container can use. name is repository@digest. lookUp
-// prefers an image that the agent has unpacked itself, and records in q.unpacked whether the container can use such an
-// image. Otherwise it asks the engine, whose images every container can use, no matter who pulled them.
+// lookUp finds the image called name (repository@digest) on the node. It sets q.unpacked to whether the task's
+// container can use images that the agent has unpacked itself. If so, lookUp searches those images first. It then asks
+// Docker Engine, because any container can use the engine's images, no matter who pulled them.
 func (i *Images) lookUp(ctx context.Context, name string, q *Request) (image runtime.StoredImage, err error) {
 	if q.unpacked, err = i.cfg.Direct.RunsUnpacked(ctx, q.Shape); err != nil {
 		return image, err
@@ -286,7 +298,7 @@ func (i *Images) lookUp(ctx context.Context, name string, q *Request) (image run
 	return i.cfg.Store.Inspect(ctx, name)
 }
 
-// accept checks that an image on the node can run here, and records its use.
+// accept checks that an image on the node is built for this node's platform, and records that the image was used.
 func (i *Images) accept(ref reference, digest string, stored runtime.StoredImage) (runtime.Image, error) {
 	if err := i.checkPlatform(ref, stored.Platform); err != nil {
 		return runtime.Image{}, err
@@ -299,11 +311,11 @@ func (i *Images) accept(ref reference, digest string, stored runtime.StoredImage
 // local looks for a local image, which is an image that the engine has under the requested tag. A reference with a
 // digest never names a local image.
 //
-// The presence of a registry digest can't be used to tell pulled images from local ones. With Docker's containerd image
-// store, every image has such a digest. With Docker's classic store, pushing a local image gives it one.
+// Local images are recognized by their tag, and not by a missing registry digest, because they can have such a digest
+// too. Docker's containerd image store gives one to every image, and its classic store to every pushed image.
 func (i *Images) local(ctx context.Context, ref reference) (runtime.Image, bool, error) {
-	// Tasks must not reach an image from the cluster's object store through its internal tag. The prefix "docker.io/"
-	// is removed for this check, because the engine finds the tag with that prefix too.
+	// The engine keeps images from the cluster's object store under internal tags. A task must not be able to run such
+	// an image by naming that tag. The check ignores the prefix "docker.io/", because the engine ignores it too.
 	if i.cfg.DenyLocal || ref.digested() || task.IsStoredImage(strings.TrimPrefix(ref.local[0], dockerHub+"/")) {
 		return runtime.Image{}, false, nil
 	}
@@ -320,9 +332,9 @@ func (i *Images) local(ctx context.Context, ref reference) (runtime.Image, bool,
 	return runtime.Image{}, false, nil
 }
 
-// Present returns the references that need no pull on this node, sorted and in the forms that tasks may use. The result
-// is only a hint for placement. An image may have been removed in the meantime, and Present does not check whether a
-// task may use an image.
+// Present returns the sorted names of the images that are already on this node, spelled as tasks may spell them. The
+// result is only a hint for the scheduler. An image may have been removed in the meantime, and Present does not check
+// whether a task may use an image.
 func (i *Images) Present(ctx context.Context) []string {
 	tags, err := i.cfg.Store.List(ctx)
 	if err != nil {
@@ -341,7 +353,8 @@ func (i *Images) Present(ctx context.Context) []string {
 	return slices.Sorted(maps.Keys(names))
 }
 
-// explain converts an error of ensure into the error that Ensure returns to its caller.
+// explain turns an error from getting a registry image into one that names the image. For a timeout or denied access,
+// it returns a *runtime.Failure that tells the user what to do.
 func (i *Images) explain(ctx context.Context, ref reference, q Request, err error) error {
 	if errors.Is(ctx.Err(), context.DeadlineExceeded) {
 		return &runtime.Failure{

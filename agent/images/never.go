@@ -11,7 +11,7 @@ import (
 )
 
 // withoutPull returns an image that was pulled earlier, for a task whose pull policy is "never". The registry must
-// still give its permission, because the image may have been pulled with another caller's credentials.
+// still confirm that the task may use the image, because it may have been pulled with someone else's credentials.
 func (i *Images) withoutPull(ctx context.Context, ref reference, q Request) (runtime.Image, error) {
 	last, ran := i.names.Peek(ref.asked)
 	if !ran && !i.unpacked.has(func(image unpackstore.Image) bool { return image.Repository == ref.repository() }) {
@@ -25,7 +25,8 @@ func (i *Images) withoutPull(ctx context.Context, ref reference, q Request) (run
 	}
 	digest, stored, err := i.permitted(ctx, ref, q)
 	if errors.Is(err, runtime.ErrNoImage) && ran && last != digest {
-		// The tag now points to an image that the node lacks. As with `docker run`, the tag's previous image is used.
+		// In the registry, the tag has moved to a newer image that this node does not have. Use the image that this
+		// node last ran under the tag, as `docker run` would.
 		digest, stored, err = i.permitted(ctx, ref.pinned(last), q)
 	}
 	if errors.Is(err, runtime.ErrNoImage) || outcome(err) != "" {
@@ -38,8 +39,8 @@ func (i *Images) withoutPull(ctx context.Context, ref reference, q Request) (run
 	return i.accept(ref, digest, stored)
 }
 
-// permitted asks the registry whether the caller may use ref, and which digest ref points to. It then looks for the
-// image with that digest on the node.
+// permitted asks the registry whether the task's credentials give access to ref, and which digest ref points to. It
+// then looks for the image with that digest on the node.
 func (i *Images) permitted(ctx context.Context, ref reference, q Request) (digest string, stored runtime.StoredImage, err error) {
 	p, err := i.permit(ctx, ref, i.keyOf(ref, q), q.Auth)
 	if err != nil {
@@ -49,8 +50,8 @@ func (i *Images) permitted(ctx context.Context, ref reference, q Request) (diges
 	return p.digest, stored, err
 }
 
-// notOnNode returns the same failure for a missing image and for an image that the caller may not use. Otherwise a
-// caller could find out which private images other callers have run on a node.
+// notOnNode returns the same failure for a missing image and for an image that the task may not use. Otherwise a user
+// could find out which private images other users have run on a node.
 func notOnNode(ref reference, err error) *runtime.Failure {
 	return &runtime.Failure{
 		Outcome: task.ImageNotFound,

@@ -14,8 +14,8 @@ import (
 )
 
 const (
-	// tidyEvery is how often Run shrinks the image cache to its limit and removes the images that the cluster has
-	// deleted.
+	// tidyEvery is how often Run shrinks the image cache to its limit, and removes the node's copies of images that
+	// were deleted from the cluster's object store.
 	tidyEvery = 30 * time.Second
 	// repairWithin is how long a task waits for the containers that use a damaged image to end. The image can only be
 	// replaced once no container uses it.
@@ -27,8 +27,8 @@ const (
 // ErrDamaged means that the node's copy of an image is damaged. This is the node's fault, so the task is retried.
 var ErrDamaged = errors.New("the node's copy of the image is damaged, and will be fetched again once no container uses it")
 
-// Run maintains the images on the node until ctx ends. It then cancels the downloads that are still running although
-// their callers have given up.
+// Run periodically cleans up the node's images and checks them for damage, until ctx ends. Before it returns, it
+// cancels the downloads that are still running in the background.
 func (i *Images) Run(ctx context.Context) {
 	var loops sync.WaitGroup
 	loops.Go(func() { i.damage.Run(ctx) })
@@ -63,9 +63,9 @@ func (i *Images) Damage() *damage.Detector {
 	return i.damage
 }
 
-// damaged returns the names of the images that must be removed before the given image can be repaired. image and err
-// are the results of Images.find. The names include every downloaded image that shares a damaged layer, because Docker
-// keeps a layer as long as any image contains it.
+// damaged takes the results of Images.find, image and err. If the image is damaged, it returns the names of the images
+// to remove before it is downloaded again. These are all downloaded images that contain the damaged layer, because
+// Docker keeps a layer as long as any image contains it.
 func (i *Images) damaged(ctx context.Context, image runtime.Image, err error) []string {
 	if i.unpacked.store.Has(image.ID) {
 		// The agent has unpacked this image itself, without Docker. Images.find has already replaced any damaged layers
@@ -81,9 +81,9 @@ func (i *Images) damaged(ctx context.Context, image runtime.Image, err error) []
 	return append(i.damage.DamagedWith(id), lost.Ref)
 }
 
-// repair removes a damaged image and downloads it again. The image cannot be removed while containers use it, and
-// repair then returns ErrDamaged so that the task goes to another node. If the task comes back because no other node
-// can take it, repair returns the damaged image instead. The task may not need the damaged files.
+// repair removes a damaged image and downloads it again. The image cannot be removed while containers use it. In that
+// case repair returns ErrDamaged, so that the task goes to another node. If the task has come back because no other
+// node can take it, repair returns the damaged image instead, since the task might never read the damaged files.
 func (i *Images) repair(ctx context.Context, q Request, damaged runtime.Image, names []string) (runtime.Image, error) {
 	for began := time.Now(); q.Pull != task.PullNever && time.Since(began) < repairWithin; {
 		if i.collector.removeDamaged(ctx, names) {

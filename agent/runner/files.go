@@ -48,7 +48,7 @@ func (l *launcher) storeTar() (string, error) {
 var errFilesDamaged = errors.New("the files that were sent for the task are damaged on its node")
 
 // verifyFiles checks that the tar of input files on the node's disk is undamaged. The check is needed because the tar
-// may have lain there for a while, until the container was created and started.
+// can sit on the disk for a long time while the container is being created and started.
 func (l *launcher) verifyFiles() error {
 	if l.tar == "" {
 		return nil
@@ -78,14 +78,14 @@ func (l *launcher) dropFiles() {
 	}
 }
 
-// unpackTime returns the extra time that the start may take to unpack the input files.
+// unpackTime returns how much to add to the timeout for starting the task, to allow for unpacking its input files.
 func (l *launcher) unpackTime() time.Duration {
 	if l.tar == "" {
 		return 0
 	}
 	info, err := os.Stat(l.tar)
 	if err != nil {
-		return 0 // Without the tar, the start will fail anyway.
+		return 0 // The tar is unreadable, so the task will fail to start anyway.
 	}
 	return time.Duration(info.Size()/unpackRate) * time.Second
 }

@@ -29,8 +29,8 @@ import (
 	ecsv1 "ecs/proto/ecs/v1"
 )
 
-// files is a fake that implements both Attempts and runtime.Saver. Whenever an attempt is saved, the fake calls this
-// function to write the saved data. It reports the task's ID as the task's owner.
+// files is a function that serves as a fake of both Attempts and runtime.Saver. When a test saves a sandbox, the
+// function is called to write the content of the save. The fake uses each task's ID as the name of its owner.
 type files func(context.Context, io.Writer) error
 
 func (f files) Saver(_ context.Context, id task.AttemptID) (runtime.Saver, string, error) {
@@ -81,8 +81,8 @@ func noise() []byte {
 	return content
 }
 
-// withSpare returns the manager of a fake disk that has 2 GiB plus spare() bytes free. The manager keeps 2 GiB free for
-// tasks, so a save may use only spare() bytes for its temporary copy of a container's files.
+// withSpare returns a disk manager for a fake disk with 2 GiB plus spare() bytes free. The manager keeps 2 GiB free for
+// tasks. Only spare() bytes are therefore left for the temporary copy that is made when a sandbox is saved.
 func withSpare(t *testing.T, spare func() int64) *disk.Manager {
 	return disktest.Start(t, func() int64 { return 2<<30 + spare() })
 }

@@ -19,8 +19,8 @@ type saveFunc func(context.Context, runtime.Spool) error
 // withSpool creates a temporary file in dir and passes it to save. If the disk has no space for the file, withSpool
 // passes nil.
 //
-// If tasks need the disk space while save runs, the file is deleted at once and withSpool fails. Otherwise the agent
-// would have to end one of those tasks to free space.
+// If the disk runs low while save runs, the file is deleted at once and withSpool fails. Keeping the file could force
+// the agent to kill a running task to free space.
 func withSpool(ctx context.Context, dir string, space *disk.Manager, save saveFunc) error {
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
@@ -34,8 +34,8 @@ func withSpool(ctx context.Context, dir string, space *disk.Manager, save saveFu
 		reservation.Release()
 		return save(ctx, nil)
 	}
-	// The file is deleted as soon as ctx ends, without waiting for save to return. At that time, save may be blocked by
-	// a slow client.
+	// The file is deleted as soon as ctx ends. The deletion does not wait for save to return, because save may be
+	// blocked for long by a slow client.
 	deleted := make(chan struct{})
 	context.AfterFunc(ctx, func() {
 		defer close(deleted)
@@ -58,14 +58,14 @@ type spool struct {
 	reservation *disk.Reservation
 	length      int64 // length is the size of the file in bytes.
 	used        int64 // used is how many bytes take disk space. Holes in the sparse file do not count.
-	reserved    int64 // reserved is how large used may become before more disk space must be reserved.
+	reserved    int64 // reserved is how many bytes of disk space have been reserved for the file.
 }
 
 // ReadAt implements io.ReaderAt.
 func (s *spool) ReadAt(p []byte, at int64) (int, error) { return s.file.ReadAt(p, at) }
 
-// Write appends p to the file. If p contains only zeros, Write leaves a hole, which takes no disk space. Otherwise,
-// copying a sandbox's huge sparse file could fill the disk that other tasks need.
+// Write appends p to the file. If p contains only zeros, Write leaves a hole in the file, which takes no disk space.
+// Without such holes, the copy of a sandbox's huge sparse file could fill the disk that other tasks need.
 func (s *spool) Write(p []byte) (int, error) {
 	at := s.length
 	s.length += int64(len(p))
@@ -77,8 +77,8 @@ func (s *spool) Write(p []byte) (int, error) {
 	}
 	s.used += int64(len(p))
 	if s.used > s.reserved {
-		// The bytes that are already written are reserved again, together with the next ones. As a result, the file can
-		// grow only while the disk's free space is larger than the file.
+		// The reservation deliberately covers the bytes already written as well as the next ones. The file can thus
+		// grow only while the disk's free space is larger than the file, so it never takes most of the free space.
 		size := s.used + disk.NextPiece(s.used)
 		if s.reservation.Resize(s.ctx, disk.Amount{Bytes: size}) != nil {
 			return 0, errDiskNeeded

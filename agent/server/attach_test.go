@@ -148,7 +148,7 @@ func TestSentFiles(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		// Header returns once the attempt is ready or the call has failed.
+		// stream.Header blocks until the task is ready to receive the files, or until the call has failed.
 		if _, err := stream.Header(); err == nil {
 			for _, piece := range pieces {
 				// If Send fails, CloseAndRecv returns the reason.

@@ -16,8 +16,8 @@ import (
 	"ecs/proto/ecs/v1/rpc"
 )
 
-// granted is a fake server.Grants whose value is a node's name. Only that node may read, and it may read only the
-// output of the test's attempt (the variable tok).
+// granted is a fake server.Grants. The string is the name of the only node that may read output, and that node may read
+// only the output of the attempt tok.
 type granted string
 
 func (g granted) MayRead(_ context.Context, node string, asked task.AttemptID) error {
@@ -42,8 +42,8 @@ type onlyContextRead struct {
 
 func (s onlyContextRead) Context() context.Context { return s.ctx }
 
-// Another agent may read only the output that the leader has told it to take over. All other requests must come from a
-// control node.
+// An agent may read a task's output from another agent only if the leader has told it to take over storing that output.
+// All other requests to an agent must come from a control node.
 func TestAgentsReadOnlyWhatIsHandedOnToThem(t *testing.T) {
 	s, _ := serve(t)
 	other := &ecsv1.Token{Task: "other", Attempt: 1, Epoch: 1}

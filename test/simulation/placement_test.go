@@ -36,8 +36,8 @@ func TestATaskFindsItsImageAmongThousands(t *testing.T) {
 	})
 }
 
-// An agent that joins while a batch runs must get some of the batch's items. This must happen although the agent that
-// is already there has enough capacity, has the image, and usually has a container prepared.
+// An agent that joins while a batch runs must get some of the batch's items. The leader must not keep all items on the
+// existing agent, even though that agent has enough capacity, has the image, and usually has a container ready.
 func TestAnAgentThatJoinsOrRejoinsGetsItemsOfARunningBatch(t *testing.T) {
 	for name, join := range map[string]func(*simulation.Cluster) *simulation.Agent{
 		"a new agent": (*simulation.Cluster).AddAgent,

@@ -22,22 +22,24 @@ const nameTimeout = time.Minute
 type connection struct {
 	*dialer
 	connections *share
-	// headers holds the secret headers for the task's requests, or is nil if it cannot have any.
+	// headers holds the secret HTTP headers that the proxy adds to the task's requests. It is nil if the task does not
+	// use this feature.
 	headers *headerTable
 	inner   *side
 	spend   spender
-	to      netip.AddrPort // to is the address that the program has connected to.
-	host    *upstream      // host is the agent's own connection to the host, or nil while there is none.
+	to      netip.AddrPort // to is the destination address that the program dialed.
+	host    *upstream      // host is the agent's connection to the remote host, or nil while there is none.
 }
 
-// send forwards the program's data to the host. It returns when the program has stopped sending or the connection was
-// refused. On ports 80 and 443, send may read the host's name from the program before it connects. On other ports it
-// connects at once, because in other protocols the server may speak first.
+// send connects to the remote host and forwards the program's data to it. It returns when the program has stopped
+// sending or the connection was refused. On ports 80 and 443, send may first read the host name from the program's HTTP
+// request or TLS handshake. On other ports it connects at once, because the program may be waiting for the server to
+// speak first.
 func (c *connection) send(ctx context.Context) error {
 	switch {
 	case c.to.Port() == hostlist.PortHTTPS && c.headers != nil:
-		// The TLS handshake is read even if the address itself is allowed, because the handshake may name a host whose
-		// requests get secret headers.
+		// The host name is read from the TLS handshake even if the allowlist permits the IP address. The proxy needs
+		// the name to decide whether to add the task's secret headers to the requests.
 		defer c.headers.forget(c.inner)
 		return c.sendTLS(ctx)
 	case c.policy.current().AllowsAddress(c.to):
@@ -90,9 +92,9 @@ func (c *connection) sendTLS(ctx context.Context) (err error) {
 	return err
 }
 
-// refuseUnnamed refuses a connection on which the program has sent no host name, and records the refusal. unused means
-// that the program has sent no request. An unused connection to the address of an allowed host is only closed, and is
-// not recorded.
+// refuseUnnamed refuses a connection on which the program has sent no host name, and records the refusal. The argument
+// unused is true if the program has sent no request at all. Browsers open such connections in advance. So if an unused
+// connection goes to the address of an allowed host, it is closed without recording a refusal.
 func (c *connection) refuseUnnamed(unused bool) error {
 	switch {
 	case unused && c.names.nameOf(c.to) != "":
@@ -156,8 +158,9 @@ func (c *connection) sendRequest(ctx context.Context, req *request, from *lineRe
 	return req.forward(c.host.outer, from)
 }
 
-// sendWebSocket forwards a request to upgrade the connection to WebSocket. If the server agrees, the program's further
-// data is copied without checks. Otherwise that data is still parsed and checked as HTTP requests.
+// sendWebSocket forwards a request to upgrade the connection to WebSocket. If the server agrees, everything that the
+// program sends afterwards is copied unchecked. If the server refuses, the connection stays HTTP, and later requests
+// are checked against the allowlist as usual.
 func (c *connection) sendWebSocket(req *request, from *lineReader) error {
 	const agreed = "HTTP/1.1 101"
 	outer := c.host.outer
@@ -177,8 +180,9 @@ func (c *connection) sendWebSocket(req *request, from *lineReader) error {
 	return err
 }
 
-// leaveHost closes the agent's connection to the current host, if there is one. It charges the task's rate limit as
-// much as a new connection would, so that a program cannot avoid the limit by switching hosts.
+// leaveHost closes the agent's connection to the current remote host, if there is one. This counts against the task's
+// rate limit like opening a new connection. Otherwise a program could bypass the limit by sending requests for many
+// different hosts over one connection.
 func (c *connection) leaveHost() (err error) {
 	if c.host != nil {
 		err = errors.Join(c.host.retire(), c.spend(stepRate/connectionRate))

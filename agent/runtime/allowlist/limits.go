@@ -30,8 +30,9 @@ type pools struct{ connections, largeBuffers, lookups *pool }
 
 // poolsOfMachine returns the node-wide limits, sized for this machine. The sizes meet three goals. First, an eighth of
 // the agent's file descriptors stays free for its other work. Second, connections use less than a quarter of the
-// machine's memory, because the agent's systemd unit allows no more. Third, the sockets of one owner use at most about
-// a sixteenth of the machine's memory, because beyond that the kernel slows down all TCP connections.
+// machine's memory, which is the memory limit in the agent's systemd unit. Third, the sockets of one owner's tasks use
+// at most about a sixteenth of the machine's memory. When sockets use more than that, the kernel slows down all TCP
+// connections.
 func poolsOfMachine() pools {
 	var files unix.Rlimit
 	var machine unix.Sysinfo_t
@@ -48,8 +49,9 @@ func poolsOfMachine() pools {
 }
 
 // pool divides a limited resource, such as connections, among the tasks of a node. One unit of the resource is a slot.
-// A task gets at most half of the slots that the other tasks do not hold. An owner gets at most three quarters of the
-// slots that the other owners do not hold. Some slots therefore remain for the next task and for the next owner.
+// A task may take at most half of the slots that other tasks have left free. The tasks of one owner may together take
+// at most three quarters of the slots that other owners have left free. Some slots therefore remain for the next task
+// and for the next owner.
 type pool struct {
 	perTask int
 

@@ -23,8 +23,9 @@ import (
 // These addresses must be the same in every release. After a restart or an upgrade, the agent takes over running
 // containers that were set up with them.
 var (
-	// listenAt is the address of the agent's sockets in the container. Programs send DNS queries to this address by
-	// default. All outgoing TCP connections are redirected here too, so every other port stays free for the task.
+	// listenAt is the address of the agent's DNS socket and TCP listener in the container. Programs send DNS queries
+	// there by default. The TCP listener, which receives all outgoing connections, uses the same port number so that
+	// the agent occupies no other port in the container.
 	listenAt = netip.MustParseAddrPort("127.0.0.1:53")
 	// taskAddress is the source address of a task's connections. The container needs an address besides 127.0.0.1, or
 	// else getaddrinfo may assume that IPv4 is unavailable. RFC 7335 reserves 192.0.0.2 for use inside a host.
@@ -51,7 +52,8 @@ func (s *Sockets) Close() {
 // called before any program of the task runs in the namespace.
 func Open(pid int) (*Sockets, error) { return openIn(pid, redirect) }
 
-// Reopen returns new sockets in a network namespace that the agent prepared with Open before it restarted.
+// Reopen is like Open, but for use after a restart of the agent. The namespace is already prepared, so Reopen only
+// opens new sockets in it.
 func Reopen(pid int) (*Sockets, error) { return openIn(pid, func() error { return nil }) }
 
 func openIn(pid int, prepare func() error) (s *Sockets, err error) {
@@ -105,8 +107,8 @@ func Probe() error {
 			return err
 		}
 		defer s.Close()
-		// The test connection starts in the new namespace, because Go creates the socket on the calling thread when it
-		// dials a single IP address.
+		// This connection is made from the new namespace, which only the calling thread has entered. That works because
+		// Go creates the socket on the calling thread when it dials a single IP address.
 		conn, err := net.DialTimeout("tcp4", "192.0.2.1:443", 5*time.Second)
 		if err != nil {
 			return fmt.Errorf("the kernel does not redirect connections: %w", err)
@@ -128,8 +130,8 @@ func redirect() error {
 		return fmt.Errorf("list the container's links: %w", err)
 	}
 	for _, link := range links {
-		// Interfaces that are down are accepted, because they carry no traffic. Some kernel modules for tunnels add
-		// such an interface to every namespace.
+		// The container must have no active interface besides loopback. Interfaces that are down are harmless, because
+		// they carry no traffic. Some kernel modules for tunnels add such an interface to every namespace.
 		if a := link.Attrs(); a.Index != loopback.Index && a.Flags&net.FlagUp != 0 {
 			return fmt.Errorf("the container has the link %s, over which it could bypass its allowlist", a.Name)
 		}
@@ -163,9 +165,9 @@ func redirect() error {
 // browsers and other programs would believe that they are offline. Packets still travel over the loopback interface,
 // because the routing table treats every destination as local.
 //
-// The new interface is a veth pair with both ends in the container's namespace, so it leads nowhere. The type veth is
-// used because Docker's networks need it anyway, whereas some kernels lack the type dummy. If the kernel lacks veth
-// too, addLink returns the loopback interface.
+// The new interface is a veth pair with both ends in the container's namespace, so it leads nowhere. An interface of
+// type "dummy" would work too, but some kernels lack that type, whereas Docker's networks need veth anyway. If the
+// kernel does not support veth, addLink returns the loopback interface.
 func addLink(h *netlink.Handle) (netlink.Link, error) {
 	// An MTU below 1280 bytes turns IPv6 off. With IPv6 on, the interface would get a link-local address a second
 	// later. Chromium aborts its requests when it sees such an address change.

@@ -22,7 +22,7 @@ const (
 	// sendCheck is how often the proxy checks whether the program's connection has been closed. Without this check, the
 	// proxy would not notice the close while it is blocked writing to a host that does not read.
 	sendCheck = hostReadTimeout / 2
-	// savePause is the minimum time between two saves of the list of refused hosts.
+	// savePause is the minimum time between two writes of the list of refused hosts to the disk.
 	savePause = time.Second
 )
 
@@ -41,16 +41,16 @@ type Proxy struct {
 
 	stop    context.CancelFunc
 	running sync.WaitGroup // running counts all goroutines of the proxy.
-	sending sync.WaitGroup // sending counts the accept loop and each connection whose program may still send.
+	sending sync.WaitGroup // sending counts the accept loop and the connections that may still have data to send.
 
 	saving sync.Mutex
 	// save stores the proxy's state. Close sets save to nil, so that nothing is stored afterwards.
 	save func(State) error
 }
 
-// Serve starts the proxy for one run of a task. The caller must close the proxy. If sockets is nil, the proxy serves no
-// traffic and only keeps the state. The proxy calls save to store its state, so that the state survives a restart of
-// the agent.
+// Serve starts the proxy for one run of a task. The caller must close the proxy. The proxy calls save to store its
+// state, so that the state survives a restart of the agent. sockets may be nil, as on a node that gives tasks no
+// network access. The proxy then handles no traffic, but still keeps the task's allowlist.
 func (s *Service) Serve(sockets *Sockets, owner string, state State, save func(State) error) *Proxy {
 	ctx, stop := context.WithCancel(context.Background())
 	policy := newPolicy(state, s.cfg.Metrics)
@@ -156,8 +156,8 @@ func (p *Proxy) serve(ctx context.Context, inner *net.TCPConn, to netip.AddrPort
 	}
 }
 
-// saveRefusals saves the state after each new refusal, until ctx ends. It ignores errors, because a failed save only
-// means that the new refusals are lost if the agent restarts.
+// saveRefusals saves the proxy's state whenever the proxy has refused a host, until ctx ends. It ignores errors. At
+// worst, the latest entries in the list of refused hosts are lost if the agent restarts.
 func (p *Proxy) saveRefusals(ctx context.Context) {
 	for wait.Signal(ctx, p.policy.unsaved) == nil {
 		_ = p.saveState()
@@ -202,7 +202,8 @@ func (p *Proxy) SetHeaders(h *task.Headers) error {
 }
 
 // Trust returns the certificates that the task's programs must trust, as PEM. authority is the certificate of the
-// task's own CA, and roots are the node's root certificates. Trust fails until SetHeaders has supplied the CA's key.
+// task's own CA, which the proxy uses to intercept HTTPS requests and add headers to them. roots are the node's root
+// certificates. Trust fails until SetHeaders has supplied the CA's key.
 func (p *Proxy) Trust() (authority, roots []byte, _ error) {
 	if p.headers == nil {
 		return nil, nil, errNoAuthority

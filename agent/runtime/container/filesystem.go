@@ -18,8 +18,9 @@ import (
 // generated lists the paths that are created anew for every container. They are relative to the container's root.
 var generated = []string{initwire.Dir[1:], ".dockerenv", "dev", "proc", "sys", "etc/hosts", "etc/hostname", "etc/resolv.conf"}
 
-// touched lists the directories that change in every container merely because it starts. /etc gets generated files such
-// as /etc/hosts. Under gVisor, /tmp gets the first working directory of PID 1 (initwire.GVisorWorkdir).
+// touched lists the directories that are modified by the start of a container, even if its program writes nothing.
+// Files such as /etc/hosts are created in /etc. Under gVisor, the initial working directory of PID 1
+// (initwire.GVisorWorkdir) is created in /tmp.
 var touched = []string{"etc", "tmp"}
 
 // fileSystem gives access to the files and mounts of a running container, through the /proc entry of one of its
@@ -44,8 +45,8 @@ func (p *processes) fileSystemAmong(pids []int) (fileSystem, error) {
 	if i < 0 {
 		return fileSystem{}, runtime.ErrEnded
 	}
-	// The chosen process sees the same mounts as the task's program. The program can't have its own mount namespace,
-	// because creating one needs the capability SYS_ADMIN.
+	// The chosen process sees the same mounts as the task's program. The program can't have created a mount namespace
+	// of its own, because it lacks the capability SYS_ADMIN.
 	f := fileSystem{pid: pids[i]}
 	text, err := os.ReadFile(f.path("mountinfo"))
 	f.mounts = mountinfo.Parse(string(text))
@@ -64,12 +65,13 @@ func (f fileSystem) rootMount() (root mountinfo.Mount) {
 }
 
 // upperDir returns the overlay directory that holds the container's changes, or "" if the container's root is not an
-// overlay mount. If the image has many layers, Docker makes the path relative to its storage directory.
+// overlay mount. The path is not always absolute: for an image with many layers, it is relative to Docker's storage
+// directory.
 func (f fileSystem) upperDir() string { return f.rootMount().Option("upperdir") }
 
 // otherMounts returns two lists of paths in the container. volumes lists the container's volumes. foreign lists the
-// paths to leave out of a saved image: all mounts other than the root and the volumes, and the files that are created
-// anew for every container.
+// paths to leave out when the container is saved as an image. Those are the files that are created anew for every
+// container, and all mounts except the root and the volumes.
 func (f fileSystem) otherMounts(dir Dir) (volumes, foreign []string, err error) {
 	// The agent mounts dir in the container, and that mount must not be mistaken for a volume. The mount can't be
 	// recognized by its path, because a symbolic link in the image can redirect the mount point. It can't be recognized
@@ -89,7 +91,8 @@ func (f fileSystem) otherMounts(dir Dir) (volumes, foreign []string, err error) 
 		if top, _, _ := strings.Cut(name, "/"); name == "" || slices.Contains(generated, top) {
 			continue
 		}
-		// A writable mount that can't be inspected counts as a volume, so that the error is reported when it is saved.
+		// A writable mount that can't be inspected is treated as a volume. Saving it then reports the error, instead of
+		// silently leaving out its files.
 		if info, err := root.Lstat(name); m.Writable && (err != nil || info.IsDir() && !os.SameFile(info, agents)) {
 			volumes = append(volumes, name)
 		} else {

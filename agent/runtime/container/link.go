@@ -25,10 +25,11 @@ const (
 	// adoptTimeout is how long a restarted agent waits for the PID 1 of a running container to reconnect. PID 1 tries
 	// to connect at least once a second.
 	adoptTimeout = 10 * time.Second
-	// adoptCheck is the first interval at which a restarted agent checks whether a container that has not reconnected
-	// still has processes. It is longer than firstRedial, because the agent may wait for a thousand containers at once.
+	// A restarted agent waits for each container's PID 1 to reconnect, and meanwhile polls whether the container still
+	// has processes. adoptCheck is the initial interval of that polling. It is longer than firstRedial, because the
+	// agent may wait for a thousand containers at once.
 	adoptCheck = 250 * time.Millisecond
-	// stateTimeout is how long the backend may take to say whether the container runs.
+	// stateTimeout is the timeout for asking Docker Engine or the OCI runtime whether the container is running.
 	stateTimeout = 10 * time.Second
 )
 
@@ -37,8 +38,9 @@ var (
 	errLapsed = errors.New("the container's init did not reconnect before its lease ended")
 )
 
-// link handles the communication with init, the container's PID 1, and reconnects if the connection breaks. It writes
-// the program's output to the sink, sends the program's input to init, and collects what init reports.
+// link handles the communication with init, the container's PID 1, and waits for init to reconnect if the connection
+// breaks. It passes the program's output on to a runtime.Sink, sends the program's input to init, and collects init's
+// reports of the program's start and exit.
 type link struct {
 	life  *Lifetime
 	procs *processes
@@ -81,7 +83,8 @@ func newLink(life *Lifetime, procs *processes, lease *lease, dir string) *link {
 	return &link{life: life, procs: procs, lease: lease, dir: dir, started: make(chan struct{}), done: make(chan struct{})}
 }
 
-// assign sets where the program's output goes and where its input comes from, once the container has a task.
+// assign sets where the program's output goes and where its input comes from. It is separate from newLink because a
+// container can be started before it is given a task.
 func (k *link) assign(o runtime.StartRequest, log *slog.Logger) {
 	k.sink, k.input, k.log = o.Output, newInput(o.Spec.OpenStdin, int64(len(o.Spec.Stdin))), log
 }
@@ -204,7 +207,8 @@ func (k *link) writeOutput(l *initConn, f initwire.Frame, to io.Writer, have *in
 	skipLost(to, have, offset)
 	if known := *have - offset; known < int64(len(data)) {
 		if _, err := to.Write(data[known:]); err != nil && k.report.sink == nil {
-			// *have advances despite the error, because the writer also counts the bytes of a failed write.
+			// *have is still advanced below. The writer includes the bytes of a failed write in its own count, and the
+			// two offsets must stay equal.
 			k.report.sink = err
 		}
 		*have += int64(len(data)) - known
@@ -213,9 +217,10 @@ func (k *link) writeOutput(l *initConn, f initwire.Frame, to io.Writer, have *in
 	return nil
 }
 
-// skipLost handles a gap in an output stream, between the position *have and the later position offset. It tells the
-// writer how many bytes are missing, and advances *have to offset. A gap arises if the agent acknowledged output before
-// a restart but could not store it, or if the stored output was damaged.
+// skipLost skips lost output. *have is the offset up to which the stream has been written, and offset is where the
+// available output continues. If there is a gap between them, skipLost tells the writer how many bytes are missing and
+// sets *have to offset. Output is lost if the agent acknowledged it to init but failed to store it before a restart, or
+// if the stored copy was damaged.
 func skipLost(to io.Writer, have *int64, offset int64) {
 	if gap := offset - *have; gap > 0 {
 		if s, ok := to.(runtime.Skipper); ok {
@@ -294,8 +299,8 @@ func (k *link) awaitAdoptedInit(ctx context.Context) (*initConn, error) {
 	return nil, nil
 }
 
-// resume continues the communication with init, the container's PID 1, on a new connection. Init resends all output
-// that the agent has not acknowledged. Init keeps that output because the agent may need it again after a restart.
+// resume continues the communication with init, the container's PID 1, on a new connection. Init keeps all output until
+// the agent acknowledges it, so that none is lost if the agent restarts. It now resends that output.
 func (k *link) resume(l *initConn, have, acked initwire.Position) error {
 	if err := l.begin(k.life, acked); err != nil {
 		l.close()
@@ -308,8 +313,9 @@ func (k *link) resume(l *initConn, have, acked initwire.Position) error {
 		k.disconnect(l)
 		return err
 	}
-	// Gaps in the output are reported now, because the program may never write the further output that would reveal
-	// them. This must be the last step. If a later step failed, the next reconnect would report the same gaps again.
+	// Tell the writers now if some output was lost. A gap is otherwise noticed only when more output arrives, which may
+	// never happen. This must be the last step: if a later step failed, the next reconnect would report the same gap
+	// again.
 	skipLost(k.sink.Stdout, &l.have.Stdout, l.hello.Stdout)
 	skipLost(k.sink.Stderr, &l.have.Stderr, l.hello.Stderr)
 	return nil

@@ -87,7 +87,7 @@ func engine(t testing.TB) *client.Client {
 	return c
 }
 
-// signalsInit marks a test that sends signals to a container's init, and skips it if the user is not root.
+// signalsInit skips the test unless it runs as root. Tests that send signals to a container's PID 1 call it first.
 func signalsInit(t *testing.T) {
 	t.Helper()
 	if os.Geteuid() != 0 {
@@ -100,7 +100,8 @@ var clusters atomic.Int64
 // newCluster returns a new cluster name for this test. When the test ends, everything that the cluster has left on the
 // engine is removed.
 func newCluster(t testing.TB, c *client.Client) string {
-	// The counter comes first, because the name of a cluster's network uses only the first 8 characters.
+	// The name begins with the counter, so that names differ within their first 8 characters. Only those characters go
+	// into the name of the cluster's Docker network.
 	cluster := fmt.Sprintf("%02x%06x", clusters.Add(1)%256, time.Now().UnixMilli()%0xffffff)
 	t.Cleanup(func() {
 		ctx, cancel := context.WithTimeout(context.Background(), time.Minute)
@@ -146,8 +147,9 @@ func stateDir(t testing.TB) string {
 			t.Error(err)
 		}
 		for _, e := range left {
-			// These entries are shared by all containers, so they may remain. Entries that begin with "template-"
-			// belong to reference containers. That prefix can't be renamed, because existing nodes have it on disk.
+			// These entries belong to no single task, so they may remain. Those that begin with "template-" belong to
+			// reference containers, the long-lived containers whose configuration is copied for new ones. The prefix is
+			// an older name, and is kept because existing nodes have it on disk.
 			if !strings.HasPrefix(e.Name(), "init-") && !strings.HasPrefix(e.Name(), "helper-") && !strings.HasPrefix(e.Name(), "template-") && e.Name() != "offline" {
 				t.Errorf("left in the state directory: %s", e.Name())
 			}

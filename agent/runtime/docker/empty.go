@@ -13,8 +13,9 @@ import (
 	"ecs/agent/runtime"
 )
 
-// EmptyImage is a Docker image without files. It is the image of a reference container (a template for other
-// containers) if those other containers take no layers from Docker. An EmptyImage is safe for concurrent use.
+// EmptyImage is a Docker image without files. It is used for reference containers, which Docker runs only so that the
+// agent can copy their configuration. A reference container needs no files if its copies get all their layers from the
+// agent and none from Docker. An EmptyImage is safe for concurrent use.
 type EmptyImage struct {
 	images *Images
 	// tag is the image's name in the engine. No task can refer to this name. After a restart, the agent finds the image
@@ -26,8 +27,8 @@ type EmptyImage struct {
 
 // NewEmptyImage makes an EmptyImage without any I/O.
 func NewEmptyImage(images *Images) *EmptyImage {
-	// "template" is an older word for a reference container. The word must stay in the tag, because engines already
-	// have images with this tag.
+	// The image is used for reference containers, which used to be called templates. The tag keeps the old name,
+	// because existing nodes already have images with this tag.
 	return &EmptyImage{images: images, tag: StoredRepository(images.engine.cluster, images.engine.node) + "/template:empty"}
 }
 
@@ -43,7 +44,8 @@ func (e *EmptyImage) ID(ctx context.Context) (string, error) {
 	return found.ID, err
 }
 
-// Remove removes the image from the engine if this process has called ID. The image stays if a container still uses it.
+// Remove removes the image from the engine, unless a container still uses it. It does nothing if the method ID was
+// never called, because this process has then not used the image.
 func (e *EmptyImage) Remove(ctx context.Context) {
 	e.mu.Lock()
 	defer e.mu.Unlock()
@@ -52,11 +54,10 @@ func (e *EmptyImage) Remove(ctx context.Context) {
 	}
 }
 
-// importEmpty creates an image without files and returns its id. The engine sends the id as the last message of the
-// import.
+// importEmpty creates an image without files and returns its id, which is the last message in the engine's response.
 //
-// tag may be empty. The image also gets the cluster's label, so that RemoveProbeImages can find a leftover image that
-// has no tag.
+// tag may be empty. The image always gets a label with the cluster's name, so that RemoveProbeImages can find and
+// remove it even without a tag.
 func (e *Engine) importEmpty(ctx context.Context, tag string) (id string, err error) {
 	var files bytes.Buffer
 	if err := tar.NewWriter(&files).Close(); err != nil {

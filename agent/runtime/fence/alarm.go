@@ -8,7 +8,7 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// Boottime reads CLOCK_BOOTTIME, the clock of deadlines and leases.
+// Boottime returns the time since the machine booted (CLOCK_BOOTTIME). Containers' deadlines are times on this clock.
 func Boottime() time.Duration {
 	var now unix.Timespec
 	if err := unix.ClockGettime(unix.CLOCK_BOOTTIME, &now); err != nil {

@@ -10,8 +10,8 @@ import (
 	"ecs/internal/wait"
 )
 
-// endedDeadline is written to an entry's file in place of the deadline once the killing of its processes has begun. A
-// restarted server kills the processes of such an entry at once, and accepts no new deadline for it.
+// endedDeadline replaces the deadline in an entry's file once the server has begun to kill the entry's container. If
+// the server restarts and finds this value, it kills the container at once and accepts no new deadline for it.
 const endedDeadline = time.Duration(0)
 
 // entry is the server's state for one watched container. Its fields are guarded by Server.mu. ID and Cgroup never
@@ -23,7 +23,7 @@ type entry struct {
 	endingSince   time.Duration // endingSince is the time at which the killing began.
 	// done is closed once the kill has emptied the cgroup, or when the entry is removed before a kill.
 	done    chan struct{}
-	emptied bool // emptied means that the kill has emptied the cgroup at least once.
+	emptied bool // emptied means that the kill has left the cgroup empty once. New processes may have joined since.
 	removed bool
 	written time.Duration // written is the time at which the entry's file was last written.
 	stale   bool          // stale means that the current deadline is not in the entry's file yet.
@@ -65,7 +65,8 @@ func (s *Server) add(e Entry, peer int) error {
 	return nil
 }
 
-// addAgain changes the deadline of an existing entry. The result held reports whether the entry exists.
+// addAgain handles the case that the server already has an entry with e's ID: it updates that entry's deadline. held is
+// false if there is no such entry.
 func (s *Server) addAgain(e Entry) (held bool, err error) {
 	s.mu.Lock()
 	old := s.mu.entries[e.ID]
@@ -127,12 +128,12 @@ func (s *Server) renew(renewals []renewal) (lost []string) {
 	return lost
 }
 
-// write saves the changed deadlines in the entries' files. Unless all is set, a file that was written less than
-// writeEvery ago is left for a later call.
+// write saves the changed deadlines in the entries' files. To limit disk writes, it skips each file that was written
+// within the last writeEvery, and a later call saves it. If all is true, no file is skipped.
 func (s *Server) write(all bool) {
 	s.files.Lock()
 	defer s.files.Unlock()
-	_ = s.writeFiles(all) // Server.trouble reports a failure to the clients.
+	_ = s.writeFiles(all) // Any error is recorded, and clients learn of it through Server.trouble.
 }
 
 // writeFiles is like write, but the caller must hold s.files.
@@ -162,8 +163,8 @@ func (s *Server) writeFiles(all bool) error {
 	return s.noteStoreResult(errs)
 }
 
-// remove deletes an entry and its file. If the killing of the entry's processes has already begun, it continues until
-// the cgroup is empty.
+// remove deletes an entry and its file. It does not stop a kill that has already begun. Such a kill continues until the
+// entry's cgroup is empty.
 func (s *Server) remove(id string) error {
 	s.files.Lock()
 	defer s.files.Unlock()
@@ -201,7 +202,7 @@ func (s *Server) sweepFiles() {
 		}
 		s.mu.Unlock()
 		if drop {
-			_ = s.noteStoreResult(s.store.remove(e.ID)) // Server.trouble reports a failure to the clients.
+			_ = s.noteStoreResult(s.store.remove(e.ID)) // Clients learn of any error through Server.trouble.
 		}
 	}
 }

@@ -6,9 +6,9 @@
 // file NAME.image. Each container has a hard link to the record of its image. The file's link count therefore shows
 // whether the image is in use, even after a restart of the agent.
 //
-// A layer can be looked up only by its keys. Each key names an owner, a registry repository or a blob of the object
-// store that is known to have the layer's files. Two equal layers without a common key are kept in separate
-// directories. If they shared a directory, download times or inode numbers would tell one owner which layers another
+// A layer can be looked up only by its keys. A key says who is known to have the layer's files: a task's owner, a
+// registry repository, or a blob in the object store. Two identical layers are stored twice unless they have a key in
+// common. If they were always shared, one owner could tell from download times or inode numbers which layers another
 // owner has.
 package unpackstore
 
@@ -41,8 +41,8 @@ type Store struct {
 	mu   sync.Mutex
 	dir  string
 	boot string
-	// inherits applies to a directory for which a layer's tar has files but no entry of its own. If inherits is true,
-	// such a directory keeps the owner and the mode that it has in lower layers.
+	// A layer's tar may contain a file such as a/b without an entry for the directory a. If inherits is true, that
+	// directory keeps the owner and the mode that it has in lower layers. Otherwise it belongs to root.
 	inherits bool
 	layers   map[string]*layer // The key is the name of the layer's directory.
 	byKey    map[string]*layer
@@ -56,14 +56,14 @@ type layer struct {
 	// Owner is the owner of the task for which the layer was downloaded.
 	Owner string `json:"owner"`
 	unpack.Result
-	// Boot is the boot id that Linux had when the layer was written. It is cleared once the layer has been flushed to
-	// the disk.
+	// Boot is Linux's boot id at the time when the layer was written. It is cleared once the layer has been flushed to
+	// the disk. A layer that still has the id of an earlier boot is not used, because a power cut may have damaged it.
 	Boot string `json:"boot,omitempty"`
 
 	dir string
 	// usable is true if the layer is complete and undamaged, so that new containers may use it.
 	usable bool
-	// users is the number of images that use the layer, including images under construction.
+	// users is the number of images that use the layer, including images that are still being downloaded or unpacked.
 	users int
 	used  time.Time
 }
@@ -76,7 +76,8 @@ type Image struct {
 	Name string `json:"name"`
 	// Ref is the image reference with which a task first asked for the image.
 	Ref string `json:"ref"`
-	// Digest is the image digest that is reported for the tasks that use the image (runtime.Image.Digest).
+	// Digest is the digest that the agent reports as a task's image when the task runs this image
+	// (runtime.Image.Digest).
 	Digest string `json:"digest"`
 	// Owner is the owner of the task for which the image was downloaded.
 	Owner string `json:"owner"`
@@ -95,11 +96,12 @@ type Image struct {
 type image struct {
 	Image
 	file string
-	// own lists the image's layers that are in the Store, including the extra layer Top.
+	// own lists the image's layers that the Store holds itself, including Image.Top. It omits the layers that are
+	// reused from Docker Engine.
 	own []*layer
 	// refs lists the image references with which tasks have most recently asked for the image.
 	refs []string
-	// usedOnDisk is the time of use that was last saved on the disk, as the modification time of the image's record.
+	// usedOnDisk is the value of used that was last saved. It is saved as the modification time of the image's file.
 	usedOnDisk time.Time
 	used       time.Time
 }
@@ -123,8 +125,9 @@ func New(log *slog.Logger) *Store {
 	return &Store{log: log, written: make(chan struct{}, 1), opened: make(chan struct{}, 1)}
 }
 
-// Find returns an image with the given name, provided that the owner may use all of its layers. It records that the
-// image was used under the reference ref. The caller must have checked that the owner may use the name.
+// Find returns an image with the given name, provided that the owner may use all of its layers. It records the time of
+// this use, and ref, the image reference that the task asked for. The caller must have checked that the owner has
+// access to the named image.
 func (s *Store) Find(name, owner, ref string) (Image, bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -163,10 +166,10 @@ func (s *Store) checkLocked(i *image) bool {
 
 func exists(path string) bool { return unix.Access(path, unix.F_OK) != unix.ENOENT }
 
-// shareLocked tries to let an owner use an image that another owner has downloaded, and reports whether it succeeded.
-// Each layer must have been downloaded from the image's repository, or be available to the new owner already. A layer
-// that the first owner reused from another source does not qualify, because the repository may never have had its
-// files.
+// shareLocked tries to let owner use an image that another owner has downloaded, and reports whether it succeeded. Each
+// layer must either have been downloaded from the image's repository, or be one that owner already has. Any other layer
+// was reused from somewhere else and may be private. Access to the repository gives no right to it, because the
+// repository may never have held its files.
 func (s *Store) shareLocked(i *image, owner string) bool {
 	for _, part := range i.Layers {
 		l := s.layers[part.Dir]
@@ -195,11 +198,11 @@ func (s *Store) addKeysLocked(l *layer, keys ...string) {
 		}
 	}
 	if len(l.Keys) > before {
-		_ = l.save() // If the new keys are not saved, the only cost is a download after the agent restarts.
+		_ = l.save() // If this fails, the layer is at worst downloaded again after the agent restarts.
 	}
 }
 
-// dropKeysLocked removes each lookup key of the layer for which the function chosen returns true.
+// dropKeysLocked calls chosen for each of the layer's lookup keys, and removes the key if the result is true.
 func (s *Store) dropKeysLocked(l *layer, chosen func(key string) bool) {
 	l.Keys = slices.DeleteFunc(l.Keys, func(key string) bool {
 		if chosen(key) && s.byKey[key] == l {
@@ -229,8 +232,8 @@ func (s *Store) Retire(dirs ...string) {
 	}
 }
 
-// RetireBase takes the id of one of Docker Engine's images. It marks all images in the Store that reuse layers of that
-// image as unusable for new containers.
+// RetireBase stops new containers from using any image in the Store that reuses layers of the Docker Engine image with
+// the given id.
 func (s *Store) RetireBase(id string) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -276,9 +279,10 @@ func (s *Store) Read(id string) (Record, error) {
 	return r, err
 }
 
-// Pin protects an image from removal by creating a hard link to the image's record file. The argument link is the path
-// of the new link, and must be on the same file system as the Store. The protection lasts until the link is deleted.
-// The link's path can be passed to ReadRecord. Pin returns runtime.ErrNoImage if the image is gone or damaged.
+// Pin protects an image from removal by creating a hard link to the JSON file that describes the image. link is the
+// path of the new link, and must be on the same file system as the Store. The protection lasts until the link is
+// deleted. ReadRecord can read the description through the link. Pin returns runtime.ErrNoImage if the image is gone or
+// damaged.
 func (s *Store) Pin(id, link string) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()

@@ -23,7 +23,7 @@ import (
 // CopyOut returns the container's file or directory with the given name as a tar archive. It implements
 // runtime.Container.CopyOut. It may be called only when no process of the container can change files any more.
 func (c *Container) CopyOut(ctx context.Context, name string) (io.ReadCloser, error) {
-	// A symbolic link that leads into a loop of links is reported as a missing path, as Docker reports it.
+	// If name leads into a loop of symbolic links, report it as missing. Docker does the same.
 	if fd, err := c.openDir(name); err == nil {
 		unix.Close(fd)
 	} else if errors.Is(err, unix.ELOOP) {
@@ -81,7 +81,8 @@ func (s *stream) Close() error {
 func (c *Container) openDir(name string) (int, error) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	// If an earlier process has started the container, this process has to mount the root file system first.
+	// c.root is nil if the container was started before the agent restarted. Its root file system must then be mounted
+	// again.
 	if c.root == nil {
 		l, err := c.Layers()
 		if err == nil {
@@ -93,8 +94,9 @@ func (c *Container) openDir(name string) (int, error) {
 			return 0, fmt.Errorf("open the files of container %s: %v", c.ID(), err)
 		}
 	}
-	// Symbolic links are resolved by SecureJoin and not by the kernel. The container's root is a mount that belongs to
-	// no mount namespace. In such a mount, openat2 can't confine ".." to the root, and always fails with EAGAIN.
+	// SecureJoin resolves the symbolic links, because the kernel can't do it safely here. The container's root is a
+	// detached mount, which belongs to no mount namespace. In such a mount, openat2 fails with EAGAIN whenever it has
+	// to keep a ".." inside the root.
 	root := fmt.Sprintf("/proc/self/fd/%d", c.root.Fd())
 	resolved, err := securejoin.SecureJoin(root, name)
 	if err != nil {
@@ -120,8 +122,9 @@ type archive struct {
 	listed int
 }
 
-// maxListed limits how many file names are held in memory, because a program may leave millions of files. The limit
-// never shortens a valid result, because the agent stops reading the archive after task.MaxOutputsEntries entries.
+// maxListed limits how many file names are held in memory, because a program may leave millions of files. Beyond the
+// limit, files are left out of the archive without an error. That is harmless if the reader accepts only
+// task.MaxOutputsEntries entries. A reader that accepts task.MaxStoredEntries entries can miss files.
 const maxListed = 4 * task.MaxOutputsEntries
 
 // add writes a file, or a directory with all its contents, to the archive under the given name. It finds the file in
@@ -149,8 +152,8 @@ func (a *archive) add(dir int, name string) error {
 			}
 		}
 	default:
-		// Devices and sockets are also written as FIFOs. The exact type does not matter, because the agent only counts
-		// such special files when it reads the archive.
+		// FIFOs, devices and sockets are all written as FIFOs. The exact type does not matter, because the agent leaves
+		// such special files out of a task's outputs and only counts them.
 		h.Typeflag = tar.TypeFifo
 	}
 	if err := a.out.WriteHeader(h); err != nil || h.Typeflag != tar.TypeDir && h.Typeflag != tar.TypeReg {
@@ -160,8 +163,8 @@ func (a *archive) add(dir int, name string) error {
 }
 
 func (a *archive) addContent(dir int, name string, h *tar.Header) error {
-	// Limiting the path's length also limits the depth of the recursion, which keeps one file open for each directory
-	// on the path.
+	// The limit on the path's length also limits the depth of the recursion. That matters because each level of the
+	// recursion holds a directory open.
 	if len(name) >= unix.PathMax {
 		return fmt.Errorf("read %.100s...: %w", name, unix.ENAMETOOLONG)
 	}

@@ -1,10 +1,11 @@
-// Package oci runs containers with only an OCI runtime (crun or runc), without the engine and its shim. Each container
-// is a copy of a reference container. A reference container is run by the engine, and usually has an empty image. The
-// copies are therefore isolated exactly as the installed engine would isolate them, whatever its version and settings
-// are. Package direct decides which reference containers exist.
+// Package oci runs containers with only an OCI runtime (crun or runc), without Docker Engine and its shim. Each
+// container copies the configuration of a reference container, which Docker Engine runs only to serve as a template,
+// usually from an empty image. The copies are therefore isolated exactly as the installed engine would isolate them,
+// whatever its version and settings are. Package direct creates and removes the reference containers.
 //
-// A container's root file system is mounted only in the container's own mount namespace, so the kernel removes the
-// mount however the container or the agent ends. Apart from that mount, a container has only a directory and a cgroup.
+// A container's root file system is mounted only in the container's own mount namespace. The kernel therefore cleans up
+// the mount, even if the container or the agent crashes. Apart from that mount, a container has only a directory and a
+// cgroup.
 package oci
 
 import (
@@ -29,8 +30,8 @@ import (
 // also keeps its compiled seccomp filters there.
 const stateDir = ".state"
 
-// Unsupported is an error that says why containers can't be started directly on this machine, or from a certain
-// reference container.
+// Unsupported is an error that says why this package can't start containers. Either the machine lacks something, or the
+// reference container (the Docker container that serves as the template) can't be copied.
 type Unsupported string
 
 // Error returns the reason.
@@ -51,8 +52,8 @@ func Prepare() (programs []string, err error) {
 	if programs == nil {
 		return nil, Unsupported("there is neither crun nor runc: apt-get install crun")
 	}
-	// This call tests for Linux 5.10, which introduced PIDFD_NONBLOCK. Containers need the overlay mount option
-	// "volatile", which came with the same release.
+	// Containers need the overlay mount option "volatile", which was added in Linux 5.10. PIDFD_NONBLOCK was added in
+	// the same release, so this call serves as a version check.
 	self, err := unix.PidfdOpen(os.Getpid(), unix.PIDFD_NONBLOCK)
 	if err == nil {
 		err = errors.Join(unix.Close(self), unix.Prctl(unix.PR_SET_CHILD_SUBREAPER, 1, 0, 0, 0))
@@ -103,18 +104,19 @@ func RemoveAll(ctx context.Context, dir string) (int, error) {
 const hybridRoot = cgroup.Root + "/unified"
 
 // prepareForCrun adjusts the calling thread so that crun works on this machine. The thread must have its own mount
-// namespace. Errors are ignored here: they make the probe of crun fail, and the agent then uses runc.
+// namespace. Errors are ignored here. After one, the agent's test run of crun fails, and the agent uses runc instead.
 func prepareForCrun() {
 	// crun refuses to run if a machine with cgroup v1 also has controllers in cgroup v2 ("cgroups in hybrid mode not
-	// supported"). So a tmpfs is mounted over cgroup v2 to hide it. No limit is lost, because all limits are set in
-	// cgroup v1. The files that crun still writes there disappear with the mount namespace.
+	// supported"). So a tmpfs is mounted over cgroup v2 to hide it. The container's resource limits still apply,
+	// because they are all set in cgroup v1. Any files that crun writes to the tmpfs disappear with the mount
+	// namespace.
 	if text, _ := os.ReadFile(hybridRoot + "/cgroup.controllers"); strings.TrimSpace(string(text)) != "" {
 		_ = unix.Mount("tmpfs", hybridRoot, "tmpfs", unix.MS_NOSUID|unix.MS_NODEV|unix.MS_NOEXEC, "mode=755")
 	}
-	// If crun has an AppArmor profile of its own, the container gets a label that combines crun's profile and the
-	// engine's. The engine's profile allows signals only between processes with exactly its own label, so the
-	// container's processes could not signal each other (containers/crun, issue 1385). Running crun without a profile
-	// avoids this.
+	// If crun has an AppArmor profile of its own, the container's processes get a label that combines crun's profile
+	// with Docker's. Docker's profile allows signals only between processes that are labelled with that profile alone.
+	// The container's processes could then not signal each other (containers/crun, issue 1385). So crun is run without
+	// a profile.
 	if crunHasEmptyProfile() {
 		_ = os.WriteFile("/proc/thread-self/attr/apparmor/exec", []byte("exec unconfined"), 0)
 	}
