@@ -43,7 +43,7 @@ func (c *Container) CopyOut(ctx context.Context, name string) (io.ReadCloser, er
 		defer close(s.done)
 		defer unix.Close(parent)
 		defer context.AfterFunc(ctx, func() { to.CloseWithError(context.Cause(ctx)) })()
-		a := archive{out: tar.NewWriter(to), linked: map[[2]uint64]string{}}
+		a := archive{out: tar.NewWriter(to), linked: map[[2]uint64]string{}, namesLeft: maxNames}
 		// If name is "/", prepending "./" turns it into ".". The absolute path "/" would refer to the root of the
 		// machine instead of the container's.
 		err := a.add(parent, path.Clean("./"+path.Base(name)))
@@ -118,14 +118,13 @@ type archive struct {
 	out *tar.Writer
 	// linked maps the device and inode of a file with several hard links to the first name under which it was written.
 	linked map[[2]uint64]string
-	// listed counts the file names that were read from directories so far. maxListed limits it.
-	listed int
+	// namesLeft is how many more file names may be read from directories and held in memory.
+	namesLeft int
 }
 
-// maxListed limits how many file names are held in memory, because a program may leave millions of files. Beyond the
-// limit, files are left out of the archive without an error. That is harmless if the reader accepts only
-// task.MaxOutputsEntries entries. A reader that accepts task.MaxStoredEntries entries can miss files.
-const maxListed = 4 * task.MaxOutputsEntries
+// maxNames limits how many file names are held in memory, because a program may leave millions of files. A larger
+// directory is read in several parts, and its files are sorted only within each part.
+const maxNames = 4 * task.MaxOutputsEntries
 
 // add writes a file, or a directory with all its contents, to the archive under the given name. It finds the file in
 // the open directory dir, by the last element of name.
@@ -178,16 +177,21 @@ func (a *archive) addContent(dir int, name string, h *tar.Header) error {
 		_, err := io.CopyN(a.out, f, h.Size)
 		return err
 	}
-	names, err := f.Readdirnames(max(1, maxListed-a.listed))
-	if err != nil && !errors.Is(err, io.EOF) {
-		return err
-	}
-	a.listed += len(names)
-	slices.Sort(names)
-	for _, entry := range names {
-		if err := a.add(fd, name+"/"+entry); err != nil {
+	for {
+		names, err := f.Readdirnames(max(1, a.namesLeft))
+		if errors.Is(err, io.EOF) {
+			return nil
+		}
+		if err != nil {
 			return err
 		}
+		a.namesLeft -= len(names)
+		slices.Sort(names)
+		for _, entry := range names {
+			if err := a.add(fd, name+"/"+entry); err != nil {
+				return err
+			}
+			a.namesLeft++
+		}
 	}
-	return nil
 }
