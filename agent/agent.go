@@ -6,14 +6,14 @@
 // without contact with the leader (package lease). An attempt never outlives its lease.
 //
 // Each attempt is recorded in a journal on disk before its program starts. If the agent is killed, the programs keep
-// running. Unless the machine has rebooted, the restarted agent takes over (adopts) all attempts whose lease has not
-// ended. An attempt's lease can be longer than the agent's, so an attempt can survive the end of the agent's lease.
+// running. Unless the machine has rebooted, the restarted agent takes over all attempts whose lease has not ended. An
+// attempt's lease can be longer than the agent's, so an attempt can survive the end of the agent's lease.
 //
 // The restarted agent also removes the containers that it has not taken over. When it does so depends on its own lease:
 //
 //   - If the lease is still valid and the journal is intact, the agent knows every running program. It resumes its
 //     session at once, and removes the other containers in the background.
-//   - Otherwise one of those containers might still run a program. The agent ends them before it registers again.
+//   - Otherwise one of those containers might still run a program. The agent removes them before it registers again.
 package agent
 
 import (
@@ -56,8 +56,8 @@ const (
 	// MaxWarmCount is the maximum number of warm containers.
 	DefaultWarmMemory = 128 << 20
 	MaxWarmCount      = warm.MaxCount
-	// DefaultHandOver is the default for how long a node that leaves the cluster permanently waits for other agents to
-	// fetch its tasks' output.
+	// DefaultHandOver is the default time that other agents get to fetch a node's task output when that node leaves the
+	// cluster permanently.
 	DefaultHandOver = 2 * time.Minute
 
 	// firstProbeTimeout limits the check of the container engine when the agent starts. The timeout is long, because
@@ -164,7 +164,7 @@ type Agent struct {
 
 	// recovered is set once the journal has been read, so that prepare does not read it again when it retries.
 	recovered bool
-	// unwanted holds the journal's records of the attempts that the agent has not taken over from its previous process.
+	// unwanted holds the journal records of the previous process's attempts that this process has not taken over.
 	unwanted []journal.Record
 }
 
@@ -233,8 +233,8 @@ func (a *Agent) Run(ctx context.Context) (err error) {
 	loops.Go(func() { a.supervisor.run(life) })
 	loops.Go(func() { a.lease.Watch(life) })
 	loops.Go(func() { a.lease.SaveChanges(life) })
-	// These two loops start before the node is ready. Tasks that survive from the agent's previous process are already
-	// running, and could use up the memory or the disk.
+	// The memory and disk loops start before the node is ready. Tasks that survive from the agent's previous process
+	// are already running, and could use up the memory or the disk.
 	loops.Go(func() { a.pressure.Run(life) })
 	loops.Go(func() { a.cfg.Disk.Run(life, a.diskNode()) })
 	if !a.prepare(ctx) {
@@ -264,8 +264,8 @@ func (a *Agent) Run(ctx context.Context) (err error) {
 	return nil
 }
 
-// PrepareRestart is called before the agent's process exits for a restart, without stopping Run. The next process then
-// takes over all running attempts.
+// PrepareRestart is called before the agent's process exits for a restart. Run must not be stopped, so that the next
+// process can take over all running attempts.
 //
 // PrepareRestart stops the agent from starting further programs. It returns when the starts in progress have finished,
 // or when ctx ends. Until the process exits, the agent keeps its lease and continues all its other work.

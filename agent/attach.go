@@ -106,7 +106,7 @@ func (a *Agent) EndSaved(id task.AttemptID) {
 }
 
 // AwaitHosts waits until the given version of an attempt's network allowlist, or a later one, is in effect. It returns
-// the hosts that the attempt has tried to reach and was denied. It implements server.HostLists.
+// the hosts that the attempt tried to reach but was not allowed to. It implements server.HostLists.
 func (a *Agent) AwaitHosts(ctx context.Context, id task.AttemptID, version uint64) ([]task.RefusedHost, error) {
 	r := a.supervisor.awaitUnended(ctx, id)
 	if r == nil {

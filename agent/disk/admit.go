@@ -13,9 +13,9 @@ const (
 	reservationLifetime = 30 * time.Second
 )
 
-// admit grants or refuses the waiting requests for disk space, in the order of their arrival. earlier holds the actions
-// that Decide has already chosen in this call. freeing is true if the agent may still free space in ways that harm no
-// task, such as removing unused images.
+// admit grants or refuses the waiting requests for disk space, in the order of their arrival. The parameter earlier
+// holds the actions that Decide has already chosen in this call. The parameter freeing is true if space is being freed
+// in ways that harm no task, such as removing unused images.
 //
 // The result unmet lists the requests that keep waiting because the disk has too little free space for them.
 func (s State) admit(earlier []Action, freeing bool) (answers []Action, unmet []*Claim) {
@@ -73,8 +73,7 @@ func (s *State) answer(c *Claim, freeing bool) (wait bool, err error) {
 	case fits && s.mayBegin(c):
 		return false, nil
 	case c.Kind == Copy:
-		// The request is refused instead of waiting. It is for a temporary copy of a sandbox's files, and the sandbox
-		// can be saved without that copy.
+		// A Copy is refused instead of waiting, because the sandbox can be saved without a temporary copy of its files.
 		return false, ErrNoSpace
 	case c.Kind == Download && c.granted():
 		// A running download cannot wait for more space, because it would keep writing meanwhile. The download has to
@@ -130,8 +129,8 @@ func (s *State) reservedByOthers(c *Claim) (total Amount) {
 		if other == c || other.Kind == Copy || !other.granted() || other.waiting() {
 			continue
 		}
-		// Other reservations normally stop protecting their space after reservationLifetime. If c is a download that
-		// has run out of space before, they are counted whatever their age, so that c does not run out again.
+		// A reservation's space is normally protected only for reservationLifetime. But a download that has run out of
+		// space before respects older reservations too, so that it does not run out again.
 		if c.Overflowed || s.Now.Sub(other.GrantedAt) < reservationLifetime {
 			total = total.plus(other.Need)
 		}
@@ -166,8 +165,8 @@ func (s *State) tasksMayFree(c *Claim) bool {
 	return h.countsArePending() || h.mustGiveWayTo(c)
 }
 
-// otherTaskWillEnd reports whether the node has a task, other than the reservation's own, that will end by itself and
-// free its space. A running sandbox does not count, because it may stay for days.
+// otherTaskWillEnd reports whether some task will end by itself and free its space. The task that requested c does not
+// count. Nor does a running sandbox, because it may stay for days.
 func (s *State) otherTaskWillEnd(c *Claim) bool {
 	return slices.ContainsFunc(s.Tasks, func(t Task) bool {
 		return t.ID.Task != c.Task && t.HasImage && (!t.IsSandbox || t.ended())

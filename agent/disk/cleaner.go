@@ -19,9 +19,8 @@ const (
 	// idlePause is the same for idle images, which are those that no task has used for a minute.
 	unusedPause = time.Second
 	idlePause   = 30 * time.Second
-	// The cleaner tries up to dropTries times to delete the layers of failed downloads, and waits dropPause between
-	// tries. If all tries fail, unused images are removed instead. The next round of tries may begin after
-	// dropRetryPause.
+	// The cleaner calls Cache.DropPartial up to dropTries times, with dropPause between the calls. If they all fail,
+	// unused images are removed instead, and DropPartial is not called again for dropRetryPause.
 	dropTries      = 3
 	dropPause      = 500 * time.Millisecond
 	dropRetryPause = 10 * time.Second

@@ -12,8 +12,8 @@ import (
 )
 
 const (
-	// firstCountLimit is the initial time limit for measuring (counting) a task's files. The limit doubles after each
-	// count that fails, up to lastCountLimit.
+	// firstCountLimit is the initial time limit for measuring a task's files. The limit doubles after each failed
+	// measurement, up to lastCountLimit.
 	firstCountLimit = time.Second
 	lastCountLimit  = time.Minute
 	// pauseFactor limits the load that measuring a task's files puts on the disk. The pause after a measurement is
@@ -68,16 +68,16 @@ type counter struct {
 	// consumedBefore is the value that consumed had one sample earlier.
 	consumedBefore Amount
 
-	// since is when the counter began to measure the files of all tasks, which Decide requests when the disk is low on
-	// space. It is zero while only the tasks with a disk limit are measured.
+	// since is when the counter began to measure the files of all tasks. Decide requests that when the disk is low on
+	// space. The field is zero while only the tasks with a disk limit are measured.
 	since time.Time
-	// lastRemoval is when the counter last noticed that a container had been removed. A removal triggers a new search
-	// for unused images. A busy node removes containers all the time, so not every removal is recorded. It is recorded
-	// only if the disk is short of space, or if the attempt was ended for using too much disk space.
+	// lastRemoval is when the counter last noticed that a container had been removed. Each update triggers a new search
+	// for unused images. A busy node removes containers all the time, so a removal is recorded only during a shortage,
+	// or if the attempt was ended for its disk use.
 	lastRemoval time.Time
 }
 
-// tracked is an attempt together with the measurements (counts) of its files.
+// tracked is an attempt together with the measurements of its files.
 type tracked struct {
 	*Attempt
 	id      task.AttemptID
@@ -100,7 +100,7 @@ type tracked struct {
 	consumedAtStart Amount
 	consumedAtCount Amount
 
-	// askedAt is when the node's disk ran so low that the attempt was ended, or was stopped from writing. It is zero if
+	// askedAt is when the attempt was ended or blocked from writing because the node needed disk space. It is zero if
 	// neither has happened.
 	askedAt time.Time
 	// askedFor is the resource that the disk lacked, bytes or inodes, when this sandbox was stopped from writing.
@@ -171,8 +171,8 @@ func (c *counter) recordRemoval(t *tracked) {
 }
 
 // setShort records whether the disk has too little free space for the node to accept tasks. When such a shortage
-// begins, the files of all tasks must be measured again. They may just have been measured because a request to reserve
-// space was waiting. But the task that caused the shortage has written more since then.
+// begins, all tasks' files must be measured again. Even recent sizes are outdated, because the task that caused the
+// shortage has written more since it was measured.
 func (c *counter) setShort(short bool) {
 	if short && !c.short {
 		c.keepUpToDate(false)

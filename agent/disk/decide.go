@@ -13,10 +13,11 @@ const (
 	// releaseTimeout is how long a cancelled image download or sandbox copy gets to delete its files. After that time,
 	// Decide stops counting on that space.
 	releaseTimeout = 15 * time.Second
-	// removalTimeout is how long after a task's end Decide assumes that the task's files are still being deleted.
+	// removalTimeout is how long the removal of an ended task's files may take. After that time, Decide stops counting
+	// on that space.
 	removalTimeout = 30 * time.Second
-	// recoveryTimeout decides when a shortage of disk space is over. The free space must either stay at or above the
-	// minimum (levelShort) for this long, or reach a higher level (levelRecovered) at any time.
+	// recoveryTimeout is how long the free space must stay at or above levelShort for a shortage to end. Reaching
+	// levelRecovered ends the shortage at once.
 	recoveryTimeout = time.Minute
 )
 
@@ -173,8 +174,7 @@ func (s *State) whyUnhealthy(asking bool) string {
 }
 
 // taskIsGivingWay reports whether the node is still waiting for a task to free disk space. That is the case while a
-// sandbox is blocked from writing. It is also the case while a task that was ended to free space is having its
-// container removed.
+// sandbox is blocked from writing, and while the container of a task that has given way is being removed.
 func (s *State) taskIsGivingWay() bool {
 	return slices.ContainsFunc(s.Tasks, func(t Task) bool {
 		return t.asked() && (!t.ended() || s.isBeingRemoved(&t))

@@ -30,6 +30,6 @@
 //   - writer.go chooses the task to block or end, and says how long a sandbox gets to delete files.
 //   - failure.go says whether a program has failed because others have filled the disk.
 //
-// The package also enforces each task's own disk limit (limit.go), because that needs the same measurements of the
-// tasks' files. Such a measurement is called a count.
+// The package also enforces each task's own disk limit (limit.go), because both jobs need the size of the tasks' files.
+// One measurement of that size is called a count.
 package disk

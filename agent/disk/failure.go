@@ -41,8 +41,8 @@ type history struct {
 
 	// lowest is the sample with the least free space since the free space fell below levelLow.
 	lowest Sample
-	// writers holds the tasks whose files took a noticeable amount of space while the disk was recently low on space. A
-	// task is kept here for failureDelay after it was last seen, even if its container has been removed.
+	// writers holds the tasks whose files took a noticeable amount of space when the disk was low. A task is kept here
+	// for failureDelay after it was last seen, even if its container has been removed.
 	writers map[task.AttemptID]pastWriter
 }
 

@@ -13,8 +13,7 @@ const (
 	writesNoticeable  level = 1.0 / 8
 )
 
-// fillerShare is a fraction of the disk's size. An owner must use at least this much to get the sole blame for a full
-// disk.
+// fillerShare is the fraction of the disk that an owner must use to get the sole blame for filling it.
 const fillerShare = 1.0 / 10
 
 // holdings says how much of a disk each task and each owner occupies. All amounts are either bytes or inodes, depending
@@ -27,8 +26,8 @@ type holdings struct {
 	// ofTask holds, for each task, the size of its own files plus its share of its image. It is indexed like
 	// State.Tasks.
 	ofTask []int64
-	// held maps each owner to the total size of the files and images of that owner's running tasks. written is the same
-	// total without the images.
+	// held maps each owner to the total size of the files and images of that owner's running tasks. The map written has
+	// the same totals without the images.
 	held    map[string]int64
 	written map[string]int64
 	// leaving maps each owner to the total size of the files and images of that owner's ended tasks. Those tasks will
@@ -40,8 +39,8 @@ type holdings struct {
 	first int
 }
 
-// holdings adds up the disk usage of the tasks' files and images. lack is how much free space is missing. It decides
-// whether bytes or inodes are scarcer, and only that resource is counted.
+// holdings adds up the disk usage of the tasks' files and images. lack is how much free space is missing. Only the
+// resource that is scarcer according to lack, bytes or inodes, is added up.
 func (s *State) holdings(lack Amount) holdings {
 	r := s.scarcer(lack)
 	h := holdings{

@@ -9,8 +9,9 @@ import (
 	"ecs/proto/api"
 )
 
-// A sandbox that writes too much is not ended right away. Instead, the agent takes a step against its writing, called a
-// stop. Another stop follows whenever the sandbox's files grow by more than growthTolerance. The stops get harsher:
+// A sandbox that writes too much is not ended right away. Instead, the agent interrupts its writing. Each such
+// interruption is called a stop. Another stop follows whenever the sandbox's files grow by more than growthTolerance.
+// The stops get harsher:
 //
 //  1. The processes that have written most are killed.
 //  2. Writes are blocked as well.
@@ -23,8 +24,8 @@ const (
 	maxBlockedGrowth = 1 << 30
 )
 
-// Sandbox controls a running sandbox. An ordinary task that writes too much is ended. In a sandbox, processes are
-// killed first instead, because ending the sandbox would destroy its owner's work.
+// Sandbox controls a running sandbox. An ordinary task that writes too much is ended. A sandbox at first only has
+// processes killed, because ending it would destroy its owner's work.
 type Sandbox interface {
 	// KillWriters kills the processes that have written the most. If all is true, it kills every process except PID 1.
 	// The text why is shown to the sandbox's owner.
@@ -33,8 +34,8 @@ type Sandbox interface {
 	// can always be read and deleted.
 	BlockWrites(block bool)
 	// WasTold reports whether the sandbox's owner has ever been warned that a resource, such as disk space, is short.
-	// The warning is remembered across restarts of the agent. Blocking writes always comes with such a warning, so true
-	// means that the sandbox's writes may still be blocked.
+	// The result survives restarts of the agent. Writes are never blocked without a warning, so false means that the
+	// sandbox can write.
 	WasTold() bool
 }
 
@@ -128,8 +129,8 @@ func (e enforcer) updateRestriction(ctx context.Context, t *tracked) {
 }
 
 // blockForNode blocks a sandbox's writes and kills the processes that have written most, because the node's disk is
-// nearly full. Killing alone is not tried first, because further writes could fill the disk. While the size of the
-// sandbox's files is being measured, blockForNode does nothing, and is called again later.
+// nearly full. It skips the first stop, which only kills, because further writes could fill the disk. If the sandbox's
+// files are being measured, blockForNode does nothing. It is called again later.
 func (e enforcer) blockForNode(ctx context.Context, t *tracked, lacking Resource) {
 	if t.counting {
 		return
@@ -150,8 +151,8 @@ func (e enforcer) blockForNode(ctx context.Context, t *tracked, lacking Resource
 	e.stop(ctx, t, why+" and may be ended for that")
 }
 
-// stop interrupts a sandbox's writing by killing processes in it. If this has been done before, stop also blocks the
-// sandbox's writes. It then measures the size of the sandbox's files again.
+// stop interrupts a sandbox's writing by killing processes in it. From blockingStop on, it also blocks the sandbox's
+// writes. It then measures the size of the sandbox's files again.
 func (e enforcer) stop(ctx context.Context, t *tracked, why string) {
 	t.restriction.stops++
 	t.restriction.stopping = true

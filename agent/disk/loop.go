@@ -10,10 +10,10 @@ import (
 	"ecs/internal/task"
 )
 
-// These constants set the pause between two checks of a disk's free space. The pause assumes that a program writes
-// writeSpeed bytes per second. It lasts until that program could exceed its disk limit, or bring the free space down to
-// a level at which the agent must act. The pause is at most longestPause. It is at least fastPause while running tasks
-// or reserved space could fill the disk, and at least slowPause otherwise.
+// These constants set the pause between two checks of a disk's free space. The pause is the time that a program writing
+// writeSpeed bytes per second would need to exceed its disk limit, or to make the agent act on low space. The pause is
+// at most longestPause. It is at least fastPause while running tasks or reserved space could fill the disk, and at
+// least slowPause otherwise.
 const (
 	writeSpeed   = 4 << 30
 	longestPause = time.Second
@@ -54,8 +54,8 @@ type shortage struct {
 // health summarizes whether the node is unhealthy because of its disks. It is used to detect changes worth reporting.
 type health struct {
 	unhealthy bool
-	// short is true if a disk has less free space than tasks need. unhealthy can be true while short is false. That
-	// happens while a task is being blocked or ended to free space that was requested, for example for a download.
+	// short is true if a disk has less free space than tasks need. The node can also be unhealthy without a shortage,
+	// while a task gives way to a reservation.
 	short bool
 }
 
@@ -145,8 +145,8 @@ func (l *loop) decideSoon() {
 	}
 }
 
-// decideIfLow brings l.history, the record of when the disk was low on space, up to date. It does so by calling decide.
-// It skips that call if all disks have plenty of space, because there is then nothing to record.
+// decideIfLow calls decide to bring l.history up to date. It does nothing if all disks have plenty of space, because
+// the history records only low space.
 func (l *loop) decideIfLow() {
 	if slices.ContainsFunc(l.sample(), func(v volume) bool { return v.below(levelLow) }) {
 		l.decide()

@@ -24,8 +24,8 @@ type Config struct {
 
 // Node connects a running Manager to the rest of the agent.
 type Node struct {
-	// EngineDirs returns two directories of the container engine. containers holds the files of containers and images,
-	// and other holds the rest of the engine's data. Both are empty while they are unknown.
+	// EngineDirs returns two directories of the container engine. The first holds the files of containers and images,
+	// and the second holds the rest of the engine's data. Both are empty while they are unknown.
 	EngineDirs func() (containers, other string)
 	// Attempts returns the attempts whose containers have not been removed yet. It fails only when the agent stops.
 	Attempts func() (map[task.AttemptID]*Attempt, error)

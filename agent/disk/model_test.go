@@ -38,7 +38,7 @@ type modelTask struct {
 	files Amount
 	// countTakes is how long it takes to measure the task's files. It is always shorter than countTimeout.
 	countTakes time.Duration
-	// cleansUp is true if the task's owner deletes the task's files once its writes are blocked.
+	// cleansUp is true if the task deletes its files once it is blocked from writing.
 	cleansUp bool
 }
 

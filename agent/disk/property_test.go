@@ -11,8 +11,8 @@ import (
 const propertySeeds = 400
 
 // runModels simulates many random disks, and calls check with each result of Decide. A simulation ends once nothing has
-// happened for a while. At the latest, it ends when there has been enough time for each sandbox in turn to use up its
-// grace period for deleting files. last is true in the final call of each simulation.
+// happened for a while. It also ends once every sandbox has had time to use up its grace period, one after another. The
+// argument last is true in the final call of each simulation.
 func runModels(t *testing.T, check func(m *model, s State, actions []Action, last bool)) {
 	t.Helper()
 	seen := map[Step]int{}

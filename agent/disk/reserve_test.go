@@ -24,8 +24,8 @@ func (n *testNode) mustReserve(q Request) *Reservation {
 	return r
 }
 
-// wantAnswer requests disk space and checks that Reserve returns the error want. The parameter after is how long the
-// call should block. It may take up to two seconds longer.
+// wantAnswer requests disk space and checks that Reserve returns the error want. The call must block for at least the
+// duration after, and for at most two seconds more.
 func (n *testNode) wantAnswer(q Request, want error, after time.Duration) {
 	n.t.Helper()
 	began := time.Now()

@@ -156,9 +156,8 @@ func (s Sample) scarcer(lack Amount) Resource {
 	return Bytes
 }
 
-// headroom returns how many bytes can be written before the free space falls to the threshold l. If the disk has a
-// smaller share of its inodes left above the threshold than of its bytes, headroom returns that share of the disk's
-// size instead.
+// headroom returns how many bytes can be written before the free space falls to the threshold l. If the inodes are
+// closer to the threshold, it returns their headroom instead, converted by inBytes.
 func (s Sample) headroom(l level) int64 {
 	above := s.Free.minus(s.at(l))
 	if s.Size.Inodes == 0 {

@@ -14,8 +14,8 @@ type State struct {
 
 	// WasShort is true if the previous sample showed a shortage, that is, less free space than tasks need.
 	WasShort bool
-	// BelowShortAt is the time of the last earlier sample in which the free space was below levelShort, the minimum
-	// that tasks need. BelowShortAt is never zero if WasShort is true.
+	// BelowShortAt is when the free space was last below levelShort, the minimum that tasks need. It ignores the
+	// current sample. BelowShortAt is never zero if WasShort is true.
 	BelowShortAt time.Time
 	// WasFull is true if, during the current shortage, the disk has been so full that writes probably failed.
 	WasFull bool
@@ -48,8 +48,7 @@ type CacheState struct {
 	LastProgress time.Time
 }
 
-// Claim is the information that Decide gets about a reservation of disk space. It holds the request, and the times at
-// which the reservation's state changed.
+// Claim is what Decide knows about a Reservation: the request, and the times at which its state changed.
 type Claim struct {
 	Request
 	WaitingSince time.Time // WaitingSince is when the space was requested. It is zero once the request is answered.
@@ -61,7 +60,7 @@ func (c *Claim) waiting() bool { return !c.WaitingSince.IsZero() }
 func (c *Claim) granted() bool { return !c.GrantedAt.IsZero() }
 func (c *Claim) revoked() bool { return !c.RevokedAt.IsZero() }
 
-// Task is the information that Decide gets about one attempt (one run of a task) and its disk use.
+// Task is what Decide knows about one attempt and its disk use.
 type Task struct {
 	ID        task.AttemptID
 	Owner     string
@@ -78,8 +77,8 @@ type Task struct {
 	// Growth is how much the task's files have grown. The baseline is the first measurement that was made after
 	// State.CountingSince.
 	Growth Amount
-	// Uncounted is an upper bound for the size of the files of a program that has exited. Those files can no longer be
-	// measured, but they stay on the disk until the container is removed.
+	// Uncounted is an upper bound for the size of the task's files after its program has exited. The files can then no
+	// longer be measured, but they stay on the disk until the container is removed.
 	Uncounted Amount
 
 	// AskedAt is when the agent made the task free disk space, by ending it or by blocking its writes. AskedAt is zero
@@ -140,7 +139,7 @@ type Action struct {
 	// Err is the error that the requester gets when a reservation is refused or revoked. It is nil for an Answer that
 	// grants the reservation.
 	Err error
-	// Resource says which of the two is running out on the disk: bytes or inodes. It is set only for BlockSandbox.
+	// Resource says whether bytes or inodes are running out. It is set only for BlockSandbox.
 	Resource Resource
 	// Reason explains the action to users. It is set only for StopTakingTasks and EndTask.
 	Reason string

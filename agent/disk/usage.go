@@ -36,9 +36,8 @@ func (m *Manager) DiskUse(ctx context.Context, id task.AttemptID) (used runtime.
 	return used, total
 }
 
-// reportedSize holds the size of a task's files that DiskUse reports. The Manager also measures tasks' files to keep
-// the disk from filling up, but does that separately. If the two were shared, a task's owner could delay the Manager's
-// own measurements by repeatedly asking for metrics.
+// reportedSize holds the size of a task's files that DiskUse reports. It is measured separately from the sizes that the
+// counter tracks. Otherwise a task's owner could delay the counter's measurements by repeatedly asking for metrics.
 type reportedSize struct {
 	last atomic.Pointer[runtime.Written]
 	busy atomic.Bool // busy is true during a measurement and for a pause after it. No new one starts meanwhile.
