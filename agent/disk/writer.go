@@ -7,8 +7,8 @@ import (
 )
 
 const (
-	// countTimeout is the longest time that the Manager waits for fresh measurements of all tasks' disk usage. It then
-	// chooses which task to end from the sizes that it has.
+	// countTimeout limits how long the Manager waits for fresh measurements of all tasks' disk usage. After that time,
+	// it uses the sizes that it has to choose which task to end.
 	countTimeout = 10 * time.Second
 	// urgentCountTimeout replaces countTimeout if the disk is about to be full and one owner occupies most of the disk.
 	urgentCountTimeout = 200 * time.Millisecond
@@ -22,17 +22,16 @@ const (
 	longGrace = 5 * time.Minute
 	// criticalGrace replaces longGrace if the disk is about to be full.
 	criticalGrace = 10 * time.Second
-	// maxDelay limits how long one owner's sandboxes get to delete files while other owners need the node, which takes
-	// no new tasks meanwhile. The limit applies to the total over all recent shortages of disk space. Otherwise an
-	// owner could keep the node from taking tasks by filling its disk again and again.
+	// maxDelay limits how long an owner's sandboxes get to delete files while other owners need the node. The node
+	// takes no new tasks during that time. The limit applies to the total over all recent shortages of disk space, so
+	// that an owner can't block the node by filling the disk again and again.
 	maxDelay = 10 * time.Second
-	// stopGrace is a short wait before a sandbox is ended, which applies even if the sandbox gets no time to delete
-	// files. Its writing processes are killed first. That may already free enough space, because a deleted file
-	// occupies the disk for as long as a process has it open.
+	// stopGrace is a short wait before a sandbox is ended. It applies even if the sandbox gets no time to delete files.
+	// The sandbox's writing processes are killed before the wait. That may already free enough space, because a deleted
+	// file occupies the disk for as long as a process has it open.
 	stopGrace = time.Second
 
-	// growthTolerance decides which sandboxes count as still writing: those whose files have grown by more than this
-	// many bytes.
+	// A sandbox counts as still writing if its files have grown by more than growthTolerance bytes.
 	growthTolerance = 1 << 20
 )
 
@@ -58,8 +57,8 @@ func (s *State) giveWay(unmet []*Claim) []Action {
 }
 
 // tasksHaveFilledDisk reports whether the tasks of some owner are to blame for the lack of disk space. If something
-// else has filled the disk, the running tasks are left alone. They can then keep writing until the free space falls to
-// half of the normal minimum. Below that, a much smaller amount of writing is enough to blame an owner.
+// else has filled the disk, the running tasks may keep writing. Once the free space falls below half of levelShort,
+// however, an owner is blamed for a much smaller amount of writing.
 func (h holdings) tasksHaveFilledDisk() bool {
 	s := h.state
 	if h.first < 0 {
@@ -162,9 +161,9 @@ func (h holdings) endedTasksFreeEnough() bool {
 	most := h.held[first]
 	var freed int64
 	for owner, leaving := range h.leaving {
-		// Space that ended tasks will release normally counts as freed. The exception is when the disk has been
-		// completely full, and the tasks' owner uses less of it than the chosen task's owner. Those tasks have probably
-		// failed because of the full disk, and their retries will need the space again.
+		// The space of ended tasks normally counts as freed. It does not count if the disk has been completely full and
+		// their owner uses less of the disk than the chosen task's owner. Such tasks have probably failed because of
+		// the full disk, and their retries will need the space again.
 		if !s.WasFull || leaving+h.held[owner] >= most {
 			freed += leaving
 		}

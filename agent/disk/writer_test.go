@@ -49,7 +49,7 @@ func TestThingsGiveWayInTheirOrder(t *testing.T) {
 		n.with(func() {
 			n.partial = 10
 			n.images = []int64{10, 10}
-			// The first attempts to delete the layers of failed downloads fail, as they can when Docker is busy. These
+			// Deleting the layers of failed downloads does not work at first, as can happen when Docker is busy. These
 			// layers must still be deleted before any complete image.
 			n.dropFails = dropTries - 1
 		})

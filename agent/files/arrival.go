@@ -206,8 +206,8 @@ func (a *Arrival) Await(ctx context.Context) (path string, err error) {
 	}
 }
 
-// end stops waiting and returns the path of the tar. If the tar has not arrived, end returns an error that contains the
-// text in the parameter why. If the last upload failed because of the node's disk, the error says that instead.
+// end stops waiting and returns the path of the tar. If the tar has not arrived, end returns an error with why as its
+// reason. If the last upload failed because of the node's disk, the error reports the disk problem instead.
 func (a *Arrival) end(why string) (string, error) {
 	if path := a.Close(); path != "" {
 		return path, nil

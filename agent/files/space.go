@@ -27,7 +27,7 @@ type Space struct {
 	Owner string
 	Task  task.ID
 	// LastResort allows the disk manager to end other owners' tasks to free the space (see disk.Request.LastResort).
-	// Set it if the task cannot simply move to another node, because the client would have to upload the files again.
+	// Set it if moving the task to another node would force the client to upload the files again.
 	LastResort bool
 }
 

@@ -1,9 +1,9 @@
 // Package handover moves the output of finished tasks to other agents when a node leaves permanently. The leader
 // chooses an agent for each output, and that agent fetches the output from the leaving node.
 //
-// The leader takes one output from each task owner in turn, newest first, so that no owner uses up all the time. The
-// receiving agents verify the length and the hash of each output. The new locations are recorded in the Raft log, many
-// in one entry.
+// The handover has a time limit. So that no task owner uses up that time, the leader takes one output from each owner
+// in turn, newest first. The receiving agents verify the length and the hash of each output. The new locations are
+// recorded in the Raft log in batches.
 package handover
 
 import (
@@ -41,7 +41,7 @@ type Progress struct {
 	// Total is the number of task outputs that have to be moved, and Moved is the number moved so far. A small output
 	// is not counted, because it is stored in the task's record and needs no move.
 	Total, Moved int
-	// Lost counts the results whose output could not be moved, for example because no agent had space for it.
+	// Lost counts the outputs that could not be moved, for example because no agent had space for them.
 	Lost int
 	// Bytes is the size of all the output. ByBytes is the size of the output that has been moved.
 	Bytes, ByBytes int64
@@ -87,7 +87,7 @@ func NewSender(s *spool.Spool, log *slog.Logger) *Sender {
 }
 
 // Started returns a channel that is closed when this node begins to hand its task output over to other agents. From
-// then on, the agent repeats the handover request whenever it connects to a leader.
+// then on, whenever the agent connects to a leader, it asks that leader to move the output.
 func (h *Sender) Started() <-chan struct{} { return h.asked }
 
 // Run waits until other agents have fetched this node's output. within is the time limit. Output that has not been

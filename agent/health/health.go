@@ -59,8 +59,8 @@ type Monitor struct {
 		unfit   string // unfit says why the engine cannot run tasks.
 		journal string // journal says why the journal cannot be written.
 		disk    string // disk says why the node's disks allow no new tasks.
-		// outer holds the reason for taking no tasks that the callback Config.Unfit has returned. If the callback's
-		// text changes while the problem lasts, outer keeps the first text.
+		// outer holds the result of Config.Unfit. If that text changes while the problem lasts, outer keeps the first
+		// text.
 		outer   string
 		leaving string
 		images  []string

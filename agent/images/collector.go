@@ -28,8 +28,8 @@ const (
 
 // imageSet is a list of images that this agent has fetched.
 type imageSet interface {
-	// list returns the images of the set. The argument running holds the digests of the images in use, grouped by owner
-	// (see Users.Running). list also records that those images were used just now.
+	// list returns the images of the set. running holds the digests of the images in use, grouped by owner (see
+	// Users.Running). list marks the images in running as just used.
 	list(running map[string][]string) []cached
 	// remove removes an image. If the image is already gone or no longer belongs to the agent, remove only drops the
 	// record of the image and returns false. The error is runtime.ErrImageInUse if a container uses the image.
@@ -248,9 +248,9 @@ func (s engineImageSet) list(running map[string][]string) []cached {
 	return all
 }
 
-// remove implements imageSet. The agent never tags the images that it pulls. If such an image has a tag, somebody else,
-// such as the operator, has tagged or pulled it and wants to keep it. remove then leaves the image in the engine and
-// drops only the agent's record of it.
+// remove implements imageSet. The agent never tags the images that it pulls. So a tag on such an image means that
+// somebody else, such as the operator, wants to keep it. remove then leaves the image in the engine and drops only the
+// agent's record of it.
 func (s engineImageSet) remove(ctx context.Context, name string) (removed bool, err error) {
 	found, err := s.collector.cfg.Store.Inspect(ctx, name)
 	if errors.As(err, new(*runtime.UnreadableImage)) {

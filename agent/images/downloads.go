@@ -21,8 +21,8 @@ var errMustWait = errors.New("the download has to wait for disk space")
 // space. total is the number of bytes that the image needs, and written is how many of them are already on the disk.
 type transfer func(ctx context.Context, expect func(total, written int64)) error
 
-// fixed returns a function that always returns the given number. It serves as the argument lacking of downloads.run if
-// a failed download leaves no layers behind, so that every try needs the same disk space.
+// fixed returns a constant estimate for the `lacking` parameter of downloads.run. Use it if a failed download leaves no
+// layers behind, so that every try needs the same disk space.
 func fixed(bytes int64) func() int64 { return func() int64 { return bytes } }
 
 // downloads reserves disk space for image downloads and runs them. Its methods are safe for concurrent use.

@@ -46,8 +46,7 @@ const (
 	// Fresh is how long the agent remembers that a registry has allowed access to an image. After that, the agent asks
 	// the registry again.
 	Fresh = time.Minute
-	// Stale is how long the agent keeps relying on a registry's last "access allowed" while the registry is
-	// unreachable.
+	// Stale is how long a registry's last permission to use an image stays valid while the registry is unreachable.
 	Stale = time.Hour
 	// staleStep is how long the agent waits before it asks an unreachable registry about an image again. Until then,
 	// the agent relies on the registry's last response.
@@ -182,8 +181,8 @@ func newLRU[K comparable, V any](size int) *lru.Cache[K, V] {
 // Ensure returns an image that is on the node and that the task may run. It pulls the image if necessary. Every call
 // checks that the node still has the image, so if an image is removed before it runs, another call pulls it again.
 //
-// If ctx is cancelled, a download that has begun still continues until the deadline that ctx had. A later call for the
-// same image then need not start over.
+// Cancelling ctx does not stop a download that has begun. The download continues until ctx's deadline, so that a later
+// call for the same image need not start over.
 //
 // An error is usually a *runtime.Failure (image_not_found, image_denied, image_unavailable, image_invalid, or
 // pull_timed_out at ctx's deadline) whose reason names the image, the registry and what to do. Any other error comes
@@ -311,8 +310,8 @@ func (i *Images) accept(ref reference, digest string, stored runtime.StoredImage
 // local looks for a local image, which is an image that the engine has under the requested tag. A reference with a
 // digest never names a local image.
 //
-// Local images are recognized by their tag, and not by a missing registry digest, because they can have such a digest
-// too. Docker's containerd image store gives one to every image, and its classic store to every pushed image.
+// Local images are recognized by their tag. A registry digest does not show that the agent has pulled an image:
+// Docker's containerd image store gives one to every image, and its classic store to every pushed image.
 func (i *Images) local(ctx context.Context, ref reference) (runtime.Image, bool, error) {
 	// The engine keeps images from the cluster's object store under internal tags. A task must not be able to run such
 	// an image by naming that tag. The check ignores the prefix "docker.io/", because the engine ignores it too.

@@ -44,8 +44,8 @@ type loadedImage struct {
 	// Contents are the content digests of the image's layers. The leader uses them to place tasks on nodes that already
 	// have the layers.
 	Contents []string `json:"contents,omitempty"`
-	// Borrowed lists the lowest layers that were not downloaded because Docker already had them in an ordinary image,
-	// such as one from a registry. Each entry is Docker's digest of a layer.
+	// Borrowed lists those of the image's lowest layers that needed no download, because Docker already had them in an
+	// image from outside the object store. Each entry is Docker's digest of a layer.
 	Borrowed []string `json:"borrowed,omitempty"`
 	loading  bool
 }
@@ -102,8 +102,8 @@ func (v *inventory) list(running map[string][]string) (all []cached) {
 }
 
 // begin records that an image is being loaded into the engine. The result says how many of the image's lowest layers
-// need no download, because the engine already has them in another image. base lists the digests of those lowest layers
-// that the caller has found in an image from outside the object store, such as one from a registry.
+// need no download, because the engine already has them in another image. base lists the digests of the lowest layers
+// that the engine has in an image from outside the object store, such as one from a registry.
 func (v *inventory) begin(key task.ImageKey, owner string, layers []*ecsv1.ImageManifest_Layer, base []string) reuse {
 	image, present := &loadedImage{Owner: owner, loading: true, Borrowed: base}, len(base)
 	for _, l := range layers {
@@ -123,8 +123,8 @@ func (v *inventory) begin(key task.ImageKey, owner string, layers []*ecsv1.Image
 	return reuse{present, image.Borrowed}
 }
 
-// borrowNothing records that an image reuses no layers from Docker's other images. It is called when a load that relied
-// on such layers has failed, and is repeated with all layers.
+// borrowNothing records that an image reuses no layers from Docker's other images. If a load that relied on such layers
+// fails, the agent calls borrowNothing and then loads the image again with all its layers.
 func (v *inventory) borrowNothing(key task.ImageKey) {
 	v.mu.Lock()
 	defer v.mu.Unlock()
@@ -169,10 +169,9 @@ func (v *inventory) forget(key task.ImageKey) {
 	}
 }
 
-// refs returns the names under which the node reports its images and layers. It includes the references of each image
+// refs returns the names under which the node reports its images and layers. These are the references of each image
 // that is still in the cluster's object store, and a task.StoredLayerRef for each layer of a completely loaded image.
-// When an image drops out of this list, the agent also removes the idle containers that it has started in advance from
-// that image.
+// When an image drops out of this list, the agent also removes the image's warm containers.
 func (v *inventory) refs() (all []string) {
 	v.mu.Lock()
 	defer v.mu.Unlock()

@@ -58,10 +58,11 @@ func (i *Images) fetch(ctx context.Context, ref reference, digest string, q Requ
 	if stored, err := i.cfg.Store.Inspect(ctx, name); !errors.Is(err, runtime.ErrNoImage) {
 		return stored, err // An earlier pull has just finished, or the engine has failed.
 	}
-	// The manifest is normally checked before the pull, to prove that the registry really has the image. Otherwise a
-	// caller's own registry could report the digest of someone else's image, and the engine would reuse its local copy.
-	// Docker Hub and the operator's mirrors are trusted not to do that, and Docker Hub counts each GET of a manifest
-	// against its pull limit. So for Docker Hub, the manifest is read only to explain a failed pull.
+	// Check the manifest before the pull, to prove that the registry really has the image. Otherwise a caller's own
+	// registry could report the digest of someone else's image, and the engine would reuse its local copy.
+	//
+	// Docker Hub is an exception, because it counts each GET of a manifest against its pull limit, and because it and
+	// the operator's mirrors are trusted. Its manifests are read only to explain a failed pull.
 	metered := ref.registry() == dockerHub
 	if !metered {
 		if err := i.checkManifest(ctx, ref, digest, q.Auth); err != nil {

@@ -10,8 +10,8 @@ import (
 	"ecs/agent/runtime"
 )
 
-// Saver adds two things to files, a runtime.Saver that saves a container as a new image. id identifies the image from
-// which the container was started (the base image).
+// Saver wraps the runtime.Saver `files`, which saves a container as a new image. id identifies the base image, from
+// which the container was started. The wrapper does two more things:
 //
 //   - It records that the owner has used the base image's layers. The new image can then run on this node without
 //     downloading those layers.

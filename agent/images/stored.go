@@ -58,8 +58,8 @@ type storedImages struct {
 	// the agent stops.
 	aborted context.Context
 	abort   context.CancelFunc
-	// listed is true once removeObsolete has searched Docker for leftover images. These are images that an earlier
-	// agent process loaded into Docker but did not record in its list. Only removeObsolete uses this field.
+	// listed is true once removeObsolete has searched Docker for images that an earlier agent process loaded but did
+	// not record in the inventory. Only removeObsolete uses this field.
 	listed bool
 }
 

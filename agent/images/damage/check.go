@@ -9,8 +9,8 @@ import (
 	"ecs/internal/wait"
 )
 
-// maxExamined limits how many error messages of failed container starts are remembered for an image. Examine remembers
-// them so that it does not check the image again for the same error.
+// maxExamined limits how many error messages Examine remembers for each image. Examine remembers why containers have
+// failed to start, so that it does not check the image twice for the same error.
 const maxExamined = 64
 
 // Condition is what a Detector knows about the files of an image.

@@ -1,9 +1,8 @@
 // Package damage notices when files in the unpacked layers of an image are lost or changed.
 //
-// The container engine never checks its layers for damage, and does not download a layer again while it believes that
-// it has the layer. This package therefore measures each layer, which means that it computes a checksum over the
-// metadata of the layer's files. The contents of the files are not read. A layer is damaged if a later checksum differs
-// from the first one.
+// The container engine never checks its layers for damage, and never downloads a layer that it believes it has. This
+// package therefore computes a checksum for each layer. The checksum covers the metadata of the layer's files, but not
+// their contents. A layer is damaged if a later checksum differs from the first one.
 package damage
 
 import (
@@ -49,8 +48,7 @@ type imageRecord struct {
 	// due is the earliest time for the next routine check for damage. The first container start after that time
 	// triggers the check.
 	due time.Time
-	// dueAfterFailure limits how often failing programs trigger a check of their image for damage. A failure before
-	// this time triggers no check.
+	// dueAfterFailure is the earliest time at which the failure of a program triggers another check of the image.
 	dueAfterFailure time.Time
 	// pending is not nil while a requested check of the image waits to begin. It is closed when that check ends.
 	pending chan struct{}
@@ -162,8 +160,8 @@ func (d *Detector) DamagedDirs() []string {
 	return slices.Collect(maps.Keys(d.damaged))
 }
 
-// DamagedWith returns the names of all images that share a damaged layer with the image with the given id, including
-// that image itself. It returns nil if that image is not known to be damaged.
+// DamagedWith looks up the image with the given id. It returns the names of that image and of all images that share a
+// damaged layer with it. It returns nil if the image is not known to be damaged.
 func (d *Detector) DamagedWith(id string) (names []string) {
 	d.mu.Lock()
 	defer d.mu.Unlock()

@@ -13,15 +13,16 @@ const (
 	// recheckFactor makes routine checks rarer for images that are slow to check. The duration of the last check is
 	// multiplied by recheckFactor and added to recheckAfter.
 	recheckFactor = 200
-	// failureFactor limits the extra checks of an image for damage that happen when a program fails in it. The pause
-	// before such a check is at least failureFactor times the duration of the last check.
+	// failureFactor limits how often an image is checked because a program has failed. The pause before such a check is
+	// at least failureFactor times the duration of the last check.
 	failureFactor = 20
 	// freshFor is how long after its download a layer is assumed to be intact. Only a checksum from that period can
 	// later prove that the layer is undamaged.
 	freshFor = 5 * time.Minute
 )
 
-// recentLayer caches the latest size and checksum of a layer's directory. Routine checks reuse them until the time due.
+// recentLayer caches the latest size and checksum of a layer. The entry expires at due. Until then, routine checks
+// reuse it.
 type recentLayer struct {
 	Layer
 	due time.Time
