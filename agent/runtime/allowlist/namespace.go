@@ -165,9 +165,9 @@ func redirect() error {
 // browsers and other programs would believe that they are offline. Packets still travel over the loopback interface,
 // because the routing table treats every destination as local.
 //
-// The new interface is a veth pair with both ends in the container's namespace, so it leads nowhere. An interface of
-// type "dummy" would work too, but some kernels lack that type, whereas Docker's networks need veth anyway. If the
-// kernel does not support veth, addLink returns the loopback interface.
+// The new interface is a veth pair with both ends in the container's namespace, so it leads nowhere. The type "dummy"
+// would work too, but some kernels lack it. Most kernels have veth, because Docker's networks need it. Without veth,
+// addLink returns the loopback interface.
 func addLink(h *netlink.Handle) (netlink.Link, error) {
 	// An MTU below 1280 bytes turns IPv6 off. With IPv6 on, the interface would get a link-local address a second
 	// later. Chromium aborts its requests when it sees such an address change.

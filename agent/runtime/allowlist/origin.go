@@ -71,8 +71,8 @@ func (o *origin) connect() (_ net.Conn, err error) {
 }
 
 // takeSlot counts a new connection to the host, or a new HTTP/2 stream, towards the task's connection limit. It fails
-// if the limit is reached. One connection and one stream are exempt, because the program's own connection has already
-// been counted. freeInUse is true while the exempt connection or stream is open.
+// if the limit is reached. freeInUse is &o.oneConnection or &o.oneStream. If that exemption is not in use, takeSlot
+// claims it instead of counting.
 func (o *origin) takeSlot(freeInUse *atomic.Bool) (release func(), _ error) {
 	switch {
 	case freeInUse.CompareAndSwap(false, true):

@@ -23,8 +23,8 @@ type State struct {
 	// HeaderHosts lists the hosts for which the proxy adds headers to the task's requests. It is nil if these hosts are
 	// not known yet. The headers themselves are never stored, because they contain secrets.
 	HeaderHosts []string `json:"header_hosts,omitzero"`
-	// AddsHeaders is true if the proxy may add secret headers to the task's HTTPS requests. That is the case if
-	// task.Spec.Authority is set, which gives the task a certificate authority for decrypting those requests.
+	// AddsHeaders is true if the proxy may decrypt the task's HTTPS requests to add secret headers. That is the case if
+	// the task has its own certificate authority (task.Spec.Authority).
 	AddsHeaders bool `json:"-"`
 }
 
@@ -63,8 +63,8 @@ func (t target) String() string {
 // safe for concurrent use.
 type policy struct {
 	metrics *metrics.Metrics
-	// unsaved is signalled when the list refused has a new entry, so that the list is saved to disk. The channel has a
-	// buffer, so the sender never waits.
+	// unsaved is signalled when refused gains an entry, so that the proxy saves its state. The channel has a buffer, so
+	// the sender never waits.
 	unsaved chan struct{}
 
 	mu      sync.Mutex
@@ -72,8 +72,8 @@ type policy struct {
 	list    hostlist.List
 	open    map[*upstream]bool
 	refused []Refusal
-	// tries is the set of DNS lookups and dials in progress. Each is represented by the Refusal to report if it takes
-	// too long. The Refusal's LastAt is the time from which it counts as too long.
+	// tries holds one Refusal for each DNS lookup or dial in progress. The Refusal is reported if the lookup or dial is
+	// still running at the time LastAt.
 	tries map[*Refusal]bool
 }
 
@@ -161,9 +161,8 @@ func (p *policy) refuse(host string, reason task.HostRefusal) error {
 
 // withRefusal appends r to the list, and removes any earlier entry with the same host and reason.
 //
-// If the list is full, withRefusal drops the oldest entry for a host that was allowed but unreachable. Otherwise a task
-// that tries many dead hosts, such as a web crawler, would push out the entries for hosts that the allowlist refused.
-// If the list has no unreachable host, withRefusal drops the oldest entry of any kind.
+// If the list is full, withRefusal drops the oldest entry for an allowed but unreachable host, or else the oldest entry
+// of any kind. This way, a web crawler's many dead hosts do not push out the hosts that the allowlist refused.
 func withRefusal(all []Refusal, r Refusal) []Refusal {
 	all = slices.DeleteFunc(all, r.repeats)
 	if len(all) >= task.MaxRefusedHosts {

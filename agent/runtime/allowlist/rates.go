@@ -31,8 +31,7 @@ const (
 // source ports for connections to one host, and a closed connection occupies its port for another minute.
 const hostRate = 300
 
-// A spender limits the rate at which the agent parses a task's traffic. It counts the given number of parsing steps
-// against the task's rate limit, and waits if the limit is exceeded. One step is, for example, one line of HTTP. If it
+// A spender counts parsing steps (see stepRate) against a task's rate limit, and waits if the limit is exceeded. If it
 // returns an error, the connection must be closed.
 type spender func(steps int) error
 

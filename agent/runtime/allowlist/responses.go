@@ -9,8 +9,8 @@ import (
 )
 
 // errLastResponse means that the proxy must close the program's connection after it has forwarded the current host's
-// data. Normally the program can reuse the connection for a request to another host. Here that is unsafe, because the
-// program might read the other host's response as more data from the current host.
+// data. The connection can't be reused for another host, because the program might mistake that host's response for
+// more data from the current host.
 var errLastResponse = errors.New("the host has not sent one whole response for each request")
 
 // responseBuffer is the size in bytes of the buffer for parsing responses. If a body or chunk is longer, the kernel

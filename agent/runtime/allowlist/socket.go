@@ -157,8 +157,8 @@ func (s *side) flush(limit time.Duration) {
 	}
 }
 
-// watch polls the function gone in the background, once per interval. After gone has returned true, watch allows the
-// caller's work one more interval to finish, and then calls giveUp. The returned function stops the watch.
+// watch calls gone once per interval, in the background. Once gone has returned true, watch waits one more interval, so
+// that the caller can finish its work, and then calls giveUp. The returned function stops the watch.
 //
 // Polling is needed because a proxied connection has two sockets. A goroutine that is blocked on one socket does not
 // notice what happens to the other.

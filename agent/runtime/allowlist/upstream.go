@@ -12,9 +12,8 @@ const (
 	// connection. In the other direction there is no limit: the program may read the host's remaining data as slowly as
 	// it likes.
 	hostReadTimeout = 2 * time.Minute
-	// shortTimeout is used in two situations. After the program has reset its connection, the host gets this long to
-	// read the remaining data. When the program's next HTTP request is for another host and the proxy can't tell where
-	// the current response ends, the proxy waits this long for more data from the current host.
+	// shortTimeout is how long a host may take to read the remaining data after the program has reset its connection.
+	// It is also how long retire waits for more data from a host when it can't tell where the host's response ends.
 	shortTimeout = 5 * time.Second
 	// maxDiscarded is how many bytes the proxy reads from a program and discards once it can no longer forward them to
 	// the host. The proxy does not reset the connection at once, because the program may still be reading the host's
@@ -69,8 +68,8 @@ func (u *upstream) receiveRest(err error) {
 		// that reads from the program notices that too, so the error is ignored here.
 		_ = u.inner.CloseWrite()
 	case !u.inner.isClosed():
-		// Copying from the host has failed, so both connections are reset. The reset is skipped if the program has
-		// already closed its connection, because it could discard the program's last data before the host gets it.
+		// Copying from the host has failed, so both connections are reset. If the program's connection is already
+		// closed, this case is skipped: a reset could discard the program's last data before the host gets it.
 		u.inner.flush(0)
 		u.reset()
 	}

@@ -64,14 +64,14 @@ func OutputLimits() Limits {
 	return Limits{Bytes: task.MaxOutputsBytes, Entries: task.MaxOutputsEntries}
 }
 
-// maxSkip limits how much data is read only to be thrown away. The container's files arrive as one stream, so skipping
-// a file that does not fit means reading all of it, even the holes of a sparse file. If that file is larger than
-// maxSkip, the collector instead drops the remaining files under the same output path.
+// maxSkip is the size of the largest file that the collector skips. The files under one output path arrive as one
+// stream, so skipping a file means reading all of it, even the holes of a sparse file. If a larger file does not fit
+// into the tar, the collector drops the remaining files under that path.
 const maxSkip = 16 << 30
 
-// ErrTimeout means that the time for collecting files is over. The caller of Outputs cancels the context with this
-// cause. Outputs then normally fails. But if it was only skipping a file too large for the tar, it succeeds with the
-// files collected so far.
+// ErrTimeout is the cause with which the caller of Outputs cancels the context when the time for collecting is over.
+// Outputs then fails, unless it was skipping a file too large for the tar. In that case it succeeds with the files
+// collected so far.
 var ErrTimeout = errors.New("the engine did not provide them in time")
 
 // ErrSpoolFull means that the sink has run out of space before the tar has reached its size limit. The spool is the

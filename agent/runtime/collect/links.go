@@ -69,9 +69,9 @@ func readLink(ctx context.Context, from Source, p string) (string, error) {
 // the target "/data/v2/a" becomes "/out/a". Other targets are returned unchanged.
 func retarget(link *tar.Header, real, p string) string {
 	target := link.Linkname
-	// A relative target can name the old directory too. If real is "/data/v2", the link "v2/a" may point to "../v2/b".
-	// up is the "../" prefix that climbs out of that directory. Such a target is made absolute ("/data/v2/b"), so that
-	// the code below rewrites it.
+	// A relative target can name the old directory too: if real is "/data/v2", the link "v2/a" may point to "../v2/b".
+	// Such a target is made absolute ("/data/v2/b"), so that the code below rewrites it. up is the run of "../" that
+	// leads from the link to the parent of real.
 	up := strings.Repeat("../", strings.Count(path.Clean(link.Name), "/"))
 	rest, ok := strings.CutPrefix(target, up)
 	if ok && real != p && rest == path.Clean(rest) {

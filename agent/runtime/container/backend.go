@@ -1,7 +1,6 @@
-// Package container runs a task's program in a container whose PID 1 is the program ecs-init, called "init" here. The
-// package manages the connection to init. It also manages the container's lease, which is the time until which the
-// container may run. For each container it keeps a directory and a record file, with which a restarted agent takes the
-// container over ("adopts" it).
+// Package container runs a task's program in a container whose PID 1 is ecs-init, called "init" here. The package
+// manages the connection to init, and the container's lease: the time until which the container may run. For each
+// container it keeps a directory and a record file, which let a restarted agent adopt (take over) the container.
 //
 // The package does not depend on a particular container engine. A Driver creates containers, and a Backend controls one
 // container.
@@ -9,9 +8,9 @@
 // The program's output is read from init, and not from Docker's attach stream. The attach stream can lose the end of
 // the output, and it blocks the program if the reader is slow.
 //
-// While a container's files are being saved, its cgroup is frozen whenever package savewriter asks for that. When the
-// files are saved as an image (a commit), the cgroup is thawed before the tar is sent. A frozen container is still
-// killed when its lease ends, by a separate process called the fence. An agent that adopts a frozen container thaws it.
+// While a container's files are being saved as an image, package savewriter may ask for the container's cgroup to be
+// frozen. The cgroup is normally thawed before the image's new layer is sent. The fence, a separate process, kills even
+// a frozen container when its lease ends. An agent that adopts a frozen container thaws it.
 package container
 
 import (
@@ -53,10 +52,9 @@ type Backend interface {
 	KilledFromOutside(ctx context.Context, code int, reported Reported) (unix.Signal, error)
 	// EndedWithEngine reports whether the program may have ended because the engine stopped.
 	EndedWithEngine(ctx context.Context, e initwire.Exit) bool
-	// LayerSize measures the disk usage of the container's writable layer. It is used when the agent does not know the
-	// layer's absolute path. That happens after the program has exited, and upperDir is then empty. It also happens if
-	// an image has many layers, because Docker then mounts them with relative paths. upperDir is then the layer's path
-	// relative to Docker's storage directory.
+	// LayerSize measures the disk usage of the container's writable layer when the agent does not know the layer's
+	// absolute path. After the program has exited, upperDir is empty. For an image with many layers, upperDir is the
+	// layer's path relative to Docker's storage directory.
 	LayerSize(ctx context.Context, upperDir string) (runtime.Written, error)
 	// Origin describes the image from which the container was started. The caller must set the field Origin.Included
 	// itself, because that depends on how the container's files are mounted.

@@ -116,9 +116,9 @@ func (c *container) assign(o runtime.StartRequest, request *initwire.StartReques
 
 // Renew implements runtime.Container.
 func (c *container) Renew(end time.Duration) {
-	// Two processes enforce the deadline: the container's init, and the fence outside the container. Neither is told
-	// yet if the container was started in advance and has just been given a task. Start will soon send them the new
-	// deadline, so sending it now would only wake them needlessly.
+	// Two processes enforce the deadline: the container's init, and the fence outside the container. If a warm
+	// container has just been given a task, neither is told here. Start will soon send them the new deadline, so
+	// sending it now would only wake them needlessly.
 	if !c.lease.extend(end) || c.phase() == created && c.warm.isBound() {
 		return
 	}

@@ -20,9 +20,8 @@ import (
 
 const (
 	recordEnd = ".json"
-	// historyEnd is the name suffix of a container's savewriter.History. That directory lists the files that the
-	// container had each time they were saved. It is not inside the directory that is mounted in the container, so the
-	// container can't access it.
+	// historyEnd is the name suffix of a container's savewriter.History, a directory that lists the container's files
+	// at each save. That directory is not mounted in the container, so the container can't access it.
 	historyEnd = ".saves"
 	// offlineName is the name of the directory that holds the /etc files for containers without a network.
 	offlineName = "offline"
@@ -53,9 +52,9 @@ type Dirs struct {
 // and ecs-helper must be in the same directory as ecs-init.
 func NewDirs(root, binary string) *Dirs {
 	return &Dirs{root: root,
-		// ecs-init is executable by all users, but readable only by its owner. ecs-helper must also be readable by all
-		// users, because of Docker's userns-remap. There, a process that can't read its own executable is denied access
-		// to its own entries in /proc.
+		// ecs-init is executable by all users, but readable only by its owner. ecs-helper must be readable by all users
+		// too. Under Docker's userns-remap, a process that can't read its own executable is denied access to its own
+		// entries in /proc.
 		init:   &program{root: root, source: binary, prefix: "init-", mode: 0o711, role: "the program that is PID 1 of containers"},
 		helper: &program{root: root, source: filepath.Join(filepath.Dir(binary), "ecs-helper"), prefix: "helper-", mode: 0o755, role: "the program that reads and writes files in containers"}}
 }
@@ -91,9 +90,9 @@ func (h *Dirs) OfflineFiles() (files []string, err error) {
 	return files, nil
 }
 
-// Dir holds the host paths of one container's directory and record file. Both are named after an attempt ID, followed
-// by the same random number. The two IDs differ for a container that was started in advance: when it is given to an
-// attempt, its record is renamed, but its directory is not.
+// Dir holds the host paths of one container's directory and record file. Each name consists of an attempt ID and the
+// container's random number. When a warm container is given to an attempt, its record is renamed but its directory is
+// not, so the two names then have different IDs.
 type Dir struct{ Path, record string }
 
 // Plan holds the information that a Driver needs to build a container.

@@ -70,12 +70,12 @@ func (f fileSystem) rootMount() (root mountinfo.Mount) {
 func (f fileSystem) upperDir() string { return f.rootMount().Option("upperdir") }
 
 // otherMounts returns two lists of paths in the container. volumes lists the container's volumes. foreign lists the
-// paths to leave out when the container is saved as an image. Those are the files that are created anew for every
-// container, and all mounts except the root and the volumes.
+// paths to leave out when the container is saved as an image: those in generated, and all mounts except the root and
+// the volumes.
 func (f fileSystem) otherMounts(dir Dir) (volumes, foreign []string, err error) {
-	// The agent mounts dir in the container, and that mount must not be mistaken for a volume. The mount can't be
-	// recognized by its path, because a symbolic link in the image can redirect the mount point. It can't be recognized
-	// by being read-only either, because it is writable under gVisor. It is therefore recognized with os.SameFile.
+	// The agent mounts dir in the container, and that mount must not be mistaken for a volume. It is recognized with
+	// os.SameFile, because other signs are unreliable: a symbolic link in the image can redirect the mount point, and
+	// under gVisor the mount is not read-only.
 	agents, err := os.Stat(dir.Path)
 	if err != nil {
 		return nil, nil, err

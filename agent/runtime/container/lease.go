@@ -19,13 +19,13 @@ const (
 	// fenceTimeout is how long the agent waits for a response from the fence, the separate process that kills
 	// containers at their deadline.
 	fenceTimeout = 5 * time.Second
-	// A pre-started container must have a deadline registered with the fence (the watchdog process) before it starts
-	// its program. To save time, it does not wait for the fence to confirm its latest deadline if the last confirmed
-	// one is good enough. That deadline must be at most fenceLag before the latest one, and at least fencedFor from
-	// now. Some lag is normal, because a pre-started container's deadline is renewed only every 3 s.
+	// A warm container may start its program only if the fence has confirmed a deadline for it. To save time,
+	// updateFence accepts an earlier confirmation if the confirmed deadline is at most fenceLag before the latest
+	// deadline, and at least fencedFor from now. Some lag is normal, because a warm container's deadline is renewed
+	// only every 3 s.
 	//
-	// Without the wait, the fence still gets the latest deadline within a second. If the agent dies in that second, the
-	// older deadline applies, and the restarted agent has less time to take the container over.
+	// The fence still gets the latest deadline within a second. If the agent dies in that second, the older deadline
+	// applies, and the restarted agent has less time to take the container over.
 	fenceLag  = 5 * time.Second
 	fencedFor = 3 * time.Second
 )
@@ -40,12 +40,10 @@ type Fence interface {
 	Kill(ctx context.Context, id string) error
 }
 
-// lease holds the time until which a container may run. It passes that time on to the fence, the separate process that
-// kills a container whose time is up.
+// lease holds the time until which a container may run, and passes that time on to the fence.
 type lease struct {
 	procs *processes
-	// fence is the client for the process that kills containers at their deadline. It is nil if the node does not run
-	// that process.
+	// fence is nil if the node runs no fence.
 	fence Fence
 	// current returns the task's latest deadline (runtime.StartRequest.Deadline). It is nil if there is no deadline.
 	current func() time.Duration
@@ -79,8 +77,7 @@ func (l *lease) extend(end time.Duration) bool {
 	return later
 }
 
-// addToFence registers the container with the fence, the process that will kill the container at its deadline. It waits
-// until the fence has confirmed the deadline.
+// addToFence registers the container with the fence, and waits until the fence has confirmed the deadline.
 func (l *lease) addToFence(ctx context.Context) error {
 	if l.fence == nil {
 		return nil
@@ -90,16 +87,15 @@ func (l *lease) addToFence(ctx context.Context) error {
 	return l.fence.Add(ctx, fence.Entry{ID: l.procs.id(), Cgroup: l.procs.cgroup, Deadline: l.end() - task.OuterFenceAhead})
 }
 
-// renewFence sends a new deadline to the fence, the process that enforces deadlines. It does not wait for a response.
+// renewFence sends a new deadline to the fence. It does not wait for a response.
 func (l *lease) renewFence(end time.Duration) {
 	if l.fence != nil {
 		l.fence.Renew(l.procs.id(), end-task.OuterFenceAhead)
 	}
 }
 
-// updateFence is called when a pre-started container is about to start its program. It sends the container's current
-// deadline to the fence, the process that enforces deadlines. It waits for a confirmation only if the last confirmed
-// deadline is too far behind the current one, or is about to pass.
+// updateFence sends the current deadline to the fence when a warm container is about to start its program. It waits for
+// a confirmation only if the last confirmed deadline is too far behind the current one, or is about to pass.
 func (l *lease) updateFence(ctx context.Context) error {
 	if l.fence == nil {
 		return nil
@@ -116,16 +112,15 @@ func (l *lease) updateFence(ctx context.Context) error {
 	return err
 }
 
-// killByFence asks the fence, the process that enforces deadlines, to kill the container now. It reports whether all
-// processes of the container are gone.
+// killByFence asks the fence to kill the container now. It reports whether all processes of the container are gone.
 func (l *lease) killByFence(ctx context.Context) bool {
 	ctx, cancel := context.WithTimeout(ctx, killTimeout)
 	defer cancel()
 	return l.fence != nil && l.fence.Kill(ctx, l.procs.id()) == nil && cgroup.Empty(l.procs.cgroup)
 }
 
-// removeFromFence tells the fence, the process that enforces deadlines, to forget a container that has ended. A failure
-// does no harm, because the fence then finds nothing to kill at the deadline.
+// removeFromFence tells the fence to forget a container that has ended. A failure does no harm, because the fence then
+// finds nothing to kill at the deadline.
 func (l *lease) removeFromFence(ctx context.Context, log *slog.Logger) {
 	if l.fence == nil || l.procs.cgroup == "" {
 		return

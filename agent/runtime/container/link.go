@@ -25,9 +25,8 @@ const (
 	// adoptTimeout is how long a restarted agent waits for the PID 1 of a running container to reconnect. PID 1 tries
 	// to connect at least once a second.
 	adoptTimeout = 10 * time.Second
-	// A restarted agent waits for each container's PID 1 to reconnect, and meanwhile polls whether the container still
-	// has processes. adoptCheck is the initial interval of that polling. It is longer than firstRedial, because the
-	// agent may wait for a thousand containers at once.
+	// adoptCheck replaces firstRedial while a restarted agent waits for a container's PID 1 to reconnect. It is longer,
+	// because the agent may wait for a thousand containers at once.
 	adoptCheck = 250 * time.Millisecond
 	// stateTimeout is the timeout for asking Docker Engine or the OCI runtime whether the container is running.
 	stateTimeout = 10 * time.Second
@@ -53,7 +52,7 @@ type link struct {
 	input *input
 	log   *slog.Logger
 
-	// conn is the current connection to init, the container's PID 1. It is nil while init is not connected.
+	// conn is the current connection to init. It is nil while init is not connected.
 	conn   atomic.Pointer[initConn]
 	report initReport
 	// started is closed when init reports the program's start. If init never reports a start, started is closed right
@@ -197,8 +196,8 @@ func (k *link) handleFrame(l *initConn, f initwire.Frame) (over bool, err error)
 	return false, nil
 }
 
-// writeOutput writes the program output in frame f to the writer to. *have is the offset in the stream up to which
-// output has already been written. Bytes before that offset are skipped, because output is resent after a reconnect.
+// writeOutput writes the output in frame f to the given writer. *have is the offset up to which the stream has already
+// been written. Bytes before that offset are skipped, because init resends output after a reconnect.
 func (k *link) writeOutput(l *initConn, f initwire.Frame, to io.Writer, have *int64) error {
 	offset, data, err := f.Data()
 	if err != nil {
@@ -217,10 +216,9 @@ func (k *link) writeOutput(l *initConn, f initwire.Frame, to io.Writer, have *in
 	return nil
 }
 
-// skipLost skips lost output. *have is the offset up to which the stream has been written, and offset is where the
-// available output continues. If there is a gap between them, skipLost tells the writer how many bytes are missing and
-// sets *have to offset. Output is lost if the agent acknowledged it to init but failed to store it before a restart, or
-// if the stored copy was damaged.
+// skipLost handles a gap between *have, the offset up to which the stream has been written, and offset, where the
+// available output continues. It tells the writer how many bytes are missing, and sets *have to offset. A gap arises if
+// the agent acknowledged output to init but failed to store it before a restart, or if the stored copy was damaged.
 func skipLost(to io.Writer, have *int64, offset int64) {
 	if gap := offset - *have; gap > 0 {
 		if s, ok := to.(runtime.Skipper); ok {
@@ -299,8 +297,8 @@ func (k *link) awaitAdoptedInit(ctx context.Context) (*initConn, error) {
 	return nil, nil
 }
 
-// resume continues the communication with init, the container's PID 1, on a new connection. Init keeps all output until
-// the agent acknowledges it, so that none is lost if the agent restarts. It now resends that output.
+// resume continues the communication with init on a new connection. Init then resends all output that the agent has not
+// acknowledged, so that none is lost if the agent restarts.
 func (k *link) resume(l *initConn, have, acked initwire.Position) error {
 	if err := l.begin(k.life, acked); err != nil {
 		l.close()
