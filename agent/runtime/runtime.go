@@ -43,9 +43,8 @@ type Runtime interface {
 	// Reap removes this agent's containers, running or not, unless keep returns true for their attempt. It returns how
 	// many containers it removed.
 	//
-	// A warm container is started in advance, so at first it has no attempt. Reap keeps such an unused container if
-	// this agent process made it, and removes it if an earlier process made it. Once it has an attempt, keep decides as
-	// usual.
+	// A warm container has no attempt at first. Until it gets one, Reap does not ask keep: it keeps the container if
+	// this agent process made it, and removes it if an earlier process did.
 	//
 	// The first call after an agent restart has to be quick, because the renewal of leases may wait for it. If there
 	// are many containers to remove, that call may just kill them and leave their removal to the next call.
@@ -101,8 +100,7 @@ type Engine struct {
 	// DirectEgressWhy explains why tasks with NetworkEgress have to be started by the engine, while other tasks are
 	// started by the OCI runtime that Direct names.
 	DirectEgressWhy string
-	// MaxContainers is how many containers the machine can hold, including those that were started in advance and have
-	// no task yet. Zero means no limit.
+	// MaxContainers is how many containers the machine can hold, including warm containers. Zero means no limit.
 	MaxContainers int
 }
 
@@ -113,8 +111,7 @@ type StartRequest struct {
 	Owner     string // Owner is the task's owner.
 	Spec      task.Spec
 	SecretEnv []string
-	// Headers says which headers the agent adds to the task's HTTP requests. It is set only if the task's spec enables
-	// this feature by setting Spec.Authority.
+	// Headers says which headers the agent adds to the task's HTTP requests. It is set only if Spec.Authority is set.
 	Headers *task.Headers
 	Image   Image
 	Output  Sink
@@ -127,7 +124,7 @@ type StartRequest struct {
 	Deadline func() time.Duration
 	// CheckStart is the caller's last chance to prevent the start. Container.Start calls it synchronously, right before
 	// the program starts. If CheckStart returns an error, the program does not start and Start returns that error.
-	// CheckStart may be called twice, because a failed start in a pre-started container is repeated in a new one. A nil
+	// CheckStart may be called twice, because a failed start in a warm container is repeated in a new container. A nil
 	// CheckStart permits the start.
 	CheckStart func() error
 }
@@ -162,8 +159,7 @@ type Image struct {
 	// already had under the requested tag.
 	Digest string
 	// Offline means that the image's source, such as a registry, does not respond, so the node uses the copy that it
-	// already has. The node checks the source for this purpose only when a task is retried, so Offline is always false
-	// for a first attempt.
+	// already has. Offline is determined only when a task is retried, and is always false for a first attempt.
 	Offline bool
 }
 
@@ -180,9 +176,9 @@ func (e *UnreadableImage) Error() string { return e.Err.Error() }
 // behind, and only for a limited time. If a writer runs out of storage, it drops the bytes and counts them instead of
 // failing. Each writer is used by one goroutine.
 //
-// While a stream is at most task.HeadBytes long, the Sink may not have written it to disk, so an agent restart can lose
-// it. The runtime must therefore keep its own copy until Kill or Remove, so that the restarted agent can read it again.
-// The exception is that after Adopt, the runtime may drop the bytes before Adoption.Stdout and Adoption.Stderr.
+// Until a stream exceeds task.HeadBytes, the Sink may hold it only in memory, where an agent restart would lose it. The
+// runtime must therefore keep its own copy until Kill or Remove, so that a restarted agent can read the stream again.
+// After Adopt, the runtime may drop the bytes before Adoption.Stdout and Adoption.Stderr.
 //
 // Once a stream exceeds task.HeadBytes, the bytes of all completed Writes are on disk (if the disk accepts them), and
 // the runtime need not keep them.
@@ -299,9 +295,8 @@ type Tenant interface {
 	// Cgroup returns the container's cgroup directory, which can be passed to the functions of package cgroup. It
 	// returns "" if the directory is unknown.
 	Cgroup() string
-	// Tell records why processes of the container are about to be killed, so that the task's owner can learn the
-	// reason. The sentence is reported with the results of the commands that are running in the container, and in
-	// Exit.Shortage.
+	// Tell records why processes of the container are about to be killed. why is a sentence for the task's owner. It
+	// appears in Exit.Shortage, and in the results of the commands that are running in the container.
 	Tell(why string) error
 	// WasTold reports whether this process or an earlier agent process has called Tell.
 	WasTold() bool
@@ -332,8 +327,9 @@ type Exit struct {
 	Signal string
 	// OOMKilled means that the kernel killed the program for lack of memory.
 	OOMKilled bool
-	// Shortage is the explanation if processes of the container were killed because the node ran short of a resource.
-	// The main program may have survived. It was among the killed processes if Code is the exit code for SIGKILL.
+	// Shortage is set if processes of the container were killed because the node ran short of a resource. The text
+	// explains the shortage. If Code is the exit code for SIGKILL, the program itself was among those processes.
+	// Otherwise it may have survived.
 	Shortage string
 	// Interrupted is set if something other than the agent killed or removed the container, or if the engine went away.
 	// The text says what happened.
@@ -382,8 +378,8 @@ const (
 	InTask
 )
 
-// NotStarted is an error of Start. It guarantees that the program has not started and never will, even if CheckStart
-// has permitted the start.
+// NotStarted is an error that Container.Start may return. It guarantees that the program has not started and never
+// will, even if CheckStart has permitted the start.
 type NotStarted struct{ Err error }
 
 // Error returns the text of the cause.
@@ -443,8 +439,8 @@ type ImageStore interface {
 	PullSettings(ctx context.Context) (PullSettings, error)
 	// List returns every tagged reference on the engine.
 	List(ctx context.Context) ([]string, error)
-	// Holds reports whether the engine has at least one image that is named repository@digest, with any digest. The
-	// repository's name must be in its full form, such as "docker.io/library/busybox".
+	// Holds reports whether the engine has an image named repository@digest, for any digest. repository must be a full
+	// name, such as "docker.io/library/busybox".
 	Holds(ctx context.Context, repository string) (bool, error)
 	// Remove removes a reference, which is repository@digest or a tag. It returns ErrNoImage if the engine does not
 	// have the reference, and ErrImageInUse if a container uses the image.

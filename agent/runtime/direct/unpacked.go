@@ -78,10 +78,11 @@ func imageGone(err error) error {
 	return err
 }
 
-// withoutBase handles the error err from preparing a container, and returns the error to report. The image may reuse
-// layers of a Docker image, whose id is i.Base. If err shows that those layers are gone or unusable, withoutBase marks
-// all images that reuse them as unusable, so that they are downloaded again. It then reports the image as missing. The
-// receiver may be nil.
+// withoutBase returns the error to report when preparing a container has failed with err. The receiver may be nil.
+//
+// The image may reuse layers of the Docker image i.Base. If err shows that those layers are gone or unusable,
+// withoutBase reports the image as missing. It also retires all images that reuse the layers, so that they are
+// downloaded again.
 func (i *unpackedImage) withoutBase(err error) error {
 	if i == nil || i.Base == "" || !errors.Is(err, runtime.ErrNoImage) && !errors.As(err, new(oci.Unsupported)) {
 		return err
@@ -93,8 +94,7 @@ func (i *unpackedImage) withoutBase(err error) error {
 // pin protects the image from removal for as long as a container exists. dir is that container's directory. pin returns
 // the layers and volumes that the container has to mount.
 //
-// The image may reuse layers of a Docker image, which the parameter "reference" describes. pin fails if that Docker
-// image lacks one of the reused layers.
+// reference describes the Docker image whose layers this image may reuse. pin fails if a reused layer is missing there.
 func (i *unpackedImage) pin(dir string, reference oci.Image) (oci.Image, error) {
 	image := oci.Image{Layers: overlaymount.Layers{Base: i.store.Dir(), Lower: i.Lower(), Options: reference.Layers.Options},
 		Volumes: slices.Sorted(maps.Keys(i.settings.Volumes))}

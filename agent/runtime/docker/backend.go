@@ -22,8 +22,8 @@ import (
 )
 
 const (
-	// killCall is the timeout of a request to Docker to kill a container. Docker waits for some time for the process to
-	// exit before it responds, so the timeout has to be longer than that time.
+	// killCall is the timeout for asking Docker to kill a container. It must be longer than the time that Docker waits
+	// for the process to exit before responding.
 	killCall = 20 * time.Second
 	// eventsTimeout is the timeout for reading a container's past events from Docker. The events show which signals
 	// Docker has sent to the container.
@@ -168,7 +168,7 @@ func (b *backend) KilledFromOutside(ctx context.Context, code int, _ container.R
 }
 
 // EndedWithEngine reports whether the program may have ended because the Docker daemon stopped. It returns false at
-// once if the program has exited with 0 and has got no signal from outside.
+// once if the program exited with 0 and received no signal from outside.
 //
 // In all other cases, the exit code alone can't rule the daemon out. Unless the daemon runs with --live-restore, it
 // ends its containers when it stops and when it starts. The container's PID 1 passes the daemon's signal to the

@@ -139,9 +139,9 @@ func (d *Driver) create(ctx context.Context, p container.Plan, engine Facts, gvi
 	}
 	if IsReference(p.AttemptID) {
 		config.Cmd, config.StopSignal = []string{initwire.Hold}, "SIGKILL"
-		// A reference container is an idle container whose image layers and network are used by containers that the
-		// agent starts without Docker. It must keep running, or `docker system prune` could remove it along with the
-		// layers and the network. With this policy, a restarted engine starts it again before serving any request,
+		// Containers that the agent starts without Docker use the image layers and the network of a reference
+		// container. The reference container must keep running, or `docker system prune` could remove it, its layers
+		// and its network. With this policy, a restarted engine starts the container before serving any request,
 		// including a prune.
 		host.RestartPolicy.Name = engineapi.RestartPolicyAlways
 	}
@@ -212,8 +212,8 @@ func (d *Driver) Restart(ctx context.Context, id string) error {
 // Remove implements container.Driver.
 func (d *Driver) Remove(ctx context.Context, id string) error { return d.engine.remove(ctx, id) }
 
-// create creates the container with the given name. That container may already exist, if the response to an earlier
-// call was lost. create then replaces the container.
+// create creates a container with the given name. If the response to an earlier call was lost, that container may
+// already exist, and create replaces it.
 //
 // If create fails, it removes what it may have created. If the engine does not respond to the removal, Reap removes the
 // container later.

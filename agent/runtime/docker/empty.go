@@ -14,8 +14,8 @@ import (
 )
 
 // EmptyImage is a Docker image without files. It is used for reference containers, which Docker runs only so that the
-// agent can copy their configuration. A reference container needs no files if its copies get all their layers from the
-// agent and none from Docker. An EmptyImage is safe for concurrent use.
+// agent can copy their configuration to other containers. If those containers get all their layers from the agent, the
+// reference container needs no files. An EmptyImage is safe for concurrent use.
 type EmptyImage struct {
 	images *Images
 	// tag is the image's name in the engine. No task can refer to this name. After a restart, the agent finds the image

@@ -32,8 +32,8 @@ var initEnv = []string{"GODEBUG", "GOGC", "GOMAXPROCS=1", "GOMEMLIMIT", "GORACE"
 // dockerd process to register the namespace. That process takes 38 % of the CPU time of a short task.
 func containerConfig(p container.Plan, labels map[string]string) *engineapi.Config {
 	s := p.Shape
-	// This variable tells PID 1 that the container has no network. If there is a network, the name is listed without
-	// "=", which makes Docker remove the variable in case the image sets it.
+	// OfflineEnv tells PID 1 that the container has no network. If there is a network, the variable is listed without
+	// "=", so that Docker removes any value that the image sets.
 	network := initwire.OfflineEnv
 	if s.Network != task.NetworkEgress {
 		network += "=1"
@@ -161,9 +161,8 @@ func memoryLimit(want task.Resources) int64 { return cmp.Or(want.Memory, task.De
 // program that maps a file beyond that limit dies of SIGBUS without a message.
 func ShmSize(want task.Resources) int64 { return cmp.Or(want.Shm, memoryLimit(want)) }
 
-// storageOptions returns the options that make the engine set a disk quota for the container, or nil if the engine is
-// not to set one. Even with a quota, the agent measures the files of every task that has a disk limit, because the
-// quota does not cover volumes.
+// storageOptions returns the options that make the engine set a disk quota for the container, or nil for no quota. A
+// quota does not cover volumes, so the agent still measures the files of every task that has a disk limit.
 func storageOptions(want task.Resources, engine Facts) map[string]string {
 	if !engine.SetsQuota(want) {
 		return nil
@@ -171,9 +170,9 @@ func storageOptions(want task.Resources, engine Facts) map[string]string {
 	return map[string]string{"size": strconv.FormatInt(want.Disk, 10)}
 }
 
-// ReferenceShape returns the shape of the reference container for shape s. A reference container is a Docker container
-// whose configuration other containers copy. Its resource limits are the defaults, because each copy gets its own
-// limits. It keeps only the ulimits that the engine sets for the whole container, and not those that PID 1 sets later.
+// ReferenceShape returns the shape of the reference container for s. A reference container is a Docker container whose
+// configuration other containers copy. The returned shape has the default resource limits, because each copy gets its
+// own. It keeps the ulimits that the engine sets for the whole container, and drops those that PID 1 sets later.
 func ReferenceShape(s task.Shape) task.Shape {
 	set := ulimits(s.Limits())
 	var kept []string

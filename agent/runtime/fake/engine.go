@@ -94,7 +94,7 @@ func NewEngine() *Engine {
 	return e
 }
 
-// SetClock sets the clock on which the deadlines of attempts (the ends of their leases) are measured.
+// SetClock sets the clock on which the attempts' leases are measured.
 func (e *Engine) SetClock(now func() time.Duration) {
 	e.mu.Lock()
 	defer e.mu.Unlock()

@@ -33,8 +33,8 @@ type Client struct {
 
 var errClosed = errors.New("the agent is shutting down")
 
-// heldEntry is the client's copy of an Entry (a container and its deadline) that it has given to the fence process. The
-// client keeps the copy until the entry is removed, so that it can send the entry again.
+// heldEntry is the client's copy of an Entry that was given to the fence process. The client keeps the copy until the
+// entry is removed, so that it can send the entry again.
 type heldEntry struct {
 	Entry
 	// added means that the fence process has accepted the entry. The client sends such an entry again after a
@@ -229,8 +229,8 @@ func (c *Client) forget(id string) {
 	delete(c.mu.held, id)
 }
 
-// resume prepares for a new connection. It queues again every request for which a caller still waits. It also queues
-// every accepted entry again, because the fence process may have restarted and lost its entries.
+// resume prepares for a new connection. The requests for which a caller still waits will be sent again. So will all
+// entries that the fence process has accepted, because it may have restarted and lost them.
 func (c *Client) resume() {
 	c.mu.Lock()
 	defer c.mu.Unlock()

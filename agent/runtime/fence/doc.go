@@ -22,8 +22,8 @@
 //     to kill a program.
 //   - The fence refuses to watch a root cgroup, or a cgroup that contains the host's PID 1, the fence or the agent.
 //
-// When the agent extends a deadline, the fence learns of it up to a second later. A container that was started in
-// advance (a warm container) may start its program without waiting for that, relying on the earlier deadline that the
-// fence has confirmed. If the agent crashes during that second, the earlier deadline stays in force. The fence may then
-// kill the program up to 6 s too early, but never in the program's first 2 s.
+// When the agent extends a deadline, the fence learns of it up to a second later. A warm container may start its
+// program in the meantime, under the earlier deadline that the fence has confirmed. If the agent crashes during that
+// second, the earlier deadline stays in force. The fence may then kill the program up to 6 s too early, but never in
+// the program's first 2 s.
 package fence

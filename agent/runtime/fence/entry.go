@@ -65,8 +65,7 @@ func (s *Server) add(e Entry, peer int) error {
 	return nil
 }
 
-// addAgain handles the case that the server already has an entry with e's ID: it updates that entry's deadline. held is
-// false if there is no such entry.
+// addAgain updates the deadline of the existing entry with e's ID. held is false if there is no such entry.
 func (s *Server) addAgain(e Entry) (held bool, err error) {
 	s.mu.Lock()
 	old := s.mu.entries[e.ID]
@@ -128,8 +127,8 @@ func (s *Server) renew(renewals []renewal) (lost []string) {
 	return lost
 }
 
-// write saves the changed deadlines in the entries' files. To limit disk writes, it skips each file that was written
-// within the last writeEvery, and a later call saves it. If all is true, no file is skipped.
+// write saves the changed deadlines in the entries' files. To limit disk writes, it leaves a file for a later call if
+// the file was written less than writeEvery ago. If all is true, write saves every changed deadline now.
 func (s *Server) write(all bool) {
 	s.files.Lock()
 	defer s.files.Unlock()

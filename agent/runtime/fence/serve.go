@@ -152,8 +152,8 @@ func (s *Server) client(ctx context.Context, conn *net.UnixConn) {
 	}
 }
 
-// handle carries out a request and returns the response. A kill request blocks until the processes have exited, so the
-// caller handles each of those in its own goroutine.
+// handle carries out any request other than a kill, and returns the response. A kill blocks until the processes have
+// exited, so Server.client runs each kill in its own goroutine.
 func (s *Server) handle(r request, peer int) response {
 	switch r.Op {
 	case opAdd:

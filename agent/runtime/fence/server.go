@@ -17,8 +17,7 @@ const (
 	// The agent may have renewed those deadlines while the server was down. A running agent reconnects within this time
 	// and sends the new deadlines.
 	startGrace = 500 * time.Millisecond
-	// writeEvery limits how often postponed deadlines are saved in the state directory. It is the minimum time between
-	// two saves.
+	// writeEvery is the minimum time between two saves of an entry's renewed deadline in the state directory.
 	writeEvery = time.Second
 	// sweepEvery is how often the server drops the entries whose cgroup no longer exists.
 	sweepEvery = time.Minute
@@ -151,7 +150,7 @@ func (s *Server) watch(ctx context.Context) error {
 					"id", e.ID, "cgroup", e.Cgroup, "late", Boottime()-e.Deadline)
 			}
 			s.kills.Go(func() { s.endEntry(ctx, e) })
-			// The kill is recorded on disk in a separate goroutine, so that a slow disk does not delay it.
+			// A separate goroutine records the kill on disk, so that a slow disk does not delay the kill.
 			s.kills.Go(func() { s.storeEnded(e) })
 		}
 	}

@@ -24,8 +24,8 @@ func HasMark(path, attribute string) bool {
 }
 
 // Subdirectory looks up a subdirectory in several layers as overlayfs does, without following symbolic links. parents
-// lists the parent directory's path in each layer, top layer first. marks is the prefix of the names of overlayfs's
-// extended attributes, such as "trusted.overlay.".
+// lists the parent directory's path in each layer, top layer first. marks is the prefix of overlayfs's extended
+// attributes, such as "trusted.overlay.".
 //
 // The result dirs lists the subdirectories that overlayfs would merge, top layer first. opaque is true if the search
 // stopped early at a file or an opaque directory, either of which hides the name in all lower layers.
