@@ -49,8 +49,7 @@ type supervisor struct {
 	attempts map[task.AttemptID]*attempt
 	recent   recent
 	live     int // live counts the runners whose goroutine has not ended.
-	// leaving means that the node is leaving the cluster. Assign then ignores all attempts except sandboxes. The leader
-	// would not place an ignored sandbox elsewhere, so the node starts it and then moves it to another node.
+	// leaving means that the node is leaving the cluster. Assign then starts only sandboxes.
 	leaving bool
 	closed  bool // closed means that no more attempts are started.
 	waiters []*waiter
@@ -167,8 +166,8 @@ func (s *supervisor) await(ctx context.Context, holds func() bool) error {
 	}
 }
 
-// Assign starts an attempt. It ignores an attempt that is already known. It also ignores one with a different epoch,
-// which is the number that the node gets each time it registers with the leader.
+// Assign starts an attempt. It ignores an attempt that is already known, or whose epoch is not the node's current one.
+// The node gets a new epoch each time it registers with the leader.
 //
 // While the node is leaving the cluster, Assign starts only sandboxes. The leader would not place an ignored sandbox
 // elsewhere, so the node starts it and then moves it. Once no sandbox is left to move, Assign starts nothing.
@@ -240,9 +239,8 @@ func (s *supervisor) forgetIfDone(m *attempt) {
 }
 
 // erase removes the files of an attempt whose result the leader has acknowledged. It can be slow, so it must not run on
-// the supervisor's goroutine. Blocking that goroutine also blocks the handling of the leader's messages, including
-// those that renew the node's lease (its permission to run tasks). If a thousand tasks ended together on a slow disk,
-// the lease would expire.
+// the supervisor's goroutine. There it would delay the leader's messages, including those that renew the node's lease.
+// If a thousand tasks ended together on a slow disk, the lease would expire.
 func (s *supervisor) erase(id task.AttemptID, spooled bool) {
 	s.erasing <- struct{}{}
 	defer func() { <-s.erasing }()
@@ -338,8 +336,7 @@ func (s *supervisor) claims(id task.AttemptID) bool {
 }
 
 // leave stops the supervisor from starting new attempts, because the node is leaving the cluster. Sandboxes are the
-// exception: they are started and then moved to another node. The leader may have assigned a sandbox before it knew
-// that the node is leaving, and would not place it elsewhere if the node just ignored it.
+// exception (see Assign), since the leader may have assigned one before it knew that the node is leaving.
 func (s *supervisor) leave() error { return s.do(func() { s.leaving = true }) }
 
 // takeSandboxes returns the running sandboxes, so that the caller can move them off this node before it leaves the

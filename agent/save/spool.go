@@ -12,8 +12,8 @@ import (
 
 var errDiskNeeded = fmt.Errorf("%w: the disk of its node became nearly full: try again", runtime.ErrSaveLater)
 
-// saveFunc saves the files of a sandbox. If it is given a temporary file (a runtime.Spool that is not nil), it first
-// copies the sandbox's files into that file.
+// saveFunc saves the files of a sandbox. If the runtime.Spool is not nil, it first copies them into that temporary
+// file.
 type saveFunc func(context.Context, runtime.Spool) error
 
 // withSpool creates a temporary file in dir and passes it to save. If the disk has no space for the file, withSpool
@@ -34,8 +34,8 @@ func withSpool(ctx context.Context, dir string, space *disk.Manager, save saveFu
 		reservation.Release()
 		return save(ctx, nil)
 	}
-	// The file is deleted as soon as ctx ends. The deletion does not wait for save to return, because save may be
-	// blocked for long by a slow client.
+	// Delete the file as soon as ctx ends, without waiting for save to return. A slow client can block save for a long
+	// time.
 	deleted := make(chan struct{})
 	context.AfterFunc(ctx, func() {
 		defer close(deleted)

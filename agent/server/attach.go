@@ -35,9 +35,8 @@ type Attempts interface {
 	Resize(ctx context.Context, tok task.AttemptID, rows, cols uint16) error
 	// Signal sends a signal to a program.
 	Signal(ctx context.Context, tok task.AttemptID, signal syscall.Signal) error
-	// SendFiles receives and stores an attempt's input files, as a tar archive. It calls the function begin once the
-	// attempt is ready for the files. It then calls the function next for each piece of the archive, until that returns
-	// io.EOF.
+	// SendFiles receives and stores an attempt's input files, as a tar archive. It calls begin once the attempt is
+	// ready for the files. It then reads the archive piece by piece, calling next until next returns io.EOF.
 	//
 	// SendFiles passes on the errors of begin and next. It can also fail with files.ErrNotAwaited, files.ErrNeverReady,
 	// files.ErrReplaced, *files.Refused or files.ErrDiskFull.
@@ -82,8 +81,8 @@ type writer struct {
 	name string
 }
 
-// progress records how much of one client's input the program has received. A client can have several connections. Only
-// one of them at a time may write to the program: the one that has put a value into the channel lock.
+// progress records how much of one client's input the program has received. A client can have several connections, so a
+// connection must hold lock while it writes to the program. It takes lock by sending a value to the channel.
 type progress struct {
 	lock  chan struct{}
 	taken int64

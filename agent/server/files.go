@@ -16,7 +16,7 @@ import (
 	ecsv1 "ecs/proto/ecs/v1"
 )
 
-// SendFiles receives the tar of an attempt's input files. It returns the same status codes as Attach, and also these:
+// SendFiles receives an attempt's input files as a tar. It returns the same status codes as Attach, and also these:
 //
 //	FailedPrecondition  the attempt does not wait for files
 //	InvalidArgument     the tar is refused

@@ -42,7 +42,7 @@ type onlyContextRead struct {
 
 func (s onlyContextRead) Context() context.Context { return s.ctx }
 
-// An agent may read a task's output from another agent only if the leader has told it to take over storing that output.
+// An agent may read a task's output from another agent only if the leader has told the reader to take over that output.
 // All other requests to an agent must come from a control node.
 func TestAgentsReadOnlyWhatIsHandedOnToThem(t *testing.T) {
 	s, _ := serve(t)

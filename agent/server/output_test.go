@@ -26,8 +26,7 @@ var tok = task.AttemptID{Task: "01t", Attempt: 2, Epoch: 9}
 
 func attemptMessage() *ecsv1.Token { return &ecsv1.Token{Task: "01t", Attempt: 2, Epoch: 9} }
 
-// serve creates an empty store for task output (a spool), and starts a server for it. It returns the store and a client
-// of the server.
+// serve starts a server for an empty spool, the store of task output. It returns the spool and a client of the server.
 func serve(t *testing.T) (*spool.Spool, rpc.OutputClient) {
 	t.Helper()
 	s, err := spool.Open(t.TempDir(), 1<<30, slog.New(slog.DiscardHandler))

@@ -42,18 +42,18 @@ var (
 	errUnexpected  = errors.New("unexpected response")
 )
 
-// redirected is the error that means that the contacted control node is not the leader. addr is the leader's address,
-// or empty if there is no leader.
+// redirected means that the contacted control node is not the leader. addr is the leader's address, or empty if there
+// is no leader.
 type redirected struct{ addr string }
 
 func (r *redirected) Error() string { return fmt.Sprintf("not the leader, try %q", r.addr) }
 
-// replaced is the error that means that the contacted control node does not respond, and another one is now the leader.
+// replaced means that the contacted control node does not respond, and another one is now the leader.
 type replaced struct{ by string }
 
 func (r *replaced) Error() string { return fmt.Sprintf("no response in time, and %s leads now", r.by) }
 
-// refused is the error that means that the leader has refused to register this node.
+// refused means that the leader has refused to register this node.
 type refused struct{ reason string }
 
 func (r *refused) Error() string { return "refused: " + r.reason }
@@ -87,8 +87,8 @@ type Config struct {
 	Now      func() time.Duration
 	Leave    func()
 	Node     func() *task.Node // Node returns the description of this node that is sent to the leader.
-	// SpoolFree returns how many bytes this node can store of the task output that leaving nodes hand over. The field
-	// is nil if this node accepts no such output.
+	// SpoolFree returns how many bytes of task output this node can take over from nodes that leave the cluster. The
+	// field is nil if this node accepts no such output.
 	SpoolFree func() int64
 	Attempts  Attempts
 	Reporter  *Reporter
@@ -133,8 +133,8 @@ func (s *Session) Leader() (addr string, term uint64, connected bool) {
 	return "", 0, false
 }
 
-// Goodbye tells the leader that all attempts have ended and that the node gives up its lease (its permission to run
-// tasks). Run returns once the leader has responded. Goodbye does not block, and may be called only once.
+// Goodbye tells the leader that all attempts have ended and that the node gives up its lease. Run returns once the
+// leader has responded. Goodbye does not block, and may be called only once.
 func (s *Session) Goodbye() { close(s.farewell) }
 
 // Run keeps a session open until ctx ends, or until the leader has responded to Goodbye.
@@ -178,9 +178,8 @@ const maxWarnings = 10
 
 // handleFailure decides which control node to try next after a session has ended with err.
 //
-// It usually keeps the gRPC connection open, for two reasons. gRPC detects broken connections by itself. And the
-// session may have ended because an overloaded leader stepped down, so new handshakes from all agents would add to its
-// load.
+// It usually keeps the gRPC connection open, because gRPC detects broken connections by itself. Reconnecting could also
+// do harm: if the leader stepped down because it was overloaded, handshakes from all agents would add to its load.
 func (s *Session) handleFailure(addr string, err error) {
 	now := time.Now()
 	var redirect *redirected
@@ -227,9 +226,9 @@ func (s *Session) handleFailure(addr string, err error) {
 // visit runs one session with a control node, and returns the reason why the session ended.
 func (s *Session) visit(ctx context.Context, addr string) error {
 	epoch, void := s.cfg.Lease.Begin()
-	// If epoch is 0, the node registers anew instead of resuming its registration. It then first waits until the
-	// attempts that it is killing have ended. They are not listed in its first message to the leader (the Hello), and
-	// the leader assumes that every unlisted attempt has ended.
+	// If epoch is 0, the node registers anew instead of resuming its registration. In that case it first waits for the
+	// end of the attempts that it is killing. Its first message (the Hello) does not list them, and the leader assumes
+	// that every unlisted attempt has ended.
 	running, err := s.cfg.Attempts.Unsettled(ctx, epoch == 0)
 	if err != nil {
 		return err

@@ -27,8 +27,8 @@ const (
 	// openTimeout limits how long the agent may take to open a stream to a control node.
 	openTimeout = time.Second
 	// helloTimeout limits the wait for the leader's response to the agent's first message (the Hello). The response
-	// grants a lease, a permission to run tasks for a limited time. The lease begins when the Hello is sent, so it
-	// would already be used up if the response came any later.
+	// grants a lease that counts from when the Hello was sent. A later response would grant a lease that is already
+	// used up.
 	helloTimeout = task.DefaultLease - task.FenceAhead
 )
 
@@ -106,9 +106,9 @@ func (l *leaderStream) welcome(m *ecsv1.ControlMessage, resumed uint64, sent tim
 	}
 	l.term, l.epoch = m.GetTerm(), m.GetEpoch()
 	l.images = imageReport{asChanges: w.GetImageChanges()}
-	// The lease (the node's permission to run tasks) is saved only if the leader has changed the node's epoch or told
-	// it to forget attempts. Otherwise a hanging disk would block every new session, and the agent needs a session to
-	// hand its tasks back to the leader.
+	// Save the lease here only if the leader has changed the node's epoch or told it to forget attempts. If every new
+	// session had to save, a hanging disk would block them all, and the agent needs a session to hand its tasks back to
+	// the leader.
 	if l.epoch != resumed || len(forget) > 0 {
 		l.cfg.Lease.Save()
 	}
@@ -272,8 +272,8 @@ func (l *leaderStream) assign(a *ecsv1.Assignment) error {
 	if a.GetPaced() {
 		o.AwaitTurn = l.awaitTurn
 	}
-	// The leader counts this node's warm containers (those created in advance), and may have subtracted one for this
-	// attempt. That guess can be wrong, so the next heartbeat must report the real counts again.
+	// The leader may have guessed that this attempt uses a warm container, and lowered its count of them. The guess can
+	// be wrong, so the next heartbeat must report the real counts again.
 	l.cfg.Warm.Assigned()
 	return l.cfg.Attempts.Assign(o)
 }
@@ -337,8 +337,8 @@ func (l *leaderStream) send(ctx context.Context) error {
 
 // sentVersions records what this session's heartbeats have already reported, so that unchanged data is not sent again.
 type sentVersions struct {
-	// warm identifies the counts of warm containers (containers created in advance) that were last sent to the leader.
-	// It is the version that Warm.Hints returned with those counts, or 0 if none have been sent.
+	// warm is the version of the warm container counts that were last sent, as returned by Warm.Hints. It is 0 if none
+	// have been sent.
 	warm uint64
 }
 

@@ -11,14 +11,13 @@ import (
 	"ecs/internal/task"
 )
 
-// filesPatience is how long an upload keeps waiting while the object store accepts no data. This long timeout applies
-// only if the files are too large for the fallback, which is to keep them on the node. The files stay in the container
-// during the wait.
+// filesPatience is how long an upload waits while the object store accepts no data. It applies only to files that are
+// too large to be kept on the node instead. The files stay in the container during the wait.
 const filesPatience = 10 * time.Minute
 
-// crowdedTurns limits how many uploads with more than task.MaxOutputsEntries files run at the same time. Such uploads
-// need much memory: the names of a million files take 40 MB. The value is the size of a shares.Pool, which always holds
-// some capacity back for other owners. So a size of 4 allows two such uploads for one owner, and three in total.
+// crowdedTurns limits the concurrent uploads that have more than task.MaxOutputsEntries files. Such uploads need much
+// memory: the names of a million files take 40 MB. The value is the size of a shares.Pool, which always holds some
+// capacity back for other owners. So a size of 4 allows two such uploads for one owner, and three in total.
 const crowdedTurns = 4
 
 // Files is the request to upload the files of a container whose program has ended.
@@ -26,7 +25,7 @@ type Files struct {
 	From  collect.Source
 	Paths []string
 	Bytes int64 // Bytes is the maximum size of the tar.
-	// Silence is how long reading the container's files may produce no data before the upload is cancelled.
+	// Silence is how long the upload waits for more data from the container before it is cancelled.
 	Silence time.Duration
 	// Room is how many bytes the node could keep on its own disk as a fallback if the upload fails. A tar larger than
 	// Room has no fallback, so its upload waits much longer (filesPatience) for the object store to recover.
@@ -89,8 +88,8 @@ type turn struct {
 	taken bool
 }
 
-// Crowded implements collect.CrowdSink. It is called when an upload turns out to have a huge number of files. Only a
-// few such uploads may run at once, so Crowded takes one of their slots, or returns errCrowded if none is available.
+// Crowded implements collect.CrowdSink. It is called when an upload turns out to have a huge number of files. It takes
+// a turn for the upload, or returns errCrowded if none is available.
 func (p *turn) Crowded() error {
 	if p.taken = p.taken || p.among.Take(p.owner, 1); !p.taken {
 		return errCrowded

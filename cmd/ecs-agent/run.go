@@ -178,8 +178,8 @@ func (o *options) run(ctx context.Context, log *slog.Logger, ring *telemetry.Rin
 	return err
 }
 
-// spoolLimit returns how many bytes of task output the node may store on its disk. On a small disk, it lowers the
-// default to a quarter of the disk's size. The output of one owner's tasks could otherwise fill that disk.
+// spoolLimit returns how many bytes of task output the node may store on its disk. The default limit is capped at a
+// quarter of the disk's size. The output of one owner's tasks could otherwise fill a small disk.
 func (o *options) spoolLimit() int64 {
 	if sample, ok := disk.Measure(o.DataDir); ok && o.spoolSize == defaultSpoolSize {
 		return min(defaultSpoolSize, sample.Size.Bytes/4)

@@ -97,8 +97,8 @@ func (s *session) heartbeatAnswered() {
 	s.lastHeartbeat = now
 }
 
-// maxWarm limits how many shapes of warm containers the leader records for one agent. A warm container is one that the
-// agent starts before a task needs it. Its shape is a hash of its settings.
+// maxWarm limits how many shapes of warm containers the leader records for one agent. A container's shape is a hash of
+// its settings.
 const maxWarm = 256
 
 func (s *session) setWarm(list []*ecsv1.Parked) {
@@ -114,8 +114,8 @@ func (s *session) setWarm(list []*ecsv1.Parked) {
 	}
 }
 
-// takeWarmLocked records that a task will use one of the agent's warm (pre-started) containers. shape is the hash of
-// the container's settings. The leader lowers its count right away, instead of waiting for the agent's next report.
+// takeWarmLocked records that a task will use one of the agent's warm containers with the given shape. The leader
+// lowers its count right away, instead of waiting for the agent's next report.
 func (s *session) takeWarmLocked(shape uint64) {
 	if s.warm[shape] == 0 {
 		return
@@ -132,8 +132,8 @@ func (s *session) draining() bool {
 	return n != nil && n.Drain
 }
 
-// endSession ends the session of a node that was declared lost. It also signals that Hints (the agent information used
-// to place tasks) has changed.
+// endSession ends the session of a node that was declared lost. It also signals a change of Hints, which is used to
+// place tasks.
 func (t *leadership) endSession(node task.NodeID) {
 	t.mu.Lock()
 	defer t.mu.Unlock()

@@ -7,8 +7,8 @@ import (
 	"ecs/internal/task"
 )
 
-// maxQueuesRead limits how many waiting tasks queuedOwners examines for one heartbeat. Tasks of one owner that ask for
-// the same resources, features and placement fit on the same nodes, so only the first of them is examined.
+// maxQueuesRead limits how many waiting tasks queuedOwners examines for one heartbeat. If an owner's tasks need the
+// same resources, features and placement, only the first is examined, because they all fit on the same nodes.
 const maxQueuesRead = 256
 
 // queuedOwners returns up to two owners whose waiting tasks could run on an unhealthy node once that node recovers. It

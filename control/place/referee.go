@@ -19,9 +19,9 @@ const (
 	// maxPulling limits how much time a task may lose to image pulls that time out. If at least two pulls have timed
 	// out, and their attempts took maxPulling in total, no further node is tried. The image is probably too large.
 	maxPulling = 10 * time.Minute
-	// sharedWithin helps to decide whether a node is to blame for a failed start. The node is not blamed if another
-	// node had the same failure at about the same time, because that points to a common cause such as a registry
-	// outage. "About the same time" is any time from sharedWithin before the failed attempt was placed.
+	// A node is not blamed for a failed start if another node had the same failure at about the same time. That points
+	// to a common cause, such as a registry outage. The other failure counts unless it happened more than sharedWithin
+	// before the failed attempt was placed.
 	sharedWithin = 10 * time.Second
 	// A batch in which no item has ever started is probably misconfigured. Its failed items are no longer tried on
 	// other nodes once one of these conditions holds:
@@ -84,9 +84,9 @@ func NewReferee() *Referee {
 	return &Referee{failures: failures, batches: batches}
 }
 
-// Complete fills in the leader's decisions in an agent's report (a state.Progress or state.Finish), and returns the
-// report. After a failed start, it sets whether another node should try. After a successful start, it lists the earlier
-// attempts whose nodes are to blame for failing.
+// Complete adds the leader's decisions to an agent's report (a state.Progress or state.Finish), and returns the report.
+// After a failed start, it sets whether another node should try. After a successful start, it lists the earlier
+// attempts that failed through the fault of their node.
 func (f *Referee) Complete(sn *state.Snapshot, report state.Command, now time.Time) state.Command {
 	starting := func(id task.AttemptID) *task.Task {
 		if t := sn.UnfinishedTask(id.Task); t != nil && t.State == task.Assigned && t.IsLive(id.Attempt) && sn.LogVersion() >= state.LogVersionPassOn {
@@ -144,9 +144,9 @@ func worthPassingOn(sn *state.Snapshot, d detour, r *task.Result) bool {
 	}
 	repeated := slices.ContainsFunc(d.failed[:len(d.failed)-1], func(a task.Attempt) bool { return a.Node == last.Node && a.Outcome == last.Outcome })
 	mistake, retried := d.mistake(sn) != nil, !t.RunsOnce() && t.Spec.InfrastructureRetries > 0
-	// tookFiles is true if the client may already have sent the task's input files to the failed attempt. It sends them
-	// once the attempt has its image, and ImageDigest is set from then on. A new attempt would need the files again,
-	// but a client that expects no retry sends them only once.
+	// tookFiles is true if the client may already have sent the task's input files to the failed attempt. The client
+	// sends them once the attempt has its image, which a non-empty ImageDigest shows. A new attempt would need the
+	// files again, but a client that expects no retry sends them only once.
 	tookFiles := t.Spec.AwaitFiles && t.Batch == "" && t.StoredFiles == nil && r.ImageDigest != ""
 	if len(d.failed) >= usualTries+panelSize || free >= maxPassedOn || mistake && repeated || tookFiles && (mistake || !retried) {
 		return false
@@ -158,9 +158,9 @@ func worthPassingOn(sn *state.Snapshot, d detour, r *task.Result) bool {
 	if _, took := d.timeOf(task.Interrupted); mistake {
 		return best == untried || best == interruptedOnce && took < slowStart
 	}
-	// Returning true gives the task another attempt without using up a retry. That is always allowed if a node remains
-	// that the task has not tried. Otherwise, after an interrupted start, a task with retries has to use one. Tasks
-	// with Spec.Exec need not, because a client's exec call may be waiting for the task to start.
+	// Returning true gives the task another attempt without using up a retry. That is always allowed while an untried
+	// node remains. Once none remains, an interrupted start costs a retry if the task has retries. Tasks with Spec.Exec
+	// are exempt, because a client's exec call may be waiting for the task to start.
 	return best == untried || best != ruledOut && (r.Outcome != task.Interrupted || !retried || t.Spec.Exec)
 }
 

@@ -36,9 +36,8 @@ func (o Outcome) LikelyMistake() bool {
 // OfRegistry reports whether the outcome is a failed start that concerns a whole registry rather than a single image.
 func (o Outcome) OfRegistry() bool { return o == ImageUnavailable || o == PullTimedOut }
 
-// PassedOn returns the task's latest unbroken series of attempts that failed to start, after each of which the task was
-// queued for another node. The oldest attempt comes first. The series excludes the current attempt, and any attempts
-// from before the task was last resumed.
+// PassedOn returns the task's latest consecutive attempts that failed to start and were passed on to another node,
+// oldest first. It excludes the current attempt, and any attempts from before the task's last retry backoff.
 func (t *Task) PassedOn() []Attempt {
 	ended := t.Attempts
 	if t.Live() != nil {
@@ -92,7 +91,7 @@ func (s *Spec) Registry() string {
 	return DefaultRegistry
 }
 
-// SetAside records that a node has failed to start a task which another node then started. The failed node gets no more
+// SetAside records that one node failed to start a task, and another node then started it. The failed node gets no more
 // tasks of this kind while other nodes can run them. From time to time it gets a single task as a trial, to see whether
 // it has recovered. The times in the record come from the leader's wall clock.
 type SetAside struct {
@@ -100,8 +99,8 @@ type SetAside struct {
 	Outcome Outcome
 	Reason  string
 	Since   time.Time
-	TrialAt time.Time // TrialAt is when the node may next get a task to test whether it has recovered.
-	Trials  int       // Trials counts how many of these tests have failed.
+	TrialAt time.Time // TrialAt is when the node may get its next trial task.
+	Trials  int       // Trials counts the trials that have failed.
 }
 
 // Expires returns the time at which s is dropped if no trial task has tested the node by then. If the node has failed

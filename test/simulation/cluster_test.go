@@ -79,8 +79,8 @@ func TestABurstIsPlacedAtOnceAndEvenly(t *testing.T) {
 				t.Errorf("node %s has %d attempts, want 4", n.ID, n.Attempts)
 			}
 		}
-		// Every control node must report the right number of attempts on the drained agent. An operator shuts that
-		// agent down as soon as the reported number is zero.
+		// Drain an agent through each control node. Each must report the right number of attempts, because an operator
+		// shuts a drained agent down as soon as that number is zero.
 		for _, through := range c.Controls {
 			if n, err := through.Drain(c.Agents[0].ID()); err != nil || n.Attempts != 4 {
 				t.Errorf("drained through %s: got %+v, %v, want 4 attempts", through.Name(), n, err)
@@ -215,8 +215,8 @@ func TestRestartedAgentsGoOnWithWhatRuns(t *testing.T) {
 }
 
 // A control node that is asked to stop keeps serving for a while, so that its clients can move to other control nodes.
-// The only control node of a cluster must stop at once instead, because its clients have nowhere to move. A quick
-// restart lets it renew the leases of the running tasks before they expire.
+// If a cluster has just one control node, that node must stop at once, because its clients have nowhere to move. A
+// quick restart lets it renew the leases of the running tasks before they expire.
 func TestControlNodesRestartUnderWhatRuns(t *testing.T) {
 	const drain = time.Minute
 	for _, controls := range []int{1, 3} {
@@ -336,10 +336,9 @@ func get(c *simulation.Cluster, id string) api.Task {
 }
 
 // TestAProgramThatEndsSlowlyNeverOverlaps checks that two attempts of a task never run at the same time, even if
-// killing a program takes up to 3.9 s. The test disconnects agents from the control nodes, so that their leases
-// (time-limited permissions to run tasks) expire. Killing begins 2 s before a lease expires, and the leader places the
-// task again 2 s after it has expired. Without that second margin, several of the 50 retries would overlap with the old
-// attempt.
+// killing a program takes up to 3.9 s. The test disconnects agents from the control nodes, so that their leases expire.
+// Killing begins 2 s before a lease expires, and the leader places the task again 2 s after the expiry. If the leader
+// did not wait, several of the 50 retries would overlap with the old attempt.
 //
 // The agents are disconnected at different times, so that some have only just renewed their lease. For those agents,
 // the gap between the old and the new attempt is the smallest.

@@ -50,7 +50,7 @@ const (
 	httpPort, healthPort, rpcPort, raftPort, gossipPort, outputPort = 8448, 8080, 7448, 7449, 7946, 7450
 )
 
-// since returns a monotonic clock, which reads one hour at the time start. Under synctest, it follows simulated time.
+// since returns a monotonic clock whose value at start is one hour. Under synctest, it follows simulated time.
 func since(start time.Time) func() time.Duration {
 	return func() time.Duration { return time.Since(start) + time.Hour }
 }
@@ -263,7 +263,7 @@ type Agent struct {
 	agent   *agent.Agent
 	members *gossip.Members
 	fault   atomic.Pointer[broken.Fault]
-	// only is optional. If it is set, the agent joins just this control node, and not the test's cluster.
+	// only, if not nil, is the one control node that the agent joins instead of the test's cluster.
 	only *Control
 }
 

@@ -25,8 +25,7 @@ import (
 )
 
 // needs has an entry for each thing that a node needs in order to start a task. The entry's function breaks that thing
-// on the agent a1, and returns a function that repairs it. If the agent has to repair it by itself, the returned
-// function is nil.
+// on the agent a1. It returns a function that repairs the damage, or nil if the agent must repair it by itself.
 var needs = map[string]func(*stage, *engine.Engine) (repair func()){
 	"an engine that answers": func(s *stage, e *engine.Engine) func() {
 		return s.stop(s.find("dockerd", e.Dir))
@@ -153,9 +152,9 @@ func (s *stage) chattr(pattern string) (repair func()) {
 func TestDirectStartsReturnAfterAShortageOfInodes(t *testing.T) {
 	s := newStage(t, 1)
 	s.prints("run", s.app, "sleep", "0")
-	// A failed container start makes the agent probe again whether it can start containers without Docker. To cause
-	// such a failure, the test makes Docker's directories immutable. It uses up the inodes only afterwards, because the
-	// start has to get as far as Docker.
+	// After a failed container start, the agent checks again whether it can start containers without Docker. The test
+	// causes such a failure by making Docker's directories immutable. It uses up the inodes only afterwards, because
+	// the start would otherwise fail before it reaches Docker.
 	repair := s.chattr(filepath.Join(s.engines[0].Dir, "lib", "*"))
 	s.prints("run", "-d", "--cap-add", "CHOWN", s.app, "sleep", "0")
 	harness.Within(t, time.Minute, "a1 is unfit", func() bool { return s.node("a1").Unfit != "" })

@@ -43,9 +43,9 @@ type Config struct {
 	// Dir is where the agents store task output. The default is the system's temporary directory.
 	Dir   string
 	Debug string // Debug is the host:port that serves pprof profiles. If it is empty, none are served.
-	// Watches makes each agent open two more connections, as a real agent does. They watch for revoked certificates and
-	// for new gossip keys. They can be left out because, when a control node fails, this single process is too slow to
-	// reopen them for thousands of agents.
+	// Watches makes each agent open two more connections, as a real agent does, to watch for revoked certificates and
+	// new gossip keys. This is optional, because one process is too slow to reopen them for thousands of agents when a
+	// control node fails.
 	Watches bool
 }
 
