@@ -134,8 +134,8 @@ func (m *Manager) Adopt(ctx context.Context, a runtime.Adoption) (runtime.Contai
 	if err == nil {
 		if err = c.resumeAdopted(ctx, initwire.Position{Stdout: a.Stdout, Stderr: a.Stderr}); err != nil {
 			c.life.End(err)
-			// The takeover has failed. If this container was started in advance (warm), the Manager forgets which
-			// attempt it was given to. Reap can still find that out from the container's record on disk.
+			// If the container was warm, forget which attempt it was given to. Reap can still read that from the
+			// container's record.
 			c.warm.disown()
 		}
 	}
@@ -188,9 +188,9 @@ func (m *Manager) find(ctx context.Context, a runtime.Adoption) (*container, err
 	return c, nil
 }
 
-// removeUnrecorded is called when the on-disk record of attempt t is missing or damaged. It removes every container
-// that might be running t. Those are the containers that were built for t, and possibly warm containers (started in
-// advance) of an earlier agent process. A warm container is removed if no record says which attempt it runs.
+// removeUnrecorded removes every container that might be running attempt t, whose record is missing or damaged. It
+// removes the containers that were built for t. It also removes each warm container of an earlier agent process, unless
+// a record assigns it to another attempt.
 //
 // The removal can't wait for the periodic cleanup (Reap). The task's next attempt may start as soon as the agent
 // reports that t has ended, and the two must not run at the same time.
@@ -205,9 +205,8 @@ func (m *Manager) removeUnrecorded(ctx context.Context, t task.AttemptID) error 
 // Name returns the name of an attempt's container. The name is deterministic, so that the container can be found even
 // if the response to the create call was lost.
 //
-// If the task has a network (task.NetworkEgress), the name contains a hash instead of the task ID. This hides the ID
-// from other tasks. Docker's DNS server tells any container the names of the other containers on its network (see
-// Network.ResolveIP in Docker's libnetwork).
+// With task.NetworkEgress, the name contains a hash instead of the task ID, to hide the ID from other tasks. Docker's
+// DNS server tells any container the names of the others on its network (see Network.ResolveIP in Docker's libnetwork).
 func Name(t task.AttemptID, on task.Network) string {
 	name := fmt.Sprintf("%s-%d", t.Task, t.Attempt)
 	// Containers that are created without a task have attempt number 0 and a made-up task ID, which needs no hiding.

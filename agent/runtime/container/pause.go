@@ -156,8 +156,8 @@ func newFreezer(c *container) freezer {
 		stopping: &c.stopping, dir: c.dir, log: c.log}
 }
 
-// during freezes the container, calls the function do, and thaws the container. If the function's context ends first,
-// the container is thawed at once, without waiting for the function. The returned error is then the context's cause.
+// during freezes the container, calls do, and thaws the container. If the context passed to do ends first, during thaws
+// the container at once, even though do is still running. It then returns the context's cause.
 func (f freezer) during(ctx context.Context, do func(context.Context) error) error {
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)

@@ -38,18 +38,16 @@ type Record struct {
 	Reference  string `json:"template,omitempty"`
 	StopSignal string `json:"stop_signal,omitempty"`
 	Port       Port   `json:"port,omitzero"` // Port is set only if the container has a network.
-	// SharedReference replaces Reference if this container's image differs from the image of the Docker container whose
-	// configuration it copied. Earlier releases assume that the two images are the same. If they found Reference set,
-	// they would save this container's files on top of the wrong image. With Reference empty, they fail to save
-	// instead.
+	// SharedReference is set instead of Reference if this container and its reference container have different images.
+	// Earlier releases assume that the images are the same. If Reference were set, they would save this container's
+	// files on top of the wrong image. Because it is empty, their save fails.
 	SharedReference string `json:"shared_template,omitempty"`
 	// StartWeight is the cgroup CPU weight that the container had while it was starting. It can be higher than the
 	// program's own weight, so that the start is fast (see StartMilliCPU).
 	StartWeight int64 `json:"start_weight,omitempty"`
-	// LongPauses is true if the container may stay frozen for longer than its lease, the time for which it is permitted
-	// to run. This depends on the version of ecs-init. After a freeze, the current version reads the queued lease
-	// renewals first, and then checks the lease. Earlier versions check the lease first, find it expired, and end the
-	// program.
+	// LongPauses is true if the container may stay frozen for longer than its lease. This depends on the version of
+	// ecs-init. After a thaw, the current version reads the queued renewals before it checks the lease. Earlier
+	// versions check the lease first, find it expired, and end the program.
 	LongPauses bool `json:"long_pauses,omitempty"`
 	// Hosts is the state of the task's allowlist of network hosts. It is nil until the list has been changed, or a
 	// connection has been refused because of it.
@@ -72,9 +70,8 @@ func (h *Dirs) owners(keep func(task.AttemptID) bool) (map[string]task.AttemptID
 	return found, err
 }
 
-// References returns the reference containers that are still in use. A reference container is a Docker container whose
-// configuration other containers have copied. Only the attempts for which keep returns true count as users. The result
-// is nil if a record is damaged or unreadable, because the set could then be incomplete.
+// References returns the reference containers that are named in the records of the attempts for which keep returns
+// true. The result is nil if a record is damaged or unreadable, because the set could then be incomplete.
 func (h *Dirs) References(keep func(task.AttemptID) bool) map[string]bool {
 	found := map[string]bool{}
 	if damaged, err := h.eachRecord(keep, func(_ task.AttemptID, r Record) { found[cmp.Or(r.Reference, r.SharedReference)] = true }); damaged || err != nil {

@@ -140,9 +140,9 @@ func (s saver) WriteChanges(ctx context.Context, to io.Writer, q runtime.SaveReq
 	return s.save(ctx, to, q, s.freezer.during)
 }
 
-// save writes the files that the container has changed. Some steps need the container to be paused. save passes each
-// such step to the function frozen, which must run it while the container is paused. After the last such step, save can
-// finish even if the container ends.
+// save writes the files that the container has changed. Some of its steps need a paused container. save passes each of
+// them to frozen, which must run the step during a pause. After the last of these steps, save can finish even if the
+// container ends.
 func (s saver) save(ctx context.Context, to io.Writer, q runtime.SaveRequest, frozen func(context.Context, func(context.Context) error) error) (c runtime.Changes, err error) {
 	files := savewriter.Container{History: s.dir.history(), Open: s.open, Running: s.whileRunning}
 	files.Frozen = func(ctx context.Context, do func(context.Context) error) error {

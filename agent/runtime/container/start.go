@@ -44,9 +44,8 @@ func (c *container) Start(ctx context.Context) error {
 	return nil
 }
 
-// start starts the container, and then its program. The program must not outlive its lease (its permission to run), so
-// it starts only once two processes are ready to enforce the lease. These are init, the container's PID 1, and the
-// fence, a separate process on the host.
+// start starts the container, and then its program. The program must not outlive its lease, so it starts only after two
+// processes are ready to enforce the lease: init (the container's PID 1) and the fence on the host.
 func (c *container) start(ctx context.Context) (phase, error) {
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
@@ -78,9 +77,8 @@ func (c *container) start(ctx context.Context) (phase, error) {
 	return running, c.awaitProgram(ctx, l)
 }
 
-// startInit starts the container, without the task's program, and writes the record that the agent needs after a
-// restart. It also registers the container with the fence, the separate process that kills containers whose lease has
-// ended. It returns the connection to the container's init process, which then waits for a start request.
+// startInit starts the container without the task's program, writes the container's record, and registers the container
+// with the fence. It returns the connection to init, which then waits for a start request.
 func (c *container) startInit(ctx context.Context) (*initConn, phase, error) {
 	listener, err := listenForInit(c.dir.Path)
 	if err != nil {
@@ -137,7 +135,7 @@ func (c *container) awaitInit(ctx context.Context, listener *initListener) (*ini
 }
 
 // recordAndFence writes the container's record, which the agent needs after a restart. It then registers the container
-// with the fence, the separate process that kills containers whose lease has ended.
+// with the fence.
 func (c *container) recordAndFence(ctx context.Context) error {
 	c.procs.countCPU()
 	c.procs.startWeight = cgroup.Weight(c.procs.cgroup)
@@ -148,10 +146,9 @@ func (c *container) recordAndFence(ctx context.Context) error {
 	return c.lease.addToFence(ctx)
 }
 
-// checkAllowed checks that the program is still allowed to start, because starting the container may have taken a long
-// time. It then prepares the container for the program. It provides the input files and the helper program that runs
-// commands, and starts the allowlist proxy. It also resets the CPU weight, which was raised to speed up the container's
-// start.
+// checkAllowed checks that the program may still start, because starting the container may have taken a long time. It
+// then prepares the container: it provides the input files and ecs-helper, and starts the allowlist proxy. It also
+// resets the CPU weight, which was raised to speed up the container's start.
 func (c *container) checkAllowed(ctx context.Context) error {
 	if c.checkStart != nil {
 		if err := c.checkStart(); err != nil {
@@ -218,13 +215,11 @@ func (c *container) awaitProgram(ctx context.Context, l *initConn) error {
 }
 
 // resumeAdopted takes the place of Start for a container that an earlier agent process has started. It registers the
-// container with the fence (the process that enforces leases) and reconnects to the container's init process. It also
-// succeeds if the container has already exited and init can no longer report how. Wait then returns whatever can still
-// be found out about the exit.
+// container with the fence and reconnects to init. It succeeds even if the container has already exited and init is
+// gone. Wait then returns whatever can still be found out about the exit.
 func (c *container) resumeAdopted(ctx context.Context, from initwire.Position) error {
 	c.lease.begin()
-	// The fence is the process that kills containers whose lease has ended. A failure to register with it does not
-	// matter if the container has already ended.
+	// A failure to register with the fence does not matter if the container has already ended.
 	err := c.lease.addToFence(ctx)
 	if err != nil && !errors.Is(err, fence.ErrEnded) && (c.procs.cgroup == "" || !cgroup.Empty(c.procs.cgroup)) {
 		return err

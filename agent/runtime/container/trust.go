@@ -23,11 +23,11 @@ const wgetSettings = "wgetrc"
 var bundleVariables = []string{"SSL_CERT_FILE", "CURL_CA_BUNDLE", "GIT_SSL_CAINFO", "REQUESTS_CA_BUNDLE", "PIP_CERT", "HTTPLIB2_CA_CERTS",
 	"NODE_EXTRA_CA_CERTS", "DENO_CERT", "AWS_CA_BUNDLE", "GRPC_DEFAULT_SSL_ROOTS_FILE_PATH", "CARGO_HTTP_CAINFO"}
 
-// withTrust adds variables to env that make programs trust the task's certificate authority (CA).
+// withTrust adds variables to env that make programs trust the task's certificate authority (CA). The agent's proxy
+// uses that CA to intercept HTTPS requests.
 //
-// A variable in env may already point to the task's own file of trusted CAs. withTrust then points it to a copy of that
-// file, which will also contain the task's CA. The second result lists the files to copy. The caller passes it on in
-// initwire.StartRequest.Bundles.
+// A variable in env may already name a file of trusted CAs. withTrust then points the variable to a copy of that file,
+// which will also contain the task's CA. The second result lists the files to copy, for initwire.StartRequest.Bundles.
 func withTrust(env []string) (_, own []string) {
 	var set []string
 	for _, name := range bundleVariables {

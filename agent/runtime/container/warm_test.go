@@ -187,9 +187,8 @@ func TestFenceConfirmsWhatItDoesNotNearlyKnow(t *testing.T) {
 
 func (f *outerFence) Renew(string, time.Duration) { f.renewals++ }
 
-// When a pre-started (warm) container is given to an attempt, the start of the program delivers the current lease.
-// Renewals before that start are needless. They must be sent neither to the container's init nor to the fence (the
-// process that kills containers whose lease has ended).
+// After a warm container has been given to an attempt, the request that starts the program carries the current lease.
+// Until that request, renewals are needless, and must be sent neither to init nor to the fence.
 func TestBoundContainerHearsOfItsLeaseWithItsStartRequest(t *testing.T) {
 	end := fence.Boottime() + time.Hour
 	for name, tt := range map[string]struct {

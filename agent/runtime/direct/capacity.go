@@ -11,9 +11,8 @@ const (
 	// filesPerContainer is how many file descriptors the agent needs for one container, including those for the
 	// program's output and for running further commands in it.
 	filesPerContainer = 8
-	// spareEntries is how many entries of the fence are set aside for containers that have ended but have not been
-	// removed yet. The fence is the process that enforces leases. It needs one entry for each container, and has a
-	// limited number of them.
+	// spareEntries is how many of the fence's entries are set aside for containers that have ended but have not been
+	// removed yet. The fence needs one entry for each container, and has a limited number of entries.
 	spareEntries = 256
 	// sparePorts is how many ports of the network bridge are set aside for reference containers. These are idle
 	// containers of the engine, whose configuration the agent copies for the tasks' containers.
@@ -40,10 +39,9 @@ func maxContainers(network string) int {
 // crowding returns a reason why the node should take no new tasks, or "" if there is none. ports is the number of
 // containers that the network bridge can connect.
 //
-// Reference containers, the idle containers whose configuration the agent copies for tasks, also take bridge ports. The
-// scheduler assumes that they take at most sparePorts. They can take more, because each image that an operator has put
-// on the node needs its own. The scheduler would then send tasks although the bridge is full, so crowding returns a
-// reason once the bridge is nearly full.
+// Reference containers take bridge ports too. The scheduler assumes that they take at most sparePorts. But they can
+// take more, because each local image needs its own reference container. The scheduler would then send tasks although
+// the bridge is full. To prevent that, crowding returns a reason once the bridge is nearly full.
 func (rs *references) crowding(ports int) string {
 	rs.mu.Lock()
 	defer rs.mu.Unlock()

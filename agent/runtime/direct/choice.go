@@ -91,8 +91,7 @@ func (c *choice) startsDirectly(ctx context.Context, s task.Shape, engine docker
 }
 
 // startFailed reports a failed container start to c.prober, which then checks whether the node can start containers at
-// all. startFailed does nothing while the method try is testing the OCI runtimes. Failures are expected then, and try
-// just moves on to the next runtime.
+// all. It does nothing while c.try is testing the OCI runtimes, because failures are expected then.
 func (c *choice) startFailed(err error) {
 	if image, _ := c.trying.Load().(string); image == "" {
 		c.prober.StartFailed(err)
@@ -116,8 +115,8 @@ func (c *choice) describe(ctx context.Context, engine system.Info, e *runtime.En
 	if err := oci.CheckParent(); err != nil {
 		return c.explain(err, e)
 	}
-	// The probe runs if it has not succeeded yet and a try is due. It also runs again if direct starts used to work and
-	// container starts now fail, which can happen after an upgrade of Docker, for example.
+	// Run the probe if it has not succeeded yet and is due. Also run it again if direct starts used to work but
+	// containers now fail to start, for example after an upgrade of Docker.
 	if c.probe.Needed() || c.on.Load() && c.prober.Verdict() != nil {
 		c.choose(ctx, engine)
 	}
@@ -158,8 +157,8 @@ func (c *choice) choose(ctx context.Context, engine system.Info) {
 	})
 }
 
-// try chooses the first OCI runtime that succeeds in starting a container. It may need more than one try, because an
-// old crun refuses the container configuration that a new engine writes.
+// try chooses the first OCI runtime that can start a container. An installed runtime may not work: an old crun refuses
+// the container configuration that a new engine writes.
 func (c *choice) try(ctx context.Context, engine system.Info) error {
 	programs, err := ociPrograms()
 	if err != nil {

@@ -180,8 +180,8 @@ func directRuntime(t *testing.T, c *client.Client, cluster string, egress bool) 
 
 // ociConfig reads the OCI configuration in dir, and removes the values that differ from one container to the next.
 //
-// It keeps only as many resource limits as the parameter rlimits says. A container that is started without Docker lists
-// additional limits at the end. Docker's own containers inherit those limits from the daemon, and so do not list them.
+// It keeps only the first rlimits resource limits. A directly started container lists further limits after those.
+// Docker's own containers inherit the further limits from the daemon, and so do not list them.
 func ociConfig(t *testing.T, dir string, rlimits int) (config map[string]any) {
 	t.Helper()
 	text, err := os.ReadFile(filepath.Join(dir, "config.json"))

@@ -80,8 +80,8 @@ func (d *driver) Build(ctx context.Context, p container.Plan) (container.Backend
 	return d.fallback.Build(ctx, p)
 }
 
-// build makes a container that will be started without Docker. Its configuration is copied from an idle Docker
-// container with the same settings, the reference container. build calls Docker only if it has to create that one.
+// build makes a container that will be started without Docker. It copies the configuration of a reference container
+// with the same settings, and calls Docker only if that reference container does not exist yet.
 func (d *driver) build(ctx context.Context, p container.Plan, engine system.Info) (container.Backend, error) {
 	dir := filepath.Join(docker.DataDir(engine), d.dirName)
 	d.used.Store(&dir)
@@ -99,9 +99,8 @@ func (d *driver) build(ctx context.Context, p container.Plan, engine system.Info
 		return nil, err
 	}
 	if own != nil {
-		// An image that the agent has unpacked may share layers with a base image in Docker. So the idle Docker
-		// container acquired below (the reference container) runs that base image, which keeps Docker from deleting the
-		// layers.
+		// An image that the agent has unpacked may share layers with a base image in Docker. The reference container
+		// runs that base image, so that Docker does not delete the shared layers.
 		shape.Image = own.Base
 	}
 	from, err := d.references.acquire(ctx, shape, id)
@@ -229,10 +228,9 @@ func (b *backend) Launch(ctx context.Context) (mayRun bool, err error) {
 	ctx, cancel := context.WithTimeout(ctx, launchTimeout)
 	defer cancel()
 	defer func() {
-		// The container uses the files and the network bridge of an idle Docker container, b.reference. A failed start
-		// may mean that those are broken, so b.reference is replaced. But the task itself may be at fault, so a
-		// recently created b.reference is kept. Otherwise a task that keeps failing would make other tasks wait for a
-		// replacement each time.
+		// A failed start may mean that the reference container's files or network bridge are broken, so the reference
+		// container is replaced. A recently created one is kept, because the task itself may be at fault. Otherwise a
+		// task that keeps failing would make other tasks wait for a replacement each time.
 		if err != nil && ctx.Err() == nil && time.Since(b.reference.made) > referenceDoubted {
 			b.driver.references.retire(b.reference)
 		}
@@ -242,8 +240,8 @@ func (b *backend) Launch(ctx context.Context) (mayRun bool, err error) {
 	}
 	port, err := connect(b.Container, b.reference.bridge)
 	// The scheduler places no more tasks here than the network bridge has ports. The bridge can still be full for a
-	// while, because the containers of ended tasks and unused reference (template) containers hold ports too. The loop
-	// removes those reference containers and retries.
+	// while, because unused reference containers and the containers of ended tasks hold ports too. The loop removes the
+	// unused reference containers and retries.
 	for end := time.Now().Add(portWithin); errors.Is(err, egress.ErrFull) && time.Now().Before(end) && wait.Sleep(ctx, portPause) == nil; {
 		b.driver.references.drop(ctx, func(t *reference) bool { return t.attached.network != "" })
 		port, err = connect(b.Container, b.reference.bridge)
@@ -285,9 +283,9 @@ func (b *backend) LayerSize(ctx context.Context, _ string) (runtime.Written, err
 	return container.DiskUse(ctx, b.Container.UpperDir())
 }
 
-// Origin describes the image from which the container was started. If the agent has not unpacked that image itself,
-// Origin asks Docker about the reference container, the idle Docker container whose image this container shares. In
-// both cases the image is kept for as long as the container exists.
+// Origin describes the image from which the container was started. Unless the agent has unpacked that image itself,
+// Origin asks Docker about the reference container, which has the same image. In both cases the image is kept for as
+// long as the container exists.
 func (b *backend) Origin(ctx context.Context) (runtime.Origin, error) {
 	if b.record.SharedReference != "" {
 		return pinnedOrigin(b.Container)

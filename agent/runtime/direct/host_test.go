@@ -167,9 +167,8 @@ func networkSuitsTheHost(t *testing.T, mode direct.Mode) {
 	}
 }
 
-// A warm container (one started in advance) copies its settings from a reference container, a template that Docker
-// runs. Once the template has ended, the warm container must not be used. The end may mean that Docker has restarted.
-// The warm container may then have lost its network bridge, or have outdated resource limits.
+// A warm container must not be used once its reference container has ended. Docker may have restarted, and the warm
+// container may then have lost its network bridge or have outdated resource limits.
 func TestWarmContainerOfAnEndedReferenceIsNotUsed(t *testing.T) {
 	c := rootEngine(t)
 	cluster := newCluster(t, c)

@@ -72,8 +72,8 @@ func nameServerLines(servers []netip.Addr) (lines string) {
 	return lines
 }
 
-// openBridge opens the network bridge for the containers that will copy the configuration of the Docker container t. It
-// also edits resolv.conf and the hosts file in t.Files, because the copies can't use Docker's name server, and each
+// openBridge opens the network bridge for the containers that will be copied from the reference container t. It also
+// edits resolv.conf and the hosts file in t.Files, because those containers can't use Docker's name server, and each
 // gets its own IP address.
 //
 // If the bridge is full, the error is egress.ErrFull. All other errors are permanent, and are returned as an

@@ -207,8 +207,8 @@ func (s *saving) checkLease() {
 }
 
 // checkEarlierRelease checks that a sandbox from an earlier release is never frozen for longer than its lease. Such a
-// sandbox would end its program after the thaw, because it checks the lease before it reads the queued renewals. The
-// test imitates one by removing the newer fields from the sandbox's record. At the end, the test also checks that Reap
+// sandbox would end its program after the thaw, because it checks the lease before it reads the queued renewals. To
+// imitate such a sandbox, the test removes the newer fields from a sandbox's record. Finally it checks that Reap
 // removes a frozen sandbox.
 func (s *saving) checkEarlierRelease() {
 	stop := s.openWithLease()

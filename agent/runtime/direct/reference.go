@@ -26,9 +26,9 @@ const (
 	referenceIdle = 5 * time.Minute
 	// maxIdleReferences is how many unused reference containers are kept. The least recently used are removed first.
 	maxIdleReferences = 16
-	// referenceDoubted is the minimum age at which a failure causes a reference container to be replaced. When a
-	// container fails to start, the reference container that served as its template may be broken. A younger one is
-	// kept, so that a faulty task cannot cause constant replacements.
+	// referenceDoubted is how old a reference container must be before a failed start of one of its copies causes it to
+	// be replaced. The failure may mean that the reference container is broken. A younger one is kept, so that a faulty
+	// task cannot cause constant replacements.
 	referenceDoubted = 30 * time.Second
 )
 
@@ -65,8 +65,8 @@ type reference struct {
 	// retired is true if the reference container has failed or ended. New containers are then copied from a new
 	// reference container.
 	retired bool
-	// retryAt is set if containers with these settings have turned out to need Docker to start them. After retryAt, the
-	// agent tries again to start them without Docker, using a new reference container.
+	// retryAt is set if it has turned out that only Docker can start containers with these settings. After retryAt, the
+	// agent tries again to start them directly, using a new reference container.
 	retryAt time.Time
 }
 
@@ -209,8 +209,8 @@ func (rs *references) acquire(ctx context.Context, s task.Shape, id string) (*re
 }
 
 // expect prepares for a later container with the settings s. If no reference container with these settings exists, it
-// starts creating one in the background. expect returns false if such containers are already known to need Docker to
-// start them.
+// starts creating one in the background. It returns false if it already knows that only Docker can start such a
+// container.
 func (rs *references) expect(s task.Shape) bool {
 	var to attachment
 	if s.Network == task.NetworkEgress {

@@ -179,8 +179,9 @@ func (r *Runtime) Probe(ctx context.Context) (runtime.Engine, error) {
 // so by starting test containers, and records the results in e. It uses at most a quarter of the time that ctx has
 // left, because Probe's other checks need the rest.
 func (r *Runtime) probeStarts(ctx context.Context, engine system.Info, e *runtime.Engine) error {
-	// A restarted agent can't renew the leases of its running attempts until the first probe has returned. Starting
-	// test containers may take seconds on a busy machine. So if there are such attempts, the first probe starts none.
+	// A restarted agent can't renew the leases of its running attempts until the first call of Probe has returned.
+	// Starting test containers may take seconds on a busy machine. So if there are such attempts, the first call starts
+	// no test containers.
 	mayTry := r.probed.Swap(true) || !r.dirs.HasAttempts()
 	if deadline, ok := ctx.Deadline(); ok {
 		var cancel context.CancelFunc
@@ -212,10 +213,9 @@ func (r *Runtime) openLayers(engine system.Info) error {
 // RunsUnpacked reports whether a container with the settings s can run from an image that the agent unpacks itself (see
 // Layers). That requires starting the container without Docker. s.Image is ignored.
 //
-// Such a container copies its configuration from an idle Docker container, the reference container. RunsUnpacked begins
-// to create that in the background, and returns true without waiting for it. So the result can prove wrong, if the
-// reference container shows that these settings need Docker. Create then returns runtime.ErrNoImage, and the next call
-// of RunsUnpacked returns false.
+// Such a container needs a reference container. RunsUnpacked begins to create one in the background, and returns true
+// without waiting. The reference container may later show that these settings need Docker after all. Create then
+// returns runtime.ErrNoImage, and the next call of RunsUnpacked returns false.
 func (r *Runtime) RunsUnpacked(ctx context.Context, s task.Shape) (bool, error) {
 	if !r.choice.wanted() || !unpack.Possible() || oci.CheckParent() != nil {
 		return false, nil

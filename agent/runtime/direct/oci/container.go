@@ -109,8 +109,8 @@ func (c *Container) PID() int {
 	return c.init.pid
 }
 
-// AppendTo appends text to one of the generated files of which each container has its own copy. name is the file's path
-// in the container, such as "/etc/hosts", and must be a key of Reference.Files.
+// AppendTo appends text to the container's own copy of a network file. name is the file's path in the container, such
+// as "/etc/hosts", and must be a key of Reference.Files.
 func (c *Container) AppendTo(name, text string) error {
 	f, err := os.OpenFile(c.path(filepath.Base(name)), os.O_WRONLY|os.O_CREATE|os.O_APPEND, 0o644)
 	if err != nil {

@@ -1,7 +1,8 @@
 // Package oci runs containers with only an OCI runtime (crun or runc), without Docker Engine and its shim. Each
-// container copies the configuration of a reference container, which Docker Engine runs only to serve as a template,
-// usually from an empty image. The copies are therefore isolated exactly as the installed engine would isolate them,
-// whatever its version and settings are. Package direct creates and removes the reference containers.
+// container copies the configuration of a reference container. Docker runs the reference container, usually from an
+// empty image, only to supply that configuration. The copies are therefore isolated exactly as the installed engine
+// would isolate them, whatever its version and settings are. Package direct creates and removes the reference
+// containers.
 //
 // A container's root file system is mounted only in the container's own mount namespace. The kernel therefore cleans up
 // the mount, even if the container or the agent crashes. Apart from that mount, a container has only a directory and a
@@ -104,7 +105,8 @@ func RemoveAll(ctx context.Context, dir string) (int, error) {
 const hybridRoot = cgroup.Root + "/unified"
 
 // prepareForCrun adjusts the calling thread so that crun works on this machine. The thread must have its own mount
-// namespace. Errors are ignored here. After one, the agent's test run of crun fails, and the agent uses runc instead.
+// namespace. Errors are ignored: if an adjustment fails, the agent's test run of crun fails too, and the agent uses
+// runc instead.
 func prepareForCrun() {
 	// crun refuses to run if a machine with cgroup v1 also has controllers in cgroup v2 ("cgroups in hybrid mode not
 	// supported"). So a tmpfs is mounted over cgroup v2 to hide it. The container's resource limits still apply,
@@ -114,9 +116,8 @@ func prepareForCrun() {
 		_ = unix.Mount("tmpfs", hybridRoot, "tmpfs", unix.MS_NOSUID|unix.MS_NODEV|unix.MS_NOEXEC, "mode=755")
 	}
 	// If crun has an AppArmor profile of its own, the container's processes get a label that combines crun's profile
-	// with Docker's. Docker's profile allows signals only between processes that are labelled with that profile alone.
-	// The container's processes could then not signal each other (containers/crun, issue 1385). So crun is run without
-	// a profile.
+	// with Docker's. They then can't signal each other, because Docker's profile allows signals only between processes
+	// whose label is Docker's profile alone (containers/crun, issue 1385). So crun is run without a profile.
 	if crunHasEmptyProfile() {
 		_ = os.WriteFile("/proc/thread-self/attr/apparmor/exec", []byte("exec unconfined"), 0)
 	}

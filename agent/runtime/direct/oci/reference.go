@@ -23,8 +23,8 @@ import (
 
 const configFile = "config.json"
 
-// specVersion is the OCI version that this package writes into a container's configuration. It replaces Docker's
-// version 1.x, because crun 1.8.1 and 1.14.1 refuse every version but 1.0, whatever the configuration contains. Later
+// specVersion is the OCI version that this package writes into a container's configuration, in place of the version 1.x
+// that Docker wrote. crun 1.8.1 and 1.14.1 refuse every version but 1.0, whatever the configuration contains. Later
 // releases of crun ignore the version (containers/crun, pull request 1417).
 const specVersion = "1.0.2"
 
