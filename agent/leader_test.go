@@ -62,8 +62,7 @@ type cluster struct {
 	hellos   []hello
 	visits   []string // visits lists the control nodes to which the agent has opened a stream.
 	beats    []*ecsv1.Heartbeat
-	// warm holds how many warm (started in advance) containers the agent has reported. The key is the hash of the
-	// containers' settings.
+	// warm holds how many warm containers the agent has reported. The key is the hash of the containers' settings.
 	warm      map[uint64]int
 	drain     bool
 	prewarms  []*ecsv1.Wish
@@ -75,8 +74,8 @@ type cluster struct {
 	lateTerms bool // If lateTerms is set, the leader answers a Hello with an outdated Raft term.
 
 	slowWelcome time.Duration // slowWelcome is how long the leader waits before it answers the agent's Hello message.
-	// If strict is set, the leader enforces the lease, which is how long tasks may run without contact. It ends the
-	// agent's registration if it has not answered the agent for that long.
+	// If strict is set, the leader ends the agent's registration once it has not answered the agent for the length of a
+	// lease.
 	strict   bool
 	answered map[uint64]time.Time // answered holds when the leader last answered the agent, for each registration.
 	onHello  func(hello)          // onHello is called with every Hello that the leader receives.
@@ -201,7 +200,7 @@ func (c *cluster) stop() {
 	}
 }
 
-// until waits for the condition holds to become true.
+// until waits until holds returns true. It fails the test if that takes longer than limit.
 func (c *cluster) until(what string, limit time.Duration, holds func() bool) {
 	c.t.Helper()
 	for end := time.Now().Add(limit); ; time.Sleep(10 * time.Millisecond) {
@@ -245,8 +244,7 @@ func (c *cluster) seen(read func()) {
 
 func (c *cluster) now() time.Time { return time.Now() }
 
-// assign tells the agent to run the first attempt of a task, and returns the attempt's id. The id includes the number
-// of the agent's current registration with the leader (the epoch).
+// assign tells the agent to run the first attempt of a task. It returns the attempt's id, which includes c.epoch.
 func (c *cluster) assign(id string, spec task.Spec) task.AttemptID {
 	c.t.Helper()
 	c.connected(10 * time.Second)
@@ -272,8 +270,7 @@ func (c *cluster) stopTask(tok task.AttemptID, grace time.Duration) {
 		Token: wire.FromAttemptID(tok), Outcome: string(task.Cancelled), Grace: int64(grace)}}})
 }
 
-// say sends a message from the leader to the agent. It fills in the leader's Raft term and the number of the agent's
-// registration (the epoch).
+// say sends a message from the leader to the agent. It fills in the current Raft term and epoch.
 func (c *cluster) say(m *ecsv1.ControlMessage) {
 	c.mu.Lock()
 	line := c.line

@@ -195,8 +195,8 @@ func TestNoByteIsLostOrDoubledOverRestarts(t *testing.T) {
 }
 
 // A restarted agent deletes unneeded output files while it is still taking over the running attempts. It must not
-// delete the file of an attempt that is about to reopen it. The test uses many attempts to make that race likely. A
-// container buffers some output and can resend it, which would hide the loss. So each attempt prints more than that.
+// delete a file that an attempt is about to reopen. The test uses many attempts to make that race likely. Each attempt
+// prints more than its container can resend, because resent output would hide a deleted file.
 func TestSweepAfterARestartSparesWhatIsAboutToBeTakenUp(t *testing.T) {
 	inRestarts(t, func(c *cluster, engine *fake.Engine) {
 		c.connected(5 * time.Second)
@@ -227,7 +227,7 @@ func TestProgramEndsByItsLeaseWithoutAnAgent(t *testing.T) {
 	inRestarts(t, func(c *cluster, engine *fake.Engine) {
 		short := c.assign("short", command("sleep 1h"))
 		long := c.assign("long", withLease(command("sleep 40s;exit 4"), time.Minute))
-		// During this sleep, the agent has to renew the tasks' leases (their permission to keep running) several times.
+		// During this sleep, the agent has to renew the tasks' leases several times.
 		time.Sleep(25 * time.Second)
 		epoch := c.epoch
 		c.killAgent(engine)
@@ -309,8 +309,8 @@ func TestContainerThatSaysItsLeaseIsOverIsAbandoned(t *testing.T) {
 		tok := c.assign("t1", command("sleep 1h"))
 		other := c.assign("t2", command("sleep 20s;exit 2"))
 		time.Sleep(time.Second)
-		// The fake engine now drops the renewals of this container's lease (its permission to keep running). The
-		// container ends itself when the lease expires, although the agent believes that it is still valid.
+		// The fake engine now drops the renewals of this container's lease. The container ends itself when the lease
+		// expires, although the agent believes that the lease is still valid.
 		engine.Forget(tok)
 		h := c.helloNumber(2, 15*time.Second)
 		if h.epoch != 0 || has(h.running, tok) || !has(h.running, other) {

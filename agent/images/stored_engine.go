@@ -15,12 +15,12 @@ import (
 	ecsv1 "ecs/proto/ecs/v1"
 )
 
-// loadGrace is how long Docker may continue to load an image after the image's download was cancelled. stopGrace is how
-// long Docker may continue to load an image after the agent was told to stop.
+// Docker may continue to load an image for loadGrace after the download is cancelled, and for stopGrace after the agent
+// is told to stop.
 const loadGrace, stopGrace = 10 * time.Minute, 5 * time.Second
 
-// loadIntoEngine downloads an image from the cluster's own image store and loads it into Docker. It is used for
-// containers that Docker starts. For containers that the agent starts itself, the method unpack is used instead.
+// loadIntoEngine downloads a stored image and loads it into Docker, for containers that Docker starts. The method
+// unpack is its counterpart for containers that the agent starts itself.
 func (s *storedImages) loadIntoEngine(ctx context.Context, q Request, m *ecsv1.ImageManifest, base runtime.Origin, persist func()) (image runtime.StoredImage, fetched int64, err error) {
 	engine, err := s.cfg.Store.PullSettings(ctx)
 	if err != nil {
@@ -69,8 +69,7 @@ func (s *storedImages) loadIntoEngine(ctx context.Context, q Request, m *ecsv1.I
 	return image, fetched, nil
 }
 
-// loadError means that Docker has refused an image archive. Docker has either read the whole archive and rejected it,
-// or has stopped reading it.
+// loadError means that Docker has refused an image archive, perhaps before reading all of it.
 type loadError struct{ error }
 
 func (e loadError) Unwrap() error { return e.error }
@@ -121,8 +120,7 @@ func (s *storedImages) send(download context.Context, key task.ImageKey, m *ecsv
 	return nil
 }
 
-// copyLayer downloads a compressed layer and writes it to the given writer. If Docker is to get the layer uncompressed
-// (see isPlain), copyLayer decompresses it on the way.
+// copyLayer downloads a compressed layer into the writer. It decompresses the layer on the way if isPlain(l) is true.
 func (s *storedImages) copyLayer(ctx context.Context, to io.Writer, l *ecsv1.ImageManifest_Layer, sent *counter) error {
 	download := func(to io.Writer) error { return s.cfg.Stored.Blobs.Copy(ctx, io.MultiWriter(to, sent), l.GetId()) }
 	if !isPlain(l) {

@@ -27,9 +27,8 @@ import (
 
 const halfALayer = 100 << 20
 
-// interruptedSource is a fake source of image layers. Each download stops halfway, for a different reason. The first
-// one runs out of disk space: the method free returns 0 while it waits. The second one fails with blobs.ErrLost. Later
-// ones hang until their context ends.
+// interruptedSource is a fake source of image layers whose downloads stop halfway. The first download hangs while the
+// method free reports a full disk. The second fails with blobs.ErrLost. Later ones hang until their context ends.
 type interruptedSource struct {
 	Blobs
 	tries atomic.Int32

@@ -56,8 +56,8 @@ func withStored(t *testing.T, test func(*storedBench)) {
 	})
 }
 
-// measure reports the free space of a simulated disk of 25 GiB. The free space is 2 GiB plus b.spare, minus 1 GiB for
-// each image. The 2 GiB are the level below which the agent removes images.
+// measure simulates a disk of 25 GiB. The agent removes images when less than 2 GiB is free. measure reports those
+// 2 GiB as free, plus b.spare, minus 1 GiB for each image.
 func (b *storedBench) measure(string) (disk.Sample, bool) {
 	s := disk.Sample{Size: disk.Amount{Bytes: 25 << 30}}
 	b.with(func() { s.Free.Bytes = 2<<30 + b.spare - int64(len(b.images))<<30 })

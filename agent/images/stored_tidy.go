@@ -7,9 +7,9 @@ import (
 	"ecs/internal/task"
 )
 
-// adoptTags looks for images that the agent loaded into Docker before it restarted, but that are missing from the
-// inventory s.loaded. It adds them to the inventory as incomplete, which makes removeObsolete remove them. adoptTags
-// returns false if Docker could not list its images.
+// adoptTags finds the images that an earlier agent process loaded into Docker but did not record in s.loaded. It
+// records them as incomplete, so that removeObsolete removes them. It returns false if Docker could not list its
+// images.
 func (s *storedImages) adoptTags(ctx context.Context) (ok bool) {
 	tags, err := s.cfg.Store.List(ctx)
 	for _, tag := range tags {

@@ -16,11 +16,12 @@ type unpackedImages struct {
 	store     *unpackstore.Store
 	cfg       Config
 	collector *collector
-	// gone is called after an image has been removed from the node. For an image from a registry, name is
-	// repository@digest. For an image that the cluster stores itself, name is the key under which it is stored.
+	// gone is called after an image has been removed from the node. name is repository@digest for an image from a
+	// registry, and the image's key for a stored image.
 	gone func(name string)
 	// obsolete holds the ids of the images that were deleted from the cluster's object store. When the node removes
-	// such an image, it keeps any layers that are still in that store. A newer version of the image may need them.
+	// such an image, it keeps the layers that the object store still has, because a newer version of the image may need
+	// them.
 	obsolete sync.Map
 }
 
@@ -77,7 +78,7 @@ func (u *unpackedImages) refs() (all []string) {
 	return all
 }
 
-// removeObsolete removes the node's copies of the images and layers that were deleted from the cluster's own store.
+// removeObsolete removes the node's copies of the images and layers that were deleted from the cluster's object store.
 func (u *unpackedImages) removeObsolete(ctx context.Context) {
 	c := u.collector
 	stored := slices.DeleteFunc(u.store.List(), func(item unpackstore.Item) bool { return item.Name == "" || item.Repository != "" })

@@ -21,8 +21,8 @@ import (
 	"ecs/internal/task"
 )
 
-// These are the lower and upper bounds for how many layers of one image are unpacked in parallel. Within the bounds,
-// the number is that of the node's CPU cores. Unpacking one layer needs about 25 MiB of memory.
+// The layers of an image are unpacked in parallel, one per CPU core, within these bounds. Unpacking one layer needs
+// about 25 MiB of memory.
 const leastLayersAtOnce, mostLayersAtOnce = 3, 8
 
 // Direct is a container runtime that can start containers without Docker. direct.Runtime implements it.
@@ -210,8 +210,7 @@ type imageConfig struct {
 	} `json:"rootfs"`
 }
 
-// recipeOf returns the description of an image to download, filled in from the image's configuration. The caller still
-// has to add the layers.
+// recipeOf makes a recipe from an image's configuration. The caller still has to add the layers.
 func recipeOf(c imageConfig, name, ref, digest string) (r recipe) {
 	r.Name, r.Ref, r.Digest, r.Config = name, ref, digest, encode(c.Config)
 	// Docker Engine uses the same defaults for a configuration without a platform.

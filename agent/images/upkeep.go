@@ -17,10 +17,10 @@ const (
 	// tidyEvery is how often Run shrinks the image cache to its limit, and removes the node's copies of images that
 	// were deleted from the cluster's object store.
 	tidyEvery = 30 * time.Second
-	// repairWithin is how long a task waits for the containers that use a damaged image to end. The image can only be
-	// replaced once no container uses it.
+	// repairWithin is how long a task waits to replace a damaged image. The image cannot be replaced while containers
+	// use it.
 	repairWithin = 5 * time.Second
-	// repairPause is how long a task waits between two tries to remove a damaged image that containers still use.
+	// repairPause is the pause between retries of the damaged image's removal.
 	repairPause = 250 * time.Millisecond
 )
 
@@ -63,9 +63,9 @@ func (i *Images) Damage() *damage.Detector {
 	return i.damage
 }
 
-// damaged takes the results of Images.find, image and err. If the image is damaged, it returns the names of the images
-// to remove before it is downloaded again. These are all downloaded images that contain the damaged layer, because
-// Docker keeps a layer as long as any image contains it.
+// damaged returns the names of the images to remove before a damaged image is downloaded again, or nil if image is not
+// damaged. image and err are the results of Images.find. Every downloaded image that contains the damaged layer must
+// go, because Docker keeps a layer as long as any image contains it.
 func (i *Images) damaged(ctx context.Context, image runtime.Image, err error) []string {
 	if i.unpacked.store.Has(image.ID) {
 		// The agent has unpacked this image itself, without Docker. Images.find has already replaced any damaged layers

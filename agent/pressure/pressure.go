@@ -47,9 +47,9 @@ func (g *Guard) Run(ctx context.Context) {
 	running.Wait()
 }
 
-// Add makes the Guard watch a running container until Remove is called. This includes a task that cannot use more than
-// it has reserved, because its use still counts towards the node's total. Add returns nil if the container has no
-// cgroup on this machine, because the Guard then cannot find the container's processes.
+// Add makes the Guard watch a running container until Remove is called. Even a task that is not overcommitted is
+// watched, because its use counts towards the node's total. Add returns nil if the container has no cgroup on this
+// machine, because the Guard then cannot find the container's processes.
 func (g *Guard) Add(c runtime.Container, owner string, spec *task.Spec, log *slog.Logger) *Task {
 	local, ok := c.(runtime.Local)
 	if !ok || local.Tenant().Cgroup() == "" {

@@ -27,8 +27,8 @@ const (
 )
 
 // KillWriters implements disk.Sandbox. It kills those of the task's processes that have written the most to the disk.
-// If all is set, it kills every process except PID 1. It does the same for a task in gVisor, because the host can't see
-// that task's individual processes.
+// It kills every process except PID 1 if all is set, or if the task runs in gVisor, which hides the individual
+// processes from the host.
 func (t *Task) KillWriters(ctx context.Context, why string, all bool) {
 	t.announce("disk", why)
 	if t.inGVisor() {

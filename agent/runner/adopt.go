@@ -13,19 +13,17 @@ import (
 	"ecs/internal/wait"
 )
 
-// After a restart, the agent adopts (takes over) the attempts that are still running. Each attempt has a lease, the
-// time for which it may run without contact with the leader. Adopting a thousand attempts at once would delay the first
-// heartbeat until short leases had expired. So an attempt is delayed if at least ampleLease of its lease is left. The
-// first promptAdoptions of these attempts are exempt, and the others are adopted one per adoptionPause.
+// After a restart, the agent adopts the attempts that are still running. Adopting a thousand together would delay the
+// first heartbeat until short leases had expired. So only attempts with less than ampleLease of their lease left, and
+// the first promptAdoptions of the others, are adopted at once. The rest are adopted one per adoptionPause.
 const (
 	ampleLease      = time.Minute
 	promptAdoptions = 16
 	adoptionPause   = 4 * time.Millisecond
 )
 
-// adoptions spreads out the takeover of running attempts after a restart of the agent, so that this work does not delay
-// the first heartbeat. It sleeps between takeovers. A sleep lasts longer when the agent is busy, so the pace adapts to
-// the load.
+// adoptions sleeps between the adoptions of attempts, so that they do not delay the first heartbeat. A sleep lasts
+// longer when the agent is busy, so the pace adapts to the load.
 type adoptions struct {
 	count atomic.Int64
 	turn  chan struct{} // turn is a semaphore that makes the pauses happen one after the other.

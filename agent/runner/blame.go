@@ -24,9 +24,9 @@ type unstarted struct {
 
 func (u unstarted) Unwrap() error { return u.error }
 
-// diagnose decides whether the task or the node is to blame for a failed start. err is the result of the start. If the
-// program has certainly not started and nobody has stopped the attempt, diagnose wraps the error in the type unstarted,
-// which carries the blame. Otherwise it returns err unchanged.
+// diagnose decides whether the task or the node is to blame for err, the result of starting the program. It wraps err
+// in the type unstarted, which carries the blame. It returns err unchanged if the program may have started, or if the
+// attempt was stopped.
 func (l *launcher) diagnose(err error) error {
 	permitted := l.stall.end()
 	ctx, cancel := context.WithTimeout(l.life.work, examineWithin)

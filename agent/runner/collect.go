@@ -56,8 +56,8 @@ func (c *collection) collect(outcome task.Outcome, upload *storer) *task.Outputs
 	if len(c.assigned.Spec.Outputs) == 0 || c.container.handle == nil || c.times.startedAt.IsZero() || !isProgramEnd(outcome) {
 		return nil
 	}
-	// The program's stdout and stderr are saved to disk first. Until then, the container has the only lasting copy of
-	// them, and copying the files may take a while.
+	// Save stdout and stderr to disk first, because copying the files may take a while. So far, only the container has
+	// a lasting copy of that output.
 	c.output.secure()
 	began := time.Now()
 	kept, err := c.collectUntilStopped(upload)
@@ -97,8 +97,7 @@ func (c *collection) collectUntilStopped(upload *storer) (task.Outputs, error) {
 	return c.collectToSpool(ctx, c.spoolLimits())
 }
 
-// spoolLimits returns the limits on a task's result files when they are stored on the node's disk (the spool) rather
-// than in the object store.
+// spoolLimits returns the limits on result files that are kept on the node's disk rather than in the object store.
 func (c *collection) spoolLimits() collect.Limits {
 	limits := collect.OutputLimits()
 	limits.Bytes = min(limits.Bytes, c.assigned.Spec.OutputsLimit())
@@ -112,8 +111,8 @@ func (c *collection) collectToSpool(ctx context.Context, limits collect.Limits) 
 // collectLeast is the fallback after the upload of the task's result files has failed. It copies the files to the
 // node's disk instead, where smaller limits apply.
 //
-// A request to stop the task does not cancel this copying. The copying is late only because the upload failed, and that
-// delay should not cost the user the files. If the node leaves the cluster, the copying is cancelled after LeaveGrace.
+// Stopping the task does not cancel this copying, because the time lost on the upload should not cost the user the
+// files. If the node leaves the cluster, the copying is cancelled after LeaveGrace.
 func (c *collection) collectLeast() (task.Outputs, error) {
 	ctx, cancel := afterGrace(c.life.attempt, c.life.staying, LeaveGrace)
 	defer cancel()

@@ -21,8 +21,8 @@ const (
 )
 
 // conclude makes sure that the attempt has ended. It returns the result to report, or nil if the attempt was abandoned.
-// spooled is true if clients may need output that exists only in the spool, the node's on-disk store of output.
-// repeatable is true if the container can report the result again, in which case the result is not saved on disk yet.
+// spooled is true if clients may need output that exists only on the node's disk. repeatable is true if the container
+// can report the result again, in which case the result is not saved on disk yet.
 //
 // Two attempts of a task must never run at the same time. If the outcome lets another attempt start, conclude therefore
 // waits until Docker has confirmed that the container has ended. That applies to infrastructure failures, and to most
@@ -88,8 +88,7 @@ func (r *Runner) conclude(began time.Time, exit runtime.Exit, err error) (result
 		result.Node, result.OutputAddr = r.cfg.Node, r.cfg.OutputAddr
 	}
 	// A result is repeatable if the container can report the same exit status and output to a restarted agent. Such a
-	// result is not saved on disk yet, because the leader usually acknowledges it so soon that the write is
-	// unnecessary.
+	// result is saved on disk only if the leader is slow to acknowledge it (see report).
 	repeatable = err == nil && exit.Repeatable && result.Outcome != task.Interrupted && !spooled && !result.UsesStore() && len(result.RefusedHosts) == 0
 	if !repeatable {
 		r.record.writeResult(result)
@@ -114,8 +113,7 @@ func (r *Runner) report(result *task.Result, repeatable bool) {
 	}
 }
 
-// await waits until the channel answered signals that the leader has responded. It returns false if the timeout passes
-// or the agent stops first.
+// await waits for the leader's answer. It returns false if the timeout passes or the agent stops first.
 func (r *Runner) await(answered <-chan struct{}, timeout time.Duration) bool {
 	select {
 	case <-answered:

@@ -13,16 +13,15 @@ import (
 const (
 	// maxPostponed is how many containers may wait for their removal at the same time.
 	maxPostponed = 128
-	// postponeFor is the longest time that a container's removal is postponed. It is shorter than the container's lease
-	// (the time that it may run without renewal). If the lease ran out first, the watchdog process ecs-fence would have
-	// to kill the container.
+	// postponeFor is the longest time that a container's removal is postponed. It is shorter than the container's
+	// lease, because ecs-fence would have to kill the container if the lease ran out first.
 	postponeFor = 5 * time.Second
-	// postponedPart limits postponed removals by memory. The peak memory use of the waiting containers may add up to at
-	// most 1/postponedPart of the node's memory. The node already offers their memory to new tasks, although their
-	// files in /dev/shm and on the disk still exist.
+	// The peak memory use of the containers that wait for removal may add up to 1/postponedPart of the node's memory.
+	// The limit is needed because the node already offers their memory to new tasks, although their files in /dev/shm
+	// and on the disk still exist.
 	postponedPart = 16
-	// burstGap is how long no task may be starting before a burst of starts counts as over. Short gaps occur within a
-	// burst, because the leader sends more tasks only after it has received the results of the previous ones.
+	// A burst counts as over once no task has been starting for burstGap. Shorter gaps occur within a burst, because
+	// the leader sends more tasks only after it has received the results of the previous ones.
 	burstGap = 100 * time.Millisecond
 )
 
@@ -38,7 +37,7 @@ type remover struct {
 }
 
 // remove tries to remove a container until it succeeds or removeFor has passed. If it fails, it marks the container for
-// the agent's periodic cleanup (the sweeper).
+// the sweeper.
 func (m *remover) remove(ctx context.Context, c *container) {
 	ctx, cancel := context.WithTimeout(ctx, removeFor)
 	defer cancel()

@@ -73,8 +73,8 @@ type Reporter interface {
 	Finished(id task.AttemptID, startedAt time.Time, result *task.Result, timings task.Timings, endedAt time.Time) <-chan struct{}
 }
 
-// Health is the node's health monitor. Runners use it to test whether the disk responds, and tell it about the images
-// that they use and about interrupted attempts. It is implemented by *health.Monitor.
+// Health is the node's health monitor. Runners ask it to test whether the disk responds. They also report used images
+// and interrupted attempts to it. It is implemented by *health.Monitor.
 type Health interface {
 	TouchDisk()
 	ImageUsed(ref string)
@@ -159,9 +159,8 @@ type Runner struct {
 	output     output
 	collection collection
 	upload     *storer // upload sends the result to the object store. It is nil if the cluster has no such store.
-	// While an attempt is starting, two kinds of background work are postponed so that they do not slow it down:
-	// starting containers in advance for future tasks, and removing old containers. Calling endPreemption lets that
-	// work continue.
+	// A starting attempt postpones background work that would slow it down: starting warm containers and removing old
+	// containers. endPreemption lets that work continue.
 	endPreemption func()
 }
 
@@ -193,9 +192,8 @@ func (f *Factory) New(ctx context.Context, a Assignment) *Runner {
 // Run runs the attempt, reports its result and removes its container. It returns true if the container was not removed,
 // and is left to the agent's periodic cleanup.
 //
-// The parameter over is a callback that Run calls once, when the attempt has ended. It receives the result that Run
-// will report, or nil if the attempt was abandoned. Its argument spooled is true if the attempt's output has to stay on
-// the node's disk for clients to read.
+// Run calls over once, when the attempt has ended. result is what Run will report, or nil if the attempt was abandoned.
+// spooled is true if the attempt's output has to stay on the node's disk for clients to read.
 func (r *Runner) Run(over func(result *task.Result, spooled bool)) (leftover bool) {
 	defer r.life.abandon(nil) // The attempt is over by then, so this call only cancels its contexts.
 	defer r.output.securing.Wait()

@@ -19,9 +19,8 @@ const lastUpload = 3 * time.Second
 // reasonIncomplete tells the user why a result has less output or fewer files than the task's limits allow.
 const reasonIncomplete = "only a part of the output or the files was kept, because the object store did not accept them in time and the agent had no space for them"
 
-// leastWait is the minimum time for which a task keeps trying to upload its result while the object store is failing.
-// It applies only to tasks that are part of a batch. They cannot simply keep their results on the node's disk, because
-// a whole batch might not fit there.
+// leastWait is the minimum time for which a task of a batch keeps trying to upload its result while the object store is
+// failing. Such tasks wait because the results of a whole batch might not fit on the node's disk.
 const leastWait = 10 * time.Minute
 
 // storer uploads the result of an attempt to the object store, and decides what happens if the upload fails.
@@ -63,9 +62,9 @@ func (s *storer) waitsLonger() bool {
 	return false
 }
 
-// collect uploads the task's result files to the object store. The context named cut ends if the task is stopped or the
-// node leaves the cluster. The upload is then cancelled after a grace period of lastUpload. If the upload fails or is
-// cancelled, collect keeps as many files as possible on the node's disk instead.
+// collect uploads the task's result files to the object store. If the task is stopped or the node leaves the cluster,
+// cut ends and the upload gets lastUpload to finish. If the upload fails or is cancelled, collect keeps as many files
+// as possible on the node's disk instead.
 func (s *storer) collect(cut context.Context) (task.Outputs, error) {
 	uploading, cancel := afterGrace(s.collection.life.attempt, cut, lastUpload)
 	defer cancel()
@@ -146,8 +145,8 @@ func (s *storer) finish(result *task.Result) {
 	}
 }
 
-// afterGrace returns a child context of parent that is cancelled some time after the context signal ends. grace is the
-// length of that delay. The child is cancelled with the cause of signal.
+// afterGrace returns a child context of parent. Once signal has ended and grace has passed, the child is cancelled with
+// signal's cause.
 func afterGrace(parent, signal context.Context, grace time.Duration) (context.Context, func()) {
 	ctx, cancel := context.WithCancelCause(parent)
 	unwatch := context.AfterFunc(signal, func() {

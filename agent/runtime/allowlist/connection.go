@@ -92,9 +92,9 @@ func (c *connection) sendTLS(ctx context.Context) (err error) {
 	return err
 }
 
-// refuseUnnamed refuses a connection on which the program has sent no host name, and records the refusal. The argument
-// unused is true if the program has sent no request at all. Browsers open such connections in advance. So if an unused
-// connection goes to the address of an allowed host, it is closed without recording a refusal.
+// refuseUnnamed refuses a connection on which the program has sent no host name, and records the refusal. unused is
+// true if the program has sent no request at all. An unused connection to the address of an allowed host is closed
+// without a record, because browsers open such connections in advance.
 func (c *connection) refuseUnnamed(unused bool) error {
 	switch {
 	case unused && c.names.nameOf(c.to) != "":

@@ -17,16 +17,14 @@ import (
 )
 
 const (
-	// dialTimeout is how long the agent waits for a host to accept a connection, if the host has no further address to
-	// try.
+	// dialTimeout is how long the agent waits for a connection to the last of a host's addresses.
 	dialTimeout = 30 * time.Second
 	// nextAddressAfter is how long the agent waits for a host to accept a connection before it tries the host's next
 	// address.
 	nextAddressAfter = 2 * time.Second
 )
 
-// dialCheck is how often the agent checks whether a task's program has given up on a connection. The checks run while
-// the agent is still connecting to the host on the program's behalf.
+// dialCheck is how often the agent, while it connects to a host, checks whether the task's program has given up.
 const dialCheck = 1500 * time.Millisecond
 
 // dialer makes the outgoing connections of one task.
@@ -50,9 +48,9 @@ func (d *dialer) spend(ctx context.Context, steps int) error {
 	return d.service.limiters.awaitSteps(ctx, d.owner, steps)
 }
 
-// spendOnResponse counts steps of parsing a host's response against the task's rate limit. If the limit is reached, it
-// returns an error instead of waiting, so that it never slows a download. The caller then forwards the rest of the
-// host's data without parsing it.
+// spendOnResponse counts the steps spent on parsing a host's response against the task's rate limit. If the limit is
+// reached, it returns an error instead of waiting, so that it never slows a download. The caller then forwards the rest
+// of the host's data without parsing it.
 func (d *dialer) spendOnResponse(steps int) error {
 	if !d.responseSteps.AllowN(time.Now(), steps) {
 		return errLastResponse

@@ -113,7 +113,7 @@ func (s *nameServer) respond(ctx context.Context, query []byte, limit int) []byt
 }
 
 // find returns the DNS records and the response code for a question. If the allowlist does not allow the name, find
-// responds that the name does not exist. After any other error, DNS clients would retry.
+// responds that the name does not exist, because any other error would make DNS clients retry.
 func (s *nameServer) find(ctx context.Context, q dns.Question) ([]dns.ResourceBody, dns.RCode) {
 	name, ok := hostlist.Name(q.Name.String())
 	// The agent tells the user which hosts it has refused for a task. Reverse lookups are refused without such a
@@ -151,9 +151,9 @@ func (s *nameServer) find(ctx context.Context, q dns.Question) ([]dns.ResourceBo
 	return nil, dns.RCodeServerFailure
 }
 
-// lookUp returns a name's records of the type A, MX, SRV or TXT, which clients need to find a server. It returns no
-// records of other types. AAAA records would be useless, because the task has no IPv6. HTTPS records would make a
-// browser encrypt the server name in its TLS handshake, and the agent has to read that name.
+// lookUp returns a name's A, MX, SRV or TXT records, which clients need to find a server. It returns no other types.
+// AAAA records would be useless, because the task has no IPv6. HTTPS records would make a browser encrypt the server
+// name in its TLS handshake, and the agent has to read that name.
 func (s *nameServer) lookUp(ctx context.Context, name string, kind dns.Type) (records []dns.ResourceBody, err error) {
 	switch kind {
 	case dns.TypeA:

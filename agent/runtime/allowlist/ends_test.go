@@ -21,8 +21,8 @@ func (e end) fill() int64 {
 	e.SetWriteDeadline(time.Now().Add(200 * time.Millisecond))
 	for piece := make([]byte, 64<<10); ; {
 		if _, err := e.Write(piece); err != nil {
-			// Subtract 2 bytes that the kernel may have counted but fill has not written: one for the SYN packet, and
-			// one that the test has sent before calling fill.
+			// The kernel may have counted 2 bytes that fill did not write: the SYN packet, and the byte that the test
+			// sent before calling fill.
 			return int64(infoOf(e).Bytes_acked) - 2
 		}
 	}

@@ -21,8 +21,8 @@ import (
 	"ecs/internal/wait"
 )
 
-// refusedMethods are the HTTP methods that could reveal to a program the secret header that the agent adds to its
-// requests. TRACE and TRACK make the server echo the request with its headers, and CONNECT opens a tunnel.
+// refusedMethods are the HTTP methods with which a program could learn the secret headers that the agent adds. TRACE
+// and TRACK make the server echo the request with its headers, and CONNECT opens a tunnel.
 var refusedMethods = []string{http.MethodTrace, "TRACK", http.MethodConnect}
 
 // forwarder handles the requests on one TLS connection that the agent decrypts. It adds the task's secret headers to
@@ -139,10 +139,9 @@ func (f *forwarder) forward(w http.ResponseWriter, r *http.Request, headers map[
 	proxy.ServeHTTP(&flushingWriter{ResponseWriter: w}, r)
 }
 
-// urlAt returns the URL to which the request r is forwarded. The URL consists of the given host and of the request's
-// path and query. The other parts of the request's URL are dropped, because they could name another host. If possible,
-// the path is put into URL.Opaque, because net/url would otherwise re-encode a path that contains a character such as
-// "|".
+// urlAt returns the URL to which r is forwarded: the given host with the path and query of r. The other parts of r.URL
+// are dropped, because they could name another host. If possible, the path goes into URL.Opaque, which keeps net/url
+// from re-encoding characters such as "|".
 func urlAt(host string, r *http.Request) *url.URL {
 	u := &url.URL{
 		Scheme:     "https",

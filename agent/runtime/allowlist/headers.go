@@ -25,9 +25,9 @@ type headerTable struct {
 	mu        sync.Mutex
 	headers   *task.Headers        // headers is nil until the leader has sent the headers.
 	authority *authority.Authority // authority is the task's CA. It is nil until the leader has sent the CA's key.
-	// awaited holds the hosts for which the agent added secret headers before it restarted. The headers are lost in a
-	// restart, so connections to these hosts wait until the leader sends the headers again. If awaited is nil, the
-	// hosts are unknown, and connections to all hosts wait.
+	// awaited holds the hosts whose requests got secret headers before the agent restarted. Connections to these hosts
+	// wait until the leader sends the headers again. If awaited is nil, the hosts are unknown, and connections to all
+	// hosts wait.
 	awaited map[string]bool
 	// passthrough holds the open TLS connections that the agent forwards without decrypting them. Each value is the
 	// connection's TLS server name.

@@ -28,11 +28,11 @@ const (
 // pools holds the limits that all tasks of a node share.
 type pools struct{ connections, largeBuffers, lookups *pool }
 
-// poolsOfMachine returns the node-wide limits, sized for this machine. The sizes meet three goals. First, an eighth of
-// the agent's file descriptors stays free for its other work. Second, connections use less than a quarter of the
-// machine's memory, which is the memory limit in the agent's systemd unit. Third, the sockets of one owner's tasks use
-// at most about a sixteenth of the machine's memory. When sockets use more than that, the kernel slows down all TCP
-// connections.
+// poolsOfMachine returns the node-wide limits, sized for this machine so that:
+//   - An eighth of the agent's file descriptors stays free for its other work.
+//   - Connections use less than a quarter of the machine's memory. The agent's systemd unit allows no more.
+//   - The sockets of one owner's tasks use at most about a sixteenth of the machine's memory. When sockets use more,
+//     the kernel slows down all TCP connections.
 func poolsOfMachine() pools {
 	var files unix.Rlimit
 	var machine unix.Sysinfo_t

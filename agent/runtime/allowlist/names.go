@@ -109,9 +109,9 @@ func (n *names) lookUp(ctx context.Context, name string) (permitted []netip.Addr
 }
 
 func (n *names) remember(name string, r resolved) {
-	// byAddress keeps only a few names for each address. The agent needs them to identify the host of a connection to a
-	// port other than 80 and 443, because it can't read the host name from that traffic. So when an address's list is
-	// full, a new name replaces an old one only if the allowlist allows the new name on such a port.
+	// byAddress identifies the host of a connection to a port other than 80 and 443, where the traffic carries no
+	// readable host name. It keeps only a few names for each address. When a list is full, a new name replaces an old
+	// one only if the allowlist allows the new name on such a port.
 	needed := n.policy.current().AllowsBeyondWeb(name)
 	n.mu.Lock()
 	defer n.mu.Unlock()
