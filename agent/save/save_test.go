@@ -29,8 +29,8 @@ import (
 	ecsv1 "ecs/proto/ecs/v1"
 )
 
-// files is a function that serves as a fake of both Attempts and runtime.Saver. When a test saves a sandbox, the
-// function is called to write the content of the save. The fake uses each task's ID as the name of its owner.
+// files is a fake of both Attempts and runtime.Saver. The function itself writes the content of each save. The fake
+// uses each task's ID as the name of its owner.
 type files func(context.Context, io.Writer) error
 
 func (f files) Saver(_ context.Context, id task.AttemptID) (runtime.Saver, string, error) {
@@ -82,7 +82,7 @@ func noise() []byte {
 }
 
 // withSpare returns a disk manager for a fake disk with 2 GiB plus spare() bytes free. The manager keeps 2 GiB free for
-// tasks. Only spare() bytes are therefore left for the temporary copy that is made when a sandbox is saved.
+// tasks. That leaves spare() bytes for a save's temporary copy of the files.
 func withSpare(t *testing.T, spare func() int64) *disk.Manager {
 	return disktest.Start(t, func() int64 { return 2<<30 + spare() })
 }

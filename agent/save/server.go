@@ -23,14 +23,14 @@ import (
 	"ecs/proto/ecs/v1/rpc"
 )
 
-// places is the number of slots in each of the two pools that limit concurrent calls to Server. One owner can hold at
-// most half of a pool's slots. That owner's further calls wait.
+// places is the number of slots in each of the pools Server.changes and Server.bases. One owner can hold at most half
+// of a pool's slots. Further calls for that owner wait.
 const places = 8
 
 // Attempts finds the attempts that run on this node.
 type Attempts interface {
-	// Saver returns access to the files of an attempt (one run of a task), and the task's owner. It returns
-	// server.ErrNoAttempt if the attempt is not on this node.
+	// Saver returns access to the files of an attempt, and the task's owner. It returns server.ErrNoAttempt if the
+	// attempt is not on this node.
 	Saver(ctx context.Context, id task.AttemptID) (files runtime.Saver, owner string, err error)
 	// Use returns the meter that tracks when an attempt was last used, or server.ErrNoAttempt.
 	Use(ctx context.Context, id task.AttemptID) (*use.Meter, error)
@@ -128,9 +128,8 @@ func (s *Server) suspend(ctx context.Context, q *ecsv1.SaveRequest, stream grpc.
 	})
 }
 
-// sendChanges first sends a description of the image from which the container was started. It then calls the callback
-// write to send the container's changes. The callback must write them to the layerSender, and then call
-// layerSender.finish.
+// sendChanges first sends a description of the image from which the container was started. It then runs the callback,
+// which must write the container's changes to the layerSender and call layerSender.finish.
 func sendChanges(ctx context.Context, q *ecsv1.SaveRequest, files runtime.Saver, send func(*ecsv1.SavedPiece) error, write func(*layerSender) error) error {
 	origin, err := files.Origin(ctx)
 	if err != nil {

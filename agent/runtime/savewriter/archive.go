@@ -36,8 +36,8 @@ type archive struct {
 	// that path, and the entry is written as a link to it. Otherwise firstName returns "".
 	firstName func(*entry) (string, error)
 	disk      tarfile.Footprint
-	// size is the total size of the entries written so far. It includes their extended attributes, which the earlier
-	// size check in the function scan leaves out.
+	// size is the total size of the entries written so far. Unlike the total that scan checks, it includes their
+	// extended attributes.
 	size total
 }
 
@@ -135,8 +135,7 @@ func (a *archive) addOpened(ctx context.Context, e *entry, h *tar.Header) error 
 }
 
 // addXattrs puts the file's capabilities and its "user.*" attributes into the header, and returns their size in bytes.
-// It adds the ACLs only if the file is read directly from an image layer on disk, and no user namespace remaps the user
-// IDs.
+// It also adds the ACLs if the file comes from Source.Unpacked and no user namespace remaps the user IDs.
 //
 // All other attributes are left out. Some are specific to the machine, such as SELinux labels. Others have a special
 // meaning to overlayfs, which would act on them when the saved layer is mounted.

@@ -34,15 +34,15 @@ type box struct {
 	// saved lists the digests of the layers that the last save returned, the lowest first.
 	saved []string
 	tars  map[string][]byte // tars holds the content of each layer by its digest.
-	// If whole is true, saves do not get the overlay's upper directory and have to store all files. This imitates a
-	// container engine that does not keep a container's changes apart from its image.
+	// If whole is true, Source.Upper is nil, so the saved layers must hold all files. This imitates a container engine
+	// that does not keep a container's changes apart from its image.
 	whole bool
 
 	// room is the capacity in bytes of the spool, the temporary storage to which a save copies files.
 	room  int
 	quota int64 // quota is passed as runtime.SaveRequest.Quota.
 	// meanwhile lets a test change files during a save, as the container's processes would. It is called repeatedly, at
-	// moments when the box is not frozen (paused).
+	// moments when the box is not frozen.
 	meanwhile func()
 	onFreeze  func()
 	frozen    bool
@@ -146,8 +146,8 @@ func (b *box) save() int {
 	return layer.Len()
 }
 
-// saveAndCompare saves the box's files. A save freezes (pauses) the box at least once. saveAndCompare checks that the
-// saved layers hold the files as they were during the last freeze.
+// saveAndCompare saves the box's files. It checks that the saved layers hold the files as they were during the save's
+// last freeze.
 func (b *box) saveAndCompare() {
 	b.t.Helper()
 	var want map[string]string

@@ -61,11 +61,11 @@ func (c *copier) remainingWork(items []item) (bytes int64) {
 	return bytes
 }
 
-// keep copies the items (the entries of the layer) to a temporary file, and stops when that file is full.
+// keep copies the items to the spool, and stops when the spool is full.
 //
 // If the container is running, a file may change while it is being copied. Such a copy is never used, because a copy is
 // looked up by a hash of the file's metadata, and the change alters that hash. A write through a memory mapping may not
-// alter the metadata, so keep skips the files that may be mapped, unless the container is frozen.
+// alter the metadata, so while the container runs, keep skips the files that may be mapped.
 func (c *copier) keep(ctx context.Context, from Source, items []item, frozen bool) error {
 	r := c.reader(from, frozen)
 	defer r.finder.close()
@@ -89,8 +89,8 @@ func (c *copier) keep(ctx context.Context, from Source, items []item, frozen boo
 	return nil
 }
 
-// writeLayer writes the items as a tar. It uses the copies in the temporary file (the spool), and reads the remaining
-// items from the container. The container must be frozen if any item has no copy.
+// writeLayer writes the items as a tar. It uses the copies in the spool, and reads the remaining items from the
+// container. The container must be frozen if any item has no copy.
 func (c *copier) writeLayer(ctx context.Context, to io.Writer, from Source, items []item) (err error) {
 	r := c.reader(from, true)
 	defer r.finder.close()

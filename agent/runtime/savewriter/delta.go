@@ -6,7 +6,7 @@ import (
 )
 
 // delta holds the entries of a new image layer, by path. The layer contains the changes to a container's files since
-// they were last saved. A directory is marked opaque, which hides its content in older layers, only if that is
+// they were last saved. An opaque directory hides its content in older layers. A directory is marked opaque only if
 // necessary.
 type delta map[string]record
 
@@ -115,9 +115,9 @@ func (d delta) addLinksAndParents(now listing) {
 	}
 }
 
-// item is an entry of the layer that is being written. Equal items produce the same bytes in the tar, so data that was
-// copied earlier for an equal item need not be read again. This does not hold if Stamp is 0, which means that the file
-// may have changed unnoticed.
+// item is an entry of the layer that is being written. Equal items produce the same bytes in the layer's tar, so an
+// earlier copy of an equal item can be reused. This does not hold if Stamp is 0, which means that the file may have
+// changed unnoticed.
 type item struct {
 	path   string
 	linkTo string // linkTo is the target if the item is written as a hard link, and "" otherwise.

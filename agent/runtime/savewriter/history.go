@@ -17,9 +17,9 @@ import (
 // History is the path of a directory that holds an index for each saved layer of one container. An index lists the
 // container's files at the time of the save. The container must have no access to the directory.
 //
-// An index file is named after a hash of layer digests: the digest of its own layer, and those of the saved layers
-// underneath. The name thus determines the content. An index that a failed save has left behind can therefore not
-// mislead a later save, and concurrent saves need no lock. A missing or damaged index only makes the next save larger.
+// An index file's name is a hash of the digests of its layer and of the saved layers underneath, so the name determines
+// the content. Concurrent saves therefore need no lock, and an index from a failed save cannot mislead a later save. A
+// missing or damaged index only makes the next save larger.
 type History string
 
 // index lists the files in a container's saved layers, as they appear when the layers are applied in order.
@@ -70,8 +70,8 @@ func (h History) read(layers []string) (x index) {
 	if err != nil {
 		return index{}
 	}
-	// Reading to the end verifies gzip's checksum. The checksum is verified before decoding, because a damaged length
-	// field could make the decoder allocate all memory.
+	// Verify gzip's checksum before decoding, by reading to the end. Otherwise a damaged length field could make the
+	// decoder allocate all memory.
 	if _, err := io.Copy(io.Discard, plain); err != nil {
 		return index{}
 	}

@@ -42,9 +42,9 @@ func (m IDMap) inside(id uint32) int {
 
 // capabilityInside returns a file's capabilities as the container sees them.
 //
-// Linux stores capabilities that were set in a user namespace in revision 3 of its format. That revision includes the
-// host's id for the namespace's root user, so the capabilities would have no effect on another machine. They are
-// therefore converted to revision 2, which has no such id. The format is vfs_ns_cap_data in Linux's
+// If capabilities are set inside a user namespace, Linux stores them in revision 3 of its format. That revision
+// includes the host's id for the namespace's root user, so the capabilities would have no effect on another machine.
+// They are therefore converted to revision 2, which has no such id. The format is vfs_ns_cap_data in Linux's
 // include/uapi/linux/capability.h.
 func (m IDMap) capabilityInside(value []byte) []byte {
 	const revisionAt, rootAt = 3, 20

@@ -25,8 +25,8 @@ var errTooMany = errors.New("the files are too many for a listing")
 type listing struct {
 	// Files holds the record of each path.
 	Files map[string]record
-	// Borrows is true if the listing may include unchanged files from the container's image. A hard link can't point
-	// into another layer, so such a file has to be saved too if it is a hard link to a changed file.
+	// Borrows is true if the listing may include unchanged files from the container's image. Such a file has to be
+	// saved if it is a hard link to a changed file, because a hard link cannot point into another layer.
 	Borrows bool
 	// root is a hash of the root directory's metadata. The root directory is not in Files, because a layer has no entry
 	// for it.
@@ -104,7 +104,8 @@ func fileClock() time.Time {
 }
 
 // isRecent reports whether a file's ctime is so recent that the file could change again and keep the same ctime. That
-// is possible because file timestamps are coarse. Any future change gives a file a ctime of at least settled.
+// is possible because file timestamps are coarse. settled is the earliest ctime that a future change can give to a
+// file.
 func isRecent(s *unix.Stat_t, settled time.Time) bool {
 	if s.Ctim.Nsec == 0 {
 		// This file system may round ctime down to whole seconds, so a future change could get a ctime that is up to a

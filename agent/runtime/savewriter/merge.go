@@ -1,7 +1,7 @@
 package savewriter
 
 const (
-	// manyLayers is a threshold. Once a container has this many saved layers, a save merges layers of similar size.
+	// manyLayers is the number of saved layers at which a save starts to merge layers of similar size.
 	manyLayers = 8
 	// maxLayers is the maximum number of saved layers of one container.
 	maxLayers = 16
@@ -52,9 +52,8 @@ func usageOf(last index, now listing, d delta, quota int64) usage {
 	return u
 }
 
-// wastes reports whether the saved layers would be more than 1.5 times as large as the files that are still needed. It
-// assumes that the next save merges all layers except the lowest ones. The argument kept is the number of those
-// unmerged layers.
+// wastes reports whether the saved layers would be more than 1.5 times as large as the files that are still needed.
+// kept is how many of the lowest layers the next save would leave unmerged.
 //
 // wastes counts only the waste that a merge can remove. For example, it ignores the fixed overhead of one layer,
 // because even a full merge leaves one layer. Otherwise every save would merge the layers again.
@@ -73,9 +72,8 @@ func (u usage) wastes(kept int) bool {
 	return wasted > needed/2
 }
 
-// keep returns how many of the lowest saved layers the next save leaves unchanged. The save merges the higher layers
-// into its new layer, without their replaced and deleted files. maxGrowth is the number of bytes by which the image may
-// grow.
+// keep returns how many of the lowest saved layers the next save leaves unchanged. The save copies the live files of
+// the higher layers into its new layer. maxGrowth is the number of bytes by which the image may grow.
 func (u usage) keep(maxGrowth int64) int {
 	all, written := len(u.live), u.added
 	switch {

@@ -35,12 +35,12 @@ type Container struct {
 	// Running calls do while the container runs. The context that do receives is cancelled when the container ends.
 	// Running fails if the container has already ended.
 	Running func(ctx context.Context, do func(context.Context) error) error
-	// Frozen is like Running, but it pauses the container while the function do runs. No process of the container is in
-	// the middle of a write during that time.
+	// Frozen is like Running, but it freezes the container until do returns. No process of the container is in the
+	// middle of a write during that time.
 	Frozen func(ctx context.Context, do func(context.Context) error) error
 }
 
-// Unchanged reports whether a save can be skipped because the files have not changed. It does not pause the container.
+// Unchanged reports whether a save can be skipped because the files have not changed. It does not freeze the container.
 // runtime.Saver.Unchanged has the full contract.
 func (c Container) Unchanged(ctx context.Context, q runtime.SaveRequest) bool {
 	own, complete := c.History.find(q.Saved)
@@ -71,10 +71,9 @@ func (c Container) Unchanged(ctx context.Context, q runtime.SaveRequest) bool {
 // Save writes the container's changes as one layer, as runtime.Saver.WriteChanges specifies. It returns the digests of
 // the earlier saved layers that are kept, followed by the digest of the new layer if there is one.
 //
-// To keep the pause short, Save first copies the changed files to a temporary file (the spool) while the container
-// runs. It does so in up to maxRounds rounds. It then freezes (pauses) the container, lists the files once more, and
-// copies only the files that have changed since. Finally it assembles the layer from the copies that match the last
-// listing.
+// To keep the freeze short, Save first copies the changed files to the spool, a temporary file, while the container
+// runs. It does so in up to maxRounds rounds. It then freezes the container, lists the files once more, and copies only
+// the files that have changed since. Finally it assembles the layer from the copies that match the last listing.
 //
 // The final freeze can often be skipped, because each round also begins with a brief freeze. If the listings before and
 // after that freeze are equal, they already describe the files at a moment when the container was frozen.
@@ -114,8 +113,8 @@ type saving struct {
 	now listing // now is the latest listing of the container's files.
 	// delta holds the differences between s.old.Listing and s.now. They become the entries of the new layer.
 	delta delta
-	// exact is true if the container need not be frozen (paused) again. This means that s.now matches the files as they
-	// were during the last freeze, and that every entry of s.delta has been copied.
+	// exact is true if the container need not be frozen again: s.now matches the files as they were during the last
+	// freeze, and every entry of s.delta has been copied.
 	exact bool
 }
 
@@ -142,7 +141,7 @@ func (s *saving) compare(ctx context.Context, frozen bool, use func(Source) erro
 }
 
 // prepare is the first phase of a save, during which the container keeps running. It chooses which layers of earlier
-// saves to keep, and then copies the changed files to a temporary file.
+// saves to keep, and then copies the changed files to the spool.
 func (s *saving) prepare(ctx context.Context, own []string, q runtime.SaveRequest) error {
 	awaitTick()
 	choose := func(from Source) error {
@@ -167,9 +166,9 @@ func (s *saving) prepare(ctx context.Context, own []string, q runtime.SaveReques
 		work := s.copier.remainingWork(items)
 		now := s.now.fingerprint()
 		unchanged := now != 0 && now == beforeFreeze
-		// Equal listings are not enough if Borrows is set. The old listing may then include files of the image that the
-		// new listings do not cover. compare has checked whether those files still exist while the container was
-		// running, so the result may differ from their state during the freeze.
+		// Equal listings are not enough if Borrows is set. The saved layers may then hold files of the image that are
+		// in neither listing. compare looked those files up while the container was running, so their state during the
+		// freeze is unknown.
 		s.exact = work == 0 && unchanged && !s.old.Listing.Borrows
 		mayBeIdle := round == 0 && now != 0
 		worthCopying := work > littleWork && work <= previousWork/2
@@ -201,8 +200,8 @@ func awaitTick() {
 	}
 }
 
-// copyAhead freezes (pauses) the container briefly, and then copies items to the temporary file while the container
-// runs. The result says which files the container's processes could change without changing their ctime.
+// copyAhead freezes the container briefly, and then copies items to the spool while the container runs. The result says
+// which files the container's processes could change without changing their ctime.
 //
 // The freeze has two purposes. First, it lets the writes in progress finish. A write sets ctime before it changes the
 // content, so an unfinished write could change a copied file unnoticed. Second, the processes' memory mappings can be
@@ -230,8 +229,8 @@ func (s *saving) write(ctx context.Context) (err error) {
 	return s.copier.writeLayer(ctx, s.to, Source{}, s.delta.items())
 }
 
-// catchUp freezes (pauses) the container, lists the files, and copies the remaining changes to a temporary file. If
-// that file is full, catchUp writes the whole layer to s.to before it lets the container continue.
+// catchUp freezes the container, lists the files, and copies the remaining changes to the spool. If the spool is full,
+// catchUp writes the whole layer to s.to before it lets the container continue.
 func (s *saving) catchUp(ctx context.Context) error {
 	return s.Frozen(ctx, func(ctx context.Context) error {
 		return s.compare(ctx, true, func(from Source) error {
@@ -245,9 +244,8 @@ func (s *saving) catchUp(ctx context.Context) error {
 	})
 }
 
-// writeUnlisted writes the layer without first listing the changed files. It is the fallback for a container that has
-// too many of them for the list to fit in memory. The container stays frozen (paused) during the whole copy, so no list
-// is needed to detect further changes.
+// writeUnlisted writes the layer without first listing the changed files. It is the fallback if their list does not fit
+// in memory. The container stays frozen during the whole copy, so no list is needed to detect further changes.
 func (s *saving) writeUnlisted(ctx context.Context) error {
 	c, start := s.copier, s.copier.size
 	err := s.Frozen(ctx, func(ctx context.Context) error {

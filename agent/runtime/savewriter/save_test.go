@@ -36,8 +36,8 @@ func (b *box) mutate(r *rand.Rand) {
 		return err
 	}
 	remove := func() error {
-		// Return early if name does not exist. RemoveAll would then open the parent directory, and would block if that
-		// is really a named pipe.
+		// Return early if name does not exist. Otherwise RemoveAll would open the parent directory, and would block if
+		// that is really a named pipe.
 		if _, err := os.Lstat(name); err != nil {
 			return err
 		}
@@ -187,8 +187,8 @@ func TestKnownTraps(t *testing.T) {
 	}
 }
 
-// A save freezes (pauses) the container. A write just before the freeze and a write just after it can give a file the
-// same ctime (borgbackup/borg#3536). The next save must still notice the second write.
+// A write just before a save's freeze and a write just after it can give a file the same ctime (borgbackup/borg#3536).
+// The next save must still notice the second write.
 func TestWritesAroundAFreezeAreSaved(t *testing.T) {
 	b := newBox(t, "index=off")
 	b.put("ballast", 200_000)
@@ -277,8 +277,8 @@ func (b *box) checkMapping(name string) {
 	page[0]++
 	steps := 0
 	b.meanwhile = func() {
-		// Calls 1 and 2 come just before and after the save first pauses the container. So this change is made once the
-		// container runs again.
+		// Calls 1 and 2 come just before and just after the save's first freeze. Call 3 therefore changes the file
+		// while the container runs again.
 		if steps++; steps == 3 {
 			page[0]++
 			b.check(unix.Munmap(page))
@@ -313,8 +313,8 @@ func TestTooManyFilesForAListingAreSaved(t *testing.T) {
 }
 
 func TestManySavesStoreAtMostTwiceTheFiles(t *testing.T) {
-	// The test does not compress layers, so it uses large files to keep the tar headers from distorting the sizes. Real
-	// layers are compressed, which makes their headers just as negligible.
+	// Tar headers take little space in real layers, which are compressed. The test's layers are not, so it uses large
+	// files to keep the headers from distorting the sizes.
 	const unit = 20_000
 	for name, change := range map[string]func(i int) (file, size int){
 		"adding":    func(i int) (int, int) { return i, unit },

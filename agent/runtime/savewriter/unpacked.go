@@ -67,7 +67,7 @@ func (w unpackedWalker) child(ctx context.Context, at string, dirs, below []stri
 		return w.visit(e)
 	case len(w.from.Unpacked) > 1 && !anyHas(below, name):
 		// The entry is a whiteout (a deletion marker), but no lower layer has a file of that name. It is left out,
-		// because Linux might list a whiteout that hides nothing as a directory entry that cannot be opened.
+		// because it hides nothing, and Linux might list it as a file that cannot be opened.
 		return nil
 	}
 	return w.visit(&entry{path: path.Join(path.Dir(at), whiteoutPrefix+name)})

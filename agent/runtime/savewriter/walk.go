@@ -41,10 +41,10 @@ const (
 // entry is valid only until the visit function that receives it returns.
 type entry struct {
 	path string
-	// handle is a descriptor of the file, opened with O_PATH. A deletion marker has no handle. If walker.statOnly is
-	// set, only directories have a handle.
+	// handle is a descriptor of the file, opened with O_PATH. A whiteout has no handle. If walker.statOnly is set, only
+	// directories have a handle.
 	handle int
-	// stat is the file's metadata. It is zero for a deletion marker.
+	// stat is the file's metadata. It is zero for a whiteout.
 	stat unix.Stat_t
 }
 
@@ -144,9 +144,8 @@ func (w *walker) content(ctx context.Context, d directory) error {
 	return w.list(ctx, d, int(d.upper.Fd()), w.included[d.path])
 }
 
-// list visits the children of the directory d, except for the names in done. The parameter listed is the file
-// descriptor from which their names are read. It is either d itself, or the same directory in the overlay's upper
-// layer, which holds only the changed files.
+// list visits the children of the directory d, except for the names in done. It reads the children's names from the
+// file descriptor listed. That is either d.handle, or the descriptor of d.upper, which holds only the changed files.
 func (w *walker) list(ctx context.Context, d directory, listed int, done map[string]bool) (err error) {
 	dir, err := openDir(listed, ".")
 	if err != nil {
@@ -230,8 +229,8 @@ func (w *walker) child(ctx context.Context, d directory, name string, e *entry) 
 		return w.visit(e)
 	case d.depth == 0 || w.attribute(d.upper, "origin"):
 		// The file is a socket or a device, and those are not saved. It may have replaced a file of the image, so a
-		// whiteout (a deletion marker) is saved to hide that file. The whiteout is saved only if the parent directory
-		// exists in the image. In a new directory, Linux would list the whiteout as a file that cannot be opened.
+		// whiteout is saved to hide that file. The whiteout is saved only if the parent directory exists in the image.
+		// In a new directory, Linux would list the whiteout as a file that cannot be opened.
 		return w.whiteout(d, name)
 	}
 	return nil

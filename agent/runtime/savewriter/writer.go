@@ -3,7 +3,7 @@
 // The container's files are untrusted. The package follows no symbolic link. It opens only directories and regular
 // files, even if a file is replaced during the save. It uses an overlay's upper directory only to learn the names of
 // the changed files. It reads the files themselves from the mounted overlay. There the kernel resolves renamed
-// directories, and files of which only the metadata has changed (metacopy).
+// directories and metadata-only changes (metacopy).
 //
 // # The steps of a save
 //
@@ -30,8 +30,8 @@
 // versions of files make the layers 1.5 times as large as the sandbox's files. A merge is postponed while it would
 // exceed the owner's quota.
 //
-// If no process of a sandbox has run since the files were last found unchanged, the agent skips the comparison
-// (agent/runtime/container/rest.go).
+// A periodic save ends without any comparison if no process of the sandbox has run since the files were last found
+// unchanged (agent/runtime/container/rest.go).
 package savewriter
 
 import (
@@ -46,8 +46,7 @@ import (
 )
 
 const (
-	// minEntrySize is the minimum number of bytes that each file, even an empty one, counts towards an image's size
-	// limit.
+	// Each file, even an empty one, counts as at least minEntrySize bytes towards an image's size limit.
 	minEntrySize = 4 << 10
 	// copyAtOnce is the size in bytes of the buffers through which files are copied.
 	copyAtOnce = 256 << 10
@@ -69,8 +68,8 @@ type Source struct {
 	UserXattr bool
 	// Volumes are directories that are mounted below Root. They replace what the image has at their paths.
 	Volumes []string
-	// Omit lists paths that are left out of the layer, with everything below them. Regardless of Omit, sockets are left
-	// out, and so are the device files below Root.
+	// Omit lists paths that are left out of the layer, with everything below them. Sockets are always left out, and so
+	// are the device files below Root.
 	Omit       []string
 	UIDs, GIDs IDMap
 	// OnDisk is an optional counter. Write adds to it the estimated bytes of disk space that the layer will take once
@@ -112,8 +111,8 @@ func Write(ctx context.Context, to io.Writer, from Source) error {
 // content.
 //
 // A hard link cannot point into another layer. If a file has several hard links, the layer must therefore contain all
-// of them. If the walk has missed some, scan finds them, tells w to include them in later walks, and returns true. scan
-// does not call visit for those added links.
+// of them. If some are not among the changed files, scan finds them, tells w to include them in later walks, and
+// returns true. It does not call visit for those added links.
 func scan(ctx context.Context, w *walker, visit func(*entry) error) (included bool, err error) {
 	var size total
 	var linked links

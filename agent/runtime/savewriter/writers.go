@@ -89,8 +89,9 @@ func (w *Writers) add(dir string, left *int) (found bool, err error) {
 		if bytes.Contains(lines.Bytes(), []byte("[aio]")) || bytes.Contains(lines.Bytes(), []byte("[io_uring]")) {
 			w.Lag = asyncLag
 		}
-		// The mode of the link in map_files tells whether the file was opened for writing. The permissions of the
-		// mapping are not used, because the process can make a read-only mapping writable at any time.
+		// map_files has a symbolic link for each mapped file. The link's mode tells whether the file was opened for
+		// writing. The permissions of the mapping are not used, because the process can make a read-only mapping
+		// writable at any time.
 		var link, file unix.Stat_t
 		err = unix.Lstat(dir+"/map_files/"+name, &link)
 		if err == nil && link.Mode&unix.S_IWUSR != 0 {

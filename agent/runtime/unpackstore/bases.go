@@ -10,19 +10,19 @@ import (
 // maxBases limits how many images Bases remembers for each owner.
 const maxBases = 256
 
-// Bases remembers, for each owner, the Docker images of the containers that were saved on this node. A save uploads the
-// layers of that image as the base of the saved image. When the owner later starts the saved image here, the node can
-// reuse Docker's copy of those layers instead of downloading them. The zero value is ready to use, and the methods are
-// safe for concurrent use.
+// Bases remembers, for each owner, the Docker images from which this node's saved containers were started. A save
+// uploads the layers of such an image as the base of the saved image. When the owner later starts the saved image here,
+// the node can reuse Docker's copy of those layers instead of downloading them. The zero value is ready to use, and the
+// methods are safe for concurrent use.
 type Bases struct {
 	mu sync.Mutex
 	// byOwner holds the images of each owner, the least recently saved first.
 	byOwner map[string][]runtime.Origin
 }
 
-// Note remembers the image from which a container was started. It is called when the container is saved. It ignores the
-// image if Docker Engine does not have it, or if its layers cannot be read one by one, because they could then not be
-// reused.
+// Note remembers the image from which a container was started. It is called when the container is saved. It ignores an
+// image whose layers cannot be reused: either Docker Engine does not have the image, or the layers cannot be read one
+// by one.
 func (b *Bases) Note(owner string, image runtime.Origin) {
 	if image.DiffIDs == nil || image.Layers == nil {
 		return

@@ -89,8 +89,8 @@ func (d *Draft) Take(w Wanted) bool {
 }
 
 // Unpack downloads and unpacks a layer that Take has not found, and adds the layer to the image under construction. It
-// verifies the download against the digests in the argument "from", but not against w.Content. The caller must
-// therefore ensure that both describe the same layer. Unpack returns the same errors as unpack.Layer.
+// verifies the download against from.Digest and from.DiffID, but not against w.Content. The caller must therefore
+// ensure that these digests describe the same layer. Unpack returns the same errors as unpack.Layer.
 func (d *Draft) Unpack(ctx context.Context, w Wanted, from unpack.Source, budget *unpack.Budget) error {
 	err := d.create(w.Content, d.allKeys(w), func(dir string) (unpack.Result, error) {
 		result, err := unpack.Layer(ctx, dir, from, budget)

@@ -215,7 +215,7 @@ func (s *Store) addImageLocked(i *image) {
 }
 
 // Run flushes new layers to the disk until ctx ends, so that the layers survive a reboot. Tasks start without waiting
-// for the flush. This is safe because a crash that loses unflushed data also ends their containers.
+// for the flush. This is safe because a crash that loses unflushed data also ends the containers that use it.
 func (s *Store) Run(ctx context.Context) {
 	for wait.Signal(ctx, s.written) == nil && wait.Sleep(ctx, flushAfter) == nil {
 		s.flush(ctx)
@@ -256,9 +256,9 @@ func (s *Store) flush(ctx context.Context) {
 
 // syncFileSystem flushes the file system that contains dir. It stops waiting for the flush when ctx ends.
 //
-// The flush runs in a child process, because no signal can interrupt the system call. If the agent made the call itself
-// and was killed, it could not exit and restart until the flush had finished. Its leases (time-limited permissions to
-// run tasks) could expire in the meantime.
+// The flush runs in a child process, because no signal can interrupt syncfs(2). If the agent made the call itself and
+// was killed, it could not exit and restart until the flush had finished. The leases of its tasks could expire in the
+// meantime.
 func syncFileSystem(ctx context.Context, dir string) error {
 	child := exec.Command("sync", "-f", dir)
 	stderr, err := child.StderrPipe()

@@ -163,8 +163,8 @@ func (s *Store) detach(id string, keepStored bool) (unused []*layer, _ error) {
 	return unused, nil
 }
 
-// delete deletes the files of a layer that the Store's index does not list. If the deletion fails, delete adds the
-// layer to the index as unusable, so that a later cleanup tries again.
+// delete deletes a layer's files. The layer must not be in s.layers. If the deletion fails, delete adds the layer to
+// s.layers as unusable, so that a later cleanup tries again.
 func (s *Store) delete(l *layer) error {
 	err := os.RemoveAll(l.dir + layerSuffix)
 	// The file that was just removed is the record that marks the layer as complete. Flush its removal to the disk

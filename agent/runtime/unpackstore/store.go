@@ -8,8 +8,8 @@
 //
 // A layer can be looked up only by its keys. A key says who is known to have the layer's files: a task's owner, a
 // registry repository, or a blob in the object store. Two identical layers are stored twice unless they have a key in
-// common. If they were always shared, one owner could tell from download times or inode numbers which layers another
-// owner has.
+// common. If identical layers were always shared, one owner could tell from download times or inode numbers which
+// layers another owner has.
 package unpackstore
 
 import (
@@ -76,8 +76,7 @@ type Image struct {
 	Name string `json:"name"`
 	// Ref is the image reference with which a task first asked for the image.
 	Ref string `json:"ref"`
-	// Digest is the digest that the agent reports as a task's image when the task runs this image
-	// (runtime.Image.Digest).
+	// Digest is the image digest that the agent reports for a task that runs this image (runtime.Image.Digest).
 	Digest string `json:"digest"`
 	// Owner is the owner of the task for which the image was downloaded.
 	Owner string `json:"owner"`
@@ -168,8 +167,7 @@ func exists(path string) bool { return unix.Access(path, unix.F_OK) != unix.ENOE
 
 // shareLocked tries to let owner use an image that another owner has downloaded, and reports whether it succeeded. Each
 // layer must either have been downloaded from the image's repository, or be one that owner already has. Any other layer
-// was reused from somewhere else and may be private. Access to the repository gives no right to it, because the
-// repository may never have held its files.
+// was reused from somewhere else and may be private: the repository may never have held its files.
 func (s *Store) shareLocked(i *image, owner string) bool {
 	for _, part := range i.Layers {
 		l := s.layers[part.Dir]
@@ -202,7 +200,7 @@ func (s *Store) addKeysLocked(l *layer, keys ...string) {
 	}
 }
 
-// dropKeysLocked calls chosen for each of the layer's lookup keys, and removes the key if the result is true.
+// dropKeysLocked removes each of the layer's lookup keys for which chosen(key) is true.
 func (s *Store) dropKeysLocked(l *layer, chosen func(key string) bool) {
 	l.Keys = slices.DeleteFunc(l.Keys, func(key string) bool {
 		if chosen(key) && s.byKey[key] == l {
@@ -232,8 +230,8 @@ func (s *Store) Retire(dirs ...string) {
 	}
 }
 
-// RetireBase stops new containers from using any image in the Store that reuses layers of the Docker Engine image with
-// the given id.
+// RetireBase takes the id of a Docker Engine image. It stops new containers from using any of the Store's images that
+// reuse that image's layers.
 func (s *Store) RetireBase(id string) {
 	s.mu.Lock()
 	defer s.mu.Unlock()

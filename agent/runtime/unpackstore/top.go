@@ -77,8 +77,7 @@ func (m merged) listed() level {
 	return m[max(0, i)]
 }
 
-// copyMetadata creates dir if it is missing. It gives dir the owner, the mode and the times that the directory
-// described by m should have in the container.
+// copyMetadata creates dir if it is missing. It gives dir the owner, the mode and the times of m.listed().
 func (m merged) copyMetadata(dir string) error {
 	var st unix.Stat_t
 	if err := cmp.Or(unix.Lstat(m.listed().dir, &st), os.MkdirAll(dir, 0o755)); err != nil {
@@ -93,8 +92,8 @@ func (m merged) copyMetadata(dir string) error {
 
 // restoreImplied corrects the owner and the mode of the implied directories inside m. A directory is implied if a
 // layer's tar has files in it but no entry for the directory itself. It should keep the owner and the mode that it has
-// in a lower layer. restoreImplied therefore creates a directory with the same name and that metadata inside top, which
-// is mounted above all layers. It returns the number of directories that it has created.
+// in a lower layer. restoreImplied therefore recreates the directory with that owner and mode inside top, which is
+// mounted above all layers. It returns the number of directories that it has created.
 //
 // The directories cannot be corrected in the layer itself. Other images may share the layer but have different lower
 // layers, and so need different metadata.

@@ -44,8 +44,8 @@ func Possible() bool { return os.Geteuid() == 0 && !userns.RunningInUserNS() }
 var silenceLibrary = sync.OnceFunc(func() { log.L.Logger.SetLevel(log.PanicLevel) })
 
 // extraction writes the files of one layer. It is also the io.Reader from which containerd's archive library reads the
-// tar. That library holds memory for each entry until the tar ends. To limit this memory, extraction returns io.EOF
-// early, and passes the rest of the tar to a new call of the library. The entries of one call are a "part".
+// tar. To limit the library's memory, extraction splits the tar into parts: it returns io.EOF early, and calls the
+// library again for the rest.
 type extraction struct {
 	from      io.Reader
 	budget    *Budget
@@ -65,8 +65,8 @@ type extraction struct {
 	left int64
 }
 
-// dirTime is the modification time of a directory. The time is set again after the whole tar has been unpacked, because
-// creating files in the directory changes it.
+// dirTime is the modification time of a directory. Creating files in the directory changes that time, so it is set
+// again after the whole tar has been unpacked.
 type dirTime struct {
 	Path string
 	Time unix.Timespec
@@ -75,8 +75,8 @@ type dirTime struct {
 // extract writes the files of a tar into dir.
 func extract(ctx context.Context, dir string, from io.Reader, budget *Budget) (Result, error) {
 	silenceLibrary()
-	// This call has a needed side effect: it reads from /proc whether the process is in a user namespace, and caches
-	// the answer. containerd's library uses the cached answer after the chroot below, when /proc is out of reach.
+	// Possible also reads from /proc whether the process is in a user namespace, and caches the answer. containerd's
+	// library needs that cached answer after the chroot below, when /proc is out of reach.
 	if !Possible() {
 		return Result{}, fmt.Errorf("%w: it needs root", errSetUp)
 	}

@@ -51,8 +51,8 @@ type Budget struct {
 	Bytes int64
 
 	written, read atomic.Int64
-	// largeWindow is held while a layer is decompressed with a zstd window (history buffer) larger than usualWindow. To
-	// limit memory use, only one such layer of the image is decompressed at a time.
+	// largeWindow is held while a layer is decompressed with a zstd window larger than usualWindow. To limit memory
+	// use, only one such layer of the image is decompressed at a time.
 	largeWindow sync.Mutex
 }
 

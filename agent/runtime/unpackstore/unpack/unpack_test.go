@@ -37,8 +37,8 @@ func newDir(t *testing.T) string {
 }
 
 // staysInside unpacks a layer into a directory, and checks that nothing outside that directory has changed. It also
-// checks that the unpacked files do not exceed the size limit. The callback layer builds the layer. It receives the
-// path of the parent directory, so that the layer can try to overwrite the file "victim" there.
+// checks that the unpacked files stay within Budget.Bytes. The callback builds the layer's tar. It receives the path of
+// the parent directory, so that the layer can try to overwrite the file "victim" there.
 func staysInside(t *testing.T, layer func(outside string) []byte) {
 	const limit = 256 << 10
 	outside := newDir(t)
