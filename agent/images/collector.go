@@ -52,7 +52,7 @@ func sizeOf(images []cached) (total int64) {
 	// A position identifies a layer together with the layers below it. The loop numbers the distinct positions,
 	// starting at 1, and adds a layer's size only when its position is new.
 	type position struct {
-		below int // below identifies the stack of layers under this one, by its value in numbers. 0 means no layers.
+		below int // below is the number of the position directly under this layer, or 0 if there is none.
 		id    string
 	}
 	numbers := make(map[position]int)
@@ -189,7 +189,8 @@ func (c *collector) trim(ctx context.Context) {
 // removeDamaged removes the named images that are still damaged, and reports whether all of them are gone. If any of
 // the damaged images is in use, it removes nothing.
 func (c *collector) removeDamaged(ctx context.Context, names []string) (gone bool) {
-	// Each image is checked again, because another task may have repaired it in the meantime.
+	// Each image is checked again. In the meantime, the agent may have removed the damaged image and downloaded it
+	// again for another task.
 	isIntact := func(name string) bool {
 		found, err := c.cfg.Store.Inspect(ctx, name)
 		return !errors.As(err, new(*runtime.UnreadableImage)) && len(c.damage.DamagedWith(found.ID)) == 0
@@ -248,9 +249,9 @@ func (s engineImageSet) list(running map[string][]string) []cached {
 	return all
 }
 
-// remove implements imageSet. The agent never tags the images that it pulls. So a tag on such an image means that
-// somebody else, such as the operator, wants to keep it. remove then leaves the image in the engine and drops only the
-// agent's record of it.
+// remove implements imageSet. The agent tags the stored images that it loads, but never the images that it pulls. If a
+// pulled image has a tag, somebody else, such as the operator, wants to keep it. remove then leaves the image in the
+// engine and drops only the agent's record of it.
 func (s engineImageSet) remove(ctx context.Context, name string) (removed bool, err error) {
 	found, err := s.collector.cfg.Store.Inspect(ctx, name)
 	if errors.As(err, new(*runtime.UnreadableImage)) {

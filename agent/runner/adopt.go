@@ -22,11 +22,11 @@ const (
 	adoptionPause   = 4 * time.Millisecond
 )
 
-// adoptions sleeps between the adoptions of attempts, so that they do not delay the first heartbeat. A sleep lasts
-// longer when the agent is busy, so the pace adapts to the load.
+// adoptions inserts pauses between the adoptions of attempts, so that adopting does not delay the first heartbeat. The
+// pace adapts to the load, because a goroutine in a busy agent wakes up late from its pause.
 type adoptions struct {
 	count atomic.Int64
-	turn  chan struct{} // turn is a semaphore that makes the pauses happen one after the other.
+	turn  chan struct{} // turn is a semaphore that keeps the pauses of different attempts from overlapping.
 }
 
 func (a *adoptions) await(ctx context.Context, leaseLeft time.Duration) {

@@ -56,8 +56,8 @@ func (c *collection) collect(outcome task.Outcome, upload *storer) *task.Outputs
 	if len(c.assigned.Spec.Outputs) == 0 || c.container.handle == nil || c.times.startedAt.IsZero() || !isProgramEnd(outcome) {
 		return nil
 	}
-	// Save stdout and stderr to disk first, because copying the files may take a while. So far, only the container has
-	// a lasting copy of that output.
+	// Write stdout and stderr to disk first, because copying the files may take a while. Until then, the agent may hold
+	// that output only in memory, and would have to get it from the container again after a restart.
 	c.output.secure()
 	began := time.Now()
 	kept, err := c.collectUntilStopped(upload)
@@ -76,16 +76,16 @@ func (c *collection) collect(outcome task.Outcome, upload *storer) *task.Outputs
 }
 
 // collectUntilStopped copies the task's result files out of the container. The copying is cut short if the task is
-// stopped or the node leaves the cluster meanwhile. The files are then lost, but the program's result is still
-// reported.
+// stopped or the node leaves the cluster meanwhile. Without an object store, the files are then lost. With one,
+// storer.collect still tries to keep them. The program's result is reported in both cases.
 func (c *collection) collectUntilStopped(upload *storer) (task.Outputs, error) {
 	if c.container.state != ended {
 		return task.Outputs{}, errUnconfirmed
 	}
 	within := c.life.attempt
 	if c.life.work.Err() == nil {
-		// A request to stop the task cancels the copying only if it arrives from now on. An earlier request was meant
-		// to end the program, so the files of a stopped program are still copied.
+		// The task has not been asked to stop so far, so a later stop request cancels the copying. An earlier request
+		// does not cancel it: that request was meant to end the program, not to discard the program's files.
 		within = c.life.work
 	}
 	ctx, cut := context.WithCancelCause(within)

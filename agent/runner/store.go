@@ -62,9 +62,9 @@ func (s *storer) waitsLonger() bool {
 	return false
 }
 
-// collect uploads the task's result files to the object store. If the task is stopped or the node leaves the cluster,
-// cut ends and the upload gets lastUpload to finish. If the upload fails or is cancelled, collect keeps as many files
-// as possible on the node's disk instead.
+// collect uploads the task's result files to the object store. The context cut ends if the task is stopped or the node
+// leaves the cluster. The upload may then continue for the duration lastUpload. If the upload fails or is cancelled,
+// collect keeps as many files as possible on the node's disk instead.
 func (s *storer) collect(cut context.Context) (task.Outputs, error) {
 	uploading, cancel := afterGrace(s.collection.life.attempt, cut, lastUpload)
 	defer cancel()

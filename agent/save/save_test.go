@@ -29,8 +29,8 @@ import (
 	ecsv1 "ecs/proto/ecs/v1"
 )
 
-// files is a fake of both Attempts and runtime.Saver. The function itself writes the content of each save. The fake
-// uses each task's ID as the name of its owner.
+// files is a fake of both Attempts and runtime.Saver. A files value is a function, which the fake calls to write the
+// content of each save. The fake uses a task's ID as the name of the task's owner.
 type files func(context.Context, io.Writer) error
 
 func (f files) Saver(_ context.Context, id task.AttemptID) (runtime.Saver, string, error) {

@@ -179,7 +179,7 @@ func (o *options) run(ctx context.Context, log *slog.Logger, ring *telemetry.Rin
 }
 
 // spoolLimit returns how many bytes of task output the node may store on its disk. The default limit is capped at a
-// quarter of the disk's size. The output of one owner's tasks could otherwise fill a small disk.
+// quarter of the disk's size, so that task output cannot fill a small disk.
 func (o *options) spoolLimit() int64 {
 	if sample, ok := disk.Measure(o.DataDir); ok && o.spoolSize == defaultSpoolSize {
 		return min(defaultSpoolSize, sample.Size.Bytes/4)

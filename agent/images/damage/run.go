@@ -13,8 +13,8 @@ const (
 	// recheckFactor makes routine checks rarer for images that are slow to check. The duration of the last check is
 	// multiplied by recheckFactor and added to recheckAfter.
 	recheckFactor = 200
-	// failureFactor limits how often an image is checked because a program has failed. The pause before such a check is
-	// at least failureFactor times the duration of the last check.
+	// failureFactor limits the extra checks. When a program fails, its image gets an extra check, but only if the pause
+	// since the last check is at least failureFactor times that check's duration.
 	failureFactor = 20
 	// freshFor is how long after its download a layer is assumed to be intact. Only a checksum from that period can
 	// later prove that the layer is undamaged.

@@ -97,8 +97,8 @@ func TestRequestsThatAServerMightReadOtherwiseAreRefused(t *testing.T) {
 	}
 }
 
-// FuzzRequest parses each request that the proxy forwards with Go's HTTP server code. Both must find the same host
-// name, and must agree on where the request ends.
+// FuzzRequest lets the proxy forward a request, and then parses the forwarded bytes as Go's HTTP server would. The
+// proxy and the server must find the same host name, and must agree on where the request ends.
 func FuzzRequest(f *testing.F) {
 	for _, text := range append(unclearRequests, get("good.test"), "PUT http://a.test/ HTTP/1.0\nHost: a.test\nContent-Length: 2\n\nhi",
 		"PUT / HTTP/1.1\r\nHost: a.test\r\nTransfer-Encoding: chunked\r\n\r\n1;x\r\na\r\n0\r\nA: b\r\n\r\n") {

@@ -72,8 +72,8 @@ type policy struct {
 	list    hostlist.List
 	open    map[*upstream]bool
 	refused []Refusal
-	// tries holds one Refusal for each DNS lookup or dial in progress. The Refusal is reported if the lookup or dial is
-	// still running at the time LastAt.
+	// tries holds one provisional Refusal for each DNS lookup or dial in progress. Its LastAt is set to overdueAfter
+	// past the start. If the lookup or dial is still running at that time, the host counts as unreached.
 	tries map[*Refusal]bool
 }
 

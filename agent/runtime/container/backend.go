@@ -8,9 +8,10 @@
 // The program's output is read from init, and not from Docker's attach stream. The attach stream can lose the end of
 // the output, and it blocks the program if the reader is slow.
 //
-// While a container's files are being saved as an image, package savewriter may ask for the container's cgroup to be
-// frozen. The cgroup is normally thawed before the image's new layer is sent. The fence, a separate process, kills even
-// a frozen container when its lease ends. An agent that adopts a frozen container thaws it.
+// Package savewriter saves a container's files as an image layer. To capture the files at one moment, it may have the
+// container's cgroup frozen. It normally makes a temporary copy of the files, so that the cgroup can be thawed before
+// the layer is sent. The fence, a separate process, kills even a frozen container when its lease ends. An agent that
+// adopts a frozen container thaws it.
 package container
 
 import (
@@ -47,14 +48,14 @@ type Backend interface {
 	// Kill kills the container through the engine or OCI runtime. It is the fallback when killing the container through
 	// its cgroup has failed.
 	Kill(ctx context.Context) error
-	// KilledFromOutside checks whether the exit code was caused by a signal from outside the container that the agent
-	// did not send, such as one from "docker kill". It returns that signal, or 0 if there was none.
+	// KilledFromOutside checks whether the exit code was caused by a signal that came from neither the container nor
+	// the agent, such as one from "docker kill". It returns that signal, or 0 if there was none.
 	KilledFromOutside(ctx context.Context, code int, reported Reported) (unix.Signal, error)
 	// EndedWithEngine reports whether the program may have ended because the engine stopped.
 	EndedWithEngine(ctx context.Context, e initwire.Exit) bool
-	// LayerSize measures the disk usage of the container's writable layer when the agent does not know the layer's
-	// absolute path. After the program has exited, upperDir is empty. For an image with many layers, upperDir is the
-	// layer's path relative to Docker's storage directory.
+	// LayerSize measures the disk usage of the container's writable layer. The agent calls it in two cases, in which it
+	// does not know the layer's absolute path. If the program has exited, upperDir is empty. If the image has many
+	// layers, Docker mounts them by relative paths, and upperDir is relative to Docker's storage directory.
 	LayerSize(ctx context.Context, upperDir string) (runtime.Written, error)
 	// Origin describes the image from which the container was started. The caller must set the field Origin.Included
 	// itself, because that depends on how the container's files are mounted.

@@ -32,22 +32,23 @@ type Record struct {
 	// The next three fields are set for a container that the agent started without Docker. Such a container copies the
 	// configuration of a Docker container, which is called its reference container.
 	//
-	// Direct is the path of the container's own directory. Reference identifies the reference container: it is the Task
-	// field of that container's attempt ID. StopSignal is the stop signal that the image specifies.
+	// Direct is the path of the container's own directory. Reference identifies the reference container. A reference
+	// container runs no task, but has a made-up attempt ID, and Reference is the Task field of that ID. StopSignal is
+	// the stop signal that the image specifies.
 	Direct     string `json:"direct,omitempty"`
 	Reference  string `json:"template,omitempty"`
 	StopSignal string `json:"stop_signal,omitempty"`
 	Port       Port   `json:"port,omitzero"` // Port is set only if the container has a network.
 	// SharedReference is set instead of Reference if this container and its reference container have different images.
-	// Earlier releases assume that the images are the same. If Reference were set, they would save this container's
-	// files on top of the wrong image. Because it is empty, their save fails.
+	// Earlier releases assume that the images are the same. When saving this container as an image, they would put its
+	// files on top of the wrong image. Reference is left empty on purpose, so that such a save fails instead.
 	SharedReference string `json:"shared_template,omitempty"`
 	// StartWeight is the cgroup CPU weight that the container had while it was starting. It can be higher than the
 	// program's own weight, so that the start is fast (see StartMilliCPU).
 	StartWeight int64 `json:"start_weight,omitempty"`
 	// LongPauses is true if the container may stay frozen for longer than its lease. This depends on the version of
-	// ecs-init. After a thaw, the current version reads the queued renewals before it checks the lease. Earlier
-	// versions check the lease first, find it expired, and end the program.
+	// ecs-init. The agent's lease renewals queue up while ecs-init is frozen. After a thaw, the current version reads
+	// them before it checks the lease. Earlier versions check the lease first, find it expired, and end the program.
 	LongPauses bool `json:"long_pauses,omitempty"`
 	// Hosts is the state of the task's allowlist of network hosts. It is nil until the list has been changed, or a
 	// connection has been refused because of it.

@@ -73,8 +73,8 @@ func (c *choice) wanted() bool { return c.mode == ModeDirect || c.mode == ModeAu
 // A container needs the engine if it has a disk quota or runs in gVisor. It also needs the engine if it allows setuid
 // programs while this process has no_new_privs, because a directly started container would inherit that flag.
 //
-// If no probe has finished yet, startsDirectly runs a probe and waits for it. The next call of describe reports that
-// result. startsDirectly returns an error if the mode is ModeDirect and direct starts do not work.
+// If no probe has finished yet, startsDirectly runs a probe and waits for it. The probe's result is kept, so that
+// describe can use it too. startsDirectly returns an error if c.mode is ModeDirect and direct starts do not work.
 func (c *choice) startsDirectly(ctx context.Context, s task.Shape, engine docker.Facts) (bool, error) {
 	isProbe := s.Image != "" && c.trying.Load() == s.Image
 	if c.wanted() && c.probe.Last() == nil && !isProbe {
@@ -105,12 +105,12 @@ func hasPlainRuntime(engine system.Info) bool {
 	return slices.Contains([]string{"runc", "crun", "io.containerd.runc.v2"}, filepath.Base(cmp.Or(engine.Runtimes[name].Path, name)))
 }
 
-// describe records in e whether the agent starts containers directly, without Docker. It returns an error if the mode
-// requires direct starts and they do not work. If necessary, describe first starts test containers to find out, and
+// describe records in the report e whether the agent starts containers directly, without Docker. It returns an error if
+// c.mode is ModeDirect and direct starts do not work. If necessary, describe first runs the probe to find out, and
 // waits for the result until ctx ends.
 func (c *choice) describe(ctx context.Context, engine system.Info, e *runtime.Engine) error {
-	// OCI runtimes leave zombie processes behind. The agent also reaps them whenever it removes a container, but the
-	// next removal may be a long time away.
+	// Reap the zombie processes that OCI runtimes leave behind. Removing a container reaps them too, but the next
+	// removal may be a long time away.
 	oci.CollectOrphans()
 	if err := oci.CheckParent(); err != nil {
 		return c.explain(err, e)
@@ -130,7 +130,7 @@ func (c *choice) describe(ctx context.Context, engine system.Info, e *runtime.En
 	return nil
 }
 
-// explain records in e why containers are not started directly. If the mode requires direct starts, explain returns the
+// explain records in the report e why containers are not started directly. If c.mode is ModeDirect, explain returns the
 // reason as an error instead.
 func (c *choice) explain(why error, e *runtime.Engine) error {
 	if c.mode == ModeDirect {

@@ -14,12 +14,12 @@ import (
 )
 
 // EmptyImage is a Docker image without files. It is used for reference containers, which Docker runs only so that the
-// agent can copy their configuration to other containers. If those containers get all their layers from the agent, the
-// reference container needs no files. An EmptyImage is safe for concurrent use.
+// agent can copy their configuration to task containers. A reference container needs no files if the agent itself
+// supplies all the layers of the task containers. An EmptyImage is safe for concurrent use.
 type EmptyImage struct {
 	images *Images
-	// tag is the image's name in the engine. No task can refer to this name. After a restart, the agent finds the image
-	// again by this name.
+	// tag is the image's name in the engine. After a restart, the agent finds the image again by this name. The name
+	// begins with task.StoredImagePrefix, so a task cannot use it as the name of a local image.
 	tag  string
 	mu   sync.Mutex
 	used bool

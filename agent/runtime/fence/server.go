@@ -45,8 +45,8 @@ type Server struct {
 	// stale signals that a deadline has changed and must be saved to disk. It has a buffer of one.
 	stale chan struct{}
 
-	// files serialises changes to the state directory. Never lock it while holding mu. Killing a container needs mu,
-	// and would then have to wait for a slow disk.
+	// files serialises changes to the state directory. Never lock files while holding mu. A slow disk would then keep
+	// mu locked, and would delay the killing of containers, which needs mu.
 	files sync.Mutex
 
 	mu struct {

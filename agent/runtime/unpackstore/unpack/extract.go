@@ -43,9 +43,9 @@ func Possible() bool { return os.Geteuid() == 0 && !userns.RunningInUserNS() }
 // silenceLibrary turns off containerd's warnings, because a layer could cause one for each of its files.
 var silenceLibrary = sync.OnceFunc(func() { log.L.Logger.SetLevel(log.PanicLevel) })
 
-// extraction writes the files of one layer. It is also the io.Reader from which containerd's archive library reads the
-// tar. To limit the library's memory, extraction splits the tar into parts: it returns io.EOF early, and calls the
-// library again for the rest.
+// extraction unpacks one layer, which is a tar archive. It is also the io.Reader from which containerd's archive
+// library reads the tar. To limit the library's memory, the tar is split into parts. Read returns io.EOF at the end of
+// each part, and applyParts then calls the library again for the next part.
 type extraction struct {
 	from      io.Reader
 	budget    *Budget
@@ -59,7 +59,7 @@ type extraction struct {
 
 	// memory is the estimated number of bytes that containerd's library holds for the current part of the tar.
 	memory int
-	// ending is true if Read has to return io.EOF after the current entry, which ends this part of the tar.
+	// ending is true if the current entry is the last of this part of the tar. Read returns io.EOF after that entry.
 	ending bool
 	// left is the number of unread bytes of the current entry. It is used only if ending is true.
 	left int64
@@ -75,8 +75,8 @@ type dirTime struct {
 // extract writes the files of a tar into dir.
 func extract(ctx context.Context, dir string, from io.Reader, budget *Budget) (Result, error) {
 	silenceLibrary()
-	// Possible also reads from /proc whether the process is in a user namespace, and caches the answer. containerd's
-	// library needs that cached answer after the chroot below, when /proc is out of reach.
+	// Possible must be called before the chroot below. It reads from /proc whether the process is in a user namespace,
+	// and caches the answer. containerd's library needs that answer after the chroot, when /proc is out of reach.
 	if !Possible() {
 		return Result{}, fmt.Errorf("%w: it needs root", errSetUp)
 	}
@@ -203,9 +203,9 @@ func (x *extraction) admit(h *tar.Header, at string) (write bool, err error) {
 	return true, nil
 }
 
-// keepDirectory records the modification time of a directory. It also replaces the header's strings with copies, to
-// save memory. containerd's library keeps each directory's header. The original strings point into the raw header text,
-// which can be a megabyte long, and would keep all of that text from being freed.
+// keepDirectory records the modification time of a directory. It also saves memory by replacing the header's strings
+// with copies. The original strings point into the raw header text, which can be a megabyte long. containerd's library
+// holds on to each directory's header, so without the copies that text could not be freed.
 func (x *extraction) keepDirectory(h *tar.Header, at string) error {
 	if x.result.Implies {
 		// A tar may list a directory after the files in it. In that case makeImplied has already created the directory
