@@ -80,7 +80,7 @@ type imageUsers struct {
 	warm       *warm.Pool
 }
 
-// Release removes the idle, pre-started containers that use the image with the given ID. It implements images.Users.
+// Release removes the warm containers that use the image with the given ID. It implements images.Users.
 func (u imageUsers) Release(ctx context.Context, id string) { u.warm.Release(ctx, id) }
 
 // Running returns the digests of the images that attempts may still use, by owner. It implements images.Users.

@@ -14,18 +14,19 @@ import (
 // The stops get harsher:
 //
 //  1. The processes that have written most are killed.
-//  2. Writes are blocked as well.
+//  2. Writes are blocked as well. The block is not complete: a process can still create small files, or raise its own
+//     limit on file size. Under gVisor the block has no effect.
 //  3. At the third and every later stop, all processes except PID 1 are killed.
 const (
 	blockingStop = 2
 	killAllStop  = 3
-	// maxBlockedGrowth is how many bytes a sandbox's files may still grow after its writes were blocked. If they grow
-	// more, the sandbox is ended.
+	// maxBlockedGrowth is how many bytes a sandbox may add to its files by getting around the block on writes. A
+	// sandbox that adds more is ended.
 	maxBlockedGrowth = 1 << 30
 )
 
-// Sandbox controls a running sandbox. An ordinary task that writes too much is ended. A sandbox at first only has
-// processes killed, because ending it would destroy its owner's work.
+// Sandbox controls a running sandbox. The agent ends an ordinary task that writes too much. Ending a sandbox would
+// destroy its owner's work, so the agent first tries to stop the writing through these methods.
 type Sandbox interface {
 	// KillWriters kills the processes that have written the most. If all is true, it kills every process except PID 1.
 	// The text why is shown to the sandbox's owner.
@@ -98,8 +99,9 @@ func (t *tracked) describeExcess() string {
 		rounded(t.written.Bytes), api.Size(t.Limit))
 }
 
-// updateRestriction restricts a sandbox that exceeds its disk limit, or that keeps writing after it was blocked. It
-// lifts the restriction once the sandbox is within its limit and the disk has enough space.
+// updateRestriction restricts a sandbox that exceeds its disk limit. It restricts the sandbox further, or ends it, if
+// its files keep growing despite an earlier restriction. It lifts the restriction once the sandbox is within its limit
+// and the disk has enough space.
 func (e enforcer) updateRestriction(ctx context.Context, t *tracked) {
 	r := &t.restriction
 	if e.counter.since.IsZero() {
@@ -129,8 +131,9 @@ func (e enforcer) updateRestriction(ctx context.Context, t *tracked) {
 }
 
 // blockForNode blocks a sandbox's writes and kills the processes that have written most, because the node's disk is
-// nearly full. It skips the first stop, which only kills, because further writes could fill the disk. If the sandbox's
-// files are being measured, blockForNode does nothing. It is called again later.
+// nearly full. Normally a sandbox's writes are blocked only from its second stop on (see blockingStop). Here they are
+// blocked at once, because further writes could fill the disk. If the sandbox's files are being measured, blockForNode
+// does nothing. It is called again later.
 func (e enforcer) blockForNode(ctx context.Context, t *tracked, lacking Resource) {
 	if t.counting {
 		return

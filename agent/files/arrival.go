@@ -54,7 +54,7 @@ type Arrival struct {
 	full time.Time
 	// unwritable means that the last sender failed on a disk error other than a full disk.
 	unwritable bool
-	// path is the path of the tar, once the tar has arrived.
+	// path is the path of the tar archive that holds the input files. It is "" until the archive has arrived.
 	path string
 }
 
@@ -145,7 +145,7 @@ func problemOf(err error) string {
 	return "they came only in part"
 }
 
-// take gives the tar to the attempt. It returns false if the attempt has stopped waiting.
+// take gives the uploaded archive at path to the attempt. It returns false if the attempt has stopped waiting.
 func (a *Arrival) take(path string) bool {
 	a.mu.Lock()
 	defer a.mu.Unlock()
@@ -206,8 +206,9 @@ func (a *Arrival) Await(ctx context.Context) (path string, err error) {
 	}
 }
 
-// end stops waiting and returns the path of the tar. If the tar has not arrived, end returns an error with why as its
-// reason. If the last upload failed because of the node's disk, the error reports the disk problem instead.
+// end stops waiting and returns the path of the uploaded archive. If the archive has not arrived, end returns an error
+// that includes the text why. If the last upload failed because of the node's disk, the error reports the disk problem
+// instead.
 func (a *Arrival) end(why string) (string, error) {
 	if path := a.Close(); path != "" {
 		return path, nil

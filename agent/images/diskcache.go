@@ -10,8 +10,8 @@ import (
 type Users interface {
 	// Running returns the digests of the images that the node's tasks may still use, grouped by the tasks' owner.
 	Running() map[string][]string
-	// Release removes the idle containers that use the image with the given id, so that the image can be removed. An
-	// idle container is one that was started in advance and has no task yet.
+	// Release removes the warm containers that use the image with the given id, so that the image can be removed. A
+	// warm container is one that was started in advance and has no task yet.
 	Release(ctx context.Context, id string)
 }
 
@@ -48,9 +48,9 @@ func (d diskCache) RemoveUnused(ctx context.Context) (removed bool) {
 
 // RemoveIdle implements disk.Cache.
 func (d diskCache) RemoveIdle(ctx context.Context, lack disk.Amount) (removed bool) {
-	// lack is the amount of space to free. Images are removed only if inodes are needed, or if all idle images together
-	// make up over a quarter of lack.Bytes. If other files have filled a large disk, removing a few images would hardly
-	// help.
+	// lack is the amount of space to free. On a large disk that is filled by files other than images, removing a few
+	// images would hardly help. So an image is removed only if all idle images together make up over a quarter of
+	// lack.Bytes, or if inodes are needed.
 	helps := func(idle []cached) bool { return lack.Inodes > 0 || sizeOf(idle) > lack.Bytes/4 }
 	return d.collector.removeOne(ctx, idleAfter, "the disk is filling up", helps)
 }

@@ -1,7 +1,7 @@
 // Package pressure takes memory, process ids, terminals and disk space back from running tasks without ending them.
 //
-// A task is overcommitted if it has reserved less of a resource than its limit allows it to use. The limits of a node's
-// tasks can then add up to more than the node has. While a node runs such tasks, a Guard watches the total use of a few
+// A task is overcommitted if its limit for a resource is higher than its reservation. The limits of a node's tasks can
+// then add up to more than the node has. While a node runs such tasks, a Guard watches the total use of a few
 // resources. When a resource is about to run out, the Guard kills processes of the tasks that are furthest above their
 // reservations.
 //

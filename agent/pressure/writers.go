@@ -108,7 +108,7 @@ func asOwnerOf(p process, f func() error) error {
 	}
 	runtime.LockOSThread()
 	uid, gid := os.Getuid(), os.Getgid()
-	become(p.uid, p.gid) // If the IDs cannot be changed, f fails for lack of permission and reports that.
+	become(p.uid, p.gid) // The result is ignored. If the IDs stay unchanged, f returns a permission error.
 	err := f()
 	// If the IDs cannot be restored, the thread stays locked. Go then never runs other goroutines on the thread, and
 	// ends it together with this goroutine.

@@ -12,8 +12,8 @@ import (
 
 var errDiskNeeded = fmt.Errorf("%w: the disk of its node became nearly full: try again", runtime.ErrSaveLater)
 
-// saveFunc saves the files of a sandbox. If the runtime.Spool is not nil, it first copies them into that temporary
-// file.
+// saveFunc saves the files of a sandbox. Its runtime.Spool argument is a temporary file, or nil. If there is such a
+// file, the function first copies the sandbox's files into it.
 type saveFunc func(context.Context, runtime.Spool) error
 
 // withSpool creates a temporary file in dir and passes it to save. If the disk has no space for the file, withSpool
@@ -34,8 +34,8 @@ func withSpool(ctx context.Context, dir string, space *disk.Manager, save saveFu
 		reservation.Release()
 		return save(ctx, nil)
 	}
-	// Delete the file as soon as ctx ends, without waiting for save to return. A slow client can block save for a long
-	// time.
+	// Delete the file as soon as ctx ends, without waiting for save to return. save sends the files over a gRPC stream,
+	// and can block for a long time if the receiver is slow.
 	deleted := make(chan struct{})
 	context.AfterFunc(ctx, func() {
 		defer close(deleted)
@@ -77,8 +77,9 @@ func (s *spool) Write(p []byte) (int, error) {
 	}
 	s.used += int64(len(p))
 	if s.used > s.reserved {
-		// The reservation deliberately covers the bytes already written as well as the next ones. The file can thus
-		// grow only while the disk's free space is larger than the file, so it never takes most of the free space.
+		// Reserve space for the whole file, although the bytes already written need no more space. The file can then
+		// grow only while it is smaller than the remaining free space. So it takes at most half of the space that would
+		// be free without it.
 		size := s.used + disk.NextPiece(s.used)
 		if s.reservation.Resize(s.ctx, disk.Amount{Bytes: size}) != nil {
 			return 0, errDiskNeeded

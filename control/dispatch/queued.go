@@ -7,8 +7,9 @@ import (
 	"ecs/internal/task"
 )
 
-// maxQueuesRead limits how many waiting tasks queuedOwners examines for one heartbeat. If an owner's tasks need the
-// same resources, features and placement, only the first is examined, because they all fit on the same nodes.
+// maxQueuesRead limits how many queues queuedOwners examines for one heartbeat. A queue holds those waiting tasks of
+// one owner that need the same resources, features and placement. They all fit on the same nodes, so queuedOwners
+// examines only the first task of each queue.
 const maxQueuesRead = 256
 
 // queuedOwners returns up to two owners whose waiting tasks could run on an unhealthy node once that node recovers. It

@@ -31,12 +31,12 @@ type pools struct{ connections, largeBuffers, lookups *pool }
 // poolsOfMachine returns the node-wide limits, sized for this machine so that:
 //   - An eighth of the agent's file descriptors stays free for its other work.
 //   - Connections use less than a quarter of the machine's memory. The agent's systemd unit allows no more.
-//   - The sockets of one owner's tasks use at most about a sixteenth of the machine's memory. When sockets use more,
-//     the kernel slows down all TCP connections.
+//   - The sockets of one owner's tasks use at most about a sixteenth of the machine's memory. The kernel slows down
+//     every TCP connection once all of the machine's TCP sockets together use more than that.
 func poolsOfMachine() pools {
 	var files unix.Rlimit
 	var machine unix.Sysinfo_t
-	// Both calls fail only for an invalid pointer.
+	// The errors are ignored, because these calls can fail only if the pointer is invalid.
 	_ = unix.Getrlimit(unix.RLIMIT_NOFILE, &files)
 	_ = unix.Sysinfo(&machine)
 	memory := machine.Totalram * uint64(machine.Unit)

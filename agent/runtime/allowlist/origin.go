@@ -70,9 +70,9 @@ func (o *origin) connect() (_ net.Conn, err error) {
 	return conn, nil
 }
 
-// takeSlot counts a new connection to the host, or a new HTTP/2 stream, towards the task's connection limit. It fails
-// if the limit is reached. freeInUse is &o.oneConnection or &o.oneStream. If that exemption is not in use, takeSlot
-// claims it instead of counting.
+// takeSlot admits a new connection to the host, or a new HTTP/2 stream. One of each is exempt from the task's
+// connection limit. freeInUse says whether the exemption is taken, and is &o.oneConnection or &o.oneStream. takeSlot
+// uses the exemption if it is available. Otherwise it takes a slot from the task's limit, and fails if none is left.
 func (o *origin) takeSlot(freeInUse *atomic.Bool) (release func(), _ error) {
 	switch {
 	case freeInUse.CompareAndSwap(false, true):

@@ -48,9 +48,9 @@ type Proxy struct {
 	save func(State) error
 }
 
-// Serve starts the proxy for one run of a task. The caller must close the proxy. The proxy calls save to store its
-// state, so that the state survives a restart of the agent. sockets may be nil, as on a node that gives tasks no
-// network access. The proxy then handles no traffic, but still keeps the task's allowlist.
+// Serve starts the proxy for one attempt. The caller must close the proxy. The proxy calls save to store its state, so
+// that the state survives a restart of the agent. sockets may be nil, as on a node that gives tasks no network access.
+// The proxy then handles no traffic, but still keeps the task's allowlist.
 func (s *Service) Serve(sockets *Sockets, owner string, state State, save func(State) error) *Proxy {
 	ctx, stop := context.WithCancel(context.Background())
 	policy := newPolicy(state, s.cfg.Metrics)

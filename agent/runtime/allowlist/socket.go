@@ -128,8 +128,9 @@ func (s *side) wasCutOff() bool {
 func (s *side) isClosed() bool { return infoOf(s).State == unix.BPF_TCP_CLOSE }
 
 // hasGivenUp reports whether the peer no longer wants the connection, because the peer has reset it or closed its end.
-// On ports other than 80 and 443, a close counts only if the peer has sent no data. A peer that sends data and then
-// closes may still expect the proxy to deliver that data.
+// On ports 80 and 443 every close counts, because a web client keeps its connection open while it waits for a response.
+// On other ports, a peer may send data, close at once, and still expect the proxy to deliver that data. There, a close
+// counts only if the peer has sent no data.
 func (s *side) hasGivenUp() bool {
 	info := infoOf(s)
 	peerHasClosed := info.State == unix.BPF_TCP_CLOSE_WAIT

@@ -120,8 +120,7 @@ func (d *initListener) acceptUnless(ctx context.Context, procs *processes, timeo
 	}
 }
 
-// verifyPeer checks that the connected process is this container's PID 1 (ecs-init), and reads its first message. It
-// makes no request to the container engine.
+// verifyPeer checks that the connected process is this container's PID 1 (ecs-init), and reads its first message.
 func verifyPeer(conn *net.UnixConn, procs *processes) (*initConn, int, error) {
 	pid, err := PeerPID(conn)
 	if err != nil {

@@ -14,8 +14,8 @@ import (
 	"ecs/internal/task"
 )
 
-// wgetSettings is the name of a configuration file for wget, which is placed in initwire.Dir. The file makes wget trust
-// the task's certificate authority. It is needed because Debian's wget ignores the variables in bundleVariables.
+// wgetSettings is the name of a file in initwire.Dir. The file configures wget to trust the task's certificate
+// authority. It is needed because Debian's wget ignores the variables in bundleVariables.
 const wgetSettings = "wgetrc"
 
 // bundleVariables are the environment variables that name a file of trusted certificate authorities. OpenSSL and Go
@@ -23,11 +23,12 @@ const wgetSettings = "wgetrc"
 var bundleVariables = []string{"SSL_CERT_FILE", "CURL_CA_BUNDLE", "GIT_SSL_CAINFO", "REQUESTS_CA_BUNDLE", "PIP_CERT", "HTTPLIB2_CA_CERTS",
 	"NODE_EXTRA_CA_CERTS", "DENO_CERT", "AWS_CA_BUNDLE", "GRPC_DEFAULT_SSL_ROOTS_FILE_PATH", "CARGO_HTTP_CAINFO"}
 
-// withTrust adds variables to env that make programs trust the task's certificate authority (CA). The agent's proxy
-// uses that CA to intercept HTTPS requests.
+// withTrust returns env with additional variables. They make programs trust the task's certificate authority (CA),
+// which the agent's proxy uses to intercept HTTPS requests.
 //
-// A variable in env may already name a file of trusted CAs. withTrust then points the variable to a copy of that file,
-// which will also contain the task's CA. The second result lists the files to copy, for initwire.StartRequest.Bundles.
+// A variable in env may already name a file of trusted CAs. withTrust then points the variable to a copy of that file.
+// ecs-init makes the copy later, and adds the task's CA to it. The second result lists the files to copy, for
+// initwire.StartRequest.Bundles.
 func withTrust(env []string) (_, own []string) {
 	var set []string
 	for _, name := range bundleVariables {

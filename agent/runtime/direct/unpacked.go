@@ -78,11 +78,12 @@ func imageGone(err error) error {
 	return err
 }
 
-// withoutBase returns the error to report when preparing a container has failed with err. The receiver may be nil.
+// withoutBase handles the loss of i.Base, the Docker image whose layers this image reuses. err is the error with which
+// preparing a container has failed. The receiver may be nil.
 //
-// The image may reuse layers of the Docker image i.Base. If err shows that those layers are gone or unusable,
-// withoutBase reports the image as missing. It also retires all images that reuse the layers, so that they are
-// downloaded again.
+// If err shows that the reused layers are gone or unusable, withoutBase returns an error that reports this image as
+// missing. It also marks all images that reuse those layers as unusable, so that they are downloaded again. In all
+// other cases it returns err.
 func (i *unpackedImage) withoutBase(err error) error {
 	if i == nil || i.Base == "" || !errors.Is(err, runtime.ErrNoImage) && !errors.As(err, new(oci.Unsupported)) {
 		return err
@@ -94,7 +95,8 @@ func (i *unpackedImage) withoutBase(err error) error {
 // pin protects the image from removal for as long as a container exists. dir is that container's directory. pin returns
 // the layers and volumes that the container has to mount.
 //
-// reference describes the Docker image whose layers this image may reuse. pin fails if a reused layer is missing there.
+// This image may reuse layers of a Docker image, which the parameter reference describes. pin fails if this image needs
+// a layer of Docker's that reference does not have.
 func (i *unpackedImage) pin(dir string, reference oci.Image) (oci.Image, error) {
 	image := oci.Image{Layers: overlaymount.Layers{Base: i.store.Dir(), Lower: i.Lower(), Options: reference.Layers.Options},
 		Volumes: slices.Sorted(maps.Keys(i.settings.Volumes))}

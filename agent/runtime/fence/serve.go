@@ -68,7 +68,8 @@ func (s *Server) serve(ctx context.Context, l *net.UnixListener) error {
 			return os.Remove(s.cfg.Socket)
 		case err != nil:
 			s.log.Error("could not accept a client, retrying", "err", err)
-			_ = wait.Sleep(ctx, retryPause) // Wait, because Accept may keep failing until a client disconnects.
+			// Pause first. If this process is out of file descriptors, Accept keeps failing until a client disconnects.
+			_ = wait.Sleep(ctx, retryPause)
 			continue
 		}
 		started := g.TryGo(func() error {

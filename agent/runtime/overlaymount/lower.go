@@ -13,8 +13,10 @@ import (
 
 // ImpliedMark is an extended attribute for directories in an unpacked layer. A layer's tar archive may list a file
 // without listing its parent directory. The agent then creates the directory and sets this attribute, to record that
-// the directory's owner and mode did not come from the tar. Neither a tar entry nor a container can forge the
-// attribute.
+// the directory's owner and mode did not come from the tar.
+//
+// The prefix "trusted." keeps the attribute from being forged. Such attributes in a tar are ignored during unpacking,
+// and containers lack the capability SYS_ADMIN that is needed to set them.
 const ImpliedMark = "trusted.ecs.implied"
 
 // HasMark reports whether the file at path has the given extended attribute.

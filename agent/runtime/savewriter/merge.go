@@ -52,11 +52,12 @@ func usageOf(last index, now listing, d delta, quota int64) usage {
 	return u
 }
 
-// wastes reports whether the saved layers would be more than 1.5 times as large as the files that are still needed.
-// kept is how many of the lowest layers the next save would leave unmerged.
+// wastes reports whether the saved layers would waste more than half as many bytes as the live files take. kept is how
+// many of the lowest layers the next save would leave unmerged.
 //
-// wastes counts only the waste that a merge can remove. For example, it ignores the fixed overhead of one layer,
-// because even a full merge leaves one layer. Otherwise every save would merge the layers again.
+// Waste consists of dead bytes and the overhead of each layer (layerBytes), but only as far as a merge can remove them.
+// For example, the overhead of one layer does not count, because even a full merge leaves one layer. If such
+// unavoidable waste counted, every save could merge the layers again.
 func (u usage) wastes(kept int) bool {
 	layers := kept - u.fixed
 	if kept < len(u.live) || u.added > 0 {

@@ -39,7 +39,8 @@ func isDamage(err error) bool { return errors.Is(err, errDamaged) || errors.Is(e
 // Record is the content of the JSON file that describes an image.
 type Record struct {
 	Image
-	// Config is the field "config" of the image's OCI configuration. It can be large, so it is not kept in memory.
+	// Config is the field "config" of the image's OCI configuration. It can be large, so the Store keeps only Image in
+	// memory, and reads Config from the file when it is needed.
 	Config json.RawMessage `json:"config"`
 }
 

@@ -119,7 +119,8 @@ func TestLayersStayWhileAnythingUsesThem(t *testing.T) {
 	b.tidy("ac")
 	b.ForgetBlob("alicec")
 	b.check(b.Remove(second.ID, true))
-	// The object store still has layer "a", so the layer is kept in case a newer version of the image needs it.
+	// Remove was told to keep the layers that the object store still has, because a newer version of the image may need
+	// them. That applies to "a", but not to "c", whose blob was forgotten above.
 	b.tidy("a")
 	b.ForgetBlob("alicea")
 	b.tidy("")
@@ -164,8 +165,8 @@ func TestAPowerCutLeavesOnlyWholeLayersInUse(t *testing.T) {
 	b.flush(t.Context())
 	b.get("alice", "r/", "ab", "b")
 	records, _ := filepath.Glob(b.dir + "/*.*")
-	// Only the files that describe the layers and images are flushed. This is the worst case for a power cut: the new
-	// layer looks complete, but its content has not reached the disk.
+	// Flush the records of the layers and images, but not the layers' content. This is the worst case for a power cut:
+	// the new layer looks complete, but its content has not reached the disk.
 	b.check(exec.Command("sync", records...).Run())
 	cut()
 	b = open(t, b.dir)
