@@ -264,8 +264,8 @@ func (a *Agent) Run(ctx context.Context) (err error) {
 	return nil
 }
 
-// PrepareRestart is called before the agent's process exits for a restart. Run must not be stopped, so that the next
-// process can take over all running attempts.
+// PrepareRestart is called before the agent's process exits for a restart. The caller must leave Run running until the
+// exit. Stopping Run would end the attempts that the next process should take over.
 //
 // PrepareRestart stops the agent from starting further programs. It returns when the starts in progress have finished,
 // or when ctx ends. Until the process exits, the agent keeps its lease and continues all its other work.
@@ -282,9 +282,11 @@ func (a *Agent) died(ctx context.Context) error {
 	return ErrKilled
 }
 
-// prepare waits until the container engine works, and takes over the attempts of the agent's previous process. It ends
-// the attempts that it cannot take over. The agent must list all running attempts when it connects to the leader, so
-// none may be left running untracked. prepare returns false if ctx ends first.
+// prepare waits until the container engine works, and takes over the attempts of the agent's previous process. It
+// returns false if ctx ends first.
+//
+// When the agent connects to the leader, it must list all running attempts. It can list only those that it has taken
+// over, so prepare ends the others.
 func (a *Agent) prepare(ctx context.Context) bool {
 	pauses := wait.Backoff{First: 100 * time.Millisecond, Longest: 10 * time.Second}
 	for {
@@ -322,9 +324,9 @@ func (a *Agent) inspect(ctx context.Context) error {
 	}
 	a.health.SetEngine(engine)
 	if a.lease.Resumable() {
-		// The agent has taken over every attempt in an intact journal, so no other container runs an attempt. The
-		// leftover containers can therefore be removed in the background. Waiting for that could take so long on a busy
-		// machine that the node's lease would expire.
+		// The lease is resumable, so the journal is intact and the agent knows every running attempt. The leftover
+		// containers run none, and can be removed in the background. On a busy machine, removing them here could take
+		// so long that the node's lease would expire.
 		wait.Notify(a.supervisor.leftovers)
 	} else if err := a.reap(ctx); err != nil {
 		return fmt.Errorf("remove containers of an earlier run: %w", err)

@@ -54,7 +54,8 @@ type cleaner struct {
 	partial bool
 	// dropAfter is the earliest time at which DropPartial may be tried again after a failure.
 	dropAfter time.Time
-	// searchedAt is the start time of the last search that found no unused image.
+	// searchedAt is when the last unsuccessful call of RemoveUnused began. That call may have missed an image whose
+	// container was removed after this time.
 	searchedAt time.Time
 	// noUnusedAt is when RemoveUnused last found nothing to remove. noIdleAt is the same for RemoveIdle.
 	noUnusedAt time.Time
@@ -109,7 +110,7 @@ func (c *cleaner) dropPartial(ctx context.Context) bool {
 			c.log.Warn("the engine has not freed the layers of failed downloads", "err", err)
 			return false
 		}
-		_ = wait.Sleep(ctx, dropPause) // If ctx ends during the sleep, the check above returns after the next try.
+		_ = wait.Sleep(ctx, dropPause) // If ctx ends, the loop makes one more try and then returns.
 	}
 }
 

@@ -93,8 +93,8 @@ func (m *Manager) Reserve(ctx context.Context, q Request) (*Reservation, error) 
 // as Reserve. If the reservation is revoked meanwhile, Resize returns the reason. After an error, the holder must stop
 // writing.
 //
-// A running download keeps writing while Resize waits. So if its new size does not fit, Resize waits only for the
-// removal of unused images, and otherwise fails.
+// A running download must not wait long for space, because it keeps writing meanwhile and could fill the disk. So for
+// such a download, Resize waits only for the removal of unused images. If need still does not fit, Resize fails.
 func (r *Reservation) Resize(ctx context.Context, need Amount) error {
 	if r.manager == nil {
 		return nil

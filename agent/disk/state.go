@@ -31,8 +31,9 @@ type State struct {
 	// QueuedOwners lists the owners who have tasks in the cluster's queue while this node refuses new tasks. A full
 	// disk on this node may be keeping those owners waiting. The list may be incomplete.
 	QueuedOwners []string
-	// Delays maps each owner to the time for which its sandboxes have recently kept other owners waiting. A sandbox
-	// causes such a wait when it is blocked from writing because of a full disk, since the node then refuses new tasks.
+	// Delays maps each owner to the time for which its sandboxes have recently kept other owners waiting. When the disk
+	// runs short, the Manager may block a sandbox's writes. The node refuses new tasks during that block, so other
+	// owners have to wait.
 	Delays map[string]time.Duration
 }
 
@@ -81,8 +82,8 @@ type Task struct {
 	// longer be measured, but they stay on the disk until the container is removed.
 	Uncounted Amount
 
-	// AskedAt is when the agent made the task free disk space, by ending it or by blocking its writes. AskedAt is zero
-	// if neither has happened.
+	// AskedAt is when the agent acted against the task because the disk was short of space. The agent either ended the
+	// task or blocked its writes. AskedAt is zero if neither has happened.
 	AskedAt time.Time
 	// Stopping is true if a sandbox's processes have been killed to stop their writes, and the sandbox's files have not
 	// been measured again since then.
@@ -112,7 +113,7 @@ const (
 	RemoveContainers
 	// DropPartial deletes the layers that failed downloads have left.
 	DropPartial
-	// RevokeCopy stops the copying of a sandbox's files. Saving a sandbox makes such a temporary copy on the disk.
+	// RevokeCopy stops a temporary copy of a sandbox's files. The agent makes that copy while it saves the sandbox.
 	RevokeCopy
 	// RemoveImage removes one unused image.
 	RemoveImage

@@ -101,10 +101,11 @@ func (d *downloads) try(ctx context.Context, request *disk.Request, do transfer)
 	return reservation.Available, err
 }
 
-// isDiskFull reports whether a download's error means that the disk is full. That happens if the disk fills up before
-// the disk manager notices. The error's text must be searched, because the container engine reports a full disk in no
-// other way. Errors that blame the image never count, because a registry or a layer could put any words into their
-// text.
+// isDiskFull reports whether a download's error means that the disk is full. A download gets such an error if the disk
+// fills up before the disk manager notices.
+//
+// isDiskFull searches the error's text, because the container engine reports a full disk in no other way. It ignores a
+// runtime.Failure and unpack.ErrInvalid, because a registry or a layer could put any words into their text.
 func isDiskFull(err error) bool {
 	aboutImage := errors.As(err, new(*runtime.Failure)) || errors.Is(err, unpack.ErrInvalid)
 	return !aboutImage && strings.Contains(err.Error(), "no space left on device")

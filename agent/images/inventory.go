@@ -18,7 +18,7 @@ const (
 	// of the image can then reuse the layers that both have in common. The node cannot keep just those layers, because
 	// the engine deletes layers that belong to no image.
 	keepReplaced = 24 * time.Hour
-	// maxRefs limits how many names of one image the agent reports to the leader.
+	// maxRefs limits the length of loadedImage.Refs, which the agent reports to the leader.
 	maxRefs = 8
 )
 
@@ -44,8 +44,8 @@ type loadedImage struct {
 	// Contents are the content digests of the image's layers. The leader uses them to place tasks on nodes that already
 	// have the layers.
 	Contents []string `json:"contents,omitempty"`
-	// Borrowed lists those of the image's lowest layers that needed no download, because Docker already had them in an
-	// image from outside the object store. Each entry is Docker's digest of a layer.
+	// Borrowed lists the layers that needed no download, because Docker already had them in an image from outside the
+	// object store. They are always the image's lowest layers. Each entry is Docker's digest of a layer.
 	Borrowed []string `json:"borrowed,omitempty"`
 	loading  bool
 }
@@ -53,8 +53,9 @@ type loadedImage struct {
 type loadedLayer struct {
 	ID    string `json:"id"`
 	Bytes int64  `json:"bytes"` // This is the size of the unpacked layer.
-	// Zstd is true if the layer is compressed with zstd. Earlier releases of the agent loaded layers uncompressed. This
-	// field makes such a copy compare unequal to the compressed layer with the same ID.
+	// Zstd is true if the layer is compressed with zstd. Earlier releases of the agent loaded such layers uncompressed.
+	// The two forms have the same ID but different digests. This field keeps the method shares from treating them as
+	// the same layer.
 	Zstd bool `json:"zstd,omitempty"`
 }
 
@@ -102,8 +103,9 @@ func (v *inventory) list(running map[string][]string) (all []cached) {
 }
 
 // begin records that an image is being loaded into the engine. The result says how many of the image's lowest layers
-// need no download, because the engine already has them in another image. base lists the digests of the lowest layers
-// that the engine has in an image from outside the object store, such as one from a registry.
+// need no download. The engine can have those layers from two sources: another image in the inventory, or an image from
+// outside the object store, such as one from a registry. base lists the digests of the layers that the second source
+// provides.
 func (v *inventory) begin(key task.ImageKey, owner string, layers []*ecsv1.ImageManifest_Layer, base []string) reuse {
 	image, present := &loadedImage{Owner: owner, loading: true, Borrowed: base}, len(base)
 	for _, l := range layers {
@@ -123,8 +125,8 @@ func (v *inventory) begin(key task.ImageKey, owner string, layers []*ecsv1.Image
 	return reuse{present, image.Borrowed}
 }
 
-// borrowNothing records that an image reuses no layers from Docker's other images. If a load that relied on such layers
-// fails, the agent calls borrowNothing and then loads the image again with all its layers.
+// borrowNothing clears the image's list of Borrowed layers. The agent calls it after a failed load that left out the
+// layers which Docker seemed to have. The agent then loads the image again with all its layers.
 func (v *inventory) borrowNothing(key task.ImageKey) {
 	v.mu.Lock()
 	defer v.mu.Unlock()
@@ -211,7 +213,7 @@ func (v *inventory) blobs() (ids []string) {
 // that the cluster no longer has.
 //
 // An image in gone is kept for up to keepReplaced if it is the node's only source of a reusable layer. A layer is
-// reusable if the cluster still has it and all layers below it.
+// reusable if neither that layer nor any layer below it is in gone.
 func (v *inventory) obsolete(gone map[string]bool) (keys []task.ImageKey) {
 	v.mu.Lock()
 	defer v.mu.Unlock()

@@ -17,7 +17,8 @@ var (
 	errTooLarge = errors.New("the layers are too large")
 )
 
-// pulled is the result of a pull that several callers may have waited for.
+// pulled is the result of a pull that several requests may have shared. A caller is a task's owner together with the
+// task's registry credentials.
 type pulled struct {
 	image runtime.StoredImage
 	by    string // by is the caller whose credentials the pull used.
@@ -61,8 +62,9 @@ func (i *Images) fetch(ctx context.Context, ref reference, digest string, q Requ
 	// Check the manifest before the pull, to prove that the registry really has the image. Otherwise a caller's own
 	// registry could report the digest of someone else's image, and the engine would reuse its local copy.
 	//
-	// Docker Hub is an exception, because it counts each GET of a manifest against its pull limit, and because it and
-	// the operator's mirrors are trusted. Its manifests are read only to explain a failed pull.
+	// Skip the check for Docker Hub, which counts each GET of a manifest against its pull limit. Skipping is safe,
+	// because Docker Hub and the operator's mirrors are trusted. A manifest from Docker Hub is read only to explain a
+	// failed pull.
 	metered := ref.registry() == dockerHub
 	if !metered {
 		if err := i.checkManifest(ctx, ref, digest, q.Auth); err != nil {

@@ -20,8 +20,8 @@ const (
 	// out, and their attempts took maxPulling in total, no further node is tried. The image is probably too large.
 	maxPulling = 10 * time.Minute
 	// A node is not blamed for a failed start if another node had the same failure at about the same time. That points
-	// to a common cause, such as a registry outage. The other failure counts unless it happened more than sharedWithin
-	// before the failed attempt was placed.
+	// to a common cause, such as a registry outage. "About the same time" is a period that begins sharedWithin before
+	// the failed attempt was placed, and lasts until now.
 	sharedWithin = 10 * time.Second
 	// A batch in which no item has ever started is probably misconfigured. Its failed items are no longer tried on
 	// other nodes once one of these conditions holds:
@@ -158,9 +158,10 @@ func worthPassingOn(sn *state.Snapshot, d detour, r *task.Result) bool {
 	if _, took := d.timeOf(task.Interrupted); mistake {
 		return best == untried || best == interruptedOnce && took < slowStart
 	}
-	// Returning true gives the task another attempt without using up a retry. That is always allowed while an untried
-	// node remains. Once none remains, an interrupted start costs a retry if the task has retries. Tasks with Spec.Exec
-	// are exempt, because a client's exec call may be waiting for the task to start.
+	// Returning true gives the task another attempt without using up a retry. Return true if an untried node remains,
+	// and false if every node is ruled out. In the remaining cases, return false only for an interrupted start of a
+	// task that has retries, so that the task uses one of them. A task with Spec.Exec still gets the free attempt,
+	// because a client's exec call may be waiting for the task to start.
 	return best == untried || best != ruledOut && (r.Outcome != task.Interrupted || !retried || t.Spec.Exec)
 }
 
@@ -175,9 +176,9 @@ func (d detour) timeOf(o task.Outcome) (n int, took time.Duration) {
 }
 
 // StartedOffline records that a node could not reach the registry, but has started an attempt from a cached image.
-// Normally a successful start puts the blame on the nodes that failed before. This one does not show that the registry
-// works, so nodes that failed to reach it are not blamed. Call StartedOffline before passing the report of the start to
-// Complete.
+// Normally a successful start puts the blame on the nodes that failed before. But a start from a cached image does not
+// show that the registry works. So the nodes that failed to reach the registry are not blamed. Call StartedOffline
+// before passing the report of the start to Complete.
 func (f *Referee) StartedOffline(sn *state.Snapshot, id task.AttemptID, now time.Time) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -199,9 +200,9 @@ func (f *Referee) started(t *task.Task) (disproved []int32) {
 	live := t.Live()
 	if b, ok := f.batches.Peek(t.Batch); ok {
 		b.started = true
-		// All items of a batch use the same image, and this start shows that the image works. So forget the batch's
-		// failures, except those with outcome StartFailed. Those may still apply, because items can run different
-		// programs.
+		// All items of a batch use the same image, and this start shows that the image works. So forget the failures
+		// that concern the image. Keep those with outcome StartFailed: items can run different programs, and this start
+		// does not show that the other programs work.
 		maps.DeleteFunc(b.reasons, func(_ string, o task.Outcome) bool { return o != task.StartFailed })
 	}
 	if f.failures.Len() > 0 {
@@ -250,9 +251,9 @@ func (b *batchRecord) hopeless(sn *state.Snapshot, d detour, r *task.Result) boo
 	case b.started:
 		return false
 	case b.givenUp >= hopelessItems:
-		// Many items have failed, so the batch itself is probably wrong. Still try another node if this item has failed
-		// with a new outcome, which may come from a broken node. Reporting that outcome would hide the batch's real
-		// mistake from the user.
+		// Many items have failed, so the batch itself is probably wrong. Give up if this item has the same outcome as
+		// one of those items. A different outcome may come from a broken node, so try another node in that case.
+		// Otherwise the user would see the node's error instead of the batch's real mistake.
 		return slices.Contains(slices.Collect(maps.Values(b.reasons)), r.Outcome)
 	}
 	if b.nodes[d.task.Live().Node] = true; len(b.nodes) < hopelessNodes {

@@ -50,9 +50,11 @@ func (t *Task) PassedOn() []Attempt {
 	return ended[first:]
 }
 
-// Work describes a group of similar tasks, so that the leader can keep them off a node that has failed to start one of
-// them. The tasks of a Work always have the same owner. Otherwise a user could make starts fail on purpose, with a
-// registry that the user controls, and so keep other owners' tasks off any node.
+// Work describes a group of similar tasks. If a node fails to start one of these tasks, the leader can keep the whole
+// group off that node.
+//
+// All tasks of a Work have the same owner. If a Work spanned owners, one user could keep other owners' tasks off a
+// node, by making starts fail on purpose with a registry that the user controls.
 type Work struct {
 	Owner string
 	// At most one of Registry and Image is set. If neither is set, the Work includes tasks with any image.

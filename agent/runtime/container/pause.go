@@ -24,8 +24,8 @@ const (
 	// the container, and removes it after the thaw. After a restart, the agent can thus tell its own freeze from a
 	// `docker pause`.
 	pausedFile = "paused"
-	// pauseWithin is how long freezing a container may take. A process freezes only after its current system call has
-	// ended.
+	// pauseWithin is how long freezing a container may take. Freezing can be slow, because each process must first
+	// finish its current system call.
 	pauseWithin = 30 * time.Second
 	// callWait is how long a request to a paused container, such as one to run a command, waits for the pause to end.
 	// It is shorter than the control node's timeout for the request. Instead of timing out, the control node thus gets
@@ -156,8 +156,8 @@ func newFreezer(c *container) freezer {
 		stopping: &c.stopping, dir: c.dir, log: c.log}
 }
 
-// during freezes the container, calls do, and thaws the container. If the context passed to do ends first, during thaws
-// the container at once, even though do is still running. It then returns the context's cause.
+// during freezes the container, calls do, and thaws the container. The context that do receives may end while do is
+// still running. The container is then thawed at once, and the result is the context's cause.
 func (f freezer) during(ctx context.Context, do func(context.Context) error) error {
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)

@@ -8,8 +8,8 @@ import (
 )
 
 const (
-	// filesPerContainer is how many file descriptors the agent needs for one container, including those for the
-	// program's output and for running further commands in it.
+	// filesPerContainer is how many file descriptors the agent needs for one container. The number includes those for
+	// the program's output and for running further commands in the container.
 	filesPerContainer = 8
 	// spareEntries is how many of the fence's entries are set aside for containers that have ended but have not been
 	// removed yet. The fence needs one entry for each container, and has a limited number of entries.

@@ -129,7 +129,7 @@ func New(cfg Config) *Runtime {
 
 // Close disconnects from every container and closes the connections to the engine. No output of a container is
 // delivered after Close. Containers keep running, and the agent's next process adopts or removes them. The cluster's
-// network stays too, because other agents may use it. Cleanup removes the network.
+// network stays too, because other agents may use it. To remove the network, call the function Cleanup.
 func (r *Runtime) Close(ctx context.Context) error {
 	r.life.End(errors.New("the agent is shutting down"))
 	r.references.drop(ctx, func(*reference) bool { return true })

@@ -35,9 +35,9 @@ func TestCrashedFenceKeepsDeadlines(t *testing.T) {
 	r.Deadline = f.Deadline + 500*time.Millisecond
 	c.Renew("renewed", r.Deadline)
 	crash(first)
-	first = process(t, dir) // The client reconnects and sends its deadlines to the new server process.
+	first = process(t, dir) // The client reconnects and sends its deadlines to the new fence process.
 	awaitOnDisk(t, dir, r)
-	// The third server process starts after the client has stopped, so it knows the deadlines only from its files.
+	// The third fence process starts after the client has stopped, so it knows the deadlines only from its files.
 	leave()
 	crash(first)
 	process(t, dir)
@@ -131,15 +131,15 @@ func TestRenewalDuringAnAddIsToldAtOnce(t *testing.T) {
 	}
 }
 
-// Holds returns the deadline that the server has confirmed for a container. A server that has restarted may have lost
-// its deadlines. So after a reconnection, Holds must return 0 until the server confirms the deadline again.
+// Holds returns the deadline that the fence has confirmed for a container. A fence that has restarted may have lost its
+// deadlines. So after a reconnection, Holds must return 0 until the fence confirms the deadline again.
 func TestHoldsNothingUntilANewFenceHasConfirmedIt(t *testing.T) {
 	t.Parallel()
 	c := New("none", slog.New(slog.DiscardHandler))
 	c.mu.held["x"] = &heldEntry{Entry: Entry{ID: "x", Deadline: time.Hour}, added: true, confirmed: time.Hour}
 	c.resume()
 	seq := asked(t, c)
-	c.handleResponse(response{}) // The server responds to a ping, but has not confirmed the entry yet.
+	c.handleResponse(response{}) // The fence responds to a ping, but has not confirmed the entry yet.
 	if got := c.Holds("x"); got != 0 {
 		t.Errorf("holds %s before it was added again", got)
 	}
@@ -153,8 +153,8 @@ func TestHoldsNothingUntilANewFenceHasConfirmedIt(t *testing.T) {
 	}
 }
 
-// The client normally sends an extended deadline with its next periodic request. It must send it at once if the
-// deadline that the server has confirmed expires within renewAhead.
+// The client normally sends an extended deadline with its next periodic request. But if the deadline that the fence has
+// confirmed is less than renewAhead away, the client must send the extended deadline at once.
 func TestNearDeadlineIsMovedAtOnce(t *testing.T) {
 	t.Parallel()
 	c := New("none", slog.New(slog.DiscardHandler))
@@ -274,7 +274,7 @@ func TestKillIsNowAndForGood(t *testing.T) {
 	if err := c.Kill(soon(t), "x"); err != nil || !cgroup.Empty(g.Dir) {
 		t.Errorf("got %v, want all processes ended", err)
 	}
-	// Processes that are added to the cgroup later are killed too, even after the server has restarted.
+	// Processes that are added to the cgroup later are killed too, even after the fence has restarted.
 	for range 2 {
 		g.Run(t, "sleep 60")
 		g.Until(t, 5*time.Second, "none", func(pids []int) bool { return len(pids) == 0 })
@@ -357,7 +357,7 @@ func TestGarbageOnTheSocketHarmsNobody(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		_, _ = io.WriteString(conn, garbage) // The server may close the connection before it has read everything.
+		_, _ = io.WriteString(conn, garbage) // The fence may close the connection before it has read everything.
 		_ = conn.(*net.UnixConn).CloseWrite()
 		_, _ = io.Copy(io.Discard, conn)
 		conn.Close()

@@ -80,8 +80,9 @@ func (d *Draft) Take(w Wanted) bool {
 		default:
 			l.users++
 			d.held[w.Content] = l
-			// The repository's key is not added, because it would share the layer with all users of the repository. A
-			// manifest can name any digest, so it does not prove that the repository really has this layer.
+			// Add ownKeys rather than allKeys. The extra key in allKeys would share the layer with all users of the
+			// registry repository. That needs proof that the repository has the layer. Here nothing was downloaded, and
+			// the image's manifest is no proof, because a manifest can name any digest.
 			s.addKeysLocked(l, d.ownKeys(w)...)
 		}
 	}
