@@ -340,8 +340,8 @@ func (s *supervisor) claims(id task.AttemptID) bool {
 func (s *supervisor) leave() error { return s.do(func() { s.leaving = true }) }
 
 // takeSandboxes returns the running sandboxes, so that the caller can move them off this node before it leaves the
-// cluster. It returns each sandbox only once. A call that finds none means that the moving is over, so the supervisor
-// starts no attempts from then on.
+// cluster. It returns each sandbox only once, and the caller repeats the call until the result is empty. A sandbox that
+// started after that would never be moved, so an empty result also stops the supervisor from starting attempts.
 func (s *supervisor) takeSandboxes() (all []move.Sandbox) {
 	// The error is ignored, because s.do fails only after the supervisor has stopped. No sandbox runs then.
 	_ = s.do(func() {

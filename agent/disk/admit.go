@@ -6,26 +6,26 @@ import (
 )
 
 const (
-	// firstTryTimeout is how long a request waits for disk space if its task can still go to another node.
+	// firstTryTimeout is how long a Claim waits for disk space if its task can still go to another node.
 	firstTryTimeout = 5 * time.Second
-	// reservationLifetime is how long granted space stays reserved. After that time, other requests may use the space.
-	// Without this limit, a deliberately slow image registry could block the space for as long as it liked.
+	// reservationLifetime is how long space stays reserved for a granted Claim. After that time, other claims may use
+	// the space. Without this limit, a deliberately slow image registry could block the space for as long as it liked.
 	reservationLifetime = 30 * time.Second
 )
 
-// admit grants or refuses the waiting requests for disk space, in the order of their arrival. The parameter earlier
-// holds the actions that Decide has already chosen in this call. The parameter freeing is true if space is being freed
-// in ways that harm no task, such as removing unused images.
+// admit grants or refuses the waiting claims, oldest first. The claims are the entries of s.Reservations, and each asks
+// for disk space. The parameter earlier holds the actions that Decide chose before it called admit. The parameter
+// freeing is true if space is being freed in ways that harm no task, such as removing unused images.
 //
-// The result unmet lists the requests that keep waiting because the disk has too little free space for them.
+// The result unmet lists the claims that keep waiting because the disk has too little free space for them.
 func (s State) admit(earlier []Action, freeing bool) (answers []Action, unmet []*Claim) {
-	// The loops below update the reservations, so that each decision takes the earlier ones into account. They work on
-	// a copy, because the caller's state must not change.
+	// The loops below update the claims, so that each decision takes the previous decisions into account. The loops
+	// work on a copy, because the caller's state must not change.
 	s.Reservations = slices.Clone(s.Reservations)
 	for _, a := range earlier {
 		switch a.Step {
 		case RevokeCopy, RevokeDownload:
-			// The reservation is being revoked. Marking it as not waiting keeps the loop below from answering it too.
+			// The claim is being revoked. Mark it as not waiting, so that the loop below does not also answer it.
 			s.Reservations[a.Index].WaitingSince = time.Time{}
 		case DropPartial:
 			s.Cache.Running = DropPartial
@@ -49,7 +49,7 @@ func (s State) admit(earlier []Action, freeing bool) (answers []Action, unmet []
 	return answers, unmet
 }
 
-// recordAnswer records that a waiting reservation has been granted or refused. err is nil if it has been granted.
+// recordAnswer records that the waiting claim c has been granted or refused. err is nil if c has been granted.
 func (c *Claim) recordAnswer(err error, now time.Time) {
 	c.WaitingSince = time.Time{}
 	if err != nil {
@@ -59,16 +59,16 @@ func (c *Claim) recordAnswer(err error, now time.Time) {
 	}
 }
 
-// answer decides whether a reservation keeps waiting, is granted or is refused. If wait is false, a nil error means
-// that the reservation is granted.
+// answer decides whether the claim c keeps waiting, is granted or is refused. If wait is false, a nil error means that
+// c is granted.
 func (s *State) answer(c *Claim, freeing bool) (wait bool, err error) {
 	fits := s.has(s.neededFor(c).plus(s.reservedByOthers(c)))
 	switch {
 	case !s.couldHold(c.Need):
 		return false, ErrNoSpace
 	case freeing && !s.has(s.wantedFor(c)) && s.timeWithoutProgress(c) < firstTryTimeout:
-		// The request waits for the removal of unused images. Otherwise its writes would leave running tasks too little
-		// free space.
+		// Wait while unused images are removed. If c were granted now, the new files would leave running tasks too
+		// little free space.
 		return true, nil
 	case fits && s.mayBegin(c):
 		return false, nil
@@ -82,21 +82,21 @@ func (s *State) answer(c *Claim, freeing bool) (wait bool, err error) {
 	case !c.LastResort && s.Now.Sub(c.WaitingSince) > firstTryTimeout:
 		return false, ErrTryElsewhere
 	case s.has(s.neededFor(c)):
-		return true, nil // The request will fit once other reservations have ended or expired.
+		return true, nil // The claim will fit once other claims have ended or expired.
 	case freeing || s.tasksMayFree(c):
 		return true, nil
 	}
 	return false, ErrNoSpace
 }
 
-// timeWithoutProgress returns how long a reservation has been waiting. The time starts again whenever an image is
-// removed or a download ends.
+// timeWithoutProgress returns how long the claim c has been waiting. The time starts again whenever an image is removed
+// or a download ends.
 func (s *State) timeWithoutProgress(c *Claim) time.Duration {
 	return min(s.Now.Sub(c.WaitingSince), s.Now.Sub(s.Cache.LastProgress))
 }
 
-// neededFor returns how much disk space must be free before the request c can be granted, ignoring other reservations.
-// That is the requested amount plus a safety margin, which depends on the kind of request.
+// neededFor returns how much disk space must be free before the claim c can be granted, ignoring other claims. That is
+// c.Need plus a safety margin, which depends on c.Kind.
 func (s *State) neededFor(c *Claim) Amount {
 	switch c.Kind {
 	case Copy:
@@ -107,15 +107,15 @@ func (s *State) neededFor(c *Claim) Amount {
 	return s.at(levelShort).plus(c.Need)
 }
 
-// wantedFor returns how much disk space the agent tries to make free for the waiting request c. The agent removes
-// unused images until that much is free.
+// wantedFor returns how much free disk space the agent aims for while the claim c waits. The agent removes unused
+// images until that much is free.
 func (s *State) wantedFor(c *Claim) Amount {
 	switch {
 	case c.Kind == Copy || !s.couldHold(c.Need):
 		return Amount{}
 	case c.Overflowed && !c.granted():
-		// This download has run out of space once before, so its real size is unknown. Returning the size of the whole
-		// disk makes the agent remove all unused images.
+		// An earlier try of this download filled the disk, so c.Need is probably too low. Returning the size of the
+		// whole disk makes the agent remove all unused images.
 		return s.Size
 	}
 	return s.at(levelLow).plus(c.Need).plus(s.reservedByOthers(c))
@@ -129,8 +129,8 @@ func (s *State) reservedByOthers(c *Claim) (total Amount) {
 		if other == c || other.Kind == Copy || !other.granted() || other.waiting() {
 			continue
 		}
-		// A reservation's space is normally protected only for reservationLifetime. But a download that has run out of
-		// space before respects older reservations too, so that it does not run out again.
+		// The other claim's space normally stays reserved only for reservationLifetime. That limit does not apply if c
+		// is a download that has run out of space before, because c must not run out again.
 		if c.Overflowed || s.Now.Sub(other.GrantedAt) < reservationLifetime {
 			total = total.plus(other.Need)
 		}
@@ -138,8 +138,8 @@ func (s *State) reservedByOthers(c *Claim) (total Amount) {
 	return total
 }
 
-// mayBegin reports whether the request c may be granted now, assuming that the disk has enough space. It returns false
-// only for an image download that has not started yet.
+// mayBegin reports whether the claim c may be granted now, assuming that the disk has enough space. Only an image
+// download that has not started yet may have to wait.
 func (s *State) mayBegin(c *Claim) bool {
 	if c.Kind != Download || c.granted() {
 		return true
@@ -155,7 +155,7 @@ func (s *State) mayBegin(c *Claim) bool {
 	return !c.Overflowed || !slices.ContainsFunc(s.Reservations, isRival)
 }
 
-// tasksMayFree reports whether tasks may yet free the space that a reservation needs. Tasks free space when they end by
+// tasksMayFree reports whether tasks may yet free the space that the claim c needs. Tasks free space when they end by
 // themselves, or when the agent ends them for that purpose.
 func (s *State) tasksMayFree(c *Claim) bool {
 	if s.otherTaskWillEnd(c) {

@@ -68,12 +68,12 @@ type counter struct {
 	// consumedBefore is the value that consumed had one sample earlier.
 	consumedBefore Amount
 
-	// since is when the counter began to measure the files of all tasks. Decide requests that when the disk is low on
-	// space. The field is zero while only the tasks with a disk limit are measured.
+	// since is when the counter began to measure the files of all tasks. Decide asks for these measurements when the
+	// disk is low on space. The field is zero while only the tasks with a disk limit are measured.
 	since time.Time
-	// lastRemoval is when the counter last noticed that a container had been removed. Each update triggers a new search
-	// for unused images. A busy node removes containers all the time, so a removal is recorded only during a shortage,
-	// or if the attempt was ended for its disk use.
+	// lastRemoval is when the counter last noticed that a container had been removed. Each change of lastRemoval
+	// triggers a new search for unused images. A busy node removes containers all the time, so a removal is recorded
+	// only while short is true, or if the attempt was ended for its disk use.
 	lastRemoval time.Time
 }
 
@@ -170,9 +170,11 @@ func (c *counter) recordRemoval(t *tracked) {
 	}
 }
 
-// setShort records whether the disk has too little free space for the node to accept tasks. When such a shortage
-// begins, all tasks' files must be measured again. Even recent sizes are outdated, because the task that caused the
-// shortage has written more since it was measured.
+// setShort records whether the disk has too little free space for the node to accept tasks.
+//
+// When such a shortage begins, even recent sizes are outdated, because the task that caused the shortage has written
+// more since it was measured. setShort therefore turns the measuring of all tasks off, which marks the sizes as
+// outdated. When Decide next asks for the sizes, all tasks are measured afresh.
 func (c *counter) setShort(short bool) {
 	if short && !c.short {
 		c.keepUpToDate(false)
@@ -195,8 +197,8 @@ func (c *counter) keepUpToDate(on bool) {
 }
 
 // isOutdated reports whether the recorded size of a running attempt's files is unreliable. The size is reliable only
-// while keepUpToDate is on. It must also come from a measurement that ended after keepUpToDate was turned on and did
-// not time out.
+// while the counter measures all tasks. It must also come from a measurement that ended after c.since and did not time
+// out.
 func (c *counter) isOutdated(t *tracked) bool {
 	return t.isRunning() && (c.since.IsZero() || t.countedAt.Before(c.since) || t.timedOut)
 }
@@ -296,7 +298,8 @@ func (c *counter) finish(result count) (matters bool) {
 	t, size := result.of, result.size
 	t.counting = false
 	if !t.endedAt.IsZero() {
-		// Discard the result. The program has ended, so the measurement may have missed files that are still on disk.
+		// Discard the result. A measurement finds the files through the container's processes. The program has ended
+		// meanwhile, so the measurement may have missed files that are still on disk.
 		return false
 	}
 	// Keep the previous size if the new one is too low for either of these reasons:

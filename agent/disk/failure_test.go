@@ -85,8 +85,9 @@ func TestOnlyTheSmallTasksOfAnOwnerWhoHasFilledTheDiskAreRetried(t *testing.T) {
 	})
 }
 
-// A sandbox has nearly filled the disk, which makes another owner's small task fail. Removing the failed task would end
-// the shortage, but its retry would fail in the same way. The sandbox therefore has to be ended.
+// A sandbox has nearly filled the disk, which makes another owner's small task fail. Removing the failed task's
+// container would free enough space for new tasks, but a retry of the task would fill the disk and fail again. The
+// sandbox therefore has to be ended.
 func TestASandboxGivesWayAfterASmallerOwnerHasFailed(t *testing.T) {
 	onNode(t, 100_000, func(n *testNode) {
 		failure := Failure{StartedAt: time.Now()}

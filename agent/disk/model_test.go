@@ -44,7 +44,7 @@ type modelTask struct {
 
 type modelClaim struct {
 	Claim
-	files Amount // files is how much has already been written under this reservation.
+	files Amount // files is how much has already been written under this claim.
 }
 
 var modelOwners = []string{"ann", "bob", "cat"}
@@ -218,7 +218,7 @@ func (m *model) finishEarlierActions() {
 	m.running = 0
 }
 
-// endClaims removes the reservations that were refused or revoked. It also removes those that were granted more than 20
+// endClaims removes the claims that were refused or revoked. It also removes those that were granted more than 20
 // seconds ago, because the model assumes that their writes are finished.
 func (m *model) endClaims() {
 	m.claims = slices.DeleteFunc(m.claims, func(c *modelClaim) bool {

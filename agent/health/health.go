@@ -59,8 +59,8 @@ type Monitor struct {
 		unfit   string // unfit says why the engine cannot run tasks.
 		journal string // journal says why the journal cannot be written.
 		disk    string // disk says why the node's disks allow no new tasks.
-		// outer holds the result of Config.Unfit. If that text changes while the problem lasts, outer keeps the first
-		// text.
+		// outer is the reason that Config.Unfit gave for taking no tasks. It keeps the first text for as long as the
+		// problem lasts, because the leader would have to commit each new text to the Raft log.
 		outer   string
 		leaving string
 		images  []string

@@ -99,8 +99,8 @@ func (i *Images) check(ctx context.Context, ref reference, key permissionKey, au
 }
 
 // lastAnswer falls back on a cached permission when the registry can't be reached. It returns that permission if the
-// registry granted it less than Stale ago and the image is already on the node. Otherwise it returns the error
-// unreachable, which comes from the failed request to the registry.
+// registry granted it less than Stale ago and the image is already on the node. Otherwise it returns its parameter
+// unreachable, which is the error of the failed request to the registry.
 func (i *Images) lastAnswer(ctx context.Context, ref reference, key permissionKey, unreachable error) (permission, error) {
 	now := time.Now()
 	p, ok := i.allowed.Peek(key)

@@ -56,8 +56,8 @@ func withStored(t *testing.T, test func(*storedBench)) {
 	})
 }
 
-// measure simulates a disk of 25 GiB. The agent removes images when less than 2 GiB is free. measure reports those
-// 2 GiB as free, plus b.spare, minus 1 GiB for each image.
+// measure simulates a disk of 25 GiB. The free space is 2 GiB plus b.spare, minus 1 GiB for each image. The 2 GiB are
+// the threshold below which the agent removes images.
 func (b *storedBench) measure(string) (disk.Sample, bool) {
 	s := disk.Sample{Size: disk.Amount{Bytes: 25 << 30}}
 	b.with(func() { s.Free.Bytes = 2<<30 + b.spare - int64(len(b.images))<<30 })
@@ -204,7 +204,8 @@ func TestStoredImagesGiveWayToTheLimitAndTheDisk(t *testing.T) {
 		b.want("ABCDEFGHIJ", "ABCDEFGHIJ")
 		b.want("abcdefghi", "abcdefghi")
 		b.want("abcdefghij", "j")
-		// All three images fit into the cache of 20 GiB, because a shared layer counts only once.
+		// Each letter is a layer of 1 GiB, and a shared layer counts only once. So the three images take 20 GiB, and
+		// just fit into the cache.
 		b.after(time.Hour, "ABCDEFGHIJ abcdefghi abcdefghij")
 		b.want("x", "x")
 		b.after(time.Hour, "abcdefghi abcdefghij x")

@@ -215,8 +215,8 @@ func TestRestartedAgentsGoOnWithWhatRuns(t *testing.T) {
 }
 
 // A control node that is asked to stop keeps serving for a while, so that its clients can move to other control nodes.
-// If a cluster has just one control node, that node must stop at once, because its clients have nowhere to move. A
-// quick restart lets it renew the leases of the running tasks before they expire.
+// If a cluster has just one control node, that node must stop at once, because its clients have nowhere to move. The
+// node can then be back in time to renew the leases of the running tasks before they expire.
 func TestControlNodesRestartUnderWhatRuns(t *testing.T) {
 	const drain = time.Minute
 	for _, controls := range []int{1, 3} {

@@ -21,8 +21,8 @@ func (e end) fill() int64 {
 	e.SetWriteDeadline(time.Now().Add(200 * time.Millisecond))
 	for piece := make([]byte, 64<<10); ; {
 		if _, err := e.Write(piece); err != nil {
-			// The kernel may have counted 2 bytes that fill did not write: the SYN packet, and the byte that the test
-			// sent before calling fill.
+			// Bytes_acked includes up to 2 bytes that fill did not write: the SYN packet, and the byte that the test
+			// sent before calling fill. Subtract both, so that the result is never too high.
 			return int64(infoOf(e).Bytes_acked) - 2
 		}
 	}
@@ -37,8 +37,9 @@ func TestAResetThatAWriteHasMetDoesNotArriveAsTheEnd(t *testing.T) {
 		ends[first].SetLinger(0)
 		ends[first].Close()
 		if _, err := ends[1-first].Write([]byte("ack")); err != nil {
-			// The test needs the reset to be still on its way at this point. On a busy machine, fill may return before
-			// the buffers are full, and the reset then arrives too early. Skip this case.
+			// The Close above sent a TCP reset. The test needs the full buffers to keep the proxy from passing that
+			// reset on before this write. On a busy machine, fill may return before the buffers are full, and the reset
+			// then arrives too early. Skip this case.
 			continue
 		}
 		if n, err := io.Copy(io.Discard, ends[1-first]); err == nil || os.IsTimeout(err) || n < sent {

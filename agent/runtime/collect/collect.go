@@ -64,9 +64,9 @@ func OutputLimits() Limits {
 	return Limits{Bytes: task.MaxOutputsBytes, Entries: task.MaxOutputsEntries}
 }
 
-// maxSkip is the size of the largest file that the collector skips. The files under one output path arrive as one
-// stream, so skipping a file means reading all of it, even the holes of a sparse file. If a larger file does not fit
-// into the tar, the collector drops the remaining files under that path.
+// maxSkip limits how much the collector reads in order to get past a file that does not fit into the tar. The files
+// under one output path arrive as one stream, so skipping a file means reading all of it, even the holes of a sparse
+// file. If the file has more than maxSkip bytes, the collector instead drops the remaining files under that path.
 const maxSkip = 16 << 30
 
 // ErrTimeout is the cause with which the caller of Outputs cancels the context when the time for collecting is over.
@@ -297,7 +297,7 @@ func (c *collector) entry(h *tar.Header, content io.Reader) error {
 	// h.Size is also checked on its own, because the sum above overflows if the size is huge.
 	if h.Size > c.limits.Bytes || whole > c.limits.Bytes-c.reserved {
 		if h.Typeflag == tar.TypeDir {
-			// The result lists only files as left out. If not even this directory's header fits, the files in it won't
+			// Directories are not recorded in LeftOut. If not even this directory's header fits, the files in it won't
 			// fit either, and each of them is recorded when it is reached.
 			c.done.Truncated = true
 			return nil

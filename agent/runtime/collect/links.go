@@ -65,8 +65,9 @@ func readLink(ctx context.Context, from Source, p string) (string, error) {
 }
 
 // retarget returns the target to store in the tar for a symbolic link. The files at the container path real are stored
-// under the path p, so a link that names the old path would break. For example, if real is "/data/v2" and p is "/out",
-// the target "/data/v2/a" becomes "/out/a". Other targets are returned unchanged.
+// under the path p, so a target that leads through real would break. retarget replaces real with p in such a target.
+// For example, if real is "/data/v2" and p is "/out", the target "/data/v2/a" becomes "/out/a". A target that does not
+// name real is returned unchanged.
 func retarget(link *tar.Header, real, p string) string {
 	target := link.Linkname
 	// A relative target can name the old directory too: if real is "/data/v2", the link "v2/a" may point to "../v2/b".

@@ -180,8 +180,9 @@ func directRuntime(t *testing.T, c *client.Client, cluster string, egress bool) 
 
 // ociConfig reads the OCI configuration in dir, and removes the values that differ from one container to the next.
 //
-// It keeps only the first rlimits resource limits. A directly started container lists further limits after those.
-// Docker's own containers inherit the further limits from the daemon, and so do not list them.
+// The parameter rlimits says how many resource limits to keep from the start of their list. A directly started
+// container lists further limits after those. Docker's own containers inherit the further limits from the daemon, and
+// so do not list them.
 func ociConfig(t *testing.T, dir string, rlimits int) (config map[string]any) {
 	t.Helper()
 	text, err := os.ReadFile(filepath.Join(dir, "config.json"))
@@ -221,8 +222,8 @@ func ociConfig(t *testing.T, dir string, rlimits int) (config map[string]any) {
 	return config
 }
 
-// compareConfigs compares the OCI configurations of two containers. The container theirs was started by the engine, and
-// the container ours was started directly.
+// compareConfigs compares the OCI configurations of two containers. The parameter theirs is a container that the engine
+// started. The parameter ours is a container that was started directly.
 func compareConfigs(t *testing.T, c *client.Client, cluster string, theirs, ours *waiting) {
 	t.Helper()
 	stat, err := os.ReadFile(fmt.Sprintf("/proc/%d/stat", inspect(t, c, theirs.request.AttemptID).State.Pid))

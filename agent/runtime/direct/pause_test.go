@@ -119,8 +119,10 @@ func (s *saving) checkEndWhileFrozen(end func()) (exit runtime.Exit) {
 const shortLease = 6 * time.Second
 
 // openWithLease replaces the sandbox with a new one that has a short lease, and renews the lease until stop is called.
-// A frozen sandbox does not read the renewals, so they pile up in its socket. They are sent very often on purpose: a
-// socket buffer of the usual size would fill up within seconds.
+//
+// A frozen sandbox does not read the renewals, so they pile up in its socket. The test sends them very often, so that a
+// freeze of a few seconds piles up as many as a much longer freeze would. That is enough to fill a socket buffer of the
+// usual size.
 func (s *saving) openWithLease() (stop func()) {
 	s.deadline = func() time.Duration { return fence.Boottime() + shortLease }
 	s.open(images.Tree, false)

@@ -30,8 +30,8 @@ const (
 const referencePrefix = "template-"
 
 // NewReferenceID returns a new attempt ID that tells Driver.Build to make a reference container. A reference container
-// runs no task, and its PID 1 only waits. The agent copies its configuration and reuses its layers to start other
-// containers without the engine.
+// runs no task, and its PID 1 only waits. The agent starts other containers without the engine by copying the reference
+// container's configuration and reusing its layers.
 func NewReferenceID() task.AttemptID {
 	return task.AttemptID{Task: task.ID(referencePrefix + strings.ToLower(rand.Text()))}
 }

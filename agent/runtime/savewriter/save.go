@@ -167,8 +167,8 @@ func (s *saving) prepare(ctx context.Context, own []string, q runtime.SaveReques
 		now := s.now.fingerprint()
 		unchanged := now != 0 && now == beforeFreeze
 		// Equal listings are not enough if Borrows is set. The saved layers may then hold files of the image that are
-		// in neither listing. compare looked those files up while the container was running, so their state during the
-		// freeze is unknown.
+		// in neither listing. To find out whether those files were deleted, compare looked them up while the container
+		// was running. Their state during the freeze is therefore unknown.
 		s.exact = work == 0 && unchanged && !s.old.Listing.Borrows
 		mayBeIdle := round == 0 && now != 0
 		worthCopying := work > littleWork && work <= previousWork/2

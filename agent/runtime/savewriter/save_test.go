@@ -72,8 +72,9 @@ func TestEverySaveHasTheFilesOfItsFreeze(t *testing.T) {
 			b.whole = seed%5 == 4
 			b.put("ballast", 200_000)
 			for i := range 20 {
-				// Each save writes a layer. Give that layer a file that never changes. Otherwise all of its content
-				// might become outdated, and the next save might merge it with other layers.
+				// Give each save's layer a file that never changes, so that the test builds up several layers. Without
+				// that file, all of a layer's content might become outdated, and the next save might merge the layer
+				// with others.
 				b.put(fmt.Sprint("new", i), r.IntN(20_000))
 				for range r.IntN(12) {
 					b.mutate(r)
@@ -277,8 +278,8 @@ func (b *box) checkMapping(name string) {
 	page[0]++
 	steps := 0
 	b.meanwhile = func() {
-		// Calls 1 and 2 come just before and just after the save's first freeze. Call 3 therefore changes the file
-		// while the container runs again.
+		// b.meanwhile is first called just before the save's first freeze, and then just after it. The third call
+		// therefore changes the file while the container runs again.
 		if steps++; steps == 3 {
 			page[0]++
 			b.check(unix.Munmap(page))

@@ -46,10 +46,12 @@ func (b *Bases) Forget(id string) {
 	}
 }
 
-// Below finds the bottom layers of an image that need no download, because Docker already has them. contents lists the
-// content digests of that image's layers, the lowest first. Among the owner's images in b, Below picks the one that
-// shares the most bottom layers. The result has only the shared layers, and is the zero value if no image matches. The
-// caller must not change the result.
+// Below finds the bottom layers of a wanted image that need no download, because Docker already has them. The parameter
+// contents lists the content digests of the wanted image's layers, the lowest first.
+//
+// Below searches the images that b remembers for owner, and returns the one that shares the most bottom layers with the
+// wanted image. The result has only the shared layers, and is the zero value if no image shares any. The caller must
+// not change the result.
 func (b *Bases) Below(owner string, contents []string) (best runtime.Origin) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
