@@ -270,7 +270,8 @@ func (c *cluster) stopTask(tok task.AttemptID, grace time.Duration) {
 		Token: wire.FromAttemptID(tok), Outcome: string(task.Cancelled), Grace: int64(grace)}}})
 }
 
-// say sends a message from the leader to the agent. It fills in the current Raft term and epoch.
+// say sends a message from the leader to the agent. It fills in the Raft term, and the epoch of the agent's current
+// registration.
 func (c *cluster) say(m *ecsv1.ControlMessage) {
 	c.mu.Lock()
 	line := c.line

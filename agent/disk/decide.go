@@ -68,9 +68,9 @@ func (s *State) neededForTasks() Amount {
 
 func (s *State) isShort() bool { return !s.has(s.neededForTasks()) }
 
-// revocations returns actions that cancel disk writes before they use up the space that tasks need. It cancels image
-// downloads, and the temporary copies that are made to save sandboxes. The transfer of a task's input files need not be
-// cancelled, because it reserves space before it writes each piece.
+// revocations returns the actions that cancel image downloads, and the temporary copies that are made to save
+// sandboxes. Both are cancelled before they use up the space that tasks need. The transfer of a task's input files need
+// not be cancelled, because it reserves space before it writes each piece.
 func (s *State) revocations() (actions []Action) {
 	for i, c := range s.Reservations {
 		switch {
@@ -155,8 +155,9 @@ func (s *State) isFreeing(actions []Action) bool {
 	return len(actions) > 0
 }
 
-// whyUnhealthy returns the reason why the node must accept no new tasks, or "" if it may accept them. The caller sets
-// asking if it has just decided to free space by blocking a task's writes or by ending a task.
+// whyUnhealthy returns the reason why the node must accept no new tasks, or "" if it may accept them. The argument
+// asking is true if Decide is about to make a task free disk space, by blocking its writes or by ending it (see
+// askFirst).
 func (s *State) whyUnhealthy(asking bool) string {
 	needed := s.neededForTasks()
 	lack := s.lack(needed)
@@ -174,7 +175,8 @@ func (s *State) whyUnhealthy(asking bool) string {
 }
 
 // taskIsGivingWay reports whether the node is still waiting for a task to free disk space. That is the case while a
-// sandbox is blocked from writing, and while the container of a task that has given way is being removed.
+// sandbox is blocked from writing. It is also the case after a task was ended to free space, while its container is
+// being removed.
 func (s *State) taskIsGivingWay() bool {
 	return slices.ContainsFunc(s.Tasks, func(t Task) bool {
 		return t.asked() && (!t.ended() || s.isBeingRemoved(&t))

@@ -13,7 +13,8 @@ const (
 	writesNoticeable  level = 1.0 / 8
 )
 
-// fillerShare is the fraction of the disk that an owner must use to get the sole blame for filling it.
+// fillerShare is the fraction of the disk that an owner must use to count as having filled it. tasksHaveFilledDisk
+// applies it to an owner's files and images. history.whoseFiles applies it to the files alone.
 const fillerShare = 1.0 / 10
 
 // holdings says how much of a disk each task and each owner occupies. All amounts are either bytes or inodes, depending
@@ -26,9 +27,9 @@ type holdings struct {
 	// ofTask holds, for each task, the size of its own files plus its share of its image. It is indexed like
 	// State.Tasks.
 	ofTask []int64
-	// held maps each owner to the total size of the files and images of that owner's running tasks. The map written has
-	// the same totals without the images.
-	held    map[string]int64
+	// held maps each owner to the total size of the files and images of that owner's running tasks.
+	held map[string]int64
+	// written is like held, but without the images.
 	written map[string]int64
 	// leaving maps each owner to the total size of the files and images of that owner's ended tasks. Those tasks will
 	// soon be removed.
@@ -39,8 +40,8 @@ type holdings struct {
 	first int
 }
 
-// holdings adds up the disk usage of the tasks' files and images. lack is how much free space is missing. Only the
-// resource that is scarcer according to lack, bytes or inodes, is added up.
+// holdings adds up the disk usage of the tasks' files and images. lack is how much free space is missing. holdings
+// counts either bytes or inodes, whichever lack shows to be scarcer.
 func (s *State) holdings(lack Amount) holdings {
 	r := s.scarcer(lack)
 	h := holdings{
@@ -95,8 +96,8 @@ func (s *State) sharesOfImages(r Resource) []int64 {
 
 // firstToGiveWay chooses the task to end, or to block from writing, when disk space has to be freed. It returns the
 // task's index, or -1 if there is none. It picks the owner who uses the most space, and then that owner's largest
-// running task. It prefers a task that has no disk limit, unless that task is tiny, because a task with a limit uses
-// only what it asked for.
+// running task. Tasks without a disk limit come first, because a task with a limit uses only what it asked for. This
+// preference does not apply to a task that is smaller than writesNoticeable.
 func (h holdings) firstToGiveWay() int {
 	s := h.state
 	noticeable := s.at(writesNoticeable).of(h.resource)

@@ -8,11 +8,11 @@ import (
 
 const (
 	// countTimeout limits how long the Manager waits for fresh measurements of all tasks' disk usage. After that time,
-	// it uses the sizes that it has to choose which task to end.
+	// it chooses the task to end from the sizes known so far.
 	countTimeout = 10 * time.Second
 	// urgentCountTimeout replaces countTimeout if the disk is about to be full and one owner occupies most of the disk.
 	urgentCountTimeout = 200 * time.Millisecond
-	// taskEndTimeout is how long a request for disk space waits for running tasks to finish by themselves. After that
+	// taskEndTimeout is how long a Claim for disk space waits for running tasks to finish by themselves. After that
 	// time, the Manager may end a task to free the space. The timeout restarts whenever an image is removed or a
 	// download ends.
 	taskEndTimeout = 2 * time.Minute
@@ -22,22 +22,25 @@ const (
 	longGrace = 5 * time.Minute
 	// criticalGrace replaces longGrace if the disk is about to be full.
 	criticalGrace = 10 * time.Second
-	// maxDelay limits how long an owner's sandboxes get to delete files while other owners need the node. The node
-	// takes no new tasks during that time. The limit applies to the total over all recent shortages of disk space, so
-	// that an owner can't block the node by filling the disk again and again.
+	// maxDelay limits how long one owner's blocked sandboxes may keep other owners waiting. The node takes no new tasks
+	// while a sandbox is blocked from writing. Once the owner's total in State.Delays reaches maxDelay, its sandboxes
+	// get no time to delete files while other owners need the node. The total covers all recent shortages of disk
+	// space, so that an owner can't stall the node by filling the disk again and again.
 	maxDelay = 10 * time.Second
 	// stopGrace is a short wait before a sandbox is ended. It applies even if the sandbox gets no time to delete files.
 	// The sandbox's writing processes are killed before the wait. That may already free enough space, because a deleted
 	// file occupies the disk for as long as a process has it open.
 	stopGrace = time.Second
 
-	// A sandbox counts as still writing if its files have grown by more than growthTolerance bytes.
+	// growthTolerance is how many bytes a sandbox's files may grow before the sandbox counts as still writing. Growth
+	// is measured from the start of a count of all tasks (see Task.Growth), or from the smallest size since the
+	// sandbox's writing processes were last killed.
 	growthTolerance = 1 << 20
 )
 
 // giveWay returns the actions that free disk space by blocking a sandbox's writes or by ending a task. It acts if the
-// disk has too little space for new tasks, or for one of the waiting reservations in unmet. It returns nil if no task
-// has to free space.
+// disk has too little space for new tasks, or for one of the waiting claims in unmet. It returns nil if no task has to
+// free space.
 func (s *State) giveWay(unmet []*Claim) []Action {
 	if s.isShort() {
 		h := s.holdings(s.lack(s.neededForTasks()))
@@ -57,8 +60,8 @@ func (s *State) giveWay(unmet []*Claim) []Action {
 }
 
 // tasksHaveFilledDisk reports whether the tasks of some owner are to blame for the lack of disk space. If something
-// else has filled the disk, the running tasks may keep writing. Once the free space falls below half of levelShort,
-// however, an owner is blamed for a much smaller amount of writing.
+// else has filled the disk, the running tasks may keep writing. An owner is blamed if its tasks have written at least
+// writesSignificant. That threshold drops to writesNoticeable once the free space is below half of levelShort.
 func (h holdings) tasksHaveFilledDisk() bool {
 	s := h.state
 	if h.first < 0 {
@@ -77,15 +80,15 @@ func (h holdings) tasksHaveFilledDisk() bool {
 	return s.othersWait(owner) && h.held[owner] >= s.Size.times(fillerShare).of(h.resource)
 }
 
-// mayEndTasks reports whether running tasks may be ended to free disk space for the reservation c. That is allowed only
-// if c's own task can't go to another node, and waiting is unlikely to free the space.
+// mayEndTasks reports whether running tasks may be ended to free disk space for the claim c. That is allowed only if
+// c's own task can't go to another node, and waiting is unlikely to free the space.
 func (s *State) mayEndTasks(c *Claim) bool {
 	return c.LastResort && (!s.otherTaskWillEnd(c) || s.timeWithoutProgress(c) > taskEndTimeout)
 }
 
-// mustGiveWayTo reports whether the owner who uses the most disk space must free some for the reservation c. That is
-// the case only if this owner uses more than the requesting owner would use with c granted. So a task is never ended to
-// make room for another task of the same owner.
+// mustGiveWayTo reports whether the owner who uses the most disk space must free some for the claim c. That is the case
+// only if this owner uses more than c's owner would use after getting the space. So a task is never ended to make room
+// for another task of the same owner.
 func (h holdings) mustGiveWayTo(c *Claim) bool {
 	s := h.state
 	if h.first < 0 {
@@ -95,9 +98,10 @@ func (h holdings) mustGiveWayTo(c *Claim) bool {
 	return h.held[s.Tasks[h.first].Owner] > h.held[c.Owner]+need
 }
 
-// askFirst returns the actions against the task that was chosen to free disk space (h.first). A sandbox that still gets
-// time to delete files is blocked from writing. Any other task is ended. askFirst returns nil if pending measurements
-// could change the choice, or if removing the containers of ended tasks will free enough space.
+// askFirst returns the actions that make the chosen task, h.first, free disk space. If the task is a sandbox whose
+// grace period has not run out (see hasGrace), its writes are blocked. Otherwise the task is ended. askFirst returns
+// nil if pending measurements could change the choice, or if removing the containers of ended tasks will free enough
+// space.
 func (h holdings) askFirst() []Action {
 	s := h.state
 	if h.countsArePending() || h.endedTasksFreeEnough() {
@@ -123,7 +127,9 @@ func (h holdings) countsArePending() bool {
 	}
 	for i, t := range s.Tasks {
 		if i == h.first && s.below(levelCritical) {
-			continue // This task is already the chosen one. Measuring more of its files would not change that.
+			// The disk is about to be full, so don't wait for a fresh measurement of the chosen task. Finding more of
+			// its files would only confirm the choice.
+			continue
 		}
 		if t.Outdated {
 			return true

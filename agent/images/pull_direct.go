@@ -31,7 +31,7 @@ const (
 	leastGrowth = 2
 )
 
-// directPuller gets images from registries without the engine.
+// directPuller gets images from registries without Docker.
 type directPuller struct{ images *Images }
 
 // fetch downloads and unpacks an image without Docker. It is used instead of Images.fetch when the agent will also

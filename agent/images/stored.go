@@ -19,16 +19,15 @@ import (
 	ecsv1 "ecs/proto/ecs/v1"
 )
 
-// maxBorrowed limits how many layers an image can reuse from Docker instead of downloading them. The limit is on the
-// total length of the layers' paths, in bytes, because the paths go into mount options that must fit into one memory
-// page.
+// maxBorrowed limits the total length, in bytes, of the paths of the layers that an image borrows from Docker instead
+// of downloading them. The paths go into mount options, which must fit into one memory page.
 const maxBorrowed = 2000
 
 // StoredConfig holds the settings for stored images, which are the images in the cluster's object store. It may be left
 // empty if the agent is never asked for such an image.
 type StoredConfig struct {
 	Blobs Blobs
-	// Load makes the engine load an archive in the format of `docker save`.
+	// Load makes Docker load an archive in the format of `docker save`.
 	Load func(ctx context.Context, archive io.Reader) error
 	// Repository is the repository in which this agent tags the loaded images. It comes from docker.StoredRepository.
 	Repository string
@@ -44,7 +43,7 @@ type Blobs interface {
 }
 
 // storedImages fetches images from the cluster's object store. It either unpacks an image itself or loads the image
-// into the engine. Its methods are safe for concurrent use.
+// into Docker. Its methods are safe for concurrent use.
 type storedImages struct {
 	cfg       Config
 	turns     *turns
@@ -54,8 +53,8 @@ type storedImages struct {
 	damage    *damage.Detector
 	unpacker  *unpacker
 	meters    *meters
-	// aborted is the parent context of the requests that load images into the engine. abort cancels that context when
-	// the agent stops.
+	// aborted is the parent context of the requests that load images into Docker. abort cancels that context when the
+	// agent stops.
 	aborted context.Context
 	abort   context.CancelFunc
 	// listed is true once removeObsolete has searched Docker for images that an earlier agent process loaded but did
@@ -138,8 +137,8 @@ func (s *storedImages) fetch(ctx context.Context, q Request, persist func()) (im
 // id, which is the digest of the uncompressed layer.
 func contentOf(l *ecsv1.ImageManifest_Layer) string { return cmp.Or(l.GetContent(), l.GetDiffId()) }
 
-// unpack downloads an image from the cluster's object store and unpacks it without the engine. base lists the image's
-// lowest layers that Docker already has, and that may be reused instead of downloaded.
+// unpack downloads an image from the cluster's object store and unpacks it without Docker. base lists those of the
+// image's lowest layers that Docker already has. They may be borrowed instead of downloaded.
 func (s *storedImages) unpack(ctx context.Context, q Request, m *ecsv1.ImageManifest, base runtime.Origin, persist func()) (runtime.StoredImage, int64, error) {
 	var c imageConfig
 	if err := json.Unmarshal(m.GetConfig(), &c); err != nil {
@@ -154,8 +153,8 @@ func (s *storedImages) unpack(ctx context.Context, q Request, m *ecsv1.ImageMani
 		read := func(ctx context.Context, to io.Writer) error { return s.cfg.Stored.Blobs.Copy(ctx, to, l.GetId()) }
 		r.add(part{Wanted: unpackstore.Wanted{Content: contentOf(l), Blob: l.GetId()}, Source: unpack.Source{Copy: read, Digest: l.GetDigest()},
 			packed: l.GetBytes(), unpacked: l.GetUnpacked()})
-		// Each layer may unpack to twice the size that the manifest states, plus 1 MiB. The margin is needed because
-		// that size is an estimate, which was computed without following the links in the layer.
+		// For each layer, allow twice the unpacked size that the manifest states, plus 1 MiB. The margin is needed
+		// because the stated size is an estimate, which was computed without following the links in the layer.
 		r.limit += 2*l.GetUnpacked() + 1<<20
 	}
 	return s.unpacker.fetch(ctx, q, r, persist)

@@ -14,14 +14,14 @@ const (
 	// maxPostponed is how many containers may wait for their removal at the same time.
 	maxPostponed = 128
 	// postponeFor is the longest time that a container's removal is postponed. It is shorter than the container's
-	// lease, because ecs-fence would have to kill the container if the lease ran out first.
+	// lease. The fence watches a container until it is removed, and would have to kill it if the lease ran out first.
 	postponeFor = 5 * time.Second
-	// The peak memory use of the containers that wait for removal may add up to 1/postponedPart of the node's memory.
-	// The limit is needed because the node already offers their memory to new tasks, although their files in /dev/shm
-	// and on the disk still exist.
+	// postponedPart limits the memory of the containers that wait for removal. The sum of their peak memory use must
+	// not exceed 1/postponedPart of the node's memory. The node already offers that memory to new tasks, but it is not
+	// all free yet: the containers' files in /dev/shm and on the disk still exist.
 	postponedPart = 16
-	// A burst counts as over once no task has been starting for burstGap. Shorter gaps occur within a burst, because
-	// the leader sends more tasks only after it has received the results of the previous ones.
+	// burstGap is how long no task must be starting for a burst of task starts to count as over. Shorter gaps occur
+	// within a burst, because the leader sends more tasks only after it has received the results of the previous ones.
 	burstGap = 100 * time.Millisecond
 )
 
@@ -125,8 +125,8 @@ func (b *burst) await(ctx context.Context, memory int64, diskNeeded <-chan struc
 	}
 }
 
-// count adds to the number of postponed removals, and takes memory bytes from their memory budget. Negative arguments
-// undo that. If a limit would be exceeded, count changes nothing and returns false.
+// count adds containers to b.postponed, and subtracts memory from the budget b.memory. Negative arguments undo that. If
+// maxPostponed or the budget would be exceeded, count changes nothing and returns false.
 func (b *burst) count(containers int, memory int64) bool {
 	b.mu.Lock()
 	defer b.mu.Unlock()

@@ -226,9 +226,9 @@ func (s *Session) handleFailure(addr string, err error) {
 // visit runs one session with a control node, and returns the reason why the session ended.
 func (s *Session) visit(ctx context.Context, addr string) error {
 	epoch, void := s.cfg.Lease.Begin()
-	// If epoch is 0, the node registers anew instead of resuming its registration. In that case it first waits for the
-	// end of the attempts that it is killing. Its first message (the Hello) does not list them, and the leader assumes
-	// that every unlisted attempt has ended.
+	// If epoch is 0, the node registers anew instead of resuming its registration. In that case the node first waits
+	// for the end of the attempts that it is killing. The Hello, which opens the session, does not list those attempts,
+	// and the leader assumes that every unlisted attempt has ended.
 	running, err := s.cfg.Attempts.Unsettled(ctx, epoch == 0)
 	if err != nil {
 		return err

@@ -50,7 +50,8 @@ const (
 	httpPort, healthPort, rpcPort, raftPort, gossipPort, outputPort = 8448, 8080, 7448, 7449, 7946, 7450
 )
 
-// since returns a monotonic clock whose value at start is one hour. Under synctest, it follows simulated time.
+// since returns the monotonic clock of a machine that has been up for one hour at the time start. Under synctest, the
+// clock follows simulated time.
 func since(start time.Time) func() time.Duration {
 	return func() time.Duration { return time.Since(start) + time.Hour }
 }
@@ -263,7 +264,8 @@ type Agent struct {
 	agent   *agent.Agent
 	members *gossip.Members
 	fault   atomic.Pointer[broken.Fault]
-	// only, if not nil, is the one control node that the agent joins instead of the test's cluster.
+	// only is normally nil, and the agent then joins the test's cluster. If the field is set, the agent joins the
+	// cluster of that control node, through that node alone.
 	only *Control
 }
 

@@ -30,8 +30,8 @@ const (
 	running
 	// refused means that the program was never started and never will be.
 	refused
-	// maybeRunning means that the start has failed and the state of the container is unknown: its PID 1 may be running,
-	// or may still come up. PID 1 has not been told to start the task's program.
+	// maybeRunning means that the start has failed before the container's PID 1 was told to start the program. The
+	// program does not run, but PID 1 may be running or may still come up.
 	maybeRunning
 )
 

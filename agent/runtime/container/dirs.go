@@ -52,9 +52,9 @@ type Dirs struct {
 // and ecs-helper must be in the same directory as ecs-init.
 func NewDirs(root, binary string) *Dirs {
 	return &Dirs{root: root,
-		// ecs-init is executable by all users, but readable only by its owner. ecs-helper must be readable by all users
-		// too. Under Docker's userns-remap, a process that can't read its own executable is denied access to its own
-		// entries in /proc.
+		// All users may execute both programs. Only its owner may read ecs-init, but all users must be able to read
+		// ecs-helper. The reason is Docker's userns-remap, under which a process that can't read its own executable is
+		// denied access to its own entries in /proc.
 		init:   &program{root: root, source: binary, prefix: "init-", mode: 0o711, role: "the program that is PID 1 of containers"},
 		helper: &program{root: root, source: filepath.Join(filepath.Dir(binary), "ecs-helper"), prefix: "helper-", mode: 0o755, role: "the program that reads and writes files in containers"}}
 }
@@ -126,8 +126,8 @@ func (h *Dirs) Plan(t task.AttemptID, s task.Shape) (Plan, error) {
 	return Plan{t, s, Dir{path, path + recordEnd}, rand.Text()}, nil
 }
 
-// assign gives a pre-started (warm) container to attempt t. It renames the container's record file so that the name
-// contains t's ID. It also removes the records of any earlier containers of that attempt.
+// assign gives a warm container to attempt t. It renames the container's record file so that the name contains t's ID.
+// It also removes the records of any earlier containers of that attempt.
 func (h *Dirs) assign(warm Dir, t task.AttemptID) (Dir, error) {
 	if err := h.forget(t); err != nil {
 		return Dir{}, fmt.Errorf("forget an earlier container: %w", err)
@@ -165,8 +165,8 @@ func RelatedPaths(name string) (found []string) {
 }
 
 // DirPrefix returns the name prefix of an attempt's record file and directory. A random number follows the prefix,
-// because an attempt can have several containers. The directory of a pre-started (warm) container has a different
-// prefix, because it was named before the container had a task.
+// because an attempt can have several containers. The directory of a warm container has a different prefix, because it
+// was named before the container had a task.
 func DirPrefix(t task.AttemptID) string { return fmt.Sprintf("%s.%d.%d.", t.Task, t.Attempt, t.Epoch) }
 
 // AttemptIDOfDir returns the attempt ID in the name of a container's directory or record file. ok is false if the name
@@ -224,7 +224,7 @@ func (h *Dirs) Sweep(keep func(task.AttemptID) bool) error {
 		return err
 	}
 	// claimed holds the random name suffixes of the containers to keep. The suffix is used instead of the attempt ID,
-	// because the directory of a pre-started container is not named after the attempt that the container runs.
+	// because the directory of a warm container is not named after the attempt that the container runs.
 	claimed := map[string]bool{}
 	for _, e := range entries {
 		if t, ok := AttemptIDOfDir(e.Name()); ok && keep(t) {
@@ -264,8 +264,7 @@ func (h Dir) dropTar() error {
 	return nil
 }
 
-// Remove removes the container's record file, its directory, and the file lists that were kept from saving its files.
-// It is idempotent.
+// Remove removes the container's record file, its directory, and its savewriter.History. It is idempotent.
 func (h Dir) Remove() error {
 	return errors.Join(os.RemoveAll(h.record), os.RemoveAll(h.Path), os.RemoveAll(string(h.history())))
 }

@@ -71,7 +71,8 @@ func (c *container) start(ctx context.Context) (phase, error) {
 	}
 	if err := l.begin(ctx, initwire.Position{}, c.finalRequest(l)); err != nil {
 		l.close()
-		// Init has received at most a part of the request, so the program can't start.
+		// The phase is running, because the agent has tried to send the start request. But init has received at most a
+		// part of the request, so the program can't start.
 		return running, runtime.NotStarted{Err: err}
 	}
 	return running, c.awaitProgram(ctx, l)

@@ -25,14 +25,14 @@ const (
 	// silenceTimeout is how long the client waits for a response before it reconnects.
 	silenceTimeout = 3 * time.Second
 	// renewAhead decides when the client sends a container's new deadline. If the deadline that the server last
-	// confirmed is less than renewAhead away, the client sends the new one at once. Otherwise the client sends it along
-	// with the next request or ping, to avoid waking the server's process more often.
+	// confirmed is less than renewAhead away, the client sends the new deadline at once. Otherwise the new deadline
+	// goes out with the next request or ping, which saves waking the server's process just for the renewal.
 	renewAhead = 3 * pingEvery
 )
 
 var errSilent = fmt.Errorf("it has not responded for %s", silenceTimeout)
 
-// Run keeps a connection to the fence process, which kills containers at their deadlines, until ctx ends. After each
+// Run stays connected to the fence process until ctx ends. That process kills containers at their deadlines. After each
 // reconnect, Run sends the deadlines of all containers again. Requests made before Run starts wait for the connection.
 // Requests made after Run has returned fail.
 //
