@@ -63,8 +63,8 @@ const (
 	levelEarly level = 5.75
 	// When the free space is below levelLow, everything that no task uses is removed.
 	levelLow level = 2
-	// A disk shortage, during which the node takes no new tasks, ends when the free space rises to levelRecovered. This
-	// is higher than levelShort, where a shortage begins, so that the node does not keep switching between the two.
+	// A disk shortage ends when the free space rises to levelRecovered. The gap between levelShort and levelRecovered
+	// keeps a node from constantly entering and leaving a shortage.
 	levelRecovered level = 1.5
 	// levelReserve is the free space that image downloads must leave on the disk.
 	levelReserve level = 1.25

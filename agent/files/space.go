@@ -16,8 +16,8 @@ const (
 	// smallBytes is the size up to which a tar is stored without reserving disk space. A node that takes tasks always
 	// has that much space free.
 	smallBytes = 4 << 20
-	// spaceTimeout is how long an upload waits for disk space. No data arrives during this wait, and an attempt stops
-	// waiting for its input files after silenceTimeout without data. So spaceTimeout has to be well below that.
+	// spaceTimeout is how long an upload waits for disk space. It must be well below silenceTimeout. The upload reads
+	// no data while it waits, and an attempt gives up on its input files after silenceTimeout without data.
 	spaceTimeout = 20 * time.Second
 )
 
@@ -62,9 +62,9 @@ func (f *tarFile) Write(p []byte) (int, error) {
 	return n, err
 }
 
-// reserveNextPiece reserves disk space so that the tar can grow by another disk.NextPiece bytes. unwritten is the size
-// of the current Write, which is not on the disk yet. The reservation covers that write, the further growth, and the
-// files that will be unpacked from the tar.
+// reserveNextPiece reserves disk space so that the tar can grow further. disk.NextPiece decides by how many bytes.
+// unwritten is the size of the current Write, which is not on the disk yet. The reservation covers that write, the
+// further growth, and the files that will be unpacked from the tar.
 func (f *tarFile) reserveNextPiece(unwritten int64) error {
 	piece := disk.NextPiece(f.size.Bytes)
 	f.allowed = f.size.Bytes + piece

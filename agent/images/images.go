@@ -284,9 +284,9 @@ func (i *Images) obtain(ctx context.Context, ref reference, digest, caller strin
 	return i.accept(ref, digest, stored)
 }
 
-// lookUp finds the image called name (repository@digest) on the node. It sets q.unpacked to whether the task's
-// container can use images that the agent has unpacked itself. If so, lookUp searches those images first. It then asks
-// Docker Engine, because any container can use the engine's images, no matter who pulled them.
+// lookUp finds the image called name (repository@digest) on the node. If the task's container can use images that the
+// agent has unpacked itself, lookUp sets q.unpacked and searches those images first. It then asks Docker Engine,
+// because any container can use the engine's images, no matter who pulled them.
 func (i *Images) lookUp(ctx context.Context, name string, q *Request) (image runtime.StoredImage, err error) {
 	if q.unpacked, err = i.cfg.Direct.RunsUnpacked(ctx, q.Shape); err != nil {
 		return image, err
@@ -310,8 +310,9 @@ func (i *Images) accept(ref reference, digest string, stored runtime.StoredImage
 // local looks for a local image, which is an image that the engine has under the requested tag. A reference with a
 // digest never names a local image.
 //
-// Local images are recognized by their tag. A registry digest does not show that the agent has pulled an image:
-// Docker's containerd image store gives one to every image, and its classic store to every pushed image.
+// The tag is what distinguishes a local image from one that the agent has pulled. A registry digest would not do,
+// because local images can have one too. Docker's containerd image store gives every image a registry digest. Docker's
+// classic store gives one to every image that has been pushed.
 func (i *Images) local(ctx context.Context, ref reference) (runtime.Image, bool, error) {
 	// The engine keeps images from the cluster's object store under internal tags. A task must not be able to run such
 	// an image by naming that tag. The check ignores the prefix "docker.io/", because the engine ignores it too.

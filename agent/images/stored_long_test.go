@@ -27,8 +27,9 @@ import (
 
 const halfALayer = 100 << 20
 
-// interruptedSource is a fake source of image layers whose downloads stop halfway. The first download hangs while the
-// method free reports a full disk. The second fails with blobs.ErrLost. Later ones hang until their context ends.
+// interruptedSource is a fake source of image layers. Every download stops halfway. The first one makes the method free
+// report a full disk, and hangs until its context ends. The second fails with blobs.ErrLost. Later ones hang until
+// their context ends.
 type interruptedSource struct {
 	Blobs
 	tries atomic.Int32
@@ -75,8 +76,8 @@ func TestAnInterruptedLoadLeavesNothingOnTheDisk(t *testing.T) {
 				t.Fatal(err)
 			}
 			defer c.Close()
-			// An image is loaded first, because containerd's garbage collector does not run until containerd has stored
-			// some data.
+			// The test relies on containerd's garbage collector to free the partly loaded layers. The collector does
+			// not run until containerd has stored some data, so load the test images first.
 			if err := testimages.Ensure(t.Context(), c); err != nil {
 				t.Fatal(err)
 			}

@@ -106,9 +106,9 @@ func (l *leaderStream) welcome(m *ecsv1.ControlMessage, resumed uint64, sent tim
 	}
 	l.term, l.epoch = m.GetTerm(), m.GetEpoch()
 	l.images = imageReport{asChanges: w.GetImageChanges()}
-	// Save the lease here only if the leader has changed the node's epoch or told it to forget attempts. If every new
-	// session had to save, a hanging disk would block them all, and the agent needs a session to hand its tasks back to
-	// the leader.
+	// Save writes to the disk, so call it only if the leader has changed the node's epoch or told the node to forget
+	// attempts. Otherwise a hanging disk would keep any session from opening. An agent with such a disk still needs a
+	// session, to hand its tasks back to the leader.
 	if l.epoch != resumed || len(forget) > 0 {
 		l.cfg.Lease.Save()
 	}
@@ -273,7 +273,7 @@ func (l *leaderStream) assign(a *ecsv1.Assignment) error {
 		o.AwaitTurn = l.awaitTurn
 	}
 	// The leader may have guessed that this attempt uses a warm container, and lowered its count of them. The guess can
-	// be wrong, so the next heartbeat must report the real counts again.
+	// be wrong, so Assigned makes the next heartbeat report the real counts again.
 	l.cfg.Warm.Assigned()
 	return l.cfg.Attempts.Assign(o)
 }
@@ -337,8 +337,8 @@ func (l *leaderStream) send(ctx context.Context) error {
 
 // sentVersions records what this session's heartbeats have already reported, so that unchanged data is not sent again.
 type sentVersions struct {
-	// warm is the version of the warm container counts that were last sent, as returned by Warm.Hints. It is 0 if none
-	// have been sent.
+	// warm is the version that Warm.Hints returned when the counts of warm containers were last sent. It is 0 if no
+	// counts have been sent.
 	warm uint64
 }
 

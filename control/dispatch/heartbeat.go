@@ -70,8 +70,8 @@ func (s *session) addSession() {
 	}
 	s.lastHeartbeat = s.cfg.Now()
 	s.lead.mu.sessions[s.node] = s
-	// Open discards the node's previous list of images and begins a new one. It must be called under the lock. If two
-	// sessions of a node start at once, the new list then belongs to the session that survives.
+	// Open discards the node's previous list of images and begins a new one. Two sessions of a node may start at once.
+	// Calling Open under the lock ensures that the new list belongs to the session that survives.
 	s.images = s.lead.images.Open(s.node)
 	s.lead.notifyLocked()
 }
@@ -132,8 +132,8 @@ func (s *session) draining() bool {
 	return n != nil && n.Drain
 }
 
-// endSession ends the session of a node that was declared lost. It also signals a change of Hints, which is used to
-// place tasks.
+// endSession ends the session of a node that was declared lost. It also closes Hints.Changed, so that task placement
+// looks again at which nodes are connected.
 func (t *leadership) endSession(node task.NodeID) {
 	t.mu.Lock()
 	defer t.mu.Unlock()

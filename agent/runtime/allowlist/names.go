@@ -141,9 +141,9 @@ func (n *names) nameOf(to netip.AddrPort) string {
 }
 
 // relearn refills the cache, which is lost when the agent restarts. A program may have resolved a name before the
-// restart, and may keep connecting to that address without another lookup. On ports other than 80 and 443, the agent
-// can identify the host only from the cache. So relearn looks up all names that are allowed on such ports. Only the
-// first call has an effect.
+// restart, and may keep connecting to that address without another lookup. On ports 80 and 443, the agent reads the
+// host name from the traffic. On other ports, it can identify the host only from the cache. So relearn looks up all
+// names that are allowed on those other ports. Only the first call has an effect.
 func (n *names) relearn(ctx context.Context) {
 	n.relearnt.Do(func() {
 		// The timeout is short, because these lookups delay a program's connection, even one that will be refused.

@@ -107,8 +107,8 @@ func Probe() error {
 			return err
 		}
 		defer s.Close()
-		// This connection is made from the new namespace, which only the calling thread has entered. That works because
-		// Go creates the socket on the calling thread when it dials a single IP address.
+		// The socket must be created in the new namespace, which only the calling thread has entered. Dialing a single
+		// IP address ensures that, because Go then creates the socket on the calling thread.
 		conn, err := net.DialTimeout("tcp4", "192.0.2.1:443", 5*time.Second)
 		if err != nil {
 			return fmt.Errorf("the kernel does not redirect connections: %w", err)
@@ -162,8 +162,8 @@ func redirect() error {
 }
 
 // addLink adds and returns a network interface for the container's address, taskAddress. Without this interface,
-// browsers and other programs would believe that they are offline. Packets still travel over the loopback interface,
-// because the routing table treats every destination as local.
+// browsers and other programs would believe that they are offline. The interface carries no traffic. The routing table
+// treats every destination as local, so all packets travel over the loopback interface.
 //
 // The new interface is a veth pair with both ends in the container's namespace, so it leads nowhere. The type "dummy"
 // would work too, but some kernels lack it. Most kernels have veth, because Docker's networks need it. Without veth,
@@ -193,8 +193,10 @@ func addLink(h *netlink.Handle) (netlink.Link, error) {
 //	meta l4proto tcp tproxy to 127.0.0.1:53 accept
 //	reject
 //
-// The rules use tproxy because NAT would take entries in the connection tracking table, which the whole machine shares.
-// Without the reject rule, the container's own network stack would answer a ping or other packet to any address.
+// The first two rules let the container reach its own addresses, loopback and taskAddress. The third redirects all
+// other TCP connections to listenAt. It uses tproxy because NAT would take entries in the connection tracking table,
+// which the whole machine shares. Without the last rule, the container's own network stack would answer a ping or other
+// packet to any address.
 func addRules() error {
 	const (
 		destination     = 16 // This is the offset of the destination address in the IPv4 header.

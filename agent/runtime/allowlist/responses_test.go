@@ -29,7 +29,8 @@ var wholeResponses = []string{
 }
 
 // lastResponses are responses that are incomplete or malformed, or that end the connection. After any of them, the
-// proxy must not forward another host's response on the same client connection.
+// proxy must close the program's connection, even if the program has already sent a request for another host. The
+// program could otherwise mistake that host's response for part of the earlier one.
 var lastResponses = []string{
 	"", "no HTTP\n", statusOK, chunkedStart,
 	"HTTP/1.1 100 Continue\r\n\r\n",
@@ -49,7 +50,8 @@ func TestPipelinedRequestsGetTheResponsesOfTheirHosts(t *testing.T) {
 		program := b.dial("203.0.113.1:80").say(head + get("good.test") + get("other.test"))
 		first := w.accept().hear(head + get("good.test")).say(headReply + response)
 		program.hear(headReply + response)
-		// Some servers send a 408 response as they close the connection. That response must not reach the program.
+		// Some servers send a 408 response as they close the connection. It must not reach the program, which would
+		// mistake it for the response from other.test.
 		_, _ = io.WriteString(first.wantEOF(), "HTTP/1.1 408 Request Timeout\r\n\r\n")
 		first.Close()
 		w.accept().hear(get("other.test")).say(reply("other"))

@@ -62,9 +62,9 @@ func TestAnAttemptWithoutAUsableRecordIsGoneOnceItsContainerIs(t *testing.T) {
 	}
 }
 
-// A warm container is started before it has an attempt, so only a record file links the two. If an attempt's record is
-// missing, the attempt might be running in any warm container from before the agent's restart. Adopt must remove all of
-// those containers, except the ones that a record links to another attempt.
+// Only an attempt's record says which warm container the attempt was given. If the record is missing, the attempt might
+// be running in any warm container from before the agent's restart. Adopt must remove each such container, unless the
+// record of another attempt names it.
 func TestAnAttemptWithoutARecordIsGoneOnceItsWarmContainerIs(t *testing.T) {
 	warm := func(id string) Summary {
 		return Summary{ID: id, AttemptID: task.AttemptID{Task: task.ID(warmPrefix + id)}}

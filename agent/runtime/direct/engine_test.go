@@ -138,7 +138,7 @@ func runtimeWith(t testing.TB, cfg direct.Config) *direct.Runtime {
 	return r
 }
 
-// stateDir returns a new state directory. The test fails if files of an attempt remain in the directory at its end.
+// stateDir returns a new state directory. When the test ends, it fails if the directory still has files of an attempt.
 func stateDir(t testing.TB) string {
 	dir := filepath.Join(t.TempDir(), "containers")
 	t.Cleanup(func() {

@@ -52,8 +52,8 @@ func networkSuitsTheHost(t *testing.T, mode direct.Mode) {
 	lan(t)
 	cluster := newCluster(t, c)
 	host := c.DaemonHost()
-	// The test must pass with both network policies, so each mode uses one of them. ModeDirect denies every non-public
-	// address, and ModeDocker uses the more open policy of earlier releases.
+	// Policy.Closed differs between the modes, so that the test covers both values. With ModeDirect, tasks are denied
+	// every non-public address. With ModeDocker, they get the more open policy of earlier releases.
 	reach := netguard.Policy{Closed: mode == direct.ModeDirect}
 	// fresh returns a new runtime, which has not yet cached any checks of the network.
 	fresh := func() *direct.Runtime {
@@ -167,8 +167,9 @@ func networkSuitsTheHost(t *testing.T, mode direct.Mode) {
 	}
 }
 
-// A warm container must not be used once its reference container has ended. Docker may have restarted, and the warm
-// container may then have lost its network bridge or have outdated resource limits.
+// A warm container copies its configuration from a reference container, and must not be used once that container has
+// ended. The cause may be a restart of Docker. After a restart, the warm container may have lost its network bridge or
+// have outdated resource limits.
 func TestWarmContainerOfAnEndedReferenceIsNotUsed(t *testing.T) {
 	c := rootEngine(t)
 	cluster := newCluster(t, c)
@@ -216,9 +217,11 @@ func TestANameServerOnLoopbackIsReported(t *testing.T) {
 }
 
 // withNFTables imitates a Docker Engine that uses nftables instead of iptables, as version 29 can. It returns the
-// address of a proxy that forwards requests to the real Docker, but reports nftables as the firewall backend. It also
-// puts a fake nft program on the PATH, which prints the names of all network interfaces. The caller must already have
-// deleted Docker's iptables rules, except those for NAT.
+// address of a proxy that forwards requests to the real Docker, but reports nftables as the firewall backend. The
+// caller must already have deleted Docker's iptables rules, except those for NAT.
+//
+// withNFTables also puts a fake nft program on the PATH. The agent checks that Docker's rules exist by searching the
+// output of nft for the name of its bridge. So the fake prints the names of all network interfaces.
 func withNFTables(t *testing.T, c *client.Client) string {
 	t.Helper()
 	programs := t.TempDir()

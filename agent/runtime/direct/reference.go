@@ -26,9 +26,9 @@ const (
 	referenceIdle = 5 * time.Minute
 	// maxIdleReferences is how many unused reference containers are kept. The least recently used are removed first.
 	maxIdleReferences = 16
-	// referenceDoubted is how old a reference container must be before a failed start of one of its copies causes it to
-	// be replaced. The failure may mean that the reference container is broken. A younger one is kept, so that a faulty
-	// task cannot cause constant replacements.
+	// referenceDoubted is the age from which a reference container is replaced when a container copied from it fails to
+	// start. Such a failure may mean that the reference container is broken. The minimum age keeps a faulty task from
+	// causing constant replacements.
 	referenceDoubted = 30 * time.Second
 )
 
@@ -89,14 +89,15 @@ type references struct {
 
 	mu     sync.Mutex
 	all    []*reference          // all lists the reference containers of this process.
-	usedBy map[string]*reference // usedBy maps the id of a container to the reference container that it uses.
+	usedBy map[string]*reference // usedBy holds each container's reference container. The key is the container's id.
 }
 
-// use finds the reference container with the settings s, and registers the container with the given id as its user.
+// use returns the reference container with the settings s. It records that the container with the given id uses that
+// reference container.
 //
-// If there is no such reference container, use adds an entry for one and returns isNew as true. The caller must then
-// call begin to create it. The entry counts one extra user until the creation ends, so that it is not removed
-// meanwhile.
+// If no reference container matches, use adds an entry to rs.all and sets isNew. The caller must then call begin, which
+// creates the reference container. Until begin's work ends, the entry counts one extra user, which protects the entry
+// from removal.
 func (rs *references) use(s task.Shape, to attachment, id string) (ref *reference, isNew bool) {
 	rs.mu.Lock()
 	defer rs.mu.Unlock()
@@ -208,9 +209,9 @@ func (rs *references) acquire(ctx context.Context, s task.Shape, id string) (*re
 	return ref, nil
 }
 
-// expect prepares for a later container with the settings s. If no reference container with these settings exists, it
-// starts creating one in the background. It returns false if it already knows that only Docker can start such a
-// container.
+// expect prepares for a later container with the settings s. If no reference container has these settings, expect
+// starts creating one in the background. The result is false if it is already known that only Docker can start
+// containers with these settings.
 func (rs *references) expect(s task.Shape) bool {
 	var to attachment
 	if s.Network == task.NetworkEgress {
@@ -355,8 +356,8 @@ func (rs *references) dropImage(ctx context.Context, image string) {
 // needed returns a function that reports whether a reference container must be kept. That is the case if this process
 // has created it, or if the container of a surviving attempt may still use it. keep reports which attempts survive.
 func (rs *references) needed(keep func(task.AttemptID) bool) func(task.AttemptID) bool {
-	// recorded returns the set of reference containers that the attempts' records on disk name. It returns nil if some
-	// records can't be read. All reference containers are then kept, because any of them may be in use.
+	// recorded returns the reference containers that are named in the records of the surviving attempts. It returns nil
+	// if some records can't be read. All reference containers are then kept, because any of them may be in use.
 	recorded := sync.OnceValue(func() map[string]bool { return rs.dirs.References(keep) })
 	return func(id task.AttemptID) bool {
 		return rs.has(id) || recorded() == nil || recorded()[string(id.Task)]

@@ -80,7 +80,7 @@ type Run struct {
 	Lease time.Time
 }
 
-// process represents one process of an agent. Orphan closes the channel dead to simulate the end of the process.
+// process represents one process of an agent. Orphan simulates the end of the process by closing the channel.
 type process struct{ dead chan struct{} }
 
 var _ runtime.Runtime = (*Engine)(nil)
@@ -154,7 +154,8 @@ func (e *Engine) History() []Run {
 }
 
 // Crash simulates a crash of the machine. Every program ends at once, and the engine loses all its containers. No exit
-// is reported, so a call of Wait blocks until its context ends or its container is killed.
+// is reported. A container's Wait therefore blocks until its context ends, or until something tries to kill the
+// container.
 func (e *Engine) Crash() {
 	e.mu.Lock()
 	defer e.mu.Unlock()

@@ -12,10 +12,10 @@
 //  1. The agent compares the inode and ctime of each file that the sandbox has written with an index of the saved
 //     layers. The index is on the agent's disk, and losing the index only makes the save larger. If nothing differs, a
 //     periodic save ends here.
-//  2. The agent freezes (pauses) the sandbox briefly. It then copies the differing files to a temporary file (the
-//     spool) while the sandbox runs.
-//  3. The agent compares again. If nothing has changed, the copies show the files as they were at the brief freeze.
-//     Otherwise the agent freezes the sandbox while it compares once more and copies the rest.
+//  2. The agent freezes (pauses) the sandbox briefly, so that writes in progress finish and its memory mappings can be
+//     listed. While the sandbox runs again, the agent copies the changed files to a temporary file (the spool).
+//  3. The agent compares again. If no file has changed since step 1, the copies show the files as they were at the
+//     brief freeze. Otherwise the agent freezes the sandbox while it compares once more and copies the rest.
 //  4. The agent sends the copies that match the last comparison. The control node stores them, and records the image in
 //     the cluster's replicated log.
 //
@@ -132,8 +132,9 @@ func scan(ctx context.Context, w *walker, visit func(*entry) error) (included bo
 	if err != nil || w.from.Upper == nil || !linked.incomplete() {
 		return false, err
 	}
-	// Some hard links were not seen, so the whole file system is searched for them. This is rare. It happens if the
-	// container has renamed a directory of the image, and a file in that directory has a hard link elsewhere.
+	// The changed files include only some of a file's hard links, so search the whole file system for the others. This
+	// is rare. It happens if the container has renamed a directory of the image. The files in that directory then count
+	// as changed, but their hard links in other directories do not.
 	return true, w.walk(ctx, nil, func(e *entry) error {
 		if !linked.lacksNames(e) {
 			return nil

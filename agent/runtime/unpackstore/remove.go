@@ -115,8 +115,8 @@ func (l *layer) isStored() bool {
 // unless something else uses them. If keepStored is set, layers that still exist in the object store are kept too, and
 // List then reports them as separate items.
 //
-// Remove returns runtime.ErrImageInUse if a container or another image uses the item. Images that are still being
-// unpacked count too.
+// Remove returns runtime.ErrImageInUse for an image that a container uses. It returns the same error for a layer that
+// an image uses, even if that image is still being unpacked.
 func (s *Store) Remove(id string, keepStored bool) error {
 	unused, err := s.detach(id, keepStored)
 	for _, l := range unused {

@@ -124,9 +124,9 @@ func New(log *slog.Logger) *Store {
 	return &Store{log: log, written: make(chan struct{}, 1), opened: make(chan struct{}, 1)}
 }
 
-// Find returns an image with the given name, provided that the owner may use all of its layers. It records the time of
-// this use, and ref, the image reference that the task asked for. The caller must have checked that the owner has
-// access to the named image.
+// Find returns an image with the given name, provided that the owner may use all of its layers. ref is the image
+// reference that the task asked for. Find records ref and the time of this use. The caller must have checked that the
+// owner has access to the named image.
 func (s *Store) Find(name, owner, ref string) (Image, bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -230,8 +230,8 @@ func (s *Store) Retire(dirs ...string) {
 	}
 }
 
-// RetireBase takes the id of a Docker Engine image. It stops new containers from using any of the Store's images that
-// reuse that image's layers.
+// RetireBase stops new containers from using the Store's images whose Base is id. Those images reuse layers of the
+// Docker Engine image with that id.
 func (s *Store) RetireBase(id string) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -260,8 +260,8 @@ func (s *Store) Has(id string) bool {
 	return s.images[id] != nil
 }
 
-// Read returns the stored description of the image with the given id. It returns runtime.ErrNoImage if the image is
-// unknown, or if its description is missing or damaged.
+// Read returns the record of the image with the given id. It returns runtime.ErrNoImage if the image is unknown, or if
+// its record is missing or damaged.
 func (s *Store) Read(id string) (Record, error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -277,10 +277,9 @@ func (s *Store) Read(id string) (Record, error) {
 	return r, err
 }
 
-// Pin protects an image from removal by creating a hard link to the JSON file that describes the image. link is the
-// path of the new link, and must be on the same file system as the Store. The protection lasts until the link is
-// deleted. ReadRecord can read the description through the link. Pin returns runtime.ErrNoImage if the image is gone or
-// damaged.
+// Pin protects an image from removal by creating a hard link to the image's record file. link is the path of the new
+// link, and must be on the same file system as the Store. The protection lasts until the link is deleted. ReadRecord
+// can read the record through the link. Pin returns runtime.ErrNoImage if the image is gone or damaged.
 func (s *Store) Pin(id, link string) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()

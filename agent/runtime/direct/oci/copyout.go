@@ -44,8 +44,8 @@ func (c *Container) CopyOut(ctx context.Context, name string) (io.ReadCloser, er
 		defer unix.Close(parent)
 		defer context.AfterFunc(ctx, func() { to.CloseWithError(context.Cause(ctx)) })()
 		a := archive{out: tar.NewWriter(to), linked: map[[2]uint64]string{}, namesLeft: maxNames}
-		// If name is "/", prepending "./" turns it into ".". The absolute path "/" would refer to the root of the
-		// machine instead of the container's.
+		// The prefix "./" is needed if name is "/", so that add receives ".". With an absolute path, the kernel would
+		// ignore the directory parent and use the root of the machine.
 		err := a.add(parent, path.Clean("./"+path.Base(name)))
 		if err == nil {
 			err = a.out.Close()
@@ -94,9 +94,9 @@ func (c *Container) openDir(name string) (int, error) {
 			return 0, fmt.Errorf("open the files of container %s: %v", c.ID(), err)
 		}
 	}
-	// SecureJoin resolves the symbolic links, because the kernel can't do it safely here. The container's root is a
-	// detached mount, which belongs to no mount namespace. In such a mount, openat2 fails with EAGAIN whenever it has
-	// to keep a ".." inside the root.
+	// SecureJoin resolves the symbolic links, because openat2 with RESOLVE_IN_ROOT does not work here. The container's
+	// root is a detached mount, which belongs to no mount namespace. In such a mount, openat2 fails with EAGAIN
+	// whenever it has to stop a ".." from leaving the root.
 	root := fmt.Sprintf("/proc/self/fd/%d", c.root.Fd())
 	resolved, err := securejoin.SecureJoin(root, name)
 	if err != nil {
