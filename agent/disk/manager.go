@@ -13,8 +13,9 @@ import (
 
 // Config holds the settings of a Manager.
 type Config struct {
-	// DataDir is a directory on the disk that holds the agent's own data. That data is the journal, the tasks' input
-	// files, and the temporary copies that are made while sandboxes are saved.
+	// DataDir tells the Manager which disk holds the agent's own data. It can be any directory on that disk. The
+	// agent's data is the journal, the tasks' input files, and the temporary copies that are made while sandboxes are
+	// saved.
 	DataDir string
 	// Measure returns the size and the free space of the disk that holds dir. The default is this package's function
 	// Measure.
@@ -100,8 +101,8 @@ func (m *Manager) do(ctx context.Context, f func(*loop)) error {
 	}
 }
 
-// SetQueuedOwners tells the Manager which owners have tasks waiting in the cluster's queue while this node refuses new
-// tasks. If others are waiting, the Manager acts sooner against an owner who fills the disk. The call does not block.
+// SetQueuedOwners tells the Manager which owners have queued tasks that could run on this node if it were healthy. The
+// Manager acts sooner against an owner who fills the disk if a different owner is waiting. The call does not block.
 func (m *Manager) SetQueuedOwners(owners []string) { m.queuedOwners.Store(&owners) }
 
 // RemovalsNeeded returns a channel that is closed when the disk is so full that ended containers must be removed
@@ -176,8 +177,8 @@ func sizeAfterExit(ctx context.Context, container runtime.Container) Amount {
 	}
 	ctx, cancel := context.WithTimeout(ctx, countTimeout)
 	defer cancel()
-	// The error is ignored. If the size is too low, the task may escape the blame for the full disk, and the only harm
-	// is a needless retry.
+	// The error is ignored, although the size may then be too low. At worst, Explain blames other tasks for the full
+	// disk, and this task is retried needlessly.
 	size, _ := sizer.LayerSize(ctx)
 	return Amount(size)
 }

@@ -22,9 +22,9 @@ import (
 )
 
 const (
-	// silenceTimeout is how long a Sender waits for the leader's first progress report before it gives up. The limit is
-	// needed because a leader that runs an earlier version never sends a report. It leaves enough time to elect a new
-	// leader.
+	// silenceTimeout is how long a Sender waits for the leader's first progress report before it gives up. The timeout
+	// is needed because a leader that runs an earlier version never sends a report. The timeout is long enough for the
+	// cluster to elect a new leader.
 	silenceTimeout = 15 * time.Second
 	// grantTimeout is how long another agent's request for an output waits for the leader's permission to arrive. The
 	// request can arrive before the permission, because the two use different connections.

@@ -28,8 +28,9 @@ type Runtime interface {
 	// and then replaces the earlier container.
 	//
 	// If Create knows why it failed, the error is a *Failure with the outcome StartFailed or ImageNotFound.
-	// ImageNotFound wraps ErrNoImage. It means that the image was removed before Create could use it, so pulling it
-	// again may help. Any other error comes from the engine, and the attempt then gets the outcome Interrupted.
+	// ImageNotFound means that the image was removed before Create could use it, so pulling it again may help. In that
+	// case the Failure wraps ErrNoImage. Any other error comes from the engine, and the attempt then gets the outcome
+	// Interrupted.
 	Create(ctx context.Context, o StartRequest) (Container, error)
 	// StartWarm makes and starts a warm container, which is a container that is started before it has a task. Its PID 1
 	// waits until it is given a program to run. StartWarm returns the same errors as Create.
@@ -78,7 +79,8 @@ type Engine struct {
 	Hosts bool
 	// HostsWhy is the reason why Hosts is false.
 	HostsWhy string
-	// Headers is true if the agent can add headers to the HTTP requests of tasks that set Spec.Authority.
+	// Headers is true if the agent can add headers to the HTTP requests of tasks. A non-empty Spec.Authority indicates
+	// that a task needs this feature.
 	Headers bool
 	// GVisor is true if tasks can use IsolationGVisor.
 	GVisor bool
@@ -111,7 +113,8 @@ type StartRequest struct {
 	Owner     string // Owner is the task's owner.
 	Spec      task.Spec
 	SecretEnv []string
-	// Headers says which headers the agent adds to the task's HTTP requests. It is set only if Spec.Authority is set.
+	// Headers says which headers the agent adds to the task's HTTP requests. It is set only if the task permits added
+	// headers, which a non-empty Spec.Authority indicates.
 	Headers *task.Headers
 	Image   Image
 	Output  Sink
@@ -159,7 +162,8 @@ type Image struct {
 	// already had under the requested tag.
 	Digest string
 	// Offline means that the image's source, such as a registry, does not respond, so the node uses the copy that it
-	// already has. Offline is determined only when a task is retried, and is always false for a first attempt.
+	// already has. The leader needs to know this when it retries a task, because the earlier attempt may have failed to
+	// reach the same source. For a first attempt, Offline is always false.
 	Offline bool
 }
 
@@ -237,7 +241,8 @@ type Container interface {
 	// path are followed inside the container, but a link in the last element is not followed. ErrNoPath means that
 	// there is nothing at the path, or that the path leads through a loop of links.
 	//
-	// The caller closes the reader. Reads fail once ctx has ended. Remove may wait for an open reader until ctx ends.
+	// The caller closes the reader. Reads fail once ctx has ended. An open reader may block Remove, but only until the
+	// ctx of CopyOut ends.
 	CopyOut(ctx context.Context, path string) (io.ReadCloser, error)
 	// Remove removes the container whether or not it is running. It also removes the container's volumes and everything
 	// else that was made for the container. It is idempotent.
@@ -269,8 +274,9 @@ type Tunneler interface {
 	// container (see package sandbox). Tunnel is called after Start has returned nil, or after Adopt.
 	//
 	// If the helper is not connected to the agent, Tunnel waits for it until the program or ctx ends. For an adopted
-	// container, Tunnel waits only a few seconds, because a helper from an earlier release can die while the program
-	// runs. That limit does not apply to a task that has no program of its own (Spec.Idle).
+	// container, Tunnel waits only a few seconds. An earlier release may have started that container. In such a
+	// release, the helper can die while the program keeps running. This time limit does not apply to a sandbox
+	// (Spec.Idle), because a sandbox ends when its helper does.
 	//
 	// Closing the stream interrupts its pending reads and writes. If Tunnel fails, it returns ErrNoHelper, ErrEnded,
 	// ErrTooManyCalls, ErrPaused or the error of a broken connection.
@@ -288,7 +294,7 @@ var (
 // Local is implemented by containers whose processes run on this machine.
 type Local interface{ Tenant() Tenant }
 
-// Tenant has the operations on a container that package pressure needs when the node runs short of memory or processes.
+// Tenant lets the agent restrain a container when the node runs short of memory or processes. Package pressure uses it.
 // A Tenant may be used after Start has returned nil, or after Adopt.
 type Tenant interface {
 	Tunneler
@@ -347,7 +353,7 @@ type Exit struct {
 	// ENTRYPOINT, but an ENTRYPOINT in shell form (a string instead of a list) discards its arguments.
 	ArgsDropped bool
 	// User is the program's user, as named by the task or the image. It is empty if neither names a user, or if the
-	// user is unknown.
+	// runtime no longer knows the name, as after Adopt.
 	User string
 	// Usage is the resource usage of the program and its children. It is zero if it is unknown.
 	Usage     task.Usage
@@ -388,7 +394,7 @@ func (n NotStarted) Error() string { return n.Err.Error() }
 // Unwrap returns the cause.
 func (n NotStarted) Unwrap() error { return n.Err }
 
-// Error returns the reason and the cause.
+// Error returns f.Reason, followed by the text of f.Err if there is one.
 func (f *Failure) Error() string {
 	if f.Err == nil {
 		return f.Reason
@@ -408,7 +414,7 @@ func Reason(text string) string {
 	return text
 }
 
-// Unwrap returns the cause.
+// Unwrap returns f.Err.
 func (f *Failure) Unwrap() error { return f.Err }
 
 // ErrNoInput means that the program's standard input is not open.
@@ -426,8 +432,8 @@ var ErrImageInUse = errors.New("a container uses the image")
 // ImageStore is the engine's image store. Package images decides which images to pull and
 // which tasks may use them.
 type ImageStore interface {
-	// Inspect looks up an image by its name. It never interprets ref as an image ID, as Docker would. It returns
-	// ErrNoImage if there is no such image, and may return an *UnreadableImage.
+	// Inspect looks up an image by its name. Docker would also accept an image ID as ref, but Inspect does not. Inspect
+	// returns ErrNoImage if there is no such image, and may return an *UnreadableImage.
 	Inspect(ctx context.Context, ref string) (StoredImage, error)
 	// Pull fetches ref, which has the form repository@digest, with the task's own credentials. It creates no tag, and
 	// gives up when ctx ends. If Pull knows why it failed, the error is a *Failure.
@@ -464,7 +470,8 @@ type PullSettings struct {
 	HTTPProxy, HTTPSProxy, NoProxy string
 }
 
-// StoredImage is an image in the engine's store.
+// StoredImage describes an image that this node has, from any source. It is not limited to what the documentation calls
+// a "stored image", which is an image kept in the cluster.
 type StoredImage struct {
 	ID       string
 	Platform string // Platform has the form "linux/amd64".

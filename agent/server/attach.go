@@ -48,7 +48,7 @@ type Attempts interface {
 	// of runtime.Tunneler.
 	Tunnel(ctx context.Context, tok task.AttemptID) (io.ReadWriteCloser, error)
 	// Use returns an attempt's activity meter. The meter records when clients use the attempt, so that the agent can
-	// tell when it is idle. If the attempt is about to run, Use waits a few seconds for it.
+	// tell when the attempt is idle. If the attempt is about to run, Use waits a few seconds for it.
 	Use(ctx context.Context, tok task.AttemptID) (*use.Meter, error)
 }
 
@@ -81,8 +81,9 @@ type writer struct {
 	name string
 }
 
-// progress records how much of one client's input the program has received. A client can have several connections, so a
-// connection must hold lock while it writes to the program. It takes lock by sending a value to the channel.
+// progress records how much of one client's input the program has received. A client can have several connections, but
+// only one of them may write to the program at a time. The field lock is the mutex for this. A connection acquires it
+// by sending a value to the channel.
 type progress struct {
 	lock  chan struct{}
 	taken int64

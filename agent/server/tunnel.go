@@ -35,8 +35,8 @@ func (s *AttachServer) Tunnel(stream tunnelStream) error {
 		if err != nil {
 			return tunnelStatus(err)
 		}
-		// Mark the sandbox as in use first, which cancels a pause for idleness. Such a pause freezes the sandbox, and
-		// would hold up the opening of the tunnel.
+		// Mark the sandbox as in use before opening the tunnel. The agent may be pausing the sandbox because it was
+		// idle, and the mark cancels that pause. A pause freezes the sandbox, which would hold up the tunnel.
 		endUse := meter.Begin()
 		defer endUse()
 	}
@@ -71,7 +71,8 @@ func (s *AttachServer) Tunnel(stream tunnelStream) error {
 }
 
 // passToHelper writes the data of m, and of all further messages on the stream, to ecs-helper. It stops at an error
-// without reporting it, because Tunnel reads from the same connection and notices when the call ends.
+// without reporting it. Tunnel is reading from ecs-helper at the same time, and so notices by itself when the call
+// ends.
 func passToHelper(ctx context.Context, m *ecsv1.TunnelPiece, stream tunnelStream, helper io.Writer) {
 	received, over := make(chan *ecsv1.TunnelPiece), make(chan error, 1)
 	go wait.Forward(ctx, stream.Recv, received, over)

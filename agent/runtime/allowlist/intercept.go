@@ -141,10 +141,12 @@ func (l *oneConnection) Accept() (net.Conn, error) {
 func (l *oneConnection) Addr() net.Addr { return l.conn.LocalAddr() }
 func (l *oneConnection) Close() error   { return nil }
 
-// metered is a connection that counts each read as one step towards the task's rate limit on parsing work. One step is
-// enough, because a read returns at most one TLS record or one HTTP/2 frame. Each KiB that is written to the connection
-// earns one free read. Otherwise the acknowledgements that an HTTP/2 client sends during a download would use up the
-// limit.
+// metered is a connection whose reads count towards the task's rate limit. That limit bounds how much parsing a program
+// can make the agent do, in units called steps (see stepRate). A read costs just one step, because it returns at most
+// one TLS record or one HTTP/2 frame.
+//
+// Each KiB that is written to the connection earns one free read. Without the free reads, the acknowledgements that an
+// HTTP/2 client sends during a download would use up the limit.
 type metered struct {
 	net.Conn
 	spend  spender

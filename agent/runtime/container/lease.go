@@ -20,9 +20,9 @@ const (
 	// containers at their deadline.
 	fenceTimeout = 5 * time.Second
 	// A warm container may start its program only if the fence has confirmed a deadline for it. To save time,
-	// updateFence accepts an earlier confirmation if the confirmed deadline is at most fenceLag before the latest
-	// deadline, and at least fencedFor from now. Some lag is normal, because a warm container's deadline is renewed
-	// only every 3 s.
+	// updateFence does not wait for a new confirmation if the deadline that the fence last confirmed meets two
+	// conditions. It must be at least fencedFor from now. And it must lag behind the latest deadline by at most
+	// fenceLag. Some lag is normal, because a warm container's deadline is renewed only every 3 s.
 	//
 	// The fence still gets the latest deadline within a second. If the agent dies in that second, the older deadline
 	// applies, and the restarted agent has less time to take the container over.

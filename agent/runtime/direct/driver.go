@@ -80,8 +80,9 @@ func (d *driver) Build(ctx context.Context, p container.Plan) (container.Backend
 	return d.fallback.Build(ctx, p)
 }
 
-// build makes a container that will be started without Docker. It copies the configuration of a reference container
-// with the same settings, and calls Docker only if that reference container does not exist yet.
+// build makes a container that will be started without Docker. The new container copies its configuration from a
+// reference container, which is a Docker container with the same settings that serves as a template. build calls Docker
+// only if that reference container does not exist yet.
 func (d *driver) build(ctx context.Context, p container.Plan, engine system.Info) (container.Backend, error) {
 	dir := filepath.Join(docker.DataDir(engine), d.dirName)
 	d.used.Store(&dir)
@@ -229,8 +230,9 @@ func (b *backend) Launch(ctx context.Context) (mayRun bool, err error) {
 	defer cancel()
 	defer func() {
 		// A failed start may mean that the reference container's files or network bridge are broken, so the reference
-		// container is replaced. A recently created one is kept, because the task itself may be at fault. Otherwise a
-		// task that keeps failing would make other tasks wait for a replacement each time.
+		// container is replaced. But the task itself may be at fault, and each replacement makes other tasks wait. A
+		// recently created reference container is therefore kept, so that a task that keeps failing cannot cause
+		// constant replacements.
 		if err != nil && ctx.Err() == nil && time.Since(b.reference.made) > referenceDoubted {
 			b.driver.references.retire(b.reference)
 		}
@@ -262,9 +264,9 @@ func (b *backend) State(ctx context.Context) (container.State, error) {
 	return container.State{ExitCode: code, OOMKilled: oomKills > 0}, err
 }
 
-// KilledFromOutside returns SIGKILL if the container's init was killed by that signal, and otherwise 0. The kernel does
-// not let processes in a container send SIGKILL to their init, so that signal always comes from outside. Other signals
-// could have come from inside, so they count as an ordinary end of the program.
+// KilledFromOutside returns SIGKILL if the container's PID 1 was killed by that signal, and otherwise 0. The kernel
+// does not let processes in a container send SIGKILL to their PID 1, so that signal always comes from outside. Other
+// signals could have come from inside, so they count as an ordinary end of the program.
 func (b *backend) KilledFromOutside(ctx context.Context, _ int, reported container.Reported) (unix.Signal, error) {
 	if reported.Exit {
 		return 0, nil
@@ -283,9 +285,9 @@ func (b *backend) LayerSize(ctx context.Context, _ string) (runtime.Written, err
 	return container.DiskUse(ctx, b.Container.UpperDir())
 }
 
-// Origin describes the image from which the container was started. Unless the agent has unpacked that image itself,
-// Origin asks Docker about the reference container, which has the same image. In both cases the image is kept for as
-// long as the container exists.
+// Origin describes the image from which the container was started. If the agent has unpacked that image itself, Origin
+// reads the image's record from the container's directory. Otherwise it asks Docker about the reference container,
+// which has the same image. In both cases the image stays on the node for as long as the container exists.
 func (b *backend) Origin(ctx context.Context) (runtime.Origin, error) {
 	if b.record.SharedReference != "" {
 		return pinnedOrigin(b.Container)

@@ -56,8 +56,8 @@ func containerConfig(p container.Plan, labels map[string]string) *engineapi.Conf
 // p.Shape holds the task's settings that are fixed once a container has started. offline lists the files that are
 // mounted in /etc if the container has no network.
 //
-// No other setting of the task affects the result. A container that was started in advance can therefore run any task
-// with an equal Shape, which runtime.Runtime.StartWarm relies on.
+// No other setting of the task affects the result. A warm container can therefore run any task with an equal Shape.
+// runtime.Runtime.StartWarm relies on this.
 func hostConfig(p container.Plan, network string, offline []string, engine Facts) *engineapi.HostConfig {
 	s, noInit := p.Shape, false
 	mounts := []mount.Mount{readOnly(p.Dir.Path, initwire.Dir)}

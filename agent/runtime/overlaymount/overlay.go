@@ -48,10 +48,12 @@ func LayersOf(m mountinfo.Mount, driverDir string) Layers {
 			l.Options = append(l.Options, option)
 		}
 	}
-	// Without the option redirect_dir, overlayfs refuses to rename a directory that comes from the image. Programs
-	// expect such a rename to work inside the image's volumes, because under Docker a volume is an ordinary directory
-	// outside the overlay. If Docker runs in a user namespace, the mount has the option userxattr. The kernel refuses
-	// redirect_dir there, so it is left out.
+	// Without the option redirect_dir, overlayfs refuses to rename a directory that comes from the image. This matters
+	// for the image's volumes. Docker mounts a volume outside the overlay, so programs expect such a rename to work
+	// there. In a container that is started without Docker, a volume is part of the overlay.
+	//
+	// If Docker runs in a user namespace, the mount has the option userxattr. The kernel refuses redirect_dir there, so
+	// it is left out.
 	if !l.UserXattr() {
 		l.Options = append(l.Options, "redirect_dir=on")
 	}

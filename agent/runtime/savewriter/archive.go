@@ -36,8 +36,8 @@ type archive struct {
 	// that path, and the entry is written as a link to it. Otherwise firstName returns "".
 	firstName func(*entry) (string, error)
 	disk      tarfile.Footprint
-	// size is the total size of the entries written so far. Unlike the total that scan checks, it includes their
-	// extended attributes.
+	// size is the total size of the entries written so far. The function scan checks the layer's size beforehand, but
+	// does not read extended attributes. This total takes them into account.
 	size total
 }
 
@@ -135,7 +135,10 @@ func (a *archive) addOpened(ctx context.Context, e *entry, h *tar.Header) error 
 }
 
 // addXattrs puts the file's capabilities and its "user.*" attributes into the header, and returns their size in bytes.
-// It also adds the ACLs if the file comes from Source.Unpacked and no user namespace remaps the user IDs.
+//
+// If the file comes from an existing image layer (Source.Unpacked), its ACLs are added too, because the new layer has
+// to replace that layer. The exception is when a user namespace remaps the user IDs: ACLs contain such IDs, and
+// addXattrs does not translate them.
 //
 // All other attributes are left out. Some are specific to the machine, such as SELinux labels. Others have a special
 // meaning to overlayfs, which would act on them when the saved layer is mounted.

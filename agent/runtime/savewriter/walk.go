@@ -144,8 +144,9 @@ func (w *walker) content(ctx context.Context, d directory) error {
 	return w.list(ctx, d, int(d.upper.Fd()), w.included[d.path])
 }
 
-// list visits the children of the directory d, except for the names in done. It reads the children's names from the
-// file descriptor listed. That is either d.handle, or the descriptor of d.upper, which holds only the changed files.
+// list visits the children of the directory d, except for the names in done. The argument listed is the file descriptor
+// from which list reads the children's names. It is either d.handle, or the descriptor of d.upper, which holds only the
+// changed files.
 func (w *walker) list(ctx context.Context, d directory, listed int, done map[string]bool) (err error) {
 	dir, err := openDir(listed, ".")
 	if err != nil {

@@ -67,9 +67,9 @@ func (m merged) child(name string) (found merged) {
 	return found
 }
 
-// listed returns the copy of the directory that has the right owner and mode. That is the topmost copy that had its own
-// entry in its layer's tar. The other copies were created only to hold files. If no copy had an entry, listed returns
-// the topmost copy.
+// listed returns the copy that determines the directory's owner and mode in the container. That is the topmost copy
+// that had its own entry in its layer's tar. The other copies were created only to hold files. If no copy had an entry,
+// listed returns the topmost copy.
 func (m merged) listed() level {
 	i := slices.IndexFunc(m, func(l level) bool {
 		return !l.inherits || !overlaymount.HasMark(l.dir, overlaymount.ImpliedMark)
@@ -77,7 +77,8 @@ func (m merged) listed() level {
 	return m[max(0, i)]
 }
 
-// copyMetadata creates dir if it is missing. It gives dir the owner, the mode and the times of m.listed().
+// copyMetadata creates dir if it is missing. It gives dir the owner, the mode and the times that the directory m should
+// have in the container. The method listed chooses which layer's copy provides them.
 func (m merged) copyMetadata(dir string) error {
 	var st unix.Stat_t
 	if err := cmp.Or(unix.Lstat(m.listed().dir, &st), os.MkdirAll(dir, 0o755)); err != nil {
