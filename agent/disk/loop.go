@@ -10,10 +10,12 @@ import (
 	"ecs/internal/task"
 )
 
-// These constants set the pause between two checks of a disk's free space. The pause is the time that a program writing
-// writeSpeed bytes per second would need to exceed its disk limit, or to make the agent act on low space. The pause is
-// at most longestPause. It is at least fastPause while running tasks or reserved space could fill the disk, and at
-// least slowPause otherwise.
+// These constants set the pause between two checks of a disk's free space. The agent assumes that a program writes at
+// most writeSpeed bytes per second. It checks again by the time such a program could exceed its task's disk limit, or
+// could bring the free space down to a level at which the agent must act.
+//
+// The pause is at most longestPause. It is at least fastPause while running tasks or reservations could fill the disk,
+// and at least slowPause otherwise.
 const (
 	writeSpeed   = 4 << 30
 	longestPause = time.Second
@@ -54,8 +56,8 @@ type shortage struct {
 // health summarizes whether the node is unhealthy because of its disks. It is used to detect changes worth reporting.
 type health struct {
 	unhealthy bool
-	// short is true if a disk has less free space than tasks need. The node can also be unhealthy without a shortage,
-	// while a task gives way to a reservation.
+	// short is true if a disk has less free space than tasks need. The node can also be unhealthy without a shortage.
+	// That happens while a task is blocked or ended to make room for an image or for input files.
 	short bool
 }
 
@@ -210,8 +212,8 @@ func (l *loop) decideFor(v volume, tasks []*tracked) (unhealthy string) {
 	return unhealthy
 }
 
-// stateOf builds the State from which Decide chooses the actions for the disk v. As a side effect, it updates the
-// loop's own records about that disk.
+// stateOf builds the State from which Decide chooses the actions for the disk v. If v holds the containers, stateOf
+// also updates l.counter and l.delays.
 func (l *loop) stateOf(v volume, held []*Reservation, tasks []*tracked) State {
 	s := State{Sample: v.Sample, Now: time.Now()}
 	current, wasShort := l.shortages[v.Device]
@@ -278,8 +280,8 @@ func (l *loop) pauseFor(v volume) time.Duration {
 	return timeToWrite(v.headroom(levelShort), slowPause)
 }
 
-// timeToWrite returns how long it takes to write the given number of bytes at writeSpeed. The result is limited to the
-// range from shortest to longestPause.
+// timeToWrite returns how long it takes to write the given number of bytes at writeSpeed. The result is never less than
+// the argument shortest, and never more than longestPause.
 func timeToWrite(bytes int64, shortest time.Duration) time.Duration {
 	seconds := min(float64(bytes)/writeSpeed, longestPause.Seconds())
 	return max(time.Duration(seconds*float64(time.Second)), shortest)

@@ -10,9 +10,11 @@ import (
 
 const propertySeeds = 400
 
-// runModels simulates many random disks, and calls check with each result of Decide. A simulation ends once nothing has
-// happened for a while. It also ends once every sandbox has had time to use up its grace period, one after another. The
-// argument last is true in the final call of each simulation.
+// runModels simulates many random disks, and calls check with each result of Decide. The argument last is true in the
+// final call of each simulation.
+//
+// A simulation ends when nothing has happened for a while, or at a time limit. The limit allows for each task in turn
+// to be blocked from writing for longGrace.
 func runModels(t *testing.T, check func(m *model, s State, actions []Action, last bool)) {
 	t.Helper()
 	seen := map[Step]int{}
@@ -75,7 +77,8 @@ func TestNothingIsKilledWhileSomethingUnusedCouldGo(t *testing.T) {
 		if len(m.unused) > 0 {
 			t.Error("a task gives way before an unused image")
 		}
-		// Layers left by failed downloads must be deleted first too, but that is possible only while no download runs.
+		// The layers of failed downloads must also be deleted before a task gives way. They can be deleted only while
+		// no download runs.
 		if !m.partial.isZero() && s.runningDownloads() == 0 {
 			t.Error("a task gives way before the remains of a download")
 		}

@@ -97,9 +97,8 @@ func (r *Runner) conclude(began time.Time, exit runtime.Exit, err error) (result
 	return result, spooled, repeatable
 }
 
-// report sends the result to the leader, and waits for a limited time until the leader has committed it. If report
-// stops waiting before the commit, the result has been saved on the node's disk, where it survives a restart of the
-// agent.
+// report sends the result to the leader, and waits for a limited time until the leader has committed it. When report
+// returns, the result is either committed or saved on the node's disk. Either way it survives a restart of the agent.
 func (r *Runner) report(result *task.Result, repeatable bool) {
 	answered := r.cfg.Reporter.Finished(r.assigned.ID, r.times.startedAt, result, r.times.Timings, r.times.endedAt)
 	if r.await(answered, quickAnswer) {

@@ -159,8 +159,8 @@ type Runner struct {
 	output     output
 	collection collection
 	upload     *storer // upload sends the result to the object store. It is nil if the cluster has no such store.
-	// A starting attempt postpones background work that would slow it down: starting warm containers and removing old
-	// containers. endPreemption lets that work continue.
+	// While an attempt starts, it preempts background work that would slow it down: starting warm containers and
+	// removing old containers. endPreemption lets the background work continue.
 	endPreemption func()
 }
 
@@ -195,7 +195,7 @@ func (f *Factory) New(ctx context.Context, a Assignment) *Runner {
 // Run calls over once, when the attempt has ended. result is what Run will report, or nil if the attempt was abandoned.
 // spooled is true if the attempt's output has to stay on the node's disk for clients to read.
 func (r *Runner) Run(over func(result *task.Result, spooled bool)) (leftover bool) {
-	defer r.life.abandon(nil) // The attempt is over by then, so this call only cancels its contexts.
+	defer r.life.abandon(nil) // When Run returns, the attempt is over, so abandon only cancels its contexts.
 	defer r.output.securing.Wait()
 	calm, started := r.cfg.Warm.Preempt(), r.remover.burst.enter()
 	r.endPreemption = func() { calm(); started() }

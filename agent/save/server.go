@@ -23,8 +23,8 @@ import (
 	"ecs/proto/ecs/v1/rpc"
 )
 
-// places is the number of slots in each of the pools Server.changes and Server.bases. One owner can hold at most half
-// of a pool's slots. Further calls for that owner wait.
+// places is the size of each of the pools Server.changes and Server.bases. A running call takes one slot of a pool. One
+// owner can hold at most half of a pool's slots, and further calls for that owner wait.
 const places = 8
 
 // Attempts finds the attempts that run on this node.

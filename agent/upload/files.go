@@ -16,15 +16,16 @@ import (
 const filesPatience = 10 * time.Minute
 
 // crowdedTurns limits the concurrent uploads that have more than task.MaxOutputsEntries files. Such uploads need much
-// memory: the names of a million files take 40 MB. The value is the size of a shares.Pool, which always holds some
-// capacity back for other owners. So a size of 4 allows two such uploads for one owner, and three in total.
+// memory: the names of a million files take 40 MB. The value is the size of a shares.Pool, in which an owner may hold
+// only as much as it leaves free. One turn therefore always stays free. A size of 4 allows two such uploads for one
+// owner, and three for all owners together.
 const crowdedTurns = 4
 
 // Files is the request to upload the files of a container whose program has ended.
 type Files struct {
 	From  collect.Source
 	Paths []string
-	Bytes int64 // Bytes is the maximum size of the tar.
+	Bytes int64 // Bytes is the maximum size of the tar in which the files are uploaded.
 	// Silence is how long the upload waits for more data from the container before it is cancelled.
 	Silence time.Duration
 	// Room is how many bytes the node could keep on its own disk as a fallback if the upload fails. A tar larger than
@@ -88,8 +89,8 @@ type turn struct {
 	taken bool
 }
 
-// Crowded implements collect.CrowdSink. It is called when an upload turns out to have a huge number of files. It takes
-// a turn for the upload, or returns errCrowded if none is available.
+// Crowded implements collect.CrowdSink. It is called when an upload turns out to have a huge number of files. Such an
+// upload may continue only with a turn. Crowded takes one from the pool, or returns errCrowded if none is available.
 func (p *turn) Crowded() error {
 	if p.taken = p.taken || p.among.Take(p.owner, 1); !p.taken {
 		return errCrowded

@@ -1,4 +1,4 @@
-// Command ecs-fence kills the containers of this machine's tasks at their deadlines. It runs outside the containers,
+// Command ecs-fence kills a task's container when the task's lease is about to expire. It runs outside the containers,
 // and works even if the agent or Docker is down. Package ecs/agent/runtime/fence describes how it works.
 package main
 

@@ -17,7 +17,8 @@ import (
 )
 
 const (
-	// dialTimeout is how long the agent waits for a connection to the last of a host's addresses.
+	// dialTimeout is how long the agent waits for a host to accept a connection if the host has no further address to
+	// try.
 	dialTimeout = 30 * time.Second
 	// nextAddressAfter is how long the agent waits for a host to accept a connection before it tries the host's next
 	// address.
@@ -71,9 +72,9 @@ func (d *dialer) addressesOf(ctx context.Context, t target) (all []netip.Addr, e
 	case hostlist.IsWebPort(t.at.Port()):
 		all, err = d.names.resolve(ctx, t.name)
 	default:
-		// On ports other than 80 and 443, the program sends no host name. The agent has inferred the name from an
-		// earlier DNS lookup that returned the program's destination IP. If the name no longer resolves to that IP, use
-		// the IP anyway, because that is the server that the program wants.
+		// On ports other than 80 and 443, the program sends no host name. The agent has inferred the name from one of
+		// its own DNS lookups, which returned the program's destination IP. That IP can therefore be trusted. It is
+		// used even if the name no longer resolves to it, because it is the server that the program wants.
 		all = d.names.last(t.name).addresses
 		if !slices.Contains(all, asked) {
 			return []netip.Addr{asked}, nil
@@ -93,9 +94,11 @@ func (d *dialer) connect(ctx context.Context, inner *side, t target) (*upstream,
 }
 
 // connectByName connects to a host for which the agent decrypts the program's TLS traffic in order to add secret
-// headers. It first waits until the rate limits allow another TLS handshake. Unlike connect, it always looks up the
-// host name and ignores the destination IP that the program has chosen. Also unlike connect, it accepts a name that the
-// allowlist covers only through the entry "*".
+// headers. It first waits until the rate limits allow another TLS handshake.
+//
+// Unlike connect, it always looks up the host name and ignores the destination IP that the program has chosen. It also
+// does not require the allowlist to name the host. The entry "*" is enough, and dial checks that entry for each
+// address.
 func (d *dialer) connectByName(ctx context.Context, inner *side, t target) (*upstream, error) {
 	addresses, err := d.names.resolve(ctx, t.name)
 	if err == nil {

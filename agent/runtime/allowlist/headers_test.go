@@ -309,8 +309,8 @@ func TestTheEndOfAResponseIsKept(t *testing.T) {
 
 func TestHandshakesAndStreamsArePaidFor(t *testing.T) {
 	w := newWorld(t)
-	// The task may have only one connection, which is just enough for one request. The program's connection to the
-	// proxy uses up that limit. The proxy's first connection to the host and the first HTTP/2 stream are not counted.
+	// The task's limit is one connection, and the program's connection to the proxy takes it. One request still works,
+	// because the proxy's first connection to the host and the first HTTP/2 stream are exempt from the limit.
 	w.service.pools.connections.perTask = 1
 	s, b := w.site("h2"), w.signedIn(bearer("token", "good.test"), "good.test")
 	s.HandleFunc("/hold", func(w http.ResponseWriter, r *http.Request) {

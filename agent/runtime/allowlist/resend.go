@@ -66,9 +66,10 @@ func (r *keptReader) Read(p []byte) (n int, err error) {
 	return n, err
 }
 
-// Close closes the original request body only if it has no Content-Length and has not been read to its end. Closing it
-// interrupts a blocked read and so prevents a deadlock: the HTTP transport would wait for more of the body, while the
-// task's program waits for the response.
+// Close normally leaves the original request body open, so that a retry can read the rest. The exception is a body that
+// has no Content-Length and has not been read to its end. Close closes such a body to interrupt a blocked read.
+// Otherwise there could be a deadlock: the HTTP transport would wait for more of the body, while the task's program
+// waits for the response.
 func (r *keptReader) Close() error {
 	if r.body.sized || r.body.ended.Load() {
 		return nil

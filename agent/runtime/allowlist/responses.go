@@ -8,9 +8,10 @@ import (
 	"strings"
 )
 
-// errLastResponse means that the proxy must close the program's connection after it has forwarded the current host's
-// data. The connection can't be reused for another host, because the program might mistake that host's response for
-// more data from the current host.
+// errLastResponse means that the proxy must forward the rest of the current host's data and then close the program's
+// connection. Normally a program may send requests for several hosts over one connection. That is unsafe if, for
+// example, the proxy can't tell where a response ends: the program might mistake the next host's response for more data
+// from the current host.
 var errLastResponse = errors.New("the host has not sent one whole response for each request")
 
 // responseBuffer is the size in bytes of the buffer for parsing responses. If a body or chunk is longer, the kernel

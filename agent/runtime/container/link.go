@@ -206,8 +206,8 @@ func (k *link) writeOutput(l *initConn, f initwire.Frame, to io.Writer, have *in
 	skipLost(to, have, offset)
 	if known := *have - offset; known < int64(len(data)) {
 		if _, err := to.Write(data[known:]); err != nil && k.report.sink == nil {
-			// *have is still advanced below. The writer includes the bytes of a failed write in its own count, and the
-			// two offsets must stay equal.
+			// *have is advanced despite the error. It must match the number of bytes that the sink has counted, and the
+			// sink also counts the bytes of a failed write.
 			k.report.sink = err
 		}
 		*have += int64(len(data)) - known
@@ -216,9 +216,10 @@ func (k *link) writeOutput(l *initConn, f initwire.Frame, to io.Writer, have *in
 	return nil
 }
 
-// skipLost handles a gap between *have, the offset up to which the stream has been written, and offset, where the
-// available output continues. It tells the writer how many bytes are missing, and sets *have to offset. A gap arises if
-// the agent acknowledged output to init but failed to store it before a restart, or if the stored copy was damaged.
+// skipLost handles a gap in an output stream. The stream has been written up to *have, and the available output
+// continues at offset. If bytes are missing in between, skipLost tells the writer how many, and sets *have to offset. A
+// gap arises if the agent acknowledged output to init but failed to store it before a restart, or if the stored copy
+// was damaged.
 func skipLost(to io.Writer, have *int64, offset int64) {
 	if gap := offset - *have; gap > 0 {
 		if s, ok := to.(runtime.Skipper); ok {
@@ -229,8 +230,8 @@ func skipLost(to io.Writer, have *int64, offset int64) {
 }
 
 // awaitReconnect waits until init, the container's PID 1, reconnects. It gives up when the container has no more
-// processes, or when the container's deadline passes. Extensions of the deadline during the wait are ignored, because a
-// disconnected init does not learn of them.
+// processes, or when the container's lease is about to end. Renewals of the lease during the wait are ignored, because
+// a disconnected init does not learn of them.
 func (k *link) awaitReconnect(have, acked initwire.Position, broken error) (*initConn, error) {
 	until := k.lease.end() - task.OuterFenceAhead
 	for {

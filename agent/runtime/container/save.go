@@ -55,13 +55,14 @@ func (s saver) Origin(ctx context.Context) (origin runtime.Origin, err error) {
 	return origin, err
 }
 
-// engineLayers pairs the digests of an image's layers with the engine's directories for those layers. diffIDs begins
-// with the lowest layer, and dirs begins with the top layer.
+// engineLayers pairs the layers of an image with the engine's directories for those layers. diffIDs holds the layers'
+// digests and begins with the lowest layer. dirs begins with the top layer.
 //
-// Each layer is identified by its chain ID, a hash that also covers all lower layers (see the OCI image specification).
-// The layer's own digest is not enough, because the unpacked directory can depend on the lower layers in two ways.
-// BuildKit marks new directories as opaque, so they hide what lower layers have at the same path. And if a layer's tar
-// omits a parent directory, containerd copies that directory's mode from the lower layers.
+// Layer.Content is set to the layer's chain ID, a hash that also covers all lower layers (see the OCI image
+// specification). The layer's own digest is not enough, because the unpacked directory can depend on the lower layers
+// in two ways. First, BuildKit marks new directories as opaque. On top of different lower layers, such a directory
+// would hide what those layers have at its path. Second, if a layer's tar omits a parent directory, containerd copies
+// that directory's permissions from the lower layers.
 func engineLayers(diffIDs, dirs []string) (layers []runtime.Layer) {
 	if len(diffIDs) != len(dirs) {
 		return nil
@@ -140,9 +141,9 @@ func (s saver) WriteChanges(ctx context.Context, to io.Writer, q runtime.SaveReq
 	return s.save(ctx, to, q, s.freezer.during)
 }
 
-// save writes the files that the container has changed. Some of its steps need a paused container. save passes each of
-// them to frozen, which must run the step during a pause. After the last of these steps, save can finish even if the
-// container ends.
+// save writes the files that the container has changed. For some of its steps, the container's processes must be
+// frozen. save passes each such step to the function frozen, which must keep the processes frozen while it runs the
+// step. After the last such step, save can finish even if the container ends.
 func (s saver) save(ctx context.Context, to io.Writer, q runtime.SaveRequest, frozen func(context.Context, func(context.Context) error) error) (c runtime.Changes, err error) {
 	files := savewriter.Container{History: s.dir.history(), Open: s.open, Running: s.whileRunning}
 	files.Frozen = func(ctx context.Context, do func(context.Context) error) error {
@@ -213,8 +214,8 @@ func (s saver) open(ctx context.Context) (from savewriter.Source, err error) {
 			return from, fmt.Errorf("%w: its node's agent cannot read the engine's directory: %w", runtime.ErrCannotSave, err)
 		}
 		from.UserXattr = layers.UserXattr()
-		// A save finds changed files by their ctime. On tmpfs, even the first write through a memory mapping may leave
-		// the ctime unchanged, so any file may have changed.
+		// A save finds changed files by their ctime. On a disk, the first write to a memory-mapped page updates the
+		// ctime. On tmpfs it may not, so any file may have changed unnoticed.
 		if inMemory(upper) {
 			from.Writers.Unknown = true
 		}
@@ -231,8 +232,9 @@ func (s saver) whileRunning(ctx context.Context, do func(context.Context) error)
 	switch {
 	case os.Geteuid() != 0:
 		return fmt.Errorf("%w: the agent of its node does not run as root: an operator has to start it as root", runtime.ErrCannotSave)
-	// Refuse a gVisor container that an earlier release has started. Its /tmp was empty at the start, so gVisor may
-	// keep the files of /tmp in its own memory, where the agent can't read them (see initwire.GVisorWorkdir).
+	// If /tmp is empty when a container starts, gVisor may keep later files of /tmp in its own memory, where the agent
+	// can't read them. Earlier releases did not prevent that (see initwire.GVisorWorkdir), so a gVisor container that
+	// such a release has started can't be saved.
 	case s.procs.earlyInit && s.procs.inGVisor():
 		return fmt.Errorf("%w: an earlier release of ECS has started it in gVisor, which may hide the files in /tmp: use a new task", runtime.ErrCannotSave)
 	case s.procs.cgroup == "":

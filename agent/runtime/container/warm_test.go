@@ -62,9 +62,9 @@ func TestUnreadableRecords(t *testing.T) {
 	}
 }
 
-// A pre-started (warm) container has a directory on the host, which is mounted in the container. The directory
-// therefore keeps its name when the container is given to an attempt. From then on, Dirs must still treat it as that
-// attempt's directory when it looks up or cleans up directories.
+// A pre-started (warm) container has a directory on the host. The directory is mounted in the container, so it is not
+// renamed when the container is given to an attempt. Despite the old name, Dirs must treat it as the attempt's
+// directory when it looks up or cleans up directories.
 func TestWarmDirectoryBecomesAnAttempts(t *testing.T) {
 	h := NewDirs(t.TempDir(), os.Args[0])
 	mine, other := task.AttemptID{Task: "a.b", Attempt: 1, Epoch: 2}, task.AttemptID{Task: "other", Attempt: 1, Epoch: 2}
@@ -117,9 +117,9 @@ func TestClaimsEnd(t *testing.T) {
 	}
 }
 
-// Bind gives a pre-started (warm) container to an attempt, and calls claim to reserve the container. A failed Bind
-// releases the container for removal, but only if it was the first Bind of that container. Otherwise it might release a
-// container that an earlier caller is using. So claim has to report whether a call is the first.
+// Bind gives a pre-started (warm) container to an attempt, and calls claim to take the container. If Bind then fails,
+// it drops the claim, so that the container is removed. Only the first Bind of a container may do that, because a later
+// Bind would drop the claim of the first. So claim has to report whether a call is the first.
 func TestFailedBindLeavesNoClaim(t *testing.T) {
 	b := &warmState{gone: make(chan struct{})}
 	if usable, first := b.claim(); !usable || !first {
@@ -187,8 +187,8 @@ func TestFenceConfirmsWhatItDoesNotNearlyKnow(t *testing.T) {
 
 func (f *outerFence) Renew(string, time.Duration) { f.renewals++ }
 
-// After a warm container has been given to an attempt, the request that starts the program carries the current lease.
-// Until that request, renewals are needless, and must be sent neither to init nor to the fence.
+// A warm container is bound once it has been given to an attempt. Until its program starts, renewals of its lease must
+// be sent neither to init nor to the fence. They would be needless, because Start sends both the current lease.
 func TestBoundContainerHearsOfItsLeaseWithItsStartRequest(t *testing.T) {
 	end := fence.Boottime() + time.Hour
 	for name, tt := range map[string]struct {

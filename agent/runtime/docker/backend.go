@@ -49,8 +49,9 @@ func (b *backend) Remove(ctx context.Context) error { return b.engine.remove(ctx
 
 func (b *backend) Close() {}
 
-// Outdated reports whether the container has missed a change of the machine's settings. That never happens to a
-// container that Docker manages, because Docker either applies the change to the container or ends it.
+// Outdated reports whether the machine's settings have changed so that a new container would be set up differently. It
+// is always false for a container that Docker manages. When Docker's settings change, Docker either applies the change
+// to the container or ends the container.
 func (b *backend) Outdated() bool { return false }
 
 // Launch starts the container. If the container's Docker network has been removed, Launch creates the network and the
@@ -170,8 +171,8 @@ func (b *backend) KilledFromOutside(ctx context.Context, code int, _ container.R
 // EndedWithEngine reports whether the program may have ended because the Docker daemon stopped. It returns false at
 // once if the program exited with 0 and received no signal from outside.
 //
-// In all other cases, the exit code alone can't rule the daemon out. Unless the daemon runs with --live-restore, it
-// ends its containers when it stops and when it starts. The container's PID 1 passes the daemon's signal to the
+// Any other exit may be the daemon's doing, whatever the exit code is. Unless the daemon runs with --live-restore, it
+// signals its containers to end when it stops and when it starts. The container's PID 1 passes that signal to the
 // program, which may then exit with any code. A program may also fail because it can't resolve host names while the
 // daemon is down.
 func (b *backend) EndedWithEngine(ctx context.Context, e initwire.Exit) bool {

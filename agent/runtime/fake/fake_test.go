@@ -194,8 +194,8 @@ func TestSlowCallsEndWithTheirContext(t *testing.T) {
 	})
 }
 
-// The fake engine's History must record the end of each attempt's lease (StartRequest.Deadline), even if the program
-// ends before Start has returned.
+// The fake engine's History must show until when each attempt's lease was valid (StartRequest.Deadline). That includes
+// an attempt whose program ends before Start has returned.
 func TestAProgramThatEndsAtOnceRanUnderItsLease(t *testing.T) {
 	e := fake.NewEngine()
 	one := e.For("one")

@@ -78,8 +78,9 @@ func (d delta) addDeletions(old, now listing, from Source, replaced map[string]b
 		}
 		exists := false
 		if old.Borrows {
-			// The old listing may include unchanged files of the image, so a path that is no longer listed may still
-			// exist. Look it up. An error is taken to mean that the file was deleted.
+			// The old listing may include unchanged files of the image that were hard links to changed files. Such a
+			// file can drop out of the listing and still exist, so look it up. An error is taken to mean that the file
+			// was deleted.
 			_ = finder.with(path, func(e *entry) error {
 				exists = e.isRegular() || e.isDir()
 				return nil
@@ -115,9 +116,9 @@ func (d delta) addLinksAndParents(now listing) {
 	}
 }
 
-// item is an entry of the layer that is being written. Equal items produce the same bytes in the layer's tar, so an
-// earlier copy of an equal item can be reused. This does not hold if Stamp is 0, which means that the file may have
-// changed unnoticed.
+// item is an entry of the layer that is being written. Equal items produce the same bytes in the layer's tar, so the
+// copier can reuse the bytes that it has spooled for an equal item. The exception is an item whose record.Stamp is 0,
+// because its file may have changed unnoticed.
 type item struct {
 	path   string
 	linkTo string // linkTo is the target if the item is written as a hard link, and "" otherwise.

@@ -152,9 +152,10 @@ func (s *stage) chattr(pattern string) (repair func()) {
 func TestDirectStartsReturnAfterAShortageOfInodes(t *testing.T) {
 	s := newStage(t, 1)
 	s.prints("run", s.app, "sleep", "0")
-	// After a failed container start, the agent checks again whether it can start containers without Docker. The test
-	// causes such a failure by making Docker's directories immutable. It uses up the inodes only afterwards, because
-	// the start would otherwise fail before it reaches Docker.
+	// While containers fail to start, the agent probes again whether direct starts (without Docker) work. The test
+	// needs such a probe during the shortage of inodes. So it first makes a start fail, by making Docker's directories
+	// immutable. It uses up the inodes only afterwards, because that start would otherwise fail before it reaches
+	// Docker.
 	repair := s.chattr(filepath.Join(s.engines[0].Dir, "lib", "*"))
 	s.prints("run", "-d", "--cap-add", "CHOWN", s.app, "sleep", "0")
 	harness.Within(t, time.Minute, "a1 is unfit", func() bool { return s.node("a1").Unfit != "" })

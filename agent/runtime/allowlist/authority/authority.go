@@ -22,8 +22,9 @@ import (
 )
 
 const (
-	// validFor is how long a host's certificate is valid after its creation. The start of its validity is backdated by
-	// the same duration. A certificate is replaced once it is older than validFor/2.
+	// validFor is how long a host's certificate is valid after its creation. The certificate is also valid for the same
+	// time before its creation, so a program whose clock is behind still accepts it. A certificate is replaced once it
+	// is older than validFor/2.
 	validFor = 7 * 24 * time.Hour
 	// keptHosts is how many host certificates are cached for one task.
 	keptHosts = 128
