@@ -153,7 +153,7 @@ func TestNobodyIsEndedForFilesThatNoTaskHasWritten(t *testing.T) {
 	onNode(t, 1000, func(n *testNode) {
 		small := &program{owner: "ann", written: 300}
 		n.start(small)
-		time.Sleep(time.Hour)
+		time.Sleep(longGrace + time.Minute)
 		want := "the disk with /d is nearly full: 1000MiB are free, and tasks need 1GiB"
 		if small.wasKilled() || n.unhealthy != want {
 			t.Errorf("the program was killed: %t, and the node says %q", small.wasKilled(), n.unhealthy)
@@ -237,7 +237,7 @@ func TestASandboxThatFillsTheDiskWithImagesGivesWayIfOthersWait(t *testing.T) {
 		n.start(boxes...)
 		for _, queued := range []string{"hog", "ann"} {
 			n.SetQueuedOwners([]string{queued})
-			time.Sleep(time.Hour)
+			time.Sleep(time.Minute)
 			if ended := slices.ContainsFunc(boxes, (*program).wasKilled); ended != (queued == "ann") {
 				t.Errorf("while %s waits, a sandbox was ended: %t", queued, ended)
 			}
