@@ -14,8 +14,8 @@ import (
 // most writeSpeed bytes per second. It checks again by the time such a program could exceed its task's disk limit, or
 // could bring the free space down to a level at which the agent must act.
 //
-// The pause is at most longestPause. It is at least fastPause while running tasks or reservations could fill the disk,
-// and at least slowPause otherwise.
+// The pause is at most longestPause. It is at least fastPause while something could fill the disk: a running task, or a
+// writer that has reserved space, such as an image download. Otherwise it is at least slowPause.
 const (
 	writeSpeed   = 4 << 30
 	longestPause = time.Second
@@ -56,8 +56,9 @@ type shortage struct {
 // health summarizes whether the node is unhealthy because of its disks. It is used to detect changes worth reporting.
 type health struct {
 	unhealthy bool
-	// short is true if a disk has less free space than tasks need. The node can also be unhealthy without a shortage.
-	// That happens while a task is blocked or ended to make room for an image or for input files.
+	// short is true if a disk has less free space than tasks need. The node can be unhealthy even if short is false.
+	// That happens while the agent makes room for an image or for input files by ending a task or by blocking a
+	// sandbox's writes.
 	short bool
 }
 
@@ -88,8 +89,9 @@ func (v volume) holds(k Kind) bool {
 	return v.hasData
 }
 
-// sample measures each disk of the agent once. It skips a disk that cannot be measured. Reporting a broken disk is left
-// to the health checks of the container engine and of the journal.
+// sample measures each disk of the agent once. It skips a disk that cannot be measured, and does not report it as
+// broken. That is left to the agent's health checks of the container engine and of its own state files (package
+// journal).
 func (l *loop) sample() (volumes []volume) {
 	cfg := &l.manager.cfg
 	containers, other := l.node.EngineDirs()
@@ -155,7 +157,8 @@ func (l *loop) decideIfLow() {
 	}
 }
 
-// trackTasks updates the list of the attempts and returns it.
+// trackTasks asks the node for the attempts whose containers have not been removed yet. It updates l.counter.attempts
+// from the result, and returns those attempts.
 func (l *loop) trackTasks() []*tracked {
 	if attempts, err := l.node.Attempts(); err == nil {
 		l.counter.update(attempts)

@@ -13,9 +13,9 @@ import (
 
 // Config holds the settings of a Manager.
 type Config struct {
-	// DataDir tells the Manager which disk holds the agent's own data. It can be any directory on that disk. The
-	// agent's data is the journal, the tasks' input files, and the temporary copies that are made while sandboxes are
-	// saved.
+	// DataDir tells the Manager which disk holds the agent's own data. It can be any directory on that disk. That data
+	// consists of the agent's state files (package journal), the tasks' input files, and the temporary copies that are
+	// made while sandboxes are saved.
 	DataDir string
 	// Measure returns the size and the free space of the disk that holds dir. The default is this package's function
 	// Measure.
@@ -122,7 +122,7 @@ func (m *Manager) setRemovalsNeeded(needed bool) {
 // WasShortSince reports whether the containers' disk has been short of space at some point after the given time. Short
 // means that less was free than the node needs to take tasks.
 func (m *Manager) WasShortSince(ctx context.Context, since time.Time) (short bool) {
-	// The result stays false if this call fails.
+	// If m.do fails, the function below has not run, and short stays false.
 	_ = m.do(ctx, func(l *loop) {
 		l.decideIfLow()
 		short = !l.history.shortAt.Before(since)

@@ -166,8 +166,9 @@ func finished(t *testing.T, s *spool.Spool, m *ecsv1.Take, out []byte) {
 	e.Finish()
 }
 
-// Once the receiver has reported an output as received, the output can be read even though the sending agent is gone.
-// The output also survives a restart of the receiver.
+// An agent that leaves the cluster sends its tasks' output to another agent, the receiver. Once the receiver has
+// reported success, the output can be read there, even if the sender is gone. It also survives a restart of the
+// receiver.
 func TestWhatWasTakenOutlivesBoth(t *testing.T) {
 	from, dir := newLeavers(t), t.TempDir()
 	source := spoolIn(t, t.TempDir())
@@ -201,7 +202,8 @@ func TestWhatWasTakenOutlivesBoth(t *testing.T) {
 	wantWhole(t, s, m, spool.Stdout, out)
 }
 
-// Every failed transfer is reported with its reason, and leaves nothing in the receiver's output store.
+// If the transfer of a task's output from another agent fails, the Receiver reports the reason and keeps no part of
+// that output.
 func TestWhatDoesNotComeWholeIsNotTaken(t *testing.T) {
 	out := bytesOf(100_000, 2)
 	send := func(to grpc.ServerStreamingServer[ecsv1.OutputChunk], at int64, p []byte) error {
@@ -426,9 +428,11 @@ func TestCancelledRequestsLeaveNothing(t *testing.T) {
 	wantNothing(t, s, dir)
 }
 
-// If the result of a transfer can't be sent to the leader, it is sent again over the next connection to the leader.
+// A Receiver tells the leader the result of each transfer of task output from another agent. If a result can't be sent,
+// it is sent again over the next connection to the leader.
 func TestAnswersOutliveTheirSession(t *testing.T) {
-	// This receiver has no function for connecting to other agents, so it refuses every transfer at once.
+	// This Receiver has no function for connecting to other agents, so it immediately refuses every request to fetch
+	// their task output.
 	r := NewReceiver(nil, nil, slog.New(slog.DiscardHandler))
 	for _, id := range []string{"t1", "t2"} {
 		r.Start(&ecsv1.Take{Token: &ecsv1.Token{Task: id, Attempt: 1, Epoch: 1}})

@@ -30,10 +30,9 @@ type downloads struct {
 	disk *disk.Manager
 }
 
-// run reserves disk space for an image, and then downloads the image by calling the function do. The function lacking
-// estimates how many more bytes the image needs. The estimate can be too low, because a registry does not report
-// unpacked sizes. So if the disk fills up, run adjusts the reservation and downloads again. It returns disk.ErrNoSpace
-// if the image does not fit.
+// run reserves disk space for an image, and then calls do() to download the image. lacking() estimates how many more
+// bytes the image needs. The estimate can be too low, because a registry does not report unpacked sizes. So if the disk
+// fills up, run adjusts the reservation and downloads again. It returns disk.ErrNoSpace if the image does not fit.
 func (d *downloads) run(ctx context.Context, q Request, lacking func() int64, do transfer) error {
 	bytes := lacking()
 	request := disk.Request{Kind: disk.Download, Owner: q.Owner, Task: q.Task, LastResort: q.returned}
@@ -56,8 +55,9 @@ func (d *downloads) run(ctx context.Context, q Request, lacking func() int64, do
 			bytes = lacking()
 			request.Need = disk.Amount{Bytes: bytes}
 		case !request.Overflowed || overflow.Shared:
-			// The estimate may be right, and unused images or other downloads may have filled the disk. Try again with
-			// the same reservation.
+			// This is the download's first overflow, or other downloads ran at the same time. Unused images or those
+			// downloads may have filled the disk, so request.Need is not necessarily too low. Try again without raising
+			// it.
 		case overflow.Resource == disk.Inodes:
 			request.Need.Inodes = available.Inodes*3/2 + 1
 		default:

@@ -17,15 +17,16 @@ var (
 	errTooLarge = errors.New("the layers are too large")
 )
 
-// pulled is the result of a pull that several requests may have shared. A caller is a task's owner together with the
-// task's registry credentials.
+// pulled is the result of an image pull that several requests may have shared.
 type pulled struct {
 	image runtime.StoredImage
-	by    string // by is the caller whose credentials the pull used.
+	by    string // by identifies the task owner and the registry credentials that the pull used.
 }
 
-// pull downloads an image by its digest. It does not check whether the caller may use the image, so that must be done
-// first. Concurrent requests for the same download (see downloadKey) share one pull.
+// pull downloads an image by its digest. Concurrent requests for the same download (see downloadKey) share one pull.
+//
+// The argument caller identifies the task's owner together with the task's registry credentials. pull does not check
+// whether they give access to the image, so that must be checked first.
 func (i *Images) pull(ctx context.Context, ref reference, digest, caller string, q Request) (runtime.StoredImage, error) {
 	engine, err := i.cfg.Store.PullSettings(ctx)
 	if err != nil {
@@ -42,8 +43,9 @@ func (i *Images) pull(ctx context.Context, ref reference, digest, caller string,
 			stored, err := fetch(ctx, ref, digest, q, persist)
 			return pulled{image: stored, by: caller}, err
 		})
-		// A shared pull that used another caller's credentials may have failed because of those credentials, so this
-		// caller tries again. A corrupt image is not retried, because it would fail for every caller.
+		// This request may have joined a pull that another request started with other credentials. If that pull failed,
+		// the credentials may be the reason, so try again. A corrupt image is not retried, because it would fail with
+		// any credentials.
 		if err == nil || p.by == caller || ctx.Err() != nil || outcome(err) == task.ImageInvalid {
 			return p.image, err
 		}
@@ -115,8 +117,8 @@ func (i *Images) fetch(ctx context.Context, ref reference, digest string, q Requ
 	return stored, nil
 }
 
-// pullOnce makes one attempt to pull an image. It cancels the pull if no data arrives for Config.StallAfter, because
-// the engine itself would wait forever. It also cancels the pull if the layers exceed Config.MaxBytes, and then returns
+// pullOnce tries once to pull an image. It cancels the pull if no data arrives for Config.StallAfter, because the
+// engine itself would wait forever. It also cancels the pull if the layers exceed Config.MaxBytes, and then returns
 // errTooLarge.
 func (i *Images) pullOnce(ctx context.Context, ref reference, name string, auth *task.RegistryAuth, expect func(total, written int64)) error {
 	ctx, cancel := context.WithCancelCause(ctx)

@@ -137,8 +137,9 @@ func (s *storedImages) fetch(ctx context.Context, q Request, persist func()) (im
 // id, which is the digest of the uncompressed layer.
 func contentOf(l *ecsv1.ImageManifest_Layer) string { return cmp.Or(l.GetContent(), l.GetDiffId()) }
 
-// unpack downloads an image from the cluster's object store and unpacks it without Docker. base lists those of the
-// image's lowest layers that Docker already has. They may be borrowed instead of downloaded.
+// unpack downloads an image from the cluster's object store and unpacks it without Docker. If Docker already has the
+// image's lowest layers, base lists them. unpack then uses Docker's copies instead of downloading those layers, unless
+// their paths together are longer than maxBorrowed.
 func (s *storedImages) unpack(ctx context.Context, q Request, m *ecsv1.ImageManifest, base runtime.Origin, persist func()) (runtime.StoredImage, int64, error) {
 	var c imageConfig
 	if err := json.Unmarshal(m.GetConfig(), &c); err != nil {
@@ -153,8 +154,9 @@ func (s *storedImages) unpack(ctx context.Context, q Request, m *ecsv1.ImageMani
 		read := func(ctx context.Context, to io.Writer) error { return s.cfg.Stored.Blobs.Copy(ctx, to, l.GetId()) }
 		r.add(part{Wanted: unpackstore.Wanted{Content: contentOf(l), Blob: l.GetId()}, Source: unpack.Source{Copy: read, Digest: l.GetDigest()},
 			packed: l.GetBytes(), unpacked: l.GetUnpacked()})
-		// For each layer, allow twice the unpacked size that the manifest states, plus 1 MiB. The margin is needed
-		// because the stated size is an estimate, which was computed without following the links in the layer.
+		// r.limit caps the total size of the unpacked layers. Each layer adds twice the size that the manifest states,
+		// plus 1 MiB. The margin is needed because the stated size is an estimate, which was computed without following
+		// the links in the layer.
 		r.limit += 2*l.GetUnpacked() + 1<<20
 	}
 	return s.unpacker.fetch(ctx, q, r, persist)

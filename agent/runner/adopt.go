@@ -13,20 +13,22 @@ import (
 	"ecs/internal/wait"
 )
 
-// After a restart, the agent adopts the attempts that are still running. Adopting a thousand together would delay the
-// first heartbeat until short leases had expired. So only attempts with less than ampleLease of their lease left, and
-// the first promptAdoptions of the others, are adopted at once. The rest are adopted one per adoptionPause.
+// After a restart, the agent adopts (takes over) the attempts that are still running. Adopting a thousand together
+// would delay the agent's first heartbeat to the leader, and short leases would expire before they were renewed. So an
+// attempt is adopted immediately only if less than ampleLease of its lease is left, or if it is among the first
+// promptAdoptions of the other attempts. The rest are adopted one per adoptionPause.
 const (
 	ampleLease      = time.Minute
 	promptAdoptions = 16
 	adoptionPause   = 4 * time.Millisecond
 )
 
-// adoptions inserts pauses between the adoptions of attempts, so that adopting does not delay the first heartbeat. The
-// pace adapts to the load, because a goroutine in a busy agent wakes up late from its pause.
+// adoptions limits how fast a restarted agent takes over (adopts) its running attempts, so that this work does not
+// delay its first heartbeat to the leader. It pauses between attempts. A busy agent adopts more slowly, because its
+// goroutines wake up late from those pauses.
 type adoptions struct {
 	count atomic.Int64
-	turn  chan struct{} // turn is a semaphore that keeps the pauses of different attempts from overlapping.
+	turn  chan struct{} // turn is a semaphore that lets only one attempt at a time sleep in the method await.
 }
 
 func (a *adoptions) await(ctx context.Context, leaseLeft time.Duration) {
@@ -38,9 +40,9 @@ func (a *adoptions) await(ctx context.Context, leaseLeft time.Duration) {
 	<-a.turn
 }
 
-// Adopt returns a runner that takes over an attempt which was started before the agent restarted. The argument left is
-// the journal record that was saved for the attempt. ctx should outlive the attempt, because the runner gives up when
-// ctx ends.
+// Adopt returns a runner that takes over an attempt which was started before the agent restarted. The argument "left"
+// is the record of the attempt that the earlier agent process saved on disk. ctx should outlive the attempt, because
+// the runner gives up when ctx ends.
 func (f *Factory) Adopt(ctx context.Context, left journal.Record) *Runner {
 	r := f.New(ctx, Assignment{ID: left.AttemptID, Spec: left.Spec, CID: left.CID, Owner: left.Owner,
 		Store: upload.Place{URL: left.StoreURL, Folder: left.StoreFolder}})

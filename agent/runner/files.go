@@ -85,7 +85,7 @@ func (l *launcher) unpackTime() time.Duration {
 	}
 	info, err := os.Stat(l.tar)
 	if err != nil {
-		return 0 // The tar is unreadable, so the task will fail to start anyway.
+		return 0 // The archive of input files is unreadable, so the task will fail to start anyway.
 	}
 	return time.Duration(info.Size()/unpackRate) * time.Second
 }

@@ -152,7 +152,7 @@ func (o *options) run(ctx context.Context, log *slog.Logger, ring *telemetry.Rin
 	if err != nil {
 		return errors.Join(err, closeEngine(ctx, engine))
 	}
-	// The admin server stops last, so that it can tell the operator whether the node has left successfully.
+	// The admin server stops last, so that it can tell the operator whether the node has left the cluster successfully.
 	life, end := context.WithCancel(context.WithoutCancel(ctx))
 	var adminServer errgroup.Group
 	adminServer.Go(func() error {

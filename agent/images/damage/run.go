@@ -10,19 +10,20 @@ import (
 const (
 	// recheckAfter is the minimum pause between two routine checks of an image for damage.
 	recheckAfter = time.Minute
-	// recheckFactor makes routine checks rarer for images that are slow to check. The duration of the last check is
-	// multiplied by recheckFactor and added to recheckAfter.
+	// recheckFactor makes routine checks for damage rarer for images that are slow to check. The pause after a check is
+	// recheckAfter plus recheckFactor times that check's duration.
 	recheckFactor = 200
-	// failureFactor limits the extra checks. When a program fails, its image gets an extra check, but only if the pause
-	// since the last check is at least failureFactor times that check's duration.
+	// When a program fails, its image gets an extra check for damage. failureFactor limits how often: the time since
+	// the last check must be at least failureFactor times that check's duration.
 	failureFactor = 20
-	// freshFor is how long after its download a layer is assumed to be intact. Only a checksum from that period can
-	// later prove that the layer is undamaged.
+	// freshFor is how long after its download a layer is assumed to be intact. Later checks compare the layer with its
+	// first checksum. A match proves the layer intact only if that checksum was computed within freshFor, because a
+	// later one may already include damage.
 	freshFor = 5 * time.Minute
 )
 
-// recentLayer caches the latest size and checksum of a layer. The entry expires at due. Until then, routine checks
-// reuse it.
+// recentLayer caches the result of measuring an image layer: its size and its checksum. Until the time in the field
+// due, routine checks for damage use this result instead of measuring the layer again.
 type recentLayer struct {
 	Layer
 	due time.Time

@@ -107,7 +107,7 @@ func (s *nameServer) respond(ctx context.Context, query []byte, limit int) []byt
 	if err != nil || len(packed) > limit {
 		m.Answers = nil
 		m.Truncated = true
-		packed, _ = m.Pack() // packed is nil if even the question cannot be packed.
+		packed, _ = m.Pack() // If packing also fails without the answers, packed is nil.
 	}
 	return packed
 }

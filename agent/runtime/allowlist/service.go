@@ -67,12 +67,14 @@ type Config struct {
 	// Permits reports whether the node's own network rules allow tasks to reach an address. These rules apply in
 	// addition to each task's allowlist. Permits is called right before each dial.
 	Permits func(netip.Addr) bool
-	// Roots holds the root certificates for verifying servers. It is nil if this node does not add headers to requests.
+	// Roots holds the root certificates for verifying an HTTPS server before the agent adds a task's secret headers to
+	// requests for that server. It is nil if this node is configured not to add headers.
 	Roots   *authority.Roots
-	Metrics *metrics.Metrics // Metrics may be nil, in which case refusals are not counted.
+	Metrics *metrics.Metrics // Metrics counts how often tasks are refused a host or fail to reach one. It may be nil.
 }
 
-// Service holds the configuration, limits and buffers that all proxies on a node share. It is safe for concurrent use.
+// Service creates a Proxy for each task that has an allowlist. It holds the configuration, limits and buffers that all
+// those proxies on a node share. It is safe for concurrent use.
 type Service struct {
 	cfg      Config
 	pools    pools
@@ -86,12 +88,13 @@ func NewService(cfg Config) *Service {
 	return &Service{cfg: cfg, pools: poolsOfMachine(), limiters: newOwnerLimiters(), dial: dialTCP}
 }
 
-// roots returns the root certificates with which the agent verifies servers.
+// roots returns the root certificates with which the agent verifies an HTTPS server before it sends that server a
+// task's secret headers.
 func (s *Service) roots() *x509.CertPool {
 	if s.cfg.Roots == nil {
-		// This node is configured not to add headers to requests. But a task that started before the agent was
-		// restarted may still have rules for adding them. With an empty pool, no server passes verification, so the
-		// headers are never sent.
+		// This node is configured not to add secret headers to tasks' requests. But a task that started before the
+		// agent was restarted may still have rules for adding them. The agent sends the headers only to a verified
+		// server, and with an empty pool no server passes verification.
 		return x509.NewCertPool()
 	}
 	return s.cfg.Roots.Pool()

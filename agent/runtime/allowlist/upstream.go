@@ -8,22 +8,23 @@ import (
 )
 
 const (
-	// hostReadTimeout is how long a host may take to read the remaining data after the program has closed its
-	// connection. In the other direction there is no limit: the program may read the host's remaining data as slowly as
-	// it likes.
+	// hostReadTimeout applies after a task's program has closed its connection to a remote host. It is how long the
+	// host may take to read the data that the program has already sent. The other direction has no limit: after the
+	// host has closed, the program may read as slowly as it likes.
 	hostReadTimeout = 2 * time.Minute
-	// shortTimeout is how long a host may take to read the remaining data after the program has reset its connection.
-	// It is also how long retire waits for more data from a host when it can't tell where the host's response ends.
+	// shortTimeout applies after a task's program has reset its connection to a remote host. It is how long the host
+	// may take to read the data that the program has already sent. It is also how long upstream.retire waits for more
+	// data from a host when it can't tell where the host's response ends.
 	shortTimeout = 5 * time.Second
-	// maxDiscarded is how many bytes the proxy reads from a program and discards once it can no longer forward them to
-	// the host. The proxy does not reset the connection at once, because the program may still be reading the host's
-	// last data.
+	// maxDiscarded applies when the proxy can no longer forward a program's data to the remote host. The proxy reads
+	// and discards up to this many bytes, and only then resets the program's connection. It delays the reset because
+	// the program may still be reading the host's last data.
 	maxDiscarded = 1 << 20
 )
 
-// upstream is a connection that the proxy has opened to a host on behalf of a task's program. The user of an upstream
-// copies the program's data to the host. The upstream itself copies the host's data to the program, in its own
-// goroutine.
+// upstream is a connection that the proxy has opened to a remote host on behalf of a task's program. It copies the
+// host's data to the program, in its own goroutine. It does not copy the program's data to the host: the code that
+// opened the upstream must do that.
 type upstream struct {
 	dialer *dialer
 	target target
@@ -133,9 +134,9 @@ func (u *upstream) retire() error {
 		u.receiving.Wait()
 		return nil
 	}
-	// The proxy can't switch to another host, so it lets this host finish and then ends the connection. It calls
-	// CloseWrite only after the host has fallen silent, because many servers abort a response when their client closes
-	// its side.
+	// The proxy can no longer match this host's responses to the program's requests, so it can't tell when to switch to
+	// the next host. Instead it lets this host finish, and then ends the program's connection. It calls CloseWrite only
+	// after the host has fallen silent, because many servers abort a response when their client closes its side.
 	var received uint64
 	isSilent := func() bool {
 		before := received

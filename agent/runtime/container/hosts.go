@@ -53,14 +53,16 @@ func (h *hostFilter) openSockets(ctx context.Context, open func(pid int) (*allow
 	return nil
 }
 
-// serve starts the proxy. The proxy saves its state in the container's record file.
+// serve starts the proxy that enforces the task's allowlist. The proxy saves its state in the container's Record on
+// disk, where a restarted agent finds it.
 func (h *hostFilter) serve(dir Dir) {
 	if !h.wanted {
 		return
 	}
 	service, record := h.service, h.procs.record()
-	// The service is nil if this node gives tasks no network access. The proxy then has no sockets and carries no
-	// traffic, but it is still needed to store the task's allowlist.
+	// The service is nil if this node gives tasks no network access. The container was then started before the agent
+	// restarted with that setting. Its proxy has no sockets and carries no traffic, but is still needed to store the
+	// task's allowlist.
 	if service == nil {
 		service = allowlist.NewService(allowlist.Config{})
 	}
@@ -87,8 +89,9 @@ func (h *hostFilter) prepareHeaders(dir Dir) error {
 	return dir.giveTrust(h.proxy.Load())
 }
 
-// restore applies the allowlist state that was saved in the container's record before the agent restarted. saved is nil
-// if the state has not changed since the task started.
+// restore sets h.initial from the state that the task's proxy saved on disk before the agent restarted. That state
+// includes the hosts that the task may reach and those that it was refused. saved is nil if the state has not changed
+// since the task started.
 func (h *hostFilter) restore(saved *allowlist.State) {
 	if saved == nil {
 		return

@@ -25,8 +25,9 @@ const (
 	// adoptTimeout is how long a restarted agent waits for the PID 1 of a running container to reconnect. PID 1 tries
 	// to connect at least once a second.
 	adoptTimeout = 10 * time.Second
-	// adoptCheck replaces firstRedial while a restarted agent waits for a container's PID 1 to reconnect. It is longer,
-	// because the agent may wait for a thousand containers at once.
+	// adoptCheck applies while a restarted agent waits for a container's PID 1 to reconnect. It is the first interval
+	// between the checks of whether the container still has processes. It is longer than firstRedial, because the agent
+	// may wait for a thousand containers at once.
 	adoptCheck = 250 * time.Millisecond
 	// stateTimeout is the timeout for asking Docker Engine or the OCI runtime whether the container is running.
 	stateTimeout = 10 * time.Second
@@ -52,13 +53,14 @@ type link struct {
 	input *input
 	log   *slog.Logger
 
-	// conn is the current connection to init. It is nil while init is not connected.
+	// conn is the current connection to ecs-init. It is nil while ecs-init is not connected.
 	conn   atomic.Pointer[initConn]
 	report initReport
-	// started is closed when init reports the program's start. If init never reports a start, started is closed right
-	// after done.
+	// started is closed when ecs-init reports the program's start. If no start is ever reported, it is closed right
+	// after the channel done is closed.
 	started chan struct{}
-	// done is closed when init has reported how the program ended, or when the connection to init is lost for good.
+	// done is closed when ecs-init has reported how the program ended, or when the connection to ecs-init is lost for
+	// good.
 	done chan struct{}
 }
 
@@ -196,8 +198,9 @@ func (k *link) handleFrame(l *initConn, f initwire.Frame) (over bool, err error)
 	return false, nil
 }
 
-// writeOutput writes the output in frame f to the given writer. *have is the offset up to which the stream has already
-// been written. Bytes before that offset are skipped, because init resends output after a reconnect.
+// writeOutput writes the piece of the program's stdout or stderr in frame f to the given writer. *have is the offset up
+// to which that stream has already been written. Bytes before that offset are skipped, because ecs-init resends output
+// after a reconnect.
 func (k *link) writeOutput(l *initConn, f initwire.Frame, to io.Writer, have *int64) error {
 	offset, data, err := f.Data()
 	if err != nil {
@@ -206,8 +209,8 @@ func (k *link) writeOutput(l *initConn, f initwire.Frame, to io.Writer, have *in
 	skipLost(to, have, offset)
 	if known := *have - offset; known < int64(len(data)) {
 		if _, err := to.Write(data[known:]); err != nil && k.report.sink == nil {
-			// *have is advanced despite the error. It must match the number of bytes that the sink has counted, and the
-			// sink also counts the bytes of a failed write.
+			// *have is advanced below despite the error. It must match the writer's own count of bytes, and the writer
+			// also counts the bytes of a failed write.
 			k.report.sink = err
 		}
 		*have += int64(len(data)) - known
@@ -216,10 +219,12 @@ func (k *link) writeOutput(l *initConn, f initwire.Frame, to io.Writer, have *in
 	return nil
 }
 
-// skipLost handles a gap in an output stream. The stream has been written up to *have, and the available output
-// continues at offset. If bytes are missing in between, skipLost tells the writer how many, and sets *have to offset. A
-// gap arises if the agent acknowledged output to init but failed to store it before a restart, or if the stored copy
-// was damaged.
+// skipLost handles a gap in a program's stdout or stderr. The stream has been written up to *have, and the available
+// output continues at offset. If bytes are missing in between, skipLost tells the writer how many, and sets *have to
+// offset.
+//
+// A gap arises because ecs-init does not resend output that the agent has acknowledged. The agent may have failed to
+// store that output before a restart, or the output may have been damaged on the agent's disk.
 func skipLost(to io.Writer, have *int64, offset int64) {
 	if gap := offset - *have; gap > 0 {
 		if s, ok := to.(runtime.Skipper); ok {
@@ -298,8 +303,9 @@ func (k *link) awaitAdoptedInit(ctx context.Context) (*initConn, error) {
 	return nil, nil
 }
 
-// resume continues the communication with init on a new connection. Init then resends all output that the agent has not
-// acknowledged, so that none is lost if the agent restarts.
+// resume continues the communication with ecs-init on a new connection. The positions have and acked say how much of
+// the program's output the agent has received and acknowledged. ecs-init resends everything after acked, so that no
+// output is lost if the agent restarts.
 func (k *link) resume(l *initConn, have, acked initwire.Position) error {
 	if err := l.begin(k.life, acked); err != nil {
 		l.close()
@@ -312,7 +318,7 @@ func (k *link) resume(l *initConn, have, acked initwire.Position) error {
 		k.disconnect(l)
 		return err
 	}
-	// Tell the writers now if some output was lost. A gap is otherwise noticed only when more output arrives, which may
+	// If some output was lost, tell k.sink now. A gap is otherwise noticed only when more output arrives, which may
 	// never happen. This must be the last step: if a later step failed, the next reconnect would report the same gap
 	// again.
 	skipLost(k.sink.Stdout, &l.have.Stdout, l.hello.Stdout)

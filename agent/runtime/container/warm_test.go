@@ -17,9 +17,10 @@ import (
 	"ecs/internal/task"
 )
 
-// Cleanup removes every container that belongs to no wanted attempt. For a pre-started (warm) container, a restarted
-// agent learns the attempt only from a record file. If the file is corrupt, the container is therefore removed. If a
-// file is only temporarily unreadable, no warm container is removed, because the file might name any of them.
+// Cleanup removes a container unless it belongs to an attempt that the agent keeps. After a restart, the agent learns a
+// warm container's attempt only from that attempt's record file. If the file is corrupt, the container seems to have no
+// attempt, and is removed. If the file can't be read at the moment, no warm container is removed, because the file
+// might name any of them.
 func TestUnreadableRecords(t *testing.T) {
 	r := NewManager(Config{Dirs: NewDirs(t.TempDir(), "")})
 	mine, other := task.AttemptID{Task: "mine", Attempt: 1, Epoch: 2}, task.AttemptID{Task: "other", Attempt: 1, Epoch: 2}
@@ -117,9 +118,9 @@ func TestClaimsEnd(t *testing.T) {
 	}
 }
 
-// Bind gives a pre-started (warm) container to an attempt, and calls claim to take the container. If Bind then fails,
-// it drops the claim, so that the container is removed. Only the first Bind of a container may do that, because a later
-// Bind would drop the claim of the first. So claim has to report whether a call is the first.
+// Bind gives a warm container to an attempt. If Bind fails, it makes the Manager forget the container, so that the
+// container is removed. Only the first Bind may do that, because after it the container may be in use. So the method
+// warmState.claim, which Bind calls, must report whether it is called for the first time.
 func TestFailedBindLeavesNoClaim(t *testing.T) {
 	b := &warmState{gone: make(chan struct{})}
 	if usable, first := b.claim(); !usable || !first {
@@ -187,8 +188,8 @@ func TestFenceConfirmsWhatItDoesNotNearlyKnow(t *testing.T) {
 
 func (f *outerFence) Renew(string, time.Duration) { f.renewals++ }
 
-// A warm container is bound once it has been given to an attempt. Until its program starts, renewals of its lease must
-// be sent neither to init nor to the fence. They would be needless, because Start sends both the current lease.
+// A warm container is bound once it has been given to an attempt. From then until Start is called, lease renewals must
+// be sent neither to ecs-init nor to the fence. They would be needless, because Start sends the current lease to both.
 func TestBoundContainerHearsOfItsLeaseWithItsStartRequest(t *testing.T) {
 	end := fence.Boottime() + time.Hour
 	for name, tt := range map[string]struct {
@@ -213,7 +214,8 @@ func TestBoundContainerHearsOfItsLeaseWithItsStartRequest(t *testing.T) {
 	}
 }
 
-// If the start is cancelled while the start request is being sent, init never receives the rest of the request.
+// If a container's start is cancelled while the agent is sending the StartRequest, ecs-init never receives the rest of
+// that request.
 func TestCutStartRequestIsNeverCompleted(t *testing.T) {
 	ours, theirs := connect(t)
 	l := newInitConn(ours)

@@ -332,8 +332,9 @@ func (c *Client) addedAgainLocked(e Entry, err error) {
 		// The entry's deadline has passed or its processes were killed, so there is nothing left to renew.
 		delete(c.mu.held, e.ID)
 	} else if h := c.mu.held[e.ID]; h != nil {
-		// Retry indirectly, by sending the entry's deadline with the next request. The fence process will respond that
-		// it could not renew the entry, and handleResponse will then add the entry again.
+		// The entry must be added again, but not immediately. Mark its deadline to be sent with the next renewals. The
+		// fence process will respond that it could not renew the entry, and handleResponse will then add the entry
+		// again.
 		h.renewalPending = true
 	}
 }

@@ -43,8 +43,8 @@ func listen(path string) (*net.UnixListener, error) {
 	if err != nil {
 		return nil, fmt.Errorf("listen at %s: %w", path, err)
 	}
-	// Closing the listener must not remove the socket file, because another file may have replaced it by then. The next
-	// start removes a leftover socket.
+	// Closing the listener must not remove the socket file, because another file may have replaced it by then. If the
+	// socket file is left behind, ecs-fence removes it the next time it starts.
 	l.SetUnlinkOnClose(false)
 	if err := os.Chmod(path, 0o600); err != nil {
 		l.Close()

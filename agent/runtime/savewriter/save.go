@@ -32,8 +32,8 @@ type Container struct {
 	Touched []string
 	// Open returns the container's files as they are mounted now. The caller closes the Source.
 	Open func(context.Context) (Source, error)
-	// Running calls do while the container runs. The context that do receives is cancelled when the container ends.
-	// Running fails if the container has already ended.
+	// Running calls the function "do" without freezing the container. The context that it passes is cancelled when the
+	// container ends. Running fails if the container has already ended.
 	Running func(ctx context.Context, do func(context.Context) error) error
 	// Frozen is like Running, but it freezes the container until do returns. No process of the container is in the
 	// middle of a write during that time.
@@ -71,12 +71,13 @@ func (c Container) Unchanged(ctx context.Context, q runtime.SaveRequest) bool {
 // Save writes the container's changes as one layer, as runtime.Saver.WriteChanges specifies. It returns the digests of
 // the earlier saved layers that are kept, followed by the digest of the new layer if there is one.
 //
-// To keep the freeze short, Save first copies the changed files to the spool, a temporary file, while the container
-// runs. It does so in up to maxRounds rounds. It then freezes the container, lists the files once more, and copies only
-// the files that have changed since. Finally it assembles the layer from the copies that match the last listing.
+// The layer must show the files at one moment, so Save has to freeze the container. To keep the freeze short, Save
+// first copies the changed files to a temporary file (q.Spool) while the container runs. It does so in up to maxRounds
+// rounds. It then freezes the container, lists the files once more, and copies only the files that have changed since.
+// Finally it assembles the layer from the copies that match the last listing.
 //
-// The final freeze can often be skipped, because each round also begins with a brief freeze. If the listings before and
-// after that freeze are equal, they already describe the files at a moment when the container was frozen.
+// That final freeze can often be skipped. Each round also freezes the container briefly before it copies. If the files
+// are listed before and after that brief freeze and nothing differs, the listing already shows them at a frozen moment.
 func (c Container) Save(ctx context.Context, to io.Writer, q runtime.SaveRequest) (layers []string, err error) {
 	own, _ := c.History.find(q.Saved)
 	c.History.prune(own)
@@ -141,7 +142,7 @@ func (s *saving) compare(ctx context.Context, frozen bool, use func(Source) erro
 }
 
 // prepare is the first phase of a save, during which the container keeps running. It chooses which layers of earlier
-// saves to keep, and then copies the changed files to the spool.
+// saves to keep, and then copies the changed files to a temporary file (q.Spool).
 func (s *saving) prepare(ctx context.Context, own []string, q runtime.SaveRequest) error {
 	awaitTick()
 	choose := func(from Source) error {
@@ -166,9 +167,9 @@ func (s *saving) prepare(ctx context.Context, own []string, q runtime.SaveReques
 		work := s.copier.remainingWork(items)
 		now := s.now.fingerprint()
 		unchanged := now != 0 && now == beforeFreeze
-		// Equal listings are not enough if Borrows is set. The saved layers may then hold files of the image that are
-		// in neither listing. To find out whether those files were deleted, compare looked them up while the container
-		// was running. Their state during the freeze is therefore unknown.
+		// If Borrows is set, the saved layers may hold unchanged files of the container's image, which s.now need not
+		// list. An unchanged fingerprint then says nothing about those files. s.compare has checked whether they were
+		// deleted, but only while the container was running. So the container must be frozen again.
 		s.exact = work == 0 && unchanged && !s.old.Listing.Borrows
 		mayBeIdle := round == 0 && now != 0
 		worthCopying := work > littleWork && work <= previousWork/2
@@ -200,8 +201,9 @@ func awaitTick() {
 	}
 }
 
-// copyAhead freezes the container briefly, and then copies items to the spool while the container runs. The result says
-// which files the container's processes could change without changing their ctime.
+// copyAhead freezes the container briefly, and then copies items to the save's temporary file while the container runs.
+// The result says which files the container's processes can write without updating the files' ctime, for example
+// through a memory mapping.
 //
 // The freeze has two purposes. First, it lets the writes in progress finish. A write sets ctime before it changes the
 // content, so an unfinished write could change a copied file unnoticed. Second, the processes' memory mappings can be
@@ -229,8 +231,9 @@ func (s *saving) write(ctx context.Context) (err error) {
 	return s.copier.writeLayer(ctx, s.to, Source{}, s.delta.items())
 }
 
-// catchUp freezes the container, lists the files, and copies the remaining changes to the spool. If the spool is full,
-// catchUp writes the whole layer to s.to before it lets the container continue.
+// catchUp freezes the container and lists its files. It adds to the save's temporary file the changes that s.prepare
+// has not copied yet. If that file is full, catchUp writes the whole layer to s.to before it lets the container
+// continue.
 func (s *saving) catchUp(ctx context.Context) error {
 	return s.Frozen(ctx, func(ctx context.Context) error {
 		return s.compare(ctx, true, func(from Source) error {

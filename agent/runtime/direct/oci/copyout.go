@@ -44,8 +44,8 @@ func (c *Container) CopyOut(ctx context.Context, name string) (io.ReadCloser, er
 		defer unix.Close(parent)
 		defer context.AfterFunc(ctx, func() { to.CloseWithError(context.Cause(ctx)) })()
 		a := archive{out: tar.NewWriter(to), linked: map[[2]uint64]string{}, namesLeft: maxNames}
-		// The prefix "./" is needed if name is "/", so that add receives ".". With an absolute path, the kernel would
-		// ignore the directory parent and use the root of the machine.
+		// The prefix "./" is needed if name is "/", so that a.add receives "." instead. Given an absolute path, the
+		// kernel would ignore the directory's file descriptor (parent) and use the root of the machine.
 		err := a.add(parent, path.Clean("./"+path.Base(name)))
 		if err == nil {
 			err = a.out.Close()

@@ -31,8 +31,9 @@ import (
 // also keeps its compiled seccomp filters there.
 const stateDir = ".state"
 
-// Unsupported is an error that says why this package can't start containers. Either the machine lacks something, or the
-// reference container (the Docker container that serves as the template) can't be copied.
+// Unsupported is an error that says why this package can't start containers. Either the machine lacks something, or
+// this package can't reproduce the configuration of the Docker container that it uses as a template (the reference
+// container).
 type Unsupported string
 
 // Error returns the reason.
