@@ -93,8 +93,8 @@ func (m *Manager) Reserve(ctx context.Context, q Request) (*Reservation, error) 
 // as Reserve. If the reservation is revoked meanwhile, Resize returns the reason. After an error, the holder must stop
 // writing.
 //
-// A running download must not wait long for space, because it keeps writing meanwhile and could fill the disk. So for
-// such a download, Resize waits only for the removal of unused images. If need still does not fit, Resize fails.
+// A download that has begun does not pause while Resize waits, so a long wait could fill the disk. For such a download,
+// Resize therefore waits only for the removal of unused images. It fails if the space is still too small.
 func (r *Reservation) Resize(ctx context.Context, need Amount) error {
 	if r.manager == nil {
 		return nil

@@ -17,7 +17,8 @@ type State struct {
 	// BelowShortAt is when the free space was last below levelShort, the minimum that tasks need. It ignores the
 	// current sample. BelowShortAt is never zero if WasShort is true.
 	BelowShortAt time.Time
-	// WasFull is true if, during the current shortage, the disk has been so full that writes probably failed.
+	// WasFull is true if the disk has been so full that writes probably failed, at any time since the current shortage
+	// of space began.
 	WasFull bool
 
 	Cache        CacheState
@@ -28,8 +29,8 @@ type State struct {
 	// CountingSince is when the agent began to measure the files of all tasks. The measuring goes on for as long as
 	// Decide keeps returning the step CountFiles. CountingSince is zero while the measuring is off.
 	CountingSince time.Time
-	// QueuedOwners lists the owners who have tasks in the cluster's queue while this node refuses new tasks. A full
-	// disk on this node may be keeping those owners waiting. The list may be incomplete.
+	// QueuedOwners lists the owners of queued tasks that could run on this node if it were healthy. A full disk on this
+	// node may be keeping those owners waiting. The list may be incomplete.
 	QueuedOwners []string
 	// Delays maps each owner to the time for which its sandboxes have recently kept other owners waiting. When the disk
 	// runs short, the Manager may block a sandbox's writes. The node refuses new tasks during that block, so other
@@ -72,11 +73,12 @@ type Task struct {
 
 	// Written is the size that the task's own files had when they were last measured.
 	Written Amount
-	// Outdated is true if Written may be too old to rely on. A running task counts as outdated until a complete
-	// measurement of its files has been made after State.CountingSince. Other tasks are never outdated.
+	// Outdated is true if Written may be too old to rely on. A running task is outdated unless the agent is measuring
+	// the files of all tasks (see State.CountingSince), and has measured this task's files completely since it began to
+	// do so. A task that is not running is never outdated.
 	Outdated bool
-	// Growth is how much the task's files have grown. The baseline is the first measurement that was made after
-	// State.CountingSince.
+	// Growth is how much the task's files have grown since the agent began to measure the files of all tasks
+	// (State.CountingSince). The baseline is the task's first measurement after that time.
 	Growth Amount
 	// Uncounted is an upper bound for the size of the task's files after its program has exited. The files can then no
 	// longer be measured, but they stay on the disk until the container is removed.
@@ -113,7 +115,8 @@ const (
 	RemoveContainers
 	// DropPartial deletes the layers that failed downloads have left.
 	DropPartial
-	// RevokeCopy stops a temporary copy of a sandbox's files. The agent makes that copy while it saves the sandbox.
+	// RevokeCopy makes the agent stop copying a sandbox's files to temporary storage. The agent does such copying while
+	// it saves the sandbox as an image.
 	RevokeCopy
 	// RemoveImage removes one unused image.
 	RemoveImage

@@ -15,8 +15,9 @@ import (
 	ecsv1 "ecs/proto/ecs/v1"
 )
 
-// Docker may continue to load an image for loadGrace after the download is cancelled, and for stopGrace after the agent
-// is told to stop. The agent avoids cancelling the request to Docker, because that can leave files behind (see send).
+// These constants say how long Docker may continue to load an image. loadGrace counts from the cancellation of the
+// download, and stopGrace from the moment when the agent is told to stop. The agent avoids cancelling the request to
+// Docker, because that can leave files behind (see storedImages.send).
 const loadGrace, stopGrace = 10 * time.Minute, 5 * time.Second
 
 // loadIntoEngine downloads a stored image and loads it into Docker, for containers that Docker starts. The method
@@ -47,9 +48,9 @@ func (s *storedImages) loadIntoEngine(ctx context.Context, q Request, m *ecsv1.I
 	began, has := time.Now(), s.loaded.begin(q.Key, q.Owner, m.GetLayers(), base.DiffIDs)
 	defer func() { s.loaded.end(q.Key, q.Ref, err == nil) }()
 	if has.layers > 0 && has.layers >= len(m.GetLayers())-1 {
-		// Images with the same lowest layer are waiting for this load, in order to reuse its layers. Let them go ahead
-		// now. Docker already has every layer of this image except perhaps the top one, and images rarely share a top
-		// layer.
+		// Other images with the same lowest layer are waiting until this image is loaded, so that they can reuse its
+		// layers. Further waiting would gain them little, so let them go ahead now. Docker lacks at most the top layer
+		// of this image, and images rarely share a top layer.
 		release()
 	}
 	fetched, err = s.load(ctx, q, m, has)

@@ -21,8 +21,8 @@ import (
 	"ecs/internal/task"
 )
 
-// The layers of an image are unpacked in parallel, one per CPU core, within these bounds. Unpacking one layer needs
-// about 25 MiB of memory.
+// The layers of an image are unpacked in parallel, normally one per CPU core. These constants are the lower and the
+// upper bound for the number of parallel workers. Unpacking one layer needs about 25 MiB of memory.
 const leastLayersAtOnce, mostLayersAtOnce = 3, 8
 
 // Direct is a container runtime that can start containers without Docker. direct.Runtime implements it.
@@ -43,7 +43,8 @@ type recipe struct {
 	// parts lists the layers to download if the node lacks them. It omits any base layers that are reused from an image
 	// in Docker's store.
 	parts []part
-	// limit is the maximum size in bytes of all parts together once they are unpacked.
+	// limit is how many bytes the downloaded layers may take together once they are unpacked. Unpacking fails if they
+	// take more.
 	limit int64
 }
 
@@ -70,7 +71,8 @@ type unpacker struct {
 	// claims holds one lock for each pair of an owner and a missing layer. If several images of one owner need the same
 	// layer, the lock ensures that it is downloaded only once.
 	claims *shares.Turns
-	// arriving holds a *counter of the received bytes for each layer that is being downloaded. The key is claim.name.
+	// arriving tracks how many bytes have been received of each layer that is being downloaded. Each key is the name
+	// field of a claim, and each value has the type *counter.
 	arriving sync.Map
 }
 
@@ -84,8 +86,8 @@ type claim struct {
 }
 
 // fetch downloads the missing layers of the image that r describes, and adds the image to the store. It returns the
-// image and the number of downloaded bytes. When the download begins, fetch calls persist, which lets the download
-// continue even if its callers give up.
+// image and the number of downloaded bytes. When the download begins, fetch calls persist. From then on, the download
+// continues even if no task waits for the image any more.
 func (u *unpacker) fetch(ctx context.Context, q Request, r recipe, persist func()) (_ runtime.StoredImage, fetched int64, _ error) {
 	began, draft := time.Now(), u.store.Begin(q.Owner, r.Repository)
 	defer draft.Close()

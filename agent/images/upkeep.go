@@ -17,8 +17,8 @@ const (
 	// tidyEvery is how often Run shrinks the image cache to its limit, and removes the node's copies of images that
 	// were deleted from the cluster's object store.
 	tidyEvery = 30 * time.Second
-	// repairWithin is how long repair keeps trying to remove a damaged image. The removal fails while containers use
-	// the image.
+	// repairWithin is how long Images.repair keeps trying to remove a damaged image. The removal fails while containers
+	// use the image.
 	repairWithin = 5 * time.Second
 	// repairPause is the pause between retries of the damaged image's removal.
 	repairPause = 250 * time.Millisecond

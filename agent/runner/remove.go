@@ -17,11 +17,11 @@ const (
 	// lease. The fence watches a container until it is removed, and would have to kill it if the lease ran out first.
 	postponeFor = 5 * time.Second
 	// postponedPart limits the memory of the containers that wait for removal. The sum of their peak memory use must
-	// not exceed 1/postponedPart of the node's memory. The node already offers that memory to new tasks, but it is not
-	// all free yet: the containers' files in /dev/shm and on the disk still exist.
+	// not exceed 1/postponedPart of the node's memory. The node already offers that memory to new tasks, but the
+	// containers' files may still occupy some of it, in /dev/shm or in the page cache.
 	postponedPart = 16
-	// burstGap is how long no task must be starting for a burst of task starts to count as over. Shorter gaps occur
-	// within a burst, because the leader sends more tasks only after it has received the results of the previous ones.
+	// A burst of task starts is over once burstGap has passed with no task starting. Shorter gaps occur within a burst,
+	// because the leader sends more tasks only after it has received the results of the previous ones.
 	burstGap = 100 * time.Millisecond
 )
 
@@ -36,8 +36,8 @@ type remover struct {
 	burst burst
 }
 
-// remove tries to remove a container until it succeeds or removeFor has passed. If it fails, it marks the container for
-// the sweeper.
+// remove tries to remove a container until it succeeds or removeFor has passed. If it fails, it marks the container as
+// a leftover, which the agent's periodic cleanup removes later.
 func (m *remover) remove(ctx context.Context, c *container) {
 	ctx, cancel := context.WithTimeout(ctx, removeFor)
 	defer cancel()
@@ -68,7 +68,7 @@ func (m *remover) removeInTurn(ctx context.Context, c *container) error {
 type burst struct {
 	mu        sync.Mutex
 	starting  int
-	calm      chan struct{} // calm is closed when the count in starting drops to 0.
+	calm      chan struct{} // calm is closed when burst.starting drops to 0.
 	postponed int
 	// memory is the remaining memory budget, in bytes, for containers whose removal is postponed. A container's peak
 	// memory use is subtracted from it while that container waits.

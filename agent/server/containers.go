@@ -89,9 +89,9 @@ func (s *Containers) List(ctx context.Context, q *ecsv1.ContainersRequest) (*ecs
 	return response, err
 }
 
-// takeSamples reads the resource use of all containers. If only is not nil, it reads just the container of that
-// attempt. Each call also starts measuring the containers' files in the background, so that the next call can report a
-// more recent disk use.
+// takeSamples reads the resource use of all containers. If the parameter "only" names an attempt, it reads just that
+// attempt's container. Each call also starts measuring the containers' files in the background, so that the next call
+// can report a more recent disk use.
 func (s *Containers) takeSamples(ctx context.Context, only *ecsv1.Token) (map[task.AttemptID]sample, error) {
 	programs, err := s.running()
 	if err != nil {

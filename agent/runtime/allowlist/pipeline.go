@@ -16,7 +16,8 @@ type pipeline struct {
 	decided chan struct{}
 
 	mu sync.Mutex
-	// awaited has one element for each request without a complete response. The element is true for a HEAD request.
+	// awaited has one element for each request without a complete response. The element is true for a HEAD request,
+	// because the response to HEAD has no body, whatever its headers say.
 	awaited []bool
 	// leaving is true if the program's next request is not for the current host, so the proxy wants to switch.
 	leaving bool

@@ -26,7 +26,7 @@ var touched = []string{"etc", "tmp"}
 // fileSystem gives access to the files and mounts of a running container, through the /proc entry of one of its
 // processes.
 type fileSystem struct {
-	// pid is the ID on the host of a process that sees the container's files.
+	// pid identifies a process that sees the container's files. It is a PID in the host's namespace.
 	pid    int
 	mounts []mountinfo.Mount
 }
@@ -70,8 +70,8 @@ func (f fileSystem) rootMount() (root mountinfo.Mount) {
 func (f fileSystem) upperDir() string { return f.rootMount().Option("upperdir") }
 
 // otherMounts returns two lists of paths in the container. volumes lists the container's volumes. foreign lists the
-// paths to leave out when the container is saved as an image: those in generated, and all mounts except the root and
-// the volumes.
+// paths to leave out when the container is saved as an image. These are all mounts except the root and the volumes, and
+// the paths that are created anew for every container (see the variable generated).
 func (f fileSystem) otherMounts(dir Dir) (volumes, foreign []string, err error) {
 	// The agent mounts dir in the container, and that mount must not be mistaken for a volume. It is recognized with
 	// os.SameFile, because other signs are unreliable: a symbolic link in the image can redirect the mount point, and

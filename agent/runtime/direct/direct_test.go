@@ -180,9 +180,9 @@ func directRuntime(t *testing.T, c *client.Client, cluster string, egress bool) 
 
 // ociConfig reads the OCI configuration in dir, and removes the values that differ from one container to the next.
 //
-// The parameter rlimits says how many resource limits to keep from the start of their list. A directly started
-// container lists further limits after those. Docker's own containers inherit the further limits from the daemon, and
-// so do not list them.
+// ociConfig keeps only the first entries in the list of resource limits. The parameter rlimits says how many. The other
+// entries exist only for a container that was started without Docker. They spell out the limits that Docker's
+// containers inherit from the daemon.
 func ociConfig(t *testing.T, dir string, rlimits int) (config map[string]any) {
 	t.Helper()
 	text, err := os.ReadFile(filepath.Join(dir, "config.json"))
@@ -194,7 +194,7 @@ func ociConfig(t *testing.T, dir string, rlimits int) (config map[string]any) {
 	}
 	// The agent writes an older OCI version than Docker does, because some releases of crun accept only that version.
 	delete(config, "ociVersion")
-	// A directly started container lacks the hook with which the engine sets up the network.
+	// Only Docker's container has hooks. Docker uses one to set up the network, which the agent does without a hook.
 	delete(config, "hooks")
 	delete(config["root"].(map[string]any), "path")
 	delete(config["linux"].(map[string]any), "cgroupsPath")
@@ -214,7 +214,8 @@ func ociConfig(t *testing.T, dir string, rlimits int) (config map[string]any) {
 	}
 	config["mounts"] = mounts
 	process := config["process"].(map[string]any)
-	// PATH is left out because it depends on the image. The container's init does not use it.
+	// PATH depends on the image, so it may differ between the two containers. The difference is harmless: this is the
+	// environment of ecs-init, which does not use PATH.
 	process["env"] = slices.DeleteFunc(process["env"].([]any), func(v any) bool { return strings.HasPrefix(v.(string), "PATH=") })
 	// The resource limits that are dropped here are still tested: another check compares /proc/self/limits in the two
 	// containers.
@@ -222,8 +223,8 @@ func ociConfig(t *testing.T, dir string, rlimits int) (config map[string]any) {
 	return config
 }
 
-// compareConfigs compares the OCI configurations of two containers. The parameter theirs is a container that the engine
-// started. The parameter ours is a container that was started directly.
+// compareConfigs compares the OCI configurations of two containers. The parameter theirs is a container that Docker
+// started. The parameter ours is a container that the agent started without Docker.
 func compareConfigs(t *testing.T, c *client.Client, cluster string, theirs, ours *waiting) {
 	t.Helper()
 	stat, err := os.ReadFile(fmt.Sprintf("/proc/%d/stat", inspect(t, c, theirs.request.AttemptID).State.Pid))
@@ -283,8 +284,8 @@ func isolationIsTheEngines(t *testing.T, network task.Network) {
 	}
 }
 
-// Directly started tasks survive a Docker prune, an attempt to force the removal of their image, and a stop of the
-// engine. The test runs an engine of its own, so that it can stop that engine.
+// Tasks that were started without Docker survive a Docker prune, an attempt to force the removal of their image, and a
+// stop of the Docker daemon. The test runs a daemon of its own, so that it can stop that daemon.
 func TestDirectTasksDoNotNeedTheEngine(t *testing.T) {
 	d := newDaemon(t)
 	c := clientAt(t, d.host())
@@ -377,8 +378,8 @@ func TestDirectFilesStayInTheirContainer(t *testing.T) {
 	for range 2 { // The second container must see none of the files that the first has written.
 		w := startWaiting(t, r, runtime.Image{ID: withVolume.ID}, task.Spec{},
 			"cd /data/v && ls; echo hi >a; ln a b; mkfifo c; ln -s / /abs; ln -s ../../../../../../../.. /rel; "+
-				// Check that a directory from the image can be renamed with rename(2). If that failed, mv would fall
-				// back to copying, and readlink would not show the new path for the open file.
+				// The next line tests that rename(2) works on a directory from the image. If it did not work, mv would
+				// copy the directory instead, and readlink would not print the open file's new path.
 				"exec 3</db/old/table; mv /db/old /db/new; readlink /proc/self/fd/3")
 		if exit, out := w.finish(t); exit.Code != 0 || out != "/db/new/table\n" {
 			t.Errorf("got %+v and %q, want an empty volume, and a directory of the image that was renamed", exit, out)
@@ -395,7 +396,8 @@ func TestDirectFilesStayInTheirContainer(t *testing.T) {
 }
 
 // A task is started without Docker, and the agent then restarts in ModeDocker. The agent must keep the task running.
-// Until the task ends, it must also keep the Docker container that holds the layers of the task's image.
+// Until the task ends, the agent must also keep the idle Docker container that served as the task's template. That
+// container stops Docker from removing the image layers that the task uses.
 func TestDirectTaskIsAdoptedInAnotherMode(t *testing.T) {
 	c := rootEngine(t)
 	cfg := direct.Config{Client: c, Cluster: newCluster(t, c), Node: "n1", Mode: direct.ModeDirect, StateDir: stateDir(t)}

@@ -138,7 +138,8 @@ func runtimeWith(t testing.TB, cfg direct.Config) *direct.Runtime {
 	return r
 }
 
-// stateDir returns a new state directory. When the test ends, it fails if the directory still has files of an attempt.
+// stateDir returns a new directory for direct.Config.StateDir. The test fails if files of an attempt are still in the
+// directory at the end of the test.
 func stateDir(t testing.TB) string {
 	dir := filepath.Join(t.TempDir(), "containers")
 	t.Cleanup(func() {
@@ -147,9 +148,9 @@ func stateDir(t testing.TB) string {
 			t.Error(err)
 		}
 		for _, e := range left {
-			// These entries belong to no single task, so they may remain. Those that begin with "template-" belong to
-			// reference containers, the long-lived containers whose configuration is copied for new ones. The prefix is
-			// an older name, and is kept because existing nodes have it on disk.
+			// The names that are allowed below belong to no single task, so they may remain. The prefix "template-"
+			// marks reference containers, the long-lived containers whose configuration is copied for new ones. They
+			// used to be called templates, and the prefix is kept because existing nodes have it on disk.
 			if !strings.HasPrefix(e.Name(), "init-") && !strings.HasPrefix(e.Name(), "helper-") && !strings.HasPrefix(e.Name(), "template-") && e.Name() != "offline" {
 				t.Errorf("left in the state directory: %s", e.Name())
 			}

@@ -179,9 +179,9 @@ func (r *Runtime) Probe(ctx context.Context) (runtime.Engine, error) {
 // so by starting test containers, and records the results in e. It uses at most a quarter of the time that ctx has
 // left, because Probe's other checks need the rest.
 func (r *Runtime) probeStarts(ctx context.Context, engine system.Info, e *runtime.Engine) error {
-	// A restarted agent can't renew the leases of its running attempts until the first call of Probe has returned.
-	// Starting test containers may take seconds on a busy machine. So if there are such attempts, the first call starts
-	// no test containers.
+	// After a restart, the agent waits for the first Probe before it connects to the leader and renews its leases.
+	// Starting test containers may take seconds on a busy machine, and the leases could expire meanwhile. So if
+	// attempts are running, the first call starts no test containers.
 	mayTry := r.probed.Swap(true) || !r.dirs.HasAttempts()
 	if deadline, ok := ctx.Deadline(); ok {
 		var cancel context.CancelFunc
@@ -213,9 +213,9 @@ func (r *Runtime) openLayers(engine system.Info) error {
 // RunsUnpacked reports whether a container with the settings s can run from an image that the agent unpacks itself (see
 // Layers). That requires starting the container without Docker. s.Image is ignored.
 //
-// Such a container needs a reference container. RunsUnpacked begins to create one in the background, and returns true
-// without waiting. The reference container may later show that these settings need Docker after all. Create then
-// returns runtime.ErrNoImage, and the next call of RunsUnpacked returns false.
+// Such a container copies its configuration from an idle Docker container, called a reference container. RunsUnpacked
+// begins to create one in the background, and returns true without waiting. Docker's configuration may turn out to be
+// unusable without Docker. Create then returns runtime.ErrNoImage, and the next call of RunsUnpacked returns false.
 func (r *Runtime) RunsUnpacked(ctx context.Context, s task.Shape) (bool, error) {
 	if !r.choice.wanted() || !unpack.Possible() || oci.CheckParent() != nil {
 		return false, nil
@@ -253,8 +253,8 @@ func (r *Runtime) Reap(ctx context.Context, keep func(task.AttemptID) bool) (int
 	if err != nil {
 		return 0, fmt.Errorf("list containers: %w", err)
 	}
-	// A restarted agent may be unable to renew the leases of its running attempts until the first Reap has returned. So
-	// if there are such attempts, the first call must be quick, and leaves slow removals to the next call.
+	// After a restart, the agent may have to wait for the first Reap before it connects to the leader and renews its
+	// leases. So if attempts are running, the first call must be quick. It leaves slow removals to the next call.
 	quickly := !r.reaped.Swap(true) && r.dirs.HasAttempts()
 	needed := r.references.needed(keep)
 	if quickly {
@@ -281,7 +281,7 @@ func (r *Runtime) Remove(ctx context.Context, ref string) error {
 			r.references.dropImage(ctx, found.ID)
 		} else if !errors.Is(err, runtime.ErrNoImage) {
 			// The lookup fails if the image is damaged. Without the image's id, there is no way to tell which reference
-			// containers use the image, so all unused ones are removed.
+			// containers (idle templates for new containers) use the image. So all unused ones are removed.
 			r.references.drop(ctx, func(*reference) bool { return true })
 		}
 	}
@@ -334,7 +334,7 @@ func removeDirect(ctx context.Context, c *client.Client, cluster, node string) (
 		removed, err = removed+n, errors.Join(err, failed)
 	}
 	if err != nil {
-		return removed, err // The layers stay, because the remaining containers may still use them.
+		return removed, err // Keep the layers: a container whose removal failed may still use them.
 	}
 	dirs, err = filepath.Glob(filepath.Join(docker.DataDir(engine), layersName(cluster, cmp.Or(node, "*"))))
 	for _, dir := range dirs {

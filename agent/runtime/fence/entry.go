@@ -18,14 +18,14 @@ const endedDeadline = time.Duration(0)
 // change.
 type entry struct {
 	Entry
-	killRequested bool          // killRequested means that a client has asked for a kill before the deadline.
+	killRequested bool          // killRequested means that a client wants the kill now, ahead of the deadline.
 	ending        bool          // ending means that the killing of the processes has begun. It is never reset.
-	endingSince   time.Duration // endingSince is the time at which the killing began.
+	endingSince   time.Duration // endingSince is the value of Boottime() when the killing began.
 	// done is closed once the kill has emptied the cgroup, or when the entry is removed before a kill.
 	done    chan struct{}
 	emptied bool // emptied means that the kill has left the cgroup empty once. New processes may have joined since.
 	removed bool
-	written time.Duration // written is the time at which the entry's file was last written.
+	written time.Duration // written is the value of Boottime() when the entry's file was last written.
 	stale   bool          // stale means that the current deadline is not in the entry's file yet.
 }
 

@@ -34,20 +34,20 @@ type box struct {
 	// saved lists the digests of the layers that the last save returned, the lowest first.
 	saved []string
 	tars  map[string][]byte // tars holds the content of each layer by its digest.
-	// If whole is true, Source.Upper is nil, so the saved layers must hold all files. This imitates a container engine
-	// that does not keep a container's changes apart from its image.
+	// If whole is true, a save gets no access to the overlay's upper directory (Source.Upper), and so has to store all
+	// files. This imitates a container engine that does not keep a container's changes apart from its image.
 	whole bool
 
 	// room is the capacity in bytes of the spool, the temporary storage to which a save copies files.
 	room  int
 	quota int64 // quota is passed as runtime.SaveRequest.Quota.
-	// meanwhile lets a test change files during a save, as the container's processes would. It is called repeatedly, at
-	// moments when the box is not frozen.
+	// meanwhile lets a test change files during a save, as the container's processes would. It is called repeatedly,
+	// but never while the save has frozen (paused) the fake container.
 	meanwhile func()
 	onFreeze  func()
 	frozen    bool
-	// spool holds the bytes that the last save copied. copiedFrozen counts how many of them were copied while the box
-	// was frozen.
+	// spool holds the file data that the last save copied to temporary storage. copiedFrozen counts the bytes that were
+	// copied while the fake container was frozen (paused).
 	spool        []byte
 	copiedFrozen int
 }
@@ -128,7 +128,7 @@ func (b *box) request() runtime.SaveRequest {
 
 func (b *box) unchanged() bool { return b.files.Unchanged(b.t.Context(), b.request()) }
 
-// save saves the box's files and returns the size of the new layer.
+// save saves the fake container's files as an image layer, and returns that layer's size in bytes.
 func (b *box) save() int {
 	b.t.Helper()
 	var layer bytes.Buffer
@@ -146,8 +146,8 @@ func (b *box) save() int {
 	return layer.Len()
 }
 
-// saveAndCompare saves the box's files. It checks that the saved layers hold the files as they were during the save's
-// last freeze.
+// saveAndCompare saves the fake container's files as image layers. A save may freeze (pause) the container several
+// times. saveAndCompare checks that the layers hold the files as they were during the last freeze.
 func (b *box) saveAndCompare() {
 	b.t.Helper()
 	var want map[string]string

@@ -58,7 +58,7 @@ type kind uint8
 const (
 	absent kind = iota
 	deleted
-	file // The kind file covers regular files, symbolic links and named pipes.
+	file // This kind covers regular files, symbolic links and named pipes.
 	mergedDir
 	opaqueDir
 )
@@ -108,8 +108,8 @@ func fileClock() time.Time {
 // file.
 func isRecent(s *unix.Stat_t, settled time.Time) bool {
 	if s.Ctim.Nsec == 0 {
-		// This file system may round ctime down to whole seconds, so a future change could get a ctime that is up to a
-		// second earlier.
+		// This file system may round ctime down to whole seconds. A future change could then get a ctime that lies up
+		// to a second before the time in the parameter settled.
 		settled = settled.Add(-time.Second)
 	}
 	changed := time.Unix(s.Ctim.Unix())
@@ -118,9 +118,9 @@ func isRecent(s *unix.Stat_t, settled time.Time) bool {
 	return !changed.Before(settled) && time.Until(changed) < time.Second
 }
 
-// list returns the metadata of the container's files that have to be saved. If the container is running, files that
-// vanish during the call are left out. The parameter files is a map that list clears and reuses for the result.
-// Allocating a new map would keep a frozen container waiting longer.
+// list returns the metadata of the container's files that have to be saved. The parameter frozen says whether the
+// container is paused. If it is not, files that vanish during the call are left out. list clears the map files and
+// reuses it for the result, because allocating a new map would prolong the pause.
 func list(ctx context.Context, from Source, frozen bool, files map[string]record) (listing, error) {
 	clear(files)
 	l := listing{Files: files}

@@ -7,6 +7,8 @@
 //
 // # The steps of a save
 //
+// A save stores a sandbox's files as an image. It adds the changes since the previous save as a new layer, on top of
+// the layers from earlier saves (the saved layers). A periodic save happens automatically, at regular intervals.
 // A save captures the files as they were at one moment:
 //
 //  1. The agent compares the inode and ctime of each file that the sandbox has written with an index of the saved
@@ -26,9 +28,9 @@
 // copies, the sandbox stays frozen until the layer is sent. If more than about half a million files have changed, the
 // agent keeps no index. Each save then copies all changed files during the freeze.
 //
-// The agent merges the top saved layers when there are eight or more layers (manyLayers). It also merges them when old
-// versions of files make the layers 1.5 times as large as the sandbox's files. A merge is postponed while it would
-// exceed the owner's quota.
+// The agent merges the top saved layers when there are eight or more layers (manyLayers). Saved layers also hold old
+// versions of files, so the agent also merges when the layers reach 1.5 times the size of the sandbox's files. A
+// merge is postponed while it would exceed the owner's quota.
 //
 // A periodic save ends without any comparison if no process of the sandbox has run since the files were last found
 // unchanged (agent/runtime/container/rest.go).
@@ -79,15 +81,15 @@ type Source struct {
 	Writers Writers
 }
 
-// Close closes Root and Upper, which may be nil.
+// Close closes s.Root and s.Upper. Either may be nil.
 func (s *Source) Close() {
 	s.Root.Close()
 	s.Upper.Close()
 }
 
-// Write writes the layer as a tar. The files must not change during the call. If a file's name or size is not allowed
-// in an image, the error wraps runtime.ErrCannotSave or runtime.ErrTooLarge. When the files come from Root, Write
-// checks all names and sizes before it writes anything.
+// Write writes the files that the Source describes as an image layer, in tar format. The files must not change during
+// the call. If a file's name or size is not allowed in an image, the error wraps runtime.ErrCannotSave or
+// runtime.ErrTooLarge. Unless from.Unpacked is set, Write checks all names and sizes before it writes anything.
 func Write(ctx context.Context, to io.Writer, from Source) error {
 	a := archive{from: from, out: tar.NewWriter(to), buffer: make([]byte, copyAtOnce), firstName: new(links).note}
 	add := func(e *entry) error { return a.add(ctx, e) }

@@ -97,8 +97,9 @@ func TestALayerIsUsedOnlyByThoseWhoHaveProvedItsContent(t *testing.T) {
 	b.get("alice", "", "abc", "c")
 	b.get("alice", "bobs/", "a", "")
 	b = open(t, b.dir)
-	// Alice did not download layer "a" from the repository bobs/, because she already had it from private/. So nothing
-	// proves that bobs/ really has that layer, and Bob may not reuse Alice's copy.
+	// Bob has to download layer "a" himself, although Alice has it and has also used the repository bobs/. Her copy
+	// came from private/, which Bob may be unable to read. Nothing proves that bobs/ really contains that layer. The
+	// last argument of get lists the expected downloads.
 	b.get("bob", "bobs/", "a", "a")
 	b.get("bob", "", "bc", "bc")
 	// Carol also has access to the repository private/, so she may reuse the layers that alice downloaded from it.
@@ -119,8 +120,8 @@ func TestLayersStayWhileAnythingUsesThem(t *testing.T) {
 	b.tidy("ac")
 	b.ForgetBlob("alicec")
 	b.check(b.Remove(second.ID, true))
-	// Remove was told to keep the layers that the object store still has, because a newer version of the image may need
-	// them. That applies to "a", but not to "c", whose blob was forgotten above.
+	// The argument true makes Remove keep the layers that the object store still has, because a newer version of the
+	// image may need them. So "a" stays. "c" goes, because ForgetBlob has reported it as gone from the object store.
 	b.tidy("a")
 	b.ForgetBlob("alicea")
 	b.tidy("")

@@ -47,7 +47,8 @@ type Reference struct {
 	// the reference container has no network. Every new container gets its own writable copy of these files. The caller
 	// may change the map until the first container is created.
 	Files map[string]string
-	// Image is the image of the reference container itself.
+	// Image holds the layers and volumes of the image that Docker runs in the reference container. The containers that
+	// copy the configuration may use other images.
 	Image Image
 
 	config *config
@@ -200,8 +201,8 @@ func parseConfig(text []byte) (*config, error) {
 		}
 	}
 
-	// If the operator has set a cgroup-parent for the engine, that cgroup's limits have to apply to directly started
-	// containers too.
+	// If the operator has set a cgroup-parent for Docker, that cgroup's limits must also apply to the containers that
+	// the agent starts without Docker.
 	group := c.linux.text("cgroupsPath")
 	switch {
 	case group == "", strings.HasPrefix(group, "system.slice:"), path.Dir(group) == "/docker":
@@ -213,14 +214,14 @@ func parseConfig(text []byte) (*config, error) {
 	if strings.HasPrefix(c.all.text("ociVersion"), "1.") {
 		c.all = c.all.with("ociVersion", specVersion)
 	}
-	// Drop Docker's hook for the network setup, because the agent sets up the network of these containers itself. If
-	// there is any other hook, known.check returns an error.
+	// Drop Docker's hook for the network setup. When the agent starts a container from this configuration, it sets up
+	// the network itself. If there is any other hook, known.check returns an error.
 	delete(c.all, "hooks")
 	return &c, known.check()
 }
 
-// addMount adds a mount of the reference container to c, unless the mount is a volume. It returns an Unsupported error
-// for a volume in /dev, /proc or /sys.
+// addMount adds a mount from Docker's OCI configuration to c, unless the mount is a volume. It returns an Unsupported
+// error for a volume in /dev, /proc or /sys.
 func (c *config) addMount(m object) error {
 	source := m.text("source")
 	destination := m.text("destination")

@@ -59,9 +59,10 @@ type extraction struct {
 
 	// memory is the estimated number of bytes that containerd's library holds for the current part of the tar.
 	memory int
-	// ending is true if the current entry is the last of this part of the tar. Read returns io.EOF after that entry.
+	// ending is true if Read must return io.EOF after the current tar entry. That early EOF makes containerd's library
+	// free its memory. The library is then called again for the rest of the tar.
 	ending bool
-	// left is the number of unread bytes of the current entry. It is used only if ending is true.
+	// left is the number of bytes of the current tar entry that are still unread. It is valid only if x.ending is true.
 	left int64
 }
 
