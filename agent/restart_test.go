@@ -165,8 +165,9 @@ func TestNoByteIsLostOrDoubledOverRestarts(t *testing.T) {
 		t.Run(fmt.Sprint(max), func(t *testing.T) {
 			inRestarts(t, func(c *cluster, engine *fake.Engine) {
 				c.connected(5 * time.Second)
-				// The agent's fake clock starts at 0, but a last contact at time 0 means "never heard from the leader".
-				// Wait for a later heartbeat, or the restarted agent would not take over the task.
+				// The agent records when it last heard from the leader, and takes the time 0 to mean "never". The
+				// test's clock starts at 0, so wait for a later heartbeat. Otherwise the restarted agent would not take
+				// over the task.
 				time.Sleep(2 * time.Second)
 				tok := c.assign("t1", task.Spec{Image: "i", Command: append(slices.Clone(script), "exit", "0"), MaxOutput: int64(max)})
 				for i := range 6 {
@@ -194,9 +195,11 @@ func TestNoByteIsLostOrDoubledOverRestarts(t *testing.T) {
 	}
 }
 
-// A restarted agent deletes unneeded output files while it is still taking over the running attempts. It must not
-// delete a file that an attempt is about to reopen. The test uses many attempts to make that race likely. Each attempt
-// prints more than its container can resend, because resent output would hide a deleted file.
+// A restarted agent deletes unneeded stdout and stderr files while it is still taking over the running attempts. It
+// must not delete a file that an attempt is about to reopen. The test uses many attempts to make that race likely.
+//
+// A container keeps its program's latest output, and can send it to the restarted agent again. That could hide the loss
+// of a file, so each program prints more than its container keeps.
 func TestSweepAfterARestartSparesWhatIsAboutToBeTakenUp(t *testing.T) {
 	inRestarts(t, func(c *cluster, engine *fake.Engine) {
 		c.connected(5 * time.Second)
@@ -384,12 +387,13 @@ func TestContainerThatVanishedMeanwhileIsInterrupted(t *testing.T) {
 	})
 }
 
-// Ending a container also deletes the container's copy of the output, so the agent has to store the output first.
+// Until the agent has written a program's stdout and stderr to disk, only the container has a copy that survives a
+// restart of the agent. Ending the container deletes that copy, so the agent has to write to disk first.
 func TestOutputIsSecuredBeforeItsContainerIsEnded(t *testing.T) {
 	inRestarts(t, func(c *cluster, engine *fake.Engine) {
 		c.connected(5 * time.Second)
-		// The agent's fake clock starts at 0, but a last contact at time 0 means "never heard from the leader". Wait
-		// for a later heartbeat, or the restarted agent would not take over the task.
+		// The agent records when it last heard from the leader, and takes the time 0 to mean "never". The test's clock
+		// starts at 0, so wait for a later heartbeat. Otherwise the restarted agent would not take over the task.
 		time.Sleep(2 * time.Second)
 		tok := c.assign("t1", command("echo out;sleep 1h"))
 		time.Sleep(runningAfter / 2)

@@ -36,9 +36,9 @@ func (m *Manager) DiskUse(ctx context.Context, id task.AttemptID) (used runtime.
 	return used, total
 }
 
-// reportedSize holds the size of a task's files that DiskUse reports. The type counter measures the same files, to
-// enforce disk limits and to free space. DiskUse takes its own measurements, so that a task's owner can't delay the
-// counter by repeatedly asking for metrics.
+// reportedSize holds the size of a task's files that DiskUse reports. The Manager also measures these files to enforce
+// disk limits and to free space (see counter.go). DiskUse takes separate measurements, so that a task's owner can't
+// delay that work by repeatedly asking for metrics.
 type reportedSize struct {
 	last atomic.Pointer[runtime.Written]
 	busy atomic.Bool // busy is true during a measurement and for a pause after it. No new one starts meanwhile.

@@ -22,25 +22,26 @@ const (
 	longGrace = 5 * time.Minute
 	// criticalGrace replaces longGrace if the disk is about to be full.
 	criticalGrace = 10 * time.Second
-	// maxDelay limits how long one owner's blocked sandboxes may keep other owners waiting. The node takes no new tasks
-	// while a sandbox is blocked from writing. Once the owner's total in State.Delays reaches maxDelay, its sandboxes
-	// get no time to delete files while other owners need the node. The total covers all recent shortages of disk
-	// space, so that an owner can't stall the node by filling the disk again and again.
+	// maxDelay limits how long one owner's sandboxes may keep other owners waiting. Others have to wait because the
+	// node takes no new tasks while a sandbox is blocked from writing. State.Delays adds up this waiting time for each
+	// owner who causes it. Once the sum reaches maxDelay, that owner's sandboxes get no time to delete files while
+	// other owners need the node. The sum covers all recent shortages of disk space, so that an owner can't stall the
+	// node by filling the disk again and again.
 	maxDelay = 10 * time.Second
 	// stopGrace is a short wait before a sandbox is ended. It applies even if the sandbox gets no time to delete files.
 	// The sandbox's writing processes are killed before the wait. That may already free enough space, because a deleted
 	// file occupies the disk for as long as a process has it open.
 	stopGrace = time.Second
 
-	// growthTolerance is how many bytes a sandbox's files may grow before the sandbox counts as still writing. Growth
-	// is measured from the start of a count of all tasks (see Task.Growth), or from the smallest size since the
-	// sandbox's writing processes were last killed.
+	// growthTolerance is how many bytes a sandbox's files may grow before the sandbox counts as still writing. When the
+	// Manager chooses which sandboxes to block, it applies the tolerance to Task.Growth. After it has killed a
+	// sandbox's writing processes, it applies the tolerance to the growth from the smallest size since that kill.
 	growthTolerance = 1 << 20
 )
 
 // giveWay returns the actions that free disk space by blocking a sandbox's writes or by ending a task. It acts if the
-// disk has too little space for new tasks, or for one of the waiting claims in unmet. It returns nil if no task has to
-// free space.
+// disk has too little space for new tasks, or for a Claim in unmet. Each Claim in unmet is a request for disk space
+// that is still waiting. giveWay returns nil if no task has to free space.
 func (s *State) giveWay(unmet []*Claim) []Action {
 	if s.isShort() {
 		h := s.holdings(s.lack(s.neededForTasks()))
@@ -60,8 +61,11 @@ func (s *State) giveWay(unmet []*Claim) []Action {
 }
 
 // tasksHaveFilledDisk reports whether the tasks of some owner are to blame for the lack of disk space. If something
-// else has filled the disk, the running tasks may keep writing. An owner is blamed if its tasks have written at least
-// writesSignificant. That threshold drops to writesNoticeable once the free space is below half of levelShort.
+// else has filled the disk, the result is false, so the running tasks are allowed to keep writing.
+//
+// An owner is blamed if the amount that its tasks have written reaches the threshold writesSignificant. The lower
+// threshold writesNoticeable applies once the disk has less than half of the free space that a node needs to take tasks
+// (levelShort).
 func (h holdings) tasksHaveFilledDisk() bool {
 	s := h.state
 	if h.first < 0 {
@@ -80,15 +84,15 @@ func (h holdings) tasksHaveFilledDisk() bool {
 	return s.othersWait(owner) && h.held[owner] >= s.Size.times(fillerShare).of(h.resource)
 }
 
-// mayEndTasks reports whether running tasks may be ended to free disk space for the claim c. That is allowed only if
-// c's own task can't go to another node, and waiting is unlikely to free the space.
+// mayEndTasks reports whether running tasks may be ended to free the disk space that c requests. That is allowed only
+// if the task that needs the space can't go to another node, and waiting is unlikely to free the space.
 func (s *State) mayEndTasks(c *Claim) bool {
 	return c.LastResort && (!s.otherTaskWillEnd(c) || s.timeWithoutProgress(c) > taskEndTimeout)
 }
 
-// mustGiveWayTo reports whether the owner who uses the most disk space must free some for the claim c. That is the case
-// only if this owner uses more than c's owner would use after getting the space. So a task is never ended to make room
-// for another task of the same owner.
+// mustGiveWayTo reports whether the owner who uses the most disk space must free some, so that c gets the space that it
+// requests. That is the case only if this owner uses more than c.Owner would use after getting the space. So a task is
+// never ended to make room for another task of the same owner.
 func (h holdings) mustGiveWayTo(c *Claim) bool {
 	s := h.state
 	if h.first < 0 {
@@ -127,8 +131,8 @@ func (h holdings) countsArePending() bool {
 	}
 	for i, t := range s.Tasks {
 		if i == h.first && s.below(levelCritical) {
-			// The disk is about to be full, so don't wait for a fresh measurement of the chosen task. Finding more of
-			// its files would only confirm the choice.
+			// t is the task that has been chosen to free disk space. The disk is about to be full, so don't wait for a
+			// fresh measurement of t. Finding more of its files would only confirm the choice.
 			continue
 		}
 		if t.Outdated {
@@ -137,8 +141,9 @@ func (h holdings) countsArePending() bool {
 		if h.first < 0 {
 			continue
 		}
-		// If t's program has exited, its files can't be measured, but they may be what fills the disk. If they could
-		// exceed the usage of the chosen task's owner, wait for the removal of t's container to free them.
+		// h.first is the task that has been chosen to free disk space, but t may be the one that fills the disk. Once
+		// t's program has exited, its files can't be measured, and t.Uncounted is an upper bound for their size. If
+		// that bound exceeds what the owner of h.first uses, wait until t's container has been removed.
 		if owner := s.Tasks[h.first].Owner; t.Owner != owner && t.Uncounted.of(h.resource) > h.held[owner] {
 			return true
 		}
@@ -157,8 +162,9 @@ func (h holdings) firstHoldsMostOfDisk() bool {
 func (h holdings) endedTasksFreeEnough() bool {
 	s := h.state
 	first := s.Tasks[h.first].Owner
-	// A short task often ends before its disk usage is measured, so its container may be much larger than it seems.
-	// Wait until such containers are removed before ending a running task of the same owner.
+	// A short task often ends before its files are measured, so removing its container may free much more space than is
+	// known. If such a task has the same owner as h.first, the task chosen to free space, assume that the removal frees
+	// enough.
 	for _, t := range s.Tasks {
 		if t.Owner == first && s.isBeingRemoved(&t) && t.Uncounted.of(h.resource) > 0 {
 			return true
@@ -167,9 +173,10 @@ func (h holdings) endedTasksFreeEnough() bool {
 	most := h.held[first]
 	var freed int64
 	for owner, leaving := range h.leaving {
-		// The space of ended tasks normally counts as freed. It does not count if the disk has been completely full and
-		// their owner uses less of the disk than the chosen task's owner. Such tasks have probably failed because of
-		// the full disk, and their retries will need the space again.
+		// leaving is the space that this owner's ended tasks occupy. It normally counts as freed. The exception is when
+		// the disk has been completely full, and this owner uses less of it than the owner who has been chosen to free
+		// space. The ended tasks have then probably failed because of the full disk, and their retries will need the
+		// space again.
 		if !s.WasFull || leaving+h.held[owner] >= most {
 			freed += leaving
 		}

@@ -1,9 +1,9 @@
 // Package handover moves the output of finished tasks to other agents when a node leaves permanently. The leader
-// chooses an agent for each output, and that agent fetches the output from the leaving node.
+// chooses an agent for each task's output, and that agent fetches the output from the leaving node.
 //
-// The handover has a time limit. So that no task owner uses up that time, the leader takes one output from each owner
-// in turn, newest first. The receiving agents verify the length and the hash of each output. The new locations are
-// recorded in the Raft log in batches.
+// The handover has a time limit. The leader takes one output from each owner in turn, newest first, so that a single
+// owner cannot use up the time. The receiving agents verify the length and the hash of each output. The leader records
+// the new locations in the Raft log, several at a time.
 package handover
 
 import (

@@ -25,9 +25,9 @@ import (
 	ecsv1 "ecs/proto/ecs/v1"
 )
 
-// storedBench is a test fixture that simulates Docker and the control nodes, which serve images. Each letter in the key
-// of an image stands for one layer, so the image "ab" has the layers a and b. Each layer unpacks to 1 GiB and takes a
-// second to fetch.
+// storedBench is a test fixture that simulates Docker and the control nodes that serve stored images. A test identifies
+// an image by a string (its task.ImageKey) in which each letter stands for one layer. So the image "ab" has the layers
+// a and b. Each layer unpacks to 1 GiB and takes a second to fetch.
 type storedBench struct {
 	*Images
 	*store
@@ -35,7 +35,7 @@ type storedBench struct {
 	t     *testing.T
 	cfg   Config
 	stop  func()
-	owner string // owner is the user on whose behalf the test requests images.
+	owner string // owner is the team or API key on whose behalf the test requests images.
 
 	// The following fields are guarded by store.mu.
 	running map[string][]string
@@ -148,8 +148,8 @@ func (b *storedBench) get(ctx context.Context, key string) error {
 	return err
 }
 
-// want requests the image with the given key, and checks which layers were downloaded since the previous call of want.
-// The argument fetched lists the expected layers, one letter for each.
+// want requests an image, and checks which layers were downloaded since the previous call of want. key identifies the
+// image, and fetched lists the expected downloads. In both strings, each letter stands for one layer.
 func (b *storedBench) want(key, fetched string) {
 	b.t.Helper()
 	err, got := b.get(b.t.Context(), key), ""
@@ -287,8 +287,8 @@ func TestADownloadOutlivesItsCallerUntilItsTimeLimit(t *testing.T) {
 		b.after(time.Minute, "abc")
 		b.with(func() { b.fetched = "" })
 		giveUp("next", 2*time.Second)
-		// The download takes 4 seconds, and its first caller allowed only 2. It must still finish, because this second
-		// request joins it.
+		// Downloading the image "next" takes 4 seconds, and the request above had a time limit of only 2. The download
+		// must still finish, because the request below waits for the same download.
 		b.want("next", "next")
 		giveUp("stopped", time.Minute)
 		b.stop()

@@ -16,8 +16,8 @@ type unpackedImages struct {
 	store     *unpackstore.Store
 	cfg       Config
 	collector *collector
-	// gone is called after an image has been removed from the node. name is repository@digest for an image from a
-	// registry, and the image's key for a stored image.
+	// gone is called after an image has been removed from the node. For an image from a registry, name is
+	// repository@digest. For a stored image, name is the id with which the agent has fetched it (task.ImageKey).
 	gone func(name string)
 	// obsolete holds the ids of the images that were deleted from the cluster's object store. When the node removes
 	// such an image, it keeps the layers that the object store still has, because a newer version of the image may need

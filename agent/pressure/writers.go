@@ -60,8 +60,8 @@ func (t *Task) KillWriters(ctx context.Context, why string, all bool) {
 func (t *Task) WasTold() bool { return t.container.WasTold() }
 
 // BlockWrites implements disk.Sandbox. It keeps the task's files from growing, or lets them grow again. To do so, it
-// changes the soft limit on file size (RLIMIT_FSIZE) of each of the task's processes. New commands inherit that limit
-// from PID 1.
+// changes the soft limit on file size (RLIMIT_FSIZE) of each of the task's processes. Commands that start later inherit
+// that limit from PID 1. BlockWrites does nothing in gVisor, which hides the task's processes from the host.
 func (t *Task) BlockWrites(block bool) {
 	if t.inGVisor() {
 		return

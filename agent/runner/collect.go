@@ -18,8 +18,8 @@ const (
 	// collectTimeout is how long an attempt may take to copy its result files from the container to the node's disk. If
 	// the files are uploaded to the object store instead, the timeout applies to each piece of the upload separately.
 	//
-	// collectWait is how long an attempt may wait for its turn to copy, because only a few attempts may copy to the
-	// disk at once. Uploads need no turn.
+	// collectWait is how long an attempt may wait before it can start copying to the disk. It may have to wait because
+	// only a few attempts may do so at once. That limit does not apply to uploads.
 	collectTimeout = 30 * time.Second
 	collectWait    = 45 * time.Second
 	// collectSlots is how many attempts of one owner may copy result files out of their containers at the same time.
@@ -56,8 +56,8 @@ func (c *collection) collect(outcome task.Outcome, upload *storer) *task.Outputs
 	if len(c.assigned.Spec.Outputs) == 0 || c.container.handle == nil || c.times.startedAt.IsZero() || !isProgramEnd(outcome) {
 		return nil
 	}
-	// Write stdout and stderr to disk first, because copying the files may take a while. Until then, the agent may hold
-	// that output only in memory, and would have to get it from the container again after a restart.
+	// Write stdout and stderr to disk first, because copying the files may take a while. If the agent restarted during
+	// the copying, it would have to get any unwritten stdout and stderr from the container again.
 	c.output.secure()
 	began := time.Now()
 	kept, err := c.collectUntilStopped(upload)
@@ -84,8 +84,8 @@ func (c *collection) collectUntilStopped(upload *storer) (task.Outputs, error) {
 	}
 	within := c.life.attempt
 	if c.life.work.Err() == nil {
-		// The task has not been asked to stop so far, so a later stop request cancels the copying. An earlier request
-		// does not cancel it: that request was meant to end the program, not to discard the program's files.
+		// Nobody has asked the task to stop yet, so let a stop request cancel the copying. If a request has already
+		// arrived, the copying ignores it, because it was meant to end the program and not to discard the files.
 		within = c.life.work
 	}
 	ctx, cut := context.WithCancelCause(within)

@@ -77,9 +77,9 @@ func (s *spool) Write(p []byte) (int, error) {
 	}
 	s.used += int64(len(p))
 	if s.used > s.reserved {
-		// Reserve space for the whole file, although the bytes already written need no more space. The file can then
-		// grow only while it is smaller than the remaining free space. So it takes at most half of the space that would
-		// be free without it.
+		// Reserve the file's whole size, although the bytes already written need no more space. This is deliberate: the
+		// reservation succeeds only while the disk has at least as much free space as the file occupies. So the file
+		// takes at most half of the space that would be free without it.
 		size := s.used + disk.NextPiece(s.used)
 		if s.reservation.Resize(s.ctx, disk.Amount{Bytes: size}) != nil {
 			return 0, errDiskNeeded

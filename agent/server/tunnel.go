@@ -35,8 +35,9 @@ func (s *AttachServer) Tunnel(stream tunnelStream) error {
 		if err != nil {
 			return tunnelStatus(err)
 		}
-		// Mark the sandbox as in use before opening the tunnel. The agent may be pausing the sandbox because it was
-		// idle, and the mark cancels that pause. A pause freezes the sandbox, which would hold up the tunnel.
+		// Record that the sandbox is in use before opening the tunnel. The agent may be saving an idle sandbox in order
+		// to pause it. The sandbox is frozen meanwhile, which would hold up the tunnel. meter.Begin cancels such a
+		// pause.
 		endUse := meter.Begin()
 		defer endUse()
 	}
@@ -71,8 +72,8 @@ func (s *AttachServer) Tunnel(stream tunnelStream) error {
 }
 
 // passToHelper writes the data of m, and of all further messages on the stream, to ecs-helper. It stops at an error
-// without reporting it. Tunnel is reading from ecs-helper at the same time, and so notices by itself when the call
-// ends.
+// without reporting it. No report is needed, because AttachServer.Tunnel reads from ecs-helper at the same time, and
+// notices by itself when the connection to ecs-helper or the stream is broken.
 func passToHelper(ctx context.Context, m *ecsv1.TunnelPiece, stream tunnelStream, helper io.Writer) {
 	received, over := make(chan *ecsv1.TunnelPiece), make(chan error, 1)
 	go wait.Forward(ctx, stream.Recv, received, over)

@@ -27,8 +27,7 @@ const (
 	// openTimeout limits how long the agent may take to open a stream to a control node.
 	openTimeout = time.Second
 	// helloTimeout limits the wait for the leader's response to the agent's first message (the Hello). The response
-	// grants a lease that counts from when the Hello was sent. A later response would grant a lease that is already
-	// used up.
+	// grants a lease that counts from when the Hello was sent. After this timeout, that lease would already be used up.
 	helloTimeout = task.DefaultLease - task.FenceAhead
 )
 
@@ -38,7 +37,7 @@ type leaderStream struct {
 	targets   *targets
 	farewell  <-chan struct{}
 	addr      string
-	void      <-chan struct{} // void is closed when the node loses its lease. The stream must then end.
+	void      <-chan struct{} // void is closed when a lease on this node is lost. The stream must then end.
 	ctx       context.Context // ctx ends together with the stream.
 	cancel    context.CancelCauseFunc
 	awaitTurn func(context.Context, task.AttemptID) error
@@ -106,9 +105,9 @@ func (l *leaderStream) welcome(m *ecsv1.ControlMessage, resumed uint64, sent tim
 	}
 	l.term, l.epoch = m.GetTerm(), m.GetEpoch()
 	l.images = imageReport{asChanges: w.GetImageChanges()}
-	// Save writes to the disk, so call it only if the leader has changed the node's epoch or told the node to forget
-	// attempts. Otherwise a hanging disk would keep any session from opening. An agent with such a disk still needs a
-	// session, to hand its tasks back to the leader.
+	// Lease.Save writes to the disk, and blocks if the disk hangs. An agent with such a disk must still be able to open
+	// a session, to hand its tasks back to the leader. So save only if necessary: if the node has a new registration
+	// number (epoch), or if the leader has told it to forget attempts.
 	if l.epoch != resumed || len(forget) > 0 {
 		l.cfg.Lease.Save()
 	}
@@ -272,8 +271,8 @@ func (l *leaderStream) assign(a *ecsv1.Assignment) error {
 	if a.GetPaced() {
 		o.AwaitTurn = l.awaitTurn
 	}
-	// The leader may have guessed that this attempt uses a warm container, and lowered its count of them. The guess can
-	// be wrong, so Assigned makes the next heartbeat report the real counts again.
+	// The leader may have guessed that this attempt uses a warm container, and now count one warm container less on
+	// this node. The guess can be wrong, so make the next heartbeat report the real numbers again.
 	l.cfg.Warm.Assigned()
 	return l.cfg.Attempts.Assign(o)
 }

@@ -30,9 +30,9 @@ type pools struct{ connections, largeBuffers, lookups *pool }
 
 // poolsOfMachine returns the node-wide limits, sized for this machine so that:
 //   - An eighth of the agent's file descriptors stays free for its other work.
-//   - Connections use less than a quarter of the machine's memory. The agent's systemd unit allows no more.
-//   - The sockets of one owner's tasks use at most about a sixteenth of the machine's memory. The kernel slows down
-//     every TCP connection once all of the machine's TCP sockets together use more than that.
+//   - Connections use less than a quarter of the machine's memory, which is the limit in the agent's systemd unit.
+//   - The sockets of one owner's tasks use at most about a sixteenth of the machine's memory. If all of the machine's
+//     TCP sockets together use more than a sixteenth, the kernel slows down every TCP connection.
 func poolsOfMachine() pools {
 	var files unix.Rlimit
 	var machine unix.Sysinfo_t

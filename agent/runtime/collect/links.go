@@ -64,15 +64,16 @@ func readLink(ctx context.Context, from Source, p string) (string, error) {
 	return h.Linkname, nil
 }
 
-// retarget returns the target to store in the tar for a symbolic link. The files at the container path real are stored
-// under the path p, so a target that leads through real would break. retarget replaces real with p in such a target.
-// For example, if real is "/data/v2" and p is "/out", the target "/data/v2/a" becomes "/out/a". A target that does not
-// name real is returned unchanged.
+// retarget returns the target that a symbolic link gets in the archive of a task's result files. p is a path that the
+// task has asked for, and the parameter real is the same path with its symbolic links resolved. The archive stores the
+// files under p, so a link whose target begins with the resolved path would break. retarget replaces that beginning
+// with p, and returns other targets unchanged. For example, if p is "/out" and resolves to "/data/v2", the target
+// "/data/v2/a" becomes "/out/a".
 func retarget(link *tar.Header, real, p string) string {
 	target := link.Linkname
-	// A relative target can name the old directory too: if real is "/data/v2", the link "v2/a" may point to "../v2/b".
-	// Such a target is made absolute ("/data/v2/b"), so that the code below rewrites it. up is the run of "../" that
-	// leads from the link to the parent of real.
+	// A relative target can also need rewriting. If real is "/data/v2", the link "v2/a" may point to "../v2/b". Such a
+	// target is made absolute ("/data/v2/b"), so that the code below rewrites it. The variable up holds as many "../"
+	// as lead from the link to the parent directory ("/data").
 	up := strings.Repeat("../", strings.Count(path.Clean(link.Name), "/"))
 	rest, ok := strings.CutPrefix(target, up)
 	if ok && real != p && rest == path.Clean(rest) {

@@ -95,8 +95,8 @@ func (s saver) WriteLayer(ctx context.Context, layers []runtime.Layer, count int
 	return onDisk, err
 }
 
-// writeImage writes files of the container's image as a tar stream. It writes the layer directories in from.Unpacked,
-// or the whole image if that field is nil.
+// writeImage writes files of the container's image as a tar stream. If from.Unpacked is set, it writes only the layers
+// whose directories that field lists. Otherwise it writes the whole image.
 func (s saver) writeImage(ctx context.Context, to io.Writer, from savewriter.Source) error {
 	return s.whileRunning(ctx, func(ctx context.Context) error {
 		files, err := s.procs.fileSystem()
@@ -214,8 +214,8 @@ func (s saver) open(ctx context.Context) (from savewriter.Source, err error) {
 			return from, fmt.Errorf("%w: its node's agent cannot read the engine's directory: %w", runtime.ErrCannotSave, err)
 		}
 		from.UserXattr = layers.UserXattr()
-		// A save finds changed files by their ctime. On a disk, the first write to a memory-mapped page updates the
-		// ctime. On tmpfs it may not, so any file may have changed unnoticed.
+		// Changed files are recognized by their ctime. On a disk, a file's ctime is updated when a process begins to
+		// write to it through a memory mapping. On tmpfs that may not happen, so any file may have changed unnoticed.
 		if inMemory(upper) {
 			from.Writers.Unknown = true
 		}

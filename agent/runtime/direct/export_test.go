@@ -16,8 +16,9 @@ func (r *Runtime) SkipDirectProbe(tried *Runtime) {
 	r.choice.on.Store(tried.choice.on.Load())
 }
 
-// RetireReferences stops the runtime from using its current reference containers as templates for new containers. The
-// same happens when Docker Engine stops.
+// RetireReferences stops the runtime from using its current reference containers, as happens when Docker Engine stops.
+// A reference container is an idle Docker container whose configuration the runtime copies to start new containers
+// without Docker.
 func (r *Runtime) RetireReferences() {
 	r.references.mu.Lock()
 	defer r.references.mu.Unlock()

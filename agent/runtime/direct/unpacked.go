@@ -95,8 +95,8 @@ func (i *unpackedImage) withoutBase(err error) error {
 // pin protects the image from removal for as long as a container exists. dir is that container's directory. pin returns
 // the layers and volumes that the container has to mount.
 //
-// This image may reuse layers of a Docker image, which the parameter reference describes. pin fails if this image needs
-// a layer of Docker's that reference does not have.
+// The image i may reuse layers that Docker has unpacked. The last parameter describes the Docker image that should have
+// those layers. pin fails if one of them is missing there.
 func (i *unpackedImage) pin(dir string, reference oci.Image) (oci.Image, error) {
 	image := oci.Image{Layers: overlaymount.Layers{Base: i.store.Dir(), Lower: i.Lower(), Options: reference.Layers.Options},
 		Volumes: slices.Sorted(maps.Keys(i.settings.Volumes))}

@@ -27,8 +27,8 @@ type EmptyImage struct {
 
 // NewEmptyImage makes an EmptyImage without any I/O.
 func NewEmptyImage(images *Images) *EmptyImage {
-	// The image is used for reference containers, which used to be called templates. The tag keeps the old name,
-	// because existing nodes already have images with this tag.
+	// "template" is an old name for the containers that run this image. The tag keeps that name, because existing nodes
+	// already have images with this tag.
 	return &EmptyImage{images: images, tag: StoredRepository(images.engine.cluster, images.engine.node) + "/template:empty"}
 }
 
@@ -44,8 +44,8 @@ func (e *EmptyImage) ID(ctx context.Context) (string, error) {
 	return found.ID, err
 }
 
-// Remove removes the image from the engine, unless a container still uses it. It does nothing if the method ID was
-// never called, because this process has then not used the image.
+// Remove removes the image from the engine, unless a container still uses it. It does nothing if e.ID was never called,
+// because this process has then not used the image.
 func (e *EmptyImage) Remove(ctx context.Context) {
 	e.mu.Lock()
 	defer e.mu.Unlock()

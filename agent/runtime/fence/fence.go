@@ -19,8 +19,8 @@ type Entry struct {
 	Deadline time.Duration `json:"deadline"`
 }
 
-// ErrEnded means that the deadline of an entry has passed, or that the entry's processes were killed. Such an entry
-// cannot get a new deadline.
+// ErrEnded means that a container's deadline has passed, or that its processes were killed. Such a container cannot get
+// a new deadline.
 var ErrEnded = errors.New("the fence has ended it")
 
 // ErrNone is returned by Client.Kill if the agent is configured to run without a fence process.
@@ -34,7 +34,7 @@ const (
 	maxID              = 128
 	maxPath            = 1024
 	maxLine            = 64 << 10
-	maxResponse        = 8 << 20 // The largest response is the list of all entries.
+	maxResponse        = 8 << 20 // The largest response lists the Entry of every container.
 	renewalsPerRequest = 256
 )
 
@@ -64,8 +64,8 @@ type response struct {
 	Seq   uint64 `json:"seq"`
 	Error string `json:"error,omitempty"`
 	Ended bool   `json:"ended,omitempty"` // Ended means that the error is or wraps ErrEnded.
-	// Lost has the ids of the entries that the server could not renew, because they are unknown or their deadline has
-	// already passed.
+	// Lost has the ids of the containers whose deadlines the server could not renew. Either the server does not know
+	// the container, or its deadline has already passed.
 	Lost []string `json:"lost,omitempty"`
 	// Trouble says why the server is unhealthy. It is empty if the server works.
 	Trouble string  `json:"trouble,omitempty"`

@@ -33,7 +33,7 @@ func newCopier(spool runtime.Spool) *copier {
 	return &copier{spool: spool, full: spool == nil, spooled: map[item]extent{}, buffer: make([]byte, copyAtOnce)}
 }
 
-// Write appends to the spool.
+// Write appends p to the temporary file c.spool.
 func (c *copier) Write(p []byte) (int, error) {
 	if _, err := c.spool.Write(p); err != nil {
 		c.full = true
@@ -61,11 +61,11 @@ func (c *copier) remainingWork(items []item) (bytes int64) {
 	return bytes
 }
 
-// keep copies the items to the spool, and stops when the spool is full.
+// keep copies the items from the container to the temporary file c.spool, and stops when that file is full.
 //
-// If the container is running, a file may change while it is being copied. Such a copy is never used, because a copy is
-// looked up by a hash of the file's metadata, and the change alters that hash. A write through a memory mapping may not
-// alter the metadata, so while the container runs, keep skips the files that may be mapped.
+// If the container is running, a file may change while it is being copied. The inconsistent copy is never used: the key
+// of c.spooled includes a hash of the file's metadata, and the change alters that hash. A write through a memory
+// mapping may not alter the metadata. So while the container runs, keep skips the files that may be mapped.
 func (c *copier) keep(ctx context.Context, from Source, items []item, frozen bool) error {
 	r := c.reader(from, frozen)
 	defer r.finder.close()
@@ -89,8 +89,8 @@ func (c *copier) keep(ctx context.Context, from Source, items []item, frozen boo
 	return nil
 }
 
-// writeLayer writes the items as a tar. It uses the copies in the spool, and reads the remaining items from the
-// container. The container must be frozen if any item has no copy.
+// writeLayer writes the items as a tar archive. If an item has already been copied to the temporary file c.spool, it is
+// read from there. Any other item is read from the container, which must then be frozen.
 func (c *copier) writeLayer(ctx context.Context, to io.Writer, from Source, items []item) (err error) {
 	r := c.reader(from, true)
 	defer r.finder.close()
@@ -158,9 +158,9 @@ func (r *itemReader) write(ctx context.Context, to io.Writer, i item) (err error
 	return a.out.Flush()
 }
 
-// whileUnchanged is a writer that receives the copy of one file. Write fails if the file's metadata has changed,
-// because the copy is then useless, and finishing it would waste time and disk space. The check runs only for writes of
-// copyAtOnce bytes, so small files are not checked.
+// whileUnchanged is a writer through which a file of a running container is copied. Write fails if the metadata of the
+// original file has changed. The copy is then useless, and finishing it would waste time and disk space. Write checks
+// only when it gets a full buffer (copyAtOnce bytes), so small files are not checked.
 type whileUnchanged struct {
 	to     io.Writer
 	handle int

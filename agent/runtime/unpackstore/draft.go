@@ -49,9 +49,11 @@ func (s *Store) Begin(owner, repository string) *Draft {
 	return &Draft{store: s, owner: owner, repository: repository, held: map[string]*layer{}}
 }
 
-// ownKeys returns keys under which the layer can be found in Store.byKey. One key combines the image's owner with the
-// layer's digest. A layer from the object store has a second key, made from its blob id. Unlike allKeys, ownKeys omits
-// the key that shares the layer with all users of a registry repository.
+// ownKeys returns keys under which the layer w can be found in the map Store.byKey. One key combines the image's owner
+// with the layer's digest. A layer from the object store has a second key, made from its id there (w.Blob).
+//
+// allKeys adds a key for the image's registry repository. Through that key, every owner who has access to the
+// repository can reuse the layer.
 func (d *Draft) ownKeys(w Wanted) []string {
 	if w.Blob != "" {
 		return []string{blobPrefix + w.Blob, ownerKey(d.owner, w.Content)}
@@ -80,9 +82,10 @@ func (d *Draft) Take(w Wanted) bool {
 		default:
 			l.users++
 			d.held[w.Content] = l
-			// Add ownKeys rather than allKeys. The extra key in allKeys would share the layer with all users of the
-			// registry repository. That needs proof that the repository has the layer. Here nothing was downloaded, and
-			// the image's manifest is no proof, because a manifest can name any digest.
+			// Don't add the key for the registry repository, which allKeys would include. With that key, every owner
+			// who has access to the repository could reuse the layer. That is safe only if the repository really has
+			// the layer, and only a download proves it. The image's manifest is no proof, because it can name any
+			// digest.
 			s.addKeysLocked(l, d.ownKeys(w)...)
 		}
 	}
@@ -139,8 +142,9 @@ func (d *Draft) create(content string, keys []string, fill func(dir string) (unp
 	return err
 }
 
-// Commit makes an image from the collected layers, and saves r as the image's record. It fills in the record's fields
-// ID, Owner, Repository and Top. It also sets Dir for each layer that has no directory yet.
+// Commit completes the image, and saves its description r on disk. It fills in r's fields ID, Owner, Repository and
+// Top. If a layer in r.Layers has no Dir, Commit uses the directory of the matching layer that Take or Unpack has
+// added.
 func (d *Draft) Commit(ctx context.Context, r Record) (Image, error) {
 	s := d.store
 	r.ID = fmt.Sprintf("sha256:%x", sha256.Sum256([]byte(rand.Text())))
@@ -177,9 +181,9 @@ func (d *Draft) Commit(ctx context.Context, r Record) (Image, error) {
 	return r.Image, nil
 }
 
-// Close releases the draft's layers, so that they may be removed. If the image was not committed, its layers still stay
-// in the Store for now, so that a retry need not download them again. Store.List reports each layer that belongs to no
-// image as an item of its own.
+// Close stops protecting the layers that d has collected, so that they may be removed. If Commit was not called or has
+// failed, the layers still stay in the Store for now, so that a retry need not download them again. Store.List reports
+// such a layer separately, because it belongs to no image.
 func (d *Draft) Close() {
 	d.store.mu.Lock()
 	defer d.store.mu.Unlock()
