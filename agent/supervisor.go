@@ -40,7 +40,7 @@ type supervisor struct {
 	// leftovers is signalled when a runner or an earlier agent process has left a container behind. The signal wakes
 	// the sweeper, which removes such containers.
 	leftovers chan struct{}
-	// erasing is a semaphore that limits the number of concurrent calls of erase.
+	// erasing is a semaphore. It limits how many ended attempts have their files deleted at the same time.
 	erasing chan struct{}
 	// claimed holds the IDs of the attempts that have a container or may still get one.
 	claimed sync.Map
@@ -49,7 +49,7 @@ type supervisor struct {
 	attempts map[task.AttemptID]*attempt
 	recent   recent
 	live     int // live counts the runners whose goroutine has not ended.
-	// leaving means that the node is leaving the cluster. Assign then starts only sandboxes.
+	// leaving means that the node is leaving the cluster. See Assign for which attempts may still start.
 	leaving bool
 	closed  bool // closed means that no more attempts are started.
 	waiters []*waiter
@@ -169,8 +169,9 @@ func (s *supervisor) await(ctx context.Context, holds func() bool) error {
 // Assign starts an attempt. It ignores an attempt that is already known, or whose epoch is not the node's current one.
 // The node gets a new epoch each time it registers with the leader.
 //
-// While the node is leaving the cluster, Assign starts only sandboxes. The leader would not place an ignored sandbox
-// elsewhere, so the node starts it and then moves it. Once no sandbox is left to move, Assign starts nothing.
+// While the node is leaving the cluster, Assign ignores all tasks except sandboxes. A sandbox is at_most_once, so the
+// leader would not run it elsewhere if it were ignored. The node therefore starts the sandbox, and then has it moved to
+// another node. Once no sandbox is left to move, Assign starts nothing.
 func (s *supervisor) Assign(a runner.Assignment) error {
 	return s.do(func() {
 		if s.closed || s.leaving && !a.Spec.Idle || s.attempts[a.ID] != nil || s.recent.has(a.ID) {

@@ -24,9 +24,9 @@ const (
 	recountAfter = 30 * time.Second
 	// parallelCounts is the maximum number of tasks whose files are measured at the same time.
 	parallelCounts = 4
-	// freeingDelay is how long the counter remembers an attempt after its container was removed. A file system may take
-	// a moment to report the freed space. Without the delay, the disk would still look full, and another task could be
-	// ended needlessly.
+	// freeingDelay is how long the counter remembers an attempt after its container was removed, because a file system
+	// may take a moment to report the freed space. Meanwhile, Decide treats the attempt's files as about to be freed.
+	// Without the delay, Decide would only see a full disk, and could end another task needlessly.
 	freeingDelay = 2 * time.Second
 )
 
@@ -71,9 +71,10 @@ type counter struct {
 	// since is when the counter began to measure the files of all tasks. Decide asks for these measurements when the
 	// disk is low on space. The field is zero while only the tasks with a disk limit are measured.
 	since time.Time
-	// lastRemoval is when the counter last noticed that a container had been removed. Each change of lastRemoval
-	// triggers a new search for unused images. A busy node removes containers all the time, so a removal is recorded
-	// only while short is true, or if the attempt was ended for its disk use.
+	// lastRemoval is when the counter last noticed that a container had been removed. A removal can leave an image
+	// unused, so each change of lastRemoval allows a new search for images to delete. A busy node removes containers
+	// all the time. A removal is therefore recorded only while the disk is short of space, or if the attempt was ended
+	// for its disk use.
 	lastRemoval time.Time
 }
 
@@ -81,7 +82,7 @@ type counter struct {
 type tracked struct {
 	*Attempt
 	id      task.AttemptID
-	written Amount // written is the size of the attempt's files at the last count.
+	written Amount // written is the size of the attempt's files when they were last measured.
 	// growth is how much the files have grown since the counter began to measure all tasks (see counter.since). The
 	// first complete measurement after that time is the baseline.
 	growth Amount
@@ -172,9 +173,9 @@ func (c *counter) recordRemoval(t *tracked) {
 
 // setShort records whether the disk has too little free space for the node to accept tasks.
 //
-// When such a shortage begins, even recent sizes are outdated, because the task that caused the shortage has written
-// more since it was measured. setShort therefore turns the measuring of all tasks off, which marks the sizes as
-// outdated. When Decide next asks for the sizes, all tasks are measured afresh.
+// When such a shortage begins, the tasks' files must be measured again, because the task that caused the shortage has
+// written more since its last measurement. The call keepUpToDate(false) marks all measurements as outdated. New ones
+// are made as soon as Decide asks for the sizes of the tasks' files.
 func (c *counter) setShort(short bool) {
 	if short && !c.short {
 		c.keepUpToDate(false)
@@ -203,7 +204,8 @@ func (c *counter) isOutdated(t *tracked) bool {
 	return t.isRunning() && (c.since.IsZero() || t.countedAt.Before(c.since) || t.timedOut)
 }
 
-// isBusy reports whether Decide is still waiting for a measurement of some task's files.
+// isBusy reports whether the counter is still measuring the tasks' files to find out who has filled the disk. It
+// returns false once countTimeout has passed since these measurements began.
 func (c *counter) isBusy() bool {
 	if c.since.IsZero() || time.Since(c.since) >= countTimeout {
 		return false
@@ -252,8 +254,8 @@ func (c *counter) startDueCounts(ctx context.Context) {
 func (c *counter) isDue(t *tracked) bool {
 	all := !c.since.IsZero()
 	if all && c.isOutdated(t) && time.Since(c.since) < countTimeout {
-		// Skip the usual pause between measurements. The sizes decide which task is ended to free space, so an outdated
-		// size could end the task of an owner who did not fill the disk.
+		// Measure at once, without the usual pause. The disk is low on space, and the size of each task's files decides
+		// which task is ended. With an outdated size, the wrong task could be ended.
 		return true
 	}
 	consumed := c.consumed.minus(t.consumedAtCount)
@@ -263,7 +265,8 @@ func (c *counter) isDue(t *tracked) bool {
 	case all && !consumed.isZero():
 		return true
 	case t.restriction.stops > 0:
-		// Processes of this sandbox were killed for writing too much. Measure often, to notice if files are deleted.
+		// Processes of this sandbox were killed for writing too much. Measure often, so that the sandbox may write
+		// again soon after it has deleted files.
 		return consumed.Bytes > growthTolerance || time.Since(t.countedAt) > time.Second
 	case t.Limit > 0 && consumed.Bytes > (t.Limit-t.written.Bytes)/2:
 		return true

@@ -10,14 +10,14 @@ import (
 )
 
 const (
-	// releaseTimeout is how long a cancelled image download or sandbox copy gets to delete its files. After that time,
-	// Decide stops counting on that space.
+	// releaseTimeout is how long Decide expects disk space to be freed after it has cancelled an image download, or the
+	// temporary copying of a sandbox's files. Both delete what they have written when they are cancelled.
 	releaseTimeout = 15 * time.Second
 	// removalTimeout is how long the removal of an ended task's files may take. After that time, Decide stops counting
 	// on that space.
 	removalTimeout = 30 * time.Second
-	// recoveryTimeout is how long the free space must stay at or above levelShort for a shortage to end. Reaching
-	// levelRecovered ends the shortage at once.
+	// A disk shortage begins when the free space falls below the threshold levelShort. It ends when the free space has
+	// stayed at or above levelShort for recoveryTimeout, or as soon as it reaches the higher threshold levelRecovered.
 	recoveryTimeout = time.Minute
 )
 
@@ -68,9 +68,9 @@ func (s *State) neededForTasks() Amount {
 
 func (s *State) isShort() bool { return !s.has(s.neededForTasks()) }
 
-// revocations returns the actions that cancel image downloads, and the temporary copies that are made to save
-// sandboxes. Both are cancelled before they use up the space that tasks need. The transfer of a task's input files need
-// not be cancelled, because it reserves space before it writes each piece.
+// revocations returns the actions that cancel two kinds of writing before they use up the space that tasks need:
+// downloading an image, and making a temporary copy of a sandbox's files in order to save them. A third kind, receiving
+// a task's input files, need not be cancelled, because it reserves space before it writes each piece.
 func (s *State) revocations() (actions []Action) {
 	for i, c := range s.Reservations {
 		switch {
@@ -85,7 +85,8 @@ func (s *State) revocations() (actions []Action) {
 	return actions
 }
 
-// cleanup returns the next step for the image cache, if there is one.
+// cleanup returns at most one action, which frees disk space by deleting an unused image or the layers of failed
+// downloads.
 func (s *State) cleanup() []Action {
 	wantsSpace := !s.has(s.wantedFree())
 	switch {

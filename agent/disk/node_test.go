@@ -32,7 +32,7 @@ type testNode struct {
 	partial   int64
 	dropFails int // dropFails is how many more calls of DropPartial will fail.
 	hangs     bool
-	// freesLate is how long the disk takes to report a removed program's space as free.
+	// freesLate is the delay between the deletion of a program's files and the disk reporting their space as free.
 	freesLate time.Duration
 	unhealthy string
 	events    []string

@@ -32,7 +32,8 @@ const (
 	maxPath = 4095
 )
 
-// Refused is the error for a tar that is not acceptable. Its text is shown to the caller.
+// Refused is the error for a tar of input files that is invalid or exceeds a limit. Its text is shown to the user who
+// sent the files.
 type Refused struct{ Reason string }
 
 // Error implements error.

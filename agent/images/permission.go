@@ -22,8 +22,8 @@ type permissionKey struct {
 	caller string
 }
 
-// permission records that a registry allows a caller to use an image. digest identifies the image to which the caller's
-// reference pointed when the registry was asked.
+// permission records that a registry has allowed the use of an image. digest is the digest to which the image's name
+// (such as "alpine:3") resolved at that time.
 type permission struct {
 	digest  string
 	checked time.Time // The registry responded at this time.
@@ -32,8 +32,8 @@ type permission struct {
 
 func (p permission) fresh(now time.Time) bool { return now.Before(p.until) }
 
-// callers hashes a request's owner and registry credentials into one string, for use in a permissionKey. The hash uses
-// a random key, so it does not reveal the credentials.
+// The type callers computes the field caller of a permissionKey, by hashing a task's owner and registry credentials.
+// The hash uses a random key, so it does not reveal the credentials.
 type callers struct{ key []byte }
 
 func newCallers() callers {
@@ -66,8 +66,9 @@ func (i *Images) keyOf(ref reference, q Request) permissionKey {
 	return permissionKey{ref: ref.remote.Name(), caller: i.callers.name(q)}
 }
 
-// permit finds out whether the caller may use the image. It asks the registry unless the last response is still fresh.
-// All of the caller's tasks that wait for the response share one request.
+// permit finds out whether the registry allows the use of the image ref with the credentials auth. It asks the registry
+// unless the response that is cached under key is still fresh. Concurrent calls with the same key share one request to
+// the registry.
 func (i *Images) permit(ctx context.Context, ref reference, key permissionKey, auth *task.RegistryAuth) (permission, error) {
 	return i.checks.do(ctx, key, func(ctx context.Context, _ func()) (permission, error) {
 		if p, ok := i.allowed.Get(key); ok && p.fresh(time.Now()) {

@@ -13,9 +13,10 @@ import (
 // Saver wraps the runtime.Saver `files`, which saves a container as a new image. id identifies the base image, from
 // which the container was started. The wrapper does two more things:
 //
-//   - It records that the owner has used the base image's layers. The new image can then run on this node without
-//     downloading those layers.
-//   - It prevents a layer that is damaged on disk from being saved under its original digest.
+//   - It records that the owner's new image is built on the base image. When the owner runs the new image on this node,
+//     the node can then reuse its own copy of the base image's layers instead of downloading them.
+//   - If a layer of the base image is damaged on disk, it keeps the damaged files from being saved under the digest of
+//     the intact layer.
 //
 // If i is nil, Saver returns files unchanged.
 func (i *Images) Saver(files runtime.Saver, owner, id string) runtime.Saver {

@@ -15,19 +15,19 @@ const (
 	// result. Removing a container slows down the machine, so an earlier removal would delay the result.
 	answerTimeout = 2 * time.Second
 	// quickAnswer is how long the runner postpones saving a result on the node's disk. If the leader acknowledges the
-	// result within that time, the write is unnecessary. The runner postpones the write only if the container could
-	// report the result again after a crash of the agent.
+	// result within that time, the write is unnecessary. The runner postpones the write only if a crash of the agent
+	// cannot lose the result, because the restarted agent could read it from the container again.
 	quickAnswer = 50 * time.Millisecond
 )
 
-// conclude makes sure that the attempt has ended. It returns the result to report, or nil if the attempt was abandoned.
-// spooled is true if clients may need output that exists only on the node's disk. repeatable is true if the container
-// can report the result again, in which case the result is not saved on disk yet.
+// conclude makes sure that the attempt has ended. It returns the result to report, or nil if none may be reported.
+// spooled is true if clients may need output that exists only on the node's disk. repeatable is true if a restarted
+// agent could read the same result from the container. conclude does not save such a result on disk.
 //
-// Two attempts of a task must never run at the same time. If the outcome lets another attempt start, conclude therefore
-// waits until Docker has confirmed that the container has ended. That applies to infrastructure failures, and to most
-// outcomes of a sandbox that can resume from saved files. After any other outcome no attempt follows, so conclude waits
-// at most confirmTimeout for the confirmation.
+// Two attempts of a task must never run at the same time. So if another attempt may follow, conclude waits until Docker
+// has confirmed that the container has ended. Another attempt may follow an infrastructure failure or a pause. It may
+// also follow if the task is a sandbox that can resume from saved files, unless the sandbox was cancelled. In all other
+// cases, conclude waits at most confirmTimeout for the confirmation.
 func (r *Runner) conclude(began time.Time, exit runtime.Exit, err error) (result *task.Result, spooled, repeatable bool) {
 	result = unlessDamaged(r.life.work, r.cfg.Damage, r.Image(), resultOf(exit, err))
 	blameDisk(r.life.work, r.cfg.Disk, began, result)
@@ -54,9 +54,9 @@ func (r *Runner) conclude(began time.Time, exit runtime.Exit, err error) (result
 		r.container.ensureEndedSoon(r.life.agent)
 	}
 	release := sync.OnceValue(func() bool { return r.cfg.Lease.Release(r.assigned.ID) })
-	// If the node loses contact with the leader for too long, its lease expires, and the results of all attempts under
-	// the lease are discarded. This program has already ended, so its result should survive even if that happens during
-	// a long upload. The attempt is therefore taken out of the lease before the upload.
+	// Release the attempt from the node's lease before uploading its result to the object store. The upload can take
+	// long, and the lease expires if the node loses contact with the leader meanwhile. That would discard the result of
+	// every attempt that is still under the lease. This attempt needs no lease, because its program has ended.
 	if r.upload != nil && !release() {
 		r.life.abandon(lease.ErrLapsed)
 	}
@@ -123,7 +123,8 @@ func (r *Runner) await(answered <-chan struct{}, timeout time.Duration) bool {
 	return false
 }
 
-// forget deletes the stored output and the on-disk record of an abandoned attempt whose container has ended.
+// forget deletes an attempt's output and record from the node's disk. It is for an attempt whose container has ended
+// and whose result will not be reported to the leader.
 func (r *Runner) forget() {
 	r.cfg.Spool.Release(r.assigned.ID)
 	if r.record.exists() {

@@ -28,7 +28,7 @@ type storer struct {
 	*upload.Attempt
 	collection *collection
 	incomplete bool        // incomplete means that result files were left out because the object store failed.
-	gaveUp     atomic.Bool // gaveUp means that the wait for the object store has timed out, so the task must run again.
+	gaveUp     atomic.Bool // gaveUp means that the upload took too long. The result is discarded and the task reruns.
 }
 
 // newStorer returns a storer that has begun to upload the program's stdout and stderr. It returns nil if the cluster
@@ -42,9 +42,10 @@ func newStorer(c *collection, uploads *upload.Service) *storer {
 	return &storer{collection: c, Attempt: uploads.Begin(ctx, c.assigned.Store, c.output.entry, c.assigned.Spec.MaxOutput, c.log)}
 }
 
-// spares reports whether the attempt should spare the node's disk by waiting for a failing object store to recover. The
-// alternative is to keep the result on that disk, where it may be truncated or push out other results. Only tasks that
-// are part of a batch wait, because a batch could fill any disk before its results are read.
+// spares reports whether the attempt should wait for a failing object store to recover, instead of keeping its result
+// on the node's disk. Space for results on that disk is limited, so the result might be truncated, or older results
+// might be deleted to make room. Only tasks of a batch wait, because a batch can produce enough results to fill any
+// disk before they are read.
 func (s *storer) spares() bool {
 	c := s.collection
 	return c.assigned.ID.Task.IsItem() && s.Usable() && c.container.state == ended && c.life.work.Err() == nil && c.life.staying.Err() == nil
@@ -62,9 +63,9 @@ func (s *storer) waitsLonger() bool {
 	return false
 }
 
-// collect uploads the task's result files to the object store. The context cut ends if the task is stopped or the node
-// leaves the cluster. The upload may then continue for the duration lastUpload. If the upload fails or is cancelled,
-// collect keeps as many files as possible on the node's disk instead.
+// collect uploads the task's result files to the object store. The parameter cut is a context that ends if the task is
+// stopped or the node leaves the cluster. The upload may then continue for the duration lastUpload. If the upload fails
+// or is cancelled, collect keeps as many files as possible on the node's disk instead.
 func (s *storer) collect(cut context.Context) (task.Outputs, error) {
 	uploading, cancel := afterGrace(s.collection.life.attempt, cut, lastUpload)
 	defer cancel()
@@ -81,8 +82,8 @@ func (s *storer) collect(cut context.Context) (task.Outputs, error) {
 	}
 }
 
-// try uploads the task's result files, and falls back to the node's disk if the upload fails. stalled is true if files
-// are missing because the object store did not accept them in time.
+// try uploads the task's result files. If the upload fails, it copies them to the node's disk instead. stalled is true
+// if the object store did not accept the files in time, and not all of them could be kept on the disk either.
 func (s *storer) try(cut, uploading context.Context) (kept task.Outputs, stalled bool, err error) {
 	c := s.collection
 	job := upload.Files{From: c.container.handle, Paths: c.assigned.Spec.Outputs, Silence: collectTimeout,

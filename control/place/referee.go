@@ -85,8 +85,9 @@ func NewReferee() *Referee {
 }
 
 // Complete adds the leader's decisions to an agent's report (a state.Progress or state.Finish), and returns the report.
-// After a failed start, it sets whether another node should try. After a successful start, it lists the earlier
-// attempts that failed through the fault of their node.
+// If the task has failed to start, Complete sets the report's field PassOn, which says whether another node should try.
+// If the task has started, Complete sets the field Disproves, which lists the earlier attempts that failed through the
+// fault of their node.
 func (f *Referee) Complete(sn *state.Snapshot, report state.Command, now time.Time) state.Command {
 	starting := func(id task.AttemptID) *task.Task {
 		if t := sn.UnfinishedTask(id.Task); t != nil && t.State == task.Assigned && t.IsLive(id.Attempt) && sn.LogVersion() >= state.LogVersionPassOn {
@@ -146,7 +147,7 @@ func worthPassingOn(sn *state.Snapshot, d detour, r *task.Result) bool {
 	mistake, retried := d.mistake(sn) != nil, !t.RunsOnce() && t.Spec.InfrastructureRetries > 0
 	// tookFiles is true if the client may already have sent the task's input files to the failed attempt. The client
 	// sends them once the attempt has its image, which a non-empty ImageDigest shows. A new attempt would need the
-	// files again, but a client that expects no retry sends them only once.
+	// files again. The client does not expect that if the task has no retries, and would not send them twice.
 	tookFiles := t.Spec.AwaitFiles && t.Batch == "" && t.StoredFiles == nil && r.ImageDigest != ""
 	if len(d.failed) >= usualTries+panelSize || free >= maxPassedOn || mistake && repeated || tookFiles && (mistake || !retried) {
 		return false
@@ -158,10 +159,11 @@ func worthPassingOn(sn *state.Snapshot, d detour, r *task.Result) bool {
 	if _, took := d.timeOf(task.Interrupted); mistake {
 		return best == untried || best == interruptedOnce && took < slowStart
 	}
-	// Returning true gives the task another attempt without using up a retry. Return true if an untried node remains,
-	// and false if every node is ruled out. In the remaining cases, return false only for an interrupted start of a
-	// task that has retries, so that the task uses one of them. A task with Spec.Exec still gets the free attempt,
-	// because a client's exec call may be waiting for the task to start.
+	// Returning true gives the task another attempt without using up a retry. best rates the most promising node:
+	//   - If that node is untried, return true.
+	//   - If it is ruledOut, then every node has already failed to start the task, so return false.
+	//   - Otherwise return true, unless the start was interrupted and the task has retries. Such a task should use a
+	//     retry, except with Spec.Exec, because a client's exec call may be waiting for the task to start.
 	return best == untried || best != ruledOut && (r.Outcome != task.Interrupted || !retried || t.Spec.Exec)
 }
 
@@ -175,10 +177,12 @@ func (d detour) timeOf(o task.Outcome) (n int, took time.Duration) {
 	return n, took
 }
 
-// StartedOffline records that a node could not reach the registry, but has started an attempt from a cached image.
-// Normally a successful start puts the blame on the nodes that failed before. But a start from a cached image does not
-// show that the registry works. So the nodes that failed to reach the registry are not blamed. Call StartedOffline
-// before passing the report of the start to Complete.
+// StartedOffline records that a node could not reach the registry, but has started an attempt from a cached image. Call
+// StartedOffline before passing the report of that start to Complete.
+//
+// Normally, when a task starts, the nodes that failed to start it earlier are blamed. That would be wrong for nodes
+// that could not reach the registry either. StartedOffline therefore records a registry failure for this node too,
+// because no node is blamed for a failure that this node shares.
 func (f *Referee) StartedOffline(sn *state.Snapshot, id task.AttemptID, now time.Time) {
 	f.mu.Lock()
 	defer f.mu.Unlock()

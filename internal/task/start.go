@@ -105,9 +105,9 @@ type SetAside struct {
 	Trials  int       // Trials counts the trials that have failed.
 }
 
-// Expires returns the time at which s is dropped if no trial task has tested the node by then. If the node has failed
-// only once, s expires sooner, because the failure may have been temporary. That shorter time keeps a single failure
-// from triggering the monitoring alert ECSAgentSetAside.
+// Expires returns the time at which the leader stops avoiding the node, unless the node has been given a task as a
+// trial by then. The time is earlier if no trial has failed yet, because the node's single failure may have been
+// temporary. The record then expires before it can trigger the monitoring alert ECSAgentSetAside.
 func (s *SetAside) Expires() time.Time {
 	if s.Trials == 0 {
 		return s.TrialAt.Add(3 * time.Minute)

@@ -87,8 +87,8 @@ func (t *headerTable) hasLocked(name string) (has bool) {
 	return has || t.awaited == nil
 }
 
-// hosts returns the hosts whose requests get headers. A restarted agent passes this list to newHeaderTable. The result
-// is nil only if the hosts are unknown.
+// hosts returns the hosts whose requests get secret headers, or nil if these hosts are unknown. The agent saves the
+// list on disk, and passes it to newHeaderTable after a restart.
 func (t *headerTable) hosts() []string {
 	t.mu.Lock()
 	defer t.mu.Unlock()

@@ -8,18 +8,20 @@ import (
 	"strings"
 )
 
-// errLastResponse means that the proxy must forward the rest of the current host's data and then close the program's
-// connection. Normally a program may send requests for several hosts over one connection. That is unsafe if, for
-// example, the proxy can't tell where a response ends: the program might mistake the next host's response for more data
-// from the current host.
+// errLastResponse means that a program's connection to the agent's HTTP proxy cannot be reused for another host. The
+// proxy forwards the rest of the data from the host that it is connected to, and then closes the program's connection.
+//
+// Normally a program may send requests for several hosts over one connection. Switching hosts is unsafe if, for
+// example, the proxy can't tell where a response ends. The program might then mistake the second host's response for
+// more data from the first host.
 var errLastResponse = errors.New("the host has not sent one whole response for each request")
 
 // responseBuffer is the size in bytes of the buffer for parsing responses. If a body or chunk is longer, the kernel
 // copies the remainder directly from socket to socket.
 const responseBuffer = 16 << 10
 
-// responseCopier copies a host's HTTP responses to the program unchanged, and finds where each response ends. It never
-// holds data back while it waits for more data from the host.
+// responseCopier copies a host's HTTP responses to the program unchanged, and finds where each response ends. It
+// forwards everything that it has read before it waits for more, so that streamed responses are not delayed.
 type responseCopier struct {
 	from  io.Reader
 	to    io.Writer
@@ -36,9 +38,9 @@ func newResponseCopier(to io.Writer, from io.Reader, copyN func(int64) error, sp
 	return c
 }
 
-// Read supplies c.lines, the response parser, with more data from the host. Before it blocks on the host, Read forwards
-// all earlier bytes to the program. This cannot forward a part of the next response too early, because the parser calls
-// Read only when it has consumed all earlier bytes.
+// Read supplies c.lines, the response parser, with more data from the host. Reading from the host may block, so Read
+// first forwards all earlier bytes to the program. None of those bytes is forwarded unparsed, because the parser calls
+// Read only when it has consumed them all.
 func (c *responseCopier) Read(p []byte) (n int, _ error) {
 	if c.flush(0) == nil {
 		n, c.err = c.from.Read(p)

@@ -208,10 +208,10 @@ func (s *saving) checkLease() {
 	}
 }
 
-// checkEarlierRelease checks that a sandbox from an earlier release is never frozen for longer than its lease. Such a
-// sandbox would end its program after the thaw, because it checks the lease before it reads the queued renewals. To
-// imitate such a sandbox, the test removes the newer fields from a sandbox's record. Finally it checks that Reap
-// removes a frozen sandbox.
+// checkEarlierRelease checks that a sandbox that an earlier release of ECS has started is never frozen for longer than
+// its lease. After a thaw, the old ecs-init checks the lease before it reads the queued renewals, so it would end the
+// program. To imitate such a sandbox, the test removes the fields long_pauses and crc32c from the sandbox's JSON state
+// file. Finally it checks that Reap removes a frozen sandbox.
 func (s *saving) checkEarlierRelease() {
 	stop := s.openWithLease()
 	records, err := filepath.Glob(filepath.Join(s.cfg.StateDir, string(s.request.AttemptID.Task)+"*.json"))

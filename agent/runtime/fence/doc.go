@@ -22,9 +22,9 @@
 //     to kill a program.
 //   - The fence refuses to watch a root cgroup, or a cgroup that contains the host's PID 1, the fence or the agent.
 //
-// The fence learns of an extended deadline up to a second late. A warm container already has a confirmed deadline while
-// it waits for a task, so it may start its program without waiting for the extension to be confirmed. If the agent
-// crashes before the fence learns of the extension, the old deadline stays in force. The fence may then kill the
-// program up to 6 s too early, but never in the program's first 2 s. These bounds follow from fenceLag and fencedFor in
-// package container.
+// The agent extends a container's deadline whenever the lease is renewed, and the fence learns of the new deadline up
+// to a second later. A warm container already has a confirmed deadline while it waits for a task, so it may start its
+// program before the fence has confirmed the task's deadline. If the agent crashes before the fence learns of that
+// deadline, the older one stays in force. The fence may then kill the program up to 6 s too early, but never in the
+// program's first 2 s. These bounds follow from fenceLag and fencedFor in package container.
 package fence

@@ -1,9 +1,10 @@
 package savewriter
 
 const (
-	// manyLayers is the number of saved layers at which a save starts to merge layers of similar size.
+	// Each save of a container's changed files adds a layer to the saved image. Once earlier saves have added
+	// manyLayers layers, a save also merges layers of similar size.
 	manyLayers = 8
-	// maxLayers is the maximum number of saved layers of one container.
+	// maxLayers is the maximum number of layers that the saves of one container may add to its image.
 	maxLayers = 16
 	// entryBytes is roughly how many bytes the header of one tar entry takes in the object store.
 	entryBytes = 64
@@ -13,22 +14,23 @@ const (
 
 func (r record) weight() int64 { return r.Size + entryBytes }
 
-// usage says how many bytes of each saved layer are still needed (live), and how many belong to files that have since
-// been replaced or deleted (dead).
+// usage describes the image layers that earlier saves of a container have written. For each layer, it says how many
+// bytes are still needed (live), and how many belong to files that have since been replaced or deleted (dead).
 type usage struct {
 	live, dead []int64
-	// added is the size in bytes that the next layer will have if no saved layer is merged into it.
+	// added is the size in bytes of the files that have changed since the last save. They go into a new layer.
 	added int64
-	// onDisk is an upper bound for the disk space, in bytes, that the next layer will take when it is unpacked.
+	// onDisk is an upper bound for the disk space, in bytes, that a new layer with only the changes since the last save
+	// will take when it is unpacked.
 	onDisk int64
-	// fixed is how many of the lowest layers must be left out of a merge. A merge stores a second copy of the merged
-	// files, and including these layers would exceed the owner's storage quota.
+	// fixed is how many of the oldest layers must not be merged into the new layer. Merging a layer stores a second
+	// copy of its files, and copies of these layers would exceed the owner's storage quota.
 	fixed int
 }
 
-// usageOf computes how much of each saved layer is still needed. "last" is the index of the saved layers, "now" lists
-// the container's current files, and d holds the changes since the last save. quota limits the size of a merged layer
-// in bytes, and 0 means no limit.
+// usageOf computes how much is still needed of each image layer that earlier saves of a container have written. "last"
+// lists the files in those layers, "now" lists the container's current files, and d holds the differences. quota is the
+// maximum size in bytes of a layer that results from a merge, or 0 for no limit.
 func usageOf(last index, now listing, d delta, quota int64) usage {
 	u := usage{live: make([]int64, len(last.Weights))}
 	for path, r := range now.Files {
@@ -52,12 +54,12 @@ func usageOf(last index, now listing, d delta, quota int64) usage {
 	return u
 }
 
-// wastes reports whether the saved layers would waste more than half as many bytes as the live files take. kept is how
-// many of the lowest layers the next save would leave unmerged.
+// wastes reports whether the layers of a saved container would waste too much space if the next save kept the oldest
+// `kept` layers and merged the rest. Too much means more than half the size of the files that are still needed.
 //
-// Waste consists of dead bytes and the overhead of each layer (layerBytes), but only as far as a merge can remove them.
-// For example, the overhead of one layer does not count, because even a full merge leaves one layer. If such
-// unavoidable waste counted, every save could merge the layers again.
+// Waste consists of replaced or deleted files (u.dead) and the overhead of each layer (layerBytes). Waste that no merge
+// can remove does not count, or else every save could merge the layers again. For example, the overhead of one layer
+// does not count, because even a full merge leaves one layer.
 func (u usage) wastes(kept int) bool {
 	layers := kept - u.fixed
 	if kept < len(u.live) || u.added > 0 {
@@ -73,8 +75,9 @@ func (u usage) wastes(kept int) bool {
 	return wasted > needed/2
 }
 
-// keep returns how many of the lowest saved layers the next save leaves unchanged. The save copies the live files of
-// the higher layers into its new layer. maxGrowth is the number of bytes by which the image may grow.
+// keep decides which layers from a container's earlier saves the next save merges. It returns how many of the oldest
+// layers stay unchanged. The other layers are dropped, and their files that are still needed go into the new layer.
+// maxGrowth is the number of bytes by which the unpacked size of the saved image may grow.
 func (u usage) keep(maxGrowth int64) int {
 	all, written := len(u.live), u.added
 	switch {

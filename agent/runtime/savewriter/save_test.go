@@ -17,8 +17,8 @@ import (
 	"ecs/test/harness/scale"
 )
 
-// mutate attempts one random change to the files. It uses few names, so that changes often affect the same file. Many
-// attempts fail, which does not matter.
+// mutate makes one random change to the files. It uses few names, so that changes often affect the same file. Many
+// changes fail, which does not matter.
 func (b *box) mutate(r *rand.Rand) {
 	pick := func() (name string) {
 		for range 1 + r.IntN(3) {
@@ -72,9 +72,9 @@ func TestEverySaveHasTheFilesOfItsFreeze(t *testing.T) {
 			b.whole = seed%5 == 4
 			b.put("ballast", 200_000)
 			for i := range 20 {
-				// Give each save's layer a file that never changes, so that the test builds up several layers. Without
-				// that file, all of a layer's content might become outdated, and the next save might merge the layer
-				// with others.
+				// Each round saves the changed files as a new image layer. Give that layer a file that never changes,
+				// so that the test builds up several layers. Otherwise later changes might replace all files of the
+				// layer, and the next save might merge it with others.
 				b.put(fmt.Sprint("new", i), r.IntN(20_000))
 				for range r.IntN(12) {
 					b.mutate(r)
@@ -92,7 +92,8 @@ func TestEverySaveHasTheFilesOfItsFreeze(t *testing.T) {
 					b.meanwhile = func() { b.mutate(r) }
 				}
 				if b.saveAndCompare(); r.IntN(8) == 0 {
-					// This simulates a save whose result the control node never recorded.
+					// Forget the layer that was just saved. This simulates a control node that fails to record the new
+					// image.
 					b.saved = before
 				}
 			}
@@ -188,8 +189,8 @@ func TestKnownTraps(t *testing.T) {
 	}
 }
 
-// A write just before a save's freeze and a write just after it can give a file the same ctime (borgbackup/borg#3536).
-// The next save must still notice the second write.
+// Saving a container's files freezes the container briefly. A write just before the freeze and a write just after it
+// can give a file the same ctime (borgbackup/borg#3536). The next save must still notice the second write.
 func TestWritesAroundAFreezeAreSaved(t *testing.T) {
 	b := newBox(t, "index=off")
 	b.put("ballast", 200_000)
@@ -278,8 +279,8 @@ func (b *box) checkMapping(name string) {
 	page[0]++
 	steps := 0
 	b.meanwhile = func() {
-		// b.meanwhile is first called just before the save's first freeze, and then just after it. The third call
-		// therefore changes the file while the container runs again.
+		// Saving the files freezes the container briefly. b.meanwhile is called just before that freeze, just after it,
+		// and then while the files are copied. So the third call changes the file after the freeze, in mid-save.
 		if steps++; steps == 3 {
 			page[0]++
 			b.check(unix.Munmap(page))
@@ -314,8 +315,9 @@ func TestTooManyFilesForAListingAreSaved(t *testing.T) {
 }
 
 func TestManySavesStoreAtMostTwiceTheFiles(t *testing.T) {
-	// Tar headers take little space in real layers, which are compressed. The test's layers are not, so it uses large
-	// files to keep the headers from distorting the sizes.
+	// The test compares the size of the saved layers with the size of the files. Real layers are compressed, which
+	// makes their tar headers negligible. The layers here are uncompressed, so the files must be much larger than the
+	// headers.
 	const unit = 20_000
 	for name, change := range map[string]func(i int) (file, size int){
 		"adding":    func(i int) (int, int) { return i, unit },

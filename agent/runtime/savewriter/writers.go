@@ -22,8 +22,8 @@ const (
 	asyncLag = 10 * time.Second
 )
 
-// Writers describes the writes in a container that may not update a file's ctime: writes through memory mappings, and
-// asynchronous I/O. These matter because changed files are detected by their ctime.
+// Writers describes the ways in which a container can change a file without updating its ctime: writes through memory
+// mappings, and asynchronous I/O. These matter because changed files are detected by their ctime.
 type Writers struct {
 	// Mapped holds the inode numbers of the files that a process can write through a shared memory mapping. Linux
 	// updates ctime for the first write to a mapped page, but not again until the page has been flushed to the disk.
@@ -121,8 +121,8 @@ var memoryDevice = sync.OnceValue(func() string {
 })
 
 // isSharedMemory reports whether a line of /proc/PID/maps describes anonymous shared memory, which belongs to no file.
-// The caller skips such mappings. gVisor has thousands of them, and inspecting each would keep the container paused for
-// longer.
+// Writers.add skips such mappings to save time. The container is frozen while its mappings are inspected, and a
+// container in gVisor has thousands of anonymous ones.
 func isSharedMemory(line []byte) bool {
 	const device = 3
 	fields := bytes.Fields(line)

@@ -62,8 +62,8 @@ func ReadRecord(path string) (r Record, err error) {
 	return r, err
 }
 
-// ownDirs returns the names of the image's directories inside the Store. An image can also reuse layers that Docker has
-// unpacked in its own directories. Those layers have absolute paths, and are left out.
+// ownDirs returns the names of the image's directories inside the Store. It leaves out layers that the image reuses
+// from Docker's storage, which have absolute paths.
 func (i *Image) ownDirs() (names []string) {
 	for _, l := range i.Layers {
 		if !filepath.IsAbs(l.Dir) {
@@ -142,7 +142,8 @@ func (s *Store) Open(dir string, inherits bool) error {
 	return nil
 }
 
-// Opened returns a channel that receives a value after Open has read a directory. Only one receiver gets the value.
+// Opened returns a channel that receives a value after Open has loaded the layers and images from the disk. Only one
+// receiver gets the value.
 func (s *Store) Opened() <-chan struct{} { return s.opened }
 
 func (s *Store) resetLocked() {
@@ -246,7 +247,7 @@ func (s *Store) flush(ctx context.Context) {
 	for _, l := range fresh {
 		if l.usable && err == nil {
 			l.Boot = ""
-			_ = l.save() // If this fails, the layer is downloaded again after the next reboot.
+			_ = l.save() // If this fails, the record still says "not flushed", so a reboot discards the layer.
 		} else if exitErr, ok := errors.AsType[*exec.ExitError](err); ok && exitErr.Exited() {
 			// The flush failed, so stop using the layer. Retrying would be unsafe: Linux reports a failed write only
 			// once, so a second flush could succeed although the layer is damaged.

@@ -152,10 +152,9 @@ func (s *stage) chattr(pattern string) (repair func()) {
 func TestDirectStartsReturnAfterAShortageOfInodes(t *testing.T) {
 	s := newStage(t, 1)
 	s.prints("run", s.app, "sleep", "0")
-	// While containers fail to start, the agent probes again whether direct starts (without Docker) work. The test
-	// needs such a probe during the shortage of inodes. So it first makes a start fail, by making Docker's directories
-	// immutable. It uses up the inodes only afterwards, because that start would otherwise fail before it reaches
-	// Docker.
+	// The agent must test direct starts (starts without Docker) while the disk has no free inodes. It repeats that test
+	// only while containers fail to start. So first make a start fail, by making Docker's directories immutable. Use up
+	// the inodes only afterwards, or else that start would fail before it reaches Docker.
 	repair := s.chattr(filepath.Join(s.engines[0].Dir, "lib", "*"))
 	s.prints("run", "-d", "--cap-add", "CHOWN", s.app, "sleep", "0")
 	harness.Within(t, time.Minute, "a1 is unfit", func() bool { return s.node("a1").Unfit != "" })
@@ -164,7 +163,7 @@ func TestDirectStartsReturnAfterAShortageOfInodes(t *testing.T) {
 	if _, _, code := s.Ecsctl("doctor", "--cluster"); code != 1 {
 		t.Errorf("doctor exits with %d, want 1", code)
 	}
-	// Keep the disk out of inodes for long enough that the agent probes container starts several times.
+	// Keep the disk out of inodes while the agent checks several times whether it can start containers.
 	time.Sleep(15 * time.Second)
 	free()
 	harness.Within(t, 2*time.Minute, "a1 starts containers directly again", func() bool {
