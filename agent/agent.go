@@ -2,17 +2,16 @@
 // together, joins and leaves the cluster, and supervises the attempts.
 //
 // An Agent keeps a session with the cluster's leader (package session), runs each attempt that the leader assigns
-// (package runner), and reports the results. The agent and each attempt have a lease, which is how long they may go on
-// without contact with the leader (package lease). An attempt never outlives its lease.
+// (package runner), and reports the results. A lease is how long something may go on without contact with the leader
+// (package lease). The agent has one lease, and each attempt has its own. An attempt never outlives its own lease. That
+// lease can be longer than the agent's, so an attempt can survive the end of the agent's lease.
 //
 // Each attempt is recorded in a journal on disk before its program starts. If the agent is killed, the programs keep
-// running. Unless the machine has rebooted, the restarted agent takes over all attempts whose lease has not ended. An
-// attempt's lease can be longer than the agent's, so an attempt can survive the end of the agent's lease.
+// running. Unless the machine has rebooted, the restarted agent takes over all attempts whose lease has not ended. It
+// removes the other containers, at one of two times:
 //
-// The restarted agent also removes the containers that it has not taken over. When it does so depends on its own lease:
-//
-//   - If the lease is still valid and the journal is intact, the agent knows every running program. It resumes its
-//     session at once, and removes the other containers in the background.
+//   - If the agent's lease is still valid and the journal is intact, the agent knows every running program. It resumes
+//     its session at once, and removes the other containers in the background.
 //   - Otherwise one of those containers might still run a program. The agent removes them before it registers again.
 package agent
 
@@ -76,7 +75,7 @@ type Config struct {
 	Name, Zone, Version string
 	Capacity            task.Capacity     // Capacity usually comes from health.MeasureCapacity.
 	Attributes          map[string]string // Attributes is optional.
-	OutputAddr          string            // OutputAddr is the host:port that serves this node's output.
+	OutputAddr          string            // OutputAddr is the host:port where this node serves task output.
 	Runtime             runtime.Runtime
 	Images              images.Provider
 	Spool               *spool.Spool
@@ -97,11 +96,11 @@ type Config struct {
 	// Dial creates a connection to a control node, with TLS and keepalive. It may return before the connection is
 	// established.
 	Dial func(ctx context.Context, addr string) (*grpc.ClientConn, error)
-	// DialAgent creates a TLS connection to another agent's output port. If DialAgent is nil, this node does not take
-	// over the output of agents that leave.
+	// DialAgent creates a TLS connection to the port on which another agent serves the output of its tasks. This node
+	// uses it to fetch that output when the other agent leaves the cluster. If DialAgent is nil, it fetches none.
 	DialAgent func(addr string) (*grpc.ClientConn, error)
-	// HandOver is how long other agents may take to fetch this node's output when the node leaves permanently (see
-	// ErrForGood). The default is DefaultHandOver. A negative value disables the handover.
+	// HandOver is how long other agents may take to fetch the output of this node's tasks when the node leaves
+	// permanently (see ErrForGood). The default is DefaultHandOver. A negative value disables the handover.
 	HandOver time.Duration
 	// Now is the clock that measures how long attempts may still run without contact with the leader. It has to be
 	// CLOCK_BOOTTIME, which cannot be set and keeps running while the machine is suspended.
@@ -110,8 +109,8 @@ type Config struct {
 	// journal to take over its containers. If JournalDir is empty, a restarted agent removes its containers instead.
 	JournalDir string
 	// FilesDir holds the input files that callers send for tasks, until the files are unpacked in the tasks'
-	// containers. It must be on the same file system as the runtime's state directory, because the files are
-	// hard-linked into it. The default is the system's directory for temporary files.
+	// containers. The files are hard-linked into the state directory of Runtime, so both directories must be on the
+	// same file system. The default is the system's directory for temporary files.
 	FilesDir string
 	// BootID identifies the current boot of the machine. The default is the kernel's boot ID.
 	BootID string
@@ -225,7 +224,7 @@ func (a *Agent) Run(ctx context.Context) (err error) {
 			err = errors.Join(err, fmt.Errorf("close the journal: %w", failed))
 		}
 	}()
-	// The goroutines outlive ctx, because the agent still needs them while it leaves.
+	// The goroutines outlive ctx, because the agent still needs them while it leaves the cluster after ctx has ended.
 	life, stop := context.WithCancel(context.WithoutCancel(ctx))
 	var loops sync.WaitGroup
 	defer loops.Wait()
@@ -324,9 +323,9 @@ func (a *Agent) inspect(ctx context.Context) error {
 	}
 	a.health.SetEngine(engine)
 	if a.lease.Resumable() {
-		// The lease is resumable, so the journal is intact and the agent knows every running attempt. The leftover
-		// containers run none, and can be removed in the background. On a busy machine, removing them here could take
-		// so long that the node's lease would expire.
+		// The agent can resume its registration with the leader, so its journal is intact and lists every running
+		// attempt. Any other container from the agent's previous process runs no attempt, and can be removed in the
+		// background. On a busy machine, removing them here could take so long that the node's lease would expire.
 		wait.Notify(a.supervisor.leftovers)
 	} else if err := a.reap(ctx); err != nil {
 		return fmt.Errorf("remove containers of an earlier run: %w", err)

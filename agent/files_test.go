@@ -55,7 +55,7 @@ func awaiting(script string) task.Spec {
 	return s
 }
 
-// The program starts once its files have arrived, no matter how many senders have failed before.
+// The program starts once its input files have arrived, no matter how many uploads of them have failed before.
 func TestFilesAreAwaited(t *testing.T) {
 	inRestarts(t, func(c *cluster, _ *fake.Engine) {
 		tok := c.assign("t1", awaiting("cat /src"))
@@ -71,8 +71,8 @@ func TestFilesAreAwaited(t *testing.T) {
 		}
 		hanging := make(chan error)
 		go func() { hanging <- c.agent.SendFiles(c.t.Context(), tok, begun, pieces(good[:700], nil)) }()
-		// The two pauses add up to more than the attempt's one-minute timeout for data. The attempt still waits,
-		// because each piece of data has restarted that timeout.
+		// With this second pause, the attempt has waited for 100 seconds. It gives up after a minute without data, but
+		// each piece of the uploads above has restarted that timeout.
 		time.Sleep(50 * time.Second)
 		if err := c.agent.SendFiles(c.t.Context(), tok, begun, pieces(good, io.EOF)); err != nil {
 			t.Errorf("got %v, want the files taken", err)

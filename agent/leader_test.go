@@ -74,8 +74,8 @@ type cluster struct {
 	lateTerms bool // If lateTerms is set, the leader answers a Hello with an outdated Raft term.
 
 	slowWelcome time.Duration // slowWelcome is how long the leader waits before it answers the agent's Hello message.
-	// If strict is set, the leader ends the agent's registration once it has not answered the agent for the length of a
-	// lease.
+	// If strict is set, the leader enforces the lease. It sets expired once its last answer to the agent is older than
+	// the lease plus task.LeaseMargin.
 	strict   bool
 	answered map[uint64]time.Time // answered holds when the leader last answered the agent, for each registration.
 	onHello  func(hello)          // onHello is called with every Hello that the leader receives.
@@ -200,7 +200,7 @@ func (c *cluster) stop() {
 	}
 }
 
-// until waits until holds returns true. It fails the test if that takes longer than limit.
+// until polls the function "holds" until it returns true. The test fails if that takes longer than limit.
 func (c *cluster) until(what string, limit time.Duration, holds func() bool) {
 	c.t.Helper()
 	for end := time.Now().Add(limit); ; time.Sleep(10 * time.Millisecond) {
@@ -226,7 +226,7 @@ func (c *cluster) connected(limit time.Duration) {
 // pause moves the agent's clock forward by d, as if the agent's process had been suspended for that long.
 func (c *cluster) pause(d time.Duration) { c.skew.Add(int64(d)) }
 
-// settings calls change under the cluster's lock, so that a test can alter the leader's behaviour.
+// settings runs the function "change" under the cluster's lock, so that a test can alter the leader's behaviour.
 func (c *cluster) settings(change func()) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -270,8 +270,8 @@ func (c *cluster) stopTask(tok task.AttemptID, grace time.Duration) {
 		Token: wire.FromAttemptID(tok), Outcome: string(task.Cancelled), Grace: int64(grace)}}})
 }
 
-// say sends a message from the leader to the agent. It fills in the Raft term, and the epoch of the agent's current
-// registration.
+// say sends a message from the leader to the agent. It fills in the Raft term and the epoch. The epoch is the number
+// that the leader gave the agent when the agent last registered.
 func (c *cluster) say(m *ecsv1.ControlMessage) {
 	c.mu.Lock()
 	line := c.line

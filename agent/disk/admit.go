@@ -49,7 +49,8 @@ func (s State) admit(earlier []Action, freeing bool) (answers []Action, unmet []
 	return answers, unmet
 }
 
-// recordAnswer records that the waiting claim c has been granted or refused. err is nil if c has been granted.
+// recordAnswer records that c has been granted or refused the disk space that it was waiting for. A nil err means
+// granted.
 func (c *Claim) recordAnswer(err error, now time.Time) {
 	c.WaitingSince = time.Time{}
 	if err != nil {
@@ -59,8 +60,9 @@ func (c *Claim) recordAnswer(err error, now time.Time) {
 	}
 }
 
-// answer decides whether the claim c keeps waiting, is granted or is refused. If wait is false, a nil error means that
-// c is granted.
+// answer decides whether c keeps waiting for disk space, is granted the space or is refused. If wait is false, a nil
+// error means that c is granted. freeing is true if space is being freed without harming tasks, for example by removing
+// unused images.
 func (s *State) answer(c *Claim, freeing bool) (wait bool, err error) {
 	fits := s.has(s.neededFor(c).plus(s.reservedByOthers(c)))
 	switch {
@@ -73,7 +75,8 @@ func (s *State) answer(c *Claim, freeing bool) (wait bool, err error) {
 	case fits && s.mayBegin(c):
 		return false, nil
 	case c.Kind == Copy:
-		// A Copy is refused instead of waiting, because the sandbox can be saved without a temporary copy of its files.
+		// c asks for space for a temporary copy of a sandbox's files, which is made while the sandbox is saved. The
+		// save also works without the copy, so c is refused instead of waiting.
 		return false, ErrNoSpace
 	case c.Kind == Download && c.granted():
 		// A running download cannot wait for more space, because it would keep writing meanwhile. The download has to
@@ -82,21 +85,21 @@ func (s *State) answer(c *Claim, freeing bool) (wait bool, err error) {
 	case !c.LastResort && s.Now.Sub(c.WaitingSince) > firstTryTimeout:
 		return false, ErrTryElsewhere
 	case s.has(s.neededFor(c)):
-		return true, nil // The claim will fit once other claims have ended or expired.
+		return true, nil // c will fit once other reservations of disk space have ended or expired.
 	case freeing || s.tasksMayFree(c):
 		return true, nil
 	}
 	return false, ErrNoSpace
 }
 
-// timeWithoutProgress returns how long the claim c has been waiting. The time starts again whenever an image is removed
-// or a download ends.
+// timeWithoutProgress returns how long c has been waiting for disk space. The time starts again whenever an image is
+// removed or an image download ends.
 func (s *State) timeWithoutProgress(c *Claim) time.Duration {
 	return min(s.Now.Sub(c.WaitingSince), s.Now.Sub(s.Cache.LastProgress))
 }
 
-// neededFor returns how much disk space must be free before the claim c can be granted, ignoring other claims. That is
-// c.Need plus a safety margin, which depends on c.Kind.
+// neededFor returns how much disk space must be free before c can be granted, ignoring the space reserved for others.
+// That is the amount that c asks for (c.Need) plus a safety margin, which depends on c.Kind.
 func (s *State) neededFor(c *Claim) Amount {
 	switch c.Kind {
 	case Copy:
@@ -107,8 +110,8 @@ func (s *State) neededFor(c *Claim) Amount {
 	return s.at(levelShort).plus(c.Need)
 }
 
-// wantedFor returns how much free disk space the agent aims for while the claim c waits. The agent removes unused
-// images until that much is free.
+// wantedFor returns how much free disk space the agent aims for while c waits for the space that it has asked for. The
+// agent removes unused images until that much is free.
 func (s *State) wantedFor(c *Claim) Amount {
 	switch {
 	case c.Kind == Copy || !s.couldHold(c.Need):
@@ -129,8 +132,8 @@ func (s *State) reservedByOthers(c *Claim) (total Amount) {
 		if other == c || other.Kind == Copy || !other.granted() || other.waiting() {
 			continue
 		}
-		// The other claim's space normally stays reserved only for reservationLifetime. That limit does not apply if c
-		// is a download that has run out of space before, because c must not run out again.
+		// Space normally stays reserved for another Claim only for reservationLifetime. That limit does not apply if c
+		// is an image download that has run out of space before, because c must not run out again.
 		if c.Overflowed || s.Now.Sub(other.GrantedAt) < reservationLifetime {
 			total = total.plus(other.Need)
 		}
@@ -138,8 +141,8 @@ func (s *State) reservedByOthers(c *Claim) (total Amount) {
 	return total
 }
 
-// mayBegin reports whether the claim c may be granted now, assuming that the disk has enough space. Only an image
-// download that has not started yet may have to wait.
+// mayBegin reports whether c may be granted its disk space now, assuming that enough is free. Only an image download
+// that has not started yet may have to wait.
 func (s *State) mayBegin(c *Claim) bool {
 	if c.Kind != Download || c.granted() {
 		return true
@@ -155,8 +158,8 @@ func (s *State) mayBegin(c *Claim) bool {
 	return !c.Overflowed || !slices.ContainsFunc(s.Reservations, isRival)
 }
 
-// tasksMayFree reports whether tasks may yet free the space that the claim c needs. Tasks free space when they end by
-// themselves, or when the agent ends them for that purpose.
+// tasksMayFree reports whether tasks may yet free the disk space that c is waiting for. Tasks free space when they end
+// by themselves, or when the agent ends them for that purpose.
 func (s *State) tasksMayFree(c *Claim) bool {
 	if s.otherTaskWillEnd(c) {
 		return true

@@ -32,8 +32,8 @@ const (
 	OthersFiles
 )
 
-// history remembers when the disk that holds the containers last had little free space. The record is needed because
-// the disk may have space again by the time a program exits after a failed write.
+// history remembers when the disk that holds the containers was last low on space. The agent needs it to tell whether a
+// program has failed because of a full disk. By the time the program exits, the disk may have space again.
 type history struct {
 	lowAt   time.Time // lowAt is when the free space was last below levelLow.
 	shortAt time.Time // shortAt is when the disk last had less free space than tasks need.

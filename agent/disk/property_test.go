@@ -13,8 +13,9 @@ const propertySeeds = 400
 // runModels simulates many random disks, and calls check with each result of Decide. The argument last is true in the
 // final call of each simulation.
 //
-// A simulation ends when nothing has happened for a while, or at a time limit. The limit allows for each task in turn
-// to be blocked from writing for longGrace.
+// A simulation ends when nothing has happened for a while, or at a time limit. On a nearly full disk, the agent gives a
+// sandbox up to longGrace to delete files before it ends the sandbox. The time limit is long enough for that to happen
+// to every task, one after the other.
 func runModels(t *testing.T, check func(m *model, s State, actions []Action, last bool)) {
 	t.Helper()
 	seen := map[Step]int{}
@@ -77,8 +78,8 @@ func TestNothingIsKilledWhileSomethingUnusedCouldGo(t *testing.T) {
 		if len(m.unused) > 0 {
 			t.Error("a task gives way before an unused image")
 		}
-		// The layers of failed downloads must also be deleted before a task gives way. They can be deleted only while
-		// no download runs.
+		// Before the agent ends or blocks a task, it must delete the layers that failed image downloads have left
+		// behind. It can delete them only while no download runs.
 		if !m.partial.isZero() && s.runningDownloads() == 0 {
 			t.Error("a task gives way before the remains of a download")
 		}
@@ -104,8 +105,8 @@ func TestEveryShortageEndsOrTheNodeNamesIt(t *testing.T) {
 			return
 		}
 		for _, c := range s.Reservations {
-			// A request for disk space may stay unanswered if it waits for another task to end, because the simulated
-			// tasks never end by themselves. On a real node, the requester would time out.
+			// A reservation may stay unanswered if it is waiting for another task to end. The simulated tasks never end
+			// by themselves, so that wait lasts forever. On a real node, it would time out.
 			if !s.otherTaskWillEnd(&c) {
 				t.Error("a reservation never gets its answer")
 			}

@@ -33,32 +33,32 @@ var (
 	ErrReplaced = errors.New("another request sends the files of this task now")
 )
 
-// Arrival receives the upload of a task's input files, and hands them to the attempt that waits for them. A sender is
-// one upload request. It may connect before the attempt is ready. After a broken connection the client may send a new
-// request, which cancels the earlier ones.
+// Arrival receives the upload of a task's input files, and hands them to the attempt that waits for them. An upload may
+// begin before the attempt is ready for the files. After a broken connection the client may begin a new upload, which
+// cancels the earlier ones.
 type Arrival struct {
 	space Space
 	ready chan struct{} // ready is closed when the attempt is ready for its files.
 	over  chan struct{} // over is closed when the attempt has stopped waiting.
-	turn  chan struct{} // turn is a semaphore. The sender whose files are being stored holds it.
+	turn  chan struct{} // turn is a semaphore that lets only one call of Receive proceed at a time.
 
 	mu sync.Mutex
-	// replace cancels the upload of the current sender when a new sender connects. It is nil before the first sender.
+	// replace cancels the current upload. It is called when a new upload begins, and is nil before the first one.
 	replace context.CancelCauseFunc
-	// heard is the time at which data last arrived from a sender.
+	// heard is the time at which an upload last delivered data.
 	heard time.Time
-	// problem says why the last sender failed.
+	// problem says why the last upload failed.
 	problem string
 	// full is the time at which uploads began to fail because the disk is full. It is reset to zero when an upload
 	// fails for another reason.
 	full time.Time
-	// unwritable means that the last sender failed on a disk error other than a full disk.
+	// unwritable means that the last upload failed on a disk error other than a full disk.
 	unwritable bool
 	// path is the path of the tar archive that holds the input files. It is "" until the archive has arrived.
 	path string
 }
 
-// NewArrival returns an Arrival whose attempt is not ready yet.
+// NewArrival returns an Arrival for one attempt's input files. Uploads to it block until the attempt calls Await.
 func NewArrival(space Space) *Arrival {
 	return &Arrival{space: space, ready: make(chan struct{}), over: make(chan struct{}), turn: make(chan struct{}, 1)}
 }
@@ -73,7 +73,7 @@ func (a *Arrival) Close() string {
 	return a.path
 }
 
-// note records that the sender is active, which restarts the silence timeout.
+// note records that the upload is making progress. The attempt gives up after silenceTimeout without progress.
 func (a *Arrival) note() {
 	a.mu.Lock()
 	defer a.mu.Unlock()
@@ -121,7 +121,7 @@ func (a *Arrival) Receive(ctx context.Context, dir string, begin func() error, n
 	return err
 }
 
-// failed records why a sender has failed. It returns true if the disk has been full for too long.
+// failed records why an upload has failed. It returns true if the disk has been full for too long.
 func (a *Arrival) failed(err error) bool {
 	a.mu.Lock()
 	defer a.mu.Unlock()
@@ -145,7 +145,8 @@ func problemOf(err error) string {
 	return "they came only in part"
 }
 
-// take gives the uploaded archive at path to the attempt. It returns false if the attempt has stopped waiting.
+// take accepts the uploaded archive at path, and wakes the attempt that is waiting for these input files. It returns
+// false if the attempt has stopped waiting.
 func (a *Arrival) take(path string) bool {
 	a.mu.Lock()
 	defer a.mu.Unlock()
@@ -159,7 +160,7 @@ func (a *Arrival) take(path string) bool {
 
 // pieceReader is an io.Reader for a tar that arrives in pieces. It calls next to get each piece.
 type pieceReader struct {
-	ctx  context.Context // ctx ends when another sender replaces this sender.
+	ctx  context.Context // ctx ends when a newer upload of the same files replaces this upload.
 	to   *Arrival
 	next func(context.Context) ([]byte, error)
 	rest []byte
@@ -177,8 +178,8 @@ func (s *pieceReader) Read(p []byte) (n int, err error) {
 	return n, nil
 }
 
-// Await allows the senders to start uploading, waits for the files, and returns the path of their tar. Await may be
-// called only once.
+// Await lets the uploads in Receive begin, waits for the task's input files, and returns the path of their tar archive.
+// Await may be called only once.
 func (a *Arrival) Await(ctx context.Context) (path string, err error) {
 	a.note()
 	close(a.ready)

@@ -62,9 +62,8 @@ func (f *tarFile) Write(p []byte) (int, error) {
 	return n, err
 }
 
-// reserveNextPiece reserves disk space so that the tar can grow further. disk.NextPiece decides by how many bytes.
-// unwritten is the size of the current Write, which is not on the disk yet. The reservation covers that write, the
-// further growth, and the files that will be unpacked from the tar.
+// reserveNextPiece reserves disk space so that the tar can grow by another disk.NextPiece bytes. It also reserves space
+// for the current Write, whose size is the parameter unwritten, and for the files that will be unpacked from the tar.
 func (f *tarFile) reserveNextPiece(unwritten int64) error {
 	piece := disk.NextPiece(f.size.Bytes)
 	f.allowed = f.size.Bytes + piece

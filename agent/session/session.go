@@ -108,10 +108,10 @@ type Config struct {
 type Session struct {
 	cfg      Config
 	farewell chan struct{}                // farewell is closed by the Goodbye method.
-	current  atomic.Pointer[leaderStream] // current is the open stream, or nil.
+	current  atomic.Pointer[leaderStream] // current is the open stream to the leader, or nil.
 
-	// The following fields need no lock, because only the goroutine of Run uses them. The exception is conns, which is
-	// shared with the goroutine that watches for a silent leader (the lookout).
+	// The following fields need no lock, because only one goroutine uses them at a time. That is the goroutine of Run,
+	// with one exception. During a session, Run leaves conns to the lookout, which watches for a silent leader.
 	conns   *connections
 	targets targets
 	newest  uint64 // newest is the highest Raft term that this node has seen.
@@ -226,9 +226,9 @@ func (s *Session) handleFailure(addr string, err error) {
 // visit runs one session with a control node, and returns the reason why the session ended.
 func (s *Session) visit(ctx context.Context, addr string) error {
 	epoch, void := s.cfg.Lease.Begin()
-	// If epoch is 0, the node registers anew instead of resuming its registration. In that case the node first waits
-	// for the end of the attempts that it is killing. The Hello, which opens the session, does not list those attempts,
-	// and the leader assumes that every unlisted attempt has ended.
+	// epoch numbers the node's registration with the leader. If it is 0, there is no registration to resume, and the
+	// node registers anew. The node must then first wait until the attempts that it is killing have ended. It leaves
+	// them out of the list that it sends to the leader, and the leader assumes that unlisted attempts have ended.
 	running, err := s.cfg.Attempts.Unsettled(ctx, epoch == 0)
 	if err != nil {
 		return err

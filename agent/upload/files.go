@@ -11,14 +11,15 @@ import (
 	"ecs/internal/task"
 )
 
-// filesPatience is how long an upload waits while the object store accepts no data. It applies only to files that are
-// too large to be kept on the node instead. The files stay in the container during the wait.
+// filesPatience is how long an upload waits while the object store accepts no data. If an upload fails, the node
+// normally keeps the files on its own disk. This long timeout applies only if they are too large for that. The files
+// stay in the container during the wait.
 const filesPatience = 10 * time.Minute
 
 // crowdedTurns limits the concurrent uploads that have more than task.MaxOutputsEntries files. Such uploads need much
-// memory: the names of a million files take 40 MB. The value is the size of a shares.Pool, in which an owner may hold
-// only as much as it leaves free. One turn therefore always stays free. A size of 4 allows two such uploads for one
-// owner, and three for all owners together.
+// memory: the names of a million files take 40 MB. Each takes one slot of a shares.Pool of this size. An owner gets a
+// slot only if the pool then still has as many free slots as the owner holds. A size of 4 therefore allows two such
+// uploads for one owner, and three for all owners together.
 const crowdedTurns = 4
 
 // Files is the request to upload the files of a container whose program has ended.
@@ -60,7 +61,7 @@ func (a *Attempt) Files(ctx context.Context, f Files) (stored task.Outputs, fina
 
 func (a *Attempt) tryFiles(ctx context.Context, f Files, turn *turn) (stored task.Outputs, final bool, err error) {
 	name := objectstore.NewName(task.StreamOutputs)
-	// The Writer uses ctx instead of the collecting context below, which is cancelled when reading the files times out.
+	// The Writer gets ctx, and not the child context "collecting", which is cancelled when reading the files times out.
 	// collect.Outputs may still need to write the end of the tar after that timeout.
 	to := &sink{turn: turn, to: a.uploader.Writer(ctx, a.owner, a.folder, name, 0), room: f.Room, silence: f.Silence}
 	defer to.to.Discard()
@@ -89,8 +90,9 @@ type turn struct {
 	taken bool
 }
 
-// Crowded implements collect.CrowdSink. It is called when an upload turns out to have a huge number of files. Such an
-// upload may continue only with a turn. Crowded takes one from the pool, or returns errCrowded if none is available.
+// Crowded implements collect.CrowdSink. It is called when an upload turns out to have a huge number of files. Only a
+// few such uploads may run at once. Crowded takes one of the slots for them from p.among, or returns errCrowded if none
+// is available.
 func (p *turn) Crowded() error {
 	if p.taken = p.taken || p.among.Take(p.owner, 1); !p.taken {
 		return errCrowded

@@ -37,9 +37,9 @@ func TestAResetThatAWriteHasMetDoesNotArriveAsTheEnd(t *testing.T) {
 		ends[first].SetLinger(0)
 		ends[first].Close()
 		if _, err := ends[1-first].Write([]byte("ack")); err != nil {
-			// The Close above sent a TCP reset. The test needs the full buffers to keep the proxy from passing that
-			// reset on before this write. On a busy machine, fill may return before the buffers are full, and the reset
-			// then arrives too early. Skip this case.
+			// The Close above sent a TCP reset, which must not reach the other end before this write. Normally the
+			// proxy can't pass the reset on yet, because fill has filled the socket buffers. On a busy machine, fill
+			// may return before they are full, and the reset arrives too early. Skip this case.
 			continue
 		}
 		if n, err := io.Copy(io.Discard, ends[1-first]); err == nil || os.IsTimeout(err) || n < sent {

@@ -69,9 +69,9 @@ func OutputLimits() Limits {
 // file. If the file has more than maxSkip bytes, the collector instead drops the remaining files under that path.
 const maxSkip = 16 << 30
 
-// ErrTimeout is the cause with which the caller of Outputs cancels the context when the time for collecting is over.
-// Outputs then fails, unless it was skipping a file too large for the tar. In that case it succeeds with the files
-// collected so far.
+// ErrTimeout means that the time for collecting the files is over. To signal that, cancel the context of the function
+// Outputs with this cause. Outputs then returns an error, unless it was skipping a file too large for the tar. In that
+// case no file is half written, so it succeeds with the files collected so far.
 var ErrTimeout = errors.New("the engine did not provide them in time")
 
 // ErrSpoolFull means that the sink has run out of space before the tar has reached its size limit. The spool is the

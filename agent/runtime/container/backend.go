@@ -8,10 +8,11 @@
 // The program's output is read from init, and not from Docker's attach stream. The attach stream can lose the end of
 // the output, and it blocks the program if the reader is slow.
 //
-// Package savewriter saves a container's files as an image layer. To capture the files at one moment, it may have the
-// container's cgroup frozen. It normally makes a temporary copy of the files, so that the cgroup can be thawed before
-// the layer is sent. The fence, a separate process, kills even a frozen container when its lease ends. An agent that
-// adopts a frozen container thaws it.
+// A running container's files can be saved as an image layer (package savewriter). The container's cgroup may be frozen
+// for that, so that the files do not change. Normally the files are first copied to a temporary place, so that the
+// cgroup can be thawed before the layer is sent. If the agent dies during a save, the container does not stay frozen
+// forever. A restarted agent thaws the containers that it adopts. The fence kills even a frozen container when its
+// lease ends.
 package container
 
 import (
@@ -53,12 +54,16 @@ type Backend interface {
 	KilledFromOutside(ctx context.Context, code int, reported Reported) (unix.Signal, error)
 	// EndedWithEngine reports whether the program may have ended because the engine stopped.
 	EndedWithEngine(ctx context.Context, e initwire.Exit) bool
-	// LayerSize measures the disk usage of the container's writable layer. The agent calls it in two cases, in which it
-	// does not know the layer's absolute path. If the program has exited, upperDir is empty. If the image has many
-	// layers, Docker mounts them by relative paths, and upperDir is relative to Docker's storage directory.
+	// LayerSize measures the disk usage of the container's writable layer. The agent calls it when it does not know the
+	// layer's absolute path. That happens in two cases:
+	//
+	//   - The program has exited. upperDir is then empty.
+	//   - The image has so many layers that Docker mounts them by relative paths. upperDir is then the writable layer's
+	//     path, relative to Docker's storage directory.
 	LayerSize(ctx context.Context, upperDir string) (runtime.Written, error)
-	// Origin describes the image from which the container was started. The caller must set the field Origin.Included
-	// itself, because that depends on how the container's files are mounted.
+	// Origin describes the image from which the container was started. It leaves the field Included unset. That field
+	// says whether a save of the container must include the image's files, which depends on the container's mounts. The
+	// calling code reads the mounts and sets the field.
 	Origin(ctx context.Context) (runtime.Origin, error)
 	// Layers returns the layers of the container's image. root is the overlay that the container has mounted at "/".
 	Layers(ctx context.Context, root mountinfo.Mount) (overlaymount.Layers, error)

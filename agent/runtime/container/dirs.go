@@ -20,8 +20,8 @@ import (
 
 const (
 	recordEnd = ".json"
-	// historyEnd is the name suffix of a container's savewriter.History, a directory that lists the container's files
-	// at each save. That directory is not mounted in the container, so the container can't access it.
+	// historyEnd is the name suffix of a container's savewriter.History. That directory gets a list of the container's
+	// files each time they are saved as an image. It is not mounted in the container, so the container can't access it.
 	historyEnd = ".saves"
 	// offlineName is the name of the directory that holds the /etc files for containers without a network.
 	offlineName = "offline"
@@ -52,9 +52,9 @@ type Dirs struct {
 // and ecs-helper must be in the same directory as ecs-init.
 func NewDirs(root, binary string) *Dirs {
 	return &Dirs{root: root,
-		// All users may execute both programs. Only its owner may read ecs-init, but all users must be able to read
-		// ecs-helper. The reason is Docker's userns-remap, under which a process that can't read its own executable is
-		// denied access to its own entries in /proc.
+		// All users may execute both programs. Under Docker's userns-remap, the container's root user must also be able
+		// to read them, or the kernel denies the process access to its own entries in /proc. ecs-helper is therefore
+		// readable by all users. ecs-init need not be, because docker.chownInit makes that root user its owner.
 		init:   &program{root: root, source: binary, prefix: "init-", mode: 0o711, role: "the program that is PID 1 of containers"},
 		helper: &program{root: root, source: filepath.Join(filepath.Dir(binary), "ecs-helper"), prefix: "helper-", mode: 0o755, role: "the program that reads and writes files in containers"}}
 }
@@ -223,8 +223,8 @@ func (h *Dirs) Sweep(keep func(task.AttemptID) bool) error {
 		// marks the directory as in use.
 		return err
 	}
-	// claimed holds the random name suffixes of the containers to keep. The suffix is used instead of the attempt ID,
-	// because the directory of a warm container is not named after the attempt that the container runs.
+	// claimed identifies the containers to keep, by the random suffix that a container's record file and directory
+	// share. The attempt ID would not do, because a warm container's directory was named before it had an attempt.
 	claimed := map[string]bool{}
 	for _, e := range entries {
 		if t, ok := AttemptIDOfDir(e.Name()); ok && keep(t) {

@@ -14,8 +14,8 @@ const (
 	// spareEntries is how many of the fence's entries are set aside for containers that have ended but have not been
 	// removed yet. The fence needs one entry for each container, and has a limited number of entries.
 	spareEntries = 256
-	// sparePorts is how many ports of the network bridge are set aside for reference containers. These are idle
-	// containers of the engine, whose configuration the agent copies for the tasks' containers.
+	// sparePorts is how many ports of the network bridge are set aside for reference containers. A reference container
+	// is an idle Docker container. The agent copies its configuration for the tasks' containers.
 	sparePorts = 7
 	// minContainers is the lowest limit that maxContainers returns. Without it, a tiny subnet would limit the node to a
 	// few containers, even if most of its tasks need no network.
@@ -39,9 +39,10 @@ func maxContainers(network string) int {
 // crowding returns a reason why the node should take no new tasks, or "" if there is none. ports is the number of
 // containers that the network bridge can connect.
 //
-// Reference containers take bridge ports too. The scheduler assumes that they take at most sparePorts. But they can
-// take more, because each local image needs its own reference container. The scheduler would then send tasks although
-// the bridge is full. To prevent that, crowding returns a reason once the bridge is nearly full.
+// Reference containers, the idle templates for the tasks' containers, take bridge ports too. The scheduler assumes that
+// they take at most sparePorts. But they can take more, because each image that is stored in Docker needs its own
+// reference container. The scheduler would then send tasks although the bridge is full. To prevent that, crowding
+// returns a reason once the bridge is nearly full.
 func (rs *references) crowding(ports int) string {
 	rs.mu.Lock()
 	defer rs.mu.Unlock()
@@ -52,7 +53,7 @@ func (rs *references) crowding(ports int) string {
 			copies += ref.users
 		}
 	}
-	// The margin leaves ports for the containers that start before the next check.
+	// The margin leaves some of the bridge's ports free for containers that start before crowding is called again.
 	margin := ports / 16
 	if inUse <= sparePorts || inUse+copies < ports-margin {
 		return ""

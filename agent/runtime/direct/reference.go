@@ -22,13 +22,13 @@ import (
 )
 
 const (
-	// referenceIdle is how long a reference container is kept after its last use.
+	// referenceIdle is how long a reference container is kept after its last use as a template for other containers.
 	referenceIdle = 5 * time.Minute
 	// maxIdleReferences is how many unused reference containers are kept. The least recently used are removed first.
 	maxIdleReferences = 16
-	// referenceDoubted is the age from which a reference container is replaced when a container copied from it fails to
-	// start. Such a failure may mean that the reference container is broken. The minimum age keeps a faulty task from
-	// causing constant replacements.
+	// referenceDoubted is the minimum age for replacing a reference container on suspicion. If a container fails to
+	// start, the reference container that was its template may be broken, and is replaced. But the task may be at fault
+	// instead. The minimum age keeps such a task from causing constant replacements.
 	referenceDoubted = 30 * time.Second
 )
 
@@ -41,8 +41,9 @@ const (
 // A reference container keeps running, because `docker system prune` removes stopped containers, and then their images
 // and networks.
 type reference struct {
-	// shape holds the container's settings, as docker.ReferenceShape returns them. If the settings name no image, the
-	// container runs docker.EmptyImage.
+	// shape holds the reference container's settings, as docker.ReferenceShape returns them. shape.Image is empty if
+	// the containers that copy this template need no image layers from Docker. The reference container then runs
+	// docker.EmptyImage.
 	shape     task.Shape
 	attached  attachment
 	attemptID task.AttemptID
@@ -52,7 +53,7 @@ type reference struct {
 	ready chan struct{}
 
 	*oci.Reference
-	original   container.Backend // original is the engine's container, or nil if it could not be created.
+	original   container.Backend // original controls this container through Docker. It is nil if creation failed.
 	dir        container.Dir
 	watch      *container.Lifetime // watch owns the goroutine that waits for the container to end.
 	stopSignal string              // stopSignal is the stop signal that the image names.
@@ -62,11 +63,11 @@ type reference struct {
 	// references.mu guards the fields below.
 	users int
 	used  time.Time
-	// retired is true if the reference container has failed or ended. New containers are then copied from a new
-	// reference container.
+	// retired is true if this reference container has failed or ended. It then no longer serves as a template for new
+	// containers, and another reference container is created for them.
 	retired bool
-	// retryAt is set if it has turned out that only Docker can start containers with these settings. After retryAt, the
-	// agent tries again to start them directly, using a new reference container.
+	// retryAt is set if it has turned out that only Docker can start containers with the settings in shape. After
+	// retryAt, the agent creates a new reference container as a template, and tries again to start them without Docker.
 	retryAt time.Time
 }
 
@@ -74,7 +75,8 @@ func (ref *reference) usable() bool {
 	return !ref.retired && (ref.retryAt.IsZero() || time.Now().Before(ref.retryAt))
 }
 
-// references makes reference containers when they are needed, counts their users, and removes them again.
+// references manages the reference containers, which are idle Docker containers that serve as templates for the tasks'
+// containers. It makes them on demand, counts the containers that use each one, and removes them again.
 type references struct {
 	engine  *docker.Engine
 	driver  *docker.Driver
@@ -83,21 +85,21 @@ type references struct {
 	network *egress.Network // network is nil if tasks can't have a network.
 	dirs    *container.Dirs
 	starts  *container.StartQueue
-	dirName string // dirName is the name of the directory that holds the directly started containers.
+	dirName string // dirName is the name of the directory that holds the containers started without Docker.
 	life    *container.Lifetime
 	log     *slog.Logger
 
 	mu     sync.Mutex
-	all    []*reference          // all lists the reference containers of this process.
-	usedBy map[string]*reference // usedBy holds each container's reference container. The key is the container's id.
+	all    []*reference          // all lists the reference (template) containers of this process.
+	usedBy map[string]*reference // usedBy maps a container's id to the reference container that is its template.
 }
 
-// use returns the reference container with the settings s. It records that the container with the given id uses that
-// reference container.
+// The use method returns the reference container that is the template for the settings s. It records that the container
+// with the given id uses that template.
 //
-// If no reference container matches, use adds an entry to rs.all and sets isNew. The caller must then call begin, which
-// creates the reference container. Until begin's work ends, the entry counts one extra user, which protects the entry
-// from removal.
+// If no reference container matches, it adds an entry to rs.all and sets isNew. The caller must then call begin, which
+// creates the reference container. Until that work ends, ref.users is one higher, which protects the entry from
+// removal.
 func (rs *references) use(s task.Shape, to attachment, id string) (ref *reference, isNew bool) {
 	rs.mu.Lock()
 	defer rs.mu.Unlock()
@@ -124,7 +126,8 @@ func (rs *references) use(s task.Shape, to attachment, id string) (ref *referenc
 	return ref, isNew
 }
 
-// release ends a container's use of its reference container. It is idempotent.
+// release records that the container with the given id no longer needs its template, the reference container. It is
+// idempotent.
 func (rs *references) release(id string) {
 	rs.mu.Lock()
 	defer rs.mu.Unlock()
@@ -152,19 +155,19 @@ func (rs *references) outdated(ref *reference) bool {
 	return ref.retired
 }
 
-// has reports whether this process has a reference container with the given id. Reference containers run no task, but
-// are identified by generated attempt IDs (see docker.NewReferenceID).
+// has reports whether this process has a reference container with the given id. Reference containers are templates and
+// run no task, but they are identified by generated attempt IDs (see docker.NewReferenceID).
 func (rs *references) has(id task.AttemptID) bool {
 	rs.mu.Lock()
 	defer rs.mu.Unlock()
 	return slices.ContainsFunc(rs.all, func(ref *reference) bool { return ref.attemptID == id })
 }
 
-// takeUnused removes the reference containers that are no longer needed from the list rs.all, and returns them.
+// takeUnused removes the reference (template) containers that are no longer needed from rs.all, and returns them.
 //
-// A reference container with users always stays. One without users is removed if it is no longer usable, has been idle
-// for referenceIdle, or is not among the maxIdleReferences most recently used. The parameter "also" is an optional
-// function that selects further unused ones for removal.
+// A reference container always stays while another container uses it. An unused one is removed if it is no longer
+// usable, has been idle for referenceIdle, or is not among the maxIdleReferences most recently used. The parameter
+// "also" is an optional function that selects further unused ones for removal.
 func (rs *references) takeUnused(also func(*reference) bool) (taken []*reference) {
 	rs.mu.Lock()
 	defer rs.mu.Unlock()
@@ -185,8 +188,9 @@ func (rs *references) takeUnused(also func(*reference) bool) (taken []*reference
 	return taken
 }
 
-// acquire returns the reference container for containers with the settings s, and makes it if necessary. Unless acquire
-// returns an error, the caller has to call release with the same id later.
+// acquire returns the reference container that is the template for containers with the settings s, and makes it if
+// necessary. id names the container that will use the template. Unless acquire returns an error, release must be called
+// with the same id later.
 func (rs *references) acquire(ctx context.Context, s task.Shape, id string) (*reference, error) {
 	to, err := attachmentFor(ctx, rs.network, s)
 	if err != nil {
@@ -209,9 +213,9 @@ func (rs *references) acquire(ctx context.Context, s task.Shape, id string) (*re
 	return ref, nil
 }
 
-// expect prepares for a later container with the settings s. If no reference container has these settings, expect
-// starts creating one in the background. The result is false if it is already known that only Docker can start
-// containers with these settings.
+// expect prepares for a later container with the settings s. That container will need a template with the same
+// settings, called a reference container. If there is none, expect starts creating one in the background. The result is
+// false if it is already known that only Docker can start containers with these settings.
 func (rs *references) expect(s task.Shape) bool {
 	var to attachment
 	if s.Network == task.NetworkEgress {
@@ -235,8 +239,8 @@ func (rs *references) expect(s task.Shape) bool {
 	return !errors.As(ref.err, new(oci.Unsupported))
 }
 
-// begin makes a new reference container. The work runs in the background, because several containers may wait for the
-// same reference container.
+// begin creates the reference container ref, a template for other containers. Several of them may be waiting for ref,
+// so the work runs in the background, where cancelling one of them does not stop it.
 func (rs *references) begin(ref *reference) {
 	rs.life.Go(func() {
 		ref.err = rs.make(rs.life, ref)
@@ -255,7 +259,8 @@ func (rs *references) begin(ref *reference) {
 	})
 }
 
-// make asks the engine to start a reference container, and then reads the container's configuration.
+// The make method has Docker start a reference container. It then reads the container's configuration, which serves as
+// a template for other containers.
 func (rs *references) make(ctx context.Context, ref *reference) error {
 	if why := ref.attached.obstacle(); why != "" {
 		return oci.Unsupported(why)
@@ -329,8 +334,8 @@ func limitsOf(s task.Shape, engine system.Info) oci.Limits {
 	}
 }
 
-// drop removes the reference containers that are no longer needed. takeUnused selects them. If a removal fails, the
-// method reap retries it later.
+// drop removes the reference (template) containers that are no longer needed. takeUnused selects them, and explains the
+// parameter "also". If a removal fails, the method reap retries it later.
 func (rs *references) drop(ctx context.Context, also func(*reference) bool) {
 	for _, ref := range rs.takeUnused(also) {
 		if ref.original == nil {
@@ -348,24 +353,26 @@ func (rs *references) drop(ctx context.Context, also func(*reference) bool) {
 	}
 }
 
-// dropImage removes the unused reference containers of an image, so that the image can be removed.
+// dropImage removes the unused reference (template) containers that run an image, so that the image can be removed.
 func (rs *references) dropImage(ctx context.Context, image string) {
 	rs.drop(ctx, func(ref *reference) bool { return ref.shape.Image == image })
 }
 
-// needed returns a function that reports whether a reference container must be kept. That is the case if this process
-// has created it, or if the container of a surviving attempt may still use it. keep reports which attempts survive.
+// needed returns a function that reports whether a reference (template) container must be kept. That is the case if
+// this process has created it, or if an attempt's container may still use it. Only the attempts for which keep returns
+// true count.
 func (rs *references) needed(keep func(task.AttemptID) bool) func(task.AttemptID) bool {
-	// recorded returns the reference containers that are named in the records of the surviving attempts. It returns nil
-	// if some records can't be read. All reference containers are then kept, because any of them may be in use.
+	// An attempt's record file names the reference container that is its template, if any. recorded returns those names
+	// for the attempts that keep selects. It returns nil if some record files can't be read. All reference containers
+	// are then kept, because any of them may be in use.
 	recorded := sync.OnceValue(func() map[string]bool { return rs.dirs.References(keep) })
 	return func(id task.AttemptID) bool {
 		return rs.has(id) || recorded() == nil || recorded()[string(id.Task)]
 	}
 }
 
-// reap goes through the reference containers in found, and removes those that are not needed. It restarts a needed
-// container that has exited, which happens when the engine stops.
+// reap goes through the reference (template) containers in found, and removes those that are not needed. It restarts a
+// needed container that has exited, which happens when the engine stops.
 func (rs *references) reap(
 	ctx context.Context, found []container.Summary, needed func(task.AttemptID) bool,
 ) (err error) {

@@ -139,10 +139,9 @@ func (d *Driver) create(ctx context.Context, p container.Plan, engine Facts, gvi
 	}
 	if IsReference(p.AttemptID) {
 		config.Cmd, config.StopSignal = []string{initwire.Hold}, "SIGKILL"
-		// Containers that the agent starts without Docker use the image layers and the network of a reference
-		// container. The reference container must keep running, or `docker system prune` could remove it, its layers
-		// and its network. With this policy, a restarted engine starts the container before serving any request,
-		// including a prune.
+		// A reference container is a template. The containers that the agent starts without Docker use its image layers
+		// and its network. It must keep running, or `docker system prune` could remove it, its layers and its network.
+		// With this policy, a restarted engine starts the container before serving any request, including a prune.
 		host.RestartPolicy.Name = engineapi.RestartPolicyAlways
 	}
 	id, err := d.engine.create(ctx, container.Name(p.AttemptID, p.Shape.Network), config, host)
@@ -192,8 +191,9 @@ func (d *Driver) List(ctx context.Context) (containers, references []container.S
 	for _, c := range found {
 		t, _ := attemptIDOf(c.Labels)
 		s := container.Summary{ID: c.ID, AttemptID: t, Exited: c.State == engineapi.StateExited}
-		// Reference containers are recognised by their attempt ID. labelReference can't be trusted for this, because a
-		// container inherits its image's labels, and any image could set that one.
+		// Reference containers, the templates for other containers, are recognised by their special attempt ID. Their
+		// label (labelReference) can't be trusted, because a container inherits its image's labels, and any image could
+		// set that one.
 		if IsReference(t) {
 			references = append(references, s)
 		} else {

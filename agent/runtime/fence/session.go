@@ -15,9 +15,9 @@ import (
 )
 
 const (
-	// redialFirst and redialLongest are the shortest and the longest pause between attempts to connect. The client must
-	// reconnect quickly after a restart of the server. The server's stored deadlines may be out of date, and it waits
-	// only startGrace for new ones before it kills the containers whose deadlines have passed.
+	// redialFirst and redialLongest are the shortest and the longest pause between attempts to connect to the fence.
+	// The client must reconnect quickly after the fence restarts. The fence kills each container at a deadline, and the
+	// deadlines that it has stored may be out of date. It waits only startGrace for new ones before it enforces them.
 	redialFirst   = 20 * time.Millisecond
 	redialLongest = 200 * time.Millisecond
 	// pingEvery is how often the client checks that the server responds.

@@ -14,12 +14,13 @@ import (
 	"github.com/klauspost/compress/gzip"
 )
 
-// History is the path of a directory that holds an index for each saved layer of one container. An index lists the
-// container's files at the time of the save. The container must have no access to the directory.
+// History is the path of a directory that describes the earlier saves of one container. A save writes the container's
+// changed files as an image layer. For each such layer, the directory holds an index, which lists the container's files
+// at the time of the save. The container must have no access to the directory.
 //
-// An index file's name is a hash of the digests of its layer and of the saved layers underneath, so the name determines
-// the content. Concurrent saves therefore need no lock, and an index from a failed save cannot mislead a later save. A
-// missing or damaged index only makes the next save larger.
+// An index file's name is a hash of the digests of its layer and of the saved layers underneath. Two indexes with the
+// same name thus describe the same files. Concurrent saves therefore need no lock, and an index from a failed save
+// cannot mislead a later save. A missing or damaged index only makes the next save larger.
 type History string
 
 // index lists the files in a container's saved layers, as they appear when the layers are applied in order.
@@ -44,9 +45,10 @@ func (h History) names() map[string]bool {
 	return names
 }
 
-// find takes the digests of an image's layers, lowest first. It returns the part of that list that was saved from this
-// container, up to the highest layer that has an index file. complete is true if that layer is the image's top layer,
-// or if the image has no layers.
+// find looks for the layers of an image that earlier saves of this container have produced. image lists the digests of
+// the image's layers, lowest first. The result own is the part of that list for which h has an index file. If there are
+// several such parts, find picks the one that ends highest. complete is true if own ends with the image's top layer, or
+// if the image has no layers.
 func (h History) find(image []string) (own []string, complete bool) {
 	names := h.names()
 	for end := len(image); end > 0; end-- {

@@ -44,8 +44,8 @@ type Config struct {
 	Dir   string
 	Debug string // Debug is the host:port that serves pprof profiles. If it is empty, none are served.
 	// Watches makes each agent open two more connections, as a real agent does, to watch for revoked certificates and
-	// new gossip keys. This is optional, because one process is too slow to reopen them for thousands of agents when a
-	// control node fails.
+	// new gossip keys. Leave it unset for thousands of agents. They all run in one process, which would be too slow to
+	// reopen so many connections when a control node fails.
 	Watches bool
 }
 
