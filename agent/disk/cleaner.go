@@ -13,14 +13,16 @@ const (
 	// cleanupTimeout is how long the Manager waits for one removal from the image cache. After that time, the Manager
 	// assumes that the container engine hangs, and frees space in other ways.
 	cleanupTimeout = 2 * time.Minute
-	// criticalCleanupTimeout replaces cleanupTimeout when the disk is almost full (below levelCritical).
+	// criticalCleanupTimeout replaces cleanupTimeout when the disk is almost full: its free space is below
+	// levelCritical.
 	criticalCleanupTimeout = 15 * time.Second
 	// unusedPause is how long the cleaner waits before it searches again, after a search has found no unused image.
 	// idlePause is the same for idle images, which are those that no task has used for a minute.
 	unusedPause = time.Second
 	idlePause   = 30 * time.Second
-	// The cleaner calls Cache.DropPartial up to dropTries times, with dropPause between the calls. If they all fail,
-	// unused images are removed instead, and DropPartial is not called again for dropRetryPause.
+	// The cleaner tries Cache.DropPartial, which deletes the layers of failed downloads, up to dropTries times. It
+	// waits dropPause between the tries. If they all fail, DropPartial is not called again for dropRetryPause.
+	// Meanwhile the Manager frees space by removing unused images.
 	dropTries      = 3
 	dropPause      = 500 * time.Millisecond
 	dropRetryPause = 10 * time.Second
@@ -32,9 +34,9 @@ type Cache interface {
 	DropPartial(ctx context.Context) error
 	// RemoveUnused removes one image that no task uses. It returns false if it could remove none.
 	RemoveUnused(ctx context.Context) (removed bool)
-	// RemoveIdle removes one image that no task has used for a minute, and reports whether it did. lack is how much
-	// space the caller wants to free. If removing all such images would free only a small part of lack, RemoveIdle
-	// removes nothing.
+	// RemoveIdle removes one image that no task has used for a minute, and reports whether it did. The argument lack is
+	// the disk space that should be freed. If all such images together would free only a small part of that space,
+	// removing them would hardly help, so RemoveIdle removes nothing.
 	RemoveIdle(ctx context.Context, lack Amount) (removed bool)
 }
 

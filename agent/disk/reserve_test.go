@@ -24,8 +24,8 @@ func (n *testNode) mustReserve(q Request) *Reservation {
 	return r
 }
 
-// wantAnswer requests disk space and checks that Reserve returns the error want. The call must block for at least the
-// duration after, and for at most two seconds more.
+// wantAnswer calls n.Reserve(q) and compares the error with `want`. It also checks that the call blocks for at least
+// `after`, and for at most two seconds longer.
 func (n *testNode) wantAnswer(q Request, want error, after time.Duration) {
 	n.t.Helper()
 	began := time.Now()
@@ -82,7 +82,7 @@ func TestADownloadIsRevokedBeforeTheDiskIsShort(t *testing.T) {
 		if !errors.As(revoked, new(*Overflow)) || !n.isHealthy() {
 			t.Errorf("the download was revoked with %v, and the node says %q", revoked, n.unhealthy)
 		}
-		// This request fits because the layers of the aborted download have been deleted.
+		// The disk has room for 1,000 MiB again, because the layers of the aborted download have been deleted.
 		n.wantAnswer(download("ann", 1000), nil, 0)
 	})
 }

@@ -19,8 +19,8 @@ const (
 	// requestGrace is how long an image is protected from removal after a task has asked for it. It covers the short
 	// delay until Users.Running begins to report the image as in use.
 	requestGrace = time.Second
-	// idleAfter is how long an image must have been unused before it may be removed. When disk space runs low, images
-	// are removed sooner.
+	// idleAfter is how long an image must have been unused before routine cleanup may remove it. When the disk is short
+	// of space, removeUnused does not wait that long.
 	idleAfter = time.Minute
 	// retryRemovalAfter is how long the collector skips an image after its removal has failed.
 	retryRemovalAfter = 10 * time.Second
@@ -28,8 +28,8 @@ const (
 
 // imageSet is a list of images that this agent has fetched.
 type imageSet interface {
-	// list returns the images of the set. running holds the digests of the images in use, grouped by owner (see
-	// Users.Running). list marks the images in running as just used.
+	// list returns the images of the set. Its argument maps each owner to the digests of the images that the owner's
+	// tasks are using. list sets the last use of those images to the current time.
 	list(running map[string][]string) []cached
 	// remove removes an image. If the image is already gone or no longer belongs to the agent, remove only drops the
 	// record of the image and returns false. The error is runtime.ErrImageInUse if a container uses the image.
@@ -65,8 +65,9 @@ func sizeOf(images []cached) (total int64) {
 				numbers[at] = number
 				total += l.Bytes
 			}
-			// An ID that is an absolute path names a directory into which the agent itself has unpacked a layer. Images
-			// share such a layer even if their lower layers differ.
+			// If the ID is an absolute path, the agent itself has unpacked the layer into that directory. Unlike the
+			// engine's layers, such a layer is shared even by images whose lower layers differ, so at.below is left
+			// unchanged.
 			if !filepath.IsAbs(l.ID) {
 				at.below = numbers[at]
 			}
@@ -123,7 +124,8 @@ func nextToRemove(images []cached) (next cached) {
 	return next
 }
 
-// alone waits until no other removal runs and then calls do. If ctx ends first, do is not called.
+// alone runs do() while no other removal of images is in progress. If ctx ends while it waits for its turn, it returns
+// without running do().
 func (c *collector) alone(ctx context.Context, do func()) {
 	select {
 	case c.turn <- struct{}{}:
@@ -153,9 +155,10 @@ func (c *collector) removeOne(ctx context.Context, age time.Duration, why string
 	return gone
 }
 
-// removeUnused implements disk.Cache.RemoveUnused. Images that were used within the last requestGrace are protected. If
-// only such images are left, removeUnused waits until the protection ends and tries again. If it gave up instead, the
-// disk manager could kill a task to free space that removing an image would have freed.
+// removeUnused implements disk.Cache.RemoveUnused. It skips images that were used very recently (within requestGrace),
+// because a task may be about to start from them. If only such images are left, it waits for requestGrace and tries
+// again. If it gave up instead, the disk manager could kill a task to free space that removing an image would have
+// freed.
 func (c *collector) removeUnused(ctx context.Context) (removed bool) {
 	const why = "the disk is short"
 	always := func([]cached) bool { return true }
@@ -168,8 +171,8 @@ func (c *collector) removeUnused(ctx context.Context) (removed bool) {
 	return c.removeOne(ctx, requestGrace, why, always)
 }
 
-// trim first removes the empty cache entries that failed pulls have left. It then removes idle images (those unused for
-// idleAfter) until the remaining idle images fit into Config.CacheBytes.
+// trim first removes the images of size 0, which failed pulls have left in the cache. It then removes idle images
+// (those unused for idleAfter) until their total size is at most Config.CacheBytes.
 func (c *collector) trim(ctx context.Context) {
 	c.alone(ctx, func() {
 		for _, image := range c.unused(idleAfter) {
@@ -189,8 +192,8 @@ func (c *collector) trim(ctx context.Context) {
 // removeDamaged removes the named images that are still damaged, and reports whether all of them are gone. If any of
 // the damaged images is in use, it removes nothing.
 func (c *collector) removeDamaged(ctx context.Context, names []string) (gone bool) {
-	// Each image is checked again. In the meantime, the agent may have removed the damaged image and downloaded it
-	// again for another task.
+	// Check each image again. Since the damage was found, the agent may have removed the image and downloaded an intact
+	// copy for another task.
 	isIntact := func(name string) bool {
 		found, err := c.cfg.Store.Inspect(ctx, name)
 		return !errors.As(err, new(*runtime.UnreadableImage)) && len(c.damage.DamagedWith(found.ID)) == 0

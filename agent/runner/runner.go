@@ -73,8 +73,8 @@ type Reporter interface {
 	Finished(id task.AttemptID, startedAt time.Time, result *task.Result, timings task.Timings, endedAt time.Time) <-chan struct{}
 }
 
-// Health is the node's health monitor. Runners ask it to test whether the disk responds. They also report used images
-// and interrupted attempts to it. It is implemented by *health.Monitor.
+// Health is the node's health monitor, implemented by *health.Monitor. A runner asks it to test whether the disk
+// responds. A runner also tells it which image the attempt uses, and whether the attempt was interrupted.
 type Health interface {
 	TouchDisk()
 	ImageUsed(ref string)
@@ -138,8 +138,9 @@ type Runner struct {
 	life      *lifetime
 	hosts     *HostKeeper
 	use       use.Meter
-	arrival   *files.Arrival  // arrival receives the task's input files. It is nil if no upload of files is expected.
-	left      *journal.Record // left is an earlier agent process's record of the attempt, or nil if the attempt is new.
+	arrival   *files.Arrival // arrival receives the task's input files. It is nil if no upload of files is expected.
+	// The field left holds the attempt's journal record from before an agent restart. It is nil for a new attempt.
+	left *journal.Record
 
 	// live holds the attempt's container once the program runs, and is nil before that.
 	live atomic.Pointer[runtime.Container]
@@ -174,7 +175,9 @@ func (f *Factory) New(ctx context.Context, a Assignment) *Runner {
 	r := &Runner{assigned: a, cfg: &f.cfg, starts: &f.starts, lastStart: &f.lastStart, adoptions: &f.adoptions, remover: f.remover, log: log,
 		downloads: &f.downloads, life: newLifetime(ctx, a.ID, f.cfg.Lease), hosts: newHostKeeper(&a.Spec, a.Headers), settled: make(chan struct{})}
 	r.container = container{log: log, metrics: f.cfg.Metrics, beforeEnd: func() {
-		if !r.life.abandoned() { // The output of an abandoned attempt is not needed.
+		// Write the program's stdout and stderr to disk before the container, which has the only lasting copy, goes
+		// away. An abandoned attempt reports no result, so its output is not needed.
+		if !r.life.abandoned() {
 			r.output.secure()
 		}
 	}}
@@ -192,10 +195,12 @@ func (f *Factory) New(ctx context.Context, a Assignment) *Runner {
 // Run runs the attempt, reports its result and removes its container. It returns true if the container was not removed,
 // and is left to the agent's periodic cleanup.
 //
-// Run calls over once, when the attempt has ended. result is what Run will report, or nil if the attempt was abandoned.
-// spooled is true if the attempt's output has to stay on the node's disk for clients to read.
+// When the attempt has ended, Run makes one call of over(result, spooled). The first argument is the result that Run
+// will report to the leader, or nil if it will report none. The second is true if the program's output has to stay on
+// the node's disk for clients to read.
 func (r *Runner) Run(over func(result *task.Result, spooled bool)) (leftover bool) {
-	defer r.life.abandon(nil) // When Run returns, the attempt is over, so abandon only cancels its contexts.
+	// Release the contexts of r.life. The attempt has ended by then, so this call abandons no work.
+	defer r.life.abandon(nil)
 	defer r.output.securing.Wait()
 	calm, started := r.cfg.Warm.Preempt(), r.remover.burst.enter()
 	r.endPreemption = func() { calm(); started() }
@@ -343,8 +348,9 @@ func (r *Runner) Stop(why *Stopped, grace time.Duration) { r.life.askToEnd(why, 
 // includes a stop that was requested before the agent restarted.
 func (r *Runner) Saved() bool { return r.life.saved() }
 
-// EndForLeaving ends the attempt because the node is leaving the cluster. Normally no result is reported to the leader.
-// The exception is a program that has already ended, and whose files are still being collected or uploaded.
+// EndForLeaving ends the attempt because the node is leaving the cluster. If the program has not ended yet, the attempt
+// reports no result to the leader. If it has ended, EndForLeaving cuts short the collection and upload of its files,
+// and the result is normally still reported (see storer.finish).
 func (r *Runner) EndForLeaving() {
 	r.life.leave(errLeaving)
 	switch cut := r.collection.cancel.Load(); {

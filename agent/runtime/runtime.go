@@ -41,14 +41,15 @@ type Runtime interface {
 	// Adopt returns ErrGone if there is no such container, or if the program was never started. If the agent's stored
 	// record of the container is damaged or missing, Adopt removes the container and also returns ErrGone.
 	Adopt(ctx context.Context, a Adoption) (Container, error)
-	// Reap removes this agent's containers, running or not, unless keep returns true for their attempt. It returns how
-	// many containers it removed.
+	// Reap removes this agent's containers, running or not, except those for whose attempt keep() returns true. It
+	// returns how many containers it removed.
 	//
-	// A warm container has no attempt at first. Until it gets one, Reap does not ask keep: it keeps the container if
-	// this agent process made it, and removes it if an earlier process did.
+	// keep() is not called for a warm container that has no attempt yet. Such a container stays if this agent process
+	// made it, and is removed if an earlier process did.
 	//
-	// The first call after an agent restart has to be quick, because the renewal of leases may wait for it. If there
-	// are many containers to remove, that call may just kill them and leave their removal to the next call.
+	// The first call after an agent restart has to be quick. The agent's startup may wait for it, and no leases are
+	// renewed meanwhile. If there are many containers to remove, that call may just kill them and leave their removal
+	// to the next call.
 	//
 	// Create may be called for an attempt while Reap removes the attempt's earlier container. Reap then leaves the new
 	// container alone.
@@ -113,8 +114,8 @@ type StartRequest struct {
 	Owner     string // Owner is the task's owner.
 	Spec      task.Spec
 	SecretEnv []string
-	// Headers says which headers the agent adds to the task's HTTP requests. It is set only if the task permits added
-	// headers, which a non-empty Spec.Authority indicates.
+	// Headers holds the headers that the agent adds to the task's HTTP requests. It is set only if the task has a
+	// certificate authority (Spec.Authority), which the agent needs to intercept HTTPS requests.
 	Headers *task.Headers
 	Image   Image
 	Output  Sink
@@ -162,14 +163,14 @@ type Image struct {
 	// already had under the requested tag.
 	Digest string
 	// Offline means that the image's source, such as a registry, does not respond, so the node uses the copy that it
-	// already has. The leader needs to know this when it retries a task, because the earlier attempt may have failed to
-	// reach the same source. For a first attempt, Offline is always false.
+	// already has. The leader then does not blame other nodes on which earlier attempts failed to reach that source. A
+	// first attempt has no earlier ones, so for it Offline is always false.
 	Offline bool
 }
 
 // UnreadableImage is the error for an image that the engine lists although some of the image's files are missing.
 type UnreadableImage struct {
-	Ref string // Ref is the image reference as the caller gave it.
+	Ref string // Ref is the image name that was passed to ImageStore.Inspect.
 	Err error
 }
 
@@ -180,12 +181,13 @@ func (e *UnreadableImage) Error() string { return e.Err.Error() }
 // behind, and only for a limited time. If a writer runs out of storage, it drops the bytes and counts them instead of
 // failing. Each writer is used by one goroutine.
 //
-// Until a stream exceeds task.HeadBytes, the Sink may hold it only in memory, where an agent restart would lose it. The
-// runtime must therefore keep its own copy until Kill or Remove, so that a restarted agent can read the stream again.
-// After Adopt, the runtime may drop the bytes before Adoption.Stdout and Adoption.Stderr.
+// While a stream has at most task.HeadBytes bytes, the Sink may hold it only in memory, where an agent restart would
+// lose it. The runtime must therefore keep its own copy until Container.Kill or Container.Remove, so that a restarted
+// agent can read the stream again. Once the stream is longer, the bytes of all completed Writes are on disk (if the
+// disk accepts them), and the runtime need not keep them.
 //
-// Once a stream exceeds task.HeadBytes, the bytes of all completed Writes are on disk (if the disk accepts them), and
-// the runtime need not keep them.
+// After Adopt, the runtime may drop the bytes that an earlier agent process has handled. They end at the offsets
+// Adoption.Stdout and Adoption.Stderr.
 type Sink struct{ Stdout, Stderr io.Writer }
 
 // Skipper is an optional interface for the writers of a Sink. The runtime calls Skip to report that the given number of
@@ -270,13 +272,13 @@ type Layered interface {
 // Tunneler is implemented by containers in which further commands can be run. A runtime's containers implement it if
 // Engine.Exec is true.
 type Tunneler interface {
-	// Tunnel opens a stream for one call to the helper, which is the process that runs further commands inside the
-	// container (see package sandbox). Tunnel is called after Start has returned nil, or after Adopt.
+	// Tunnel opens a stream for one call to ecs-helper, the process that runs further commands inside the container
+	// (see package sandbox). Tunnel is called after Start has returned nil, or after Adopt.
 	//
-	// If the helper is not connected to the agent, Tunnel waits for it until the program or ctx ends. For an adopted
-	// container, Tunnel waits only a few seconds. An earlier release may have started that container. In such a
-	// release, the helper can die while the program keeps running. This time limit does not apply to a sandbox
-	// (Spec.Idle), because a sandbox ends when its helper does.
+	// If the helper is not connected to the agent, Tunnel waits for it until the program or ctx ends. After Adopt, it
+	// waits only a few seconds, because the helper may be dead: in containers that an earlier release has started, the
+	// program can outlive the helper. A sandbox (Spec.Idle) always ends with its helper, so it needs no such time
+	// limit.
 	//
 	// Closing the stream interrupts its pending reads and writes. If Tunnel fails, it returns ErrNoHelper, ErrEnded,
 	// ErrTooManyCalls, ErrPaused or the error of a broken connection.
@@ -375,11 +377,12 @@ type Failure struct {
 // Cause says what may be to blame for a Failure: the node, the image or the task.
 type Cause int
 
-// These are the values of Cause. Anywhere means that the fault may lie with the node, the image or the task. InTask
-// means that only the task can be at fault.
+// These are the values of Cause. Anywhere means that the fault may lie with the node, the image or the task.
+// InTaskOrImage narrows that to the task or the image, and InTask to the task alone.
 const (
 	Anywhere Cause = iota
-	// InTaskOrImage means that every node with an intact copy of the image would fail in the same way.
+	// InTaskOrImage means that the task or its image is at fault. Unless this node's copy of the image is damaged, the
+	// attempt would fail in the same way on every other node.
 	InTaskOrImage
 	InTask
 )
@@ -443,7 +446,7 @@ type ImageStore interface {
 	Pull(ctx context.Context, ref string, auth *task.RegistryAuth, progress func(arrived, size int64)) error
 	// PullSettings returns the engine's current settings for pulls.
 	PullSettings(ctx context.Context) (PullSettings, error)
-	// List returns every tagged reference on the engine.
+	// List returns the names of the engine's tagged images, in the form repository:tag.
 	List(ctx context.Context) ([]string, error)
 	// Holds reports whether the engine has an image named repository@digest, for any digest. repository must be a full
 	// name, such as "docker.io/library/busybox".

@@ -24,7 +24,8 @@ func TestAnUnhealthyNodeLearnsWhoWaitsForIt(t *testing.T) {
 			b.propose(state.Submit{Task: &task.Task{ID: task.ID(owner), Owner: owner, Spec: spec}})
 		}
 		for unfit, want := range map[string][]string{"": nil, "its disk is full": {"bob", "dan"}} {
-			// Two heartbeats are needed, because the leader answers the first before it has stored the node's health.
+			// QueuedOwners depends on the node's stored health. The leader answers a heartbeat before it stores the
+			// health that the heartbeat reports, so only the answer to a second heartbeat shows the change.
 			for n := range uint64(2) {
 				beat := &ecsv1.Heartbeat{Number: n, Unfit: unfit}
 				a.in <- &ecsv1.AgentMessage{Kind: &ecsv1.AgentMessage_Heartbeat{Heartbeat: beat}}

@@ -53,7 +53,7 @@ type imageRecord struct {
 	// pending is not nil while a requested check of the image waits to begin. It is closed when that check ends.
 	pending chan struct{}
 	// urgent is true if the pending check was requested because a program or the start of a container has failed. Such
-	// a check must not use the cached results in Detector.recent.
+	// a check must not use the checksums cached in Detector.recent, because they may be older than the damage.
 	urgent bool
 	// examined holds the error messages of failed container starts that have already triggered a check of the image.
 	// Another failure with the same message triggers no new check.

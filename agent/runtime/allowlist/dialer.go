@@ -49,9 +49,9 @@ func (d *dialer) spend(ctx context.Context, steps int) error {
 	return d.service.limiters.awaitSteps(ctx, d.owner, steps)
 }
 
-// spendOnResponse counts the steps spent on parsing a host's response against the task's rate limit. If the limit is
-// reached, it returns an error instead of waiting, so that it never slows a download. The caller then forwards the rest
-// of the host's data without parsing it.
+// spendOnResponse counts the work of parsing a host's response against the task's rate limit. One step is a unit of
+// that work, such as reading one line of HTTP. If the limit is reached, spendOnResponse returns an error instead of
+// waiting, so that it never slows a download. The proxy then forwards the rest of the host's data without parsing it.
 func (d *dialer) spendOnResponse(steps int) error {
 	if !d.responseSteps.AllowN(time.Now(), steps) {
 		return errLastResponse
@@ -72,9 +72,9 @@ func (d *dialer) addressesOf(ctx context.Context, t target) (all []netip.Addr, e
 	case hostlist.IsWebPort(t.at.Port()):
 		all, err = d.names.resolve(ctx, t.name)
 	default:
-		// On ports other than 80 and 443, the program sends no host name. The agent has inferred the name from one of
-		// its own DNS lookups, which returned the program's destination IP. That IP can therefore be trusted. It is
-		// used even if the name no longer resolves to it, because it is the server that the program wants.
+		// On ports other than 80 and 443, the connection itself carries no host name. t.name is set because the agent
+		// has earlier resolved that name to the destination IP (asked), so this IP can be trusted. It is used even if
+		// the name no longer resolves to it, because it is the server that the program wants.
 		all = d.names.last(t.name).addresses
 		if !slices.Contains(all, asked) {
 			return []netip.Addr{asked}, nil
@@ -84,7 +84,8 @@ func (d *dialer) addressesOf(ctx context.Context, t target) (all []netip.Addr, e
 	return slices.Concat(all[first:], all[:first]), err
 }
 
-// connect connects to the target on behalf of a program's connection, if the allowlist allows the target.
+// connect opens a connection to the target, if the allowlist allows it. The argument inner is the connection that the
+// task's program has made to the proxy in order to reach that target.
 func (d *dialer) connect(ctx context.Context, inner *side, t target) (*upstream, error) {
 	addresses, err := d.addressesOf(ctx, t)
 	if err != nil {
@@ -97,8 +98,8 @@ func (d *dialer) connect(ctx context.Context, inner *side, t target) (*upstream,
 // headers. It first waits until the rate limits allow another TLS handshake.
 //
 // Unlike connect, it always looks up the host name and ignores the destination IP that the program has chosen. It also
-// does not require the allowlist to name the host. The entry "*" is enough, and dial checks that entry for each
-// address.
+// accepts a host name that is not on the allowlist, if the list allows the host's IP address, for example with the
+// wildcard "*". The method dial checks each address against the list.
 func (d *dialer) connectByName(ctx context.Context, inner *side, t target) (*upstream, error) {
 	addresses, err := d.names.resolve(ctx, t.name)
 	if err == nil {

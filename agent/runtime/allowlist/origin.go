@@ -21,9 +21,9 @@ type origin struct {
 	name     string
 	work     gate // work tracks running requests and open host connections, so that cleanup can wait for them.
 
-	// The program's own connection already counts towards the task's connection limit. One connection to the host and
-	// one HTTP/2 stream are therefore exempt from that limit. oneConnection and oneStream are true while the respective
-	// exemption is in use.
+	// The task has a limit on connections, and the program's connection to the proxy already takes one slot of it. That
+	// slot also covers one connection to the host and one HTTP/2 stream. oneConnection is true while such a connection
+	// exists, and oneStream while such a stream does. Each further one needs its own slot.
 	oneConnection, oneStream atomic.Bool
 
 	// protocols lists the HTTP versions (as TLS ALPN names) that both the program and the agent support.
@@ -70,9 +70,9 @@ func (o *origin) connect() (_ net.Conn, err error) {
 	return conn, nil
 }
 
-// takeSlot admits a new connection to the host, or a new HTTP/2 stream. One of each is exempt from the task's
-// connection limit. freeInUse says whether the exemption is taken, and is &o.oneConnection or &o.oneStream. takeSlot
-// uses the exemption if it is available. Otherwise it takes a slot from the task's limit, and fails if none is left.
+// takeSlot counts a new connection to the host, or a new HTTP/2 stream, against the task's connection limit. It fails
+// if the limit is reached. One connection and one stream are free, because the program's connection to the proxy has
+// already been counted. freeInUse records whether the free one is taken. It is &o.oneConnection or &o.oneStream.
 func (o *origin) takeSlot(freeInUse *atomic.Bool) (release func(), _ error) {
 	switch {
 	case freeInUse.CompareAndSwap(false, true):

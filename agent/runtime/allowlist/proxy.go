@@ -41,7 +41,9 @@ type Proxy struct {
 
 	stop    context.CancelFunc
 	running sync.WaitGroup // running counts all goroutines of the proxy.
-	sending sync.WaitGroup // sending counts the accept loop and the connections that may still have data to send.
+	// Drain waits on sending. It counts the goroutine that accepts connections, and each connection that may still have
+	// data to send to its host.
+	sending sync.WaitGroup
 
 	saving sync.Mutex
 	// save stores the proxy's state. Close sets save to nil, so that nothing is stored afterwards.
@@ -126,7 +128,8 @@ func (p *Proxy) accept(ctx context.Context) {
 	}
 }
 
-// serve handles one connection of a program, and returns when the connection has ended.
+// serve handles a connection that the task's program has made, and returns when the connection has ended. The argument
+// `to` is the address that the program has dialed.
 func (p *Proxy) serve(ctx context.Context, inner *net.TCPConn, to netip.AddrPort) {
 	sent := sync.OnceFunc(p.sending.Done)
 	defer sent()

@@ -31,15 +31,16 @@ const (
 // source ports for connections to one host, and a closed connection occupies its port for another minute.
 const hostRate = 300
 
-// A spender counts parsing steps (see stepRate) against a task's rate limit, and waits if the limit is exceeded. If it
-// returns an error, the connection must be closed.
+// A spender counts the work of parsing a task's traffic against the task's rate limit, and waits if the limit is
+// exceeded. One step is a unit of that work, such as reading one line of HTTP. If the spender returns an error, the
+// connection must be closed.
 type spender func(steps int) error
 
 type ownerAndHost struct {
 	owner string
-	// host is the destination that the limiter applies to. An owner also has two limiters that belong to no host, and
-	// these use special values. The zero value selects the limiter for parsing the tasks' traffic. Port 443 without an
-	// address selects the limiter for TLS handshakes.
+	// host is normally the destination of the owner's connections. Two special values identify rate limiters that
+	// belong to no host. The zero value stands for the limiter on parsing the tasks' traffic. Port 443 without an
+	// address stands for the limiter on TLS handshakes.
 	host netip.AddrPort
 }
 
@@ -68,9 +69,9 @@ func (p ownerLimiters) awaitDial(ctx context.Context, owner string, host netip.A
 	return p.of(ownerAndHost{owner, host}, hostRate).Wait(ctx)
 }
 
-// awaitSteps waits until the owner's rate limit allows the agent to parse more of its tasks' traffic. steps is the
-// amount, in the unit that stepRate describes. The owner's limit is stepRate times the number of CPU cores, but at
-// least twice stepRate.
+// awaitSteps waits until the owner's rate limit allows the given number of steps. A step is a unit of the work of
+// parsing a task's traffic, such as reading one line of HTTP. The owner's limit is stepRate times the number of CPU
+// cores, but at least twice stepRate.
 func (p ownerLimiters) awaitSteps(ctx context.Context, owner string, steps int) error {
 	return p.of(ownerAndHost{owner: owner}, stepRate*max(2, runtime.NumCPU())).WaitN(ctx, steps)
 }

@@ -51,8 +51,8 @@ type pause struct {
 }
 
 // makeFinal makes the current pause end by killing the container instead of thawing it. ctx must be the context of the
-// pause. If ctx has already ended, makeFinal returns false and the container is not killed. Otherwise it calls
-// ending(), which always runs before the kill, and returns true.
+// pause. If ctx has already ended, makeFinal returns false and the container is not killed. Otherwise it returns true,
+// after calling the callback `ending` to announce the kill. The callback always runs before the kill.
 func (p *pause) makeFinal(ctx context.Context, ending func()) bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -156,8 +156,9 @@ func newFreezer(c *container) freezer {
 		stopping: &c.stopping, dir: c.dir, log: c.log}
 }
 
-// during freezes the container, calls do, and thaws the container. The context that do receives may end while do is
-// still running. The container is then thawed at once, and the result is the context's cause.
+// The method during runs do() while the container is frozen, and then thaws the container. If the context passed to
+// do() ends early, the container is thawed at once, even though do() is still running. The returned error is then the
+// context's cause.
 func (f freezer) during(ctx context.Context, do func(context.Context) error) error {
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
@@ -263,9 +264,10 @@ func (f freezer) freeze(ctx context.Context, toInit sendQueue) error {
 	return fmt.Errorf("%w: its node cannot pause it: %w", runtime.ErrCannotSave, err)
 }
 
-// thaw unfreezes a container that the agent has frozen, even if the agent has restarted since. It kills the container
-// first in two cases: if makeFinal has asked for that, or if the container's lease has ended during the freeze. Without
-// the kill, a program whose lease has ended would run for a moment before the container's init ends it.
+// thaw unfreezes a container that the agent has frozen, even if the agent has restarted since. In two cases it kills
+// the container first. One is that the pause was meant to end the container (see makeFinal). The other is that the
+// container's lease has ended during the freeze. Without the kill, that program would run for a moment before ecs-init
+// ends it.
 func (f freezer) thaw() {
 	if !f.dir.isPaused() {
 		return

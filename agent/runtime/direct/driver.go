@@ -30,12 +30,12 @@ import (
 // launchTimeout is how long the OCI runtime may take to start a container.
 const launchTimeout = time.Minute
 
-// dirName returns the name of the directory that holds an agent's directly started containers. The directory is in
+// dirName returns the name of the directory for the containers that an agent starts without Docker. The directory is in
 // docker.DataDir, so that it lies on the disk that the operator has chosen for containers.
 func dirName(cluster, node string) string { return "ecs-direct@" + cluster + "@" + node }
 
-// Containers returns the directories of the containers that the agents of a cluster have started directly. The engine
-// does not list these containers. node is a pattern for filepath.Match.
+// Containers returns the directories of the containers that a cluster's agents have started without Docker. Docker does
+// not list these containers. The argument node selects the agents by name, and is a pattern for filepath.Match.
 func Containers(engine system.Info, cluster, node string) ([]string, error) {
 	return filepath.Glob(filepath.Join(docker.DataDir(engine), dirName(cluster, node), "[^.]*"))
 }
@@ -51,12 +51,13 @@ type driver struct {
 	unpacked   *unpackedImages
 	ports      *portRemover
 	dirName    string
-	// used points to the path of the directory that holds the directly started containers. It is nil until such a
-	// container is built or listed.
+	// The field used holds the path of the directory for containers that are started without Docker. It is nil until
+	// such a container is built or listed.
 	used atomic.Pointer[string]
 }
 
-// Build implements container.Driver. If the container can't be started directly, Build has the engine create it.
+// Build implements container.Driver. It prefers to make a container that the agent starts without Docker. If that is
+// not possible, it has Docker create the container.
 func (d *driver) Build(ctx context.Context, p container.Plan) (container.Backend, error) {
 	engine, err := d.engine.Facts(ctx)
 	if err != nil {
@@ -72,17 +73,17 @@ func (d *driver) Build(ctx context.Context, p container.Plan) (container.Backend
 			return b, err
 		}
 	}
-	// Docker has to start this container, but it can't run an image that the agent has unpacked itself. Reporting the
-	// image as missing makes the caller fetch it again, this time into Docker.
+	// The agent can't start this container itself, so Docker has to. But Docker can't run an image that the agent has
+	// unpacked. Report such an image as missing, so that the agent fetches it again, this time into Docker.
 	if d.unpacked.store.Has(p.Shape.Image) {
 		return nil, imageGone(runtime.ErrNoImage)
 	}
 	return d.fallback.Build(ctx, p)
 }
 
-// build makes a container that will be started without Docker. The new container copies its configuration from a
-// reference container, which is a Docker container with the same settings that serves as a template. build calls Docker
-// only if that reference container does not exist yet.
+// build makes a container that will be started without Docker. It copies the configuration from an idle Docker
+// container with the same settings, called a reference container. build calls Docker only if there is no such reference
+// container yet.
 func (d *driver) build(ctx context.Context, p container.Plan, engine system.Info) (container.Backend, error) {
 	dir := filepath.Join(docker.DataDir(engine), d.dirName)
 	d.used.Store(&dir)
@@ -100,8 +101,9 @@ func (d *driver) build(ctx context.Context, p container.Plan, engine system.Info
 		return nil, err
 	}
 	if own != nil {
-		// An image that the agent has unpacked may share layers with a base image in Docker. The reference container
-		// runs that base image, so that Docker does not delete the shared layers.
+		// The agent has unpacked this image itself, but its lower layers may belong to an image in Docker (own.Base).
+		// Run that image in the reference container, the idle Docker container whose configuration is copied below.
+		// Docker then does not delete those layers.
 		shape.Image = own.Base
 	}
 	from, err := d.references.acquire(ctx, shape, id)
@@ -138,7 +140,8 @@ func (d *driver) Find(ctx context.Context, r container.Record) (container.Backen
 	return &backend{Container: oci.At(r.Direct), driver: d, record: r}, t, nil
 }
 
-// List returns this agent's containers, however they were started, and its reference containers.
+// List returns this agent's containers, whether or not Docker has started them. The reference containers, which are
+// idle Docker containers that serve as templates for the others, are returned separately.
 func (d *driver) List(ctx context.Context) (containers, references []container.Summary, err error) {
 	if containers, references, err = d.fallback.List(ctx); err != nil {
 		return nil, nil, err
@@ -170,7 +173,8 @@ func (d *driver) Remove(ctx context.Context, id string) error {
 	}
 	ctx, cancel := context.WithTimeout(ctx, docker.RemoveTimeout)
 	defer cancel()
-	// The id of a directly started container comes from List or build. Both set d.used, so it is not nil here.
+	// d.used is not nil here. The id of a container that runs without Docker can only have come from d.List or d.build,
+	// and both set d.used.
 	return d.remove(ctx, oci.At(filepath.Join(*d.used.Load(), id)))
 }
 
@@ -184,7 +188,7 @@ func (d *driver) remove(ctx context.Context, c *oci.Container) error {
 	return nil
 }
 
-// removeEmptyDir removes the directory of directly started containers if no container is left in it.
+// removeEmptyDir removes the directory for containers that are started without Docker, if it is empty.
 func (d *driver) removeEmptyDir(ctx context.Context) {
 	if dir := d.used.Load(); dir != nil {
 		if ids, err := oci.List(*dir); err == nil && len(ids) == 0 {
@@ -193,7 +197,7 @@ func (d *driver) removeEmptyDir(ctx context.Context) {
 	}
 }
 
-// backend implements container.Backend for a container that is started directly.
+// backend implements container.Backend for a container that the agent starts without Docker.
 type backend struct {
 	*oci.Container
 	driver *driver
@@ -229,10 +233,10 @@ func (b *backend) Launch(ctx context.Context) (mayRun bool, err error) {
 	ctx, cancel := context.WithTimeout(ctx, launchTimeout)
 	defer cancel()
 	defer func() {
-		// A failed start may mean that the reference container's files or network bridge are broken, so the reference
-		// container is replaced. But the task itself may be at fault, and each replacement makes other tasks wait. A
-		// recently created reference container is therefore kept, so that a task that keeps failing cannot cause
-		// constant replacements.
+		// b.reference is the idle Docker container that served as this container's template. A failed start may mean
+		// that its files or network bridge are broken, so it is replaced. But the task itself may be at fault, and each
+		// replacement makes other tasks wait. A recently created b.reference is therefore kept, so that a task that
+		// keeps failing cannot cause constant replacements.
 		if err != nil && ctx.Err() == nil && time.Since(b.reference.made) > referenceDoubted {
 			b.driver.references.retire(b.reference)
 		}
@@ -242,8 +246,8 @@ func (b *backend) Launch(ctx context.Context) (mayRun bool, err error) {
 	}
 	port, err := connect(b.Container, b.reference.bridge)
 	// The scheduler places no more tasks here than the network bridge has ports. The bridge can still be full for a
-	// while, because unused reference containers and the containers of ended tasks hold ports too. The loop removes the
-	// unused reference containers and retries.
+	// while, because two other kinds of container hold ports: those of ended tasks, and reference containers (idle
+	// Docker containers that serve as templates). The loop removes the unused reference containers and retries.
 	for end := time.Now().Add(portWithin); errors.Is(err, egress.ErrFull) && time.Now().Before(end) && wait.Sleep(ctx, portPause) == nil; {
 		b.driver.references.drop(ctx, func(t *reference) bool { return t.attached.network != "" })
 		port, err = connect(b.Container, b.reference.bridge)
@@ -286,8 +290,9 @@ func (b *backend) LayerSize(ctx context.Context, _ string) (runtime.Written, err
 }
 
 // Origin describes the image from which the container was started. If the agent has unpacked that image itself, Origin
-// reads the image's record from the container's directory. Otherwise it asks Docker about the reference container,
-// which has the same image. In both cases the image stays on the node for as long as the container exists.
+// reads the image's record from the container's directory. Otherwise it asks Docker for the image of the reference
+// container, the Docker container that served as this container's template. Neither kind of image can be removed from
+// the node while the container exists.
 func (b *backend) Origin(ctx context.Context) (runtime.Origin, error) {
 	if b.record.SharedReference != "" {
 		return pinnedOrigin(b.Container)

@@ -52,8 +52,8 @@ func networkSuitsTheHost(t *testing.T, mode direct.Mode) {
 	lan(t)
 	cluster := newCluster(t, c)
 	host := c.DaemonHost()
-	// Policy.Closed differs between the modes, so that the test covers both values. With ModeDirect, tasks are denied
-	// every non-public address. With ModeDocker, they get the more open policy of earlier releases.
+	// Policy.Closed denies tasks every non-public address. Clusters of earlier releases run without it. It does not
+	// depend on the mode, but tying it to the mode lets the two runs of this test cover both values.
 	reach := netguard.Policy{Closed: mode == direct.ModeDirect}
 	// fresh returns a new runtime, which has not yet cached any checks of the network.
 	fresh := func() *direct.Runtime {
@@ -167,9 +167,9 @@ func networkSuitsTheHost(t *testing.T, mode direct.Mode) {
 	}
 }
 
-// A warm container copies its configuration from a reference container, and must not be used once that container has
-// ended. The cause may be a restart of Docker. After a restart, the warm container may have lost its network bridge or
-// have outdated resource limits.
+// A warm container copies its configuration from an idle Docker container, the reference container. Once the reference
+// container has ended, the warm container must not be used. Docker may have restarted, and the warm container may then
+// have lost its network bridge or have outdated resource limits.
 func TestWarmContainerOfAnEndedReferenceIsNotUsed(t *testing.T) {
 	c := rootEngine(t)
 	cluster := newCluster(t, c)

@@ -72,9 +72,9 @@ func nameServerLines(servers []netip.Addr) (lines string) {
 	return lines
 }
 
-// openBridge opens the network bridge for the containers that will be copied from the reference container t. It also
-// edits resolv.conf and the hosts file in t.Files, because those containers can't use Docker's name server, and each
-// gets its own IP address.
+// openBridge opens the network bridge for the containers that will copy their configuration from t, a Docker container
+// that serves as their template. It also edits resolv.conf and the hosts file in t.Files, because those containers
+// can't use Docker's name server, and each gets its own IP address.
 //
 // If the bridge is full, the error is egress.ErrFull. All other errors are permanent, and are returned as an
 // oci.Unsupported.
@@ -104,8 +104,8 @@ func withoutLines(text string, drop func(words []string) bool) string {
 	return kept.String()
 }
 
-// connect attaches a container to the bridge. The container must have started, and its init must still be waiting to
-// start the program.
+// connect attaches a container to the network bridge. Call it after the container's PID 1 (ecs-init) has started, but
+// before the task's program does, so that the program has a network from its start.
 func connect(c *oci.Container, to *egress.Bridge) (egress.Port, error) {
 	port, err := to.Connect(c.PID())
 	if err == nil {

@@ -20,8 +20,8 @@ import (
 const (
 	xattrRecord = "SCHILY.xattr."
 	capability  = "security.capability"
-	// maxXattrs is Linux's limit in bytes for a list of attribute names and for one attribute value. This package also
-	// applies the limit to all extended attributes of one file together.
+	// maxXattrs is a size limit in bytes for extended attributes. Linux applies it to each value, and to the list of a
+	// file's attribute names. This package also applies it to all extended attributes of one file together.
 	maxXattrs = 64 << 10
 )
 
@@ -32,12 +32,12 @@ type archive struct {
 	// buffer is scratch space for reading files. It has at least maxXattrs bytes, because extended attributes are read
 	// into it too.
 	buffer []byte
-	// firstName detects hard links. If the tar already contains the entry's file under another path, firstName returns
-	// that path, and the entry is written as a link to it. Otherwise firstName returns "".
+	// firstName detects hard links. If the same file was already written to the archive under another path, firstName
+	// returns that path, and the entry is written as a link to it. Otherwise firstName returns "".
 	firstName func(*entry) (string, error)
 	disk      tarfile.Footprint
-	// size is the total size of the entries written so far. The function scan checks the layer's size beforehand, but
-	// does not read extended attributes. This total takes them into account.
+	// size is the total size of the entries written so far, and is used to enforce the limit on a layer's size. The
+	// earlier check in scan() is not enough, because scan() does not read extended attributes.
 	size total
 }
 
@@ -97,7 +97,7 @@ func (e *entry) open() (*os.File, error) {
 	return os.NewFile(uintptr(fd), "the file"), nil
 }
 
-// addOpened opens a directory or a regular file, and writes it to the tar with its extended attributes.
+// addOpened opens a directory or a regular file, and writes it to the archive with its extended attributes.
 func (a *archive) addOpened(ctx context.Context, e *entry, h *tar.Header) error {
 	f, err := e.open()
 	if err != nil {
@@ -136,8 +136,8 @@ func (a *archive) addOpened(ctx context.Context, e *entry, h *tar.Header) error 
 
 // addXattrs puts the file's capabilities and its "user.*" attributes into the header, and returns their size in bytes.
 //
-// If the file comes from an existing image layer (Source.Unpacked), its ACLs are added too, because the new layer has
-// to replace that layer. The exception is when a user namespace remaps the user IDs: ACLs contain such IDs, and
+// When existing image layers (Source.Unpacked) are merged into one, the merged layer must be equivalent to them, so the
+// file's ACLs are added too. The exception is when a user namespace remaps the user IDs: ACLs contain such IDs, and
 // addXattrs does not translate them.
 //
 // All other attributes are left out. Some are specific to the machine, such as SELinux labels. Others have a special

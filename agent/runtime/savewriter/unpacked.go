@@ -14,16 +14,18 @@ import (
 	"ecs/agent/runtime/overlaymount"
 )
 
-// unpackedWalker visits the files of unpacked image layers, which Source.Unpacked lists. No process changes these
-// layers, so it is safe to open their files by path.
+// unpackedWalker calls visit for the files of the image layers that Source.Unpacked lists. Unlike a container's files,
+// these files never change. It is therefore safe to open them by path: nothing can swap a directory for a symbolic
+// link.
 type unpackedWalker struct {
 	from  *Source
 	visit func(*entry) error
 }
 
-// content visits the entries of one directory of the image. The argument at is the directory's path in the image. Each
-// layer can have its own copy of that directory. dirs lists the copies in the layers that go into the output
-// (Source.Unpacked), top layer first. below lists the copies in the layers underneath (Source.Below).
+// The method content walks the entries of one directory of the image. The argument at is the directory's path in the
+// image. Each layer can have its own version of that directory. The argument dirs lists the versions in the layers that
+// are being merged (Source.Unpacked), top layer first. The argument below lists those in the image's lower layers
+// (Source.Below).
 func (w unpackedWalker) content(ctx context.Context, at string, dirs, below []string) error {
 	for i, dir := range dirs {
 		err := overlaymount.EachEntry(ctx, dir, func(e fs.DirEntry) error {
@@ -45,7 +47,8 @@ func anyHas(dirs []string, name string) bool {
 	})
 }
 
-// child visits one entry of the directory dirs[0]. The argument at is the entry's path in the image.
+// The method child passes one entry of the directory dirs[0] to w.visit, and descends into it if it is a directory. The
+// argument at is the entry's path in the image.
 func (w unpackedWalker) child(ctx context.Context, at string, dirs, below []string) (err error) {
 	e, name := &entry{path: at}, path.Base(at)
 	if err := checkPath(at, strings.Count(at, "/")+1); err != nil {
@@ -66,8 +69,9 @@ func (w unpackedWalker) child(ctx context.Context, at string, dirs, below []stri
 	case e.kind() != unix.S_IFCHR || e.stat.Rdev != 0:
 		return w.visit(e)
 	case len(w.from.Unpacked) > 1 && !anyHas(below, name):
-		// The entry is a whiteout (a deletion marker), but no lower layer has a file of that name. It is left out,
-		// because it hides nothing, and Linux might list it as a file that cannot be opened.
+		// The entry is a whiteout (a deletion marker), but no layer below the merged ones has a file of that name, so
+		// it hides nothing. Leave it out. Otherwise it might show up in directory listings as a file that cannot be
+		// opened.
 		return nil
 	}
 	return w.visit(&entry{path: path.Join(path.Dir(at), whiteoutPrefix+name)})
@@ -83,8 +87,8 @@ func (w unpackedWalker) descend(ctx context.Context, e *entry, parents, below []
 	if impliedInMerge || slices.ContainsFunc(slices.Concat(dirs, below), isRedirected) {
 		return dependsOnOtherLayer(e.path)
 	}
-	// A directory is implied if the original layer had files in it but no entry for the directory itself. The new layer
-	// gets no entry for it either.
+	// A directory is implied if the tar archive from which its layer was unpacked had files in it, but no entry for the
+	// directory itself. The archive that is being written gets no entry for it either.
 	if !implied {
 		err = w.visit(e)
 	}

@@ -27,7 +27,7 @@ func sh(dir, script string) error {
 	return nil
 }
 
-// made creates a temporary directory, runs the shell script in it, and returns the open directory.
+// The function made returns an open temporary directory in which it has run the shell script.
 func made(t *testing.T, script string) *os.File {
 	t.Helper()
 	dir, err := os.Open(t.TempDir())

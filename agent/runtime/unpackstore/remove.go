@@ -79,8 +79,8 @@ func (s *Store) Blobs() (ids []string) {
 	return ids
 }
 
-// EachOwned lists the layers that each owner can use on this node without a download. It calls do once for each owner
-// and layer, with the digest of the layer's content.
+// EachOwned calls do(owner, content) for each pair of a layer and an owner who is allowed to use that layer without
+// downloading it again. The second argument is the digest of the layer's content.
 func (s *Store) EachOwned(do func(owner, content string)) {
 	s.mu.Lock()
 	keys := slices.Collect(maps.Keys(s.byKey))
@@ -93,9 +93,10 @@ func (s *Store) EachOwned(do func(owner, content string)) {
 	}
 }
 
-// ForgetBlob records that the object store no longer has a blob. It marks the layer that was unpacked from the blob for
-// removal, with two exceptions. The layer stays if an image uses it, even an image that is still being unpacked. It
-// also stays if the object store has another blob with the same content.
+// ForgetBlob records that the object store no longer has the blob (the archive of a layer) with the given id. If a
+// layer was unpacked from that blob, it is marked for removal, with two exceptions. The layer stays if an image uses
+// it, even an image that is still being unpacked. It also stays if the object store has another blob with the same
+// content.
 func (s *Store) ForgetBlob(id string) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
