@@ -13,8 +13,9 @@ const (
 	writesNoticeable  level = 1.0 / 8
 )
 
-// fillerShare is the fraction of the disk that an owner must use to count as having filled it. tasksHaveFilledDisk
-// applies it to an owner's files and images. history.whoseFiles applies it to the files alone.
+// fillerShare is the fraction of the disk that an owner must use to be blamed for filling it. When the agent decides
+// whether to end a task (tasksHaveFilledDisk), it counts the owner's files and images. When it decides whose fault a
+// failed program was (history.whoseFiles), it counts only the files.
 const fillerShare = 1.0 / 10
 
 // holdings says how much of a disk each task and each owner occupies. All amounts are either bytes or inodes, depending
@@ -29,19 +30,19 @@ type holdings struct {
 	ofTask []int64
 	// held maps each owner to the total size of the files and images of that owner's running tasks.
 	held map[string]int64
-	// written is like held, but without the images.
+	// written maps each owner to the total size of the files of that owner's running tasks, without their images.
 	written map[string]int64
 	// leaving maps each owner to the total size of the files and images of that owner's ended tasks. Those tasks will
 	// soon be removed.
 	leaving map[string]int64
 
-	// first is the index in State.Tasks of the task that will be ended, or blocked from writing, if disk space has to
-	// be freed. It is -1 if no running task occupies any space.
+	// The field first identifies the task that will be ended, or blocked from writing, if disk space has to be freed.
+	// It is an index into State.Tasks, or -1 if no running task occupies any space.
 	first int
 }
 
-// holdings adds up the disk usage of the tasks' files and images. lack is how much free space is missing. holdings
-// counts either bytes or inodes, whichever lack shows to be scarcer.
+// holdings adds up the disk usage of the tasks' files and images. The parameter lack says how many more bytes and
+// inodes should be free. The result counts only the scarcer of these two resources.
 func (s *State) holdings(lack Amount) holdings {
 	r := s.scarcer(lack)
 	h := holdings{
@@ -95,9 +96,11 @@ func (s *State) sharesOfImages(r Resource) []int64 {
 }
 
 // firstToGiveWay chooses the task to end, or to block from writing, when disk space has to be freed. It returns the
-// task's index, or -1 if there is none. It picks the owner who uses the most space, and then that owner's largest
-// running task. Tasks without a disk limit come first, because a task with a limit uses only what it asked for. This
-// preference does not apply to a task that is smaller than writesNoticeable.
+// task's index, or -1 if there is none.
+//
+// It picks the owner who uses the most space, and then that owner's largest running task without a disk limit. Tasks
+// with a limit are spared, because they use only what they asked for. But if each of the owner's tasks either has a
+// limit or is smaller than writesNoticeable, it simply picks the largest of them.
 func (h holdings) firstToGiveWay() int {
 	s := h.state
 	noticeable := s.at(writesNoticeable).of(h.resource)
@@ -113,7 +116,8 @@ func (h holdings) firstToGiveWay() int {
 			cmp.Compare(h.held[a.Owner], h.held[b.Owner]),
 			cmp.Compare(unlimited(i), unlimited(j)),
 			cmp.Compare(h.ofTask[i], h.ofTask[j]),
-			// In a tie, prefer a sandbox that is already blocked from writing.
+			// In a tie, prefer a task that the agent has already ended or blocked from writing. AskedAt is the time of
+			// that action, and is zero for other tasks.
 			a.AskedAt.Compare(b.AskedAt),
 		)
 	}

@@ -61,7 +61,8 @@ const (
 	// being downloaded, unused images are removed too. This threshold is high because writing files is faster than
 	// deleting them, so the cleanup needs a head start.
 	levelEarly level = 5.75
-	// When the free space is below levelLow, everything that no task uses is removed.
+	// When the free space is below levelLow, unused images are removed. So are the temporary files that are written
+	// while a sandbox is being saved.
 	levelLow level = 2
 	// A disk shortage ends when the free space rises to levelRecovered. The gap between levelShort and levelRecovered
 	// keeps a node from constantly entering and leaving a shortage.
@@ -147,8 +148,8 @@ func (s Sample) inBytes(inodes int64) int64 {
 	return int64(float64(inodes) / float64(max(1, s.Size.Inodes)) * float64(s.Size.Bytes))
 }
 
-// scarcer returns the resource, Bytes or Inodes, with the larger shortfall in lack. To make the two comparable, each
-// shortfall is taken as a fraction of the disk's capacity.
+// scarcer returns the resource, Bytes or Inodes, of which more is missing. The parameter lack holds the missing
+// amounts. To make the two comparable, each is taken as a fraction of the disk's capacity.
 func (s Sample) scarcer(lack Amount) Resource {
 	if s.inBytes(lack.Inodes) > lack.Bytes {
 		return Inodes

@@ -1,9 +1,10 @@
-// Package pressure takes memory, process ids, terminals and disk space back from running tasks without ending them.
+// Package pressure takes memory, process ids, terminals and disk space back from running tasks. It does so by killing
+// some of a task's processes or by blocking its writes, instead of ending the whole task.
 //
-// A task is overcommitted if its limit for a resource is higher than its reservation. The limits of a node's tasks can
-// then add up to more than the node has. While a node runs such tasks, a Guard watches the total use of a few
-// resources. When a resource is about to run out, the Guard kills processes of the tasks that are furthest above their
-// reservations.
+// A task's reservation is the amount of a resource that the node sets aside for it. A task is overcommitted if its
+// limit is higher than its reservation. The limits of a node's tasks can then add up to more than the node has. While a
+// node runs such tasks, a Guard watches the total use of a few resources. When a resource is about to run out, the
+// Guard kills processes of the tasks that are furthest above their reservations.
 //
 // If memory runs out before the Guard acts, the kernel kills processes. It chooses them by the out-of-memory scores
 // that package container has set.
@@ -37,7 +38,7 @@ func New(capacity task.Capacity, m *metrics.Metrics) *Guard {
 		terminals: &terminalWatch{wake: make(chan struct{}, 1), strikes: map[*Task]int{}}}
 }
 
-// Run guards the node until ctx ends.
+// Run keeps the node from running out of memory, process ids and terminals, until ctx ends.
 func (g *Guard) Run(ctx context.Context) {
 	var running sync.WaitGroup
 	for _, w := range g.watches {
@@ -47,9 +48,9 @@ func (g *Guard) Run(ctx context.Context) {
 	running.Wait()
 }
 
-// Add makes the Guard watch a running container until Remove is called. Even a task that is not overcommitted is
-// watched, because its use counts towards the node's total. Add returns nil if the container has no cgroup on this
-// machine, because the Guard then cannot find the container's processes.
+// Add makes the Guard watch a running container until Remove is called. Even a task that cannot use more than it has
+// reserved is watched, because the Guard needs the total resource use of all tasks. Add returns nil if the container
+// has no cgroup on this machine, because the Guard then cannot find the container's processes.
 func (g *Guard) Add(c runtime.Container, owner string, spec *task.Spec, log *slog.Logger) *Task {
 	local, ok := c.(runtime.Local)
 	if !ok || local.Tenant().Cgroup() == "" {

@@ -55,8 +55,9 @@ func (l *launcher) diagnose(err error) error {
 // unlessDamaged returns result unchanged, unless a damaged image explains the program's failure. In that case the node
 // is at fault, so it returns the outcome task.Interrupted, which allows a retry.
 //
-// Any nonzero exit code starts a check of the image, but only the codes 126 and 127 are blamed on damage. A shell or
-// the dynamic loader exits with those codes if a file is missing.
+// Any nonzero exit code starts a check of the image in the background, so that the node finds damage early. Only for
+// the codes 126 and 127 does unlessDamaged wait for the check and blame the damage. A shell or the dynamic loader exits
+// with those codes if a file is missing.
 func unlessDamaged(ctx context.Context, detector *damage.Detector, image runtime.Image, result *task.Result) *task.Result {
 	if result.Outcome != task.Exited || result.ExitCode == 0 {
 		return result

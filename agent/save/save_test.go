@@ -29,8 +29,8 @@ import (
 	ecsv1 "ecs/proto/ecs/v1"
 )
 
-// files is a fake of both Attempts and runtime.Saver. A files value is a function, which the fake calls to write the
-// content of each save. The fake uses a task's ID as the name of the task's owner.
+// The type files is a fake of both Attempts and runtime.Saver. Its value is a function that writes what a real Saver
+// would read from a container. The fake uses a task's ID as the name of the task's owner.
 type files func(context.Context, io.Writer) error
 
 func (f files) Saver(_ context.Context, id task.AttemptID) (runtime.Saver, string, error) {
@@ -82,7 +82,7 @@ func noise() []byte {
 }
 
 // withSpare returns a disk manager for a fake disk with 2 GiB plus spare() bytes free. The manager keeps 2 GiB free for
-// tasks. That leaves spare() bytes for a save's temporary copy of the files.
+// tasks. That leaves spare() bytes for the temporary file that holds a container's files while they are being saved.
 func withSpare(t *testing.T, spare func() int64) *disk.Manager {
 	return disktest.Start(t, func() int64 { return 2<<30 + spare() })
 }
@@ -118,8 +118,9 @@ func TestTheDiskIsUsedOnlyIfItHasRoom(t *testing.T) {
 	}
 }
 
-// The holes of a sparse file do not count towards the disk usage of its task. The temporary copy that a save makes must
-// keep the holes. Otherwise one task could fill the disk that other tasks need.
+// While a container is being saved, its files are copied to a temporary file. Holes in a sparse file must stay holes
+// there, because they do not count towards the task's disk usage. Otherwise one task could fill the disk that other
+// tasks need.
 func TestZerosTakeNoRoomOnTheDisk(t *testing.T) {
 	zeros := make([]byte, 1<<20)
 	want, dir := slices.Concat(zeros, zeros, noise()[:len(zeros)], zeros, zeros, zeros), t.TempDir()

@@ -1,9 +1,11 @@
 // Package server is the agent's gRPC server. Control nodes use it to read an attempt's output, attach to a program,
 // send input files and open tunnels into a container. They also use it to list containers and image downloads, and to
-// wait for allowlist changes. The server has its own port, so that large transfers never delay a heartbeat.
+// wait until a change to a task's allowlist of hosts has taken effect. The server has its own port, so that large
+// transfers never delay a heartbeat.
 //
 // A Guard checks permissions. Control nodes may make every request, because they have already checked the task's owner.
-// Another agent may only read the output that the leader has told it to take over.
+// When this agent leaves the cluster, the leader tells other agents to take over the task output that is stored here.
+// Each of them may read the output that was assigned to it, and do nothing else.
 package server
 
 import (
@@ -23,24 +25,25 @@ import (
 // Server serves the task output that is stored on this node. It implements rpc.OutputServer, and returns these status
 // codes:
 //
-//	NotFound         the output was never on this node, or it was released or evicted
+//	NotFound         the output was never on this node, or was deleted because it was no longer needed or to make room
 //	DataLoss         the output's file is damaged
-//	PermissionDenied the caller may not read the output
+//	PermissionDenied the client may not read the output
 //	InvalidArgument  the stream is unknown, or the offset or limit is negative
-//	Canceled, DeadlineExceeded  the caller's context has ended
+//	Canceled, DeadlineExceeded  the request's context has ended
 type Server struct {
 	rpc.UnimplementedOutputServer
 	spool *spool.Spool
 	guard *Guard
 }
 
-// New returns a server for the task output that s stores on disk. The guard decides who may read. A nil guard allows
-// every caller.
+// New returns a server for the task output that s stores on disk. The guard decides which clients may read. If it is
+// nil, all may.
 func New(s *spool.Spool, guard *Guard) *Server { return &Server{spool: s, guard: guard} }
 
 // Read sends one output stream of a finished or running attempt, in chunks of at most 32 KiB. If the request sets
-// Follow, Read continues until the output stream ends. If the request sets Attached, the caller also receives live
-// output that exceeds the limit for stored output. Read returns at once when the caller disconnects.
+// Follow, Read continues until the output stream ends. The node stores only a limited amount of each attempt's output.
+// If the request sets Attached, the client also receives the output beyond that limit, as the program writes it. Read
+// returns at once when the client disconnects.
 func (s *Server) Read(q *ecsv1.OutputRequest, to grpc.ServerStreamingServer[ecsv1.OutputChunk]) error {
 	tok := task.AttemptID{
 		Task:    task.ID(q.GetToken().GetTask()),

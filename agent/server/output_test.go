@@ -158,5 +158,5 @@ func TestACallerThatLeavesEndsItsRead(t *testing.T) {
 	if _, err := stream.Recv(); status.Code(err) != codes.Canceled {
 		t.Errorf("got %v, want Canceled", err)
 	}
-	// The test checks only what the client sees. It does not check that the server's Read method has returned.
+	// Despite its name, this test checks only that the client's call ends, and not that Server.Read returns.
 }

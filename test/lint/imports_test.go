@@ -86,7 +86,8 @@ func TestImportsPointInward(t *testing.T) {
 		}
 		for _, dep := range p.Deps {
 			for _, bad := range to {
-				// If from is itself inside the forbidden tree bad, it may still depend on its own subpackages.
+				// If the importing package is itself inside the forbidden tree, it may still depend on its own
+				// subpackages.
 				if below(dep, bad) && !(below(from, bad) && below(dep, from)) {
 					t.Errorf("%s depends on %s", from, dep)
 				}

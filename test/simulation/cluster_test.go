@@ -347,7 +347,8 @@ func TestAProgramThatEndsSlowlyNeverOverlaps(t *testing.T) {
 		for _, a := range c.Agents {
 			a.Images().Add(simulation.Script().Image)
 		}
-		// Wait until all agents have reported that they have the image, so that each gets its share of the tasks.
+		// The leader prefers agents that have a task's image. Wait until all agents have reported that they have it, so
+		// that each gets its share of the tasks.
 		time.Sleep(31 * time.Second)
 		for i := range 80 {
 			req := simulation.Script("sleep", "45s")

@@ -50,14 +50,14 @@ const (
 	httpPort, healthPort, rpcPort, raftPort, gossipPort, outputPort = 8448, 8080, 7448, 7449, 7946, 7450
 )
 
-// since returns the monotonic clock of a machine that has been up for one hour at the time start. Under synctest, the
+// since returns the monotonic clock of a machine that was booted one hour before the given time. Under synctest, the
 // clock follows simulated time.
 func since(start time.Time) func() time.Duration {
 	return func() time.Duration { return time.Since(start) + time.Hour }
 }
 
-// peerOf derives a caller's identity from its host name, because the simulated network
-// has no certificates.
+// peerOf returns the identity of the node that has sent a gRPC request. It derives the identity from the node's host
+// name, because the simulated network has no certificates.
 func peerOf(ctx context.Context) (pki.Identity, error) {
 	p, ok := peer.FromContext(ctx)
 	if !ok {
@@ -138,14 +138,14 @@ type Control struct {
 	c      *Cluster
 	host   *memnet.Host
 	zone   string
-	late   bool // late means that the node joins an existing cluster, and does not bootstrap one.
+	late   bool // If this field is true, the node joins an existing cluster instead of bootstrapping one.
 	stores *replica.Stores
 	// dir is the data directory. If Options.Disk is set, the Raft log is kept in dir instead of in stores.
 	dir    string
 	damage error // damage is the error with which the node last exited, if the cause was damaged data.
 	disk   ringDisk
 	server *control.Server
-	label  string // label is set if the node forms a second cluster. It keeps the two clusters' gossip apart.
+	label  string // label is the gossip label of a separate cluster made by Cluster.Copy, and otherwise empty.
 
 	// MayYield allows the node to exit, without failing the test, when it finds that a second copy of its cluster is
 	// running. That can happen after the cluster was recovered or restored on another node.
@@ -264,8 +264,8 @@ type Agent struct {
 	agent   *agent.Agent
 	members *gossip.Members
 	fault   atomic.Pointer[broken.Fault]
-	// only is normally nil, and the agent then joins the test's cluster. If the field is set, the agent joins the
-	// cluster of that control node, through that node alone.
+	// If this field is nil, the agent joins the test's cluster. Otherwise the agent knows just this control node, and
+	// joins the cluster that the node belongs to.
 	only *Control
 }
 
@@ -400,8 +400,8 @@ func (a *Agent) Revive() {
 // Operator is the only API key that has the role "operate".
 const Operator = "operator"
 
-// anyone is an authenticator that accepts every non-empty API key, and uses the key as the owner's name. The key
-// Operator gets the role "operate", and the key Admin gets the role "admin". All other keys get the role "run".
+// The type anyone is an authenticator that accepts every non-empty API key, and uses the key as the owner's name. The
+// keys in the constants Operator and Admin get the roles "operate" and "admin". All other keys get the role "run".
 type anyone struct{}
 
 func (anyone) Remembered(key, _ string) (access.Principal, bool) {

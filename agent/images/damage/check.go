@@ -23,9 +23,9 @@ const (
 	Damaged
 )
 
-// ObserveStart tells the Detector that the container c has started or has failed to start. id identifies the
-// container's image. c may be nil. If the image is due for a check for damaged layers, ObserveStart requests that check
-// and does not wait for it.
+// ObserveStart tells the Detector that a container of the image with the given id has started or has failed to start.
+// The Detector asks the container c, unless it is nil, where the image's layers are. If the layers are due to be
+// checked for damage, ObserveStart requests the check and does not wait for it.
 func (d *Detector) ObserveStart(ctx context.Context, id string, c runtime.Container, failed bool) {
 	if d == nil {
 		return

@@ -55,8 +55,8 @@ func (c *connection) send(ctx context.Context) error {
 	return c.sendAll(ctx, c.names.nameOf(c.to), nil)
 }
 
-// sendAll connects to the host, and copies the program's data without inspecting it. first holds the bytes that the
-// caller has already read from the program.
+// sendAll connects to the host, and copies the program's data without inspecting it. The parameter first holds any
+// bytes that were already read from the program. They are sent before the rest.
 func (c *connection) sendAll(ctx context.Context, name string, first []byte) (err error) {
 	c.host, err = c.connect(ctx, c.inner, target{name, c.to})
 	if err != nil {
@@ -92,9 +92,9 @@ func (c *connection) sendTLS(ctx context.Context) (err error) {
 	return err
 }
 
-// refuseUnnamed refuses a connection on which the program has sent no host name, and records the refusal. unused is
-// true if the program has sent no request at all. An unused connection to the address of an allowed host is closed
-// without a record, because browsers open such connections in advance.
+// refuseUnnamed refuses a connection on which the program has sent no host name, and records the refusal. The parameter
+// unused is true if the program has sent no request at all. If such an unused connection goes to the address of an
+// allowed host, it is closed but not recorded as refused, because browsers open connections in advance.
 func (c *connection) refuseUnnamed(unused bool) error {
 	switch {
 	case unused && c.names.nameOf(c.to) != "":

@@ -109,9 +109,9 @@ func (n *names) lookUp(ctx context.Context, name string) (permitted []netip.Addr
 }
 
 func (n *names) remember(name string, r resolved) {
-	// byAddress identifies the host of a connection to a port other than 80 and 443, where the traffic carries no
-	// readable host name. It keeps only a few names for each address. When a list is full, a new name replaces an old
-	// one only if the allowlist allows the new name on such a port.
+	// On ports other than 80 and 443, the proxy cannot read the host name from the traffic, so it looks the address up
+	// in n.byAddress. That cache keeps only a few names for each address. Once an address has that many, a new name
+	// replaces an old one only if the allowlist allows the new name on such a port.
 	needed := n.policy.current().AllowsBeyondWeb(name)
 	n.mu.Lock()
 	defer n.mu.Unlock()
@@ -140,10 +140,11 @@ func (n *names) nameOf(to netip.AddrPort) string {
 	return known[max(0, allowed)]
 }
 
-// relearn refills the cache, which is lost when the agent restarts. A program may have resolved a name before the
-// restart, and may keep connecting to that address without another lookup. On ports 80 and 443, the agent reads the
-// host name from the traffic. On other ports, it can identify the host only from the cache. So relearn looks up all
-// names that are allowed on those other ports. Only the first call has an effect.
+// relearn refills the task's DNS cache, which is lost when the agent restarts. Only the first call has an effect.
+//
+// A program may have resolved a name before the restart, and may keep connecting to that address without another
+// lookup. On ports 80 and 443, the proxy reads the host name from the traffic. On other ports, it can identify the host
+// only from the cache. So relearn looks up all names that are allowed on those other ports.
 func (n *names) relearn(ctx context.Context) {
 	n.relearnt.Do(func() {
 		// The timeout is short, because these lookups delay a program's connection, even one that will be refused.

@@ -20,8 +20,8 @@ type State struct {
 	Version uint64    `json:"version"`
 	Allowed []string  `json:"allowed"`
 	Refused []Refusal `json:"refused,omitempty"`
-	// HeaderHosts lists the hosts for which the proxy adds headers to the task's requests. It is nil if these hosts are
-	// not known yet. The headers themselves are never stored, because they contain secrets.
+	// HeaderHosts lists the hosts for which the proxy adds headers to the task's requests. It is nil until the leader
+	// has first sent the headers. The headers themselves are never stored, because they contain secrets.
 	HeaderHosts []string `json:"header_hosts,omitzero"`
 	// AddsHeaders is true if the proxy may decrypt the task's HTTPS requests to add secret headers. That is the case if
 	// the task has its own certificate authority (task.Spec.Authority).
@@ -63,8 +63,8 @@ func (t target) String() string {
 // safe for concurrent use.
 type policy struct {
 	metrics *metrics.Metrics
-	// unsaved is signalled when refused gains an entry, so that the proxy saves its state. The channel has a buffer, so
-	// the sender never waits.
+	// unsaved is signalled when an entry is added to the field refused, so that the proxy saves its state. The channel
+	// has a buffer, so the sender never waits.
 	unsaved chan struct{}
 
 	mu      sync.Mutex
@@ -72,8 +72,9 @@ type policy struct {
 	list    hostlist.List
 	open    map[*upstream]bool
 	refused []Refusal
-	// tries holds one provisional Refusal for each DNS lookup or dial in progress. Its LastAt is set to overdueAfter
-	// past the start. If the lookup or dial is still running at that time, the host counts as unreached.
+	// The field tries holds one provisional Refusal for each DNS lookup or dial in progress. The Refusal's LastAt is a
+	// deadline: the start of the lookup or dial, plus overdueAfter. If that deadline passes without a result, the host
+	// is reported as unreachable.
 	tries map[*Refusal]bool
 }
 

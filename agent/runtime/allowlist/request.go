@@ -67,9 +67,9 @@ func (l *lineReader) next() (string, error) {
 	}
 }
 
-// fields reads headers or trailers up to the empty line that ends them. The result text holds the lines to forward. The
-// result values holds Host, Content-Length, Transfer-Encoding and Upgrade, if present, with their names and values in
-// lower case.
+// fields reads headers or trailers up to the empty line that ends them. It returns the lines to forward, and a map of
+// the headers Host, Content-Length, Transfer-Encoding and Upgrade, if present. The map's keys and values are in lower
+// case.
 func (l *lineReader) fields() (text []byte, values map[string]string, _ error) {
 	values = map[string]string{}
 	for {

@@ -39,16 +39,18 @@ type Record struct {
 	Reference  string `json:"template,omitempty"`
 	StopSignal string `json:"stop_signal,omitempty"`
 	Port       Port   `json:"port,omitzero"` // Port is set only if the container has a network.
-	// SharedReference is set instead of Reference if this container and its reference container have different images.
-	// Earlier releases assume that the images are the same. When saving this container as an image, they would put its
-	// files on top of the wrong image. Reference is left empty on purpose, so that such a save fails instead.
+	// SharedReference is set instead of Reference if this container's configuration was copied from a container with a
+	// different image. This protects against a downgrade. An earlier release of the agent assumes that the two images
+	// are the same, so it would save this container's files on top of the wrong image. Because Reference is empty, such
+	// a save fails instead.
 	SharedReference string `json:"shared_template,omitempty"`
 	// StartWeight is the cgroup CPU weight that the container had while it was starting. It can be higher than the
 	// program's own weight, so that the start is fast (see StartMilliCPU).
 	StartWeight int64 `json:"start_weight,omitempty"`
-	// LongPauses is true if the container may stay frozen for longer than its lease. This depends on the version of
-	// ecs-init. The agent's lease renewals queue up while ecs-init is frozen. After a thaw, the current version reads
-	// them before it checks the lease. Earlier versions check the lease first, find it expired, and end the program.
+	// LongPauses is true if the container's version of ecs-init allows it to stay frozen for longer than one lease. The
+	// agent keeps renewing the lease of a frozen container, but ecs-init cannot read the renewals until it is thawed.
+	// The current version then reads them before it checks the lease. Earlier versions check the lease first, find it
+	// expired, and end the program.
 	LongPauses bool `json:"long_pauses,omitempty"`
 	// Hosts is the state of the task's allowlist of network hosts. It is nil until the list has been changed, or a
 	// connection has been refused because of it.
@@ -62,17 +64,18 @@ type Port struct {
 	Bridge  int        `json:"bridge"`
 }
 
-// owners maps container IDs to attempts, using the records of the attempts for which keep returns true. It skips a
-// damaged record silently, because Adopt logs the damage. If a record can't be read for another reason, owners returns
-// an error.
+// owners maps each container's ID to the attempt that the container belongs to. It reads only the records of the
+// attempts for which keep returns true. It skips a damaged record silently, because Manager.Adopt logs the damage. If a
+// record can't be read for another reason, owners returns an error.
 func (h *Dirs) owners(keep func(task.AttemptID) bool) (map[string]task.AttemptID, error) {
 	found := map[string]task.AttemptID{}
 	_, err := h.eachRecord(keep, func(t task.AttemptID, r Record) { found[r.Container] = t })
 	return found, err
 }
 
-// References returns the reference containers that are named in the records of the attempts for which keep returns
-// true. The result is nil if a record is damaged or unreadable, because the set could then be incomplete.
+// References returns the IDs of the reference containers that attempts depend on. A reference container is a Docker
+// container whose configuration was copied to start an attempt's container. Only the attempts for which keep returns
+// true count. The result is nil if a record is damaged or unreadable, because the set could then be incomplete.
 func (h *Dirs) References(keep func(task.AttemptID) bool) map[string]bool {
 	found := map[string]bool{}
 	if damaged, err := h.eachRecord(keep, func(_ task.AttemptID, r Record) { found[cmp.Or(r.Reference, r.SharedReference)] = true }); damaged || err != nil {

@@ -53,8 +53,8 @@ type choice struct {
 	probe docker.FeatureProbe
 	on    atomic.Bool
 	index atomic.Int32 // index is the position of the chosen OCI runtime in the result of ociPrograms.
-	// trying holds the id of the image that the running probe uses for its test containers. It holds "" while no probe
-	// runs.
+	// While the method try tests the OCI runtimes, this field holds the id of the image of the test containers. At
+	// other times it is empty.
 	trying atomic.Value
 }
 
@@ -68,13 +68,14 @@ func (c *choice) program() string {
 
 func (c *choice) wanted() bool { return c.mode == ModeDirect || c.mode == ModeAuto }
 
-// startsDirectly reports whether a container with the settings s is started without the engine.
+// startsDirectly reports whether a container with the settings s is started directly, that is, without Docker.
 //
-// A container needs the engine if it has a disk quota or runs in gVisor. It also needs the engine if it allows setuid
-// programs while this process has no_new_privs, because a directly started container would inherit that flag.
+// A container needs Docker if it has a file system quota or runs in gVisor. A container that allows setuid programs
+// also needs Docker if the agent has no_new_privs set, because a directly started container would inherit that flag.
 //
-// If no probe has finished yet, startsDirectly runs a probe and waits for it. The probe's result is kept, so that
-// describe can use it too. startsDirectly returns an error if c.mode is ModeDirect and direct starts do not work.
+// c.probe tests whether direct starts work on this machine, and remembers the result. If it has no result yet,
+// startsDirectly runs it and waits. startsDirectly returns an error if c.mode is ModeDirect and direct starts do not
+// work.
 func (c *choice) startsDirectly(ctx context.Context, s task.Shape, engine docker.Facts) (bool, error) {
 	isProbe := s.Image != "" && c.trying.Load() == s.Image
 	if c.wanted() && c.probe.Last() == nil && !isProbe {
@@ -106,8 +107,8 @@ func hasPlainRuntime(engine system.Info) bool {
 }
 
 // describe records in the report e whether the agent starts containers directly, without Docker. It returns an error if
-// c.mode is ModeDirect and direct starts do not work. If necessary, describe first runs the probe to find out, and
-// waits for the result until ctx ends.
+// c.mode is ModeDirect and direct starts do not work. If necessary, describe first starts test containers to find out,
+// and waits for the result until ctx ends.
 func (c *choice) describe(ctx context.Context, engine system.Info, e *runtime.Engine) error {
 	// Reap the zombie processes that OCI runtimes leave behind. Removing a container reaps them too, but the next
 	// removal may be a long time away.
@@ -115,13 +116,13 @@ func (c *choice) describe(ctx context.Context, engine system.Info, e *runtime.En
 	if err := oci.CheckParent(); err != nil {
 		return c.explain(err, e)
 	}
-	// Run the probe if it has not succeeded yet and is due. Also run it again if direct starts used to work but
-	// containers now fail to start, for example after an upgrade of Docker.
+	// c.probe tests whether containers can be started without Docker. Run it if it has not succeeded yet and is due.
+	// Also run it if it has succeeded but containers now fail to start, for example after an upgrade of Docker.
 	if c.probe.Needed() || c.on.Load() && c.prober.Verdict() != nil {
 		c.choose(ctx, engine)
 	}
 	switch found := c.probe.Last(); {
-	case found == nil: // No probe has a result yet. startsDirectly waits for the result when it needs it.
+	case found == nil: // It is not known yet whether direct starts work. c.startsDirectly waits to find out.
 	case found.Err == nil:
 		e.Direct = filepath.Base(c.program())
 	default:
@@ -140,11 +141,12 @@ func (c *choice) explain(why error, e *runtime.Engine) error {
 	return nil
 }
 
-// choose runs the probe that decides whether containers are started directly. It waits for the result until ctx ends.
+// choose tests whether containers can be started without Docker, and stores the answer in c.on. It waits for the test
+// until ctx ends.
 func (c *choice) choose(ctx context.Context, engine system.Info) {
 	c.probe.Run(ctx, c.life, func(ctx context.Context) *docker.ProbeResult {
 		// Starting a container without Docker requires a parent cgroup. If there is none, the agent falls back to
-		// Docker, even for the probe's test container. The probe would then prove nothing, so it is skipped.
+		// Docker, even for a test container. A test of the OCI runtimes would then prove nothing, so it is skipped.
 		if oci.CheckParent() != nil {
 			return nil
 		}
@@ -171,9 +173,10 @@ func (c *choice) try(ctx context.Context, engine system.Info) error {
 		return err
 	}
 	return c.prober.WithEmptyImage(ctx, func(s task.Shape) (err error) {
-		// acquire waits until Docker has started a container from the test image. ctx must not cut that wait short,
-		// because the image is removed when this function returns, and the removal would fail while Docker is still
-		// starting the container. Only the agent's shutdown interrupts the wait.
+		// The test containers copy their configuration from a Docker container with the same empty image. acquire waits
+		// until Docker has started that container. ctx must not cut the wait short, because the image is removed when
+		// this function returns, and the removal would fail while Docker is still starting the container. Only the
+		// agent's shutdown interrupts the wait.
 		if _, err := c.references.acquire(context.WithoutCancel(ctx), s, s.Image); err != nil {
 			return err
 		}

@@ -145,8 +145,8 @@ func TestStoppedInitDoesNotOutliveItsLease(t *testing.T) {
 	}
 }
 
-// The runtime must wait for a container to exit before it asks Docker to remove it. Docker kills a container that still
-// runs before removing it, and that would cost an extra run of runc for every task.
+// The agent must wait until a container has exited before it asks Docker to remove the container. Otherwise Docker
+// kills the container first, which would cost an extra run of runc for every task.
 func TestEndedContainerIsRemovedWithoutAKill(t *testing.T) {
 	t.Parallel()
 	c := engine(t)

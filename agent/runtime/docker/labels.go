@@ -25,8 +25,9 @@ const (
 	labelReference = "ecs.template"
 )
 
-// referencePrefix begins the made-up task id of every reference container (see NewReferenceID). The prefix must not
-// change, because existing labels, container names and directory names contain it.
+// referencePrefix begins the made-up task id of every reference container. Such a container runs no task, and serves as
+// a template for other containers. The prefix must not change, because existing labels, container names and directory
+// names contain it.
 const referencePrefix = "template-"
 
 // NewReferenceID returns a new attempt ID that tells Driver.Build to make a reference container. A reference container
@@ -36,7 +37,8 @@ func NewReferenceID() task.AttemptID {
 	return task.AttemptID{Task: task.ID(referencePrefix + strings.ToLower(rand.Text()))}
 }
 
-// IsReference reports whether an attempt ID comes from NewReferenceID.
+// IsReference reports whether an attempt ID comes from NewReferenceID. Such an ID belongs to a container that runs no
+// task and serves as a template for other containers.
 func IsReference(t task.AttemptID) bool {
 	return t.Attempt == 0 && strings.HasPrefix(string(t.Task), referencePrefix)
 }

@@ -53,11 +53,11 @@ func containerConfig(p container.Plan, labels map[string]string) *engineapi.Conf
 }
 
 // hostConfig describes what the container may do and use. Everything is denied or limited unless p.Shape allows it.
-// p.Shape holds the task's settings that are fixed once a container has started. offline lists the files that are
-// mounted in /etc if the container has no network.
+// p.Shape holds the task's settings that are fixed once a container has started. If the container has no network, the
+// files in the parameter offline are mounted in its /etc.
 //
-// No other setting of the task affects the result. A warm container can therefore run any task with an equal Shape.
-// runtime.Runtime.StartWarm relies on this.
+// No setting of the task outside p.Shape affects the result. A warm container can therefore run any task with an equal
+// Shape. runtime.Runtime.StartWarm relies on this.
 func hostConfig(p container.Plan, network string, offline []string, engine Facts) *engineapi.HostConfig {
 	s, noInit := p.Shape, false
 	mounts := []mount.Mount{readOnly(p.Dir.Path, initwire.Dir)}
@@ -69,9 +69,10 @@ func hostConfig(p container.Plan, network string, offline []string, engine Facts
 	// caps becomes the container's capability bounding set. It includes Docker's default capabilities, because the
 	// kernel refuses to execute a file that has a capability outside of the bounding set.
 	//
-	// The program still gets only the capabilities that its task asked for. PID 1 drops the rest from the program's
-	// other capability sets, and no_new_privs keeps an executable file from adding them again (cap_bprm_creds_from_file
-	// in security/commoncap.c). If no_new_privs is off, PID 1 also drops the rest from the program's bounding set.
+	// The program still gets only the capabilities that its task asked for, because PID 1 drops all others when it
+	// starts the program. With no_new_privs, they can stay in the bounding set, because executing a file cannot bring
+	// them back (cap_bprm_creds_from_file in Linux's security/commoncap.c). Without no_new_privs, PID 1 drops them from
+	// the program's bounding set too.
 	caps := slices.Concat(initwire.OwnCaps, task.DockerCaps(), s.Caps())
 	slices.Sort(caps)
 	privileges := "no-new-privileges"
@@ -98,8 +99,8 @@ func hostConfig(p container.Plan, network string, offline []string, engine Facts
 // chownInit makes the container's root user the owner of ecs-init, the executable of PID 1. Only the file's owner has
 // permission to read it.
 //
-// This matters if Docker uses user namespaces. If the namespace's root user can't read the executable, the kernel
-// denies the process access to its own files in /proc (would_dump in fs/exec.c).
+// If Docker uses user namespaces, the container's root user is not the host's root user, and could not otherwise read
+// the file. The kernel would then deny PID 1 access to its own files in /proc (would_dump in Linux's fs/exec.c).
 func chownInit(dir container.Dir, engine system.Info) error {
 	// With Docker's option userns-remap, the engine's data directory has the name "UID.GID". These numbers are the
 	// host's ids for the container's root user (moby, daemon.setupDaemonRoot).
@@ -157,12 +158,13 @@ func Limits(s task.Shape, engine system.Info) engineapi.Resources {
 func memoryLimit(want task.Resources) int64 { return cmp.Or(want.Memory, task.DefaultMemory) }
 
 // ShmSize returns the size of /dev/shm in bytes. The default is the container's memory limit, because the kernel
-// already counts files in /dev/shm as the container's memory. A smaller default would only add a second limit, and a
-// program that maps a file beyond that limit dies of SIGBUS without a message.
+// already counts files in /dev/shm as the container's memory. A smaller default would have no benefit, and would cause
+// failures that are hard to explain: when /dev/shm is full, a program that writes to a mapped file there dies of SIGBUS
+// without a message.
 func ShmSize(want task.Resources) int64 { return cmp.Or(want.Shm, memoryLimit(want)) }
 
-// storageOptions returns the options that make the engine set a disk quota for the container, or nil for no quota. A
-// quota does not cover volumes, so the agent still measures the files of every task that has a disk limit.
+// storageOptions returns the options that make Docker set a file system quota for the container, or nil for none. Such
+// a quota does not cover volumes, so the agent still measures the files of every task that has a disk limit.
 func storageOptions(want task.Resources, engine Facts) map[string]string {
 	if !engine.SetsQuota(want) {
 		return nil
@@ -170,9 +172,10 @@ func storageOptions(want task.Resources, engine Facts) map[string]string {
 	return map[string]string{"size": strconv.FormatInt(want.Disk, 10)}
 }
 
-// ReferenceShape returns the shape of the reference container for s. A reference container is a Docker container whose
-// configuration other containers copy. The returned shape has the default resource limits, because each copy gets its
-// own. It keeps the ulimits that the engine sets for the whole container, and drops those that PID 1 sets later.
+// ReferenceShape returns the settings of the reference container for containers with the settings s. A reference
+// container is a Docker container whose configuration other containers copy. The result has the default resource
+// limits, because each of those containers gets its own limits. It keeps the ulimits that Docker sets for the whole
+// container, and drops those that PID 1 sets later.
 func ReferenceShape(s task.Shape) task.Shape {
 	set := ulimits(s.Limits())
 	var kept []string

@@ -23,8 +23,8 @@ const (
 	bootFile  = "/proc/sys/kernel/random/boot_id"
 	lockFile  = "lock"
 	entryFile = ".entry" // The name of each entry's file ends with this suffix.
-	// deadlineDigits is the width of the deadline in a file. The width is fixed, so that the deadline can be
-	// overwritten in place.
+	// deadlineDigits is the number of digits with which a cgroup's kill deadline is written to its file. The number is
+	// fixed, so that the deadline can be overwritten in place.
 	deadlineDigits = 20
 )
 
@@ -65,14 +65,14 @@ func (s *store) file(id string) string {
 	return filepath.Join(s.dir, hex.EncodeToString(sum[:16])+entryFile)
 }
 
-// save writes the file of an entry, completely or not at all.
+// save writes e to its own file, completely or not at all.
 func (s *store) save(e Entry) error {
 	text := fmt.Appendf(nil, "%0*d\n%s\n%q\n%q\n", deadlineDigits, e.Deadline, s.boot, e.ID, e.Cgroup)
 	return atomicfile.Write(s.file(e.ID), text, 0o600)
 }
 
-// setDeadline overwrites the deadline in an entry's file. The write covers only a few bytes within one page, so even if
-// this process crashes, the file has either the old or the new deadline.
+// setDeadline overwrites the deadline in the file of the Entry with the given id. The write covers only a few bytes
+// within one page, so even if this process crashes, the file has either the old or the new deadline.
 func (s *store) setDeadline(id string, deadline time.Duration) error {
 	f, err := os.OpenFile(s.file(id), os.O_WRONLY, 0)
 	if err != nil {

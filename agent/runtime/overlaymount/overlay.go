@@ -48,12 +48,12 @@ func LayersOf(m mountinfo.Mount, driverDir string) Layers {
 			l.Options = append(l.Options, option)
 		}
 	}
-	// Without the option redirect_dir, overlayfs refuses to rename a directory that comes from the image. This matters
-	// for the image's volumes. Docker mounts a volume outside the overlay, so programs expect such a rename to work
-	// there. In a container that is started without Docker, a volume is part of the overlay.
+	// Without the option redirect_dir, overlayfs refuses to rename a directory that comes from the image. Programs
+	// expect such a rename to work inside a volume, because Docker mounts volumes outside the overlay. But in a
+	// container that is started without Docker, volumes are part of the overlay, so the option is needed.
 	//
-	// If Docker runs in a user namespace, the mount has the option userxattr. The kernel refuses redirect_dir there, so
-	// it is left out.
+	// If Docker runs in a user namespace, the mount has the option userxattr. The kernel refuses to combine the two
+	// options, so redirect_dir is then left out.
 	if !l.UserXattr() {
 		l.Options = append(l.Options, "redirect_dir=on")
 	}

@@ -6,15 +6,15 @@ import (
 )
 
 // delta holds the entries of a new image layer, by path. The layer contains the changes to a container's files since
-// they were last saved. An opaque directory hides its content in older layers. A directory is marked opaque only if
-// necessary.
+// they were last saved. A directory has the kind opaqueDir, which hides its content in older layers, only if it has
+// been replaced since that save.
 type delta map[string]record
 
-// between returns the changes from the listing old to the listing now. The parameter from is used to look up files in
-// the container.
+// between compares two listings of a container's files, and returns the changes from the first to the second. The
+// Source is used to look up files in the container.
 //
-// between assumes that a file of the image never reappears once the container has deleted or replaced it. Overlayfs
-// guarantees this.
+// The function assumes that a file of the image never reappears once the container has deleted or replaced it.
+// Overlayfs guarantees this.
 func between(old, now listing, from Source) delta {
 	d := delta{}
 	replaced := map[string]bool{}
@@ -78,9 +78,9 @@ func (d delta) addDeletions(old, now listing, from Source, replaced map[string]b
 		}
 		exists := false
 		if old.Borrows {
-			// The old listing may include unchanged files of the image that were hard links to changed files. Such a
-			// file can drop out of the listing and still exist, so look it up. An error is taken to mean that the file
-			// was deleted.
+			// The old listing may include unchanged files of the image, listed only because they were hard links to
+			// changed files. Such a file can be missing from the new listing and still exist, so look it up. An error
+			// is taken to mean that the file was deleted.
 			_ = finder.with(path, func(e *entry) error {
 				exists = e.isRegular() || e.isDir()
 				return nil
@@ -116,17 +116,17 @@ func (d delta) addLinksAndParents(now listing) {
 	}
 }
 
-// item is an entry of the layer that is being written. Equal items produce the same bytes in the layer's tar, so the
-// copier can reuse the bytes that it has spooled for an equal item. The exception is an item whose record.Stamp is 0,
-// because its file may have changed unnoticed.
+// item is an entry of the layer that is being written. Equal items produce the same bytes in the layer's tar archive,
+// so bytes that were already copied to a temporary file can be reused for an equal item. The exception is an item whose
+// record.Stamp is 0, because its file may have changed unnoticed.
 type item struct {
 	path   string
 	linkTo string // linkTo is the target if the item is written as a hard link, and "" otherwise.
 	record
 }
 
-// items returns the entries in the order in which they are written to the tar: each directory is followed by its
-// content.
+// items returns the entries of d in the order in which they are written to the layer's tar archive: each directory is
+// followed by its content.
 func (d delta) items() []item {
 	items, first := make([]item, 0, len(d)), map[uint64]string{}
 	for _, path := range slices.SortedFunc(maps.Keys(d), comparePaths) {

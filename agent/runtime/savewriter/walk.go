@@ -28,9 +28,9 @@ const (
 	maxDepth = 256
 	// namesAtOnce is how many names are read from a directory at a time. A directory may have millions of names.
 	namesAtOnce = 128
-	// namesPerHelper is how many names a parallel walk hands to a helper goroutine at a time.
+	// namesPerHelper is how many of a directory's file names a parallel walk hands to one extra goroutine.
 	namesPerHelper = 16
-	// maxHelpers limits the helper goroutines of a parallel walk.
+	// maxHelpers limits how many extra goroutines visit files at the same time in a parallel walk.
 	maxHelpers = 8
 
 	whiteoutPrefix = ".wh."
@@ -61,10 +61,10 @@ type walker struct {
 	included map[string]map[string]bool
 	visit    func(*entry) error
 
-	// statOnly is true if the walker opens only directories, and reads just the metadata of other files. changing is
-	// true if the container is running, so that files may vanish during the walk.
+	// If statOnly is true, the walker opens only directories, and reads just the metadata of other files. The field
+	// changing is true if the container is running. Files may then vanish during the walk.
 	statOnly, changing bool
-	helpers            chan struct{} // helpers is a semaphore that holds one value for each running helper goroutine.
+	helpers            chan struct{} // This semaphore limits the extra goroutines of a parallel walk.
 }
 
 // directory is a directory that the walker is visiting.
@@ -144,9 +144,9 @@ func (w *walker) content(ctx context.Context, d directory) error {
 	return w.list(ctx, d, int(d.upper.Fd()), w.included[d.path])
 }
 
-// list visits the children of the directory d, except for the names in done. The argument listed is the file descriptor
-// from which list reads the children's names. It is either d.handle, or the descriptor of d.upper, which holds only the
-// changed files.
+// list visits the children of the directory d, except for those that the parameter done contains. It reads the
+// children's names from a file descriptor, the parameter listed. That is either d.handle, which gives all children, or
+// the descriptor of d.upper, which gives only the changed ones.
 func (w *walker) list(ctx context.Context, d directory, listed int, done map[string]bool) (err error) {
 	dir, err := openDir(listed, ".")
 	if err != nil {
@@ -230,8 +230,9 @@ func (w *walker) child(ctx context.Context, d directory, name string, e *entry) 
 		return w.visit(e)
 	case d.depth == 0 || w.attribute(d.upper, "origin"):
 		// The file is a socket or a device, and those are not saved. It may have replaced a file of the image, so a
-		// whiteout is saved to hide that file. The whiteout is saved only if the parent directory exists in the image.
-		// In a new directory, Linux would list the whiteout as a file that cannot be opened.
+		// whiteout (a deletion marker) is saved to hide that file. This is done only if the parent directory exists in
+		// the image: it is the root, or overlayfs has given it the attribute "origin". In a new directory, Linux would
+		// list the whiteout as a file that cannot be opened.
 		return w.whiteout(d, name)
 	}
 	return nil

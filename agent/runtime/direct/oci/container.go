@@ -84,7 +84,7 @@ func (t *Reference) Create(dir string, image Image, in Init, limits Limits) (*Co
 // At returns the container whose directory is dir. An earlier process may have made the container. The caller has to
 // call Close or Remove later.
 func At(dir string) *Container {
-	parent, _ := os.ReadFile(filepath.Join(dir, parentFile)) // The file is missing if the parent is the default.
+	parent, _ := os.ReadFile(filepath.Join(dir, parentFile)) // No file means the default parent cgroup.
 	c := &Container{dir: dir, parent: string(parent)}
 	c.init = findProcess(c.path(pidFile), c.cgroupPath())
 	return c
@@ -109,8 +109,8 @@ func (c *Container) PID() int {
 	return c.init.pid
 }
 
-// AppendTo appends text to the container's own copy of a network file. name is the file's path in the container, such
-// as "/etc/hosts", and must be a key of Reference.Files.
+// AppendTo appends text to one of the container's network configuration files. Each container has its own copy of these
+// files. name is the file's path in the container, such as "/etc/hosts", and must be a key of Reference.Files.
 func (c *Container) AppendTo(name, text string) error {
 	f, err := os.OpenFile(c.path(filepath.Base(name)), os.O_WRONLY|os.O_CREATE|os.O_APPEND, 0o644)
 	if err != nil {

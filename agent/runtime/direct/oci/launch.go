@@ -41,9 +41,9 @@ func (c *Container) Start(ctx context.Context, program string) error {
 	var launching sync.WaitGroup
 	launching.Go(func() { err = overlaymount.Isolated(func() error { return c.launch(ctx, program) }) })
 	// With cgroup v1, moving a process into a cgroup blocks for 10 to 20 ms, unless another move has just happened.
-	// ExpectMove makes a dummy move now, so that the delay passes while the container is being prepared. Start calls it
-	// directly, because a new goroutine might not run until the OCI runtime has made the real move. If another Start is
-	// in progress, the dummy move is not needed, because that Start makes a move too.
+	// ExpectMove makes a dummy move now, so that the delay passes while the container is being prepared. ExpectMove
+	// does not get its own goroutine, because that goroutine might not run until the OCI runtime has made the real
+	// move. If another Start is in progress, the dummy move is not needed, because that Start makes a move too.
 	if alone {
 		cgroup.ExpectMove()
 	}

@@ -64,9 +64,9 @@ func (c config) withLimits(l Limits) *config {
 	return &c
 }
 
-// checkLimits checks that withLimits sets limits in the same way as Docker. The argument own holds the limits of the
-// container for which Docker generated c, so applying them to c must change nothing. If something changes, checkLimits
-// returns an Unsupported error.
+// checkLimits checks that withLimits sets limits in the same way as Docker. Docker has generated the configuration c
+// for a container, and the parameter holds that container's limits. Applying these limits to c must therefore change
+// nothing. If something changes, checkLimits returns an Unsupported error.
 func (c *config) checkLimits(own Limits) error {
 	ours := c.withLimits(own)
 	if len(c.linux.child("resources").child("unified")) > 0 || !sameJSON(c.linux, ours.linux) || !sameJSON(c.mounts, ours.mounts) {

@@ -47,7 +47,7 @@ type Source struct {
 // Budget limits the resources that all layers of one image may use together. It is safe for concurrent use.
 type Budget struct {
 	// Bytes limits the disk space of the unpacked files, as estimated by tarfile.Footprint. The same limit applies
-	// separately to the total size of the uncompressed tars.
+	// separately to the total size of the layers' tar archives after decompression.
 	Bytes int64
 
 	written, read atomic.Int64
@@ -60,8 +60,8 @@ type Budget struct {
 type Result struct {
 	// Bytes is an estimate of the disk space that the layer takes.
 	Bytes int64 `json:"bytes"`
-	// Implies is true if the layer may contain implied directories. Such a directory has no entry in the tar, and was
-	// created only because the tar has files in it. It is marked with overlaymount.ImpliedMark.
+	// Implies is true if the layer may contain implied directories. The layer's tar archive has no entry for such a
+	// directory, but has files inside it, so it had to be created. It is marked with overlaymount.ImpliedMark.
 	Implies bool `json:"implies,omitempty"`
 }
 
@@ -113,8 +113,8 @@ func isNodesFault(err error, dir string) bool {
 	return errors.Is(err, errSetUp)
 }
 
-// checked returns a reader with the same content as from. At the end of the content, the reader returns an error unless
-// the content has the given digest. An empty digest is not checked.
+// checked returns a reader that passes on the content of the given reader. At the end of the content, the new reader
+// returns an error unless the content has the given digest. An empty digest is not checked.
 func (p *pipeline) checked(digest string, from io.Reader) io.Reader {
 	if digest == "" {
 		return from
@@ -129,8 +129,9 @@ func (p *pipeline) checked(digest string, from io.Reader) io.Reader {
 	})
 }
 
-// decompress writes the uncompressed tar. Like Docker Engine, it recognizes the compression format by the first bytes,
-// because the media type that an image declares for a layer is often wrong.
+// decompress reads a layer, which may be compressed, and writes it as a plain tar archive. Like Docker Engine, it
+// recognizes the compression format by the first bytes, because the media type that an image declares for a layer is
+// often wrong.
 func decompress(to io.Writer, packed io.Reader, budget *Budget) error {
 	from := bufio.NewReaderSize(packed, 64<<10)
 	start, _ := from.Peek(zstd.HeaderMaxSize + 4) // If Peek fails, the next read returns the same error.
@@ -166,8 +167,8 @@ func decompress(to io.Writer, packed io.Reader, budget *Budget) error {
 	return err
 }
 
-// budgeted is a writer that fails once the uncompressed tars of an image exceed Budget.Bytes. It counts all bytes,
-// including headers and padding.
+// The type budgeted is a writer that fails once the decompressed layers of an image together exceed Budget.Bytes. It
+// counts all bytes of the layers' tar archives, including headers and padding.
 type budgeted struct {
 	to     io.Writer
 	budget *Budget
