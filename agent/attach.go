@@ -61,7 +61,7 @@ func (a *Agent) SendFiles(ctx context.Context, id task.AttemptID, begin func() e
 // The wait is needed because the caller may learn of the attempt before this node does.
 const startWait = 3 * time.Second
 
-// Tunnel opens a stream to the helper, the ECS process that serves requests inside an attempt's container. It
+// Tunnel opens a stream to ecs-helper, the process that serves requests inside an attempt's container. Tunnel
 // implements server.Attempts.
 func (a *Agent) Tunnel(ctx context.Context, id task.AttemptID) (io.ReadWriteCloser, error) {
 	r, err := a.awaitProgram(ctx, id)
@@ -99,9 +99,10 @@ func (a *Agent) Saver(ctx context.Context, id task.AttemptID) (files runtime.Sav
 	return a.cfg.ImageCache.Saver(c.Saver(), r.Owner(), r.Image().ID), r.Owner(), nil
 }
 
-// EndSaved ends an attempt whose files have been saved, with the outcome task.Paused. It implements save.Attempts.
+// EndSaved ends an attempt after its files have been saved as an image. The attempt gets the outcome task.Paused.
+// EndSaved implements save.Attempts.
 func (a *Agent) EndSaved(id task.AttemptID) {
-	// Stop fails only after the supervisor has stopped, and then no attempt is left to end.
+	// The error is ignored. It only occurs after the agent has shut down, and then no attempt is left to end.
 	_ = a.supervisor.Stop(id, &runner.Stopped{Outcome: task.Paused}, task.NoGrace)
 }
 
@@ -118,8 +119,8 @@ func (a *Agent) AwaitHosts(ctx context.Context, id task.AttemptID, version uint6
 	return r.Hosts().Refused(), nil
 }
 
-// awaitProgram waits up to startWait for an attempt's program to run, and returns the attempt's runner. It returns
-// server.ErrNoAttempt if the program does not run by then.
+// awaitProgram waits until an attempt's program is running, and returns the runner.Runner that manages the attempt. It
+// returns server.ErrNoAttempt if the program is not running within the time startWait.
 func (a *Agent) awaitProgram(ctx context.Context, id task.AttemptID) (*runner.Runner, error) {
 	soon, cancel := context.WithTimeout(ctx, startWait)
 	defer cancel()
@@ -142,8 +143,8 @@ func (a *Agent) Programs() (map[task.AttemptID]server.Program, error) {
 	})
 }
 
-// MayRead returns nil if the leader has allowed the given node to fetch an attempt's output. It implements
-// server.Grants.
+// MayRead returns nil if the leader has allowed the given node to copy an attempt's stdout and stderr from this node.
+// Other agents make such copies when this node leaves the cluster. MayRead implements server.Grants.
 func (a *Agent) MayRead(ctx context.Context, node string, id task.AttemptID) error {
 	return a.sender.MayRead(ctx, node, id)
 }

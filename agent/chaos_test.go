@@ -81,8 +81,9 @@ func shake(c *cluster, random *rand.Rand, step int) {
 	}
 }
 
-// checkHello checks that a Hello message lists all running attempts if it asks for a new registration. checkHello is
-// called at the moment when the leader receives the message.
+// checkHello checks the first message that an agent sends on a connection to the leader. If the agent registers anew
+// (epoch 0), the message must list all running attempts. checkHello is called at the moment when the leader receives
+// the message.
 func checkHello(t *testing.T, engine *fake.Engine, h hello) {
 	if h.epoch != 0 {
 		return

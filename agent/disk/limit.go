@@ -35,13 +35,13 @@ type Sandbox interface {
 	// can always be read and deleted.
 	BlockWrites(block bool)
 	// WasTold reports whether the sandbox's owner has ever been warned that a resource, such as disk space, is short.
-	// The result survives restarts of the agent. Writes are never blocked without a warning, so false means that the
-	// sandbox can write.
+	// The result survives restarts of the agent. A block on writes always comes with such a warning. So if WasTold
+	// returns false, a restarted agent knows that the sandbox is not blocked.
 	WasTold() bool
 }
 
-// restriction records what was done to a sandbox because it has written too much. Each size in it is the total bytes of
-// the sandbox's files plus 1 KiB for each file, so that empty files count too.
+// restriction records what was done to a sandbox because it has written too much. The sizes in this struct add 1 KiB
+// for each file to the total bytes of the sandbox's files, so that empty files count too.
 type restriction struct {
 	stops int
 	// stopping is true from the moment the sandbox's processes are killed until its files have been measured again.
@@ -99,13 +99,15 @@ func (t *tracked) describeExcess() string {
 		rounded(t.written.Bytes), api.Size(t.Limit))
 }
 
-// updateRestriction restricts a sandbox that exceeds its disk limit. It restricts the sandbox further, or ends it, if
-// its files keep growing despite an earlier restriction. It lifts the restriction once the sandbox is within its limit
-// and the disk has enough space.
+// updateRestriction enforces a sandbox's disk limit. If the sandbox exceeds the limit, its writing processes are
+// killed. If its files still keep growing, its writes are blocked, and finally the sandbox is ended. The sandbox may
+// write again once it is within its limit and the disk has enough space.
 func (e enforcer) updateRestriction(ctx context.Context, t *tracked) {
 	r := &t.restriction
 	if e.counter.since.IsZero() {
-		t.askedAt = time.Time{} // The node no longer needs the sandbox to free space.
+		// The sizes of all tasks are measured only while the disk is low on space, and that has stopped. So forget that
+		// this sandbox was asked to delete files.
+		t.askedAt = time.Time{}
 	}
 	if !r.writable && r.stops == 0 {
 		r.writable = !t.Sandbox.WasTold()
@@ -130,10 +132,11 @@ func (e enforcer) updateRestriction(ctx context.Context, t *tracked) {
 	}
 }
 
-// blockForNode blocks a sandbox's writes and kills the processes that have written most, because the node's disk is
-// nearly full. Normally a sandbox's writes are blocked only from its second stop on (see blockingStop). Here they are
-// blocked at once, because further writes could fill the disk. If the sandbox's files are being measured, blockForNode
-// does nothing. It is called again later.
+// blockForNode is called when the node's disk is nearly full. It kills the processes that have written most in a
+// sandbox, and blocks the sandbox's writes. A sandbox that only exceeds its own limit is not blocked until it is caught
+// writing a second time. Here the block comes at once, because further writes could fill the disk.
+//
+// While the sandbox's files are being measured, blockForNode does nothing. It is called again later.
 func (e enforcer) blockForNode(ctx context.Context, t *tracked, lacking Resource) {
 	if t.counting {
 		return
@@ -145,7 +148,8 @@ func (e enforcer) blockForNode(ctx context.Context, t *tracked, lacking Resource
 	stop := blockingStop
 	why := fmt.Sprintf("the disk of the node is nearly full, and this task has written %s", rounded(t.written.Bytes))
 	if lacking == Inodes {
-		// Blocking writes is not enough, because a process could still create empty files.
+		// Kill all of the sandbox's processes except PID 1. Blocking writes is not enough, because a process could
+		// still use up inodes by creating empty files.
 		stop = killAllStop
 		why = fmt.Sprintf("the disk of the node has nearly no inodes left, and this task has made %d files",
 			t.written.Inodes)
@@ -154,8 +158,8 @@ func (e enforcer) blockForNode(ctx context.Context, t *tracked, lacking Resource
 	e.stop(ctx, t, why+" and may be ended for that")
 }
 
-// stop interrupts a sandbox's writing by killing processes in it. From blockingStop on, it also blocks the sandbox's
-// writes. It then measures the size of the sandbox's files again.
+// stop interrupts a sandbox's writing by killing processes in it. Once the sandbox has been interrupted blockingStop
+// times, stop also blocks its writes. Afterwards, stop measures the size of the sandbox's files again.
 func (e enforcer) stop(ctx context.Context, t *tracked, why string) {
 	t.restriction.stops++
 	t.restriction.stopping = true
@@ -188,7 +192,8 @@ func (e enforcer) end(t *tracked, why string) {
 	t.endedAt = time.Now()
 	t.killed = true
 	// The task may have written more since its files were last measured. Assume that it wrote everything that was added
-	// to the disk since then. If its size were underestimated, a second task might be ended needlessly.
+	// to the disk since then. With too low an estimate, the agent would expect too little space from ending this task,
+	// and might needlessly end a second one.
 	t.written = t.written.plus(e.counter.consumed.minus(t.consumedAtCount))
 	t.Kill(why)
 }

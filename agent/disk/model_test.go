@@ -16,7 +16,7 @@ type model struct {
 	now    time.Time
 	size   Amount
 
-	foreign Amount   // foreign is the size of the files that the agent cannot remove.
+	foreign Amount   // foreign is the size of the files that do not belong to the agent or its tasks.
 	partial Amount   // partial is the size of the layers that failed downloads have left.
 	unused  []Amount // unused holds the size of each image that no task uses.
 	tasks   []*modelTask
@@ -36,7 +36,7 @@ type modelTask struct {
 	Task
 	// files is the real size of the task's files. Decide sees only the last measured size, Task.Written.
 	files Amount
-	// countTakes is how long it takes to measure the task's files. It is always shorter than countTimeout.
+	// countTakes is how long it takes to measure the task's files. The measurement never times out in the model.
 	countTakes time.Duration
 	// cleansUp is true if the task deletes its files once it is blocked from writing.
 	cleansUp bool
@@ -44,7 +44,7 @@ type modelTask struct {
 
 type modelClaim struct {
 	Claim
-	files Amount // files is how much has already been written under this claim.
+	files Amount // files is how much of the requested disk space has already been filled.
 }
 
 var modelOwners = []string{"ann", "bob", "cat"}
@@ -72,8 +72,8 @@ func newModel(seed uint64) *model {
 	}
 	m.queued = modelOwners[:r.IntN(3)]
 
-	// Files that the agent cannot remove fill the rest of the disk, until only a small random amount of either bytes or
-	// inodes is free.
+	// Fill the rest of the disk with files that do not belong to the agent or its tasks. Leave only a small random
+	// amount of either bytes or inodes free.
 	empty := Sample{Size: m.size}
 	rest := m.sample().Free.minus(empty.at(level(3 * r.Float64() * r.Float64())))
 	if m.size.Inodes > 0 && r.IntN(2) == 0 {
@@ -218,8 +218,8 @@ func (m *model) finishEarlierActions() {
 	m.running = 0
 }
 
-// endClaims removes the claims that were refused or revoked. It also removes those that were granted more than 20
-// seconds ago, because the model assumes that their writes are finished.
+// endClaims removes the claims (requests for disk space) that were refused or revoked. It also removes those that were
+// granted more than 20 seconds ago, because the model assumes that their writes are finished.
 func (m *model) endClaims() {
 	m.claims = slices.DeleteFunc(m.claims, func(c *modelClaim) bool {
 		done := c.granted() && m.now.Sub(c.GrantedAt) > 20*time.Second
@@ -252,8 +252,8 @@ func (m *model) updateTasks() {
 	}
 }
 
-// heldBy returns, for each owner, how many bytes or inodes the owner's running tasks really occupy. The production code
-// computes this in the type holdings. heldBy computes it independently, so that the tests can compare the two results.
+// heldBy returns, for each owner, how many bytes or inodes the owner's running tasks really occupy. It does not use the
+// production code for this (holdings.go), so that the tests can compare the two results.
 func (m *model) heldBy(r Resource) map[string]int64 {
 	held := map[string]int64{}
 	users := map[string][]string{}

@@ -38,7 +38,7 @@ type Config struct {
 	Runtime runtime.Runtime
 	Images  images.Provider
 	Journal interface{ Check() error }
-	Unfit   func() string       // Unfit is optional. It returns a further reason to take no tasks, or "".
+	Unfit   func() string       // Unfit is optional. It returns why the node cannot take tasks, or "" if it can.
 	Removed func(refs []string) // Removed is called with the images that have disappeared from the engine.
 	Log     *slog.Logger
 }
@@ -57,10 +57,10 @@ type Monitor struct {
 		sync.Mutex
 		engine  runtime.Engine
 		unfit   string // unfit says why the engine cannot run tasks.
-		journal string // journal says why the journal cannot be written.
+		journal string // journal says why the agent cannot record its attempts on disk.
 		disk    string // disk says why the node's disks allow no new tasks.
-		// outer is the reason that Config.Unfit gave for taking no tasks. It keeps the first text for as long as the
-		// problem lasts, because the leader would have to commit each new text to the Raft log.
+		// outer says why Config.Unfit allows no new tasks. If Config.Unfit changes its text while the problem lasts,
+		// outer keeps the first text. Otherwise the leader would have to commit each new text to the Raft log.
 		outer   string
 		leaving string
 		images  []string
@@ -68,7 +68,7 @@ type Monitor struct {
 	}
 }
 
-// New returns a Monitor. Run starts its checks.
+// New returns a Monitor, which checks nothing until Monitor.Run is called.
 func New(cfg Config) *Monitor {
 	return &Monitor{cfg: cfg, changed: make(chan struct{}, 1), features: make(chan struct{}, 1),
 		missing: make(chan struct{}, 1), failed: make(chan struct{}, 1)}
@@ -82,7 +82,8 @@ func (h *Monitor) StateChanged() <-chan struct{} { return h.changed }
 // needs a new description of the node.
 func (h *Monitor) FeaturesChanged() <-chan struct{} { return h.features }
 
-// Run checks the engine and the journal, and updates the list of images, until ctx ends.
+// Run checks periodically that the container engine works and that the agent can record its attempts on disk. It also
+// keeps the list of the node's images up to date. It returns when ctx ends.
 func (h *Monitor) Run(ctx context.Context) {
 	probe, list := time.NewTimer(probeEvery), time.NewTimer(0)
 	defer probe.Stop()
@@ -137,7 +138,7 @@ func (h *Monitor) probe(ctx context.Context, slow int) int {
 	}
 }
 
-// SetEngine records the result of a successful probe.
+// SetEngine records the description of the container engine after a check has found that the engine works.
 func (h *Monitor) SetEngine(engine runtime.Engine) {
 	h.mu.Lock()
 	before := h.mu.engine
@@ -291,8 +292,8 @@ func (h *Monitor) State() State {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	if outer == "" || h.mu.outer == "" {
-		// The first reason is kept for as long as the problem lasts, because the leader would have to commit each new
-		// text to the Raft log.
+		// Config.Unfit may describe the same problem with changing texts. Keep the first text until the problem is
+		// over, because the leader would have to commit each new text to the Raft log.
 		h.mu.outer = outer
 	}
 	return State{Unfit: cmp.Or(h.mu.leaving, h.mu.unfit, h.mu.engine.Unfit, h.mu.outer, h.mu.journal, h.mu.disk), Images: h.mu.images, Version: h.mu.version}

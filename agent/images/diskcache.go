@@ -8,7 +8,7 @@ import (
 
 // Users knows which images the node's containers use. Its methods are safe for concurrent use.
 type Users interface {
-	// Running returns the digests of the images that the node's tasks may still use, grouped by the tasks' owner.
+	// Running returns the digests of the images that the node's unfinished attempts use, grouped by owner.
 	Running() map[string][]string
 	// Release removes the warm containers that use the image with the given id, so that the image can be removed. A
 	// warm container is one that was started in advance and has no task yet.
@@ -48,8 +48,8 @@ func (d diskCache) RemoveUnused(ctx context.Context) (removed bool) {
 
 // RemoveIdle implements disk.Cache.
 func (d diskCache) RemoveIdle(ctx context.Context, lack disk.Amount) (removed bool) {
-	// lack is the amount of space to free. On a large disk that is filled by files other than images, removing a few
-	// images would hardly help. So an image is removed only if all idle images together make up over a quarter of
+	// lack is the amount of space to free. If the disk is mostly filled by other files, removing images would hardly
+	// help. So an image is removed only if the images that have not been used lately add up to more than a quarter of
 	// lack.Bytes, or if inodes are needed.
 	helps := func(idle []cached) bool { return lack.Inodes > 0 || sizeOf(idle) > lack.Bytes/4 }
 	return d.collector.removeOne(ctx, idleAfter, "the disk is filling up", helps)

@@ -52,14 +52,16 @@ const (
 	// the agent relies on the registry's last response.
 	staleStep = 15 * time.Second
 
-	// localRecheck is how long the agent remembers that the engine has no local image with a requested tag. During that
-	// time, the agent skips the search for a local image and uses the image that it pulls from the registry.
+	// The agent prefers an image that Docker Engine already has under the requested tag to one from a registry.
+	// localRecheck is how long the agent remembers that the engine has no such image. During that time, it does not ask
+	// the engine again, and uses the registry's image.
 	localRecheck = time.Second
 	// confirmWithin is the timeout for checking whether a registry or the control nodes are reachable. confirmedFor is
 	// how long a registry counts as reachable after it has responded.
 	confirmWithin, confirmedFor = 2 * time.Second, 250 * time.Millisecond
 
-	permissions = 10_000 // The cache of permissions holds this many entries.
+	// permissions is the size of the cache that remembers to which images registries have allowed access.
+	permissions = 10_000
 	knownNames  = 10_000 // Each cache of image names holds this many entries.
 )
 
@@ -91,8 +93,9 @@ type Request struct {
 	// prewarm request).
 	Task task.ID
 	// Again is true if this is not the task's first attempt. Ensure then also checks whether the image's registry or
-	// object store is reachable, and sets runtime.Image.Offline if it is not. The leader needs to know this, because an
-	// earlier attempt may have failed on another node that could not reach the registry.
+	// object store is reachable, and sets runtime.Image.Offline if it is not. An earlier attempt may have failed on
+	// another node because of the same outage. Offline keeps the leader from blaming that node when this one succeeds
+	// with a cached image.
 	Again bool
 	// Progress is optional and must not block. It is called a few times a second while Ensure waits for a download, and
 	// never after Ensure has returned. done and total count the compressed bytes of the layers to download. total is 0
@@ -191,8 +194,8 @@ func (i *Images) Ensure(ctx context.Context, q Request) (runtime.Image, error) {
 	q.returned = q.Task != "" && i.turnedAway.Contains(q.Task)
 	image, err := i.find(ctx, q)
 	// This task may have joined a download that another task started. When disk space is low, that download can fail
-	// with ErrTryElsewhere, which tells the tasks to go to another node. A task with q.returned set has no other node
-	// to go to, so it tries again here.
+	// with ErrTryElsewhere, which sends its tasks to other nodes. But if this node has refused the task before
+	// (q.returned), probably no other node can take it. Such a task tries again here.
 	for q.returned && errors.Is(err, disk.ErrTryElsewhere) {
 		image, err = i.find(ctx, q)
 	}
@@ -255,13 +258,13 @@ func (i *Images) ensure(ctx context.Context, ref reference, q Request) (runtime.
 	return image, err
 }
 
-// answers reports whether the image's registry is reachable right now. It may be called only after the registry has
-// allowed access to the image for key.
+// answers reports whether the image's registry is reachable right now. Call it only after the registry has allowed the
+// access that key describes, because answers relies on the cached permission.
 func (i *Images) answers(ctx context.Context, ref reference, key permissionKey, auth *task.RegistryAuth) bool {
 	if p, _ := i.allowed.Peek(key); time.Since(p.checked) < confirmedFor || time.Since(p.checked) > Fresh {
 		// The time of the registry's last response, p.checked, already gives the result. A very recent response means
-		// that the registry is reachable. A response older than Fresh means that it is not, because the agent has just
-		// tried to get a newer one and failed.
+		// that the registry is reachable. A response older than the duration Fresh means that it is not: Images.ensure
+		// tries to renew such an old response before it calls this method, so that try must have failed.
 		return time.Since(p.checked) < Fresh
 	}
 	ctx, cancel := context.WithTimeout(ctx, confirmWithin)
@@ -285,8 +288,8 @@ func (i *Images) obtain(ctx context.Context, ref reference, digest, caller strin
 }
 
 // lookUp finds the image called name (repository@digest) on the node. If the task's container can use images that the
-// agent has unpacked itself, lookUp sets q.unpacked and searches those images first. It then asks Docker Engine,
-// because any container can use the engine's images, no matter who pulled them.
+// agent has unpacked itself, lookUp sets q.unpacked and searches those images first. It then searches Docker Engine's
+// images, which work for every kind of container.
 func (i *Images) lookUp(ctx context.Context, name string, q *Request) (image runtime.StoredImage, err error) {
 	if q.unpacked, err = i.cfg.Direct.RunsUnpacked(ctx, q.Shape); err != nil {
 		return image, err

@@ -44,8 +44,9 @@ type loadedImage struct {
 	// Contents are the content digests of the image's layers. The leader uses them to place tasks on nodes that already
 	// have the layers.
 	Contents []string `json:"contents,omitempty"`
-	// Borrowed lists the layers that needed no download, because Docker already had them in an image from outside the
-	// object store. They are always the image's lowest layers. Each entry is Docker's digest of a layer.
+	// Borrowed lists the layers that needed no download, because Docker Engine already had them from another source
+	// than the object store, such as a registry. These are always the image's lowest layers. Each entry is the digest
+	// by which the engine knows the layer.
 	Borrowed []string `json:"borrowed,omitempty"`
 	loading  bool
 }
@@ -53,9 +54,9 @@ type loadedImage struct {
 type loadedLayer struct {
 	ID    string `json:"id"`
 	Bytes int64  `json:"bytes"` // This is the size of the unpacked layer.
-	// Zstd is true if the layer is compressed with zstd. Earlier releases of the agent loaded such layers uncompressed.
-	// The two forms have the same ID but different digests. This field keeps the method shares from treating them as
-	// the same layer.
+	// Zstd is true if the layer is compressed with zstd. Earlier releases of the agent loaded such layers into the
+	// engine uncompressed. The two forms have the same ID but different digests, so one cannot stand in for the other.
+	// With this field, they compare as unequal in loadedImage.shares.
 	Zstd bool `json:"zstd,omitempty"`
 }
 
@@ -82,8 +83,9 @@ func (v *inventory) touch(key task.ImageKey, ref string) bool {
 	return true
 }
 
-// list returns the completely loaded images. Each is named by its task.ImageKey. running maps each owner to the digests
-// of the images that its tasks are using. As a side effect, list marks those images as just used.
+// list returns the completely loaded images, each with its task.ImageKey as its name. The parameter running has, for
+// each owner, the digests of the images that the owner's tasks are using. As a side effect, those images get the
+// current time as their time of last use.
 func (v *inventory) list(running map[string][]string) (all []cached) {
 	v.mu.Lock()
 	defer v.mu.Unlock()
@@ -102,10 +104,11 @@ func (v *inventory) list(running map[string][]string) (all []cached) {
 	return all
 }
 
-// begin records that an image is being loaded into the engine. The result says how many of the image's lowest layers
-// need no download. The engine can have those layers from two sources: another image in the inventory, or an image from
-// outside the object store, such as one from a registry. base lists the digests of the layers that the second source
-// provides.
+// begin records that an image from the object store is being loaded into Docker Engine. The result says how many of the
+// image's lowest layers the engine already has, so that they need no download.
+//
+// begin looks for such layers among the other images in the inventory. The engine may also have some as part of an
+// image from elsewhere, such as a registry. The caller passes the digests of those layers in base.
 func (v *inventory) begin(key task.ImageKey, owner string, layers []*ecsv1.ImageManifest_Layer, base []string) reuse {
 	image, present := &loadedImage{Owner: owner, loading: true, Borrowed: base}, len(base)
 	for _, l := range layers {
@@ -125,8 +128,9 @@ func (v *inventory) begin(key task.ImageKey, owner string, layers []*ecsv1.Image
 	return reuse{present, image.Borrowed}
 }
 
-// borrowNothing clears the image's list of Borrowed layers. The agent calls it after a failed load that left out the
-// layers which Docker seemed to have. The agent then loads the image again with all its layers.
+// borrowNothing records that the image reuses no layers that Docker Engine got from a registry or a similar source. The
+// agent first tries to load an image without the layers that the engine seems to have. If that fails, it calls
+// borrowNothing and loads the image again with all layers.
 func (v *inventory) borrowNothing(key task.ImageKey) {
 	v.mu.Lock()
 	defer v.mu.Unlock()
@@ -141,8 +145,8 @@ func (i *loadedImage) shares(other *loadedImage) (n int) {
 	return n
 }
 
-// end records that the loading of an image has succeeded or failed. After a failure, the image stays in the inventory
-// as incomplete, because the engine may hold a part of it.
+// end records that loading an image into Docker Engine has succeeded or failed. After a failure, the image stays in
+// v.images as incomplete, because the engine may hold a part of it.
 func (v *inventory) end(key task.ImageKey, ref string, complete bool) {
 	v.mu.Lock()
 	image := v.images[key]
@@ -171,9 +175,12 @@ func (v *inventory) forget(key task.ImageKey) {
 	}
 }
 
-// refs returns the names under which the node reports its images and layers. These are the references of each image
-// that is still in the cluster's object store, and a task.StoredLayerRef for each layer of a completely loaded image.
-// When an image drops out of this list, the agent also removes the image's warm containers.
+// refs returns the names that the node reports to the leader for its stored images and their layers:
+//
+//   - For each image that is still in the object store, the names under which tasks have asked for it.
+//   - For each layer of a completely loaded image, a task.StoredLayerRef.
+//
+// The agent also watches this list. When an image disappears from it, the agent removes that image's warm containers.
 func (v *inventory) refs() (all []string) {
 	v.mu.Lock()
 	defer v.mu.Unlock()
@@ -194,8 +201,8 @@ func (v *inventory) byUseLocked() []task.ImageKey {
 	return slices.SortedFunc(maps.Keys(v.images), func(a, b task.ImageKey) int { return v.images[a].Used.Compare(v.images[b].Used) })
 }
 
-// blobs returns the ids of all objects in the object store that the images consist of: each image's configuration,
-// whose id is the image's key, and its layers.
+// blobs returns the ids under which the object store keeps the parts of the inventory's images. These parts are the
+// layers and each image's configuration. The id of a configuration is the image's key.
 func (v *inventory) blobs() (ids []string) {
 	v.mu.Lock()
 	defer v.mu.Unlock()
@@ -209,11 +216,11 @@ func (v *inventory) blobs() (ids []string) {
 	return slices.Compact(ids)
 }
 
-// obsolete returns the images that should be removed from the node. gone is the set of the image keys and layer ids
-// that the cluster no longer has.
+// obsolete returns the images that should be removed from the node. The set gone has the keys of the images, and the
+// ids of the layers, that were deleted from the object store.
 //
-// An image in gone is kept for up to keepReplaced if it is the node's only source of a reusable layer. A layer is
-// reusable if neither that layer nor any layer below it is in gone.
+// A deleted image stays on the node for up to keepReplaced if it is the only image here with a layer that a later image
+// could reuse. A layer can be reused if neither it nor any layer below it was deleted.
 func (v *inventory) obsolete(gone map[string]bool) (keys []task.ImageKey) {
 	v.mu.Lock()
 	defer v.mu.Unlock()
@@ -236,9 +243,10 @@ func (v *inventory) obsolete(gone map[string]bool) (keys []task.ImageKey) {
 	return keys
 }
 
-// hold adds the ids of the image's reusable layers to the set held, and reports whether any of them was new. gone is
-// the set of ids that the cluster no longer has. A layer can be reused only together with all layers below it, so hold
-// starts at the lowest layer and stops at the first one in gone.
+// hold finds the layers of this image that a later image could reuse, and adds their ids to the set held. It reports
+// whether the set has grown. The set gone has the ids of the layers that were deleted from the object store. A layer
+// can be reused only together with all layers below it, so hold goes up from the lowest layer and stops at the first
+// deleted one.
 func (i *loadedImage) hold(held, gone map[string]bool) (added bool) {
 	for _, l := range i.Layers {
 		if gone[l.ID] {

@@ -22,9 +22,9 @@ func blameDisk(ctx context.Context, manager *disk.Manager, began time.Time, resu
 	}
 }
 
-// explainByDisk changes the result of a program that has failed while the disk was full. If the disk was filled by
-// files that the task had not written, the result becomes an infrastructure failure, so that the task is retried. If
-// the task filled the disk itself or cannot be retried, it keeps its exit code, and only the result's Reason is set.
+// explainByDisk changes the result of a program that has failed while the disk was full. If others had filled the disk,
+// the outcome becomes task.Interrupted, so that the task is retried. If the task or its owner had filled the disk, or
+// if the task cannot be retried, explainByDisk only sets result.Reason and leaves the exit code as it is.
 func explainByDisk(ctx context.Context, manager *disk.Manager, a *Assignment, began time.Time, result *task.Result) {
 	failedByItself := result.Outcome == task.Exited && result.ExitCode != 0 && result.Exceeded == ""
 	if !failedByItself || a.Spec.Idle {

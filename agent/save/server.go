@@ -23,8 +23,9 @@ import (
 	"ecs/proto/ecs/v1/rpc"
 )
 
-// places is the size of each of the pools Server.changes and Server.bases. A running call takes one slot of a pool. One
-// owner can hold at most half of a pool's slots, and further calls for that owner wait.
+// The constant places limits how many calls may send containers' files at once. The limit applies separately to the
+// calls that send changed files and to those that send a container's image. One owner gets at most half of each limit,
+// and further calls for that owner wait.
 const places = 8
 
 // Attempts finds the attempts that run on this node.
@@ -52,8 +53,8 @@ type Server struct {
 	changes, bases *shares.Pool
 }
 
-// NewServer returns a server that buffers a container's changes in dir until they are sent. The parameter space is the
-// disk manager with which the server reserves room for those changes. It may be nil.
+// NewServer returns a server that buffers a container's changed files in dir until they are sent. The server reserves
+// the disk space for them with the given disk.Manager, which may be nil.
 func NewServer(attempts Attempts, dir string, space *disk.Manager) *Server {
 	return &Server{attempts: attempts, dir: dir, left: filesIn(dir), disk: space,
 		changes: shares.NewPool(places), bases: shares.NewPool(places)}
@@ -69,7 +70,8 @@ func (s *Server) Run(ctx context.Context) error {
 	return nil
 }
 
-// Changes implements rpc.SavesServer. It sends the files that a container has changed, as one compressed layer.
+// Changes implements rpc.SavesServer. It packs a container's changed files into one compressed image layer, and sends
+// that layer.
 func (s *Server) Changes(q *ecsv1.SaveRequest, stream grpc.ServerStreamingServer[ecsv1.SavedPiece]) error {
 	ctx := stream.Context()
 	if q.GetOnlyIfChanged() && s.unchanged(ctx, q) {
@@ -103,8 +105,8 @@ func (s *Server) unchanged(ctx context.Context, q *ecsv1.SaveRequest) bool {
 	return files.Unchanged(ctx, requestOf(q, nil))
 }
 
-// Suspend implements rpc.SavesServer. It sends a container's changes while the container stays paused. It ends the
-// container once the caller has confirmed the save with a second message.
+// Suspend implements rpc.SavesServer. It pauses a container and sends the container's changed files to a control node.
+// The control node confirms with a second message that it has stored them. Suspend then ends the container.
 func (s *Server) Suspend(stream grpc.BidiStreamingServer[ecsv1.SaveRequest, ecsv1.SavedPiece]) error {
 	q, err := stream.Recv()
 	if err != nil {

@@ -16,10 +16,11 @@ import (
 	ecsv1 "ecs/proto/ecs/v1"
 )
 
-// SendFiles receives an attempt's input files as a tar. It returns the same status codes as Attach, and also these:
+// SendFiles receives an attempt's input files as a tar archive. It returns the same status codes as
+// AttachServer.Attach, and also these:
 //
-//	FailedPrecondition  the attempt does not wait for files
-//	InvalidArgument     the tar is refused
+//	FailedPrecondition  the attempt is not waiting for files
+//	InvalidArgument     the archive is damaged or too big, or has a forbidden entry
 //	ResourceExhausted   the disk has no space for the files
 //	Aborted             another request is sending the files now
 func (s *AttachServer) SendFiles(stream grpc.ClientStreamingServer[ecsv1.FilesPiece, ecsv1.FilesStored]) error {
@@ -66,7 +67,7 @@ func (s *AttachServer) countSender(id task.AttemptID, change int) int {
 	return before
 }
 
-// pieces returns a function that reads from the stream. Each call of that function returns the next piece of the tar.
+// pieces returns a function that reads the tar archive of a task's input files from the stream, one piece per call.
 func pieces(
 	streamCtx context.Context, stream grpc.ClientStreamingServer[ecsv1.FilesPiece, ecsv1.FilesStored],
 ) func(context.Context) ([]byte, error) {

@@ -12,10 +12,11 @@ import (
 	"ecs/proto/ecs/v1/rpc"
 )
 
-// Grants decides whether another agent may read task output that is stored on this node.
+// Grants decides whether another agent may copy an attempt's stdout and stderr from this node. Other agents make such
+// copies when this node leaves the cluster.
 type Grants interface {
-	// MayRead returns nil if the leader has told the given node to take over the attempt's output. MayRead may wait a
-	// short time for the leader's message to arrive, but returns when ctx ends.
+	// MayRead returns nil if the leader has told the given node to copy the attempt's stdout and stderr from this node.
+	// MayRead may wait a short time for the leader's message to arrive, but returns when ctx ends.
 	MayRead(ctx context.Context, node string, tok task.AttemptID) error
 }
 
@@ -38,8 +39,9 @@ func (g *Guard) Unary() grpc.UnaryServerInterceptor {
 	}
 }
 
-// Stream returns an interceptor that allows streaming calls only from control nodes. The interceptor lets every call of
-// Server.Read through. That method checks the caller itself, because the permission depends on the requested attempt.
+// Stream returns an interceptor that allows streaming calls only from control nodes, with one exception. Calls of
+// Server.Read, which sends an attempt's stdout or stderr, always pass. Server.Read checks the calling node itself,
+// because the permission depends on the requested attempt.
 func (g *Guard) Stream() grpc.StreamServerInterceptor {
 	return func(srv any, s grpc.ServerStream, info *grpc.StreamServerInfo, handle grpc.StreamHandler) error {
 		if info.FullMethod != rpc.Output_Read_FullMethodName {
@@ -63,7 +65,7 @@ func (g *Guard) Control(ctx context.Context) error {
 	return nil
 }
 
-// read returns an error unless the caller may read the attempt's output.
+// read returns an error unless the node that makes the request may read the attempt's stdout and stderr.
 func (g *Guard) read(ctx context.Context, tok task.AttemptID) error {
 	peer, err := g.peer(ctx)
 	switch {

@@ -130,8 +130,8 @@ func redirect() error {
 		return fmt.Errorf("list the container's links: %w", err)
 	}
 	for _, link := range links {
-		// The container must have no active interface besides loopback. Interfaces that are down are harmless, because
-		// they carry no traffic. Some kernel modules for tunnels add such an interface to every namespace.
+		// The container must have no active interface besides loopback. Interfaces that are down are allowed. They
+		// carry no traffic, and some kernel modules for tunnels add one to every namespace.
 		if a := link.Attrs(); a.Index != loopback.Index && a.Flags&net.FlagUp != 0 {
 			return fmt.Errorf("the container has the link %s, over which it could bypass its allowlist", a.Name)
 		}

@@ -73,8 +73,8 @@ func infoOf(c syscall.Conn) (info *unix.TCPInfo) {
 	return info
 }
 
-// side is one of the two TCP connections that make up a proxied connection: the one to the program, or the one to the
-// host. Only one goroutine at a time may read from it.
+// side is one of the two TCP connections that make up a proxied connection: the one to the task's program, or the one
+// to the remote server. Only one goroutine at a time may read from it.
 type side struct {
 	*net.TCPConn
 	web bool // web is true if the connection is for a web port (80 or 443).
@@ -158,8 +158,9 @@ func (s *side) flush(limit time.Duration) {
 	}
 }
 
-// watch calls gone once per interval, in the background. Once gone has returned true, watch waits one more interval, so
-// that the caller can finish its work, and then calls giveUp. The returned function stops the watch.
+// watch polls the function gone in the background, once per interval. After gone has returned true, watch waits one
+// more interval, so that a transfer in progress can finish. It then calls giveUp. The returned function stops the
+// polling.
 //
 // Polling is needed because a proxied connection has two sockets. A goroutine that is blocked on one socket does not
 // notice what happens to the other.

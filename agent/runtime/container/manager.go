@@ -61,7 +61,7 @@ type Manager struct {
 	boosts boosts
 }
 
-// NewManager makes a Manager without any I/O.
+// NewManager makes a Manager. NewManager itself does no I/O.
 func NewManager(cfg Config) *Manager { return &Manager{cfg: cfg} }
 
 // fullID matches a complete image id. Only complete ids are allowed, because the engine would also accept any unique
@@ -134,8 +134,8 @@ func (m *Manager) Adopt(ctx context.Context, a runtime.Adoption) (runtime.Contai
 	if err == nil {
 		if err = c.resumeAdopted(ctx, initwire.Position{Stdout: a.Stdout, Stderr: a.Stderr}); err != nil {
 			c.life.End(err)
-			// If the container was warm, forget which attempt it was given to. Reap can still read that from the
-			// container's record.
+			// If this was a warm container, forget which attempt it was given to, so that the periodic cleanup (Reap)
+			// may remove it. Reap can still read the attempt from the container's Record on disk.
 			c.warm.disown()
 		}
 	}
@@ -146,7 +146,8 @@ func (m *Manager) Adopt(ctx context.Context, a runtime.Adoption) (runtime.Contai
 	return c, nil
 }
 
-// find looks up the attempt's record and checks that its container exists.
+// find reads the Record that the agent has stored on disk for the attempt's container, and checks that the container
+// still exists.
 func (m *Manager) find(ctx context.Context, a runtime.Adoption) (*container, error) {
 	dir, rec, err := m.cfg.Dirs.find(a.AttemptID)
 	damaged := errors.Is(err, errDamaged)
@@ -188,12 +189,12 @@ func (m *Manager) find(ctx context.Context, a runtime.Adoption) (*container, err
 	return c, nil
 }
 
-// removeUnrecorded removes every container that might be running attempt t, whose record is missing or damaged. It
-// removes the containers that were built for t. It also removes each warm container of an earlier agent process, unless
-// a record assigns it to another attempt.
+// removeUnrecorded removes every container that might be running attempt t. It is called when the Record file that
+// names t's container is missing or damaged. It removes the containers that were built for t. It also removes each warm
+// container from before the agent's restart, unless the Record of another attempt names that container.
 //
 // The removal can't wait for the periodic cleanup (Reap). The task's next attempt may start as soon as the agent
-// reports that t has ended, and the two must not run at the same time.
+// reports that t has ended, and two attempts of a task must not run at the same time.
 func (m *Manager) removeUnrecorded(ctx context.Context, t task.AttemptID) error {
 	found, _, err := m.cfg.Driver.List(ctx)
 	if err == nil {

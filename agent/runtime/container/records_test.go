@@ -62,9 +62,9 @@ func TestAnAttemptWithoutAUsableRecordIsGoneOnceItsContainerIs(t *testing.T) {
 	}
 }
 
-// Only an attempt's record says which warm container the attempt was given. If the record is missing, the attempt might
-// be running in any warm container from before the agent's restart. Adopt must remove each such container, unless the
-// record of another attempt names it.
+// Only an attempt's Record, a file on disk, says which warm container the attempt was given. If that file is missing,
+// the attempt might be running in any warm container from before the agent's restart. Manager.Adopt must remove each
+// such container, unless the Record of another attempt names it.
 func TestAnAttemptWithoutARecordIsGoneOnceItsWarmContainerIs(t *testing.T) {
 	warm := func(id string) Summary {
 		return Summary{ID: id, AttemptID: task.AttemptID{Task: task.ID(warmPrefix + id)}}
@@ -82,8 +82,9 @@ func TestAnAttemptWithoutARecordIsGoneOnceItsWarmContainerIs(t *testing.T) {
 	}
 }
 
-// After a restart of the agent, an attempt may be assigned again while the record file of its first container still
-// exists. If the attempt then gets a warm container (one started in advance), the old record must be removed.
+// Each container has a record, a file from which a restarted agent learns which attempt runs in the container. After a
+// restart, an attempt may be assigned again while the record of its first container still exists. If the attempt then
+// gets a warm container, the old record must be removed, so that only one record names the attempt.
 func TestWarmContainerReplacesTheRecordOfAnEarlierOne(t *testing.T) {
 	h, mine := NewDirs(t.TempDir(), os.Args[0]), task.AttemptID{Task: "t", Attempt: 1, Epoch: 2}
 	earlier, errEarlier := h.Plan(mine, task.Shape{})

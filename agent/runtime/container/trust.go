@@ -14,8 +14,9 @@ import (
 	"ecs/internal/task"
 )
 
-// wgetSettings is the name of a file in initwire.Dir. The file configures wget to trust the task's certificate
-// authority. It is needed because Debian's wget ignores the variables in bundleVariables.
+// wgetSettings is the name of a configuration file for wget that the agent puts into a container, in initwire.Dir. The
+// file makes wget trust the certificate authority with which the agent's proxy intercepts HTTPS requests. It is needed
+// because Debian's wget ignores the environment variables in bundleVariables.
 const wgetSettings = "wgetrc"
 
 // bundleVariables are the environment variables that name a file of trusted certificate authorities. OpenSSL and Go
@@ -33,8 +34,9 @@ func withTrust(env []string) (_, own []string) {
 	var set []string
 	for _, name := range bundleVariables {
 		bundle := path.Join(initwire.Dir, initwire.Bundle)
-		// For Node.js, use a file with only the task's CA instead of the full bundle. Node.js adds this file to its
-		// built-in root certificates, and would parse the full bundle at each start for no gain.
+		// Most programs get one file with both the node's root certificates and the proxy's certificate authority.
+		// Node.js gets only the latter. It adds the file to its built-in root certificates, and would parse the larger
+		// file at each start for no gain.
 		if name == "NODE_EXTRA_CA_CERTS" {
 			bundle = path.Join(initwire.Dir, initwire.Authority)
 		}
@@ -54,9 +56,10 @@ func withTrust(env []string) (_, own []string) {
 	return task.WithVariables(env, set), own
 }
 
-// giveTrust writes the certificate files and the wget settings that make programs trust the task's certificate
-// authority (see withTrust). The files go into the directory that is mounted in the container at initwire.Dir, so they
-// never become part of a saved image.
+// giveTrust makes a container's programs trust the certificate authority with which the proxy p intercepts their HTTPS
+// requests (see withTrust). It writes the certificate files and a settings file for wget. They go into the directory
+// that is mounted in the container at initwire.Dir, so they never become part of an image that is saved from the
+// container.
 func (h Dir) giveTrust(p *allowlist.Proxy) error {
 	authority, roots, err := p.Trust()
 	if err != nil {

@@ -153,8 +153,9 @@ func TestHoldsNothingUntilANewFenceHasConfirmedIt(t *testing.T) {
 	}
 }
 
-// The client normally sends an extended deadline with its next periodic request. But if the deadline that the fence has
-// confirmed is less than renewAhead away, the client must send the extended deadline at once.
+// When the agent postpones a container's deadline, the client normally tells the fence in its next periodic request.
+// But if the old deadline, which the fence still enforces, is less than renewAhead away, the client must tell the fence
+// at once.
 func TestNearDeadlineIsMovedAtOnce(t *testing.T) {
 	t.Parallel()
 	c := New("none", slog.New(slog.DiscardHandler))

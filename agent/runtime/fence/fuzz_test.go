@@ -97,7 +97,7 @@ func FuzzRequests(f *testing.F) {
 }
 
 // FuzzAnswers sends arbitrary responses to a Client and then closes the connection. The client must report an error. It
-// must keep its entry, unless a response says "ended".
+// must not forget the container whose deadline it holds, unless a response says "ended".
 func FuzzAnswers(f *testing.F) {
 	f.Add([]byte(`{"seq":1}` + "\n"))
 	f.Add([]byte(`{"seq":1,"error":"x","ended":true}` + "\n" + `{"seq":2,"lost":["held"],"trouble":"no disk"}` + "\n"))

@@ -17,9 +17,9 @@ const (
 	// The agent may have renewed those deadlines while the server was down. A running agent reconnects within this time
 	// and sends the new deadlines.
 	startGrace = 500 * time.Millisecond
-	// writeEvery is the minimum time between two saves of an entry's renewed deadline in the state directory.
+	// writeEvery is the minimum time between two writes of a container's renewed deadline to the state directory.
 	writeEvery = time.Second
-	// sweepEvery is how often the server drops the entries whose cgroup no longer exists.
+	// sweepEvery is how often the server forgets the containers whose cgroup no longer exists.
 	sweepEvery = time.Minute
 )
 
@@ -28,7 +28,8 @@ type ServerConfig struct {
 	// Socket is the path of the unix socket. An existing file at this path is replaced.
 	Socket string
 	// StateDir is the directory in which the server saves each container's cgroup path and deadline, so that they
-	// survive a restart of the server. Only one server may use the directory. It should be on a tmpfs.
+	// survive a restart of the server. Only one server may use the directory. It should be on a tmpfs, because the
+	// files need not survive a reboot, which ends all containers.
 	StateDir string
 	Log      *slog.Logger
 }
@@ -41,12 +42,12 @@ type Server struct {
 	log   *slog.Logger
 	store *store
 	alarm *alarm
-	kills sync.WaitGroup // kills tracks the goroutines that kill containers or record a kill on disk.
+	kills sync.WaitGroup // kills tracks the goroutines that kill a container, or that store the fact of a kill.
 	// stale signals that a deadline has changed and must be saved to disk. It has a buffer of one.
 	stale chan struct{}
 
-	// files serialises changes to the state directory. Never lock files while holding mu. A slow disk would then keep
-	// mu locked, and would delay the killing of containers, which needs mu.
+	// This mutex serialises changes to the state directory. Never acquire it while holding mu. A slow disk would then
+	// keep mu locked, and would delay the killing of containers, which needs mu.
 	files sync.Mutex
 
 	mu struct {
@@ -97,7 +98,7 @@ func (s *Server) Run(ctx context.Context) (err error) {
 	return g.Wait()
 }
 
-// load restores the entries that an earlier server process has stored.
+// load restores the containers' cgroups and deadlines that the server had stored before its restart.
 func (s *Server) load() error {
 	entries, err := s.store.load(s.log)
 	if err != nil {
@@ -123,7 +124,7 @@ func (s *Server) armLocked(t time.Duration) {
 	}
 	err := s.alarm.set(t)
 	if errors.Is(err, os.ErrClosed) {
-		return // The server is stopping. The next server process will enforce the deadline.
+		return // The server is stopping. It will enforce the deadline after its restart.
 	}
 	if err != nil {
 		s.log.Error("could not set the alarm", "err", err)

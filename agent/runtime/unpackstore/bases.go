@@ -10,19 +10,21 @@ import (
 // maxBases limits how many images Bases remembers for each owner.
 const maxBases = 256
 
-// Bases remembers, for each owner, the Docker images from which this node's saved containers were started. A save
-// uploads the layers of such an image as the base of the saved image. When the owner later starts the saved image here,
-// the node can reuse Docker's copy of those layers instead of downloading them. The zero value is ready to use, and the
-// methods are safe for concurrent use.
+// Bases avoids downloading layers that Docker Engine already has. When a container's files are saved as a new image,
+// the new image includes the layers of the container's original image, its base. Bases remembers these base images for
+// each owner. If the owner later runs the new image on this node, the agent reuses the base's layers from Docker
+// Engine.
+//
+// The zero value is ready to use, and the methods are safe for concurrent use.
 type Bases struct {
 	mu sync.Mutex
-	// byOwner holds the images of each owner, the least recently saved first.
+	// byOwner holds the images of each owner. An image moves to the end of its list each time that Note records it.
 	byOwner map[string][]runtime.Origin
 }
 
-// Note remembers the image from which a container was started. It is called when the container is saved. It ignores an
-// image whose layers cannot be reused: either Docker Engine does not have the image, or the layers cannot be read one
-// by one.
+// Note is called when a container's files are saved as a new image. It remembers the image from which the container was
+// started, so that the new image can later reuse those layers on this node. Note does nothing if Docker Engine does not
+// have the image, or if the agent cannot read the image's layers separately.
 func (b *Bases) Note(owner string, image runtime.Origin) {
 	if image.DiffIDs == nil || image.Layers == nil {
 		return
@@ -37,7 +39,7 @@ func (b *Bases) Note(owner string, image runtime.Origin) {
 	b.byOwner[owner] = append(others[max(0, len(others)+1-maxBases):], image)
 }
 
-// Forget drops the image with the given id from the lists of all owners.
+// Forget makes b forget the image with the given id, for every owner.
 func (b *Bases) Forget(id string) {
 	b.mu.Lock()
 	defer b.mu.Unlock()

@@ -6,10 +6,10 @@
 // file NAME.image. Each container has a hard link to the record of its image. The file's link count therefore shows
 // whether the image is in use, even after a restart of the agent.
 //
-// A layer can be looked up only by its keys. A key says who is known to have the layer's files: a task's owner, a
-// registry repository, or a blob in the object store. Two identical layers are stored twice unless they have a key in
-// common. If identical layers were always shared, one owner could tell from download times or inode numbers which
-// layers another owner has.
+// A layer can be looked up only by its keys. A key names a blob in the object store that contains the layer, or
+// combines the layer's digest with an owner or a registry repository that is known to have the layer. Two identical
+// layers are stored twice unless they have a key in common. If identical layers were always shared, one owner could
+// tell from download times or inode numbers which layers another owner has.
 package unpackstore
 
 import (
@@ -41,10 +41,11 @@ type Store struct {
 	mu   sync.Mutex
 	dir  string
 	boot string
-	// A layer's tar may contain a file such as a/b without an entry for the directory a. If inherits is true, that
-	// directory keeps the owner and the mode that it has in lower layers. Otherwise it belongs to root.
+	// The tar archive of a layer may contain a file such as a/b without an entry for the directory a. If the field
+	// inherits is true, that directory keeps the uid, gid and permissions that it has in lower layers. Otherwise it
+	// belongs to root.
 	inherits bool
-	layers   map[string]*layer // The key is the name of the layer's directory.
+	layers   map[string]*layer // This map is indexed by the name of the layer's directory.
 	byKey    map[string]*layer
 	images   map[string]*image // The key is Image.ID.
 	byName   map[string][]*image
@@ -100,7 +101,8 @@ type image struct {
 	own []*layer
 	// refs lists the image references with which tasks have most recently asked for the image.
 	refs []string
-	// usedOnDisk is the value of used that was last saved. It is saved as the modification time of the image's file.
+	// usedOnDisk is the image's time of last use as it is stored on disk, in the modification time of the image's file.
+	// It can lag behind the field used.
 	usedOnDisk time.Time
 	used       time.Time
 }
@@ -167,7 +169,7 @@ func exists(path string) bool { return unix.Access(path, unix.F_OK) != unix.ENOE
 
 // shareLocked tries to let owner use an image that another owner has downloaded, and reports whether it succeeded. Each
 // layer must either have been downloaded from the image's repository, or be one that owner already has. Any other layer
-// was reused from somewhere else and may be private: the repository may never have held its files.
+// came from the other owner's earlier images. Its files may be private, so access to the repository is not enough.
 func (s *Store) shareLocked(i *image, owner string) bool {
 	for _, part := range i.Layers {
 		l := s.layers[part.Dir]
@@ -230,8 +232,8 @@ func (s *Store) Retire(dirs ...string) {
 	}
 }
 
-// RetireBase stops new containers from using the Store's images whose Base is id. Those images reuse layers of the
-// Docker Engine image with that id.
+// RetireBase takes the id of an image in Docker Engine. It stops new containers from using any image of the Store that
+// reuses layers of that image (see Image.Base).
 func (s *Store) RetireBase(id string) {
 	s.mu.Lock()
 	defer s.mu.Unlock()

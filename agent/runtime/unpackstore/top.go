@@ -40,20 +40,23 @@ func writeTop(ctx context.Context, dir string, below merged) (bytes int64, err e
 	return topBytes + made*tarfile.DiskBlock, cmp.Or(err, restoreErr)
 }
 
-// level is one layer's copy of a directory. An overlay combines the copies from all layers into one directory.
+// level is a directory, such as /etc, as it exists in one layer of an image. Several layers can have a directory at the
+// same path, and overlayfs shows these as a single directory.
 type level struct {
 	dir string
-	// inherits is true if the layer has directories that should take their owner and mode from lower layers. These are
-	// the directories for which the layer's tar had no entry. They are marked with overlaymount.ImpliedMark.
+	// inherits is true if the layer has directories that should take their uid, gid and permissions from lower layers.
+	// These are the directories that had no entry of their own in the tar archive from which the layer was unpacked.
+	// They are marked with overlaymount.ImpliedMark.
 	inherits bool
 }
 
-// merged lists the copies of one directory in the layers of an image, topmost layer first. overlayfs shows them as a
-// single directory, with the owner and the mode of the topmost copy.
+// merged describes one directory of an image, such as /etc. It has an element for each layer that contains the
+// directory, the topmost layer first. overlayfs shows them as a single directory, with the uid, gid and permissions
+// from the topmost layer.
 type merged []level
 
-// child returns each layer's copy of the subdirectory with the given name, the topmost first. The result is empty if
-// the overlay has no such subdirectory. child does not follow symbolic links.
+// child returns the subdirectory with the given name from each layer that has it, the topmost layer first. The result
+// is empty if a container would not see such a subdirectory. child does not follow symbolic links.
 func (m merged) child(name string) (found merged) {
 	for _, l := range m {
 		dirs, opaque := overlaymount.Subdirectory([]string{l.dir}, name, "trusted.overlay.")
@@ -67,9 +70,9 @@ func (m merged) child(name string) (found merged) {
 	return found
 }
 
-// listed returns the copy that determines the directory's owner and mode in the container. That is the topmost copy
-// that had its own entry in its layer's tar. The other copies were created only to hold files. If no copy had an entry,
-// listed returns the topmost copy.
+// listed picks the layer that determines the uid, gid and permissions of the image's directory m. That is the topmost
+// layer whose tar archive had an entry for the directory itself. A layer without such an entry has the directory only
+// to hold files. If no archive had an entry, listed picks the topmost layer.
 func (m merged) listed() level {
 	i := slices.IndexFunc(m, func(l level) bool {
 		return !l.inherits || !overlaymount.HasMark(l.dir, overlaymount.ImpliedMark)
@@ -77,8 +80,8 @@ func (m merged) listed() level {
 	return m[max(0, i)]
 }
 
-// copyMetadata creates dir if it is missing. It gives dir the owner, the mode and the times that the directory m should
-// have in the container. The method listed chooses which layer's copy provides them.
+// copyMetadata creates dir if it is missing. It gives dir the uid, gid, permissions and times that a container should
+// see on the image's directory m. They are taken from the layer that m.listed() returns.
 func (m merged) copyMetadata(dir string) error {
 	var st unix.Stat_t
 	if err := cmp.Or(unix.Lstat(m.listed().dir, &st), os.MkdirAll(dir, 0o755)); err != nil {
@@ -91,12 +94,13 @@ func (m merged) copyMetadata(dir string) error {
 	)
 }
 
-// restoreImplied corrects the owner and the mode of the implied directories inside m. A directory is implied if a
-// layer's tar has files in it but no entry for the directory itself. It should keep the owner and the mode that it has
-// in a lower layer. restoreImplied therefore recreates the directory with that owner and mode inside top, which is
-// mounted above all layers. It returns the number of directories that it has created.
+// restoreImplied corrects the uid, gid and permissions of the implied directories below the directory that m describes.
+// A directory is implied if a layer's tar archive has files in it but no entry for the directory itself. Such a
+// directory should keep the metadata that it has in a lower layer. restoreImplied therefore creates it again, with that
+// metadata, under the path top. That path is in an extra layer, which is mounted above the image's layers.
+// restoreImplied returns the number of directories that it has created.
 //
-// The directories cannot be corrected in the layer itself. Other images may share the layer but have different lower
+// The directories cannot be corrected in their own layer. Other images may share that layer but have different lower
 // layers, and so need different metadata.
 func (m merged) restoreImplied(ctx context.Context, top string) (made int64, err error) {
 	seen := make(map[string]bool)

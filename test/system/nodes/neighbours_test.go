@@ -24,7 +24,8 @@ type resource struct {
 	fill func(s *stage, leave uint64) string
 	// item is the script that each item of the test's batch runs. It uses about 2 % of the resource.
 	item string
-	// take uses up the resource on the agent a1 from outside any task. It returns a function that frees the resource.
+	// take uses up the bytes or inodes of the agent a1's disk, with files that belong to no task. It returns a function
+	// that deletes those files.
 	take func(*stage) (repair func())
 	// problem is a text that the node's health message must contain when the node has run out of the resource.
 	problem string
