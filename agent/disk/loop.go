@@ -78,15 +78,19 @@ func newLoop(ctx context.Context, m *Manager, node Node) *loop {
 // volume holds the size and the free space of one disk at one moment, and says what the agent stores on that disk.
 type volume struct {
 	Sample
-	hasContainers bool // hasContainers is true if the disk holds the tasks' files and the images.
-	hasData       bool // hasData is true if the disk holds Config.DataDir.
+	dirs          []string // dirs lists the measured directories that are on this disk.
+	hasContainers bool     // hasContainers is true if the disk holds the tasks' files and the images.
+	// decidesHealth is true if a shortage of this disk makes the node unhealthy. It is false for a disk that is
+	// measured only because a reservation names a directory on it.
+	decidesHealth bool
 }
 
-func (v volume) holds(k Kind) bool {
-	if k == Download {
+// holds reports whether a reservation is for this disk.
+func (v volume) holds(r *Reservation) bool {
+	if r.claim.Kind == Download {
 		return v.hasContainers
 	}
-	return v.hasData
+	return slices.Contains(v.dirs, r.claim.Dir)
 }
 
 // sample measures each disk of the agent once. It skips a disk that cannot be measured, and does not report it as
@@ -95,7 +99,14 @@ func (v volume) holds(k Kind) bool {
 func (l *loop) sample() (volumes []volume) {
 	cfg := &l.manager.cfg
 	containers, other := l.node.EngineDirs()
-	for _, dir := range slices.Compact([]string{containers, other, cfg.DataDir}) {
+	nodeDirs := slices.Compact([]string{containers, other, cfg.DataDir})
+	dirs := slices.Clone(nodeDirs)
+	for _, r := range l.reservations {
+		if r.claim.Kind != Download && !slices.Contains(dirs, r.claim.Dir) {
+			dirs = append(dirs, r.claim.Dir)
+		}
+	}
+	for _, dir := range dirs {
 		s, ok := cfg.Measure(dir)
 		if !ok {
 			continue
@@ -105,8 +116,10 @@ func (l *loop) sample() (volumes []volume) {
 			i = len(volumes)
 			volumes = append(volumes, volume{Sample: s})
 		}
-		volumes[i].hasContainers = volumes[i].hasContainers || dir == containers
-		volumes[i].hasData = volumes[i].hasData || dir == cfg.DataDir
+		v := &volumes[i]
+		v.dirs = append(v.dirs, dir)
+		v.hasContainers = v.hasContainers || dir == containers
+		v.decidesHealth = v.decidesHealth || slices.Contains(nodeDirs, dir)
 	}
 	return volumes
 }
@@ -116,7 +129,7 @@ func (l *loop) sample() (volumes []volume) {
 func (l *loop) decide() {
 	volumes := l.sample()
 	for _, r := range l.reservations {
-		if !slices.ContainsFunc(volumes, func(v volume) bool { return v.holds(r.claim.Kind) }) {
+		if !slices.ContainsFunc(volumes, func(v volume) bool { return v.holds(r) }) {
 			r.respond(nil)
 		}
 	}
@@ -182,11 +195,13 @@ func (l *loop) find(id task.AttemptID) *tracked {
 // decideFor calls Decide for one disk and carries out the actions. It returns why the node must stop taking tasks, or
 // "" if this disk gives no reason to stop.
 func (l *loop) decideFor(v volume, tasks []*tracked) (unhealthy string) {
-	held := slices.DeleteFunc(slices.Clone(l.reservations), func(r *Reservation) bool { return !v.holds(r.claim.Kind) })
+	held := slices.DeleteFunc(slices.Clone(l.reservations), func(r *Reservation) bool { return !v.holds(r) })
 	s := l.stateOf(v, held, tasks)
 	actions := Decide(s)
 
-	l.recordShortage(&s)
+	if v.decidesHealth {
+		l.recordShortage(&s)
+	}
 	if v.hasContainers {
 		l.history.record(&s)
 		l.counter.keepUpToDate(hasStep(actions, CountFiles))
@@ -205,7 +220,9 @@ func (l *loop) decideFor(v volume, tasks []*tracked) (unhealthy string) {
 			}
 			r.respond(a.Err)
 		case StopTakingTasks:
-			unhealthy = a.Reason
+			if v.decidesHealth {
+				unhealthy = a.Reason
+			}
 		case BlockSandbox:
 			enforcer{&l.counter}.blockForNode(l.ctx, tasks[a.Index], a.Resource)
 		case EndTask:
@@ -273,7 +290,7 @@ func (l *loop) setUnhealthy(reason string) {
 // pauseFor returns how long to wait before the free space of a disk is measured again.
 func (l *loop) pauseFor(v volume) time.Duration {
 	switch {
-	case slices.ContainsFunc(l.reservations, func(r *Reservation) bool { return v.holds(r.claim.Kind) }):
+	case slices.ContainsFunc(l.reservations, func(r *Reservation) bool { return v.holds(r) }):
 		return min(slowPause, timeToWrite(v.headroom(levelEarly), fastPause))
 	case !v.hasContainers:
 		return longestPause

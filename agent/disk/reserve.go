@@ -17,11 +17,11 @@ type Kind int
 const (
 	// Download reserves space for an image, on the disk that holds the containers. The Manager can revoke a Download.
 	Download Kind = iota
-	// Input reserves space for the files that a caller sends for a task, on the disk that holds Config.DataDir.
+	// Input reserves space for the files that a caller sends for a task.
 	Input
-	// Copy reserves space for the temporary copy of a sandbox's files that is made while the sandbox is saved. The copy
-	// is on the disk that holds Config.DataDir. A save also works without the copy, so such a request never waits for
-	// space, and nothing is removed to make room for it. The Manager can revoke the reservation.
+	// Copy reserves space for the temporary copy of a sandbox's files that is made while the sandbox is saved. A save
+	// also works without the copy, so such a request never waits for space, and nothing is removed to make room for it.
+	// The Manager can revoke the reservation.
 	Copy
 )
 
@@ -48,6 +48,7 @@ func (*Overflow) Error() string { return "the disk has filled up during the down
 // Request asks for disk space.
 type Request struct {
 	Kind  Kind
+	Dir   string // Dir is the existing directory to which an Input or a Copy is written.
 	Owner string
 	Task  task.ID // Task is the task that needs the space. It is empty if no task waits for the space.
 	Need  Amount  // Need is how much the requester is going to write.

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"os"
+	"path/filepath"
 	"time"
 
 	"golang.org/x/sys/unix"
@@ -76,6 +77,7 @@ func (f *tarFile) reserveNextPiece(unwritten int64) error {
 		err = f.reservation.Resize(ctx, need)
 	} else {
 		request := disk.Request{Kind: disk.Input, Owner: f.space.Owner, Task: f.space.Task, Need: need}
+		request.Dir = filepath.Dir(f.Name())
 		request.LastResort = f.space.LastResort
 		f.reservation, err = f.space.Disk.Reserve(ctx, request)
 	}

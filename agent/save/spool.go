@@ -24,14 +24,14 @@ type saveFunc func(context.Context, runtime.Spool) error
 func withSpool(ctx context.Context, dir string, space *disk.Manager, save saveFunc) error {
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
-	request := disk.Request{Kind: disk.Copy, Revoke: func(error) { cancel(errDiskNeeded) }}
-	reservation, err := space.Reserve(ctx, request)
+	file, err := createFile(dir)
 	if err != nil {
 		return save(ctx, nil)
 	}
-	file, err := createFile(dir)
+	request := disk.Request{Kind: disk.Copy, Dir: dir, Revoke: func(error) { cancel(errDiskNeeded) }}
+	reservation, err := space.Reserve(ctx, request)
 	if err != nil {
-		reservation.Release()
+		discard(file)
 		return save(ctx, nil)
 	}
 	// Delete the file as soon as ctx ends, without waiting for save to return. save sends the files over a gRPC stream,
