@@ -171,7 +171,7 @@ func (s *supervisor) await(ctx context.Context, holds func() bool) error {
 //
 // While the node is leaving the cluster, Assign ignores all tasks except sandboxes. A sandbox is at_most_once, so the
 // leader would not run it elsewhere if it were ignored. The node therefore starts the sandbox, and then has it moved to
-// another node. Once no sandbox is left to move, Assign starts nothing.
+// another node. After takeSandboxes has reported that all sandboxes are handed over, Assign ignores sandboxes too.
 func (s *supervisor) Assign(a runner.Assignment) error {
 	return s.do(func() {
 		if s.closed || s.leaving && !a.Spec.Idle || s.attempts[a.ID] != nil || s.recent.has(a.ID) {
@@ -337,7 +337,7 @@ func (s *supervisor) claims(id task.AttemptID) bool {
 }
 
 // leave stops the supervisor from starting new attempts, because the node is leaving the cluster. Sandboxes are the
-// exception (see Assign), since the leader may have assigned one before it knew that the node is leaving.
+// exception, because the leader retries other tasks elsewhere, but never retries a sandbox (see Assign).
 func (s *supervisor) leave() error { return s.do(func() { s.leaving = true }) }
 
 // takeSandboxes returns the running sandboxes, so that the caller can move them off this node before it leaves the

@@ -59,7 +59,7 @@ type cleaner struct {
 	// searchedAt is when the last unsuccessful call of RemoveUnused began. That call may have missed an image whose
 	// container was removed after this time.
 	searchedAt time.Time
-	// noUnusedAt is when RemoveUnused last found nothing to remove. noIdleAt is the same for RemoveIdle.
+	// noUnusedAt is when the last unsuccessful call of RemoveUnused ended. noIdleAt is the same for RemoveIdle.
 	noUnusedAt time.Time
 	noIdleAt   time.Time
 }

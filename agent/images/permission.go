@@ -82,7 +82,8 @@ func (i *Images) permit(ctx context.Context, ref reference, key permissionKey, a
 	})
 }
 
-// check asks the registry now, and caches the response.
+// check asks the registry whether the credentials may pull the image, and for the image's digest. It caches the
+// response.
 func (i *Images) check(ctx context.Context, ref reference, key permissionKey, auth *task.RegistryAuth) (permission, error) {
 	began := time.Now()
 	digest, err := i.resolve(ctx, ref, auth)

@@ -94,8 +94,8 @@ func (s *Spec) Registry() string {
 }
 
 // SetAside records that one node failed to start a task, and another node then started it. The failed node gets no more
-// tasks of this kind while other nodes can run them. From time to time it gets a single task as a trial, to see whether
-// it has recovered. The times in the record come from the leader's wall clock.
+// tasks that match the embedded Work while other nodes can run them. From time to time it gets a single task as a
+// trial, to see whether it has recovered. The times in the record come from the leader's wall clock.
 type SetAside struct {
 	Work
 	Outcome Outcome

@@ -53,7 +53,7 @@ func listen(path string) (*net.UnixListener, error) {
 	return l, nil
 }
 
-// serve handles clients until the listener is closed.
+// serve handles clients until ctx has ended and the listener is closed.
 func (s *Server) serve(ctx context.Context, l *net.UnixListener) error {
 	var g errgroup.Group
 	g.SetLimit(maxConns)

@@ -100,7 +100,7 @@ func (h History) write(layers []string, x index) error {
 	return os.Rename(f.Name(), filepath.Join(string(h), indexName(layers)))
 }
 
-// prune keeps the index of each given layer and removes all other indexes.
+// prune deletes the history's index files, except those that describe the given layers.
 func (h History) prune(layers []string) {
 	names := h.names()
 	for i := range layers {
