@@ -190,7 +190,8 @@ func New(cfg Config) *Agent {
 	a.pressure = pressure.New(cfg.Capacity, cfg.Metrics)
 	a.runners = runner.NewFactory(runner.Config{Node: cfg.ID, OutputAddr: cfg.OutputAddr, FilesDir: cfg.FilesDir, Pressure: a.pressure,
 		Memory: cfg.Capacity.Memory, Removals: cfg.Removals, Runtime: cfg.Runtime, Images: cfg.Images, Warm: a.warm, Spool: cfg.Spool,
-		Disk: cfg.Disk, Damage: cfg.ImageCache.Damage(), Uploads: a.uploads, Journal: a.journal, Lease: a.lease, Reporter: a.reporter, Health: a.health, Log: cfg.Log, Metrics: cfg.Metrics})
+		Disk: cfg.Disk, Damage: cfg.ImageCache.Damage(), Uploads: a.uploads, Journal: a.journal, Lease: a.lease,
+		Reporter: a.reporter, Health: a.health, Log: cfg.Log, Metrics: cfg.Metrics})
 	a.supervisor = newSupervisor(a.runners, a.lease, a.reporter, a.journal, cfg.Spool, cfg.ImageCache.Damage(), cfg.Metrics)
 	if cfg.ImageCache != nil {
 		cfg.ImageCache.SetUsers(imageUsers{a.supervisor, a.warm})

@@ -80,7 +80,8 @@ type waiter struct {
 	done  chan struct{}
 }
 
-func newSupervisor(f *runner.Factory, l *lease.Lease, r *session.Reporter, j *journal.Journal, sp *spool.Spool, d *damage.Detector, m *metrics.Metrics) *supervisor {
+func newSupervisor(f *runner.Factory, l *lease.Lease, r *session.Reporter, j *journal.Journal,
+	sp *spool.Spool, d *damage.Detector, m *metrics.Metrics) *supervisor {
 	return &supervisor{factory: f, lease: l, reporter: r, journal: j, spool: sp, damage: d, metrics: m,
 		calls: make(chan func()), stopped: make(chan struct{}), leftovers: make(chan struct{}, 1), erasing: make(chan struct{}, DefaultRemovals),
 		attempts: map[task.AttemptID]*attempt{}, recent: newRecent()}

@@ -157,7 +157,8 @@ func New(cfg Config) *Images {
 	}
 	i.collector = &collector{cfg: cfg, users: noUsers{}, damage: i.damage, turn: make(chan struct{}, 1)}
 	i.downloads = &downloads{disk: cfg.Disk}
-	i.unpacker = &unpacker{store: cfg.Direct.Layers(), turns: i.turns, downloads: i.downloads, damage: i.damage, meters: &i.meters, claims: shares.NewTurns(1)}
+	i.unpacker = &unpacker{store: cfg.Direct.Layers(), turns: i.turns, downloads: i.downloads, damage: i.damage,
+		meters: &i.meters, claims: shares.NewTurns(1)}
 	i.stored = &storedImages{cfg: cfg, unpacker: i.unpacker, meters: &i.meters,
 		turns: i.turns, downloads: i.downloads, damage: i.damage, loaded: openInventory(cfg.Stored.File, cfg.Log)}
 	i.stored.aborted, i.stored.abort = context.WithCancel(context.Background())

@@ -110,7 +110,8 @@ func (i *Images) lastAnswer(ctx context.Context, ref reference, key permissionKe
 		return permission{}, unreachable
 	}
 	name := ref.at(p.digest)
-	if _, missing := i.cfg.Store.Inspect(ctx, name); missing != nil && !i.unpacked.has(func(image unpackstore.Image) bool { return image.Name == name }) {
+	hasName := func(image unpackstore.Image) bool { return image.Name == name }
+	if _, missing := i.cfg.Store.Inspect(ctx, name); missing != nil && !i.unpacked.has(hasName) {
 		return permission{}, unreachable
 	}
 	i.cfg.Log.Warn("registry can't be reached, using its last response", "image", ref.asked, "registry", ref.registry(),

@@ -120,7 +120,8 @@ func (i *Images) fetch(ctx context.Context, ref reference, digest string, q Requ
 // pullOnce tries once to pull an image. It cancels the pull if no data arrives for Config.StallAfter, because the
 // engine itself would wait forever. It also cancels the pull if the layers exceed Config.MaxBytes, and then returns
 // errTooLarge.
-func (i *Images) pullOnce(ctx context.Context, ref reference, name string, auth *task.RegistryAuth, expect func(total, written int64)) error {
+func (i *Images) pullOnce(ctx context.Context, ref reference, name string, auth *task.RegistryAuth,
+	expect func(total, written int64)) error {
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
 	watch := time.AfterFunc(i.cfg.StallAfter, func() { cancel(errStalled) })

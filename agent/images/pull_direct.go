@@ -92,7 +92,8 @@ func (p directPuller) recipe(ctx context.Context, ref reference, digest string, 
 	r.Repository, r.limit = ref.repository(), maxUnpacked
 	for n, l := range m.Layers {
 		id := c.RootFS.DiffIDs[n]
-		r.add(part{Wanted: unpackstore.Wanted{Content: id}, Source: unpack.Source{Copy: blob(l, maxUnpacked), DiffID: id}, packed: l.Size, unpacked: leastGrowth * l.Size})
+		r.add(part{Wanted: unpackstore.Wanted{Content: id}, Source: unpack.Source{Copy: blob(l, maxUnpacked), DiffID: id},
+			packed: l.Size, unpacked: leastGrowth * l.Size})
 	}
 	return r, p.images.checkPlatform(ref, r.Platform)
 }

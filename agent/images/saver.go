@@ -47,7 +47,8 @@ func (s saver) Origin(ctx context.Context) (runtime.Origin, error) {
 // WriteLayer implements runtime.Saver.
 func (s saver) WriteLayer(ctx context.Context, layers []runtime.Layer, count int, to io.Writer) (int64, error) {
 	onDisk, err := s.Saver.WriteLayer(ctx, layers, count, to)
-	if err == nil && slices.ContainsFunc(layers[len(layers)-count:], func(l runtime.Layer) bool { return s.images.damage.HasChanged(ctx, l.Dir) }) {
+	hasChanged := func(l runtime.Layer) bool { return s.images.damage.HasChanged(ctx, l.Dir) }
+	if err == nil && slices.ContainsFunc(layers[len(layers)-count:], hasChanged) {
 		return 0, fmt.Errorf("%w: its node has just found its image damaged: try again", runtime.ErrSaveLater)
 	}
 	return onDisk, err

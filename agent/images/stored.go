@@ -152,7 +152,8 @@ func (s *storedImages) unpack(ctx context.Context, q Request, m *ecsv1.ImageMani
 	}
 	for _, l := range m.GetLayers()[len(r.Layers):] {
 		read := func(ctx context.Context, to io.Writer) error { return s.cfg.Stored.Blobs.Copy(ctx, to, l.GetId()) }
-		r.add(part{Wanted: unpackstore.Wanted{Content: contentOf(l), Blob: l.GetId()}, Source: unpack.Source{Copy: read, Digest: l.GetDigest()},
+		r.add(part{Wanted: unpackstore.Wanted{Content: contentOf(l), Blob: l.GetId()},
+			Source: unpack.Source{Copy: read, Digest: l.GetDigest()},
 			packed: l.GetBytes(), unpacked: l.GetUnpacked()})
 		// r.limit caps the total size of the unpacked layers. Each layer adds twice the size that the manifest states,
 		// plus 1 MiB. The margin is needed because the stated size is an estimate, which was computed without following

@@ -143,7 +143,8 @@ func (u *unpacker) progress(claims []*claim) (done, total int64) {
 
 // download fetches and unpacks the given layers. It first waits until the limit on parallel downloads allows another
 // one, and until the disk has space. The largest layers start first, because they take the longest.
-func (u *unpacker) download(ctx context.Context, q Request, draft *unpackstore.Draft, claims []*claim, limit int64, persist func()) error {
+func (u *unpacker) download(ctx context.Context, q Request, draft *unpackstore.Draft, claims []*claim,
+	limit int64, persist func()) error {
 	if len(claims) == 0 {
 		return nil
 	}

@@ -126,7 +126,8 @@ func newCollector() collector { return collector{shares.NewPool(2 * collectSlots
 
 // collect copies the files at the given paths from a container into entry, which is the attempt's storage on the node's
 // disk. It first waits until the limit on parallel copies allows another one.
-func (c collector) collect(ctx context.Context, owner string, from collect.Source, paths []string, entry *spool.Entry, limits collect.Limits) (task.Outputs, error) {
+func (c collector) collect(ctx context.Context, owner string, from collect.Source, paths []string,
+	entry *spool.Entry, limits collect.Limits) (task.Outputs, error) {
 	if ctx.Err() != nil {
 		return task.Outputs{}, context.Cause(ctx)
 	}

@@ -94,8 +94,10 @@ func (o *options) run(ctx context.Context, log *slog.Logger, ring *telemetry.Rin
 	download := node.Dialer(o.node, pki.RoleControl, rpc.DownloadDialOptions()...)
 	stored := images.StoredConfig{Blobs: &blobs.Client{Controls: controlAddrs, Dial: download}, Load: engine.Load, File: data.Path("stored-images.json"),
 		Repository: docker.StoredRepository(id.Cluster, id.ID)}
-	pulled := images.New(images.Config{Store: engine, Direct: engine, DropPartial: engine.DropPartial, Stored: stored, DefaultRegistry: o.defaultRegistry, Insecure: o.insecure, Disk: disks, LayersFile: data.Path("image-layers.json"),
-		DenyLocal: o.localImages.Value == "deny", CacheBytes: int64(o.imageCache), CacheFile: data.Path("pulled-images.json"), Log: log, Metrics: measured})
+	pulled := images.New(images.Config{Store: engine, Direct: engine, DropPartial: engine.DropPartial, Stored: stored,
+		DefaultRegistry: o.defaultRegistry, Insecure: o.insecure, Disk: disks,
+		LayersFile: data.Path("image-layers.json"),
+		DenyLocal:  o.localImages.Value == "deny", CacheBytes: int64(o.imageCache), CacheFile: data.Path("pulled-images.json"), Log: log, Metrics: measured})
 	files, err := emptyDir(data.Path("files"))
 	if err != nil {
 		return fmt.Errorf("make the directory for files of tasks: %w", err)
@@ -289,7 +291,8 @@ func grace(d time.Duration) time.Duration {
 	return d
 }
 
-func (o *options) serveOutput(ctx context.Context, listener net.Listener, guard *server.Guard, register func(grpc.ServiceRegistrar)) error {
+func (o *options) serveOutput(ctx context.Context, listener net.Listener, guard *server.Guard,
+	register func(grpc.ServiceRegistrar)) error {
 	grpcServer := grpc.NewServer(append(rpc.ServerOptions(),
 		grpc.Creds(credentials.NewTLS(o.node.ServerTLS(pki.RoleControl, pki.RoleAgent))),
 		grpc.ChainUnaryInterceptor(guard.Unary()),

@@ -107,7 +107,9 @@ func (c *container) assign(o runtime.StartRequest, request *initwire.StartReques
 	}
 	c.weight.own, c.weight.start, c.idle = ownMilliCPU(o.Spec.Resources), StartMilliCPU(o.Spec.Resources), o.Spec.Idle
 	c.link.assign(o, c.log)
-	c.hosts.owner, c.hosts.initial = o.Owner, allowlist.State{Version: o.Spec.HostsVersion, Allowed: o.Spec.AllowHosts, AddsHeaders: o.Spec.Authority != ""}
+	c.hosts.owner = o.Owner
+	c.hosts.initial = allowlist.State{Version: o.Spec.HostsVersion, Allowed: o.Spec.AllowHosts,
+		AddsHeaders: o.Spec.Authority != ""}
 	c.hosts.headers = o.Headers
 	c.resources = o.Spec.Resources
 	c.limits.assign(o.Spec.Resources)

@@ -78,7 +78,9 @@ func (h *Dirs) owners(keep func(task.AttemptID) bool) (map[string]task.AttemptID
 // true count. The result is nil if a record is damaged or unreadable, because the set could then be incomplete.
 func (h *Dirs) References(keep func(task.AttemptID) bool) map[string]bool {
 	found := map[string]bool{}
-	if damaged, err := h.eachRecord(keep, func(_ task.AttemptID, r Record) { found[cmp.Or(r.Reference, r.SharedReference)] = true }); damaged || err != nil {
+	add := func(_ task.AttemptID, r Record) { found[cmp.Or(r.Reference, r.SharedReference)] = true }
+	damaged, err := h.eachRecord(keep, add)
+	if damaged || err != nil {
 		return nil
 	}
 	return found

@@ -115,7 +115,8 @@ func New(cfg Config) *Runtime {
 	starts, name := container.NewStartQueue(cfg.Starts), dirName(cfg.Cluster, cfg.Node)
 	r.Images = docker.NewImages(engine, r.life)
 	r.viaEngine = docker.NewDriver(engine, r.Images, r.dirs, network)
-	r.references = &references{engine: engine, driver: r.viaEngine, images: r.Images, empty: docker.NewEmptyImage(r.Images), dirs: r.dirs, starts: starts,
+	r.references = &references{engine: engine, driver: r.viaEngine, images: r.Images,
+		empty: docker.NewEmptyImage(r.Images), dirs: r.dirs, starts: starts,
 		network: network, dirName: name, life: r.life, log: cfg.Log, usedBy: map[string]*reference{}}
 	r.prober = docker.NewProber(engine, r.life, r.StartWarm, r.references.dropImage)
 	r.choice = &choice{mode: cfg.Mode, engine: engine, prober: r.prober, references: r.references, life: r.life, log: cfg.Log}
