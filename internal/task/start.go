@@ -20,6 +20,12 @@ const (
 	// BlameDisk means that the node was short of disk space, so another node may succeed. Unlike BlameNode, it does not
 	// make the leader keep similar tasks off the node.
 	BlameDisk Blame = "disk"
+	// BlameSource means that the image's registry or the object store is failing, throttling or unreachable, as far as
+	// this node can tell. Another node may succeed now, and any node may succeed later.
+	BlameSource Blame = "source"
+	// BlameAddress means that no registry responds at a private address, and that the node has never seen one there.
+	// Either the registry is down, or the task names a wrong address.
+	BlameAddress Blame = "address"
 )
 
 // NeverStarted reports whether the program of the attempt has certainly not started.
