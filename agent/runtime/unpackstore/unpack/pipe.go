@@ -18,10 +18,22 @@ const (
 
 var chunks = sync.Pool{New: func() any { return new([chunkSize]byte) }}
 
-// pipeline runs the steps of unpacking a layer concurrently. To stop a pipeline, cancel ctx and then call steps.Wait.
+// pipeline runs the steps of unpacking a layer concurrently.
 type pipeline struct {
 	ctx   context.Context
+	stop  context.CancelCauseFunc
 	steps sync.WaitGroup
+}
+
+func newPipeline(ctx context.Context) *pipeline {
+	ctx, stop := context.WithCancelCause(ctx)
+	return &pipeline{ctx: ctx, stop: stop}
+}
+
+// close stops the steps and waits for them.
+func (p *pipeline) close() {
+	p.stop(nil)
+	p.steps.Wait()
 }
 
 // step runs the function write in a new goroutine, and returns a reader of that function's output. After the last byte,

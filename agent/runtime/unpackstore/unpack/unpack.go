@@ -1,5 +1,5 @@
 // Package unpack turns a layer of an image into a directory that overlayfs can mount. It downloads, decompresses,
-// verifies and writes the layer in one pass. It must run as root.
+// verifies and writes the layer in one pass. Writing needs root. Verify checks a layer without writing it.
 //
 // A layer may be malicious. Its files are therefore written by a thread that is confined to the layer's directory with
 // chroot, so that no path or link can lead outside. containerd's archive library does the writing.
@@ -28,16 +28,26 @@ import (
 // that image builders use. maxWindow is the largest window that the zstd command accepts by default.
 const usualWindow, maxWindow = 16 << 20, 128 << 20
 
+// gzipMagic is how each member of a gzip stream begins.
+const gzipMagic = "\x1f\x8b\x08"
+
 var (
 	// ErrInvalid means that the downloaded layer itself is faulty, so no other node could unpack it either.
 	ErrInvalid = errors.New("a layer is corrupt or cannot be unpacked")
+	// ErrWrongBytes means that the downloaded bytes do not match Source.Digest. The server has sent something other
+	// than the layer, such as a maintenance page, and the layer itself may be sound. An error that wraps ErrWrongBytes
+	// also wraps ErrInvalid.
+	ErrWrongBytes = errors.New("the downloaded bytes do not match its digest")
 	// ErrTooLarge means that the unpacked layers of an image together exceed the size limit Budget.Bytes.
 	ErrTooLarge = errors.New("its layers unpack to more than the limit")
+
+	errWrongContent = errors.New("its content does not match its digest")
 )
 
 // Source provides a layer as a tar, which may be compressed with gzip, zstd or bzip2.
 type Source struct {
-	// Copy writes the layer to the given writer. It must return when ctx ends.
+	// Copy writes the layer to the given writer. It must return when ctx ends. It must also limit how much it writes,
+	// because a faulty layer is read to its end to compare Digest.
 	Copy func(ctx context.Context, to io.Writer) error
 	// Digest is the SHA-256 of the bytes that Copy writes. DiffID is the SHA-256 of the uncompressed tar. Either digest
 	// is enough to verify the layer, so one of the two may be empty. Digest is cheaper to check.
@@ -66,34 +76,92 @@ type Result struct {
 }
 
 // Layer unpacks a layer into an empty directory. After an error, the directory must not be used. The error either wraps
-// ErrInvalid or ErrTooLarge, or it comes from Source.Copy, from ctx or from the disk.
-func Layer(ctx context.Context, dir string, from Source, budget *Budget) (result Result, err error) {
+// ErrInvalid or ErrTooLarge, or it comes from Source.Copy, from ctx or from the disk. In addition to ErrInvalid, it
+// wraps ErrWrongBytes if the download does not match Source.Digest.
+func Layer(ctx context.Context, dir string, from Source, budget *Budget) (Result, error) {
 	ctx, stop := context.WithCancelCause(ctx)
-	p := &pipeline{ctx: ctx}
-	defer p.steps.Wait()
 	defer stop(nil)
-	downloaded := p.step(func(to io.Writer) error {
-		err := from.Copy(ctx, to)
-		if err != nil {
+	var result Result
+	err := readLayer(ctx, from, budget, func(plain io.Reader) (err error) {
+		result, err = extract(ctx, dir, plain, budget)
+		if isNodesFault(err, dir) {
 			stop(err)
 		}
 		return err
 	})
-	packed := p.checked(from.Digest, downloaded)
-	decompressed := p.step(func(to io.Writer) error { return decompress(budgeted{to, budget}, packed, budget) })
-	plain := p.checked(from.DiffID, decompressed)
-	result, err = extract(ctx, dir, plain, budget)
+	return result, err
+}
+
+// Verify copies the bytes of a layer unchanged to the writer, and meanwhile decompresses them to check Source.Digest
+// and Source.DiffID. It writes no files and does not need root. The writer receives the bytes before they are verified,
+// so they must not be used unless Verify returns nil. An error of the writer is returned as it is. The other errors are
+// those of Layer.
+func Verify(ctx context.Context, from Source, to io.Writer, budget *Budget) error {
+	ctx, stop := context.WithCancelCause(ctx)
+	defer stop(nil)
+	copying := from
+	copying.Copy = func(ctx context.Context, checks io.Writer) error {
+		return from.Copy(ctx, io.MultiWriter(stopOnError{to, stop}, checks))
+	}
+	return readLayer(ctx, copying, budget, func(io.Reader) error { return nil })
+}
+
+// The type stopOnError is a writer that calls stop with the error of a failed write. That keeps the error intact,
+// however Source.Copy wraps it.
+type stopOnError struct {
+	to   io.Writer
+	stop context.CancelCauseFunc
+}
+
+func (s stopOnError) Write(p []byte) (int, error) {
+	n, err := s.to.Write(p)
+	if err != nil {
+		s.stop(err)
+	}
+	return n, err
+}
+
+// readLayer downloads, decompresses and verifies a layer, and passes its tar to the function use. If ctx has ended, it
+// returns the cause of that. Otherwise an error of the function use counts as a fault of the layer.
+func readLayer(ctx context.Context, from Source, budget *Budget, use func(plain io.Reader) error) error {
+	// The download has its own pipeline, because it may have to continue after the later steps have failed.
+	download := newPipeline(ctx)
+	downloaded := download.step(func(to io.Writer) error {
+		err := from.Copy(download.ctx, to)
+		if err != nil {
+			download.stop(err)
+		}
+		return err
+	})
+	packed := download.checked(downloaded, from.Digest, ErrWrongBytes)
+	defer download.close()
+
+	decoding := newPipeline(download.ctx)
+	decompressed := decoding.step(func(to io.Writer) error { return decompress(budgeted{to, budget}, packed, budget) })
+	plain := decoding.checked(decompressed, from.DiffID, errWrongContent)
+	err := use(plain)
 	if err == nil {
 		// The rest of the stream must be read, because the digests are compared only at its end.
 		_, err = io.Copy(io.Discard, plain)
 	}
-	switch {
-	case ctx.Err() != nil:
-		return result, context.Cause(ctx)
-	case err == nil || errors.Is(err, ErrTooLarge) || isNodesFault(err, dir):
-		return result, err
+	if errors.Is(err, ErrTooLarge) {
+		download.stop(err)
+	} else if err != nil && from.Digest == "" {
+		download.stop(fmt.Errorf("%w (%v)", ErrInvalid, err))
 	}
-	return result, fmt.Errorf("%w (%v)", ErrInvalid, err)
+	decoding.close()
+
+	// After a failure, only the digest of the whole download tells whether the layer or the server is at fault.
+	_, downloadErr := io.Copy(io.Discard, packed)
+	switch {
+	case download.ctx.Err() != nil:
+		return context.Cause(download.ctx)
+	case downloadErr != nil:
+		return fmt.Errorf("%w (%w)", ErrInvalid, downloadErr)
+	case err != nil:
+		return fmt.Errorf("%w (%v)", ErrInvalid, err)
+	}
+	return nil
 }
 
 func isNodesFault(err error, dir string) bool {
@@ -114,8 +182,8 @@ func isNodesFault(err error, dir string) bool {
 }
 
 // checked returns a reader that passes on the content of the given reader. At the end of the content, the new reader
-// returns an error unless the content has the given digest. An empty digest is not checked.
-func (p *pipeline) checked(digest string, from io.Reader) io.Reader {
+// returns the error mismatch unless the content has the given digest. An empty digest is not checked.
+func (p *pipeline) checked(from io.Reader, digest string, mismatch error) io.Reader {
 	if digest == "" {
 		return from
 	}
@@ -123,7 +191,7 @@ func (p *pipeline) checked(digest string, from io.Reader) io.Reader {
 		sum := sha256.New()
 		_, err := io.Copy(io.MultiWriter(sum, to), from)
 		if err == nil && fmt.Sprintf("sha256:%x", sum.Sum(nil)) != digest {
-			return errors.New("its content does not match its digest")
+			return mismatch
 		}
 		return err
 	})
@@ -151,12 +219,13 @@ func decompress(to io.Writer, packed io.Reader, budget *Budget) error {
 		}
 		defer decoder.Close()
 		plain = decoder
-	} else if bytes.HasPrefix(start, []byte{0x1f, 0x8b, 0x08}) {
-		decoder, err := gzip.NewReader(from)
-		if err != nil {
+	} else if bytes.HasPrefix(start, []byte(gzipMagic)) {
+		if err := gunzip(to, from); err != nil {
 			return err
 		}
-		plain = decoder
+		// Docker Engine decompresses with pigz where that is installed. pigz ignores what follows the gzip stream, such
+		// as the zeros with which some tools fill a block.
+		to = budgeted{io.Discard, budget}
 	} else if bytes.HasPrefix(start, []byte("BZh")) && bytes.Index(start, []byte("1AY&SY")) == 4 {
 		plain = bzip2.NewReader(from)
 	} else if bytes.HasPrefix(start, []byte("\xfd7zXZ\x00")) {
@@ -165,6 +234,25 @@ func decompress(to io.Writer, packed io.Reader, budget *Budget) error {
 	}
 	_, err := io.Copy(to, plain)
 	return err
+}
+
+// gunzip decompresses a gzip stream, which consists of one or more members. It leaves the bytes after the last member
+// unread.
+func gunzip(to io.Writer, from *bufio.Reader) error {
+	var member gzip.Reader
+	for {
+		start, _ := from.Peek(len(gzipMagic)) // If Peek fails, the caller's next read returns the same error.
+		if string(start) != gzipMagic {
+			return nil
+		}
+		if err := member.Reset(from); err != nil {
+			return err
+		}
+		member.Multistream(false)
+		if _, err := io.Copy(to, &member); err != nil {
+			return err
+		}
+	}
 }
 
 // The type budgeted is a writer that fails once the decompressed layers of an image together exceed Budget.Bytes. It
