@@ -13,6 +13,9 @@ import (
 // failed to start, so that it does not check the image twice for the same error.
 const maxExamined = 64
 
+// repeatAfter is the pause before Recheck repeats a check that was aborted.
+const repeatAfter = 500 * time.Millisecond
+
 // Condition is what a Detector knows about the files of an image.
 type Condition int
 
@@ -60,8 +63,9 @@ func (d *Detector) ObserveStart(ctx context.Context, id string, c runtime.Contai
 }
 
 // Examine returns the condition of an image after a container has failed to start. failure is the text of the error.
-// Examine waits for a new check of the image's layers, and returns Unknown if ctx ends first. The check is skipped if
-// the image is known to be damaged, or was already checked after the same failure.
+// Examine waits for a new check of the image's layers, and returns Unknown if ctx ends first or if the check is
+// aborted, for example for lack of file descriptors. The check is skipped if the image is known to be damaged, or was
+// already checked completely after the same failure.
 func (d *Detector) Examine(ctx context.Context, id, failure string) Condition {
 	if d == nil {
 		return Unknown
@@ -73,12 +77,14 @@ func (d *Detector) Examine(ctx context.Context, id, failure string) Condition {
 		return Unknown
 	}
 	if !slices.Contains(image.examined, failure) && !d.damagedLocked(image) {
-		image.urgent = true
-		done := d.requestLocked(image)
+		c := d.requestUrgentLocked(image)
 		d.mu.Unlock()
-		err := wait.Signal(ctx, done)
+		err := wait.Signal(ctx, c.done)
 		d.mu.Lock()
 		if err != nil || d.images[id] != image {
+			return Unknown
+		}
+		if c.aborted && !d.damagedLocked(image) {
 			return Unknown
 		}
 		excess := max(0, len(image.examined)+1-maxExamined)
@@ -95,35 +101,58 @@ func (d *Detector) Examine(ctx context.Context, id, failure string) Condition {
 
 // Recheck is called after a program has failed. It requests a check of the program's image for damage, unless the image
 // has just been checked. The returned function waits for the check and reports whether the image is damaged. That
-// function returns false if its context ends first.
+// function repeats a check that was aborted, and returns false if its context ends first.
 func (d *Detector) Recheck(id string) (damaged func(context.Context) bool) {
 	if d == nil {
 		return func(context.Context) bool { return false }
 	}
-	d.mu.Lock()
-	defer d.mu.Unlock()
-	var done <-chan struct{}
-	image := d.images[id]
-	if image != nil && image.dirs != nil && time.Now().After(image.dueAfterFailure) {
-		image.urgent = true
-		done = d.requestLocked(image)
-	}
+	c := d.requestAfterFailure(id)
 	return func(ctx context.Context) bool {
-		if done != nil && wait.Signal(ctx, done) != nil {
-			return false
+		for c != nil {
+			if wait.Signal(ctx, c.done) != nil {
+				return false
+			}
+			// Without first checksums, another check could not find damage either.
+			worthRepeating := c.aborted && d.DamagedWith(id) == nil && d.Layers(id) != nil
+			if !worthRepeating {
+				break
+			}
+			if wait.Sleep(ctx, repeatAfter) != nil {
+				return false
+			}
+			c = d.requestAfterFailure(id)
 		}
 		return len(d.DamagedWith(id)) > 0
 	}
 }
 
-// HasChanged reports whether the layer in dir is damaged. It computes the layer's checksum now, and compares the result
-// with the first checksum that was recorded for the layer.
+// requestAfterFailure requests an urgent check of an image. It returns nil if the image's layers are not known, or have
+// just been checked.
+func (d *Detector) requestAfterFailure(id string) *check {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	image := d.images[id]
+	if image == nil || image.dirs == nil || !time.Now().After(image.dueAfterFailure) {
+		return nil
+	}
+	return d.requestUrgentLocked(image)
+}
+
+// HasChanged reports whether the layer in dir may be damaged. It computes the layer's checksum now, and compares the
+// result with the first checksum that was recorded for the layer. If there is a first checksum but the new one cannot
+// be computed, HasChanged returns true, and does not mark the layer as damaged.
 func (d *Detector) HasChanged(ctx context.Context, dir string) bool {
 	now, _, err := measureLayer(ctx, dir)
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	before := d.layerLocked(dir)
-	if err == nil && before != nil && before.Sum != now.Sum {
+	if before == nil {
+		return d.damaged[dir]
+	}
+	if err != nil {
+		return true
+	}
+	if before.Sum != now.Sum {
 		d.damaged[dir] = true
 	}
 	return d.damaged[dir]

@@ -50,11 +50,8 @@ type imageRecord struct {
 	due time.Time
 	// dueAfterFailure is the earliest time at which the failure of a program triggers another check of the image.
 	dueAfterFailure time.Time
-	// pending is not nil while a requested check of the image waits to begin. It is closed when that check ends.
-	pending chan struct{}
-	// urgent is true if the pending check was requested because a program or the start of a container has failed. Such
-	// a check must not use the checksums cached in Detector.recent, because they may be older than the damage.
-	urgent bool
+	// pending is the requested check of the image that waits to begin, or nil if there is none.
+	pending *check
 	// examined holds the error messages of failed container starts that have already triggered a check of the image.
 	// Another failure with the same message triggers no new check.
 	examined []string
@@ -117,7 +114,7 @@ func (d *Detector) Forget(name string) {
 		if image.Name == name {
 			delete(d.images, id)
 			if image.pending != nil {
-				close(image.pending)
+				close(image.pending.done)
 			}
 		}
 	}

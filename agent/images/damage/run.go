@@ -29,15 +29,33 @@ type recentLayer struct {
 	due time.Time
 }
 
-// requestLocked asks Run to check an image for damage. The returned channel is closed when the check has ended, or if
-// the Detector forgets the image before the check begins.
-func (d *Detector) requestLocked(image *imageRecord) (done <-chan struct{}) {
+// check is one requested check of an image for damage.
+type check struct {
+	// urgent is true if the check was requested because a program or the start of a container has failed. Such a check
+	// must not use the checksums cached in Detector.recent, because they may be older than the damage.
+	urgent bool
+	// done is closed when the check has ended, or if the Detector forgets the image before the check begins.
+	done chan struct{}
+	// aborted is true if a layer could not be measured, for example for lack of file descriptors. The check then does
+	// not show that the image is intact. The field may be read after done is closed.
+	aborted bool
+}
+
+// requestLocked asks Run to check an image for damage.
+func (d *Detector) requestLocked(image *imageRecord) *check {
 	if image.pending == nil {
-		image.pending = make(chan struct{})
+		image.pending = &check{done: make(chan struct{})}
 		image.due = time.Now().Add(recheckAfter)
 		wait.Notify(d.wake)
 	}
 	return image.pending
+}
+
+// requestUrgentLocked is like requestLocked, but the check measures every layer anew.
+func (d *Detector) requestUrgentLocked(image *imageRecord) *check {
+	c := d.requestLocked(image)
+	c.urgent = true
+	return c
 }
 
 // Run checks images for damage as requests arrive, one image at a time, until ctx ends.
@@ -45,9 +63,10 @@ func (d *Detector) Run(ctx context.Context) {
 	defer d.file.Write(&d.mu, d.images)
 	var nextWrite time.Time
 	for wait.Signal(ctx, d.wake) == nil {
-		for image, done := range d.takeRequests() {
-			first := d.measure(ctx, image)
-			close(done)
+		for image, c := range d.takeRequests() {
+			first, err := d.measure(ctx, image, c.urgent)
+			c.aborted = err != nil
+			close(c.done)
 			if first && time.Now().After(nextWrite) {
 				began := time.Now()
 				d.file.Write(&d.mu, d.images)
@@ -58,12 +77,12 @@ func (d *Detector) Run(ctx context.Context) {
 	}
 }
 
-// takeRequests returns the images that wait to be checked for damage, and clears their requests. Each image maps to a
-// channel, which the caller must close after the check.
-func (d *Detector) takeRequests() map[*imageRecord]chan struct{} {
+// takeRequests returns the images that wait to be checked for damage, and clears their requests. The caller must close
+// the channel done of each check.
+func (d *Detector) takeRequests() map[*imageRecord]*check {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	requests := make(map[*imageRecord]chan struct{})
+	requests := make(map[*imageRecord]*check)
 	for _, image := range d.images {
 		if image.pending != nil {
 			requests[image] = image.pending
@@ -75,31 +94,10 @@ func (d *Detector) takeRequests() map[*imageRecord]chan struct{} {
 
 // measure checks an image for damage. For each layer, it computes a checksum of the files' metadata, and marks the
 // layer as damaged if that differs from the layer's first checksum. It reports whether this was the image's first
-// check.
-func (d *Detector) measure(ctx context.Context, image *imageRecord) (first bool) {
+// check. If a layer cannot be measured, it returns an error, but still marks the damage that it has found until then.
+func (d *Detector) measure(ctx context.Context, image *imageRecord, urgent bool) (first bool, err error) {
 	began := time.Now()
-	d.mu.Lock()
-	urgent := image.urgent
-	image.urgent = false
-	d.mu.Unlock()
-
-	var layers []Layer
-	for _, dir := range image.dirs {
-		recent, ok := d.recent.Get(dir)
-		if ok && !urgent && began.Before(recent.due) {
-			layers = append(layers, recent.Layer)
-			continue
-		}
-		walkBegan := time.Now()
-		l, changed, err := measureLayer(ctx, dir)
-		if err != nil {
-			return false
-		}
-		cameWithImage := changed.After(image.Began.Add(-time.Second))
-		l.Fresh = cameWithImage && began.Sub(image.Ended) < freshFor
-		layers = append(layers, l)
-		d.recent.Add(dir, recentLayer{l, nextDue(walkBegan)})
-	}
+	layers, err := d.measureLayers(ctx, image, urgent)
 
 	d.mu.Lock()
 	defer d.mu.Unlock()
@@ -115,11 +113,38 @@ func (d *Detector) measure(ctx context.Context, image *imageRecord) (first bool)
 				"dir", now.Dir, "files", now.Inodes, "before", before.Inodes)
 		}
 	}
+	if err != nil {
+		return false, err
+	}
 	first = image.Layers == nil
 	image.Layers = layers
 	image.due = nextDue(began)
 	image.dueAfterFailure = time.Now().Add(failureFactor * time.Since(began))
-	return first
+	return first, nil
+}
+
+// measureLayers returns the current sizes and checksums of an image's layers. After an error, it returns those of the
+// layers that it has measured until then.
+func (d *Detector) measureLayers(ctx context.Context, image *imageRecord, urgent bool) ([]Layer, error) {
+	began := time.Now()
+	var layers []Layer
+	for _, dir := range image.dirs {
+		recent, ok := d.recent.Get(dir)
+		if ok && !urgent && began.Before(recent.due) {
+			layers = append(layers, recent.Layer)
+			continue
+		}
+		walkBegan := time.Now()
+		l, changed, err := measureLayer(ctx, dir)
+		if err != nil {
+			return layers, err
+		}
+		cameWithImage := changed.After(image.Began.Add(-time.Second))
+		l.Fresh = cameWithImage && began.Sub(image.Ended) < freshFor
+		layers = append(layers, l)
+		d.recent.Add(dir, recentLayer{l, nextDue(walkBegan)})
+	}
+	return layers, nil
 }
 
 // nextDue returns when the next routine check for damage is due. began is the start of the check that has just ended.
