@@ -76,7 +76,8 @@ func (w *workshop) build(layers int, saves bool) (id string) {
 // test/scripts/current-engine runs this test with the containerd store.
 func TestOnlyMissingLayersAreRead(t *testing.T) {
 	w := newWorkshop(t, "base", "a", "b", "c", "d", "e", "f")
-	untagged := w.build(7, true)
+	classic := !strings.Contains(w.docker("info", "--format", "{{.DriverStatus}}"), "containerd")
+	untagged := w.build(7, classic)
 	w.build(0, false)
 	w.change("f", 100)
 	w.build(1, false)
@@ -89,11 +90,10 @@ func TestOnlyMissingLayersAreRead(t *testing.T) {
 	w.sends("images push "+w.name, 1, false)
 
 	w.lose(0)
-	classic := !strings.Contains(w.docker("info", "--format", "{{.DriverStatus}}"), "containerd")
 	w.build(1, classic)
 
 	w.lose(1)
-	w.sends("images push -t old "+untagged, 1, true)
+	w.sends("images push -t old "+untagged, 1, classic)
 	w.docker("inspect", untagged)
 }
 
@@ -102,7 +102,7 @@ func (w *workshop) lose(layer int) {
 }
 
 // An engine of a test has a network namespace of its own.
-func TestAnEngineThatCannotReachEcsctlSavesTheImage(t *testing.T) {
+func TestAClassicEngineThatCannotReachEcsctlSavesTheImage(t *testing.T) {
 	t.Setenv("DOCKER_HOST", engine.Start(t, engine.Options{}).Host())
 	w := newWorkshop(t, "base", "a")
 	w.build(2, true)

@@ -27,9 +27,9 @@ An archive is the output of docker save or an OCI archive, and may be compressed
 zstd, bzip2 or xz. It needs no Docker. With --input, IMAGE chooses one of several images in
 the archive, or names its only one.
 
-A Docker Engine on this machine hands over just the missing layers. Docker Desktop, Podman,
-and remote or rootless engines save the whole image if any layer is missing. Unless it is in
-an uncompressed file, what is read goes to a temporary file in TMPDIR or /var/tmp.`,
+Docker hands over just the missing layers if it has the containerd image store, as Docker
+Desktop does, or if it runs as root on this machine. Other engines and Podman save the whole
+image if any layer is missing. Temporary copies go to TMPDIR or /var/tmp.`,
 		Example: `  ecsctl images push crawler:3
   ecsctl images push ghcr.io/acme/crawler:3 --tag crawler
   ecsctl images push crawler.tar.gz

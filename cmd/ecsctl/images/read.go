@@ -49,7 +49,11 @@ func (r reader) fromFile(ctx context.Context, path, name string) error {
 		return err
 	}
 	defer saved.Close()
-	return r.choose(saved, name)
+	images, err := saved.Images()
+	if err != nil {
+		return err
+	}
+	return r.choose(images, name)
 }
 
 func (r reader) copy(from io.Reader) (saved *archive.Archive, err error) {
@@ -60,11 +64,7 @@ func (r reader) copy(from io.Reader) (saved *archive.Archive, err error) {
 	return saved, err
 }
 
-func (r reader) choose(saved *archive.Archive, name string) error {
-	images, err := saved.Images()
-	if err != nil {
-		return err
-	}
+func (r reader) choose(images []*archive.Image, name string) error {
 	image, err := archive.Choose(images, name, r.platforms)
 	if err != nil {
 		return err

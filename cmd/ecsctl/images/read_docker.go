@@ -9,6 +9,7 @@ import (
 	"strings"
 
 	"ecs/cmd/ecsctl/images/archive"
+	"ecs/cmd/ecsctl/images/content"
 	"ecs/cmd/ecsctl/images/docker"
 	"ecs/cmd/ecsctl/images/loopback"
 	"ecs/cmd/ecsctl/images/push"
@@ -48,27 +49,35 @@ func (r reader) fromEngine(ctx context.Context, program docker.Program, image do
 	if image.Config != nil && best >= 0 && r.platforms[best] == image.Platform {
 		return r.use(push.Source{Platform: image.Platform, Config: image.Config, Layers: image.Layers, Read: e.layers})
 	}
-	// Only the archive shows all platforms of the image.
-	if err := e.save(ctx); err != nil {
-		return err
+	// Only the image's index shows all of its platforms.
+	e.openBlobs(ctx)
+	if e.variants == nil {
+		if err := e.save(ctx); err != nil {
+			return err
+		}
 	}
-	return r.choose(e.saved, "")
+	return r.choose(e.variants, "")
 }
 
-// engineImage reads layers of an image from the caller's Docker once they are needed.
+// engineImage reads layers of an image from the caller's Docker once they are needed. The containerd store gives
+// access to each layer, and a classic store on this machine can push the top ones. Any other engine saves them all.
 type engineImage struct {
 	reader
 	program docker.Program
 	image   docker.Image
-	spool   archive.Spool
-	saved   *archive.Archive // nil until save has run
+
+	variants []*archive.Image // one for each platform; nil until openBlobs or save has succeeded
+	blobs    *content.Store   // nil unless openBlobs has succeeded
+	spool    archive.Spool
+	saved    *archive.Archive // nil until save has run
 }
 
 // layers implements push.Source.Read.
 func (e *engineImage) layers(ctx context.Context, digests []string) (layers []archive.Layer, err error) {
-	if e.saved == nil {
+	e.openBlobs(ctx)
+	if e.variants == nil {
 		if slices.ContainsFunc(e.image.Layers, func(l string) bool { return !slices.Contains(digests, l) }) {
-			if layers, err := e.only(ctx, digests); err == nil {
+			if layers, err := e.throughLoopback(ctx, digests); err == nil {
 				return layers, nil
 			}
 			e.spool.Close()
@@ -77,31 +86,62 @@ func (e *engineImage) layers(ctx context.Context, digests []string) (layers []ar
 			return nil, err
 		}
 	}
-	images, err := e.saved.Images()
-	for _, image := range images {
-		layers = append(layers, image.Layers...)
+	for _, variant := range e.variants {
+		layers = append(layers, variant.Layers...)
 	}
-	return layers, err
+	return layers, nil
 }
 
-// only reads some layers without the rest of the image, which not every engine allows.
-func (e *engineImage) only(ctx context.Context, digests []string) (layers []archive.Layer, err error) {
+// openBlobs looks for the image in the containerd store, where its id is the digest of its index or manifest.
+// A failure is not reported, because docker save then either works or says what is wrong.
+func (e *engineImage) openBlobs(ctx context.Context) {
+	if e.image.Classic || e.variants != nil {
+		return
+	}
+	blobs, err := content.New(e.program.Dial)
+	if err != nil {
+		return
+	}
+	variants, err := archive.ImagesOfBlobs(e.image.ID, func(digest string) (*io.SectionReader, error) {
+		return blobs.Open(ctx, digest)
+	})
+	if err != nil || len(variants) == 0 {
+		blobs.Close() // Otherwise it would keep trying to connect.
+		return
+	}
+	e.blobs = blobs
+	e.variants = variants
+}
+
+// throughLoopback reads some layers from the classic store without the rest of the image.
+func (e *engineImage) throughLoopback(ctx context.Context, digests []string) (layers []archive.Layer, err error) {
+	request := loopback.Request{Host: e.program.Host(ctx), Image: e.image.ID, Layers: digests, Into: &e.spool}
 	err = progress.Copy(e.Status, "reading the new layers", 0, io.Discard, func(meter io.Writer) (err error) {
-		layers, err = loopback.Read(ctx, loopback.Request{Host: e.program.Host(ctx), Image: e.image.ID, Layers: digests, Into: &e.spool, Progress: meter})
+		request.Progress = meter
+		layers, err = loopback.Read(ctx, request)
 		return err
 	})
 	return layers, err
 }
 
 func (e *engineImage) save(ctx context.Context) error {
-	return e.program.Save(ctx, e.image, func(from io.Reader) (err error) {
+	err := e.program.Save(ctx, e.image, func(from io.Reader) (err error) {
 		e.saved, err = e.copy(from)
 		return err
 	})
+	if err != nil {
+		return err
+	}
+	e.variants, err = e.saved.Images()
+	return err
 }
 
 func (e *engineImage) close() {
-	if e.spool.Close(); e.saved != nil {
+	e.spool.Close()
+	if e.blobs != nil {
+		e.blobs.Close()
+	}
+	if e.saved != nil {
 		e.saved.Close()
 	}
 }

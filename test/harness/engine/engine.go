@@ -16,6 +16,7 @@ import (
 // Options describe an engine. The zero value is the installed version on the machine's disk.
 type Options struct {
 	Current bool     // selects a current version with the containerd image store
+	Buildx  bool     // with Current, gives docker the plugin buildx; see Engine.ClientConfig
 	Disk    int64    // the size in bytes of a disk for all of its files, which takes space only as it fills
 	Flags   []string // further flags of dockerd
 }
@@ -51,12 +52,18 @@ func Start(t *testing.T, o Options) *Engine {
 	if !o.Current {
 		args = append(args, "--installed")
 	}
+	if o.Buildx {
+		args = append(args, "--buildx")
+	}
 	run(t, script, append(args, o.Flags...)...)
 	return e
 }
 
 // Host returns the engine's address, for DOCKER_HOST.
 func (e *Engine) Host() string { return "unix://" + filepath.Join(e.Dir, "docker.sock") }
+
+// ClientConfig returns a directory for DOCKER_CONFIG, with which docker finds the plugin of Options.Buildx.
+func (e *Engine) ClientConfig() string { return filepath.Join(e.Dir, "client") }
 
 // Docker runs a command of docker on the engine, which must succeed, and returns its trimmed output.
 func (e *Engine) Docker(t *testing.T, args ...string) string {

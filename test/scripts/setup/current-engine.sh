@@ -1,11 +1,12 @@
 #!/usr/bin/env bash
-# current-engine.sh up DIR [--installed] [--gvisor] [DOCKERD-FLAG...]
+# current-engine.sh up DIR [--installed] [--buildx] [--gvisor] [DOCKERD-FLAG...]
 #     starts a current Docker Engine with the containerd image store, in a network
 #     namespace of its own beside the installed engine: on Debian that of testing,
 #     elsewhere a second one of the installed version. All its state is in DIR, a
 #     new directory with a short path. Flags go to dockerd, for example
 #     --dns=192.0.2.1. --installed starts the installed version with the image
-#     store that is its default. --gvisor gives it the runtime runsc. It prints two lines:
+#     store that is its default. --buildx lets docker build with BuildKit if
+#     DOCKER_CONFIG is DIR/client. --gvisor gives it the runtime runsc. It prints two lines:
 #
 #         DOCKER_HOST=unix:///tmp/e/docker.sock
 #         /tmp/e/enter
@@ -23,7 +24,7 @@ cd "$(dirname "$0")"
 root=$(cd ../../.. && pwd)
 programs=$root/bin/engine
 
-usage() { stop "usage: $0 up DIR [--installed] [--gvisor] [DOCKERD-FLAG...] | down DIR"; }
+usage() { stop "usage: $0 up DIR [--installed] [--buildx] [--gvisor] [DOCKERD-FLAG...] | down DIR"; }
 
 # mirror is the one that this machine gets its own release of Debian from; Ubuntu
 # has none.
@@ -42,18 +43,19 @@ download() {
 		-o Acquire::Languages=none -o Acquire::IndexTargets::deb::DEP-11::DefaultEnabled=false
 		-o APT::Sandbox::User=root)
 	"${apt[@]}" update >&2 || return 1
-	(cd "$1" && "${apt[@]}" download docker.io docker-cli containerd runsc/trixie >&2) || return 1
+	(cd "$1" && "${apt[@]}" download docker.io docker-cli docker-buildx containerd runsc/trixie >&2) || return 1
 	for package in "$1"/*.deb; do dpkg-deb -x "$package" "$1/root" || return 1; done
 	mkdir "$1/programs"
-	mv "$1"/root/usr/{bin/{containerd,containerd-shim-runc-v2,ctr,docker,runsc},sbin/{dockerd,docker-proxy}} "$1/programs"
+	mv "$1"/root/usr/{bin/{containerd,containerd-shim-runc-v2,ctr,docker,runsc},sbin/{dockerd,docker-proxy},libexec/docker/cli-plugins/docker-buildx} "$1/programs"
 }
 
+# fetch [PROGRAM] downloads the programs if they are old, or if that one is missing.
 fetch() {
 	local new
 	mkdir -p "$root/bin"
 	exec {lock}>"$programs.lock"
 	flock "$lock"
-	if [ ! -e "$programs/runsc" ] || [ -z "$(find "$programs" -maxdepth 0 -mtime -1 2>/dev/null)" ]; then
+	if [ ! -e "$programs/${1:-runsc}" ] || [ -z "$(find "$programs" -maxdepth 0 -mtime -1 2>/dev/null)" ]; then
 		new=$(mktemp -d "$programs.XXXX")
 		say "Downloading the current Docker Engine from Debian testing"
 		if download "$new"; then
@@ -95,9 +97,19 @@ find_gvisor() {
 	fi
 }
 
+# link_buildx does nothing where there is no Debian testing: the installed docker has its own plugin there.
+link_buildx() {
+	mkdir -p "$dir/client/cli-plugins"
+	if mirror >/dev/null; then
+		fetch docker-buildx
+		ln -s "$programs/docker-buildx" "$dir/client/cli-plugins"
+	fi
+}
+
 up() {
-	local installed='' settings='{"features": {"containerd-snapshotter": true}}' runsc='' deadline
+	local buildx='' installed='' settings='{"features": {"containerd-snapshotter": true}}' runsc='' deadline
 	if [ "${1:-}" = --installed ]; then installed=yes settings='{}' && shift; fi
+	if [ "${1:-}" = --buildx ]; then buildx=yes && shift; fi
 	if [ "${1:-}" = --gvisor ]; then
 		runsc=$(find_gvisor)
 		shift
@@ -112,6 +124,7 @@ up() {
 
 	touch "$dir/net"
 	unshare --net="$dir/net" ip link set lo up
+	if [ -n "$buildx" ]; then link_buildx; fi
 	cat >"$dir/enter" <<-END
 		#!/bin/sh
 		PATH='$PATH' DOCKER_HOST=unix://$dir/docker.sock exec nsenter --net=$dir/net "\$@"

@@ -1,4 +1,4 @@
-// Package archive reads the images in the output of docker save and in OCI archives.
+// Package archive reads the images in the output of docker save, in OCI archives and in stores of OCI blobs.
 //
 // It uses the formats of go-containerregistry but not its tarball.Image, which needs a manifest.json,
 // expects all layers to be compressed alike, and reads every compressed layer before it returns any.

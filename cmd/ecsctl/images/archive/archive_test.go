@@ -280,3 +280,35 @@ func FuzzArchive(f *testing.F) {
 		}
 	})
 }
+
+func TestImagesAreFoundAmongBlobs(t *testing.T) {
+	store := files{}
+	first := store.image(amd, "a", "b")
+	neverPulled := files{}.image("linux/s390x", "c")
+	index := store.index(first, store.image(arm, "b"), store.image("unknown/unknown", "attestation"), neverPulled)
+	open := func(digest string) (*io.SectionReader, error) {
+		content, found := store["blobs/sha256/"+strings.TrimPrefix(digest, "sha256:")]
+		if !found {
+			return nil, nil
+		}
+		return io.NewSectionReader(strings.NewReader(content), 0, int64(len(content))), nil
+	}
+	for digest, want := range map[any][]string{
+		index["digest"]:       {amd, arm},
+		first["digest"]:       {amd},
+		neverPulled["digest"]: nil,
+		// In the classic store, an image's id is the digest of its configuration.
+		"sha256:" + hash(config(amd, "a", "b")): nil,
+	} {
+		images, err := ImagesOfBlobs(digest.(string), open)
+		var got []string
+		for _, image := range images {
+			if !slices.ContainsFunc(image.Layers, Layer.Omitted) {
+				got = append(got, image.Platform)
+			}
+		}
+		if err != nil || !slices.Equal(got, want) {
+			t.Errorf("%s: got %v and %v, want %v", digest, got, err, want)
+		}
+	}
+}

@@ -38,17 +38,17 @@ type Image struct {
 	variant string // of the processor
 }
 
-// catalog collects the images of an archive.
+// catalog collects the images of an archive or of a store of blobs.
 type catalog struct {
-	archive *Archive
-	images  []*Image
-	read    int64 // bytes of JSON
+	open   func(name string) (*io.SectionReader, error) // returns nil for a missing file
+	images []*Image
+	read   int64 // bytes of JSON
 }
 
 // Images returns the images of the archive, at least one. It leaves out attestations, and the
 // platforms that an index names although they were never pulled.
 func (a *Archive) Images() ([]*Image, error) {
-	c := &catalog{archive: a}
+	c := &catalog{open: func(name string) (*io.SectionReader, error) { return a.file(name), nil }}
 	// An archive may have both lists. Only the index has all platforms, but Docker Engine 25.0 wrote wrong layers into it.
 	if err := c.addSaved(); err != nil {
 		return nil, err
@@ -58,6 +58,29 @@ func (a *Archive) Images() ([]*Image, error) {
 	}
 	if len(c.images) == 0 {
 		return nil, a.whyNoImage()
+	}
+	return c.images, nil
+}
+
+// ImagesOfBlobs returns the images of the OCI index or manifest with a digest, and leaves out the same ones as
+// Archive.Images. There are none if that blob is missing or of another kind. open returns the blob with a digest, or
+// nil if it is missing. No layer is read.
+func ImagesOfBlobs(digest string, open func(digest string) (*io.SectionReader, error)) ([]*Image, error) {
+	hash, err := v1.NewHash(digest)
+	if err != nil {
+		return nil, err
+	}
+	c := &catalog{open: func(name string) (*io.SectionReader, error) {
+		algorithm, hex, _ := strings.Cut(strings.TrimPrefix(name, "blobs/"), "/")
+		return open(algorithm + ":" + hex)
+	}}
+	root := blob(v1.Descriptor{Digest: hash})
+	// The kind of the blob is unknown here. Each of these calls ignores the other's kind.
+	if err := c.addIndex(root, nil, 1); err != nil {
+		return nil, err
+	}
+	if err := c.addManifest(root, nil); err != nil {
+		return nil, err
 	}
 	return c.images, nil
 }
@@ -151,7 +174,11 @@ func (c *catalog) add(names []string, configFile string, layerFiles []string) er
 	image := &Image{Platform: config.OS + "/" + config.Architecture, Config: raw, variant: config.Variant}
 	image.addNames(names)
 	for i, digest := range config.RootFS.DiffIDs {
-		image.Layers = append(image.Layers, Layer{digest.String(), c.archive.file(layerFiles[i])})
+		content, err := c.open(layerFiles[i])
+		if err != nil {
+			return err
+		}
+		image.Layers = append(image.Layers, Layer{digest.String(), content})
 	}
 	c.images = append(c.images, image)
 	return nil
@@ -159,9 +186,9 @@ func (c *catalog) add(names []string, configFile string, layerFiles []string) er
 
 // decode reads a file of JSON and returns its text. If the archive lacks the file, it does nothing.
 func (c *catalog) decode(name string, into any) ([]byte, error) {
-	file := c.archive.file(name)
+	file, err := c.open(name)
 	if file == nil {
-		return nil, nil
+		return nil, err
 	}
 	if c.read += file.Size(); c.read > maxJSON {
 		return nil, fmt.Errorf("the manifests and configurations in the archive have more than %d MiB: save one image alone", maxJSON>>20)

@@ -1,6 +1,7 @@
 package archive
 
 import (
+	"bufio"
 	"cmp"
 	"io"
 
@@ -22,8 +23,13 @@ func (l Layer) Size() int64 { return l.content.Size() }
 // WriteCompressed writes the layer as a tar that is compressed with zstd or gzip. progress gets the Size bytes of the archive
 // as they are read. The digest is not checked, because the cluster has to do that anyway.
 func (l Layer) WriteCompressed(to, progress io.Writer, zstd bool) error {
-	from := io.TeeReader(io.NewSectionReader(l.content, 0, l.Size()), progress)
-	if !zstd && compressionAt(l.content) == withGzip {
+	// The content is read once and in order, because it may come from a stream.
+	from := bufio.NewReaderSize(io.TeeReader(io.NewSectionReader(l.content, 0, l.Size()), progress), bufferSize)
+	start, err := from.Peek(magicBytes)
+	if err != nil && err != io.EOF {
+		return damaged(err)
+	}
+	if !zstd && compressionOf(string(start)) == withGzip {
 		_, err := io.Copy(to, from)
 		return err
 	}

@@ -16,8 +16,8 @@ type Spool struct {
 	files []*os.File
 }
 
-// Add copies a layer, which may be compressed. If digest is empty, Add computes it. The layer can be read until Close.
-func (s *Spool) Add(from io.Reader, digest string) (Layer, error) {
+// Add copies a layer, which may be compressed, and computes its digest. The layer can be read until Close.
+func (s *Spool) Add(from io.Reader) (Layer, error) {
 	file, err := temporaryFile(s.Dir)
 	if err != nil {
 		return Layer{}, noCopy(err)
@@ -26,10 +26,9 @@ func (s *Spool) Add(from io.Reader, digest string) (Layer, error) {
 	s.files = append(s.files, file)
 	s.mu.Unlock()
 	to := &copyWriter{to: file}
-	if digest == "" {
-		if digest, err = digestOf(io.TeeReader(from, to)); err != nil {
-			return Layer{}, err
-		}
+	digest, err := digestOf(io.TeeReader(from, to))
+	if err != nil {
+		return Layer{}, err
 	}
 	_, err = io.Copy(to, from)
 	return Layer{digest, io.NewSectionReader(file, 0, to.bytes)}, err

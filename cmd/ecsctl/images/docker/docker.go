@@ -10,12 +10,14 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"net"
 	"os"
 	"os/exec"
 	"slices"
 	"strings"
 	"time"
 
+	"github.com/docker/cli/cli/connhelper/commandconn"
 	"golang.org/x/sync/errgroup"
 
 	"ecs/proto/api"
@@ -93,8 +95,14 @@ func (p Program) Host(ctx context.Context) string {
 	return host
 }
 
+// Dial opens a connection to the API of the program's engine, in whatever way the caller's context prescribes: a
+// socket, a named pipe, TLS or SSH. The connection has no deadlines. Closing it ends the process that carries it.
+func (p Program) Dial(ctx context.Context) (net.Conn, error) {
+	return commandconn.New(ctx, string(p), "system", "dial-stdio")
+}
+
 // MayHave reports whether an image may exist for a platform. The containerd store keeps several platforms
-// under one id, and before Docker 28.1 only the saved archive shows which.
+// under one id, and before Docker 28.1 only the image's index shows which.
 func (p Program) MayHave(ctx context.Context, image Image, platform string) bool {
 	if image.Platform == platform {
 		return true

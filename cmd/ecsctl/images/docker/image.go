@@ -17,6 +17,8 @@ type Image struct {
 	// Config has all of the image's OCI configuration that a cluster keeps. It is nil if the engine has not described the image fully.
 	Config []byte
 	Layers []string // the digests of the uncompressed tars, from the lowest one up
+	// Classic is true if the engine names directories for the layers, which the containerd image store never does.
+	Classic bool
 }
 
 func parseImage(text string) (image Image) {
@@ -26,11 +28,13 @@ func parseImage(text string) (image Image) {
 		Os, Architecture string
 		Config           *ocispec.ImageConfig // other fields vary with the version of Docker, and would change the digest
 		RootFS           struct{ Layers []string }
+		GraphDriver      struct{ Data map[string]any }
 	}
 	if json.Unmarshal([]byte(text), &described) != nil || described.Config == nil || len(described.RootFS.Layers) == 0 {
 		return image
 	}
 	image.Layers = described.RootFS.Layers
+	image.Classic = len(described.GraphDriver.Data) > 0
 	image.Config, _ = json.Marshal(map[string]any{ // all of it has just been decoded
 		"os": described.Os, "architecture": described.Architecture, "config": described.Config,
 		"rootfs": map[string]any{"type": "layers", "diff_ids": image.Layers},

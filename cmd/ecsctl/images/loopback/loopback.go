@@ -1,4 +1,4 @@
-// Package loopback reads single layers of an image from a Docker Engine on this machine.
+// Package loopback reads single layers of an image from the classic image store of a Docker Engine on this machine.
 //
 // The engine has no call for that, and docker save writes all layers. So this package serves a registry on loopback for a
 // moment, has the engine push the image to it, and ends the push once the wanted layers have arrived. No push is
@@ -23,7 +23,6 @@ import (
 	"github.com/docker/docker/api/types/image"
 	"github.com/docker/docker/api/types/system"
 	"github.com/docker/docker/client"
-	ocispec "github.com/opencontainers/image-spec/specs-go/v1"
 
 	"ecs/cmd/ecsctl/images/archive"
 )
@@ -32,9 +31,10 @@ import (
 const tagTimeout = 30 * time.Second
 
 var (
-	errElsewhere = errors.New("the engine does not share this machine's loopback")
-	errNoTag     = errors.New("the image has no tag, so the engine would remove it together with the temporary one")
-	errPushEnded = errors.New("the push has ended without the wanted layers")
+	errElsewhere  = errors.New("the engine does not share this machine's loopback")
+	errContainerd = errors.New("the engine has the containerd image store")
+	errNoTag      = errors.New("the image has no tag, so the engine would remove it together with the temporary one")
+	errPushEnded  = errors.New("the push has ended without the wanted layers")
 )
 
 // Request names the layers to read.
@@ -72,10 +72,9 @@ func Read(ctx context.Context, q Request) ([]archive.Layer, error) {
 	case len(s.image.RepoTags) == 0:
 		return nil, errNoTag
 	case slices.Contains(info.DriverStatus, [2]string{"driver-type", "io.containerd.snapshotter.v1"}):
-		s.platform = &ocispec.Platform{OS: s.image.Os, Architecture: s.image.Architecture, Variant: s.image.Variant}
-		return s.fromContainerd(ctx)
+		return nil, errContainerd
 	}
-	return s.fromClassic(ctx)
+	return s.topLayers(ctx)
 }
 
 // sharesLoopback is false for Docker Desktop, for a socket that is forwarded or mounted into a container, and for
@@ -89,9 +88,8 @@ func sharesLoopback(info system.Info) bool {
 // source is an image in an engine.
 type source struct {
 	Request
-	engine   *client.Client
-	image    image.InspectResponse
-	platform *ocispec.Platform // nil for the classic store, whose images have only one
+	engine *client.Client
+	image  image.InspectResponse
 }
 
 // event is a message about the progress of a push.
@@ -114,7 +112,7 @@ func (s *source) push(ctx context.Context, name string, observe func(event) erro
 		return err
 	}
 	const noLogin = "e30=" // {} in base64; older engines refuse a push without the header
-	events, err := s.engine.ImagePush(ctx, name, image.PushOptions{RegistryAuth: noLogin, Platform: s.platform})
+	events, err := s.engine.ImagePush(ctx, name, image.PushOptions{RegistryAuth: noLogin})
 	if err != nil {
 		return err
 	}
@@ -126,7 +124,7 @@ func (s *source) push(ctx context.Context, name string, observe func(event) erro
 			err = errPushEnded
 		case e.Error != "" || strings.HasPrefix(e.Status, "Retrying"): // the engine would go on trying for a minute
 			err = fmt.Errorf("%w: %s%s", errPushEnded, e.Error, e.Status)
-		case observe != nil:
+		default:
 			err = observe(e)
 		}
 	}

@@ -27,10 +27,8 @@ var (
 
 // receiver decides what a registry takes from a push. An error other than errHold ends the push.
 type receiver struct {
-	has      func(digest string) bool                  // whether the engine may skip a blob
-	blob     func(digest string, body io.Reader) error // the classic store names no digest
-	manifest func(body io.Reader) error                // optional
-	observe  func(event) error                         // optional
+	blob    func(body io.Reader) error
+	observe func(event) error
 }
 
 // registry serves one push. It returns no content, and takes nothing from those who do not know its repository.
@@ -40,7 +38,7 @@ type registry struct {
 	end        context.CancelCauseFunc
 	silence    *time.Timer
 	progress   io.Writer
-	received   sync.Map     // the digests of finished uploads, which the classic store asks for afterwards
+	received   sync.Map     // the digests of finished uploads, which the engine asks for afterwards
 	serving    sync.RWMutex // each request holds it for reading; it stays locked after the push
 }
 
@@ -100,7 +98,7 @@ func (r *registry) answer(header http.Header, q *http.Request, path string) (sta
 	body := io.TeeReader(q.Body, r)
 	switch kind, name, _ := strings.Cut(path, "/"); q.Method + " " + kind {
 	case "HEAD blobs":
-		if _, ok := r.received.Load(name); ok || r.has(name) {
+		if _, ok := r.received.Load(name); ok {
 			header.Set("Content-Type", "application/octet-stream")
 			header.Set("Content-Length", "1")
 			return http.StatusOK, nil
@@ -110,21 +108,19 @@ func (r *registry) answer(header http.Header, q *http.Request, path string) (sta
 		header.Set("Docker-Upload-UUID", "upload")
 		header.Set("Range", "0-0") // the engine needs the size only for the manifest
 		if q.Method == http.MethodPatch {
-			err = r.blob("", body)
+			err = r.blob(body)
 		}
 		return http.StatusAccepted, err
 	case "PUT blobs":
 		digest := q.URL.Query().Get("digest")
-		if header.Set("Docker-Content-Digest", digest); q.ContentLength != 0 {
-			err = r.blob(digest, body)
+		header.Set("Docker-Content-Digest", digest)
+		if q.ContentLength != 0 {
+			err = r.blob(body)
 		}
 		r.received.Store(digest, true)
 		return http.StatusCreated, err
 	case "PUT manifests":
-		if r.manifest == nil {
-			return 0, errPushEnded
-		}
-		return 0, r.manifest(body)
+		return 0, errPushEnded
 	}
 	return http.StatusNotFound, nil
 }
