@@ -2,9 +2,11 @@ package main
 
 import (
 	"cmp"
+	"errors"
 	"os"
 	"path/filepath"
 	"strconv"
+	"strings"
 	"syscall"
 	"time"
 	"unsafe"
@@ -25,7 +27,7 @@ func makeWorkdir(dir string) (entered bool, err error) {
 	if err == syscall.ENOENT {
 		// Other users must be able to enter it, whatever the program's umask is.
 		before := syscall.Umask(0o022)
-		err = os.MkdirAll(dir, 0o755)
+		err = makeForRoot(dir)
 		syscall.Umask(before)
 		if err != nil {
 			return false, &failure{initwire.BadWorkdir, "make the working directory", err}
@@ -39,6 +41,33 @@ func makeWorkdir(dir string) (entered bool, err error) {
 		return false, nil
 	}
 	return false, &failure{initwire.BadWorkdir, "working directory " + strconv.Quote(dir), err}
+}
+
+// makeForRoot creates a directory and its missing parents as Docker does for a working directory. They belong to user 0
+// and group 0. If the path leads through a link whose target is missing, that target is created.
+func makeForRoot(path string) error {
+	if _, err := os.Stat(path); !errors.Is(err, syscall.ENOENT) {
+		return err
+	}
+	// The paths are not cleaned, because only the kernel knows where ".." leads after a link.
+	path = strings.TrimRight(path, "/")
+	parent, _ := filepath.Split(path)
+	if target, err := os.Readlink(path); err == nil {
+		if !filepath.IsAbs(target) {
+			target = parent + target
+		}
+		return makeForRoot(target)
+	}
+	if err := makeForRoot(parent); err != nil {
+		return err
+	}
+	if isDirectory(path) { // The path ends in "." or "..".
+		return nil
+	}
+	if err := os.Mkdir(path, 0o755); err != nil {
+		return err
+	}
+	return os.Lchown(path, 0, 0)
 }
 
 // maker creates files for the program's user. The process is still root, with the capabilities of

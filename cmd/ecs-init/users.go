@@ -40,7 +40,8 @@ func openAccounts(passwd, group string) accounts {
 }
 
 // find resolves "", name, uid, name:group or uid:gid like Docker: an explicit group
-// replaces all groups from the files, and a number needs no entry. It can be called once.
+// replaces all groups from the files, a number needs no entry, and the primary group is also a supplementary group.
+// It can be called once.
 func (a accounts) find(spec string, further []string) (identity, error) {
 	user, wantGroup, _ := strings.Cut(spec, ":")
 	who := identity{home: "/"}
@@ -72,6 +73,10 @@ func (a accounts) find(spec string, further []string) (identity, error) {
 	}
 	if err := who.resolveGroups(name, wantGroup, further, a.group); err != nil {
 		return who, err
+	}
+	if !slices.Contains(who.groups, who.gid) {
+		// Otherwise a setgid program would take the user out of the group, and past a file mode that denies it access.
+		who.groups = append(who.groups, who.gid)
 	}
 	return who, who.check(a.reserved)
 }
