@@ -146,3 +146,17 @@ func TestTheLeaderLearnsWhenTasksWithANetworkFallBack(t *testing.T) {
 		}
 	})
 }
+
+func TestTheLeaderLearnsWhenOnlyTheEngineReachesRegistries(t *testing.T) {
+	inBubble(t, func(c *cluster) {
+		c.connected(5 * time.Second)
+		for i, want := range []string{"true", ""} {
+			c.engine.mu.Lock()
+			c.engine.engine.PullsImages = want != ""
+			c.engine.mu.Unlock()
+			if got := c.helloNumber(i+2, 2*probeEvery).node.Attributes[task.AttributeEnginePulls]; got != want {
+				t.Errorf("got %q, want %q", got, want)
+			}
+		}
+	})
+}

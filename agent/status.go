@@ -131,6 +131,9 @@ func (a *Agent) describe() *task.Node {
 	if engine.DirectEgressWhy != "" {
 		attributes[task.AttributeDirectEgressWhy] = engine.DirectEgressWhy
 	}
+	if engine.PullsImages {
+		attributes[task.AttributeEnginePulls] = "true"
+	}
 	attributes[task.AttributeOverbook] = "true"
 	attributes[task.AttributeStoredImages("linux/"+runtime.GOARCH)] = "true"
 	warmSlots := warm.Slots(a.cfg.WarmCount, a.cfg.WarmMemory)

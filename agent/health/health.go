@@ -145,7 +145,8 @@ func (h *Monitor) SetEngine(engine runtime.Engine) {
 	h.mu.engine = engine
 	if before.Description != "" && (before.GVisor != engine.GVisor || before.Direct != engine.Direct || before.Hosts != engine.Hosts ||
 		before.Egress != engine.Egress || before.Exec != engine.Exec || (before.DirectWhy == "") != (engine.DirectWhy == "") || before.DirectEgressWhy != engine.DirectEgressWhy ||
-		(before.GVisorWhy == "") != (engine.GVisorWhy == "") || before.Setuid != engine.Setuid || before.GVisorSetuid != engine.GVisorSetuid) {
+		(before.GVisorWhy == "") != (engine.GVisorWhy == "") || before.Setuid != engine.Setuid ||
+		before.GVisorSetuid != engine.GVisorSetuid || before.PullsImages != engine.PullsImages) {
 		wait.Notify(h.features)
 	}
 	h.mu.Unlock()

@@ -95,6 +95,9 @@ type Engine struct {
 	Exec bool
 	// Saves is true if the files of a container can be saved as an image.
 	Saves bool
+	// PullsImages is true if the engine downloads images from registries instead of the agent. See
+	// PullSettings.OnlyEngineReaches.
+	PullsImages bool
 	// Direct names the OCI runtime that starts containers without the engine. It is empty if the engine starts them.
 	Direct string
 	// DirectWhy explains why Direct is empty. It is set if the agent is configured to start containers without the

@@ -157,6 +157,10 @@ const (
 // AttributeDirect leaves tasks with a network to the engine. Older agents do not report it.
 const AttributeDirectEgressWhy = "direct_egress_why"
 
+// AttributeEnginePulls is the registration attribute that is "true" for a node whose agent has to leave downloads from
+// registries to Docker Engine, because only the engine knows the password of its proxy.
+const AttributeEnginePulls = "engine_pulls"
+
 // AttributeExec is the registration attribute that is "true" for a node that can run tasks with Spec.Exec.
 const AttributeExec = "exec"
 

@@ -61,7 +61,8 @@ func allAgents(ctx context.Context, client *api.Client, controls []api.Voter) []
 	if err != nil {
 		return []Finding{fault("Look at the control nodes first.", "the agents can't be listed: %v", err)}
 	}
-	return slices.Concat(agents(nodes), ages(nodes, time.Now()), runtimes(nodes), hostLists(nodes), privateNetworks(nodes, controls))
+	return slices.Concat(agents(nodes), ages(nodes, time.Now()), runtimes(nodes), hostLists(nodes),
+		enginePulls(nodes), privateNetworks(nodes, controls))
 }
 
 func voters(c *api.Cluster) []Finding {

@@ -75,6 +75,7 @@ func (m Machine) engine(ctx context.Context) []Finding {
 	if !info.LiveRestoreEnabled {
 		found = append(found, warn(`Add "live-restore": true to /etc/docker/daemon.json, then: systemctl reload docker`, "a restart of Docker Engine ends all running tasks"))
 	}
+	found = append(found, m.engineProxy(info.HTTPProxy, info.HTTPSProxy)...)
 	for _, option := range info.SecurityOptions {
 		if strings.Contains(option, "name=seccomp") && strings.Contains(option, "profile=unconfined") {
 			found = append(found, fault(`Remove "seccomp-profile": "unconfined" from /etc/docker/daemon.json, then: systemctl restart docker`, "containers may use every system call, which makes escapes easy"))
