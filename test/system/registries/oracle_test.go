@@ -1,0 +1,99 @@
+//go:build full
+
+package registries_test
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"io"
+	"slices"
+	"testing"
+	"time"
+
+	engineimage "github.com/docker/docker/api/types/image"
+	"github.com/docker/docker/api/types/registry"
+	"github.com/docker/docker/client"
+
+	"ecs/proto/api"
+	harness "ecs/test/harness/cluster"
+)
+
+// store is one of the two image stores of Docker Engine. Each has its own registry client.
+type store string
+
+const (
+	classic    store = "classic"
+	containerd store = "containerd"
+	// neither is for an image that a task must run although Docker Engine may give up, as after a short outage.
+	neither store = "neither"
+)
+
+func TestATaskRunsWhatDockerPulls(t *testing.T) {
+	t.Parallel()
+	all := slices.Concat(failingOnce(), oddBlobs(), oddManifests(), oddPings(), oddLogins(), oddImages(), oddIndexes())
+	newStage(t).compare(t, all, time.Minute)
+}
+
+// compare checks that the engine pulls the image of each behaviour, and that a task runs it in both runtimes. Each of
+// the three gets a registry and an image of its own, and has that much time.
+func (s *stage) compare(t *testing.T, all []behaviour, limit time.Duration) {
+	docker, err := client.NewClientWithOpts(client.WithHost(s.engine.Host()), client.WithAPIVersionNegotiation())
+	must(t, err)
+	defer docker.Close()
+	info, err := docker.Info(t.Context())
+	must(t, err)
+	own := containerd
+	if info.Driver == "overlay2" {
+		own = classic
+	}
+	const atOnce = 16
+	harness.ForEach(len(all), atOnce, func(i int) {
+		b := all[i]
+		tests := map[string]func(*testing.T){"pull": func(t *testing.T) {
+			if b.only != "" && b.only != own {
+				t.Skipf("An engine with the %s image store does not pull this.", own)
+			}
+			must(t, pull(t.Context(), docker, s.newHub(t, b).request(), limit))
+		}}
+		for runtime, agent := range agents {
+			tests[runtime] = func(t *testing.T) {
+				h := s.newHub(t, b)
+				req := on(agent, h.request())
+				req.Timeouts.Pull = api.Duration(limit)
+				// An owner may have only a few downloads on a node at once.
+				printed(t, s.newOwner(t).Run(t, 0, req), h.img)
+			}
+		}
+		t.Run(b.name, func(t *testing.T) { together(t, tests) })
+	})
+}
+
+// pull does what `docker pull` does for the image of a task.
+func pull(ctx context.Context, docker *client.Client, req api.TaskRequest, limit time.Duration) (err error) {
+	ctx, cancel := context.WithTimeout(ctx, limit)
+	defer cancel()
+	var options engineimage.PullOptions
+	if auth := req.RegistryAuth; auth != nil {
+		login := registry.AuthConfig{Username: auth.Username, Password: auth.Password}
+		if options.RegistryAuth, err = registry.EncodeAuthConfig(login); err != nil {
+			return err
+		}
+	}
+	progress, err := docker.ImagePull(ctx, req.Image, options)
+	if err != nil {
+		return err
+	}
+	defer progress.Close()
+	for messages := json.NewDecoder(progress); ; {
+		var message struct{ Error string }
+		switch err := messages.Decode(&message); {
+		case errors.Is(err, io.EOF):
+			return nil
+		case err != nil:
+			return err
+		case message.Error != "":
+			return errors.New(message.Error)
+		}
+	}
+}
