@@ -82,12 +82,22 @@
 // and `docker commit` are measured 5 times, and everything else once. `docker pull` ran without `pigz`. The time of
 // `tar x` excludes `sync`, which would double that time.
 //
+// On the engine with the containerd image store, images are built with BuildKit. Three more parts have the same set-up:
+//
+//   - `desktop` repeats the edit of `largeimage` with an engine that has the containerd image store and another network
+//     namespace than ecsctl, like that of Docker Desktop. It reports the median of 5 edits after the first build.
+//   - `largepull` times the first task of the large image once, on an agent with the runtime `docker`, beside `docker
+//     pull` and `docker run` on another empty engine.
+//   - `smallimage` does the same for both runtimes with six images, and reports the first and the median of the others.
+//     Each image has its own repository and ten layers of its own: busybox, and nine of 100 KiB. The registry requires
+//     a token, and waits 50 ms before each response, also for a token. Opening a connection has no delay and no TLS.
+//
 // The first pause of the large image misses its target because it needs 22 s of CPU time: 8.7 s for zstd, 6.8 s for
 // two SHA-256 digests, and 5.6 s for I/O.
 //
 // `images` needs root, 30 GiB of disk space and half an hour. It pushes new layers in each of 3 rounds. With the
 // containerd image store, `docker push` only copies layers that the build has already compressed. `ecsctl images
-// push` is slower because it waits for `docker save`, and a control node then unpacks and hashes each layer.
+// push` is slower because it compresses them again with zstd, and a control node then unpacks and hashes each layer.
 //
 // `store` takes 20 minutes for 3 rounds against gofakes3, a fake S3 server. The part needs disk space of four times
 // the largest result, and as much memory. The test machine hashes only 200 MB/s, which limits the speed of ECS.

@@ -6,12 +6,16 @@ import (
 	"fmt"
 	"math"
 	"math/rand/v2"
+	"net"
 	"os"
 	"os/exec"
 	"path/filepath"
 	"strings"
 	"time"
 
+	"github.com/vishvananda/netns"
+
+	"ecs/agent/runtime/nsthread"
 	"ecs/proto/api"
 )
 
@@ -32,6 +36,23 @@ func (h imageHost) command(ctx context.Context, args ...string) *exec.Cmd {
 
 func (h imageHost) docker(ctx context.Context, args ...string) (string, error) {
 	return outputOf(h.command(ctx, append([]string{"docker"}, args...)...))
+}
+
+// listen listens at a TCP address in the engine's network namespace.
+func (h imageHost) listen(address string) (listener net.Listener, err error) {
+	inside, err := netns.GetFromPath(string(h) + "/net")
+	if err != nil {
+		return nil, err
+	}
+	defer inside.Close()
+	err = nsthread.Run(func() (err error) {
+		if err = netns.Set(inside); err != nil {
+			return err
+		}
+		listener, err = net.Listen("tcp", address)
+		return err
+	})
+	return listener, err
 }
 
 func outputOf(c *exec.Cmd) (string, error) {

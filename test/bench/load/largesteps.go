@@ -26,7 +26,7 @@ import (
 // These are the sizes of the measurement of downloads.
 const spreadImages, spreadTasks, spreadNodes = 9, 4, 3
 
-// largeBench has the steps of the part largeimage. The command docker reaches the caller's engine.
+// largeBench has the steps of imageParts.
 type largeBench struct {
 	stopwatch
 	job     largeImageJob
@@ -37,6 +37,8 @@ type largeBench struct {
 	cluster *cluster
 	box     *api.Sandbox // the latest one; all end with their cluster
 	found   largeImageRun
+
+	callerEngine imageHost // the one that docker and ecsctl use
 }
 
 // runLargeImage is largeImageCommand. It prints its result as JSON.
@@ -46,21 +48,26 @@ func runLargeImage(ctx context.Context, job string) (err error) {
 		return err
 	}
 	b.settleWithin, b.base.Digest, b.found.Image = b.job.SettleWithin, b.job.Digest, b.job.Image
-	if b.base.Gzip, err = os.ReadFile(b.job.Packed); err != nil {
-		return err
+	b.found.Part = b.job.Part
+	b.callerEngine = b.job.Laptop
+	part := imageParts[slices.IndexFunc(imageParts, func(p imagePart) bool { return p.name == b.job.Part })]
+	if part.large {
+		if b.base.Gzip, err = os.ReadFile(b.job.Packed); err != nil {
+			return err
+		}
+		b.image = b.push(ctx, "large", b.base)
 	}
-	b.image = b.push(ctx, "large", b.base)
-	nodes := b.job.Nodes[:]
-	if b.do(ctx, b.on(nodes[:1], b.pull, b.pauses), b.on(nodes[1:2], b.stored, b.edits), b.on(nodes, b.spread)); b.err != nil {
-		return b.err
+	if err := part.measure(b, ctx); err != nil {
+		return err
 	}
 	return json.NewEncoder(os.Stdout).Encode(b.found)
 }
 
 // on returns a step that runs others on a new cluster with one agent for each engine.
-func (b *largeBench) on(nodes []imageHost, steps ...step) step {
+func (b *largeBench) on(nodes []imageHost, agentRuntime string, steps ...step) step {
 	settings := options{port: b.job.Port, bin: b.job.Bin}.installation()
 	settings.Agents, settings.DockerHost, settings.DefaultRegistry = len(nodes), nodes[0].address(), localRegistry
+	settings.Runtime = agentRuntime
 	settings.AgentCPUs = spreadImages * spreadTasks * 1000 // so that placement has the choice
 	// The bridges of the engines are in other network namespaces.
 	settings.Settings = []devcluster.Setting{{Target: "agent", Name: "egress", Value: "false"}}
@@ -196,7 +203,8 @@ func (b *largeBench) sh(format string, args ...any) step {
 	return func(ctx context.Context) error {
 		script := exec.CommandContext(ctx, "sh", "-ec", fmt.Sprintf(format, args...))
 		script.Dir, script.WaitDelay = b.job.Dir, time.Second
-		script.Env = append(b.cluster.callerEnv(b.job.Dir), "PATH="+b.job.Bin+":"+os.Getenv("PATH"), "DOCKER_HOST="+b.job.Laptop.address(), "ARCHIVE="+b.job.Archive)
+		script.Env = append(b.cluster.callerEnv(b.job.Dir), "PATH="+b.job.Bin+":"+os.Getenv("PATH"), "ARCHIVE="+b.job.Archive,
+			"DOCKER_HOST="+b.callerEngine.address(), "DOCKER_CONFIG="+string(b.callerEngine)+"/client")
 		_, err := outputOf(script)
 		return err
 	}

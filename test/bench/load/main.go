@@ -59,14 +59,14 @@ type options struct {
 	itemFiles int // of the smaller batch in the part itemfiles
 
 	imageSizes []api.Size // in the part images
-	engines    []string   // in the part largeimage
+	engines    []string   // in imageParts
 
 	attackRounds, attackRequests int            // of each attack, with and without it
 	attacks                      *regexp.Regexp // selects the attacks
 }
 
 // parts are the parts in the order in which they run.
-var parts = []string{"single", "warmcost", "throughput", "operations", "idle", "swarm", "nomad", "direct", "mixed", "schedules", "rates", "sandbox", "pause", "ports", "hosts", "headers", "density", "saves", "manysaves", "resting", "store", "itemfiles", "broken", "images", "largeimage", "burst", "controlplane", "scale", "batches", "unread", "hashing", "backup", "overload", "needs", "unauthenticated"}
+var parts = []string{"single", "warmcost", "throughput", "operations", "idle", "swarm", "nomad", "direct", "mixed", "schedules", "rates", "sandbox", "pause", "ports", "hosts", "headers", "density", "saves", "manysaves", "resting", "store", "itemfiles", "broken", "images", "largeimage", "largepull", "desktop", "smallimage", "burst", "controlplane", "scale", "batches", "unread", "hashing", "backup", "overload", "needs", "unauthenticated"}
 
 func main() {
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
@@ -120,7 +120,7 @@ func parse(args []string) (options, error) {
 	f.IntVar(&o.itemFiles, "item-files", 200, "`NUMBER` of files in the part itemfiles, which also runs ten times as many")
 	imageSizes := f.String("image-sizes", "", "`SIZES` of the image in the part images, which compares the first with a registry; 400MiB,4GiB by default, and 40MiB,400MiB with -quick")
 	o.engines = []string{"installed", "current"}
-	f.Func("engine", "run the part largeimage only on this `KIND` of engine: installed, or current with the containerd store", o.keepEngine)
+	f.Func("engine", "run the parts from largeimage to smallimage only on this `KIND` of engine: installed, or current with the containerd store", o.keepEngine)
 	attacks := f.String("attacks", "", "regular `EXPRESSION` that selects the attacks; all by default")
 	_ = f.Parse(args) // it exits on errors
 	if *quick {

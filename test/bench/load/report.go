@@ -64,6 +64,9 @@ type report struct {
 	Broken     []brokenRun     `json:"broken,omitempty"`
 	Images     []imageRow      `json:"images,omitempty"`
 	LargeImage []largeImageRun `json:"large_image,omitempty"`
+	LargePull  []largeImageRun `json:"large_pull,omitempty"`
+	Desktop    []largeImageRun `json:"desktop,omitempty"`
+	SmallImage []largeImageRun `json:"small_image,omitempty"`
 	// Parts has the origin of parts that were measured in a separate run, by name.
 	Parts map[string]origin `json:"parts,omitempty"`
 	// Notes contains the reasons for missing rows.
@@ -179,8 +182,8 @@ func (r *report) replace(part string, by *report) {
 		r.ItemFiles = by.ItemFiles
 	case "images":
 		r.Images = by.Images
-	case "largeimage":
-		r.LargeImage = by.LargeImage
+	case "largeimage", "largepull", "desktop", "smallimage":
+		*r.imageRuns(part) = *by.imageRuns(part)
 	case "burst":
 		r.Bursts = by.Bursts
 	case "controlplane":
@@ -271,7 +274,7 @@ func (r *report) text() string {
 	if len(r.Images) > 0 {
 		printImages(w, r.Images)
 	}
-	for _, run := range r.LargeImage {
+	for _, run := range slices.Concat(r.LargeImage, r.LargePull, r.Desktop, r.SmallImage) {
 		run.print(w)
 	}
 	if len(r.Bursts) > 0 {

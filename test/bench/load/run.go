@@ -102,7 +102,8 @@ func run(ctx context.Context, o options) error {
 
 // withOwnEngines measures the parts that need empty engines.
 func withOwnEngines(ctx context.Context, o options, rep *report) (err error) {
-	if (o.wants("images") || o.wants("largeimage")) && os.Getuid() != 0 {
+	wantsImageParts := slices.ContainsFunc(imageParts, func(p imagePart) bool { return o.wants(p.name) })
+	if (o.wants("images") || wantsImageParts) && os.Getuid() != 0 {
 		rep.note("no rows for images: only root can start their engines")
 		return nil
 	}
@@ -111,12 +112,10 @@ func withOwnEngines(ctx context.Context, o options, rep *report) (err error) {
 			return fmt.Errorf("stored images: %w", err)
 		}
 	}
-	if o.wants("largeimage") {
-		if rep.LargeImage, err = measureLargeImage(ctx, o); err != nil {
-			return fmt.Errorf("the large image: %w", err)
-		}
+	if !wantsImageParts {
+		return nil
 	}
-	return nil
+	return measureImageParts(ctx, o, rep)
 }
 
 // withEngine measures the parts that run containers.
