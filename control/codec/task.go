@@ -2,6 +2,7 @@ package codec
 
 import (
 	"cmp"
+	"slices"
 	"strings"
 	"time"
 
@@ -104,6 +105,12 @@ func currentAttempt(t *task.Task) *task.Attempt {
 		return nil
 	}
 	if t.State == task.Finished && t.Result != nil {
+		// If the attempts have failed to start in different ways, the outcome may be that of an earlier one.
+		for i, a := range slices.Backward(t.Attempts) {
+			if a.Outcome == t.Result.Outcome && a.Outcome.LikelyMistake() {
+				return &t.Attempts[i]
+			}
+		}
 		for i := range t.Attempts {
 			if t.Attempts[i].Number == t.Result.Attempt {
 				return &t.Attempts[i]

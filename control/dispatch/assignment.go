@@ -175,6 +175,6 @@ func (s *session) stopWaiting(t *task.Task, attempt task.AttemptID) error {
 // fail ends an attempt that was never sent to the agent.
 func (s *session) fail(ctx context.Context, attempt task.AttemptID, result task.Result) error {
 	report := state.Finish{AttemptID: attempt, Node: s.node, Result: result}
-	_, err := s.cfg.Log.Propose(ctx, s.lead.referee.Complete(s.cfg.Snapshot(), report, time.Now()))
+	_, err := s.cfg.Log.Propose(ctx, s.cfg.Failures.Complete(s.cfg.Snapshot(), report, false, time.Now()))
 	return err
 }

@@ -44,10 +44,9 @@ type Log interface {
 	VerifyAtNextBeat(ctx context.Context) error
 }
 
-// Referee adds the leader's decisions on failed starts to the reports of agents. The package place implements it.
-type Referee interface {
-	Complete(sn *state.Snapshot, report state.Command, now time.Time) state.Command
-	StartedOffline(sn *state.Snapshot, id task.AttemptID, now time.Time)
+// Failures adds the leader's decisions on failed starts to the reports of agents; see failedstart.Memory.
+type Failures interface {
+	Complete(sn *state.Snapshot, report state.Command, offline bool, now time.Time) state.Command
 }
 
 // Config configures a Server. All fields but Election and Objects are required.
@@ -55,8 +54,7 @@ type Config struct {
 	Log      Log
 	Snapshot func() *state.Snapshot
 	Batches  Batches
-	// NewReferee returns the Referee for one term as leader.
-	NewReferee func() Referee
+	Failures Failures
 	// LeaderAddr returns the ID and gRPC address of the leader, or "".
 	LeaderAddr func() (id, addr string)
 	// Election lets agents wait for a new leader. If it is nil, they are redirected at once.
@@ -97,12 +95,11 @@ func New(cfg Config) *Server {
 
 // leadership is the state of a Server during one term as leader.
 type leadership struct {
-	cfg     *Config
-	referee Referee
-	term    uint64
-	ctx     context.Context
-	checks  *checks
-	images  *inventory.Index
+	cfg    *Config
+	term   uint64
+	ctx    context.Context
+	checks *checks
+	images *inventory.Index
 
 	mu struct {
 		sync.Mutex
@@ -124,7 +121,7 @@ type leadership struct {
 func (s *Server) Lead(ctx context.Context, term uint64) error {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
-	t := &leadership{cfg: &s.cfg, term: term, ctx: ctx, referee: s.cfg.NewReferee(), checks: newChecks(s.cfg.Log.VerifyAtNextBeat, func(took time.Duration) {
+	t := &leadership{cfg: &s.cfg, term: term, ctx: ctx, checks: newChecks(s.cfg.Log.VerifyAtNextBeat, func(took time.Duration) {
 		s.cfg.Logger.Warn("a leadership check was slow: this machine, or the network to the other control nodes, may be overloaded", "took", took)
 	})}
 	t.images = inventory.New()

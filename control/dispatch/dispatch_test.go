@@ -115,7 +115,7 @@ func leading(t *testing.T, f func(b *bench)) {
 		start := time.Now()
 		b := &bench{t: t, log: &memLog{store: store}, start: start}
 		b.ctx, b.stop = context.WithCancel(context.Background())
-		b.srv = New(Config{Log: b.log, Snapshot: store.Snapshot, NewReferee: func() Referee { return place.NewReferee() },
+		b.srv = New(Config{Log: b.log, Snapshot: store.Snapshot, Failures: place.NewFailures(),
 			LeaderAddr: func() (string, string) { return "other", "other:7448" },
 			Peer: func(ctx context.Context) (pki.Identity, error) {
 				return pki.Identity{Role: pki.RoleAgent, ID: ctx.Value(peerKey{}).(string)}, nil

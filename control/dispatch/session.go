@@ -290,10 +290,8 @@ func (s *session) report(ctx context.Context, st *ecsv1.AttemptStatus, received 
 	} else {
 		cmd = state.Progress{AttemptID: attempt, Node: s.node, StartedAt: wire.ToTime(st.GetStartedAt())}
 	}
-	if st.GetOffline() {
-		s.lead.referee.StartedOffline(s.cfg.Snapshot(), attempt, time.Now())
-	}
-	out, err := s.cfg.Log.Propose(ctx, s.lead.referee.Complete(s.cfg.Snapshot(), cmd, time.Now()))
+	cmd = s.cfg.Failures.Complete(s.cfg.Snapshot(), cmd, st.GetOffline(), time.Now())
+	out, err := s.cfg.Log.Propose(ctx, cmd)
 	if err != nil {
 		return fmt.Errorf("commit the report on task %s: %w", attempt.Task, err)
 	}

@@ -53,7 +53,7 @@ func TestAnOwnerAtItsCeilingDelaysNobody(t *testing.T) {
 	if want := "this key may run 2 tasks at a time, and 2 run (an admin can change this with `ecsctl keys update ann --max-running`)"; because != want || position != 2 {
 		t.Errorf("got %q at position %d, want %q", because, position, want)
 	}
-	if got := place.Demand(w.sn()); got != 0 {
+	if got := w.demand(); got != 0 {
 		t.Errorf("%d more agents are wanted for tasks that would wait there, too", got)
 	}
 	w.change("ann", access.Ceilings{}, access.FieldRunning)

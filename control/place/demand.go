@@ -2,8 +2,11 @@ package place
 
 import (
 	"cmp"
+	"iter"
 	"slices"
+	"time"
 
+	"ecs/control/place/failedstart"
 	"ecs/control/state"
 	"ecs/internal/task"
 )
@@ -15,12 +18,13 @@ const demandTasks, demandSizes = 10_000, 500
 // Demand returns how many more agents the cluster needs so that no task waits for capacity. The
 // new agents are assumed to be as large as most present ones. Tasks that don't fit on such an
 // agent are ignored. So are reserved nodes, and tasks that ask for a label, an isolation or
-// exec that some agents lack. Without any agent, the result is 1 as soon as a task waits. In a long queue,
+// exec that some agents lack, and tasks that wait for an outage of their image's source.
+// Without any agent, the result is 1 as soon as a task waits. In a long queue,
 // only the first demandTasks tasks and demandSizes sizes count, so the result may be too low.
 //
 // It packs the largest tasks first, into the free capacity of the present agents and then into
 // new ones.
-func Demand(sn *state.Snapshot) (agents int) {
+func Demand(sn *state.Snapshot, now time.Time) (agents int) {
 	if sn.Counts().Pending == 0 {
 		return 0
 	}
@@ -28,7 +32,7 @@ func Demand(sn *state.Snapshot) (agents int) {
 	if usual == (task.Capacity{}) {
 		return 1
 	}
-	for _, w := range waiting(sn, usual) {
+	for _, w := range waiting(sn, usual, now) {
 		bins, agents = w.pack(bins, usual, agents)
 	}
 	return agents
@@ -69,17 +73,27 @@ func capacities(sn *state.Snapshot) (usual task.Capacity, bins []bin) {
 
 // avoidedNodes returns the nodes that have failed to start a waiting task, probably through no mistake of its caller.
 func avoidedNodes(sn *state.Snapshot) map[task.NodeID]bool {
-	avoided, seen := make(map[task.NodeID]bool), 0
-	for t := range sn.Pending() {
-		if seen++; seen > demandTasks {
-			break
-		}
+	avoided := make(map[task.NodeID]bool)
+	for t := range firstPending(sn) {
 		// A task that several nodes have failed would hardly start on a new one.
 		if failed := t.PassedOn(); len(failed) > 0 && !slices.ContainsFunc(failed, func(a task.Attempt) bool { return a.Node != failed[0].Node || a.Outcome.LikelyMistake() }) {
 			avoided[failed[0].Node] = true
 		}
 	}
 	return avoided
+}
+
+// firstPending yields the first demandTasks waiting tasks.
+func firstPending(sn *state.Snapshot) iter.Seq[*task.Task] {
+	return func(yield func(*task.Task) bool) {
+		seen := 0
+		for t := range sn.Pending() {
+			seen++
+			if seen > demandTasks || !yield(t) {
+				return
+			}
+		}
+	}
 }
 
 func bigger(a, b task.Capacity) int {
@@ -94,14 +108,15 @@ type wanted struct {
 
 // waiting returns the waiting tasks that fit on an empty agent of the usual size, those that
 // need the largest part of it first.
-func waiting(sn *state.Snapshot, usual task.Capacity) []wanted {
-	counts, seen, ceilings := make(map[task.Capacity]int), 0, make(headroom)
+func waiting(sn *state.Snapshot, usual task.Capacity, now time.Time) []wanted {
+	counts, ceilings := make(map[task.Capacity]int), make(headroom)
 	common, agent := make(common), newAgent(sn, usual)
-	for t := range sn.Pending() {
-		if seen++; seen > demandTasks {
-			break
-		}
-		if !common.has(sn, t) || !ceilings.take(sn, t) {
+	// Every control node reports the demand, so the outages must be found in the snapshot.
+	outages := failedstart.View{Memory: NewFailures(), Snapshot: sn, Now: now}
+	outages.Memory.Restore(firstPending(sn), now)
+	for t := range firstPending(sn) {
+		_, inOutage := outages.WaitOf(t)
+		if inOutage || !common.has(sn, t) || !ceilings.take(sn, t) {
 			continue
 		}
 		each := agent.Reserves(t.Spec.Resources)

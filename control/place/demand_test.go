@@ -5,7 +5,6 @@ import (
 	"math/rand/v2"
 	"testing"
 
-	"ecs/control/place"
 	"ecs/internal/task"
 )
 
@@ -25,7 +24,7 @@ func TestDemand(t *testing.T) {
 	} {
 		w := newWorld(t)
 		c.set(w)
-		if got := place.Demand(w.sn()); got != c.want {
+		if got := w.demand(); got != c.want {
 			t.Errorf("%s: got %d more agents, want %d", name, got, c.want)
 		}
 	}
@@ -53,7 +52,7 @@ func TestDemandIsEnoughAndNotTooMuch(t *testing.T) {
 			w.submit(task.ID(fmt.Sprint("t", i)), size(c, m))
 			cpu, memory = cpu+c, memory+m
 		}
-		got := place.Demand(w.sn())
+		got := w.demand()
 		least := max((cpu+3999)/4000, (memory+8<<30-1)/(8<<30))
 		if total := int64(before + got); total < least || total > max(int64(before), least*3/2+1) {
 			t.Errorf("seed %d: got %d more than %d agents, want at least %d in total and at most half more", seed, got, before, least)
@@ -61,7 +60,7 @@ func TestDemandIsEnoughAndNotTooMuch(t *testing.T) {
 		for i := range got {
 			w.node(task.NodeID(fmt.Sprint("new", i)), "a")
 		}
-		if more := place.Demand(w.sn()); more != 0 {
+		if more := w.demand(); more != 0 {
 			t.Errorf("seed %d: %d more are wanted after %d joined", seed, more, got)
 		}
 	}
@@ -77,6 +76,6 @@ func BenchmarkDemand(b *testing.B) {
 		w.submit(task.ID(fmt.Sprint("t", i)), size(int64(1000+rng.IntN(1000)), int64(1+rng.IntN(1000))<<20))
 	}
 	for b.Loop() {
-		place.Demand(w.sn())
+		w.demand()
 	}
 }

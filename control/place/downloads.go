@@ -147,6 +147,12 @@ func (r router) noteDownload(t *task.Task, attempt int, s *host) {
 	r.downloads.add(download{owner: t.Owner, refs: refs, to: s.slot, node: s.node.ID, task: t.ID, attempt: attempt})
 }
 
+// withoutImage has the outcomes after which a node probably lacks the image.
+var withoutImage = []task.Outcome{
+	task.ImageNotFound, task.ImageDenied, task.ImageUnavailable, task.ImageInvalid, task.PullTimedOut,
+	task.Interrupted, task.NodeLost,
+}
+
 func (p *Planner) progressOf(d download) progress {
 	if h, ok := p.unsettled[d.task]; ok && h.attempt == d.attempt && h.node == d.node {
 		return underWay
@@ -156,7 +162,7 @@ func (p *Planner) progressOf(d download) progress {
 		return arrived // the records of short tasks may be gone already
 	}
 	switch a := t.Attempt(d.attempt); {
-	case a == nil || a.Node != d.node || a.Outcome == task.NodeLost || a.Outcome != task.StartFailed && slices.Contains(failedStarts, a.Outcome):
+	case a == nil || a.Node != d.node || slices.Contains(withoutImage, a.Outcome):
 		return abandoned
 	case a.Outcome == "" && t.State == task.Assigned:
 		return underWay

@@ -24,6 +24,9 @@ func Explain(sn *state.Snapshot, h Hints, id task.ID) (because string, position 
 	if t.BackingOff {
 		return backoff(t), 0
 	}
+	if wait, _ := viewOf(sn, h, h.Now).WaitOf(t); wait.Shared {
+		return wait.Explain(), sn.Position(t)
+	}
 	if because = cmp.Or(explainCeiling(sn, h, t), explainOverdue(sn, h.Favours, t)); because != "" {
 		return because, sn.Position(t)
 	}
@@ -161,8 +164,8 @@ type tally struct {
 }
 
 func tallyNodes(sn *state.Snapshot, h Hints, t *task.Task) *tally {
-	found, d := &tally{constraints: t.Spec.Placement.Constraints}, detour{task: t, failed: t.PassedOn()}
-	best := d.best(sn)
+	found := &tally{constraints: t.Spec.Placement.Constraints}
+	preferred := viewOf(sn, h, h.Now).Preferred(t)
 	for n := range sn.Nodes() {
 		if n.Status == task.Left {
 			continue
@@ -170,7 +173,7 @@ func tallyNodes(sn *state.Snapshot, h Hints, t *task.Task) *tally {
 		found.nodes++
 		found.own = found.own || h.Favours.Kept[n.ID] == t.ID
 		v := currentObstacle(n, h, t)
-		if v == "" && d.standingOf(n) > best {
+		if v == "" && !preferred(n) {
 			v = failing
 		}
 		switch v {

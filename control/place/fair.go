@@ -5,6 +5,7 @@ import (
 	"container/heap"
 	"slices"
 
+	"ecs/control/place/failedstart"
 	"ecs/control/state"
 	"ecs/internal/access"
 	"ecs/internal/task"
@@ -25,6 +26,10 @@ type queue struct {
 	split   bool
 	misses  misses
 	detours int // how many tasks were kept away from nodes with room
+	// outages has the groups of tasks that wait for an outage and have found no node. The value is true if not even a
+	// probe has found one.
+	outages map[failedstart.Group]bool
+	skipped int // how many tasks of those groups were skipped
 }
 
 // maxDetours is how many tasks of an owner may wait for certain nodes before those with the same need wait behind them. It also
@@ -105,6 +110,11 @@ func (p *Planner) next(q *queue) (*task.Task, state.Decision) {
 			q.skipNeed(p.sn, t)
 			continue
 		}
+		wait, inOutage := p.router().failures.WaitOf(t)
+		if inOutage && q.hasNoChance(wait) {
+			q.skipForOutage(p, t)
+			continue
+		}
 		if name := p.reached(q.ceilings, q.claimed, t); name != "" {
 			if name == access.FieldRunning || name == access.FieldStored || !tooLarge(q.ceilings, t) && p.router().hasRoute(t) {
 				if p.passes.of[t.ID] != nil { // it did not fit in an earlier call
@@ -123,10 +133,13 @@ func (p *Planner) next(q *queue) (*task.Task, state.Decision) {
 			q.advance(p.sn, t)
 			return t, d
 		}
-		if p.takeOver(t) {
-			continue
+		switch {
+		case !wait.Shared && p.takeOver(t):
+		case inOutage:
+			q.leaveInOutage(p, t, wait)
+		default:
+			p.leaveWaiting(q, t)
 		}
-		p.leaveWaiting(q, t)
 	}
 	return nil, state.Decision{}
 }
@@ -134,7 +147,7 @@ func (p *Planner) next(q *queue) (*task.Task, state.Decision) {
 // leaveWaiting goes on after a task that has found no node.
 func (p *Planner) leaveWaiting(q *queue, t *task.Task) {
 	p.capacityMatters = true
-	detoured := (len(p.c.aside) > 0 || len(p.doubts) > 0 || len(t.Attempts) > 0) && p.c.choose(t, nil) != nil
+	detoured := p.router().filter(t) != nil && p.c.choose(t, nil) != nil
 	if !detoured || q.detours == 0 {
 		p.didNotFit(q, turn{task: t, share: q.share})
 	}

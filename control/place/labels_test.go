@@ -42,8 +42,8 @@ func TestATaskWithExecWaitsForANodeThatOffersIt(t *testing.T) {
 	w.submit("t", exec)
 	w.submit("plain") // it must not wait behind the first
 	p := place.NewPlanner(w.sn(), place.Hints{})
-	if got := p.Place(0); len(got) != 1 || got[0].Task != "plain" || place.Demand(w.sn()) != 0 {
-		t.Fatalf("without such a node: got %v and a demand of %d agents", got, place.Demand(w.sn()))
+	if got := p.Place(0); len(got) != 1 || got[0].Task != "plain" || w.demand() != 0 {
+		t.Fatalf("without such a node: got %v and a demand of %d agents", got, w.demand())
 	}
 	w.node("b", "z", attribute(task.AttributeExec, "true"))
 	p.Update(w.sn())
@@ -60,8 +60,8 @@ func TestLabelsThatChangeAreNoticed(t *testing.T) {
 	}
 	w.submit("t", onSSD)
 	p := place.NewPlanner(w.sn(), place.Hints{})
-	if got := p.Place(0); len(got) != 0 || place.Demand(w.sn()) != 0 {
-		t.Fatalf("without the label: got %v and a demand of %d agents", got, place.Demand(w.sn()))
+	if got := p.Place(0); len(got) != 0 || w.demand() != 0 {
+		t.Fatalf("without the label: got %v and a demand of %d agents", got, w.demand())
 	}
 	describe("label.rack", "1")
 	p.Update(w.sn())

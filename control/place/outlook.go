@@ -1,6 +1,8 @@
 package place
 
 import (
+	"time"
+
 	"ecs/control/state"
 	"ecs/internal/task"
 )
@@ -8,10 +10,9 @@ import (
 // FitsWithout reports whether a node could take t if the running tasks had ended for which ends is true.
 // It may read all running tasks.
 func FitsWithout(sn *state.Snapshot, t *task.Task, ends func(*task.Task) bool) bool {
-	d := detour{task: t, failed: t.PassedOn()}
-	best := d.best(sn)
+	preferred := viewOf(sn, Hints{}, time.Time{}).Preferred(t)
 	for n := range sn.Nodes() {
-		if !n.AcceptsTasks() || d.standingOf(n) > best || permanentObstacle(n, t) != "" {
+		if !n.AcceptsTasks() || !preferred(n) || permanentObstacle(n, t) != "" {
 			continue
 		}
 		later := *n

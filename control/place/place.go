@@ -16,7 +16,7 @@
 //  1. The node must accept tasks, must be connected to the leader, must be in one of the
 //     task's zones, must have the features (task.Features) that the task needs, must meet
 //     its constraints, must not be reserved for another team, and must have enough free capacity.
-//     It must not have failed to start the task or its like, while another node is left (see router).
+//     It must not have failed to start the task or a similar one (see package failedstart).
 //  2. Nodes where an attempt of the task was lost or failed are used last. Other nodes in
 //     a zone where a node was lost during an attempt come second to last.
 //  3. Among the remaining nodes, those that are reserved for the task's team come first.
@@ -33,8 +33,10 @@ import (
 	"cmp"
 	"slices"
 	"strings"
+	"time"
 
 	"ecs/control/inventory"
+	"ecs/control/place/failedstart"
 	"ecs/control/state"
 	"ecs/internal/access"
 	"ecs/internal/task"
@@ -48,8 +50,11 @@ type Hints struct {
 	Warm map[task.NodeID]map[uint64]int
 	// Avoid are the nodes that are not connected to the leader. They get no new tasks.
 	Avoid map[task.NodeID]bool
-	// Favours are used only by Explain. A Planner has its own.
+	// Failures has the recent failed starts. If it is nil, only each task's own attempts count.
+	Failures *failedstart.Memory
+	// Favours and Now are used only by Explain. A Planner has its own.
 	Favours Favours
+	Now     time.Time
 }
 
 // mostPids is the number of process IDs assumed for a node that reports none: Linux's PID_MAX_LIMIT.

@@ -6,6 +6,7 @@ import (
 	"slices"
 	"time"
 
+	"ecs/control/place/failedstart"
 	"ecs/control/state"
 	"ecs/internal/task"
 )
@@ -34,9 +35,9 @@ type Planner struct {
 	stuck     *state.Snapshot
 	hold      func(*task.Task) bool // see HoldBack
 	steps     int
-	now       time.Time // see SetTime
-	detoured  bool      // see Detoured
-	doubts    doubts
+	now       time.Time         // see SetTime
+	detoured  bool              // see Detoured
+	failures  *failedstart.View // nil until router needs it
 	downloads *downloads
 }
 
@@ -57,7 +58,7 @@ const maxTrees = 256
 
 // NewPlanner returns a Planner without decisions.
 func NewPlanner(sn *state.Snapshot, h Hints) *Planner {
-	p := &Planner{sn: sn, hints: h, doubts: doubts{}, unsettled: make(map[task.ID]unsettledDecision), deciding: make(map[string]state.Held)}
+	p := &Planner{sn: sn, hints: h, unsettled: make(map[task.ID]unsettledDecision), deciding: make(map[string]state.Held)}
 	p.passes.of = make(map[task.ID]*passed)
 	p.c = newCluster(sn, h, &p.steps)
 	p.findDownloads()
@@ -72,17 +73,21 @@ func (p *Planner) Steps() int { return p.steps }
 // memory of downloads depend.
 func (p *Planner) SetTime(now time.Time) {
 	if now.Unix() != p.now.Unix() {
-		p.doubts.expire(now)
 		p.downloads.expire(now, p.progressOf)
 	}
 	p.now = now
+	p.failures = nil
 }
 
 // Detoured reports whether the last call of Place has kept a task away from a node with room. A later time may change that.
 func (p *Planner) Detoured() bool { return p.detoured }
 
 func (p *Planner) router() router {
-	return router{cluster: p.c, sn: p.sn, now: p.now, doubts: p.doubts, downloads: p.downloads}
+	if p.failures == nil {
+		p.failures = viewOf(p.sn, p.hints, p.now)
+		p.failures.Nodes = p.c
+	}
+	return router{cluster: p.c, sn: p.sn, failures: p.failures, downloads: p.downloads}
 }
 
 // SetHints replaces the hints. It reads every node.
@@ -118,6 +123,7 @@ func (p *Planner) countWarmAgain() {
 func (p *Planner) Update(sn *state.Snapshot) {
 	since := p.sn.Index()
 	p.sn = sn
+	p.failures = nil
 	p.settleVisible()
 	defer p.reviewKept()
 	for n := range sn.NodesSince(since) {
@@ -155,6 +161,7 @@ func (p *Planner) reload() {
 // rebuild reads every node again.
 func (p *Planner) rebuild() {
 	p.c = newCluster(p.sn, p.hints, &p.steps)
+	p.failures = nil
 	for _, h := range p.unsettled { // the order does not matter
 		if s := p.c.hosts[h.node]; s != nil {
 			p.c.reserve(s, h.resources)
@@ -305,6 +312,7 @@ func (p *Planner) decide(t *task.Task, submitted bool) (state.Decision, bool) {
 	p.c.useWarm(s, shape)
 	d := state.Decision{Task: t.ID, Attempt: t.LastAttempt() + 1, Node: s.node.ID, Epoch: s.node.Epoch}
 	p.router().noteDownload(t, d.Attempt, s)
+	p.router().failures.Memory.NotePlaced(t, d.Node, p.now)
 	h := unsettledDecision{owner: t.Owner, node: d.Node, resources: t.Spec.Resources, shape: shape, attempt: d.Attempt, submitted: submitted,
 		long: t.Spec.Timeouts.Run > maxKept}
 	p.unsettled[t.ID] = h

@@ -26,7 +26,7 @@ func (r router) relieve(t *task.Task, q query, preferred *host) *host {
 	if !isCrowded(preferred, emptiest, margin) {
 		return preferred
 	}
-	work := imageOf(t)
+	work := task.Work{Owner: t.Owner, Image: t.Spec.PinnedImage()}
 	if r.downloads.crowding[work] < reliefAfter {
 		r.downloads.crowding[work]++
 		return preferred

@@ -60,7 +60,7 @@ func TestHowManySandboxesANodeHolds(t *testing.T) {
 			holds := w.fillWith(c.holds+1, c.sandbox)
 			last := task.ID(fmt.Sprint("s", c.holds))
 			because, _ := place.Explain(w.sn(), place.Hints{}, last)
-			if demand := place.Demand(w.sn()); holds != c.holds || demand != c.demand || !strings.Contains(because, c.because) {
+			if demand := w.demand(); holds != c.holds || demand != c.demand || !strings.Contains(because, c.because) {
 				t.Errorf("got %d sandboxes, a demand of %d and %q; want %d, %d and %q", holds, demand, because, c.holds, c.demand, c.because)
 			}
 			if out := w.all(state.Place{Decisions: []state.Decision{{Task: last, Attempt: 1, Node: "a", Epoch: w.sn().Node("a").Epoch}}}); len(out[0].Placed) > 0 {

@@ -20,8 +20,8 @@ func TestANodeGetsNoMoreTasksThanItCanRun(t *testing.T) {
 	}
 	w.place(first)
 	p.Update(w.sn())
-	if got := append(p.Place(0), place.Place(w.sn(), place.Hints{}, 0)...); len(got) != 0 || place.Demand(w.sn()) != 1 {
-		t.Errorf("got %v and a demand of %d agents, want no decision and one agent", got, place.Demand(w.sn()))
+	if got := append(p.Place(0), place.Place(w.sn(), place.Hints{}, 0)...); len(got) != 0 || w.demand() != 1 {
+		t.Errorf("got %v and a demand of %d agents, want no decision and one agent", got, w.demand())
 	}
 	const want = "0 of 1 node can run it: 1 runs as many tasks as one node can"
 	if got, _ := place.Explain(w.sn(), place.Hints{}, "3"); got != want {

@@ -8,6 +8,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"ecs/control/place"
 	"ecs/control/state"
 	"ecs/internal/task"
 )
@@ -37,7 +38,9 @@ func TestABatchDisplacesNoRecordOfAnotherKey(t *testing.T) {
 		var reaper sync.WaitGroup
 		defer reaper.Wait()
 		defer stop()
-		reaper.Go(func() { _ = (&Scheduler{state: r}).Reap(ctx, most, func() bool { return false }) })
+		reaper.Go(func() {
+			_ = (&Scheduler{state: r, failures: place.NewFailures()}).Reap(ctx, most, func() bool { return false })
+		})
 		synctest.Wait()
 
 		sn, kept := r.store.Snapshot(), make(map[string]int)
@@ -67,7 +70,9 @@ func TestWithAStoreOnlyTheRecordsOfDeletedBatchesAreRemoved(t *testing.T) {
 		var reaper sync.WaitGroup
 		defer reaper.Wait()
 		defer stop()
-		reaper.Go(func() { _ = (&Scheduler{state: r}).Reap(ctx, 100, func() bool { return true }) })
+		reaper.Go(func() {
+			_ = (&Scheduler{state: r, failures: place.NewFailures()}).Reap(ctx, 100, func() bool { return true })
+		})
 		for _, others := range []int{10, 0} {
 			synctest.Wait()
 			if sn := r.Snapshot(); sn.Batch(kept.ID()).ResultsGone() > 0 || sn.Counts().Finished != kept.Items+others {

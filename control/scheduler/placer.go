@@ -8,6 +8,7 @@ import (
 
 	"ecs/control/dispatch"
 	"ecs/control/place"
+	"ecs/control/place/failedstart"
 	"ecs/control/state"
 	"ecs/internal/task"
 	"ecs/internal/wait"
@@ -27,6 +28,7 @@ const detourPause = 500 * time.Millisecond
 type placer struct {
 	snapshot  func() *state.Snapshot
 	readHints func() dispatch.Hints
+	failures  *failedstart.Memory
 	mu        struct {
 		sync.Mutex
 		planner *place.Planner
@@ -40,11 +42,11 @@ type placer struct {
 	}
 }
 
-func newPlacer(snapshot func() *state.Snapshot, readHints func() dispatch.Hints) *placer {
-	p := &placer{snapshot: snapshot, readHints: readHints}
+func newPlacer(snapshot func() *state.Snapshot, readHints func() dispatch.Hints, failures *failedstart.Memory) *placer {
+	p := &placer{snapshot: snapshot, readHints: readHints, failures: failures}
 	sn := snapshot()
 	p.mu.hints, p.mu.read = readHints(), time.Now()
-	p.mu.planner = place.NewPlanner(sn, placeHints(sn, p.mu.hints))
+	p.mu.planner = place.NewPlanner(sn, placeHints(sn, p.mu.hints, failures))
 	if sn.RecoveredAt() > 0 {
 		p.mu.hold = &recoveryHold{snapshot: snapshot, began: time.Now()}
 		p.mu.planner.HoldBack(p.mu.hold.mustWait)
@@ -65,7 +67,7 @@ func (p *placer) updateLocked(changed bool) *state.Snapshot {
 	hints := p.readHints()
 	switch {
 	case hints.Changed != p.mu.hints.Changed || !maps.Equal(hints.Connected, p.mu.hints.Connected):
-		p.mu.planner.SetHints(placeHints(sn, hints))
+		p.mu.planner.SetHints(placeHints(sn, hints, p.failures))
 	case hints.WarmVersion != p.mu.hints.WarmVersion:
 		p.mu.planner.SetWarm(hints.Warm) // cheaper than SetHints
 	}
@@ -80,6 +82,7 @@ type placements struct {
 	changed     <-chan struct{} // closed when there are newer hints
 	nextRelease time.Time       // when the next held-back task may be placed; zero: none is held back
 	lost        []task.ID       // at-most-once tasks that may have run, and must not run again
+	ends        []state.Expire  // these end the tasks that have waited too long for the source of their image
 }
 
 // pending places pending tasks, at most the given number.
@@ -95,7 +98,10 @@ func (p *placer) pending(most int) placements {
 	if u != nil {
 		l.nextRelease, l.lost = u.next, u.lost
 	}
-	if p.mu.planner.Detoured() {
+	// This follows Place, so that the last items of a batch still probe the source while the others end.
+	ends, inOutage := place.ReviewOutages(p.mu.planner, most)
+	l.ends = ends
+	if inOutage || p.mu.planner.Detoured() {
 		l.nextRelease = time.Now().Add(detourPause)
 	}
 	return l
@@ -129,7 +135,7 @@ func (p *placer) explainHold(sn *state.Snapshot, id task.ID) string {
 	favours := p.mu.planner.Favours()
 	p.mu.Unlock()
 	if because == "" && len(favours.Overdue) > 0 {
-		hints := placeHints(sn, p.readHints())
+		hints := placeHints(sn, p.readHints(), p.failures)
 		hints.Favours = favours
 		because, _ = place.Explain(sn, hints, id)
 	}
@@ -188,14 +194,14 @@ func (p *placer) submissions(batch []state.Command) (placed []state.Decision, wa
 
 // placeHints converts the hints of the sessions. Nodes that are not connected to this
 // leader are avoided.
-func placeHints(sn *state.Snapshot, h dispatch.Hints) place.Hints {
+func placeHints(sn *state.Snapshot, h dispatch.Hints, failures *failedstart.Memory) place.Hints {
 	avoid := make(map[task.NodeID]bool)
 	for n := range sn.Nodes() {
 		if !h.Connected[n.ID] {
 			avoid[n.ID] = true
 		}
 	}
-	return place.Hints{Images: h.Images, Avoid: avoid, Warm: h.Warm}
+	return place.Hints{Images: h.Images, Avoid: avoid, Warm: h.Warm, Failures: failures, Now: time.Now()}
 }
 
 // recoveryHold holds back pending tasks after a recovery, because lost control nodes may

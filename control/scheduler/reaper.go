@@ -5,6 +5,7 @@ import (
 	"slices"
 	"time"
 
+	"ecs/control/place/failedstart"
 	"ecs/control/state"
 	"ecs/internal/task"
 	"ecs/internal/wait"
@@ -28,6 +29,7 @@ const (
 func (s *Scheduler) Reap(ctx context.Context, maxFinished int, resultsMove func() bool) error {
 	var pauses []backoff
 	var listed time.Time // when pauses was last completed
+	s.failures.Restore(s.state.Snapshot().Unfinished(), time.Now())
 	for {
 		sn := s.state.Snapshot()
 		changed := sn.Watch()
@@ -78,6 +80,7 @@ func (s *Scheduler) Reap(ctx context.Context, maxFinished int, resultsMove func(
 func (s *Scheduler) due(ctx context.Context, sn *state.Snapshot, now time.Time) (time.Duration, error) {
 	next := maxReapInterval
 	var expired, held, late, old, again []task.ID
+	outages := failedstart.View{Memory: s.failures, Snapshot: sn, Now: now}
 	for at, t := range sn.Deadlines() {
 		if left := at.Sub(now); left > 0 {
 			next = min(next, left)
@@ -102,7 +105,7 @@ func (s *Scheduler) due(ctx context.Context, sn *state.Snapshot, now time.Time) 
 			}
 		case t.State == task.Pending && s.heldBack(sn, t):
 			held = append(held, t.ID)
-		case t.State == task.Pending:
+		case t.State == task.Pending && !outages.SuspendsQueueTimeout(t):
 			expired = append(expired, t.ID)
 		}
 	}

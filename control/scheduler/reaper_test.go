@@ -10,6 +10,7 @@ import (
 
 	"google.golang.org/protobuf/proto"
 
+	"ecs/control/place"
 	"ecs/control/state"
 	"ecs/internal/task"
 	ecsv1 "ecs/proto/ecs/v1"
@@ -61,7 +62,9 @@ func TestABackoffEndsAfterTheLeadersClockWasSetBack(t *testing.T) {
 		var reaper sync.WaitGroup
 		defer reaper.Wait()
 		defer stop()
-		reaper.Go(func() { _ = (&Scheduler{state: r}).Reap(ctx, DefaultMaxFinished, func() bool { return false }) })
+		reaper.Go(func() {
+			_ = (&Scheduler{state: r, failures: place.NewFailures()}).Reap(ctx, DefaultMaxFinished, func() bool { return false })
+		})
 		synctest.Wait()
 		r.backOff(time.Now().Add(3*time.Hour), pause)
 

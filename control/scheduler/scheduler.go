@@ -17,6 +17,7 @@ import (
 	"ecs/control/dispatch"
 	"ecs/control/peer"
 	"ecs/control/place"
+	"ecs/control/place/failedstart"
 	"ecs/control/state"
 	"ecs/internal/task"
 	ecsv1 "ecs/proto/ecs/v1"
@@ -51,21 +52,24 @@ type Scheduler struct {
 	peers    *peer.Client
 	state    leaderState // peers, as far as Reap uses it
 	sessions Sessions
+	failures *failedstart.Memory
 	log      *slog.Logger
 	metrics  *metrics.Metrics
 	placing  atomic.Pointer[placer] // nil unless Schedule runs
 }
 
-// New returns a Scheduler.
-func New(peers *peer.Client, sessions Sessions, log *slog.Logger, m *metrics.Metrics) *Scheduler {
-	return &Scheduler{peers: peers, state: peers, sessions: sessions, log: log, metrics: m}
+// New returns a Scheduler. failures is the memory in which the sessions record failed starts.
+func New(peers *peer.Client, sessions Sessions, failures *failedstart.Memory, log *slog.Logger,
+	m *metrics.Metrics) *Scheduler {
+	return &Scheduler{peers: peers, state: peers, sessions: sessions, failures: failures, log: log, metrics: m}
 }
 
 // Schedule places pending tasks until ctx ends. It places all of them in one
 // command. The next batch collects while that is being committed, so that no task has to
 // wait for a timer.
 func (s *Scheduler) Schedule(ctx context.Context) error {
-	p := newPlacer(s.peers.Snapshot, s.sessions.Hints)
+	s.failures.Restore(s.peers.Snapshot().Unfinished(), time.Now())
+	p := newPlacer(s.peers.Snapshot, s.sessions.Hints, s.failures)
 	s.placing.Store(p)
 	defer s.placing.Store(nil)
 	for {
@@ -88,7 +92,12 @@ func (s *Scheduler) Schedule(ctx context.Context) error {
 					return err
 				}
 			}
-			if len(found.lost)+len(found.decisions) > 0 {
+			for _, cmd := range found.ends {
+				if _, err := s.peers.Propose(ctx, cmd, "end tasks whose image has not come"); err != nil {
+					return err
+				}
+			}
+			if len(found.lost)+len(found.decisions)+len(found.ends) > 0 {
 				continue
 			}
 			hints, again = found.changed, time.After(searchPause*time.Since(chosen))
@@ -208,7 +217,7 @@ func (s *Scheduler) ExplainAsLeader(id task.ID) (string, int, error) {
 		return "", 0, peer.ErrNoLeader
 	}
 	sn := s.peers.Snapshot()
-	because, position := place.Explain(sn, placeHints(sn, s.sessions.Hints()), id)
+	because, position := place.Explain(sn, placeHints(sn, s.sessions.Hints(), s.failures), id)
 	if p := s.placing.Load(); p != nil {
 		if held := p.explainHold(sn, id); held != "" {
 			because = held

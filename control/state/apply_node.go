@@ -107,6 +107,9 @@ func (cmd SetNode) apply(c *change) Outcome {
 	}
 	if cmd.Drain != nil {
 		n.Drain = *cmd.Drain
+		if !n.Drain && c.logVersion >= logVersionUndrainClears {
+			n.SetAside = nil
+		}
 		if n.Status == task.Ready || n.Status == task.Draining {
 			n.Status = readyOrDraining(n.Drain)
 		}

@@ -185,7 +185,7 @@ func (cmd Finish) apply(c *change) Outcome {
 	switch {
 	case c.logVersion >= LogVersionPassOn && cmd.Result.NeverStarted():
 		c.noteFailedStart(t, &cmd.Result)
-		if cmd.PassOn && c.passOn(next) {
+		if cmd.PassOn && c.passOn(next, cmd.Result.Blame) {
 			c.put(t, next)
 			return Outcome{Task: next}
 		}
@@ -280,6 +280,8 @@ func (cmd Expire) apply(c *change) Outcome {
 		switch {
 		case t.Recovery == task.RecoverySought && t.RunsOnce():
 			result.Outcome, result.Reason = task.NodeLost, task.UnclaimedReason
+		case cmd.Outage != "" && c.logVersion >= LogVersionOutages:
+			result.Outcome, result.Reason = task.ImageUnavailable, cmd.Outage
 		case !cmd.Held && len(t.PassedOn()) > 0:
 			c.explainFailedStarts(&result, t.PassedOn())
 			result.Reason += fmt.Sprintf("; no other node had room for it within its queue limit of %v", t.Spec.Timeouts.Queue)

@@ -107,7 +107,8 @@ type LoseAttempt struct {
 }
 
 // SetNode sets whether a node is drained (by an operator) and why it is unfit (by its
-// agent); nil changes nothing. Epoch is checked for what the agent sets.
+// agent); nil changes nothing. Epoch is checked for what the agent sets. Setting Drain to false also clears
+// Node.SetAside.
 type SetNode struct {
 	// Description has the attributes, version, engine and capacity of an agent that has restarted and kept
 	// its registration.
@@ -128,6 +129,9 @@ type SetNode struct {
 type Expire struct {
 	Tasks []task.ID
 	Held  bool
+	// Outage, if it is not empty, means that the tasks have waited in vain for the source of their image. They end as
+	// task.ImageUnavailable, with this reason.
+	Outage string
 }
 
 // Forget removes finished tasks and their idempotency keys.

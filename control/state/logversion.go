@@ -27,6 +27,7 @@ const (
 	logVersionCeilings      = 7
 	logVersionFairQueue     = 8
 	logVersionArgsDropped   = 9
+	logVersionUndrainClears = 10
 )
 
 // LogVersionSealedInput is the first log version in which the standard input and the files of a task
@@ -106,6 +107,9 @@ const LogVersionPassOn = 9
 // LogVersionDiskCeiling is the first log version with a ceiling on what a task writes.
 const LogVersionDiskCeiling = 9
 
+// LogVersionOutages is the first log version with task.Attempt.SourceFailed and Expire.Outage.
+const LogVersionOutages = 10
+
 // UseLogVersion switches the cluster to a newer log version, which can't be undone. The proposer
 // has checked that every control node supports it. A version that is not newer changes nothing.
 type UseLogVersion struct {
@@ -180,6 +184,9 @@ func Stamp(m *ecsv1.Command, inUse uint32) {
 	}
 	if forget := m.GetForget(); forget != nil && inUse < LogVersionUsage {
 		forget.Early = false
+	}
+	if expire := m.GetExpire(); expire != nil && inUse < LogVersionOutages {
+		expire.Outage = ""
 	}
 }
 

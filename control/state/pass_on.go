@@ -11,15 +11,22 @@ import (
 
 // passOn puts a task whose attempt has just ended without a start back into the queue, where it keeps its place. It returns
 // false if the task is to end anyway.
-func (c *change) passOn(t *task.Task) bool {
+func (c *change) passOn(t *task.Task, blame task.Blame) bool {
 	if t.State != task.Assigned || t.StopAs != "" || c.inHaltedBatch(t) {
 		return false
 	}
 	t.Live().PassedOn = true
+	t.Live().SourceFailed = blame == task.BlameSource && c.logVersion >= LogVersionOutages
 	t.State = task.Pending
-	if t.Saved != nil {
-		t.Attempts = t.Attempts[max(0, len(t.Attempts)-(task.KeptAttempts-1)):]
+	if t.Saved == nil {
+		return true
 	}
+	kept := task.KeptAttempts - 1
+	if c.logVersion >= LogVersionOutages {
+		// The attempt before the failed starts says when the sandbox was resumed, and so how long it has waited.
+		kept = max(kept, len(t.PassedOn())+1)
+	}
+	t.Attempts = t.Attempts[max(0, len(t.Attempts)-kept):]
 	return true
 }
 

@@ -26,6 +26,33 @@ func addFailedStarts(w *world) {
 	w.must(state.Finish{AttemptID: w.place("misspelled", "broken"), Result: offline})
 }
 
+// addOutage follows addFailedStarts. It ends a task that has waited for its image, and undrains the broken node.
+func addOutage(w *world) {
+	failed := task.Result{Outcome: task.ImageUnavailable, Reason: "status 502", Blame: task.BlameSource}
+	w.submit("waited", func(t *task.Task) { t.Owner = "passer" })
+	w.must(state.Finish{AttemptID: w.place("waited", "whole"), Result: failed, PassOn: true})
+	w.must(state.Expire{Tasks: []task.ID{"waited"}, Outage: "status 502 for too long"})
+	w.must(state.SetNode{Node: "broken", Drain: new(false)})
+}
+
+func TestAnOutageIsRecordedAndUndrainingClearsANode(t *testing.T) {
+	w := newWorld(t)
+	w.must(state.UseLogVersion{LogVersion: version.Log})
+	addFailedStarts(w)
+	addOutage(w)
+	got := w.task("waited")
+	if !got.Attempts[0].SourceFailed {
+		t.Errorf("got %+v, want that the source has failed", got.Attempts[0])
+	}
+	if got.Result.Outcome != task.ImageUnavailable || got.Result.Reason != "status 502 for too long" {
+		t.Errorf("got %s: %s, want the reason of the outage", got.Result.Outcome, got.Result.Reason)
+	}
+	if left := w.node("broken").SetAside; len(left) > 0 {
+		t.Errorf("the node is still set aside: %+v", left)
+	}
+	same(t, w.sn(), w.copy(state.Limits{}).Snapshot())
+}
+
 func TestFailedStartsSurviveASnapshot(t *testing.T) {
 	w := newWorld(t)
 	w.must(state.UseLogVersion{LogVersion: version.Log})

@@ -89,6 +89,7 @@ func writeReplay(t *testing.T, name string) string {
 	addPauses(m.w, 1)
 	addHostChanges(m.w)
 	addFailedStarts(m.w)
+	addOutage(m.w)
 	addBackups(m.w, 1)
 	addSecrets(m.w)
 	addSchedules(m.w)

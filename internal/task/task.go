@@ -272,6 +272,8 @@ type Attempt struct {
 	RetryAt time.Time
 	// PassedOn means that the program never started, and that the task was queued for another node. That costs no retry.
 	PassedOn bool
+	// SourceFailed means that the attempt was passed on with BlameSource. It is set since log version 10.
+	SourceFailed bool
 }
 
 // AttemptID returns the ID of this attempt of the given task.

@@ -1816,7 +1816,7 @@ paths:
       tags: [cluster]
       operationId: undrainNode
       summary: Undrain a node
-      description: Allows new tasks on the node again.
+      description: Allows new tasks on the node again, including those for which it is set aside.
       responses: *nodeChanged
 
   /v2/tasks/{id}/move:

@@ -39,7 +39,7 @@ func nodesDrain(e *cli.Env) *cobra.Command {
 
 func nodesUndrain(e *cli.Env) *cobra.Command {
 	c := drainCommand(e, "undrain", func(context.Context, *api.Client, *api.Node) error { return nil })
-	c.Short = "Allow new tasks on drained nodes again"
+	c.Short = "Allow new tasks on nodes that are drained or set aside"
 	return c
 }
 

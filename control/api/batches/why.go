@@ -32,11 +32,25 @@ func (h *Resource) explain(ctx context.Context, b *state.Batch, v *api.Batch) {
 			}
 		}
 	}
-	if b.Running > 0 || chosen {
+	if b.Running > 0 && !onlyProbes(sn, b) || chosen {
 		v.LimitedBecause = because
 	} else {
 		v.WaitingBecause = because
 	}
+}
+
+// onlyProbes reports whether no item of a batch runs, and the source of its image has failed. The items that are on
+// nodes then only test whether the source works again, which is no progress.
+func onlyProbes(sn *state.Snapshot, b *state.Batch) bool {
+	sourceFailed := false
+	for t := range sn.OpenItems(b) {
+		if t.State == task.Running {
+			return false
+		}
+		attempts := t.PassedOn()
+		sourceFailed = sourceFailed || len(attempts) > 0 && attempts[len(attempts)-1].SourceFailed
+	}
+	return sourceFailed
 }
 
 // webhookOf returns the state of a batch's webhook, or nil if it has none.

@@ -54,6 +54,24 @@ type taskRow struct {
 	api.Task
 	Operates bool   // the visitor may see nodes and other keys
 	Input    string // replaces the command on the page of the task's batch
+	// failedHere is set in the list of one node if the task has failed to start there, and its state is from another
+	// node.
+	failedHere *api.Attempt
+}
+
+// showNode makes the row describe the task's last attempt on a node, if that has failed to start. node is an ID or a
+// name.
+func (r *taskRow) showNode(node string) {
+	for i, a := range slices.Backward(r.Attempts) {
+		if node == "" || a.Node != node && a.NodeName != node {
+			continue
+		}
+		if a.Node != r.Node && a.Outcome != "" && a.Started.IsZero() {
+			r.failedHere = &r.Attempts[i]
+			r.Node, r.NodeName = a.Node, a.NodeName
+		}
+		return
+	}
 }
 
 func (t *request) rows(tasks []api.Task) (rows []taskRow) {
@@ -66,6 +84,8 @@ func (t *request) rows(tasks []api.Task) (rows []taskRow) {
 // Badge returns the task's state.
 func (r taskRow) Badge() badge {
 	switch {
+	case r.failedHere != nil:
+		return r.AttemptBadge(*r.failedHere)
 	case r.Stopping != "":
 		return badge{"stopping", "warn"}
 	case r.Paused != nil && (r.Paused.Cause == api.PauseLost || r.Paused.Cause == api.PauseResumeFailed):

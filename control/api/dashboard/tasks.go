@@ -109,6 +109,9 @@ func listTasks(t *request, own url.Values) (*taskList, error) {
 			break
 		}
 	}
+	for i := range v.Tasks {
+		v.Tasks[i].showNode(q.Get("node"))
+	}
 	v.Pager = t.pager(f, q.Get("cursor"))
 	for _, tab := range taskTabs {
 		v.Tabs = append(v.Tabs, choice{tab.text, t.with(f, url.Values{"state": tab.state, "failed": tab.failed, "cursor": nil}),

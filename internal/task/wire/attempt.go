@@ -23,6 +23,8 @@ func FromAttempt(a task.Attempt) *ecsv1.Attempt {
 		HasExit:   a.HasExit,
 		RetryAt:   FromTime(a.RetryAt),
 		PassedOn:  a.PassedOn,
+
+		SourceFailed: a.SourceFailed,
 	}
 }
 
@@ -42,6 +44,8 @@ func ToAttempt(m *ecsv1.Attempt) task.Attempt {
 		HasExit:   m.GetHasExit(),
 		RetryAt:   ToTime(m.GetRetryAt()),
 		PassedOn:  m.GetPassedOn(),
+
+		SourceFailed: m.GetSourceFailed(),
 	}
 }
 

@@ -1999,8 +1999,9 @@ type Attempt struct {
 	EndedAt       int64                  `protobuf:"varint,9,opt,name=ended_at,json=endedAt,proto3" json:"ended_at,omitempty"`
 	ExitCode      int32                  `protobuf:"varint,10,opt,name=exit_code,json=exitCode,proto3" json:"exit_code,omitempty"` // with has_exit: of a program that failed and is run again
 	HasExit       bool                   `protobuf:"varint,11,opt,name=has_exit,json=hasExit,proto3" json:"has_exit,omitempty"`
-	RetryAt       int64                  `protobuf:"varint,12,opt,name=retry_at,json=retryAt,proto3" json:"retry_at,omitempty"`    // when the next attempt may be placed; 0: at once, or there is none
-	PassedOn      bool                   `protobuf:"varint,13,opt,name=passed_on,json=passedOn,proto3" json:"passed_on,omitempty"` // since log version 9: its program never started, and the task was queued for another node
+	RetryAt       int64                  `protobuf:"varint,12,opt,name=retry_at,json=retryAt,proto3" json:"retry_at,omitempty"`                // when the next attempt may be placed; 0: at once, or there is none
+	PassedOn      bool                   `protobuf:"varint,13,opt,name=passed_on,json=passedOn,proto3" json:"passed_on,omitempty"`             // since log version 9: its program never started, and the task was queued for another node
+	SourceFailed  bool                   `protobuf:"varint,14,opt,name=source_failed,json=sourceFailed,proto3" json:"source_failed,omitempty"` // since log version 10: it was passed on because the source of its image failed
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2122,6 +2123,13 @@ func (x *Attempt) GetRetryAt() int64 {
 func (x *Attempt) GetPassedOn() bool {
 	if x != nil {
 		return x.PassedOn
+	}
+	return false
+}
+
+func (x *Attempt) GetSourceFailed() bool {
+	if x != nil {
+		return x.SourceFailed
 	}
 	return false
 }
@@ -5738,6 +5746,7 @@ type Expire struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Tasks         []string               `protobuf:"bytes,1,rep,name=tasks,proto3" json:"tasks,omitempty"`
 	Held          bool                   `protobuf:"varint,2,opt,name=held,proto3" json:"held,omitempty"`
+	Outage        string                 `protobuf:"bytes,3,opt,name=outage,proto3" json:"outage,omitempty"` // since log version 10: the tasks have waited in vain for their image, and end with this reason
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -5784,6 +5793,13 @@ func (x *Expire) GetHeld() bool {
 		return x.Held
 	}
 	return false
+}
+
+func (x *Expire) GetOutage() string {
+	if x != nil {
+		return x.Outage
+	}
+	return ""
 }
 
 // Forget deletes finished tasks.
@@ -18145,7 +18161,7 @@ const file_ecs_v1_ecs_proto_rawDesc = "" +
 	"\x03env\x18\x05 \x03(\tR\x03env\x12\x14\n" +
 	"\x05stdin\x18d \x01(\fR\x05stdin\x12\x14\n" +
 	"\x05files\x18e \x03(\fR\x05files\x12\x1b\n" +
-	"\tfiles_tar\x18f \x01(\fR\bfilesTar\"\xd8\x02\n" +
+	"\tfiles_tar\x18f \x01(\fR\bfilesTar\"\xfd\x02\n" +
 	"\aAttempt\x12\x16\n" +
 	"\x06number\x18\x01 \x01(\x05R\x06number\x12\x12\n" +
 	"\x04node\x18\x02 \x01(\tR\x04node\x12\x12\n" +
@@ -18161,7 +18177,8 @@ const file_ecs_v1_ecs_proto_rawDesc = "" +
 	" \x01(\x05R\bexitCode\x12\x19\n" +
 	"\bhas_exit\x18\v \x01(\bR\ahasExit\x12\x19\n" +
 	"\bretry_at\x18\f \x01(\x03R\aretryAt\x12\x1b\n" +
-	"\tpassed_on\x18\r \x01(\bR\bpassedOn\"\xcb\x05\n" +
+	"\tpassed_on\x18\r \x01(\bR\bpassedOn\x12#\n" +
+	"\rsource_failed\x18\x0e \x01(\bR\fsourceFailed\"\xcb\x05\n" +
 	"\x06Result\x12\x18\n" +
 	"\aoutcome\x18\x01 \x01(\tR\aoutcome\x12\x1b\n" +
 	"\texit_code\x18\x02 \x01(\x05R\bexitCode\x12\x19\n" +
@@ -18468,10 +18485,11 @@ const file_ecs_v1_ecs_proto_rawDesc = "" +
 	"\x05unfit\x18\x05 \x01(\tR\x05unfit\x12\x14\n" +
 	"\x05epoch\x18\x06 \x01(\x04R\x05epoch\x12.\n" +
 	"\vdescription\x18\a \x01(\v2\f.ecs.v1.NodeR\vdescription\x12(\n" +
-	"\x10expire_set_aside\x18\b \x01(\bR\x0eexpireSetAside\"2\n" +
+	"\x10expire_set_aside\x18\b \x01(\bR\x0eexpireSetAside\"J\n" +
 	"\x06Expire\x12\x14\n" +
 	"\x05tasks\x18\x01 \x03(\tR\x05tasks\x12\x12\n" +
-	"\x04held\x18\x02 \x01(\bR\x04held\"4\n" +
+	"\x04held\x18\x02 \x01(\bR\x04held\x12\x16\n" +
+	"\x06outage\x18\x03 \x01(\tR\x06outage\"4\n" +
 	"\x06Forget\x12\x14\n" +
 	"\x05tasks\x18\x01 \x03(\tR\x05tasks\x12\x14\n" +
 	"\x05early\x18\x02 \x01(\bR\x05early\"\x98\x01\n" +

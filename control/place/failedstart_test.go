@@ -9,18 +9,20 @@ import (
 	"time"
 
 	"ecs/control/place"
+	"ecs/control/place/failedstart"
 	"ecs/control/state"
 	"ecs/internal/task"
 	"ecs/internal/version"
 	"ecs/test/harness/scale"
 )
 
-// fleet is a simulated cluster. Only the agents are simulated: the state machine, the Planner and the Referee are real.
+// fleet is a simulated cluster. Only the agents are simulated: the state machine, the Planner and the
+// memory of failed starts are real.
 type fleet struct {
 	*world
 	now     time.Time
 	planner *place.Planner
-	referee *place.Referee
+	memory  *failedstart.Memory
 	reports map[time.Time][]state.Command
 	// fails decides whether a node fails to start a task. It returns the outcome of the failure and the time until the
 	// failure is reported. An empty outcome means that the task starts.
@@ -38,12 +40,12 @@ func nodeID(i int) task.NodeID { return task.NodeID(fmt.Sprintf("n%04d", i)) }
 
 // newFleet returns a fleet with the given number of nodes. Each node has room for two tasks.
 func newFleet(t *testing.T, nodes int) *fleet {
-	f := &fleet{world: newWorld(t), now: time.Unix(2e9, 0), referee: place.NewReferee(), reports: map[time.Time][]state.Command{}, runs: 3 * time.Second, aside: map[task.NodeID]bool{}}
+	f := &fleet{world: newWorld(t), now: time.Unix(2e9, 0), memory: place.NewFailures(), reports: map[time.Time][]state.Command{}, runs: 3 * time.Second, aside: map[task.NodeID]bool{}}
 	f.commit(state.UseLogVersion{LogVersion: version.Log})
 	for i := range nodes {
 		f.node(nodeID(i), fmt.Sprint(i%3))
 	}
-	f.planner = place.NewPlanner(f.store.Snapshot(), place.Hints{})
+	f.planner = place.NewPlanner(f.store.Snapshot(), place.Hints{Failures: f.memory})
 	return f
 }
 
@@ -66,7 +68,7 @@ func (f *fleet) later(d time.Duration, report state.Command) {
 func (f *fleet) run(d time.Duration) {
 	for end := f.now.Add(d); f.now.Before(end); f.now = f.now.Add(tick) {
 		for _, report := range f.reports[f.now] {
-			f.commit(f.referee.Complete(f.store.Snapshot(), report, f.now))
+			f.commit(f.memory.Complete(f.store.Snapshot(), report, false, f.now))
 		}
 		f.planner.SetTime(f.now)
 		f.planner.Update(f.store.Snapshot())
@@ -74,11 +76,15 @@ func (f *fleet) run(d time.Duration) {
 			f.commit(state.Place{Decisions: []state.Decision{d}})
 			id := task.AttemptID{Task: d.Task, Attempt: d.Attempt, Epoch: d.Epoch}
 			if outcome, after := f.fails(d.Node, f.task(d.Task)); outcome != "" {
-				f.later(after, state.Finish{AttemptID: id, Result: task.Result{Outcome: outcome, Blame: cmp.Or(f.blame, task.BlameNode)}})
+				f.later(after, state.Finish{AttemptID: id, Result: task.Result{Outcome: outcome, Reason: "it fails", Blame: cmp.Or(f.blame, task.BlameNode)}})
 			} else {
 				f.later(500*time.Millisecond, state.Progress{AttemptID: id, StartedAt: f.now})
 				f.later(f.runs, state.Finish{AttemptID: id, StartedAt: f.now, Result: task.Result{Outcome: task.Exited, HasExit: true}})
 			}
+		}
+		ends, _ := place.ReviewOutages(f.planner, 500)
+		for _, cmd := range ends {
+			f.commit(cmd)
 		}
 		for n := range f.store.Snapshot().Nodes() {
 			if len(n.SetAside) > 0 {
@@ -257,7 +263,7 @@ func TestATaskReturnsToANodeThatHasRecoveredWhileTheOthersAreFull(t *testing.T) 
 	f.run(time.Second)
 	f.node("new", "0")
 	id := f.add("ann", "app", 1)
-	if f.run(time.Second); place.Demand(f.store.Snapshot()) != 1 {
+	if f.run(time.Second); place.Demand(f.store.Snapshot(), f.now) != 1 {
 		t.Error("the room of the node that has failed keeps the cluster from growing")
 	}
 	if f.run(15 * time.Second); f.task(id).State != task.Running {
