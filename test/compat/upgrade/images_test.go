@@ -65,12 +65,7 @@ type traveller struct {
 
 func newMixed(t *testing.T, p programs) *mixed {
 	host := registry.StartDistribution(t, nil).Host
-	t.Cleanup(func() {
-		const remove = `docker images -q --filter "reference=$1/*" | sort -u | xargs -r docker rmi -f`
-		if out, err := exec.Command("sh", "-c", remove, "sh", host).CombinedOutput(); err != nil {
-			t.Errorf("remove the pulled images: %v\n%s", err, out)
-		}
-	})
+	removePulledImages(t, host)
 	c := start(t, p, "--controls", "1", "--agent-cpus", "16", "--default-registry", host)
 	client, err := c.Client()
 	must(t, "make a client", err)
