@@ -70,9 +70,8 @@ func (w *batchWork) run(ctx, working context.Context, seed uint64) {
 
 // one submits a batch through any control node, and waits for its end.
 func (w *batchWork) one(ctx context.Context, rng *rand.Rand, kind batchKind, key string) (b check.Batch) {
-	// No item should fail because it has too few retries, or because a clock has jumped.
-	request := api.BatchRequest{Parallel: 8, Task: api.TaskRequest{Image: "chaos/beat:1", Command: []string{"beat"},
-		Retry: api.Retry{Infrastructure: new(10)}, Timeouts: api.Timeouts{Queue: api.Duration((mostJump + 1) * time.Hour)}}}
+	request := api.BatchRequest{Parallel: 8}
+	request.Task = patient(api.TaskRequest{Image: "chaos/beat:1", Command: []string{"beat"}})
 	var items []api.BatchItem
 	for range batchItems {
 		want := check.Task{Exit: rng.IntN(8) / 7, Stdout: longestOutput[:rng.IntN(kind.mostBytes)]}
@@ -82,25 +81,51 @@ func (w *batchWork) one(ctx context.Context, rng *rand.Rand, kind batchKind, key
 		b.Items = append(b.Items, want)
 		items = append(items, api.BatchItem{Args: []string{fmt.Sprint(100+rng.IntN(900), "ms"), fmt.Sprint(want.Exit), fmt.Sprint(len(want.Stdout))}})
 	}
-	var failed error
-	turn := rng.IntN(len(controlZones))
-	late := until(ctx, "the end of the batch "+key, func() bool {
-		call, cancel := context.WithTimeout(ctx, callWithin)
-		defer cancel()
-		turn++
-		client := w.c.controls()[turn%len(controlZones)].client
-		var got *api.Batch
-		if b.ID != "" {
-			got, failed = client.Batch(call, b.ID, second)
-		} else if got, failed = client.SubmitBatch(call, request, items, key); failed == nil {
-			b.ID = got.ID
-		}
-		return failed == nil && got.Finished()
-	})
-	if late != nil {
-		b.Err = errors.Join(late, failed).Error()
+	var err error
+	if b.ID, err = w.c.runBatch(ctx, request, items, key); err != nil {
+		b.Err = err.Error()
 	}
 	return b
+}
+
+// patient returns a task that does not fail because it has too few retries, or because a clock has jumped.
+func patient(t api.TaskRequest) api.TaskRequest {
+	t.Retry = api.Retry{Infrastructure: new(10)}
+	t.Timeouts.Queue = api.Duration((mostJump + 1) * time.Hour)
+	return t
+}
+
+// runBatch submits a batch with an idempotency key, waits for its end, and returns its ID.
+func (c *cluster) runBatch(ctx context.Context, r api.BatchRequest, items []api.BatchItem, key string) (string, error) {
+	var id string
+	err := c.throughAny(ctx, "the end of the batch "+key, func(ctx context.Context, client *api.Client) (bool, error) {
+		if id != "" {
+			got, err := client.Batch(ctx, id, second)
+			return err == nil && got.Finished(), err
+		}
+		got, err := client.SubmitBatch(ctx, r, items, key)
+		if err == nil {
+			id = got.ID
+		}
+		return false, err
+	})
+	return id, err
+}
+
+// throughAny repeats a call through one control node after the other, until it is done without an error or ctx ends.
+func (c *cluster) throughAny(
+	ctx context.Context, what string, call func(context.Context, *api.Client) (done bool, err error),
+) error {
+	var failed error
+	turn := rand.IntN(len(controlZones))
+	late := until(ctx, what, func() (done bool) {
+		ctx, cancel := context.WithTimeout(ctx, callWithin)
+		defer cancel()
+		turn++
+		done, failed = call(ctx, c.controls()[turn%len(controlZones)].client)
+		return done && failed == nil
+	})
+	return errors.Join(late, failed)
 }
 
 // read reads every result with its output and its file. The control nodes take turns.

@@ -43,6 +43,7 @@ type cluster struct {
 	net                         *network
 	nodes                       []*node
 	objects                     *s3.Server // nil: the cluster has no object store
+	pulls                       *pullWork  // nil: the cluster has no registry, and runs no batches of new images
 	snapshotEntries             int        // a few hundred, so that there are snapshots and truncated logs
 	direct, docker              bool       // agents have that runtime instead of the package's
 	batches                     bool       // it runs batches, and keeps few records

@@ -34,9 +34,10 @@
 //     after it.
 //   - A wall clock jumps ahead or back by 2 to 9 hours, for some seconds. The times of files and Docker Engine's clock
 //     do not jump.
-//   - The object store, which is gofakes3, fails or hangs for 12 to 16 s, or loses its responses. Afterwards the agent
-//     p2 or p3 is killed, and its disk is deleted. The agent p4 can never use the store, so the leader copies its
-//     results.
+//   - The object store, which is gofakes3, fails, hangs or throttles for 12 to 16 s, or loses its responses. Afterwards
+//     the agent p2 or p3 is killed, and its disk is deleted. The agent p4 can never use the store, so the leader copies
+//     its results.
+//   - The registry responds with 429 or 502, allows one pull a second, or sends no layers, for up to 25 s.
 //
 // During a fault of its disk or files, a control node may exit with status 1, and is started again after a second. The
 // next fault of a control node waits until all three vote again. An agent must keep running.
@@ -44,7 +45,8 @@
 // # Workloads
 //
 // By default, a third of the tasks, and all tasks in containers, leave a file. With a store, all agents are killed at
-// the end, their disks are deleted, and then every result is read.
+// the end, their disks are deleted, and then every result is read. Each fault of the registry or of the store begins
+// together with a small batch in containers, whose image is in that source and on no agent.
 //
 // With -batches, the cluster keeps only 20 records, and three clients submit batches of 100 processes. Items have small
 // output, output beyond 8 KiB, or a file too. No result is read before all agents have been killed.

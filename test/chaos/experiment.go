@@ -71,6 +71,12 @@ func (r *experiment) history(ctx context.Context, closeAll func() error) (*check
 		return nil, err
 	}
 	r.say("%d nodes are ready", len(r.c.nodes))
+	if r.pullsImages() {
+		var err error
+		if r.c.pulls, err = newPullWork(ctx, r.c); err != nil {
+			return nil, err
+		}
+	}
 	h := &check.History{Before: r.sizes(), Nodes: len(r.c.nodes), Began: daemon.Boottime()}
 	w := &workload{c: r.c, tasks: make(map[string]check.Task), asked: make(map[string]api.TaskRequest), lasting: fewLast, clients: clients}
 	alone := 1
@@ -126,6 +132,9 @@ func (r *experiment) history(ctx context.Context, closeAll func() error) (*check
 	h.Healed, h.HealedAt = daemon.Boottime(), time.Now()
 	stopWork()
 	work.Wait()
+	if r.c.pulls != nil {
+		h.Pulls = r.c.pulls.finish()
+	}
 	if r.pauses {
 		h.Sandboxes = sandboxes.finish(ctx, m)
 	}
@@ -374,6 +383,9 @@ func (r *experiment) summary(h *check.History) {
 		len(h.Lives), check.Replaced(h), h.Snapshots, r.c.snapshotEntries, len(h.Fetches), refused, check.Found(h), len(h.Faults), len(kinds))
 	for _, kind := range slices.Sorted(maps.Keys(kinds)) {
 		fmt.Printf("%12d  %s\n", kinds[kind], kind)
+	}
+	if len(h.Pulls) > 0 {
+		r.say("%d batches of %d items began during a fault of their image's source", len(h.Pulls), pullItems)
 	}
 	if h.Batches != nil {
 		items, whole := h.Batches.Count()

@@ -25,12 +25,14 @@ var wipedAgents = []string{"p2", "p3"}
 var storeFaults = []fault{
 	{kind: "the object store fails", low: 12 * second, high: 16 * second, make: disturb(s3.Failing)},
 	{kind: "the object store hangs", low: 12 * second, high: 16 * second, make: disturb(s3.Hanging)},
+	{kind: "the object store throttles", low: 12 * second, high: 16 * second, make: disturb(s3.Throttling)},
 	{kind: "the object store loses its answers", low: 2 * second, high: 5 * second, make: disturb(s3.Mute)},
 }
 
 var wipeFault = fault{kind: "kill an agent and delete its disk", low: second / 5, high: 2 * second, make: killAndWipe, nodes: wipedAgents}
 
-// disturb returns a fault that puts the store into a state. It returns once a request has met that state.
+// disturb returns a fault that puts the store into a state. It returns once a request has met that state. A batch of
+// a new stored image begins at the same time.
 func disturb(state s3.State) maker {
 	return func(ctx context.Context, _ *blow, n *node) (func() (string, error), error) {
 		store := n.c.objects
@@ -40,7 +42,14 @@ func disturb(state s3.State) maker {
 			}
 			return sum
 		}
+		startBatch := func() {}
+		if work := n.c.pulls; work != nil {
+			if img, err := work.pushToStore(ctx); err == nil { // The floor notices if every push fails.
+				startBatch = func() { work.start(img) }
+			}
+		}
 		store.Set(state)
+		startBatch()
 		before := requests()
 		ctx, cancel := context.WithTimeout(ctx, 20*second) // control nodes check the store more often
 		defer cancel()

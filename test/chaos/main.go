@@ -91,6 +91,7 @@ func run(args []string) int {
 	flags.IntVar(&o.floor.Found, "found", 0, "minimum `NUMBER` of damages that a control node found")
 	flags.IntVar(&o.floor.Stored, "stored", 100, "minimum `NUMBER` of results that agents uploaded, with -store")
 	flags.IntVar(&o.floor.Copied, "copied", 1, "minimum `NUMBER` of results that agents could not upload and the leader copied, with -store and without -only")
+	flags.IntVar(&o.floor.Pulls, "pulls", 2, "minimum `NUMBER` of batches of new images, with containers and without -only")
 	_ = flags.Parse(args) // it exits on errors
 	if err := o.settle(); err != nil {
 		fmt.Fprintln(os.Stderr, "chaos:", err)
@@ -123,6 +124,11 @@ var mistakes = map[string][]string{
 	"margin": {"S5"}, "once": {"S6"}, "key": {"S8"}, "token": {"S4"},
 }
 
+// pullsImages reports whether the run has a registry, and batches of new images.
+func (o *options) pullsImages() bool {
+	return o.containers && !o.pauses && o.drill == "" && o.mistake == ""
+}
+
 // settle checks combinations of options and sets dependent ones.
 func (o *options) settle() error {
 	if _, known := mistakes[o.mistake]; o.mistake != "" && !known {
@@ -151,6 +157,12 @@ func (o *options) settle() error {
 	}
 	if o.only != "" {
 		o.floor.Copied = 0
+	}
+	if o.pullsImages() {
+		kinds = slices.Concat(kinds, registryFaults)
+	}
+	if o.only != "" || !o.pullsImages() {
+		o.floor.Pulls = 0
 	}
 	if len(selected(kinds, o.only)) == 0 {
 		return fmt.Errorf("-only %q: no kind of fault has such a name", o.only)

@@ -21,6 +21,7 @@ type Batch struct {
 type Result struct {
 	Index     int
 	Forgotten bool
+	Reason    string
 	Record    // without attempts
 	Reads     []Fetch
 }

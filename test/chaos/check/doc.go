@@ -42,6 +42,8 @@
 //     of a control node.
 //   - S25: While one healthy agent can run a task, the task does not end without its program having started. An attempt
 //     that was passed on has run no program, and counts for neither S6 nor S7.
+//   - S26: Every item of a batch runs its image, even if no agent had the image when the registry or the object store
+//     began to throttle or fail.
 //
 // # Liveness
 //

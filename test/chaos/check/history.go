@@ -153,6 +153,8 @@ type History struct {
 	Store *Store
 	// Batches is nil if the clients submitted single tasks.
 	Batches *Batches
+	// Pulls are the batches that began during a fault of the registry or the store, with images that no agent had.
+	Pulls []Batch
 	// Sandboxes is nil unless the clients paused and resumed sandboxes. Such a run has no other tasks.
 	Sandboxes []Sandbox
 	// Live has the hash of each control node's state in memory, without its records of backups.
@@ -185,6 +187,8 @@ type History struct {
 
 // Floor is how much must have happened for a run to be meaningful.
 type Floor struct {
+	// Pulls is the number of batches in History.Pulls.
+	Pulls                int
 	Tasks, Faults, Kinds int
 	Replaced             int // attempts on lost agents that could be checked for L3
 	Snapshots            int // of each control node
@@ -240,6 +244,7 @@ func All(h *History, floor Floor) []Violation {
 	r.fetched(h)
 	r.stored(h, floor)
 	r.batches(h)
+	r.pulls(h, floor)
 	r.sandboxes(h, floor)
 	r.lives(h)
 	r.starts(h)

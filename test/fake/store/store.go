@@ -18,6 +18,7 @@ import (
 	"github.com/johannesboyne/gofakes3"
 	"github.com/johannesboyne/gofakes3/backend/s3afero"
 	"github.com/johannesboyne/gofakes3/backend/s3mem"
+	"golang.org/x/time/rate"
 )
 
 // Bucket is the only bucket of a Server.
@@ -28,10 +29,11 @@ type State int
 
 // The states of a Server.
 const (
-	Working State = iota
-	Failing       // it answers 503
-	Hanging       // it answers only when its state changes
-	Mute          // it does what is asked, and then closes the connection without an answer
+	Working    State = iota
+	Failing          // it answers 503
+	Hanging          // it answers only when its state changes
+	Mute             // it does what is asked, and then closes the connection without an answer
+	Throttling       // it serves a few requests a second, and answers the others with 503 SlowDown, as S3 does
 )
 
 // Config describes a Server. The zero value is one on loopback that keeps its objects in memory.
@@ -45,11 +47,12 @@ type Server struct {
 	Endpoint string // such as http://127.0.0.1:41234
 	URL      string // for the setting object_store
 
-	backend gofakes3.Backend
-	s3      http.Handler
-	onDisk  bool
-	server  http.Server
-	serving sync.WaitGroup
+	backend  gofakes3.Backend
+	s3       http.Handler
+	onDisk   bool
+	server   http.Server
+	serving  sync.WaitGroup
+	throttle *rate.Limiter // for the state Throttling
 
 	mu       sync.Mutex
 	state    State
@@ -71,6 +74,7 @@ func New(t testing.TB) *Server {
 // Start starts a Server. The caller must close it.
 func Start(cfg Config) (*Server, error) {
 	s := &Server{backend: s3mem.New(), onDisk: cfg.Dir != "", changed: make(chan struct{}), requests: make(map[string]int)}
+	s.throttle = rate.NewLimiter(2, 1)
 	if s.onDisk {
 		dir, err := filepath.Abs(cfg.Dir)
 		if err = errors.Join(err, os.MkdirAll(dir, 0o700)); err != nil {
@@ -146,6 +150,13 @@ func (s *Server) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	case Failing, Hanging:
 		w.WriteHeader(http.StatusServiceUnavailable)
 		fmt.Fprint(w, "<Error><Code>ServiceUnavailable</Code><Message>The test has made the store fail.</Message></Error>")
+	case Throttling:
+		if s.throttle.Allow() {
+			s.serve(w, r)
+			return
+		}
+		w.WriteHeader(http.StatusServiceUnavailable)
+		fmt.Fprint(w, "<Error><Code>SlowDown</Code><Message>Please reduce your request rate.</Message></Error>")
 	case Mute:
 		s.serve(discard{}, r)
 		panic(http.ErrAbortHandler)
