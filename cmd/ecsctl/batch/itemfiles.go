@@ -167,11 +167,13 @@ func (f *itemFiles) addTo(ctx context.Context, e *cli.Env, request *api.BatchReq
 
 // send sends the files that a batch lacks, and tells sent how many items have theirs before each request. It is no
 // error if the batch has ended meanwhile, because its results say why.
-func (f *itemFiles) send(ctx context.Context, client *api.Client, b *api.Batch, sent func(items int)) error {
+func (f *itemFiles) send(
+	ctx context.Context, client *api.Client, b *api.Batch, say func(string, ...any), sent func(items int),
+) error {
 	for first := b.ItemFilesStored; first < len(f.sizes); {
 		sent(first)
 		count := inOneUpload(f.sizes[first:])
-		err := client.SendItemFiles(ctx, b.ID, first, count, f.write)
+		err := whileStoreFails(ctx, say, func() error { return client.SendItemFiles(ctx, b.ID, first, count, f.write) })
 		if errors.Is(err, &api.Problem{Code: api.CodeStale}) {
 			return nil
 		} else if err != nil {

@@ -23,6 +23,6 @@ func (r *runner) schedule(ctx context.Context, client *api.Client, p *plan, requ
 		if p.files == nil {
 			return nil
 		}
-		return p.files.send(ctx, client, &api.Batch{ID: upload}, func(int) {})
+		return p.files.send(ctx, client, &api.Batch{ID: upload}, r.Say, func(int) {})
 	})
 }

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"time"
 
 	"ecs/cmd/ecsctl/internal/cli"
 	"ecs/cmd/ecsctl/internal/pack"
@@ -17,11 +18,31 @@ type uploads struct {
 	own    *itemFiles
 }
 
+// filesWithin is how long a batch waits for its next files.
+const filesWithin = time.Hour
+
+// whileStoreFails repeats an upload that the cluster's object store does not accept, for as long as the batch waits.
+// Giving up earlier would cancel the batch. The client pauses between its requests, so this loop need not.
+func whileStoreFails(ctx context.Context, say func(string, ...any), upload func() error) error {
+	began := time.Now()
+	for said := false; ; said = true {
+		err := upload()
+		if !errors.Is(err, &api.Problem{Code: api.CodeNotReady}) || ctx.Err() != nil || time.Since(began) > filesWithin {
+			return err
+		}
+		if !said {
+			say("the cluster's object store does not accept the files; trying again for up to an hour")
+		}
+	}
+}
+
 // sendFiles sends the files for all items. It is no error if the batch has ended meanwhile,
 // because its results say why.
 func (s *session) sendFiles(ctx context.Context, id string, files *pack.Files) error {
 	s.screen.say("sending %d files with %s to batch %s", files.Len(), cli.BytesText(files.Bytes), id)
-	err := s.client.SendBatchFiles(ctx, id, progress.Upload(s.transfers(), files.Bytes, files.Write))
+	err := whileStoreFails(ctx, s.screen.say, func() error {
+		return s.client.SendBatchFiles(ctx, id, progress.Upload(s.transfers(), files.Bytes, files.Write))
+	})
 	if err == nil || errors.Is(err, &api.Problem{Code: api.CodeStale}) {
 		return nil
 	}
@@ -32,7 +53,9 @@ func (s *session) sendFiles(ctx context.Context, id string, files *pack.Files) e
 func (s *session) sendItemFiles(ctx context.Context, b *api.Batch, files *itemFiles) error {
 	show := s.transfers()
 	defer show("")
-	err := files.send(ctx, s.client, b, func(sent int) { show(fmt.Sprintf("sending files: %d of %s", sent, items(b.Counts.Items))) })
+	err := files.send(ctx, s.client, b, s.screen.say, func(sent int) {
+		show(fmt.Sprintf("sending files: %d of %s", sent, items(b.Counts.Items)))
+	})
 	if err != nil {
 		return s.notSent(ctx, b.ID, err)
 	}
@@ -62,7 +85,7 @@ func (s *session) followAndSend(ctx context.Context, b *api.Batch, files *itemFi
 	defer stopUpload(nil)
 	sent := make(chan error, 1)
 	go func() {
-		err := files.send(upload, s.client, b, func(int) {})
+		err := files.send(upload, s.client, b, s.screen.say, func(int) {})
 		if err == nil || s.cancelled.Load() || errors.Is(err, errAllPrinted) {
 			sent <- nil
 			return

@@ -3,6 +3,9 @@
 package registries_test
 
 import (
+	"os"
+	"path/filepath"
+	"strings"
 	"testing"
 	"time"
 
@@ -34,7 +37,7 @@ func TestATaskWaitsAsLongAsDockerDoes(t *testing.T) {
 	newStage(t).compare(t, all, 280*time.Second)
 }
 
-func TestAMinuteWithoutTheStoreFailsNoTaskOfAStoredImage(t *testing.T) {
+func TestAMinuteWithoutTheStoreFailsNoTask(t *testing.T) {
 	t.Parallel()
 	together(t, map[string]func(*testing.T){
 		"failing": func(t *testing.T) { withoutTheStore(t, objectstore.Failing) },
@@ -55,6 +58,15 @@ func withoutTheStore(t *testing.T, state objectstore.State) {
 	objects.Set(state)
 	defer time.AfterFunc(75*time.Second, func() { objects.Set(objectstore.Working) }).Stop()
 	tests := map[string]func(*testing.T){"batch": func(t *testing.T) { s.batch(t, req, 20) }}
+	tests["files of items"] = func(t *testing.T) {
+		file := filepath.Join(t.TempDir(), "in")
+		must(t, os.WriteFile(file, []byte("sent"), 0o644))
+		batch := s.Command("batch", "run", "--file", "{}:/in", s.newHub(t, behaviour{}).request().Image, "/cat", "/in")
+		batch.Stdin = strings.NewReader(file)
+		if out, err := batch.CombinedOutput(); err != nil {
+			t.Errorf("ecsctl has not waited for the store: %v\n%s", err, out)
+		}
+	}
 	for runtime, agent := range agents {
 		tests[runtime] = func(t *testing.T) { printed(t, s.Run(t, 0, on(agent, req)), img) }
 	}
